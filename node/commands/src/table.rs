@@ -1267,6 +1267,10 @@ macro_rules! full_table {
     client Id "CLIENT ID" => client::id {
         group: Connection, since: "5.0.0", cost: "O(1)", flags: "noscript loading stale",
     }
+    /// Sets whether this connection can access expired keys while import-mode is on.
+    client ImportSource "CLIENT IMPORT-SOURCE enabled=(ON | OFF)" => client::import_source {
+        group: Connection, since: "8.1.0", cost: "O(1)", flags: "noscript loading stale",
+    }
     /// Describes this connection, in the format of CLIENT LIST.
     client Info "CLIENT INFO" => client::info {
         group: Connection, since: "6.2.0", cost: "O(1)", flags: "noscript loading stale",

@@ -105,13 +105,6 @@ pub(crate) const UNSUPPORTED: &[(&str, Handling)] = &[
             "the server log names keys that fail to load, but never shows values",
         ),
     ),
-    (
-        "import-mode",
-        Reject(
-            &["no"],
-            "keys would still expire and be evicted during an import",
-        ),
-    ),
     ("key-memory-histograms", Ignore),
     ("lazyexpire-nested-arbitrary-keys", Ignore),
     (

@@ -335,6 +335,9 @@ options! {
     /// Has no effect. The warning that this option suppresses in Redis concerns a kernel bug that
     /// affects only programs that fork.
     (IGNORE_WARNINGS: String, "ignore-warnings", "", text(Check::Any), "", UNIMPLEMENTED),
+    /// Whether a primary stops expiring and evicting keys, so that a synchronization tool can
+    /// replay another server's writes and deletions. See `CLIENT IMPORT-SOURCE`. As in Valkey.
+    (IMPORT_MODE: bool, "import-mode", "", BOOL, "no", MUTABLE),
     /// Number of threads that perform client I/O, including the data thread, which executes
     /// commands. `auto` derives the number from the available CPUs.
     (IO_THREADS: Option<usize>, "io-threads", "", int(1, 128), "1", AUTO) => io_threads,

@@ -11,6 +11,7 @@ use crate::effects::Effects;
 use crate::entry::Entry;
 use crate::error_reply::ErrorReply;
 use crate::events::EventClass;
+use crate::expiry::ExpiredKeys;
 use crate::keyspace::{Access, Keyspace, Location};
 use crate::long_double::LongDouble;
 use crate::numbers::parse_int;
@@ -65,8 +66,14 @@ impl<'a> Ctx<'a> {
             slot: self.slot,
             hash: self.hash,
             now: self.now,
-            from_primary: self.from_primary,
+            from_primary: self.sees_expired(),
         }
+    }
+
+    /// Returns whether expired keys and hash fields count as present for this command.
+    #[inline]
+    pub(crate) const fn sees_expired(&self) -> bool {
+        self.from_primary | matches!(self.keyspace.expired_keys, ExpiredKeys::Visible)
     }
 
     /// Inserts a new key and emits the `new` keyspace event. `location` must come from a lookup

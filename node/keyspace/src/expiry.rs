@@ -12,6 +12,19 @@ use crate::table::END;
 /// Cost of deleting a key, in units of the expiry cycle's budget. Checking a key costs one unit.
 const DELETION_COST: usize = 4;
 
+/// How commands treat keys that have expired but are not deleted yet.
+#[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
+#[non_exhaustive]
+pub enum ExpiredKeys {
+    /// The keys count as missing. Reading one deletes it, except on a replica.
+    #[default]
+    ByRole,
+    /// The keys count as missing, and reading one deletes it even on a replica.
+    Deleted,
+    /// The keys, and expired hash fields, count as present (`CLIENT IMPORT-SOURCE`).
+    Visible,
+}
+
 /// The position at which the expiry cycle resumes.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct CyclePosition {
@@ -55,6 +68,11 @@ impl TtlSamples {
 }
 
 impl Keyspace {
+    /// Sets how the following commands treat expired keys.
+    pub const fn set_expired_keys(&mut self, expired_keys: ExpiredKeys) {
+        self.expired_keys = expired_keys;
+    }
+
     /// Deletes expired keys, resuming a scan over all databases. Does nothing on a replica.
     ///
     /// One unit of `budget` pays for checking one key with a TTL or for one step of the scan. Keys

@@ -10,6 +10,7 @@ use crate::databases::Databases;
 use crate::effects::Effects;
 use crate::entry::Entry;
 use crate::events::EventClass;
+use crate::expiry::ExpiredKeys;
 use crate::hashing::KeyHasher;
 use crate::lazy_free::LazyFreeQueue;
 use crate::options::Options;
@@ -137,6 +138,7 @@ pub struct Keyspace {
     pub(crate) stats: KeyspaceStats,
     pub(crate) lazy_free_queue: LazyFreeQueue,
     pub(crate) replica: bool,
+    pub(crate) expired_keys: ExpiredKeys,
     /// Whether accesses leave the LRU or LFU clock unchanged (`CLIENT NO-TOUCH`).
     pub(crate) no_touch: bool,
     /// Reusable buffer for modifying collections that are stored inside their entries.
@@ -171,6 +173,7 @@ impl Keyspace {
             stats: KeyspaceStats::default(),
             lazy_free_queue: LazyFreeQueue::default(),
             replica: false,
+            expired_keys: ExpiredKeys::ByRole,
             no_touch: false,
             scratch: Vec::new(),
             shared_input: SharedInput::default(),
@@ -458,7 +461,7 @@ impl Keyspace {
             .entry(location)
             .is_some_and(|entry| entry.has_expiry() && self.is_logically_expired(entry, access))
         {
-            if !self.replica {
+            if !self.replica || self.expired_keys == ExpiredKeys::Deleted {
                 self.delete_expired(location, key, effects);
             }
             location.position = None;

@@ -51,7 +51,7 @@ pub use ctx::Ctx;
 pub use effects::{Effects, ExpiredKey, Propagation};
 pub use events::{EventClass, KeyEvent};
 pub use eviction::{Eviction, EvictionPolicy};
-pub use expiry::CycleReport;
+pub use expiry::{CycleReport, ExpiredKeys};
 pub use field_expiry::FieldCycleReport;
 pub use inspect::{KeyInfo, QuicklistStats, StringInfo};
 pub use keyspace::{Keyspace, KeyspaceConfig, KeyspaceStats};

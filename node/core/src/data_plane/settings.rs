@@ -44,6 +44,7 @@ pub(crate) struct Settings {
     pub(crate) debug_command: Allowed,
     /// Whether `encoding-version` is `9.0`.
     pub(crate) imitates_valkey: bool,
+    pub(crate) import_mode: bool,
     pub(crate) expire_effort: u32,
     /// The `maxmemory` limit in bytes, or zero for no limit.
     pub(crate) maxmemory: u64,
@@ -113,6 +114,7 @@ impl Settings {
             on_error: OnError::of(config),
             debug_command: config.enable_debug_command(),
             imitates_valkey: config.read(options::ENCODING_VERSION) == "9.0",
+            import_mode: config.read(options::IMPORT_MODE),
             expire_effort: config.active_expire_effort(),
             tracking_keys_max: config.read(options::TRACKING_TABLE_MAX_KEYS),
             maxmemory: config.maxmemory(),

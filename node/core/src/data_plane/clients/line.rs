@@ -151,6 +151,7 @@ pub(super) fn flag_letters(session: &Session) -> String {
         (session.info.peer.unix, 'U'),
         (session.flags.contains(Flags::NO_EVICT), 'e'),
         (session.flags.contains(Flags::NO_TOUCH), 'T'),
+        (session.flags.contains(Flags::IMPORT_SOURCE), 'I'),
     ] {
         if set {
             letters.push(letter);

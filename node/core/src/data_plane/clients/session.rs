@@ -77,6 +77,8 @@ bitflags! {
         const CAPA_REDIRECT = 1 << 20;
         /// The client is being closed, and its unsent output is discarded.
         const DISCARD_OUTPUT = 1 << 21;
+        /// The client has sent `CLIENT IMPORT-SOURCE ON`.
+        const IMPORT_SOURCE = 1 << 22;
         /// An internal connection that the node opened for metrics or a health probe
         /// (`internal_queries.rs`).
         const INTERNAL = 1 << 31;
@@ -326,7 +328,8 @@ impl Session {
             | Flags::CLOSING
             | Flags::ANNOUNCED
             | Flags::RESUMING
-            | Flags::CAPA_REDIRECT;
+            | Flags::CAPA_REDIRECT
+            | Flags::IMPORT_SOURCE;
         // After `CLIENT REPLY SKIP`, the reply to `RESET` itself must still be skipped.
         self.flags &= kept | Flags::REPLY_SKIP;
         self.version = Version::Resp2;

@@ -125,6 +125,14 @@ pub(crate) fn no_touch(clients: &mut Clients, call: &Call<'_>) -> Outcome {
     on_off(clients, call, Flags::NO_TOUCH)
 }
 
+/// `CLIENT IMPORT-SOURCE ON|OFF`.
+pub(crate) fn import_source(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
+    if !plane.settings.import_mode && !call.arg_is(2, "OFF") {
+        return Err("ERR Server is not in import mode".into());
+    }
+    on_off(&mut plane.clients, call, Flags::IMPORT_SOURCE)
+}
+
 fn on_off(clients: &mut Clients, call: &Call<'_>, flag: Flags) -> Outcome {
     let on = call.arg_choice(2, &[("ON", true), ("OFF", false)]);
     clients.set_flag(call.client, flag, on.ok_or(SYNTAX)?);

@@ -80,6 +80,10 @@ pub(super) const CLIENT: Lines = &[
     ),
     ("ID", "Return the ID of the current connection."),
     (
+        "IMPORT-SOURCE (ON|OFF)",
+        "Let this connection access expired keys while import-mode is on.",
+    ),
+    (
         "INFO",
         "Return information about the current client connection.",
     ),

@@ -5,6 +5,7 @@
 
 pub(crate) mod evict;
 pub(crate) mod expire;
+mod import_mode;
 pub(crate) mod large_payloads;
 pub(crate) mod memory;
 pub(crate) mod replica_ttl_keys;
@@ -127,6 +128,11 @@ impl DataPlane {
         }
         if !self.evictor.is_over() || !MemoryLimit::of(self).may_evict() {
             return EvictResult::Done;
+        }
+        if self.is_in_import_mode() {
+            self.evictor
+                .finish_step(EvictResult::Failed, self.outbox.now.instant);
+            return EvictResult::Failed;
         }
         // Compute the amount to free once, before evicting. The notifications that eviction
         // produces use memory too, and must not cause further eviction.

@@ -95,6 +95,7 @@ impl DataPlane {
         request: Request<'a>,
         keys: KnownKeys,
     ) -> Option<Ctx<'a>> {
+        self.apply_import_mode(client, spec);
         let session = self.clients.get_with_buffer(client)?;
         let as_7_0 = self.keyspace.options().encodings_of_7_0;
         let all_keys = !session.flags.contains(Flags::ACL_RESTRICTED) || {
@@ -133,6 +134,7 @@ impl DataPlane {
         request: Request<'_>,
     ) {
         self.clients.sink.clear();
+        self.apply_import_mode(client, spec);
         run(&mut Ctx {
             keyspace: &mut self.keyspace,
             args: request.args,

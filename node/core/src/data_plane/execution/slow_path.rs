@@ -7,6 +7,7 @@
 //! other times must query the components directly.
 
 use bitflags::bitflags;
+use shoal_keyspace::ExpiredKeys;
 
 use super::state_checks::StateChecks;
 use crate::data_plane::DataPlane;
@@ -86,13 +87,15 @@ impl DataPlane {
         slow.set(SlowPath::SLOT_STATS, settings.slot_stats);
         self.slow_path = slow;
         self.effects.enabled = Propagator::of(self).is_recorded();
-        // `set_replica(true)` stops the keyspace from deleting expired keys. Besides a replica, two
-        // other cases need this:
+        // `set_replica(true)` stops the keyspace from deleting expired keys. Besides a replica,
+        // three other cases need this:
         //
         // - A paused node must not propagate deletions.
         // - An AOF that is being loaded already contains the deletions.
+        // - In import mode, the import source sends the deletions.
         self.keyspace
-            .set_replica(replica || paused || self.aof.is_loading());
+            .set_replica(replica || paused || self.aof.is_loading() || self.settings.import_mode);
+        self.keyspace.set_expired_keys(ExpiredKeys::ByRole);
         self.keyspace.set_migrating(self.migrations.wants_touched());
     }
 }

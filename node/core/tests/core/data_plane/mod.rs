@@ -22,6 +22,7 @@ mod dump_restore;
 mod extreme_arguments;
 mod failover;
 mod hot_keys;
+mod import_mode;
 mod inline;
 mod limits;
 mod loading;

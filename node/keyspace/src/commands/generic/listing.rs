@@ -19,7 +19,7 @@ pub(crate) fn keys(ctx: &mut Ctx<'_>) {
     }) {
         for entry in entries.iter() {
             // Skip expired keys; the active expiry cycle deletes them later.
-            let visible = ctx.from_primary || !is_expired(entry, ctx.now);
+            let visible = ctx.sees_expired() || !is_expired(entry, ctx.now);
             if visible && pattern.matches(entry.key()) {
                 count += 1;
                 ctx.reply.bulk(entry.key());
@@ -65,7 +65,7 @@ fn try_scan(ctx: &mut Ctx<'_>) -> Outcome {
         }
         position = entries.scan(position, &mut |entry| {
             examined += 1;
-            if !ctx.from_primary && is_expired(entry, ctx.now) {
+            if !ctx.sees_expired() && is_expired(entry, ctx.now) {
                 expired.push(entry.key().to_vec());
             } else if options.matches_type(entry.kind()) && options.matches_pattern(entry.key()) {
                 found.push(entry.key().to_vec());

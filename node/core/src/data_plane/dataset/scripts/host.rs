@@ -258,6 +258,7 @@ impl<'a> Host<'a> {
         let untouched = caller.is_some_and(|session| session.flags.contains(Flags::NO_TOUCH))
             && !attributes(spec).contains(Attributes::ALWAYS_TOUCHES);
         plane.keyspace.set_no_touch(untouched);
+        plane.apply_import_mode(self.state.client, spec);
         let flags = plane.clients.flags_of(self.state.client);
         let limit = plane
             .settings

@@ -1,0 +1,127 @@
+//! `import-mode` and `CLIENT IMPORT-SOURCE`.
+
+use shoal_core::ClientId;
+
+use crate::support::Rig;
+use crate::support::net::Net;
+
+const OK: &str = "+OK\r\n";
+const NIL: &str = "$-1\r\n";
+
+/// Returns a server in import mode whose key `k` has expired, an import source and another client.
+fn with_expired_key() -> (Rig, ClientId, ClientId) {
+    let (mut rig, [source, other]) = Rig::standalone("import-mode yes").with_clients();
+    assert_eq!(rig.ask(source, "CLIENT IMPORT-SOURCE ON"), OK);
+    rig.ask(source, "SET k 1 PX 10");
+    rig.advance_ms(1000);
+    (rig, source, other)
+}
+
+#[test]
+fn import_source_needs_import_mode_and_appears_in_client_list() {
+    let (mut rig, [client]) = Rig::standalone("").with_clients();
+    for (command, reply) in [
+        (
+            "CLIENT IMPORT-SOURCE ON",
+            "-ERR Server is not in import mode\r\n",
+        ),
+        ("CLIENT IMPORT-SOURCE OFF", OK),
+        ("CONFIG SET import-mode yes", OK),
+        ("CLIENT IMPORT-SOURCE maybe", "-ERR syntax error\r\n"),
+        ("CLIENT IMPORT-SOURCE ON", OK),
+        ("CLIENT IMPORT-SOURCE ON", OK),
+    ] {
+        assert_eq!(rig.ask(client, command), reply, "{command}");
+    }
+    assert!(rig.ask(client, "CLIENT LIST FLAGS I").contains(" flags=I "));
+}
+
+#[test]
+fn expired_key_is_kept_and_visible_only_to_import_source() {
+    let (mut rig, source, other) = with_expired_key();
+    for (command, visible, hidden) in [
+        ("GET k", "$1\r\n1\r\n", NIL),
+        ("TTL k", ":0\r\n", ":-2\r\n"),
+        ("KEYS *", "*1\r\n$1\r\nk\r\n", "*0\r\n"),
+        (
+            "SCAN 0",
+            "*2\r\n$1\r\n0\r\n*1\r\n$1\r\nk\r\n",
+            "*2\r\n$1\r\n0\r\n*0\r\n",
+        ),
+        ("EVAL return(redis.call('GET','k')) 0", "$1\r\n1\r\n", NIL),
+        ("DBSIZE", ":1\r\n", ":1\r\n"),
+    ] {
+        assert_eq!(rig.ask(source, command), visible, "{command}");
+        assert_eq!(rig.ask(other, command), hidden, "{command}");
+    }
+    assert_eq!(rig.ask(source, "INCR k"), ":2\r\n");
+    assert_eq!(rig.ask(source, "PERSIST k"), ":1\r\n");
+    assert_eq!(rig.ask(other, "GET k"), "$1\r\n2\r\n");
+}
+
+#[test]
+fn expired_hash_field_is_kept_and_visible_only_to_import_source() {
+    let (mut rig, source, other) = with_expired_key();
+    rig.ask(source, "HSETEX h PX 10 FIELDS 1 f v");
+    rig.advance_ms(1000);
+    assert_eq!(rig.ask(other, "HGET h f"), NIL);
+    assert_eq!(rig.ask(source, "HGET h f"), "$1\r\nv\r\n");
+}
+
+#[test]
+fn expiry_time_in_the_past_keeps_key_until_import_mode_ends() {
+    let (mut rig, source, _) = with_expired_key();
+    rig.ask(source, "SET past 1");
+    assert_eq!(rig.ask(source, "EXPIREAT past -1"), ":1\r\n");
+    assert_eq!(rig.ask(source, "GET past"), "$1\r\n1\r\n");
+    rig.ask(source, "CONFIG SET import-mode no");
+    assert_eq!(rig.ask(source, "GET past"), NIL);
+    rig.advance_ms(1000);
+    assert_eq!(rig.ask(source, "DBSIZE"), ":0\r\n");
+}
+
+#[test]
+fn restart_in_import_mode_keeps_expired_keys() {
+    let (mut rig, source, _) = with_expired_key();
+    rig.ask(source, "SAVE");
+    rig.run_pending();
+    let (mut rig, [source]) = Rig::boot("import-mode yes", rig.disk).with_clients();
+    rig.ask(source, "CLIENT IMPORT-SOURCE ON");
+    assert_eq!(rig.ask(source, "GET k"), "$1\r\n1\r\n");
+}
+
+#[test]
+fn import_mode_refuses_writes_instead_of_evicting() {
+    let (mut rig, source, _) = with_expired_key();
+    rig.ask(
+        source,
+        "CONFIG SET maxmemory-policy allkeys-lru maxmemory 1",
+    );
+    assert!(rig.ask(source, "SET more 1").starts_with("-OOM"));
+    rig.advance_ms(1000);
+    assert_eq!(rig.stat(source, "evicted_keys"), 0);
+    assert_eq!(rig.ask(source, "PERSIST k"), ":1\r\n");
+    rig.ask(source, "CONFIG SET import-mode no");
+    rig.advance_ms(1000);
+    assert_eq!(rig.stat(source, "evicted_keys"), 1);
+}
+
+#[test]
+fn writes_that_use_expired_keys_leave_replica_identical() {
+    let mut net = Net::start(2, "import-mode yes\nenable-debug-command yes");
+    net.ask(1, "REPLICAOF 127.0.0.1 7000");
+    net.advance_ms(2000);
+    let source = net.rigs[0].client();
+    net.ask_as(0, source, "CLIENT IMPORT-SOURCE ON");
+    for key in ["a", "b", "c"] {
+        net.ask_as(0, source, &format!("SADD {key} old"));
+        net.ask_as(0, source, &format!("PEXPIRE {key} 10"));
+    }
+    net.advance_ms(1000);
+    assert_eq!(net.ask_as(0, source, "SUNIONSTORE from-a a"), ":1\r\n");
+    assert_eq!(net.ask(0, "SUNIONSTORE from-b b"), ":0\r\n");
+    assert_eq!(net.ask(0, "SADD c new"), ":1\r\n");
+    net.advance_ms(100);
+    assert_eq!(net.ask(1, "DBSIZE"), ":3\r\n");
+    assert_eq!(net.ask(1, "DEBUG DIGEST"), net.ask(0, "DEBUG DIGEST"));
+}
