@@ -226,6 +226,7 @@ pub(crate) const SUPERVISORS: Format<Supervised> = keywords! {
     "auto" = 1 => Supervised::Auto,
     "no" = 0 => Supervised::No,
 };
+pub(crate) const VERSION_CHECKS: Format<&str> = keywords!("strict" = 0, "relaxed" = 1);
 
 const SHUTDOWN_BITS: Format<&str> = keywords! {
     "default" = 0, "save" = 1, "nosave" = 2, "now" = 4, "force" = 8, "safe" = 32, "failover" = 16,

@@ -131,7 +131,6 @@ pub(crate) const UNSUPPORTED: &[(&str, Handling)] = &[
     ("min-string-size-avoid-copy-reply-threaded", Ignore),
     ("mptcp", Ignore),
     ("prefetch-batch-max-size", Ignore),
-    ("rdb-version-check", Ignore),
     ("rdma-bind", Ignore),
     ("rdma-completion-vector", Ignore),
     ("rdma-port", Reject(&["0"], "Shoal does not support RDMA")),

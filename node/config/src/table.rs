@@ -473,6 +473,9 @@ options! {
     /// Whether loading a snapshot skips and logs keys with unsupported values (module types, types
     /// of newer servers) instead of failing. A replica that skipped keys does not start elections.
     (RDB_SKIP_UNKNOWN: bool, "rdb-skip-unknown", "", BOOL, "no", MUTABLE) => rdb_skip_unknown,
+    /// Whether RDB files and `DUMP` payloads with an RDB version that Shoal does not know are
+    /// refused (`strict`), or loaded if they contain only known types (`relaxed`). As in Valkey.
+    (RDB_VERSION_CHECK: &str, "rdb-version-check", "", VERSION_CHECKS, "strict", MUTABLE),
     /// Whether RDB files are written with a CRC64 checksum, and whether loading verifies the
     /// checksum.
     (RDBCHECKSUM: bool, "rdbchecksum", "", BOOL, "yes", IMMUTABLE),

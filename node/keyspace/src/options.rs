@@ -1,6 +1,6 @@
 //! The keyspace options that can change at run time.
 
-use shoal_rdb::Family;
+use shoal_rdb::{Family, VersionCheck};
 use shoal_slots::Rules;
 
 use crate::eviction::EvictionPolicy;
@@ -64,6 +64,8 @@ pub struct Options {
     pub string_len_max: usize,
     /// `DEBUG SET-SKIP-CHECKSUM-VALIDATION`: whether `RESTORE` ignores the payload's checksum.
     pub skip_checksums: bool,
+    /// `rdb-version-check`: whether `RESTORE` accepts a payload with an unknown RDB version.
+    pub version_check: VersionCheck,
     /// Has no effect. Kept for compatibility.
     pub rules: Rules,
 }
@@ -95,6 +97,7 @@ impl Default for Options {
             lazy_server_del: false,
             string_len_max: 512 * 1024 * 1024,
             skip_checksums: false,
+            version_check: VersionCheck::Strict,
             rules: Rules::ALL,
         }
     }

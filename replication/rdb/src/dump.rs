@@ -15,7 +15,7 @@ use crate::check::Unique;
 use crate::crc64::Crc64;
 use crate::cursor::Stop;
 use crate::error::{DamagedValue, RdbErrorKind};
-use crate::header::{Family, Header};
+use crate::header::{Family, Header, VersionCheck};
 use crate::item::Limits;
 use crate::types::{VERSION_MAX, ValueType};
 use crate::value::Value;
@@ -133,7 +133,7 @@ pub fn append_footer(mut body: Vec<u8>, version: u16) -> Vec<u8> {
 #[must_use]
 pub fn family(payload: &[u8]) -> Option<Family> {
     let version = version_of(payload).filter(|version| *version > VERSION_MAX)?;
-    Header::of_payload(version).map(|header| header.family)
+    Header::of_payload(version, VersionCheck::Strict).map(|header| header.family)
 }
 
 fn version_of(payload: &[u8]) -> Option<u16> {
@@ -146,10 +146,22 @@ fn version_of(payload: &[u8]) -> Option<u16> {
 /// # Errors
 /// Returns [`DumpError::VersionOrChecksum`] if the footer is invalid.
 pub fn strip_footer(payload: &[u8]) -> Result<&[u8], DumpError> {
-    body_of(payload, true).map(|(_, body)| body)
+    strip_footer_with(payload, VersionCheck::Strict)
 }
 
-pub(crate) fn body_of(payload: &[u8], verify_checksum: bool) -> Result<(Header, &[u8]), DumpError> {
+/// Like [`strip_footer`], but `check` decides whether an unknown version is accepted.
+///
+/// # Errors
+/// Returns [`DumpError::VersionOrChecksum`] if the footer is invalid.
+pub fn strip_footer_with(payload: &[u8], check: VersionCheck) -> Result<&[u8], DumpError> {
+    body_of(payload, true, check).map(|(_, body)| body)
+}
+
+pub(crate) fn body_of(
+    payload: &[u8],
+    verify_checksum: bool,
+    check: VersionCheck,
+) -> Result<(Header, &[u8]), DumpError> {
     let split = payload
         .len()
         .checked_sub(FOOTER)
@@ -158,7 +170,7 @@ pub(crate) fn body_of(payload: &[u8], verify_checksum: bool) -> Result<(Header, 
     let (version, checksum) = footer
         .split_first_chunk::<2>()
         .ok_or(DumpError::VersionOrChecksum)?;
-    let header = Header::of_payload(u16::from_le_bytes(*version));
+    let header = Header::of_payload(u16::from_le_bytes(*version), check);
     let summed = payload
         .get(..payload.len() - checksum.len())
         .unwrap_or_default();
@@ -183,7 +195,7 @@ pub(crate) fn body_of(payload: &[u8], verify_checksum: bool) -> Result<(Header, 
 /// # Errors
 /// Returns [`DumpError`] if the payload is invalid or `version` cannot represent its value.
 pub fn for_version(payload: &[u8], version: u16) -> Result<Cow<'_, [u8]>, DumpError> {
-    let (header, _) = body_of(payload, true)?;
+    let (header, _) = body_of(payload, true, VersionCheck::Strict)?;
     let same_family = (header.family == Family::Valkey) == (version >= VERSION_VALKEY);
     if header.version <= version && (same_family || header.version <= VERSION_MAX) {
         return Ok(Cow::Borrowed(payload));

@@ -36,14 +36,28 @@ impl Family {
         }
     }
 
-    /// Returns whether this crate can read RDB `version` of this server family. A readable version
-    /// may still contain unsupported value types, which are rejected when they are encountered.
-    const fn is_supported(self, version: u16) -> bool {
-        match self {
-            Self::Redis => 1 <= version && version <= 17,
-            Self::Valkey => 80 <= version && version <= 81,
+    /// Returns whether `check` accepts RDB `version` of this server family. An accepted version may
+    /// still contain unsupported value types, which are rejected when they are encountered.
+    const fn is_supported(self, version: u16, check: VersionCheck) -> bool {
+        match (self, check) {
+            (Self::Redis, VersionCheck::Strict) => 1 <= version && version <= 17,
+            (Self::Valkey, VersionCheck::Strict) => 80 <= version && version <= 81,
+            (Self::Redis, VersionCheck::Relaxed) => 1 <= version && version < VERSION_VALKEY,
+            (Self::Valkey, VersionCheck::Relaxed) => VERSION_VALKEY <= version,
         }
     }
+}
+
+/// The handling of RDB versions that are newer than this crate (`rdb-version-check`).
+#[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
+#[non_exhaustive]
+pub enum VersionCheck {
+    /// An unknown version is an error.
+    #[default]
+    Strict,
+    /// An unknown version is read like the newest known version of its family. Unknown value types
+    /// and opcodes are still errors.
+    Relaxed,
 }
 
 /// The magic bytes of an RDB file that uses Valkey 9.2's whole-file compression.
@@ -63,9 +77,9 @@ impl Header {
     pub const LEN: usize = 9;
 
     /// Returns the header for the version in a DUMP footer, if that version is supported.
-    pub(crate) fn of_payload(version: u16) -> Option<Self> {
+    pub(crate) fn of_payload(version: u16, check: VersionCheck) -> Option<Self> {
         let families = Family::ALL.into_iter();
-        let mut known = families.filter(|family| family.is_supported(version));
+        let mut known = families.filter(|family| family.is_supported(version, check));
         known.next().map(|family| Self { family, version })
     }
 
@@ -78,6 +92,14 @@ impl Header {
     /// - [`RdbErrorKind::BadSignature`] if `start` cannot be the beginning of an RDB header.
     /// - [`RdbErrorKind::BadVersion`] if the RDB version is not supported.
     pub fn read(start: &[u8]) -> Result<Option<Self>, RdbError> {
+        Self::read_with(start, VersionCheck::Strict)
+    }
+
+    /// Like [`Self::read`], but `check` decides whether an unknown version is accepted.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`Self::read`].
+    pub fn read_with(start: &[u8], check: VersionCheck) -> Result<Option<Self>, RdbError> {
         let bad = |kind, offset| RdbError { kind, offset };
         if start.starts_with(COMPRESSED) {
             return Err(bad(RdbErrorKind::Compressed, 0));
@@ -98,7 +120,7 @@ impl Header {
         let version = digits
             .iter()
             .fold(0, |version, digit| version * 10 + u16::from(digit - b'0'));
-        if family.is_supported(version) {
+        if family.is_supported(version, check) {
             Ok(Some(Self { family, version }))
         } else {
             Err(bad(RdbErrorKind::BadVersion(version), offset))

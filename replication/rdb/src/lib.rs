@@ -42,7 +42,7 @@ mod zipmap;
 pub use compat::root::*;
 pub use crc64::Crc64;
 pub use error::{DamagedValue, ModuleName, RdbError, RdbErrorKind, StreamError, VersionTooOld};
-pub use header::{Family, Header};
+pub use header::{Family, Header, VersionCheck};
 pub use item::{Attributes, Checksum, Item, Limits};
 pub use reader::Reader;
 pub use stream::{PendingEntry, Stream, StreamConsumer, StreamGroup, StreamId, StreamNode};

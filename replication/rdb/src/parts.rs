@@ -7,7 +7,7 @@ use crate::blob::Blob;
 use crate::cursor::{Cursor, Stop};
 use crate::dump::{DumpError, body_of};
 use crate::error::{ModuleName, RdbErrorKind};
-use crate::header::Header;
+use crate::header::{Header, VersionCheck};
 use crate::input::Input;
 use crate::item::Limits;
 use crate::record::{Millis, Record};
@@ -62,7 +62,19 @@ impl Parts {
     /// # Errors
     /// Returns [`DumpError`] if the footer or the start of the value is invalid.
     pub fn new(payload: &[u8], limits: &Limits) -> Result<Self, DumpError> {
-        let (header, body) = body_of(payload, limits.verify_checksum)?;
+        Self::with_version_check(payload, limits, VersionCheck::Strict)
+    }
+
+    /// Like [`Self::new`], but `check` decides whether an unknown version is accepted.
+    ///
+    /// # Errors
+    /// Returns [`DumpError`] if the footer or the start of the value is invalid.
+    pub fn with_version_check(
+        payload: &[u8],
+        limits: &Limits,
+        check: VersionCheck,
+    ) -> Result<Self, DumpError> {
+        let (header, body) = body_of(payload, limits.verify_checksum, check)?;
         let mut input = Input::complete(body, limits.string_len_max);
         let next = Next::of(header, &mut input).map_err(DumpError::of)?;
         Ok(Self { input, next })

@@ -13,7 +13,7 @@ use super::stats::hot_keys;
 use super::stats::timing::Thresholds;
 use shoal_config::{Allowed, AppendFsync, BufferLimit, Config, options};
 use shoal_keyspace::{EvictionPolicy, KeyspaceConfig, Options};
-use shoal_rdb::Family;
+use shoal_rdb::{Family, VersionCheck};
 use shoal_replication::{Credentials, LagLimit, PrimaryConfig, ReplicaConfig};
 use shoal_resp::Limits;
 
@@ -200,6 +200,10 @@ pub(crate) fn tune_keyspace(config: &Config, options: &mut Options) {
     options.family = match config.read(options::ENCODING_VERSION) {
         "9.0" => Family::Valkey,
         _ => Family::Redis,
+    };
+    options.version_check = match config.read(options::RDB_VERSION_CHECK) {
+        "relaxed" => VersionCheck::Relaxed,
+        _ => VersionCheck::Strict,
     };
     options.lazy_expire = config.read(options::LAZYFREE_LAZY_EXPIRE);
     options.lazy_server_del = config.read(options::LAZYFREE_LAZY_SERVER_DEL);

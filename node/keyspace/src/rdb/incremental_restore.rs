@@ -6,7 +6,7 @@
 
 use bytes::Bytes;
 use shoal_rdb::dump::{DumpError, Parts};
-use shoal_rdb::{Limits, RdbErrorKind, Value as RdbValue};
+use shoal_rdb::{Limits, RdbErrorKind, Value as RdbValue, VersionCheck};
 
 use super::RdbCollection;
 use crate::encodings::context::EditContext;
@@ -43,9 +43,9 @@ enum PartialValue {
 }
 
 impl IncrementalRestore {
-    fn new(payload: &[u8], limits: &Limits) -> Result<Self, DumpError> {
+    fn new(payload: &[u8], limits: &Limits, check: VersionCheck) -> Result<Self, DumpError> {
         Ok(Self {
-            parts: Parts::new(payload, limits)?,
+            parts: Parts::with_version_check(payload, limits, check)?,
             value: None,
             failure: None,
             fingerprint: fingerprint_of(payload),
@@ -110,7 +110,7 @@ impl Keyspace {
     /// payload is invalid; `RESTORE` then reports the error.
     #[must_use]
     pub fn begin_restore(&self, payload: &[u8]) -> Option<IncrementalRestore> {
-        IncrementalRestore::new(payload, &self.payload_limits()).ok()
+        IncrementalRestore::new(payload, &self.payload_limits(), self.options.version_check).ok()
     }
 
     /// Deserializes about 1000 more elements. Returns `true` if more may remain.
@@ -140,7 +140,11 @@ impl Keyspace {
             .take_if(|it| it.fingerprint == fingerprint_of(payload))
         {
             Some(prepared_restore) => prepared_restore,
-            None => IncrementalRestore::new(payload, &self.payload_limits())?,
+            None => IncrementalRestore::new(
+                payload,
+                &self.payload_limits(),
+                self.options.version_check,
+            )?,
         };
         while restore.failure.is_none() && !restore.parts.is_empty() {
             restore.advance(self.edit_context());

@@ -16,7 +16,7 @@ use self::body::Partial;
 use crate::assembly::Assembly;
 use crate::cursor::{Cursor, Stop};
 use crate::error::{RdbError, RdbErrorKind};
-use crate::header::{Family, Header};
+use crate::header::{Family, Header, VersionCheck};
 use crate::input::Input;
 use crate::item::{Attributes, Checksum, Item, Limits};
 use crate::skip::Skipper;
@@ -63,6 +63,7 @@ pub struct Reader {
     notice: Option<Item>,
     refused_key: Option<Bytes>,
     skips_unsupported: bool,
+    version_check: VersionCheck,
     templates: Templates,
     state: State,
 }
@@ -104,6 +105,7 @@ impl Reader {
             notice: None,
             refused_key: None,
             skips_unsupported: false,
+            version_check: VersionCheck::Strict,
             templates: Templates::default(),
             state: State::Header,
         }
@@ -113,6 +115,11 @@ impl Reader {
     /// is reported as [`Item::LeftOut`]. Call this before feeding any input.
     pub fn skip_unsupported(&mut self) {
         self.skips_unsupported = true;
+    }
+
+    /// Sets whether a file with an unknown RDB version is read. Call this before feeding any input.
+    pub const fn set_version_check(&mut self, check: VersionCheck) {
+        self.version_check = check;
     }
 
     /// Copies the next chunk of input into the reader. Then call [`Self::next`] until it returns
@@ -247,7 +254,7 @@ impl Reader {
     }
 
     fn header(&mut self) -> Result<Step, Stop> {
-        let header = Header::read(self.input.as_slice())
+        let header = Header::read_with(self.input.as_slice(), self.version_check)
             .map_err(|error| Stop::bad(error.kind, error.offset as usize))?
             .ok_or(Stop::Incomplete)?;
         self.header = header;

@@ -33,6 +33,7 @@ mod pipeline;
 mod propagation;
 mod pubsub;
 mod pubsub_self_delivery;
+mod rdb_version_check;
 mod redirects;
 mod redis_cves;
 mod renames;

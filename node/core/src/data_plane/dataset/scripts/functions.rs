@@ -36,21 +36,23 @@ pub(crate) fn change(
     apply: fn(&mut Libraries, Args<'_>, &mut LoadHost<'_>) -> Changed,
 ) -> Flow {
     let replayed = call.client.is_replay();
+    let mut args: Vec<&[u8]> = call.args.iter().collect();
+    let check = plane.keyspace.options().version_check;
+    let portable;
+    if attributes(call.spec).contains(Attributes::RESTORES_FUNCTIONS)
+        && let Some(payload) = args.get_mut(2)
+        && let Ok(body) = shoal_rdb::dump::strip_footer_with(payload, check)
+    {
+        // Rewrite the payload's footer with an older RDB version, so that older replicas accept
+        // it. Libraries are encoded identically in all RDB versions.
+        portable = shoal_rdb::dump::append_footer(body.to_vec(), PROPAGATED_RDB_VERSION);
+        *payload = &portable;
+    }
     let mut host = LoadHost::new(&mut plane.outbox, replayed);
-    let changed = apply(&mut plane.scripts.functions.libraries, call.args, &mut host);
+    let libraries = &mut plane.scripts.functions.libraries;
+    let changed = apply(libraries, Args::from_slices(&args), &mut host);
     if changed.is_ok() && !replayed {
         plane.dirty += 1;
-        let mut args: Vec<&[u8]> = call.args.iter().collect();
-        let portable;
-        if attributes(call.spec).contains(Attributes::RESTORES_FUNCTIONS)
-            && let Some(payload) = args.get_mut(2)
-            && let Ok(body) = shoal_rdb::dump::strip_footer(payload)
-        {
-            // Rewrite the payload's footer with an older RDB version, so that older replicas accept
-            // it. Libraries are encoded identically in all RDB versions.
-            portable = shoal_rdb::dump::append_footer(body.to_vec(), PROPAGATED_RDB_VERSION);
-            *payload = &portable;
-        }
         Propagator::of(plane).command(0, &args);
         if !plane.stream.is_open() {
             note_offset(&mut plane.clients, call.client, &plane.primary, &plane.aof);

@@ -296,7 +296,8 @@ impl IncomingSnapshot {
         outbox: &mut Outbox,
     ) -> Result<Option<ResyncStep>, LoadError> {
         let start = self.chunks.iter().flatten().take(Header::LEN);
-        let header = Header::read(&start.copied().collect::<Vec<u8>>())?;
+        let start: Vec<u8> = start.copied().collect();
+        let header = Header::read_with(&start, self.plan.accepted.version_check)?;
         if header.is_none() && !self.complete {
             return Ok(Some(ResyncStep::Wait));
         }

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use shoal_config::Config;
 use shoal_keyspace::{Keyspace, Loaded};
-use shoal_rdb::{Checksum, Item, Limits, ModuleName, RdbError, RdbErrorKind, Reader};
+use shoal_rdb::{Checksum, Item, Limits, ModuleName, RdbError, RdbErrorKind, Reader, VersionCheck};
 use shoal_replication::History;
 use shoal_slots::{Now, ReplId, ReplOffset};
 
@@ -27,6 +27,7 @@ pub(crate) struct Accepted {
     pub(crate) limits: Limits,
     /// `rdb-skip-unknown`: skips unsupported values instead of failing the load.
     pub(crate) skip_unknown: bool,
+    pub(crate) version_check: VersionCheck,
 }
 
 impl Accepted {
@@ -38,11 +39,13 @@ impl Accepted {
         Self {
             limits,
             skip_unknown: config.rdb_skip_unknown(),
+            version_check: keyspace.options().version_check,
         }
     }
 
     pub(crate) fn reader(self) -> Reader {
         let mut reader = Reader::new(self.limits);
+        reader.set_version_check(self.version_check);
         if self.skip_unknown {
             reader.skip_unsupported();
         }
