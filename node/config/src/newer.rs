@@ -85,7 +85,6 @@ pub(crate) const UNSUPPORTED: &[(&str, Handling)] = &[
     ("cluster-config-save-behavior", Ignore),
     ("cluster-message-gossip-perc", Ignore),
     ("cluster-slot-migration-handoff-max-lag-bytes", Ignore),
-    ("cluster-slot-migration-log-max-len", Ignore),
     ("cluster-slot-migration-max-archived-tasks", Ignore),
     ("cluster-slot-migration-sync-buffer-drain-timeout", Ignore),
     ("cluster-slot-migration-write-pause-timeout", Ignore),

@@ -274,6 +274,9 @@ options! {
     /// Host names at which to find cluster members whose addresses have changed, such as
     /// `db1 db2:7000`.
     (CLUSTER_SEEDS: Vec<UnresolvedAddress>, "cluster-seeds", "", SEEDS, "", MULTI) => cluster_seeds,
+    /// Maximum number of entries in `CLUSTER GETSLOTMIGRATIONS`. The migrations that ended first
+    /// are dropped, and running ones are always listed. As in Valkey.
+    (CLUSTER_SLOT_MIGRATION_LOG_MAX_LEN: usize, "cluster-slot-migration-log-max-len", "", int(0, LONG_MAX), "1000", MUTABLE),
     /// Whether CPU time and network traffic are recorded per slot for `CLUSTER SLOT-STATS`, as in
     /// Valkey. Adds a small cost to each command.
     (CLUSTER_SLOT_STATS_ENABLED: bool, "cluster-slot-stats-enabled", "", BOOL, "no", MUTABLE),

@@ -1,11 +1,30 @@
 //! The entries of `CLUSTER GETSLOTMIGRATIONS`. The data plane produces those for exports, and the
 //! control plane those for imports.
 
+use shoal_config::{Config, options};
 use shoal_resp::ReplyWriter;
 use shoal_slots::{NodeId, SlotSet, UnixMillis};
 
-/// Maximum number of finished migrations to keep.
-pub(crate) const ENDED_MAX: usize = 1000;
+/// Returns the maximum number of finished migrations to keep.
+pub(crate) fn ended_max(config: &Config) -> usize {
+    config.read(options::CLUSTER_SLOT_MIGRATION_LOG_MAX_LEN)
+}
+
+/// Removes the migrations that ended first until `max` entries or only running ones remain.
+pub(crate) fn limit_entries(entries: &mut Vec<&SlotMigration>, max: usize) {
+    while entries.len() > max {
+        // Entries are listed newest first, so of equal times the last one is the oldest.
+        let ended = entries
+            .iter()
+            .enumerate()
+            .rev()
+            .filter(|(_, it)| it.has_ended());
+        let Some((oldest, _)) = ended.min_by_key(|(_, it)| it.updated.0) else {
+            return;
+        };
+        entries.remove(oldest);
+    }
+}
 
 /// The status of an atomic slot migration.
 #[derive(Clone, Debug)]
@@ -33,6 +52,10 @@ pub struct SlotMigration {
 }
 
 impl SlotMigration {
+    fn has_ended(&self) -> bool {
+        matches!(self.state, "success" | "failed" | "cancelled")
+    }
+
     /// Writes this migration as one entry of the `CLUSTER GETSLOTMIGRATIONS` reply, in the format
     /// of Valkey 9.
     pub(crate) fn write(&self, out: &mut ReplyWriter<'_>) {

@@ -17,7 +17,7 @@ use shoal_slots::{Instant, NodeId, Slot, SlotSet};
 use super::ControlPlane;
 use crate::data_plane::LogLevel;
 use crate::messages::ToData;
-use crate::slot_migration::{ENDED_MAX, SlotMigration};
+use crate::slot_migration::{SlotMigration, ended_max};
 
 /// A slot import fails if its source node sends no keepalive (`CLUSTER SLOTIMPORT ALIVE`) for this
 /// long. The source sends one every second.
@@ -64,6 +64,11 @@ impl Imports {
     pub(super) fn statuses(&self) -> impl Iterator<Item = &SlotMigration> {
         let running = self.running.values().map(|import| &import.status);
         running.chain(&self.ended)
+    }
+
+    /// Drops all but the newest `max` finished imports.
+    pub(super) fn limit_ended(&mut self, max: usize) {
+        self.ended.truncate(max);
     }
 
     /// Returns `true` if a running import covers `slot`.
@@ -249,7 +254,7 @@ impl ControlPlane {
             status.message = failure.unwrap_or_default().into();
             status.updated = self.now.unix();
             self.imports.ended.push_front(status);
-            self.imports.ended.truncate(ENDED_MAX);
+            self.imports.limit_ended(ended_max(&self.config));
             self.send_to_data(ToData::ImportEnded {
                 name: name.to_owned(),
                 failure: failure.map(str::to_owned),

@@ -34,6 +34,7 @@ use shoal_slots::{ClusterAuth, ClusterState, Instant, NodeId, Now, SlotSet};
 
 use crate::data_plane::LogLevel;
 use crate::messages::{PrimaryLinkStatus, ReplicationStatus, ToControl, ToData};
+use crate::slot_migration::ended_max;
 use barrier::Barrier;
 pub use event::{ControlEvent, ControlEventHandler, Generation, Save};
 use history::EventHistory;
@@ -384,6 +385,7 @@ impl ControlPlane {
             return;
         }
         self.apply_options();
+        self.imports.limit_ended(ended_max(&self.config));
         if name.starts_with("cluster-auth") {
             self.warn_about_short_secrets();
         }

@@ -58,6 +58,7 @@ use shoal_slots::{ClusterView, Instant, NodeId, Now, ReplId, ViewNode};
 
 use crate::link::{DataLinkId, LinkInput};
 use crate::messages::{ToControl, ToData};
+use crate::slot_migration::ended_max;
 
 #[doc(hidden)]
 #[expect(deprecated, reason = "kept for compatibility")]
@@ -343,6 +344,7 @@ impl DataPlane {
         plane.effects.wanted_events = plane.settings.notifications.classes();
         plane.timing.reconfigure(&plane.settings);
         plane.clients.reconfigure(&plane.settings);
+        plane.migrations.set_ended_max(ended_max(&plane.config));
         plane.slot_stats.set_enabled(plane.settings.slot_stats);
         let in_cluster = plane.settings.cluster_enabled;
         if from_disk {

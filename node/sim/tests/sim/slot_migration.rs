@@ -268,3 +268,29 @@ fn invalid_migration_requests_are_refused() {
             .contains("No such slot migration")
     );
 }
+
+#[test]
+fn migration_log_keeps_newest_exports_and_imports_up_to_max_len() {
+    let mut world = cluster_with(&[], "cluster-slot-migration-log-max-len 2\n");
+    let moves = [(16001, C, A), (16002, C, A), (16003, C, A), (100, A, C)];
+    for (slot, from, to) in moves {
+        let command = format!(
+            "CLUSTER MIGRATESLOTS SLOTSRANGE {slot} {slot} NODE {}",
+            id(to)
+        );
+        assert_eq!(world.run(from, &[&command]), OK);
+        world.advance_ms(500);
+    }
+    for host in [A, C] {
+        let listed = |world: &mut World| {
+            let rows = world.run(host, &["CLUSTER GETSLOTMIGRATIONS"]);
+            moves.map(|(slot, ..)| rows.contains(&format!("\n{slot}-{slot}\r")))
+        };
+        assert_eq!(listed(&mut world), [false, false, true, true]);
+        for max in [0, 10] {
+            let command = format!("CONFIG SET cluster-slot-migration-log-max-len {max}");
+            assert_eq!(world.run(host, &[&command]), OK);
+        }
+        assert_eq!(listed(&mut world), [false; 4]);
+    }
+}

@@ -23,6 +23,7 @@ use super::{ControlEvent, ControlPlane, Lookup};
 use crate::cluster_request::{self, ClusterCall, ClusterRequest};
 use crate::data_plane::LogLevel;
 use crate::messages::{Ticket, ToData};
+use crate::slot_migration::{ended_max, limit_entries};
 use topology::Topology;
 
 /// The error reply of a rejected command.
@@ -113,7 +114,8 @@ impl ControlPlane {
             ClusterRequest::KeepImport(name) => self.keep_import_alive(name)?,
             ClusterRequest::CommitImport(name) => self.commit_import(name)?,
             ClusterRequest::GetSlotMigrations(exports) => {
-                let statuses: Vec<_> = exports.iter().chain(self.imports.statuses()).collect();
+                let mut statuses = exports.iter().chain(self.imports.statuses()).collect();
+                limit_entries(&mut statuses, ended_max(&self.config));
                 out.array(statuses.len());
                 for status in statuses {
                     status.write(out);

@@ -43,7 +43,7 @@ use shoal_slots::{ClusterView, Instant, Now, Slot, SlotSet};
 use crate::data_plane::event::{DataEvent, LogLevel};
 use crate::data_plane::outbox::{Followup, Outbox};
 use crate::link::{DataLinkId, LinkInput};
-use crate::slot_migration::{ENDED_MAX, SlotMigration, ranges};
+use crate::slot_migration::{SlotMigration, ranges};
 
 pub(crate) use keys::{KeyMigrationSpec, Migrated};
 pub(crate) use request::{Credentials, Request, SlotRequest};
@@ -67,6 +67,7 @@ pub(crate) struct Migrations {
     slots: BTreeMap<DataLinkId, SlotExport>,
     /// Finished or failed slot exports, newest first.
     ended: VecDeque<SlotMigration>,
+    ended_max: usize,
     idle: IdleLinks,
     held: HeldKeys,
     next_link: u64,
@@ -82,6 +83,12 @@ impl Migrations {
     pub(crate) fn rows(&self) -> Vec<SlotMigration> {
         let running = self.slots.values().map(SlotExport::info);
         running.chain(&self.ended).cloned().collect()
+    }
+
+    /// Sets the number of finished slot exports to keep.
+    pub(crate) fn set_ended_max(&mut self, max: usize) {
+        self.ended_max = max;
+        self.ended.truncate(max);
     }
 
     /// Returns whether any of `slots` is being exported.
@@ -343,7 +350,7 @@ impl Migrations {
                 self.ended.push_front(info);
             }
         }
-        self.ended.truncate(ENDED_MAX);
+        self.ended.truncate(self.ended_max);
         let mut held = SlotSet::new();
         for export in self.slots.values().filter(|export| export.pauses_writes()) {
             held.union_with(&export.info().slots);
