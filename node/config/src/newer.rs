@@ -94,10 +94,6 @@ pub(crate) const UNSUPPORTED: &[(&str, Handling)] = &[
     ("events-per-io-thread", Ignore),
     ("extended-redis-compatibility", Ignore),
     (
-        "hash-seed",
-        Warn(&[""], "SCAN order still differs between nodes"),
-    ),
-    (
         "hide-user-data-from-log",
         Warn(
             &["no"],

@@ -322,6 +322,10 @@ options! {
     (HASH_MAX_LISTPACK_ENTRIES: u64, "hash-max-listpack-entries", "hash-max-ziplist-entries", int(0, LONG_MAX), "512", MUTABLE) => hash_max_listpack_entries,
     /// Maximum size of a field or value in a hash with the compact `listpack` encoding.
     (HASH_MAX_LISTPACK_VALUE: u64, "hash-max-listpack-value", "hash-max-ziplist-value", memory(0, LONG_MAX), "64", MUTABLE) => hash_max_listpack_value,
+    /// Text from which the hash function for keys is seeded. Shoal nodes with the same seed accept
+    /// each other's `SCAN` cursors, as after a failover. Keep it secret, because it allows
+    /// computing keys that collide. If empty, the seed is random. As in Valkey.
+    (HASH_SEED: Option<String>, "hash-seed", "", optional_text(Check::Any), "", IMMUTABLE),
     /// Maximum size of a HyperLogLog in the sparse representation. A larger one is converted to the
     /// dense representation.
     (HLL_SPARSE_MAX_BYTES: usize, "hll-sparse-max-bytes", "", memory(0, LONG_MAX), "3000", MUTABLE),

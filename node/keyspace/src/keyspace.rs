@@ -29,6 +29,9 @@ pub struct KeyspaceConfig {
     pub databases: u16,
     /// The options that can also be changed at run time.
     pub options: Options,
+    /// The seed of the hash function, which determines the iteration order. With `None`, the seed
+    /// that is passed to [`Keyspace::new`] is used.
+    pub hash_seed: Option<u64>,
 }
 
 impl KeyspaceConfig {
@@ -39,6 +42,7 @@ impl KeyspaceConfig {
             cluster: true,
             databases: 1,
             options: Options::default(),
+            hash_seed: None,
         }
     }
 
@@ -49,6 +53,7 @@ impl KeyspaceConfig {
             cluster: false,
             databases,
             options: Options::default(),
+            hash_seed: None,
         }
     }
 
@@ -167,7 +172,7 @@ impl Keyspace {
         Self {
             databases: Databases::new(config.databases.max(1), tables),
             cluster: config.cluster,
-            hasher: KeyHasher::new(seed),
+            hasher: KeyHasher::new(config.hash_seed.unwrap_or(seed)),
             rng: Pcg64Mcg::seed_from_u64(seed),
             options: config.options,
             stats: KeyspaceStats::default(),

@@ -74,6 +74,7 @@ impl Keyspace {
             cluster: self.cluster,
             databases: u16::try_from(self.databases.len()).unwrap_or(u16::MAX),
             options: self.options.clone(),
+            hash_seed: None,
         };
         let mut empty = Self::new(config, 0);
         empty.hasher = self.hasher.clone();

@@ -13,7 +13,7 @@ use super::stats::hot_keys;
 use super::stats::timing::Thresholds;
 use shoal_config::{Allowed, AppendFsync, BufferLimit, Config, options};
 use shoal_keyspace::{EvictionPolicy, KeyspaceConfig, Options};
-use shoal_rdb::{Family, VersionCheck};
+use shoal_rdb::{Crc64, Family, VersionCheck};
 use shoal_replication::{Credentials, LagLimit, PrimaryConfig, ReplicaConfig};
 use shoal_resp::Limits;
 
@@ -178,6 +178,8 @@ pub(crate) fn keyspace_config(config: &Config) -> KeyspaceConfig {
     let databases = u16::try_from(config.databases()).unwrap_or(u16::MAX);
     let mut settings = KeyspaceConfig::standalone(databases);
     settings.cluster = config.cluster_enabled();
+    // This mapping must never change, so that cursors stay valid during a rolling upgrade.
+    settings.hash_seed = config.read_bytes(options::HASH_SEED).map(Crc64::of);
     tune_keyspace(config, &mut settings.options);
     settings
 }

@@ -21,6 +21,7 @@ mod driver;
 mod dump_restore;
 mod extreme_arguments;
 mod failover;
+mod hash_seed;
 mod hot_keys;
 mod import_mode;
 mod inline;
