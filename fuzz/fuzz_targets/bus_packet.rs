@@ -1,4 +1,5 @@
-//! Fuzzes the cluster bus parser with each protocol variant: Redis 7.0, 7.2 and 8, and Valkey 8.
+//! Fuzzes the cluster bus parser with each protocol variant: Redis 7.0, 7.2 and 8, and Valkey 8
+//! and 9.
 //!
 //! A parsed message must round-trip, and the copying and zero-copy parsers must agree. Framing must
 //! not depend on the read size.
@@ -8,11 +9,12 @@ use bytes::{Bytes, BytesMut};
 use libfuzzer_sys::fuzz_target;
 use shoal_gossip::wire::{Body, Dialect, Framer, Message, PacketError};
 
-const DIALECTS: [Dialect; 4] = [
+const DIALECTS: [Dialect; 5] = [
     Dialect::Redis70,
     Dialect::Redis72,
     Dialect::Redis8,
     Dialect::Valkey8,
+    Dialect::Valkey9,
 ];
 
 /// Sets a message's count of malformed gossip entries to zero. The parser drops those entries, so

@@ -509,7 +509,8 @@ impl Cluster {
         }
     }
 
-    /// Returns [`Self::nodes_conf`] as text.
+    /// Returns [`Self::nodes_conf`] as text, together with each node's
+    /// [`ClientInfo`](crate::ClientInfo).
     #[must_use]
     pub fn nodes_conf_text(&self, dialect: Dialect) -> String {
         SavedLines::default().text(self, dialect, None).concat()

@@ -7,6 +7,7 @@ use core::time::Duration;
 use shoal_slots::{RouteOptions, Rules, UnresolvedAddress};
 
 use crate::auth::Auth;
+use crate::client_info::ClientInfo;
 use crate::timers::Timing;
 use crate::wire::{ClusterTag, Dialect};
 
@@ -25,6 +26,8 @@ pub struct Config {
     pub dialect: Dialect,
     /// The addresses and names that this node announces.
     pub announce: Announce,
+    /// The values that this node announces for the use of clients. Invalid values are omitted.
+    pub client_info: ClientInfo,
     /// `cluster-seeds`: hosts to resolve in order to find members whose address has changed.
     pub seeds: Vec<UnresolvedAddress>,
     /// `cluster-name`: unknown nodes with a different cluster name are refused.
@@ -122,6 +125,7 @@ impl Config {
                 bus_port,
                 ..Announce::default()
             },
+            client_info: ClientInfo::default(),
             seeds: Vec::new(),
             cluster: ClusterTag::default(),
             auth: Auth::default(),

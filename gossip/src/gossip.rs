@@ -18,6 +18,7 @@ use rand_pcg::Pcg64Mcg;
 use shoal_slots::{Epoch, Instant, NodeId, Now, ShardId, SlotSet, UnresolvedAddress};
 
 use crate::auth::AuthResult;
+use crate::client_info::{self, ClientInfo};
 use crate::cluster::Cluster;
 use crate::config::Config;
 use crate::dns_discovery;
@@ -28,7 +29,7 @@ use crate::failure_detector as detector;
 use crate::gossip_section;
 use crate::handshake::{self, Admission};
 use crate::last_seen;
-use crate::nodes_conf::{NodesConf, NodesConfText};
+use crate::nodes_conf::{self, NodesConf, NodesConfText};
 use crate::peer::Peer;
 use crate::persist;
 use crate::prefetch::Depth;
@@ -96,6 +97,21 @@ impl Gossip {
         gossip.cluster.cx.out.view();
         gossip.end();
         Ok(gossip)
+    }
+
+    /// Restores the [`ClientInfo`] of the other nodes, which [`NodesConf`] has no fields for. Call
+    /// this after [`Self::restore`] with the text of the same file. Invalid values are skipped.
+    pub fn restore_client_info(&mut self, text: &str) {
+        let Cluster { cx, nodes, .. } = &mut self.cluster;
+        let me = nodes.me().id;
+        // This node's own values come from the configuration.
+        for (id, info) in nodes_conf::parse_client_info(text).filter(|(id, _)| *id != me) {
+            if let Some(peer) = nodes.get_mut(&id) {
+                info.store_in(peer);
+                cx.out.view();
+            }
+        }
+        self.end();
     }
 
     fn with(cluster: Cluster) -> Self {
@@ -267,7 +283,11 @@ impl Gossip {
     /// address and names, recomputes the cluster state, and emits [`Event::ViewChanged`].
     pub fn options_changed(&mut self, now: Now) {
         self.begin(now);
+        let before = ClientInfo::of(self.cluster.myself());
         self.cluster.refresh_myself();
+        if !before.is_stored_in(self.cluster.myself()) {
+            self.sender.broadcast_pong(&mut self.cluster, false);
+        }
         self.cluster.cx.out.state();
         self.cluster.cx.out.view();
         self.end();
@@ -492,11 +512,16 @@ impl Gossip {
             own_address,
             ..
         } = &mut self.cluster;
+        let mut lacks_client_info = false;
         if let Some(peer) = sender.and_then(|sender| nodes.get_mut_transient(&sender)) {
             // Record which extensions the sender supports before replying, because that determines
             // which extensions the PONG carries.
             peer.supports_rosters = header.abilities.contains(Capabilities::ROSTER);
             peer.accepts_all_extensions = accepts_all_extensions(header, heartbeat);
+            let accepts =
+                peer.accepts_all_extensions && client_info::is_supported_by_sender(header);
+            lacks_client_info = accepts && !peer.accepts_client_info;
+            peer.accepts_client_info = accepts;
             gossip_section::note_address_request(nodes, &header.sender, &heartbeat.gossip);
         }
         if kind != kind::PONG {
@@ -511,6 +536,10 @@ impl Gossip {
             let all_extensions = is_reset && accepts_all_extensions(header, heartbeat);
             self.sender
                 .heartbeat_with(&mut self.cluster, kind::PONG, link, all_extensions);
+        } else if lacks_client_info && !ClientInfo::of(nodes.me()).is_empty() {
+            // The PING that this PONG answers omitted the client info, because the peer's support
+            // was still unknown. Valkey clears omitted values, so send them without delay.
+            self.sender.heartbeat(&mut self.cluster, kind::PONG, link);
         }
         let is_confirmed = handshake::check_identity(&mut self.cluster, kind, link, sender, header);
         let Some(peer) = self.cluster.nodes.get_mut_transient(&header.sender) else {

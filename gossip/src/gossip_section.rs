@@ -10,6 +10,7 @@ use shoal_prefetch::prefetch_all;
 use shoal_slots::NodeId;
 
 use crate::blacklist::Blacklist;
+use crate::client_info::ClientInfo;
 use crate::cluster::Cluster;
 use crate::context::Context;
 use crate::handshake::role_of;
@@ -283,6 +284,7 @@ pub(crate) fn apply_extensions(cluster: &mut Cluster, header: &Header, extension
         ..
     } = cluster;
     apply_names(nodes, cx, sender, extensions);
+    apply_client_info(nodes, cx, header, extensions);
     for extension in extensions {
         if let Extension::Roster(roster) = extension {
             rosters.receive(nodes, slots, cx, header, roster);
@@ -356,6 +358,28 @@ fn apply_names(nodes: &mut NodeTable, cx: &mut Context, sender: &NodeId, extensi
     if me.primary == Some(*sender) && me.shard != shard {
         nodes.me_mut().shard = shard;
         cx.out.save();
+    }
+}
+
+/// Stores the sender's [`ClientInfo`], and clears the values that the heartbeat omits. Ignores a
+/// heartbeat without a shard ID, because its sender did not send its full set of extensions.
+fn apply_client_info(
+    nodes: &mut NodeTable,
+    cx: &mut Context,
+    header: &Header,
+    extensions: &[Extension],
+) {
+    let is_shard_id = |extension| matches!(extension, &Extension::ShardId(_));
+    if !extensions.iter().any(is_shard_id) {
+        return;
+    }
+    let info = ClientInfo::from_heartbeat(header, extensions);
+    let peer = nodes.get_mut_transient(&header.sender);
+    if let Some(peer) = peer.filter(|peer| !info.is_stored_in(peer)) {
+        info.store_in(peer);
+        nodes.mark_dirty(&header.sender);
+        cx.out.save();
+        cx.out.view();
     }
 }
 

@@ -7,6 +7,7 @@ mod address_requests;
 mod admin;
 mod auth;
 mod blacklist;
+mod client_info;
 mod cluster;
 mod compat;
 mod config;
@@ -51,6 +52,7 @@ mod timers;
 pub mod wire;
 
 pub use auth::Auth;
+pub use client_info::ClientInfo;
 pub use cluster::{Cluster, SlotCounts};
 #[doc(hidden)]
 #[allow(deprecated, reason = "old names stay reachable")]

@@ -60,6 +60,7 @@ impl OwnAddress {
             (announce.port, announce.tls_port)
         };
         let nofailover = cx.config.replica_no_failover;
+        let client_info = cx.config.client_info.validated();
         let me = nodes.me();
         let ip = announce.ip.as_deref().unwrap_or(&me.address.ip);
         let address = &me.address;
@@ -68,6 +69,7 @@ impl OwnAddress {
             && address.bus_port == announce.bus_port
             && is_same_name(&me.hostname, &announce.hostname)
             && is_same_name(&me.human_name, &announce.human_name)
+            && client_info.is_stored_in(me)
             && me.nofailover == nofailover;
         if is_same {
             return;
@@ -82,6 +84,7 @@ impl OwnAddress {
         me.address = address;
         me.hostname.clone_from(&announce.hostname);
         me.human_name.clone_from(&announce.human_name);
+        client_info.store_in(me);
         me.nofailover = nofailover;
         cx.out.save();
         cx.out.view();

@@ -63,6 +63,8 @@ pub struct Peer {
     pub client_ipv4: String,
     /// The IPv6 address that clients should use instead of `address` (Valkey 8); empty if none.
     pub client_ipv6: String,
+    /// The announced availability zone (Valkey 9); empty if none.
+    pub availability_zone: String,
     /// The shard ID; a locally generated placeholder until the real one is received.
     pub shard: ShardId,
     /// Whether `shard` is the real shard ID instead of a placeholder. The real ID comes from the
@@ -101,6 +103,8 @@ pub struct Peer {
     pub light_supported: bool,
     /// Whether the node supports extensions other than the hostname.
     pub(crate) accepts_all_extensions: bool,
+    /// Whether the node supports the extensions that carry a [`ClientInfo`](crate::ClientInfo).
+    pub(crate) accepts_client_info: bool,
     /// Whether the node supports the [`Roster`](crate::wire::Roster) extension, which carries the
     /// last-seen times of all nodes.
     pub(crate) supports_rosters: bool,
@@ -148,6 +152,7 @@ impl Peer {
             human_name: String::new(),
             client_ipv4: String::new(),
             client_ipv6: String::new(),
+            availability_zone: String::new(),
             shard,
             shard_announced: false,
             role: Role::Primary,
@@ -165,6 +170,7 @@ impl Peer {
             extensions_supported: false,
             light_supported: false,
             accepts_all_extensions: false,
+            accepts_client_info: false,
             supports_rosters: false,
             created: now,
             epoch_raised_at: None,

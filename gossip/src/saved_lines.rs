@@ -11,6 +11,7 @@ use alloc::vec::Vec;
 use shoal_prefetch::{prefetch, prefetch_all};
 use shoal_slots::Epoch;
 
+use crate::client_info::ClientInfo;
 use crate::cluster::Cluster;
 use crate::nodes::NodeTable;
 use crate::nodes_conf::{LineForm, NodeLine, NodesConfText, Vars, Writer};
@@ -150,7 +151,9 @@ impl<'a> Lines<'a> {
     fn of(&mut self, peer: &Peer) -> &str {
         persist::describe(self.cluster, peer, &mut self.line);
         let runs = self.cluster.slots.runs_of(&peer.id);
-        self.writer.only_line(&self.line, runs.iter().copied())
+        let client = ClientInfo::of(peer);
+        self.writer
+            .only_line(&self.line, &client, runs.iter().copied())
     }
 }
 

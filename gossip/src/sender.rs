@@ -12,6 +12,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use shoal_slots::{ClusterAuth, Epoch, Instant, NodeId};
 
+use crate::client_info::ClientInfo;
 use crate::cluster::Cluster;
 use crate::event::LinkId;
 use crate::gossip_section;
@@ -85,6 +86,7 @@ impl Sender {
         let accepts_all_extensions =
             all_extensions || peer.is_some_and(|peer| peer.accepts_all_extensions);
         let supports_rosters = peer.is_some_and(|peer| peer.supports_rosters);
+        let accepts_client_info = peer.is_some_and(|peer| peer.accepts_client_info);
         // Keep sending MEET instead of PING until the peer opens its own connection to this node.
         // Until then the peer may not have added this node, for example because it restarted during
         // the handshake.
@@ -95,7 +97,7 @@ impl Sender {
             cluster.cx.config.dialect.always_flags_extensions(),
         );
         let header = header(cluster, mflags);
-        let mut extensions = own_extensions(cluster, accepts_all_extensions);
+        let mut extensions = own_extensions(cluster, accepts_all_extensions, accepts_client_info);
         if cluster.cx.config.rosters && supports_rosters {
             let (nodes, slots) = (&mut cluster.nodes, &cluster.slots);
             let rosters = &mut cluster.rosters;
@@ -301,7 +303,7 @@ fn header(cluster: &Cluster, mut mflags: MessageFlags) -> Header {
 ///
 /// If `all` is `false`, only the hostname is included, because some receivers understand no other
 /// extension.
-fn own_extensions(cluster: &Cluster, all: bool) -> Vec<Extension> {
+fn own_extensions(cluster: &Cluster, all: bool, with_client_info: bool) -> Vec<Extension> {
     let config = &cluster.cx.config;
     let is_set = |name: &Name| !name.as_str().is_empty();
     let mut list = Vec::new();
@@ -312,6 +314,9 @@ fn own_extensions(cluster: &Cluster, all: bool) -> Vec<Extension> {
     }
     let human_name = Name::human(&config.announce.human_name).filter(is_set);
     list.extend(human_name.map(Extension::HumanNodename));
+    if with_client_info {
+        ClientInfo::of(cluster.myself()).add_extensions(&mut list);
+    }
     let forgotten = cluster.blacklist.remaining(cluster.cx.now.instant);
     let forgotten = forgotten.take(config.limits.forgotten_notes_max);
     list.extend(forgotten.map(|(node, ttl_secs)| Extension::ForgottenNode { node, ttl_secs }));

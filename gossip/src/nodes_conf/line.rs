@@ -126,7 +126,7 @@ fn parse_aux(field: Token<'_>, aux: &mut AuxFields) -> Result<(), NodesConfError
         "nodename" => aux.nodename = human()?,
         "shard-id" => aux.shard_id = filled.map(shard).transpose()?,
         "" => return Err(field.error(Kind::UnknownAux)),
-        // Ignore fields of newer servers, such as `availability-zone` in Valkey 9.
+        // Ignore fields of newer servers. `client_fields.rs` parses those of Valkey 9.
         _ => {}
     }
     Ok(())

@@ -6,6 +6,7 @@
 //! truncated file, a slot assigned twice or a second `myself` is rejected with its line and column,
 //! because a wrong guess could cause a double vote or serve another node's slots.
 
+mod client_fields;
 mod error;
 mod line;
 mod parse;
@@ -22,11 +23,12 @@ use crate::wire::{IpText, Name, NodeFlags};
 #[doc(hidden)]
 #[allow(deprecated, reason = "old names stay reachable")]
 pub use crate::compat::SlotMark;
+pub(crate) use client_fields::parse_client_info;
 pub use error::{NodesConfError, NodesConfErrorKind};
 pub use parse::parse_nodes;
 pub use text::NodesConfText;
 pub use write::{LineForm, NodeLineText};
-pub(crate) use write::{Vars, Writer};
+pub(crate) use write::{Vars, Writer, is_portable_aux_value};
 
 /// The content of a nodes.conf.
 ///

@@ -7,6 +7,7 @@ use core::fmt::{self, Display};
 use shoal_slots::Epoch;
 
 use super::{AuxFields, NodeLine, NodesConf, OpenSlot};
+use crate::client_info::ClientInfo;
 use crate::wire::{Dialect, Name};
 
 /// The output format of a node line.
@@ -36,7 +37,7 @@ impl NodesConf {
         };
         let mut file = Writer::new(LineForm::File(dialect), self.nodes.len());
         for node in &self.nodes {
-            file.line(node, runs_of(node));
+            file.line(node, None, runs_of(node));
         }
         file.into_text() + &vars.to_string()
     }
@@ -80,7 +81,7 @@ impl NodeLine {
 impl Display for NodeLineText<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut writer = Writer::new(self.form, 1);
-        writer.line(self.node, runs_of(self.node));
+        writer.line(self.node, None, runs_of(self.node));
         f.write_str(writer.into_text().trim_end_matches('\n'))
     }
 }
@@ -104,13 +105,18 @@ impl Writer {
     }
 
     /// Appends the line of a node. Its slots are taken from `runs`, which yields inclusive slot
-    /// ranges, instead of from `node.slots`.
-    pub(crate) fn line(&mut self, node: &NodeLine, runs: impl Iterator<Item = (u16, u16)>) {
+    /// ranges, instead of from `node.slots`. `client` supplies the fields that [`NodeLine`] lacks.
+    pub(crate) fn line(
+        &mut self,
+        node: &NodeLine,
+        client: Option<&ClientInfo>,
+        runs: impl Iterator<Item = (u16, u16)>,
+    ) {
         self.token("", node.id.as_bytes());
         self.token(" ", node.ip.as_str());
         self.number(":", node.port);
         self.number("@", node.cport);
-        self.names(node);
+        self.names(node, client);
         let mut flags = node.flags.names();
         self.token(" ", flags.next().unwrap_or("noflags"));
         flags.for_each(|flag| self.token(",", flag));
@@ -146,10 +152,11 @@ impl Writer {
     pub(crate) fn only_line(
         &mut self,
         node: &NodeLine,
+        client: &ClientInfo,
         runs: impl Iterator<Item = (u16, u16)>,
     ) -> &str {
         self.text.clear();
-        self.line(node, runs);
+        self.line(node, Some(client), runs);
         // Only UTF-8 was written, so the conversion cannot fail.
         core::str::from_utf8(&self.text).unwrap_or_default()
     }
@@ -162,16 +169,27 @@ impl Writer {
 
     /// Writes `,hostname` and the auxiliary fields. If the hostname is empty, its comma is written
     /// only when auxiliary fields follow.
-    fn names(&mut self, node: &NodeLine) {
+    fn names(&mut self, node: &NodeLine, client: Option<&ClientInfo>) {
         let start = self.text.len();
         self.token(",", node.hostname.as_ref().map_or("", Name::as_str));
         if let LineForm::File(dialect) = self.form
             && dialect.writes_aux_fields()
         {
+            if let Some(client) = client {
+                self.client_fields(client);
+            }
             self.fields(&node.aux, dialect);
         }
         if self.text.len() == start + 1 {
             self.text.pop();
+        }
+    }
+
+    /// Writes the fields of `client` that are set, in the same order as Valkey.
+    fn client_fields(&mut self, client: &ClientInfo) {
+        // Omit a zone that would not parse. The node sends it again in its next heartbeat.
+        if !client.availability_zone.is_empty() && client.has_valid_zone() {
+            self.token(",availability-zone=", &client.availability_zone);
         }
     }
 
@@ -180,7 +198,7 @@ impl Writer {
             (",client-ipv6=", &aux.client_ipv6),
             (",client-ipv4=", &aux.client_ipv4),
         ] {
-            if let Some(name) = name.as_ref().filter(|_| dialect == Dialect::Valkey8) {
+            if let Some(name) = name.as_ref().filter(|_| dialect >= Dialect::Valkey8) {
                 self.token(field, name.as_str());
             }
         }
@@ -210,6 +228,11 @@ impl Writer {
     fn number(&mut self, before: &str, number: impl itoa::Integer) {
         self.token(before, itoa::Buffer::new().format(number));
     }
+}
+
+/// Returns whether Valkey can also parse `value` in an auxiliary field, which rules out `=`.
+pub(crate) fn is_portable_aux_value(value: &str) -> bool {
+    is_valid_aux_value(value) && !value.contains('=')
 }
 
 /// Returns whether `value` is valid in an auxiliary field: no separators or reserved characters.

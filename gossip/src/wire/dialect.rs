@@ -24,6 +24,8 @@ pub enum Dialect {
     /// Valkey 8: the protocol of Redis 7.2 with two additions. Pub/Sub messages may use a short
     /// ("light") header. Extension types 4 and 5 carry the IP addresses that clients use.
     Valkey8,
+    /// Valkey 9: like Valkey 8, plus the availability zone in extension type 8.
+    Valkey9,
 }
 
 impl Dialect {
@@ -31,7 +33,7 @@ impl Dialect {
     /// one.
     #[must_use]
     pub const fn light_messages(self) -> bool {
-        matches!(self, Self::Valkey8)
+        matches!(self, Self::Valkey8 | Self::Valkey9)
     }
 
     /// Returns whether every heartbeat sets EXT_DATA, even without extensions. Redis 7.0 sets the
@@ -58,8 +60,9 @@ impl Dialect {
             (2, _) => Some(ExtensionKind::ForgottenNode),
             (3, _) => Some(ExtensionKind::ShardId),
             (4, Self::Redis8) => Some(ExtensionKind::InternalSecret),
-            (4, Self::Valkey8) => Some(ExtensionKind::ClientIpv4),
-            (5, Self::Valkey8) => Some(ExtensionKind::ClientIpv6),
+            (4, Self::Valkey8 | Self::Valkey9) => Some(ExtensionKind::ClientIpv4),
+            (5, Self::Valkey8 | Self::Valkey9) => Some(ExtensionKind::ClientIpv6),
+            (8, Self::Valkey9) => Some(ExtensionKind::AvailabilityZone),
             _ => None,
         }
     }

@@ -57,6 +57,8 @@ pub enum ExtensionKind {
     ClientIpv6,
     /// The last-seen time of each node (Shoal only).
     Roster,
+    /// The availability zone of the sender.
+    AvailabilityZone,
 }
 
 /// An extension of a PING, PONG or MEET.
@@ -95,6 +97,8 @@ pub enum Extension {
         /// The data, which is padded to a multiple of 8 bytes when written.
         data: Bytes,
     },
+    /// The availability zone of the sender.
+    AvailabilityZone(Name),
 }
 
 /// Parses `count` extensions starting at offset `at`. Also returns the offset after the last one.
@@ -156,11 +160,21 @@ impl Extension {
             ExtensionKind::ClientIpv4 => Self::ClientIpv4(host()?),
             ExtensionKind::ClientIpv6 => Self::ClientIpv6(host()?),
             ExtensionKind::HumanNodename => Self::HumanNodename(human()?),
+            ExtensionKind::AvailabilityZone => Self::AvailabilityZone(human()?),
             ExtensionKind::ForgottenNode => forgotten(data)?,
             ExtensionKind::ShardId => Self::ShardId(ShardId::parse(data).ok()?),
             ExtensionKind::Roster => Self::Roster(Roster::parse(shared())?),
             ExtensionKind::InternalSecret => Self::InternalSecret(data.try_into().ok()?),
         })
+    }
+
+    /// Parses an [`Extension::Unknown`] again in another dialect. Returns `None` for every other
+    /// extension, and if the type is unknown or the data is invalid in that dialect too.
+    pub(crate) fn parse_unknown_as(&self, dialect: Dialect) -> Option<Self> {
+        let Self::Unknown { kind, data } = self else {
+            return None;
+        };
+        Self::read(dialect.extension(*kind)?, data, || data.clone())
     }
 
     /// Returns the type number used on the wire.
@@ -173,6 +187,7 @@ impl Extension {
             Self::ShardId(_) => 3,
             Self::InternalSecret(_) | Self::ClientIpv4(_) => 4,
             Self::ClientIpv6(_) => 5,
+            Self::AvailabilityZone(_) => 8,
             Self::Roster(_) => ROSTER,
             Self::Unknown { kind, .. } => *kind,
         }
@@ -184,6 +199,7 @@ impl Extension {
             + match self {
                 Self::Hostname(name)
                 | Self::HumanNodename(name)
+                | Self::AvailabilityZone(name)
                 | Self::ClientIpv4(name)
                 | Self::ClientIpv6(name) => (name.as_str().len() + 1).next_multiple_of(8),
                 Self::ForgottenNode { .. } => 48,
@@ -202,6 +218,7 @@ impl Extension {
         match self {
             Self::Hostname(name)
             | Self::HumanNodename(name)
+            | Self::AvailabilityZone(name)
             | Self::ClientIpv4(name)
             | Self::ClientIpv6(name) => out.extend_from_slice(name.as_str().as_bytes()),
             Self::ForgottenNode { node, ttl_secs } => {

@@ -62,10 +62,6 @@ pub(crate) const UNSUPPORTED: &[(&str, Handling)] = &[
     ("array-sparse-kmax", Ignore),
     ("array-sparse-kmin", Ignore),
     (
-        "availability-zone",
-        Warn(&[""], "Shoal does not report availability zones to clients"),
-    ),
-    (
         "cluster-announce-client-ipv4",
         Reject(&[""], NO_CLIENT_ADDRESS),
     ),

@@ -146,6 +146,9 @@ options! {
     /// Growth of the AOF since its last rewrite, in percent, that triggers a new rewrite. `0`
     /// disables automatic rewrites.
     (AUTO_AOF_REWRITE_PERCENTAGE: u64, "auto-aof-rewrite-percentage", "", int(0, INT_MAX), "100", MUTABLE),
+    /// Name of the zone in which this node runs. Clients can use the zone to choose a nearby
+    /// replica.
+    (AVAILABILITY_ZONE: Option<String>, "availability-zone", "", TEXT_OR_NONE, "", MUTABLE),
     /// CPUs for the thread that writes snapshots and AOF base files.
     (BGSAVE_CPULIST: Option<String>, "bgsave_cpulist", "", optional_text(Check::Any), "", IMMUTABLE),
     /// Addresses to listen on. `*` means all IPv4 addresses and `::*` all IPv6 addresses. An

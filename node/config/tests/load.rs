@@ -462,11 +462,11 @@ fn safe_shutdown_flag_loads_and_survives_rewrite() {
 /// An ignored option can also cause a warning.
 #[test]
 fn unsupported_option_is_ignored_if_harmless_and_rejected_otherwise() {
-    for quiet in ["mptcp yes", "availability-zone \"\"", "rdma-port 0"] {
+    for quiet in ["mptcp yes", "log-format legacy", "rdma-port 0"] {
         assert_eq!(load(quiet).unwrap().1, [""; 0], "{quiet}");
     }
-    let (_, warnings) = load("availability-zone eu-1").unwrap();
-    let expected = "'availability-zone eu-1' is not supported: Shoal does not report availability zones to clients. The option is ignored";
+    let (_, warnings) = load("log-format json").unwrap();
+    let expected = "'log-format json' is not supported: the server log always uses the format of Redis 7.2. The option is ignored";
     assert_eq!(warnings, [expected]);
     for (line, why) in [
         ("rdma-port 6380", "does not support RDMA"),

@@ -16,6 +16,7 @@ mod bad_input;
 mod check_aof;
 mod cluster;
 mod cluster_cli;
+mod cluster_client_info;
 mod cluster_clients;
 mod cluster_databases;
 mod cluster_failover;

@@ -95,7 +95,12 @@ impl ControlPlane {
         let text = nodes_conf.filter(|text| !text.is_empty());
         let gossip = match text {
             None => Gossip::new(gossip_config, seed, now),
-            Some(text) => Gossip::restore(gossip_config, NodesConf::parse(text)?, seed, now)?,
+            Some(text) => {
+                let mut gossip =
+                    Gossip::restore(gossip_config, NodesConf::parse(text)?, seed, now)?;
+                gossip.restore_client_info(text);
+                gossip
+            }
         };
         let options = options::coordinator(&config);
         let mut plane = Self {
@@ -121,6 +126,7 @@ impl ControlPlane {
             Some(_) => plane.notice(format!("Node configuration loaded, I'm {id}")),
         }
         plane.warn_about_short_secrets();
+        plane.warn_about_invalid_zone();
         if plane.gossip().migrating().next().is_some() {
             // The slots' migrating state may not be durable, because the previous process may have
             // written nodes.conf without an fsync. This message makes the data plane request an
@@ -389,6 +395,9 @@ impl ControlPlane {
         if name.starts_with("cluster-auth") {
             self.warn_about_short_secrets();
         }
+        if name == "availability-zone" {
+            self.warn_about_invalid_zone();
+        }
     }
 
     /// Passes the current configuration to the coordinator.
@@ -407,6 +416,14 @@ impl ControlPlane {
         if enabled && secrets.iter().any(|secret| secret.len() < SECRET_LEN_MIN) {
             let text = "WARNING: a cluster-auth secret is shorter than 16 bytes, so it could be brute-forced from one \
                         captured packet. Generate a strong secret with `openssl rand -hex 32`.";
+            self.log(LogLevel::Warning, text.into());
+        }
+    }
+
+    fn warn_about_invalid_zone(&mut self) {
+        if !self.gossip().config().client_info.has_valid_zone() {
+            let text = "The availability-zone is not announced to the cluster, because nodes.conf cannot store it. \
+                        Use at most 1024 letters, digits and the characters -_.:/";
             self.log(LogLevel::Warning, text.into());
         }
     }

@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use shoal_config::Config;
+use shoal_config::{Config, options};
 use shoal_coordinator::Options;
 use shoal_gossip::Announce;
 use shoal_gossip::wire::{ClusterTag, Dialect};
@@ -42,6 +42,8 @@ pub(super) fn membership(config: &Config) -> shoal_gossip::Config {
         hostname: config.cluster_announce_hostname().unwrap_or_default(),
         human_name: config.cluster_announce_human_nodename().unwrap_or_default(),
     };
+    let client = &mut gossip.client_info;
+    client.availability_zone = config.read(options::AVAILABILITY_ZONE).unwrap_or_default();
     gossip.require_full_coverage = config.cluster_require_full_coverage();
     gossip.allow_replica_migration = config.cluster_allow_replica_migration();
     gossip.replica_no_failover = config.cluster_replica_no_failover();

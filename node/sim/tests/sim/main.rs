@@ -11,6 +11,7 @@ mod seeds;
 mod support;
 
 mod built_in;
+mod client_info;
 mod cluster_databases;
 mod confirmed;
 mod control_plane;

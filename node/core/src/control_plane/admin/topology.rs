@@ -183,7 +183,7 @@ fn client_port(node: &Peer, options: AddressOptions<'_>) -> u16 {
     }
 }
 
-/// Writes a node's endpoint, port, ID, and a map of its other endpoints.
+/// Writes a node's endpoint, port, ID, and a map of its other endpoints and its zone.
 fn write_slots_node(out: &mut ReplyWriter<'_>, node: &Peer, options: AddressOptions<'_>) {
     let (ip, hostname) = (node.address.ip.as_bytes(), node.hostname.as_bytes());
     out.array(4);
@@ -198,7 +198,8 @@ fn write_slots_node(out: &mut ReplyWriter<'_>, node: &Peer, options: AddressOpti
     out.bulk(node.id.as_bytes());
     let with_ip = options.endpoint != EndpointType::Ip;
     let with_hostname = options.endpoint != EndpointType::Hostname && !hostname.is_empty();
-    out.map(usize::from(with_ip) + usize::from(with_hostname));
+    let with_zone = !node.availability_zone.is_empty();
+    out.map(usize::from(with_ip) + usize::from(with_hostname) + usize::from(with_zone));
     if with_ip {
         out.bulk(b"ip");
         out.bulk(ip);
@@ -206,6 +207,10 @@ fn write_slots_node(out: &mut ReplyWriter<'_>, node: &Peer, options: AddressOpti
     if with_hostname {
         out.bulk(b"hostname");
         out.bulk(hostname);
+    }
+    if with_zone {
+        out.bulk(b"availability-zone");
+        out.bulk(node.availability_zone.as_bytes());
     }
 }
 
@@ -216,7 +221,8 @@ fn write_shards_node(out: &mut ReplyWriter<'_>, node: &Peer, options: AddressOpt
     ];
     let ports = ports.iter().filter(|(_, port)| *port != 0);
     let hostname = Some(node.hostname.as_str()).filter(|hostname| !hostname.is_empty());
-    out.map(6 + ports.clone().count() + usize::from(hostname.is_some()));
+    let with_zone = !node.availability_zone.is_empty();
+    out.map(6 + ports.clone().count() + usize::from(hostname.is_some()) + usize::from(with_zone));
     let text = |out: &mut ReplyWriter<'_>, name: &str, value: &[u8]| {
         out.bulk(name.as_bytes());
         out.bulk(value);
@@ -249,6 +255,9 @@ fn write_shards_node(out: &mut ReplyWriter<'_>, node: &Peer, options: AddressOpt
     out.bulk(b"replication-offset");
     out.integer(i64::try_from(node.repl_offset.0).unwrap_or(i64::MAX));
     text(out, "health", health(node).as_bytes());
+    if with_zone {
+        text(out, "availability-zone", node.availability_zone.as_bytes());
+    }
 }
 
 fn health(node: &Peer) -> &'static str {

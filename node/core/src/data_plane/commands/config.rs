@@ -222,5 +222,6 @@ fn resolve_dir(config: &mut Config, changes: &[Update]) {
 
 /// Returns whether the control plane uses this option.
 fn concerns_control(id: Id, name: &str) -> bool {
-    name.starts_with("cluster-") || matches!(id, Id::PORT | Id::TLS_PORT | Id::HZ)
+    name.starts_with("cluster-")
+        || matches!(id, Id::PORT | Id::TLS_PORT | Id::HZ | Id::AVAILABILITY_ZONE)
 }

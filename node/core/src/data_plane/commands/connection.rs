@@ -1,6 +1,7 @@
 //! Connection commands, such as `HELLO`, `AUTH`, `SELECT` and `PING`.
 
 use shoal_acl::UserFlags;
+use shoal_config::{Config, options};
 use shoal_resp::Version;
 
 use super::client::set_name;
@@ -17,7 +18,7 @@ context! {
     /// The parts of the data plane that `AUTH`, `HELLO`, `RESET` and `SELECT` use.
     pub(crate) struct ConnectionContext from DataPlane {
         mut { clients: Clients, access: Access }
-        ref { settings: Settings, upstream: Option<Box<PrimaryLink>> }
+        ref { config: Config, settings: Settings, upstream: Option<Box<PrimaryLink>> }
     }
 }
 
@@ -124,8 +125,9 @@ pub(crate) fn hello(cx: ConnectionContext<'_>, call: &Call<'_>) -> Outcome {
     let (in_cluster, is_replica) = (cx.settings.cluster_enabled, cx.upstream.is_some());
     let mode = if in_cluster { "cluster" } else { "standalone" };
     let role = if is_replica { "replica" } else { "master" };
+    let zone = cx.config.read_bytes(options::AVAILABILITY_ZONE);
     let mut reply = cx.clients.reply(call.client);
-    reply.map(7);
+    reply.map(7 + usize::from(zone.is_some()));
     reply.field("server").bulk(b"redis");
     reply.field("version").bulk(REDIS_VERSION.as_bytes());
     reply.field("proto").integer(if resp3 { 3 } else { 2 });
@@ -133,6 +135,9 @@ pub(crate) fn hello(cx: ConnectionContext<'_>, call: &Call<'_>) -> Outcome {
     reply.field("mode").bulk(mode.as_bytes());
     reply.field("role").bulk(role.as_bytes());
     reply.field("modules").array(0);
+    if let Some(zone) = zone {
+        reply.field("availability_zone").bulk(zone);
+    }
     Flow::Next.into()
 }
 

@@ -1,5 +1,6 @@
 //! `INFO server`, `clients`, `cpu`, `cluster` and `keyspace`.
 
+use shoal_config::options;
 use shoal_keyspace::Keyspace;
 
 use super::{Lines, lines};
@@ -54,6 +55,12 @@ pub(super) fn server(plane: &DataPlane) -> Lines {
     for (n, listener) in process.listeners.iter().enumerate() {
         lines.push((format!("listener{n}").into(), listener.clone()));
     }
+    // A line break in the zone would start another field.
+    let zone = plane
+        .config
+        .read(options::AVAILABILITY_ZONE)
+        .unwrap_or_default();
+    lines.extend(lines! { "availability_zone": zone.replace(char::is_control, " ") });
     lines
 }
 
