@@ -553,6 +553,11 @@ impl Cluster {
                 node.primary = primary;
             }
         }
+        for peer in self.nodes.iter() {
+            if let Some(address) = peer.client_address(tls) {
+                builder.client_address(peer.id, address);
+            }
+        }
         let table = builder.table_mut();
         let owners = self.slots.owners();
         for (id, owner) in owners.filter_map(|(id, _)| Some((id, index_of(id)?))) {

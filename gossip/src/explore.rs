@@ -57,6 +57,8 @@ fn digest_peer(peer: &Peer, state: &mut impl Hasher) {
         human_name: _,
         client_ipv4: _,
         client_ipv6: _,
+        client_port: _,
+        client_tls_port: _,
         availability_zone: _,
         shard,
         shard_announced,

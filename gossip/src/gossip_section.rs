@@ -292,17 +292,15 @@ pub(crate) fn apply_extensions(cluster: &mut Cluster, header: &Header, extension
     }
 }
 
-/// Stores the sender's hostname, node name, client addresses and shard ID from the extensions of a
-/// heartbeat. If the heartbeat includes a shard ID, a name or address that it omits is cleared.
+/// Stores the sender's hostname, node name and shard ID from the extensions of a heartbeat. If the
+/// heartbeat includes a shard ID, a name that it omits is cleared.
 fn apply_names(nodes: &mut NodeTable, cx: &mut Context, sender: &NodeId, extensions: &[Extension]) {
-    let mut names: [&str; 4] = [""; 4];
+    let mut names: [&str; 2] = [""; 2];
     let mut announced = None;
     for extension in extensions {
         match extension {
             Extension::Hostname(name) => names[0] = name.as_str(),
             Extension::HumanNodename(name) => names[1] = name.as_str(),
-            Extension::ClientIpv4(name) => names[2] = name.as_str(),
-            Extension::ClientIpv6(name) => names[3] = name.as_str(),
             Extension::ShardId(id) => announced = Some(*id),
             _ => {}
         }
@@ -320,12 +318,7 @@ fn apply_names(nodes: &mut NodeTable, cx: &mut Context, sender: &NodeId, extensi
         return;
     };
     let mut is_changed = false;
-    let fields = [
-        &mut peer.hostname,
-        &mut peer.human_name,
-        &mut peer.client_ipv4,
-        &mut peer.client_ipv6,
-    ];
+    let fields = [&mut peer.hostname, &mut peer.human_name];
     for (field, name) in fields.into_iter().zip(names) {
         if !is_same_name(field, name) {
             *field = String::from(*name);

@@ -5,7 +5,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use shoal_slots::{Epoch, Instant, NodeId, ReplOffset, Role, ShardId};
+use shoal_slots::{ClientAddress, Epoch, Instant, NodeId, ReplOffset, Role, ShardId};
 
 use crate::dns_discovery::LookupSchedule;
 use crate::event::LinkId;
@@ -63,6 +63,10 @@ pub struct Peer {
     pub client_ipv4: String,
     /// The IPv6 address that clients should use instead of `address` (Valkey 8); empty if none.
     pub client_ipv6: String,
+    /// The plaintext port that clients should use instead of `address` (Valkey 9); 0 if none.
+    pub client_port: u16,
+    /// The TLS port that clients should use instead of `address` (Valkey 9); 0 if none.
+    pub client_tls_port: u16,
     /// The announced availability zone (Valkey 9); empty if none.
     pub availability_zone: String,
     /// The shard ID; a locally generated placeholder until the real one is received.
@@ -152,6 +156,8 @@ impl Peer {
             human_name: String::new(),
             client_ipv4: String::new(),
             client_ipv6: String::new(),
+            client_port: 0,
+            client_tls_port: 0,
             availability_zone: String::new(),
             shard,
             shard_announced: false,
@@ -240,6 +246,47 @@ impl Peer {
         }
     }
 
+    /// Returns the IP address to report to a client, which is connected over IPv6 if `ipv6` is set.
+    /// That is the announced client address of the same family, or else the node's own address.
+    #[must_use]
+    pub fn ip_for_client(&self, ipv6: bool) -> &str {
+        let announced = if ipv6 {
+            &self.client_ipv6
+        } else {
+            &self.client_ipv4
+        };
+        if announced.is_empty() || self.noaddr {
+            &self.address.ip
+        } else {
+            announced
+        }
+    }
+
+    /// Returns the plaintext port to report to clients, or 0 if the node has no plaintext port.
+    #[must_use]
+    pub const fn plain_port_for_client(&self, tls_cluster: bool) -> u16 {
+        port_for_client(self.plain_port(tls_cluster), self.client_port)
+    }
+
+    /// Returns the TLS port to report to clients, or 0 if the node has no TLS port.
+    #[must_use]
+    pub const fn tls_port_for_client(&self, tls_cluster: bool) -> u16 {
+        port_for_client(self.tls_port(tls_cluster), self.client_tls_port)
+    }
+
+    /// Returns the address for redirections, or `None` if the node announces no client address.
+    pub(crate) fn client_address(&self, tls_cluster: bool) -> Option<ClientAddress> {
+        let has_ip = !self.client_ipv4.is_empty() || !self.client_ipv6.is_empty();
+        (has_ip || self.client_port != 0 || self.client_tls_port != 0).then(|| {
+            let mut address = ClientAddress::default();
+            address.ip_over_ipv4 = self.ip_for_client(false).into();
+            address.ip_over_ipv6 = self.ip_for_client(true).into();
+            address.port = self.plain_port_for_client(tls_cluster);
+            address.tls_port = self.tls_port_for_client(tls_cluster);
+            address
+        })
+    }
+
     /// Returns the node's flags for gossip entries and nodes.conf. Never includes MYSELF.
     #[must_use]
     pub fn flags(&self) -> NodeFlags {
@@ -297,6 +344,15 @@ impl Peer {
         self.noaddr = true;
         self.address_lost_at = now;
         self.address = Address::default();
+    }
+}
+
+/// Returns the `announced` client port if it is set and the node has an `own` port of that kind.
+const fn port_for_client(own: u16, announced: u16) -> u16 {
+    if own == 0 || announced == 0 {
+        own
+    } else {
+        announced
     }
 }
 

@@ -3,8 +3,10 @@
 //! Every view contains the local node, at index 0. The builder precomputes which slots that node
 //! can serve without routing checks, because every command needs that answer.
 
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
+use crate::client_address::ClientAddress;
 use crate::ids::NodeId;
 use crate::node::{Role, ViewNode};
 use crate::set::SlotSet;
@@ -18,6 +20,7 @@ const MYSELF: NodeIndex = NodeIndex::FIRST;
 #[derive(Clone, Debug)]
 pub struct ViewBuilder {
     nodes: Vec<ViewNode>,
+    client_addresses: BTreeMap<NodeId, ClientAddress>,
     table: SlotTable,
     state: ClusterState,
     options: RouteOptions,
@@ -27,6 +30,7 @@ impl ViewBuilder {
     pub(crate) fn new(me: ViewNode) -> Self {
         Self {
             nodes: Vec::from([me]),
+            client_addresses: BTreeMap::new(),
             table: SlotTable::new(),
             state: ClusterState::default(),
             options: RouteOptions::default(),
@@ -57,6 +61,12 @@ impl ViewBuilder {
         self.nodes.get_mut(index.get())
     }
 
+    /// Sets the address that clients use for the node `id`.
+    pub fn client_address(&mut self, id: NodeId, address: ClientAddress) -> &mut Self {
+        self.client_addresses.insert(id, address);
+        self
+    }
+
     /// Returns a mutable reference to the table of slot owners and migration states.
     pub const fn table_mut(&mut self) -> &mut SlotTable {
         &mut self.table
@@ -85,6 +95,7 @@ impl ViewBuilder {
         let (fast_path, fast_path_reads) = self.fast_path_slots(&me);
         let Self {
             nodes,
+            client_addresses,
             table,
             state,
             options,
@@ -93,6 +104,7 @@ impl ViewBuilder {
             me,
             myself: MYSELF,
             nodes,
+            client_addresses,
             table,
             state,
             options,

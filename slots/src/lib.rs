@@ -8,6 +8,7 @@ extern crate std;
 #[cfg(feature = "client")]
 mod address;
 mod builder;
+mod client_address;
 mod compat;
 mod ids;
 #[cfg(feature = "client")]
@@ -29,6 +30,7 @@ mod view;
 #[cfg(feature = "client")]
 pub use address::{Address, Host};
 pub use builder::ViewBuilder;
+pub use client_address::ClientAddress;
 #[doc(hidden)]
 pub use compat::*;
 pub use ids::{Epoch, NodeId, ParseIdError, ReplId, ReplOffset, ShardId};

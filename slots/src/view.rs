@@ -4,9 +4,11 @@
 //! The snapshot has a precomputed bitmap of the slots that this node can serve without any routing
 //! checks. The full [`route`](crate::route) logic runs only for the other slots.
 
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use crate::builder::ViewBuilder;
+use crate::client_address::ClientAddress;
 use crate::ids::NodeId;
 use crate::node::{EndpointType, Role, ViewNode};
 use crate::set::SlotSet;
@@ -68,6 +70,7 @@ pub struct ClusterView {
     pub(crate) me: ViewNode,
     pub(crate) myself: NodeIndex,
     pub(crate) nodes: Vec<ViewNode>,
+    pub(crate) client_addresses: BTreeMap<NodeId, ClientAddress>,
     pub(crate) table: SlotTable,
     pub(crate) state: ClusterState,
     pub(crate) options: RouteOptions,
@@ -152,6 +155,13 @@ impl ClusterView {
     pub fn find(&self, id: &NodeId) -> Option<(NodeIndex, &ViewNode)> {
         let index = self.nodes.iter().position(|node| node.id == *id)?;
         Some((NodeIndex::new(index)?, self.nodes.get(index)?))
+    }
+
+    /// Returns the address that clients use for the node `id`, or `None` if they use the address in
+    /// its [`ViewNode`].
+    #[must_use]
+    pub fn client_address(&self, id: &NodeId) -> Option<&ClientAddress> {
+        self.client_addresses.get(id)
     }
 
     /// Returns the replicas of `primary`, in the order of [`Self::nodes`].

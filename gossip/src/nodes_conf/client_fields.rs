@@ -15,8 +15,13 @@ fn parse_line(line: &str) -> Option<(NodeId, ClientInfo)> {
     let (id, address) = (tokens.next()?.parse().ok()?, tokens.next()?);
     let mut info = ClientInfo::default();
     for (name, value) in address.split(',').filter_map(|field| field.split_once('=')) {
-        if name == "availability-zone" {
-            info.availability_zone = value.into();
+        match name {
+            "availability-zone" => info.availability_zone = value.into(),
+            "client-ipv4" => info.ipv4 = value.into(),
+            "client-ipv6" => info.ipv6 = value.into(),
+            "client-tcp-port" => info.port = value.parse().unwrap_or(0),
+            "client-tls-port" => info.tls_port = value.parse().unwrap_or(0),
+            _ => {}
         }
     }
     let info = info.validated();

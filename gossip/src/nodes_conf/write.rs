@@ -178,27 +178,36 @@ impl Writer {
             if let Some(client) = client {
                 self.client_fields(client);
             }
-            self.fields(&node.aux, dialect);
+            self.fields(&node.aux, client.is_some() || dialect >= Dialect::Valkey8);
         }
         if self.text.len() == start + 1 {
             self.text.pop();
         }
     }
 
-    /// Writes the fields of `client` that are set, in the same order as Valkey.
+    /// Writes the fields of `client` that are set, in the same order as Valkey. The IP addresses
+    /// follow them, as part of [`AuxFields`].
     fn client_fields(&mut self, client: &ClientInfo) {
         // Omit a zone that would not parse. The node sends it again in its next heartbeat.
         if !client.availability_zone.is_empty() && client.has_valid_zone() {
             self.token(",availability-zone=", &client.availability_zone);
         }
+        for (field, port) in [
+            (",client-tls-port=", client.tls_port),
+            (",client-tcp-port=", client.port),
+        ] {
+            if port != 0 {
+                self.number(field, port);
+            }
+        }
     }
 
-    fn fields(&mut self, aux: &AuxFields, dialect: Dialect) {
+    fn fields(&mut self, aux: &AuxFields, with_client_ips: bool) {
         for (field, name) in [
             (",client-ipv6=", &aux.client_ipv6),
             (",client-ipv4=", &aux.client_ipv4),
         ] {
-            if let Some(name) = name.as_ref().filter(|_| dialect >= Dialect::Valkey8) {
+            if let Some(name) = name.as_ref().filter(|_| with_client_ips) {
                 self.token(field, name.as_str());
             }
         }

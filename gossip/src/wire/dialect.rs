@@ -24,7 +24,8 @@ pub enum Dialect {
     /// Valkey 8: the protocol of Redis 7.2 with two additions. Pub/Sub messages may use a short
     /// ("light") header. Extension types 4 and 5 carry the IP addresses that clients use.
     Valkey8,
-    /// Valkey 9: like Valkey 8, plus the availability zone in extension type 8.
+    /// Valkey 9: like Valkey 8, plus client ports and the availability zone in extension types 6
+    /// to 8.
     Valkey9,
 }
 
@@ -62,6 +63,8 @@ impl Dialect {
             (4, Self::Redis8) => Some(ExtensionKind::InternalSecret),
             (4, Self::Valkey8 | Self::Valkey9) => Some(ExtensionKind::ClientIpv4),
             (5, Self::Valkey8 | Self::Valkey9) => Some(ExtensionKind::ClientIpv6),
+            (6, Self::Valkey9) => Some(ExtensionKind::ClientPort),
+            (7, Self::Valkey9) => Some(ExtensionKind::ClientTlsPort),
             (8, Self::Valkey9) => Some(ExtensionKind::AvailabilityZone),
             _ => None,
         }

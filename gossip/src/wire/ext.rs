@@ -59,6 +59,10 @@ pub enum ExtensionKind {
     Roster,
     /// The availability zone of the sender.
     AvailabilityZone,
+    /// The plaintext port that clients use.
+    ClientPort,
+    /// The TLS port that clients use.
+    ClientTlsPort,
 }
 
 /// An extension of a PING, PONG or MEET.
@@ -99,6 +103,10 @@ pub enum Extension {
     },
     /// The availability zone of the sender.
     AvailabilityZone(Name),
+    /// The plaintext port that clients use.
+    ClientPort(u16),
+    /// The TLS port that clients use.
+    ClientTlsPort(u16),
 }
 
 /// Parses `count` extensions starting at offset `at`. Also returns the offset after the last one.
@@ -155,10 +163,13 @@ impl Extension {
     fn read(kind: ExtensionKind, data: &[u8], shared: impl Fn() -> Bytes) -> Option<Self> {
         let host = || Name::host(Name::zero_terminated(data)?);
         let human = || Name::human(Name::zero_terminated(data)?);
+        let port = || data.first_chunk().copied().map(u16::from_be_bytes);
         Some(match kind {
             ExtensionKind::Hostname => Self::Hostname(host()?),
             ExtensionKind::ClientIpv4 => Self::ClientIpv4(host()?),
             ExtensionKind::ClientIpv6 => Self::ClientIpv6(host()?),
+            ExtensionKind::ClientPort => Self::ClientPort(port()?),
+            ExtensionKind::ClientTlsPort => Self::ClientTlsPort(port()?),
             ExtensionKind::HumanNodename => Self::HumanNodename(human()?),
             ExtensionKind::AvailabilityZone => Self::AvailabilityZone(human()?),
             ExtensionKind::ForgottenNode => forgotten(data)?,
@@ -187,6 +198,8 @@ impl Extension {
             Self::ShardId(_) => 3,
             Self::InternalSecret(_) | Self::ClientIpv4(_) => 4,
             Self::ClientIpv6(_) => 5,
+            Self::ClientPort(_) => 6,
+            Self::ClientTlsPort(_) => 7,
             Self::AvailabilityZone(_) => 8,
             Self::Roster(_) => ROSTER,
             Self::Unknown { kind, .. } => *kind,
@@ -202,6 +215,7 @@ impl Extension {
                 | Self::AvailabilityZone(name)
                 | Self::ClientIpv4(name)
                 | Self::ClientIpv6(name) => (name.as_str().len() + 1).next_multiple_of(8),
+                Self::ClientPort(_) | Self::ClientTlsPort(_) => 8,
                 Self::ForgottenNode { .. } => 48,
                 Self::ShardId(_) | Self::InternalSecret(_) => 40,
                 Self::Roster(roster) => roster.len(),
@@ -221,6 +235,7 @@ impl Extension {
             | Self::AvailabilityZone(name)
             | Self::ClientIpv4(name)
             | Self::ClientIpv6(name) => out.extend_from_slice(name.as_str().as_bytes()),
+            Self::ClientPort(port) | Self::ClientTlsPort(port) => out.put_u16(*port),
             Self::ForgottenNode { node, ttl_secs } => {
                 out.extend_from_slice(node.as_bytes());
                 out.put_u64(*ttl_secs);

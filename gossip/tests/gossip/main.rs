@@ -17,6 +17,7 @@ mod bad_extensions;
 mod bad_packets;
 mod captures;
 mod chaos;
+mod client_info;
 mod cluster_name;
 mod debug_commands;
 mod detection;

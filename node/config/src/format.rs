@@ -6,6 +6,8 @@
 //! `decode` functions. Both enums are public and exhaustive, so adding a variant would be a
 //! breaking change.
 
+use core::net::{Ipv4Addr, Ipv6Addr};
+use core::str::FromStr;
 use core::time::Duration;
 
 use shoal_slots::{ClusterAuth, EndpointType, UnresolvedAddress};
@@ -123,6 +125,23 @@ pub(crate) const DIRECTORY: Format<String> =
 pub(crate) const BOOL: Format<bool> = format(Kind::Bool, |v| matches!(v, Value::Bool(true)));
 pub(crate) const MEMORY_OR_PERCENT: Format<i64> = format(Kind::MemoryOrPercent(100), i64::decode);
 pub(crate) const FILE_MODE: Format<Option<u32>> = format(Kind::Octal(0o777), Option::decode);
+
+pub(crate) const IPV4_ADDRESS: Format<Option<String>> = Format {
+    validate: |value| check_syntax::<Ipv4Addr>(value, "Invalid IPv4 address"),
+    ..optional_text(Check::Any)
+};
+pub(crate) const IPV6_ADDRESS: Format<Option<String>> = Format {
+    validate: |value| check_syntax::<Ipv6Addr>(value, "Invalid IPv6 address"),
+    ..optional_text(Check::Any)
+};
+
+/// Returns `reason` as an error unless a text value is empty or parses as `T`.
+fn check_syntax<T: FromStr>(value: &Value, reason: &'static str) -> Result<(), &'static str> {
+    match value.string() {
+        Some(text) if text.parse::<T>().is_err() => Err(reason),
+        _ => Ok(()),
+    }
+}
 
 /// Defines the formats of options with a compound value, such as `save` or `bind`. Each line gives
 /// the Rust type, the [`Kind`], and the conversion from the matching [`Value`] variant.

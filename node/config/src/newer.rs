@@ -61,22 +61,6 @@ pub(crate) const UNSUPPORTED: &[(&str, Handling)] = &[
     ("array-slice-size", Ignore),
     ("array-sparse-kmax", Ignore),
     ("array-sparse-kmin", Ignore),
-    (
-        "cluster-announce-client-ipv4",
-        Reject(&[""], NO_CLIENT_ADDRESS),
-    ),
-    (
-        "cluster-announce-client-ipv6",
-        Reject(&[""], NO_CLIENT_ADDRESS),
-    ),
-    (
-        "cluster-announce-client-port",
-        Reject(&["0"], NO_CLIENT_ADDRESS),
-    ),
-    (
-        "cluster-announce-client-tls-port",
-        Reject(&["0"], NO_CLIENT_ADDRESS),
-    ),
     ("cluster-compatibility-sample-ratio", Ignore),
     ("cluster-config-save-behavior", Ignore),
     ("cluster-message-gossip-perc", Ignore),
@@ -160,9 +144,6 @@ pub(crate) const UNSUPPORTED: &[(&str, Handling)] = &[
     ),
     ("vset-force-single-threaded-execution", Ignore),
 ];
-
-const NO_CLIENT_ADDRESS: &str =
-    "clients receive the same address as other nodes; see cluster-announce-ip";
 
 /// Finds an option by the name that Redis 8 or Valkey 9 uses for it, ignoring case.
 pub(crate) fn renamed(name: &[u8]) -> Option<(&'static Definition, &'static str)> {

@@ -184,6 +184,17 @@ options! {
     /// Cluster bus port that this node advertises to other nodes. `0` advertises the port that the
     /// node listens on.
     (CLUSTER_ANNOUNCE_BUS_PORT: Option<u16>, "cluster-announce-bus-port", "", int(0, 65535), "0", MUTABLE) => cluster_announce_bus_port,
+    /// IP address of this node in replies to IPv4 clients. Other nodes keep using the node's own
+    /// address.
+    (CLUSTER_ANNOUNCE_CLIENT_IPV4: Option<String>, "cluster-announce-client-ipv4", "", IPV4_ADDRESS, "", MUTABLE),
+    /// IP address of this node in replies to IPv6 clients. Other nodes keep using the node's own
+    /// address.
+    (CLUSTER_ANNOUNCE_CLIENT_IPV6: Option<String>, "cluster-announce-client-ipv6", "", IPV6_ADDRESS, "", MUTABLE),
+    /// Plaintext port of this node in replies to clients. `0` reports the port that other nodes
+    /// use.
+    (CLUSTER_ANNOUNCE_CLIENT_PORT: u16, "cluster-announce-client-port", "", int(0, 65535), "0", MUTABLE),
+    /// TLS port of this node in replies to clients. `0` reports the port that other nodes use.
+    (CLUSTER_ANNOUNCE_CLIENT_TLS_PORT: u16, "cluster-announce-client-tls-port", "", int(0, 65535), "0", MUTABLE),
     /// Host name that this node advertises to other nodes and to clients.
     (CLUSTER_ANNOUNCE_HOSTNAME: Option<String>, "cluster-announce-hostname", "", optional_text(Check::Hostname), "", MUTABLE) => cluster_announce_hostname,
     /// Human-readable name that this node advertises in addition to its node ID.

@@ -470,7 +470,6 @@ fn unsupported_option_is_ignored_if_harmless_and_rejected_otherwise() {
     assert_eq!(warnings, [expected]);
     for (line, why) in [
         ("rdma-port 6380", "does not support RDMA"),
-        ("cluster-announce-client-port 7000", "cluster-announce-ip"),
         (
             "tls-auth-clients-user CN",
             "does not map TLS certificates to ACL users",

@@ -158,6 +158,8 @@ pub struct ClusterCall {
     /// containers. Replies to such a client show `cluster-outside-host` instead of the nodes' usual
     /// addresses.
     pub(crate) outside: bool,
+    /// Whether the client uses IPv6, and is therefore shown `cluster-announce-client-ipv6`.
+    pub(crate) ipv6: bool,
     /// The number of keys on this node.
     pub(crate) keys: u64,
     pub(crate) replication: ReplicationStatus,

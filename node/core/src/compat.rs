@@ -238,6 +238,7 @@ impl AdminRequest {
             version: self.version,
             tls: self.tls,
             outside: self.outside,
+            ipv6: false,
             keys: self.keys_total,
             replication: self.replication,
         })

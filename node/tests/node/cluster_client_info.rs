@@ -27,7 +27,13 @@ fn saved_fields(node: &Node, id: &str) -> String {
 
 /// Sets every option on `node`, with values that end in the digit `n`.
 fn announce(node: &Node, n: u8) {
-    for (option, prefix) in [("availability-zone", "zone-")] {
+    for (option, prefix) in [
+        ("availability-zone", "zone-"),
+        ("cluster-announce-client-ipv4", "192.0.2."),
+        ("cluster-announce-client-ipv6", "2001:db8::"),
+        ("cluster-announce-client-port", "700"),
+        ("cluster-announce-client-tls-port", "800"),
+    ] {
         node.ok(&["CONFIG", "SET", option, &format!("{prefix}{n}")]);
     }
 }
@@ -52,6 +58,8 @@ fn shoal_and_valkey_report_and_save_the_same_client_info() {
     let slots = ours.text(&["CLUSTER", "SLOTS"]);
     assert_contains!(slots, "availability-zone zone-2");
     assert_eq!(slots, theirs.text(&["CLUSTER", "SLOTS"]));
+    assert_eq!(ours.text(&["GET", "foo"]), "-MOVED 12182 192.0.2.2:7002");
+    assert_eq!(theirs.text(&["GET", "bar"]), "-MOVED 5061 192.0.2.1:7001");
 }
 
 #[test]

@@ -44,6 +44,14 @@ pub(super) fn membership(config: &Config) -> shoal_gossip::Config {
     };
     let client = &mut gossip.client_info;
     client.availability_zone = config.read(options::AVAILABILITY_ZONE).unwrap_or_default();
+    client.ipv4 = config
+        .read(options::CLUSTER_ANNOUNCE_CLIENT_IPV4)
+        .unwrap_or_default();
+    client.ipv6 = config
+        .read(options::CLUSTER_ANNOUNCE_CLIENT_IPV6)
+        .unwrap_or_default();
+    client.port = config.read(options::CLUSTER_ANNOUNCE_CLIENT_PORT);
+    client.tls_port = config.read(options::CLUSTER_ANNOUNCE_CLIENT_TLS_PORT);
     gossip.require_full_coverage = config.cluster_require_full_coverage();
     gossip.allow_replica_migration = config.cluster_allow_replica_migration();
     gossip.replica_no_failover = config.cluster_replica_no_failover();

@@ -55,6 +55,11 @@ impl PeerInfo {
             || self.addr.starts_with("::1")
     }
 
+    /// Returns whether the peer is connected over IPv6.
+    pub(crate) fn is_ipv6(&self) -> bool {
+        !self.unix && self.addr.starts_with('[')
+    }
+
     /// Returns the peer's address without the port, as used by `REPLCONF` and `ROLE`.
     #[must_use]
     pub fn ip(&self) -> &str {

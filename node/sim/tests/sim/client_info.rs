@@ -96,3 +96,88 @@ fn zone_with_separator_is_reported_locally_but_not_announced() {
         }
     }
 }
+
+const ADDRESS: &str = "cluster-announce-client-ipv4 192.0.2.1 cluster-announce-client-port 7100 \
+    cluster-announce-client-ipv6 2001:db8::1 cluster-announce-client-tls-port 7200";
+
+#[test]
+fn client_address_replaces_own_address_in_replies_until_unset() {
+    let mut world = cluster(&[C]);
+    set(&mut world, C, ADDRESS);
+    set(&mut world, D, "cluster-announce-client-port 7300");
+    for host in world.hosts() {
+        for (command, part) in [
+            ("CLUSTER SLOTS", format!("192.0.2.1 :7100 {}", id(C))),
+            // The node has no TLS port, so none is listed.
+            (
+                "CLUSTER SHARDS",
+                "port :7100 ip 192.0.2.1 endpoint 192.0.2.1".into(),
+            ),
+            ("CLUSTER NODES", format!("{} 192.0.2.1:7100@17000 ", id(C))),
+            (
+                &format!("CLUSTER REPLICAS {}", id(C)),
+                format!("{D}:7300@17000 "),
+            ),
+        ] {
+            let reply = flat(&mut world, host, command);
+            assert!(reply.contains(&part), "{reply}");
+        }
+    }
+    assert_eq!(world.cmd(A, "GET foo"), "-MOVED 12182 192.0.2.1:7100\r\n");
+    world.run(A, &[&format!("CLUSTER SETSLOT 5061 MIGRATING {}", id(C))]);
+    assert_eq!(world.cmd(A, "GET bar"), "-ASK 5061 192.0.2.1:7100\r\n");
+    set(&mut world, C, "cluster-announce-client-ipv4 ");
+    assert_eq!(
+        world.cmd(A, "GET foo"),
+        format!("-MOVED 12182 {C}:7100\r\n")
+    );
+    set(&mut world, C, "cluster-announce-client-port 0");
+    assert_eq!(
+        world.cmd(A, "GET foo"),
+        format!("-MOVED 12182 {C}:7000\r\n")
+    );
+}
+
+#[test]
+fn client_address_of_peer_is_restored_from_nodes_conf() {
+    let mut world = cluster(&[]);
+    set(&mut world, C, ADDRESS);
+    restart_isolated(&mut world, A);
+    let peer = world.view(A).find(id(C)).unwrap();
+    assert_eq!(peer.address.ip, C.to_string());
+    assert_eq!((peer.client_port, peer.client_tls_port), (7100, 7200));
+    assert_eq!(peer.ip_for_client(false), "192.0.2.1");
+    assert_eq!(peer.ip_for_client(true), "2001:db8::1");
+}
+
+#[test]
+fn replication_and_slot_migration_ignore_client_addresses() {
+    let mut world = cluster(&[C]);
+    for host in world.hosts() {
+        set(&mut world, host, ADDRESS);
+    }
+    set(&mut world, D, "cluster-announce-client-ipv4 192.0.2.4");
+    assert_eq!(world.run(C, &["SET foo 1", "WAIT 1 0"]), ":1\r\n");
+    assert_eq!(world.run(D, &["CLUSTER FAILOVER"]), OK);
+    world.wait_for(5000, |world| {
+        world.follows(C, D) && world.is_fully_healthy()
+    });
+    assert_eq!(world.cmd(A, "GET foo"), "-MOVED 12182 192.0.2.4:7100\r\n");
+    let migrate = format!("CLUSTER MIGRATESLOTS SLOTSRANGE 12182 12182 NODE {}", id(A));
+    assert_eq!(world.run(D, &[&migrate]), OK);
+    world.wait_for(5000, |world| world.owner_of(b"foo") == Some(A));
+    assert_eq!(world.run(A, &["GET foo"]), "$1\r\n1\r\n");
+}
+
+#[test]
+fn client_ip_of_wrong_family_is_rejected() {
+    let mut world = cluster(&[]);
+    for (family, value) in [(4, "::1"), (4, "db.example"), (6, "192.0.2.1")] {
+        let command = format!("CONFIG SET cluster-announce-client-ipv{family} {value}");
+        let reply = world.cmd(A, &command);
+        assert!(
+            reply.ends_with(&format!(" - Invalid IPv{family} address\r\n")),
+            "{reply}"
+        );
+    }
+}

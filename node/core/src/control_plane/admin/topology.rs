@@ -21,6 +21,8 @@ struct AddressOptions<'a> {
     host: Option<&'a str>,
     /// Whether the client uses TLS.
     tls: bool,
+    /// Whether the client uses IPv6.
+    ipv6: bool,
     /// The `tls-cluster` option. If set, each node's main client port is its TLS port.
     tls_cluster: bool,
 }
@@ -39,6 +41,7 @@ impl<'a> Topology<'a> {
             host: outside.filter(|_| call.outside),
             endpoint: gossip.config().route.endpoint,
             tls: call.tls,
+            ipv6: call.ipv6,
             tls_cluster: gossip.config().tls_cluster,
         };
         Self { gossip, options }
@@ -120,9 +123,9 @@ impl<'a> Topology<'a> {
     fn node_line(&self, node: &Peer) -> String {
         let mut line = self.gossip.node_line(node);
         line.port = client_port(node, self.options);
-        if let Some(host) = self.options.host.and_then(IpText::new) {
-            line.ip = host;
-        }
+        let outside = self.options.host.and_then(IpText::new);
+        let ip = outside.or_else(|| IpText::new(node.ip_for_client(self.options.ipv6)));
+        line.ip = ip.unwrap_or(line.ip);
         line.display(LineForm::ClusterNodes).to_string()
     }
 
@@ -174,8 +177,8 @@ fn is_listed(replica: &Peer) -> bool {
 
 fn client_port(node: &Peer, options: AddressOptions<'_>) -> u16 {
     let (plain, tls) = (
-        node.plain_port(options.tls_cluster),
-        node.tls_port(options.tls_cluster),
+        node.plain_port_for_client(options.tls_cluster),
+        node.tls_port_for_client(options.tls_cluster),
     );
     match options.tls {
         true if tls != 0 => tls,
@@ -185,7 +188,8 @@ fn client_port(node: &Peer, options: AddressOptions<'_>) -> u16 {
 
 /// Writes a node's endpoint, port, ID, and a map of its other endpoints and its zone.
 fn write_slots_node(out: &mut ReplyWriter<'_>, node: &Peer, options: AddressOptions<'_>) {
-    let (ip, hostname) = (node.address.ip.as_bytes(), node.hostname.as_bytes());
+    let ip = node.ip_for_client(options.ipv6).as_bytes();
+    let hostname = node.hostname.as_bytes();
     out.array(4);
     match (options.host, options.endpoint) {
         (Some(host), _) => out.bulk(host.as_bytes()),
@@ -216,8 +220,8 @@ fn write_slots_node(out: &mut ReplyWriter<'_>, node: &Peer, options: AddressOpti
 
 fn write_shards_node(out: &mut ReplyWriter<'_>, node: &Peer, options: AddressOptions<'_>) {
     let ports = [
-        ("port", node.plain_port(options.tls_cluster)),
-        ("tls-port", node.tls_port(options.tls_cluster)),
+        ("port", node.plain_port_for_client(options.tls_cluster)),
+        ("tls-port", node.tls_port_for_client(options.tls_cluster)),
     ];
     let ports = ports.iter().filter(|(_, port)| *port != 0);
     let hostname = Some(node.hostname.as_str()).filter(|hostname| !hostname.is_empty());
@@ -232,10 +236,11 @@ fn write_shards_node(out: &mut ReplyWriter<'_>, node: &Peer, options: AddressOpt
         out.bulk(name.as_bytes());
         out.integer(i64::from(*port));
     }
-    text(out, "ip", node.address.ip.as_bytes());
+    let ip = node.ip_for_client(options.ipv6);
+    text(out, "ip", ip.as_bytes());
     let endpoint = match (options.host, options.endpoint) {
         (Some(host), _) => host,
-        (None, EndpointType::Ip) => node.address.ip.as_str(),
+        (None, EndpointType::Ip) => ip,
         (None, EndpointType::Hostname) => hostname.unwrap_or("?"),
         (None, EndpointType::Unknown) => "",
     };

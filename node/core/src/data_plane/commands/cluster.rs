@@ -180,7 +180,7 @@ pub(crate) fn ask_control(plane: &mut DataPlane, call: &Call<'_>, request: Clust
         return Flow::Stop;
     };
     let (version, peer) = (session.version, &session.info.peer);
-    let (tls, outside) = (peer.tls, peer.outside);
+    let (tls, outside, ipv6) = (peer.tls, peer.outside, peer.is_ipv6());
     let ticket = plane.outbox.new_ticket();
     if let Some(slot) = slot_to_set(&request) {
         plane.slot_changes.note_asked(ticket, slot);
@@ -191,6 +191,7 @@ pub(crate) fn ask_control(plane: &mut DataPlane, call: &Call<'_>, request: Clust
         version,
         tls,
         outside,
+        ipv6,
         keys: plane.keyspace.total_keys() as u64,
         replication: plane.replication_status(),
     };

@@ -156,6 +156,19 @@ impl<'a> Router<'a> {
     /// can reach. Returns `None` if the request runs on this node.
     pub(crate) fn route_error(self, session: &Session, route: &Route<'_>) -> Option<String> {
         let peer = &session.info.peer;
+        let target = match *route {
+            Route::Local => return None,
+            Route::Moved { node, .. } | Route::Ask { node, .. } => {
+                let address = self.view.client_address(&node.id);
+                address.map(|address| address.applied_to(node, peer.is_ipv6()))
+            }
+            _ => None,
+        };
+        let route = match (*route, &target) {
+            (Route::Moved { slot, .. }, Some(node)) => Route::Moved { slot, node },
+            (Route::Ask { slot, .. }, Some(node)) => Route::Ask { slot, node },
+            (route, _) => route,
+        };
         let host = self.config.read_bytes(options::CLUSTER_OUTSIDE_HOST);
         match host.filter(|_| peer.outside) {
             Some(host) => route.error_text_at(&String::from_utf8_lossy(host), peer.tls),

@@ -275,6 +275,7 @@ impl SlotReplicator<'_> {
             version: Version::default(),
             tls: false,
             outside: false,
+            ipv6: false,
             keys: self.keyspace.total_keys() as u64,
             replication: status(
                 self.primary,

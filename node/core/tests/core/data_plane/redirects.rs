@@ -8,7 +8,7 @@ use std::sync::Arc;
 use serde_json::Value;
 use shoal_core::{ClientId, PeerInfo, ToData};
 use shoal_keyspace::command::lookup;
-use shoal_slots::{ClusterState, ClusterView, Role, RouteOptions, Slot, SlotSet};
+use shoal_slots::{ClientAddress, ClusterState, ClusterView, Role, RouteOptions, Slot, SlotSet};
 
 use crate::support::{Rig, encode, encode_args, node, node_id};
 
@@ -342,4 +342,35 @@ fn clients_on_other_networks_are_redirected_to_the_configured_external_hostname(
     assert_eq!(rig.ask(near, "GET foo"), moved);
     let elsewhere = moved.replace("127.0.0.1", "db.example");
     assert_eq!(rig.ask(far, "GET foo"), elsewhere);
+}
+
+#[test]
+fn moved_uses_client_address_that_matches_the_connection() {
+    let mut address = ClientAddress::default();
+    address.ip_over_ipv4 = "192.0.2.1".into();
+    address.ip_over_ipv6 = "2001:db8::1".into();
+    (address.port, address.tls_port) = (7100, 7200);
+    let mut builder = ClusterView::builder(node(A));
+    let owner = builder.add(node(B)).expect("room");
+    let slots: SlotSet = "0-16383".parse().expect("slots");
+    builder.table_mut().assign(&slots, owner);
+    builder.client_address(node(B).id, address);
+    builder.state(ClusterState::Ok);
+    let mut rig = Rig::cluster(builder.build(), "cluster-outside-host db.example");
+    for (addr, tls, outside, expected) in [
+        ("127.0.0.1:50000", false, false, "192.0.2.1:7100"),
+        ("127.0.0.1:50000", true, false, "192.0.2.1:7200"),
+        ("[::1]:50000", false, false, "2001:db8::1:7100"),
+        ("127.0.0.1:50000", false, true, "db.example:7100"),
+    ] {
+        let peer = PeerInfo {
+            addr: addr.into(),
+            tls,
+            outside,
+            ..PeerInfo::default()
+        };
+        let client = rig.plane.connect(rig.now, peer).expect("accepted");
+        let moved = rig.ask(client, "GET foo");
+        assert_eq!(moved, format!("-MOVED 12182 {expected}\r\n"));
+    }
 }
