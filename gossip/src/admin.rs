@@ -120,6 +120,30 @@ impl Gossip {
         Ok(())
     }
 
+    /// Turns this replica into a primary of a new shard without slots (`CLUSTER REPLICATE NO ONE`),
+    /// and emits [`Event::BecomePrimary`](crate::Event::BecomePrimary). The node remains a member
+    /// of the cluster. Returns `false`, without changing any state, if it is already a primary.
+    pub fn detach_from_primary(&mut self, now: Now) -> bool {
+        if self.cluster.myself().is_primary() {
+            return false;
+        }
+        self.begin(now);
+        let Cluster {
+            cx,
+            nodes,
+            slots,
+            roles,
+            ..
+        } = &mut self.cluster;
+        roles.reset(nodes, cx);
+        slots.open.clear();
+        cx.out.save_durably();
+        cx.out.cluster_changed();
+        self.sender.broadcast_pong(&mut self.cluster, false);
+        self.end();
+        true
+    }
+
     /// Counts the unexpired failure reports about a node (`CLUSTER COUNT-FAILURE-REPORTS`).
     ///
     /// # Errors

@@ -146,7 +146,8 @@ pub enum Event {
         /// The new primary.
         primary: NodeId,
     },
-    /// `CLUSTER RESET` turned this replica into a primary. Stop replicating and flush the dataset.
+    /// `CLUSTER RESET` or `CLUSTER REPLICATE NO ONE` turned this replica into a primary. Stop
+    /// replicating and flush the dataset.
     BecomePrimary,
     /// The address of this node's primary changed.
     PrimaryAddressChanged,

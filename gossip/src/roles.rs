@@ -220,7 +220,8 @@ impl Roles {
         slots.take_pending(nodes);
     }
 
-    /// Handles `CLUSTER RESET`: ends any pause, and turns a replica into a primary of a new shard.
+    /// Handles `CLUSTER RESET` and `CLUSTER REPLICATE NO ONE`: ends any pause, and turns a replica
+    /// into a primary of a new shard.
     pub(crate) fn reset(&mut self, nodes: &mut NodeTable, cx: &mut Context) {
         self.set_paused(false);
         let me = nodes.me().id;

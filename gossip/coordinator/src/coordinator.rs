@@ -198,6 +198,14 @@ impl Coordinator {
         Ok(Reply::Done)
     }
 
+    /// Implements `CLUSTER REPLICATE NO ONE`, which also cancels any failover that this replica has
+    /// started. Returns `false` if this node is already a primary. Drain [`Self::poll_output`]
+    /// before replying to the client.
+    pub fn detach_from_primary(&mut self, now: Now) -> bool {
+        self.now = now;
+        self.gossip.detach_from_primary(now)
+    }
+
     /// Implements `CLUSTER COUNT-FAILURE-REPORTS`, and removes expired reports.
     ///
     /// # Errors

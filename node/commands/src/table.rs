@@ -1473,8 +1473,8 @@ macro_rules! full_table {
         group: Cluster, since: "5.0.0", cost: "O(N) where N is the number of nodes", flags: "admin stale",
         tips: &["nondeterministic_output"],
     } with DENY_REPLAYED_SCRIPT
-    /// Makes this node a replica of the given primary.
-    cluster Replicate "CLUSTER REPLICATE node-id" => cluster::forward(cluster_request::replicate) {
+    /// Makes this node a replica of a primary. NO ONE detaches and empties a replica.
+    cluster Replicate "CLUSTER REPLICATE args=(node-id | (NO ONE))" => cluster::replicate {
         group: Cluster, since: "3.0.0", cost: "O(1)", flags: "admin stale no_async_loading",
     } with DENY_SCRIPT
     /// Clears this node's peers and slots. HARD also resets its ID and epochs.

@@ -80,7 +80,7 @@ pub enum ToData {
     /// The response to [`ToControl::SaveMoves`]: nodes.conf is synced, and includes every slot that
     /// was migrating at the time of that request.
     MovesSaved,
-    /// Delete every key (`CLUSTER RESET` of a replica).
+    /// Delete every key (`CLUSTER RESET` or `CLUSTER REPLICATE NO ONE` on a replica).
     FlushAll,
     /// The reply to the `CLUSTER` subcommand that was sent in [`ToControl::Cluster`] with the same
     /// ticket.
@@ -218,6 +218,9 @@ pub enum ToControl {
         /// The node ID that the server at the other end of the replication link should have.
         primary: NodeId,
     },
+    /// `CLUSTER REPLICATE NO ONE`. The client is blocked until the [`ToData::AdminReply`] with this
+    /// ticket.
+    DetachFromPrimary(Ticket),
 }
 
 /// The replication state that the control plane needs for bus packet headers and elections.

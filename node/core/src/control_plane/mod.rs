@@ -214,6 +214,7 @@ impl ControlPlane {
             ToControl::ConfirmPrimary { ticket, primary } => {
                 self.primary_probe.start(ticket, primary);
             }
+            ToControl::DetachFromPrimary(ticket) => self.detach_from_primary(ticket),
         }
         self.finish_call();
     }

@@ -7,6 +7,7 @@ use shoal_slots::ClusterView;
 use super::DataPlane;
 use super::clients::pubsub::{Publisher, Topic};
 use super::persistence::loading::slots_with_keys;
+use super::persistence::snapshots::Scheduler;
 use super::replication::slot_changes::SlotReplicator;
 use super::replication::{Propagator, StatusReporter, has_lost_primary, offset, status};
 use crate::data_plane::Unblocker;
@@ -100,6 +101,7 @@ impl DataPlane {
             ToData::FlushAll => {
                 self.keyspace.flush(None);
                 self.dirty += 1;
+                Scheduler::of(self).save_flushed();
                 Propagator::of(self).command(0, &[b"FLUSHALL"]);
             }
             ToData::AdminReply { ticket, reply } => self.outbox.answer(ticket, reply),

@@ -183,6 +183,8 @@ fn assert_info_matches(command: &Value) {
     match name {
         "client|reply" => flags.push("no_multi".into()),
         "waitaof" => flags.retain(|flag| flag != "noscript"),
+        // `NO ONE` is two arguments.
+        "cluster|replicate" => command["arity"] = (-3).into(),
         _ => {}
     }
     for version in [Version::Resp2, Version::Resp3] {

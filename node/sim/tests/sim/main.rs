@@ -15,6 +15,7 @@ mod client_info;
 mod cluster_databases;
 mod confirmed;
 mod control_plane;
+mod detach_replica;
 mod disks;
 mod failover;
 mod large_values;

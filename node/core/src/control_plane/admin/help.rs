@@ -94,6 +94,10 @@ const LINES: &[(&str, &str)] = &[
         "Make this node a replica of the given primary.",
     ),
     (
+        "REPLICATE NO ONE",
+        "Make this replica an empty primary in a new shard.",
+    ),
+    (
         "RESET [HARD|SOFT]",
         "Forget all other nodes and slots. HARD also changes the node ID (default: SOFT).",
     ),

@@ -71,6 +71,20 @@ impl ControlPlane {
         self.send_to_data(ToData::AdminReply { ticket, reply });
     }
 
+    /// Executes `CLUSTER REPLICATE NO ONE`, which has no effect on a primary.
+    pub(super) fn detach_from_primary(&mut self, ticket: Ticket) {
+        if self.coordinator.detach_from_primary(self.now) {
+            let shard = self.gossip().my_shard();
+            self.notice(format!(
+                "Stopped replicating. This node is now an empty primary in the new shard {shard}"
+            ));
+        }
+        // Queue the command's effects before its reply.
+        self.finish_call();
+        let reply = b"+OK\r\n".to_vec();
+        self.send_to_data(ToData::AdminReply { ticket, reply });
+    }
+
     /// Parses and executes a deprecated [`AdminRequest`](crate::AdminRequest).
     #[expect(deprecated, reason = "kept for compatibility")]
     pub(super) fn handle_admin_request(&mut self, request: crate::AdminRequest) {

@@ -112,6 +112,22 @@ pub(crate) fn getslotmigrations(plane: &mut DataPlane, call: &Call<'_>) -> Flow 
     ask_control(plane, call, request)
 }
 
+/// `CLUSTER REPLICATE node-id` and `CLUSTER REPLICATE NO ONE`.
+pub(crate) fn replicate(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
+    match call.args.len() {
+        3 => forward(plane, call, cluster_request::replicate),
+        4 if call.arg_is(2, "NO") && call.arg_is(3, "ONE") => {
+            let ticket = plane.outbox.new_ticket();
+            plane
+                .outbox
+                .send_to_control(ToControl::DetachFromPrimary(ticket));
+            plane.clients.block(call.client, Blocked::Admin(ticket));
+            Flow::Stop.into()
+        }
+        _ => Err(call.usage_error()),
+    }
+}
+
 /// Parses the arguments of a subcommand and forwards the request to the control plane.
 pub(crate) fn forward(
     plane: &mut DataPlane,
