@@ -69,6 +69,8 @@ fn digest_peer(peer: &Peer, state: &mut impl Hasher) {
         liveness,
         handshake,
         send_meet,
+        // Has an effect only after time has passed.
+        unconfirmed_link: _,
         is_probe,
         noaddr,
         address_lost_at: _,

@@ -190,6 +190,9 @@ impl Gossip {
             }
             LinkChange::Closed => {
                 let ended = links.forget(nodes, now, link);
+                let unmet = ended
+                    .as_ref()
+                    .and_then(|ended| handshake::resume_meet(nodes, cx, link, ended));
                 let ended = ended.filter(|_| !link.is_inbound());
                 if let Some(ended) = ended
                     && let Some(peer) = ended.peer().and_then(|peer| nodes.get_mut_transient(&peer))
@@ -198,6 +201,10 @@ impl Gossip {
                     // The connection closed before the peer sent anything, so delay the next
                     // attempt as after a failed connect.
                     peer.redial.back_off(cx);
+                }
+                if let Some(peer) = unmet {
+                    self.sender
+                        .heartbeat_to(&mut self.cluster, kind::MEET, &peer);
                 }
             }
             LinkChange::SendBuffer { bytes } => {
@@ -557,7 +564,7 @@ impl Gossip {
         let is_changed = core::mem::replace(&mut peer.nofailover, nofailover) != nofailover;
         peer.light_supported = header.flags.contains(NodeFlags::LIGHT_HEADER);
         peer.extensions_supported |= header.mflags.contains(MessageFlags::EXT_DATA);
-        peer.send_meet &= !link.is_inbound();
+        handshake::note_progress(peer, link, heartbeat);
         let outbound = peer.outbound == Some(link);
         if is_changed {
             self.cluster.nodes.mark_dirty(&sender);

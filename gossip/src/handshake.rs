@@ -19,10 +19,11 @@ use shoal_slots::{ClusterAuth, NodeId, Role};
 use crate::cluster::Cluster;
 use crate::context::Context;
 use crate::event::LinkId;
+use crate::links::Link;
 use crate::nodes::NodeTable;
 use crate::notice::Notice;
-use crate::peer::Address;
-use crate::wire::{Capabilities, Header, NodeFlags, kind};
+use crate::peer::{Address, Peer};
+use crate::wire::{Capabilities, Extension, Header, Heartbeat, NodeFlags, kind};
 
 /// The reason for starting a handshake.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -83,6 +84,40 @@ pub(crate) fn meet_back(cluster: &mut Cluster, link: LinkId, header: &Header) {
             HandshakeReason::MeetBack,
         );
     }
+}
+
+/// Records what a heartbeat from `peer` shows about the peer's side of a `CLUSTER MEET`.
+///
+/// The first heartbeat on an inbound link shows only that the peer has started its handshake. A
+/// second heartbeat or a roster shows that the handshake is complete, because a node sends neither
+/// to a node that it does not know.
+pub(crate) fn note_progress(peer: &mut Peer, link: LinkId, heartbeat: &Heartbeat) {
+    if link.is_inbound() {
+        peer.unconfirmed_link = core::mem::take(&mut peer.send_meet).then_some(link);
+    }
+    let is_roster = |extension| matches!(extension, &Extension::Roster(_));
+    let has_roster = || heartbeat.extensions.iter().any(is_roster);
+    peer.unconfirmed_link.take_if(|_| has_roster());
+}
+
+/// Handles a link that the peer has closed. If the peer's side of a `CLUSTER MEET` has evidently
+/// timed out, resumes sending MEET and returns the peer.
+///
+/// A peer also closes the link after `CLUSTER FORGET` or `CLUSTER RESET`, which a MEET would undo.
+/// The link must therefore have lasted about as long as a handshake does. A peer that knows this
+/// node would have sent a second heartbeat or a roster in that time.
+pub(crate) fn resume_meet(
+    nodes: &mut NodeTable,
+    cx: &Context,
+    id: LinkId,
+    closed: &Link,
+) -> Option<NodeId> {
+    let peer = nodes.get_mut_transient(&closed.peer()?)?;
+    peer.unconfirmed_link.take_if(|link| *link == id)?;
+    let lifetime = cx.config.handshake_lifetime();
+    let usual_ages = lifetime - lifetime / 4..=lifetime.saturating_mul(2);
+    peer.send_meet = usual_ages.contains(&cx.since(closed.created()));
+    peer.send_meet.then_some(peer.id)
 }
 
 pub(crate) fn expire(cluster: &mut Cluster, id: &NodeId) {

@@ -89,6 +89,9 @@ pub struct Peer {
     /// Whether to send this peer MEET instead of PING. `CLUSTER MEET` sets the flag. It is cleared
     /// once the peer has connected back.
     pub send_meet: bool,
+    /// The inbound link on which the node connected back after `CLUSTER MEET`, for as long as there
+    /// is no evidence that the node has completed its own handshake.
+    pub(crate) unconfirmed_link: Option<LinkId>,
     /// Whether this handshake only checks if a known member has moved to an address found through
     /// DNS. Such a handshake never adds a new node.
     pub(crate) is_probe: bool,
@@ -168,6 +171,7 @@ impl Peer {
             liveness: Liveness::Alive,
             handshake: false,
             send_meet: false,
+            unconfirmed_link: None,
             is_probe: false,
             noaddr: false,
             address_lost_at: now,

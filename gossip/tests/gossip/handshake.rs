@@ -10,7 +10,7 @@ use shoal_gossip::{ClusterAuth, Config, Event, Gossip, LinkChange, LinkId, Notic
 use shoal_simnet::{Faults, HostId, Transport};
 use shoal_slots::{ClusterState, Instant, Now, ShardId};
 
-use crate::common::{Cluster, config, lossy};
+use crate::common::{Cluster, T, config, lossy};
 
 #[test]
 fn six_nodes_form_a_cluster_from_five_meets() {
@@ -403,6 +403,41 @@ fn meet_is_repeated_after_peer_restarts_during_handshake() {
         cluster.run_until("both know each other", |cluster| {
             cluster.knows_all(0) && cluster.knows_all(1)
         });
+    }
+}
+
+/// The receiver of MEET connects back, but its handshake times out twice because it loses every
+/// PONG. Until the sender repeats the MEET, only the sender knows the other node.
+#[test]
+fn meet_is_repeated_after_handshake_of_peer_times_out() {
+    const PONG: u16 = 1;
+    for seed in 0..20 {
+        let mut cluster = Cluster::unconnected(seed, 2, Faults::default());
+        cluster.call(1, |gossip, _| gossip.drop_packets(Some(PONG)));
+        cluster.meet(0, 1);
+        cluster.run_for(T * 5 / 2);
+        assert!(cluster.knows_all(0) && !cluster.knows_all(1), "seed {seed}");
+        cluster.call(1, |gossip, _| gossip.drop_packets(None));
+        cluster.run_until("both know each other", |c| c.all(Cluster::knows_all));
+    }
+}
+
+#[test]
+fn meet_is_not_repeated_after_peer_forgets_the_sender() {
+    for (rosters, quarters) in (0..10).flat_map(|n| [(false, n), (true, n)]) {
+        let mut cluster = Cluster::unconnected(1, 2, Faults::default());
+        cluster.call(1, |gossip, _| gossip.config_mut().rosters = rosters);
+        cluster.meet(0, 1);
+        let id = cluster.id(0);
+        cluster.run_until("the peer has connected back", |c| {
+            let peer = c.gossip(0).node(&c.id(1));
+            c.knows_all(1) && peer.is_some_and(|peer| peer.inbound.is_some())
+        });
+        cluster.run_for(T * quarters / 4);
+        let forgotten = cluster.call(1, |gossip, now| gossip.forget(now, id.as_str()));
+        assert_eq!(forgotten, Ok(()));
+        cluster.run_for(T * 40);
+        assert!(!cluster.knows_all(1), "{rosters} {quarters}");
     }
 }
 
