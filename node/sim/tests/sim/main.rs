@@ -13,6 +13,7 @@ mod support;
 mod built_in;
 mod client_info;
 mod cluster_databases;
+mod cluster_info;
 mod confirmed;
 mod control_plane;
 mod detach_replica;

@@ -4,7 +4,7 @@ use std::fmt::{Display, Write};
 
 use shoal_gossip::{Gossip, PACKET_NAMES};
 use shoal_resp::ReplyWriter;
-use shoal_slots::ClusterState;
+use shoal_slots::{ClusterState, NodeId};
 
 use super::CommandResult;
 
@@ -61,6 +61,20 @@ fn write_fields(
         text,
         "total_cluster_links_buffer_limit_exceeded:{}\r\n",
         stats.links_over_limit
+    )?;
+    // Valkey lists these counts after the slot counts. Here they follow the fields of Redis, which
+    // thus keep their positions.
+    let is_voter = |id: &&NodeId| gossip.is_voter(id);
+    write!(
+        text,
+        "cluster_nodes_pfail:{}\r\n\
+         cluster_nodes_fail:{}\r\n\
+         cluster_voting_nodes_pfail:{}\r\n\
+         cluster_voting_nodes_fail:{}\r\n",
+        gossip.suspected_ids().count(),
+        gossip.failed_ids().count(),
+        gossip.suspected_ids().filter(is_voter).count(),
+        gossip.failed_ids().filter(is_voter).count(),
     )?;
     // `cluster_failover_last_refusal` is not in Redis. It comes last, so that it does not disturb
     // existing parsers, and appears only while this node's primary is flagged FAIL.

@@ -107,13 +107,14 @@ fn without_length(reply: &str) -> &str {
     }
 }
 
-/// Normalizes `CLUSTER INFO`. Drops the per-type message counters, which appear only if nonzero.
+/// Normalizes `CLUSTER INFO`. Drops the per-type message counters, which appear only if nonzero,
+/// and the node counts that only Valkey has.
 fn normalize_info(reply: &str) -> Vec<String> {
     let optional = |line: &&str| {
         let counted = line.starts_with("cluster_stats_messages_");
         let sum = line.starts_with("cluster_stats_messages_sent:")
             || line.starts_with("cluster_stats_messages_received:");
-        counted && !sum
+        counted && !sum || line.contains("_nodes_pfail:") || line.contains("_nodes_fail:")
     };
     let lines = without_length(reply).split("\r\n");
     lines

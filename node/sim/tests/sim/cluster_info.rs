@@ -1,0 +1,36 @@
+//! The node counts and packet counters of `CLUSTER INFO`.
+
+use shoal_sim::World;
+
+use crate::support::*;
+
+/// Returns the values of the fields `cluster_<name>` on node `A`.
+fn fields<const N: usize>(world: &mut World, names: [&str; N]) -> [u64; N] {
+    let info = world.cmd(A, "CLUSTER INFO");
+    names.map(|name| {
+        let prefix = format!("cluster_{name}:");
+        let value = info.lines().find_map(|line| line.strip_prefix(&prefix));
+        value.unwrap().parse().unwrap()
+    })
+}
+
+#[test]
+fn node_counts_distinguish_pfail_from_fail_and_voters_from_replicas() {
+    let names = [
+        "nodes_pfail",
+        "nodes_fail",
+        "voting_nodes_pfail",
+        "voting_nodes_fail",
+    ];
+    let mut world = cluster(&[A, A]);
+    assert_eq!(fields(&mut world, names), [0, 0, 0, 0]);
+    world.kill(C);
+    world.kill(D);
+    world.wait_for(10_000, |world| world.view(A).failed_ids().count() == 2);
+    assert_eq!(fields(&mut world, names), [0, 2, 0, 1]);
+    // Without a majority of the voters, further nodes remain PFAIL.
+    world.kill(B);
+    world.kill(E);
+    world.wait_for(10_000, |world| world.view(A).suspected_ids().count() == 2);
+    assert_eq!(fields(&mut world, names), [2, 2, 1, 1]);
+}
