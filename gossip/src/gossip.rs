@@ -37,6 +37,7 @@ use crate::redial::Refusals;
 use crate::roles;
 use crate::saved_lines::{self, SavedLines};
 use crate::sender::Sender;
+use crate::stats::Stats;
 use crate::tick::{self, Action};
 use crate::timers::Ticker;
 use crate::wire::{
@@ -333,6 +334,11 @@ impl Gossip {
     /// (`DEBUG DROP-CLUSTER-PACKET-FILTER`).
     pub const fn drop_packets(&mut self, kind: Option<u16>) {
         self.drop_filter = kind;
+    }
+
+    /// Sets all counters of [`Cluster::stats`] to zero (`CONFIG RESETSTAT`).
+    pub fn reset_stats(&mut self) {
+        self.cluster.stats = Stats::default();
     }
 
     pub(crate) fn begin(&mut self, now: Now) {

@@ -18,7 +18,7 @@ pub const PACKET_NAMES: [&str; PACKET_TYPES] = [
     "publishshard",
 ];
 
-/// Cluster bus counters since startup.
+/// Cluster bus counters since startup or [`Gossip::reset_stats`](crate::Gossip::reset_stats).
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct Stats {
     /// Packets sent, by type number.

@@ -214,6 +214,11 @@ impl Coordinator {
         Ok(self.gossip.count_failure_reports(now, node)?)
     }
 
+    /// Sets the cluster bus counters to zero: [`Gossip::reset_stats`].
+    pub fn reset_stats(&mut self) {
+        self.gossip.reset_stats();
+    }
+
     /// Sends a PING to a node if the outbound link to it is connected: [`Gossip::ping`].
     pub fn ping(&mut self, now: Now, node: NodeId) {
         self.now = now;

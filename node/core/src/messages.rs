@@ -221,6 +221,8 @@ pub enum ToControl {
     /// `CLUSTER REPLICATE NO ONE`. The client is blocked until the [`ToData::AdminReply`] with this
     /// ticket.
     DetachFromPrimary(Ticket),
+    /// Reset the cluster bus counters (`CONFIG RESETSTAT`).
+    ResetStats,
 }
 
 /// The replication state that the control plane needs for bus packet headers and elections.

@@ -215,6 +215,7 @@ impl ControlPlane {
                 self.primary_probe.start(ticket, primary);
             }
             ToControl::DetachFromPrimary(ticket) => self.detach_from_primary(ticket),
+            ToControl::ResetStats => self.coordinator.reset_stats(),
         }
         self.finish_call();
     }

@@ -34,3 +34,14 @@ fn node_counts_distinguish_pfail_from_fail_and_voters_from_replicas() {
     world.wait_for(10_000, |world| world.view(A).suspected_ids().count() == 2);
     assert_eq!(fields(&mut world, names), [2, 2, 1, 1]);
 }
+
+#[test]
+fn config_resetstat_resets_packet_counters() {
+    let names = ["stats_messages_sent", "stats_messages_received"];
+    let mut world = cluster(&[]);
+    assert!(!fields(&mut world, names).contains(&0));
+    assert_eq!(world.cmd(A, "CONFIG RESETSTAT"), OK);
+    assert_eq!(fields(&mut world, names), [0, 0]);
+    world.advance(NODE_TIMEOUT);
+    assert!(!fields(&mut world, names).contains(&0));
+}

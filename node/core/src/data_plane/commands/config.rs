@@ -84,6 +84,9 @@ pub(crate) fn resetstat(plane: &mut DataPlane, _: &Call<'_>) -> Outcome {
     plane.keyspace.reset_stats();
     plane.expiry.reset();
     plane.slot_stats.reset();
+    if plane.settings.cluster_enabled {
+        plane.outbox.send_to_control(ToControl::ResetStats);
+    }
     Ok(Reply::Ok)
 }
 
