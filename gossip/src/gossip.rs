@@ -70,6 +70,10 @@ impl Deref for Gossip {
 }
 
 impl Gossip {
+    /// The packet type that makes [`Self::drop_packets`] drop packets of every type. No packet has
+    /// this type.
+    pub const ALL_PACKETS: u16 = u16::MAX - 1;
+
     /// Creates a node with a new random ID and no peers.
     #[must_use]
     pub fn new(config: Config, seed: u64, now: Now) -> Self {
@@ -331,7 +335,7 @@ impl Gossip {
     }
 
     /// Drops all future incoming packets of type `kind`; `None` disables the filter
-    /// (`DEBUG DROP-CLUSTER-PACKET-FILTER`).
+    /// (`DEBUG DROP-CLUSTER-PACKET-FILTER`). [`Self::ALL_PACKETS`] matches every type.
     pub const fn drop_packets(&mut self, kind: Option<u16>) {
         self.drop_filter = kind;
     }
@@ -376,7 +380,7 @@ impl Gossip {
             handshake::handle_loopback(&mut self.cluster, outbound);
             return Ok(());
         }
-        if self.drop_filter == Some(kind) {
+        if self.drop_filter == Some(kind) || self.drop_filter == Some(Self::ALL_PACKETS) {
             return Ok(());
         }
         match links.verify(nodes, cx, link, bytes) {

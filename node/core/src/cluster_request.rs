@@ -4,7 +4,7 @@
 use std::fmt::Display;
 
 use bytes::Bytes;
-use shoal_gossip::LinkDirection;
+use shoal_gossip::{Gossip, LinkDirection};
 use shoal_replication::ManualKind;
 use shoal_resp::{Args, Version};
 use shoal_slots::{NodeId, Slot, SlotSet};
@@ -108,7 +108,8 @@ pub enum ClusterRequest {
     },
     /// `CLUSTER HELP`.
     Help,
-    /// `DEBUG DROP-CLUSTER-PACKET-FILTER`: drop incoming packets of this type.
+    /// `DEBUG DROP-CLUSTER-PACKET-FILTER`: drop incoming packets of this type, or of every type for
+    /// [`Gossip::ALL_PACKETS`].
     DropPackets(Option<u16>),
     /// `DEBUG CLUSTERLINK KILL`: close cluster bus links to a peer.
     CutLinks {
@@ -122,8 +123,13 @@ pub enum ClusterRequest {
 impl ClusterRequest {
     /// Parses the arguments of `DEBUG DROP-CLUSTER-PACKET-FILTER`.
     pub(crate) fn drop_packets(args: Args<'_>) -> Self {
-        let kind = args.first().and_then(parse_i64);
-        Self::DropPackets(kind.and_then(|kind| u16::try_from(kind).ok()))
+        Self::DropPackets(match args.first().and_then(parse_i64) {
+            Some(-2) => Some(Gossip::ALL_PACKETS),
+            kind => {
+                let kind = kind.and_then(|kind| u16::try_from(kind).ok());
+                kind.filter(|kind| *kind != Gossip::ALL_PACKETS)
+            }
+        })
     }
 
     /// Parses the arguments of `DEBUG CLUSTERLINK`, or returns the error reply.

@@ -1,4 +1,4 @@
-//! The node counts and packet counters of `CLUSTER INFO`.
+//! Diagnostics for the cluster bus: the counts in `CLUSTER INFO`, and the packet filter.
 
 use shoal_sim::World;
 
@@ -44,4 +44,16 @@ fn config_resetstat_resets_packet_counters() {
     assert_eq!(fields(&mut world, names), [0, 0]);
     world.advance(NODE_TIMEOUT);
     assert!(!fields(&mut world, names).contains(&0));
+}
+
+#[test]
+fn packet_filter_minus_two_drops_every_type_until_turned_off() {
+    let mut world = cluster_with(&[], "enable-debug-command yes\n");
+    assert_eq!(world.cmd(A, "DEBUG DROP-CLUSTER-PACKET-FILTER -2"), OK);
+    // Dropped PONGs make `A` suspect its peers, and dropped PINGs make its peers fail `A`.
+    world.wait_for(10_000, |world| {
+        world.view(A).suspected_ids().count() == 2 && world.view(B).failed_ids().count() == 1
+    });
+    assert_eq!(world.cmd(A, "DEBUG DROP-CLUSTER-PACKET-FILTER -1"), OK);
+    world.wait_for(20_000, World::is_healthy);
 }

@@ -6,7 +6,8 @@ use crate::data_plane::commands::cluster::ask_control;
 use crate::data_plane::execution::call::{Call, NOT_AN_INTEGER};
 use crate::data_plane::execution::reply::{Outcome, Reply};
 
-/// `DEBUG DROP-CLUSTER-PACKET-FILTER type`: drops incoming packets of this type, or none for -1.
+/// `DEBUG DROP-CLUSTER-PACKET-FILTER type`: drops incoming packets of this type, none for -1, or
+/// all for -2.
 pub(super) fn packet_filter(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
     call.arg_i64(2).ok_or(NOT_AN_INTEGER)?;
     if !plane.settings.cluster_enabled {

@@ -36,7 +36,7 @@ pub(super) const LINES: Lines = &[
     ),
     (
         "DROP-CLUSTER-PACKET-FILTER <packet-type>",
-        "Drop incoming cluster bus packets of this type. -1 turns the filter off.",
+        "Drop incoming cluster bus packets of this type. -1 drops none, -2 drops all.",
     ),
     (
         "ERROR <string>",
