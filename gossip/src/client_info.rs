@@ -95,8 +95,8 @@ impl ClientInfo {
         peer.client_tls_port = self.tls_port;
     }
 
-    /// Reads the values from a heartbeat. If its sender supports these extensions, also reads those
-    /// that the configured dialect lacks.
+    /// Reads the values from a heartbeat. The configured dialect may have parsed these extensions
+    /// as unknown, so they are parsed again as Valkey 9 if the sender uses Valkey's type numbers.
     pub(crate) fn from_heartbeat(header: &Header, extensions: &[Extension]) -> Self {
         let mut info = Self::default();
         let is_supported = is_supported_by_sender(header);
@@ -126,8 +126,9 @@ impl ClientInfo {
     }
 }
 
-/// Returns whether the sender of `header` numbers its extensions as Valkey does. Only Shoal sets
-/// capabilities, and only Valkey 8 and later set the light header flag.
+/// Returns whether the sender of `header` uses Valkey's extension type numbers, as Shoal and Valkey
+/// do. Shoal is recognized by its capability bits, and Valkey 8 and later by the `LIGHT_HEADER`
+/// flag.
 pub(crate) fn is_supported_by_sender(header: &Header) -> bool {
     let shoal = Capabilities::ROSTER | Capabilities::EXTENSIONS;
     header.abilities.intersects(shoal) || header.flags.contains(NodeFlags::LIGHT_HEADER)

@@ -69,7 +69,7 @@ fn digest_peer(peer: &Peer, state: &mut impl Hasher) {
         liveness,
         handshake,
         send_meet,
-        // Has an effect only after time has passed.
+        // Omitted because this field has an effect only after time has passed.
         unconfirmed_link: _,
         is_probe,
         noaddr,

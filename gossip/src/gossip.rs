@@ -554,8 +554,9 @@ impl Gossip {
             self.sender
                 .heartbeat_with(&mut self.cluster, kind::PONG, link, all_extensions);
         } else if lacks_client_info && !ClientInfo::of(nodes.me()).is_empty() {
-            // The PING that this PONG answers omitted the client info, because the peer's support
-            // was still unknown. Valkey clears omitted values, so send them without delay.
+            // This node's PING omitted its client info, because the peer was not yet known to
+            // support those extensions. Valkey clears the values that a heartbeat omits, so send
+            // them now in an extra PONG.
             self.sender.heartbeat(&mut self.cluster, kind::PONG, link);
         }
         let is_confirmed = handshake::check_identity(&mut self.cluster, kind, link, sender, header);

@@ -86,7 +86,8 @@ pub(crate) fn meet_back(cluster: &mut Cluster, link: LinkId, header: &Header) {
     }
 }
 
-/// Records what a heartbeat from `peer` shows about the peer's side of a `CLUSTER MEET`.
+/// Tracks whether `peer`, to which this node sent MEET, has completed its own handshake with this
+/// node. Call this for every heartbeat from `peer`.
 ///
 /// The first heartbeat on an inbound link shows only that the peer has started its handshake. A
 /// second heartbeat or a roster shows that the handshake is complete, because a node sends neither
@@ -100,12 +101,13 @@ pub(crate) fn note_progress(peer: &mut Peer, link: LinkId, heartbeat: &Heartbeat
     peer.unconfirmed_link.take_if(|_| has_roster());
 }
 
-/// Handles a link that the peer has closed. If the peer's side of a `CLUSTER MEET` has evidently
-/// timed out, resumes sending MEET and returns the peer.
+/// Handles a link that the peer has closed. If this node sent MEET to the peer and the peer's own
+/// handshake appears to have timed out, resumes sending MEET and returns the peer's ID.
 ///
 /// A peer also closes the link after `CLUSTER FORGET` or `CLUSTER RESET`, which a MEET would undo.
-/// The link must therefore have lasted about as long as a handshake does. A peer that knows this
-/// node would have sent a second heartbeat or a roster in that time.
+/// To rule those out, MEET is resumed only if the link was open for about the handshake timeout and
+/// is still unconfirmed. A peer that had added this node would have confirmed the link in that
+/// time, with a second heartbeat or a roster.
 pub(crate) fn resume_meet(
     nodes: &mut NodeTable,
     cx: &Context,

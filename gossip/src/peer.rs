@@ -89,8 +89,8 @@ pub struct Peer {
     /// Whether to send this peer MEET instead of PING. `CLUSTER MEET` sets the flag. It is cleared
     /// once the peer has connected back.
     pub send_meet: bool,
-    /// The inbound link on which the node connected back after `CLUSTER MEET`, for as long as there
-    /// is no evidence that the node has completed its own handshake.
+    /// The inbound link that this peer opened in response to a MEET. Cleared once a heartbeat shows
+    /// that the peer has completed its own handshake.
     pub(crate) unconfirmed_link: Option<LinkId>,
     /// Whether this handshake only checks if a known member has moved to an address found through
     /// DNS. Such a handshake never adds a new node.
@@ -250,8 +250,8 @@ impl Peer {
         }
     }
 
-    /// Returns the IP address to report to a client, which is connected over IPv6 if `ipv6` is set.
-    /// That is the announced client address of the same family, or else the node's own address.
+    /// Returns the IP address to report to a client: the announced client address of the client's
+    /// address family, or else the node's own address. `ipv6` is `true` for an IPv6 client.
     #[must_use]
     pub fn ip_for_client(&self, ipv6: bool) -> &str {
         let announced = if ipv6 {

@@ -302,7 +302,7 @@ fn header(cluster: &Cluster, mut mflags: MessageFlags) -> Header {
 /// Redis 7.2, the shard ID comes last.
 ///
 /// If `all` is `false`, only the hostname is included, because some receivers understand no other
-/// extension.
+/// extension. The [`ClientInfo`] is included only if `with_client_info` is also `true`.
 fn own_extensions(cluster: &Cluster, all: bool, with_client_info: bool) -> Vec<Extension> {
     let config = &cluster.cx.config;
     let is_set = |name: &Name| !name.as_str().is_empty();

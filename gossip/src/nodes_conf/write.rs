@@ -188,7 +188,8 @@ impl Writer {
     /// Writes the fields of `client` that are set, in the same order as Valkey. The IP addresses
     /// follow them, as part of [`AuxFields`].
     fn client_fields(&mut self, client: &ClientInfo) {
-        // Omit a zone that would not parse. The node sends it again in its next heartbeat.
+        // Omit a zone that would make the file unparsable. After a restart, the zone is received
+        // again in that node's next heartbeat.
         if !client.availability_zone.is_empty() && client.has_valid_zone() {
             self.token(",availability-zone=", &client.availability_zone);
         }
@@ -239,7 +240,8 @@ impl Writer {
     }
 }
 
-/// Returns whether Valkey can also parse `value` in an auxiliary field, which rules out `=`.
+/// Returns whether both Shoal and Valkey can parse `value` in an auxiliary field. Valkey cannot
+/// parse a value that contains `=`.
 pub(crate) fn is_portable_aux_value(value: &str) -> bool {
     is_valid_aux_value(value) && !value.contains('=')
 }

@@ -53,7 +53,7 @@ fn valkey_9_extensions_round_trip_and_are_saved() {
 }
 
 #[test]
-fn same_extension_types_from_redis_are_ignored() {
+fn client_info_extensions_are_ignored_if_the_sender_is_redis() {
     let mut packet = captured();
     packet.header.flags.remove(NodeFlags::LIGHT_HEADER);
     let (_, file) = receive(&packet);

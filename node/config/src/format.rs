@@ -250,7 +250,7 @@ pub(crate) const VERSION_CHECKS: Format<&str> = keywords!("strict" = 0, "relaxed
 const SHUTDOWN_BITS: Format<&str> = keywords! {
     "default" = 0, "save" = 1, "nosave" = 2, "now" = 4, "force" = 8, "safe" = 32, "failover" = 16,
 };
-/// The number of the keyword `safe`, for which [`ShutdownFlags`] has no field.
+/// The bit of the keyword `safe`, for which [`ShutdownFlags`] has no field.
 pub(crate) const SHUTDOWN_SAFE: u32 = 32;
 pub(crate) const SHUTDOWN_FLAGS: Format<ShutdownFlags> = format(SHUTDOWN_BITS.kind, |value| {
     let bits = value.keyword();

@@ -288,8 +288,8 @@ options! {
     /// Host names at which to find cluster members whose addresses have changed, such as
     /// `db1 db2:7000`.
     (CLUSTER_SEEDS: Vec<UnresolvedAddress>, "cluster-seeds", "", SEEDS, "", MULTI) => cluster_seeds,
-    /// Maximum number of entries in `CLUSTER GETSLOTMIGRATIONS`. The migrations that ended first
-    /// are dropped, and running ones are always listed. As in Valkey.
+    /// Maximum number of entries in `CLUSTER GETSLOTMIGRATIONS`, as in Valkey. The oldest finished
+    /// migrations are dropped first. Running migrations are always listed.
     (CLUSTER_SLOT_MIGRATION_LOG_MAX_LEN: usize, "cluster-slot-migration-log-max-len", "", int(0, LONG_MAX), "1000", MUTABLE),
     /// Whether CPU time and network traffic are recorded per slot for `CLUSTER SLOT-STATS`, as in
     /// Valkey. Adds a small cost to each command.
@@ -330,15 +330,15 @@ options! {
     (ENABLE_PROTECTED_CONFIGS: Allowed, "enable-protected-configs", "", ACCESS_LEVELS, "no", IMMUTABLE) => enable_protected_configs,
     /// Server version whose encodings Shoal imitates. `7.0` selects the encodings and number
     /// formatting of Redis 7.0, for clients that depend on those. `9.0` writes files and `DUMP`
-    /// payloads for Valkey 9, and selects its format of `LATENCY LATEST`.
+    /// payloads for Valkey 9, and makes `LATENCY LATEST` reply in Valkey's format.
     (ENCODING_VERSION: &str, "encoding-version", "", ENCODING_VERSIONS, "7.2", MUTABLE),
     /// Maximum number of fields in a hash with the compact `listpack` encoding.
     (HASH_MAX_LISTPACK_ENTRIES: u64, "hash-max-listpack-entries", "hash-max-ziplist-entries", int(0, LONG_MAX), "512", MUTABLE) => hash_max_listpack_entries,
     /// Maximum size of a field or value in a hash with the compact `listpack` encoding.
     (HASH_MAX_LISTPACK_VALUE: u64, "hash-max-listpack-value", "hash-max-ziplist-value", memory(0, LONG_MAX), "64", MUTABLE) => hash_max_listpack_value,
-    /// Text from which the hash function for keys is seeded. Shoal nodes with the same seed accept
-    /// each other's `SCAN` cursors, as after a failover. Keep it secret, because it allows
-    /// computing keys that collide. If empty, the seed is random. As in Valkey.
+    /// Seed of the hash function for keys, as in Valkey. A `SCAN` cursor is valid on all Shoal
+    /// nodes with the same seed, so a scan can continue after a failover. Keep the seed secret,
+    /// because it lets an attacker compute keys that collide. If empty, the seed is random.
     (HASH_SEED: Option<String>, "hash-seed", "", optional_text(Check::Any), "", IMMUTABLE),
     /// Maximum size of a HyperLogLog in the sparse representation. A larger one is converted to the
     /// dense representation.

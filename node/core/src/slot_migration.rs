@@ -10,10 +10,11 @@ pub(crate) fn ended_max(config: &Config) -> usize {
     config.read(options::CLUSTER_SLOT_MIGRATION_LOG_MAX_LEN)
 }
 
-/// Removes the migrations that ended first until `max` entries or only running ones remain.
+/// Removes finished migrations, oldest first, until at most `max` entries remain. Never removes a
+/// running migration.
 pub(crate) fn limit_entries(entries: &mut Vec<&SlotMigration>, max: usize) {
     while entries.len() > max {
-        // Entries are listed newest first, so of equal times the last one is the oldest.
+        // Entries are listed newest first. Search in reverse, so that a tie selects the oldest.
         let ended = entries
             .iter()
             .enumerate()

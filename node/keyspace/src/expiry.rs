@@ -19,7 +19,8 @@ pub enum ExpiredKeys {
     /// The keys count as missing. Reading one deletes it, except on a replica.
     #[default]
     ByRole,
-    /// The keys count as missing, and reading one deletes it even on a replica.
+    /// The keys count as missing, and reading one deletes it even after [`Keyspace::set_replica`]
+    /// has disabled such deletions. Used for writes in import mode.
     Deleted,
     /// The keys, and expired hash fields, count as present (`CLIENT IMPORT-SOURCE`).
     Visible,

@@ -68,7 +68,8 @@ fn redis_receives_no_client_info_extension() {
         let [ours, theirs] = pair(&redis.program);
         theirs.ok(&["CONFIG", "SET", "loglevel", "debug"]);
         announce(&ours, 1);
-        // The hostname arrives in a heartbeat that is built after the other options were set.
+        // Set the hostname last. Once Redis reports it, Redis has received a heartbeat that was
+        // built after all other options were set.
         ours.ok(&["CONFIG", "SET", "cluster-announce-hostname", "last.example"]);
         let nodes = ["CLUSTER", "NODES"];
         theirs.client().wait_for_text(&nodes, "last.example");

@@ -178,7 +178,8 @@ pub(crate) fn keyspace_config(config: &Config) -> KeyspaceConfig {
     let databases = u16::try_from(config.databases()).unwrap_or(u16::MAX);
     let mut settings = KeyspaceConfig::standalone(databases);
     settings.cluster = config.cluster_enabled();
-    // This mapping must never change, so that cursors stay valid during a rolling upgrade.
+    // Never change how the seed is derived from the option's text, so that `SCAN` cursors stay
+    // valid across versions during a rolling upgrade.
     settings.hash_seed = config.read_bytes(options::HASH_SEED).map(Crc64::of);
     tune_keyspace(config, &mut settings.options);
     settings

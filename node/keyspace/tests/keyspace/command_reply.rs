@@ -178,12 +178,12 @@ fn assert_info_matches(command: &Value) {
     let name = command["name"].as_str().unwrap();
     let mut command = command.clone();
     let flags = command["flags"].as_array_mut().unwrap();
-    // Shoal follows Valkey 9.1 for these flags, so adjust the reply that was captured from Redis
-    // 7.2.
+    // Shoal follows Valkey 9.1 for these commands, so adjust the reply that was captured from
+    // Redis 7.2.
     match name {
         "client|reply" => flags.push("no_multi".into()),
         "waitaof" => flags.retain(|flag| flag != "noscript"),
-        // `NO ONE` is two arguments.
+        // The arity is variable, because `CLUSTER REPLICATE NO ONE` has one more argument.
         "cluster|replicate" => command["arity"] = (-3).into(),
         _ => {}
     }

@@ -27,7 +27,7 @@ fn restart_isolated(world: &mut World, host: HostId) {
 }
 
 #[test]
-fn zone_set_changed_and_unset_at_run_time_reaches_every_node() {
+fn setting_changing_or_clearing_the_zone_at_run_time_updates_every_node() {
     let mut world = cluster(&[A]);
     for zone in ["eu-1", "eu-1", "eu-2"] {
         set(&mut world, B, &format!("availability-zone {zone}"));

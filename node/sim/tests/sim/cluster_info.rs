@@ -50,7 +50,8 @@ fn config_resetstat_resets_packet_counters() {
 fn packet_filter_minus_two_drops_every_type_until_turned_off() {
     let mut world = cluster_with(&[], "enable-debug-command yes\n");
     assert_eq!(world.cmd(A, "DEBUG DROP-CLUSTER-PACKET-FILTER -2"), OK);
-    // Dropped PONGs make `A` suspect its peers, and dropped PINGs make its peers fail `A`.
+    // `A` drops PONGs, so it flags its peers PFAIL. `A` also drops PINGs, so its peers flag it
+    // FAIL.
     world.wait_for(10_000, |world| {
         world.view(A).suspected_ids().count() == 2 && world.view(B).failed_ids().count() == 1
     });

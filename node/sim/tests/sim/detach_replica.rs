@@ -67,7 +67,7 @@ fn detach_cancels_manual_failover() {
 }
 
 #[test]
-fn detach_clears_open_slots_of_former_primary() {
+fn detach_clears_the_importing_state_copied_from_the_former_primary() {
     let mut world = cluster_with_key("");
     let import = format!("CLUSTER SETSLOT 12182 IMPORTING {}", id(C));
     assert_eq!(world.run(A, &[&import]), OK);

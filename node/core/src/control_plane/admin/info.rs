@@ -62,8 +62,8 @@ fn write_fields(
         "total_cluster_links_buffer_limit_exceeded:{}\r\n",
         stats.links_over_limit
     )?;
-    // Valkey lists these counts after the slot counts. Here they follow the fields of Redis, which
-    // thus keep their positions.
+    // Valkey lists these counts right after the slot counts. Shoal lists them after all fields of
+    // Redis, so that those fields keep their positions.
     let is_voter = |id: &&NodeId| gossip.is_voter(id);
     write!(
         text,

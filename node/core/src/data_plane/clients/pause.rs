@@ -126,7 +126,8 @@ impl Pause {
         self.client.is_some() || self.for_failover() || waits
     }
 
-    /// Returns the strictest active pause. Of equally strict ones, returns the one that ends last.
+    /// Returns the active pause that `INFO` reports. A pause of all commands takes precedence over
+    /// a write pause. Among pauses of the same kind, the one that ends last is returned.
     pub(crate) fn status(&self) -> Option<PauseStatus> {
         const FAILOVER: &str = "failover_in_progress";
         let status = |reason, kind, until| PauseStatus {
@@ -234,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn status_reports_strictest_then_longest_pause() {
+    fn status_prefers_a_pause_of_all_commands_then_the_pause_that_ends_last() {
         let mut pause = Pause::default();
         let reason = |pause: &Pause| pause.status().map(|status| status.reason);
         assert_eq!(reason(&pause), None);

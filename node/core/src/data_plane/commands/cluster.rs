@@ -218,7 +218,8 @@ pub(crate) fn ask_control(plane: &mut DataPlane, call: &Call<'_>, request: Clust
 
 /// `ASKING`: the next command may use a slot that is being imported.
 pub(crate) fn asking(cx: SlotContext<'_>, call: &Call<'_>) -> Outcome {
-    // For compatibility with earlier releases, accept it after `CLIENT CAPA redirect` too.
+    // For compatibility with earlier versions of Shoal, a standalone server accepts `ASKING` from a
+    // client that sent `CLIENT CAPA redirect`.
     let follows = cx
         .clients
         .flags_of(call.client)

@@ -26,8 +26,9 @@ impl DataPlane {
         let expired = if self.clients.flags_of(client).contains(Flags::IMPORT_SOURCE) {
             ExpiredKeys::Visible
         } else if spec.flags.contains(CommandFlags::WRITE) {
-            // Replicas see expired keys when they apply a write. If the write only reads such a
-            // key, as `SUNIONSTORE` may, they compute the same result only after its deletion.
+            // A replica treats expired keys as present when it applies a write. Delete the expired
+            // keys that this write uses, including source keys such as those of `SUNIONSTORE`, so
+            // that replicas compute the same result.
             ExpiredKeys::Deleted
         } else {
             ExpiredKeys::ByRole

@@ -329,7 +329,7 @@ fn debug_cluster_subcommands_are_forwarded_to_control_plane() {
 }
 
 #[test]
-fn debug_help_lists_every_switch() {
+fn debug_help_lists_the_subcommands_that_take_0_or_1() {
     let (mut rig, [client]) = open().with_clients();
     let help = rig.ask(client, "DEBUG HELP");
     for name in [

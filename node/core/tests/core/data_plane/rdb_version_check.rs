@@ -60,7 +60,7 @@ fn full_resync_of_future_version_loads_only_if_relaxed() {
 }
 
 #[test]
-fn payload_of_future_version_restores_only_if_relaxed_and_replicates_as_version_10() {
+fn payload_of_future_version_is_restored_only_if_relaxed_and_is_propagated_as_rdb_10() {
     let (mut rig, [client]) = Rig::standalone("repl-diskless-sync no").with_clients();
     let library = b"#!lua name=lib\nredis.register_function('f', function() end)";
     let functions = shoal_rdb::dump_functions::write(10, false, [&library[..]]);

@@ -345,7 +345,7 @@ fn clients_on_other_networks_are_redirected_to_the_configured_external_hostname(
 }
 
 #[test]
-fn moved_uses_client_address_that_matches_the_connection() {
+fn moved_uses_the_announced_client_address_for_the_ip_version_and_tls_mode() {
     let mut address = ClientAddress::default();
     address.ip_over_ipv4 = "192.0.2.1".into();
     address.ip_over_ipv6 = "2001:db8::1".into();

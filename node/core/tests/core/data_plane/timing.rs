@@ -230,7 +230,7 @@ fn commandlog_selects_log_by_type_and_validates_arguments() {
 }
 
 #[test]
-fn active_time_grows_with_commands_and_is_reset() {
+fn used_active_time_grows_with_commands_and_is_cleared_by_config_resetstat() {
     let (mut rig, client, step) = with_stopwatch_step(1_000_000_000, "");
     rig.ask(client, "KEYS *");
     step.store(0, Ordering::Relaxed);
@@ -241,7 +241,7 @@ fn active_time_grows_with_commands_and_is_reset() {
 }
 
 #[test]
-fn latency_latest_with_valkey_encodings_adds_sum_and_count() {
+fn latency_latest_adds_sum_and_count_with_encoding_version_9() {
     let options = "latency-monitor-threshold 100\nencoding-version 9.0";
     let (mut rig, client, step) = with_stopwatch_step(300_000_000, options);
     rig.ask(client, "KEYS *");

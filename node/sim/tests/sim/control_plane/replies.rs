@@ -311,7 +311,7 @@ fn help_lists_redis_subcommands_in_same_order() {
         topics.retain(|topic| !topic.ends_with("SLOTMIGRATIONS"));
         // `CLUSTER EVENTS` is specific to Shoal.
         topics.retain(|topic| topic != "+EVENTS");
-        // `REPLICATE NO ONE` has an entry of its own.
+        // Shoal lists `REPLICATE` twice, because `REPLICATE NO ONE` has its own entry.
         topics.dedup();
         assert_eq!(topics, help_topics(expected));
         let lines = reply.matches("\r\n+").count();

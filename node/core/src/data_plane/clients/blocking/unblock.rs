@@ -80,8 +80,9 @@ impl Unblocker<'_> {
             if !session.blocked.as_ref().is_some_and(waits) {
                 continue;
             }
-            // A replica serves the reads of a `READONLY` client. If this node does not replicate
-            // the slot of the keys, `redirect_blocked` ends the wait.
+            // Leave a `READONLY` client blocked in a read-only command, because this node can still
+            // serve that command as a replica. If the keys' slot does not belong to the new
+            // primary, `redirect_blocked` unblocks the client.
             let waiter = session.waiter.as_ref();
             let reads =
                 waiter.is_some_and(|it| it.request.spec.flags.contains(CommandFlags::READONLY));

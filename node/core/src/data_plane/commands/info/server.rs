@@ -55,7 +55,7 @@ pub(super) fn server(plane: &DataPlane) -> Lines {
     for (n, listener) in process.listeners.iter().enumerate() {
         lines.push((format!("listener{n}").into(), listener.clone()));
     }
-    // A line break in the zone would start another field.
+    // Replace control characters, because a line break in the zone would start another field.
     let zone = plane
         .config
         .read(options::AVAILABILITY_ZONE)

@@ -200,8 +200,9 @@ impl Shutdown {
         }
         match failover_candidates(primary).max_by_key(|(_, info)| info.acked) {
             Some((id, info)) if over || info.acked >= end => {
-                // If the election fails, `SAFE` resumes writes. Wait as long as after `ABORT`, so
-                // that the replica can no longer win by then.
+                // With `SAFE`, this node resumes writes if no replica takes over. Wait twice as
+                // long in that case, as `ABORT` does, so that the replica can no longer win its
+                // election once writes resume.
                 let may_resume = active.safe && !active.request.force;
                 let wait = ELECTION_MAX * if may_resume { 2 } else { 1 };
                 active.stage = Stage::FailingOver(now + wait);
@@ -216,7 +217,8 @@ impl Shutdown {
         }
     }
 
-    /// Applies `SAFE` on a primary with slots. Returns the next step if that cancels the shutdown.
+    /// Cancels a shutdown that has `SAFE` but not `FORCE`, and returns the next step. Returns
+    /// `None` if the shutdown continues. Call this only on a primary that owns slots.
     pub(crate) fn refuse_if_safe(&mut self, outbox: &mut Outbox) -> Option<ShutdownStep> {
         let active = self.active.as_ref().filter(|it| it.safe && !it.aborted)?;
         let risk = "This node is a primary with slots, which become unavailable if it shuts down.";

@@ -38,8 +38,9 @@ pub(crate) fn history(cx: TimingContext<'_>, call: &Call<'_>) -> Flow {
     Flow::Next
 }
 
-/// Handles `LATENCY LATEST`. Valkey appends the sum and the number of all spikes to each entry.
-/// Clients of Redis may expect exactly four elements, so these two need `encoding-version 9.0`.
+/// Handles `LATENCY LATEST`. With `encoding-version 9.0`, each entry ends with the sum and the
+/// number of all spikes, as in Valkey. These are omitted by default, because Redis clients may
+/// expect exactly four elements.
 pub(crate) fn latest(cx: TimingContext<'_>, call: &Call<'_>) -> Flow {
     let events = cx.timing.events.iter();
     let latest = events.filter_map(|(kind, it)| Some((kind, it.samples.back()?, it)));
