@@ -17,7 +17,7 @@ fn alternating_scan(options: &str) -> usize {
     let (mut cursor, mut keys) = ("0".to_owned(), BTreeSet::new());
     for server in [0, 1].into_iter().cycle() {
         let reply = net.ask(server, &format!("SCAN {cursor}"));
-        cursor = reply.lines().nth(2).unwrap().to_owned();
+        cursor = reply.lines().nth(2).expect("a cursor").to_owned();
         let found = reply.lines().filter(|line| line.starts_with("key:"));
         keys.extend(found.map(str::to_owned));
         if cursor == "0" {

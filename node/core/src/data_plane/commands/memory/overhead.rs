@@ -45,7 +45,7 @@ impl Overhead {
             .map(|db| keyspace.table_memory(db) as u64)
             .sum();
         let log = plane.aof.buffered() as u64;
-        let cluster_links = (plane.bus_buffers + plane.outbox.queued_publish_bytes()) as u64;
+        let cluster_links = plane.bus_buffers + plane.outbox.queued_publish_bytes();
         let caches = plane.scripts.stats();
         let (scripts, functions) = (caches.scripts_memory as u64, caches.functions_memory as u64);
         let buffers = usage.stream + clients + log + cluster_links + usage.snapshot;
