@@ -143,7 +143,7 @@ impl Pause {
             .map(|until| status(FAILOVER, PauseKind::Writes, Some(until)));
         // `max_by_key` returns the last of equal elements, so later rows take precedence.
         let without_deadline = [
-            (self.snapshot, "snapshot_backlog"),
+            (self.snapshot, "snapshot_buffer"),
             (self.disk, "aof_backlog"),
             (self.replicas, "replica_lag"),
             (self.handover, FAILOVER),
@@ -243,7 +243,7 @@ mod tests {
         pause.by_failover(at(20));
         assert_eq!(reason(&pause), Some("failover_in_progress"));
         pause.by_snapshot(true);
-        assert_eq!(reason(&pause), Some("snapshot_backlog"));
+        assert_eq!(reason(&pause), Some("snapshot_buffer"));
         pause.by_disk(true);
         assert_eq!(reason(&pause), Some("aof_backlog"));
         pause.by_replicas(true);
