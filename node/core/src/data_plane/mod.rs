@@ -716,7 +716,7 @@ impl DataPlane {
 
     /// Starts a shutdown on a signal, with the behavior of `SHUTDOWN SAFE`. A cluster primary that
     /// owns slots exits only if `request.force` is set, or if `request.failover` is set and a
-    /// replica takes over. Otherwise the same as [`Self::request_shutdown`].
+    /// replica catches up. Otherwise the same as [`Self::request_shutdown`].
     pub fn request_safe_shutdown(&mut self, now: Now, request: ShutdownRequest) {
         let safe = true;
         self.request_shutdown_with(now, shutdown::ShutdownOptions { request, safe });

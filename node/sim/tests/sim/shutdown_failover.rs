@@ -126,3 +126,48 @@ fn primary_without_majority_exits_after_timeout() {
     assert!(!world.is_running(A));
     assert!(world.logged(A, "No replica has taken over in time"));
 }
+
+/// A refused shutdown must leave no failover command in the replication stream. The stalled replica
+/// would execute it later, and its promotion would discard acknowledged writes.
+#[test]
+fn refused_safe_failover_loses_no_write_when_stalled_replica_resumes() {
+    let mut world = cluster_with(&[A], "shutdown-timeout 1\n");
+    world.suspend_data_plane(D);
+    assert_eq!(world.cmd(A, "SET la2 1"), OK);
+    let (admin, writer) = (world.client(A), world.client(A));
+    assert_eq!(world.ask(admin, "SHUTDOWN SAFE FAILOVER"), "");
+    world.wait_for(15_000, |world| world.logged(A, "Can't exit"));
+    assert!(world.read(admin).starts_with("-ERR Errors trying"));
+
+    world.resume_data_plane(D).unwrap();
+    let mut acknowledged = 1;
+    for _ in 0..4000 {
+        acknowledged += u32::from(world.call(writer, "INCR la2").starts_with(':'));
+        world.advance(Duration::from_micros(500));
+    }
+    world.advance_ms(6000);
+    let owner = world.owner_of(b"la2").unwrap();
+    let stored = world.cmd(owner, "INCRBY la2 0");
+    assert_eq!(stored, format!(":{acknowledged}\r\n"));
+    assert_eq!(owner, A);
+}
+
+#[test]
+fn safe_failover_never_resumes_writes_after_failover_command() {
+    let mut world = cluster(&[A]);
+    assert_eq!(world.cmd(A, "SET la2 1"), OK);
+    // Replicas acknowledge their offset once per second.
+    world.advance_ms(1500);
+    world.suspend_data_plane(D);
+    let writer = world.client(A);
+    world.cmd(A, "SHUTDOWN SAFE FAILOVER");
+    assert!(world.logged(A, "Sending CLUSTER FAILOVER FORCE"));
+    assert_eq!(world.ask(writer, "SET la2 2"), "");
+    world.wait_for(6000, |world| !world.is_running(A));
+    assert_ne!(world.read(writer), OK);
+
+    world.resume_data_plane(D).unwrap();
+    world.wait_for(5000, |world| world.is_primary(D));
+    world.advance_ms(1000);
+    assert_eq!(world.cmd(D, "GET la2"), "$1\r\n1\r\n");
+}

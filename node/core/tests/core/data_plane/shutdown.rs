@@ -80,19 +80,12 @@ fn shutdown_safe_exits_if_forced_or_node_has_no_slots() {
     }
 }
 
-/// The replica's election may outlast the primary's usual five seconds of waiting. A write that the
-/// primary accepted in that time would be lost.
 #[test]
-fn shutdown_safe_failover_resumes_writes_only_after_election_cannot_succeed() {
+fn shutdown_safe_failover_now_with_lagging_replica_is_refused_without_failover_command() {
     let (mut rig, client, replica) = primary_with_lagging_replica();
-    rig.block(client, "SHUTDOWN SAFE FAILOVER NOW");
-    assert!(rig.read(replica).contains("REPLICAID"));
-    let writer = rig.client();
-    rig.block(writer, "SET k 2");
-    rig.advance_ms(9000);
-    assert_eq!(rig.read(writer), "");
-    rig.advance_ms(1100);
-    assert_eq!(rig.read(client), REFUSED);
-    assert_eq!(rig.read(writer), "+OK\r\n");
+    let requests = ["SHUTDOWN SAFE FAILOVER NOW", "SET k 2"].map(encode);
+    let replies = rig.send(client, &requests.concat());
+    assert_eq!(replies, format!("{REFUSED}+OK\r\n"));
+    assert!(!rig.read(replica).contains("REPLICAID"));
     assert!(!exits(&rig));
 }

@@ -9,7 +9,9 @@
 //! redirected and the process exits.
 //!
 //! `SHUTDOWN SAFE` is canceled if this node is still a primary with slots when it would start to
-//! save, unless `FORCE` is given too.
+//! save, unless `FORCE` is given too or the failover command has been sent. That command cannot be
+//! withdrawn: a stalled replica executes it whenever it resumes, and its promotion would discard
+//! the writes that this node has accepted since.
 
 mod sequence;
 
@@ -54,6 +56,7 @@ pub(crate) struct Shutdown {
 #[derive(Debug)]
 struct ActiveShutdown {
     request: ShutdownRequest,
+    /// Whether `SAFE` applies. Cleared when a replica is instructed to fail over.
     safe: bool,
     /// The replication offset at which writes were paused, which replicas must reach.
     end: ReplOffset,
@@ -199,13 +202,15 @@ impl Shutdown {
             return ShutdownStep::Wait;
         }
         match failover_candidates(primary).max_by_key(|(_, info)| info.acked) {
+            // The failover command commits this node to exiting, so `SAFE` allows it only for a
+            // replica that has acknowledged every write.
+            Some((_, info)) if over && info.acked < end && active.safe && !active.request.force => {
+                outbox.log(LogLevel::Warning, "No replica has caught up in time.");
+                ShutdownStep::Save
+            }
             Some((id, info)) if over || info.acked >= end => {
-                // With `SAFE`, this node resumes writes if no replica takes over. Wait twice as
-                // long in that case, as `ABORT` does, so that the replica can no longer win its
-                // election once writes resume.
-                let may_resume = active.safe && !active.request.force;
-                let wait = ELECTION_MAX * if may_resume { 2 } else { 1 };
-                active.stage = Stage::FailingOver(now + wait);
+                active.safe = false;
+                active.stage = Stage::FailingOver(now + ELECTION_MAX);
                 ShutdownStep::OrderFailover(id, info.key)
             }
             Some(_) => ShutdownStep::Wait,
@@ -220,13 +225,16 @@ impl Shutdown {
     /// Cancels a shutdown that has `SAFE` but not `FORCE`, and returns the next step. Returns
     /// `None` if the shutdown continues. Call this only on a primary that owns slots.
     pub(crate) fn refuse_if_safe(&mut self, outbox: &mut Outbox) -> Option<ShutdownStep> {
-        let active = self.active.as_ref().filter(|it| it.safe && !it.aborted)?;
+        let active = self.active.as_ref().filter(|it| it.safe)?;
         let risk = "This node is a primary with slots, which become unavailable if it shuts down.";
         if active.request.force {
             outbox.log(LogLevel::Warning, format!("{risk} Exit anyway."));
             return None;
         }
-        let text = format!("{risk} Can't exit. Fail over to a replica first, or add FORCE.");
+        let text = format!(
+            "{risk} Can't exit. Fail over to a replica first, or remove SAFE from the SHUTDOWN \
+             command (for a signal, from shutdown-on-sigterm or shutdown-on-sigint)."
+        );
         outbox.log(LogLevel::Warning, text);
         Some(self.refuse(outbox))
     }
