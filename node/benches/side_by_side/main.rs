@@ -178,6 +178,9 @@ fn compare_speed(scale: Scale) -> Result<(), Box<dyn Error>> {
         };
         compare_pipelines(&mut sides, &session.operation, scale)?;
     }
+    if rows.is_empty() {
+        return Ok(());
+    }
     println!();
     for (index, pipeline) in PIPELINES.into_iter().enumerate() {
         let ratio = median(rows.iter().map(|(_, ratios)| ratios[index]));
