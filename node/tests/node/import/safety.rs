@@ -137,7 +137,7 @@ fn resumed_import_overwrites_existing_keys_only_with_replace_flag() {
         setup.write_state(&state);
         succeeded(&setup.import(&["--keep"]));
         setup.write_state(&state);
-        assert_fails(&setup.import(&[]), "--replace to overwrite");
+        assert_fails(&setup.import(&[]), "--replace overwrites");
         assert_eq!(setup.cluster.text(&["GET", "key"]), "target", "{position}");
     }
     setup.write_state("merge true\n1\nend\n");

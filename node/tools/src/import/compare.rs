@@ -59,7 +59,7 @@ impl Import {
         if self.existing == Existing::Fail && last.taken > 0 {
             failures.push(format!(
                 "The resumed import found {} with different values in the source and the cluster. \
-                 Use --replace to overwrite existing keys, or --keep to preserve them",
+                 --replace overwrites existing keys; --keep preserves them",
                 plural(last.taken, "key", "keys")
             ));
         }
