@@ -86,6 +86,7 @@ fn moved(program: Program, scale: Scale, migrate: Migrate) -> Measured {
     let latencies = (probers.0.stop()?, probers.1.stop()?);
     target.wait_for_keys(slots * KEYS_PER_SLOT)?;
     let p999 = (latencies.0.per_mille(999), latencies.1.per_mille(999));
+    // This excludes the child process from which Valkey sends the keys.
     let extra = source.peak_bytes()?.saturating_sub(resident) as f64 / f64::from(1 << 20);
     Ok(vec![took, p999.0, p999.1, extra])
 }
