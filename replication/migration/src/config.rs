@@ -1,0 +1,50 @@
+//! Timeouts and limits.
+
+use core::time::Duration;
+
+/// The interval between two `ACK` keepalives, in either direction.
+pub(crate) const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The minimum time for which a Valkey source keeps writes paused after `FAILOVER-GRANTED`.
+pub(crate) const GRANT_PAUSE_MIN: Duration = Duration::from_secs(2);
+
+/// The target sends `PROCESSED` each time it has applied this many more bytes.
+pub(crate) const REPORT_INTERVAL: u64 = 128 * 1024;
+
+/// The timeouts and limits of a migration. The defaults are those of Valkey.
+#[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
+#[non_exhaustive]
+pub struct MigrationConfig {
+    /// The migration fails if the peer sends nothing for this long (`repl-timeout`).
+    pub idle_timeout: Duration,
+    /// The maximum time between the start of the write pause and the target's request to take over
+    /// (twice `cluster-manual-failover-timeout`).
+    pub pause_timeout: Duration,
+    /// `cluster-node-timeout`, which must be the same on the source and the target.
+    pub node_timeout: Duration,
+    /// The source pauses writes only while at most this many bytes are unsent, beyond a small fixed
+    /// allowance (`slot-migration-max-failover-repl-bytes`). `None` means no limit.
+    pub pause_backlog_max: Option<u64>,
+    /// The export fails if more than this many bytes of changes are unsent. `None` means no limit.
+    pub backlog_max: Option<u64>,
+}
+
+impl MigrationConfig {
+    /// Returns the time within which a takeover reaches every node that is in contact with the
+    /// majority of the cluster.
+    pub(crate) fn propagation_time(&self) -> Duration {
+        self.node_timeout.saturating_mul(2)
+    }
+}
+
+impl Default for MigrationConfig {
+    fn default() -> Self {
+        Self {
+            idle_timeout: Duration::from_secs(60),
+            pause_timeout: Duration::from_secs(10),
+            node_timeout: Duration::from_secs(15),
+            pause_backlog_max: Some(0),
+            backlog_max: Some(256 * 1024 * 1024),
+        }
+    }
+}

@@ -1,0 +1,369 @@
+//! The target's side of a migration.
+
+use alloc::collections::VecDeque;
+use alloc::format;
+use alloc::string::ToString;
+use core::time::Duration;
+
+use shoal_slots::{Instant, Now};
+
+use crate::config::{GRANT_PAUSE_MIN, KEEPALIVE_INTERVAL, MigrationConfig, REPORT_INTERVAL};
+use crate::message::Message;
+use crate::outcome::{Failure, Outcome};
+use crate::plan::Owner;
+
+/// An action that the caller of an [`Import`] must perform.
+#[derive(Clone, Debug, Eq, Hash, PartialEq)]
+#[non_exhaustive]
+pub enum ImportEvent {
+    /// Send this message to the source.
+    Send(Message),
+    /// Wait until the replicas and the AOF have stored everything that was imported so far, and
+    /// then call [`Import::handle_replicated`].
+    Replicate {
+        /// Whether all data has arrived. If so, first append [`Message::Complete`] to the journal.
+        complete: bool,
+    },
+    /// Take ownership of the slots, and then call [`Import::handle_takeover`].
+    TakeOver {
+        /// The takeover must fail at or after this time.
+        deadline: Instant,
+    },
+    /// The import is over. Send the pending messages and close the connection. Then delete the
+    /// [copies](crate::Record::copies) and append [`Message::Finish`] to the journal.
+    Close,
+}
+
+#[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
+enum Stage {
+    WaitingForAck,
+    ReceivingSnapshot,
+    /// The replicas catch up before the write pause, which keeps the pause short.
+    ReplicatingSnapshot {
+        deadline: Instant,
+    },
+    WaitingForPaused,
+    ReplicatingChanges {
+        deadline: Instant,
+    },
+    /// `deadline` is the time until which a grant is valid.
+    FailoverRequested {
+        deadline: Instant,
+    },
+    Granted {
+        deadline: Instant,
+    },
+    TakingOver,
+    /// This node owns the slots, but the source may still reclaim them until `deadline`.
+    Unconfirmed {
+        deadline: Instant,
+    },
+    Closed,
+}
+
+/// The target's state machine for one migration.
+///
+/// Create it after accepting [`Message::Establish`]. Pass every later `CLUSTER SYNCSLOTS` command
+/// of that connection to [`handle_message`](Self::handle_message), and apply the other commands
+/// while [`accepts_data`](Self::accepts_data) returns `true`. After each input, call
+/// [`advance`](Self::advance) and drain [`poll_event`](Self::poll_event).
+#[derive(Clone, Debug, Eq, Hash, PartialEq)]
+pub struct Import {
+    config: MigrationConfig,
+    stage: Stage,
+    outcome: Option<Outcome>,
+    events: VecDeque<ImportEvent>,
+    /// Whether the source supports the extensions.
+    extensions: bool,
+    connected: bool,
+    last_received: Instant,
+    next_keepalive: Instant,
+    processed: u64,
+    /// The value of `processed` in the last `PROCESSED` message.
+    reported: u64,
+}
+
+impl Import {
+    /// Creates an import that waits for the source's first `ACK`.
+    #[must_use]
+    pub fn new(now: Now, config: MigrationConfig) -> Self {
+        Self {
+            config,
+            stage: Stage::WaitingForAck,
+            outcome: None,
+            events: VecDeque::new(),
+            extensions: false,
+            connected: true,
+            last_received: now.instant,
+            next_keepalive: now.instant + KEEPALIVE_INTERVAL,
+            processed: 0,
+            reported: 0,
+        }
+    }
+
+    /// Replaces the timeouts and limits.
+    pub const fn set_config(&mut self, config: MigrationConfig) {
+        self.config = config;
+    }
+
+    /// Records that bytes arrived from the source at time `at`, even if they complete no command.
+    pub fn handle_activity(&mut self, at: Instant) {
+        self.last_received = self.last_received.max(at);
+    }
+
+    /// Records that a command of `len` bytes was executed. Call this for every command of the
+    /// connection, including `CLUSTER SYNCSLOTS`.
+    #[inline]
+    pub const fn handle_processed(&mut self, len: usize) {
+        self.processed = self.processed.saturating_add(len as u64);
+    }
+
+    /// Handles a message from the source.
+    pub fn handle_message(&mut self, now: Now, message: &Message) {
+        self.handle_activity(now.instant);
+        match (message, self.stage) {
+            (Message::Ack, Stage::WaitingForAck) => self.stage = Stage::ReceivingSnapshot,
+            (Message::Capa { extensions: true }, _) if !self.extensions => {
+                self.extensions = true;
+                self.send(Message::Capa { extensions: true });
+            }
+            (Message::Ack | Message::Capa { .. }, _) => {}
+            (Message::SnapshotEof, Stage::ReceivingSnapshot) => {
+                let deadline = now.instant + self.config.idle_timeout;
+                self.stage = Stage::ReplicatingSnapshot { deadline };
+                self.emit(ImportEvent::Replicate { complete: false });
+            }
+            (Message::Paused, Stage::WaitingForPaused) => {
+                // Time out before the source does, so that both nodes report the real reason.
+                let deadline = now.instant + self.config.pause_timeout / 2;
+                self.stage = Stage::ReplicatingChanges { deadline };
+                self.emit(ImportEvent::Replicate { complete: true });
+            }
+            (Message::FailoverGranted, Stage::FailoverRequested { deadline }) => {
+                self.stage = Stage::Granted { deadline };
+            }
+            (Message::Confirm, Stage::Unconfirmed { .. }) => self.close(),
+            (Message::Abort(reason), _) => self.fail(Failure::AbortedBySource(reason.clone())),
+            (other, _) => self.fail(Failure::Protocol(format!("unexpected {}", other.name()))),
+        }
+    }
+
+    /// Completes the latest [`ImportEvent::Replicate`].
+    pub fn handle_replicated(&mut self, now: Now) {
+        match self.stage {
+            Stage::ReplicatingSnapshot { .. } => {
+                self.stage = Stage::WaitingForPaused;
+                self.send(Message::RequestPause);
+            }
+            Stage::ReplicatingChanges { .. } => {
+                // The grant is sent after the request, so measuring from here can only overestimate
+                // the age of the grant.
+                let deadline = now.instant + self.grant_lifetime();
+                self.stage = Stage::FailoverRequested { deadline };
+                self.send(Message::RequestFailover);
+            }
+            _ => {}
+        }
+    }
+
+    /// Returns how long a grant is valid. The source keeps writes paused for at least twice as
+    /// long, which leaves time for the takeover to reach it.
+    fn grant_lifetime(&self) -> Duration {
+        if self.extensions {
+            self.config.propagation_time() / 2
+        } else {
+            GRANT_PAUSE_MIN / 2
+        }
+    }
+
+    /// Completes [`ImportEvent::TakeOver`].
+    pub fn handle_takeover(&mut self, now: Now, result: Result<(), Failure>) {
+        if self.stage != Stage::TakingOver {
+            return;
+        }
+        if let Err(failure) = result {
+            return self.abort(failure);
+        }
+        self.outcome = Some(Outcome::Success);
+        let deadline = now.instant + self.config.propagation_time();
+        self.stage = Stage::Unconfirmed { deadline };
+        if !self.connected {
+            self.handle_closed();
+        }
+    }
+
+    /// Handles a change of this node's slot map.
+    pub fn handle_owner(&mut self, owner: Owner) {
+        match (self.stage, owner) {
+            (Stage::Unconfirmed { .. }, Owner::Target) => {}
+            (Stage::Unconfirmed { .. }, _) => {
+                let reason = "Another node claimed the slots before the source confirmed the move";
+                self.outcome = Some(Outcome::Failed(reason.into()));
+                self.close();
+            }
+            (_, Owner::Source) => {}
+            (_, Owner::Target) => {
+                self.fail("Slots were unexpectedly assigned to myself during import".into());
+            }
+            (_, Owner::Split | Owner::Other) => {
+                self.fail("Slots are no longer owned by source node".into());
+            }
+        }
+    }
+
+    /// Handles the loss of the connection.
+    pub fn handle_closed(&mut self) {
+        self.connected = false;
+        match self.stage {
+            // A Valkey source has no `CONFIRM`. It closes the connection once it sees the takeover.
+            Stage::Unconfirmed { .. } if !self.extensions => self.close(),
+            _ => self.fail(Failure::SourceLost),
+        }
+    }
+
+    /// Fails the import. Does nothing once the takeover has begun.
+    pub fn fail(&mut self, failure: Failure) {
+        if self.accepts_data() {
+            self.abort(failure);
+        }
+    }
+
+    fn abort(&mut self, failure: Failure) {
+        if self.extensions {
+            self.send(Message::Abort(failure.to_string()));
+        }
+        self.outcome = Some(Outcome::Failed(failure));
+        self.close();
+    }
+
+    fn close(&mut self) {
+        self.stage = Stage::Closed;
+        self.emit(ImportEvent::Close);
+    }
+
+    /// Handles timeouts, sends keepalives, and starts a granted takeover if `may_take_over` is set.
+    pub fn advance(&mut self, now: Now, may_take_over: bool) {
+        let expired = self.deadline().is_some_and(|at| at <= now.instant);
+        match self.stage {
+            Stage::Unconfirmed { .. } if expired => self.close(),
+            Stage::ReplicatingSnapshot { .. } | Stage::ReplicatingChanges { .. } if expired => {
+                self.fail(Failure::NotReplicated);
+            }
+            _ if expired => self.fail(Failure::GrantExpired),
+            Stage::Granted { deadline } if may_take_over => {
+                self.stage = Stage::TakingOver;
+                self.emit(ImportEvent::TakeOver { deadline });
+            }
+            _ if self.idle_deadline() <= now.instant => self.fail(Failure::Idle),
+            _ => {}
+        }
+        if !self.sends_keepalives() {
+            return;
+        }
+        if self.extensions && self.processed - self.reported >= REPORT_INTERVAL {
+            self.reported = self.processed;
+            self.send(Message::Processed(self.processed));
+        }
+        if self.next_keepalive <= now.instant {
+            self.next_keepalive = now.instant + KEEPALIVE_INTERVAL;
+            self.send(Message::Ack);
+        }
+    }
+
+    /// Returns the time at which [`Self::advance`] must be called next.
+    #[must_use]
+    pub fn poll_timeout(&self) -> Option<Instant> {
+        let idle = self.accepts_data().then(|| self.idle_deadline());
+        let keepalive = self.sends_keepalives().then_some(self.next_keepalive);
+        [self.deadline(), idle, keepalive]
+            .into_iter()
+            .flatten()
+            .min()
+    }
+
+    /// Returns the next action for the caller.
+    pub fn poll_event(&mut self) -> Option<ImportEvent> {
+        self.events.pop_front()
+    }
+
+    /// Returns `true` while the source's data commands must be applied.
+    #[must_use]
+    #[inline]
+    pub const fn accepts_data(&self) -> bool {
+        !matches!(
+            self.stage,
+            Stage::TakingOver | Stage::Unconfirmed { .. } | Stage::Closed
+        )
+    }
+
+    /// Returns `true` while client writes to the slots must be delayed. The source might not have
+    /// seen the takeover, and such writes would be lost if it reclaimed the slots.
+    #[must_use]
+    pub const fn pauses_writes(&self) -> bool {
+        matches!(self.stage, Stage::TakingOver | Stage::Unconfirmed { .. })
+    }
+
+    /// Returns the outcome, once it is known.
+    #[must_use]
+    pub const fn outcome(&self) -> Option<&Outcome> {
+        self.outcome.as_ref()
+    }
+
+    /// Returns the `state` that `CLUSTER GETSLOTMIGRATIONS` reports.
+    #[must_use]
+    pub fn state(&self) -> &'static str {
+        match (self.stage, &self.outcome) {
+            (_, Some(outcome)) => outcome.state(),
+            (Stage::WaitingForAck, _) => "waiting-for-ack",
+            (Stage::ReceivingSnapshot, _) => "receiving-snapshot",
+            (Stage::ReplicatingSnapshot { .. } | Stage::ReplicatingChanges { .. }, _) => {
+                "waiting-for-replicas"
+            }
+            (Stage::WaitingForPaused, _) => "waiting-for-paused",
+            (Stage::FailoverRequested { .. }, _) => "failover-requested",
+            _ => "failover-granted",
+        }
+    }
+
+    /// Returns the time at which bytes last arrived from the source.
+    #[must_use]
+    pub const fn last_received(&self) -> Instant {
+        self.last_received
+    }
+
+    /// Returns the number of bytes that were executed since `ESTABLISH`.
+    #[must_use]
+    pub const fn bytes_processed(&self) -> u64 {
+        self.processed
+    }
+
+    const fn deadline(&self) -> Option<Instant> {
+        match self.stage {
+            Stage::ReplicatingSnapshot { deadline }
+            | Stage::ReplicatingChanges { deadline }
+            | Stage::FailoverRequested { deadline }
+            | Stage::Granted { deadline }
+            | Stage::Unconfirmed { deadline } => Some(deadline),
+            _ => None,
+        }
+    }
+
+    fn idle_deadline(&self) -> Instant {
+        self.last_received + self.config.idle_timeout
+    }
+
+    /// Before the first `ACK`, the source would read a keepalive as the reply to `ESTABLISH`.
+    fn sends_keepalives(&self) -> bool {
+        self.accepts_data() && self.stage != Stage::WaitingForAck
+    }
+
+    fn send(&mut self, message: Message) {
+        if self.connected && self.stage != Stage::Closed {
+            self.emit(ImportEvent::Send(message));
+        }
+    }
+
+    fn emit(&mut self, event: ImportEvent) {
+        self.events.push_back(event);
+    }
+}

@@ -1,0 +1,26 @@
+#![doc = include_str!("../README.md")]
+#![forbid(unsafe_code)]
+#![no_std]
+extern crate alloc;
+
+mod config;
+mod export;
+mod import;
+mod journal;
+mod message;
+mod outcome;
+mod plan;
+mod ranges;
+
+pub use bytes::Bytes;
+pub use shoal_resp::Args;
+pub use shoal_slots::{ClusterView, Instant, NodeId, Now, SlotSet};
+
+pub use config::MigrationConfig;
+pub use export::{Export, ExportEvent, SourceStatus};
+pub use import::{Import, ImportEvent};
+pub use journal::{Direction, Journal, Record};
+pub use message::{Message, MessageError};
+pub use outcome::{Failure, Outcome};
+pub use plan::{MigrationId, Owner, Plan};
+pub use ranges::{RangeError, parse_slot_ranges};
