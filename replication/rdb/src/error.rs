@@ -169,6 +169,17 @@ pub enum RdbErrorKind {
         /// The checksum computed from the input.
         computed: u64,
     },
+    /// A slot import has a range that is reversed or ends after slot 16383.
+    #[error("slot import has the invalid slot range {first}-{last}")]
+    BadImportRange {
+        /// The first slot of the range.
+        first: u64,
+        /// The last slot of the range.
+        last: u64,
+    },
+    /// The slot imports have more ranges than there are slots.
+    #[error("slot imports have more than 16384 slot ranges")]
+    TooManyImportRanges,
 }
 
 impl RdbErrorKind {

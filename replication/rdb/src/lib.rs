@@ -44,7 +44,7 @@ pub use crc64::Crc64;
 pub use error::{DamagedValue, ModuleName, RdbError, RdbErrorKind, StreamError, VersionTooOld};
 pub use header::{Family, Header, VersionCheck};
 pub use item::{Attributes, Checksum, Item, Limits};
-pub use reader::Reader;
+pub use reader::{Reader, SlotImport};
 pub use stream::{PendingEntry, Stream, StreamConsumer, StreamGroup, StreamId, StreamNode};
 pub use types::{VERSION_MAX, VERSION_WITH_FIELD_TTLS, ValueType};
 pub use value::{FieldWithTtl, ListNode, Value};

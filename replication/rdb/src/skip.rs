@@ -35,9 +35,6 @@ use Field::{Array, Bytes, Element, Module, Number, Repeated, Text};
 /// The layout of the metadata that modules attach to a key. It starts with the number of entries.
 /// Each entry is a four-byte metadata class ID followed by module data.
 const METADATA: &[Field] = &[Repeated(&[Bytes(4), Module])];
-/// The layout of Valkey's record of a slot import in progress: the name of the migration, then the
-/// first and last slot of each slot range.
-const SLOT_IMPORT: &[Field] = &[Text, Repeated(&[Number, Number])];
 const MODULE: &[Field] = &[Number, Module];
 
 /// Returns the layout of an unsupported value type, if it is known.
@@ -86,16 +83,6 @@ impl Skipper {
     /// Skips module metadata for the next key.
     pub(crate) fn metadata() -> Self {
         Self::once(METADATA)
-    }
-
-    /// Creates a skipper for the record that Valkey saves while it imports slots in an atomic slot
-    /// migration.
-    ///
-    /// Skipping the record loses no data, because the keys imported so far are stored like all
-    /// other keys. If the migration later fails, the primary deletes those keys through the
-    /// replication stream.
-    pub(crate) fn slot_import() -> Self {
-        Self::once(SLOT_IMPORT)
     }
 
     fn once(fields: &'static [Field]) -> Self {

@@ -57,15 +57,11 @@ impl Reader {
                 Ok(Step::Continue)
             }
             opcode::SLOT_INFO if newer => self.slot_info(),
-            opcode::KEY_METADATA if newer => {
-                let skipper = if is_redis {
-                    Skipper::metadata()
-                } else {
-                    Skipper::slot_import()
-                };
-                self.begin_skipping(1, skipper, None);
+            opcode::KEY_METADATA if newer && is_redis => {
+                self.begin_skipping(1, Skipper::metadata(), None);
                 Ok(Step::Continue)
             }
+            opcode::KEY_METADATA if newer => self.slot_import(),
             opcode::TEMPLATE if newer && is_redis => self.template(),
             opcode::PROTECTED if newer && is_redis => {
                 self.skip(1);

@@ -7,12 +7,16 @@
 //! an item is still incomplete takes constant time.
 
 mod body;
+mod slot_import;
 
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 
+pub use self::slot_import::SlotImport;
+
 use self::body::Partial;
+use self::slot_import::SlotImports;
 use crate::assembly::Assembly;
 use crate::cursor::{Cursor, Stop};
 use crate::error::{RdbError, RdbErrorKind};
@@ -65,6 +69,7 @@ pub struct Reader {
     skips_unsupported: bool,
     version_check: VersionCheck,
     templates: Templates,
+    slot_imports: SlotImports,
     state: State,
 }
 
@@ -75,6 +80,8 @@ enum State {
     Value(Partial),
     /// Reading the field names of the hash template with this ID.
     Names(u64, Vec<Bytes>, Assembly),
+    /// Reading the ranges of a slot import, of which this number remain.
+    SlotRanges(SlotImport, u64),
     /// Skipping unsupported data, with an optional item to return afterward.
     Skipping(Skipper, Option<Item>),
     Checksum,
@@ -107,6 +114,7 @@ impl Reader {
             skips_unsupported: false,
             version_check: VersionCheck::Strict,
             templates: Templates::default(),
+            slot_imports: SlotImports::default(),
             state: State::Header,
         }
     }
@@ -195,6 +203,15 @@ impl Reader {
         self.skipped_empty
     }
 
+    /// Returns the unfinished slot imports that have been read so far. Valkey 9 writes them before
+    /// the first key. The keys in their slots are copies, which the migration's source still owned.
+    ///
+    /// The imports have at most 16384 ranges in total. A file with more is rejected.
+    #[must_use]
+    pub fn slot_imports(&self) -> &[SlotImport] {
+        &self.slot_imports.complete
+    }
+
     /// Returns the number of bytes fed but not yet consumed.
     #[must_use]
     pub fn buffered(&self) -> usize {
@@ -246,6 +263,7 @@ impl Reader {
             State::Body => self.body(),
             State::Value(_) => self.value(),
             State::Names(..) => self.names(),
+            State::SlotRanges(..) => self.slot_range(),
             State::Skipping(..) => self.continue_skipping(),
             State::Checksum => self.checksum(),
             State::Done => Err(Stop::Incomplete),

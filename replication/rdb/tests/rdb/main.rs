@@ -12,4 +12,5 @@ mod newer;
 mod real_server;
 mod real_types;
 mod roundtrip;
+mod slot_imports;
 mod versions;

@@ -331,7 +331,7 @@ fn rdb_files_with_extra_records_from_newer_redis_and_valkey_versions_still_load(
         (&consumer.name[..], consumer.pending.len()),
         (&b"XNACK"[..], 1)
     );
-    // Valkey's record of a slot import in progress must be skipped.
+    // Valkey's record of a slot import in progress yields no item.
     let import: &[u8] = b"\xf3\x04name\x02\x01\x02\x40\x64\x40\x65";
     let (entries, error) = read(&file("VALKEY080", &[import, string]), 1);
     assert_eq!(error, None);
