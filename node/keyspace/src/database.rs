@@ -6,7 +6,7 @@ use shoal_slots::Slot;
 use crate::compaction::Compaction;
 use crate::entry::Entry;
 use crate::hashing::KeyHasher;
-use crate::key_counts::{GROUP, KeyCounts, KeyFilter};
+use crate::key_counts::{GROUP, KeyCounts, KeyFilter, find_nth};
 use crate::table::{Cells, Position, Table};
 
 #[derive(Debug)]
@@ -44,6 +44,10 @@ impl Database {
 
     pub(crate) const fn count(&self, filter: KeyFilter) -> usize {
         self.key_counts.total(filter)
+    }
+
+    pub(crate) const fn key_counts(&self) -> &KeyCounts {
+        &self.key_counts
     }
 
     /// Returns the total memory usage in bytes, in constant time.
@@ -89,22 +93,11 @@ impl Database {
         }
     }
 
-    /// Returns the table that holds the `nth` key of the database.
-    pub(crate) fn table_of_nth(&self, nth: usize) -> Option<&Table> {
-        self.tables.get(self.index_of_nth(nth, KeyFilter::All)?)
-    }
-
     /// Returns the index of the table that holds the `nth` key among those that match `filter`.
     pub(crate) fn index_of_nth(&self, nth: usize, filter: KeyFilter) -> Option<usize> {
-        let (first, mut left) = self.key_counts.group_of_nth(nth, filter)?;
-        for (at, table) in self.tables.get(first..)?.iter().take(GROUP).enumerate() {
-            let here = table.count(filter);
-            if left < here {
-                return Some(first + at);
-            }
-            left -= here;
-        }
-        None
+        let (first, left) = self.key_counts.group_of_nth(nth, filter)?;
+        let count = |at| self.table(at).map_or(0, |table| table.count(filter));
+        find_nth(first..first + GROUP, left, count).map(|(index, _)| index)
     }
 
     pub(crate) fn insert(&mut self, table: usize, hash: u64, entry: Entry, hasher: &KeyHasher) {

@@ -74,7 +74,8 @@ impl Keyspace {
         self.expired_keys = expired_keys;
     }
 
-    /// Deletes expired keys, resuming a scan over all databases. Does nothing on a replica.
+    /// Deletes expired keys, resuming a scan over all databases. Does nothing on a replica, and
+    /// skips hidden slots.
     ///
     /// One unit of `budget` pays for checking one key with a TTL or for one step of the scan. Keys
     /// without a TTL are skipped, so the cost of a full pass does not depend on their number.
@@ -87,7 +88,7 @@ impl Keyspace {
         effects: &mut Effects,
     ) -> CycleReport {
         let mut report = CycleReport::default();
-        if self.replica || self.databases.iter().all(|db| db.expiring() == 0) {
+        if self.replica || (0..self.databases.len()).all(|db| self.visible_expiring(db) == 0) {
             return report;
         }
         let mut left = budget;
@@ -120,8 +121,8 @@ impl Keyspace {
 
     /// Deletes `key` if it has expired, even on a replica.
     ///
-    /// Returns `Some(true)` if the key was deleted, and `Some(false)` if it has not expired yet.
-    /// Returns `None` if the key does not exist or has no TTL.
+    /// Returns `Some(true)` if the key was deleted, and `Some(false)` if it has not expired yet or
+    /// is hidden. Returns `None` if the key does not exist or has no TTL.
     pub fn expire_key(
         &mut self,
         db: usize,
@@ -131,7 +132,7 @@ impl Keyspace {
     ) -> Option<bool> {
         let location = self.locate(Access::plain(db, now), key);
         let entry = self.entry(location).filter(|entry| entry.has_expiry())?;
-        let expired = is_expired(entry, now);
+        let expired = is_expired(entry, now) && !self.is_hidden(key);
         if expired {
             self.delete_expired(location, key, effects);
         }
@@ -143,7 +144,7 @@ impl Keyspace {
     pub fn average_ttl(&self, db: usize) -> i64 {
         self.databases
             .get(db)
-            .filter(|db| db.expiring() > 0)
+            .filter(|_| self.visible_expiring(db) > 0)
             .map_or(0, Database::average_ttl)
     }
 
@@ -192,7 +193,7 @@ impl Keyspace {
     /// Advances the active expiry cycle past any hash tables that have no key with a TTL. Returns
     /// the index of the table to scan, or `None` at the end of the current database.
     fn next_expiring_table(&mut self) -> Option<usize> {
-        let db = self.databases.get(self.cycle.db)?;
+        let db = self.visible(self.cycle.db)?;
         let table = db.next_with(self.cycle.table, KeyFilter::Expiring)?;
         if table != self.cycle.table {
             self.cycle.table = table;

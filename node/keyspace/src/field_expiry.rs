@@ -76,7 +76,7 @@ impl Keyspace {
     /// The caller must propagate the deletions in `effects` to replicas and the AOF, in the
     /// database given by [`FieldCycleReport::db`].
     ///
-    /// Does nothing on a replica, which receives the deletions from its primary.
+    /// Does nothing on a replica, which receives the deletions from its primary. Skips hidden slots.
     pub fn expire_fields(
         &mut self,
         now: UnixMillis,
@@ -84,10 +84,10 @@ impl Keyspace {
         effects: &mut Effects,
     ) -> FieldCycleReport {
         let databases = self.databases.len();
-        if self.replica || !self.has_field_ttls() {
+        if self.replica || (0..databases).all(|db| self.visible_hashes_with_field_ttls(db) == 0) {
             return FieldCycleReport::default();
         }
-        while self.hashes_with_field_ttls(self.field_cycle.db) == 0 {
+        while self.visible_hashes_with_field_ttls(self.field_cycle.db) == 0 {
             self.field_cycle = FieldCycle {
                 db: (self.field_cycle.db + 1) % databases,
                 ..FieldCycle::default()
@@ -114,7 +114,7 @@ impl Keyspace {
     /// current database has no more, advances the scan to the next database and returns `false`.
     fn find_hashes_with_field_ttls(&mut self) -> bool {
         let cycle = &mut self.field_cycle;
-        let db = self.databases.get(cycle.db);
+        let db = self.databases.get(cycle.db).map(|db| self.hidden.view(db));
         let next = db.and_then(|db| Some((db, db.next_with(cycle.table, KeyFilter::FieldTtls)?)));
         let Some((db, table)) = next else {
             *cycle = FieldCycle {
@@ -158,7 +158,9 @@ impl Keyspace {
         let location = self.locate(access, &key);
         let mut at = core::mem::take(&mut self.field_cycle.position_in_hash);
         let (mut checked, mut expired) = (0, Vec::new());
-        match self.entry(location).and_then(Hash::view) {
+        // The slot may have been hidden after the key was queued.
+        let entry = self.entry(location).filter(|_| !self.is_hidden(&key));
+        match entry.and_then(Hash::view) {
             None => return (1, 0),
             Some(HashRef::Table(table)) => {
                 while checked < FIELDS_PER_STEP && at != END {

@@ -5,6 +5,8 @@
 //! *group* of 8 tables and each *block* of 128 tables. The sums answer both queries within a few
 //! cache lines, and cost two additions per inserted key.
 
+use core::ops::Range;
+
 use crate::entry::Entry;
 
 /// Number of adjacent hash tables in a *group*. A database keeps one key count per group, so that a
@@ -81,6 +83,16 @@ impl KeyCounts {
         self.total.of(filter)
     }
 
+    /// Returns the number of keys that match `filter` in a block of 128 tables.
+    pub(crate) fn in_block(&self, block: usize, filter: KeyFilter) -> usize {
+        self.blocks.get(block).map_or(0, |count| count.of(filter))
+    }
+
+    /// Returns the number of keys that match `filter` in a group of 8 tables.
+    pub(crate) fn in_group(&self, group: usize, filter: KeyFilter) -> usize {
+        self.groups.get(group).map_or(0, |count| count.of(filter))
+    }
+
     /// Adds signed deltas to a table's number of keys and number of keys with a TTL.
     #[inline]
     pub(crate) fn change(&mut self, table: usize, keys: i32, expiring: i32) {
@@ -134,20 +146,23 @@ impl KeyCounts {
     /// - `table` is the index of the group's first table.
     /// - `offset` is the number of matching keys in the group that precede the wanted key.
     pub(crate) fn group_of_nth(&self, nth: usize, filter: KeyFilter) -> Option<(usize, usize)> {
-        let (block, left) = walk(&self.blocks, nth, filter)?;
-        let first = block * (BLOCK / GROUP);
-        let (group, left) = walk(self.groups.get(first..)?, left, filter)?;
-        Some(((first + group) * GROUP, left))
+        let (block, left) = find_nth(0..self.blocks.len(), nth, |at| self.in_block(at, filter))?;
+        let groups = block * (BLOCK / GROUP)..self.groups.len();
+        let (group, left) = find_nth(groups, left, |at| self.in_group(at, filter))?;
+        Some((group * GROUP, left))
     }
 }
 
-/// Finds the element of `counts` that covers the `nth` key matching `filter`. Each element counts
-/// the keys of a consecutive range of tables. Returns `(index in counts, offset of the key within
-/// that range)`.
-fn walk(counts: &[Count], nth: usize, filter: KeyFilter) -> Option<(usize, usize)> {
+/// Finds the `nth` key in consecutive blocks, groups or tables, where `count` returns the number of
+/// keys at each of the `indexes`. Returns `(index, offset of the key among those at that index)`.
+pub(crate) fn find_nth(
+    indexes: Range<usize>,
+    nth: usize,
+    count: impl Fn(usize) -> usize,
+) -> Option<(usize, usize)> {
     let mut left = nth;
-    for (at, count) in counts.iter().enumerate() {
-        let here = count.of(filter);
+    for at in indexes {
+        let here = count(at);
         if left < here {
             return Some((at, left));
         }

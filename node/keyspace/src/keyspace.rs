@@ -12,6 +12,8 @@ use crate::entry::Entry;
 use crate::events::EventClass;
 use crate::expiry::ExpiredKeys;
 use crate::hashing::KeyHasher;
+use crate::hidden::ExcludedSlots;
+use crate::key_counts::KeyFilter;
 use crate::lazy_free::LazyFreeQueue;
 use crate::options::Options;
 use crate::rdb::{IncrementalDump, IncrementalRestore};
@@ -162,6 +164,8 @@ pub struct Keyspace {
     /// changes to those keys until they are reported.
     pub(crate) signals: Signals,
     pub(crate) evictor: crate::eviction::Evictor,
+    /// The slots that [`Keyspace::set_hidden_slots`] has hidden.
+    pub(crate) hidden: ExcludedSlots,
 }
 
 impl Keyspace {
@@ -188,6 +192,7 @@ impl Keyspace {
             field_cycle: crate::field_expiry::FieldCycle::default(),
             signals: Signals::default(),
             evictor: crate::eviction::Evictor::default(),
+            hidden: ExcludedSlots::default(),
         }
     }
 
@@ -326,6 +331,7 @@ impl Keyspace {
 
     /// Scans a slot of one database (cluster mode), and calls `f` with a few keys and their
     /// type names. Start with `position` 0. Returns the next position, or `None` at the end.
+    /// A [hidden](Self::set_hidden_slots) slot appears empty.
     pub fn scan_slot(
         &self,
         db: usize,
@@ -334,7 +340,7 @@ impl Keyspace {
         now: UnixMillis,
         f: &mut dyn FnMut(&[u8], &'static str),
     ) -> Option<u64> {
-        let database = self.databases.get(db).filter(|_| self.cluster)?;
+        let database = self.visible(db).filter(|_| self.cluster)?;
         let table = database.table(slot.index())?;
         let next = table.scan(reverse_cursor_bits(position), &mut |entry| {
             if !is_expired(entry, now) {
@@ -360,6 +366,52 @@ impl Keyspace {
             }
         }
         dropped
+    }
+
+    /// Deletes up to `max` keys of a slot in one database (cluster mode), and calls `deleted` with
+    /// each key. Returns the number of deleted keys, which is 0 only if the slot is empty. A `max`
+    /// of 0 is treated as 1.
+    ///
+    /// Expired and hidden keys are deleted too. Large values are freed lazily, and no keyspace event
+    /// is emitted. The cost of a call is proportional to `max`, regardless of the slot's size.
+    ///
+    /// During a snapshot, a call ends early once it exceeds [`Self::snapshot_batch_limit`].
+    pub fn delete_from_slot(
+        &mut self,
+        db: usize,
+        slot: Slot,
+        max: usize,
+        deleted: &mut dyn FnMut(&[u8]),
+    ) -> usize {
+        let access = Access {
+            slot: Some(slot),
+            ..Access::plain(db, UnixMillis(0))
+        };
+        let snapshot_limit = self.snapshot_batch_limit();
+        // Every call can scan from the start, because the table merges the segments that earlier
+        // calls have emptied. At most one empty segment per bit of the directory's depth remains.
+        let (mut position, mut count, mut keys) = (0, 0, Vec::new());
+        while position < END
+            && let Some(database) = self.databases.get(db).filter(|_| self.cluster)
+            && let Some(table) = database.table(slot.index())
+        {
+            position = table.scan_filtered(position, KeyFilter::All, &mut |entry| {
+                keys.push(entry.key().to_vec());
+            });
+            for key in keys.drain(..) {
+                let location = self.locate(access, &key);
+                self.delete(location);
+                if !self.signals.is_idle() {
+                    self.signals.touched(location.hash, db, &key);
+                }
+                deleted(&key);
+                count += 1;
+                if count >= max || self.snapshot_memory() > snapshot_limit {
+                    return count;
+                }
+            }
+        }
+        count
     }
 
     /// Removes all keys of a database, or of all databases if `db` is `None`, and returns the
@@ -458,7 +510,8 @@ impl Keyspace {
         self.databases.entry(location)
     }
 
-    /// Looks up a key. Treats an expired key as missing, and deletes it except on a replica.
+    /// Looks up a key. Treats an expired key as missing, and deletes it except on a replica or in a
+    /// hidden slot.
     #[inline]
     pub(crate) fn find(&mut self, access: Access, key: &[u8], effects: &mut Effects) -> Location {
         let mut location = self.locate(access, key);
@@ -466,7 +519,8 @@ impl Keyspace {
             .entry(location)
             .is_some_and(|entry| entry.has_expiry() && self.is_logically_expired(entry, access))
         {
-            if !self.replica || self.expired_keys == ExpiredKeys::Deleted {
+            let deletes = !self.replica || self.expired_keys == ExpiredKeys::Deleted;
+            if deletes && !self.is_hidden(key) {
                 self.delete_expired(location, key, effects);
             }
             location.position = None;

@@ -21,6 +21,7 @@ mod eviction;
 mod expiry;
 mod field_expiry;
 mod hashing;
+mod hidden;
 mod hyperloglog;
 mod inspect;
 mod interest;

@@ -29,7 +29,7 @@ pub enum ReloadError {
 
 impl Keyspace {
     /// Serializes all data as RDB and replaces it with the result of loading it back. Expired keys
-    /// are dropped unless this node is a replica.
+    /// are dropped unless this node is a replica or their slot is hidden.
     ///
     /// # Errors
     /// Returns [`ReloadError`] if the data cannot be loaded, which indicates a bug in Shoal.
@@ -68,7 +68,7 @@ impl Keyspace {
         Ok(())
     }
 
-    /// Returns an empty keyspace with the same configuration, hasher and role.
+    /// Returns an empty keyspace with the same configuration, hasher, role and hidden slots.
     fn empty_clone(&self) -> Self {
         let config = KeyspaceConfig {
             cluster: self.cluster,
@@ -79,6 +79,7 @@ impl Keyspace {
         let mut empty = Self::new(config, 0);
         empty.hasher = self.hasher.clone();
         empty.replica = self.replica;
+        empty.set_hidden_slots(self.hidden_slots().clone());
         empty
     }
 

@@ -10,6 +10,7 @@ use shoal_slots::UnixMillis;
 
 use crate::blocking::Awaited;
 use crate::entry::Entry;
+use crate::hidden::ExcludedSlots;
 use crate::interest::{InterestTable, KeyInterest};
 use crate::keyspace::{Access, Keyspace, Location};
 use crate::tracking::TrackingTable;
@@ -42,6 +43,8 @@ pub(crate) struct Signals {
     tracks_all: bool,
     /// Whether keys are being migrated to another server.
     migrating: bool,
+    /// The keyspace's hidden slots, in which changes are not recorded.
+    pub(crate) muted: ExcludedSlots,
     /// Whether a database was flushed.
     flushed: bool,
     ready: VecDeque<KeyName>,
@@ -105,13 +108,14 @@ impl Signals {
 
     /// Returns an owned copy of the key if its changes must be reported. That is the case if a
     /// client watches or tracks the key, if all keys are tracked, or if a migration is in progress.
+    /// Changes to hidden keys are never reported.
     fn name_if_observed(&self, hash: u64, db: usize, key: &[u8]) -> Option<KeyName> {
         let record = self.interests.find(hash, db, key);
         let observed = record.is_some_and(KeyInterest::is_watched)
             || self.tracks_all
             || self.migrating
             || self.tracking.contains(hash, db, key);
-        observed.then(|| KeyName {
+        (observed && !self.muted.contains_key(key)).then(|| KeyName {
             db,
             key: key.to_vec(),
         })
@@ -276,7 +280,7 @@ impl Keyspace {
         if !self.signals.tracking.is_empty() {
             for name in self.signals.tracking.names(&filter) {
                 let location = self.locate(Access::plain(name.db, UnixMillis(0)), &name.key);
-                if location.exists() {
+                if location.exists() && !self.is_hidden(&name.key) {
                     push_deduplicated(&mut self.signals.touched, name);
                 }
             }
@@ -313,6 +317,7 @@ impl Keyspace {
         let signals = core::mem::take(&mut old.signals);
         self.signals = Signals {
             interests: signals.interests.rehashed(&self.hasher),
+            muted: self.hidden.clone(),
             ..signals
         };
         self.signal_waiting(|_, _| true);

@@ -81,8 +81,8 @@ impl TimeForm {
 /// Returns `true` if the expiry time `when` has already passed, so that the command must delete the
 /// key immediately.
 ///
-/// Always returns `false` on a replica and during AOF replay. In those cases, the deletion arrives
-/// as a separate command.
+/// Always returns `false` on a replica, during AOF replay, and for commands from the source of a
+/// slot migration. In those cases, the deletion arrives as a separate command.
 pub(crate) const fn is_past(when: i64, ctx: &Ctx<'_>) -> bool {
     when <= ctx.now.0 && !ctx.from_primary && !ctx.keyspace.is_replica()
 }

@@ -8,7 +8,7 @@ mod policy;
 mod pool;
 mod sampling;
 
-use shoal_slots::{Slot, SlotSet, UnixMillis};
+use shoal_slots::{SlotSet, UnixMillis};
 
 pub use policy::EvictionPolicy;
 pub(crate) use pool::Pool;
@@ -16,13 +16,14 @@ pub(crate) use pool::Pool;
 use crate::effects::Effects;
 use crate::entry::Entry;
 use crate::events::EventClass;
+use crate::hidden::ExcludedSlots;
 use crate::key_counts::KeyFilter;
 use crate::keyspace::{Keyspace, Location};
 use crate::table::END;
 use crate::usage;
 use policy::Order;
 use pool::Candidate;
-use sampling::BATCH_SIZE;
+use sampling::{BATCH_SIZE, Population};
 
 /// Number of sampling rounds without a candidate before eviction falls back to a scan.
 const ROUNDS: usize = 4;
@@ -63,25 +64,28 @@ pub(crate) struct Evictor {
     /// The policy under which the candidates in `pool` were scored. The pool is cleared when the
     /// policy changes.
     policy: EvictionPolicy,
-    /// The slots whose keys must not be evicted, or `None` if no slot is exempt.
-    exempt: Option<Box<SlotSet>>,
+    /// The slots that were passed to [`Keyspace::exempt_from_eviction`].
+    exempt: ExcludedSlots,
+    /// The slots whose keys must not be evicted: the exempt slots and the hidden slots.
+    excluded: ExcludedSlots,
 }
 
 impl Evictor {
-    fn is_exempt(&self, table: usize) -> bool {
-        self.exempt.as_ref().is_some_and(|slots| {
-            let slot = u16::try_from(table).ok().and_then(Slot::new);
-            slot.is_some_and(|slot| slots.contains(slot))
-        })
+    /// Recomputes the excluded slots after the exempt or the hidden slots have changed.
+    pub(crate) fn update_excluded(&mut self, hidden: &ExcludedSlots) {
+        self.excluded = ExcludedSlots::new(self.exempt.slots().union(hidden.slots()));
+        self.pool.clear();
     }
 }
 
 impl Keyspace {
     /// Excludes the keys of `slots` from [`Keyspace::evict`], replacing the previous set. Has no
-    /// effect outside of cluster mode.
+    /// effect outside of cluster mode. [Hidden](Self::set_hidden_slots) slots are always excluded.
     pub fn exempt_from_eviction(&mut self, slots: SlotSet) {
-        self.evictor.exempt = (self.cluster && !slots.is_empty()).then(|| Box::new(slots));
-        self.evictor.pool.clear();
+        if self.cluster {
+            self.evictor.exempt = ExcludedSlots::new(slots);
+            self.evictor.update_excluded(&self.hidden);
+        }
     }
 
     /// Evicts one key according to `maxmemory-policy`. The caller must propagate the deletion.
@@ -89,7 +93,9 @@ impl Keyspace {
         let Some((filter, order)) = self.options.policy.rule() else {
             return Eviction::Nothing;
         };
-        if self.databases.iter().all(|db| db.count(filter) == 0) {
+        let evictable = |db| self.evictor.excluded.view(db).count(filter);
+        let total = self.databases.iter().map(evictable).sum();
+        if total == 0 {
             return Eviction::Nothing;
         }
         if self.evictor.policy != self.options.policy {
@@ -103,14 +109,11 @@ impl Keyspace {
         for _ in 0..ROUNDS {
             for first in (0..samples).step_by(BATCH_SIZE) {
                 let count = BATCH_SIZE.min(samples - first);
-                self.sample_keys(count, filter, order, now);
+                self.sample_keys(count, total, filter, order, now);
             }
             if let Some(victim) = self.best_candidate(filter, order, now) {
                 return self.evict_candidate(victim, effects);
             }
-        }
-        if self.evictor.exempt.is_some() && !self.has_evictable(filter) {
-            return Eviction::Nothing;
         }
         self.sweep(filter, order, now);
         match self.best_candidate(filter, order, now) {
@@ -119,22 +122,26 @@ impl Keyspace {
         }
     }
 
-    /// Returns `true` if a key that matches `filter` exists outside of the slots that are exempt
-    /// from eviction.
-    fn has_evictable(&self, filter: KeyFilter) -> bool {
-        self.databases.iter().any(|db| {
-            let next = |table: &usize| db.next_with(table + 1, filter);
-            core::iter::successors(db.next_with(0, filter), next)
-                .any(|table| !self.evictor.is_exempt(table))
-        })
-    }
-
-    fn sample_keys(&mut self, count: usize, filter: KeyFilter, order: Order, now: UnixMillis) {
+    /// Adds up to `count` random keys to the pool. `total` is the number of evictable keys.
+    fn sample_keys(
+        &mut self,
+        count: usize,
+        total: usize,
+        filter: KeyFilter,
+        order: Order,
+        now: UnixMillis,
+    ) {
         let mut pool = core::mem::take(&mut self.evictor.pool);
-        let samples = sampling::sample(&self.databases, filter, &mut self.rng, count);
+        let population = Population {
+            databases: &self.databases,
+            excluded: &self.evictor.excluded,
+            filter,
+            total,
+        };
+        let samples = sampling::sample(population, &mut self.rng, count);
         for found in samples.into_iter().flatten() {
             let score = self.score(found.entry, order, now);
-            if pool.wants(score) && !self.evictor.is_exempt(found.table) {
+            if pool.wants(score) {
                 let key = found.entry.key();
                 pool.add(Candidate {
                     score,
@@ -219,6 +226,7 @@ impl Keyspace {
                 self.evictor.sweep = Sweep::default();
                 continue;
             };
+            let database = self.evictor.excluded.view(database);
             let Some(next) = database.next_with(table, filter) else {
                 self.evictor.sweep = Sweep {
                     db: db + 1,
@@ -226,14 +234,6 @@ impl Keyspace {
                 };
                 continue;
             };
-            if self.evictor.is_exempt(next) {
-                self.evictor.sweep = Sweep {
-                    db,
-                    table: next + 1,
-                    position: 0,
-                };
-                continue;
-            }
             let position = if next == table { position } else { 0 };
             let Some(entries) = database.table(next) else {
                 return;

@@ -50,7 +50,7 @@ impl Pool {
         self.candidates.pop()
     }
 
-    /// Removes all eviction candidates. This is needed when the policy or the set of exempt slots
+    /// Removes all eviction candidates. This is needed when the policy or the set of excluded slots
     /// changes, which makes the candidates invalid.
     pub(crate) fn clear(&mut self) {
         self.candidates.clear();

@@ -6,6 +6,7 @@ use rand_pcg::Pcg64Mcg;
 use crate::database::Database;
 use crate::encodings::random::below;
 use crate::entry::Entry;
+use crate::hidden::ExcludedSlots;
 use crate::key_counts::KeyFilter;
 use crate::table::{END, POSITION_BITS, Table};
 
@@ -19,6 +20,16 @@ const NEIGHBORS: usize = 4;
 
 /// Maximum number of entries that are sampled in one batch.
 pub(super) const BATCH_SIZE: usize = 8;
+
+/// The keys to sample from: those that match `filter`, outside of the `excluded` slots.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Population<'k> {
+    pub(super) databases: &'k [Database],
+    pub(super) excluded: &'k ExcludedSlots,
+    pub(super) filter: KeyFilter,
+    /// Number of such keys in all databases.
+    pub(super) total: usize,
+}
 
 /// A sampled entry and its location.
 #[derive(Clone, Copy, Debug)]
@@ -37,16 +48,12 @@ struct Source<'k> {
 }
 
 impl<'k> Source<'k> {
-    /// Picks a random hash table, with a probability proportional to its number of keys that match
-    /// `filter`. `total` is the number of matching keys in all databases.
-    fn draw(
-        databases: &'k [Database],
-        filter: KeyFilter,
-        total: usize,
-        rng: &mut Pcg64Mcg,
-    ) -> Option<Self> {
-        let mut nth = below(rng, total);
-        for (db, database) in databases.iter().enumerate() {
+    /// Picks a random hash table, with a probability proportional to its share of `population`.
+    fn draw(population: Population<'k>, rng: &mut Pcg64Mcg) -> Option<Self> {
+        let filter = population.filter;
+        let mut nth = below(rng, population.total);
+        for (db, database) in population.databases.iter().enumerate() {
+            let database = population.excluded.view(database);
             let here = database.count(filter);
             if nth < here {
                 let index = database.index_of_nth(nth, filter)?;
@@ -68,21 +75,20 @@ impl<'k> Source<'k> {
     }
 }
 
-/// Samples `count` random entries that match `filter`, with nearly equal probability. The result
+/// Samples `count` random entries of `population`, with nearly equal probability. The result
 /// holds at most [`BATCH_SIZE`] samples, and its unused elements are `None`.
 ///
 /// Sampling is dominated by cache misses. To overlap them, this function first prefetches the hash
 /// table cells of all samples, and then the entries that those cells point to.
 pub(super) fn sample<'k>(
-    databases: &'k [Database],
-    filter: KeyFilter,
+    population: Population<'k>,
     rng: &mut Pcg64Mcg,
     count: usize,
 ) -> [Option<Sample<'k>>; BATCH_SIZE] {
-    let total = databases.iter().map(|db| db.count(filter)).sum();
+    let filter = population.filter;
     let mut sources = [None; BATCH_SIZE];
     for source in sources.iter_mut().take(count) {
-        *source = Source::draw(databases, filter, total, rng);
+        *source = Source::draw(population, rng);
     }
     let mut samples = [None; BATCH_SIZE];
     for _ in 0..PROBES {

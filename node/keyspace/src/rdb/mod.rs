@@ -59,7 +59,7 @@ impl Keyspace {
     }
 
     /// Inserts a key from an RDB file or a full resync. A replica keeps expired keys, because it
-    /// will receive their deletion from its primary.
+    /// will receive their deletion from its primary. Expired keys of hidden slots are kept too.
     pub fn insert_loaded(
         &mut self,
         db: usize,
@@ -83,7 +83,8 @@ impl Keyspace {
         attributes: &Attributes,
         now: UnixMillis,
     ) -> Loaded {
-        if !self.replica && attributes.expire_at.is_some_and(|when| now.0 > when) {
+        let expired = attributes.expire_at.is_some_and(|when| now.0 > when);
+        if expired && !self.replica && !self.is_hidden(key) {
             return Loaded::Expired;
         }
         let entry = self.entry_of(key, value, attributes.expire_at);

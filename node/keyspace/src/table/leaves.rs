@@ -15,6 +15,10 @@ use crate::key_counts::KeyFilter;
 /// this many bits cannot be split, so it grows beyond its usual size instead.
 pub(super) const MAX_DEPTH: u32 = 22;
 
+// Each removal merges at most one pair of segments, and merging begins with `FEW_ENTRIES` entries
+// left. Those removals suffice for every level, so deletions never leave two empty siblings.
+const _: () = assert!(FEW_ENTRIES > MAX_DEPTH as usize);
+
 /// A segment of the hash table, which holds the entries whose hash starts with the `depth` bits of
 /// `prefix`.
 #[derive(Clone, Debug)]

@@ -328,3 +328,27 @@ fn presized_table_holds_all_entries_even_if_size_hint_is_wrong() {
         assert!(table.is_empty());
     }
 }
+
+/// `Keyspace::delete_from_slot` relies on this to restart its scan on every call.
+#[test]
+fn table_emptied_from_the_front_finds_first_entry_in_few_steps() {
+    let (mut table, hasher) = (Table::default(), KeyHasher::new(1));
+    (0..200_000).for_each(|n| insert(&mut table, &hasher, n));
+    while !table.is_empty() {
+        let (mut position, mut steps, mut keys) = (0, 0, Vec::new());
+        while keys.is_empty() {
+            position = table.scan_filtered(position, KeyFilter::All, &mut |entry| {
+                keys.push(entry.key().to_vec());
+            });
+            steps += 1;
+        }
+        // One step per level of the directory, and one per cell group of the first used segment.
+        assert!(steps <= 11 + 32, "{steps} steps with {} keys", table.len());
+        let segments = table.leaves.as_ref().map_or(1, |leaves| leaves.count());
+        assert!(segments <= 12 + table.len() / 64, "{segments} segments");
+        for key in keys {
+            assert!(table.remove(hasher.hash(&key), &key).is_some());
+        }
+    }
+    assert_eq!(table.bytes(), 0);
+}

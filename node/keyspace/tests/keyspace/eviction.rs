@@ -10,7 +10,7 @@ use shoal_slots::UnixMillis;
 
 const NOW: i64 = 1_700_000_000_000;
 
-const POLICIES: [EvictionPolicy; 7] = [
+pub(crate) const POLICIES: [EvictionPolicy; 7] = [
     EvictionPolicy::VolatileLru,
     EvictionPolicy::VolatileLfu,
     EvictionPolicy::VolatileRandom,

@@ -7,7 +7,9 @@ mod common;
 
 mod command_reply;
 mod eviction;
+mod from_primary;
 mod hash_fields;
+mod hidden_slots;
 mod large_collections;
 mod lists;
 mod model;
@@ -17,5 +19,6 @@ mod propagation;
 mod random_choice;
 mod rdb;
 mod signals;
+mod slot_deletion;
 mod sparse_ttls;
 mod streams;

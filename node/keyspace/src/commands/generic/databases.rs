@@ -7,7 +7,7 @@ use crate::numbers::parse_int;
 
 /// Implements `DBSIZE`.
 pub(crate) fn dbsize(ctx: &mut Ctx<'_>) {
-    ctx.reply.integer(ctx.keyspace.db_size(ctx.db) as i64);
+    ctx.reply.integer(ctx.keyspace.visible_keys(ctx.db) as i64);
 }
 
 /// Implements `FLUSHDB [ASYNC | SYNC]`.

@@ -3,6 +3,7 @@
 use crate::commands::Outcome;
 use crate::commands::scanning::{Cursor, ScanOptions, Scanned};
 use crate::ctx::Ctx;
+use crate::key_counts::KeyFilter;
 use crate::keyspace::is_expired;
 use crate::table::{END, POSITION_BITS, reverse_cursor_bits};
 use rand_core::Rng;
@@ -13,8 +14,8 @@ pub(crate) fn keys(ctx: &mut Ctx<'_>) {
     let pattern = Glob::new(ctx.arg(1));
     let mark = ctx.reply.mark();
     let (mut count, mut table) = (0, 0);
-    while let Some(entries) = ctx.keyspace.databases.get(ctx.db).and_then(|db| {
-        table = db.next_occupied(table)?;
+    while let Some(entries) = ctx.keyspace.visible(ctx.db).and_then(|db| {
+        table = db.next_with(table, KeyFilter::All)?;
         db.table(table)
     }) {
         for entry in entries.iter() {
@@ -49,8 +50,8 @@ fn try_scan(ctx: &mut Ctx<'_>) -> Outcome {
     let (mut found, mut expired) = (Vec::new(), Vec::new());
     let mut examined = 0;
     let mut next = 0;
-    while let Some(db) = ctx.keyspace.databases.get(ctx.db) {
-        let Some(occupied) = db.next_occupied(table) else {
+    while let Some(db) = ctx.keyspace.visible(ctx.db) {
+        let Some(occupied) = db.next_with(table, KeyFilter::All) else {
             break;
         };
         if occupied != table {
@@ -116,9 +117,10 @@ pub(crate) fn randomkey(ctx: &mut Ctx<'_>) {
 
 fn random_key(ctx: &mut Ctx<'_>) -> Option<Vec<u8>> {
     let keyspace = &mut *ctx.keyspace;
-    let db = keyspace.databases.get(ctx.db)?;
-    let nth = keyspace.rng.next_u64().checked_rem(db.len() as u64)?;
-    let table = db.table_of_nth(nth as usize)?;
+    let db = keyspace.hidden.view(keyspace.databases.get(ctx.db)?);
+    let keys = db.count(KeyFilter::All) as u64;
+    let nth = keyspace.rng.next_u64().checked_rem(keys)?;
+    let table = db.table(db.index_of_nth(nth as usize, KeyFilter::All)?)?;
     table
         .random(&mut keyspace.rng)
         .map(|entry| entry.key().to_vec())
