@@ -41,8 +41,8 @@ pub struct Ctx<'a> {
     pub hash: Option<u64>,
     /// The current wall-clock time.
     pub now: UnixMillis,
-    /// Whether the command comes from the primary, the AOF or the source of a slot migration. If so,
-    /// expired keys and hash fields remain visible, and an expiry time in the past deletes nothing.
+    /// Whether the command comes from the primary, the AOF or the source of a slot migration. If
+    /// so, expired keys and hash fields remain visible, and a past expiry time deletes nothing.
     pub from_primary: bool,
     /// Whether the client may read keys that the command does not name, as `SORT` patterns do.
     pub all_keys: bool,

@@ -76,7 +76,8 @@ impl Keyspace {
     /// The caller must propagate the deletions in `effects` to replicas and the AOF, in the
     /// database given by [`FieldCycleReport::db`].
     ///
-    /// Does nothing on a replica, which receives the deletions from its primary. Skips hidden slots.
+    /// Does nothing on a replica, which receives the deletions from its primary. Skips hidden
+    /// slots.
     pub fn expire_fields(
         &mut self,
         now: UnixMillis,

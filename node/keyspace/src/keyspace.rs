@@ -372,8 +372,8 @@ impl Keyspace {
     /// each key. Returns the number of deleted keys, which is 0 only if the slot is empty. A `max`
     /// of 0 is treated as 1.
     ///
-    /// Expired and hidden keys are deleted too. Large values are freed lazily, and no keyspace event
-    /// is emitted. The cost of a call is proportional to `max`, regardless of the slot's size.
+    /// Expired and hidden keys are deleted too. Large values are freed lazily, and no keyspace
+    /// event is emitted. The cost of a call is proportional to `max`, whatever the slot's size.
     ///
     /// During a snapshot, a call ends early once it exceeds [`Self::snapshot_batch_limit`].
     pub fn delete_from_slot(

@@ -13,7 +13,8 @@ use crate::key_counts::KeyFilter;
 use crate::keyspace::Keyspace;
 
 impl Keyspace {
-    /// Hides the keys of `slots`, replacing the previous set. Has no effect outside of cluster mode.
+    /// Hides the keys of `slots`, replacing the previous set. Has no effect outside of cluster
+    /// mode.
     ///
     /// Hidden keys are excluded from `DBSIZE`, `KEYS`, `SCAN`, `RANDOMKEY`, [`Self::scan_slot`],
     /// active expiry and eviction. Reading an expired hidden key does not delete it, and
@@ -45,8 +46,8 @@ impl Keyspace {
         self.hidden.slots()
     }
 
-    /// Returns `true` if `key` belongs to a hidden slot, whether or not the key exists. Computes the
-    /// key's slot only if any slot is hidden.
+    /// Returns `true` if `key` belongs to a hidden slot, whether or not the key exists. Computes
+    /// the key's slot only if any slot is hidden.
     #[inline]
     #[must_use]
     pub fn is_hidden(&self, key: &[u8]) -> bool {
