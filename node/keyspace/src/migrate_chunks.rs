@@ -5,12 +5,12 @@
 //! must not be modified until the last chunk has been produced.
 
 use shoal_rdb::dump as payload;
-use shoal_rdb::listpack::Element;
-use shoal_resp::{ReplyWriter, Version, push_shortest_double, write_command};
+use shoal_resp::write_command;
 use shoal_slots::UnixMillis;
 
 use crate::encodings::list::{Direction, ListRef};
 use crate::entry::Entry;
+use crate::export::Arguments;
 use crate::keyspace::{Access, Keyspace, is_expired};
 use crate::migrate::DumpedValue;
 use crate::rdb::{LargeValue, PORTABLE_VERSION, Part, PartCursor, PartWriter};
@@ -175,62 +175,36 @@ fn add_parts(
 ) -> Option<Next> {
     let mut arguments = Arguments::default();
     let mut next = Some(from);
-    while let Some(at) = next.filter(|_| arguments.bytes.len() < CHUNK_SIZE) {
-        next = whole.next_parts(at, &mut |part| arguments.add(part));
+    while let Some(at) = next.filter(|_| arguments.size() < CHUNK_SIZE) {
+        next = whole.next_parts(at, &mut |part| add_part(&mut arguments, part));
     }
-    if arguments.count > 0 {
-        let name: &[u8] = match whole {
-            LargeValue::Hash(_) => b"HSET",
-            LargeValue::Zset(_) => b"ZADD",
-            LargeValue::List(_) => b"RPUSH",
-            LargeValue::Set(_) | LargeValue::Stream(_) => b"SADD",
-        };
-        let mut command = ReplyWriter::new(out, Version::Resp2);
-        command.array(2 + arguments.count);
-        command.bulk(name);
-        command.bulk(key);
-        out.append(&mut arguments.bytes);
-    }
+    let name: &[u8] = match whole {
+        LargeValue::Hash(_) => b"HSET",
+        LargeValue::Zset(_) => b"ZADD",
+        LargeValue::List(_) => b"RPUSH",
+        LargeValue::Set(_) | LargeValue::Stream(_) => b"SADD",
+    };
+    arguments.drain_into(out, &[name, key]);
     next.map(Next::Part)
 }
 
-/// Encoded arguments, which are buffered because the command's header needs their count.
-#[derive(Default)]
-struct Arguments {
-    bytes: Vec<u8>,
-    count: usize,
-}
-
-impl Arguments {
-    fn add(&mut self, part: Part<'_>) {
-        match part {
-            Part::Field(name, field) => {
-                self.element(Element::Str(name));
-                self.element(field.value);
-            }
-            Part::Member(member) => self.element(Element::Str(member)),
-            Part::Scored(member, score) => {
-                let mut text = Vec::with_capacity(24);
-                push_shortest_double(&mut text, score);
-                self.element(Element::Str(&text));
-                self.element(Element::Str(member));
-            }
-            Part::ListNode(node) => {
-                let list = ListRef::Listpack(node);
-                list.for_each_in_range(0, node.len(), Direction::Forward, |item| {
-                    self.element(item)
-                });
-            }
-            Part::StreamNode(..) => {}
+fn add_part(arguments: &mut Arguments, part: Part<'_>) {
+    match part {
+        Part::Field(name, field) => {
+            arguments.bulk(name);
+            arguments.element(field.value);
         }
-    }
-
-    fn element(&mut self, element: Element<'_>) {
-        self.count += 1;
-        let mut out = ReplyWriter::new(&mut self.bytes, Version::Resp2);
-        match element {
-            Element::Str(text) => out.bulk(text),
-            Element::Int(number) => out.bulk_integer(number),
+        Part::Member(member) => arguments.bulk(member),
+        Part::Scored(member, score) => {
+            arguments.score(score);
+            arguments.bulk(member);
         }
+        Part::ListNode(node) => {
+            let list = ListRef::Listpack(node);
+            list.for_each_in_range(0, node.len(), Direction::Forward, |item| {
+                arguments.element(item)
+            });
+        }
+        Part::StreamNode(..) => {}
     }
 }

@@ -213,6 +213,12 @@ pub(crate) fn dump(entry: &Entry, version: u16, family: Family) -> Vec<u8> {
     payload::write(version, true, |out| save(entry, out))
 }
 
+/// Returns the uncompressed `DUMP` payload of an entry in [`PORTABLE_VERSION`]. The entry must not
+/// have field TTLs.
+pub(crate) fn dump_uncompressed(entry: &Entry) -> Vec<u8> {
+    payload::write(PORTABLE_VERSION, false, |out| save(entry, out))
+}
+
 /// Converts a validated `DUMP` payload to [`PORTABLE_VERSION`], which Redis 7.0 can read. Returns
 /// `None` if the payload already has that version or an older one.
 ///

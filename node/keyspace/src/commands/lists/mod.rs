@@ -41,7 +41,7 @@ fn end_arg(ctx: &Ctx<'_>, index: usize) -> Result<End, ErrorReply> {
 
 /// Converts inclusive `start` and `end` indices to a range clamped to a list of `len` elements.
 /// Negative indices count from the tail.
-fn span(start: i64, end: i64, len: usize) -> Range<usize> {
+pub(crate) fn span(start: i64, end: i64, len: usize) -> Range<usize> {
     let len_signed = i64::try_from(len).unwrap_or(i64::MAX);
     let absolute = |index: i64| if index < 0 { len_signed + index } else { index };
     let start = absolute(start).max(0);
@@ -55,7 +55,7 @@ fn span(start: i64, end: i64, len: usize) -> Range<usize> {
 
 /// Converts a list index, which counts from the tail if negative, to an offset from the head.
 /// Returns `None` if a negative index is before the first element. The upper bound is not checked.
-fn absolute(index: i64, len: usize) -> Option<usize> {
+pub(crate) fn absolute(index: i64, len: usize) -> Option<usize> {
     match usize::try_from(index) {
         Ok(index) => Some(index),
         Err(_negative) => len.checked_sub(usize::try_from(index.unsigned_abs()).ok()?),

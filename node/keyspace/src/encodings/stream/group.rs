@@ -4,6 +4,7 @@
 //! consumer also keeps the IDs of its own pending entries, as an index into the group's PEL. The
 //! functions here update both together, so two consumers never own the same entry.
 
+use core::ops::Bound;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -150,6 +151,14 @@ impl Group {
     /// Returns the consumers, sorted by name.
     pub(crate) fn consumers(&self) -> impl Iterator<Item = &Consumer> {
         self.names.values().filter_map(|key| self.consumer(*key))
+    }
+
+    /// Returns the consumers whose names are at least `start`, sorted by name.
+    pub(crate) fn consumers_from(&self, start: &[u8]) -> impl Iterator<Item = &Consumer> + use<'_> {
+        let names = self
+            .names
+            .range::<[u8], _>((Bound::Included(start), Bound::Unbounded));
+        names.filter_map(|(_, key)| self.consumer(*key))
     }
 
     pub(crate) fn find_consumer(&self, name: &[u8]) -> Option<ConsumerKey> {

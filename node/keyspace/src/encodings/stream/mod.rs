@@ -17,6 +17,7 @@ mod rdb;
 mod tests;
 mod trim;
 
+use core::ops::Bound;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -165,6 +166,17 @@ impl Stream {
     /// Returns the consumer groups, sorted by name.
     pub(crate) fn groups(&self) -> impl ExactSizeIterator<Item = (&[u8], &Group)> {
         self.groups.iter().map(|(name, group)| (&**name, group))
+    }
+
+    /// Returns the consumer groups whose names are at least `start`, sorted by name.
+    pub(crate) fn groups_from(
+        &self,
+        start: &[u8],
+    ) -> impl Iterator<Item = (&[u8], &Group)> + use<'_> {
+        let groups = self
+            .groups
+            .range::<[u8], _>((Bound::Included(start), Bound::Unbounded));
+        groups.map(|(name, group)| (&**name, group))
     }
 
     pub(crate) fn group(&self, name: &[u8]) -> Option<&Group> {

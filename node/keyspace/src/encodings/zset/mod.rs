@@ -9,7 +9,7 @@ mod small;
 mod tree;
 mod view;
 
-pub(crate) use range::{LexRange, Range, ScoreRange};
+pub(crate) use range::{LexRange, Range, ScoreRange, ranks};
 pub(crate) use tree::{END, Full, ZsetTree};
 pub(crate) use view::{ZsetRef, ZsetWalk};
 

@@ -117,7 +117,7 @@ pub(crate) enum Range<'a> {
 
 /// Converts inclusive ranks, where negative ones count from the end, to a half-open range that is
 /// clamped to `len`.
-pub(super) fn ranks(first: i64, last: i64, len: usize) -> core::ops::Range<usize> {
+pub(crate) fn ranks(first: i64, last: i64, len: usize) -> core::ops::Range<usize> {
     let from_start = |rank: i64| match usize::try_from(rank) {
         Ok(rank) => Some(rank),
         Err(_) => len.checked_sub(usize::try_from(rank.unsigned_abs()).unwrap_or(usize::MAX)),

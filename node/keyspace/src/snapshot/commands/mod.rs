@@ -5,7 +5,7 @@
 
 mod batcher;
 mod parts;
-mod stream;
+pub(crate) mod stream;
 
 use shoal_resp::{ReplyWriter, Version};
 
@@ -152,7 +152,7 @@ impl CommandWriter {
 
     fn stream(&mut self, entry: &Entry) {
         if let Some(stream) = Stream::view(entry) {
-            stream::write(stream, entry.key(), self);
+            stream::write(stream, entry.key(), &mut self.out);
         }
     }
 

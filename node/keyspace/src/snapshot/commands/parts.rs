@@ -40,7 +40,7 @@ impl CommandWriter {
         part: Part<'_>,
     ) {
         if let (LargeValue::Stream(stream), Part::StreamNode(id, _)) = (whole, part) {
-            return stream::write_node(stream, id, entry.key(), self);
+            return stream::write_node(stream, id, entry.key(), &mut self.out);
         }
         if let (LargeValue::Hash(table), Part::Field(name, field)) = (whole, part)
             && table.expiring() > 0
@@ -77,7 +77,7 @@ impl CommandWriter {
     /// and consumer groups, and for the key's expiry time.
     pub(crate) fn end(&mut self, entry: &Entry, whole: LargeValue<'_>) {
         if let LargeValue::Stream(stream) = whole {
-            stream::write_rest(stream, entry.key(), self);
+            stream::write_rest(stream, entry.key(), &mut self.out);
         }
         self.expiry(entry);
     }

@@ -1,12 +1,12 @@
 //! Serializes a stream as commands: its entries, metadata, consumer groups and pending entries.
 
 use shoal_rdb::listpack::Element;
+use shoal_resp::{ReplyWriter, Version, write_command};
 
-use super::CommandWriter;
 use crate::encodings::stream::id::{self, IdText};
-use crate::encodings::stream::{Consumer, Entry, Group, Stream, StreamId};
+use crate::encodings::stream::{Consumer, Entry, Group, Pending, Stream, StreamId};
 
-pub(super) fn write(stream: &Stream, key: &[u8], out: &mut CommandWriter) {
+pub(super) fn write(stream: &Stream, key: &[u8], out: &mut Vec<u8>) {
     let mut entries = stream.entries().range(id::MIN, id::MAX).peekable();
     if entries.peek().is_none() {
         empty(key, out);
@@ -15,7 +15,7 @@ pub(super) fn write(stream: &Stream, key: &[u8], out: &mut CommandWriter) {
     write_rest(stream, key, out);
 }
 
-pub(super) fn write_node(stream: &Stream, node: StreamId, key: &[u8], out: &mut CommandWriter) {
+pub(super) fn write_node(stream: &Stream, node: StreamId, key: &[u8], out: &mut Vec<u8>) {
     let next = id::next(node).and_then(|id| stream.nodes_from(id).next());
     let end = next
         .and_then(|(next, _)| id::previous(next))
@@ -25,7 +25,7 @@ pub(super) fn write_node(stream: &Stream, node: StreamId, key: &[u8], out: &mut 
 }
 
 /// Writes the metadata and the consumer groups, which follow the entries.
-pub(super) fn write_rest(stream: &Stream, key: &[u8], out: &mut CommandWriter) {
+pub(super) fn write_rest(stream: &Stream, key: &[u8], out: &mut Vec<u8>) {
     set_numbers(stream, key, out);
     for (name, group) in stream.groups() {
         write_group(key, name, group, out);
@@ -34,13 +34,17 @@ pub(super) fn write_rest(stream: &Stream, key: &[u8], out: &mut CommandWriter) {
 
 /// Writes a command that creates an empty stream. `XADD` adds a dummy entry, which `MAXLEN 0`
 /// immediately trims.
-fn empty(key: &[u8], out: &mut CommandWriter) {
+pub(crate) fn empty(key: &[u8], out: &mut Vec<u8>) {
     let first = IdText::new(StreamId { ms: 0, seq: 1 });
-    out.command(&[b"XADD", key, b"MAXLEN", b"0", first.as_bytes(), b"x", b"y"]);
+    write_command(
+        out,
+        &[b"XADD", key, b"MAXLEN", b"0", first.as_bytes(), b"x", b"y"],
+    );
 }
 
-fn add(key: &[u8], entry: Entry<'_>, out: &mut CommandWriter) {
-    let mut args = out.args();
+/// Writes the `XADD` that appends `entry`.
+pub(crate) fn add(key: &[u8], entry: Entry<'_>, out: &mut Vec<u8>) {
+    let mut args = ReplyWriter::new(out, Version::Resp2);
     args.array(3 + 2 * entry.fields.len());
     args.bulk(b"XADD");
     args.bulk(key);
@@ -53,54 +57,85 @@ fn add(key: &[u8], entry: Entry<'_>, out: &mut CommandWriter) {
     }
 }
 
-fn set_numbers(stream: &Stream, key: &[u8], out: &mut CommandWriter) {
+/// Writes the `XSETID` that sets the last ID, `entries-added` and `max-deleted-entry-id`.
+pub(crate) fn set_numbers(stream: &Stream, key: &[u8], out: &mut Vec<u8>) {
     let numbers = stream.metadata();
     let added = numbers.entries_added.cast_signed();
-    out.command(&[
-        b"XSETID",
-        key,
-        IdText::new(numbers.last_id).as_bytes(),
-        b"ENTRIESADDED",
-        itoa::Buffer::new().format(added).as_bytes(),
-        b"MAXDELETEDID",
-        IdText::new(numbers.max_deleted_id).as_bytes(),
-    ]);
+    write_command(
+        out,
+        &[
+            b"XSETID",
+            key,
+            IdText::new(numbers.last_id).as_bytes(),
+            b"ENTRIESADDED",
+            itoa::Buffer::new().format(added).as_bytes(),
+            b"MAXDELETEDID",
+            IdText::new(numbers.max_deleted_id).as_bytes(),
+        ],
+    );
 }
 
-fn write_group(key: &[u8], name: &[u8], group: &Group, out: &mut CommandWriter) {
-    let read = group.entries_read.map_or(-1, u64::cast_signed);
-    out.command(&[
-        b"XGROUP",
-        b"CREATE",
-        key,
-        name,
-        IdText::new(group.last_id).as_bytes(),
-        b"ENTRIESREAD",
-        itoa::Buffer::new().format(read).as_bytes(),
-    ]);
+fn write_group(key: &[u8], name: &[u8], group: &Group, out: &mut Vec<u8>) {
+    group_position(b"CREATE", key, name, group, out);
     for consumer in group.consumers() {
         if consumer.pending_len() == 0 {
-            out.command(&[b"XGROUP", b"CREATECONSUMER", key, name, &consumer.name]);
+            create_consumer(key, name, consumer, out);
         }
-        write_pending(key, name, group, consumer, out);
+        for id in consumer.pending_from(id::MIN) {
+            if let Some(pending) = group.pending(id) {
+                claim(key, name, consumer, id, pending, out);
+            }
+        }
     }
 }
 
-fn write_pending(
+/// Writes an `XGROUP` command with the group's last delivered ID and `entries-read` counter.
+/// `subcommand` is `CREATE` or `SETID`.
+pub(crate) fn group_position(
+    subcommand: &[u8],
     key: &[u8],
     name: &[u8],
     group: &Group,
-    consumer: &Consumer,
-    out: &mut CommandWriter,
+    out: &mut Vec<u8>,
 ) {
-    for id in consumer.pending_from(id::MIN) {
-        let Some(pending) = group.pending(id) else {
-            continue;
-        };
-        out.command(&[
-            b"XCLAIM",
+    let read = group.entries_read.map_or(-1, u64::cast_signed);
+    write_command(
+        out,
+        &[
+            b"XGROUP",
+            subcommand,
             key,
             name,
+            IdText::new(group.last_id).as_bytes(),
+            b"ENTRIESREAD",
+            itoa::Buffer::new().format(read).as_bytes(),
+        ],
+    );
+}
+
+pub(crate) fn create_consumer(key: &[u8], group: &[u8], consumer: &Consumer, out: &mut Vec<u8>) {
+    write_command(
+        out,
+        &[b"XGROUP", b"CREATECONSUMER", key, group, &consumer.name],
+    );
+}
+
+/// Writes the `XCLAIM` that makes entry `id` pending. The command has no effect unless the stream
+/// contains that entry.
+pub(crate) fn claim(
+    key: &[u8],
+    group: &[u8],
+    consumer: &Consumer,
+    id: StreamId,
+    pending: Pending,
+    out: &mut Vec<u8>,
+) {
+    write_command(
+        out,
+        &[
+            b"XCLAIM",
+            key,
+            group,
             &consumer.name,
             b"0",
             IdText::new(id).as_bytes(),
@@ -112,6 +147,6 @@ fn write_pending(
                 .as_bytes(),
             b"JUSTID",
             b"FORCE",
-        ]);
-    }
+        ],
+    );
 }

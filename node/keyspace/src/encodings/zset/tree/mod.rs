@@ -85,7 +85,7 @@ impl ZsetTree {
 
     /// Returns the number of members that sort before `(score, member)`.
     #[inline]
-    fn rank_of(&self, score: f64, member: &[u8]) -> usize {
+    pub(crate) fn rank_of(&self, score: f64, member: &[u8]) -> usize {
         self.order
             .seek(|item| match item.score.partial_cmp(&score) {
                 Some(Ordering::Equal) => self.members.text(item.handle) < member,
