@@ -16,14 +16,14 @@ pub(crate) use pool::Pool;
 use crate::effects::Effects;
 use crate::entry::Entry;
 use crate::events::EventClass;
-use crate::hidden::ExcludedSlots;
+use crate::hidden::{ExcludedSlots, Population};
 use crate::key_counts::KeyFilter;
 use crate::keyspace::{Keyspace, Location};
 use crate::table::END;
 use crate::usage;
 use policy::Order;
 use pool::Candidate;
-use sampling::{BATCH_SIZE, Population};
+use sampling::BATCH_SIZE;
 
 /// Number of sampling rounds without a candidate before eviction falls back to a scan.
 const ROUNDS: usize = 4;
@@ -93,11 +93,6 @@ impl Keyspace {
         let Some((filter, order)) = self.options.policy.rule() else {
             return Eviction::Nothing;
         };
-        let evictable = |db| self.evictor.excluded.view(db).count(filter);
-        let total = self.databases.iter().map(evictable).sum();
-        if total == 0 {
-            return Eviction::Nothing;
-        }
         if self.evictor.policy != self.options.policy {
             self.evictor.policy = self.options.policy;
             self.evictor.pool.clear();
@@ -107,9 +102,8 @@ impl Keyspace {
             _ => self.options.eviction_samples.max(1),
         };
         for _ in 0..ROUNDS {
-            for first in (0..samples).step_by(BATCH_SIZE) {
-                let count = BATCH_SIZE.min(samples - first);
-                self.sample_keys(count, total, filter, order, now);
+            if !self.sample_keys(samples, filter, order, now) {
+                return Eviction::Nothing;
             }
             if let Some(victim) = self.best_candidate(filter, order, now) {
                 return self.evict_candidate(victim, effects);
@@ -122,37 +116,38 @@ impl Keyspace {
         }
     }
 
-    /// Adds up to `count` random keys to the pool. `total` is the number of evictable keys.
+    /// Offers `count` random keys to the pool. Returns `false` if no key is evictable.
     fn sample_keys(
         &mut self,
         count: usize,
-        total: usize,
         filter: KeyFilter,
         order: Order,
         now: UnixMillis,
-    ) {
+    ) -> bool {
+        let population = Population::new(&self.databases, &self.evictor.excluded, filter);
+        if population.total() == 0 {
+            return false;
+        }
         let mut pool = core::mem::take(&mut self.evictor.pool);
-        let population = Population {
-            databases: &self.databases,
-            excluded: &self.evictor.excluded,
-            filter,
-            total,
-        };
-        let samples = sampling::sample(population, &mut self.rng, count);
-        for found in samples.into_iter().flatten() {
-            let score = self.score(found.entry, order, now);
-            if pool.wants(score) {
-                let key = found.entry.key();
-                pool.add(Candidate {
-                    score,
-                    db: found.db,
-                    table: found.table,
-                    hash: self.hasher.hash(key),
-                    key: key.to_vec(),
-                });
+        for first in (0..count).step_by(BATCH_SIZE) {
+            let batch = BATCH_SIZE.min(count - first);
+            let samples = sampling::sample(&population, filter, &mut self.rng, batch);
+            for found in samples.into_iter().flatten() {
+                let score = self.score(found.entry, order, now);
+                if pool.wants(score) {
+                    let key = found.entry.key();
+                    pool.add(Candidate {
+                        score,
+                        db: found.db,
+                        table: found.table,
+                        hash: self.hasher.hash(key),
+                        key: key.to_vec(),
+                    });
+                }
             }
         }
         self.evictor.pool = pool;
+        true
     }
 
     /// Returns the eviction score of an entry. The highest score is evicted first.

@@ -3,10 +3,9 @@
 use rand_core::Rng;
 use rand_pcg::Pcg64Mcg;
 
-use crate::database::Database;
 use crate::encodings::random::below;
 use crate::entry::Entry;
-use crate::hidden::ExcludedSlots;
+use crate::hidden::Population;
 use crate::key_counts::KeyFilter;
 use crate::table::{END, POSITION_BITS, Table};
 
@@ -20,16 +19,6 @@ const NEIGHBORS: usize = 4;
 
 /// Maximum number of entries that are sampled in one batch.
 pub(super) const BATCH_SIZE: usize = 8;
-
-/// The keys to sample from: those that match `filter`, outside of the `excluded` slots.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Population<'k> {
-    pub(super) databases: &'k [Database],
-    pub(super) excluded: &'k ExcludedSlots,
-    pub(super) filter: KeyFilter,
-    /// Number of such keys in all databases.
-    pub(super) total: usize,
-}
 
 /// A sampled entry and its location.
 #[derive(Clone, Copy, Debug)]
@@ -49,20 +38,9 @@ struct Source<'k> {
 
 impl<'k> Source<'k> {
     /// Picks a random hash table, with a probability proportional to its share of `population`.
-    fn draw(population: Population<'k>, rng: &mut Pcg64Mcg) -> Option<Self> {
-        let filter = population.filter;
-        let mut nth = below(rng, population.total);
-        for (db, database) in population.databases.iter().enumerate() {
-            let database = population.excluded.view(database);
-            let here = database.count(filter);
-            if nth < here {
-                let index = database.index_of_nth(nth, filter)?;
-                let table = database.table(index)?;
-                return Some(Self { db, index, table });
-            }
-            nth -= here;
-        }
-        None
+    fn draw(population: &Population<'k>, rng: &mut Pcg64Mcg) -> Option<Self> {
+        let (db, index, table) = population.table_of_nth(below(rng, population.total()))?;
+        Some(Self { db, index, table })
     }
 
     fn sample(self, entry: &'k Entry) -> Sample<'k> {
@@ -75,17 +53,18 @@ impl<'k> Source<'k> {
     }
 }
 
-/// Samples `count` random entries of `population`, with nearly equal probability. The result
-/// holds at most [`BATCH_SIZE`] samples, and its unused elements are `None`.
+/// Samples `count` random entries of `population`, which was counted with `filter`, with nearly
+/// equal probability. The result holds at most [`BATCH_SIZE`] samples, and its unused elements are
+/// `None`.
 ///
 /// Sampling is dominated by cache misses. To overlap them, this function first prefetches the hash
 /// table cells of all samples, and then the entries that those cells point to.
 pub(super) fn sample<'k>(
-    population: Population<'k>,
+    population: &Population<'k>,
+    filter: KeyFilter,
     rng: &mut Pcg64Mcg,
     count: usize,
 ) -> [Option<Sample<'k>>; BATCH_SIZE] {
-    let filter = population.filter;
     let mut sources = [None; BATCH_SIZE];
     for source in sources.iter_mut().take(count) {
         *source = Source::draw(population, rng);

@@ -7,7 +7,7 @@ mod view;
 
 use shoal_slots::{Slot, SlotSet};
 
-pub(crate) use view::{DatabaseView, ExcludedSlots};
+pub(crate) use view::{DatabaseView, ExcludedSlots, Population};
 
 use crate::key_counts::KeyFilter;
 use crate::keyspace::Keyspace;

@@ -80,13 +80,9 @@ impl<'k> DatabaseView<'k> {
         Some(index)
     }
 
-    /// Returns the index of the table that holds the `nth` key among those that match `filter`.
-    pub(crate) fn index_of_nth(self, nth: usize, filter: KeyFilter) -> Option<usize> {
-        if self.excluded.is_none() {
-            return self.database.index_of_nth(nth, filter);
-        }
-        let (block, left) = find_nth(0..BLOCKS, nth, |at| self.count_block(at, filter))?;
-        let (group, left) = find_nth(groups_of(block), left, |at| self.count_group(at, filter))?;
+    /// Returns the index of the table that holds the `nth` matching key of a block.
+    fn index_in_block(self, block: usize, nth: usize, filter: KeyFilter) -> Option<usize> {
+        let (group, left) = find_nth(groups_of(block), nth, |at| self.count_group(at, filter))?;
         let (table, _) = find_nth(tables_of(group), left, |at| self.count_table(at, filter))?;
         Some(table)
     }
@@ -129,6 +125,67 @@ impl<'k> DatabaseView<'k> {
 
     fn count_table(self, index: usize, filter: KeyFilter) -> usize {
         self.table(index).map_or(0, |table| table.count(filter))
+    }
+}
+
+/// The keys that random draws choose from: those that match a filter, outside of the excluded
+/// slots. Counts the keys once, so that several draws share that cost.
+#[derive(Debug)]
+pub(crate) struct Population<'k> {
+    databases: &'k [Database],
+    excluded: &'k ExcludedSlots,
+    filter: KeyFilter,
+    total: usize,
+    /// Number of keys in each block of each database. Empty if no slot is excluded.
+    blocks: Vec<usize>,
+}
+
+impl<'k> Population<'k> {
+    pub(crate) fn new(
+        databases: &'k [Database],
+        excluded: &'k ExcludedSlots,
+        filter: KeyFilter,
+    ) -> Self {
+        let mut blocks = Vec::new();
+        let total = if excluded.0.is_none() {
+            databases.iter().map(|db| db.count(filter)).sum()
+        } else {
+            for view in databases.iter().map(|db| excluded.view(db)) {
+                blocks.extend((0..BLOCKS).map(|at| view.count_block(at, filter)));
+            }
+            blocks.iter().sum()
+        };
+        Self {
+            databases,
+            excluded,
+            filter,
+            total,
+            blocks,
+        }
+    }
+
+    pub(crate) const fn total(&self) -> usize {
+        self.total
+    }
+
+    /// Returns `(database index, table index, table)` for the table that holds the `nth` key.
+    pub(crate) fn table_of_nth(&self, nth: usize) -> Option<(usize, usize, &'k Table)> {
+        let (databases, filter) = (self.databases, self.filter);
+        let (db, index) = if self.blocks.is_empty() {
+            let count = |db| {
+                databases
+                    .get(db)
+                    .map_or(0, |db: &Database| db.count(filter))
+            };
+            let (db, left) = find_nth(0..databases.len(), nth, count)?;
+            (db, databases.get(db)?.index_of_nth(left, filter)?)
+        } else {
+            let count = |at| self.blocks.get(at).copied().unwrap_or_default();
+            let (at, left) = find_nth(0..self.blocks.len(), nth, count)?;
+            let view = self.excluded.view(databases.get(at / BLOCKS)?);
+            (at / BLOCKS, view.index_in_block(at % BLOCKS, left, filter)?)
+        };
+        Some((db, index, databases.get(db)?.table(index)?))
     }
 }
 

@@ -268,3 +268,21 @@ fn hiding_slots_outside_of_cluster_mode_has_no_effect() {
     node.keyspace.set_hidden_slots(SlotSet::full());
     assert_eq!(node.send("DBSIZE", NOW.0), ":1\r\n");
 }
+
+#[test]
+fn eviction_with_hidden_slots_covers_every_database() {
+    let mut config = KeyspaceConfig::cluster();
+    config.databases = 3;
+    let mut node = Node::new(Keyspace::new(config, 1));
+    node.keyspace.options_mut().policy = shoal_keyspace::EvictionPolicy::AllKeysRandom;
+    for db in [0, 2] {
+        node.keyspace.populate(db, 10, b"{h}", 1, NOW);
+        node.keyspace.populate(db, 10, b"{v}", 1, NOW);
+    }
+    node.keyspace.set_hidden_slots(slot_of("h"));
+    for _ in 0..20 {
+        node.keyspace.evict(NOW, &mut node.effects);
+    }
+    assert_eq!(node.keyspace.count_keys_in_slot(Slot::of_key(b"v")), 0);
+    assert_eq!(node.keyspace.total_keys(), 20);
+}

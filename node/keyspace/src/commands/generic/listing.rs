@@ -3,6 +3,7 @@
 use crate::commands::Outcome;
 use crate::commands::scanning::{Cursor, ScanOptions, Scanned};
 use crate::ctx::Ctx;
+use crate::hidden::Population;
 use crate::key_counts::KeyFilter;
 use crate::keyspace::is_expired;
 use crate::table::{END, POSITION_BITS, reverse_cursor_bits};
@@ -117,10 +118,10 @@ pub(crate) fn randomkey(ctx: &mut Ctx<'_>) {
 
 fn random_key(ctx: &mut Ctx<'_>) -> Option<Vec<u8>> {
     let keyspace = &mut *ctx.keyspace;
-    let db = keyspace.hidden.view(keyspace.databases.get(ctx.db)?);
-    let keys = db.count(KeyFilter::All) as u64;
-    let nth = keyspace.rng.next_u64().checked_rem(keys)?;
-    let table = db.table(db.index_of_nth(nth as usize, KeyFilter::All)?)?;
+    let db = core::slice::from_ref(keyspace.databases.get(ctx.db)?);
+    let keys = Population::new(db, &keyspace.hidden, KeyFilter::All);
+    let nth = keyspace.rng.next_u64().checked_rem(keys.total() as u64)?;
+    let (_, _, table) = keys.table_of_nth(nth as usize)?;
     table
         .random(&mut keyspace.rng)
         .map(|entry| entry.key().to_vec())
