@@ -252,3 +252,21 @@ fn active_expiry_deletes_expired_fields_and_emptied_keys() {
         "*2\r\n$5\r\nstays\r\n$1\r\n1\r\n"
     );
 }
+
+#[test]
+fn hdel_of_live_and_expired_fields_keeps_key_ttl_on_replica() {
+    let (mut primary, mut replica) = (node(), replica());
+    for (command, now) in [
+        ("HSET h live 1 expired 2", NOW),
+        ("HPEXPIRE h 10 FIELDS 1 expired", NOW),
+        ("PEXPIRE h 1000", NOW),
+        ("HDEL h live expired", NOW + 20),
+        ("HSET h new 3", NOW + 20),
+    ] {
+        let command: Vec<&[u8]> = command.split(' ').map(str::as_bytes).collect();
+        primary.run(&command, now);
+        replicate(&mut replica, &primary.effects, &command, now);
+    }
+    assert_eq!(replica.send("PTTL h", NOW + 20), ":980\r\n");
+    assert_eq!(replica.keyspace.digest(), primary.keyspace.digest());
+}

@@ -127,6 +127,9 @@ fn try_hdel(ctx: &mut Ctx<'_>) -> Outcome {
     });
     ctx.effects.changed(updated.result as u64);
     if updated.result > 0 {
+        if ctx.effects.enabled && updated.result < ctx.args.len() - 2 {
+            omit_expired_fields(ctx);
+        }
         ctx.notify(EventClass::HASH, "hdel", key);
     }
     if updated.emptied {
@@ -134,4 +137,21 @@ fn try_hdel(ctx: &mut Ctx<'_>) -> Outcome {
     }
     ctx.reply.integer(updated.result as i64);
     Ok(())
+}
+
+/// Propagates an HDEL without the named fields that have expired but still exist.
+///
+/// HDEL leaves such fields to active expiry, whereas a replica would delete them. The replica's
+/// hash could then become empty and lose the key's TTL.
+fn omit_expired_fields(ctx: &mut Ctx<'_>) {
+    let location = ctx.keyspace.locate(ctx.access(), ctx.arg(1));
+    let Some(hash) = ctx.view_at::<Hash>(location).filter(|hash| hash.has_ttls()) else {
+        return;
+    };
+    let is_gone = |name: &&[u8]| hash.find(name, &ctx.keyspace.hasher).is_none();
+    let mut command = vec![ctx.arg(0), ctx.arg(1)];
+    command.extend(ctx.args.iter().skip(2).filter(is_gone));
+    if command.len() < ctx.args.len() {
+        ctx.effects.instead(&command);
+    }
 }
