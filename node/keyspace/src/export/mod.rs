@@ -1,6 +1,6 @@
 //! The export of slots as a stream of commands, while clients keep writing to them.
 //!
-//! A [scan](scan) visits the slots once. Its position and a few queues give every key a
+//! A [scan] visits the slots once. Its position and a few queues give every key a
 //! [state](backlog::KeyState), and that state determines whether a write is [forwarded, translated
 //! or dropped](record). One large value at a time is sent [in pieces](transfer).
 //!
@@ -41,7 +41,8 @@ const STEP_COST: usize = 32;
 /// the caller must then abort the export.
 ///
 /// Pending stream entries keep their owner, delivery time and delivery count. The `seen-time` and
-/// `active-time` of consumers and the LRU and LFU data of keys are not exported.
+/// `active-time` of consumers and the LRU and LFU data of keys are not exported. A
+/// target that stores a sorted set as a listpack turns a score of `-0` into `0`.
 #[derive(Debug)]
 pub struct SlotExporter {
     backlog: Backlog,

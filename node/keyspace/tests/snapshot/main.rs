@@ -1,8 +1,9 @@
-//! Tests of RDB and command-format snapshots, including those taken during concurrent writes.
+//! Tests of snapshots and slot exports, including those taken during concurrent writes.
 #![allow(clippy::unwrap_used, reason = "tests")]
 
 mod commands;
 #[path = "../common/mod.rs"]
 mod common;
+mod export;
 mod model;
 mod random_commands;
