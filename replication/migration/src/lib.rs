@@ -11,6 +11,7 @@ mod message;
 mod outcome;
 mod plan;
 mod ranges;
+mod timer;
 
 pub use bytes::Bytes;
 pub use shoal_resp::Args;

@@ -1,7 +1,7 @@
 //! The source's side of a migration.
 
-mod grant;
 mod link;
+mod stage;
 
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
@@ -18,8 +18,9 @@ use crate::config::{GRANT_PAUSE_MIN, KEEPALIVE_INTERVAL, MigrationConfig};
 use crate::message::Message;
 use crate::outcome::{Failure, Outcome};
 use crate::plan::{Owner, Plan};
-use grant::GrantTimer;
+use crate::timer::ContactTimer;
 use link::{INPUT_LEN_MAX, Input, Link};
+use stage::Stage;
 
 /// The time for which the snapshot waits for the target's `CAPA`, which Valkey never sends. A later
 /// `CAPA` still takes effect.
@@ -50,33 +51,6 @@ pub struct SourceStatus {
     pub failing_over: bool,
     /// Whether this node considers the cluster up.
     pub cluster_ok: bool,
-}
-
-#[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
-enum Stage {
-    Connecting,
-    Authenticating,
-    Establishing,
-    Negotiating {
-        until: Instant,
-    },
-    Snapshotting,
-    Streaming,
-    WaitingToPause,
-    Paused {
-        until: Instant,
-        /// Whether `REQUEST-FAILOVER` has arrived.
-        requested: bool,
-    },
-    Granted {
-        /// The time at which the grant is revoked. `None` once that has happened.
-        revoke_at: Option<Instant>,
-        timer: GrantTimer,
-    },
-    Fencing,
-    Ended {
-        close_at: Instant,
-    },
 }
 
 /// The source's state machine for one migration.
@@ -365,12 +339,12 @@ impl Export {
                 self.link.send_message(&Message::FailoverGranted);
                 self.stage = Stage::Granted {
                     revoke_at: Some((*until).max(at + GRANT_PAUSE_MIN)),
-                    timer: GrantTimer::new(at),
+                    timer: ContactTimer::new(at),
                 };
             }
             Stage::Granted { revoke_at, timer } => {
                 timer.sample(at, status.cluster_ok);
-                let may_fence = timer.may_fence(&self.config);
+                let may_fence = timer.has_expired(&self.config);
                 if may_fence || revoke_at.is_some_and(|revoke_at| revoke_at <= at) {
                     self.fail(now, Failure::NoTakeover);
                 }
@@ -478,18 +452,8 @@ impl Export {
     /// Returns the `state` that `CLUSTER GETSLOTMIGRATIONS` reports.
     #[must_use]
     pub fn state(&self) -> &'static str {
-        match self.stage {
-            Stage::Connecting => "connecting",
-            Stage::Authenticating => "reading-auth-response",
-            Stage::Establishing => "reading-establish-response",
-            Stage::Negotiating { .. } => "waiting-to-snapshot",
-            Stage::Snapshotting => "snapshotting",
-            Stage::Streaming => "replicating",
-            Stage::WaitingToPause => "waiting-to-pause",
-            Stage::Paused { .. } => "failover-paused",
-            Stage::Granted { .. } | Stage::Fencing => "failover-granted",
-            Stage::Ended { .. } => self.outcome.as_ref().map_or("failed", Outcome::state),
-        }
+        let ended = || self.outcome.as_ref().map_or("failed", Outcome::state);
+        self.stage.name().unwrap_or_else(ended)
     }
 
     /// Returns the time at which bytes last arrived from the target.
