@@ -95,6 +95,10 @@ impl Journal {
 
     /// Adds a record. It replaces older records of the same slots, whose end this node has missed.
     fn begin(&mut self, id: MigrationId, direction: Direction, slots: &SlotSet) {
+        // A record without slots has no valid encoding.
+        if slots.is_empty() {
+            return;
+        }
         self.records.retain_mut(|old| {
             if old.direction == direction {
                 old.slots.subtract(slots);
@@ -112,7 +116,7 @@ impl Journal {
     /// Marks all imports as complete, so that only the keys of unowned slots count as copies.
     ///
     /// Call this when a replica continues with another primary. If that primary keeps no journal,
-    /// the records never end, and must not condemn keys that the shard later receives for good.
+    /// the records never end, and must not mark keys that the shard later owns as copies.
     pub fn assume_complete(&mut self) {
         for record in &mut self.records {
             record.complete = true;

@@ -114,5 +114,6 @@ const TEXT_LEN_MAX: usize = 512;
 pub(crate) fn one_line(text: &[u8]) -> String {
     let text = String::from_utf8_lossy(text.trim_ascii());
     let printable = |c: char| if c.is_control() { ' ' } else { c };
-    text.chars().take(TEXT_LEN_MAX).map(printable).collect()
+    let line: String = text.chars().take(TEXT_LEN_MAX).map(printable).collect();
+    line.trim_ascii().into()
 }

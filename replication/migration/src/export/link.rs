@@ -5,7 +5,7 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 use bytes::Bytes;
-use shoal_resp::{Limits, Progress, RequestParser};
+use shoal_resp::{Limits, Progress, RequestParser, write_command};
 
 use crate::config::REPORT_INTERVAL;
 use crate::message::Message;
@@ -38,6 +38,9 @@ pub(super) enum Input {
 #[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
 pub(super) struct Link {
     input: Vec<u8>,
+    /// Whether invalid input has arrived, after which the start of the next message is unknown.
+    is_garbled: bool,
+    is_closed: bool,
     output: VecDeque<Bytes>,
     queued: u64,
     written: u64,
@@ -51,34 +54,55 @@ pub(super) struct Link {
 
 impl Link {
     pub(super) fn receive(&mut self, bytes: &[u8]) {
-        self.input.extend_from_slice(bytes);
+        if !self.is_garbled {
+            self.input.extend_from_slice(bytes);
+        }
     }
 
     /// Removes and returns the next complete reply or message.
     pub(super) fn next_input(&mut self) -> Option<Input> {
-        let complete = match self.input.first()? {
-            b'*' => parse_message(&self.input),
-            b'+' | b'-' => parse_reply(&self.input),
-            _ => Some((Input::Invalid("not a RESP reply".into()), self.input.len())),
+        let head = self.input.get(..INPUT_LEN_MAX).unwrap_or(&self.input);
+        let invalid = |fault: &str| (Input::Invalid(fault.into()), 0);
+        let complete = match head.first()? {
+            b'*' => parse_message(head),
+            b'+' | b'-' => parse_reply(head),
+            _ => Some(invalid("not a RESP reply")),
         };
-        match complete {
-            Some((input, len)) if len <= INPUT_LEN_MAX => {
-                self.input.drain(..len);
-                Some(input)
-            }
-            None if self.input.len() <= INPUT_LEN_MAX => None,
-            _ => {
-                self.input.clear();
-                Some(Input::Invalid("a reply is too long".into()))
-            }
+        let is_full = head.len() == INPUT_LEN_MAX;
+        let (input, len) = complete.or_else(|| is_full.then(|| invalid("a reply is too long")))?;
+        self.input.drain(..len);
+        if matches!(input, Input::Invalid(_)) {
+            self.is_garbled = true;
+            self.input.clear();
         }
+        Some(input)
+    }
+
+    /// Frees the buffers, and discards all later output.
+    pub(super) fn close(&mut self) {
+        self.is_closed = true;
+        self.input = Vec::new();
+        self.output = VecDeque::new();
+    }
+
+    pub(super) const fn is_closed(&self) -> bool {
+        self.is_closed
     }
 
     pub(super) fn send(&mut self, bytes: Bytes) {
-        if !bytes.is_empty() {
+        if !bytes.is_empty() && !self.is_closed {
             self.queued += bytes.len() as u64;
             self.output.push_back(bytes);
         }
+    }
+
+    pub(super) fn send_auth(&mut self, user: Option<&[u8]>, password: &[u8]) {
+        let mut auth = Vec::new();
+        match user {
+            Some(user) => write_command(&mut auth, &[b"AUTH", user, password]),
+            None => write_command(&mut auth, &[b"AUTH", password]),
+        }
+        self.send(auth.into());
     }
 
     pub(super) fn send_message(&mut self, message: &Message) {

@@ -7,11 +7,9 @@ use alloc::boxed::Box;
 use alloc::collections::VecDeque;
 use alloc::format;
 use alloc::string::{String, ToString};
-use alloc::vec::Vec;
 use core::time::Duration;
 
 use bytes::Bytes;
-use shoal_resp::write_command;
 use shoal_slots::{Instant, Now};
 
 use crate::config::{GRANT_PAUSE_MIN, KEEPALIVE_INTERVAL, MigrationConfig};
@@ -80,7 +78,6 @@ pub struct Export {
     outcome: Option<Outcome>,
     events: VecDeque<ExportEvent>,
     link: Link,
-    closed: bool,
     /// Whether the target supports the extensions.
     extensions: bool,
     last_received: Instant,
@@ -98,7 +95,6 @@ impl Export {
             outcome: None,
             events: VecDeque::new(),
             link: Link::default(),
-            closed: false,
             extensions: false,
             last_received: now.instant,
             next_keepalive: now.instant + KEEPALIVE_INTERVAL,
@@ -118,12 +114,7 @@ impl Export {
         let Some(password) = password else {
             return self.establish();
         };
-        let mut auth = Vec::new();
-        match user {
-            Some(user) => write_command(&mut auth, &[b"AUTH", user, password]),
-            None => write_command(&mut auth, &[b"AUTH", password]),
-        }
-        self.link.send(auth.into());
+        self.link.send_auth(user, password);
         self.stage = Stage::Authenticating;
     }
 
@@ -146,16 +137,20 @@ impl Export {
     pub fn handle_bytes(&mut self, now: Now, bytes: &[u8]) {
         self.last_received = now.instant;
         for chunk in bytes.chunks(INPUT_LEN_MAX) {
-            if self.closed || self.outcome().is_some() {
+            if !self.reads_input() {
                 return;
             }
             self.link.receive(chunk);
-            while !self.closed
+            while self.reads_input()
                 && let Some(input) = self.link.next_input()
             {
                 self.handle_input(now, input);
             }
         }
+    }
+
+    fn reads_input(&self) -> bool {
+        !self.link.is_closed() && self.outcome().is_none()
     }
 
     fn handle_input(&mut self, now: Now, input: Input) {
@@ -205,7 +200,7 @@ impl Export {
 
     /// Handles the loss of the connection, or the failure to connect.
     pub fn handle_closed(&mut self, now: Now) {
-        self.closed = true;
+        self.link.close();
         match self.stage {
             Stage::Connecting => self.fail(now, Failure::Connect),
             // A Valkey target also closes the connection after a successful takeover.
@@ -271,7 +266,7 @@ impl Export {
 
     /// Sends `CONFIRM` or `ABORT`. For a Valkey target, closes the connection instead.
     fn send_outcome(&mut self, outcome: &Outcome) {
-        if !self.extensions || self.closed {
+        if !self.extensions || self.link.is_closed() {
             return self.close();
         }
         self.link.send_message(&match outcome {
@@ -282,12 +277,13 @@ impl Export {
     }
 
     fn close(&mut self) {
-        if !core::mem::replace(&mut self.closed, true) {
+        if !self.link.is_closed() {
+            self.link.close();
             self.events.push_back(ExportEvent::Close);
         }
     }
 
-    /// Queues commands that recreate keys on the target.
+    /// Queues whole commands that recreate keys on the target.
     pub fn send_snapshot(&mut self, commands: Bytes) {
         if self.wants_changes() {
             self.link.send_snapshot(commands);
@@ -368,7 +364,7 @@ impl Export {
         let stage = match self.stage {
             Stage::Negotiating { until } | Stage::Paused { until, .. } => Some(until),
             Stage::Granted { timer, .. } => Some(timer.next_sample()),
-            Stage::Ended { close_at } if !self.closed => Some(close_at),
+            Stage::Ended { close_at } if !self.link.is_closed() => Some(close_at),
             _ => None,
         };
         let idle = self.is_before_grant().then(|| self.idle_deadline());
@@ -378,7 +374,7 @@ impl Export {
 
     /// Returns the next bytes to write to the connection.
     pub fn poll_transmit(&mut self) -> Option<Bytes> {
-        self.link.poll_transmit().filter(|_| !self.closed)
+        self.link.poll_transmit()
     }
 
     /// Returns the next action for the caller.
@@ -433,7 +429,7 @@ impl Export {
     /// Returns `true` once the export has ended and its connection is closed.
     #[must_use]
     pub fn is_finished(&self) -> bool {
-        self.closed && self.outcome().is_some()
+        self.link.is_closed() && self.outcome().is_some()
     }
 
     /// Returns `true` if the target supports Shoal's extensions and encodings.
