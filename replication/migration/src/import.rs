@@ -11,6 +11,7 @@ use crate::config::{GRANT_PAUSE_MIN, KEEPALIVE_INTERVAL, MigrationConfig, REPORT
 use crate::message::Message;
 use crate::outcome::{Failure, Outcome};
 use crate::plan::Owner;
+use crate::timer::ContactTimer;
 
 /// An action that the caller of an [`Import`] must perform.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
@@ -53,10 +54,13 @@ enum Stage {
     Granted {
         deadline: Instant,
     },
-    TakingOver,
-    /// This node owns the slots, but the source may still reclaim them until `deadline`.
+    TakingOver {
+        /// Whether `CONFIRM` has arrived. The source can see the takeover before this machine does.
+        confirmed: bool,
+    },
+    /// This node owns the slots, but the source may still reclaim them until `timer` expires.
     Unconfirmed {
-        deadline: Instant,
+        timer: ContactTimer,
     },
     Closed,
 }
@@ -142,6 +146,9 @@ impl Import {
             (Message::FailoverGranted, Stage::FailoverRequested { deadline }) => {
                 self.stage = Stage::Granted { deadline };
             }
+            (Message::Confirm, Stage::TakingOver { .. }) => {
+                self.stage = Stage::TakingOver { confirmed: true };
+            }
             (Message::Confirm, Stage::Unconfirmed { .. }) => self.close(),
             (Message::Abort(reason), _) => self.fail(Failure::AbortedBySource(reason.clone())),
             (other, _) => self.fail(Failure::Protocol(format!("unexpected {}", other.name()))),
@@ -166,28 +173,36 @@ impl Import {
         }
     }
 
-    /// Returns how long a grant is valid. The source keeps writes paused for at least twice as
-    /// long, which leaves time for the takeover to reach it.
+    /// Returns how long a grant is valid.
+    ///
+    /// A Shoal source fences after two node timeouts. It may have been partitioned without noticing
+    /// during the second, so the takeover must reach it during the first. Half of that time is for
+    /// the takeover, and half for its propagation.
     fn grant_lifetime(&self) -> Duration {
         if self.extensions {
-            self.config.propagation_time() / 2
+            self.config.node_timeout / 2
         } else {
             GRANT_PAUSE_MIN / 2
         }
     }
 
     /// Completes [`ImportEvent::TakeOver`].
+    ///
+    /// An error must guarantee that this node has not claimed the slots and never will. After a
+    /// success, report only slot maps that include the takeover to [`Self::handle_owner`].
     pub fn handle_takeover(&mut self, now: Now, result: Result<(), Failure>) {
-        if self.stage != Stage::TakingOver {
+        let Stage::TakingOver { confirmed } = self.stage else {
             return;
-        }
+        };
         if let Err(failure) = result {
             return self.abort(failure);
         }
         self.outcome = Some(Outcome::Success);
-        let deadline = now.instant + self.config.propagation_time();
-        self.stage = Stage::Unconfirmed { deadline };
-        if !self.connected {
+        let timer = ContactTimer::new(now.instant);
+        self.stage = Stage::Unconfirmed { timer };
+        if confirmed {
+            self.close();
+        } else if !self.connected {
             self.handle_closed();
         }
     }
@@ -245,13 +260,19 @@ impl Import {
     pub fn advance(&mut self, now: Now, may_take_over: bool) {
         let expired = self.deadline().is_some_and(|at| at <= now.instant);
         match self.stage {
-            Stage::Unconfirmed { .. } if expired => self.close(),
+            Stage::Unconfirmed { ref mut timer } => {
+                // A partitioned node refuses writes anyway, so only a suspension must not count.
+                timer.sample(now.instant, true);
+                if timer.has_expired(&self.config) {
+                    self.close();
+                }
+            }
             Stage::ReplicatingSnapshot { .. } | Stage::ReplicatingChanges { .. } if expired => {
                 self.fail(Failure::NotReplicated);
             }
             _ if expired => self.fail(Failure::GrantExpired),
             Stage::Granted { deadline } if may_take_over => {
-                self.stage = Stage::TakingOver;
+                self.stage = Stage::TakingOver { confirmed: false };
                 self.emit(ImportEvent::TakeOver { deadline });
             }
             _ if self.idle_deadline() <= now.instant => self.fail(Failure::Idle),
@@ -292,7 +313,7 @@ impl Import {
     pub const fn accepts_data(&self) -> bool {
         !matches!(
             self.stage,
-            Stage::TakingOver | Stage::Unconfirmed { .. } | Stage::Closed
+            Stage::TakingOver { .. } | Stage::Unconfirmed { .. } | Stage::Closed
         )
     }
 
@@ -300,7 +321,10 @@ impl Import {
     /// seen the takeover, and such writes would be lost if it reclaimed the slots.
     #[must_use]
     pub const fn pauses_writes(&self) -> bool {
-        matches!(self.stage, Stage::TakingOver | Stage::Unconfirmed { .. })
+        matches!(
+            self.stage,
+            Stage::TakingOver { .. } | Stage::Unconfirmed { .. }
+        )
     }
 
     /// Returns the outcome, once it is known.
@@ -337,13 +361,13 @@ impl Import {
         self.processed
     }
 
-    const fn deadline(&self) -> Option<Instant> {
+    fn deadline(&self) -> Option<Instant> {
         match self.stage {
             Stage::ReplicatingSnapshot { deadline }
             | Stage::ReplicatingChanges { deadline }
             | Stage::FailoverRequested { deadline }
-            | Stage::Granted { deadline }
-            | Stage::Unconfirmed { deadline } => Some(deadline),
+            | Stage::Granted { deadline } => Some(deadline),
+            Stage::Unconfirmed { timer } => Some(timer.next_sample()),
             _ => None,
         }
     }
