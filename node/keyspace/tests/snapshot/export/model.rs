@@ -119,8 +119,7 @@ fn key_of(family: &Family, rng: &mut Pcg64Mcg) -> String {
     format!("{{{tag}}}{}{}", family.name, rng.next_u32() % 2)
 }
 
-fn run_seed(seed: u64) -> Migration {
-    println!("seed {seed}");
+fn run_seed(seed: u64) {
     let mut run = Run::new(seed);
     run.populate();
     (0..30).for_each(|_| run.write());
@@ -128,7 +127,6 @@ fn run_seed(seed: u64) -> Migration {
     run.export();
     (0..60).for_each(|_| run.write());
     run.export();
-    run.migration
 }
 
 #[test]
@@ -136,6 +134,7 @@ fn export_under_random_writes_rebuilds_the_slots() {
     let seeds = std::env::var("SHOAL_SEEDS").ok();
     let count = seeds.and_then(|seeds| seeds.parse().ok()).unwrap_or(48);
     for seed in 0..count {
-        run_seed(seed);
+        let outcome = std::panic::catch_unwind(|| run_seed(seed));
+        assert!(outcome.is_ok(), "seed {seed} failed");
     }
 }

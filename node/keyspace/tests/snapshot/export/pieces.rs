@@ -2,7 +2,8 @@
 
 use rand_core::SeedableRng;
 use rand_pcg::Pcg64Mcg;
-use shoal_keyspace::ExportEncoding;
+use shoal_keyspace::{ExportEncoding, NextChunk};
+use shoal_slots::UnixMillis;
 
 use super::workload::{FAMILIES, command, fill};
 use super::{ENCODINGS, Migration};
@@ -211,4 +212,21 @@ fn keyless_foreign_and_malformed_commands_write_nothing() {
     }
     migration.run("SET a x");
     migration.assert_equal(&["a"]);
+}
+
+#[test]
+fn migrate_chunks_rebuild_a_large_collection() {
+    for family in ["list", "set", "zset"] {
+        let mut migration = Migration::new(1);
+        fill(&mut migration, family, KEY, 20_000);
+        let (source, key, now) = (&migration.source.keyspace, KEY.as_bytes(), UnixMillis(0));
+        let (first, mut cursor) = source.dump_first_chunk(0, key, now).unwrap();
+        migration
+            .target
+            .run(&[b"RESTORE", key, b"0", &first.payload], 0);
+        while let NextChunk::Command(command) = source.dump_next_chunk(0, key, &mut cursor, now) {
+            migration.target.replay(&command, 0);
+        }
+        migration.assert_equal(&["a"]);
+    }
 }
