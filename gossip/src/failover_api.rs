@@ -73,6 +73,26 @@ impl Gossip {
         bump
     }
 
+    /// Takes and announces a configEpoch that outranks a slot claim which this node has not seen,
+    /// provided that the claimant took the next epoch for it. Returns `None` on a replica.
+    ///
+    /// The source of an atomic slot migration calls this before it resumes writes to slots that an
+    /// unreachable target may have taken.
+    pub fn outbid_unseen_claim(&mut self, now: Now) -> Option<Epoch> {
+        if !self.cluster.nodes.me().is_primary() {
+            return None;
+        }
+        self.begin(now);
+        let Cluster {
+            cx, nodes, epochs, ..
+        } = &mut self.cluster;
+        let theirs = epochs.advance(&mut cx.out);
+        let epoch = epochs.outbid(nodes, &mut cx.out, theirs);
+        self.sender.broadcast_pong(&mut self.cluster, false);
+        self.end();
+        Some(epoch)
+    }
+
     /// Broadcasts FAIL for `node` again. A candidate calls this before it requests votes, so that
     /// the voters receive the FAIL first. Does nothing unless the node is flagged FAIL locally.
     pub fn announce_failure(&mut self, now: Now, node: NodeId) {

@@ -206,6 +206,12 @@ impl Coordinator {
         self.gossip.detach_from_primary(now)
     }
 
+    /// Takes a configEpoch above an unseen slot claim: [`Gossip::outbid_unseen_claim`].
+    pub fn outbid_unseen_claim(&mut self, now: Now) -> Option<shoal_slots::Epoch> {
+        self.now = now;
+        self.gossip.outbid_unseen_claim(now)
+    }
+
     /// Implements `CLUSTER COUNT-FAILURE-REPORTS`, and removes expired reports.
     ///
     /// # Errors

@@ -1503,7 +1503,7 @@ macro_rules! full_table {
         group: Cluster, since: "3.0.0", cost: "O(N) where N is the number of nodes", flags: "admin stale",
         tips: &["nondeterministic_output"], deprecated: Some(("5.0.0", "`CLUSTER REPLICAS`")),
     } with DENY_REPLAYED_SCRIPT
-    /// Sent between nodes to carry out an atomic slot migration. Shoal only.
+    /// Refuses an atomic slot migration from an earlier Shoal release. Shoal only.
     cluster Slotimport "CLUSTER SLOTIMPORT action name [argument...]" => cluster::forward(cluster_request::slotimport) {
         group: Cluster, since: "9.0.0", cost: "O(N) where N is the number of slots",
         flags: "admin stale no_async_loading",
@@ -1520,6 +1520,11 @@ macro_rules! full_table {
         history: &[("4.0.0", "Reports node IDs."), ("7.0.0", "Reports additional endpoints of each node.")],
         deprecated: Some(("7.0.0", "`CLUSTER SHARDS`")),
     } with DENY_REPLAYED_SCRIPT
+    /// Sent between nodes to carry out an atomic slot migration.
+    cluster Syncslots "CLUSTER SYNCSLOTS action [argument...]" => migrate::syncslots {
+        group: Cluster, since: "9.0.0", cost: "O(N) where N is the number of slots",
+        flags: "admin stale no_async_loading no_multi",
+    } with DENY_SCRIPT
     /// Iterates over the keys of the whole cluster with a cursor.
     node Clusterscan "CLUSTERSCAN cursor:string [MATCH pattern] [COUNT count] [TYPE type] [SLOT slot]" => cluster_scan::clusterscan {
         group: Cluster, since: "9.1.0", cost: "O(N) where N is the number of keys returned", flags: "readonly",

@@ -40,7 +40,8 @@ pub enum ClusterRequest {
         /// `false`, the command may have to be sent to this node's replicas before it is executed.
         replicas_know: bool,
     },
-    /// `CLUSTER SLOTIMPORT BEGIN`: another node starts an atomic slot migration to this node.
+    /// `CLUSTER SLOTIMPORT BEGIN`: a node of an earlier Shoal release starts an atomic slot
+    /// migration to this node. Always refused.
     BeginImport {
         /// The name of the migration.
         name: String,
@@ -49,13 +50,11 @@ pub enum ClusterRequest {
         /// The slots to import.
         slots: Box<SlotSet>,
     },
-    /// `CLUSTER SLOTIMPORT ALIVE`: a keepalive from the source node of the named slot migration.
+    /// `CLUSTER SLOTIMPORT ALIVE`: always refused, like [`Self::BeginImport`].
     KeepImport(String),
-    /// `CLUSTER SLOTIMPORT COMMIT`: the source node of the named slot migration has paused writes
-    /// and sent all keys, so this node can take ownership of the slots.
+    /// `CLUSTER SLOTIMPORT COMMIT`: always refused, like [`Self::BeginImport`].
     CommitImport(String),
-    /// `CLUSTER GETSLOTMIGRATIONS`, with the current and past slot migrations from this node to
-    /// other nodes.
+    /// `CLUSTER GETSLOTMIGRATIONS`, with the migrations to list.
     GetSlotMigrations(Vec<SlotMigration>),
     /// `CLUSTER MEET`.
     Meet {

@@ -10,6 +10,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use shoal_migration::{MigrationId, Plan};
 use shoal_slots::{ClusterView, Instant, NodeId, ReplOffset, Role, SlotSet};
 
 use crate::cluster_request::ClusterCall;
@@ -58,16 +59,16 @@ pub enum ToData {
     AwaitOffset(ReplOffset),
     /// Delete the keys of these slots, which belong to another shard, and replicate the deletion.
     DropSlots(Box<SlotSet>),
-    /// An atomic slot migration to this node (`CLUSTER SLOTIMPORT`) was rejected, committed or
-    /// undone. The control plane sends any resulting slot map update ([`ToData::View`]) and key
-    /// deletion ([`ToData::DropSlots`]) before this message.
+    /// The response to [`ToControl::TakeOverSlots`]. The resulting slot map ([`ToData::View`])
+    /// precedes this message.
     ImportEnded {
         /// The name of the migration.
         name: String,
-        /// The reason why the import was undone. `None` if it was committed, or was rejected before
-        /// it began.
+        /// The reason why this node did not take the slots, or `None` if it did.
         failure: Option<String>,
     },
+    /// The response to [`ToControl::FenceTarget`]: the new config epoch is saved.
+    TargetFenced(MigrationId),
     /// Asks the data plane which slots contain keys. It replies with [`ToControl::Loaded`].
     ///
     /// Sent after this node is promoted, because the old primary may have replicated keys of slots
@@ -194,9 +195,20 @@ pub enum ToControl {
     /// created there. Without the fsync, this node could forget the migration in a power failure.
     /// It would then report the key as missing instead of redirecting the client to the target.
     SaveMoves,
-    /// Asks the control plane to undo an incoming atomic slot migration (`CLUSTER SLOTIMPORT`).
-    /// Sent when this node has lost some imported keys, or its connection from the source node.
-    /// Ignored if the import has already ended.
+    /// Take ownership of the slots of an atomic slot migration to this node, and reply with
+    /// [`ToData::ImportEnded`].
+    TakeOverSlots {
+        /// The slots and their current owner.
+        plan: Box<Plan>,
+        /// The takeover must fail at or after this time, because the source may resume writes.
+        deadline: Instant,
+    },
+    /// Take a config epoch above any that the unreachable target of this atomic slot migration can
+    /// have taken, and reply with [`ToData::TargetFenced`].
+    FenceTarget(MigrationId),
+    /// Has no effect.
+    #[doc(hidden)]
+    #[deprecated = "the control plane no longer tracks imports"]
     AbortImport {
         /// The name of the migration.
         name: String,

@@ -1,31 +1,7 @@
-//! The entries of `CLUSTER GETSLOTMIGRATIONS`. The data plane produces those for exports, and the
-//! control plane those for imports.
+//! The status of an atomic slot migration, as `CLUSTER GETSLOTMIGRATIONS` reports it.
 
-use shoal_config::{Config, options};
 use shoal_resp::ReplyWriter;
 use shoal_slots::{NodeId, SlotSet, UnixMillis};
-
-/// Returns the maximum number of finished migrations to keep.
-pub(crate) fn ended_max(config: &Config) -> usize {
-    config.read(options::CLUSTER_SLOT_MIGRATION_LOG_MAX_LEN)
-}
-
-/// Removes finished migrations, oldest first, until at most `max` entries remain. Never removes a
-/// running migration.
-pub(crate) fn limit_entries(entries: &mut Vec<&SlotMigration>, max: usize) {
-    while entries.len() > max {
-        // Entries are listed newest first. Search in reverse, so that a tie selects the oldest.
-        let ended = entries
-            .iter()
-            .enumerate()
-            .rev()
-            .filter(|(_, it)| it.has_ended());
-        let Some((oldest, _)) = ended.min_by_key(|(_, it)| it.updated.0) else {
-            return;
-        };
-        entries.remove(oldest);
-    }
-}
 
 /// The status of an atomic slot migration.
 #[derive(Clone, Debug)]
@@ -53,20 +29,20 @@ pub struct SlotMigration {
 }
 
 impl SlotMigration {
-    fn has_ended(&self) -> bool {
-        matches!(self.state, "success" | "failed" | "cancelled")
-    }
-
     /// Writes this migration as one entry of the `CLUSTER GETSLOTMIGRATIONS` reply, in the format
-    /// of Valkey 9.
-    pub(crate) fn write(&self, out: &mut ReplyWriter<'_>) {
+    /// of Valkey 9, followed by the `counters`.
+    pub(crate) fn write(&self, counters: &[(&str, u64)], out: &mut ReplyWriter<'_>) {
         let operation: &[u8] = if self.exports { b"EXPORT" } else { b"IMPORT" };
-        out.map(11);
+        // The journal does not record the nodes of a migration.
+        let has_nodes = self.source != NodeId::ZERO;
+        out.map(if has_nodes { 11 } else { 9 } + counters.len());
         text(out, b"name", self.name.as_bytes());
         text(out, b"operation", operation);
         text(out, b"slot_ranges", ranges(&self.slots).as_bytes());
-        text(out, b"target_node", self.target.as_bytes());
-        text(out, b"source_node", self.source.as_bytes());
+        if has_nodes {
+            text(out, b"target_node", self.target.as_bytes());
+            text(out, b"source_node", self.source.as_bytes());
+        }
         for (name, at) in [
             (&b"create_time"[..], self.created),
             (b"last_update_time", self.updated),
@@ -81,6 +57,10 @@ impl SlotMigration {
         // the value is 0.
         out.bulk(b"cow_size");
         out.integer(0);
+        for (name, value) in counters {
+            out.bulk(name.as_bytes());
+            out.integer(i64::try_from(*value).unwrap_or(i64::MAX));
+        }
     }
 }
 

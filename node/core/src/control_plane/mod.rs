@@ -34,7 +34,6 @@ use shoal_slots::{ClusterAuth, ClusterState, Instant, NodeId, Now, SlotSet};
 
 use crate::data_plane::LogLevel;
 use crate::messages::{PrimaryLinkStatus, ReplicationStatus, ToControl, ToData};
-use crate::slot_migration::ended_max;
 use barrier::Barrier;
 pub use event::{ControlEvent, ControlEventHandler, Generation, Save};
 use history::EventHistory;
@@ -63,7 +62,6 @@ pub struct ControlPlane {
     coordinator: Coordinator,
     /// The size of the bus buffers last reported to the data plane, in bytes.
     reported_buffers: u64,
-    imports: imports::Imports,
     /// The number of online replicas that the data plane last reported.
     replicas_online: u32,
     primary_probe: PrimaryProbe,
@@ -106,7 +104,6 @@ impl ControlPlane {
         let mut plane = Self {
             coordinator: Coordinator::new(gossip, options, seed.rotate_left(17), now),
             reported_buffers: 0,
-            imports: imports::Imports::default(),
             config,
             replicas_online: 0,
             primary_probe: PrimaryProbe::default(),
@@ -208,7 +205,10 @@ impl ControlPlane {
                 self.barrier.request_save(true);
                 self.send_to_data(ToData::MovesSaved);
             }
-            ToControl::AbortImport { name, reason } => self.undo_import(&name, &reason),
+            ToControl::TakeOverSlots { plan, deadline } => self.take_over_slots(&plan, deadline),
+            ToControl::FenceTarget(id) => self.fence_target(id),
+            #[expect(deprecated, reason = "kept for compatibility")]
+            ToControl::AbortImport { .. } => {}
             ToControl::Copied => self.report(Input::Copied),
             ToControl::Heartbeat => self.report(Input::DataTurned(now.instant)),
             ToControl::ConfirmPrimary { ticket, primary } => {
@@ -251,7 +251,6 @@ impl ControlPlane {
     pub fn handle_timeout(&mut self, now: Now) {
         self.now = now;
         self.report(Input::Timeout);
-        self.tick_imports();
         self.report_buffers();
         self.finish_call();
         if self.views.deadline().is_some_and(|due| due <= now.instant) {
@@ -283,7 +282,6 @@ impl ControlPlane {
     pub fn poll_timeout(&self) -> Option<Instant> {
         let timeouts = [
             self.coordinator.poll_timeout(),
-            self.imports.deadline(),
             self.views.deadline(),
             self.barrier.next_request(),
         ];
@@ -393,7 +391,6 @@ impl ControlPlane {
             return;
         }
         self.apply_options();
-        self.imports.limit_ended(ended_max(&self.config));
         if name.starts_with("cluster-auth") {
             self.warn_about_short_secrets();
         }

@@ -9,6 +9,7 @@ use super::clients::pubsub::{Publisher, Topic};
 use super::persistence::loading::slots_with_keys;
 use super::persistence::snapshots::Scheduler;
 use super::replication::slot_changes::SlotReplicator;
+use super::replication::slot_migration::SlotMigrator;
 use super::replication::{Propagator, StatusReporter, has_lost_primary, offset, status};
 use crate::data_plane::Unblocker;
 use crate::messages::{ReplicationStatus, ToControl, ToData};
@@ -31,8 +32,13 @@ impl DataPlane {
                 Unblocker::of(self).redirect_blocked();
                 self.pubsub
                     .unsubscribe_lost_slots(&self.view, &mut self.clients, &mut self.outbox);
-                self.migrations.view_changed(&self.view, self.outbox.now);
-                self.advance_migrations();
+                self.slot_migrations
+                    .handle_view(self.outbox.now, &self.view);
+                SlotMigrator::of(self).advance();
+                if self.slot_migrations.pauses_writes() {
+                    // Delayed writes must fail instead of waiting if the cluster is now down.
+                    self.pause.release(&mut self.clients, &self.outbox);
+                }
                 self.slot_stats.clear_lost_slots(&self.view);
                 if self.loading.role_known() {
                     self.aof.find(&mut self.outbox);
@@ -66,6 +72,7 @@ impl DataPlane {
             // has already chosen a replica to promote. The requesting replica will follow the new
             // primary or retry.
             ToData::PauseWrites { .. } if self.shutdown.is_handing_over() => {}
+            ToData::PauseWrites { until } if self.slot_migrations.defer_failover(until) => {}
             ToData::PauseWrites { until } => {
                 self.pause.by_failover(until);
                 self.primary.begin_stream();
@@ -77,6 +84,7 @@ impl DataPlane {
                 self.outbox.send_to_control(ToControl::PausedAt { offset });
             }
             ToData::ResumeWrites => {
+                self.slot_migrations.cancel_deferred_failover();
                 self.pause.end_by_failover();
                 self.pause_changed();
             }
@@ -90,9 +98,10 @@ impl DataPlane {
             }
             ToData::DropSlots(slots) => self.drop_slots(&slots),
             ToData::ImportEnded { name, failure } => {
-                let imports = &mut self.migrations.imports;
-                imports.end(&name, failure, &mut self.keyspace);
+                self.slot_migrations
+                    .handle_takeover(self.outbox.now, &name, failure);
             }
+            ToData::TargetFenced(id) => self.slot_migrations.handle_fenced(self.outbox.now, id),
             ToData::MovesUnsaved => self.slot_changes.note_saved(false),
             ToData::MovesSaved => {
                 self.slot_changes.note_saved(true);

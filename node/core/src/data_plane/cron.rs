@@ -9,6 +9,7 @@ use shoal_slots::Instant;
 use super::dataset::{MemoryUsers, expire::ExpireCycle, large_payloads::LargePayloads};
 use super::persistence::snapshots::{CowGauge, Scheduler};
 use super::persistence::{aof::AofContext, loading::FullResync};
+use super::replication::slot_migration::SlotMigrator;
 use super::replication::{StatusReporter, handover::synced_replicas, slot_changes::SlotReplicator};
 use super::stats::hot_keys::Totals;
 use super::{DataPlane, Notifier, PrimaryLink, Settings, Unblocker};
@@ -49,9 +50,10 @@ timers! { |plane, now|
         Unblocker::of(plane).end_wait(client, None);
     },
     plane.migrations.due() => {
-        plane.migrations.handle_timeout(&plane.keyspace, plane.outbox.now);
+        plane.migrations.handle_timeout(plane.outbox.now);
         plane.advance_migrations();
     },
+    plane.slot_migrations.due(plane.settings.saving.key_delay) => SlotMigrator::of(plane).step(),
     // This timer ends the write pause that a snapshot causes when it has too much unwritten data.
     // It precedes the replication timers, so that they can resume applying the primary's stream at
     // once.

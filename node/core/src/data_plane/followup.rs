@@ -8,6 +8,7 @@ use super::persistence::loading::{Accepted, Content, Duplicates, LoadFor, RdbLoa
 use super::persistence::shutdown::ShutdownStep;
 use super::persistence::snapshots::{Purpose, Scheduler};
 use super::replication::handover::Target;
+use crate::messages::ToData;
 
 impl DataPlane {
     /// Handles the start or end of a client pause: updates the replication state, and retries the
@@ -35,7 +36,9 @@ impl DataPlane {
                 }
                 Followup::CloseAfterReply(client) => self.clients.close_after_reply(client),
                 Followup::ReleaseHeld => self.pause.release(&mut self.clients, &self.outbox),
-                Followup::AdvanceMigrations => self.advance_migrations(),
+                Followup::PauseForFailover { until } => {
+                    self.apply_control(ToData::PauseWrites { until });
+                }
                 Followup::Follow(Target { host, port }) => self.follow(&host, port),
                 Followup::BecomePrimary => self.become_primary(),
                 Followup::HoldWrites(hold) => {

@@ -58,7 +58,6 @@ use shoal_slots::{ClusterView, Instant, NodeId, Now, ReplId, ViewNode};
 
 use crate::link::{DataLinkId, LinkInput};
 use crate::messages::{ToControl, ToData};
-use crate::slot_migration::ended_max;
 
 #[doc(hidden)]
 #[expect(deprecated, reason = "kept for compatibility")]
@@ -204,8 +203,9 @@ pub struct DataPlane {
     tracking: tracking::Tracking,
     monitors: monitor::Monitors,
     scripts: scripts::Scripting,
-    /// Key and slot migrations in progress.
+    /// `MIGRATE` commands in progress.
     migrations: migration::Migrations,
+    slot_migrations: replication::slot_migration::SlotMigrations,
     large_payloads: large_payloads::LargePayloads,
     /// Writes to propagate to the replicas and the AOF.
     stream: stream::Stream,
@@ -315,6 +315,7 @@ impl DataPlane {
             monitors: monitor::Monitors::default(),
             scripts: scripts::Scripting::default(),
             migrations: migration::Migrations::default(),
+            slot_migrations: replication::slot_migration::SlotMigrations::default(),
             large_payloads: large_payloads::LargePayloads::default(),
             stream: stream::Stream::default(),
             upstream: None,
@@ -344,7 +345,7 @@ impl DataPlane {
         plane.effects.wanted_events = plane.settings.notifications.classes();
         plane.timing.reconfigure(&plane.settings);
         plane.clients.reconfigure(&plane.settings);
-        plane.migrations.set_ended_max(ended_max(&plane.config));
+        plane.slot_migrations.reconfigure(&plane.config);
         plane.slot_stats.set_enabled(plane.settings.slot_stats);
         let in_cluster = plane.settings.cluster_enabled;
         if from_disk {
@@ -643,8 +644,10 @@ impl DataPlane {
     /// Handles an event on a connection requested by [`DataEvent::LinkConnect`].
     pub fn handle_link(&mut self, now: Now, link: DataLinkId, input: LinkInput<'_>) {
         self.run_call(now, |plane| {
-            plane.migrations.handle_link(link, input, &mut plane.outbox);
-            plane.advance_migrations();
+            if !plane.slot_migrations.handle_link(now, link, input) {
+                plane.migrations.handle_link(link, input, &mut plane.outbox);
+                plane.advance_migrations();
+            }
         });
     }
 

@@ -5,7 +5,7 @@
 use core::time::Duration;
 use std::collections::{BTreeMap, VecDeque};
 
-use shoal_slots::Now;
+use shoal_slots::{Instant, Now};
 
 use super::ClientId;
 use super::event::{DataEvent, LogLevel};
@@ -30,8 +30,10 @@ pub(crate) enum Followup {
     CloseAfterReply(ClientId),
     /// Retry the client commands that were postponed, for example by a pause or a key migration.
     ReleaseHeld,
-    /// Perform the migration work that is due.
-    AdvanceMigrations,
+    /// Start the write pause of a manual failover that had to wait for a slot migration.
+    PauseForFailover {
+        until: Instant,
+    },
     /// Become a replica of the server at this address.
     Follow(Target),
     BecomePrimary,

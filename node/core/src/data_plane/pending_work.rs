@@ -11,6 +11,7 @@
 use shoal_slots::Now;
 
 use super::replication::Propagator;
+use super::replication::slot_migration::SlotMigrator;
 use super::{DataEvent, DataPlane};
 
 /// Capacity, in bytes, that a scratch buffer may keep between calls.
@@ -29,6 +30,8 @@ enum Step {
     /// Propagates the writes of a transaction that will never finish. This happens when a client is
     /// closed while its `EXEC` is waiting for a long-running script.
     AbandonedTransaction,
+    /// Advances atomic slot migrations, which includes sending them the writes of this call.
+    SlotMigrations,
     /// Notifies the driver that replicas have new replication stream data to be sent.
     Replicas,
     /// Sends invalidations to clients in `CLIENT TRACKING ... BCAST` mode.
@@ -50,8 +53,9 @@ impl Step {
     /// Steps that may execute commands. They must run before any later client input is executed.
     const EXECUTE: [Self; 3] = [Self::Followups, Self::ReadyKeys, Self::ResumedClients];
     /// Steps that propagate the effects of commands. No reply may be sent before them.
-    const PROPAGATE: [Self; 6] = [
+    const PROPAGATE: [Self; 7] = [
         Self::AbandonedTransaction,
+        Self::SlotMigrations,
         Self::Replicas,
         Self::Broadcasts,
         Self::ClientEviction,
@@ -69,6 +73,7 @@ impl Step {
             Self::ReadyKeys => plane.keyspace.has_ready(),
             Self::ResumedClients => plane.clients.has_resumed(),
             Self::AbandonedTransaction => plane.stream.is_open() && !plane.scripts.is_suspended(),
+            Self::SlotMigrations => plane.slot_migrations.is_running() && plane.stream.has_grown(),
             Self::Replicas => plane.stream.has_grown(),
             Self::Broadcasts => plane.tracking.has_broadcasts(),
             // An I/O thread never leaves client eviction to the data thread. It enforces
@@ -100,6 +105,7 @@ impl Step {
                     Propagator::of(plane).end_unit();
                 }
             }
+            Self::SlotMigrations => SlotMigrator::of(plane).advance(),
             Self::Replicas => plane.serve_replicas(),
             Self::Broadcasts => {
                 let (clients, outbox) = (&mut plane.clients, &mut plane.outbox);

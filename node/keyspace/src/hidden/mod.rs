@@ -32,6 +32,11 @@ impl Keyspace {
             return;
         }
         let revealed = self.hidden_slots().difference(&slots);
+        // Clients must not keep cached values of keys that disappear.
+        let concealed = slots.difference(self.hidden_slots());
+        if !concealed.is_empty() {
+            self.signal_all(|_, key| concealed.contains(Slot::of_key(key)));
+        }
         self.hidden = ExcludedSlots::new(slots);
         self.signals.muted = self.hidden.clone();
         self.evictor.update_excluded(&self.hidden);

@@ -23,7 +23,6 @@ use super::{ControlEvent, ControlPlane, Lookup};
 use crate::cluster_request::{self, ClusterCall, ClusterRequest};
 use crate::data_plane::LogLevel;
 use crate::messages::{Ticket, ToData};
-use crate::slot_migration::{ended_max, limit_entries};
 use topology::Topology;
 
 /// The error reply of a rejected command.
@@ -53,9 +52,6 @@ impl ControlPlane {
         self.handle_status(call.replication);
         let mut reply = Vec::new();
         let mut writer = ReplyWriter::new(&mut reply, call.version);
-        // First delete the keys of any slot import that has failed. If they remained, this command
-        // could assign a slot that contains partially imported data.
-        self.tick_imports();
         if let Err(CommandError(text)) = self.dispatch(call, &mut writer) {
             reply.clear();
             ReplyWriter::new(&mut reply, call.version).error(&text);
@@ -63,7 +59,6 @@ impl ControlPlane {
         // Queue the messages that the command produced, such as a new cluster view, so that they
         // precede its reply.
         self.finish_call();
-        self.tick_imports();
         if reply.is_empty() {
             return;
         }
@@ -120,19 +115,21 @@ impl ControlPlane {
                 }
                 return Ok(());
             }
-            ClusterRequest::BeginImport {
-                name,
-                source,
-                slots,
-            } => self.begin_import(name.clone(), *source, (**slots).clone())?,
-            ClusterRequest::KeepImport(name) => self.keep_import_alive(name)?,
-            ClusterRequest::CommitImport(name) => self.commit_import(name)?,
-            ClusterRequest::GetSlotMigrations(exports) => {
-                let mut statuses = exports.iter().chain(self.imports.statuses()).collect();
-                limit_entries(&mut statuses, ended_max(&self.config));
-                out.array(statuses.len());
-                for status in statuses {
-                    status.write(out);
+            // The source reports the reply to the operator, unless it contains the command's name.
+            ClusterRequest::BeginImport { source, .. } => {
+                return Err(CommandError::new(format!(
+                    "The source runs an earlier Shoal release, whose migration protocol is no \
+                     longer supported. Upgrade node {source}, or move the slots with redis-cli \
+                     --cluster reshard"
+                )));
+            }
+            ClusterRequest::KeepImport(_) | ClusterRequest::CommitImport(_) => {
+                return Err(CommandError::new("No such slot migration"));
+            }
+            ClusterRequest::GetSlotMigrations(migrations) => {
+                out.array(migrations.len());
+                for migration in migrations {
+                    migration.write(&[], out);
                 }
                 return Ok(());
             }
@@ -244,12 +241,6 @@ impl ControlPlane {
         }
         let id = String::from_utf8_lossy(args.get(2).map_or(&[], |id| id));
         let (slot, action) = parse_set_slot(args, &id, keys_here)?;
-        if self.imports.contains(slot) {
-            if replicas_know {
-                self.resend_slot_state(args);
-            }
-            return Err(CommandError::new("Slot import in progress."));
-        }
         let is_between_other_nodes = self.is_between_other_nodes(slot, &action);
         let owner = self.gossip().slot_owner(slot);
         let is_migrating = self.gossip().migrating().any(|(other, _)| other == slot);

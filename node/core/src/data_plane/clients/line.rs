@@ -152,6 +152,7 @@ pub(super) fn flag_letters(session: &Session) -> String {
         (session.flags.contains(Flags::NO_EVICT), 'e'),
         (session.flags.contains(Flags::NO_TOUCH), 'T'),
         (session.flags.contains(Flags::IMPORT_SOURCE), 'I'),
+        (session.flags.contains(Flags::SLOT_IMPORT), 'i'),
     ] {
         if set {
             letters.push(letter);

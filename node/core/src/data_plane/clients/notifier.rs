@@ -7,7 +7,6 @@ use shoal_resp::Args;
 use super::pubsub::PubSub;
 use super::tracking::{Tracking, limit_tracked_keys, track_keys};
 use super::transactions::WatchedKeys;
-use crate::data_plane::replication::migration::Migrations;
 use crate::data_plane::{ClientId, Clients, DataPlane, Outbox, Settings};
 
 context! {
@@ -15,15 +14,14 @@ context! {
     pub(crate) struct Notifier from DataPlane {
         mut {
             clients: Clients, keyspace: Keyspace, tracking: Tracking, watched_keys: WatchedKeys,
-            migrations: Migrations, outbox: Outbox,
+            outbox: Outbox,
         }
         ref { pubsub: PubSub, settings: Settings }
     }
 }
 
 impl Notifier<'_> {
-    /// Reports the keys modified since the last call to `WATCH`, client-side caching and running
-    /// migrations.
+    /// Reports the keys modified since the last call to `WATCH` and client-side caching.
     ///
     /// `changed` is whether the current command changed data, and `author` is the client that sent
     /// the command.
@@ -32,19 +30,11 @@ impl Notifier<'_> {
         if flushed {
             self.tracking
                 .invalidate_everything(self.clients, self.keyspace, self.outbox);
-            let text = "Data was flushed";
-            self.migrations.fail_slots(text, self.outbox);
-        }
-        for name in self.keyspace.take_metadata_touched(changed) {
-            if !flushed {
-                self.migrations.touch(name.db, &name.key);
-            }
         }
         for name in self.keyspace.take_touched(changed) {
             if !flushed {
                 self.tracking
                     .invalidate(&name, author, self.clients, self.keyspace, self.outbox);
-                self.migrations.touch(name.db, &name.key);
             }
             let now = self.outbox.now.unix();
             self.watched_keys
@@ -55,7 +45,7 @@ impl Notifier<'_> {
     #[cold]
     pub(crate) fn publish_events(self, events: &[KeyEvent]) {
         let notifications = self.settings.notifications;
-        for event in events {
+        for event in events.iter().filter(|it| !self.keyspace.is_hidden(&it.key)) {
             notifications.publish(event, self.pubsub, self.clients, self.outbox);
         }
     }

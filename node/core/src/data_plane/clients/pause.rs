@@ -80,6 +80,11 @@ impl Pause {
         self.failover.is_some() || self.handover
     }
 
+    /// Returns whether this node may be about to hand its role over to a replica.
+    pub(crate) const fn for_handover_or_shutdown(&self) -> bool {
+        self.for_failover() || self.shutdown
+    }
+
     /// Pauses or resumes writes for the `FAILOVER` command.
     pub(crate) const fn by_handover(&mut self, on: bool) {
         self.handover = on;

@@ -46,7 +46,7 @@ impl DataPlane {
         while let Some(ended) = self.clients.ended.pop_front() {
             let (client, keyspace) = (ended.client, &mut self.keyspace);
             if self.clients.get(client).is_none_or(|it| it.is_closing()) {
-                self.migrations.imports.disconnect(client, &mut self.outbox);
+                self.slot_migrations.handle_closed(client);
             }
             if let Some(mut waiter) = ended.waiter {
                 self.blocked_clients.forget(&mut waiter, keyspace);

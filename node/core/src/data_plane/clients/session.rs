@@ -79,6 +79,8 @@ bitflags! {
         const DISCARD_OUTPUT = 1 << 21;
         /// The client has sent `CLIENT IMPORT-SOURCE ON`.
         const IMPORT_SOURCE = 1 << 22;
+        /// The client is the source of an atomic slot migration to this node.
+        const SLOT_IMPORT = 1 << 23;
         /// An internal connection that the node opened for metrics or a health probe
         /// (`internal_queries.rs`).
         const INTERNAL = 1 << 31;
@@ -94,6 +96,7 @@ impl Flags {
         .union(Self::REPLY_SKIP_NEXT)
         .union(Self::REPLY_SKIP)
         .union(Self::REPLICA)
+        .union(Self::SLOT_IMPORT)
         .union(Self::CLOSING)
         .union(Self::MULTI)
         .union(Self::SUBSCRIBED);

@@ -19,7 +19,6 @@ use crate::data_plane::clients::session::Flags;
 use crate::data_plane::execution::call::{Call, Flow, INVALID_SLOT, NOT_AN_INTEGER, SYNTAX};
 use crate::data_plane::execution::owned_request::OwnedRequest;
 use crate::data_plane::execution::reply::{Outcome, Reply};
-use crate::data_plane::replication::migration::Migrations;
 use crate::data_plane::replication::slot_changes::{SlotReplicator, keys_in_named_slot};
 use crate::data_plane::settings::Settings;
 use crate::messages::ToControl;
@@ -63,8 +62,7 @@ pub(crate) fn flushslot(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
         return Err(SYNTAX.into());
     }
     let name: &[u8] = if sync { b"del" } else { b"unlink" };
-    let imports = &mut plane.migrations.imports;
-    imports.abort_slot(slot, "Data was flushed", &mut plane.outbox);
+    plane.slot_migrations.fail_import(slot, "Data was flushed");
     let spec = lookup(name).expect("DEL and UNLINK are in the command table");
     let Handler::Keyspace(run) = spec.handler else {
         unreachable!("DEL and UNLINK are keyspace commands");
@@ -108,8 +106,11 @@ const OTHER_DATABASES: &str = "ERR This slot is being migrated and also has keys
 
 /// Handles `CLUSTER GETSLOTMIGRATIONS`.
 pub(crate) fn getslotmigrations(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    let request = ClusterRequest::GetSlotMigrations(plane.migrations.rows());
-    ask_control(plane, call, request)
+    let mut reply = plane.clients.reply(call.client);
+    plane
+        .slot_migrations
+        .write_status(&plane.keyspace, &mut reply);
+    Flow::Next
 }
 
 /// `CLUSTER REPLICATE node-id` and `CLUSTER REPLICATE NO ONE`.
@@ -135,8 +136,14 @@ pub(crate) fn forward(
     parse: fn(Args<'_>) -> Parsed,
 ) -> Outcome {
     let mut request = parse(call.args.slice(2..))?;
-    let (migrations, keyspace) = (&mut plane.migrations, &mut plane.keyspace);
-    check_migrations(&request, call, migrations, &plane.view, keyspace)?;
+    if let Some(slot) = slot_to_set(&request).filter(|_| !plane.is_replica()) {
+        if plane.slot_migrations.exporting().contains(slot) {
+            return Err("ERR Slot export in progress.".into());
+        }
+        if plane.slot_migrations.importing().contains(slot) {
+            return Err("ERR Slot import in progress.".into());
+        }
+    }
     if let ClusterRequest::SetSlot {
         args,
         keys_here,
@@ -147,39 +154,6 @@ pub(crate) fn forward(
         *replicas_know = !SlotReplicator::of(plane).can_replicate_setslot();
     }
     ask_control(plane, call, request).into()
-}
-
-/// Returns an error if `request` conflicts with a running atomic slot migration.
-///
-/// For `CLUSTER SLOTIMPORT BEGIN` and `COMMIT`, also updates the data plane's list of running
-/// imports.
-fn check_migrations(
-    request: &ClusterRequest,
-    call: &Call<'_>,
-    migrations: &mut Migrations,
-    view: &ClusterView,
-    keyspace: &mut Keyspace,
-) -> Result<(), String> {
-    let is_exporting = |slot| migrations.is_exporting(&core::iter::once(slot).collect());
-    if slot_to_set(request).is_some_and(is_exporting) {
-        return Err("ERR Slot export in progress.".into());
-    }
-    let imports = &mut migrations.imports;
-    match request {
-        ClusterRequest::BeginImport { name, slots, .. } => {
-            imports.begin(call.client, name, slots, view, keyspace)
-        }
-        ClusterRequest::KeepImport(name) | ClusterRequest::CommitImport(name)
-            if imports.of(call.client).is_none_or(|(own, _)| own != name) =>
-        {
-            Err("ERR No such slot migration".into())
-        }
-        ClusterRequest::CommitImport(name) => {
-            imports.commit(name);
-            Ok(())
-        }
-        _ => Ok(()),
-    }
 }
 
 /// Returns the slot of a `CLUSTER SETSLOT`.

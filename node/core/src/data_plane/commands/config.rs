@@ -17,7 +17,6 @@ use crate::data_plane::replication::link_config;
 use crate::data_plane::settings::{self, Settings};
 use crate::data_plane::{DataEvent, DataPlane, Notifier, PeerInfo, ProcessInfo, driver_options};
 use crate::messages::{Ticket, ToControl};
-use crate::slot_migration::ended_max;
 
 context! {
     /// The parts of the data plane that `CONFIG GET` and `CONFIG REWRITE` use.
@@ -174,7 +173,7 @@ impl DataPlane {
             upstream.set_config(config);
         }
         settings::tune_keyspace(&self.config, self.keyspace.options_mut());
-        self.migrations.set_ended_max(ended_max(&self.config));
+        self.slot_migrations.reconfigure(&self.config);
         self.slot_stats.set_enabled(self.settings.slot_stats);
         self.check_maxmemory();
         Notifier::of(self).limit_tracking_table();

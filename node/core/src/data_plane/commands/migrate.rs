@@ -1,18 +1,22 @@
-//! `MIGRATE`, `CLUSTER MIGRATESLOTS` and `CLUSTER CANCELSLOTMIGRATIONS`.
+//! `MIGRATE`, and the `CLUSTER` subcommands that start and cancel atomic slot migrations.
 
-use rand_core::Rng;
 use rand_pcg::Pcg64Mcg;
 use shoal_config::Config;
+use shoal_migration::{Message, Plan};
 use shoal_slots::{ClusterView, Slot};
 
 use crate::data_plane::clients::blocked::Blocked;
+use crate::data_plane::clients::session::Flags;
 use crate::data_plane::execution::call::{Call, Flow};
+use crate::data_plane::execution::reply::{Outcome, Reply};
 use crate::data_plane::replication::migration::{
-    Credentials, KeyMigrationSpec, Migrations, Request, RestoreOptions, SlotExportSpec, SlotRequest,
+    Credentials, KeyMigrationSpec, Request, RestoreOptions,
 };
 use crate::data_plane::replication::slot_changes::SlotChanges;
-use crate::data_plane::{Clients, DataPlane, Outbox, PrimaryLink};
-use crate::slot_migration::SlotMigration;
+use crate::data_plane::replication::slot_migration::{
+    ExportRequest, SlotMigrations, SlotMigrator, check_import,
+};
+use crate::data_plane::{Clients, DataPlane, Outbox};
 
 /// `MIGRATE host port key|"" db timeout [COPY] [REPLACE] [AUTH password | AUTH2 user password]
 /// [KEYS key …]`
@@ -69,36 +73,21 @@ context! {
     /// The parts of the data plane that `CLUSTER MIGRATESLOTS` and `CLUSTER CANCELSLOTMIGRATIONS`
     /// use.
     pub(crate) struct SlotMigrationContext from DataPlane {
-        mut { migrations: Migrations, clients: Clients, outbox: Outbox, rng: Pcg64Mcg }
-        ref { slot_changes: SlotChanges, view: ClusterView, upstream: Option<Box<PrimaryLink>>, config: Config }
+        mut { slot_migrations: SlotMigrations, clients: Clients, outbox: Outbox, rng: Pcg64Mcg }
+        ref { slot_changes: SlotChanges, view: ClusterView, config: Config }
     }
 }
 
 /// `CLUSTER MIGRATESLOTS SLOTSRANGE first last [first last …] NODE id [SLOTSRANGE … NODE id …]`
-pub(crate) fn migrateslots(cx: SlotMigrationContext<'_>, call: &Call<'_>) -> Flow {
-    if cx.upstream.is_some() {
-        let text = "ERR Only primaries can migrate slots";
-        return cx.clients.error(call.client, text);
-    }
-    let tls = cx.config.tls_cluster();
-    let requests = match SlotRequest::parse(call.args, cx.view, tls) {
-        Ok(requests) => requests,
-        Err(text) => return cx.clients.error(call.client, &text),
-    };
-    let busy = |request: &SlotRequest| cx.migrations.is_exporting(&request.slots);
-    if requests.iter().any(busy) {
-        let text = "ERR I am already migrating some of these slots.";
-        return cx.clients.error(call.client, text);
-    }
-    let changing = |request: &SlotRequest| cx.slot_changes.is_changing(&request.slots);
+pub(crate) fn migrateslots(cx: SlotMigrationContext<'_>, call: &Call<'_>) -> Outcome {
+    let (exporting, tls) = (cx.slot_migrations.exporting(), cx.config.tls_cluster());
+    let requests = ExportRequest::parse(call.args.slice(2..), cx.view, &exporting, tls, cx.rng)?;
+    let changing = |request: &ExportRequest| cx.slot_changes.is_changing(&request.plan.slots);
     if requests.iter().any(changing) {
-        return cx
-            .clients
-            .error(call.client, "ERR Slots are being manually migrated.");
+        return Err("ERR Slots are being manually migrated.".into());
     }
     if requests.is_empty() {
-        cx.clients.reply(call.client).ok();
-        return Flow::Next;
+        return Ok(Reply::Ok);
     }
     let requester = cx.outbox.new_ticket();
     cx.clients.block(call.client, Blocked::Migrate(requester));
@@ -106,38 +95,46 @@ pub(crate) fn migrateslots(cx: SlotMigrationContext<'_>, call: &Call<'_>) -> Flo
         user: cx.config.masteruser(),
         password,
     });
-    let now = call.now.unix();
     for request in requests {
-        let spec = SlotExportSpec {
-            info: SlotMigration {
-                name: random_name(cx.rng),
-                exports: true,
-                slots: request.slots,
-                source: cx.view.me().id,
-                target: request.target,
-                created: now,
-                updated: now,
-                heard: now,
-                state: "connecting",
-                message: String::new(),
-            },
-            host: request.host,
-            port: request.port,
-            credentials: credentials.clone(),
-            requester,
-            node_timeout: cx.config.cluster_node_timeout(),
-        };
-        cx.migrations.export_slots(spec, cx.outbox);
+        cx.slot_migrations
+            .begin_export(call.now, request, credentials.clone(), requester);
     }
-    Flow::Stop
+    Flow::Stop.into()
 }
 
-fn random_name(rng: &mut impl Rng) -> String {
-    (0..5).map(|_| format!("{:08x}", rng.next_u32())).collect()
-}
-
-/// `CLUSTER CANCELSLOTMIGRATIONS`. Does not undo a migration that the target may have committed.
+/// `CLUSTER CANCELSLOTMIGRATIONS`. A migration whose target has already taken over still succeeds.
 pub(crate) fn cancelslotmigrations(cx: SlotMigrationContext<'_>, call: &Call<'_>) -> Flow {
-    cx.migrations.cancel_exports("cancelled", "", cx.outbox);
+    cx.slot_migrations.cancel_exports(call.now);
     cx.clients.ok(call.client)
+}
+
+/// `CLUSTER SYNCSLOTS ESTABLISH`, which turns the client's connection into that of an import. The
+/// other subcommands are valid only on such a connection, where they do not reach this handler.
+pub(crate) fn syncslots(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
+    let plan = match Message::parse(call.args).map_err(|error| format!("ERR {error}"))? {
+        Message::Establish { id, source, slots } => {
+            Plan::new(id, source, plane.view.me().id, *slots)
+        }
+        other => {
+            let name = other.name();
+            let text = "should only be used by slot migration clients";
+            return Err(format!("ERR CLUSTER SYNCSLOTS {name} {text}").into());
+        }
+    };
+    let importing = plane.slot_migrations.importing();
+    check_import(&plan, &importing, &plane.view, &plane.keyspace)?;
+    let mut records = plane.slot_migrations.journal().records().iter();
+    if records.any(|record| record.id == plan.id) {
+        return Err("ERR A slot migration with this name is already running".into());
+    }
+    if plane.slot_changes.is_changing(&plan.slots) {
+        return Err("ERR Slots are being manually imported".into());
+    }
+    if !SlotMigrator::of(plane).may_propagate() {
+        return Err("ERR The target is failing over or shutting down".into());
+    }
+    SlotMigrator::of(plane).begin_import(call.client, plan);
+    let flags = Flags::SLOT_IMPORT | Flags::NO_EVICT;
+    plane.clients.set_flag(call.client, flags, true);
+    Ok(Reply::Ok)
 }

@@ -11,6 +11,7 @@ use shoal_replication::Primary;
 use super::evict::Evictor;
 use crate::data_plane::persistence::loading::{LoadState, Loading};
 use crate::data_plane::persistence::{aof::Aof, snapshots::Snapshots};
+use crate::data_plane::replication::slot_migration::SlotMigrations;
 use crate::data_plane::stats::timing::Timing;
 use crate::data_plane::{Clients, DataPlane, MemoryStats, Outbox, Pause, PrimaryLink, Settings};
 
@@ -20,7 +21,7 @@ pub(crate) struct MemoryUsage {
     pub(crate) keyspace: u64,
     /// Deleted values that have not been freed yet.
     pub(crate) lazy_free: u64,
-    /// Data retained for a running snapshot.
+    /// Data retained for a running snapshot, or queued for the target of a slot migration.
     pub(crate) snapshot: u64,
     /// The replication stream, including the backlog.
     pub(crate) stream: u64,
@@ -116,7 +117,7 @@ context! {
     pub(crate) struct MemoryUsers from DataPlane, MemoryLimit<'_> {
         ref {
             keyspace: Keyspace, clients: Clients, primary: Primary, snapshots: Snapshots, aof: Aof,
-            timing: Timing,
+            timing: Timing, slot_migrations: SlotMigrations,
         }
     }
 }
@@ -132,7 +133,7 @@ impl MemoryUsers<'_> {
         MemoryUsage {
             keyspace: self.keyspace.memory_used() as u64,
             lazy_free: self.keyspace.lazy_free_queue().pending_bytes(),
-            snapshot: self.snapshots.memory(self.keyspace),
+            snapshot: self.snapshots.memory(self.keyspace) + self.slot_migrations.memory(),
             stream,
             surplus,
             replicas: match self.primary.replicas().count() {
@@ -155,6 +156,7 @@ context! {
             memory: MemoryTracker, keyspace: Keyspace, clients: Clients, primary: Primary,
             snapshots: Snapshots, aof: Aof, timing: Timing, loading: Loading, pause: Pause,
             upstream: Option<Box<PrimaryLink>>, settings: Settings, outbox: Outbox,
+            slot_migrations: SlotMigrations,
         }
     }
 }

@@ -43,6 +43,9 @@ impl DataPlane {
             return Flow::Stop;
         };
         let before = session.flags;
+        if before.contains(Flags::SLOT_IMPORT) {
+            return self.execute_import(client, request);
+        }
         // `ASKING` and `CLIENT REPLY SKIP` apply to this command only.
         session
             .flags
@@ -139,7 +142,9 @@ impl DataPlane {
                 .declared_flags(spec, args)
                 .unwrap_or(spec.flags),
         };
-        if Holds::of(self).awaits_slot_state(client, spec, args) {
+        if Holds::of(self).awaits_slot_state(client, spec, args)
+            || Holds::of(self).awaits_slot_cleanup(spec, args)
+        {
             return Flow::Hold;
         }
         let slot = match Router::of(self).route_request(client, spec, flags, attempt.asking, args) {
@@ -254,9 +259,6 @@ impl DataPlane {
         let Some(session) = self.clients.get_mut(client) else {
             return true;
         };
-        let reply = session.output.get(start..).unwrap_or_default();
-        let imports = &mut self.migrations.imports;
-        imports.check_reply(client, reply, &mut self.outbox);
         if session.flags.suppresses_reply() {
             session.output.truncate(start);
         }

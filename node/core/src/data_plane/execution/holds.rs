@@ -3,6 +3,7 @@
 
 use shoal_keyspace::Keyspace;
 use shoal_keyspace::command::{Attributes, CommandSpec, attributes};
+use shoal_migration::Message;
 use shoal_resp::Args;
 use shoal_slots::{ClusterView, Slot};
 
@@ -11,6 +12,7 @@ use crate::data_plane::dataset::large_payloads::LargePayloads;
 use crate::data_plane::outbox::Followup;
 use crate::data_plane::replication::migration::Migrations;
 use crate::data_plane::replication::slot_changes::SlotChanges;
+use crate::data_plane::replication::slot_migration::SlotMigrations;
 use crate::data_plane::{ClientId, Clients, DataPlane, Outbox};
 
 context! {
@@ -20,7 +22,7 @@ context! {
             slot_changes: SlotChanges, large_payloads: LargePayloads, keyspace: Keyspace,
             outbox: Outbox,
         }
-        ref { view: ClusterView, clients: Clients, migrations: Migrations }
+        ref { view: ClusterView, clients: Clients, migrations: Migrations, slot_migrations: SlotMigrations }
     }
 }
 
@@ -50,6 +52,14 @@ impl Holds<'_> {
             self.slot_changes.save(self.outbox);
         }
         waits
+    }
+
+    /// Returns whether a command that can bring keys into a slot must wait until the copies of a
+    /// finished atomic slot migration are deleted.
+    #[inline(always)]
+    pub(super) fn awaits_slot_cleanup(&self, spec: &CommandSpec, args: Args<'_>) -> bool {
+        self.slot_migrations.is_deleting()
+            && (attributes(spec).contains(Attributes::SETS_SLOT) || Message::is_syncslots(args))
     }
 
     /// Returns whether a command must wait because one of its keys is being migrated to another

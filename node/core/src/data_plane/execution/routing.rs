@@ -8,21 +8,18 @@ use shoal_config::{Config, options};
 use shoal_keyspace::Keyspace;
 use shoal_keyspace::command::{Attributes, CommandFlags, CommandSpec, attributes};
 use shoal_resp::Args;
-use shoal_slots::{
-    ClusterView, CommandKind, Role, Route, RouteRequest, Slot, ViewNode, fast_path_slot, route,
-};
+use shoal_slots::{ClusterView, CommandKind, Route, RouteRequest, Slot, fast_path_slot, route};
 
 use super::owned_request::OwnedRequest;
 use crate::data_plane::clients::session::{Flags, Session};
 use crate::data_plane::clients::transactions::Transaction;
-use crate::data_plane::replication::migration::Migrations;
 use crate::data_plane::{ClientId, Clients, DataPlane, Outbox, Settings, Unblocker};
 
 context! {
     /// Routes requests according to the current cluster view and the keys that exist.
     pub(crate) struct Router from DataPlane, Unblocker<'_> {
         ref {
-            view: ClusterView, keyspace: Keyspace, clients: Clients, migrations: Migrations,
+            view: ClusterView, keyspace: Keyspace, clients: Clients,
             settings: Settings, config: Config, outbox: Outbox,
         }
     }
@@ -45,9 +42,6 @@ impl<'a> Router<'a> {
         };
         if !self.settings.cluster_enabled {
             return Ok(None);
-        }
-        if let Some(text) = self.migrations.imports.rejection(client) {
-            return Err(text);
         }
         let request = route_request_of(session, spec, flags, asking);
         if let Some(transaction) = self.clients.transaction_to_execute(client, spec) {
@@ -82,7 +76,7 @@ impl<'a> Router<'a> {
         if let Some(slot) = fast_path_slot(self.view, keys.clone()) {
             return Ok(Some(slot));
         }
-        let decision = self.guard_imports(session.id, decide(), keys.clone());
+        let decision = decide();
         match self.route_error(session, &decision) {
             Some(text) => Err(text),
             None => Ok(self.slot_of_all(keys)),
@@ -173,42 +167,6 @@ impl<'a> Router<'a> {
         match host.filter(|_| peer.outside) {
             Some(host) => route.error_text_at(&String::from_utf8_lossy(host), peer.tls),
             None => route.error_text(self.view.options().endpoint, peer.tls),
-        }
-    }
-
-    /// Restricts access to a slot that this node is importing in an atomic slot migration. Only the
-    /// source node's connection may access the slot. Other clients get `MOVED`, even after
-    /// `ASKING`.
-    ///
-    /// Returns `route` unchanged if `keys` are not in such a slot.
-    pub(crate) fn guard_imports<'k>(
-        self,
-        client: ClientId,
-        route: Route<'a>,
-        mut keys: impl Iterator<Item = &'k [u8]>,
-    ) -> Route<'a> {
-        let (imports, view) = (&self.migrations.imports, self.view);
-        let is_imported = |slot: &Slot| imports.contains(*slot) && view.importing(*slot).is_some();
-        let Some(slot) = keys.next().map(Slot::of_key).filter(is_imported) else {
-            return route;
-        };
-        let is_source = imports
-            .of(client)
-            .is_some_and(|(_, own)| own.contains(slot));
-        let is_unreachable =
-            |node: &ViewNode| node.role == Role::Primary && (node.failing || node.suspected);
-        match (&route, view.owner(slot)) {
-            (Route::Local, Some(node)) if !is_source => Route::Moved { slot, node },
-            // Accept migrated keys from the source node even while the cluster state is down. A
-            // newly joined node is in that state for a few seconds, and a rebalance may already
-            // send it slots.
-            //
-            // Still refuse the keys if any primary is unreachable, because this node may then be in
-            // a minority partition.
-            (Route::Down(_), Some(_)) if is_source && !view.nodes().iter().any(is_unreachable) => {
-                Route::Local
-            }
-            _ => route,
         }
     }
 

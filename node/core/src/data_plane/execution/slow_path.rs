@@ -96,6 +96,5 @@ impl DataPlane {
         self.keyspace
             .set_replica(replica || paused || self.aof.is_loading() || self.settings.import_mode);
         self.keyspace.set_expired_keys(ExpiredKeys::ByRole);
-        self.keyspace.set_migrating(self.migrations.wants_touched());
     }
 }

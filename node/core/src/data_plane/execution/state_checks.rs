@@ -36,7 +36,7 @@ context! {
 impl StateChecks<'_> {
     /// Returns an error reply, such as `LOADING` or `READONLY`, if this node cannot run the command
     /// in its current state. `caller` holds the client's flags, and `flags` the command's.
-    pub(super) fn of_command(
+    pub(crate) fn of_command(
         self,
         caller: Flags,
         spec: &CommandSpec,

@@ -3,15 +3,17 @@
 use bytes::Bytes;
 use shoal_keyspace::command::{Attributes, CommandFlags, Handler, KeyspaceHandler, attributes};
 use shoal_keyspace::{Blocking, Ctx, Effects};
+use shoal_migration::Message;
 use shoal_resp::{Args, ReplyWriter};
 
+use super::slot_migration::SlotMigrator;
 use super::unapplied::ApplyError;
 use crate::data_plane::DataPlane;
 use crate::data_plane::Notifier;
 use crate::data_plane::clients::monitor::CommandSource;
 use crate::data_plane::clients::pubsub::{Publisher, Topic};
 use crate::data_plane::dataset::scripts;
-use crate::data_plane::execution::call::{is_word, printable};
+use crate::data_plane::execution::call::printable;
 use crate::data_plane::execution::routing::is_shard_pubsub;
 use crate::data_plane::persistence::shutdown::is_failover_command_for;
 use crate::data_plane::persistence::snapshots::Scheduler;
@@ -25,11 +27,19 @@ impl DataPlane {
     /// command or a dataset that has diverged.
     pub(crate) fn apply(&mut self, db: usize, args: Args<'_>) -> Result<(), ApplyError> {
         self.reconcile_clients();
-        let spec = match self.names.resolve(args) {
-            Ok(spec) => spec,
-            Err(_) if is_syncslots(args) => return Ok(()),
-            Err(error) => return Err(ApplyError::unknown(error)),
-        };
+        if Message::is_syncslots(args) {
+            // Ignore unknown messages, as Valkey does. A Valkey primary also forwards the
+            // keepalives that it receives from the source.
+            let message = Message::parse(args).ok().filter(|it| *it != Message::Ack);
+            if let Some(message) = message.filter(|_| self.settings.cluster_enabled) {
+                self.slot_migrations.replay(self.outbox.now, &message);
+                SlotMigrator::of(self).hide_copies();
+                // Count a change, so that a replica appends the message to its AOF.
+                self.dirty += 1;
+            }
+            return Ok(());
+        }
+        let spec = self.names.resolve(args).map_err(ApplyError::unknown)?;
         self.last_applied = Some(spec);
         if db >= self.settings.databases {
             return Err(ApplyError::unknown("ERR DB index is out of range"));
@@ -132,14 +142,4 @@ impl DataPlane {
             Notifier::of(self).publish_events(&effects.events);
         }
     }
-}
-
-/// Returns whether the command is `CLUSTER SYNCSLOTS`. A Valkey 9 primary sends this command to
-/// report the progress of a slot import.
-///
-/// A replica can ignore it. The imported keys arrive as ordinary commands, and so does their
-/// deletion after a failed import.
-fn is_syncslots(args: Args<'_>) -> bool {
-    let is = |index, word| args.get(index).is_some_and(|arg| is_word(arg, word));
-    is(0, "cluster") && is(1, "syncslots")
 }

@@ -4,6 +4,7 @@ use bytes::Bytes;
 use shoal_replication::{DisconnectReason, History, Received, ReplicaEventHandler};
 use shoal_slots::{ReplId, Slot};
 
+use super::slot_migration::SlotMigrator;
 use super::unapplied::ErrorAction;
 use super::{Propagator, StatusReporter};
 use crate::data_plane::persistence::loading::FullResync;
@@ -232,6 +233,7 @@ impl ReplicaEventHandler for DataPlane {
             let text = format!("Master replication ID changed to {renamed}");
             self.outbox.log(LogLevel::Notice, text);
             self.primary.switch_replid(renamed);
+            SlotMigrator::of(self).handle_new_primary();
         }
         for text in [
             "MASTER <-> REPLICA sync: Master accepted a Partial Resynchronization.",

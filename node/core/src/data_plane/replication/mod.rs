@@ -12,6 +12,7 @@ mod propagation;
 mod replicas;
 mod role;
 pub(crate) mod slot_changes;
+pub(crate) mod slot_migration;
 mod status;
 pub(crate) mod stream;
 pub(crate) mod unapplied;

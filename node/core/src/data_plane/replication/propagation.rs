@@ -4,6 +4,7 @@ use shoal_keyspace::command::CommandSpec;
 use shoal_keyspace::{Effects, Keyspace};
 use shoal_replication::Primary;
 
+use super::slot_migration::SlotMigrations;
 use super::stream::{Listeners, Stream};
 use crate::data_plane::execution::Request;
 use crate::data_plane::persistence::{aof::Aof, snapshots::Scheduler};
@@ -28,6 +29,11 @@ impl DataPlane {
         if changed && self.slow_path.contains(SlowPath::REPLICA) {
             self.replica_ttl_keys
                 .remember(db, spec, request.args, &self.keyspace);
+        }
+        // In a cluster, only `FLUSHDB` and `FLUSHALL` change keys without naming them.
+        if changed && self.slot_migrations.is_running() && spec.key_specs.is_empty() {
+            self.slot_migrations
+                .fail_all(self.outbox.now, "Data was flushed");
         }
         if self.effects.flushed_all {
             Scheduler::of(self).save_flushed();
@@ -74,7 +80,10 @@ context! {
     /// Propagates commands to the replicas and the AOF. Borrows the `DataPlane` fields needed for
     /// that.
     pub(crate) struct Propagator from DataPlane {
-        mut { stream: Stream, primary: Primary, aof: Aof, slot_stats: SlotStats }
+        mut {
+            stream: Stream, primary: Primary, aof: Aof, slot_stats: SlotStats,
+            slot_migrations: SlotMigrations,
+        }
         ref {
             effects: Effects, upstream: Option<Box<PrimaryLink>>, keyspace: Keyspace,
             settings: Settings, outbox: Outbox,
@@ -83,10 +92,12 @@ context! {
 }
 
 impl<'a> Propagator<'a> {
-    /// Returns whether writes must be propagated. They must be if the AOF is enabled, or if this
-    /// node is a primary with a replication backlog or a replica.
+    /// Returns whether writes must be propagated. They must be if the AOF is enabled, if this node
+    /// is a primary with a replication backlog or a replica, or if it is exporting slots.
     pub(crate) fn is_recorded(&self) -> bool {
-        self.aof.is_appending() || (self.upstream.is_none() && self.primary.has_backlog())
+        self.aof.is_appending()
+            || self.slot_migrations.has_exports()
+            || (self.upstream.is_none() && self.primary.has_backlog())
     }
 
     /// Propagates a command that the server itself generated, such as the `DEL` of an evicted key.
@@ -94,6 +105,14 @@ impl<'a> Propagator<'a> {
         if self.is_recorded() {
             let (stream, mut to) = self.split();
             stream.feed_args(db, args, &mut to);
+        }
+    }
+
+    /// Propagates a request unchanged.
+    pub(crate) fn verbatim(self, db: usize, request: Request<'_>) {
+        if self.is_recorded() {
+            let (stream, mut to) = self.split();
+            stream.feed_request(db, request, &mut to);
         }
     }
 
@@ -133,7 +152,8 @@ impl<'a> Propagator<'a> {
             primary: self.primary,
             aof: self.aof,
             slot_stats: self.settings.slot_stats.then_some(self.slot_stats),
-            options: self.keyspace.options(),
+            slot_migrations: self.slot_migrations,
+            keyspace: self.keyspace,
             now: self.outbox.now.unix(),
         };
         (self.stream, to)

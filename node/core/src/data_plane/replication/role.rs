@@ -106,6 +106,8 @@ impl DataPlane {
             format!("Setting secondary replication ID to {second}, valid up to offset: {}. New replication ID is {id}", offset.0 + 1),
         );
         self.replica_ttl_keys.clear();
+        self.slot_migrations
+            .set_interruption("A failover occurred during slot import");
         StatusReporter::of(self).report();
     }
 }

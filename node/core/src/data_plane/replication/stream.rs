@@ -5,11 +5,12 @@
 //! until it is complete, and is wrapped in `MULTI` and `EXEC` if it has more than one command.
 
 use shoal_keyspace::command::{Attributes, CommandSpec, attributes};
-use shoal_keyspace::{Effects, Options, Propagation};
+use shoal_keyspace::{Effects, Keyspace, Propagation};
 use shoal_replication::Primary;
 use shoal_resp::{write_args, write_command};
 use shoal_slots::UnixMillis;
 
+use super::slot_migration::SlotMigrations;
 use crate::data_plane::execution::Request;
 use crate::data_plane::persistence::aof::Aof;
 use crate::data_plane::stats::slot_stats::SlotStats;
@@ -33,14 +34,16 @@ impl Default for Destinations {
     }
 }
 
-/// The receivers of propagated commands (the replicas and the AOF), borrowed for one call.
+/// The receivers of propagated commands, borrowed for one call.
 pub(crate) struct Listeners<'a> {
     pub(crate) primary: &'a mut Primary,
     pub(crate) aof: &'a mut Aof,
     /// The per-slot statistics, which count the bytes sent to replicas. `None` if they are
     /// disabled.
     pub(crate) slot_stats: Option<&'a mut SlotStats>,
-    pub(crate) options: &'a Options,
+    /// The atomic slot migrations, whose exports receive each command as soon as it has run.
+    pub(crate) slot_migrations: &'a mut SlotMigrations,
+    pub(crate) keyspace: &'a Keyspace,
     pub(crate) now: UnixMillis,
 }
 
@@ -56,6 +59,14 @@ impl Listeners<'_> {
         }
         if destinations.log {
             self.aof.command(self.now, db, command);
+        }
+    }
+
+    #[inline]
+    fn export(&mut self, db: u32, command: &[u8]) {
+        if self.slot_migrations.has_exports() {
+            self.slot_migrations
+                .record(self.keyspace, db as usize, command);
         }
     }
 
@@ -103,7 +114,7 @@ impl Stream {
         let framed = self.commands.len() > 1;
         if let Some(&(db, ..)) = self.commands.first().filter(|_| framed) {
             // Redis 7.0 sends `SELECT` before `MULTI`, and later versions send it after.
-            if to.options.encodings_of_7_0 {
+            if to.keyspace.options().encodings_of_7_0 {
                 to.send(db, MULTI, Destinations::default());
             } else {
                 to.feed_frame(MULTI);
@@ -151,14 +162,7 @@ impl Stream {
         if effects.dirty > 0 {
             match &effects.propagation {
                 Propagation::Nothing => {}
-                Propagation::Verbatim => match request.raw {
-                    Some(raw) => self.feed(db_number(db), raw, to),
-                    None => {
-                        let start = self.bytes.len();
-                        write_args(&mut self.bytes, request.args);
-                        self.written(db_number(db), start, to);
-                    }
-                },
+                Propagation::Verbatim => self.feed_request(db, request, to),
                 Propagation::Instead(commands) => {
                     for command in commands {
                         let args: Vec<&[u8]> = command.iter().map(Vec::as_slice).collect();
@@ -174,7 +178,7 @@ impl Stream {
 
     /// Propagates the deletion of expired keys.
     pub(crate) fn propagate_expired(&mut self, effects: &Effects, to: &mut Listeners<'_>) {
-        let command: &[u8] = if to.options.lazy_expire {
+        let command: &[u8] = if to.keyspace.options().lazy_expire {
             b"UNLINK"
         } else {
             b"DEL"
@@ -184,11 +188,25 @@ impl Stream {
         }
     }
 
+    /// Propagates a request as the client sent it.
+    #[inline]
+    pub(crate) fn feed_request(&mut self, db: usize, request: Request<'_>, to: &mut Listeners<'_>) {
+        match request.raw {
+            Some(raw) => self.feed(db_number(db), raw, to),
+            None => {
+                let start = self.bytes.len();
+                write_args(&mut self.bytes, request.args);
+                self.written(db_number(db), start, to);
+            }
+        }
+    }
+
     /// Propagates a RESP-encoded command. Within a transaction or script, buffers it until
     /// `end_unit`.
     #[inline]
     pub(crate) fn feed(&mut self, db: u32, command: &[u8], to: &mut Listeners<'_>) {
         self.has_grown = true;
+        to.export(db, command);
         if self.is_open {
             self.bytes.extend_from_slice(command);
             self.commands
@@ -210,11 +228,12 @@ impl Stream {
     /// transaction or script, leaves it buffered until `end_unit`.
     fn written(&mut self, db: u32, start: usize, to: &mut Listeners<'_>) {
         self.has_grown = true;
+        let command = self.bytes.get(start..).unwrap_or_default();
+        to.export(db, command);
         if self.is_open {
             self.commands
                 .push((db, self.bytes.len(), self.destinations));
         } else {
-            let command = self.bytes.get(start..).unwrap_or_default();
             to.send(db, command, Destinations::default());
             self.bytes.truncate(start);
         }
@@ -232,6 +251,19 @@ impl Stream {
         let command = self.bytes.get(start..).unwrap_or_default();
         primary.feed(db_number(db), command);
         self.bytes.truncate(start);
+    }
+
+    /// Like [`Self::feed_replicas`], for a RESP-encoded command.
+    pub(crate) fn feed_replicas_encoded(
+        &mut self,
+        db: usize,
+        command: &[u8],
+        primary: &mut Primary,
+    ) {
+        if primary.has_backlog() {
+            self.has_grown = true;
+            primary.feed(db_number(db), command);
+        }
     }
 
     /// Sets the flag that replicas may have output to send. Call this after writing directly to the

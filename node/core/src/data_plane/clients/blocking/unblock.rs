@@ -10,7 +10,6 @@ use super::BlockedClients;
 use crate::data_plane::clients::blocked::Blocked;
 use crate::data_plane::execution::routing::{Router, kind_of};
 use crate::data_plane::persistence::aof::Aof;
-use crate::data_plane::replication::migration::Migrations;
 use crate::data_plane::replication::waits::{NO_AOF, Wait};
 use crate::data_plane::stats::{Stats, timing::Timing};
 use crate::data_plane::{ClientId, Clients, DataPlane, Flags, Outbox, Settings};
@@ -27,7 +26,7 @@ context! {
             timing: Timing, outbox: Outbox,
         }
         ref {
-            primary: Primary, aof: Aof, view: ClusterView, migrations: Migrations,
+            primary: Primary, aof: Aof, view: ClusterView,
             settings: Settings, config: Config,
         }
     }

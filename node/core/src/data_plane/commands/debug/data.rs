@@ -30,7 +30,7 @@ pub(super) fn reload(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
             return Err(text.into());
         }
     }
-    plane.end_migrations_for_reload();
+    plane.slot_migrations.fail_for_reload(call.now);
     let ticket = plane.outbox.new_ticket();
     let options = ReloadOptions { flush, merge };
     plane.clients.block(call.client, Blocked::Job(ticket));
@@ -44,7 +44,7 @@ pub(super) fn reload(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
 
 /// `DEBUG LOADAOF`: replaces the dataset with the contents of the AOF.
 pub(super) fn loadaof(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
-    plane.end_migrations_for_reload();
+    plane.slot_migrations.fail_for_reload(call.now);
     let ticket = plane.outbox.new_ticket();
     plane.clients.block(call.client, Blocked::Job(ticket));
     plane.aof.reload(ticket, &mut plane.outbox);
@@ -80,6 +80,8 @@ pub(super) fn populate(plane: &mut DataPlane, db: usize, call: &Call<'_>) -> Out
     }
     let (prefix, now) = (call.arg(3).unwrap_or(b"key"), call.now.unix());
     plane.keyspace.populate(db, count, prefix, size, now);
+    let reason = "DEBUG POPULATE created keys that are not propagated";
+    plane.slot_migrations.fail_all(call.now, reason);
     plane.check_maxmemory();
     Ok(Reply::Ok)
 }

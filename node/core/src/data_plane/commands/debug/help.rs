@@ -132,6 +132,10 @@ pub(super) const LINES: Lines = &[
         "Block the server for <seconds>, which may have a fractional part.",
     ),
     (
+        "SLOTMIGRATION PREVENT-PAUSE|PREVENT-FAILOVER <0|1>",
+        "Stop slot migrations before the source pauses writes, or before the target takes over.",
+    ),
+    (
         "STRINGMATCH-TEST",
         "Test glob matching with random patterns.",
     ),

@@ -71,6 +71,12 @@ pub(crate) fn debug(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
             switch(call, |on| keyspace.options_mut().skip_checksums = on)
         }
         (b"SLEEP", 1) => process::sleep(&mut plane.timing, outbox, call),
+        (b"SLOTMIGRATION", 2) if call.arg_is(2, "PREVENT-PAUSE") => {
+            switch_at(3, call, |on| plane.slot_migrations.breakpoints.pause = on)
+        }
+        (b"SLOTMIGRATION", 2) if call.arg_is(2, "PREVENT-FAILOVER") => switch_at(3, call, |on| {
+            plane.slot_migrations.breakpoints.takeover = on
+        }),
         (b"STRINGMATCH-TEST", 0) => switches::stringmatch_test(&mut plane.rng),
         (b"STRUCTSIZE", 0) => keys::structsize(),
         _ => unknown(&mut plane.clients, call),
@@ -91,7 +97,12 @@ fn unknown(clients: &mut Clients, call: &Call<'_>) -> Outcome {
 /// Parses the argument of an on/off subcommand, and calls `set` with `true` if it is a nonzero
 /// number. As with C's `atoi`, text that does not start with a number counts as zero.
 fn switch(call: &Call<'_>, set: impl FnOnce(bool)) -> Outcome {
-    let text = call.arg(2).unwrap_or_default().trim_ascii_start();
+    switch_at(2, call, set)
+}
+
+/// Like [`switch`], for the argument at `index`.
+fn switch_at(index: usize, call: &Call<'_>, set: impl FnOnce(bool)) -> Outcome {
+    let text = call.arg(index).unwrap_or_default().trim_ascii_start();
     let text = text.strip_prefix(b"-").unwrap_or(text);
     let mut digits = text.iter().take_while(|byte| byte.is_ascii_digit());
     set(digits.any(|digit| *digit != b'0'));

@@ -4,7 +4,7 @@ use shoal_config::options;
 use shoal_keyspace::Keyspace;
 
 use super::{Lines, lines};
-use crate::data_plane::clients::pause::PauseKind;
+use crate::data_plane::clients::pause::{PauseKind, PauseStatus};
 use crate::data_plane::clients::session::{Flags, Session};
 use crate::data_plane::settings::Settings;
 use crate::data_plane::stats::timing::Timing;
@@ -101,7 +101,15 @@ pub(super) fn clients(plane: &DataPlane) -> Lines {
 
 /// Returns the `paused_*` fields of Valkey.
 fn pause(plane: &DataPlane) -> Lines {
-    let (now, status) = (plane.outbox.now, plane.pause.status());
+    let migration = plane
+        .slot_migrations
+        .pauses_writes()
+        .then_some(PauseStatus {
+            reason: "slot_migration_in_progress",
+            kind: PauseKind::Writes,
+            until: None,
+        });
+    let (now, status) = (plane.outbox.now, plane.pause.status().or(migration));
     let actions = match status.map(|status| status.kind) {
         None => "none",
         Some(PauseKind::Writes) => "write",
@@ -137,11 +145,11 @@ pub(super) fn cluster(settings: &Settings) -> Lines {
 
 pub(super) fn keyspace(keyspace: &Keyspace, settings: &Settings) -> Lines {
     let mut lines = Lines::new();
-    for db in (0..settings.databases).filter(|db| keyspace.db_size(*db) > 0) {
-        let (keys, expires) = (keyspace.db_size(db), keyspace.expiring(db));
+    for db in (0..settings.databases).filter(|db| keyspace.visible_keys(*db) > 0) {
+        let (keys, expires) = (keyspace.visible_keys(db), keyspace.visible_expiring(db));
         let (ttl, timed) = (
             keyspace.average_ttl(db),
-            keyspace.hashes_with_field_ttls(db),
+            keyspace.visible_hashes_with_field_ttls(db),
         );
         let mut value = format!("keys={keys},expires={expires},avg_ttl={ttl}");
         if timed > 0 {

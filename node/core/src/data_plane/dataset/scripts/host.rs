@@ -211,7 +211,6 @@ impl<'a> Host<'a> {
             };
             let router = Router::of(plane);
             let route = router.route_in(self.state.db, spec, &request, keys());
-            let route = router.guard_imports(self.state.client, route, keys());
             if let Some(text) = route.script_error_text() {
                 return Err(text);
             }

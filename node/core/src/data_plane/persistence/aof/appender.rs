@@ -74,6 +74,8 @@ pub(super) struct Appender {
     output: Output,
     /// When the last sync was requested.
     synced_at: Instant,
+    /// The position up to which [`Self::request_sync`] wants the AOF synced.
+    sync_requested: u64,
     ages: UnsyncedAges,
     stream: SyncedOffsetTracker,
     /// Whether the AOF was on, and how many bytes were synced, at the previous call to
@@ -238,13 +240,26 @@ impl Appender {
         let suspended = self.syncs_are_suspended(context.snapshot);
         // Start the fsync before the next write. With `appendfsync always`, that write has to wait
         // until the earlier writes are synced.
-        if !suspended && self.output.wants_sync() && self.is_sync_due(outbox.now) {
+        // After a failure, the regular schedule limits the rate of retries.
+        let is_requested = self.awaits_sync(self.sync_requested) && self.sync_error.is_none();
+        let is_due = !suspended && self.is_sync_due(outbox.now);
+        if self.output.wants_sync() && (is_due || is_requested) {
             self.sync(outbox);
         }
         if self.output.ready() > 0 && !self.is_postponed(suspended, outbox.now.instant) {
             self.write(outbox);
         }
         self.update_write_pause(context, outbox);
+    }
+
+    /// Syncs everything that was appended so far as soon as possible, regardless of `appendfsync`.
+    pub(super) const fn request_sync(&mut self) {
+        self.sync_requested = self.position();
+    }
+
+    /// Returns whether the AOF is on, and is not yet durable up to `position`.
+    pub(super) fn awaits_sync(&self, position: u64) -> bool {
+        self.state == State::On && !self.has_synced(position)
     }
 
     fn syncs_are_suspended(&self, snapshot: bool) -> bool {

@@ -168,6 +168,16 @@ impl Aof {
         self.appender.position()
     }
 
+    /// Syncs everything that was appended so far as soon as possible, regardless of `appendfsync`.
+    pub(crate) const fn request_sync(&mut self) {
+        self.appender.request_sync();
+    }
+
+    /// Returns whether the AOF is on, and is not yet durable up to `position`.
+    pub(crate) fn awaits_sync(&self, position: u64) -> bool {
+        self.appender.awaits_sync(position)
+    }
+
     /// Returns whether the AOF is durable up to `position`.
     pub(crate) fn has_synced(&self, position: u64) -> bool {
         self.appender.has_synced(position)

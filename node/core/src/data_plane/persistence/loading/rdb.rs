@@ -3,13 +3,17 @@
 use bytes::Bytes;
 use shoal_config::Config;
 use shoal_keyspace::{Keyspace, Loaded};
-use shoal_rdb::{Checksum, Item, Limits, ModuleName, RdbError, RdbErrorKind, Reader, VersionCheck};
+use shoal_migration::{Journal, Message, MigrationId};
+use shoal_rdb::{
+    Checksum, Item, Limits, ModuleName, RdbError, RdbErrorKind, Reader, SlotImport, VersionCheck,
+};
 use shoal_replication::History;
-use shoal_slots::{Now, ReplId, ReplOffset};
+use shoal_slots::{NodeId, Now, ReplId, ReplOffset, Slot};
 
 use super::prefetch::{Prefetched, ReadItem};
 use crate::data_plane::dataset::scripts::Functions;
 use crate::data_plane::event::LogLevel;
+use crate::data_plane::persistence::snapshots::JOURNAL_AUX;
 use crate::data_plane::{Outbox, Settings};
 
 /// The policy for a loaded key that already exists.
@@ -177,8 +181,28 @@ pub(crate) struct Metadata {
     pub(crate) functions: Vec<Bytes>,
     /// The primary's migrating and importing slots, from Valkey's `cluster-slot-states` AUX field.
     pub(crate) open_slots: Vec<u8>,
+    /// The atomic slot migrations that were unfinished when the snapshot started.
+    pub(crate) journal: Journal,
     /// Pending messages for the server log.
     lines: Vec<(LogLevel, String)>,
+}
+
+/// Adds an unfinished import from a Valkey RDB file to `journal`. Valkey does not record whether all
+/// data has arrived, so the keys are kept if this shard comes to own the slots.
+fn journal_valkey_import(import: &SlotImport, journal: &mut Journal) {
+    let Some(id) = MigrationId::parse(&import.name) else {
+        return;
+    };
+    let numbers = import
+        .ranges
+        .iter()
+        .flat_map(|(first, last)| *first..=*last);
+    let (source, slots) = (
+        NodeId::ZERO,
+        Box::new(numbers.filter_map(Slot::new).collect()),
+    );
+    journal.apply(&Message::Establish { id, source, slots });
+    journal.apply(&Message::Complete(id));
 }
 
 impl Metadata {
@@ -294,6 +318,9 @@ impl RdbLoader {
     /// Checks that the data is complete, and queues a summary for the server log.
     pub(crate) fn finish(&mut self) -> Result<(), LoadError> {
         self.reader.finish()?;
+        for import in self.reader.slot_imports() {
+            journal_valkey_import(import, &mut self.metadata.journal);
+        }
         let skipped = self.reader.skipped_empty();
         let (loaded, expired) = (self.counts.loaded, self.counts.expired);
         let empty = match skipped {
@@ -421,6 +448,13 @@ impl RdbLoader {
             b"repl-id" => self.metadata.replid = ReplId::parse(value).ok(),
             b"repl-offset" => self.metadata.offset = number(),
             b"cluster-slot-states" => self.metadata.open_slots = value.to_vec(),
+            JOURNAL_AUX => {
+                if let Err(error) = self.metadata.journal.decode(value) {
+                    let text =
+                        format!("Cannot read the list of unfinished slot migrations: {error}");
+                    self.log(LogLevel::Warning, text);
+                }
+            }
             b"redis-ver" | b"valkey-ver" => {
                 self.metadata.writer = writer_of(name, value);
                 let text = format!("Loading RDB produced by version {text}");

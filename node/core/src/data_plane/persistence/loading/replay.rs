@@ -5,6 +5,7 @@ use shoal_resp::Args;
 
 use crate::data_plane::execution::MAY_WRITE;
 use crate::data_plane::persistence::aof::{Aof, AofItem, AofLoadError, AofLoader, AofOutcome};
+use crate::data_plane::replication::slot_migration::SlotMigrator;
 use crate::data_plane::replication::unapplied::{ApplyError, OnError};
 use crate::data_plane::{DataEvent, DataPlane, LogLevel, Outbox};
 
@@ -33,6 +34,7 @@ impl DataPlane {
             }
             rdb.finish().map_err(AofLoadError::Snapshot)?;
             rdb.log_lines(&mut self.outbox);
+            SlotMigrator::of(self).restore(&rdb.metadata.journal);
             loader.end_snapshot(&mut self.outbox);
         }
         Ok(self.replay_commands(loader, budget)?)

@@ -15,6 +15,7 @@ use crate::data_plane::outbox::{Followup, Outbox};
 use crate::data_plane::persistence::aof::{Aof, AofContext};
 use crate::data_plane::persistence::files::{DiskResult, path_of, rdb_path};
 use crate::data_plane::persistence::snapshots::{Scheduler, SnapshotStep, Snapshots};
+use crate::data_plane::replication::slot_migration::SlotMigrations;
 use crate::data_plane::replication::{slot_changes::open_slots, stream::Stream};
 use crate::data_plane::settings::{self, Settings};
 use crate::data_plane::{Clients, DataPlane, LogLevel, PrimaryLink, ProcessInfo};
@@ -27,6 +28,7 @@ context! {
         mut {
             upstream: Option<Box<PrimaryLink>>, loading: Loading, scripts: Scripting,
             replica_ttl_keys: ReplicaTtlKeys, large_payloads: LargePayloads, rng: Pcg64Mcg,
+            slot_migrations: SlotMigrations,
             // The fields below are needed to build a snapshot `Scheduler`. A full resync uses the
             // `Scheduler` to cancel any background save of the old dataset.
             snapshots: Snapshots, keyspace: Keyspace, primary: Primary, aof: Aof, dirty: u64,
@@ -143,6 +145,7 @@ impl FullResync<'_> {
         self.keyspace.set_replica(true);
         self.scripts.functions.forget();
         self.replica_ttl_keys.clear();
+        self.slot_migrations.clear_journal(self.outbox.now);
     }
 
     /// Replaces the dataset with the snapshot that has been loaded from the primary.
@@ -193,6 +196,10 @@ impl FullResync<'_> {
                 self.outbox.log(LogLevel::Notice, text);
             }
         }
+        if self.settings.cluster_enabled {
+            let journal = &incoming.loader.metadata.journal;
+            self.slot_migrations.restore(self.outbox.now, journal);
+        }
         self.finish(&mut incoming.loader);
         if let Some(path) = incoming.file {
             self.remove_file(path);
@@ -209,6 +216,7 @@ impl FullResync<'_> {
         let mut old = core::mem::replace(self.keyspace, keyspace);
         self.keyspace.inherit_signals(&mut old);
         self.keyspace.take_over_from(old);
+        self.slot_migrations.clear_journal(self.outbox.now);
         self.replica_ttl_keys.clear();
     }
 

@@ -10,6 +10,7 @@ use super::{
 };
 use crate::data_plane::persistence::files::rdb_path;
 use crate::data_plane::persistence::snapshots::ReloadOptions;
+use crate::data_plane::replication::slot_migration::SlotMigrator;
 use crate::data_plane::replication::{Propagator, StatusReporter, link_config};
 use crate::data_plane::{DataPlane, LogLevel, PrimaryLink};
 use crate::messages::{Ticket, ToControl};
@@ -22,9 +23,8 @@ impl DataPlane {
 
     /// Starts loading the RDB file for `DEBUG RELOAD`.
     pub(crate) fn reload_snapshot(&mut self, ticket: Ticket, options: ReloadOptions) {
-        // A slot or key migration may have started while the file was being saved. End it, because
-        // its keys are about to be replaced.
-        self.end_migrations_for_reload();
+        // A slot migration may have started while the file was being saved.
+        self.slot_migrations.fail_for_reload(self.outbox.now);
         if options.flush {
             self.keyspace.flush(None);
             self.scripts.functions.forget();
@@ -80,7 +80,10 @@ impl DataPlane {
                 let finished = loader.finish();
                 loader.log_lines(&mut self.outbox);
                 match finished {
-                    Ok(()) => LoadOutcome::Done(loader),
+                    Ok(()) => {
+                        SlotMigrator::of(self).restore(&loader.metadata.journal);
+                        LoadOutcome::Done(loader)
+                    }
                     Err(error) => LoadOutcome::Damaged(error),
                 }
             }
@@ -180,9 +183,10 @@ impl DataPlane {
     }
 }
 
-/// Returns the slots that contain at least one key.
+/// Returns the slots that contain at least one key, except those whose keys are only copies.
 pub(crate) fn slots_with_keys(keyspace: &Keyspace) -> SlotSet {
     Slot::all()
+        .filter(|slot| !keyspace.hidden_slots().contains(*slot))
         .filter(|slot| keyspace.count_keys_in_slot(*slot) > 0)
         .collect()
 }

@@ -1,6 +1,7 @@
 //! Writes the part of a snapshot that precedes the keys: AUX fields and function libraries.
 
 use shoal_keyspace::CommandWriter;
+use shoal_migration::Journal;
 use shoal_rdb::{Family, VERSION_MAX, Writer, WriterConfig};
 use shoal_replication::{History, SnapshotFilter};
 use shoal_slots::Now;
@@ -8,6 +9,9 @@ use shoal_slots::Now;
 use super::Purpose;
 use crate::data_plane::REDIS_VERSION;
 use crate::data_plane::settings::PersistenceSettings;
+
+/// The name of the AUX field that holds the journal of unfinished atomic slot migrations.
+pub(crate) const JOURNAL_AUX: &[u8] = b"shoal-slot-migrations";
 
 /// The metadata of a snapshot.
 pub(crate) struct Header<'a> {
@@ -23,6 +27,8 @@ pub(crate) struct Header<'a> {
     pub(crate) stream_db: u32,
     /// The source code of the function libraries.
     pub(crate) functions: Vec<&'a [u8]>,
+    /// The unfinished atomic slot migrations.
+    pub(crate) journal: &'a Journal,
 }
 
 impl Header<'_> {
@@ -62,6 +68,9 @@ impl Header<'_> {
         }
         let is_base = purpose == Purpose::Rewrite;
         aux("aof-base", if is_base { "1" } else { "0" });
+        if !self.journal.records().is_empty() {
+            writer.aux(JOURNAL_AUX, &self.journal.encode());
+        }
         if purpose.filter() != SnapshotFilter::Nothing {
             for source in &self.functions {
                 writer.function(source);
@@ -76,6 +85,10 @@ impl Header<'_> {
         let mut writer = CommandWriter::new();
         if with_time {
             writer.timestamp(self.now.unix().secs());
+        }
+        for message in self.journal.messages() {
+            let args = message.to_args();
+            writer.command(&Vec::from_iter(args.iter().map(Vec::as_slice)));
         }
         for source in &self.functions {
             writer.command(&[b"FUNCTION", b"LOAD", source]);

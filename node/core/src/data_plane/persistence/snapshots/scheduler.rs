@@ -12,6 +12,7 @@ use crate::data_plane::outbox::{Followup, Outbox};
 use crate::data_plane::persistence::aof::Aof;
 use crate::data_plane::persistence::files::{DiskPurpose, path_of, rdb_path};
 use crate::data_plane::persistence::loading::{FullResync, LoadState, Loading};
+use crate::data_plane::replication::slot_migration::SlotMigrations;
 use crate::data_plane::replication::stream::Stream;
 use crate::data_plane::{Clients, DataPlane, LogLevel, PrimaryLink, ProcessInfo, Settings};
 use crate::disk::{DiskOperation, Lane};
@@ -27,6 +28,7 @@ context! {
         ref {
             loading: Loading, upstream: Option<Box<PrimaryLink>>, scripts: Scripting,
             stream: Stream, settings: Settings, config: Config, process: ProcessInfo,
+            slot_migrations: SlotMigrations,
         }
     }
 }
@@ -97,6 +99,7 @@ impl Scheduler<'_> {
             history,
             stream_db,
             functions: self.scripts.functions.sources().collect(),
+            journal: self.slot_migrations.journal(),
         }
     }
 

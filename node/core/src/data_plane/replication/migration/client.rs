@@ -21,15 +21,13 @@ const LINE_MAX: usize = 16 * 1024;
 /// The kind of a command that was sent to the migration target and awaits its reply.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub(super) enum Pending {
-    /// A handshake command: `AUTH`, `SELECT` or `CLUSTER SLOTIMPORT BEGIN`.
+    /// A handshake command: `AUTH` or `SELECT`.
     Handshake,
     /// A `RESTORE` of this key. `Family` is the payload's format (Redis or Valkey), or `None` if
     /// both servers can read the payload.
     Key(Vec<u8>, Option<Family>),
     /// A command that transfers part of a large value.
     Piece,
-    /// A command that transfers no key, such as `SELECT` or `CLUSTER SLOTIMPORT COMMIT`.
-    Control,
 }
 
 /// A reply from the migration target: a simple string, an error or an integer.

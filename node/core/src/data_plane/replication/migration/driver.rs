@@ -2,10 +2,11 @@
 
 use shoal_keyspace::command::{Handler, lookup};
 use shoal_resp::Args;
-use shoal_slots::{Slot, SlotSet};
+use shoal_slots::SlotSet;
 
 use crate::data_plane::execution::Request;
 use crate::data_plane::replication::Propagator;
+use crate::data_plane::replication::slot_migration::SlotMigrator;
 use crate::data_plane::{DataPlane, LogLevel};
 
 impl DataPlane {
@@ -26,14 +27,13 @@ impl DataPlane {
                 self.run_without_reply(migrated.client, migrated.db, spec, run, request);
             }
         }
-        let may_pause = !self.scripts.is_suspended();
-        self.migrations
-            .advance(&self.keyspace, may_pause, &mut self.outbox);
+        self.migrations.advance(&self.keyspace, &mut self.outbox);
         self.follow_up();
     }
 
     /// Deletes the keys of `slots` on this node and its replicas.
     pub(crate) fn drop_slots(&mut self, slots: &SlotSet) {
+        let slots = SlotMigrator::of(self).delete_journaled(slots);
         if Propagator::of(self).is_recorded() {
             // Propagate one `DEL` per key, as Redis does.
             for db in 0..self.keyspace.database_count() {
@@ -52,21 +52,5 @@ impl DataPlane {
                 format!("Deleted {dropped} keys in slots that this node does not own."),
             );
         }
-    }
-
-    /// Fails all slot migrations before `DEBUG RELOAD` or `DEBUG LOADAOF` replaces the dataset.
-    pub(crate) fn end_migrations_for_reload(&mut self) {
-        self.migrations
-            .fail_slots("Data was reloaded", &mut self.outbox);
-        // Delete the keys of the aborted slot imports now, so that they do not survive the reload.
-        // The control plane will also request their deletion, but that request would arrive too
-        // late.
-        let aborted = self.migrations.imports.aborted_slots();
-        let is_copy = |slot: &Slot| self.view.importing(*slot).is_some();
-        let copies: SlotSet = aborted.iter().filter(is_copy).collect();
-        if !copies.is_empty() {
-            self.drop_slots(&copies);
-        }
-        self.advance_migrations();
     }
 }

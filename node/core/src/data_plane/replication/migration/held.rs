@@ -40,12 +40,9 @@ impl HeldKeys {
         }
     }
 
-    /// Replaces the set of slots that are locked against writes. Returns whether it changed.
-    pub(super) fn set_slots(&mut self, slots: SlotSet) -> bool {
-        let slots = (!slots.is_empty()).then(|| Box::new(slots));
-        let changed = self.slots != slots;
+    /// Replaces the set of slots that are locked against writes.
+    pub(super) fn set_slots(&mut self, slots: Option<Box<SlotSet>>) {
         self.slots = slots;
-        changed
     }
 
     /// Returns whether a command may modify a locked key. That includes every write command without

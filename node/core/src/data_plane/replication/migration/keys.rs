@@ -153,7 +153,7 @@ impl KeyMigration {
                     self.record_error(text);
                     self.end = Some(Err(self.error_reply()));
                 }
-                Response::Done | Response::Unsolicited | Response::Invalid => self.fail(READING),
+                Response::Unsolicited | Response::Invalid => self.fail(READING),
             }
             self.end_if_answered();
         }

@@ -82,7 +82,7 @@ impl LargeValueTransfer {
     }
 
     /// Returns whether a command can be sent now.
-    pub(super) const fn has_work(&self) -> bool {
+    const fn has_work(&self) -> bool {
         match self.stage {
             Stage::Opening | Stage::Closing => false,
             Stage::Sending => true,
@@ -150,7 +150,7 @@ impl LargeValueTransfer {
     }
 
     /// Abandons the transfer and schedules the deletion of the incomplete key on the target.
-    pub(super) fn abort(&mut self, outcome: Outcome) {
+    fn abort(&mut self, outcome: Outcome) {
         if !matches!(self.stage, Stage::Aborting { .. }) {
             self.stage = Stage::Aborting {
                 outcome,

@@ -1,9 +1,8 @@
-//! Parses `MIGRATE` and `CLUSTER MIGRATESLOTS`, with the error precedence of Redis and Valkey.
+//! Parses `MIGRATE`, with the error precedence of Redis.
 
 use core::time::Duration;
 
 use shoal_resp::Args;
-use shoal_slots::{ClusterView, NodeId, Role, Slot, SlotSet, ViewNode};
 
 use crate::data_plane::execution::call::{NOT_AN_INTEGER, SYNTAX, is_word, parse_i64};
 
@@ -109,122 +108,6 @@ impl Request {
         }
         Ok(())
     }
-}
-
-/// The slots and target node of one `SLOTSRANGE` clause of `CLUSTER MIGRATESLOTS`.
-#[derive(Clone, Debug)]
-pub(crate) struct SlotRequest {
-    pub(crate) slots: SlotSet,
-    pub(crate) target: NodeId,
-    pub(crate) host: String,
-    pub(crate) port: u16,
-}
-
-impl SlotRequest {
-    /// Parses `SLOTSRANGE first last … NODE id …`, starting at the third argument.
-    pub(crate) fn parse(
-        args: Args<'_>,
-        view: &ClusterView,
-        tls: bool,
-    ) -> Result<Vec<Self>, String> {
-        let (mut requests, mut all, mut next) = (Vec::new(), SlotSet::new(), 2);
-        while next < args.len() {
-            expect(args, next, "SLOTSRANGE")?;
-            let slots = ranges(args, &mut next, view, &mut all)?;
-            expect(args, next, "NODE")?;
-            let id = args.get(next + 1).ok_or("ERR syntax error")?;
-            let target = target(id, view)?;
-            requests.push(Self {
-                slots,
-                target: target.id,
-                host: target.ip.clone(),
-                port: target.client_port(tls),
-            });
-            next += 2;
-        }
-        Ok(requests)
-    }
-}
-
-/// Checks that argument `index` is the keyword `word`. Like Valkey, ignores everything from the
-/// first NUL byte on, because valkey-cli 9.1 sends a NUL byte after `SLOTSRANGE`.
-fn expect(args: Args<'_>, index: usize, word: &str) -> Result<(), String> {
-    let arg = args.get(index).unwrap_or_default();
-    let keyword = arg.split(|byte| *byte == 0).next();
-    let matches = keyword.is_some_and(|keyword| is_word(keyword, word));
-    matches
-        .then_some(())
-        .ok_or_else(|| "ERR syntax error".into())
-}
-
-/// Parses the ranges after `SLOTSRANGE` and advances `next` past them. `all` accumulates the slots
-/// of the whole command, to detect duplicates.
-fn ranges(
-    args: Args<'_>,
-    next: &mut usize,
-    view: &ClusterView,
-    all: &mut SlotSet,
-) -> Result<SlotSet, String> {
-    let mut slots = SlotSet::new();
-    *next += 1;
-    while let Some(first) = args.get(*next).and_then(parse_i64) {
-        let first = slot(first)?;
-        let last = args
-            .get(*next + 1)
-            .ok_or("ERR No end slot for final slot range")?;
-        let last = slot(parse_i64(last).unwrap_or(-1))?;
-        if first > last {
-            return Err(format!(
-                "ERR Start slot number {first} is greater than end slot number {last}."
-            ));
-        }
-        for slot in (first.get()..=last.get()).filter_map(Slot::new) {
-            check_slot(slot, view)?;
-            if !all.insert(slot) {
-                return Err(format!("ERR Slot {slot} is named more than once"));
-            }
-            slots.insert(slot);
-        }
-        *next += 2;
-    }
-    if slots.is_empty() {
-        return Err("ERR No slot ranges specified".into());
-    }
-    Ok(slots)
-}
-
-fn slot(number: i64) -> Result<Slot, String> {
-    let slot = u16::try_from(number).ok().and_then(Slot::new);
-    slot.ok_or_else(|| "ERR Invalid or out of range slot".into())
-}
-
-fn check_slot(slot: Slot, view: &ClusterView) -> Result<(), String> {
-    let table = view.table();
-    match table.owner(slot) {
-        None => Err(format!("ERR Slot {slot} has no node served.")),
-        Some(owner) if owner != view.myself() => {
-            Err("ERR Slots are not served by this node.".into())
-        }
-        Some(_) if table.migrating(slot).is_some() || table.importing(slot).is_some() => {
-            Err("ERR Slots are being manually migrated.".into())
-        }
-        Some(_) => Ok(()),
-    }
-}
-
-fn target<'v>(id: &[u8], view: &'v ClusterView) -> Result<&'v ViewNode, String> {
-    let shown = String::from_utf8_lossy(id);
-    let unknown = || format!("ERR Unknown node name: {shown}");
-    let id = NodeId::parse(id).map_err(|_| unknown())?;
-    let node = view.nodes().iter().find(|node| node.id == id);
-    let node = node.ok_or_else(unknown)?;
-    if node.id == view.me().id {
-        return Err("ERR Slots are already served by this node.".into());
-    }
-    if node.role != Role::Primary {
-        return Err("ERR Target node is not a primary.".into());
-    }
-    Ok(node)
 }
 
 #[cfg(test)]

@@ -10,10 +10,6 @@ use super::client::{Client, Pending, Reply};
 use super::large::LargeValueTransfer;
 use super::request::Credentials;
 
-/// An RDB-encoded empty string. To delete a key on the target, the sender restores this value with
-/// an expiry time in the past.
-const EMPTY: [u8; 2] = [0, 0];
-const PAYLOAD_VERSION: u16 = 10;
 /// Fragments of the error messages with which Redis and Valkey reject each other's `DUMP` payload
 /// formats.
 const UNREADABLE: [&str; 2] = ["DUMP payload version", "Bad data format"];
@@ -31,7 +27,7 @@ pub(super) enum Outcome {
     /// The target rejected the payload's format. It may accept the Redis format instead of the
     /// Valkey one, or vice versa.
     FormatRejected(Vec<u8>),
-    /// The key was deleted or modified locally during the transfer.
+    /// The key was deleted locally during the transfer.
     Skipped,
 }
 
@@ -42,8 +38,6 @@ pub(super) enum Response {
     HandshakeDone,
     /// The transfer of a key has ended.
     Key(Vec<u8>, Outcome),
-    /// A command that transfers no key, such as `SELECT`, succeeded.
-    Done,
     /// A command that transfers no key, such as `AUTH` or `SELECT`, failed with this error.
     Refused(Vec<u8>),
     /// A reply arrived while no command was pending.
@@ -91,11 +85,6 @@ impl Sender {
         self.client.enqueue(Pending::Handshake, command);
     }
 
-    /// Queues a command that transfers no key, such as `SELECT` or `CLUSTER SLOTIMPORT COMMIT`.
-    pub(super) fn send_control(&mut self, command: &[&[u8]]) {
-        self.client.enqueue(Pending::Control, command);
-    }
-
     /// Queues the next commands for the large value in progress, if there is one. Returns whether
     /// the connection is ready for another key.
     pub(super) fn ready_for_key(&mut self, keyspace: &Keyspace, now: UnixMillis) -> bool {
@@ -133,12 +122,6 @@ impl Sender {
         true
     }
 
-    /// Deletes a key on the target by restoring it as already expired.
-    pub(super) fn send_deletion(&mut self, key: &[u8], restore: RestoreOptions) {
-        let payload = shoal_rdb::dump::append_footer(EMPTY.to_vec(), PAYLOAD_VERSION);
-        self.restore(key, restore, payload, Some(1));
-    }
-
     fn restore(
         &mut self,
         key: &[u8],
@@ -157,14 +140,6 @@ impl Sender {
         let pending = Pending::Key(key.to_vec(), shoal_rdb::dump::family(&payload));
         self.client
             .enqueue_with_payload(pending, &head, payload, options);
-    }
-
-    /// Records that `key` was modified. If it is the large value being transferred in parts, that
-    /// transfer is abandoned.
-    pub(super) fn touch(&mut self, key: &[u8]) {
-        if let Some(large) = self.large.as_mut().filter(|large| large.key == key) {
-            large.abort(Outcome::Skipped);
-        }
     }
 
     /// Reads the target's replies from `input`, and returns the first one that the caller must
@@ -191,7 +166,6 @@ impl Sender {
                 }
                 (Some(Pending::Handshake), Reply::Ok) if self.client.is_in_handshake() => continue,
                 (Some(Pending::Handshake), Reply::Ok) => Response::HandshakeDone,
-                (Some(Pending::Control), Reply::Ok) => Response::Done,
                 (_, Reply::Error(text)) => Response::Refused(text),
                 (None, Reply::Ok) => Response::Unsolicited,
             });
@@ -243,21 +217,6 @@ impl Sender {
     /// Returns whether all output has been written to the socket.
     pub(super) fn is_written(&self) -> bool {
         self.large.is_none() && self.client.is_written()
-    }
-
-    /// Returns whether a command can be sent to the target now. The caller sets `keys` if it has
-    /// keys left to send.
-    pub(super) fn has_work(&self, keys: bool) -> bool {
-        self.client.has_room()
-            && self
-                .large
-                .as_ref()
-                .map_or(keys, LargeValueTransfer::has_work)
-    }
-
-    /// Returns whether a large value is being sent in pieces.
-    pub(super) const fn is_sending_large_value(&self) -> bool {
-        self.large.is_some()
     }
 
     /// Returns whether the target has replied to any command that transfers data.

@@ -1,0 +1,475 @@
+//! Advances the migrations, and performs the actions that their state machines request.
+
+use shoal_keyspace::Keyspace;
+use shoal_migration::{
+    Direction, ExportEvent, Failure, ImportEvent, Journal, Message, Outcome, Plan, SourceStatus,
+};
+use shoal_replication::Primary;
+use shoal_resp::{ReplyWriter, Version};
+use shoal_slots::{ClusterState, ClusterView, Role, Slot, SlotSet};
+
+use super::SlotMigrations;
+use super::export::ExportJob;
+use super::import::{ImportJob, Replication, replicas_have};
+use crate::data_plane::dataset::scripts::Scripting;
+use crate::data_plane::outbox::Followup;
+use crate::data_plane::persistence::aof::Aof;
+use crate::data_plane::persistence::loading::Loading;
+use crate::data_plane::replication::migration::Migrations;
+use crate::data_plane::replication::stream::Stream;
+use crate::data_plane::{
+    ClientId, Clients, DataEvent, DataPlane, LogLevel, Outbox, Pause, PrimaryLink, Settings,
+};
+use crate::messages::ToControl;
+use crate::slot_migration::ranges;
+
+/// The first major version of Valkey whose replicas accept `CLUSTER SYNCSLOTS`.
+const SYNCSLOTS_MAJOR_MIN: u32 = 9;
+/// The maximum number of keys in one propagated `UNLINK`.
+const KEYS_PER_COMMAND: usize = 128;
+/// The number of copies that one step deletes. Clients wait during a step.
+const KEYS_PER_STEP: usize = 2048;
+
+context! {
+    /// The parts of the data plane that slot migrations act on.
+    pub(crate) struct SlotMigrator from DataPlane {
+        mut {
+            slot_migrations: SlotMigrations, migrations: Migrations, keyspace: Keyspace,
+            clients: Clients, stream: Stream, primary: Primary, aof: Aof, dirty: u64,
+            outbox: Outbox,
+        }
+        ref {
+            view: ClusterView, pause: Pause, scripts: Scripting, loading: Loading,
+            upstream: Option<Box<PrimaryLink>>, settings: Settings,
+        }
+    }
+}
+
+impl SlotMigrator<'_> {
+    /// Acts on the inputs since the previous call, and on timeouts.
+    #[inline]
+    pub(crate) fn advance(&mut self) {
+        if !self.slot_migrations.is_idle() {
+            self.advance_all();
+        }
+    }
+
+    /// Performs one step of the work that does not wait for input: sending and deleting keys.
+    pub(crate) fn step(&mut self) {
+        let (now, key_delay) = (self.outbox.now, self.settings.saving.key_delay);
+        for job in &mut self.slot_migrations.exports {
+            job.send_keys(now, self.keyspace, key_delay);
+        }
+        if self.slot_migrations.copies.due().is_some() {
+            self.delete_copies();
+        }
+    }
+
+    #[inline(never)]
+    fn advance_all(&mut self) {
+        if !self.is_primary() || self.is_loading() {
+            self.slot_migrations.copies.stop();
+        }
+        let mut index = 0;
+        while index < self.slot_migrations.exports.len() {
+            let mut job = self.slot_migrations.exports.remove(index);
+            if self.advance_export(&mut job) {
+                self.slot_migrations.exports.insert(index, job);
+                index += 1;
+            }
+        }
+        let mut imports = core::mem::take(&mut self.slot_migrations.imports);
+        imports.retain_mut(|job| self.advance_import(job));
+        self.slot_migrations.imports = imports;
+        self.clean_up();
+        self.update_pause();
+    }
+
+    /// Returns `true` if both planes consider this node a primary.
+    fn is_primary(&self) -> bool {
+        self.upstream.is_none() && self.view.my_role() == Role::Primary
+    }
+
+    fn is_loading(&self) -> bool {
+        self.loading.is_loading() || self.aof.is_loading()
+    }
+
+    /// Returns `true` if commands may be appended to the replication stream and the AOF now.
+    pub(crate) fn may_propagate(&self) -> bool {
+        let is_busy = self.is_loading() || self.scripts.is_suspended();
+        self.is_primary() && !is_busy && !self.pause.for_handover_or_shutdown()
+    }
+
+    /// Advances an export that is not in the list. Returns `false` if it can be dropped.
+    fn advance_export(&mut self, job: &mut ExportJob) -> bool {
+        let now = self.outbox.now;
+        if job.link.is_none() && job.is_running() {
+            self.connect(job);
+        }
+        job.send_changes(self.keyspace);
+        let mut status = SourceStatus::default();
+        status.all_sent = job.is_all_sent();
+        status.may_pause = self.may_propagate() && !self.slot_migrations.breakpoints.pause;
+        status.failing_over = self.pause.for_handover_or_shutdown();
+        status.cluster_ok = self.view.state() == ClusterState::Ok;
+        job.machine.advance(now, status);
+        while let Some((link, bytes)) = job.link.zip(job.machine.poll_transmit()) {
+            self.outbox.push(DataEvent::LinkWrite { link, bytes });
+        }
+        while let Some(event) = job.machine.poll_event() {
+            match (event, job.link) {
+                (ExportEvent::Fence, _) => {
+                    let id = job.machine.plan().id;
+                    self.outbox.send_to_control(ToControl::FenceTarget(id));
+                }
+                (ExportEvent::Close, Some(link)) => self.outbox.push(DataEvent::LinkClose { link }),
+                _ => {}
+            }
+        }
+        if job.update_locks(self.migrations) {
+            self.outbox.then(Followup::ReleaseHeld);
+        }
+        if let Some(entry) = &mut job.entry {
+            entry.update(now, job.machine.state(), job.machine.last_received());
+        }
+        self.answer_requester(job);
+        if let Some(outcome) = job.machine.outcome()
+            && let Some(entry) = job.entry.take()
+        {
+            self.end(job.machine.plan(), Direction::Export, outcome);
+            let progress = job.progress(self.keyspace);
+            let history = &mut self.slot_migrations.history;
+            history.finish(entry, outcome, progress);
+        }
+        !job.machine.is_finished()
+    }
+
+    /// Journals an export and opens its connection, unless that has to wait.
+    fn connect(&mut self, job: &mut ExportJob) {
+        let plan = job.machine.plan();
+        // The target refuses the slots until it has closed the connection of an earlier attempt.
+        let mut others = self.slot_migrations.exports.iter();
+        let is_retry = others.any(|other| other.machine.plan().slots.intersects(&plan.slots));
+        if is_retry || !self.may_propagate() {
+            return;
+        }
+        let (id, slots) = (plan.id, Box::new(plan.slots.clone()));
+        self.journal(&Message::ExportBegin { id, slots });
+        let (slots, target) = (ranges(&plan.slots), plan.target);
+        let text = format!("Slot migration {id} started: slots {slots} to node {target}");
+        self.outbox.log(LogLevel::Notice, text);
+        let (link, host, port) = (self.migrations.next_link_id(), job.host.clone(), job.port);
+        self.outbox
+            .push(DataEvent::LinkConnect { link, host, port });
+        job.link = Some(link);
+    }
+
+    /// Replies to the `CLUSTER MIGRATESLOTS` that started `job`, if the reply is due.
+    ///
+    /// The client gets an error as soon as one of its targets refuses. It gets `OK` once each
+    /// target has either accepted or taken too long to answer.
+    fn answer_requester(&mut self, job: &mut ExportJob) {
+        let (now, answered) = (self.outbox.now.instant, job.machine.is_established());
+        let Some((ticket, _)) = job.requester.take_if(|(_, at)| answered || *at <= now) else {
+            return;
+        };
+        let is_sibling = |job: &ExportJob| job.requester.is_some_and(|(it, _)| it == ticket);
+        let mut reply = Vec::new();
+        let mut writer = ReplyWriter::new(&mut reply, Version::Resp2);
+        match job.machine.outcome() {
+            Some(outcome) if *outcome != Outcome::Success => {
+                let plan = job.machine.plan();
+                let (slots, target) = (ranges(&plan.slots), plan.target);
+                let reason = outcome.failure().map(Failure::to_string);
+                let reason = reason.as_deref().unwrap_or(outcome.state());
+                writer.error(&format!(
+                    "ERR Cannot migrate slots {slots} to node {target}: {reason}"
+                ));
+            }
+            _ if self.slot_migrations.exports.iter().any(is_sibling) => return,
+            _ => writer.ok(),
+        }
+        self.outbox.answer(ticket, reply);
+    }
+
+    /// Starts the import that `client` has requested with `ESTABLISH`.
+    pub(crate) fn begin_import(&mut self, client: ClientId, plan: Plan) {
+        let (id, source, slots) = (plan.id, plan.source, Box::new(plan.slots.clone()));
+        let text = format!("Slot import {id} from {source} started");
+        self.outbox.log(LogLevel::Notice, text);
+        self.journal(&Message::Establish { id, source, slots });
+        self.slot_migrations
+            .begin_import(self.outbox.now, client, plan);
+        self.hide_copies();
+    }
+
+    /// Advances an import. Returns `false` if it is over.
+    fn advance_import(&mut self, job: &mut ImportJob) -> bool {
+        let now = self.outbox.now;
+        if let Some(session) = self.clients.get(job.client) {
+            job.machine.handle_activity(session.last_active);
+        }
+        let may_take_over = self.may_propagate() && !self.slot_migrations.breakpoints.takeover;
+        job.machine.advance(now, may_take_over);
+        let mut is_open = true;
+        loop {
+            match job.machine.poll_event() {
+                Some(ImportEvent::Send(message)) => {
+                    let mut bytes = Vec::new();
+                    message.encode(&mut bytes);
+                    let write = |out: &mut ReplyWriter<'_>| out.raw(&bytes);
+                    self.clients.reply_late(job.client, self.outbox, write);
+                }
+                Some(ImportEvent::Replicate { complete }) => {
+                    job.replication = Replication::Requested { complete };
+                }
+                Some(ImportEvent::TakeOver { deadline }) => {
+                    let plan = Box::new(job.plan.clone());
+                    let message = ToControl::TakeOverSlots { plan, deadline };
+                    self.outbox.send_to_control(message);
+                }
+                Some(ImportEvent::Close) => is_open = false,
+                Some(_) => {}
+                None if is_open && self.is_replicated(job) => job.machine.handle_replicated(now),
+                None => break,
+            }
+        }
+        let (state, last_received) = (job.machine.state(), job.machine.last_received());
+        job.entry.update(now, state, last_received);
+        match job.machine.outcome() {
+            // The new primary decides the outcome of an interrupted import, and reports it here.
+            _ if !self.is_primary() => self.slot_migrations.history.follow(job.entry.clone()),
+            Some(outcome) if !is_open => {
+                self.end(&job.plan, Direction::Import, outcome);
+                let (entry, progress) = (job.entry.clone(), job.progress(self.keyspace));
+                let history = &mut self.slot_migrations.history;
+                history.finish(entry, outcome, progress);
+            }
+            _ => return true,
+        }
+        self.clients.close_after_reply(job.client);
+        false
+    }
+
+    /// Advances an import's wait for the replicas and the AOF. Returns `true` if the wait has just
+    /// ended.
+    fn is_replicated(&mut self, job: &mut ImportJob) -> bool {
+        if let Replication::Requested { complete } = job.replication
+            && self.may_propagate()
+        {
+            if complete {
+                self.journal(&Message::Complete(job.plan.id));
+            }
+            let (offset, position) = (self.primary.offset(), self.aof.position());
+            job.replication = Replication::Waiting { offset, position };
+            self.aof.request_sync();
+            self.primary.request_acks();
+            self.stream.note_growth();
+        }
+        let Replication::Waiting { offset, position } = job.replication else {
+            return false;
+        };
+        let done =
+            !self.aof.awaits_sync(position) && replicas_have(offset, self.primary, self.view);
+        if done {
+            job.replication = Replication::Idle;
+        }
+        done
+    }
+
+    /// Logs the outcome of a migration, and schedules the deletion of its copies.
+    fn end(&mut self, plan: &Plan, direction: Direction, outcome: &Outcome) {
+        let (id, state) = (plan.id, outcome.state());
+        let kind = match direction {
+            Direction::Export => "migration",
+            Direction::Import => "import",
+        };
+        let failure = outcome.failure().map(Failure::to_string);
+        let (level, reason) = match &failure {
+            Some(reason) => (LogLevel::Warning, format!(": {reason}")),
+            None => (LogLevel::Notice, String::new()),
+        };
+        let text = format!("Slot {kind} {id} has ended: {state}{reason}");
+        self.outbox.log(level, text);
+        if self.is_primary() && !self.is_loading() {
+            self.slot_migrations.copies.end(id, failure, self.view);
+        }
+    }
+
+    /// Applies `message` to the journal, and appends it to the replication stream and the AOF.
+    fn journal(&mut self, message: &Message) {
+        let (now, migrations) = (self.outbox.now, &mut *self.slot_migrations);
+        match message {
+            Message::Finish { .. } => migrations.replay(now, message),
+            _ => drop(migrations.copies.apply(message)),
+        }
+        let mut command = Vec::new();
+        message.encode(&mut command);
+        self.aof.command(now.unix(), 0, &command);
+        // Redis replicas log an error for each message. Spare them those of an export, without
+        // which a promoted replica merely reports leftover keys as an open slot.
+        let is_optional = matches!(message, Message::ExportBegin { .. } | Message::ExportEnd(_));
+        let mut versions = self.primary.replicas().map(|it| it.major_version());
+        if is_optional && versions.any(|major| major < Some(SYNCSLOTS_MAJOR_MIN)) {
+            return;
+        }
+        drop(versions);
+        self.stream.feed_replicas_encoded(0, &command, self.primary);
+    }
+
+    /// Treats the imports in the journal as complete, because this replica has a new primary.
+    pub(crate) fn handle_new_primary(&mut self) {
+        let records = self.slot_migrations.journal().records();
+        let incomplete = records.iter().filter(|record| !record.complete);
+        for message in Vec::from_iter(incomplete.map(|record| Message::Complete(record.id))) {
+            self.slot_migrations.copies.apply(&message);
+            let mut command = Vec::new();
+            message.encode(&mut command);
+            self.aof.command(self.outbox.now.unix(), 0, &command);
+        }
+    }
+
+    /// Schedules the deletion of the keys of those `slots` that the journal covers. Returns the
+    /// other slots.
+    pub(crate) fn delete_journaled(&mut self, slots: &SlotSet) -> SlotSet {
+        if !self.is_primary() {
+            return slots.clone();
+        }
+        let copies = &mut self.slot_migrations.copies;
+        let journaled = (copies.slots(Direction::Export)).union(&copies.slots(Direction::Import));
+        copies.delete(&slots.intersection(&journaled));
+        slots.difference(&journaled)
+    }
+
+    /// Applies the journal of an RDB file that has been loaded.
+    pub(crate) fn restore(&mut self, journal: &Journal) {
+        if self.settings.cluster_enabled {
+            self.slot_migrations.restore(self.outbox.now, journal);
+            self.hide_copies();
+        }
+    }
+
+    /// Hides the keys that the journal identifies as copies.
+    pub(crate) fn hide_copies(&mut self) {
+        self.slot_migrations.copies.hide(self.view, self.keyspace);
+    }
+
+    /// Ends the records of finished and interrupted migrations, and hides the remaining copies.
+    fn clean_up(&mut self) {
+        if self.is_primary() && !self.is_loading() {
+            let SlotMigrations {
+                exports,
+                imports,
+                copies,
+                ..
+            } = &mut *self.slot_migrations;
+            copies.end_interrupted(self.view, |id| {
+                let mut exports = exports.iter().map(|job| job.machine.plan());
+                exports.any(|plan| plan.id == id) || imports.iter().any(|job| job.plan.id == id)
+            });
+            // Hide the keys first, which invalidates them in client-side caches.
+            copies.hide(self.view, self.keyspace);
+            if copies.is_deleting() {
+                self.delete_served_copies();
+            }
+            if self.slot_migrations.copies.due().is_none() {
+                self.delete_copies();
+            }
+        }
+        while self.may_propagate()
+            && let Some(message) = self.slot_migrations.copies.next_end()
+        {
+            self.journal(&message);
+        }
+        self.hide_copies();
+    }
+
+    /// Deletes at once the copies in slots that clients can access, which happens only if an
+    /// operator has forced the slots onto this node, or after a failover to a stale replica.
+    fn delete_served_copies(&mut self) {
+        let deleting = self.slot_migrations.copies.deleting();
+        let is_served = |slot: &Slot| self.view.is_mine(*slot);
+        let served: SlotSet = deleting.iter().filter(is_served).collect();
+        if !served.is_empty() {
+            self.delete_keys(served.clone(), usize::MAX);
+            let rest = deleting.difference(&served);
+            self.slot_migrations.copies.set_deleting(rest);
+        }
+    }
+
+    /// Deletes a bounded number of copies, unless the replicas or the disk must catch up first.
+    fn delete_copies(&mut self) {
+        let is_lagging = self.pause.for_replicas() || self.pause.for_full_buffer();
+        let may_delete = self.slot_migrations.is_deleting() && self.may_propagate() && !is_lagging;
+        if may_delete {
+            let rest = self.delete_keys(self.slot_migrations.copies.deleting(), KEYS_PER_STEP);
+            if rest.is_empty() {
+                self.outbox.then(Followup::ReleaseHeld);
+            }
+            self.slot_migrations.copies.set_deleting(rest);
+        }
+        self.slot_migrations.copies.more_to_delete =
+            may_delete && self.slot_migrations.is_deleting();
+    }
+
+    /// Deletes about `budget` keys of `slots`, and propagates that. Returns the remaining slots.
+    fn delete_keys(&mut self, mut slots: SlotSet, mut budget: usize) -> SlotSet {
+        if !self.aof.is_appending() && !self.primary.has_backlog() {
+            *self.dirty += self.keyspace.drop_slots(slots.iter()) as u64;
+            return SlotSet::new();
+        }
+        for slot in slots.clone().iter() {
+            for db in 0..self.keyspace.database_count() {
+                while self.keyspace.count_keys_of(db, slot) > 0 {
+                    if budget == 0 {
+                        return slots;
+                    }
+                    let mut keys = Vec::new();
+                    let mut writer = ReplyWriter::new(&mut keys, Version::Resp2);
+                    let mut add = |key: &[u8]| writer.bulk(key);
+                    let count =
+                        (self.keyspace).delete_from_slot(db, slot, KEYS_PER_COMMAND, &mut add);
+                    let mut command = Vec::with_capacity(keys.len() + 32);
+                    let mut writer = ReplyWriter::new(&mut command, Version::Resp2);
+                    writer.array(1 + count);
+                    writer.bulk(b"UNLINK");
+                    writer.raw(&keys);
+                    self.aof
+                        .command(self.outbox.now.unix(), db as u32, &command);
+                    self.stream
+                        .feed_replicas_encoded(db, &command, self.primary);
+                    *self.dirty += count as u64;
+                    budget = budget.saturating_sub(count);
+                }
+            }
+            slots.remove(slot);
+        }
+        slots
+    }
+
+    /// Updates the set of slots to which writes are delayed.
+    fn update_pause(&mut self) {
+        let migrations = &mut *self.slot_migrations;
+        let exports = migrations.exports.iter().map(|job| &job.machine);
+        let exports = exports.filter(|it| it.pauses_writes()).map(|it| it.plan());
+        let imports = migrations.imports.iter();
+        let imports = imports.filter(|job| job.machine.pauses_writes());
+        let mut paused: Option<Box<SlotSet>> = None;
+        for plan in exports.chain(imports.map(|job| &job.plan)) {
+            paused.get_or_insert_default().union_with(&plan.slots);
+        }
+        if paused != migrations.paused {
+            // An evicted key would return when the target takes over.
+            let exempt = paused.as_deref().cloned().unwrap_or_default();
+            self.keyspace.exempt_from_eviction(exempt);
+            self.migrations.set_paused_slots(paused.clone());
+            migrations.paused = paused;
+            self.outbox.then(Followup::ReleaseHeld);
+        }
+        if migrations.paused.is_none()
+            && let Some(until) = migrations.deferred_failover.take()
+        {
+            self.outbox.then(Followup::PauseForFailover { until });
+        }
+    }
+}

@@ -1,0 +1,177 @@
+//! A migration from this node: feeds the keys of its slots to the protocol's state machine.
+
+use core::time::Duration;
+
+use shoal_keyspace::{ExportEncoding, Keyspace, SlotExporter};
+use shoal_migration::{Export, MigrationConfig};
+use shoal_slots::{Instant, Now};
+
+use super::request::ExportRequest;
+use super::status::{Entry, Progress};
+use crate::data_plane::persistence::snapshots::Pace;
+use crate::data_plane::replication::migration::{Credentials, Migrations};
+use crate::link::{DataLinkId, LinkInput};
+use crate::messages::Ticket;
+
+/// The maximum time that `CLUSTER MIGRATESLOTS` waits for the target to accept or refuse the
+/// migration. If the target has not answered by then, the command replies `OK`.
+const ACCEPT_WAIT_MAX: Duration = Duration::from_secs(1);
+/// The number of bytes that one step serializes. Clients wait during a step.
+const STEP_LEN: usize = 64 * 1024;
+
+/// A running export, or one that has ended but whose connection is still open.
+#[derive(Debug)]
+pub(super) struct ExportJob {
+    pub(super) machine: Export,
+    exporter: SlotExporter,
+    /// The commands that clients' writes have produced during the current call.
+    changes: Vec<u8>,
+    /// The keys that this export has locked against writes.
+    locked: Vec<Vec<u8>>,
+    pace: Pace,
+    pub(super) host: String,
+    pub(super) port: u16,
+    credentials: Option<Credentials>,
+    /// The connection to the target, once it has been requested.
+    pub(super) link: Option<DataLinkId>,
+    /// The `CLUSTER MIGRATESLOTS` command that waits for the target's answer, and its deadline.
+    pub(super) requester: Option<(Ticket, Instant)>,
+    /// The row in `CLUSTER GETSLOTMIGRATIONS`. It moves to the history when the export ends.
+    pub(super) entry: Option<Entry>,
+}
+
+impl ExportJob {
+    pub(super) fn new(
+        now: Now,
+        request: ExportRequest,
+        config: MigrationConfig,
+        credentials: Option<Credentials>,
+        requester: Ticket,
+        entry: Entry,
+    ) -> Self {
+        Self {
+            exporter: SlotExporter::new(request.plan.slots.clone()),
+            machine: Export::new(now, request.plan, config),
+            changes: Vec::new(),
+            locked: Vec::new(),
+            pace: Pace::from(now.instant),
+            host: request.host,
+            port: request.port,
+            credentials,
+            link: None,
+            requester: Some((requester, now.instant + ACCEPT_WAIT_MAX)),
+            entry: Some(entry),
+        }
+    }
+
+    pub(super) fn is_running(&self) -> bool {
+        self.machine.outcome().is_none()
+    }
+
+    pub(super) fn memory(&self) -> u64 {
+        self.machine.bytes_unsent() + self.changes.capacity() as u64
+    }
+
+    pub(super) fn due(&self, key_delay: i64) -> Option<Instant> {
+        let step = self.wants_step().then(|| self.pace.next(key_delay));
+        let reply = self.requester.map(|(_, deadline)| deadline);
+        let all = [self.machine.poll_timeout(), step, reply];
+        all.into_iter().flatten().min()
+    }
+
+    fn wants_step(&self) -> bool {
+        self.machine.wants_snapshot() && self.exporter.has_work()
+    }
+
+    pub(super) fn is_all_sent(&self) -> bool {
+        !self.exporter.has_work()
+    }
+
+    pub(super) fn handle_link(&mut self, now: Now, input: LinkInput<'_>) {
+        match input {
+            LinkInput::Connected => {
+                let credentials = self.credentials.as_ref();
+                let user = credentials.and_then(|it| it.user.as_deref());
+                let password = credentials.map(|it| it.password.as_slice());
+                self.machine.handle_connected(user, password);
+            }
+            LinkInput::Written(len) => self.machine.handle_written(len),
+            LinkInput::Bytes(bytes) => self.machine.handle_bytes(now, bytes),
+            LinkInput::Closed => self.machine.handle_closed(now),
+        }
+        if self.machine.has_extensions() {
+            self.exporter.set_encoding(ExportEncoding::Compact);
+        }
+    }
+
+    pub(super) fn record(&mut self, keyspace: &Keyspace, db: usize, command: &[u8]) {
+        if self.machine.wants_changes() {
+            self.exporter
+                .record(keyspace, db, command, &mut self.changes);
+        }
+    }
+
+    /// Sends the changes that [`Self::record`] has collected.
+    pub(super) fn send_changes(&mut self, keyspace: &Keyspace) {
+        if self.machine.wants_changes() {
+            self.exporter.flush(keyspace, &mut self.changes);
+        }
+        if !self.changes.is_empty() {
+            let changes = core::mem::take(&mut self.changes);
+            self.machine.send_changes(changes.into());
+        }
+    }
+
+    /// Serializes and sends the next keys, if the connection has room for them. `key_delay` is the
+    /// value of `rdb-key-save-delay`.
+    pub(super) fn send_keys(&mut self, now: Now, keyspace: &Keyspace, key_delay: i64) {
+        if !self.wants_step() || self.pace.next(key_delay) > now.instant {
+            return;
+        }
+        self.send_changes(keyspace);
+        let mut commands = Vec::new();
+        if key_delay > 0 {
+            let before = self.exporter.progress(keyspace).keys_done;
+            self.exporter.advance(keyspace, 1, &mut commands);
+            let done = self.exporter.progress(keyspace).keys_done;
+            self.pace = Pace::from(now.instant);
+            self.pace.spend(done.saturating_sub(before), key_delay);
+        } else {
+            commands.reserve(STEP_LEN + STEP_LEN / 2);
+            self.exporter.advance(keyspace, STEP_LEN, &mut commands);
+        }
+        self.machine.send_snapshot(commands.into());
+    }
+
+    /// Locks the keys that the exporter must send without concurrent writes, and unlocks the rest.
+    /// Returns `true` if that changed any lock.
+    pub(super) fn update_locks(&mut self, migrations: &mut Migrations) -> bool {
+        let is_sending = self.machine.wants_changes();
+        let wanted = || self.exporter.locked_keys().take_while(|_| is_sending);
+        if wanted().eq(self.locked.iter().map(Vec::as_slice)) {
+            return false;
+        }
+        let wanted: Vec<Vec<u8>> = wanted().map(<[u8]>::to_vec).collect();
+        migrations.replace_locks(&self.locked, &wanted);
+        self.locked = wanted;
+        true
+    }
+
+    pub(super) fn progress(&self, keyspace: &Keyspace) -> Progress {
+        let progress = self.exporter.progress(keyspace);
+        let done = Progress {
+            keys_done: progress.keys_done,
+            bytes_done: self.machine.bytes_written(),
+            ..Progress::default()
+        };
+        if !self.is_running() {
+            return done;
+        }
+        Progress {
+            keys_remaining: progress.keys_remaining,
+            bytes_remaining: progress.bytes_remaining + self.machine.bytes_unsent(),
+            bytes_unsent: self.machine.bytes_unsent(),
+            ..done
+        }
+    }
+}

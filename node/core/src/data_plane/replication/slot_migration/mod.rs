@@ -1,0 +1,300 @@
+//! Atomic slot migration (`CLUSTER MIGRATESLOTS`).
+//!
+//! [`shoal_migration`] implements the protocol, and [`shoal_keyspace::SlotExporter`] turns keys into
+//! commands. This module connects them to the links, the clients, the replication stream and the
+//! control plane. `node/docs/internals/migration.md` has the specification.
+//!
+//! | File | Job |
+//! | --- | --- |
+//! | `export.rs` | a migration from this node |
+//! | `import.rs` | a migration to this node |
+//! | `apply.rs` | executes the commands that a source sends |
+//! | `copies.rs` | hides and deletes keys that are only copies |
+//! | `driver.rs` | advances all of them at the end of each call into the data plane |
+//! | `request.rs` | validates `MIGRATESLOTS` and `SYNCSLOTS ESTABLISH` |
+//! | `status.rs` | `CLUSTER GETSLOTMIGRATIONS` |
+
+mod apply;
+mod copies;
+mod driver;
+mod export;
+mod import;
+mod request;
+mod status;
+
+use shoal_config::Config;
+use shoal_keyspace::Keyspace;
+use shoal_migration::{Direction, Failure, Journal, Message, MigrationConfig, MigrationId, Plan};
+use shoal_slots::{ClusterView, Instant, Now, Role, Slot, SlotSet};
+
+use super::migration::Credentials;
+use crate::data_plane::ClientId;
+use crate::link::{DataLinkId, LinkInput};
+use crate::messages::Ticket;
+use copies::Copies;
+use export::ExportJob;
+use import::ImportJob;
+use status::History;
+
+pub(crate) use driver::SlotMigrator;
+pub(crate) use request::{ExportRequest, check_import};
+
+/// The switches of `DEBUG SLOTMIGRATION`, which stop migrations at a stage.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Breakpoints {
+    /// Exports stay in the `waiting-to-pause` state.
+    pub(crate) pause: bool,
+    /// Imports stay in the `failover-granted` state.
+    pub(crate) takeover: bool,
+}
+
+/// The running migrations, the journal of this shard, and the finished migrations.
+///
+/// The methods record inputs. [`SlotMigrator::advance`] acts on them before the call into the data
+/// plane returns.
+#[derive(Debug, Default)]
+pub(crate) struct SlotMigrations {
+    exports: Vec<ExportJob>,
+    imports: Vec<ImportJob>,
+    copies: Copies,
+    history: History,
+    config: MigrationConfig,
+    /// The slots to which client writes are delayed, if any.
+    paused: Option<Box<SlotSet>>,
+    /// The deadline of a manual failover that waits until no slot is paused.
+    deferred_failover: Option<Instant>,
+    pub(crate) breakpoints: Breakpoints,
+}
+
+impl SlotMigrations {
+    pub(crate) fn reconfigure(&mut self, config: &Config) {
+        let [_, replica_limit, _] = config.output_buffer_limits();
+        // As for replicas, a limit below the size of the replication backlog has no effect.
+        let backlog_max = replica_limit.hard.max(config.repl_backlog_size());
+        self.config.backlog_max = (replica_limit.hard > 0).then_some(backlog_max);
+        self.config.idle_timeout = config.repl_timeout();
+        self.config.pause_timeout = 2 * config.cluster_manual_failover_timeout();
+        self.config.node_timeout = config.cluster_node_timeout();
+        for job in &mut self.exports {
+            job.machine.set_config(self.config);
+        }
+        for job in &mut self.imports {
+            job.machine.set_config(self.config);
+        }
+        self.history.reconfigure(config);
+    }
+
+    /// Returns `true` if [`SlotMigrator::advance`] has nothing to do.
+    #[inline]
+    pub(crate) fn is_idle(&self) -> bool {
+        !self.is_running() && self.copies.is_empty() && self.deferred_failover.is_none()
+    }
+
+    /// Returns `true` if this node is the source or the target of a migration.
+    #[inline]
+    pub(crate) fn is_running(&self) -> bool {
+        self.has_exports() || !self.imports.is_empty()
+    }
+
+    /// Returns `true` if writes must be passed to [`Self::record`].
+    #[inline]
+    pub(crate) fn has_exports(&self) -> bool {
+        !self.exports.is_empty()
+    }
+
+    /// Returns `true` while writes to any slot are delayed.
+    pub(crate) const fn pauses_writes(&self) -> bool {
+        self.paused.is_some()
+    }
+
+    /// Returns `true` while the keys of a finished migration are being deleted.
+    #[inline]
+    pub(crate) const fn is_deleting(&self) -> bool {
+        self.copies.is_deleting()
+    }
+
+    /// Returns the slots that this node is exporting.
+    pub(crate) fn exporting(&self) -> SlotSet {
+        let running = self.exports.iter().filter(|job| job.is_running());
+        running.fold(SlotSet::new(), |all, job| {
+            all.union(&job.machine.plan().slots)
+        })
+    }
+
+    /// Returns the slots that this shard is importing, or whose copies remain to be deleted.
+    pub(crate) fn importing(&self) -> SlotSet {
+        let importing = self.copies.slots(Direction::Import);
+        importing.union(&self.copies.deleting())
+    }
+
+    /// Returns the bytes that exports have queued for their targets.
+    pub(crate) fn memory(&self) -> u64 {
+        self.exports.iter().map(ExportJob::memory).sum()
+    }
+
+    pub(crate) const fn journal(&self) -> &Journal {
+        self.copies.journal()
+    }
+
+    /// Returns the time at which [`SlotMigrator::advance`] must run next. `key_delay` is the value
+    /// of `rdb-key-save-delay`.
+    #[inline]
+    pub(crate) fn due(&self, key_delay: i64) -> Option<Instant> {
+        if self.is_idle() {
+            return None;
+        }
+        let exports = self.exports.iter().filter_map(|job| job.due(key_delay));
+        let imports = self.imports.iter().map(|job| job.machine.poll_timeout());
+        let all = exports.chain(imports.flatten());
+        all.chain(self.copies.due()).min()
+    }
+
+    /// Starts an export for the `CLUSTER MIGRATESLOTS` command with the ticket `requester`.
+    pub(crate) fn begin_export(
+        &mut self,
+        now: Now,
+        request: ExportRequest,
+        credentials: Option<Credentials>,
+        requester: Ticket,
+    ) {
+        let entry = self
+            .history
+            .new_entry(now, Direction::Export, &request.plan);
+        let job = ExportJob::new(now, request, self.config, credentials, requester, entry);
+        self.exports.push(job);
+    }
+
+    /// Starts the import that `client` has requested with `ESTABLISH`.
+    pub(crate) fn begin_import(&mut self, now: Now, client: ClientId, plan: Plan) {
+        let entry = self.history.new_entry(now, Direction::Import, &plan);
+        let job = ImportJob::new(now, client, plan, self.config, entry);
+        self.imports.push(job);
+    }
+
+    /// Passes a propagated command to the exports.
+    #[cold]
+    pub(crate) fn record(&mut self, keyspace: &Keyspace, db: usize, command: &[u8]) {
+        for job in &mut self.exports {
+            job.record(keyspace, db, command);
+        }
+    }
+
+    /// Handles an event of an export's connection. Returns `false` if no export uses `link`.
+    pub(crate) fn handle_link(&mut self, now: Now, link: DataLinkId, input: LinkInput<'_>) -> bool {
+        let job = self.exports.iter_mut().find(|job| job.link == Some(link));
+        job.map(|job| job.handle_link(now, input)).is_some()
+    }
+
+    /// Handles the end of a client connection, which may be that of an import.
+    pub(crate) fn handle_closed(&mut self, client: ClientId) {
+        if let Some(job) = self.import_of(client) {
+            job.machine.handle_closed();
+        }
+    }
+
+    /// Handles a new cluster view.
+    pub(crate) fn handle_view(&mut self, now: Now, view: &ClusterView) {
+        for job in &mut self.exports {
+            let owner = job.machine.plan().owner(view);
+            job.machine.handle_owner(now, owner);
+        }
+        for job in &mut self.imports {
+            job.handle_view(view);
+        }
+        if view.my_role() == Role::Replica {
+            self.deferred_failover = None;
+        }
+        self.copies.handle_view();
+    }
+
+    /// Handles the control plane's answer to a takeover. `failure` is `None` if it succeeded.
+    pub(crate) fn handle_takeover(&mut self, now: Now, name: &str, failure: Option<String>) {
+        let id = MigrationId::parse(name.as_bytes());
+        if let Some(job) = self.imports.iter_mut().find(|job| Some(job.plan.id) == id) {
+            let result = failure.map(Failure::Other).map_or(Ok(()), Err);
+            job.machine.handle_takeover(now, result);
+        }
+    }
+
+    /// Handles the control plane's confirmation that it has fenced the target of export `id`.
+    pub(crate) fn handle_fenced(&mut self, now: Now, id: MigrationId) {
+        let mut exports = self.exports.iter_mut();
+        if let Some(job) = exports.find(|job| job.machine.plan().id == id) {
+            job.machine.handle_fenced(now);
+        }
+    }
+
+    /// Delays the write pause of a manual failover that expires at `until`, if writes to any slot
+    /// are paused. Returns `true` if so. The promoted replica would not continue that pause.
+    pub(crate) const fn defer_failover(&mut self, until: Instant) -> bool {
+        if self.pauses_writes() {
+            self.deferred_failover = Some(until);
+        }
+        self.pauses_writes()
+    }
+
+    pub(crate) const fn cancel_deferred_failover(&mut self) {
+        self.deferred_failover = None;
+    }
+
+    pub(crate) fn cancel_exports(&mut self, now: Now) {
+        for job in &mut self.exports {
+            job.machine.cancel(now);
+        }
+    }
+
+    /// Fails all exports and imports, because keys have changed without being propagated.
+    pub(crate) fn fail_all(&mut self, now: Now, reason: &str) {
+        for job in &mut self.exports {
+            job.machine.fail(now, reason.into());
+        }
+        for job in &mut self.imports {
+            job.machine.fail(reason.into());
+        }
+    }
+
+    /// Fails all migrations before `DEBUG RELOAD` or `DEBUG LOADAOF` replaces the dataset.
+    pub(crate) fn fail_for_reload(&mut self, now: Now) {
+        let reason = "Data was reloaded";
+        self.fail_all(now, reason);
+        self.set_interruption(reason);
+    }
+
+    /// Fails the import of `slot`, if there is one.
+    pub(crate) fn fail_import(&mut self, slot: Slot, reason: &str) {
+        let mut imports = self.imports.iter_mut();
+        if let Some(job) = imports.find(|job| job.plan.slots.contains(slot)) {
+            job.machine.fail(reason.into());
+        }
+    }
+
+    /// Applies a journal message from the primary, the AOF or an RDB file.
+    pub(crate) fn replay(&mut self, now: Now, message: &Message) {
+        let ended = self.copies.apply(message);
+        self.history.replay(now, message, ended);
+    }
+
+    /// Applies the journal that an RDB file contains.
+    pub(crate) fn restore(&mut self, now: Now, journal: &Journal) {
+        for message in journal.messages() {
+            self.replay(now, &message);
+        }
+    }
+
+    /// Empties the journal, because a full resync replaces the dataset.
+    pub(crate) fn clear_journal(&mut self, now: Now) {
+        let reason = "Full resynchronization occurred";
+        for record in self.journal().records().to_vec() {
+            self.replay(now, &copies::end_of(&record, Some(reason.into())));
+        }
+    }
+
+    /// Sets the reason with which a primary fails the imports that it finds in the journal.
+    pub(crate) const fn set_interruption(&mut self, reason: &'static str) {
+        self.copies.interruption = Some(reason);
+    }
+
+    fn import_of(&mut self, client: ClientId) -> Option<&mut ImportJob> {
+        self.imports.iter_mut().find(|job| job.client == client)
+    }
+}
