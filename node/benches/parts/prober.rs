@@ -19,7 +19,13 @@ pub(crate) struct Prober {
 }
 
 impl Prober {
+    /// Starts probing with `GET`.
     pub(crate) fn start(port: u16) -> io::Result<Self> {
+        Self::sending(port, &["GET", "key:000000000001"])
+    }
+
+    /// Starts probing with `request`. An error reply counts as a response.
+    pub(crate) fn sending(port: u16, request: &'static [&'static str]) -> io::Result<Self> {
         let mut connection = Connection::open(port)?;
         let stop = Arc::new(AtomicBool::new(false));
         let stopped = stop.clone();
@@ -28,7 +34,7 @@ impl Prober {
             let mut due = Instant::now();
             // Probe at least once, so that even a very short run has a sample.
             loop {
-                latencies.push(probe(&mut connection, due)?);
+                latencies.push(probe(&mut connection, request, due)?);
                 due += INTERVAL;
                 if stopped.load(Ordering::Relaxed) {
                     return Ok(latencies);
@@ -48,7 +54,7 @@ impl Prober {
 }
 
 /// Sends one request at the time `due`, and returns its latency.
-fn probe(connection: &mut Connection, due: Instant) -> io::Result<Duration> {
+fn probe(connection: &mut Connection, request: &[&str], due: Instant) -> io::Result<Duration> {
     let now = Instant::now();
     let began = match due.checked_duration_since(now) {
         Some(early) => {
@@ -58,7 +64,7 @@ fn probe(connection: &mut Connection, due: Instant) -> io::Result<Duration> {
         }
         None => due,
     };
-    connection.ask(&["GET", "key:000000000001"])?;
+    connection.ask(request)?;
     Ok(began.elapsed())
 }
 

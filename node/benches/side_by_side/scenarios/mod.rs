@@ -8,6 +8,7 @@ mod aof;
 mod expiry;
 mod failover;
 mod idle;
+mod large_slot;
 mod replica;
 mod reshard;
 mod snapshot;
@@ -34,7 +35,7 @@ struct Scenario {
     run: fn(Program, Scale) -> Measured,
 }
 
-const SCENARIOS: [Scenario; 21] = [
+const SCENARIOS: [Scenario; 24] = [
     start::FROM_RDB,
     start::FROM_AOF,
     sync::FULL,
@@ -49,6 +50,9 @@ const SCENARIOS: [Scenario; 21] = [
     reshard::STEP_BY_STEP,
     reshard::FASTEST_METHOD,
     reshard::OF_EMPTY_SLOTS,
+    large_slot::MANY_KEYS,
+    large_slot::STREAM,
+    large_slot::BUSY_HASH,
     expiry::MEMORY,
     expiry::OF_SMALL_HASHES,
     expiry::OF_ONE_HASH,
