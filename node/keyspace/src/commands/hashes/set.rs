@@ -8,6 +8,9 @@ use crate::error_reply::ErrorReply;
 use crate::events::EventClass;
 use crate::keyspace::Location;
 
+/// While `HSET` stores one field, it prefetches the bucket of the field this many places ahead.
+const PREFETCH_DISTANCE: usize = 8;
+
 /// Implements `HSET key field value [field value ...]`.
 pub(crate) fn hset(ctx: &mut Ctx<'_>) {
     let outcome = set_all(ctx, "hset").map(|created| ctx.reply.integer(created));
@@ -33,7 +36,11 @@ fn set_all(ctx: &mut Ctx<'_>, command: &'static str) -> Result<i64, ErrorReply> 
         let updated = ctx.update(key, location, |hash: &mut Hash, context| {
             hash.prepare_for_insert(args.len() / 2, context);
             let (mut created, mut expired, mut set) = (0, 0, 0);
+            let mut upcoming = args.clone().step_by(2).skip(PREFETCH_DISTANCE);
             while let (Some(field), Some(value)) = (args.next(), args.next()) {
+                if let Some(field) = upcoming.next() {
+                    hash.prefetch_field(field, context);
+                }
                 let before = hash.put(field, value, TtlUpdate::Remove, context);
                 created += i64::from(before.is_new());
                 expired += u64::from(before == PreviousState::Expired);

@@ -168,6 +168,14 @@ impl Hash {
         }
     }
 
+    /// Starts loading the bucket of the field `name` into the CPU cache.
+    #[inline]
+    pub(crate) fn prefetch_field(&self, name: &[u8], context: EditContext<'_>) {
+        if let Self::Table(table) = self {
+            table.0.prefetch_cells(context.hasher.hash(name));
+        }
+    }
+
     /// Sets a field and removes its TTL. Returns `true` if the field is new.
     pub(crate) fn set(&mut self, name: &[u8], value: &[u8], context: EditContext<'_>) -> bool {
         self.put(name, value, TtlUpdate::Remove, context).is_new()
