@@ -1,6 +1,7 @@
 //! Atomic slot migration: no write is lost, no client is redirected early, and a failed migration
 //! leaves the slots intact on the source.
 
+mod forwarding;
 mod interference;
 
 use shoal_sim::{HostId, World};

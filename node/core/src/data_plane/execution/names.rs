@@ -45,6 +45,18 @@ impl Names {
         self.renamed.is_none()
     }
 
+    /// Returns the new name of the command that was called `name`, if `name` is no longer valid.
+    #[inline]
+    pub(crate) fn new_name_of(&self, name: &[u8]) -> Option<Vec<u8>> {
+        let renamed = self.renamed.as_ref()?;
+        let is_removed = renamed.get(&name.to_ascii_lowercase())?.is_none();
+        let original = lookup(name).filter(|_| is_removed)?;
+        let is_original =
+            |spec: &Option<&CommandSpec>| spec.is_some_and(|it| it.name == original.name);
+        let (new_name, _) = renamed.iter().find(|(_, spec)| is_original(spec))?;
+        Some(new_name.clone())
+    }
+
     /// Looks up the command of a request, and checks its arity.
     #[inline]
     pub(crate) fn resolve(

@@ -62,12 +62,29 @@ impl Listeners<'_> {
         }
     }
 
+    /// Passes a command that the server has generated to the running slot exports.
     #[inline]
-    fn export(&mut self, db: u32, command: &[u8]) {
+    fn export(&mut self, db: usize, command: &[u8]) {
         if self.slot_migrations.has_exports() {
-            self.slot_migrations
-                .record(self.keyspace, db as usize, command);
+            self.slot_migrations.record(self.keyspace, db, command);
         }
+    }
+
+    /// Passes a client's request to the running slot exports. They get the command's standard name,
+    /// which differs from the request's after `rename-command`.
+    #[cold]
+    fn export_request(&mut self, db: usize, spec: &CommandSpec, request: Request<'_>) {
+        // The name of a subcommand has the form `xgroup|create`.
+        let name = spec.name.split('|').next().unwrap_or_default();
+        let (name, args) = (name.as_bytes(), request.args);
+        let has_standard_name = args.first().is_some_and(|it| it.eq_ignore_ascii_case(name));
+        if let Some(raw) = request.raw.filter(|_| has_standard_name) {
+            return self.export(db, raw);
+        }
+        let args: Vec<&[u8]> = core::iter::once(name).chain(args.iter().skip(1)).collect();
+        let mut command = Vec::new();
+        write_command(&mut command, &args);
+        self.export(db, &command);
     }
 
     fn feed_frame(&mut self, command: &[u8]) {
@@ -162,7 +179,12 @@ impl Stream {
         if effects.dirty > 0 {
             match &effects.propagation {
                 Propagation::Nothing => {}
-                Propagation::Verbatim => self.feed_request(db, request, to),
+                Propagation::Verbatim => {
+                    if to.slot_migrations.has_exports() {
+                        to.export_request(db, spec, request);
+                    }
+                    self.feed_request(db, request, to);
+                }
                 Propagation::Instead(commands) => {
                     for command in commands {
                         let args: Vec<&[u8]> = command.iter().map(Vec::as_slice).collect();
@@ -206,7 +228,6 @@ impl Stream {
     #[inline]
     pub(crate) fn feed(&mut self, db: u32, command: &[u8], to: &mut Listeners<'_>) {
         self.has_grown = true;
-        to.export(db, command);
         if self.is_open {
             self.bytes.extend_from_slice(command);
             self.commands
@@ -221,6 +242,7 @@ impl Stream {
     pub(crate) fn feed_args(&mut self, db: usize, args: &[&[u8]], to: &mut Listeners<'_>) {
         let start = self.bytes.len();
         write_command(&mut self.bytes, args);
+        to.export(db, self.bytes.get(start..).unwrap_or_default());
         self.written(db_number(db), start, to);
     }
 
@@ -228,12 +250,11 @@ impl Stream {
     /// transaction or script, leaves it buffered until `end_unit`.
     fn written(&mut self, db: u32, start: usize, to: &mut Listeners<'_>) {
         self.has_grown = true;
-        let command = self.bytes.get(start..).unwrap_or_default();
-        to.export(db, command);
         if self.is_open {
             self.commands
                 .push((db, self.bytes.len(), self.destinations));
         } else {
+            let command = self.bytes.get(start..).unwrap_or_default();
             to.send(db, command, Destinations::default());
             self.bytes.truncate(start);
         }

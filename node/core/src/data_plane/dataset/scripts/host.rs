@@ -138,7 +138,10 @@ impl<'a> Host<'a> {
         // script cannot wait. This affects only undeclared keys: a script waits for its declared
         // keys before it starts.
         if self.plane.migrations.holds_back(spec, args) {
-            return Err("-TRYAGAIN A key that the script did not declare is being migrated".into());
+            // Clients repeat a command after `TRYAGAIN`, which is safe only if it had no effect.
+            let code = if self.state.wrote { "ERR" } else { "TRYAGAIN" };
+            let text = "A key that the script did not declare is being migrated";
+            return Err(format!("-{code} {text}").into());
         }
         let may_allocate = self
             .state

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use shoal_keyspace::command::{CommandFlags, CommandSpec};
+use shoal_keyspace::command::{Attributes, CommandFlags, CommandSpec, attributes};
 use shoal_resp::Args;
 use shoal_slots::{Slot, SlotSet};
 
@@ -50,6 +50,12 @@ impl HeldKeys {
     pub(super) fn may_modify(&self, spec: &CommandSpec, args: Args<'_>) -> bool {
         if !spec.flags.intersects(MAY_WRITE) {
             return false;
+        }
+        // A script may write to keys that it has not declared, and cannot wait once it has started.
+        let runs_script =
+            Attributes::RUNS_SCRIPT | Attributes::RUNS_CACHED_SCRIPT | Attributes::RUNS_FUNCTION;
+        if self.slots.is_some() && attributes(spec).intersects(runs_script) {
+            return true;
         }
         let mut keys = spec.keys(args).map(|position| position.key).peekable();
         if keys.peek().is_none() {

@@ -25,7 +25,20 @@ const KEY_SHOWN_MAX: usize = 128;
 impl DataPlane {
     /// Executes a request on the connection of an import.
     pub(crate) fn execute_import(&mut self, client: ClientId, request: Request<'_>) -> Flow {
-        let result = apply(self, client, request);
+        // The source uses standard names, but the replicas and the AOF need those of this node.
+        let result = match request
+            .args
+            .first()
+            .and_then(|it| self.names.new_name_of(it))
+        {
+            None => apply(self, client, request),
+            Some(name) => {
+                let args = core::iter::once(name.as_slice()).chain(request.args.iter().skip(1));
+                let args: Vec<&[u8]> = args.collect();
+                let (args, raw) = (Args::from_slices(&args), None);
+                apply(self, client, Request { args, raw })
+            }
+        };
         let Some(job) = self.slot_migrations.import_of(client) else {
             return Flow::Stop;
         };

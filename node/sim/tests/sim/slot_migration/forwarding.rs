@@ -1,0 +1,48 @@
+//! Writes that clients make on the source during an atomic slot migration.
+
+use shoal_sim::World;
+
+use super::{SOURCE, TARGET, begin, fill, state};
+use crate::support::*;
+
+fn set_breakpoint(world: &mut World, name: &str, on: bool) {
+    for host in [SOURCE, TARGET] {
+        let command = format!("DEBUG SLOTMIGRATION {name} {}", u8::from(on));
+        assert_eq!(world.cmd(host, &command), OK);
+    }
+}
+
+#[test]
+fn writes_by_renamed_commands_reach_the_target() {
+    let renames = "rename-command APPEND suffix\nrename-command XGROUP groups\n";
+    let mut world = cluster_with(&[], renames);
+    fill(&mut world, 1);
+    set_breakpoint(&mut world, "PREVENT-PAUSE", true);
+    assert_eq!(begin(&mut world), OK);
+    world.advance_ms(100);
+    assert_eq!(world.cmd(SOURCE, "suffix {a}:0 !"), ":8\r\n");
+    assert_eq!(world.cmd(SOURCE, "groups CREATE {a}:s g $ MKSTREAM"), OK);
+    set_breakpoint(&mut world, "PREVENT-PAUSE", false);
+    world.advance_ms(500);
+    assert_eq!(state(&mut world, SOURCE), "success");
+    assert_eq!(world.cmd(TARGET, "GET {a}:0"), "$8\r\nvalue-0!\r\n");
+    assert_eq!(world.cmd(TARGET, "groups DESTROY {a}:s g"), ":1\r\n");
+}
+
+#[test]
+fn script_with_undeclared_key_waits_for_the_write_pause_before_it_starts() {
+    let mut world = cluster(&[]);
+    set_breakpoint(&mut world, "PREVENT-FAILOVER", true);
+    assert_eq!(begin(&mut world), OK);
+    world.advance_ms(100);
+    assert_eq!(state(&mut world, SOURCE), "failover-granted");
+    // `foo` stays on the source, and `{a}` is migrating.
+    let script = "redis.call('INCR',KEYS[1])return(redis.call('INCR','{a}'))";
+    let client = world.client(SOURCE);
+    assert_eq!(world.ask(client, &format!("EVAL {script} 1 foo")), "");
+    assert_eq!(world.cmd(SOURCE, "EXISTS foo"), ":0\r\n");
+    assert_eq!(world.cmd(SOURCE, "CLUSTER CANCELSLOTMIGRATIONS"), OK);
+    world.advance_ms(100);
+    assert_eq!(world.cmd(SOURCE, "GET foo"), "$1\r\n1\r\n");
+    assert_eq!(world.cmd(SOURCE, "GET {a}"), "$1\r\n1\r\n");
+}
