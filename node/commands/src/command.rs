@@ -194,6 +194,26 @@ impl<H> Command<H> {
         }
     }
 
+    /// Returns whether the command may change data or be sent to replicas. `CLIENT PAUSE WRITE`
+    /// delays these commands.
+    ///
+    /// Unlike [`CommandFlags::WRITE`], this includes `EVAL`, `FCALL`, `PFCOUNT` and `PUBLISH`. The
+    /// result for `EXEC` is `false`, so check the queued commands instead.
+    ///
+    /// ```
+    /// use shoal_commands::TABLE;
+    ///
+    /// let may_write = |name: &str| TABLE.lookup(name.as_bytes()).is_some_and(|it| it.may_write());
+    /// assert!(["SET", "EVAL", "FCALL", "PFCOUNT", "PUBLISH"].into_iter().all(may_write));
+    /// assert!(!["GET", "EVAL_RO", "PING", "EXEC"].into_iter().any(may_write));
+    /// ```
+    #[inline]
+    #[must_use]
+    pub const fn may_write(&self) -> bool {
+        let flags = CommandFlags::WRITE.union(CommandFlags::MAY_REPLICATE);
+        self.flags.intersects(flags)
+    }
+
     /// Returns whether `count` arguments, including the command name, satisfy the arity.
     #[inline]
     #[must_use]
