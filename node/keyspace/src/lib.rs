@@ -39,6 +39,7 @@ mod rdb;
 mod reload;
 mod signals;
 mod snapshot;
+mod store;
 mod table;
 mod text;
 mod times;
@@ -66,8 +67,11 @@ pub use prefetch::{HashedKey, PrefetchHint};
 pub use rdb::{IncrementalDump, IncrementalRestore, Loaded};
 pub use reload::ReloadError;
 pub use shoal_commands::glob_matches;
+pub use shoal_resp::Frame;
+pub use shoal_slots::UnixMillis;
 pub use signals::{Interest, KeyName};
 pub use snapshot::{
     CommandWriter, SnapshotBusy, SnapshotOptions, SnapshotProgress, SnapshotWriter,
 };
+pub use store::{CallError, LoadError, Store};
 pub use tracking::{TrackingClients, TrackingStats};

@@ -21,4 +21,5 @@ mod rdb;
 mod signals;
 mod slot_deletion;
 mod sparse_ttls;
+mod store;
 mod streams;
