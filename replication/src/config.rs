@@ -120,6 +120,9 @@ pub struct ReplicaConfig {
     pub credentials: Option<Credentials>,
     /// The server version that the replica reports with `REPLCONF version`, as in Valkey 8. If the
     /// primary rejects the option, the handshake continues.
+    ///
+    /// Set this to `9.0.0` if the driver can load the RDB format of Valkey 9. Otherwise, a Valkey 9
+    /// primary aborts every full resync while any hash has a field TTL.
     pub announce_version: Option<String>,
     /// This replica's cluster node ID, which it sends with `REPLCONF set-cluster-node-id` as in
     /// Valkey 9. The primary needs the ID to fail over to this replica at shutdown. If the primary

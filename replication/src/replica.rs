@@ -30,7 +30,7 @@ use backoff::Backoff;
 use handshake::Reply;
 use payload::Payload;
 pub use stream::StreamCommand;
-use stream::{Advance, Stream};
+use stream::{Advance, Scope, Stream};
 
 /// The state of the replication link, for INFO, ROLE and elections.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -87,7 +87,7 @@ impl Received {
     /// Returns the next replicated command to apply, like [`Replica::next_command`]. `link` must be
     /// the [`Replica`] that this buffer was taken from.
     pub fn next_command(&mut self, link: &mut Replica, now: Now) -> Option<StreamCommand<'_>> {
-        let found = link.find_command(now, &mut self.0);
+        let found = link.find_command(now, &mut self.0, Scope::Input);
         found.then(|| self.0.current())?
     }
 
@@ -496,8 +496,21 @@ impl Replica {
     ///
     /// PING, SELECT, MULTI, EXEC and REPLCONF are handled internally and never returned.
     pub fn next_command(&mut self, now: Now) -> Option<StreamCommand<'_>> {
+        self.next_in(now, Scope::Input)
+    }
+
+    /// Like [`Replica::next_command`], but returns `None` once every command of the current
+    /// transaction is applied, and outside of a transaction. [`Replica::offset`] is then the offset
+    /// directly after the transaction.
+    ///
+    /// Use this after the first command of a transaction to tell consecutive transactions apart.
+    pub fn next_in_transaction(&mut self, now: Now) -> Option<StreamCommand<'_>> {
+        self.next_in(now, Scope::Transaction)
+    }
+
+    fn next_in(&mut self, now: Now, scope: Scope) -> Option<StreamCommand<'_>> {
         let mut received = self.lend_received()?;
-        let found = self.find_command(now, &mut received.0);
+        let found = self.find_command(now, &mut received.0, scope);
         self.take_back(received);
         found.then(|| self.stream.current())?
     }
@@ -535,9 +548,9 @@ impl Replica {
     }
 
     /// Advances `stream` to the next command to apply. Returns `false` if there is none.
-    fn find_command(&mut self, now: Now, stream: &mut Stream) -> bool {
+    fn find_command(&mut self, now: Now, stream: &mut Stream, scope: Scope) -> bool {
         while matches!(self.phase, Phase::Streaming) {
-            match stream.advance() {
+            match stream.advance(scope) {
                 Ok(Advance::Command) => {
                     // Advance the replication offset past any PING or SELECT that preceded this
                     // command. Do not leave that to `applied`, which the caller may call much

@@ -21,7 +21,17 @@ pub struct StreamCommand<'a> {
     /// The database that the command applies to.
     pub db: u32,
     /// Whether the command is part of a transaction, whose partial effects clients should not see.
+    /// This is also `true` for the last command; see [`crate::Replica::next_in_transaction`].
     pub in_transaction: bool,
+}
+
+/// How far [`Stream::advance`] searches for the next command.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(super) enum Scope {
+    /// To the end of the input.
+    Input,
+    /// To the end of the transaction whose commands are being returned.
+    Transaction,
 }
 
 /// The result of [`Stream::advance`].
@@ -158,10 +168,15 @@ impl Stream {
 
     /// Parses input until it reaches a command that the caller must handle, or runs out of bytes.
     /// Repeated calls stop at the same command until [`Stream::applied`] is called.
-    pub(super) fn advance(&mut self) -> Result<Advance, StreamError> {
+    pub(super) fn advance(&mut self, scope: Scope) -> Result<Advance, StreamError> {
         loop {
             if self.current.is_some() {
                 return Ok(Advance::Command);
+            }
+            if scope == Scope::Transaction
+                && !matches!(self.transaction, Transaction::Complete { .. })
+            {
+                return Ok(Advance::Nothing);
             }
             let at = self.position();
             let rest = self.input.get(at..).unwrap_or_default();
