@@ -187,6 +187,9 @@ pub enum Event {
     },
     /// A message for the server log that requires no other action.
     Notice(Notice),
+    /// A node joined: its handshake completed, or another member's gossip named it. The node's
+    /// slots and primary may not be known yet. Not emitted for the nodes in a restored nodes.conf.
+    NodeAdded(NodeId),
 }
 
 /// A handler with one method per [`Event`], so that a new event cannot be overlooked.
@@ -209,6 +212,8 @@ pub trait EventHandler {
     fn node_recovered(&mut self, node: NodeId);
     /// Handles another node's change of role ([`Event::RoleChanged`]).
     fn role_changed(&mut self, node: NodeId);
+    /// Handles a node that joined ([`Event::NodeAdded`]). Does nothing by default.
+    fn node_added(&mut self, _node: NodeId) {}
     /// Handles the removal of a node from the node table ([`Event::NodeRemoved`]).
     fn node_removed(&mut self, node: NodeId);
     /// Deletes the keys of slots that another node took over ([`Event::SlotsLost`]).
@@ -248,6 +253,7 @@ impl Event {
             Self::NodeFailed(node) => handler.node_failed(node),
             Self::NodeRecovered(node) => handler.node_recovered(node),
             Self::RoleChanged(node) => handler.role_changed(node),
+            Self::NodeAdded(node) => handler.node_added(node),
             Self::NodeRemoved(node) => handler.node_removed(node),
             Self::SlotsLost(slots) => handler.slots_lost(slots),
             Self::BecomeReplicaOf { primary } => handler.become_replica_of(primary),

@@ -13,6 +13,7 @@ use crate::blacklist::Blacklist;
 use crate::client_info::ClientInfo;
 use crate::cluster::Cluster;
 use crate::context::Context;
+use crate::event::Event;
 use crate::handshake::role_of;
 use crate::node_status::Status;
 use crate::nodes::NodeTable;
@@ -256,6 +257,7 @@ pub(crate) fn add_node(
         Liveness::Alive
     };
     if nodes.insert(peer) {
+        cx.out.event(Event::NodeAdded(entry.node));
         cx.out.cluster_changed();
     }
 }

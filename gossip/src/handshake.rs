@@ -18,7 +18,7 @@ use shoal_slots::{ClusterAuth, NodeId, Role};
 
 use crate::cluster::Cluster;
 use crate::context::Context;
-use crate::event::LinkId;
+use crate::event::{Event, LinkId};
 use crate::links::Link;
 use crate::nodes::NodeTable;
 use crate::notice::Notice;
@@ -223,6 +223,7 @@ fn finish(cluster: &mut Cluster, handshake: &NodeId, header: &Header) {
     cluster.links.rename(peer);
     cluster.nodes.set_pong(&id, now);
     cluster.blacklist.remove(&id);
+    cluster.cx.out.event(Event::NodeAdded(id));
     cluster.cx.out.cluster_changed();
 }
 

@@ -16,6 +16,7 @@ use shoal_slots::{ClusterState, Epoch, Instant, NodeId, Now, ReplOffset, Role, S
 
 use crate::failover_context;
 use crate::input::{Command, CommandError, DataStatus, Input, Options, Reply};
+use crate::member_event::MemberEvent;
 use crate::output::{Notice, Output};
 
 /// One node's cluster membership and failover logic, combined into a single state machine. See the
@@ -40,6 +41,8 @@ pub struct Coordinator {
     /// migrate to an orphaned primary.
     view_changed: bool,
     outputs: VecDeque<Output>,
+    /// The membership changes that the driver has not polled, or `None` if they are not recorded.
+    member_events: Option<VecDeque<MemberEvent>>,
     pub(crate) now: Now,
 }
 
@@ -74,6 +77,7 @@ impl Coordinator {
             replicated: None,
             view_changed: true,
             outputs: VecDeque::new(),
+            member_events: None,
             now,
         }
     }
@@ -256,6 +260,18 @@ impl Coordinator {
         }
     }
 
+    /// Starts recording membership changes. The driver must then drain
+    /// [`Self::poll_member_event`] each time that it has drained [`Self::poll_output`].
+    pub fn watch_members(&mut self) {
+        self.member_events.get_or_insert_default();
+    }
+
+    /// Returns the next membership change since [`Self::watch_members`] was called.
+    #[must_use]
+    pub fn poll_member_event(&mut self) -> Option<MemberEvent> {
+        self.member_events.as_mut()?.pop_front()
+    }
+
     /// Returns the deadline for the next [`Input::Timeout`]. Valid once all outputs are drained.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Instant> {
@@ -271,6 +287,12 @@ impl Coordinator {
 
     fn notify(&mut self, notice: Notice) {
         self.outputs.push_back(Output::Notice(notice));
+    }
+
+    fn record(&mut self, event: MemberEvent) {
+        if let Some(events) = &mut self.member_events {
+            events.push_back(event);
+        }
     }
 
     fn set_options(&mut self, membership: shoal_gossip::Config, options: Options) {
@@ -527,17 +549,28 @@ impl EventHandler for Handler<'_> {
 
     fn node_failed(&mut self, node: NodeId) {
         self.0.notify(Notice::NodeFailed(node));
+        self.0.record(MemberEvent::Failed(node));
         self.0.poll_election();
     }
 
     fn node_recovered(&mut self, node: NodeId) {
         self.0.notify(Notice::NodeRecovered(node));
+        self.0.record(MemberEvent::Recovered(node));
     }
 
-    // These three events need no action, because roles, members and addresses are read from the
-    // node table whenever they are needed.
-    fn role_changed(&mut self, _: NodeId) {}
-    fn node_removed(&mut self, _: NodeId) {}
+    fn role_changed(&mut self, node: NodeId) {
+        self.0.record(MemberEvent::RoleChanged(node));
+    }
+
+    fn node_added(&mut self, node: NodeId) {
+        self.0.record(MemberEvent::Added(node));
+    }
+
+    fn node_removed(&mut self, node: NodeId) {
+        self.0.record(MemberEvent::Removed(node));
+    }
+
+    // `follow_primary` reads the address from the node table after every input.
     fn primary_address_changed(&mut self) {}
 
     fn slots_lost(&mut self, slots: Box<SlotSet>) {

@@ -9,6 +9,7 @@ mod coordinator;
 mod explore;
 mod failover_context;
 mod input;
+mod member_event;
 mod output;
 
 #[doc(hidden)]
@@ -16,4 +17,6 @@ mod output;
 pub use compat::{Answer, Order, Refusal};
 pub use coordinator::Coordinator;
 pub use input::{Command, CommandError, DataStatus, Input, Options, Reply};
+pub use member_event::MemberEvent;
 pub use output::{Notice, Output};
+pub use shoal_replication::{ManualKind, PrimaryLink, Timing};

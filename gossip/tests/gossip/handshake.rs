@@ -13,6 +13,29 @@ use shoal_slots::{ClusterState, Instant, Now, ShardId};
 use crate::common::{Cluster, T, config, lossy};
 
 #[test]
+fn node_added_is_emitted_once_per_member_and_not_after_restart() {
+    for seed in 0..10 {
+        let mut cluster = Cluster::of_primaries(seed, 5, Faults::default());
+        cluster.kill(1);
+        cluster.restart(1);
+        cluster.run_for(T);
+        for n in 0..5 {
+            let events = cluster.nodes[n].events.iter();
+            let added = events.filter_map(|(_, event)| match event {
+                Event::NodeAdded(id) => Some(*id),
+                _ => None,
+            });
+            let mut added: Vec<_> = added.collect();
+            let others = (0..5).filter(|other| *other != n);
+            let mut others: Vec<_> = others.map(|other| cluster.id(other)).collect();
+            added.sort();
+            others.sort();
+            assert_eq!(added, others, "seed {seed}, node {n}");
+        }
+    }
+}
+
+#[test]
 fn six_nodes_form_a_cluster_from_five_meets() {
     for seed in 0..50 {
         let mut cluster = Cluster::unconnected(seed, 6, Faults::default());
