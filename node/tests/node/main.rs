@@ -13,6 +13,7 @@ mod harness;
 
 mod append_only;
 mod bad_input;
+mod capture;
 mod check_aof;
 mod cluster;
 mod cluster_cli;

@@ -1,0 +1,67 @@
+//! The changes that a capture yields.
+
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+use shoal_slots::UnixMillis;
+
+use crate::position::Position;
+use crate::value::Value;
+
+/// An item of the server's snapshot, a later write, or a boundary between the two.
+#[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
+pub enum Change {
+    /// A snapshot of the whole dataset follows. Discard all captured data and the stored position.
+    FullResync,
+    /// A key of the snapshot.
+    Key {
+        /// The database index.
+        db: u32,
+        /// The key.
+        key: Bytes,
+        /// The whole value.
+        value: Value,
+        /// The expiry time. If it is in the past, a later transaction deletes the key.
+        expire_at: Option<UnixMillis>,
+    },
+    /// The source code of a function library in the snapshot.
+    FunctionLibrary(Bytes),
+    /// A key of the snapshot whose value is not one of the six types of [`Value`].
+    Unsupported {
+        /// The database index.
+        db: u32,
+        /// The key.
+        key: Bytes,
+        /// A description that names the value's module or RDB type.
+        reason: String,
+    },
+    /// The snapshot is complete, and its checksum, if it has one, is correct.
+    SnapshotEnd {
+        /// The position of the snapshot.
+        position: Position,
+    },
+    /// The server continues at the requested position, so the captured data remains valid.
+    Resumed {
+        /// The requested position, with the server's current replication ID.
+        position: Position,
+    },
+    /// Commands that the server executed atomically.
+    Transaction {
+        /// At least one command. `MULTI`, `EXEC` and `SELECT` are not included.
+        commands: Vec<Command>,
+        /// The position directly after the transaction.
+        position: Position,
+    },
+}
+
+/// A command of a [`Change::Transaction`].
+#[derive(Clone, Debug, Eq, PartialEq)]
+#[non_exhaustive]
+pub struct Command {
+    /// The database that the command applies to.
+    pub db: u32,
+    /// The command's name, in any letter case, and its arguments.
+    pub args: Vec<Bytes>,
+}

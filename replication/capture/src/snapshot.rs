@@ -1,0 +1,163 @@
+//! Conversion of an incoming RDB snapshot to whole keys.
+
+use alloc::string::ToString;
+
+use bytes::Bytes;
+use shoal_rdb::{Item, Limits, RdbErrorKind, Reader};
+use shoal_slots::UnixMillis;
+
+use crate::change::Change;
+use crate::error::CaptureError;
+use crate::value::{TooLarge, ValueBuilder};
+
+/// A snapshot that is being received.
+#[derive(Debug)]
+pub(crate) struct Snapshot {
+    reader: Reader,
+    len_max: usize,
+    /// The file offset after the last item.
+    item_end: u64,
+    db: u32,
+    stream_db: Option<u32>,
+    /// The last key. Its value is complete only once the reader returns another kind of item.
+    open: Option<OpenKey>,
+    /// The item that ended the last key, which is handled after that key is returned.
+    deferred: Option<Item>,
+}
+
+#[derive(Debug)]
+struct OpenKey {
+    key: Bytes,
+    value: ValueBuilder,
+    expire_at: Option<UnixMillis>,
+}
+
+impl Snapshot {
+    pub(crate) fn new(len_max: usize) -> Self {
+        let mut reader = Reader::new(Limits {
+            string_len_max: len_max as u64,
+            ..Limits::default()
+        });
+        // A server with modules writes their auxiliary data even if no key uses a module.
+        reader.skip_unsupported();
+        Self {
+            reader,
+            len_max,
+            item_end: 0,
+            db: 0,
+            stream_db: None,
+            open: None,
+            deferred: None,
+        }
+    }
+
+    pub(crate) fn feed(&mut self, bytes: &[u8]) {
+        self.reader.feed(bytes);
+    }
+
+    /// Returns the next change, or `None` if more input is needed or the snapshot has ended.
+    pub(crate) fn poll(&mut self) -> Result<Option<Change>, CaptureError> {
+        while let Some(item) = self.next_item()? {
+            if !matches!(item, Item::More { .. })
+                && let Some(open) = self.open.take()
+            {
+                self.deferred = Some(item);
+                return Ok(Some(open.into_change(self.db)));
+            }
+            if let Some(change) = self.handle_item(item)? {
+                return Ok(Some(change));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Checks that the snapshot is complete. Returns the database that the command stream starts
+    /// in, if the snapshot names one.
+    pub(crate) fn finish(self) -> Result<Option<u32>, CaptureError> {
+        self.reader.finish()?;
+        Ok(self.stream_db)
+    }
+
+    fn next_item(&mut self) -> Result<Option<Item>, CaptureError> {
+        if let Some(item) = self.deferred.take() {
+            return Ok(Some(item));
+        }
+        let item = self.reader.next().map_err(|error| match error.kind {
+            RdbErrorKind::StringTooLong { .. } => self.too_large(self.reader.refused_key()),
+            _ => CaptureError::Snapshot(error),
+        })?;
+        let offset = self.reader.offset();
+        if item.is_some() {
+            self.item_end = offset;
+        } else if offset - self.item_end + self.reader.buffered() as u64 > self.len_max as u64 {
+            // The reader collects some data without returning parts, such as consumer groups.
+            return Err(self.too_large(None));
+        }
+        Ok(item)
+    }
+
+    fn handle_item(&mut self, item: Item) -> Result<Option<Change>, CaptureError> {
+        match item {
+            Item::Entry {
+                key,
+                value,
+                attributes,
+            } => {
+                self.open = Some(OpenKey {
+                    key: key.clone(),
+                    value: ValueBuilder::new(self.len_max),
+                    expire_at: attributes.expire_at.map(UnixMillis),
+                });
+                self.add_part(&key, value)?;
+            }
+            Item::More { key, value } => self.add_part(&key, value)?,
+            Item::SelectDb(db) => self.db = db,
+            Item::Aux { name, value } if name == "repl-stream-db" => {
+                self.stream_db = str::from_utf8(&value).ok().and_then(|db| db.parse().ok());
+            }
+            Item::Function(source) => return Ok(Some(Change::FunctionLibrary(source))),
+            Item::LeftOut {
+                key: Some(key),
+                why,
+            } => {
+                let (db, reason) = (self.db, why.to_string());
+                return Ok(Some(Change::Unsupported { db, key, reason }));
+            }
+            _ => {}
+        }
+        Ok(None)
+    }
+
+    fn add_part(&mut self, key: &Bytes, part: shoal_rdb::Value) -> Result<(), CaptureError> {
+        let Some(open) = &mut self.open else {
+            return Ok(());
+        };
+        let added = open.value.add(part);
+        added.map_err(|TooLarge| self.too_large(Some(key)))
+    }
+
+    fn too_large(&self, key: Option<&Bytes>) -> CaptureError {
+        CaptureError::TooLarge {
+            key: key.cloned(),
+            max: self.len_max,
+        }
+    }
+}
+
+impl OpenKey {
+    fn into_change(self, db: u32) -> Change {
+        match self.value.finish() {
+            Some(value) => Change::Key {
+                db,
+                key: self.key,
+                value,
+                expire_at: self.expire_at,
+            },
+            None => Change::Unsupported {
+                db,
+                key: self.key,
+                reason: "the value has an unknown encoding".to_string(),
+            },
+        }
+    }
+}

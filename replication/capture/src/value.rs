@@ -1,0 +1,162 @@
+//! Values as the six Redis types, and their assembly from the encodings of an RDB file.
+
+use alloc::boxed::Box;
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+use shoal_rdb::stream_node::StreamNodeRef;
+use shoal_rdb::{FieldWithTtl, StreamGroup, StreamId, StreamNode, Value as Encoded};
+
+/// The whole value of a key.
+///
+/// Strings may share the buffer in which they were received. Copy a small string before keeping it
+/// for long.
+#[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
+pub enum Value {
+    /// A string. Bitmaps and HyperLogLogs are strings too.
+    String(Bytes),
+    /// The elements of a list, from head to tail.
+    List(Vec<Bytes>),
+    /// The members of a set, in any order.
+    Set(Vec<Bytes>),
+    /// The members of a sorted set with their scores, in any order.
+    SortedSet(Vec<(Bytes, f64)>),
+    /// The fields of a hash with their values and expiry times, in any order.
+    Hash(Vec<FieldWithTtl>),
+    /// A stream.
+    Stream(Box<Stream>),
+}
+
+/// The entries and consumer groups of a stream.
+#[derive(Clone, Debug, Default, Eq, PartialEq)]
+#[non_exhaustive]
+pub struct Stream {
+    /// The entries, in ID order.
+    pub entries: Vec<StreamEntry>,
+    /// The last ID assigned to an entry.
+    pub last_id: StreamId,
+    /// The greatest ID of a deleted entry.
+    pub max_deleted_id: StreamId,
+    /// The number of entries ever added.
+    pub entries_added: u64,
+    /// The consumer groups.
+    pub groups: Vec<StreamGroup>,
+}
+
+/// An entry of a stream.
+#[derive(Clone, Debug, Default, Eq, PartialEq)]
+pub struct StreamEntry {
+    /// The entry ID.
+    pub id: StreamId,
+    /// The fields and their values.
+    pub fields: Vec<(Bytes, Bytes)>,
+}
+
+/// A value that is being assembled from the parts that the RDB reader returns.
+#[derive(Debug)]
+pub(crate) struct ValueBuilder {
+    value: Option<Value>,
+    budget: Budget,
+}
+
+/// The error for a value that exceeds its size limit.
+#[derive(Debug)]
+pub(crate) struct TooLarge;
+
+impl ValueBuilder {
+    pub(crate) const fn new(len_max: usize) -> Self {
+        Self {
+            value: None,
+            budget: Budget(len_max),
+        }
+    }
+
+    /// Decodes `part` and appends its elements.
+    pub(crate) fn add(&mut self, part: Encoded) -> Result<(), TooLarge> {
+        match (&mut self.value, decode(part, &mut self.budget)?) {
+            (Some(Value::List(all)), Some(Value::List(part)))
+            | (Some(Value::Set(all)), Some(Value::Set(part))) => all.extend(part),
+            (Some(Value::SortedSet(all)), Some(Value::SortedSet(part))) => all.extend(part),
+            (Some(Value::Hash(all)), Some(Value::Hash(part))) => all.extend(part),
+            (Some(Value::Stream(all)), Some(Value::Stream(mut part))) => {
+                // Only the last part has the stream's counters and groups.
+                all.entries.append(&mut part.entries);
+                part.entries = core::mem::take(&mut all.entries);
+                *all = part;
+            }
+            (value, first) => *value = first,
+        }
+        Ok(())
+    }
+
+    /// Returns the value, or `None` if its encoding is of none of the six types.
+    pub(crate) fn finish(self) -> Option<Value> {
+        self.value
+    }
+}
+
+/// The number of bytes by which a value may still grow.
+#[derive(Debug)]
+struct Budget(usize);
+
+impl Budget {
+    /// Deducts the memory that `elements` use. `len` returns the length of an element's strings.
+    fn charge<T>(&mut self, elements: &[T], len: impl Fn(&T) -> usize) -> Result<(), TooLarge> {
+        for element in elements {
+            let size = size_of::<T>() + len(element);
+            self.0 = self.0.checked_sub(size).ok_or(TooLarge)?;
+        }
+        Ok(())
+    }
+}
+
+fn decode(part: Encoded, budget: &mut Budget) -> Result<Option<Value>, TooLarge> {
+    Ok(Some(if let Some(elements) = part.list_elements() {
+        budget.charge(&elements, Bytes::len)?;
+        Value::List(elements)
+    } else if let Some(members) = part.set_members() {
+        budget.charge(&members, Bytes::len)?;
+        Value::Set(members)
+    } else if let Some(members) = part.zset_members() {
+        budget.charge(&members, |(member, _)| member.len())?;
+        Value::SortedSet(members)
+    } else if let Some(fields) = part.fields_with_ttls() {
+        budget.charge(&fields, |it| it.field.len() + it.value.len())?;
+        Value::Hash(fields)
+    } else {
+        match part {
+            // The reader limits the length of a string.
+            Encoded::String(text) => Value::String(text),
+            Encoded::StreamNodes(nodes) => Value::Stream(Box::new(Stream {
+                entries: stream_entries(&nodes, budget)?,
+                ..Stream::default()
+            })),
+            Encoded::Stream(stream) => Value::Stream(Box::new(Stream {
+                entries: stream_entries(&stream.nodes, budget)?,
+                last_id: stream.last_id,
+                max_deleted_id: stream.max_deleted_id,
+                entries_added: stream.entries_added,
+                groups: stream.groups,
+            })),
+            _ => return Ok(None),
+        }
+    }))
+}
+
+/// Decodes stream nodes that the reader has validated. Checks the budget after each entry, because
+/// the entries of a node share their field names, so a small node can decode to a huge size.
+fn stream_entries(nodes: &[StreamNode], budget: &mut Budget) -> Result<Vec<StreamEntry>, TooLarge> {
+    let nodes = nodes.iter();
+    let nodes = nodes.filter_map(|(id, bytes)| StreamNodeRef::parse(*id, bytes).ok());
+    let mut entries = Vec::new();
+    for entry in nodes.flat_map(|node| node.entries()) {
+        let id = entry.id;
+        let fields = entry.map(|(field, value)| (field.to_vec().into(), value.to_vec().into()));
+        let fields: Vec<(Bytes, Bytes)> = fields.collect();
+        budget.charge(&fields, |(field, value)| field.len() + value.len())?;
+        entries.push(StreamEntry { id, fields });
+    }
+    budget.charge(&entries, |_| 0)?;
+    Ok(entries)
+}
