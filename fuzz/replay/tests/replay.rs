@@ -179,4 +179,5 @@ targets! {
     config_set "../../fuzz_targets/config_set.rs"
     client_options "../../fuzz_targets/client_options/main.rs"
     observer "../../fuzz_targets/observer.rs"
+    capture "../../fuzz_targets/capture.rs"
 }

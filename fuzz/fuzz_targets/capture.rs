@@ -1,0 +1,101 @@
+//! Fuzzes change capture with arbitrary bytes from a server.
+//!
+//! The changes must be in the documented order, and must not depend on the read size. A capture
+//! that resumes at the position of a transaction must yield exactly the later transactions.
+//!
+//! The first byte selects the read size, the size limit, and whether the capture has a position.
+#![no_main]
+
+use libfuzzer_sys::fuzz_target;
+use shoal_capture::{Capture, CaptureError, Change, Config, Instant, Position, ReplId, ReplOffset};
+
+const NOW: Instant = Instant::ORIGIN;
+/// The server's replies to a capture that resumes.
+const CONTINUE: &[u8] = b"+PONG\r\n+OK\r\n+OK\r\n+OK\r\n+CONTINUE\r\n";
+
+struct Run {
+    changes: Vec<Change>,
+    error: Option<CaptureError>,
+}
+
+fn run(input: &[u8], read: usize, config: &Config, start: Option<Position>) -> Run {
+    let mut capture = Capture::new(config.clone(), start, NOW);
+    let mut changes = Vec::new();
+    let mut feed = |chunk| {
+        capture.handle_bytes(NOW, chunk);
+        while let Some(change) = capture.poll_change(NOW)? {
+            assert_eq!(capture.position(), position_of(&change));
+            changes.push(change);
+        }
+        while capture.poll_transmit().is_some() {}
+        Ok(())
+    };
+    let error = input.chunks(read).try_for_each(&mut feed).err();
+    check_order(&changes);
+    Run { changes, error }
+}
+
+fn position_of(change: &Change) -> Option<Position> {
+    match change {
+        Change::SnapshotEnd { position }
+        | Change::Resumed { position }
+        | Change::Transaction { position, .. } => Some(*position),
+        _ => None,
+    }
+}
+
+fn check_order(changes: &[Change]) {
+    let is_start = |change: &Change| matches!(change, Change::FullResync | Change::Resumed { .. });
+    assert!(changes.first().is_none_or(is_start));
+    for pair in changes.windows(2) {
+        let before = position_of(&pair[0]);
+        if let Change::Transaction { commands, position } = &pair[1] {
+            assert!(!commands.is_empty());
+            assert!(before.is_some_and(|it| it.offset < position.offset));
+            assert_eq!(position.to_string().parse(), Ok(*position));
+        } else {
+            assert!(before.is_none() && !is_start(&pair[1]));
+        }
+    }
+}
+
+/// Resumes after the first transaction of `stream`, which is the input at position `start`.
+fn check_resume(stream: &[u8], config: &Config, start: Position) {
+    let resume = |position: Position| {
+        let rest = &stream[(position.offset.0 - start.offset.0) as usize..];
+        run(&[CONTINUE, rest].concat(), 1, config, Some(position)).changes
+    };
+    let all = resume(start);
+    if let Some(position) = all.get(1).and_then(position_of) {
+        assert_eq!(resume(position)[1..], all[2..]);
+    }
+}
+
+fuzz_target!(|data: &[u8]| {
+    let Some((choice, input)) = data.split_first() else {
+        return;
+    };
+    let start = Position {
+        replid: ReplId::NONE,
+        offset: ReplOffset(100),
+        db: 1,
+    };
+    let mut config = Config::default();
+    config.change_len_max = if choice & 2 == 0 { 1 << 20 } else { 200 };
+    let position = (choice & 1 == 1).then_some(start);
+    let read = [2, 3, 41, 1000][usize::from(choice >> 6)];
+    let chunked = run(input, read, &config, position);
+    let bytewise = run(input, 1, &config, position);
+
+    // An EOF marker is recognized only at the end of a read. The size limit also applies to
+    // incomplete input, which a larger read may complete.
+    let has_marker = input.windows(5).any(|window| window == b"$EOF:");
+    let limited = |run: &Run| matches!(run.error, Some(CaptureError::TooLarge { .. }));
+    if !has_marker && !limited(&chunked) && !limited(&bytewise) {
+        assert_eq!(chunked.changes, bytewise.changes);
+        assert_eq!(chunked.error.is_some(), bytewise.error.is_some());
+    }
+    if let Some(stream) = input.strip_prefix(CONTINUE) {
+        check_resume(stream, &config, start);
+    }
+});
