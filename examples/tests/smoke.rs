@@ -5,6 +5,8 @@ use std::net::{TcpListener, TcpStream};
 use std::process::Command;
 use std::thread;
 
+use shoal_keyspace::{Store, UnixMillis};
+
 /// Runs a program, asserts that it succeeds, and returns its standard output.
 fn output(program: &str, args: &[&str]) -> String {
     let output = Command::new(program).args(args).output().expect("it runs");
@@ -79,10 +81,47 @@ fn failover_example_elects_a_new_primary_and_prints_the_same_output_on_every_run
 }
 
 #[test]
-fn embedded_keyspace_replies_and_expires_keys() {
+fn embedded_keyspace_copies_and_expires_keys_and_fields() {
     let text = output(env!("CARGO_BIN_EXE_embedded_keyspace"), &[]);
-    assert!(text.contains("> APPEND greeting  world\n  11\n"), "{text}");
-    assert!(text.contains("> GET greeting\n  nothing\n"), "{text}");
+    assert_eq!(text, "Bulk(b\"hello\")\nBulk(b\"secret\")\nNull\nNull\n");
+}
+
+#[test]
+fn own_service_continues_its_counter_on_the_standby() {
+    let text = output(env!("CARGO_BIN_EXE_own_service"), &[]);
+    let number_after = |prefix: &str| -> u64 {
+        let rest = text.split_once(prefix).expect(&text).1;
+        rest.lines().next().unwrap().parse().unwrap()
+    };
+    assert_eq!(text.matches(" joined\n").count(), 3, "{text}");
+    let at_crash = number_after("10.0.0.1 crashes at ");
+    assert_eq!(number_after("10.0.0.4 takes over at "), at_crash);
+    assert!(0 < at_crash && at_crash < number_after("10.0.0.4 has counted to "));
+}
+
+#[test]
+fn change_capture_prints_the_snapshot_and_then_a_write() {
+    let (mut store, now) = (Store::new(1), UnixMillis(0));
+    store.call(now, &["SET", "k", "v"]).unwrap();
+    let (rdb, id) = (store.to_rdb(now), "a".repeat(40));
+    let replies = "+PONG\r\n+OK\r\n+OK\r\n+OK\r\n";
+    let header = format!("{replies}+FULLRESYNC {id} 100\r\n${}\r\n", rdb.len());
+    let mut bytes = [header.into_bytes(), rdb].concat();
+    shoal_resp::write_command(&mut bytes, &[b"DEL", b"k"]);
+
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let address = listener.local_addr().expect("bound").to_string();
+    let server = thread::spawn(move || {
+        let (mut stream, _) = listener.accept().expect("a client");
+        stream.write_all(&bytes).expect("written");
+        stream.shutdown(std::net::Shutdown::Write).expect("closed");
+        stream.read_to_end(&mut Vec::new()).expect("the handshake");
+    });
+    let text = output(env!("CARGO_BIN_EXE_change_capture"), &[&address]);
+    server.join().expect("served");
+    assert!(text.contains("[0] b\"k\" = String(b\"v\")\n"), "{text}");
+    let write = format!("{id}:120:0 [Command {{ db: 0, args: [b\"DEL\", b\"k\"] }}]\n");
+    assert!(text.ends_with(&write), "{text}");
 }
 
 #[test]
