@@ -180,4 +180,5 @@ targets! {
     client_options "../../fuzz_targets/client_options/main.rs"
     observer "../../fuzz_targets/observer.rs"
     capture "../../fuzz_targets/capture.rs"
+    slot_migration "../../fuzz_targets/slot_migration.rs"
 }
