@@ -528,7 +528,10 @@ impl Clients {
         now: Instant,
     ) -> Option<Written> {
         let session = self.sessions.get_mut(client)?;
-        session.last_active = now;
+        // Only input shows that the source of a slot import is alive.
+        if !session.flags.contains(Flags::SLOT_IMPORT) {
+            session.last_active = now;
+        }
         session.traffic.output += n as u64;
         if session.unsent() == 0 && session.is_replica() {
             return Some(Written::Stream);

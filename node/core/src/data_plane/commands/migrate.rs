@@ -118,7 +118,7 @@ pub(crate) fn syncslots(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
         other => {
             let name = other.name();
             let text = "should only be used by slot migration clients";
-            return Err(format!("ERR CLUSTER SYNCSLOTS {name} {text}").into());
+            return Err(format!("ERR CLUSTER SYNCSLOTS {name} {text}"));
         }
     };
     let importing = plane.slot_migrations.importing();

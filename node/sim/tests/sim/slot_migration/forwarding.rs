@@ -46,3 +46,16 @@ fn script_with_undeclared_key_waits_for_the_write_pause_before_it_starts() {
     assert_eq!(world.cmd(SOURCE, "GET foo"), "$1\r\n1\r\n");
     assert_eq!(world.cmd(SOURCE, "GET {a}"), "$1\r\n1\r\n");
 }
+
+#[test]
+fn import_times_out_although_target_keeps_sending_keepalives() {
+    let mut world = cluster(&[]);
+    assert_eq!(world.run(TARGET, &["CONFIG SET repl-timeout 2"]), OK);
+    set_breakpoint(&mut world, "PREVENT-PAUSE", true);
+    assert_eq!(begin(&mut world), OK);
+    world.advance_ms(100);
+    world.suspend_data_plane(SOURCE);
+    world.advance_ms(3000);
+    let rows = world.cmd(TARGET, "CLUSTER GETSLOTMIGRATIONS");
+    assert!(rows.contains("with no interaction"), "{rows}");
+}
