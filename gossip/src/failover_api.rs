@@ -2,7 +2,7 @@
 //! and role changes. Also Pub/Sub broadcasts.
 
 use bytes::Bytes;
-use shoal_slots::{Epoch, NodeId, Now, ReplOffset};
+use shoal_slots::{Epoch, NodeId, Now, ReplOffset, SlotSet};
 
 use crate::cluster::Cluster;
 use crate::epochs::Bump;
@@ -71,6 +71,15 @@ impl Gossip {
         let bump = epochs.bump(nodes, &mut cx.out);
         self.end();
         bump
+    }
+
+    /// Records that `target` has agreed to import `slots` atomically from this node.
+    ///
+    /// If the slots have only just arrived from `target`, its next claim to them would otherwise be
+    /// mistaken for a stale one from before that migration, and be outbid.
+    pub fn expect_claim(&mut self, target: &NodeId, slots: &SlotSet) {
+        let others = SlotSet::full().difference(slots);
+        self.cluster.slots.open.note_claim(target, &others);
     }
 
     /// Takes and announces a configEpoch that outranks a slot claim which this node has not seen,

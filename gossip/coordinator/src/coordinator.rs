@@ -210,8 +210,13 @@ impl Coordinator {
         self.gossip.detach_from_primary(now)
     }
 
+    /// Records that `target` has agreed to import `slots`: [`Gossip::expect_claim`].
+    pub fn expect_claim(&mut self, target: &NodeId, slots: &SlotSet) {
+        self.gossip.expect_claim(target, slots);
+    }
+
     /// Takes a configEpoch above an unseen slot claim: [`Gossip::outbid_unseen_claim`].
-    pub fn outbid_unseen_claim(&mut self, now: Now) -> Option<shoal_slots::Epoch> {
+    pub fn outbid_unseen_claim(&mut self, now: Now) -> Option<Epoch> {
         self.now = now;
         self.gossip.outbid_unseen_claim(now)
     }

@@ -483,3 +483,22 @@ fn node_that_loads_keys_of_a_slot_it_does_not_own_claims_or_imports_the_slot() {
     let importing: Vec<_> = cluster.gossip(0).importing().collect();
     assert_eq!(importing, [(slot(16383), cluster.id(1))]);
 }
+
+/// A Valkey node sends no heartbeat between losing a slot and claiming it in the next migration.
+#[test]
+fn claim_to_a_slot_that_moves_straight_back_wins_if_it_is_expected() {
+    let mut cluster = Cluster::of_primaries(5, 3, Faults::default());
+    let other = cluster.id(1);
+    let slot = cluster.gossip(1).slots_of(&other).first().unwrap();
+    set_owner(&mut cluster, slot.get(), 0, 0);
+    while cluster.gossip(1).slot_owner(slot) == Some(other) {
+        cluster.run_for(Duration::from_micros(100));
+    }
+    let slots = core::iter::once(slot).collect();
+    cluster.call(0, |gossip, _| gossip.expect_claim(&other, &slots));
+    set_owner(&mut cluster, slot.get(), 1, 1);
+    cluster.run_for(2 * T);
+    for n in 0..3 {
+        assert_eq!(cluster.gossip(n).slot_owner(slot), Some(other), "node {n}");
+    }
+}

@@ -203,6 +203,8 @@ pub enum ToControl {
         /// The takeover must fail at or after this time, because the source may resume writes.
         deadline: Instant,
     },
+    /// The target of an atomic slot migration from this node has accepted, and will claim the slots.
+    ExportAccepted(Box<Plan>),
     /// Take a config epoch above any that the unreachable target of this atomic slot migration can
     /// have taken, and reply with [`ToData::TargetFenced`].
     FenceTarget(MigrationId),

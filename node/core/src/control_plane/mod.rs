@@ -206,6 +206,9 @@ impl ControlPlane {
                 self.send_to_data(ToData::MovesSaved);
             }
             ToControl::TakeOverSlots { plan, deadline } => self.take_over_slots(&plan, deadline),
+            ToControl::ExportAccepted(plan) => {
+                self.coordinator.expect_claim(&plan.target, &plan.slots);
+            }
             ToControl::FenceTarget(id) => self.fence_target(id),
             #[expect(deprecated, reason = "kept for compatibility")]
             ToControl::AbortImport { .. } => {}

@@ -112,7 +112,12 @@ impl SlotMigrator<'_> {
         status.may_pause = self.may_propagate() && !self.slot_migrations.breakpoints.pause;
         status.failing_over = self.pause.for_handover_or_shutdown();
         status.cluster_ok = self.view.state() == ClusterState::Ok;
+        let was_copying = job.machine.wants_changes();
         job.machine.advance(now, status);
+        if !was_copying && job.machine.wants_changes() {
+            let plan = Box::new(job.machine.plan().clone());
+            self.outbox.send_to_control(ToControl::ExportAccepted(plan));
+        }
         while let Some((link, bytes)) = job.link.zip(job.machine.poll_transmit()) {
             self.outbox.push(DataEvent::LinkWrite { link, bytes });
         }
