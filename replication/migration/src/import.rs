@@ -327,6 +327,12 @@ impl Import {
         )
     }
 
+    /// Returns `true` if the source supports Shoal's extensions.
+    #[must_use]
+    pub const fn has_extensions(&self) -> bool {
+        self.extensions
+    }
+
     /// Returns the outcome, once it is known.
     #[must_use]
     pub const fn outcome(&self) -> Option<&Outcome> {

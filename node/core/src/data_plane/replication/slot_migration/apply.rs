@@ -68,6 +68,11 @@ fn apply(plane: &mut DataPlane, client: ClientId, request: Request<'_>) -> Resul
     session.last_command = Some(spec);
     if Message::is_syncslots(args) {
         let message = Message::parse(args).map_err(|error| Failure::Protocol(error.to_string()))?;
+        // Valkey sends the changes as if database 0 were selected, even if its snapshot has ended
+        // in another database.
+        if message == Message::SnapshotEof && !job.machine.has_extensions() {
+            session.db = 0;
+        }
         job.machine.handle_message(now, &message);
         return Ok(Flow::Next);
     }
