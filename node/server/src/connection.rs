@@ -51,7 +51,11 @@ pub(crate) async fn transfer<P: Protocol>(
                 return Poll::Pending;
             }
             let before = outbox.waiting();
-            if let Poll::Ready(Err(error)) = outbox.poll_flush(cx, stream) {
+            // A peer may send the reason for closing just before it resets the connection. Keep
+            // reading in that case. The read reports the end once those bytes are consumed.
+            if let Poll::Ready(Err(error)) = outbox.poll_flush(cx, stream)
+                && (protocol.is_paused() || !is_reset(&error))
+            {
                 return Poll::Ready(Err(error));
             }
             protocol.sent(before - outbox.waiting())?;
@@ -73,4 +77,11 @@ pub(crate) async fn transfer<P: Protocol>(
         Poll::Pending
     })
     .await
+}
+
+fn is_reset(error: &io::Error) -> bool {
+    matches!(
+        error.kind(),
+        io::ErrorKind::ConnectionReset | io::ErrorKind::BrokenPipe
+    )
 }
