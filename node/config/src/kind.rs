@@ -8,6 +8,7 @@ pub enum Kind {
     /// A decimal integer between the given minimum and maximum, inclusive.
     Int(i128, i128),
     /// A size in bytes with an optional unit such as `mb`, between the given minimum and maximum.
+    /// If the minimum is -1, `-1` is also accepted.
     Memory(i128, i128),
     /// A size in bytes, or a percentage such as `10%` up to the given maximum. A percentage is
     /// stored as a negative number.

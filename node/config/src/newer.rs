@@ -113,7 +113,6 @@ pub(crate) const UNSUPPORTED: &[(&str, Handling)] = &[
     ("repl-mptcp", Ignore),
     ("repl-rdb-channel", Ignore),
     ("replica-full-sync-buffer-limit", Ignore),
-    ("slot-migration-max-failover-repl-bytes", Ignore),
     (
         "slowlog-entry-max-argc",
         Warn(&["32"], "slow log entries keep 32 arguments"),

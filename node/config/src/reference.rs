@@ -98,6 +98,7 @@ fn values(option: &Definition) -> String {
             format!("{} to {}, or `auto`", bound(min), bound(max))
         }
         Kind::Int(min, max) => format!("{} to {}", bound(min), bound(max)),
+        Kind::Memory(-1, max) => format!("Size, 0 to {}, or `-1`", bound(max)),
         Kind::Memory(min, max) => format!("Size, {} to {}", show_memory(min), bound(max)),
         Kind::MemoryOrPercent(max) => format!("Size, or 0% to {max}%"),
         Kind::Octal(max) => format!("Octal, 0 to {max:o}"),

@@ -161,6 +161,19 @@ mod tests {
     }
 
     #[test]
+    fn slot_migration_backlog_accepts_a_size_or_minus_one() {
+        let (mut config, name) = (Config::new(), "slot-migration-max-failover-repl-bytes");
+        let option = crate::options::SLOT_MIGRATION_MAX_FAILOVER_REPL_BYTES;
+        assert_eq!(config.read(option), 0);
+        for (text, value) in [("2kb", 2048), ("-1", -1)] {
+            set(&mut config, &[(name, text)]).unwrap();
+            assert_eq!(config.read(option), value);
+        }
+        assert!(set(&mut config, &[(name, "-2")]).is_err());
+        assert!(set(&mut config, &[("maxmemory", "-1")]).is_err());
+    }
+
+    #[test]
     fn config_set_errors_match_redis() {
         let failed = |name: &str, why: &str| {
             format!("ERR CONFIG SET failed (possibly related to argument '{name}') - {why}")

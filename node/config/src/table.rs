@@ -586,6 +586,10 @@ options! {
     /// Maximum number of seconds for which a primary that shuts down waits for its replicas to
     /// catch up.
     (SHUTDOWN_TIMEOUT: Duration, "shutdown-timeout", "", seconds(0, INT_MAX), "10", MUTABLE),
+    /// Number of bytes that may still be queued for the target of a slot migration when the source
+    /// pauses writes, as in Valkey. Higher values let a migration under heavy writes finish, at the
+    /// cost of a longer pause. `-1` means no limit.
+    (SLOT_MIGRATION_MAX_FAILOVER_REPL_BYTES: i64, "slot-migration-max-failover-repl-bytes", "", memory(-1, LONG_MAX), "0", MUTABLE),
     /// Execution time in microseconds from which a command is recorded in the slow log. `-1`
     /// disables the slow log.
     (SLOWLOG_LOG_SLOWER_THAN: i64, "slowlog-log-slower-than", "", int(-1, LONG_MAX), "10000", MUTABLE),

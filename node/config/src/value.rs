@@ -121,6 +121,7 @@ fn parse_single(kind: Kind, arg: &[u8]) -> Result<Value, String> {
             let number = integer(arg).ok_or("argument couldn't be parsed into an integer")?;
             bounded(number.into(), min, max)
         }
+        Kind::Memory(-1, _) if arg == b"-1" => Ok(Value::Number(-1)),
         Kind::Memory(min, max) => bounded(
             memory(arg).ok_or("argument must be a memory value")?.into(),
             min,

@@ -209,7 +209,12 @@ fn config_set_and_get_replies_match_redis() {
         let args = ["CONFIG", "GET", pattern];
         let (real, mut ours) = (pairs(&real.ask(&args)), pairs(&ours.ask(&args)));
         // Ignore options that are newer than the installed Redis.
-        let newer = ["set-max-listpack", "commandlog-", "cluster-slot-migration-"];
+        let newer = [
+            "set-max-listpack",
+            "commandlog-",
+            "cluster-slot-migration-",
+            "slot-migration-",
+        ];
         ours.retain(|name, _| {
             real.contains_key(name) || !newer.iter().any(|prefix| name.starts_with(prefix))
         });

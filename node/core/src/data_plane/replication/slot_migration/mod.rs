@@ -12,7 +12,7 @@
 //! | `copies.rs` | hides and deletes keys that are only copies |
 //! | `driver.rs` | advances all of them at the end of each call into the data plane |
 //! | `request.rs` | validates `MIGRATESLOTS` and `SYNCSLOTS ESTABLISH` |
-//! | `status.rs` | `CLUSTER GETSLOTMIGRATIONS` |
+//! | `status.rs` | `CLUSTER GETSLOTMIGRATIONS` and the fields of `INFO` |
 
 mod apply;
 mod copies;
@@ -22,7 +22,7 @@ mod import;
 mod request;
 mod status;
 
-use shoal_config::Config;
+use shoal_config::{Config, options};
 use shoal_keyspace::Keyspace;
 use shoal_migration::{Direction, Failure, Journal, Message, MigrationConfig, MigrationId, Plan};
 use shoal_slots::{ClusterView, Instant, Now, Role, Slot, SlotSet};
@@ -72,6 +72,8 @@ impl SlotMigrations {
         // As for replicas, a limit below the size of the replication backlog has no effect.
         let backlog_max = replica_limit.hard.max(config.repl_backlog_size());
         self.config.backlog_max = (replica_limit.hard > 0).then_some(backlog_max);
+        let pause_backlog_max = config.read(options::SLOT_MIGRATION_MAX_FAILOVER_REPL_BYTES);
+        self.config.pause_backlog_max = u64::try_from(pause_backlog_max).ok();
         self.config.idle_timeout = config.repl_timeout();
         self.config.pause_timeout = 2 * config.cluster_manual_failover_timeout();
         self.config.node_timeout = config.cluster_node_timeout();
