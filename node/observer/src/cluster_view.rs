@@ -11,6 +11,7 @@ use shoal_slots::{Instant, NodeId, SlotSet};
 
 use crate::member::{Contact, Member, is, micros, ranges};
 use crate::message::{self, Health, Move, Role};
+use crate::migration::{self, Migration};
 
 /// The current state of the observed cluster.
 #[derive(Clone, Debug, Default)]
@@ -73,6 +74,12 @@ impl ClusterView {
             OpenSlot::Importing { .. } => None,
         });
         moves.collect()
+    }
+
+    /// Returns the running and recently failed atomic slot migrations.
+    pub(crate) fn migrations(&self) -> Vec<Migration> {
+        let logs = self.members.values();
+        migration::merge(logs.filter_map(|member| member.migrations.as_ref()))
     }
 
     /// Returns a node's health, from its flags and its last response.

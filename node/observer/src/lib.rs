@@ -11,11 +11,10 @@ mod info;
 mod member;
 mod message;
 pub mod metrics;
+mod migration;
 mod node_info;
 mod observer;
 pub mod readiness;
-#[cfg(test)]
-mod replies;
 mod request;
 mod schedule;
 mod status;
@@ -31,6 +30,7 @@ pub use message::{
     Cluster, Command, Commands, Event, Finding, Findings, Health, Heat, HotKey, Kind, Level,
     Message, Move, Node, NodeId, Nodes, Role,
 };
+pub use migration::{Migration, Migrations};
 pub use observer::Observer;
 pub use request::{CLIENT_NAME, Request, Response};
 pub use status::{Snapshot, Status};

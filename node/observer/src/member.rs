@@ -7,7 +7,9 @@ use shoal_gossip::nodes_conf::{NodeLine, OpenSlot};
 use shoal_gossip::wire::NodeFlags;
 use shoal_slots::{Epoch, Instant, NodeId, Now, SlotSet};
 
+use crate::migration::MigrationLog;
 use crate::node_info::NodeInfo;
+use crate::request::Query;
 
 /// The state that the observer collects by polling one node directly, such as its `INFO` fields and
 /// its latency.
@@ -31,6 +33,8 @@ pub(crate) struct Member {
     pub(crate) settings: BTreeMap<String, String>,
     /// Whether the node has replied to `CONFIG GET`, even with an error.
     pub(crate) settings_fetched: bool,
+    /// `None` until the node has replied to `CLUSTER GETSLOTMIGRATIONS`, even with an error.
+    pub(crate) migrations: Option<MigrationLog>,
     measured: Option<Instant>,
 }
 
@@ -98,6 +102,14 @@ impl Member {
             })
         };
         self.clock_ahead = info.clock.and_then(ahead);
+    }
+
+    /// Returns `true` if the node has replied to every query that the health checks need.
+    pub(crate) fn is_discovered(&self) -> bool {
+        let lists_migrations = |server| Query::Migrations.is_supported_by(server);
+        let awaits_migrations =
+            self.migrations.is_none() && self.server().is_some_and(lists_migrations);
+        self.view.is_some() && self.info.is_some() && self.settings_fetched && !awaits_migrations
     }
 
     pub(crate) fn server(&self) -> Option<&str> {

@@ -6,6 +6,8 @@ use core::fmt;
 use serde::Serialize;
 use shoal_slots::SLOT_COUNT;
 
+use crate::migration::Migrations;
+
 /// A node ID as returned by `CLUSTER MYID`, or the node's address in a simulation.
 pub type NodeId = String;
 
@@ -32,6 +34,8 @@ pub enum Message {
     Findings(Findings),
     /// Slow commands, large commands and hot keys.
     Commands(Commands),
+    /// All running and recently failed atomic slot migrations.
+    Migrations(Migrations),
 }
 
 /// A summary of the cluster.

@@ -82,7 +82,7 @@ impl NodeInfo {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::replies::{REDIS_7, REDIS_8, SHOAL, VALKEY_9};
+    use crate::tests::replies::{REDIS_7, REDIS_8, SHOAL, VALKEY_9};
 
     #[test]
     fn info_parses_for_redis_valkey_and_shoal() {

@@ -21,6 +21,7 @@ use crate::heat::Heat;
 use crate::info::Info;
 use crate::member::{Contact, SlotView, is};
 use crate::message::{Cluster, Findings, Message, Nodes};
+use crate::migration::{Migration, MigrationLog, Migrations};
 use crate::node_info::NodeInfo;
 use crate::request::{Query, Request, Response};
 use crate::schedule::Schedule;
@@ -63,6 +64,8 @@ pub struct Observer {
     command_stats: CommandStats,
     summary: Option<Cluster>,
     findings: Findings,
+    /// The content of the last `Message::Migrations`.
+    migrations: Vec<Migration>,
     /// Nodes that changed since the last `Message::Nodes`.
     changed: BTreeSet<NodeId>,
     gone: Vec<NodeId>,
@@ -93,6 +96,7 @@ impl Observer {
             command_stats: CommandStats::default(),
             summary: None,
             findings: Findings::default(),
+            migrations: Vec::new(),
             changed: BTreeSet::new(),
             gone: Vec::new(),
             next_batch: now,
@@ -206,7 +210,7 @@ impl Observer {
         let at = millis(now);
         let nodes = self.cluster.lines.keys();
         let nodes = nodes.filter_map(|id| self.cluster.node(*id)).collect();
-        let gone = Vec::new();
+        let (gone, migrations) = (Vec::new(), self.cluster.migrations());
         let mut messages: Vec<Message> = self
             .summary
             .clone()
@@ -217,6 +221,7 @@ impl Observer {
             Message::Nodes(Nodes { at, nodes, gone }),
             Message::Commands(self.command_stats.message(at)),
             Message::Findings(self.findings.clone()),
+            Message::Migrations(Migrations { at, migrations }),
         ]);
         messages.extend(self.heat.message(at).map(Message::Heat));
         messages
@@ -238,9 +243,7 @@ impl Observer {
         let mut members = self.cluster.members.values();
         !self.cluster.members.is_empty()
             && members.all(|member| {
-                let asked =
-                    member.view.is_some() && member.info.is_some() && member.settings_fetched;
-                asked || member.is_unreachable() || member.address.ends_with(":0")
+                member.is_discovered() || member.is_unreachable() || member.address.ends_with(":0")
             })
     }
 
@@ -282,6 +285,7 @@ impl Observer {
         let changed = !member.is_unreachable();
         member.contact = Contact::Failed(why);
         member.view = None;
+        member.migrations = None;
         if changed {
             self.boost_polling(now);
         }
@@ -318,8 +322,8 @@ impl Observer {
                     if let (Query::SlotStats(first, _), Some(node)) = (query, node) {
                         self.heat.fall_back_to_key_counts(node, *first);
                     }
-                    if let (Query::Settings, Some(node)) = (query, node) {
-                        self.record_settings(node, frame);
+                    if let (Query::Settings | Query::Migrations, Some(node)) = (query, node) {
+                        self.handle_reply(now, node, *query, frame, took);
                     }
                 }
                 (None, None) => self.handle_seed_view(now, &request.address, frame),
@@ -387,6 +391,7 @@ impl Observer {
                     schedule.last_event = last;
                 }
             }
+            Query::Migrations => self.record_migrations(now, node, frame),
             Query::Settings => self.record_settings(node, frame),
             Query::Slow => self.command_stats.record_commands(node, List::Slow, frame),
             Query::LargeRequests => {
@@ -400,6 +405,16 @@ impl Observer {
             Query::HotKeys => self.command_stats.record_hot_keys(node, frame),
             Query::SlotStats(..) => self.heat.record_stats(now.instant, frame),
             Query::KeysInSlot(slot) => self.heat.record_count(slot, frame),
+        }
+    }
+
+    fn record_migrations(&mut self, now: Now, node: NodeId, frame: &Frame) {
+        let member = self.cluster.members.get_mut(&node);
+        if let Some((member, schedule)) = member.zip(self.schedules.get_mut(&node)) {
+            let clock = (now.unix_micros).saturating_add_signed(member.clock_ahead.unwrap_or(0));
+            let log = MigrationLog::read(frame, clock / 1_000_000);
+            schedule.has_long_migration_log = log.is_long_and_idle;
+            member.migrations = Some(log);
         }
     }
 
@@ -613,6 +628,12 @@ impl Observer {
                 nodes: changed.filter_map(|id| self.cluster.node(id)).collect(),
                 gone: gone.map(|id| id.to_string()).collect(),
             }));
+            let migrations = self.cluster.migrations();
+            if migrations != self.migrations {
+                self.migrations.clone_from(&migrations);
+                let message = Message::Migrations(Migrations { at, migrations });
+                self.messages.push_back(message);
+            }
         }
         if now.instant >= self.next_health_check {
             self.next_health_check = now.instant + HEALTH_CHECK_INTERVAL;

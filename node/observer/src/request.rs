@@ -51,6 +51,7 @@ pub(crate) enum Query {
     Nodes,
     State,
     Info,
+    Migrations,
     Settings,
     Slow,
     LargeRequests,
@@ -78,7 +79,7 @@ impl Query {
     pub(crate) const fn is_cheap(self) -> bool {
         matches!(
             self,
-            Self::Events(_) | Self::Nodes | Self::State | Self::Info
+            Self::Events(_) | Self::Nodes | Self::State | Self::Info | Self::Migrations
         )
     }
 
@@ -88,6 +89,7 @@ impl Query {
         let is = |family: &str| server.starts_with(family);
         match self {
             Self::Events(_) => is("shoal"),
+            Self::Migrations => !is("redis") && !is("valkey 7.") && !is("valkey 8."),
             Self::LargeRequests | Self::LargeReplies | Self::HotKeys => !is("redis"),
             _ => true,
         }
@@ -99,6 +101,7 @@ impl Query {
             Self::Nodes => "CLUSTER NODES".into(),
             Self::State => "CLUSTER INFO".into(),
             Self::Info => format!("INFO {}", SECTIONS.join(" ")),
+            Self::Migrations => "CLUSTER GETSLOTMIGRATIONS".into(),
             Self::Settings => format!("CONFIG GET {}", SETTINGS.join(" ")),
             Self::Slow => "SLOWLOG GET 10".into(),
             Self::LargeRequests => "COMMANDLOG GET 10 large-request".into(),

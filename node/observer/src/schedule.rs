@@ -8,11 +8,12 @@ use crate::member::micros;
 use crate::request::Query;
 
 /// The queries that are sent periodically.
-const PERIODIC_QUERIES: [Query; 9] = [
+const PERIODIC_QUERIES: [Query; 10] = [
     Query::Events(0),
     Query::Nodes,
     Query::State,
     Query::Info,
+    Query::Migrations,
     Query::Settings,
     Query::Slow,
     Query::LargeRequests,
@@ -41,6 +42,9 @@ pub(crate) struct Schedule {
     pub(crate) extra: Vec<Query>,
     /// Whether this node is the reference node, whose view of the cluster the observer reports.
     pub(crate) is_reference: bool,
+    /// Whether `CLUSTER GETSLOTMIGRATIONS` is sent only rarely, because its reply is long and lists
+    /// no running migration.
+    pub(crate) has_long_migration_log: bool,
     /// ID of the last `CLUSTER EVENTS` entry received from this node.
     pub(crate) last_event: u64,
     /// The delay from the start of each polling period until this node is polled.
@@ -59,6 +63,7 @@ impl Schedule {
             not_before: now,
             extra: Vec::new(),
             is_reference: false,
+            has_long_migration_log: false,
             last_event: 0,
             phase: Duration::ZERO,
         }
@@ -122,7 +127,10 @@ impl Schedule {
             if refused.iter().any(matches_query) {
                 *due = now + UNSUPPORTED_RETRY;
             } else if sent.iter().any(matches_query) {
-                let period = period(query, self.is_reference, fast);
+                let period = match query {
+                    Query::Migrations if !self.has_long_migration_log => Duration::from_secs(1),
+                    _ => period(query, self.is_reference, fast),
+                };
                 // The node is polled at the times `n * period + self.phase`. Choose the first such
                 // time that is at least half a period from now.
                 let cycle = micros(period).max(1);

@@ -19,7 +19,7 @@ type Findings = Vec<Finding>;
 
 /// Runs all health checks and returns the findings, most severe first.
 pub(crate) fn run_checks(cluster: &ClusterView, now: Instant) -> Findings {
-    let rules: [fn(&ClusterView, Instant, &mut Findings); 16] = [
+    let rules: [fn(&ClusterView, Instant, &mut Findings); 17] = [
         slots::without_owner,
         slots::of_failed_primaries,
         slots::cluster_down,
@@ -30,6 +30,7 @@ pub(crate) fn run_checks(cluster: &ClusterView, now: Instant) -> Findings {
         nodes::clients,
         slots::disagreement,
         slots::open,
+        slots::migrations,
         shards::without_replica,
         shards::lagging_replicas,
         shards::same_host,

@@ -1,5 +1,5 @@
 //! Health checks for hash slots. They report slots that are not served, slots in the migrating or
-//! importing state, and nodes that disagree about a slot's owner.
+//! importing state, atomic slot migrations, and nodes that disagree about a slot's owner.
 
 use core::time::Duration;
 
@@ -120,6 +120,39 @@ pub(super) fn open(cluster: &ClusterView, _: Instant, findings: &mut Findings) {
                 ));
             }
         }
+    }
+}
+
+pub(super) fn migrations(cluster: &ClusterView, _: Instant, findings: &mut Findings) {
+    for migration in cluster.migrations() {
+        let (Ok(source), Ok(target)) = (migration.source.parse(), migration.target.parse()) else {
+            continue;
+        };
+        let slots = migration.slot_set();
+        let subject = format!(
+            "Migration of {} ({}) from {} to {}",
+            plural(slots.len(), "slot", "slots"),
+            format_slots(&slots),
+            cluster.address(source),
+            cluster.address(target)
+        );
+        let (level, title, advice) = match &migration.failure {
+            Some(reason) => (
+                Level::Warning,
+                format!("{subject} failed: {reason}"),
+                "Remove the cause, and repeat the migration".into(),
+            ),
+            None => (
+                Level::Note,
+                format!("{subject} is running"),
+                format!(
+                    "Progress: {}. To cancel the migration, run: {} cluster cancelslotmigrations",
+                    migration.progress(),
+                    cli(cluster, source)
+                ),
+            ),
+        };
+        findings.push(finding(level, &[source, target], title, advice));
     }
 }
 

@@ -114,6 +114,10 @@ impl Page {
                 self.counter("errors_total", &[("err", error)], count);
             } else if field.starts_with("slave") && value.starts_with("ip=") {
                 self.add_replica(value);
+            } else if field == "slot_exports" {
+                self.add_migrations("export", value);
+            } else if field == "slot_imports" {
+                self.add_migrations("import", value);
             } else {
                 self.add_field(field, value);
             }
@@ -215,6 +219,21 @@ impl Page {
         ];
         self.gauge("connected_slave_offset_bytes", &labels, of("offset"));
         self.gauge("connected_slave_lag_seconds", &labels, of("lag"));
+    }
+
+    /// Adds the `slot_exports` or `slot_imports` field, such as `running=1,success=2,keys_done=70`.
+    fn add_migrations(&mut self, direction: &str, value: &str) {
+        let direction = ("direction", direction);
+        for (name, value) in value.split(',').filter_map(|part| part.split_once('=')) {
+            if matches!(name, "success" | "failed" | "cancelled") {
+                let labels = [direction, ("outcome", name)];
+                self.families
+                    .add(Counter, "shoal_slot_migrations_total", &labels, value);
+            } else {
+                let name = format!("shoal_slot_migrations_{name}");
+                self.families.add(Gauge, &name, &[direction], value);
+            }
+        }
     }
 
     /// Adds per-database key counts, including zeros for the empty databases that `INFO` omits.

@@ -4,7 +4,9 @@ use std::collections::{BTreeMap, VecDeque};
 
 use indicatif::{BinaryBytes, HumanCount};
 use jiff::{Timestamp, tz::TimeZone};
-use shoal_observer::{Cluster, Event, Finding, Health, Kind, Level, Message, Node, NodeId, Role};
+use shoal_observer::{
+    Cluster, Event, Finding, Health, Kind, Level, Message, Migration, Node, NodeId, Role,
+};
 use shoal_slots::SLOT_COUNT;
 
 const EVENTS_MAX: usize = 15;
@@ -31,6 +33,7 @@ pub(super) struct Board {
     /// until the cluster is reported healthy again.
     events: VecDeque<(u64, Event)>,
     findings: Vec<Finding>,
+    migrations: Vec<Migration>,
 }
 
 impl Board {
@@ -57,11 +60,12 @@ impl Board {
                 }
             }
             Message::Findings(findings) => self.findings = findings.findings,
+            Message::Migrations(list) => self.migrations = list.migrations,
             _ => {}
         }
     }
 
-    /// Renders the summary, the table of nodes and the events.
+    /// Renders the summary, the table of nodes, the slot migrations and the events.
     pub(super) fn text(&self) -> String {
         let mut rows = vec![HEADINGS.map(str::to_owned)];
         let mut primaries: Vec<&Node> = self
@@ -88,6 +92,10 @@ impl Board {
         rows.extend(orphans.map(|node| row(node, "? ")));
         let mut lines = vec![self.summary(), String::new()];
         lines.extend(table(&rows));
+        if !self.migrations.is_empty() {
+            lines.push(String::new());
+        }
+        lines.extend(self.migrations.iter().map(|it| self.migration(it)));
         if !self.events.is_empty() {
             lines.push(String::new());
         }
@@ -130,6 +138,19 @@ impl Board {
         let mut replicas: Vec<&Node> = replicas.collect();
         replicas.sort_by_key(|node| &node.address);
         replicas.into_iter().map(|node| row(node, "  "))
+    }
+
+    /// Formats a slot migration with its progress, or with the reason for its failure.
+    fn migration(&self, migration: &Migration) -> String {
+        let [source, target] = [&migration.source, &migration.target]
+            .map(|id| self.nodes.get(id).map_or(id, |node| &node.address));
+        let status = match &migration.failure {
+            Some(reason) => format!("failed: {reason}"),
+            None => migration.progress(),
+        };
+        let count = migration.slot_set().len();
+        let noun = if count == 1 { "slot" } else { "slots" };
+        format!("  migration of {count} {noun} from {source} to {target}: {status}")
     }
 
     /// Formats an event as `12:03:07.512  +2.014 s  promoted to primary: 127.0.0.1:7003`.

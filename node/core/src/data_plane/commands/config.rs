@@ -83,6 +83,7 @@ pub(crate) fn resetstat(plane: &mut DataPlane, _: &Call<'_>) -> Outcome {
     plane.keyspace.reset_stats();
     plane.expiry.reset();
     plane.slot_stats.reset();
+    plane.slot_migrations.reset_stats();
     if plane.settings.cluster_enabled {
         plane.outbox.send_to_control(ToControl::ResetStats);
     }

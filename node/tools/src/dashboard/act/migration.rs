@@ -2,18 +2,19 @@
 
 use std::time::Duration;
 
-use shoal_observer::{Info, Node, Role};
+use shoal_observer::{Info, Migration, Node, Role};
 use shoal_resp::Frame;
 use shoal_slots::{Slot, SlotSet};
 use tokio::time::{Instant, sleep};
 
 use super::find;
 use crate::create::Member;
-use crate::remote::{Access, encode, field, text_of};
+use crate::remote::{Access, encode};
 
 /// The interval between checks of an atomic migration's state.
 const POLL: Duration = Duration::from_millis(200);
-const MIGRATION_TIMEOUT: Duration = Duration::from_secs(600);
+/// The maximum wait for an atomic migration whose status does not change.
+const STALL_TIMEOUT: Duration = Duration::from_secs(600);
 const KEYS_PER_MIGRATE: &str = "100";
 /// The timeout of `MIGRATE`, in milliseconds.
 const MIGRATE_TIMEOUT_MS: &str = "10000";
@@ -50,15 +51,21 @@ pub(super) async fn migrate(
     slots: &SlotSet,
 ) -> Result<String, String> {
     let mut source = find(access, &from.address).await?;
-    let family = |node: &Node| {
-        let server = node.server.as_deref().unwrap_or_default();
-        server.split(' ').next().map(str::to_owned)
+    let mut target = find(access, &to.address).await?;
+    check_databases(&mut source, &mut target, to, slots).await?;
+    let is_redis = |node: &Node| {
+        node.server
+            .as_ref()
+            .is_none_or(|it| it.starts_with("redis"))
     };
-    // Try atomic migration only between servers of the same implementation. Shoal and Valkey both
-    // have `CLUSTER MIGRATESLOTS`, but their migration protocols are incompatible.
-    let migrated = family(from) == family(to) && migrate_slots(&mut source, to, slots).await?;
-    if !migrated {
-        move_keys(access, &mut source, from, to, slots).await?;
+    let atomic = match is_redis(from) || is_redis(to) {
+        true => None,
+        false => Some(migrate_slots(&mut source, &mut target, (from, to), slots).await),
+    };
+    match atomic {
+        Some(Ok(())) => {}
+        Some(Err(why)) if !is_unsupported(&why) => return Err(why),
+        _ => move_keys(access, (&mut source, &mut target), (from, to), slots).await?,
     }
     Ok(format!(
         "Slots {slots} moved from {} to {}",
@@ -66,56 +73,74 @@ pub(super) async fn migrate(
     ))
 }
 
-/// Runs `CLUSTER MIGRATESLOTS` to completion. Returns `false` if the source lacks the command.
-async fn migrate_slots(source: &mut Member, to: &Node, slots: &SlotSet) -> Result<bool, String> {
-    let (command, target) = (["CLUSTER", "MIGRATESLOTS", "SLOTSRANGE"], ["NODE", &to.id]);
-    match source
-        .query_with_slot_ranges(&command, slots, &target)
-        .await
-    {
-        Err(why) if why.to_ascii_lowercase().contains("unknown subcommand") => return Ok(false),
-        answer => drop(answer?),
-    }
-    let text = |row: &Frame, name| field(row, name).map(text_of).unwrap_or_default();
-    let deadline = Instant::now() + MIGRATION_TIMEOUT;
-    while Instant::now() < deadline {
-        let rows = source
-            .query_frame(&["CLUSTER", "GETSLOTMIGRATIONS"])
-            .await?;
-        // The reply lists the newest migration first.
-        let row = rows.as_items().and_then(|rows| {
-            let mut rows = rows.iter();
-            rows.find(|row| text(row, "target_node") == to.id && text(row, "operation") == "EXPORT")
-        });
-        let row =
+/// Returns `true` if `error` means that the source or the target is too old for the atomic
+/// migration, which then has moved nothing.
+fn is_unsupported(error: &str) -> bool {
+    let error = error.to_ascii_lowercase();
+    let signs = ["unknown subcommand", "upgrade the target", "upgrade node"];
+    signs.iter().any(|sign| error.contains(sign))
+}
+
+/// Runs `CLUSTER MIGRATESLOTS` to completion. The page shows the progress, which it receives from
+/// the observer.
+async fn migrate_slots(
+    source: &mut Member,
+    target: &mut Member,
+    (from, to): (&Node, &Node),
+    slots: &SlotSet,
+) -> Result<(), String> {
+    let command = ["CLUSTER", "MIGRATESLOTS", "SLOTSRANGE"];
+    source
+        .query_with_slot_ranges(&command, slots, &["NODE", &to.id])
+        .await?;
+    let is_ours =
+        |row: &Migration| row.source == from.id && row.target == to.id && row.slot_set() == *slots;
+    let (mut previous, mut changed) = (Migration::default(), Instant::now());
+    while changed.elapsed() < STALL_TIMEOUT {
+        let row = migrations(source).await?.into_iter().find(is_ours);
+        let mut row =
             row.ok_or("The source no longer lists the migration in CLUSTER GETSLOTMIGRATIONS")?;
-        match text(row, "state").as_str() {
-            "success" => return Ok(true),
-            "failed" | "cancelled" => {
-                return Err(format!(
-                    "The migration failed, and the slots remain on the source: {}",
-                    text(row, "message")
-                ));
-            }
-            _ => sleep(POLL).await,
+        if row.state == "success" {
+            return Ok(());
         }
+        if !row.is_running() {
+            // A Valkey source does not learn why the target ended the migration.
+            let imports = migrations(target).await.unwrap_or_default();
+            if let Some(import) = imports.iter().find(|import| import.name == row.name) {
+                row.merge_import(import);
+            }
+            let reason = row.failure.unwrap_or(row.state);
+            return Err(format!(
+                "The migration failed, and the slots remain on the source: {reason}"
+            ));
+        }
+        if row != previous {
+            (previous, changed) = (row, Instant::now());
+        }
+        sleep(POLL).await;
     }
-    Err(
-        "Timed out waiting for the migration. Check its progress with CLUSTER GETSLOTMIGRATIONS"
-            .into(),
-    )
+    Err(format!(
+        "The migration has made no progress for {} minutes ({}). To end it, send CLUSTER \
+         CANCELSLOTMIGRATIONS to {}",
+        STALL_TIMEOUT.as_secs() / 60,
+        previous.progress(),
+        from.address
+    ))
+}
+
+/// Returns the migrations that `node` lists, newest first.
+async fn migrations(node: &mut Member) -> Result<Vec<Migration>, String> {
+    let reply = node.query_frame(&["CLUSTER", "GETSLOTMIGRATIONS"]).await?;
+    Ok(Migration::parse_all(&reply))
 }
 
 /// Migrates `slots` key by key, like `redis-cli --cluster reshard`.
 async fn move_keys(
     access: &Access,
-    source: &mut Member,
-    from: &Node,
-    to: &Node,
+    (source, target): (&mut Member, &mut Member),
+    (from, to): (&Node, &Node),
     slots: &SlotSet,
 ) -> Result<(), String> {
-    let mut target = find(access, &to.address).await?;
-    check_databases(source, &mut target, to, slots).await?;
     // `MIGRATE` connects from the source to the target, so use the target's address as listed in
     // the source's `CLUSTER NODES`. The dashboard may reach the target at a different address.
     let endpoint = source.nodes.iter().find(|line| line.id.as_str() == to.id);
@@ -132,7 +157,7 @@ async fn move_keys(
         let slot = slot.to_string();
         let moved = move_slot(
             access,
-            (&mut *source, &mut target),
+            (&mut *source, &mut *target),
             (from, to),
             (&host, &port),
             &slot,

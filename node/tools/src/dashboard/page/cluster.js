@@ -14,6 +14,8 @@ class Cluster {
   /** What nodes write into their logs: much more, which must not push out the events. */
   logs = [];
   findings = [];
+  /** The running atomic slot migrations. Failed ones are listed as findings. */
+  migrations = [];
   commands = null;
   heat = null;
   /** What the whole cluster did, about once a second. */
@@ -28,7 +30,7 @@ class Cluster {
   /** The time of the newest message. */
   at = 0;
   /** Grows with every change of the nodes, the events, and so on: who shows them sees whether there is news. */
-  version = { nodes: 0, events: 0, findings: 0, commands: 0, heat: 0, history: 0 };
+  version = { nodes: 0, events: 0, findings: 0, migrations: 0, commands: 0, heat: 0, history: 0 };
 
   #shardOf = new Map();
   #shardCount = 0;
@@ -57,6 +59,10 @@ class Cluster {
       case "findings":
         this.findings = message.findings;
         this.version.findings += 1;
+        break;
+      case "migrations":
+        this.migrations = message.migrations.filter(({ failure }) => failure === undefined);
+        this.version.migrations += 1;
         break;
       case "commands":
         this.commands = message;

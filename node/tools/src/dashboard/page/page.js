@@ -12,7 +12,8 @@ class Page {
     /** Which part shows what, by the versions of the cluster that it depends on. */
     this.views = [
       [new FindingsView(), ["findings"]],
-      [new SlotsView(), ["nodes", "heat"]],
+      [new SlotsView(), ["nodes", "heat", "migrations"]],
+      [new MigrationsView(), ["nodes", "migrations"]],
       [new ChartsView(), ["history"]],
       [new ShardsView(actions), ["nodes"]],
       [new CommandsView(), ["commands"]],

@@ -55,7 +55,7 @@ static SECTIONS: &[Section] = &[
     ("Commandstats", Group::All, |plane| stats::commandstats(&plane.timing)),
     ("Errorstats", Group::Default, |plane| stats::errorstats(&plane.clients)),
     ("Latencystats", Group::All, |plane| stats::latencystats(&plane.timing, &plane.settings)),
-    ("Cluster", Group::Default, |plane| server::cluster(&plane.settings)),
+    ("Cluster", Group::Default, server::cluster),
     ("Keyspace", Group::Default, |plane| server::keyspace(&plane.keyspace, &plane.settings)),
     ("Debug", Group::None, |plane| stats::debug(&plane.timing)),
 ];

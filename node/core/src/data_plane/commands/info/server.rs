@@ -139,8 +139,15 @@ pub(super) fn cpu(process: &ProcessInfo, timing: &Timing) -> Lines {
     }
 }
 
-pub(super) fn cluster(settings: &Settings) -> Lines {
-    lines! { "cluster_enabled": u8::from(settings.cluster_enabled) }
+pub(super) fn cluster(plane: &DataPlane) -> Lines {
+    if !plane.settings.cluster_enabled {
+        return lines! { "cluster_enabled": 0 };
+    }
+    lines! {
+        "cluster_enabled": 1,
+        "slot_exports": plane.slot_migrations.export_summary(&plane.keyspace),
+        "slot_imports": plane.slot_migrations.import_summary(&plane.keyspace),
+    }
 }
 
 pub(super) fn keyspace(keyspace: &Keyspace, settings: &Settings) -> Lines {

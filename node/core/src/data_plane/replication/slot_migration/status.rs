@@ -1,4 +1,4 @@
-//! The rows of `CLUSTER GETSLOTMIGRATIONS`.
+//! The rows of `CLUSTER GETSLOTMIGRATIONS`, and their summary in `INFO`.
 
 use std::collections::VecDeque;
 
@@ -24,6 +24,24 @@ pub(super) struct Progress {
     pub(super) bytes_remaining: u64,
     /// The bytes that are queued for the target.
     pub(super) bytes_unsent: u64,
+}
+
+/// The number of migrations in one direction that have ended, by outcome.
+#[derive(Clone, Copy, Debug, Default)]
+struct Totals {
+    success: u64,
+    failed: u64,
+    canceled: u64,
+}
+
+impl Totals {
+    const fn count(&mut self, outcome: &Outcome) {
+        match outcome {
+            Outcome::Success => self.success += 1,
+            Outcome::Canceled => self.canceled += 1,
+            _ => self.failed += 1,
+        }
+    }
 }
 
 /// One row.
@@ -67,6 +85,8 @@ pub(super) struct History {
     /// `cluster-slot-migration-log-max-len`.
     len_max: usize,
     created: u64,
+    exported: Totals,
+    imported: Totals,
 }
 
 impl History {
@@ -103,6 +123,14 @@ impl History {
             .map(Failure::to_string)
             .unwrap_or_default();
         entry.progress = progress;
+        // Skip the rows that come from the journal, which every replica and every restart replays.
+        if entry.status.source != NodeId::ZERO {
+            let totals = match entry.status.exports {
+                true => &mut self.exported,
+                false => &mut self.imported,
+            };
+            totals.count(outcome);
+        }
         self.finished.push_back(entry);
         self.trim();
     }
@@ -149,6 +177,27 @@ impl History {
 }
 
 impl SlotMigrations {
+    /// Returns the value of the `slot_exports` field of `INFO`.
+    pub(crate) fn export_summary(&self, keyspace: &Keyspace) -> String {
+        let running = self.exports.iter().filter(|job| job.is_running());
+        let running = Vec::from_iter(running.map(|job| job.progress(keyspace)));
+        let keys: u64 = running.iter().map(|it| it.keys_remaining).sum();
+        let bytes: u64 = running.iter().map(|it| it.bytes_remaining).sum();
+        let summary = summary(&running, self.history.exported);
+        format!("{summary},keys_remaining={keys},bytes_remaining={bytes}")
+    }
+
+    /// Returns the value of the `slot_imports` field of `INFO`.
+    pub(crate) fn import_summary(&self, keyspace: &Keyspace) -> String {
+        let running = Vec::from_iter(self.imports.iter().map(|job| job.progress(keyspace)));
+        summary(&running, self.history.imported)
+    }
+
+    pub(crate) fn reset_stats(&mut self) {
+        self.history.exported = Totals::default();
+        self.history.imported = Totals::default();
+    }
+
     /// Writes the reply to `CLUSTER GETSLOTMIGRATIONS`, newest migration first. Unfinished
     /// migrations are listed even beyond `cluster-slot-migration-log-max-len`.
     pub(crate) fn write_status(&self, keyspace: &Keyspace, out: &mut ReplyWriter<'_>) {
@@ -168,4 +217,17 @@ impl SlotMigrations {
             entry.write(progress, out);
         }
     }
+}
+
+/// Formats the counters that exports and imports have in common.
+fn summary(running: &[Progress], totals: Totals) -> String {
+    let keys: u64 = running.iter().map(|it| it.keys_done).sum();
+    let bytes: u64 = running.iter().map(|it| it.bytes_done).sum();
+    format!(
+        "running={},success={},failed={},cancelled={},keys_done={keys},bytes_done={bytes}",
+        running.len(),
+        totals.success,
+        totals.failed,
+        totals.canceled,
+    )
 }

@@ -1,5 +1,7 @@
 //! Tests of the observer against mock servers that replay captured replies.
 
+pub(crate) mod replies;
+
 use core::time::Duration;
 use std::collections::BTreeMap;
 
@@ -7,8 +9,9 @@ use shoal_resp::Frame;
 use shoal_slots::{Instant, Now};
 
 use crate::message::{Event, Findings, Health, Kind, Level, Message, Node};
-use crate::replies::{REDIS_7, REDIS_8, Replies, SHOAL, VALKEY_9};
+use crate::migration::tests::row;
 use crate::request::Query;
+use crate::tests::replies::{REDIS_7, REDIS_8, Replies, SHOAL, VALKEY_9};
 use crate::{Info, Observer, Response};
 
 /// A mock cluster and its observer.
@@ -19,6 +22,8 @@ struct MockCluster {
     unreachable: Vec<String>,
     /// `CLUSTER EVENTS` entries: time, reporting node, event name and affected node.
     record: Vec<(u64, String, &'static str, Option<String>)>,
+    /// The `CLUSTER GETSLOTMIGRATIONS` rows of each node that has the command.
+    migrations: BTreeMap<String, Vec<Frame>>,
     state: &'static str,
     now: Now,
     observer: Observer,
@@ -49,6 +54,7 @@ impl MockCluster {
             settings: BTreeMap::new(),
             unreachable: Vec::new(),
             record: Vec::new(),
+            migrations: BTreeMap::new(),
             state: "cluster_state:ok\r\n",
             now,
             observer: Observer::new(vec![address(first.unwrap())], now),
@@ -98,6 +104,11 @@ impl MockCluster {
                     pairs.flat_map(|(name, value)| [Frame::bulk(*name), Frame::bulk(*value)]),
                 )
             }
+            Query::Migrations => self
+                .migrations
+                .get(address)
+                .cloned()
+                .map_or(error, Frame::array),
             Query::KeysInSlot(slot) => Frame::Integer(i64::from(slot % 3)),
             Query::Events(since) => {
                 let entries = self.record.iter().filter(|(id, ..)| *id > since);
@@ -571,4 +582,28 @@ fn node_unreachable_only_from_observer_causes_warning_but_no_outage() {
     // Only the observer cannot reach the node. Clients may still reach it, so no outage is
     // reported.
     assert!(!servers.kinds().contains(&Kind::Unserved));
+}
+
+#[test]
+fn running_migration_is_reported_as_a_message_and_a_note_until_it_ends() {
+    let mut servers = MockCluster::new(&SHOAL);
+    let source = servers.at(" 0-5460");
+    let running = row(
+        "a",
+        "EXPORT",
+        "snapshotting",
+        &[("keys_done", 3), ("keys_remaining", 9)],
+    );
+    servers.migrations.insert(source.clone(), vec![running]);
+    let advice = servers.expect(Level::Note, "Migration of 10 slots (0-9)");
+    assert!(advice.contains("3 of 12 keys"), "{advice}");
+    servers
+        .migrations
+        .insert(source, vec![row("a", "EXPORT", "success", &[])]);
+    servers.run(Duration::from_secs(3));
+    let counts = servers.seen.iter().filter_map(|message| match message {
+        Message::Migrations(list) => Some(list.migrations.len()),
+        _ => None,
+    });
+    assert_eq!(Vec::from_iter(counts), [1, 0]);
 }

@@ -18,9 +18,17 @@ pub(crate) struct Replies {
 macro_rules! replies {
     ($family:literal) => {
         Replies {
-            primary: include_str!(concat!("../tests/replies/", $family, "/info-primary.txt")),
-            replica: include_str!(concat!("../tests/replies/", $family, "/info-replica.txt")),
-            nodes: include_str!(concat!("../tests/replies/", $family, "/nodes.txt")),
+            primary: include_str!(concat!(
+                "../../tests/replies/",
+                $family,
+                "/info-primary.txt"
+            )),
+            replica: include_str!(concat!(
+                "../../tests/replies/",
+                $family,
+                "/info-replica.txt"
+            )),
+            nodes: include_str!(concat!("../../tests/replies/", $family, "/nodes.txt")),
         }
     };
 }
