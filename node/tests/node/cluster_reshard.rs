@@ -140,12 +140,7 @@ fn atomic_migration_under_load_loses_no_writes() {
     for (from, to) in [(0, 1), (1, 2), (2, 0)] {
         let (source, target) = (&cluster.nodes[from], &cluster.nodes[to]);
         assert_eq!(source.migrate_slots("0", &last, target), "OK");
-        wait_long("the slots to be migrated", || {
-            let text = source.text(&["CLUSTER", "GETSLOTMIGRATIONS"]);
-            assert!(!text.contains("failed"), "{text}");
-            let running = ["connecting", "snapshotting", "failover"];
-            !running.iter().any(|state| text.contains(state))
-        });
+        assert_eq!(source.wait_for_migration().failure, None);
         cluster.wait_until_healthy();
     }
     assert_nothing_was_lost(&load.stop());
@@ -170,10 +165,10 @@ fn assert_atomic_migration_to_redis_fails(cluster: &Cluster) {
     let slots = &view.of(source).unwrap().slots;
     let slot = slots[0].split('-').next().unwrap();
     let refusal = source.migrate_slots(slot, slot, target);
-    assert!(
-        refusal.ends_with("Move the slots with redis-cli --cluster reshard."),
-        "{refusal}"
-    );
+    // The command replies OK if the target takes more than a second to refuse.
+    let reason = source.wait_for_migration().failure.unwrap();
+    assert_contains!(reason, "move the slots with redis-cli --cluster reshard");
+    assert!(refusal == "OK" || refusal.ends_with(&reason), "{refusal}");
     let view = cluster.wait_until_healthy();
     assert_eq!(&view.of(source).unwrap().slots, slots);
 }

@@ -7,7 +7,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::Instant;
 
 use crate::harness::cluster::{Cluster, Node, wait_long};
-use crate::harness::peers::peers;
+use crate::harness::peers::{peers, valkey};
 use crate::harness::{Server, WAIT_TIMEOUT, shoal};
 use crate::idle_connections::{HTTP_PREFIXES, flood, wait_until_open_at_most};
 
@@ -278,11 +278,6 @@ fn assert_has_both_databases(node: &Node, keys: &[String]) {
     }
 }
 
-fn valkey() -> Option<&'static Path> {
-    let peer = peers().iter().find(|peer| peer.name == "Valkey 9")?;
-    Some(&peer.program)
-}
-
 #[test]
 fn slot_move_between_shoal_and_valkey_keeps_all_databases() {
     let Some(valkey) = valkey() else { return };
@@ -291,6 +286,8 @@ fn slot_move_between_shoal_and_valkey_keeps_all_databases() {
         let (cluster, keys) = cluster_with_databases(programs, [4, 4]);
         let report = move_last_slots(&cluster);
         assert_contains!(report, "Slots 8189-8191 moved");
+        let migrations = cluster.nodes[0].text(&["CLUSTER", "GETSLOTMIGRATIONS"]);
+        assert_contains!(migrations, "state success");
         assert_has_both_databases(&cluster.nodes[1], &keys);
     }
 }

@@ -56,6 +56,7 @@ mod restart;
 mod restore;
 mod simulate;
 mod single;
+mod slot_migration;
 mod standalone;
 mod tls;
 mod use_cases;

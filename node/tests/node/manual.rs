@@ -263,8 +263,7 @@ fn commands_and_options_in_inline_code_exist() {
             let part = rest
                 .first()
                 .filter(|part| part.chars().all(|char| char.is_ascii_uppercase()));
-            // `CLUSTER SYNCSLOTS` is internal to Valkey.
-            if parts.contains(first) && part.is_some_and(|part| *part != "SYNCSLOTS") {
+            if parts.contains(first) && part.is_some() {
                 check_command(&mut client, &page, first, rest);
             }
             let is_name =

@@ -7,7 +7,7 @@ use crate::harness::peers::peers;
 use crate::harness::{Server, free_port, output_text, shoal, wait_for};
 
 /// Runs a subcommand, and returns its exit code and output.
-fn run(args: &[&str]) -> (Option<i32>, String) {
+pub(crate) fn run(args: &[&str]) -> (Option<i32>, String) {
     let mut command = Command::new(shoal());
     command.args(args).env_remove("REDISCLI_AUTH");
     let output = command.stdin(Stdio::null()).output().unwrap();

@@ -22,7 +22,7 @@ use tokio_rustls::rustls::{ClientConfig, ClientConnection, RootCertStore, Stream
 
 /// A certificate authority and its files: `ca.crt`, plus `NAME.crt` and `NAME.key` for each
 /// certificate that it signed.
-struct Authority {
+pub(crate) struct Authority {
     home: TempDir,
     issuer: Issuer<'static, KeyPair>,
 }
@@ -35,7 +35,7 @@ fn subject_name(name: &str) -> DistinguishedName {
 }
 
 impl Authority {
-    fn new() -> Self {
+    pub(crate) fn new() -> Self {
         let (home, key) = (tempfile::tempdir().unwrap(), KeyPair::generate().unwrap());
         let mut params = CertificateParams::default();
         params.distinguished_name = subject_name("authority");
@@ -63,7 +63,7 @@ impl Authority {
         self.home.path().join(format!("{name}.{kind}"))
     }
 
-    fn path(&self, name: &str, kind: &str) -> String {
+    pub(crate) fn path(&self, name: &str, kind: &str) -> String {
         self.file(name, kind).to_str().unwrap().to_owned()
     }
 

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use shoal_observer::Info;
+use shoal_observer::{Info, Migration};
 use tempfile::TempDir;
 
 use super::load::ClusterClient;
@@ -127,6 +127,19 @@ impl Node {
     pub(crate) fn migrate_slots(&self, first: &str, last: &str, target: &Self) -> String {
         let command = ["CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", first, last];
         self.text(&[&command[..], &["NODE", &target.id()]].concat())
+    }
+
+    /// Returns the newest row of `CLUSTER GETSLOTMIGRATIONS`.
+    pub(crate) fn last_migration(&self) -> Migration {
+        let reply = self.client().ask(&["CLUSTER", "GETSLOTMIGRATIONS"]);
+        Migration::parse_all(&reply).remove(0)
+    }
+
+    /// Waits until this node's newest migration has ended, and returns its row.
+    pub(crate) fn wait_for_migration(&self) -> Migration {
+        wait_long("the migration to end", || {
+            Some(self.last_migration()).filter(|row| !row.is_running())
+        })
     }
 
     pub(crate) fn id(&self) -> String {

@@ -1,6 +1,6 @@
 //! Finds the Redis and Valkey servers that Shoal must interoperate with.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::OnceLock;
 
@@ -45,6 +45,12 @@ pub(crate) fn peers() -> &'static [Peer] {
         });
         found.collect()
     })
+}
+
+/// Returns the path of Valkey 9, if it is installed.
+pub(crate) fn valkey() -> Option<&'static Path> {
+    let peer = peers().iter().find(|peer| peer.name == "Valkey 9")?;
+    Some(&peer.program)
 }
 
 fn ask_python(script: &str) -> Option<PathBuf> {
