@@ -56,13 +56,13 @@ impl ControlPlane {
         Ok(())
     }
 
-    /// Takes a config epoch that outranks any claim that the target of export `id` has made without
+    /// Takes a config epoch that outranks any claim that the target of migration `id` has made without
     /// the rest of the cluster learning of it.
     pub(super) fn fence_target(&mut self, id: MigrationId) {
         if let Some(epoch) = self.coordinator.outbid_unseen_claim(self.now) {
             let text = format!(
-                "The target of slot migration {id} has neither taken over nor refused. Keeping \
-                 the slots. configEpoch set to {epoch}"
+                "The target of slot migration {id} may have taken over without announcing it. \
+                 configEpoch set to {epoch} to outrank that claim"
             );
             self.log(LogLevel::Warning, text);
         }

@@ -1,6 +1,7 @@
 //! Role changes between primary and replica.
 
 use super::link::CONNECTION_ENDED;
+use super::slot_migration::SlotMigrator;
 use super::{StatusReporter, link_config};
 use crate::data_plane::clients::blocking::ROLE_CHANGED;
 use crate::data_plane::persistence::loading::FullResync;
@@ -106,8 +107,7 @@ impl DataPlane {
             format!("Setting secondary replication ID to {second}, valid up to offset: {}. New replication ID is {id}", offset.0 + 1),
         );
         self.replica_ttl_keys.clear();
-        self.slot_migrations
-            .set_interruption("A failover occurred during slot import");
+        SlotMigrator::of(self).handle_promotion();
         StatusReporter::of(self).report();
     }
 }

@@ -24,7 +24,7 @@ impl DataPlane {
     /// Starts loading the RDB file for `DEBUG RELOAD`.
     pub(crate) fn reload_snapshot(&mut self, ticket: Ticket, options: ReloadOptions) {
         // A slot migration may have started while the file was being saved.
-        self.slot_migrations.fail_for_reload(self.outbox.now);
+        SlotMigrator::of(self).end_for_reload();
         if options.flush {
             self.keyspace.flush(None);
             self.scripts.functions.forget();

@@ -118,6 +118,10 @@ impl SlotMigrator<'_> {
             let plan = Box::new(job.machine.plan().clone());
             self.outbox.send_to_control(ToControl::ExportAccepted(plan));
         }
+        if job.take_target_failover(self.view) {
+            let id = job.machine.plan().id;
+            self.outbox.send_to_control(ToControl::FenceTarget(id));
+        }
         while let Some((link, bytes)) = job.link.zip(job.machine.poll_transmit()) {
             self.outbox.push(DataEvent::LinkWrite { link, bytes });
         }
@@ -334,6 +338,24 @@ impl SlotMigrator<'_> {
         }
     }
 
+    /// Handles the promotion of this replica.
+    ///
+    /// The old primary may have taken over the slots of a complete import without announcing that.
+    /// Its config epoch then equals that of this node's election, and it could win the shard back
+    /// when the collision is resolved. This node therefore takes a greater epoch.
+    pub(crate) fn handle_promotion(&mut self) {
+        let reason = "A failover occurred during slot import";
+        self.slot_migrations.set_interruption(reason);
+        let owned = self.view.my_slots();
+        let mut records = self.slot_migrations.journal().records().iter();
+        if let Some(record) = records.find(|it| {
+            it.direction == Direction::Import && it.complete && !it.slots.intersects(&owned)
+        }) {
+            self.outbox
+                .send_to_control(ToControl::FenceTarget(record.id));
+        }
+    }
+
     /// Schedules the deletion of the keys of those `slots` that the journal covers. Returns the
     /// other slots.
     pub(crate) fn delete_journaled(&mut self, slots: &SlotSet) -> SlotSet {
@@ -344,6 +366,18 @@ impl SlotMigrator<'_> {
         let journaled = (copies.slots(Direction::Export)).union(&copies.slots(Direction::Import));
         copies.delete(&slots.intersection(&journaled));
         slots.difference(&journaled)
+    }
+
+    /// Fails all migrations and deletes their copies at once, before an RDB file replaces the
+    /// dataset. The file may lack the copies, in which case the replicas would keep theirs.
+    pub(crate) fn end_for_reload(&mut self) {
+        self.slot_migrations.fail_for_reload(self.outbox.now);
+        self.advance();
+        if self.slot_migrations.is_deleting() && self.may_propagate() {
+            let rest = self.delete_keys(self.slot_migrations.copies.deleting(), usize::MAX);
+            self.slot_migrations.copies.set_deleting(rest);
+            self.outbox.then(Followup::ReleaseHeld);
+        }
     }
 
     /// Applies the journal of an RDB file that has been loaded.

@@ -4,7 +4,7 @@ use core::time::Duration;
 
 use shoal_keyspace::{ExportEncoding, Keyspace, SlotExporter};
 use shoal_migration::{Export, MigrationConfig};
-use shoal_slots::{Instant, Now};
+use shoal_slots::{ClusterState, ClusterView, Instant, NodeId, Now, Role};
 
 use super::request::ExportRequest;
 use super::status::{Entry, Progress};
@@ -32,6 +32,8 @@ pub(super) struct ExportJob {
     pub(super) host: String,
     pub(super) port: u16,
     credentials: Option<Credentials>,
+    /// The target's replicas at the start, until [`Self::take_target_failover`] reports one.
+    target_replicas: Vec<NodeId>,
     /// The connection to the target, once it has been requested.
     pub(super) link: Option<DataLinkId>,
     /// The `CLUSTER MIGRATESLOTS` command that waits for the target's answer, and its deadline.
@@ -57,6 +59,7 @@ impl ExportJob {
             pace: Pace::from(now.instant),
             host: request.host,
             port: request.port,
+            target_replicas: request.target_replicas,
             credentials,
             link: None,
             requester: Some((requester, now.instant + ACCEPT_WAIT_MAX)),
@@ -85,6 +88,32 @@ impl ExportJob {
 
     pub(super) fn is_all_sent(&self) -> bool {
         !self.exporter.has_work()
+    }
+
+    /// Returns `true`, once, if a replica has replaced the target after the grant without
+    /// inheriting the slots.
+    ///
+    /// That replica deletes the imported keys. The old target may have saved a claim that it never
+    /// announced, and could return with that claim but with outdated data.
+    pub(super) fn take_target_failover(&mut self, view: &ClusterView) -> bool {
+        // A node in a minority may have missed the announcement of the claim.
+        if !self.machine.is_granted() || view.state() != ClusterState::Ok {
+            return false;
+        }
+        let has_slots = |id: &NodeId| {
+            let found = view.find(id);
+            found.is_some_and(|(node, _)| !view.table().slots_of(node).is_empty())
+        };
+        let is_promoted = |id: &NodeId| {
+            let found = view.find(id);
+            found.is_some_and(|(_, node)| node.role == Role::Primary) && has_slots(id)
+        };
+        let is_replaced =
+            self.target_replicas.iter().any(is_promoted) && !has_slots(&self.machine.plan().target);
+        if is_replaced {
+            self.target_replicas.clear();
+        }
+        is_replaced
     }
 
     pub(super) fn handle_link(&mut self, now: Now, input: LinkInput<'_>) {

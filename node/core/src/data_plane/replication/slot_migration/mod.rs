@@ -292,7 +292,7 @@ impl SlotMigrations {
     }
 
     /// Sets the reason with which a primary fails the imports that it finds in the journal.
-    pub(crate) const fn set_interruption(&mut self, reason: &'static str) {
+    const fn set_interruption(&mut self, reason: &'static str) {
         self.copies.interruption = Some(reason);
     }
 

@@ -4,7 +4,7 @@ use rand_core::Rng;
 use shoal_keyspace::Keyspace;
 use shoal_migration::{MigrationId, Owner, Plan, parse_slot_ranges};
 use shoal_resp::Args;
-use shoal_slots::{ClusterView, NodeId, Role, Slot, SlotSet, ViewNode};
+use shoal_slots::{ClusterView, NodeId, NodeIndex, Role, Slot, SlotSet, ViewNode};
 
 use crate::data_plane::execution::call::{SYNTAX, is_word, printable};
 
@@ -16,6 +16,7 @@ pub(crate) struct ExportRequest {
     pub(crate) plan: Plan,
     pub(crate) host: String,
     pub(crate) port: u16,
+    pub(crate) target_replicas: Vec<NodeId>,
 }
 
 impl ExportRequest {
@@ -44,11 +45,12 @@ impl ExportRequest {
             }
             requested.union_with(&slots);
             let rest = after_keyword(rest, "NODE")?;
-            let target = find_target(rest.first().ok_or(SYNTAX)?, view)?;
+            let (index, target) = find_target(rest.first().ok_or(SYNTAX)?, view)?;
             requests.push(Self {
                 plan: Plan::new(MigrationId::random(rng), view.me().id, target.id, slots),
                 host: target.ip.clone(),
                 port: target.client_port(tls),
+                target_replicas: view.replicas_of(index).map(|node| node.id).collect(),
             });
             args = rest.slice(1..);
         }
@@ -86,7 +88,7 @@ fn check_source(slots: &SlotSet, view: &ClusterView) -> Result<(), String> {
     Ok(())
 }
 
-fn find_target<'v>(id: &[u8], view: &'v ClusterView) -> Result<&'v ViewNode, String> {
+fn find_target<'v>(id: &[u8], view: &'v ClusterView) -> Result<(NodeIndex, &'v ViewNode), String> {
     let node = NodeId::parse(id).ok().and_then(|id| view.find(&id));
     let (index, node) = node.ok_or_else(|| format!("ERR Unknown node name: {}", printable(id)))?;
     if index == view.myself() {
@@ -95,7 +97,7 @@ fn find_target<'v>(id: &[u8], view: &'v ClusterView) -> Result<&'v ViewNode, Str
     if node.role != Role::Primary {
         return Err("ERR Target node is not a primary.".into());
     }
-    Ok(node)
+    Ok((index, node))
 }
 
 /// Checks that this node can start the import `plan`. `importing` are the slots that are already
