@@ -1,6 +1,7 @@
 //! Randomized fault-injection runs. Each injects faults, repairs them, and checks for recovery.
 
 mod disks;
+mod migration;
 mod operator;
 
 use core::time::Duration;
@@ -10,6 +11,7 @@ use shoal_resp::Frame;
 use shoal_simnet::{Faults, HostId};
 
 pub use disks::{DiskFaultRun, Fsync};
+pub use migration::{MigrationOutcome, MigrationRun};
 pub use operator::OperatorRun;
 
 use crate::clients::Group;

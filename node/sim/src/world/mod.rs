@@ -367,6 +367,13 @@ impl World {
         }
     }
 
+    /// Executes the events that are due next. Returns [`SimError::TimedOut`] if there are none
+    /// until `deadline`.
+    pub(crate) fn run_next_event(&mut self, deadline: Instant) -> Result<(), SimError> {
+        let next = self.next_event().filter(|at| *at <= deadline);
+        self.step(next.ok_or(SimError::TimedOut)?)
+    }
+
     fn next_event(&self) -> Option<Instant> {
         let clients = self.clients.next_timeout().map(|at| at.max(self.now));
         [self.schedule.next(), self.network.next_arrival(), clients]

@@ -119,7 +119,7 @@ fn migration_to_target_with_fewer_databases_fails() {
     world.advance_ms(15_000);
     let known = world.cmd(SOURCE, "CLUSTER GETSLOTMIGRATIONS");
     assert!(
-        known.contains("The target replied with an error: "),
+        known.contains("Raise cluster-databases on the target"),
         "{known}"
     );
     assert_eq!(counts(&mut world, SOURCE), [1, 2, 3, 4]);

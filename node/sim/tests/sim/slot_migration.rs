@@ -1,8 +1,13 @@
 //! Atomic slot migration: no write is lost, no client is redirected early, and a failed migration
 //! leaves the slots intact on the source.
 
+mod clients;
+mod copies;
+mod fault_runs;
 mod forwarding;
 mod interference;
+mod takeover;
+mod transfer;
 
 use shoal_sim::{HostId, World};
 
@@ -12,6 +17,8 @@ use crate::support::*;
 const SOURCE: HostId = C;
 const TARGET: HostId = A;
 const SLOT: u16 = 15495;
+const KEYS: usize = 50;
+const NONE: &str = ":0\r\n";
 
 fn migrate_slots() -> String {
     let target = id(TARGET);
@@ -47,12 +54,83 @@ fn owner_is(world: &mut World, owner: HostId) -> bool {
     })
 }
 
-/// Returns the state of the only migration on a node.
-fn state(world: &mut World, n: HostId) -> String {
+/// Returns a field of the newest migration on a node.
+fn field(world: &mut World, n: HostId, name: &str) -> String {
     let text = world.cmd(n, "CLUSTER GETSLOTMIGRATIONS");
-    let words: Vec<&str> = text.split("\r\n").collect();
-    let at = words.iter().position(|word| *word == "state").expect(&text);
-    words[at + 2].to_owned()
+    let mut lines = text.split("\r\n").skip_while(|line| *line != name);
+    let value = lines.nth(1).expect(&text);
+    let value = value.strip_prefix(':').or_else(|| lines.next());
+    value.expect(&text).to_owned()
+}
+
+fn state(world: &mut World, n: HostId) -> String {
+    field(world, n, "state")
+}
+
+/// Returns a [`cluster_with`] whose source has [`KEYS`] keys in [`SLOT`].
+fn filled(replicas_of: &[HostId], conf: &str) -> World {
+    let mut world = cluster_with(replicas_of, conf);
+    fill(&mut world, KEYS);
+    world
+}
+
+/// Starts the migration, and stops it after the snapshot and before the write pause.
+#[track_caller]
+fn hold_before_pause(world: &mut World) {
+    assert_eq!(world.cmd(SOURCE, "DEBUG SLOTMIGRATION PREVENT-PAUSE 1"), OK);
+    assert_eq!(begin(world), OK);
+    world.advance_ms(50);
+    assert_eq!(state(world, SOURCE), "waiting-to-pause");
+}
+
+/// Starts the migration, and stops it when the target has received the grant.
+#[track_caller]
+fn hold_after_grant(world: &mut World) {
+    let reply = world.cmd(TARGET, "DEBUG SLOTMIGRATION PREVENT-FAILOVER 1");
+    assert_eq!(reply, OK);
+    assert_eq!(begin(world), OK);
+    world.advance_ms(50);
+    assert_eq!(state(world, TARGET), "failover-granted");
+}
+
+fn allow_pause(world: &mut World) {
+    assert_eq!(world.cmd(SOURCE, "DEBUG SLOTMIGRATION PREVENT-PAUSE 0"), OK);
+}
+
+fn allow_takeover(world: &mut World) {
+    let reply = world.cmd(TARGET, "DEBUG SLOTMIGRATION PREVENT-FAILOVER 0");
+    assert_eq!(reply, OK);
+}
+
+#[track_caller]
+fn assert_failed(world: &mut World, n: HostId, reason: &str) {
+    let rows = world.cmd(n, "CLUSTER GETSLOTMIGRATIONS");
+    assert_eq!(state(world, n), "failed", "{reason}: {rows}");
+    assert!(rows.contains(reason), "{reason}: {rows}");
+}
+
+#[track_caller]
+fn assert_has_all_keys(world: &mut World, n: HostId) {
+    assert!(owner_is(world, n));
+    for key in 0..KEYS {
+        let reply = world.cmd(n, &format!("GET {{a}}:{key}"));
+        assert!(reply.ends_with(&format!("\nvalue-{key}\r\n")), "{reply}");
+    }
+}
+
+#[track_caller]
+fn assert_succeeds(world: &mut World) {
+    world.advance_ms(500);
+    assert_eq!(state(world, SOURCE), "success");
+    assert_has_all_keys(world, TARGET);
+}
+
+/// Asserts that a node has no keys in [`SLOT`], and no open slot.
+#[track_caller]
+fn assert_clean(world: &mut World, n: HostId) {
+    assert_eq!(count(world, n), NONE, "{n}\n{}", world.log());
+    let nodes = world.cmd(n, "CLUSTER NODES");
+    assert!(!nodes.contains('['), "{nodes}");
 }
 
 #[test]
@@ -118,12 +196,15 @@ fn target_crash_before_commit_leaves_keys_on_source() {
         let there = world.nodes_conf(TARGET).unwrap();
         let mine = there.lines().find(|line| line.contains("myself")).unwrap();
         let taken = mine.contains("16000-16383 ") || mine.ends_with("16000-16383");
-        world.advance_ms(20_000);
-        let reply = world.cmd(SOURCE, "SET {a}:0 x");
         if taken {
             // The target's nodes.conf claims the slots, so the migration has committed.
             continue;
         }
+        // After a grant, the source keeps writes paused for as long as the cluster is down.
+        world.restart_empty(TARGET);
+        world.advance_ms(10_000);
+        let reply = world.cmd(SOURCE, "SET {a}:0 x");
+        assert_eq!(reply, OK, "after {delay_ms} ms");
         assert_eq!(count(&mut world, SOURCE), ":50\r\n", "after {delay_ms} ms");
         let state = state(&mut world, SOURCE);
         assert_eq!(state, "failed", "after {delay_ms} ms: {reply}");
@@ -162,28 +243,6 @@ fn migration_source_does_not_busy_loop_while_target_is_unresponsive() {
         });
         assert_eq!(is_idle, Some(true), "a timer is due again immediately");
     }
-}
-
-/// The target's replica has received some keys of an unfinished import. After its promotion it must
-/// show the slot as importing, and not treat those keys as its own.
-#[test]
-fn promoted_replica_of_target_shows_slot_as_importing() {
-    let mut world = cluster(&[TARGET]);
-    fill(&mut world, 5000);
-    assert_eq!(begin(&mut world), OK);
-    while count(&mut world, TARGET) == ":0\r\n" {
-        world.advance(core::time::Duration::from_micros(50));
-    }
-    // Isolate the source instead of killing it. If the connection closed, the target would delete
-    // the imported keys at once.
-    world.isolate(SOURCE);
-    world.advance_ms(10);
-    assert_ne!(count(&mut world, D), ":0\r\n");
-    assert_eq!(world.cmd(D, "CLUSTER FAILOVER TAKEOVER"), OK);
-    world.advance_ms(100);
-    let nodes = world.cmd(D, "CLUSTER NODES");
-    let importing = format!("[{SLOT}-<-{}]", id(SOURCE));
-    assert!(nodes.contains(&importing), "{nodes}");
 }
 
 #[test]
@@ -245,7 +304,7 @@ fn invalid_migration_requests_are_refused() {
         ),
         (
             format!("SLOTSRANGE 16000 16001 16001 16002 NODE {target}"),
-            "Slot 16001 is named more than once",
+            "Slot range 16001-16002 overlaps with previous range 16000-16001.",
         ),
         (
             format!("SLOTSRANGE 16000 NODE {target} x"),
@@ -257,17 +316,20 @@ fn invalid_migration_requests_are_refused() {
         assert_eq!(reply, format!("-ERR {error}\r\n"), "{words}");
     }
     assert_eq!(world.cmd(SOURCE, "CLUSTER GETSLOTMIGRATIONS"), "*0\r\n");
-    let begin = format!("CLUSTER SLOTIMPORT BEGIN x {source} 1 2");
-    assert!(
-        world
-            .cmd(TARGET, &begin)
-            .contains("not served by the source")
-    );
-    assert!(
-        world
-            .cmd(TARGET, "CLUSTER SLOTIMPORT COMMIT x")
-            .contains("No such slot migration")
-    );
+}
+
+#[test]
+fn slotimport_from_earlier_release_is_refused_and_names_the_node_to_upgrade() {
+    let mut world = cluster(&[]);
+    let source = id(SOURCE);
+    let begin = format!("CLUSTER SLOTIMPORT BEGIN x {source} {SLOT} {SLOT}");
+    let reply = world.run(TARGET, &[&begin]);
+    assert!(reply.starts_with("-ERR"), "{reply}");
+    assert!(reply.contains(&format!("Upgrade node {source}")), "{reply}");
+    let reply = world.run(TARGET, &["CLUSTER SLOTIMPORT COMMIT x"]);
+    assert!(reply.contains("No such slot migration"), "{reply}");
+    assert_eq!(world.cmd(TARGET, "CLUSTER GETSLOTMIGRATIONS"), "*0\r\n");
+    assert_clean(&mut world, TARGET);
 }
 
 #[test]

@@ -4,22 +4,15 @@
 
 use core::time::Duration;
 
-use super::{SLOT, SOURCE, TARGET, begin, count, fill, migrate, owner_is, state};
-use shoal_sim::{HostId, World};
-
-use crate::support::*;
+use super::*;
 
 const THIRD: HostId = B;
 const TARGET_REPLICA: HostId = D;
-const KEYS: usize = 50;
-const NONE: &str = ":0\r\n";
 const OPTIONS: &str = "cluster-databases 2\n";
 
 /// Returns a cluster whose source has [`KEYS`] keys in [`SLOT`].
 fn cluster_with_keys() -> World {
-    let mut world = cluster_with(&[TARGET], OPTIONS);
-    fill(&mut world, KEYS);
-    world
+    filled(&[TARGET], OPTIONS)
 }
 
 /// Starts the migration, and advances time only until the target has received its first keys.
@@ -54,32 +47,9 @@ fn migrate_key(world: &mut World, from: HostId, to: HostId, key: &str) -> String
 }
 
 #[track_caller]
-fn assert_failed(world: &mut World, n: HostId, reason: &str) {
-    let rows = world.cmd(n, "CLUSTER GETSLOTMIGRATIONS");
-    assert_eq!(state(world, n), "failed", "{reason}: {rows}");
-    assert!(rows.contains(reason), "{reason}: {rows}");
-}
-
-#[track_caller]
-fn assert_has_all_keys(world: &mut World, n: HostId) {
-    assert!(owner_is(world, n));
-    for key in 0..KEYS {
-        let reply = world.cmd(n, &format!("GET {{a}}:{key}"));
-        assert!(reply.ends_with(&format!("\nvalue-{key}\r\n")), "{reply}");
-    }
-}
-
-#[track_caller]
 fn assert_no_copies(world: &mut World) {
     assert_eq!(count(world, TARGET), NONE);
     assert_eq!(count(world, TARGET_REPLICA), NONE);
-}
-
-#[track_caller]
-fn assert_succeeds(world: &mut World) {
-    world.advance_ms(500);
-    assert_eq!(state(world, SOURCE), "success");
-    assert_has_all_keys(world, TARGET);
 }
 
 #[test]
@@ -325,8 +295,9 @@ fn migration_fails_if_target_runs_cluster_reset_or_becomes_a_replica() {
         let mut world = cluster_with_keys();
         assert_eq!(begin(&mut world), OK);
         assert_eq!(world.run(TARGET, commands), OK, "{commands:?}");
+        // A demoted target learns the outcome from its new primary, here through a full resync.
+        world.advance_ms(2000);
         assert_eq!(state(&mut world, TARGET), "failed", "{commands:?}");
-        world.advance_ms(100);
         assert_eq!(state(&mut world, SOURCE), "failed", "{commands:?}");
         assert_eq!(count(&mut world, SOURCE), format!(":{KEYS}\r\n"));
         assert_eq!(count(&mut world, TARGET), NONE);
@@ -377,47 +348,20 @@ fn atomic_migration_is_refused_if_target_already_has_keys_of_the_slot() {
     }
 }
 
-/// The new target is the promoted replica of the old one, and holds partly imported keys.
-#[test]
-fn failed_migration_can_be_retried_after_flushing_the_slot_on_the_new_target() {
-    let mut world = cluster_during_import();
-    world.suspend_data_plane(SOURCE);
-    world.advance_ms(5);
-    world.kill(TARGET);
-    world.resume_data_plane(SOURCE).unwrap();
-    let takeover = world.cmd(TARGET_REPLICA, "CLUSTER FAILOVER TAKEOVER");
-    assert_eq!(takeover, OK);
-    world.advance(3 * NODE_TIMEOUT);
-    assert_eq!(world.cmd(SOURCE, "DEL {a}:0"), ":1\r\n");
-    let id = id(TARGET_REPLICA);
-    let retry = format!("CLUSTER MIGRATESLOTS SLOTSRANGE {SLOT} {SLOT} NODE {id}");
-    let reply = world.run(SOURCE, &[&retry]);
-    assert!(reply.contains("CLUSTER FLUSHSLOT"), "{reply}");
-
-    let flush = format!("CLUSTER FLUSHSLOT {SLOT}");
-    assert_eq!(world.cmd(TARGET_REPLICA, &flush), OK);
-    assert_eq!(setslot(&mut world, TARGET_REPLICA, "STABLE"), OK);
-    assert_eq!(world.run(SOURCE, &[&retry]), OK);
-    world.advance_ms(500);
-    assert_eq!(state(&mut world, SOURCE), "success");
-    let moved = count(&mut world, TARGET_REPLICA);
-    assert_eq!(moved, format!(":{}\r\n", KEYS - 1));
-}
-
 #[test]
 fn target_cannot_take_over_slots_after_source_has_timed_out_and_resumed_writes() {
-    let mut world = cluster_during_import();
-    assert_eq!(world.cmd(TARGET, "CLIENT PAUSE 6000 ALL"), OK);
-    world.advance_ms(10);
-    // Delay the source's closing of the connection with a long retransmission timeout, so that the
-    // target still considers the migration active when its pause ends.
-    world.advance(2 * NODE_TIMEOUT - Duration::from_millis(100));
-    world.network_mut().faults_mut().retransmit = Duration::from_secs(60);
-    world.isolate(TARGET);
-    assert_eq!(world.run(SOURCE, &["SET {a}:late x"]), OK);
-    world.advance_ms(10);
-    world.network_mut().heal();
+    let mut world = filled(&[], "");
+    hold_after_grant(&mut world);
+    let (operator, writer) = (world.client(TARGET), world.client(SOURCE));
+    world.suspend_data_plane(TARGET);
+    assert_eq!(world.ask(writer, "SET {a}:late x"), "");
+    world.advance(3 * NODE_TIMEOUT);
+    assert_eq!(world.read(writer), OK);
+    // The target reads this command before the source's `ABORT`.
+    world.ask(operator, "DEBUG SLOTMIGRATION PREVENT-FAILOVER 0");
+    world.resume_data_plane(TARGET).unwrap();
     world.advance_ms(3000);
+    assert_failed(&mut world, TARGET, "arrived too late");
     assert_has_all_keys(&mut world, SOURCE);
     assert_eq!(world.cmd(SOURCE, "GET {a}:late"), "$1\r\nx\r\n");
 }

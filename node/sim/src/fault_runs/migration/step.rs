@@ -1,0 +1,99 @@
+//! The steps of a migration at which a run can inject its fault.
+
+use shoal_resp::Frame;
+use shoal_simnet::HostId;
+
+use super::data::migrating_slots;
+use super::{SOURCE, TARGET};
+use crate::world::World;
+
+/// The progress of a migration, derived from the states of both nodes.
+#[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
+pub(super) enum Step {
+    Connecting,
+    Snapshotting,
+    /// The snapshot is sent, and the source still accepts writes.
+    Streaming,
+    Paused,
+    /// The target has requested the takeover.
+    Requested,
+    /// The grant is on its way to the target.
+    Granted,
+    /// The target is saving its claim to nodes.conf.
+    TakingOver,
+    /// The target owns the slots, and the source has not learned of that.
+    Unconfirmed,
+    /// The source or one of its replicas still has keys of the slots.
+    Deleting,
+    Finished,
+}
+
+impl Step {
+    /// The steps that a run aims at. A delayed fault can also hit [`Self::Finished`].
+    pub(super) const TARGETED: [Self; 9] = [
+        Self::Connecting,
+        Self::Snapshotting,
+        Self::Streaming,
+        Self::Paused,
+        Self::Requested,
+        Self::Granted,
+        Self::TakingOver,
+        Self::Unconfirmed,
+        Self::Deleting,
+    ];
+
+    /// Returns the current step of the run's first migration, or `None` if a node withholds its
+    /// state.
+    pub(super) fn of(world: &mut World) -> Option<Self> {
+        let (source, target) = (newest_state(world, SOURCE), newest_state(world, TARGET));
+        Some(match (source.as_str(), target.as_str()) {
+            ("", _) | ("failover-granted", "") => return None,
+            ("connecting" | "reading-establish-response" | "waiting-to-snapshot", _) => {
+                Self::Connecting
+            }
+            ("snapshotting", _) => Self::Snapshotting,
+            ("replicating" | "waiting-to-pause", _) => Self::Streaming,
+            ("failover-paused", "failover-requested") => Self::Requested,
+            ("failover-paused", _) => Self::Paused,
+            ("failover-granted", "failover-granted") => Self::TakingOver,
+            ("failover-granted", "success") => Self::Unconfirmed,
+            ("failover-granted", _) => Self::Granted,
+            ("success", _) if source_shard_has_keys(world) => Self::Deleting,
+            _ => Self::Finished,
+        })
+    }
+}
+
+fn source_shard_has_keys(world: &World) -> bool {
+    let replicas = world.replicas().filter(|(_, primary)| *primary == SOURCE);
+    let hosts = replicas.map(|(replica, _)| replica).chain([SOURCE]);
+    hosts.filter_map(|host| world.data(host)).any(|data| {
+        let has_keys = |slot| data.keyspace().count_keys_in_slot(slot) > 0;
+        migrating_slots().into_iter().any(has_keys)
+    })
+}
+
+/// Returns the state of each row of a node's `CLUSTER GETSLOTMIGRATIONS`, newest first.
+///
+/// Returns `None` if the reply is not immediate. With `appendfsync always`, a node withholds
+/// replies while its AOF is being synced.
+pub(super) fn states(world: &mut World, host: HostId) -> Option<Vec<String>> {
+    let replies = world.send_commands(host, &[&["CLUSTER", "GETSLOTMIGRATIONS"]]);
+    let state = |row: &Frame| {
+        let mut fields = row.as_pairs()?;
+        let (_, state) = fields.find(|(name, _)| name.as_bytes() == Some(b"state"))?;
+        Some(String::from_utf8_lossy(state.as_bytes()?).into_owned())
+    };
+    let rows = replies.first().and_then(Frame::as_items)?;
+    rows.iter().map(state).collect()
+}
+
+/// Returns the state of a node's newest migration, or an empty string if it is unknown.
+pub(super) fn newest_state(world: &mut World, host: HostId) -> String {
+    let mut states = states(world, host).into_iter().flatten();
+    states.next().unwrap_or_default()
+}
+
+pub(super) fn is_final(state: &str) -> bool {
+    matches!(state, "success" | "failed" | "cancelled")
+}

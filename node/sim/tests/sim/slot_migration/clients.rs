@@ -1,0 +1,85 @@
+//! The effect of a migration on the source's clients, and the ACL rights of its connection.
+
+use super::*;
+
+#[test]
+fn migration_invalidates_client_side_caches_on_source() {
+    let mut world = filled(&[SOURCE], "");
+    world.advance_ms(10);
+    let clients = [SOURCE, D].map(|n| {
+        let client = world.client(n);
+        for command in ["HELLO 3", "READONLY", "CLIENT TRACKING ON"] {
+            world.ask(client, command);
+        }
+        assert_eq!(world.ask(client, "GET {a}:0"), "$7\r\nvalue-0\r\n");
+        client
+    });
+    hold_after_grant(&mut world);
+    assert_eq!(clients.map(|client| world.read(client)), ["", ""]);
+    allow_takeover(&mut world);
+    assert_succeeds(&mut world);
+    let invalidation = ">2\r\n$10\r\ninvalidate\r\n*1\r\n$5\r\n{a}:0\r\n";
+    assert_eq!(clients.map(|client| world.read(client)), [invalidation; 2]);
+}
+
+#[test]
+fn blocked_and_paused_clients_are_redirected_after_takeover() {
+    let mut world = filled(&[], "");
+    let [popper, reader, writer] = [(); 3].map(|()| world.client(SOURCE));
+    assert_eq!(world.ask(popper, "BLPOP {a}:list 0"), "");
+    assert_eq!(world.ask(reader, "XREAD BLOCK 0 STREAMS {a}:stream $"), "");
+    hold_after_grant(&mut world);
+    assert_eq!(world.ask(writer, "LPUSH {a}:list x"), "");
+    assert_eq!(world.cmd(SOURCE, "GET {a}:0"), "$7\r\nvalue-0\r\n");
+    assert_eq!(world.cmd(SOURCE, "SET foo x"), OK, "another slot");
+    allow_takeover(&mut world);
+    assert_succeeds(&mut world);
+    for client in [popper, reader, writer] {
+        let moved = format!("-MOVED {SLOT} {TARGET}:7000\r\n");
+        assert_eq!(world.read(client), moved);
+    }
+    assert_eq!(world.cmd(TARGET, "EXISTS {a}:list"), NONE);
+}
+
+/// Returns a cluster whose source authenticates to the target as a user with `rights`.
+fn cluster_with_user(rights: &str) -> World {
+    let mut world = filled(&[], "cluster-databases 2\n");
+    let user = format!("ACL SETUSER mover on >secret {rights}");
+    assert_eq!(world.run(TARGET, &[&user]), OK);
+    assert_eq!(
+        world.run(TARGET, &["ACL SETUSER default -cluster|syncslots"]),
+        OK
+    );
+    let credentials = "CONFIG SET masteruser mover masterauth secret";
+    assert_eq!(world.run(SOURCE, &[credentials]), OK);
+    world
+}
+
+#[test]
+fn migration_needs_only_syncslots_select_and_write_rights() {
+    let mut world = cluster_with_user("-@all +cluster|syncslots +select +@write ~*");
+    let stream = ["SELECT 1", "XADD {a}:s 1-1 f v", "XGROUP CREATE {a}:s g 0"];
+    assert_eq!(world.run(SOURCE, &stream), OK);
+    hold_before_pause(&mut world);
+    let transaction = ["MULTI", "INCR {a}:n", "EXPIRE {a}:n 1000", "EXEC"];
+    assert_eq!(world.run(SOURCE, &transaction), "*2\r\n:1\r\n:1\r\n");
+    allow_pause(&mut world);
+    assert_succeeds(&mut world);
+    assert_eq!(world.run(TARGET, &["SELECT 1", "XLEN {a}:s"]), ":1\r\n");
+    assert_eq!(world.cmd(TARGET, "GET {a}:n"), "$1\r\n1\r\n");
+}
+
+#[test]
+fn migration_denied_by_acl_fails_and_names_the_command() {
+    let mut world = cluster_with_user("-@all +select +@write ~*");
+    let reply = begin(&mut world);
+    assert!(reply.contains("'cluster|syncslots' command"), "{reply}");
+
+    let mut world = cluster_with_user("-@all +cluster|syncslots +select +@write -lpush ~*");
+    hold_before_pause(&mut world);
+    assert_eq!(world.cmd(SOURCE, "LPUSH {a}:list x"), ":1\r\n");
+    world.advance_ms(20);
+    assert_failed(&mut world, SOURCE, "LPUSH on key '{a}:list' failed: NOPERM");
+    assert_has_all_keys(&mut world, SOURCE);
+    assert_clean(&mut world, TARGET);
+}
