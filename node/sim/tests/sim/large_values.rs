@@ -157,7 +157,7 @@ fn migrate_of_a_large_value_fails_if_the_partial_copy_on_the_target_may_have_exp
 
 /// Writes continue during the transfer, so a value can change while it is being sent.
 #[test]
-fn atomic_migration_resends_values_changed_in_transit() {
+fn atomic_migration_keeps_writes_to_values_in_transit() {
     let mut world = cluster_with(&[], OPTIONS);
     fill(&mut world);
     let client = world.client(SOURCE);
@@ -168,17 +168,13 @@ fn atomic_migration_resends_values_changed_in_transit() {
     }
     let mut written = 0;
     for n in 0..20_000 {
-        // Write often enough to hit each transfer, but rarely enough for transfers to finish.
-        if n % 20 == 0 {
-            let key = ["hash", "zset"][n / 20 % 2];
-            let value = if key == "hash" { "HSET" } else { "ZADD" };
-            let reply = world.ask(client, &format!("{value} {{la2}}{key} 7 new{n}"));
-            if !reply.starts_with(':') {
-                break;
-            }
-            written += 1;
+        let (command, key) = [("HSET", "hash"), ("ZADD", "zset")][n % 2];
+        let reply = world.ask(client, &format!("{command} {{la2}}{key} 7 new{n}"));
+        if !reply.starts_with(':') {
+            break;
         }
-        world.advance_ms(1);
+        written += 1;
+        world.advance(core::time::Duration::from_micros(100));
     }
     world.advance_ms(3000);
     assert!(written > 1, "{written}");
