@@ -18,6 +18,7 @@ use crate::failover_context;
 use crate::input::{Command, CommandError, DataStatus, Input, Options, Reply};
 use crate::member_event::MemberEvent;
 use crate::output::{Notice, Output};
+use crate::slot_report::SlotReport;
 
 /// One node's cluster membership and failover logic, combined into a single state machine. See the
 /// crate documentation for how to drive it.
@@ -34,6 +35,7 @@ pub struct Coordinator {
     /// it is responsive.
     data_alive_at: Instant,
     loading: bool,
+    slot_report: SlotReport,
     /// The primary that the last [`Output::Replicate`] told the driver to replicate from. `None`
     /// while this node is a primary.
     replicated: Option<ReplicationSource>,
@@ -74,6 +76,7 @@ impl Coordinator {
             },
             data_alive_at: now.instant,
             loading: false,
+            slot_report: SlotReport::default(),
             replicated: None,
             view_changed: true,
             outputs: VecDeque::new(),
@@ -125,13 +128,10 @@ impl Coordinator {
             Input::DataTurned(at) => self.data_alive_at = self.data_alive_at.max(at),
             Input::Loading => {
                 self.loading = true;
+                self.slot_report.expect();
                 self.mute_if_stuck();
             }
-            Input::Loaded(slots) => {
-                self.loading = false;
-                self.mute_if_stuck();
-                self.gossip.adopt_loaded_slots(now, slots);
-            }
+            Input::Loaded(slots) => self.handle_loaded(slots),
             Input::DataLost(lost) => self.gossip.set_forced_down(lost),
             Input::WritesPaused(offset) => {
                 self.gossip.set_offset(offset);
@@ -499,10 +499,25 @@ impl Coordinator {
         }
     }
 
+    /// Handles the driver's report of the slots that have keys.
+    fn handle_loaded(&mut self, loaded: &SlotSet) {
+        self.loading = false;
+        self.mute_if_stuck();
+        let owned = self.gossip.slots_of(&self.gossip.my_id());
+        let lost = self.slot_report.finish().difference(&owned);
+        let (outdated, current) = (loaded.intersection(&lost), loaded.difference(&lost));
+        self.gossip.adopt_loaded_slots(self.now, &current);
+        // The earlier `DropSlots` has missed the keys that were loaded after it.
+        if !outdated.is_empty() && self.gossip.my_role() == Role::Primary {
+            self.outputs.push_back(Output::DropSlots(Box::new(outdated)));
+        }
+    }
+
     fn take_over(&mut self, epoch: Epoch) {
         self.gossip.promote_self(self.now, epoch);
         self.notify(Notice::TookOver { epoch });
         self.outputs.push_back(Output::NameSlots);
+        self.slot_report.expect();
         self.election.reset();
         self.manual.end(ManualEnd::Done);
     }
@@ -579,6 +594,7 @@ impl EventHandler for Handler<'_> {
     fn primary_address_changed(&mut self) {}
 
     fn slots_lost(&mut self, slots: Box<SlotSet>) {
+        self.0.slot_report.handle_lost(&slots);
         self.0.outputs.push_back(Output::DropSlots(slots));
     }
 

@@ -91,6 +91,10 @@ pub enum Input<'a> {
     /// The dataset is loading at startup. The node sends no packets until [`Input::Loaded`].
     Loading,
     /// The dataset has finished loading, and has keys in these slots.
+    ///
+    /// A primary takes those slots that have no owner, and marks other nodes' slots as importing.
+    /// For slots that it has lost since [`Input::Loading`], it requests
+    /// [`Output::DropSlots`](crate::Output::DropSlots) instead.
     Loaded(&'a SlotSet),
     /// Whether this node has lost the keys of its slots. While `true`, it serves no requests and a
     /// replica may take over.

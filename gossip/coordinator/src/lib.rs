@@ -11,6 +11,7 @@ mod failover_context;
 mod input;
 mod member_event;
 mod output;
+mod slot_report;
 
 #[doc(hidden)]
 #[allow(deprecated, reason = "old names stay reachable")]

@@ -8,7 +8,7 @@ use shoal_coordinator::{
     Command, DataStatus, Input, ManualKind, MemberEvent, Notice, Output, PrimaryLink,
 };
 use shoal_simbus::{Event, HostId, SimCluster};
-use shoal_slots::{ReplOffset, Role, Slot};
+use shoal_slots::{ReplOffset, Role, Slot, SlotSet};
 
 const HOSTS: [HostId; 4] = [HostId(0), HostId(1), HostId(2), HostId(3)];
 const PRIMARY: HostId = HostId(0);
@@ -152,6 +152,31 @@ fn manual_failover_completes_only_if_pause_writes_is_answered() {
         assert_eq!(service.role(STANDBY), role);
         assert!(pauses || service.has_notice(|it| *it == Notice::ManualTimedOut));
     }
+}
+
+#[test]
+fn slot_lost_during_loading_is_dropped_after_loading_and_not_marked_importing() {
+    let mut service = Service::start(1, true);
+    let set = |text: &str| text.parse::<SlotSet>().unwrap();
+    let (lost, foreign) = (set("7"), set("16000"));
+    let (slots, source) = (&lost, service.cluster.id(PRIMARY));
+    service.cluster.handle(PRIMARY, Input::Loading);
+    for command in [
+        Command::BeginImport { slots, source },
+        Command::TakeImport { slots, source },
+    ] {
+        service.cluster.execute(OTHER, command).unwrap();
+    }
+    service.run_for(1);
+    service.events.clear();
+    let loaded = lost.union(&foreign);
+    service.cluster.handle(PRIMARY, Input::Loaded(&loaded));
+    service.run_for(1);
+    let gossip = service.cluster.coordinator(PRIMARY).gossip();
+    let importing: SlotSet = gossip.importing().map(|(slot, _)| slot).collect();
+    assert_eq!(importing, foreign);
+    let dropped = Event::Output(Output::DropSlots(Box::new(lost)));
+    assert!(service.events.contains(&(PRIMARY, dropped)));
 }
 
 #[test]

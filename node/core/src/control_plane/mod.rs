@@ -371,7 +371,8 @@ impl ControlPlane {
                 "Found keys in slots {taken}, which belonged to no node. Assigning these slots to this node"
             ));
         }
-        let foreign = loaded.difference(&ours);
+        let importing = self.gossip().importing().map(|(slot, _)| slot);
+        let foreign: SlotSet = importing.filter(|slot| loaded.contains(*slot)).collect();
         if !foreign.is_empty() && self.gossip().myself().is_primary() {
             let text = format!(
                 "Found keys in slots {foreign}, which belong to other nodes. The slots are now marked as importing, and \

@@ -1,0 +1,35 @@
+//! Tracks the slots that this node loses while the driver determines which slots have keys.
+
+use alloc::boxed::Box;
+
+use shoal_slots::SlotSet;
+
+/// An outstanding [`Input::Loaded`](crate::Input::Loaded).
+///
+/// The report can name a slot that this node has lost in the meantime. The keys of such a slot are
+/// outdated, so they must be deleted instead of being offered to the new owner.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct SlotReport {
+    is_outstanding: bool,
+    lost: Option<Box<SlotSet>>,
+}
+
+impl SlotReport {
+    /// Records that the driver will report the slots that have keys.
+    pub(crate) const fn expect(&mut self) {
+        self.is_outstanding = true;
+    }
+
+    /// Records that other nodes have taken `slots` from this node.
+    pub(crate) fn handle_lost(&mut self, slots: &SlotSet) {
+        if self.is_outstanding {
+            self.lost.get_or_insert_default().union_with(slots);
+        }
+    }
+
+    /// Ends the wait for the report. Returns the slots that were lost during the wait.
+    pub(crate) fn finish(&mut self) -> SlotSet {
+        let lost = core::mem::take(self).lost;
+        lost.map(|slots| *slots).unwrap_or_default()
+    }
+}
