@@ -1,4 +1,4 @@
-//! Hides and deletes the keys that the journal identifies as copies.
+//! Tracks the keys that the journal identifies as copies, until they are deleted.
 //!
 //! A journal record ends only after its copies are deleted. If the primary fails in between, the
 //! promoted replica or the restarted primary still has the record, and completes the deletion.

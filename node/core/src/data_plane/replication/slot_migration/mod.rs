@@ -9,8 +9,9 @@
 //! | `export.rs` | a migration from this node |
 //! | `import.rs` | a migration to this node |
 //! | `apply.rs` | executes the commands that a source sends |
-//! | `copies.rs` | hides and deletes keys that are only copies |
-//! | `driver.rs` | advances all of them at the end of each call into the data plane |
+//! | `copies.rs` | tracks which keys are only copies |
+//! | `journal.rs` | writes the journal, and deletes the copies |
+//! | `driver.rs` | advances the migrations at the end of each call into the data plane |
 //! | `request.rs` | validates `MIGRATESLOTS` and `SYNCSLOTS ESTABLISH` |
 //! | `status.rs` | `CLUSTER GETSLOTMIGRATIONS` and the fields of `INFO` |
 
@@ -19,6 +20,7 @@ mod copies;
 mod driver;
 mod export;
 mod import;
+mod journal;
 mod request;
 mod status;
 

@@ -1,0 +1,199 @@
+//! Writes the journal of migrations, and deletes the copies that it records.
+
+use shoal_migration::{Direction, Journal, Message};
+use shoal_resp::{ReplyWriter, Version};
+use shoal_slots::{Slot, SlotSet};
+
+use super::{SlotMigrations, SlotMigrator};
+use crate::data_plane::outbox::Followup;
+use crate::messages::ToControl;
+
+/// The first major version of Valkey whose replicas accept `CLUSTER SYNCSLOTS`.
+const SYNCSLOTS_MAJOR_MIN: u32 = 9;
+/// The maximum number of keys in one propagated `UNLINK`.
+const KEYS_PER_COMMAND: usize = 128;
+/// The number of copies that one step deletes. Clients wait during a step.
+const KEYS_PER_STEP: usize = 2048;
+
+impl SlotMigrator<'_> {
+    /// Applies `message` to the journal, and appends it to the replication stream and the AOF.
+    pub(super) fn journal(&mut self, message: &Message) {
+        let (now, migrations) = (self.outbox.now, &mut *self.slot_migrations);
+        match message {
+            Message::Finish { .. } => migrations.replay(now, message),
+            _ => drop(migrations.copies.apply(message)),
+        }
+        let mut command = Vec::new();
+        message.encode(&mut command);
+        self.aof.command(now.unix(), 0, &command);
+        // Redis replicas log an error for each message. Spare them those of an export, without
+        // which a promoted replica merely reports leftover keys as an open slot.
+        let is_optional = matches!(message, Message::ExportBegin { .. } | Message::ExportEnd(_));
+        let mut versions = self.primary.replicas().map(|it| it.major_version());
+        if is_optional && versions.any(|major| major < Some(SYNCSLOTS_MAJOR_MIN)) {
+            return;
+        }
+        drop(versions);
+        self.stream.feed_replicas_encoded(0, &command, self.primary);
+    }
+
+    /// Treats the imports in the journal as complete, because this replica has a new primary.
+    pub(crate) fn handle_new_primary(&mut self) {
+        let records = self.slot_migrations.journal().records();
+        let incomplete = records.iter().filter(|record| !record.complete);
+        for message in Vec::from_iter(incomplete.map(|record| Message::Complete(record.id))) {
+            self.slot_migrations.copies.apply(&message);
+            let mut command = Vec::new();
+            message.encode(&mut command);
+            self.aof.command(self.outbox.now.unix(), 0, &command);
+        }
+    }
+
+    /// Handles the promotion of this replica.
+    ///
+    /// The old primary may have taken over the slots of a complete import without announcing that.
+    /// Its config epoch then equals that of this node's election, and it could win the shard back
+    /// when the collision is resolved. This node therefore takes a greater epoch.
+    pub(crate) fn handle_promotion(&mut self) {
+        let reason = "A failover occurred during slot import";
+        self.slot_migrations.set_interruption(reason);
+        let owned = self.view.my_slots();
+        let mut records = self.slot_migrations.journal().records().iter();
+        if let Some(record) = records.find(|it| {
+            it.direction == Direction::Import && it.complete && !it.slots.intersects(&owned)
+        }) {
+            self.outbox
+                .send_to_control(ToControl::FenceTarget(record.id));
+        }
+    }
+
+    /// Schedules the deletion of the keys of those `slots` that the journal covers. Returns the
+    /// other slots.
+    pub(crate) fn delete_journaled(&mut self, slots: &SlotSet) -> SlotSet {
+        if !self.is_primary() {
+            return slots.clone();
+        }
+        let copies = &mut self.slot_migrations.copies;
+        let journaled = (copies.slots(Direction::Export)).union(&copies.slots(Direction::Import));
+        copies.delete(&slots.intersection(&journaled));
+        slots.difference(&journaled)
+    }
+
+    /// Fails all migrations and deletes their copies at once, before an RDB file replaces the
+    /// dataset. The file may lack the copies, in which case the replicas would keep theirs.
+    pub(crate) fn end_for_reload(&mut self) {
+        self.slot_migrations.fail_for_reload(self.outbox.now);
+        self.advance();
+        if self.slot_migrations.is_deleting() && self.may_propagate() {
+            let rest = self.delete_keys(self.slot_migrations.copies.deleting(), usize::MAX);
+            self.slot_migrations.copies.set_deleting(rest);
+            self.outbox.then(Followup::ReleaseHeld);
+        }
+    }
+
+    /// Applies the journal of an RDB file that has been loaded.
+    pub(crate) fn restore(&mut self, journal: &Journal) {
+        if self.settings.cluster_enabled {
+            self.slot_migrations.restore(self.outbox.now, journal);
+            self.hide_copies();
+        }
+    }
+
+    /// Hides the keys that the journal identifies as copies.
+    pub(crate) fn hide_copies(&mut self) {
+        self.slot_migrations.copies.hide(self.view, self.keyspace);
+    }
+
+    /// Ends the records of finished and interrupted migrations, and hides the remaining copies.
+    pub(super) fn clean_up(&mut self) {
+        if self.is_primary() && !self.is_loading() {
+            let SlotMigrations {
+                exports,
+                imports,
+                copies,
+                ..
+            } = &mut *self.slot_migrations;
+            copies.end_interrupted(self.view, |id| {
+                let mut exports = exports.iter().map(|job| job.machine.plan());
+                exports.any(|plan| plan.id == id) || imports.iter().any(|job| job.plan.id == id)
+            });
+            // Hide the keys first, which invalidates them in client-side caches.
+            copies.hide(self.view, self.keyspace);
+            if copies.is_deleting() {
+                self.delete_served_copies();
+            }
+            if self.slot_migrations.copies.due().is_none() {
+                self.delete_copies();
+            }
+        }
+        while self.may_propagate()
+            && let Some(message) = self.slot_migrations.copies.next_end()
+        {
+            self.journal(&message);
+        }
+        self.hide_copies();
+    }
+
+    /// Deletes at once the copies in slots that clients can access, which happens only if an
+    /// operator has forced the slots onto this node, or after a failover to a stale replica.
+    fn delete_served_copies(&mut self) {
+        let deleting = self.slot_migrations.copies.deleting();
+        let is_served = |slot: &Slot| self.view.is_mine(*slot);
+        let served: SlotSet = deleting.iter().filter(is_served).collect();
+        if !served.is_empty() {
+            self.delete_keys(served.clone(), usize::MAX);
+            let rest = deleting.difference(&served);
+            self.slot_migrations.copies.set_deleting(rest);
+        }
+    }
+
+    /// Deletes a bounded number of copies, unless the replicas or the disk must catch up first.
+    pub(super) fn delete_copies(&mut self) {
+        let is_lagging = self.pause.for_replicas() || self.pause.for_full_buffer();
+        let may_delete = self.slot_migrations.is_deleting() && self.may_propagate() && !is_lagging;
+        if may_delete {
+            let rest = self.delete_keys(self.slot_migrations.copies.deleting(), KEYS_PER_STEP);
+            if rest.is_empty() {
+                self.outbox.then(Followup::ReleaseHeld);
+            }
+            self.slot_migrations.copies.set_deleting(rest);
+        }
+        self.slot_migrations.copies.more_to_delete =
+            may_delete && self.slot_migrations.is_deleting();
+    }
+
+    /// Deletes about `budget` keys of `slots`, and propagates that. Returns the remaining slots.
+    fn delete_keys(&mut self, mut slots: SlotSet, mut budget: usize) -> SlotSet {
+        if !self.aof.is_appending() && !self.primary.has_backlog() {
+            *self.dirty += self.keyspace.drop_slots(slots.iter()) as u64;
+            return SlotSet::new();
+        }
+        for slot in slots.clone().iter() {
+            for db in 0..self.keyspace.database_count() {
+                while self.keyspace.count_keys_of(db, slot) > 0 {
+                    if budget == 0 {
+                        return slots;
+                    }
+                    let mut keys = Vec::new();
+                    let mut writer = ReplyWriter::new(&mut keys, Version::Resp2);
+                    let mut add = |key: &[u8]| writer.bulk(key);
+                    let count =
+                        (self.keyspace).delete_from_slot(db, slot, KEYS_PER_COMMAND, &mut add);
+                    let mut command = Vec::with_capacity(keys.len() + 32);
+                    let mut writer = ReplyWriter::new(&mut command, Version::Resp2);
+                    writer.array(1 + count);
+                    writer.bulk(b"UNLINK");
+                    writer.raw(&keys);
+                    self.aof
+                        .command(self.outbox.now.unix(), db as u32, &command);
+                    self.stream
+                        .feed_replicas_encoded(db, &command, self.primary);
+                    *self.dirty += count as u64;
+                    budget = budget.saturating_sub(count);
+                }
+            }
+            slots.remove(slot);
+        }
+        slots
+    }
+}
