@@ -91,30 +91,37 @@ impl Keyspace {
         now: UnixMillis,
     ) -> Result<(), ReloadError> {
         while let Some(item) = reader.next()? {
-            let (key, loaded) = match item {
-                Item::SelectDb(number) => {
-                    *db = number as usize;
-                    continue;
-                }
-                Item::Entry {
-                    key,
-                    value,
-                    attributes,
-                } => {
-                    let loaded = self.insert_loaded(*db, &key, value, &attributes, now);
-                    (key, loaded)
-                }
-                Item::More { key, value } => {
-                    let loaded = self.extend_loaded(*db, &key, value, now);
-                    (key, loaded)
-                }
-                _ => continue,
-            };
-            if matches!(loaded, Loaded::Duplicate | Loaded::Refused) {
-                let key = key.to_vec();
-                return Err(ReloadError::Key { db: *db, key });
-            }
+            let loaded = self.load_item(db, item, now);
+            loaded.map_err(|key| ReloadError::Key { db: *db, key })?;
         }
         Ok(())
+    }
+
+    /// Loads one item of an RDB file. `db` is the database that the file last selected.
+    ///
+    /// The error is the item's key, if that key is repeated or its value is corrupt.
+    pub(crate) fn load_item(
+        &mut self,
+        db: &mut usize,
+        item: Item,
+        now: UnixMillis,
+    ) -> Result<(), Vec<u8>> {
+        let (loaded, key) = match item {
+            Item::SelectDb(number) => {
+                *db = number as usize;
+                return Ok(());
+            }
+            Item::Entry {
+                key,
+                value,
+                attributes,
+            } => (self.insert_loaded(*db, &key, value, &attributes, now), key),
+            Item::More { key, value } => (self.extend_loaded(*db, &key, value, now), key),
+            _ => return Ok(()),
+        };
+        match loaded {
+            Loaded::Inserted | Loaded::Expired => Ok(()),
+            Loaded::Duplicate | Loaded::Refused => Err(key.to_vec()),
+        }
     }
 }

@@ -1,7 +1,7 @@
 //! An embedded store: a keyspace with one client, which needs no server around it.
 
 use bytes::BytesMut;
-use shoal_rdb::{Item, RdbError, Reader, Writer, WriterConfig};
+use shoal_rdb::{RdbError, Reader, Writer, WriterConfig};
 use shoal_resp::{Args, Decoder, Frame, ReplyWriter, Version};
 use shoal_slots::UnixMillis;
 
@@ -12,7 +12,6 @@ use crate::ctx::Ctx;
 use crate::effects::Effects;
 use crate::error_reply::ErrorReply;
 use crate::keyspace::{Keyspace, KeyspaceConfig};
-use crate::rdb::Loaded;
 use crate::snapshot::{Output, SnapshotOptions, SnapshotWriter};
 
 /// Number of calls between two rounds of background work.
@@ -190,7 +189,12 @@ impl Store {
         for chunk in rdb.chunks(CHUNK_LEN) {
             reader.feed(chunk);
             while let Some(item) = reader.next()? {
-                load_item(&mut loaded, &mut db, item, now)?;
+                loaded
+                    .load_item(&mut db, item, now)
+                    .map_err(|key| LoadError::Key { db, key })?;
+                if db >= loaded.database_count() {
+                    return Err(LoadError::Database(db));
+                }
             }
         }
         reader.finish()?;
@@ -257,38 +261,5 @@ fn decode(reply: &[u8]) -> Result<Frame, CallError> {
     match frame.as_error() {
         Some(text) => Err(CallError::reply(String::from_utf8_lossy(text))),
         None => Ok(frame),
-    }
-}
-
-/// Adds one item of an RDB file to `keyspace`. `db` is the database that the file last selected.
-fn load_item(
-    keyspace: &mut Keyspace,
-    db: &mut usize,
-    item: Item,
-    now: UnixMillis,
-) -> Result<(), LoadError> {
-    let (loaded, key) = match item {
-        Item::SelectDb(index) => {
-            *db = index as usize;
-            let exists = *db < keyspace.database_count();
-            return exists.then_some(()).ok_or(LoadError::Database(*db));
-        }
-        Item::Entry {
-            key,
-            value,
-            attributes,
-        } => (
-            keyspace.insert_loaded(*db, &key, value, &attributes, now),
-            key,
-        ),
-        Item::More { key, value } => (keyspace.extend_loaded(*db, &key, value, now), key),
-        _ => return Ok(()),
-    };
-    match loaded {
-        Loaded::Inserted | Loaded::Expired => Ok(()),
-        Loaded::Duplicate | Loaded::Refused => Err(LoadError::Key {
-            db: *db,
-            key: key.to_vec(),
-        }),
     }
 }
