@@ -313,8 +313,10 @@ impl DataPlane {
             Ok(Progress::Skipped { consumed }) => Step::Continue(consumed),
             Ok(Progress::Incomplete) => return Step::End(0),
             Err(error) => {
-                self.clients
-                    .reject_protocol_error(client, error, &mut self.outbox);
+                if !self.slot_migrations.handle_protocol_error(client, error) {
+                    self.clients
+                        .reject_protocol_error(client, error, &mut self.outbox);
+                }
                 return Step::End(input.len());
             }
         };

@@ -58,6 +58,28 @@ fn migration_fails_if_unsent_changes_exceed_the_replica_buffer_limit() {
 }
 
 #[test]
+fn element_above_proto_max_bulk_len_of_target_fails_migration_until_limit_is_raised() {
+    let mut world = filled(&[], "");
+    let push = format!("RPUSH {{a}}:list {}", "x".repeat(2 << 20));
+    assert_eq!(world.cmd(SOURCE, &push), ":1\r\n");
+    let set_limit = |world: &mut World, limit| {
+        let command = format!("CONFIG SET proto-max-bulk-len {limit}");
+        assert_eq!(world.run(TARGET, &[&command]), OK);
+    };
+    set_limit(&mut world, "1mb");
+    assert_eq!(begin(&mut world), OK);
+    world.advance_ms(500);
+    for n in [SOURCE, TARGET] {
+        assert_failed(&mut world, n, "Raise proto-max-bulk-len on the target");
+    }
+    assert_has_all_keys(&mut world, SOURCE);
+    assert_clean(&mut world, TARGET);
+    set_limit(&mut world, "4mb");
+    assert_eq!(begin(&mut world), OK);
+    assert_succeeds(&mut world);
+}
+
+#[test]
 fn large_value_under_constant_writes_is_sent_once() {
     const FIELDS: usize = 8000;
     const VALUE_LEN: usize = 1000;

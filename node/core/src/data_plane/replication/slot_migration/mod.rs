@@ -27,6 +27,7 @@ mod status;
 use shoal_config::{Config, options};
 use shoal_keyspace::Keyspace;
 use shoal_migration::{Direction, Failure, Journal, Message, MigrationConfig, MigrationId, Plan};
+use shoal_resp::RequestError;
 use shoal_slots::{ClusterView, Instant, Now, Role, Slot, SlotSet};
 
 use super::migration::Credentials;
@@ -194,6 +195,25 @@ impl SlotMigrations {
         if let Some(job) = self.import_of(client) {
             job.machine.handle_closed();
         }
+    }
+
+    /// Fails the import on the connection of `client`, whose input cannot be parsed. Returns `false`
+    /// if that connection carries no import that still accepts data.
+    #[cold]
+    pub(crate) fn handle_protocol_error(&mut self, client: ClientId, error: RequestError) -> bool {
+        let job = self.import_of(client);
+        let Some(job) = job.filter(|job| job.machine.accepts_data()) else {
+            return false;
+        };
+        job.machine.fail(match error {
+            RequestError::InvalidBulkLength => {
+                "A key or an element of a value is too long for the \
+                 target. Raise proto-max-bulk-len on the target"
+                    .into()
+            }
+            _ => Failure::Other(error.to_string()),
+        });
+        true
     }
 
     /// Handles a new cluster view.
