@@ -23,7 +23,8 @@ impl Connection {
     pub(crate) fn open(port: u16) -> io::Result<Self> {
         let stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port))?;
         stream.set_nodelay(true)?;
-        stream.set_read_timeout(Some(Duration::from_secs(30)))?;
+        // Valkey can block for over 30 seconds while it deletes a migrated slot of 10 million keys.
+        stream.set_read_timeout(Some(Duration::from_secs(300)))?;
         Ok(Self {
             stream,
             decoder: Decoder::new(Limits::default()),
