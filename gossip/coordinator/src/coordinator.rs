@@ -509,7 +509,8 @@ impl Coordinator {
         self.gossip.adopt_loaded_slots(self.now, &current);
         // The earlier `DropSlots` has missed the keys that were loaded after it.
         if !outdated.is_empty() && self.gossip.my_role() == Role::Primary {
-            self.outputs.push_back(Output::DropSlots(Box::new(outdated)));
+            self.outputs
+                .push_back(Output::DropSlots(Box::new(outdated)));
         }
     }
 

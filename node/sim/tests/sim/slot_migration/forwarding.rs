@@ -2,7 +2,7 @@
 
 use shoal_sim::World;
 
-use super::{SOURCE, TARGET, begin, fill, state};
+use super::{SLOT, SOURCE, TARGET, begin, fill, state};
 use crate::support::*;
 
 fn set_breakpoint(world: &mut World, name: &str, on: bool) {
@@ -58,4 +58,27 @@ fn import_times_out_although_target_keeps_sending_keepalives() {
     world.advance_ms(3000);
     let rows = world.cmd(TARGET, "CLUSTER GETSLOTMIGRATIONS");
     assert!(rows.contains("with no interaction"), "{rows}");
+}
+
+#[test]
+fn changes_from_valkey_source_start_in_database_0_after_the_snapshot() {
+    let mut world = cluster_with(&[], "cluster-databases 2\n");
+    let (valkey, source, name) = (world.client(TARGET), id(SOURCE), "a".repeat(40));
+    let establish = format!("ESTABLISH SOURCE {source} NAME {name} SLOTSRANGE {SLOT} {SLOT}");
+    for command in [
+        &format!("CLUSTER SYNCSLOTS {establish}"),
+        "CLUSTER SYNCSLOTS ACK",
+        "SELECT 1",
+        "SET {a} snapshot",
+        "CLUSTER SYNCSLOTS SNAPSHOT-EOF",
+        "SET {a} change",
+        "CLUSTER SYNCSLOTS PAUSED",
+        "CLUSTER SYNCSLOTS FAILOVER-GRANTED",
+    ] {
+        world.ask(valkey, command);
+        world.advance_ms(10);
+    }
+    assert_eq!(world.cmd(TARGET, "GET {a}"), "$6\r\nchange\r\n");
+    let reply = world.run(TARGET, &["SELECT 1", "GET {a}"]);
+    assert_eq!(reply, "$8\r\nsnapshot\r\n");
 }
