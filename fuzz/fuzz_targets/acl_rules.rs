@@ -41,7 +41,11 @@ fn split(line: &[u8]) -> Vec<&[u8]> {
     let mut rules = Vec::new();
     let mut rest = line;
     while !rest.is_empty() {
-        let end = if rest.starts_with(b"(") { find(rest, b") (").map(|at| at + 1) } else { find(rest, b" ") };
+        let end = if rest.starts_with(b"(") {
+            find(rest, b") (").map(|at| at + 1)
+        } else {
+            find(rest, b" ")
+        };
         let (rule, left) = rest.split_at(end.unwrap_or(rest.len()));
         rules.push(rule);
         rest = left.strip_prefix(b" ").unwrap_or(left);

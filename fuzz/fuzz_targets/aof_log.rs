@@ -5,7 +5,7 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use shoal_aof::{AofError, AofEntry, AofLimits, AofReader, TruncatedAof};
+use shoal_aof::{AofEntry, AofError, AofLimits, AofReader, TruncatedAof};
 
 #[derive(Debug, Eq, PartialEq)]
 struct Parsed {

@@ -30,7 +30,11 @@ fn without_count(mut message: Message) -> Message {
 }
 
 /// Frames `data` in reads of `piece` bytes. Returns the messages and the leftover length or error.
-fn split_messages(data: &[u8], piece: usize, dialect: Dialect) -> (Vec<Bytes>, Result<usize, PacketError>) {
+fn split_messages(
+    data: &[u8],
+    piece: usize,
+    dialect: Dialect,
+) -> (Vec<Bytes>, Result<usize, PacketError>) {
     let framer = Framer::with_max(dialect, 1 << 16);
     let mut input = BytesMut::new();
     let mut messages = Vec::new();
@@ -58,6 +62,9 @@ fuzz_target!(|data: &[u8]| {
             let again = Message::parse(&message.encode(), dialect);
             assert_eq!(again, Ok(without_count(message)));
         }
-        assert_eq!(split_messages(data, data.len().max(1), dialect), split_messages(data, 1, dialect));
+        assert_eq!(
+            split_messages(data, data.len().max(1), dialect),
+            split_messages(data, 1, dialect)
+        );
     }
 });

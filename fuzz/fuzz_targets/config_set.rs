@@ -158,7 +158,10 @@ fuzz_target!(|commands: Vec<(bool, Vec<Pair<'_>>)>| {
 fn assert_get_round_trips(config: &Config, name: &[u8], context: SetContext) {
     let shown = config.get(&[name]);
     let [(_, text)] = &shown[..] else {
-        panic!("{} must appear once in CONFIG GET: {shown:?}", name.escape_ascii());
+        panic!(
+            "{} must appear once in CONFIG GET: {shown:?}",
+            name.escape_ascii()
+        );
     };
     let mut again = config.clone();
     let changes = again.update(&[(name, text)], context);

@@ -10,9 +10,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use libfuzzer_sys::arbitrary::{self, Arbitrary};
 use libfuzzer_sys::fuzz_target;
-use stub_host::StubHost;
 use shoal_resp::Version;
 use shoal_script::{Libraries, Run};
+use stub_host::StubHost;
 
 #[derive(Arbitrary, Debug)]
 enum Step<'a> {
@@ -254,7 +254,9 @@ fn call_all(libraries: &Libraries, model: &Model) {
             argv: &[],
             version: Version::Resp2,
         };
-        let started = libraries.start(name.as_bytes(), &run).expect("the function exists");
+        let started = libraries
+            .start(name.as_bytes(), &run)
+            .expect("the function exists");
         let mut execution = started.expect("there is memory");
         let finished = loop {
             if let Some(finished) = execution.resume(&mut StubHost(0)) {

@@ -78,16 +78,25 @@ fn assert_commands_agree(node: &mut Node, text: &[u8], elements: u8) {
                 count,
                 "the dense form counts the same"
             );
-            assert_eq!(execute(node, "PFCOUNT m", text), count, "a merged copy has the same count");
+            assert_eq!(
+                execute(node, "PFCOUNT m", text),
+                count,
+                "a merged copy has the same count"
+            );
         }
     }
     for element in 0..elements {
         let added = execute(node, &format!("PFADD b e{element}"), text);
         if added == b":1\r\n" {
-            assert_eq!(execute(node, &format!("PFADD b e{element}"), text), b":0\r\n");
+            assert_eq!(
+                execute(node, &format!("PFADD b e{element}"), text),
+                b":0\r\n"
+            );
         }
     }
     execute(node, "PFCOUNT b", text);
     execute(node, "PFDEBUG DECODE b", text);
-    node.keyspace.audit().expect("the accounting matches the keys");
+    node.keyspace
+        .audit()
+        .expect("the accounting matches the keys");
 }

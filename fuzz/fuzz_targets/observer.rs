@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use libfuzzer_sys::fuzz_target;
-use shoal_observer::{Response, Message, Observer};
+use shoal_observer::{Message, Observer, Response};
 use shoal_resp::{Decoder, Frame, Limits};
 use shoal_slots::{Instant, Now};
 
@@ -64,15 +64,26 @@ fn check(message: Message, owners: &mut BTreeMap<String, usize>) {
                 });
                 owners.insert(node.id, sizes.sum());
                 let rates = [node.rate, node.input, node.output];
-                assert!(rates.into_iter().flatten().all(|rate| rate.is_finite() && rate >= 0.0));
+                assert!(
+                    rates
+                        .into_iter()
+                        .flatten()
+                        .all(|rate| rate.is_finite() && rate >= 0.0)
+                );
             }
         }
         Message::Heat(heat) => {
             assert_eq!(heat.keys.len(), 256);
-            assert!(heat.load.iter().all(|load| load.is_finite() && *load >= 0.0));
+            assert!(
+                heat.load
+                    .iter()
+                    .all(|load| load.is_finite() && *load >= 0.0)
+            );
         }
         Message::Findings(findings) => {
-            let has_text = |finding: &shoal_observer::Finding| !finding.title.is_empty() && !finding.advice.is_empty();
+            let has_text = |finding: &shoal_observer::Finding| {
+                !finding.title.is_empty() && !finding.advice.is_empty()
+            };
             assert!(findings.findings.iter().all(has_text));
         }
         _ => {}

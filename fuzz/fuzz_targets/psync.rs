@@ -44,7 +44,8 @@ fn drain(replica: &mut Replica, output: &mut Output) {
                 }
                 ReplicaEvent::Connect => {}
                 other => {
-                    output.has_eof_marker |= matches!(other, ReplicaEvent::SnapshotStart { len: None, .. });
+                    output.has_eof_marker |=
+                        matches!(other, ReplicaEvent::SnapshotStart { len: None, .. });
                     output.others.push(other);
                 }
             }

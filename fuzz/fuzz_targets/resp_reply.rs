@@ -47,6 +47,9 @@ fuzz_target!(|data: &[u8]| {
         assert_eq!(&frame.clone(), frame);
         // Encoding as RESP2 loses types, but a second round trip must change nothing.
         let (downgraded, written) = round_trip(frame, Version::Resp2);
-        assert_eq!(round_trip(&downgraded, Version::Resp2), (downgraded, written));
+        assert_eq!(
+            round_trip(&downgraded, Version::Resp2),
+            (downgraded, written)
+        );
     }
 });

@@ -29,7 +29,8 @@ fn serve(limits: Limits, input: &[u8], read: usize) -> Parsed {
                     "every range lies in its buffer"
                 );
                 assert!(!args.is_empty());
-                parsed.requests
+                parsed
+                    .requests
                     .push(args.iter().map(<[u8]>::to_vec).collect());
                 start += consumed;
             }

@@ -10,9 +10,9 @@ mod stub_host;
 use std::cell::RefCell;
 
 use libfuzzer_sys::fuzz_target;
-use stub_host::StubHost;
 use shoal_resp::Version;
 use shoal_script::{Run, Scripts, sha1_hex};
+use stub_host::StubHost;
 
 const JSON: &str = "local ok, value = pcall(cjson.decode, ARGV[1]) if not ok then return 0 end \
      local ok, text = pcall(cjson.encode, value) if not ok then return 0 end \

@@ -13,7 +13,7 @@ use libfuzzer_sys::fuzz_target;
 use shoal_resp::{
     Args, BigNumber, Decoder, Frame, Limits, SimpleStr, Version, encode, push_double, write_command,
 };
-use shoal_script::{HostCall, Refused, Run, ScriptHost, LogLevel, Scripts, Tick, sha1_hex};
+use shoal_script::{HostCall, LogLevel, Refused, Run, ScriptHost, Scripts, Tick, sha1_hex};
 
 #[derive(Arbitrary, Debug)]
 struct Input<'a> {
@@ -122,7 +122,10 @@ fn table<'a>(
         match (key, value) {
             (Frame::Null, _) => {}
             (_, Frame::Null) => drop(table.remove(&name)),
-            _ => drop(table.insert(name, (through_lua(key, version), through_lua(value, version)))),
+            _ => drop(table.insert(
+                name,
+                (through_lua(key, version), through_lua(value, version)),
+            )),
         }
     }
     let mut pairs: Vec<(String, String)> = table.into_values().collect();
@@ -174,7 +177,11 @@ thread_local! {
 }
 
 fuzz_target!(|input: Input<'_>| {
-    let version = if input.resp2 { Version::Resp2 } else { Version::Resp3 };
+    let version = if input.resp2 {
+        Version::Resp2
+    } else {
+        Version::Resp3
+    };
     let sent = input.reply.frame(0);
     let mut reply = Vec::new();
     encode(&sent, version, &mut reply);

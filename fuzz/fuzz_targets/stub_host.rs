@@ -1,7 +1,7 @@
 //! A stub script host for the scripting fuzz targets.
 
 use shoal_resp::Args;
-use shoal_script::{HostCall, Refused, ScriptHost, LogLevel, Tick};
+use shoal_script::{HostCall, LogLevel, Refused, ScriptHost, Tick};
 
 /// A script host that rejects every command, and kills a script at its third periodic
 /// [`ScriptHost::tick`] callback. The field counts those callbacks.

@@ -127,7 +127,10 @@ impl Client {
     /// Drains the output, and asserts that it holds only the expected replies and push messages.
     pub(crate) fn read(&mut self, plane: &mut DataPlane, now: Now) {
         let mut bytes = BytesMut::new();
-        while let Some(piece) = self.chunk_size.and_then(|max| plane.take_output(self.id, max)) {
+        while let Some(piece) = self
+            .chunk_size
+            .and_then(|max| plane.take_output(self.id, max))
+        {
             bytes.extend_from_slice(&piece);
             for waiting in [piece.len(), 0] {
                 plane.report_buffered_output(now, self.id, waiting);
@@ -155,7 +158,10 @@ impl Client {
             again.escape_ascii().to_string(),
         );
         assert_eq!(all, again, "after {last_command}: this is not {version:?}");
-        assert_eq!(replies, self.expected_replies, "replies to {last_command}: {all}");
+        assert_eq!(
+            replies, self.expected_replies,
+            "replies to {last_command}: {all}"
+        );
         self.expected_replies = 0;
     }
 

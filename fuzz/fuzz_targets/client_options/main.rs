@@ -9,12 +9,12 @@ mod client;
 mod commands;
 
 use client::Client;
+use commands::COMMANDS;
 use libfuzzer_sys::arbitrary::{self, Arbitrary};
 use libfuzzer_sys::fuzz_target;
 use shoal_config::{Config, SetContext};
 use shoal_core::{DataEvent, DataPlane};
 use shoal_slots::{Instant, Now};
-use commands::COMMANDS;
 
 const CLIENTS: usize = 3;
 const STEPS_MAX: usize = 200;

@@ -17,11 +17,12 @@ static COMMANDS: LazyLock<Vec<Named>> = LazyLock::new(|| {
     let supported = all
         .filter(|spec| matches!(spec.handler, Handler::Keyspace(_)))
         .filter(|spec| spec.name != "pfselftest");
-    supported.map(|spec| {
-        let words = spec.name.split('|');
-        (spec, words.map(|word| word.as_bytes().to_vec()).collect())
-    })
-    .collect()
+    supported
+        .map(|spec| {
+            let words = spec.name.split('|');
+            (spec, words.map(|word| word.as_bytes().to_vec()).collect())
+        })
+        .collect()
 });
 
 const ARGS_MAX: usize = 40;
@@ -155,7 +156,12 @@ impl Draft<'_> {
         }
     }
 
-    fn push_spec(&mut self, spec: &ArgSpec, first: bool, input: &mut Unstructured<'_>) -> Result<()> {
+    fn push_spec(
+        &mut self,
+        spec: &ArgSpec,
+        first: bool,
+        input: &mut Unstructured<'_>,
+    ) -> Result<()> {
         if let Some(token) = spec.token
             && (first || spec.flags.contains(ArgFlags::MULTIPLE_TOKEN))
         {

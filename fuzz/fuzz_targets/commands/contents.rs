@@ -46,7 +46,9 @@ fn query(node: &mut Node, args: &[&[u8]]) -> Frame {
     let args: Vec<Vec<u8>> = args.iter().map(|arg| arg.to_vec()).collect();
     let reply = node.execute(&args);
     let frame = Decoder::new(Limits::default()).decode(&mut BytesMut::from(&reply[..]));
-    frame.expect("execute checks replies").expect("the reply is complete")
+    frame
+        .expect("execute checks replies")
+        .expect("the reply is complete")
 }
 
 fn value(node: &mut Node, key: &[u8]) -> String {
@@ -83,7 +85,8 @@ fn sorted(frame: &Frame) -> String {
 
 fn without_times(frame: &Frame) -> String {
     if let (Frame::Map(_), Some(pairs)) = (frame, frame.as_pairs()) {
-        let pairs = pairs.filter(|(name, _)| !IGNORED_FIELDS.contains(&name.as_bytes().unwrap_or(b"")));
+        let pairs =
+            pairs.filter(|(name, _)| !IGNORED_FIELDS.contains(&name.as_bytes().unwrap_or(b"")));
         let shown: Vec<String> = pairs
             .map(|(name, value)| format!("{name:?}: {}", without_times(value)))
             .collect();
@@ -114,5 +117,8 @@ pub(crate) fn assert_dump_round_trips(node: &mut Node, other: &mut Node) {
             assert_eq!(value(node, &key), value(other, &key), "{key:?}");
         }
     }
-    other.keyspace.audit().expect("the accounting matches the keys");
+    other
+        .keyspace
+        .audit()
+        .expect("the accounting matches the keys");
 }

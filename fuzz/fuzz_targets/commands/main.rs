@@ -67,12 +67,18 @@ fn run(input: &mut Unstructured<'_>) -> Result<()> {
 
 fn finish(primary: &mut Node, replica: &mut Node, config: &NodeConfig) {
     for node in [&*primary, &*replica] {
-        node.keyspace.audit().expect("the accounting matches the keys");
+        node.keyspace
+            .audit()
+            .expect("the accounting matches the keys");
     }
     let (on_primary, on_replica) = (contents::of(primary), contents::of(replica));
     for (key, value) in &on_primary {
         let same = on_replica.get(key);
-        assert_eq!(Some(value), same, "{key:?}: the replica has a different value");
+        assert_eq!(
+            Some(value),
+            same,
+            "{key:?}: the replica has a different value"
+        );
     }
     for (key, value) in &on_replica {
         assert!(
