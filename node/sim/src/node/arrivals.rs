@@ -7,16 +7,16 @@ use shoal_simnet::{Arrival, ConnId, HostId};
 
 use super::{BUS_PORT, Node, NodeContext};
 use crate::packed::unpack;
-use crate::wires::Wire;
+use crate::wires::{Wire, Wires};
 
 impl Node {
     /// Returns the network event if it can be delivered now. An event for a suspended data plane is
-    /// queued instead, and `None` is returned. Cluster bus events are always delivered.
+    /// queued instead, and `None` is returned. Cluster bus events are queued only if the whole
+    /// process is suspended.
     pub(crate) fn admit(&mut self, arrival: Arrival<Bytes>) -> Option<Arrival<Bytes>> {
         if let Some(process) = &mut self.process
             && process.is_data_suspended
-            && !matches!(arrival, Arrival::Accepted { port: BUS_PORT, .. })
-            && !matches!(process.wires.get(arrival.conn()), Some(Wire::Bus(_)))
+            && (process.is_suspended || !is_for_bus(&arrival, &process.wires))
         {
             process.deferred.push(arrival);
             return None;
@@ -34,19 +34,20 @@ impl Node {
         let Some(process) = &mut self.process else {
             return;
         };
+        let (peer_ip, local_ip) = (world.addresses.ip(from), world.addresses.ip(self.host));
         if port == BUS_PORT {
             let link = process.wires.inbound();
             process.wires.add(conn, Wire::Bus(link));
             let change = LinkChange::Accepted {
-                peer_ip: from.to_string(),
-                local_ip: self.ip.clone(),
+                peer_ip: peer_ip.to_string(),
+                local_ip: local_ip.to_string(),
             };
             process.control.handle_link(world.now, link, change);
             return self.flush_control(world);
         }
         let peer = PeerInfo {
-            addr: format!("{from}:50000"),
-            local_addr: format!("{}:{port}", self.host),
+            addr: format!("{peer_ip}:50000"),
+            local_addr: format!("{local_ip}:{}", world.addresses.client_port(self.host)),
             ..PeerInfo::default()
         };
         match process.data.connect(world.now, peer) {
@@ -63,7 +64,7 @@ impl Node {
         match process.wires.receive(conn) {
             Some(Wire::Bus(link)) => {
                 let change = LinkChange::Connected {
-                    local_ip: self.ip.clone(),
+                    local_ip: world.addresses.ip(self.host).to_string(),
                 };
                 process.control.handle_link(world.now, link, change);
                 return self.flush_control(world);
@@ -192,6 +193,11 @@ impl Node {
         }
         self.flush(world);
     }
+}
+
+fn is_for_bus(arrival: &Arrival<Bytes>, wires: &Wires) -> bool {
+    matches!(arrival, Arrival::Accepted { port: BUS_PORT, .. })
+        || matches!(wires.get(arrival.conn()), Some(Wire::Bus(_)))
 }
 
 fn contains(bytes: &[u8], needle: &[u8]) -> bool {

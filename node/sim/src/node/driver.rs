@@ -2,7 +2,6 @@
 //! plane and data plane request.
 
 use core::time::Duration;
-use std::net::IpAddr;
 
 use bytes::Bytes;
 use shoal_core::{
@@ -167,8 +166,8 @@ impl DataEventHandler for Driver<'_, '_> {
 
     fn connect_primary(&mut self, host: String, port: u16) {
         self.close_primary_link();
-        match HostId::from_ip(&host) {
-            Some(to) => self.dial(to, port, Transport::Stream, Wire::Primary),
+        match self.world.addresses.resolve_client(&host, port) {
+            Some((to, port)) => self.dial(to, port, Transport::Stream, Wire::Primary),
             None => self
                 .process
                 .data
@@ -193,8 +192,8 @@ impl DataEventHandler for Driver<'_, '_> {
     }
 
     fn connect_link(&mut self, link: DataLinkId, host: String, port: u16) {
-        match HostId::from_ip(&host) {
-            Some(to) => self.dial(to, port, Transport::Stream, Wire::Data(link)),
+        match self.world.addresses.resolve_client(&host, port) {
+            Some((to, port)) => self.dial(to, port, Transport::Stream, Wire::Data(link)),
             None => self
                 .process
                 .data
@@ -254,23 +253,31 @@ impl DataEventHandler for Driver<'_, '_> {
     fn serve(&mut self) {}
     fn role_changed(&mut self, _: bool) {}
 
-    // These events need no action. Dropping the `LazyFreeQueue` frees its values immediately, and a
-    // simulated node has no allocator to control.
+    // Dropping the `LazyFreeQueue` frees its values immediately.
     fn free(&mut self, _: LazyFreeQueue) {}
-    fn allocator(&mut self, _: Ticket, _: AllocatorRequest) {}
 
-    // Ignore the following events. They result from commands such as `CONFIG REWRITE` and
-    // `DEBUG RESTART`, which no scenario sends.
+    // A simulated node has no configuration file, so no client waits for the result.
     fn rewrite_config(&mut self, _: Ticket) {}
-    fn crash(&mut self, _: String) {}
-    fn start_again(&mut self, _: Duration) {}
+
+    fn allocator(&mut self, ticket: Ticket, _: AllocatorRequest) {
+        let (now, data) = (self.world.now, &mut self.process.data);
+        data.handle_allocator_result(now, ticket, Err("a simulated node has no allocator".into()));
+    }
+
+    fn crash(&mut self, reason: String) {
+        self.die(reason);
+    }
+
+    // The node stays down until `World::restart`.
+    fn start_again(&mut self, _: Duration) {
+        self.process.ended = true;
+    }
 }
 
 impl ControlEventHandler for Driver<'_, '_> {
     fn connect(&mut self, link: LinkId, ip: String, port: u16) {
-        let reachable = ip.parse::<IpAddr>().ok().and_then(|_| HostId::from_ip(&ip));
-        match reachable {
-            Some(to) => {
+        match self.world.addresses.resolve_bus(&ip, port) {
+            Some((to, port)) => {
                 self.world.traffic.dials += 1;
                 self.dial(to, port, Transport::Messages, Wire::Bus(link));
             }

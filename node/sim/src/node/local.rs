@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use shoal_core::{ClientId, DataPlane, PeerInfo};
+use shoal_core::{ClientId, DataPlane};
 
 use super::{Node, NodeContext};
 
@@ -35,11 +35,13 @@ impl LocalClient {
 
 impl LocalClients {
     /// Closes the node's end of each connection for which `selected` returns `true`. The client can
-    /// still read the replies that were produced before.
+    /// still read the replies that were produced before, unless the node has discarded them.
     pub(super) fn close(&mut self, data: &mut DataPlane, selected: impl Fn(ClientId) -> bool) {
         for client in self.clients.values_mut() {
-            if client.id.is_some_and(&selected) {
-                client.collect_output(data);
+            if let Some(id) = client.id.filter(|id| selected(*id)) {
+                if !data.should_discard_output(id) {
+                    client.collect_output(data);
+                }
                 client.id = None;
             }
         }
@@ -47,16 +49,15 @@ impl LocalClients {
 }
 
 impl Node {
-    /// Opens a connection and returns its number.
-    pub(crate) fn connect(&mut self, world: &NodeContext<'_>) -> Option<u64> {
-        let data = &mut self.process.as_mut()?.data;
+    /// Registers a client that the data plane has accepted, and returns its connection number.
+    pub(crate) fn add_local_client(&mut self, id: ClientId) -> u64 {
         let client = LocalClient {
-            id: Some(data.connect(world.now, PeerInfo::default()).ok()?),
+            id: Some(id),
             ..LocalClient::default()
         };
         self.local.opened += 1;
         self.local.clients.insert(self.local.opened, client);
-        Some(self.local.opened)
+        self.local.opened
     }
 
     pub(crate) fn is_connected(&self, number: u64) -> bool {

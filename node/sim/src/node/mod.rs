@@ -1,5 +1,6 @@
 //! A simulated machine, with its disk and the process that runs on it.
 
+mod addresses;
 mod arrivals;
 pub(crate) mod config;
 mod driver;
@@ -17,6 +18,7 @@ use crate::log::{EventLog, Traffic};
 use crate::trace::{Trace, TraceEvent};
 use crate::wires::Wires;
 use crate::world::InjectedBug;
+pub(crate) use addresses::Addresses;
 use driver::Driver;
 use local::LocalClients;
 
@@ -25,6 +27,7 @@ pub(crate) const BUS_PORT: u16 = 17000;
 
 pub(crate) struct NodeContext<'a> {
     pub(crate) network: &'a mut Network<Bytes>,
+    pub(crate) addresses: &'a Addresses,
     pub(crate) log: &'a mut EventLog,
     pub(crate) traffic: &'a mut Traffic,
     /// A counter that increases whenever a node's view of the cluster changes.
@@ -50,7 +53,9 @@ pub(crate) struct Process {
     stalled_until: Instant,
     /// The data plane gets no input and no timeouts while this is set.
     is_data_suspended: bool,
-    /// Network input for the suspended data plane.
+    /// The control plane is suspended as well as the data plane while this is set.
+    pub(crate) is_suspended: bool,
+    /// Network input for the suspended planes.
     deferred: Vec<Arrival<Bytes>>,
     /// The data plane's next timeout, cached after its last call.
     data_due: Option<Instant>,
@@ -96,7 +101,6 @@ impl Process {
 /// A simulated machine. Its disk outlives the process.
 pub(crate) struct Node {
     pub(crate) host: HostId,
-    ip: String,
     pub(crate) disk: Disk,
     pub(crate) process: Option<Process>,
     /// The lines appended to the base redis.conf.
@@ -119,7 +123,6 @@ impl Node {
     pub(crate) fn new(host: HostId, seed: u64, disk: Disk, conf: &str) -> Self {
         Self {
             host,
-            ip: host.to_string(),
             disk,
             process: None,
             conf: conf.to_owned(),
@@ -149,13 +152,16 @@ impl Node {
         let control =
             ControlPlane::new(config.clone(), self.disk.read().as_deref(), seed, world.now)
                 .map_err(|error| error.to_string())?;
-        let data = Box::new(DataPlane::from_disk(config, seed, world.now));
+        let mut data = Box::new(DataPlane::from_disk(config, seed, world.now));
+        let acl_file = data.acl_path().map(|_| Err("no such file".to_owned()));
+        data.load_acl_users(acl_file)?;
         self.process = Some(Process {
             data,
             control,
             wires: Wires::default(),
             stalled_until: Instant::ORIGIN,
             is_data_suspended: false,
+            is_suspended: false,
             deferred: Vec::new(),
             data_due: None,
             has_io_threads: seed % 2 == 1,
@@ -199,6 +205,12 @@ impl Node {
         process.deferred.extract_if(.., |_| !suspended).collect()
     }
 
+    pub(crate) const fn set_suspended(&mut self, suspended: bool) {
+        if let Some(process) = &mut self.process {
+            process.is_suspended = suspended;
+        }
+    }
+
     /// Completes all pending disk operations at once.
     pub(crate) fn flush_disk(&mut self, world: &mut NodeContext<'_>) {
         while let Some(done) = self.disk.next_done() {
@@ -212,7 +224,7 @@ impl Node {
     }
 
     pub(crate) fn next_timeout(&self) -> Option<Instant> {
-        let process = self.process.as_ref()?;
+        let process = self.process.as_ref().filter(|it| !it.is_suspended)?;
         [
             process.next_data_timeout(),
             process.catch_up_at,
@@ -310,11 +322,11 @@ impl Node {
     }
 
     /// Returns the I/O handler for the events of the control plane and the data plane, or `None` if
-    /// no process is running.
+    /// the process is down or suspended.
     fn driver<'a, 'w>(&'a mut self, world: &'a mut NodeContext<'w>) -> Option<Driver<'a, 'w>> {
         Some(Driver {
             host: self.host,
-            process: self.process.as_mut()?,
+            process: self.process.as_mut().filter(|it| !it.is_suspended)?,
             disk: &mut self.disk,
             local: &mut self.local,
             trace: &mut self.trace,

@@ -8,7 +8,6 @@ use shoal_simnet::HostId;
 use shoal_slots::{Epoch, NodeId, SLOT_COUNT, ShardId, Slot, SlotSet};
 
 use super::{Options, SimError, World};
-use crate::node::{BUS_PORT, CLIENT_PORT};
 
 /// The maximum time for a cluster to form. Generous, because virtual time is cheap.
 const FORMATION_TIMEOUT: Duration = Duration::from_secs(120);
@@ -23,8 +22,14 @@ impl World {
     /// Returns [`SimError::CannotStart`] if a node fails to start.
     pub fn preconfigured(seed: u64, options: Options, shards: u16) -> Result<Self, SimError> {
         let mut world = Self::stopped(seed, options);
-        world.shards = shards.max(1);
-        let lines = lines(&mut world, u32::from(shards.max(1)));
+        world.start_preconfigured(shards)?;
+        Ok(world)
+    }
+
+    /// Gives each stopped node a nodes.conf that lists all nodes, and starts the nodes.
+    pub(super) fn start_preconfigured(&mut self, shards: u16) -> Result<(), SimError> {
+        self.shards = shards.max(1);
+        let lines = lines(self, u32::from(shards.max(1)));
         let text_of =
             |line: &NodeLine| format!("{}\n", line.display(LineForm::File(Dialect::Valkey8)));
         let mut texts: Vec<String> = lines.iter().map(text_of).collect();
@@ -35,16 +40,15 @@ impl World {
             has_foreign_data: false,
         };
         texts.push(vars.to_string());
-        for ((node, mut line), own) in world.nodes.iter_mut().zip(lines).zip(0..) {
+        for ((node, mut line), own) in self.nodes.iter_mut().zip(lines).zip(0..) {
             line.flags.insert(NodeFlags::MYSELF);
             let for_others = core::mem::replace(&mut texts[own], text_of(&line));
             node.disk.put(texts.concat());
             texts[own] = for_others;
         }
-        for host in world.hosts() {
-            world.restart(host)?;
-        }
-        Ok(world)
+        self.hosts()
+            .into_iter()
+            .try_for_each(|host| self.restart(host))
     }
 
     /// Forms a cluster of `shards` primaries with `CLUSTER MEET`, and assigns the other nodes as
@@ -140,10 +144,11 @@ fn lines(world: &mut World, shards: u32) -> Vec<NodeLine> {
         .map(|_| ShardId::random(&mut world.rng))
         .collect();
     let mut lines: Vec<NodeLine> = Vec::new();
-    for (HostId(number), shard) in world.hosts().into_iter().zip((0..shards).cycle()) {
+    for (host, shard) in world.hosts().into_iter().zip((0..shards).cycle()) {
         let mut line = NodeLine::new(NodeId::random(&mut world.rng));
-        line.ip = IpText::new(&HostId(number).to_string()).unwrap_or_default();
-        (line.port, line.cport) = (CLIENT_PORT, BUS_PORT);
+        line.ip = IpText::new(&world.addresses.ip(host).to_string()).unwrap_or_default();
+        line.port = world.addresses.client_port(host);
+        line.cport = world.addresses.bus_port(host);
         line.aux.shard_id = shard_ids.get(shard as usize).copied();
         line.config_epoch = Epoch(u64::from(shard) + 1);
         line.primary = lines.get(shard as usize).map(|primary| primary.id);

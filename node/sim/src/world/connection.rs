@@ -1,7 +1,11 @@
 //! Client connections to the nodes of a world.
 
+use core::net::SocketAddr;
+
+use shoal_core::{ClientId, DataPlane, PeerInfo, Rejected};
 use shoal_resp::write_command;
 use shoal_simnet::HostId;
+use shoal_slots::Now;
 
 use super::World;
 
@@ -32,8 +36,46 @@ impl World {
     /// # Ok::<(), shoal_sim::SimError>(())
     /// ```
     pub fn connect(&mut self, host: HostId) -> Option<Connection> {
-        let number = self.with(host, |node, world| node.connect(world))??;
-        Some(Connection { host, number })
+        self.open(host, |data, now| data.connect(now, PeerInfo::default()))?
+            .ok()
+    }
+
+    /// Opens a connection for a client with the address `peer`, which `CLIENT LIST` shows.
+    ///
+    /// Returns `None` if the node is down, and the node's error reply if it rejects the client.
+    pub fn connect_from(
+        &mut self,
+        host: HostId,
+        peer: SocketAddr,
+    ) -> Option<Result<Connection, Rejected>> {
+        let (ip, port) = (self.addresses.ip(host), self.addresses.client_port(host));
+        let peer = PeerInfo {
+            addr: peer.to_string(),
+            local_addr: format!("{ip}:{port}"),
+            ..PeerInfo::default()
+        };
+        self.open(host, |data, now| data.connect(now, peer))
+    }
+
+    /// Opens a connection that needs no password, has all permissions and is exempt from
+    /// `maxclients`. Returns `None` if the node is down or in protected mode.
+    pub fn connect_internal(&mut self, host: HostId) -> Option<Connection> {
+        self.open(host, |data, now| {
+            data.connect_internal(now, PeerInfo::default())
+        })?
+        .ok()
+    }
+
+    fn open(
+        &mut self,
+        host: HostId,
+        connect: impl FnOnce(&mut DataPlane, Now) -> Result<ClientId, Rejected>,
+    ) -> Option<Result<Connection, Rejected>> {
+        self.with(host, |node, world| {
+            let client = connect(&mut node.process.as_mut()?.data, world.now);
+            let number = client.map(|client| node.add_local_client(client));
+            Some(number.map(|number| Connection { host, number }))
+        })?
     }
 
     /// Returns `false` once either side has closed the connection or the node has exited.

@@ -74,15 +74,43 @@ impl World {
         self.with(host, |node, _| node.set_data_suspended(true));
     }
 
-    /// Resumes a suspended data plane, and delivers the input that has arrived meanwhile.
+    /// Resumes a suspended data plane, and delivers the input that has arrived meanwhile. Does
+    /// nothing while the whole process is suspended.
     ///
     /// # Errors
     /// The same as [`Self::run_for`].
     pub fn resume_data_plane(&mut self, host: HostId) -> Result<(), SimError> {
+        if self.is_process_suspended(host) {
+            return Ok(());
+        }
         let arrivals = self.with(host, |node, _| node.set_data_suspended(false));
         self.run_and_check(host, |node, world| node.read_local_input(world))?;
         let mut arrivals = arrivals.into_iter().flatten();
         arrivals.try_for_each(|arrival| self.deliver(arrival))
+    }
+
+    /// Freezes a node's process, as `SIGSTOP` would, until [`Self::resume_process`].
+    ///
+    /// Meanwhile the node's connections stay open, its timers do not fire, and its input is queued.
+    pub fn suspend_process(&mut self, host: HostId) {
+        self.suspend_data_plane(host);
+        self.with(host, |node, _| node.set_suspended(true));
+    }
+
+    /// Resumes a suspended process, including its data plane, and delivers the queued input.
+    ///
+    /// # Errors
+    /// The same as [`Self::run_for`].
+    pub fn resume_process(&mut self, host: HostId) -> Result<(), SimError> {
+        self.with(host, |node, _| node.set_suspended(false));
+        self.resume_data_plane(host)
+    }
+
+    /// Returns whether [`Self::suspend_process`] has frozen the node's process.
+    #[must_use]
+    pub fn is_process_suspended(&self, host: HostId) -> bool {
+        let process = self.node(host).and_then(|node| node.process.as_ref());
+        process.is_some_and(|process| process.is_suspended)
     }
 
     /// Calls `f` with the control plane, the data plane and the current time of a running node,

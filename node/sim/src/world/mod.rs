@@ -7,6 +7,7 @@ mod machine;
 mod options;
 mod prefetch;
 mod query;
+mod real_time;
 mod schedule;
 mod session;
 
@@ -29,7 +30,7 @@ use crate::check::Checker;
 use crate::clients::{ClientContext, ClientOptions, Clients, FIRST_CLIENT, slot_of};
 use crate::disk::{Disk, Loss};
 use crate::log::{EventLog, Traffic};
-use crate::node::{Node, NodeContext};
+use crate::node::{Addresses, Node, NodeContext};
 use crate::scenario::Jump;
 use schedule::Schedule;
 
@@ -44,13 +45,18 @@ pub struct World {
     seed: u64,
     options: Options,
     now: Instant,
+    /// The wall clock time at [`Instant::ORIGIN`].
+    origin_unix_micros: u64,
     rng: Pcg64Mcg,
     network: Network<Bytes>,
+    addresses: Addresses,
     /// The simulated machines, indexed by host number.
     nodes: Vec<Node>,
     schedule: Schedule,
     pub(crate) clients: Clients,
     checker: Checker,
+    /// Whether a node with a working disk may exit with a fatal error without failing the run.
+    allows_fatal_errors: bool,
     log: EventLog,
     traffic: Traffic,
     views: u64,
@@ -102,11 +108,14 @@ impl World {
             seed,
             options,
             now: Instant::ORIGIN,
+            origin_unix_micros: START_UNIX_MICROS,
             network,
+            addresses: Addresses::Simulated,
             nodes,
             schedule: Schedule::default(),
             clients: Clients::none(),
             checker: Checker::default(),
+            allows_fatal_errors: false,
             log: EventLog::default(),
             traffic: Traffic::default(),
             views: 0,
@@ -178,7 +187,9 @@ impl World {
         self.nodes.iter().map(|node| node.host).collect()
     }
 
-    pub(crate) const fn network(&self) -> &Network<Bytes> {
+    /// Returns the network, for inspecting partitions.
+    #[must_use]
+    pub const fn network(&self) -> &Network<Bytes> {
         &self.network
     }
 
@@ -509,7 +520,7 @@ impl World {
         let Some(reason) = process.and_then(|process| process.died.as_ref()) else {
             return Ok(());
         };
-        if !self.has_faulty_disk(host) {
+        if !self.allows_fatal_errors && !self.has_faulty_disk(host) {
             return Err(SimError::Died(format!("{host}: {reason}")));
         }
         self.crash(host, Loss::Nothing);
@@ -563,10 +574,12 @@ impl World {
         f: impl FnOnce(&mut Node, &mut NodeContext<'_>) -> T,
     ) -> Option<T> {
         let clock = self.nodes.get(host.0 as usize).map_or(0, |node| node.clock);
-        let unix_micros = (START_UNIX_MICROS + self.now.as_micros()).saturating_add_signed(clock);
+        let unix_micros =
+            (self.origin_unix_micros + self.now.as_micros()).saturating_add_signed(clock);
         let mut context = NodeContext {
             packs: self.is_large(),
             network: &mut self.network,
+            addresses: &self.addresses,
             log: &mut self.log,
             traffic: &mut self.traffic,
             views: &mut self.views,

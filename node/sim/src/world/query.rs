@@ -51,7 +51,9 @@ impl World {
         owners.max().map(|(_, host)| host)
     }
 
-    pub(crate) fn data(&self, host: HostId) -> Option<&DataPlane> {
+    /// Returns a node's data plane, or `None` if the node is down.
+    #[must_use]
+    pub fn data(&self, host: HostId) -> Option<&DataPlane> {
         let process = self.nodes.get(host.0 as usize)?.process.as_ref();
         Some(&process?.data)
     }

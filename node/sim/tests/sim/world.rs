@@ -1,6 +1,8 @@
 //! The client connections and the fault controls of the simulator itself.
 
-use shoal_sim::World;
+use core::time::Duration;
+
+use shoal_sim::{Options, World};
 
 use crate::support::*;
 
@@ -45,6 +47,35 @@ fn suspended_node_catches_up_on_commands_and_replication_when_it_is_resumed() {
     world.resume_data_plane(D).unwrap();
     assert_eq!(world.read(client), "+PONG\r\n");
     assert_eq!(world.digest_of(D), world.digest_of(A));
+}
+
+#[test]
+fn suspended_process_is_replaced_by_its_replica_and_follows_it_when_resumed() {
+    let mut world = cluster(&[A]);
+    let client = world.client(A);
+    world.suspend_process(A);
+    world.resume_data_plane(A).unwrap();
+    assert_eq!(world.ask(client, "PING"), "");
+    let limit = Duration::from_secs(60);
+    let replaced = |world: &World| world.owner_of(b"la2") == Some(D);
+    world.run_until(limit, replaced).unwrap();
+    assert!(world.gossip(A).unwrap().myself().is_primary());
+
+    world.resume_process(A).unwrap();
+    assert_eq!(world.read(client), "+PONG\r\n");
+    let demoted = |world: &World| world.gossip(A).unwrap().myself().is_replica();
+    world.run_until(limit, demoted).unwrap();
+}
+
+#[test]
+fn loopback_world_reports_the_given_ports_and_wall_clock() {
+    let (options, start) = (Options::default(), Duration::from_secs(1_800_000_000));
+    let mut world = World::on_loopback(1, options, 2, &[40001, 40002], start).unwrap();
+    let limit = Duration::from_secs(60);
+    world.run_until(limit, World::is_fully_healthy).unwrap();
+    assert_eq!(world.cmd(A, "GET foo"), "-MOVED 12182 127.0.0.1:40002\r\n");
+    world.tick(Duration::from_millis(1), start * 2).unwrap();
+    assert!(world.cmd(A, "TIME").contains("\r\n3600000000\r\n"));
 }
 
 /// The `World` is also dropped on that thread.
