@@ -1,0 +1,28 @@
+#![doc = include_str!("../README.md")]
+#![forbid(unsafe_code)]
+
+mod bridge;
+mod builder;
+mod client;
+mod cluster;
+mod driver;
+mod error;
+mod migration;
+mod node;
+mod port;
+mod topology;
+
+pub use builder::Builder;
+pub use cluster::TestCluster;
+pub use error::{Error, ErrorKind};
+pub use node::Node;
+
+/// Returns the hash slot of a key, as `CLUSTER KEYSLOT` does.
+///
+/// ```
+/// assert_eq!(shoal_test_cluster::slot_of("foo"), 12182);
+/// ```
+#[must_use]
+pub fn slot_of(key: impl AsRef<[u8]>) -> u16 {
+    shoal_slots::Slot::of_key(key.as_ref()).get()
+}

@@ -1,0 +1,10 @@
+//! Tests that use a `TestCluster` through its public API and real client libraries.
+
+#![allow(clippy::unwrap_used, clippy::panic, reason = "a test may fail")]
+
+mod clients;
+mod faults;
+mod lifecycle;
+mod redis_cli;
+mod slots;
+mod support;
