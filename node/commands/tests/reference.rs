@@ -5,7 +5,7 @@ use std::{env, fs};
 
 use shoal_commands::{ArgFlags, ArgKind, ArgSpec, Command, Group, TABLE};
 
-const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/commands.md");
+const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/commands.md");
 const UPDATE: &str = "SHOAL_UPDATE_DOCS=1 cargo test -p shoal-commands reference";
 
 const INTRODUCTION: &str = "\

@@ -12,7 +12,7 @@ use crate::options::{self, Definition, Id};
 use crate::table::DOC_COMMENTS;
 use crate::{Flags, Kind};
 
-const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/options.md");
+const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/options.md");
 const UPDATE: &str = "SHOAL_UPDATE_DOCS=1 cargo test -p shoal-config reference";
 
 /// The option names of redis-server 7.2, one per line.

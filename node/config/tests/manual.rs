@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use shoal_config::options;
 
-const PAGE: &str = include_str!("../../docs/options.md");
+const PAGE: &str = include_str!("data/options.md");
 /// The option names of redis-server 7.2.
 const REDIS: &str = include_str!("data/redis-7.2-options.txt");
 

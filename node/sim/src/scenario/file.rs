@@ -241,7 +241,7 @@ mod tests {
 
     #[test]
     fn example_scenario_in_the_manual_parses_and_runs_successfully() {
-        let page = include_str!("../../../docs/simulation.md");
+        let page = include_str!("../../tests/data/simulation.md");
         let blocks = page.split("```");
         let example = blocks.filter_map(|block| block.strip_prefix("text\nnodes "));
         let example = format!(

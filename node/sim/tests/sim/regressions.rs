@@ -3,7 +3,7 @@
 use shoal_sim::{Prevention, Regression, regressions};
 
 const SEEDS: u64 = 5;
-const MUTANTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../fuzz/mutants");
+const MUTANTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/mutants");
 
 /// Checks that the scenario passes, and that its safeguard is what makes it pass.
 fn check(regression: &Regression) {
