@@ -1,0 +1,279 @@
+//! The public state machine, which connects the scheduler, the connections and the slot map.
+
+use alloc::collections::VecDeque;
+use alloc::vec::Vec;
+use core::fmt;
+
+use rand_core::{Rng, SeedableRng};
+use rand_pcg::Pcg32;
+use shoal_resp::Frame;
+use shoal_slots::{Address, Instant, SlotMap};
+
+use crate::connection::{Incoming, Origin, Outcome};
+use crate::discovery::Discovery;
+use crate::pool::Pool;
+use crate::scheduler::{Network, Scheduler};
+use crate::{Cause, Config, ConnectionId, Full, Reply, Request, RequestId};
+
+/// A sans-IO client for one cluster. The [crate documentation](crate) describes the driver's loop.
+///
+/// Methods that take a [`ConnectionId`] ignore a connection that is already closed.
+///
+/// ```
+/// use shoal_client::{Address, ClusterClient, Config, Event, Instant, Slot};
+///
+/// let (now, node) = (Instant::ORIGIN, Address::new("10.0.0.1", 7000));
+/// let mut client = ClusterClient::new(Config::new(node.clone()), 1, now);
+/// let Some(Event::Connect { connection, .. }) = client.poll_event() else { panic!() };
+///
+/// let query = client.output(connection);
+/// assert_eq!(query, b"*2\r\n$7\r\nCLUSTER\r\n$5\r\nSLOTS\r\n");
+/// client.handle_written(now, connection, query.len());
+///
+/// let reply = b"*1\r\n*3\r\n:0\r\n:16383\r\n*2\r\n$8\r\n10.0.0.1\r\n:7000\r\n";
+/// client.handle_input(now, connection, reply);
+/// assert_eq!(client.slot_map().primary(Slot::of_key(b"foo")), Some(&node));
+/// ```
+pub struct ClusterClient {
+    scheduler: Scheduler,
+    network: Network,
+    pushes: VecDeque<Push>,
+    dropped_pushes: u64,
+}
+
+/// An instruction or a notification for the driver.
+#[derive(Clone, Debug, Eq, PartialEq)]
+#[non_exhaustive]
+pub enum Event {
+    /// The driver must open a connection, and call [`ClusterClient::handle_closed`] if that fails.
+    Connect {
+        /// The identifier of the new connection.
+        connection: ConnectionId,
+        /// The node to connect to.
+        address: Address,
+    },
+    /// The driver must close the connection, or stop opening it. Every connection ends with this
+    /// event, and its subscriptions and key tracking end with it.
+    Close {
+        /// The connection to close.
+        connection: ConnectionId,
+    },
+    /// The slot map has been reloaded.
+    Refreshed,
+    /// No known node returned a slot map. Contains the reason why the last one failed.
+    RefreshFailed(Cause),
+}
+
+/// A RESP3 push, such as a Pub/Sub message or a key invalidation.
+#[derive(Clone, Debug, Eq, PartialEq)]
+#[non_exhaustive]
+pub struct Push {
+    /// The node that sent the push.
+    pub node: Address,
+    /// The push itself.
+    pub frame: Frame,
+}
+
+impl ClusterClient {
+    /// Creates a client, which starts by loading the slot map. `seed` randomizes the retry times
+    /// and the choice of replicas, so it should differ between clients.
+    ///
+    /// Requests may be submitted at once. Until the map arrives, they go to a seed node.
+    #[must_use]
+    pub fn new(config: Config, seed: u64, now: Instant) -> Self {
+        let mut random = Pcg32::seed_from_u64(seed);
+        let mut client = Self {
+            scheduler: Scheduler::new(random.next_u32()),
+            network: Network {
+                discovery: Discovery::new(&config, random.next_u32() as u16),
+                pool: Pool::default(),
+                config,
+            },
+            pushes: VecDeque::new(),
+            dropped_pushes: 0,
+        };
+        client.query_if_due(now);
+        client
+    }
+
+    /// Queues a request. [`poll_reply`](Self::poll_reply) later returns exactly one reply for it.
+    ///
+    /// # Errors
+    /// Returns the request if it would exceed [`Config::max_requests`] or
+    /// [`Config::max_request_bytes`].
+    pub fn submit(&mut self, now: Instant, request: Request) -> Result<RequestId, Full> {
+        self.scheduler.submit(now, request, &mut self.network)
+    }
+
+    /// Returns the reply to the oldest outstanding request, if that request has finished.
+    pub fn poll_reply(&mut self) -> Option<Reply> {
+        self.scheduler.poll_reply()
+    }
+
+    /// Returns the number of submitted requests whose replies have not been polled.
+    #[must_use]
+    pub fn outstanding(&self) -> usize {
+        self.scheduler.outstanding()
+    }
+
+    /// Returns the oldest push that has not been polled.
+    pub fn poll_push(&mut self) -> Option<Push> {
+        self.pushes.pop_front()
+    }
+
+    /// Returns the number of pushes discarded so far, oldest first, because more than
+    /// [`Config::max_pushes`] were waiting. A client-side cache must be flushed when this grows.
+    #[must_use]
+    pub const fn dropped_pushes(&self) -> u64 {
+        self.dropped_pushes
+    }
+
+    /// Returns the slot map, which is empty until the first [`Event::Refreshed`] or MOVED reply.
+    #[must_use]
+    pub const fn slot_map(&self) -> &SlotMap {
+        self.network.discovery.map()
+    }
+
+    /// Reloads the slot map as soon as [`Config::min_refresh_interval`] allows. The client also
+    /// does this by itself after MOVED, CLUSTERDOWN and connection failures.
+    pub fn refresh(&mut self, now: Instant) {
+        self.network.discovery.request_refresh();
+        self.query_if_due(now);
+    }
+
+    /// Returns the next event. The driver must drain the events before it waits.
+    pub fn poll_event(&mut self) -> Option<Event> {
+        self.network.pool.events.pop_front()
+    }
+
+    /// Returns the bytes to write to `connection`.
+    #[must_use]
+    pub fn output(&self, connection: ConnectionId) -> &[u8] {
+        let connection = self.network.pool.get(connection);
+        connection.map_or(&[], |connection| connection.output())
+    }
+
+    /// Removes the first `len` bytes of [`output`](Self::output).
+    ///
+    /// The driver must report all bytes that may reach the node before it calls any other method
+    /// that takes the time. The client retries a write request only if none of its bytes were
+    /// reported here, or if the node has rejected it.
+    pub fn handle_written(&mut self, now: Instant, connection: ConnectionId, len: usize) {
+        if let Some(connection) = self.network.pool.get_mut(connection) {
+            connection.advance_output(now, len);
+        }
+    }
+
+    /// Processes bytes that were read from `connection`. They may be split at any point.
+    pub fn handle_input(&mut self, now: Instant, connection: ConnectionId, bytes: &[u8]) {
+        if let Some(open) = self.network.pool.get_mut(connection) {
+            open.receive(now, bytes);
+        }
+        while let Some(open) = self.network.pool.get_mut(connection) {
+            match open.poll_incoming(&self.network.config) {
+                Ok(None) => break,
+                Ok(Some(Incoming::Outcome(origin, outcome))) => {
+                    self.handle_outcome(now, connection, origin, outcome);
+                }
+                Ok(Some(Incoming::Push(frame))) => {
+                    let node = open.address().clone();
+                    self.pushes.push_back(Push { node, frame });
+                    if self.pushes.len() > self.network.config.max_pushes {
+                        self.pushes.pop_front();
+                        self.dropped_pushes += 1;
+                    }
+                }
+                Err(cause) => self.abort(now, connection, |_| cause),
+            }
+        }
+        self.query_if_due(now);
+    }
+
+    /// Reports that `connection` could not be opened, has failed or was closed by the node.
+    /// `reason` appears in the errors of the affected requests.
+    pub fn handle_closed(&mut self, now: Instant, connection: ConnectionId, reason: &str) {
+        self.abort(now, connection, |node| {
+            Cause::Disconnected(node, reason.into())
+        });
+        self.query_if_due(now);
+    }
+
+    /// Returns the time at which the driver must call [`handle_timeout`](Self::handle_timeout).
+    /// Any call that takes the time can change the result.
+    #[must_use]
+    pub fn poll_timeout(&self) -> Option<Instant> {
+        let connections = self.network.pool.deadlines(&self.network.config);
+        connections
+            .map(|(deadline, _)| deadline)
+            .chain(self.scheduler.deadline())
+            .chain(self.network.discovery.deadline())
+            .min()
+    }
+
+    /// Closes the connections that have timed out, and starts the retries and the refresh that are
+    /// due. Calling this early is harmless.
+    pub fn handle_timeout(&mut self, now: Instant) {
+        let deadlines = self.network.pool.deadlines(&self.network.config);
+        let expired: Vec<_> = deadlines.filter(|&(deadline, _)| deadline <= now).collect();
+        for (_, connection) in expired {
+            self.abort(now, connection, Cause::Timeout);
+        }
+        self.scheduler.handle_timeout(now, &mut self.network);
+        self.query_if_due(now);
+    }
+
+    fn handle_outcome(
+        &mut self,
+        now: Instant,
+        from: ConnectionId,
+        origin: Origin,
+        outcome: Outcome,
+    ) {
+        let network = &mut self.network;
+        match origin {
+            Origin::Handshake => {}
+            Origin::Request(id) => self
+                .scheduler
+                .handle_outcome(now, id, outcome, from, network),
+            Origin::Refresh => {
+                let result = match outcome {
+                    Outcome::Reply(reply) => Ok(reply),
+                    Outcome::Unsent(cause) | Outcome::Lost(cause) => Err(cause),
+                };
+                let event = network
+                    .discovery
+                    .handle_result(now, result, &network.config);
+                network.pool.events.extend(event);
+            }
+        }
+    }
+
+    /// Closes a connection and fails its exchanges. `cause` receives the address of the node.
+    fn abort(&mut self, now: Instant, id: ConnectionId, cause: impl FnOnce(Address) -> Cause) {
+        let Some(connection) = self.network.pool.close(id) else {
+            return;
+        };
+        let cause = cause(connection.address().clone());
+        for (origin, outcome) in connection.abort(&cause) {
+            self.handle_outcome(now, id, origin, outcome);
+        }
+    }
+
+    fn query_if_due(&mut self, now: Instant) {
+        let network = &mut self.network;
+        if let Some(node) = network.discovery.poll_query(now) {
+            let (_, connection) = network.pool.connect(now, node, &network.config);
+            connection.send_command(now, Origin::Refresh, &[b"CLUSTER", b"SLOTS"]);
+        }
+    }
+}
+
+impl fmt::Debug for ClusterClient {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ClusterClient")
+            .field("config", &self.network.config)
+            .field("slot_map", self.slot_map())
+            .field("outstanding", &self.outstanding())
+            .finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,132 @@
+//! The settings of a client.
+
+use alloc::string::String;
+use alloc::vec::Vec;
+use core::fmt;
+use core::time::Duration;
+
+use shoal_resp::{Limits, Version};
+use shoal_slots::Address;
+
+/// The settings of a [`ClusterClient`](crate::ClusterClient).
+///
+/// ```
+/// use shoal_client::{Address, Config, Credentials, Version};
+///
+/// let mut config = Config::new(Address::new("10.0.0.1", 7000));
+/// config.extra_seed_nodes.push(Address::new("10.0.0.2", 7000));
+/// config.credentials = Some(Credentials::user("app", "secret"));
+/// config.protocol = Version::Resp3;
+/// ```
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Config {
+    /// The first node to query for the slot map.
+    pub seed_node: Address,
+    /// Further nodes to query if `seed_node` fails. Default: none.
+    pub extra_seed_nodes: Vec<Address>,
+    /// The arguments of the AUTH command that starts each connection. Default: none.
+    pub credentials: Option<Credentials>,
+    /// The protocol version. RESP3 needs Redis 6 or later. Default: RESP2.
+    pub protocol: Version,
+    /// The database to select. Redis Cluster has only database 0, the default.
+    pub database: u32,
+    /// Whether [read-only](crate::Request::read_only) requests go to replicas, which may return
+    /// stale data. Default: `false`.
+    pub read_from_replicas: bool,
+    /// The time allowed for opening a connection, and for each reply of the handshake.
+    /// Default: 5 seconds.
+    pub connect_timeout: Duration,
+    /// The time after which a connection is closed if its oldest request makes no progress. Must
+    /// exceed the timeout of any blocking command. Default: 10 seconds.
+    pub response_timeout: Duration,
+    /// The time since its submission after which a request is no longer retried. The default of 30
+    /// seconds covers a failover with the default `cluster-node-timeout`.
+    pub retry_timeout: Duration,
+    /// The maximum number of attempts per request, including redirections. Default: 100.
+    pub max_attempts: u32,
+    /// The longest delay before the first retry. The delay doubles with each attempt.
+    /// Default: 8 milliseconds.
+    pub min_backoff: Duration,
+    /// The longest delay before any retry. Default: 512 milliseconds.
+    pub max_backoff: Duration,
+    /// The minimum time between two refreshes of the slot map. Default: 200 milliseconds.
+    pub min_refresh_interval: Duration,
+    /// The maximum number of requests whose replies have not been polled. Default: 16384.
+    pub max_requests: usize,
+    /// The maximum total size of the unfinished requests, in bytes. A larger request is accepted if
+    /// it is the only one. Default: 64 MiB.
+    pub max_request_bytes: usize,
+    /// The maximum number of bytes to buffer for an incomplete reply. Default: 1 GiB.
+    pub max_reply_bytes: usize,
+    /// The maximum number of pushes to keep until they are polled. Default: 4096.
+    pub max_pushes: usize,
+    /// The number of connections at which opening another one closes the connection that has been
+    /// idle longest, if any is idle. Default: 1024.
+    pub max_connections: usize,
+    /// The limits of the reply decoder.
+    pub limits: Limits,
+}
+
+impl Config {
+    /// Returns the default settings for the cluster that `seed_node` belongs to.
+    #[must_use]
+    pub fn new(seed_node: Address) -> Self {
+        Self {
+            seed_node,
+            extra_seed_nodes: Vec::new(),
+            credentials: None,
+            protocol: Version::Resp2,
+            database: 0,
+            read_from_replicas: false,
+            connect_timeout: Duration::from_secs(5),
+            response_timeout: Duration::from_secs(10),
+            retry_timeout: Duration::from_secs(30),
+            max_attempts: 100,
+            min_backoff: Duration::from_millis(8),
+            max_backoff: Duration::from_millis(512),
+            min_refresh_interval: Duration::from_millis(200),
+            max_requests: 16_384,
+            max_request_bytes: 64 << 20,
+            max_reply_bytes: 1 << 30,
+            max_pushes: 4096,
+            max_connections: 1024,
+            limits: Limits::default(),
+        }
+    }
+}
+
+/// A password and an optional ACL user name. The `Debug` output omits the password.
+#[derive(Clone)]
+pub struct Credentials {
+    pub(crate) user: Option<String>,
+    pub(crate) password: Vec<u8>,
+}
+
+impl Credentials {
+    /// Returns the credentials of the default user, as set with `requirepass`.
+    #[must_use]
+    pub fn password(password: impl Into<Vec<u8>>) -> Self {
+        Self {
+            user: None,
+            password: password.into(),
+        }
+    }
+
+    /// Returns the credentials of an ACL user.
+    #[must_use]
+    pub fn user(name: impl Into<String>, password: impl Into<Vec<u8>>) -> Self {
+        Self {
+            user: Some(name.into()),
+            password: password.into(),
+        }
+    }
+}
+
+impl fmt::Debug for Credentials {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Credentials")
+            .field("user", &self.user)
+            .finish_non_exhaustive()
+    }
+}

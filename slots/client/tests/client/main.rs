@@ -1,0 +1,9 @@
+//! Tests of the client against scripted nodes and against a randomized model of a cluster.
+
+#![allow(clippy::unwrap_used, clippy::panic, reason = "a test may fail")]
+
+mod connections;
+mod harness;
+mod model;
+mod routing;
+mod simulation;
