@@ -1,146 +1,239 @@
-//! A cancel-safe cluster client that routes commands by slot and follows redirections.
+//! A tokio driver for the sans-IO cluster client in `shoal-client`.
 //!
-//! The slot map comes from CLUSTER SLOTS. MOVED updates it; ASK does not. A connection leaves the
-//! idle pool during a request and returns only after the whole reply is read. Dropping the future
-//! (on a timeout or in `select!`) therefore closes the connection, so no caller can read the reply
-//! to another caller's request.
+//! The driver spawns no task: it performs I/O only while one of its futures is polled. All its
+//! state is in [`Client`], so dropping a future (on a timeout or in `select!`) loses nothing. The
+//! requests that the future has submitted still execute, and their replies are discarded.
 
 use std::collections::BTreeMap;
-use std::error::Error;
+use std::future::{Future, poll_fn};
+use std::hash::{BuildHasher, RandomState};
+use std::io;
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
 
-use bytes::BytesMut;
-use shoal_resp::{Decoder, Frame, Limits, write_command};
-use shoal_slots::topology::parse_slots;
-use shoal_slots::{Address, Redirect, RedirectKind, Slot, SlotMap};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use shoal_client::{
+    Address, ClusterClient, Config, ConnectionId, Destination, Error, Event, Frame, Full, Instant,
+    Push, Request, Slot, SlotMap,
+};
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
+use tokio::time::{self, Sleep};
 
 /// The result type of this crate, with a boxed error.
-pub type Outcome<T> = Result<T, Box<dyn Error + Send + Sync>>;
+pub type Outcome<T> = Result<T, Box<dyn std::error::Error + Send + Sync>>;
 
-/// Maximum number of attempts per command. If a command is still redirected after that, the nodes
-/// disagree about the slot's owner.
-const REDIRECTS_MAX: usize = 5;
+const READ_BUFFER_LEN: usize = 64 << 10;
 
-/// A cluster client, with a slot map and a pool of idle connections.
+/// A cluster client that runs on tokio.
 pub struct Client {
-    seed: Address,
-    map: SlotMap,
-    idle: BTreeMap<Address, Connection>,
+    machine: ClusterClient,
+    sockets: BTreeMap<ConnectionId, Socket>,
+    read_buffer: Box<[u8]>,
+    /// The origin of the state machine's clock.
+    origin: time::Instant,
+    timer: Pin<Box<Sleep>>,
+    /// The result of the last refresh of the slot map.
+    refreshed: Option<Outcome<()>>,
+}
+
+enum Socket {
+    Connecting(Pin<Box<dyn Future<Output = io::Result<TcpStream>> + Send + Sync>>),
+    Open(TcpStream),
 }
 
 impl Client {
-    /// Connects to the node at `seed` and loads the slot map from it.
+    /// Connects to the node at `seed` with the default settings, and loads the slot map from it.
     ///
     /// # Errors
     /// Fails if the node is unreachable or is not in cluster mode.
     pub async fn connect(seed: Address) -> Outcome<Self> {
-        let mut client = Self {
-            seed: seed.clone(),
-            map: SlotMap::new(),
-            idle: BTreeMap::new(),
-        };
-        client.refresh(&seed).await?;
-        Ok(client)
+        Self::with_config(Config::new(seed)).await
     }
 
-    async fn refresh(&mut self, from: &Address) -> Outcome<()> {
-        let reply = self.pipeline(from, &[&[b"CLUSTER", b"SLOTS"]]).await?;
-        self.map = SlotMap::from_topology(&parse_slots(&reply)?, &from.host, false);
-        Ok(())
+    /// Connects to a seed node of `config`, and loads the slot map from it.
+    ///
+    /// # Errors
+    /// Fails if no seed node returns a slot map.
+    pub async fn with_config(config: Config) -> Outcome<Self> {
+        let origin = time::Instant::now();
+        let seed = RandomState::new().hash_one(());
+        let mut client = Self {
+            machine: ClusterClient::new(config, seed, Instant::ORIGIN),
+            sockets: BTreeMap::new(),
+            read_buffer: vec![0; READ_BUFFER_LEN].into(),
+            origin,
+            timer: Box::pin(time::sleep_until(origin)),
+            refreshed: None,
+        };
+        client.run_until(|client| client.refreshed.take()).await?;
+        Ok(client)
     }
 
     /// Returns the current slot map.
     #[must_use]
     pub const fn map(&self) -> &SlotMap {
-        &self.map
+        self.machine.slot_map()
     }
 
-    /// Sends a command to the primary of `slot`, or to the seed node if the slot is `None` or has
-    /// no known owner. Error replies other than redirections are returned as `Ok`.
+    /// Sends a command to the primary of `slot`, or to any node if the slot is `None`. Error replies
+    /// that a retry cannot cure are returned as `Ok`.
     ///
     /// # Errors
-    /// Fails if a node is unreachable, or if the command is redirected too many times.
+    /// Fails with an [`Error`] if the connection is lost or the retry budget is used up.
     pub async fn command(&mut self, slot: Option<Slot>, words: &[&[u8]]) -> Outcome<Frame> {
-        let known = slot.and_then(|slot| self.map.primary(slot));
-        let mut address = known.unwrap_or(&self.seed).clone();
-        let mut asking = false;
-        for _ in 0..REDIRECTS_MAX {
-            let requests: &[&[&[u8]]] = if asking {
-                &[&[b"ASKING"], words]
-            } else {
-                &[words]
-            };
-            let reply = self.pipeline(&address, requests).await?;
-            let Some(redirect) = redirect(&reply) else {
-                return Ok(reply);
-            };
-            let from = address;
-            address = redirect
-                .address(&from.host)
-                .ok_or("redirected to an unknown endpoint")?;
-            asking = redirect.kind == RedirectKind::Ask;
-            if !asking {
-                self.map.patch(redirect.slot, address.clone());
-            }
-        }
-        Err("too many redirections".into())
+        let destination = slot.map_or(Destination::any(), Destination::slot);
+        let mut replies = self.pipeline([Request::new(destination, words)]).await;
+        Ok(replies.pop().ok_or("no reply")??)
     }
 
-    /// Pipelines `requests` to a node and returns the reply to the last one.
-    async fn pipeline(&mut self, address: &Address, requests: &[&[&[u8]]]) -> Outcome<Frame> {
-        let mut connection = match self.idle.remove(address) {
-            Some(connection) => connection,
-            None => Connection::open(address).await?,
+    /// Sends `requests` to their nodes concurrently, and returns one result for each, in order.
+    /// Takes requests from the iterator only as fast as the limits of the [`Config`] allow.
+    pub async fn pipeline(
+        &mut self,
+        requests: impl IntoIterator<Item = Request>,
+    ) -> Vec<Result<Frame, Error>> {
+        let mut requests = requests.into_iter().fuse();
+        let mut results = Vec::with_capacity(requests.size_hint().0);
+        let (mut abandoned, mut refused) = (self.machine.outstanding(), None);
+        let step = |client: &mut Self| {
+            let now = client.now();
+            loop {
+                while let Some(reply) = client.machine.poll_reply() {
+                    match abandoned {
+                        0 => results.push(reply.result),
+                        _ => abandoned -= 1,
+                    }
+                }
+                let Some(request) = refused.take().or_else(|| requests.next()) else {
+                    return (client.machine.outstanding() == 0).then_some(());
+                };
+                if let Err(Full(request)) = client.machine.submit(now, request) {
+                    refused = Some(request);
+                    return None;
+                }
+            }
         };
-        let mut bytes = Vec::new();
-        for request in requests {
-            write_command(&mut bytes, request);
-        }
-        connection.stream.write_all(&bytes).await?;
-        let mut last = Frame::Null;
-        for _ in requests {
-            last = connection.read().await?;
-        }
-        self.idle.insert(address.clone(), connection);
-        Ok(last)
+        self.run_until(step).await;
+        results
     }
-}
 
-fn redirect(reply: &Frame) -> Option<Redirect> {
-    match reply {
-        Frame::Error(text) => Redirect::parse(text.as_bytes()),
-        _ => None,
+    /// Waits for the next RESP3 push.
+    pub async fn next_push(&mut self) -> Push {
+        self.run_until(|client| client.machine.poll_push()).await
     }
-}
 
-/// A connection to one node.
-struct Connection {
-    stream: TcpStream,
-    input: BytesMut,
-    decoder: Decoder,
-}
-
-impl Connection {
-    async fn open(address: &Address) -> Outcome<Self> {
-        let stream = TcpStream::connect((address.host.as_str(), address.port)).await?;
-        stream.set_nodelay(true)?;
-        Ok(Self {
-            stream,
-            input: BytesMut::new(),
-            decoder: Decoder::new(Limits::default()),
+    /// Alternates between `step` and I/O until `step` returns a value.
+    async fn run_until<T>(&mut self, mut step: impl FnMut(&mut Self) -> Option<T>) -> T {
+        poll_fn(|cx| {
+            loop {
+                if let Some(value) = step(self) {
+                    return Poll::Ready(value);
+                }
+                ready!(self.poll_progress(cx));
+            }
         })
+        .await
     }
 
-    async fn read(&mut self) -> Outcome<Frame> {
-        loop {
-            if let Some(reply) = self.decoder.decode(&mut self.input)? {
-                return Ok(reply);
+    /// Performs the I/O that is possible now. Returns `Ready` if the state machine may have
+    /// something new to deliver or to write.
+    fn poll_progress(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        let now = self.now();
+        let mut progress = self.handle_events();
+        for (&id, socket) in &mut self.sockets {
+            match socket.poll(cx, now, id, &mut self.machine, &mut self.read_buffer) {
+                Poll::Pending => continue,
+                Poll::Ready(Ok(())) => {}
+                Poll::Ready(Err(error)) => self.machine.handle_closed(now, id, &error.to_string()),
             }
-            if self.stream.read_buf(&mut self.input).await? == 0 {
-                return Err("the connection was closed".into());
-            }
+            progress = true;
         }
+        let deadline = self.machine.poll_timeout();
+        if let Some(deadline) = deadline
+            && (deadline <= now || (!progress && self.poll_timer(cx, deadline).is_ready()))
+        {
+            self.machine.handle_timeout(self.now());
+            progress = true;
+        }
+        if progress {
+            Poll::Ready(())
+        } else {
+            Poll::Pending
+        }
+    }
+
+    /// Returns `Ready` at `deadline` or earlier. The response timeout moves with every reply, so
+    /// the timer is reset only if it has fired or would fire too late.
+    fn poll_timer(&mut self, cx: &mut Context<'_>, deadline: Instant) -> Poll<()> {
+        let deadline = self.origin + deadline.since(Instant::ORIGIN);
+        if self.timer.is_elapsed() || deadline < self.timer.deadline() {
+            self.timer.as_mut().reset(deadline);
+        }
+        self.timer.as_mut().poll(cx)
+    }
+
+    /// Drains the events of the state machine. Returns whether there were any.
+    fn handle_events(&mut self) -> bool {
+        let mut any = false;
+        while let Some(event) = self.machine.poll_event() {
+            match event {
+                Event::Connect {
+                    connection,
+                    address,
+                } => {
+                    let connect = Box::pin(TcpStream::connect((address.host, address.port)));
+                    self.sockets.insert(connection, Socket::Connecting(connect));
+                }
+                Event::Close { connection } => drop(self.sockets.remove(&connection)),
+                Event::Refreshed => self.refreshed = Some(Ok(())),
+                Event::RefreshFailed(cause) => self.refreshed = Some(Err(cause.into())),
+                _ => {}
+            }
+            any = true;
+        }
+        any
+    }
+
+    fn now(&self) -> Instant {
+        Instant::ORIGIN + self.origin.elapsed()
+    }
+}
+
+impl Socket {
+    /// Connects, or reads once and then writes. Returns `Ready` after a connect, a read or a failure.
+    fn poll(
+        &mut self,
+        cx: &mut Context<'_>,
+        now: Instant,
+        id: ConnectionId,
+        machine: &mut ClusterClient,
+        buffer: &mut [u8],
+    ) -> Poll<io::Result<()>> {
+        let stream = match self {
+            Self::Open(stream) => stream,
+            Self::Connecting(connect) => {
+                let stream = ready!(connect.as_mut().poll(cx))?;
+                stream.set_nodelay(true)?;
+                *self = Self::Open(stream);
+                return Poll::Ready(Ok(()));
+            }
+        };
+        // Read first. If the node has closed an idle connection, the requests in the output are
+        // then still unwritten, and can be retried.
+        let mut buffer = ReadBuf::new(buffer);
+        let read = Pin::new(&mut *stream).poll_read(cx, &mut buffer)?;
+        if read.is_ready() {
+            if buffer.filled().is_empty() {
+                return Poll::Ready(Err(io::Error::other("connection closed by the server")));
+            }
+            machine.handle_input(now, id, buffer.filled());
+        }
+        while let output @ [_, ..] = machine.output(id)
+            && let Poll::Ready(len) = Pin::new(&mut *stream).poll_write(cx, output)?
+        {
+            machine.handle_written(now, id, len);
+        }
+        read.map(Ok)
     }
 }
 
@@ -148,6 +241,9 @@ impl Connection {
 mod tests {
     use std::sync::Arc;
 
+    use bytes::BytesMut;
+    use shoal_resp::{Decoder, Limits};
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::net::TcpListener;
     use tokio::sync::Notify;
 
@@ -188,7 +284,7 @@ mod tests {
     }
 
     #[test]
-    fn canceling_a_command_closes_its_connection_so_the_late_reply_is_never_read() {
+    fn late_reply_to_a_canceled_command_is_discarded() {
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .build()
@@ -200,16 +296,11 @@ mod tests {
             tokio::spawn(mock_node(listener, asked.clone(), allowed.clone()));
 
             let mut client = Client::connect(seed).await.expect("a map");
-            assert_eq!(client.idle.len(), 1);
             let late: &[&[u8]] = &[b"GET", b"late"];
             tokio::select! {
                 reply = client.command(None, late) => unreachable!("answered too early: {reply:?}"),
                 () = asked.notified() => {}
             }
-            assert!(
-                client.idle.is_empty(),
-                "dropping the future closes the connection"
-            );
 
             // Let the mock node send its late reply to the canceled command. The next command must
             // not receive that reply.

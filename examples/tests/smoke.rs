@@ -1,11 +1,15 @@
 //! Runs the example programs without a real server and checks their output.
 
-use std::io::{Read, Write};
+use std::collections::BTreeMap;
+use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
-use std::process::Command;
+use std::process::{Command, Stdio};
 use std::thread;
 
+use bytes::BytesMut;
 use shoal_keyspace::{Store, UnixMillis};
+use shoal_resp::{Decoder, Frame, Limits, Version, encode};
+use shoal_slots::Slot;
 
 /// Runs a program, asserts that it succeeds, and returns its standard output.
 fn output(program: &str, args: &[&str]) -> String {
@@ -135,51 +139,124 @@ fn network_examples_without_arguments_print_usage() {
     }
 }
 
-/// Serves one client as a mock node, expecting each request of `dialogue` and sending its reply.
-fn mock_node(listener: TcpListener, dialogue: Vec<(&'static str, String)>) {
-    let (mut stream, _) = listener.accept().expect("a client");
-    for (request, reply) in dialogue {
-        let mut words = Vec::new();
-        for word in request.split(' ') {
-            words.push(word.as_bytes());
+/// Serves the first client of `listener` in a thread, and answers each command with `reply`.
+fn mock_node(listener: TcpListener, mut reply: impl FnMut(&[&str]) -> Frame + Send + 'static) {
+    thread::spawn(move || {
+        let (mut stream, _) = listener.accept().expect("a client");
+        let (mut input, mut decoder) = (BytesMut::new(), Decoder::new(Limits::default()));
+        let mut buffer = [0; 4096];
+        while let Ok(len @ 1..) = stream.read(&mut buffer) {
+            input.extend_from_slice(&buffer[..len]);
+            let mut output = Vec::new();
+            while let Some(command) = decoder.decode(&mut input).expect("RESP") {
+                let args = command.as_items().expect("an array").iter();
+                let args = args.filter_map(Frame::as_bytes).map(str::from_utf8);
+                let args: Vec<&str> = args.collect::<Result<_, _>>().expect("text");
+                encode(&reply(&args), Version::Resp2, &mut output);
+            }
+            // The client may have exited.
+            let _ = stream.write_all(&output);
         }
-        let mut expected = Vec::new();
-        shoal_resp::write_command(&mut expected, &words);
-        assert_eq!(read(&mut stream, expected.len()), expected, "{request}");
-        stream.write_all(reply.as_bytes()).expect("written");
-    }
+    });
 }
 
-fn read(stream: &mut TcpStream, len: usize) -> Vec<u8> {
-    let mut bytes = vec![0; len];
-    stream.read_exact(&mut bytes).expect("a request");
-    bytes
+fn listen() -> (TcpListener, u16) {
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let port = listener.local_addr().expect("bound").port();
+    (listener, port)
+}
+
+/// Returns a CLUSTER SLOTS reply, given the first slot, last slot and port of each range.
+fn slots(ranges: &[(i64, i64, u16)]) -> Frame {
+    Frame::array(ranges.iter().map(|&(first, last, port)| {
+        let node = Frame::array([Frame::bulk("127.0.0.1"), Frame::Integer(port.into())]);
+        Frame::array([Frame::Integer(first), Frame::Integer(last), node])
+    }))
+}
+
+/// Starts two mock primaries that store strings, and returns the address of one.
+fn mock_cluster() -> String {
+    let nodes = [listen(), listen()];
+    let ranges = [(0, 8191, nodes[0].1), (8192, 16383, nodes[1].1)];
+    for ((listener, _), (first, last, _)) in nodes.into_iter().zip(ranges) {
+        let mut values = BTreeMap::new();
+        let owns =
+            move |key: &str| (first..=last).contains(&Slot::of_key(key.as_bytes()).get().into());
+        mock_node(listener, move |args| match *args {
+            ["CLUSTER", "SLOTS"] => slots(&ranges),
+            ["SET" | "MSET", key, value] if owns(key) => {
+                values.insert(key.to_owned(), Frame::bulk(value.to_owned()));
+                Frame::bulk("OK")
+            }
+            ["GET", key] if owns(key) => values[key].clone(),
+            ["MGET", key] if owns(key) => Frame::array([values[key].clone()]),
+            _ => Frame::error("ERR unexpected command"),
+        });
+    }
+    format!("127.0.0.1:{}", ranges[0].2)
 }
 
 #[test]
 fn cluster_client_follows_moved_and_ask() {
-    let [one, other] = [0; 2].map(|_| TcpListener::bind("127.0.0.1:0").expect("a port"));
-    let port = |listener: &TcpListener| listener.local_addr().expect("bound").port();
-    let (first, second) = (port(&one), port(&other));
-    let slots = format!("*1\r\n*3\r\n:0\r\n:16383\r\n*2\r\n$9\r\n127.0.0.1\r\n:{first}\r\n");
-    let one = thread::spawn(move || {
-        let moved = format!("-MOVED 12182 127.0.0.1:{second}\r\n");
-        let dialogue = vec![
-            ("CLUSTER SLOTS", slots),
-            ("GET foo", moved),
-            ("ASKING", "+OK\r\n".to_owned()),
-            ("GET foo", "$3\r\nbar\r\n".to_owned()),
-        ];
-        mock_node(one, dialogue);
+    let [(one, first), (other, second)] = [listen(), listen()];
+    let mut asking = false;
+    mock_node(one, move |args| match args {
+        ["CLUSTER", "SLOTS"] => slots(&[(0, 16383, first)]),
+        ["ASKING"] => {
+            asking = true;
+            Frame::bulk("OK")
+        }
+        ["GET", "foo"] if asking => Frame::bulk("bar"),
+        _ => Frame::error(&format!("MOVED 12182 127.0.0.1:{second}")),
     });
-    let other = thread::spawn(move || {
-        // An empty host in a redirection means the host of the node that replied.
-        let ask = format!("-ASK 12182 :{first}\r\n");
-        mock_node(other, vec![("GET foo", ask)]);
-    });
+    // An empty host in a redirection means the host of the node that replied.
+    mock_node(other, move |_| Frame::error(&format!("ASK 12182 :{first}")));
     let seed = format!("127.0.0.1:{first}");
     let text = output(env!("CARGO_BIN_EXE_cluster_client"), &[&seed, "GET", "foo"]);
-    one.join().expect("asked as expected");
-    other.join().expect("asked as expected");
     assert!(text.ends_with("Bulk(b\"bar\")\n"), "{text}");
+}
+
+#[test]
+fn pipeline_example_reads_back_its_writes() {
+    let text = output(env!("CARGO_BIN_EXE_pipeline"), &[&mock_cluster()]);
+    assert_eq!(text, "20000 replies from 2 primaries\n");
+}
+
+#[test]
+fn introductory_examples_stay_within_their_line_limits() {
+    for (source, limit) in [
+        (include_str!("../src/bin/change_capture.rs"), 40),
+        (include_str!("../src/bin/embedded_keyspace.rs"), 20),
+        (include_str!("../src/bin/own_service.rs"), 90),
+        (include_str!("../src/bin/pipeline.rs"), 40),
+    ] {
+        assert!(source.lines().count() <= limit, "{source}");
+    }
+}
+
+#[test]
+fn proxy_splits_multi_key_commands_across_nodes() {
+    let mut proxy = Command::new(env!("CARGO_BIN_EXE_proxy"))
+        .args(["127.0.0.1:0", &mock_cluster()])
+        .stdout(Stdio::piped())
+        .spawn()
+        .expect("it runs");
+    let mut stdout = BufReader::new(proxy.stdout.take().expect("piped"));
+    let mut converse = || {
+        let (mut line, mut requests, mut replies) = (String::new(), Vec::new(), String::new());
+        stdout.read_line(&mut line)?;
+        let mut stream = TcpStream::connect(line.trim().trim_start_matches("listening on "))?;
+        shoal_resp::write_command(&mut requests, &[b"MSET", b"a", b"1", b"b", b"2"]);
+        shoal_resp::write_command(&mut requests, &[b"MGET", b"a", b"b"]);
+        stream.write_all(&requests)?;
+        stream.shutdown(std::net::Shutdown::Write)?;
+        stream.read_to_string(&mut replies).map(|_| replies)
+    };
+    let replies = converse();
+    proxy.kill().expect("killed");
+    proxy.wait().expect("exited");
+    assert_eq!(
+        replies.expect("replies"),
+        "$2\r\nOK\r\n*2\r\n$1\r\n1\r\n$1\r\n2\r\n"
+    );
 }

@@ -1,5 +1,5 @@
 //! A cluster client that routes a command by its key and follows MOVED and ASK redirections. The
-//! client itself is in `src/cluster.rs`.
+//! client is `shoal-client`, and its tokio driver is in `src/cluster.rs`.
 //!
 //! ```sh
 //! cargo run --release -- local          # in another terminal: a cluster to talk to

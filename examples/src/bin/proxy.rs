@@ -15,6 +15,7 @@
 use std::collections::BTreeMap;
 
 use bytes::{Bytes, BytesMut};
+use shoal_client::{Destination, Error, Request};
 use shoal_commands::{CommandFlags, TABLE};
 use shoal_examples::cluster::{Client, Outcome};
 use shoal_resp::{Args, Decoder, Frame, Limits, ReplyWriter, Version, encode};
@@ -91,14 +92,22 @@ async fn forward(cluster: &mut Client, words: &[Bytes]) -> Outcome<Frame> {
         return Ok(Frame::error(&text));
     }
     let parts = split(spec.name, words, &keys);
-    let mut replies = Vec::new();
-    for (slot, part) in &parts {
-        let part: Vec<&[u8]> = part.iter().map(|word| &word[..]).collect();
-        let reply = cluster.command(*slot, &part).await?;
-        if reply.as_error().is_some() {
-            return Ok(reply);
+    let requests = parts.iter().map(|(slot, part)| {
+        let request = Request::new(slot.map_or(Destination::any(), Destination::slot), part);
+        match spec.flags.contains(CommandFlags::READONLY) {
+            true => request.read_only(),
+            false => request,
         }
-        replies.push(reply);
+    });
+    let mut replies = Vec::new();
+    for result in cluster.pipeline(Vec::from_iter(requests)).await {
+        match result {
+            Ok(reply) if reply.as_error().is_some() => return Ok(reply),
+            Ok(reply) => replies.push(reply),
+            Err(Error::NotApplied(cause)) => return Ok(Frame::error(&format!("ERR {cause}"))),
+            // Close the connection, which is how a client learns that an outcome is unknown.
+            Err(error @ Error::OutcomeUnknown(_)) => return Err(error.into()),
+        }
     }
     Ok(match spec.name {
         "mget" => merge_mget(words, &parts, &replies),
