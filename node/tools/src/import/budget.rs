@@ -3,7 +3,7 @@
 //! Replies in a client's output buffer count against the server's `maxmemory`, so an unbounded
 //! pipeline could make the server evict keys.
 
-use shoal_resp::{Frame, write_command};
+use shoal_resp::Frame;
 
 /// The number of reply bytes that one pipeline may always request, even from a server without free
 /// memory. Replies of this size fit into the connection's fixed output buffer, so the server
@@ -34,18 +34,18 @@ impl Budget {
             .map_or(BYTES_MAX, |free| (free / 4).clamp(BYTES_MIN, BYTES_MAX))
     }
 
-    /// Appends a `MEMORY USAGE` command for `key` to `out`. Pass the reply to [`Self::size_in`].
-    pub(super) fn measure(key: &[u8], out: &mut Vec<u8>) {
+    /// Returns a `MEMORY USAGE` command for `key`. Pass the reply to [`Self::size_in`].
+    pub(super) fn measure(key: &[u8]) -> [&[u8]; 5] {
         // `SAMPLES 0` measures every element. Sampling could miss a few large elements among many
         // small ones, and underestimate the size.
-        write_command(out, &[b"MEMORY", b"USAGE", key, b"SAMPLES", b"0"]);
+        [b"MEMORY", b"USAGE", key, b"SAMPLES", b"0"]
     }
 
     /// Returns the size of a value in bytes, given the reply to [`Self::measure`].
-    pub(super) fn size_in(self, reply: Option<&Frame>) -> u64 {
+    pub(super) fn size_in(self, reply: &Frame) -> u64 {
         match reply {
-            Some(Frame::Integer(size)) => size.unsigned_abs(),
-            Some(Frame::Null) => 0,
+            Frame::Integer(size) => size.unsigned_abs(),
+            Frame::Null => 0,
             _ if self.free.is_some() => u64::MAX,
             _ => UNKNOWN_SIZE,
         }

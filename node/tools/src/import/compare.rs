@@ -2,8 +2,9 @@
 
 use std::time::Instant;
 
+use shoal_client::{Destination, Request};
 use shoal_rdb::{FieldWithTtl, Limits, Value, dump};
-use shoal_resp::{Frame, write_command};
+use shoal_resp::Frame;
 
 use super::budget::Budget;
 use super::entry::{Databases, Entry, now_ms};
@@ -113,30 +114,29 @@ impl Import {
         // because the target may hold a much larger value under the same key.
         let mut sizes = vec![0; entries.len()];
         if budget.free.is_some() {
-            let replies = self
-                .query(entries, 1, |_, key, out| Budget::measure(key, out))
-                .await?;
-            sizes = replies
-                .iter()
-                .map(|reply| budget.size_in(reply.last()))
-                .collect();
+            let measure = |_, key: &[u8]| read(key, &Budget::measure(key));
+            let replies = self.query(entries, 1, measure).await?;
+            sizes = replies.iter().map(|reply| budget.size_in(reply)).collect();
         }
-        let write = |_: usize, key: &[u8], out: &mut Vec<u8>| {
-            write_command(out, &[b"PTTL", key]);
-            write_command(out, &[b"DUMP", key]);
-        };
+        let ttl_then_dump =
+            |index: usize, key: &[u8]| read(key, &[[b"PTTL", b"DUMP"][index % 2], key]);
         let mut differing = Vec::new();
         while !entries.is_empty() {
             let count = budget.fitting(sizes.iter().copied());
             sizes.drain(..count);
             let pipeline = entries.split_off(..count).unwrap_or_default();
-            let replies = self.query(pipeline, 2, write).await?;
-            let pairs = pipeline.iter().zip(&replies);
+            let replies = self.query(pipeline, 2, ttl_then_dump).await?;
+            let pairs = pipeline.iter().zip(replies.chunks(2));
             let found = pairs.filter(|(entry, reply)| !target_has_entry(entry, reply));
             differing.extend(found.map(|(entry, _)| entry.clone()));
         }
         Ok(differing)
     }
+}
+
+/// Returns a read-only request for `key`.
+fn read(key: &[u8], args: &[&[u8]]) -> Request {
+    Request::new(Destination::key(key), args).read_only()
 }
 
 /// Returns whether the target has an equal copy of `entry`. `reply` holds the target's replies to
@@ -147,7 +147,7 @@ fn target_has_entry(entry: &Entry, reply: &[Frame]) -> bool {
     };
     match reply {
         _ if reply.iter().any(|frame| frame.as_error().is_some()) => false,
-        [.., Frame::Integer(there), Frame::Bulk(payload)] => {
+        [Frame::Integer(there), Frame::Bulk(payload)] => {
             let in_time = match (*there, left) {
                 (-1, 0) => true,
                 (-1, _) | (_, 0) => false,

@@ -3,8 +3,9 @@
 use std::time::{Duration, Instant};
 
 use indicatif::ProgressBar;
+use shoal_client::{Destination, Request};
 use shoal_rdb::{Family, dump};
-use shoal_resp::{Frame, write_command};
+use shoal_resp::Frame;
 
 use super::entry::{Databases, Entry};
 use super::journal::Journal;
@@ -157,17 +158,15 @@ impl Import {
         } else {
             4
         };
-        let write = |index: usize, key: &[u8], out: &mut Vec<u8>| {
-            if let (Some(entry), Some(left)) = (entries.get(index), lefts.get(index)) {
-                let args: [&[u8]; 5] =
-                    [b"RESTORE", key, left.as_bytes(), &entry.payload, b"REPLACE"];
-                write_command(out, args.get(..count).unwrap_or_default());
-            }
+        let restore = |index: usize, key: &[u8]| {
+            let (left, payload) = (lefts[index].as_bytes(), &entries[index].payload);
+            let args: [&[u8]; 5] = [b"RESTORE", key, left, payload, b"REPLACE"];
+            Request::new(Destination::key(key), &args[..count])
         };
-        let replies = self.query(&entries, 1, write).await?;
+        let replies = self.query(&entries, 1, restore).await?;
         let mut rejected = Vec::new();
         for (entry, reply) in entries.into_iter().zip(replies) {
-            let error = reply.iter().find_map(Frame::as_error);
+            let error = reply.as_error();
             match error.map(String::from_utf8_lossy) {
                 None => stats.written += 1,
                 Some(error) if error.starts_with("BUSYKEY") => stats.taken += 1,
@@ -183,37 +182,30 @@ impl Import {
         Ok(rejected)
     }
 
-    /// Sends `width` commands for each entry to the target. Returns one list of replies per entry.
+    /// Sends `width` requests for each entry to the entry's database in the target. Returns all
+    /// replies in order.
     ///
-    /// The callback `write` must append the commands for one entry. It receives the entry's index
-    /// and the key's name in the target.
-    ///
-    /// With `--databases same` and a target that has several databases, each entry's commands are
-    /// preceded by a `SELECT`. Each list then starts with the reply to that `SELECT`.
+    /// The callback `request` receives the index of the reply and the key's name in the target.
     pub(super) async fn query(
         &mut self,
         entries: &[Entry],
         width: usize,
-        write: impl Fn(usize, &[u8], &mut Vec<u8>),
-    ) -> Result<Vec<Vec<Frame>>, String> {
-        let names: Vec<_> = entries
-            .iter()
-            .map(|entry| self.databases.name(entry))
-            .collect();
-        let keys: Vec<&[u8]> = names.iter().map(|name| &**name).collect();
-        let selects = self.databases == Databases::Same && self.target_databases > 1;
-        let write = |index: usize, out: &mut Vec<u8>| {
-            let (Some(entry), Some(key)) = (entries.get(index), keys.get(index)) else {
-                return;
-            };
-            if selects {
-                write_command(out, &[b"SELECT", entry.database.to_string().as_bytes()]);
-            }
-            write(index, key, out);
+        request: impl Fn(usize, &[u8]) -> Request,
+    ) -> Result<Vec<Frame>, String> {
+        let databases = self.databases;
+        let database = |entry: &Entry| match databases {
+            Databases::Same => entry.database,
+            _ => 0,
         };
-        self.target
-            .query(&keys, width + usize::from(selects), write)
-            .await
+        let mut replies = Vec::with_capacity(entries.len() * width);
+        for run in entries.chunk_by(|one, other| database(one) == database(other)) {
+            self.target.select(database(&run[0])).await?;
+            let done = replies.len();
+            let request =
+                |index: usize| request(done + index, &databases.name(&run[index / width]));
+            replies.extend(self.target.query(run.len() * width, request).await?);
+        }
+        Ok(replies)
     }
 
     /// Copies the function libraries. Returns a description of each one that could not be copied.

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use shoal_observer::Info;
 use shoal_rdb::{VERSION_WITH_FIELD_TTLS, dump};
 use shoal_resp::{Frame, write_command};
+use shoal_slots::topology::parse_slots;
 use shoal_slots::{Slot, SlotMap};
 
 use super::budget::Budget;
@@ -13,7 +14,7 @@ use super::entry::Entry;
 use super::functions;
 use super::info::{evicted_keys, free_memory, incomplete_data_error, predates_functions};
 use super::source::{Batch, PAYLOAD_MAX, Position, TOO_LONG, VERSION, key_error};
-use super::target::{connect, connect_seed, slot_map};
+use super::target::{connect, connect_seed};
 use crate::remote::{Access, Address, Client, Failure};
 
 /// The maximum `COUNT` argument of a `SCAN` command.
@@ -214,6 +215,15 @@ impl Servers {
     }
 }
 
+/// Reads `CLUSTER SLOTS` from a client that is connected to `node`.
+async fn slot_map(client: &mut Client, access: &Access, node: &Address) -> Result<SlotMap, String> {
+    let reply = client.query_frame(&["CLUSTER", "SLOTS"]).await;
+    let reply = reply.map_err(|failure| failure.to_string())?;
+    let topology = parse_slots(&reply).map_err(|error| error.to_string())?;
+    let tls = access.has_tls();
+    Ok(SlotMap::from_topology(&topology, &node.host, tls))
+}
+
 /// Returns an error message if scanning the cluster's primaries could miss keys, because the
 /// cluster is down or a slot is migrating.
 ///
@@ -272,10 +282,10 @@ impl Scan {
 
         request.clear();
         for key in &keys {
-            Budget::measure(key, &mut request);
+            write_command(&mut request, &Budget::measure(key));
         }
         let sizes = client.exchange(&request, keys.len()).await?;
-        let sizes = sizes.iter().map(|reply| self.budget.size_in(Some(reply)));
+        let sizes = sizes.iter().map(|reply| self.budget.size_in(reply));
         self.waiting = keys.into_iter().zip(sizes).collect();
         self.cursor = cursor;
         self.next = (next != START).then_some(next);

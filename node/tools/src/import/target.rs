@@ -3,38 +3,27 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use shoal_client::{Cause, Config, Destination, Error, Request};
 use shoal_observer::Info;
 use shoal_observer::readiness::is_cluster_node;
 use shoal_resp::Frame;
-use shoal_slots::topology::parse_slots;
-use shoal_slots::{Address as NodeAddress, Redirect, RedirectKind, SLOT_COUNT, Slot, SlotMap};
-use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep};
+use shoal_slots::{Address as NodeAddress, SLOT_COUNT};
+use tokio::time::Instant;
 
 use super::budget::Budget;
 use super::info::{evicted_keys, free_memory};
-use crate::remote::{Access, Address, Client, Failure, encode, field, text_of};
+use crate::remote::{Access, Address, Client, Cluster, Failure, field, may_retry, text_of};
 
 /// The import fails if retried commands make no progress for this long. The timeout is long enough
 /// to wait out a failover in the target cluster.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
-/// The delay before retrying after a redirection or a transient error.
+/// The delay before repeating commands that the client has not retried itself.
 const RETRY_DELAY: Duration = Duration::from_millis(200);
-/// The prefixes of error replies that are worth retrying.
-const TRANSIENT: [&[u8]; 6] = [
-    b"CLUSTERDOWN",
-    b"LOADING",
-    b"MASTERDOWN",
-    b"READONLY",
-    b"TRYAGAIN",
-    b"BUSY ",
-];
 
 pub(super) struct Target {
     access: Access,
-    seed: Address,
-    map: SlotMap,
-    idle: BTreeMap<NodeAddress, Client>,
+    config: Config,
+    cluster: Cluster,
     /// The `evicted_keys` counter of each primary at the last check.
     evicted: BTreeMap<NodeAddress, u64>,
 }
@@ -48,166 +37,123 @@ impl Target {
                  use REPLICAOF instead"
             ));
         }
-        let mut target = Self {
-            access,
-            seed,
-            map: SlotMap::new(),
-            idle: BTreeMap::new(),
-            evicted: BTreeMap::new(),
-        };
-        target.refresh().await?;
-        match target.map.covered() {
-            covered if covered == usize::from(SLOT_COUNT) => Ok(target),
+        let mut config = Config::new(NodeAddress::new(&seed.host, seed.port));
+        config.response_timeout = RETRY_TIMEOUT;
+        config.retry_timeout = RETRY_TIMEOUT;
+        config.max_attempts = u32::MAX;
+        let cluster = Cluster::connect(access.clone(), config.clone()).await;
+        let cluster = cluster.map_err(|cause| cause.to_string())?;
+        match cluster.map().covered() {
+            covered if covered == usize::from(SLOT_COUNT) => Ok(Self {
+                access,
+                config,
+                cluster,
+                evicted: BTreeMap::new(),
+            }),
             covered => Err(format!(
-                "The target cluster at {} serves only {covered} of {SLOT_COUNT} slots. Assign all \
-                 slots before importing",
-                target.seed
+                "The target cluster at {seed} serves only {covered} of {SLOT_COUNT} slots. Assign \
+                 all slots before importing"
             )),
         }
     }
 
-    /// Reloads the slot map from the first node that replies.
-    async fn refresh(&mut self) -> Result<(), String> {
-        let known = self.map.primaries().map(Address::from);
-        let mut addresses: Vec<Address> = known.collect();
-        addresses.insert(0, self.seed.clone());
-        let mut reason = String::new();
-        for address in addresses {
-            match self.query_slots(&address).await {
-                Ok(map) => {
-                    self.map = map;
-                    return Ok(());
-                }
-                Err(why) => reason = format!("{address}: {why}"),
-            }
+    /// Makes later queries use `database`. Reconnects if another database is selected.
+    pub(super) async fn select(&mut self, database: u32) -> Result<(), String> {
+        if database != self.config.database {
+            self.config.database = database;
+            self.config.extra_seed_nodes = self.cluster.map().primaries().cloned().collect();
+            let cluster = Cluster::connect(self.access.clone(), self.config.clone()).await;
+            self.cluster = cluster.map_err(|cause| cause.to_string())?;
         }
-        Err(reason)
+        Ok(())
     }
 
-    async fn query_slots(&self, address: &Address) -> Result<SlotMap, String> {
-        let client = Client::connect(&self.access, address).await;
-        let mut client = client.map_err(|failure| failure.to_string())?;
-        slot_map(&mut client, &self.access, address).await
-    }
-
-    /// Sends `width` commands for each key to the primary that owns the key. Returns one list of
-    /// replies per key.
+    /// Returns the replies to `count` requests, which `request` builds from their indices.
     ///
-    /// The callback `write` receives an index into `keys`, and must append that key's commands to
-    /// the buffer. Commands are retried after redirections and transient errors.
+    /// A request whose connection fails is sent again even if it may have been executed, so the
+    /// requests must be safe to repeat and to reorder.
     ///
     /// # Errors
-    /// Fails if no key succeeds for [`RETRY_TIMEOUT`].
+    /// Fails if no request succeeds for [`RETRY_TIMEOUT`].
     pub(super) async fn query(
         &mut self,
-        keys: &[&[u8]],
-        width: usize,
-        write: impl Fn(usize, &mut Vec<u8>),
-    ) -> Result<Vec<Vec<Frame>>, String> {
-        let mut replies: Vec<Vec<Frame>> = keys.iter().map(|_| Vec::new()).collect();
-        let mut open: Vec<usize> = (0..keys.len()).collect();
+        count: usize,
+        request: impl Fn(usize) -> Request,
+    ) -> Result<Vec<Frame>, String> {
+        let mut replies = vec![Frame::Null; count];
+        let mut open: Vec<usize> = (0..count).collect();
         let mut deadline = Instant::now() + RETRY_TIMEOUT;
-        while !open.is_empty() {
-            let (mut later, mut last_error) = (Vec::new(), None);
-            let mut parts: BTreeMap<NodeAddress, (Vec<usize>, Vec<u8>)> = BTreeMap::new();
-            for index in open {
-                let slot = Slot::of_key(keys.get(index).copied().unwrap_or_default());
-                match self.map.primary(slot) {
-                    Some(address) => {
-                        let (indices, bytes) = parts.entry(address.clone()).or_default();
-                        indices.push(index);
-                        write(index, bytes);
+        loop {
+            let results = self
+                .cluster
+                .pipeline(open.iter().copied().map(&request))
+                .await;
+            let (before, mut last_error) = (open.len(), None);
+            for (index, result) in std::mem::take(&mut open).into_iter().zip(results) {
+                match result {
+                    Ok(reply) => replies[index] = reply,
+                    Err(Error::NotApplied(cause @ Cause::Handshake(..))) => {
+                        return Err(cause.to_string());
                     }
-                    None => {
-                        later.push(index);
-                        last_error = Some(format!("no node serves slot {slot}"));
-                    }
-                }
-            }
-            let mut work = JoinSet::new();
-            for (address, (indices, bytes)) in parts {
-                let (idle, access) = (self.idle.remove(&address), self.access.clone());
-                work.spawn(async move {
-                    let answers = exchange(idle, &access, &address, &bytes, indices.len() * width);
-                    let answers = answers.await;
-                    (address, indices, answers)
-                });
-            }
-            while let Some(done) = work.join_next().await {
-                let (address, indices, answers) = done.map_err(|error| error.to_string())?;
-                let (client, frames) = match answers {
-                    Ok(answers) => answers,
-                    Err(failure) => {
-                        last_error = Some(format!("{address}: {failure}"));
-                        later.extend(indices);
-                        continue;
-                    }
-                };
-                self.idle.insert(address.clone(), client);
-                let mut frames = frames.into_iter();
-                for index in indices {
-                    let own: Vec<Frame> = frames.by_ref().take(width).collect();
-                    let error = own.iter().find_map(Frame::as_error).unwrap_or_default();
-                    let moved = Redirect::parse(error);
-                    if let Some(redirect) = &moved {
-                        let to = redirect.address(&address.host);
-                        if let (RedirectKind::Moved, Some(to)) = (redirect.kind, to) {
-                            self.map.patch(redirect.slot, to);
-                        }
-                    }
-                    if moved.is_some() || TRANSIENT.iter().any(|code| error.starts_with(code)) {
-                        last_error = Some(format!("{address}: {}", String::from_utf8_lossy(error)));
-                        later.push(index);
-                    } else if let Some(replies) = replies.get_mut(index) {
-                        *replies = own;
-                        deadline = Instant::now() + RETRY_TIMEOUT;
+                    Err(error) => {
+                        open.push(index);
+                        last_error = Some(error);
                     }
                 }
             }
-            open = later;
-            if let Some(last_error) = last_error {
-                if Instant::now() > deadline {
-                    return Err(format!(
-                        "Timed out retrying commands on the target cluster: {last_error}"
-                    ));
-                }
-                sleep(RETRY_DELAY).await;
-                // Reload the slot map before retrying, because slots may have moved. Ignore a
-                // failed reload, because the next iteration reloads again.
-                let _ = self.refresh().await;
+            let Some(error) = last_error else {
+                return Ok(replies);
+            };
+            if open.len() < before {
+                deadline = Instant::now() + RETRY_TIMEOUT;
+            }
+            if !may_retry(deadline, RETRY_DELAY).await {
+                let cause = error.cause();
+                return Err(format!(
+                    "Timed out retrying commands on the target cluster: {cause}"
+                ));
             }
         }
-        Ok(replies)
     }
 
     /// Sends a command to every primary, and returns the replies.
     pub(super) async fn broadcast(&mut self, args: &[&[u8]]) -> Result<Vec<Frame>, String> {
-        let request = encode(args);
-        let addresses: Vec<NodeAddress> = self.map.primaries().cloned().collect();
-        let mut replies = Vec::new();
-        for address in addresses {
-            let idle = self.idle.remove(&address);
-            let answers = exchange(idle, &self.access, &address, &request, 1).await;
-            let (client, frames) = answers.map_err(|failure| format!("{address}: {failure}"))?;
-            self.idle.insert(address, client);
-            replies.extend(frames);
-        }
-        Ok(replies)
+        let replies = self.query_primaries(args).await?;
+        Ok(replies.into_iter().map(|(_, reply)| reply).collect())
+    }
+
+    /// Returns the reply of each primary to a command, ordered by address.
+    async fn query_primaries(
+        &mut self,
+        args: &[&[u8]],
+    ) -> Result<Vec<(NodeAddress, Frame)>, String> {
+        let mut primaries: Vec<NodeAddress> = self.cluster.map().primaries().cloned().collect();
+        primaries.sort();
+        let request =
+            |address: &NodeAddress| Request::new(Destination::node(address.clone()), args);
+        let results = self.cluster.pipeline(primaries.iter().map(request)).await;
+        let replies = primaries.into_iter().zip(results).map(|(address, result)| {
+            Ok((address, result.map_err(|error| error.cause().to_string())?))
+        });
+        replies.collect()
     }
 
     async fn info(&mut self, section: &str) -> Result<Vec<(NodeAddress, Info)>, String> {
         let args = [b"INFO", section.as_bytes()];
-        let replies = match self.broadcast(&args).await {
+        let replies = match self.query_primaries(&args).await {
             Ok(replies) => replies,
             // A primary may have been replaced since the last command.
             Err(_) => {
-                self.refresh().await?;
-                self.broadcast(&args).await?
+                self.cluster
+                    .refresh()
+                    .await
+                    .map_err(|cause| cause.to_string())?;
+                self.query_primaries(&args).await?
             }
         };
-        let infos = self.map.primaries().zip(replies).map(|(address, reply)| {
+        let infos = replies.into_iter().map(|(address, reply)| {
             Failure::check(&reply).map_err(|failure| format!("{address}: {failure}"))?;
-            Ok((address.clone(), Info::from(&reply)))
+            Ok((address, Info::from(&reply)))
         });
         infos.collect()
     }
@@ -262,36 +208,4 @@ pub(super) async fn connect_seed(
     let info = client.info(&["INFO", "cluster"]).await;
     let info = info.map_err(|failure| format!("{seed}: {failure}"))?;
     Ok((client, is_cluster_node(&info)))
-}
-
-/// Reads `CLUSTER SLOTS` from a client that is connected to `node`.
-pub(super) async fn slot_map(
-    client: &mut Client,
-    access: &Access,
-    node: &Address,
-) -> Result<SlotMap, String> {
-    let reply = client.query_frame(&["CLUSTER", "SLOTS"]).await;
-    let reply = reply.map_err(|failure| failure.to_string())?;
-    let topology = parse_slots(&reply).map_err(|error| error.to_string())?;
-    let tls = access.has_tls();
-    Ok(SlotMap::from_topology(&topology, &node.host, tls))
-}
-
-/// Sends a pipeline of commands to `address`, and reads `count` replies. Uses the existing
-/// connection `idle`, or opens a new one if it is `None`.
-///
-/// On success, returns the connection along with the replies, so that the caller can reuse it.
-async fn exchange(
-    idle: Option<Client>,
-    access: &Access,
-    address: &NodeAddress,
-    requests: &[u8],
-    count: usize,
-) -> Result<(Client, Vec<Frame>), Failure> {
-    let mut client = match idle {
-        Some(client) => client,
-        None => Client::connect(access, &address.into()).await?,
-    };
-    let frames = client.exchange(requests, count).await?;
-    Ok((client, frames))
 }

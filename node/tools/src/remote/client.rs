@@ -93,6 +93,11 @@ impl Client {
         Ok(client)
     }
 
+    /// Returns the authenticated connection, for use by another driver.
+    pub(super) fn into_stream(self) -> Stream {
+        self.stream
+    }
+
     pub(crate) fn peer_ip(&self) -> Option<IpAddr> {
         let address = self.stream.tcp().peer_addr().ok()?;
         Some(address.ip().to_canonical())

@@ -3,6 +3,7 @@
 mod access;
 mod address;
 mod client;
+mod cluster;
 mod watcher;
 
 use std::time::Duration;
@@ -12,6 +13,7 @@ use tokio::time::{Instant, sleep};
 pub(crate) use access::{Access, Login};
 pub(crate) use address::Address;
 pub(crate) use client::{Client, Failure, encode, field, text_of};
+pub(crate) use cluster::Cluster;
 pub(crate) use watcher::{Seeds, Watcher};
 
 /// Returns whether there is time for another attempt before `deadline`. If there is, first sleeps
