@@ -20,6 +20,7 @@ mod cluster_cli;
 mod cluster_client_info;
 mod cluster_clients;
 mod cluster_databases;
+mod cluster_driver;
 mod cluster_failover;
 mod cluster_faults;
 mod cluster_mixed;
