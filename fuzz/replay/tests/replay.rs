@@ -181,4 +181,6 @@ targets! {
     observer "../../fuzz_targets/observer.rs"
     capture "../../fuzz_targets/capture.rs"
     slot_migration "../../fuzz_targets/slot_migration.rs"
+    topology "../../fuzz_targets/topology.rs"
+    cluster_client "../../fuzz_targets/cluster_client.rs"
 }
