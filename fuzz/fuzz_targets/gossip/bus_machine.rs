@@ -4,7 +4,7 @@
 
 use libfuzzer_sys::fuzz_target;
 
-#[path = "../../gossip/tests/gossip/common/chaos.rs"]
+#[path = "../../../gossip/tests/gossip/common/chaos.rs"]
 mod chaos;
 
 fuzz_target!(|data: &[u8]| chaos::run(data));
