@@ -135,7 +135,8 @@ impl Peer {
     pub(super) fn reads_stream(&self) -> bool {
         let started =
             matches!(self.stage, Some(stage) if stage != ReplicaStage::WaitingForSnapshot);
-        started && !self.snapshot_only
+        // An `rdb-only` client is online only after a partial resync, which has no snapshot.
+        started && (!self.snapshot_only || self.is_online())
     }
 
     /// Returns the RDB encoding of hash field TTLs that this replica can load, or `None` for Valkey

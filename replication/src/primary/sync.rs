@@ -233,6 +233,9 @@ impl Peer {
             ReplconfOption::IpAddress(ip) => self.ip = (!ip.is_empty()).then_some(ip),
             ReplconfOption::CapaEof => self.capa_eof = true,
             ReplconfOption::CapaPsync2 => self.capa_psync2 = true,
+            // The option determines whether the backlog keeps this replica's unsent bytes, so a
+            // change after PSYNC could leave a gap in its stream.
+            ReplconfOption::SnapshotOnly(_) if self.is_attached() => {}
             ReplconfOption::SnapshotOnly(only) => self.snapshot_only = only,
             ReplconfOption::Filter(filter) => self.filter = filter,
             ReplconfOption::Version(version) => self.version = Some(version),

@@ -388,3 +388,37 @@ fn backlog_shrinks_as_soon_as_replica_catches_up() {
     let size = primary.config().backlog_size as usize;
     assert!(held(&primary) < size + (64 << 10), "{}", held(&primary));
 }
+
+#[test]
+fn replica_that_sets_rdb_only_around_a_partial_resync_receives_the_whole_stream() {
+    let mut config = PrimaryConfig::new();
+    config.backlog_size = 0;
+    let mut primary = Primary::new(config, 7);
+    primary.start_history();
+    let history = Some(primary.history());
+    replconf(&mut primary, A, &["rdb-only", "1"]);
+    for key in [A, B] {
+        let outcome = attach(&mut primary, at(0), key, history);
+        assert_eq!(outcome, PsyncOutcome::Continue);
+        output(&mut primary, at(0), key);
+    }
+    replconf(&mut primary, B, &["rdb-only", "1"]);
+    let command = "x".repeat(100_000);
+    primary.feed_without_select(command.as_bytes());
+    for key in [A, B] {
+        assert_eq!(output(&mut primary, at(0), key).len(), command.len());
+    }
+}
+
+#[test]
+fn rdb_only_client_that_clears_the_option_during_its_snapshot_is_still_disconnected() {
+    let mut primary = primary(false);
+    replconf(&mut primary, A, &["rdb-only", "1"]);
+    attach(&mut primary, at(0), A, None);
+    primary.full_sync_started(at(0)).unwrap();
+    replconf(&mut primary, A, &["rdb-only", "0"]);
+    primary.snapshot_length(0);
+    primary.snapshot_done(at(0));
+    output(&mut primary, at(0), A);
+    assert!(!primary.is_replica(A));
+}
