@@ -17,6 +17,9 @@ const DIALECTS: [Dialect; 5] = [
     Dialect::Valkey9,
 ];
 
+/// The length of the prefix that holds a message's signature, length and type.
+const FRAMED_PREFIX_LEN: usize = 16;
+
 /// Sets a message's count of malformed gossip entries to zero. The parser drops those entries, so
 /// the count would differ after a round trip.
 fn without_count(mut message: Message) -> Message {
@@ -29,17 +32,20 @@ fn without_count(mut message: Message) -> Message {
     message
 }
 
-/// Frames `data` in reads of `piece` bytes. Returns the messages and the leftover length or error.
+/// Frames `data` in reads whose length `read_len` derives from the number of buffered bytes.
+/// Returns the messages and the leftover length or error.
 fn split_messages(
-    data: &[u8],
-    piece: usize,
+    mut data: &[u8],
+    read_len: impl Fn(usize) -> usize,
     dialect: Dialect,
 ) -> (Vec<Bytes>, Result<usize, PacketError>) {
     let framer = Framer::with_max(dialect, 1 << 16);
-    let mut input = BytesMut::new();
+    let mut input = BytesMut::with_capacity(data.len());
     let mut messages = Vec::new();
-    for bytes in data.chunks(piece) {
+    while !data.is_empty() {
+        let (bytes, rest) = data.split_at(read_len(input.len()).min(data.len()));
         input.extend_from_slice(bytes);
+        data = rest;
         loop {
             match framer.next(&mut input) {
                 Ok(Some(message)) => messages.push(message),
@@ -52,19 +58,23 @@ fn split_messages(
 }
 
 fuzz_target!(|data: &[u8]| {
+    let shared = Bytes::copy_from_slice(data);
+    // Split each message at every byte of the prefix that the framer interprets. The rest of a
+    // message is only counted, so longer reads suffice there. Their length varies with the input.
+    let read_len = |buffered| match buffered {
+        ..FRAMED_PREFIX_LEN => 1,
+        _ => 200 + data.len() % 251,
+    };
     for dialect in DIALECTS {
         let parsed = Message::parse(data, dialect);
-        assert_eq!(
-            parsed,
-            Message::parse_shared(&Bytes::copy_from_slice(data), dialect)
-        );
+        assert_eq!(parsed, Message::parse_shared(&shared, dialect));
         if let Ok(message) = parsed {
             let again = Message::parse(&message.encode(), dialect);
             assert_eq!(again, Ok(without_count(message)));
         }
         assert_eq!(
-            split_messages(data, data.len().max(1), dialect),
-            split_messages(data, 1, dialect)
+            split_messages(data, |_| data.len(), dialect),
+            split_messages(data, read_len, dialect)
         );
     }
 });
