@@ -1,20 +1,60 @@
 #!/usr/bin/env bash
-# Runs fuzz targets one after the other, each from its corpus, and prints what came of it.
+# Runs fuzz targets one after another, each from its corpus, and prints a summary.
 #
-#   fuzz/campaign.sh [SECONDS [TARGET...]]     # 60 seconds for each of all targets
+#   fuzz/campaign.sh [SECONDS [LAYER | TARGET]...]
 #
-# SHOAL_FUZZ_SANITIZER=none builds everything once, without AddressSanitizer.
-# Findings and logs lie in fuzz/artifacts. New inputs are kept in fuzz/grown, where the next campaign goes on.
+# SECONDS applies to each target. The default is 60, and 0 means no limit. Without names, all
+# targets run. Each target builds only the crates that it tests.
+#
+# SHOAL_FUZZ_SANITIZER=none builds without AddressSanitizer. Crashing inputs and logs go to
+# fuzz/artifacts. New inputs go to fuzz/grown, from which the next campaign continues.
+#
+# The exit status is 1 if a target fails, and 2 if the campaign cannot start.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 export RUSTC_BOOTSTRAP=1 CARGO_TERM_COLOR=never
 
+# One line for each target: its layer, its name and its comma-separated features.
+table=$(awk -F '"' '
+    /^name = / { name = $2 }
+    /^path = / { split($2, path, "/") }
+    /^required-features = / {
+        features = $2
+        for (i = 4; i < NF; i += 2) features = features "," $i
+        print path[2], name, features
+    }' fuzz/Cargo.toml)
+
+usage_error() {
+    {
+        echo "error: $1"
+        echo
+        echo "usage: fuzz/campaign.sh [SECONDS [LAYER | TARGET]...]"
+        echo
+        echo "Layers and their targets:"
+        awk '$1 != layer { layer = $1; printf "%s  %s:", (NR > 1 ? "\n" : ""), layer }
+            { printf " %s", $2 }
+            END { print "" }' <<<"$table"
+    } >&2
+    exit 2
+}
+
 seconds=${1:-60}
 shift || true
-targets=("$@")
-[ ${#targets[@]} -gt 0 ] || mapfile -t targets < <(cargo fuzz list)
+[[ $seconds =~ ^[0-9]{1,9}$ ]] || usage_error "the duration '$seconds' is not a whole number of seconds"
 
-# A script has a stack of its own, which AddressSanitizer does not know: it reports what is no error.
+selected=
+for name in "$@"; do
+    rows=$(awk -v name="$name" '$1 == name || $2 == name' <<<"$table")
+    [ -n "$rows" ] || usage_error "'$name' is neither a layer nor a target"
+    selected+=$rows$'\n'
+done
+# A target that is named both directly and through its layer runs once.
+selected=$(awk 'NF && !seen[$2]++' <<<"${selected:-$table}")
+
+cargo fuzz --version >/dev/null 2>&1 ||
+    usage_error "cargo-fuzz is not installed; run 'cargo install --locked cargo-fuzz'"
+
+# Scripts run on a separate stack, for which AddressSanitizer reports false positives.
 sanitizer_of() {
     case $1 in
         script_* | function_load | client_options) echo none ;;
@@ -22,29 +62,31 @@ sanitizer_of() {
     esac
 }
 
-# The number behind a name in the log of a run, the last one of it.
-number() {
+# Prints the last value of the statistic $1 in the libFuzzer log $2.
+statistic() {
     grep -oE "$1 *[0-9]+" "$2" | tail -n 1 | grep -oE '[0-9]+$' || echo 0
 }
 
 fuzz() {
-    local target=$1 log=fuzz/artifacts/$1.log options=()
-    mkdir -p "fuzz/grown/$target" "fuzz/corpus/$target" fuzz/artifacts
-    options=(-max_total_time="$seconds" -timeout=10 -rss_limit_mb=2048 -print_final_stats=1)
+    local target=$1 features=$2
+    local options=(-max_total_time="$seconds" -timeout=10 -rss_limit_mb=2048 -print_final_stats=1)
+    mkdir -p "fuzz/grown/$target" "fuzz/corpus/$target"
     if [ -f "fuzz/dictionaries/$target.dict" ]; then
         options+=(-dict="$PWD/fuzz/dictionaries/$target.dict")
     fi
-    cargo fuzz run --sanitizer "$(sanitizer_of "$target")" "$target" \
-        "fuzz/grown/$target" "fuzz/corpus/$target" -- "${options[@]}" >"$log" 2>&1
+    cargo fuzz run --sanitizer "$(sanitizer_of "$target")" \
+        --no-default-features --features "$features" "$target" \
+        "fuzz/grown/$target" "fuzz/corpus/$target" -- "${options[@]}"
 }
 
+mkdir -p fuzz/artifacts
 printf '%-18s %12s %10s %8s  %s\n' target executions 'a second' edges result
 failed=0
-for target in "${targets[@]}"; do
-    result=sound
-    fuzz "$target" || { result="FAILED: fuzz/artifacts/$target.log" failed=1; }
+while read -r _ target features; do
     log=fuzz/artifacts/$target.log
-    printf '%-18s %12s %10s %8s  %s\n' "$target" "$(number number_of_executed_units: "$log")" \
-        "$(number average_exec_per_sec: "$log")" "$(number cov: "$log")" "$result"
-done
+    result=sound
+    fuzz "$target" "$features" </dev/null >"$log" 2>&1 || { result="FAILED: $log" failed=1; }
+    printf '%-18s %12s %10s %8s  %s\n' "$target" "$(statistic number_of_executed_units: "$log")" \
+        "$(statistic average_exec_per_sec: "$log")" "$(statistic cov: "$log")" "$result"
+done <<<"$selected"
 exit "$failed"

@@ -2,6 +2,8 @@
 //!
 //! This takes seconds and needs neither libFuzzer nor an instrumented build. Set `SHOAL_SEED` for
 //! different mutations, and use `fuzz/campaign.sh` to search for new failures.
+//!
+//! Each layer has a feature: `--no-default-features --features gossip` builds and runs one layer.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a test may fail")]
 #![allow(
@@ -15,6 +17,9 @@
 
 // Make the targets' `libfuzzer_sys` imports resolve to this crate.
 extern crate self as libfuzzer_sys;
+
+mod campaign;
+mod layout;
 
 use std::path::Path;
 
@@ -125,10 +130,11 @@ fn mutated(bytes: &[u8], random: &mut Pcg64) -> Vec<u8> {
     copy
 }
 
-/// Defines one test per fuzz target, with the target's name.
+/// Defines one test per fuzz target, with the target's name, if the feature of its layer is enabled.
 macro_rules! targets {
-    ($($name:ident $path:literal)*) => {
-        $(
+    ($($layer:literal { $($name:ident $path:literal)* })*) => {
+        $($(
+            #[cfg(feature = $layer)]
             #[allow(
                 unused_attributes,
                 unused_imports,
@@ -138,49 +144,55 @@ macro_rules! targets {
             #[path = $path]
             mod $name;
 
+            #[cfg(feature = $layer)]
             #[test]
             fn $name() {
                 replay(stringify!($name), $name::run_target);
             }
-        )*
+        )*)*
 
-        #[test]
-        fn every_fuzz_target_has_replay_test() {
-            let manifest = include_str!("../../Cargo.toml");
-            let programs = manifest.split("\n[[bin]]\n").skip(1);
-            let names = programs.map(|text| text.split('"').nth(1).unwrap());
-            assert_eq!(names.collect::<Vec<_>>(), [$(stringify!($name)),*]);
-        }
+        /// The layer and the name of each target that has a test.
+        const REPLAYED: &[(&str, &str)] = &[$($(($layer, stringify!($name)),)*)*];
     };
 }
 
 targets! {
-    resp_request "../../fuzz_targets/resp/resp_request.rs"
-    resp_reply "../../fuzz_targets/resp/resp_reply.rs"
-    bus_packet "../../fuzz_targets/gossip/bus_packet.rs"
-    nodes_conf "../../fuzz_targets/gossip/nodes_conf.rs"
-    rdb "../../fuzz_targets/replication/rdb.rs"
-    psync "../../fuzz_targets/replication/psync.rs"
-    bus_machine "../../fuzz_targets/gossip/bus_machine.rs"
-    redis_conf "../../fuzz_targets/node/redis_conf.rs"
-    rdb_restore "../../fuzz_targets/node/rdb_restore.rs"
-    rdb_listpack "../../fuzz_targets/replication/rdb_listpack.rs"
-    rdb_intset "../../fuzz_targets/replication/rdb_intset.rs"
-    rdb_stream "../../fuzz_targets/replication/rdb_stream.rs"
-    rdb_lzf "../../fuzz_targets/replication/rdb_lzf.rs"
-    commands "../../fuzz_targets/node/commands/main.rs"
-    hyperloglog "../../fuzz_targets/node/hyperloglog.rs"
-    aof_log "../../fuzz_targets/replication/aof_log.rs"
-    aof_manifest "../../fuzz_targets/replication/aof_manifest.rs"
-    script_libraries "../../fuzz_targets/node/script_libraries.rs"
-    acl_rules "../../fuzz_targets/node/acl_rules.rs"
-    script_values "../../fuzz_targets/node/script_values.rs"
-    function_load "../../fuzz_targets/node/function_load.rs"
-    config_set "../../fuzz_targets/node/config_set.rs"
-    client_options "../../fuzz_targets/node/client_options/main.rs"
-    observer "../../fuzz_targets/node/observer.rs"
-    capture "../../fuzz_targets/replication/capture.rs"
-    slot_migration "../../fuzz_targets/replication/slot_migration.rs"
-    topology "../../fuzz_targets/slots/topology.rs"
-    cluster_client "../../fuzz_targets/slots/cluster_client.rs"
+    "resp" {
+        resp_reply "../../../fuzz_targets/resp/resp_reply.rs"
+        resp_request "../../../fuzz_targets/resp/resp_request.rs"
+    }
+    "slots" {
+        cluster_client "../../../fuzz_targets/slots/cluster_client.rs"
+        topology "../../../fuzz_targets/slots/topology.rs"
+    }
+    "gossip" {
+        bus_machine "../../../fuzz_targets/gossip/bus_machine.rs"
+        bus_packet "../../../fuzz_targets/gossip/bus_packet.rs"
+        nodes_conf "../../../fuzz_targets/gossip/nodes_conf.rs"
+    }
+    "replication" {
+        aof_log "../../../fuzz_targets/replication/aof_log.rs"
+        aof_manifest "../../../fuzz_targets/replication/aof_manifest.rs"
+        capture "../../../fuzz_targets/replication/capture.rs"
+        psync "../../../fuzz_targets/replication/psync.rs"
+        rdb "../../../fuzz_targets/replication/rdb.rs"
+        rdb_intset "../../../fuzz_targets/replication/rdb_intset.rs"
+        rdb_listpack "../../../fuzz_targets/replication/rdb_listpack.rs"
+        rdb_lzf "../../../fuzz_targets/replication/rdb_lzf.rs"
+        rdb_stream "../../../fuzz_targets/replication/rdb_stream.rs"
+        slot_migration "../../../fuzz_targets/replication/slot_migration.rs"
+    }
+    "node" {
+        acl_rules "../../../fuzz_targets/node/acl_rules.rs"
+        client_options "../../../fuzz_targets/node/client_options/main.rs"
+        commands "../../../fuzz_targets/node/commands/main.rs"
+        config_set "../../../fuzz_targets/node/config_set.rs"
+        function_load "../../../fuzz_targets/node/function_load.rs"
+        hyperloglog "../../../fuzz_targets/node/hyperloglog.rs"
+        observer "../../../fuzz_targets/node/observer.rs"
+        rdb_restore "../../../fuzz_targets/node/rdb_restore.rs"
+        redis_conf "../../../fuzz_targets/node/redis_conf.rs"
+        script_libraries "../../../fuzz_targets/node/script_libraries.rs"
+        script_values "../../../fuzz_targets/node/script_values.rs"
+    }
 }

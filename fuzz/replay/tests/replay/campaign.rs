@@ -1,0 +1,96 @@
+//! Runs a copy of `campaign.sh` with a mock `cargo` that records its arguments.
+#![cfg(unix)]
+
+use std::fs;
+use std::process::Command;
+
+use crate::layout::{fuzz_dir, targets};
+
+struct Outcome {
+    status: Option<i32>,
+    stderr: String,
+    /// The arguments of each `cargo fuzz run`.
+    runs: Vec<String>,
+}
+
+/// Runs a campaign. The mock of `cargo fuzz <subcommand>` fails if `failing` names the subcommand.
+fn campaign(args: &str, failing: &str) -> Outcome {
+    let root = tempfile::tempdir().unwrap();
+    let copy = root.path().join("fuzz");
+    fs::create_dir(&copy).unwrap();
+    for file in ["campaign.sh", "Cargo.toml"] {
+        fs::copy(fuzz_dir().join(file), copy.join(file)).unwrap();
+    }
+    let mock = format!(r#"cargo() {{ echo "$*" >>calls; [ "$2" != "{failing}" ]; }}"#);
+    let script = format!("{mock}; export -f cargo; bash fuzz/campaign.sh {args}");
+    let mut command = Command::new("bash");
+    let output = command
+        .args(["-c", &script])
+        .current_dir(&root)
+        .output()
+        .unwrap();
+    let calls = fs::read_to_string(root.path().join("calls")).unwrap_or_default();
+    let runs = calls.lines().filter(|call| call.starts_with("fuzz run "));
+    Outcome {
+        status: output.status.code(),
+        stderr: String::from_utf8(output.stderr).unwrap(),
+        runs: runs.map(String::from).collect(),
+    }
+}
+
+#[test]
+fn campaign_without_names_runs_every_target_with_only_its_features() {
+    let (outcome, targets) = (campaign("", ""), targets());
+    assert_eq!(
+        (outcome.status, outcome.runs.len()),
+        (Some(0), targets.len())
+    );
+    for (run, target) in outcome.runs.iter().zip(targets) {
+        let (features, name) = (target.features.join(","), target.name);
+        let expected = format!(" --no-default-features --features {features} {name} ");
+        assert!(
+            run.contains(&expected) && run.contains(" -max_total_time=60 "),
+            "{run}"
+        );
+    }
+}
+
+#[test]
+fn campaign_with_layer_and_targets_runs_each_target_once() {
+    let runs = campaign("5 resp psync resp_reply", "").runs;
+    assert_eq!(runs.len(), 3, "{runs:?}");
+    for (run, name) in runs.iter().zip(["resp_reply", "resp_request", "psync"]) {
+        assert!(
+            run.contains(&format!("fuzz/corpus/{name} -- -max_total_time=5 ")),
+            "{run}"
+        );
+    }
+}
+
+#[test]
+fn campaign_with_failing_target_continues_and_exits_with_1() {
+    let outcome = campaign("5 resp", "run");
+    assert_eq!((outcome.status, outcome.runs.len()), (Some(1), 2));
+}
+
+#[test]
+fn campaign_that_cannot_start_explains_why_and_lists_the_names() {
+    for (args, failing, reason) in [
+        ("5 resp rsep", "", "'rsep' is neither a layer nor a target"),
+        ("resp", "", "the duration 'resp' is not a whole number"),
+        ("-5 resp", "", "the duration '-5' is not a whole number"),
+        ("5 resp", "--version", "cargo install --locked cargo-fuzz"),
+    ] {
+        let Outcome {
+            status,
+            stderr,
+            runs,
+        } = campaign(args, failing);
+        assert_eq!((status, runs.len()), (Some(2), 0), "{args}");
+        assert!(stderr.contains(reason), "{stderr}");
+        assert!(
+            stderr.contains("  resp: resp_reply resp_request\n"),
+            "{stderr}"
+        );
+    }
+}

@@ -1,0 +1,108 @@
+//! Checks that the manifest, the README and the replay tests agree on the targets and their layers.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+const MANIFEST: &str = include_str!("../../../Cargo.toml");
+const README: &str = include_str!("../../../README.md");
+
+/// A `[[bin]]` of the fuzz manifest.
+pub(crate) struct Target {
+    pub(crate) name: &'static str,
+    pub(crate) layer: &'static str,
+    pub(crate) features: Vec<&'static str>,
+}
+
+pub(crate) fn targets() -> Vec<Target> {
+    let target = |section| {
+        let path = strings(section, "path")[0];
+        Target {
+            name: strings(section, "name")[0],
+            layer: path.split('/').nth(1).unwrap(),
+            features: strings(section, "required-features"),
+        }
+    };
+    MANIFEST.split("\n[[bin]]").skip(1).map(target).collect()
+}
+
+/// Returns the quoted strings in the value of `key`, which may be an array of several lines.
+fn strings(toml: &'static str, key: &str) -> Vec<&'static str> {
+    let Some((_, rest)) = toml.split_once(&format!("\n{key} = ")) else {
+        panic!("no `{key}` in {toml}");
+    };
+    let end = if rest.starts_with('[') { ']' } else { '\n' };
+    let value = rest.split(end).next().unwrap();
+    value.split('"').skip(1).step_by(2).collect()
+}
+
+pub(crate) fn fuzz_dir() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
+}
+
+/// Returns the name of each Shoal crate that the fuzz manifest depends on, and its directory.
+fn dependencies() -> impl Iterator<Item = (&'static str, &'static str)> {
+    let lines = MANIFEST.lines().filter(|line| line.starts_with("shoal-"));
+    lines.map(|line| {
+        assert!(
+            line.contains("optional = true"),
+            "every target builds {line}"
+        );
+        let path = line.split('"').nth(1).unwrap();
+        (
+            line.split(' ').next().unwrap(),
+            path.trim_start_matches("../"),
+        )
+    })
+}
+
+#[test]
+fn every_target_has_replay_test_in_its_layer() {
+    let targets = targets();
+    let listed: Vec<_> = targets.iter().map(|it| (it.layer, it.name)).collect();
+    assert_eq!(listed, crate::REPLAYED);
+}
+
+#[test]
+fn every_target_is_in_readme_table_of_its_layer() {
+    for Target { name, layer, .. } in targets() {
+        let (_, section) = README.split_once(&format!("\n### `{layer}`\n")).unwrap();
+        let rows = section.lines().take_while(|line| !line.starts_with('#'));
+        let mut first_cells = rows.filter_map(|row| row.split('|').nth(1));
+        let is_listed = first_cells.any(|cell| cell.contains(&format!("`{name}`")));
+        assert!(is_listed, "the README lacks {name} in layer {layer}");
+    }
+}
+
+#[test]
+fn default_features_enable_every_target() {
+    let required: BTreeSet<_> = targets().into_iter().flat_map(|it| it.features).collect();
+    assert_eq!(BTreeSet::from_iter(strings(MANIFEST, "default")), required);
+    assert_eq!(required, dependencies().map(|(name, _)| name).collect());
+}
+
+#[test]
+fn targets_require_no_crate_of_a_higher_layer() {
+    for target in targets() {
+        let allowed: &[&str] = match target.layer {
+            "resp" => &["resp"],
+            "slots" => &["resp", "slots"],
+            "gossip" => &["resp", "slots", "gossip"],
+            "replication" => &["resp", "slots", "replication"],
+            "node" => &["resp", "slots", "gossip", "replication", "node"],
+            other => panic!("{} is in the unknown layer {other}", target.name),
+        };
+        for (name, path) in dependencies().filter(|(name, _)| target.features.contains(name)) {
+            let layer = path.split('/').next().unwrap();
+            assert!(allowed.contains(&layer), "{} requires {name}", target.name);
+        }
+    }
+}
+
+#[test]
+fn resp_request_builds_only_shoal_resp() {
+    let target = targets().into_iter().find(|it| it.name == "resp_request");
+    assert_eq!(target.unwrap().features, ["shoal-resp"]);
+    let manifest = std::fs::read_to_string(fuzz_dir().join("../resp/Cargo.toml")).unwrap();
+    let ours = manifest.lines().find(|line| line.starts_with("shoal-"));
+    assert_eq!(ours, None, "shoal-resp depends on another Shoal crate");
+}
