@@ -74,6 +74,11 @@ fuzz() {
     if [ -f "fuzz/dictionaries/$target.dict" ]; then
         options+=(-dict="$PWD/fuzz/dictionaries/$target.dict")
     fi
+    # libFuzzer raises the input length with the number of runs, which takes too long in slow targets.
+    case $target in
+        coordinator) options+=(-len_control=0 -max_len=200) ;;
+        cluster_auth) options+=(-len_control=0 -max_len=800) ;;
+    esac
     cargo fuzz run --sanitizer "$(sanitizer_of "$target")" \
         --no-default-features --features "$features" "$target" \
         "fuzz/grown/$target" "fuzz/corpus/$target" -- "${options[@]}"

@@ -168,13 +168,17 @@ targets! {
     "gossip" {
         bus_machine "../../../fuzz_targets/gossip/bus_machine.rs"
         bus_packet "../../../fuzz_targets/gossip/bus_packet.rs"
+        cluster_auth "../../../fuzz_targets/gossip/cluster_auth.rs"
+        coordinator "../../../fuzz_targets/gossip/coordinator/main.rs"
         nodes_conf "../../../fuzz_targets/gossip/nodes_conf.rs"
     }
     "replication" {
         aof_log "../../../fuzz_targets/replication/aof_log.rs"
         aof_manifest "../../../fuzz_targets/replication/aof_manifest.rs"
         capture "../../../fuzz_targets/replication/capture.rs"
+        election "../../../fuzz_targets/replication/election.rs"
         psync "../../../fuzz_targets/replication/psync.rs"
+        psync_primary "../../../fuzz_targets/replication/psync_primary.rs"
         rdb "../../../fuzz_targets/replication/rdb.rs"
         rdb_intset "../../../fuzz_targets/replication/rdb_intset.rs"
         rdb_listpack "../../../fuzz_targets/replication/rdb_listpack.rs"
