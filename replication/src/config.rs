@@ -3,6 +3,7 @@
 
 use alloc::string::String;
 use alloc::vec::Vec;
+use core::fmt;
 use core::time::Duration;
 
 use shoal_slots::NodeId;
@@ -100,12 +101,21 @@ impl Default for PrimaryConfig {
 }
 
 /// The credentials with which a replica authenticates to its primary.
-#[derive(Clone, Debug, Eq, PartialEq)]
+#[derive(Clone, Eq, PartialEq)]
 pub struct Credentials {
     /// The ACL user to authenticate as (`masteruser`), or `None` for the default user.
     pub user: Option<Vec<u8>>,
     /// The password to authenticate with (`masterauth`).
     pub password: Vec<u8>,
+}
+
+impl fmt::Debug for Credentials {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        // Keep the password out of logs.
+        f.debug_struct("Credentials")
+            .field("user", &self.user.as_deref().map(String::from_utf8_lossy))
+            .finish_non_exhaustive()
+    }
 }
 
 /// Settings of a [`crate::Replica`].

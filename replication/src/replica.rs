@@ -17,6 +17,7 @@ mod stream;
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
+use core::fmt;
 
 use bytes::{Bytes, BytesMut};
 use shoal_slots::{Instant, NodeId, Now, ReplOffset};
@@ -100,7 +101,6 @@ impl Received {
 }
 
 /// The replica's side of one replication link.
-#[derive(Debug)]
 pub struct Replica {
     config: ReplicaConfig,
     phase: Phase,
@@ -131,6 +131,19 @@ pub struct Replica {
     next_heartbeat: Instant,
     out: VecDeque<Bytes>,
     events: VecDeque<ReplicaEvent>,
+}
+
+impl fmt::Debug for Replica {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        // The queued output is omitted, because it can contain `AUTH` with the password.
+        f.debug_struct("Replica")
+            .field("config", &self.config)
+            .field("link", &self.link())
+            .field("history", &self.history)
+            .field("expected", &self.expected)
+            .field("backoff", &self.backoff)
+            .finish_non_exhaustive()
+    }
 }
 
 impl Replica {

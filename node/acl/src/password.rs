@@ -1,10 +1,19 @@
 //! Password hashes. Only the SHA-256 is stored, in the hexadecimal form that `ACL LIST` shows.
 
+use std::fmt;
+
 use sha2::{Digest, Sha256};
 
 /// The SHA-256 digest of a password, in lowercase hexadecimal.
-#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+#[derive(Clone, Copy, Eq, PartialEq)]
 pub struct PasswordHash([u8; Self::LEN]);
+
+impl fmt::Debug for PasswordHash {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        // The hash is unsalted, so a weak password can be recovered from it.
+        f.debug_struct("PasswordHash").finish_non_exhaustive()
+    }
+}
 
 impl PasswordHash {
     const LEN: usize = 64;

@@ -116,3 +116,13 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn debug_output_of_a_user_does_not_depend_on_the_password() {
+    let text = |rule: &[u8]| {
+        let mut users = shoal_acl::Users::new(shoal_acl::Policy::default());
+        users.set(b"alice", &[rule]).unwrap();
+        format!("{users:?}")
+    };
+    assert_eq!(text(b">one"), text(b">other"));
+}

@@ -7,12 +7,13 @@
 //! exception is `--save`, which means `save ""` if no value follows.
 
 use std::borrow::Cow;
+use std::fmt;
 
 use crate::line::{quote, split_args};
 use crate::text::read_text;
 
 /// A parsed server command line.
-#[derive(Clone, Debug, Default, Eq, PartialEq)]
+#[derive(Clone, Default, Eq, PartialEq)]
 pub struct CommandLine {
     /// The path of the configuration file.
     pub file: Option<Vec<u8>>,
@@ -22,6 +23,16 @@ pub struct CommandLine {
     options: Vec<u8>,
     /// Whether the command line had any arguments.
     has_arguments: bool,
+}
+
+impl fmt::Debug for CommandLine {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        // The options are omitted, because they can contain passwords.
+        f.debug_struct("CommandLine")
+            .field("file", &self.file.as_deref().map(String::from_utf8_lossy))
+            .field("stdin", &self.stdin)
+            .finish_non_exhaustive()
+    }
 }
 
 impl CommandLine {

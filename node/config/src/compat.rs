@@ -5,6 +5,9 @@
 
 #![allow(deprecated, reason = "these items refer to each other")]
 
+use std::fmt;
+
+use crate::config::redact;
 use crate::error::lossy;
 use crate::options::{self, Definition, Id};
 use crate::{Config, Flags, Kind, SetContext, SetError, Value};
@@ -341,7 +344,7 @@ pub fn lookup(name: &[u8]) -> Option<(&'static OptionSpec, &'static str)> {
 /// An option that [`Config::set`] changed.
 #[doc(hidden)]
 #[deprecated = "use `Update`"]
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, PartialEq)]
 pub struct Change {
     /// The option.
     pub id: OptionId,
@@ -351,6 +354,17 @@ pub struct Change {
     pub old: Value,
     /// Whether the option has an effect in this version.
     pub built: bool,
+}
+
+impl fmt::Debug for Change {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Change")
+            .field("id", &self.id)
+            .field("name", &self.name)
+            .field("old", redact(self.name, &self.old))
+            .field("built", &self.built)
+            .finish()
+    }
 }
 
 impl Config {

@@ -1,5 +1,7 @@
 //! The current configuration: one value per option, plus the directives that are not options.
 
+use std::fmt;
+
 use crate::error::{FatalError, SetError};
 use crate::format::SHUTDOWN_SAFE;
 use crate::load::Host;
@@ -8,19 +10,41 @@ use crate::set::{SetContext, Update};
 use crate::value::{Value, parse, show};
 use crate::{ShutdownFlags, get, load, rewrite, set, title};
 
+/// The text that replaces a secret in `Debug` output.
+const REDACTED: &str = "(redacted)";
+
 /// The current configuration of a node.
 ///
 /// Read an option by passing a constant from [`options`] to [`Config::read`], or with its getter.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, PartialEq)]
 pub struct Config {
     /// The value of every option, in the order of the option table.
     values: Vec<Value>,
     directives: Directives,
 }
 
+/// Shows the options that differ from their defaults, without the values of secret options.
+impl fmt::Debug for Config {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut out = f.debug_struct("Config");
+        for (spec, value) in options::all().iter().zip(&self.values) {
+            if *value == default_value(spec) {
+                continue;
+            }
+            if spec.is_sensitive() {
+                out.field(spec.name, &REDACTED);
+            } else {
+                out.field(spec.name, &String::from_utf8_lossy(&show(spec, value)));
+            }
+        }
+        out.field("directives", &self.directives)
+            .finish_non_exhaustive()
+    }
+}
+
 /// The lines of redis.conf that do not set an option. Such directives can occur several times, and
 /// CONFIG GET does not return them.
-#[derive(Clone, Debug, Default, Eq, PartialEq)]
+#[derive(Clone, Default, Eq, PartialEq)]
 pub struct Directives {
     /// `user` lines: the name and its rules, in order.
     pub users: Vec<Vec<Vec<u8>>>,
@@ -28,6 +52,17 @@ pub struct Directives {
     pub renamed_commands: Vec<(Vec<u8>, Vec<u8>)>,
     /// `loadmodule` lines: the path and its arguments.
     pub modules: Vec<Vec<Vec<u8>>>,
+}
+
+impl fmt::Debug for Directives {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        // ACL rules contain passwords, and the new name of a command serves as one.
+        f.debug_struct("Directives")
+            .field("users", &self.users.len())
+            .field("renamed_commands", &self.renamed_commands.len())
+            .field("modules", &self.modules.len())
+            .finish()
+    }
 }
 
 impl Default for Config {
@@ -217,6 +252,15 @@ fn default_value(spec: &Definition) -> Value {
 #[must_use]
 pub fn is_sensitive(name: &[u8]) -> bool {
     options::find(name).is_some_and(|(spec, _)| spec.is_sensitive())
+}
+
+/// Returns `value` for `Debug` output, or a placeholder if the option `name` is secret.
+pub(crate) fn redact<'a>(name: &str, value: &'a Value) -> &'a dyn fmt::Debug {
+    if is_sensitive(name.as_bytes()) {
+        &REDACTED
+    } else {
+        value
+    }
 }
 
 #[cfg(test)]

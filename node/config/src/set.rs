@@ -1,6 +1,8 @@
 //! CONFIG SET: atomic updates of one or more options.
 
-use crate::config::Config;
+use std::fmt;
+
+use crate::config::{Config, redact};
 use crate::error::{SetError, lossy};
 use crate::kind::Flags;
 use crate::load::HZ_BOUNDS;
@@ -23,7 +25,7 @@ pub struct SetContext {
 }
 
 /// An option that [`Config::update`] changed.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, PartialEq)]
 #[non_exhaustive]
 pub struct Update {
     /// The ID of the option that changed.
@@ -32,6 +34,16 @@ pub struct Update {
     pub name: &'static str,
     /// The previous value.
     pub old: Value,
+}
+
+impl fmt::Debug for Update {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Update")
+            .field("id", &self.id)
+            .field("name", &self.name)
+            .field("old", redact(self.name, &self.old))
+            .finish()
+    }
 }
 
 pub(crate) fn set(

@@ -480,3 +480,25 @@ fn unsupported_option_is_ignored_if_harmless_and_rejected_otherwise() {
         assert!(reason.contains(why), "{line}: {reason}");
     }
 }
+
+#[test]
+fn debug_output_shows_changed_options_but_no_secret() {
+    let secrets = "requirepass hunter2\nmasterauth hunter2\ntls-key-file-pass hunter2\n\
+        tls-client-key-file-pass hunter2\ncluster-auth-secret hunter2hunter2hunter2hunter2hunter2\n\
+        cluster-auth-other-secret hunter2hunter2hunter2hunter2hunter2\n\
+        user alice on >hunter2\nrename-command flushall hunter2\nport 7123";
+    let mut config = Config::new();
+    config
+        .load(None, secrets.as_bytes(), &mut Files::default())
+        .unwrap();
+    let updates = config
+        .update(&[(b"masterauth", b"other")], Default::default())
+        .unwrap();
+    let line = shoal_config::CommandLine::parse(&["--requirepass".into(), "hunter2".into()]);
+    let text = format!("{config:?} {updates:?} {line:?}");
+    assert!(text.contains(r#"port: "7123""#), "{text}");
+    assert!(
+        !text.contains("hunter2") && !text.contains("104, 117, 110"),
+        "{text}"
+    );
+}

@@ -123,3 +123,21 @@ fn fullresync_reply_before_psync_was_sent_disconnects_replica() {
     let reason = disconnect_reason(&mut replica);
     assert!(matches!(reason, Some(DisconnectReason::Line(_))));
 }
+
+#[test]
+fn debug_output_of_a_replica_with_auth_queued_omits_the_password() {
+    let mut config = ReplicaConfig::new(7000);
+    config.credentials = Some(shoal_replication::Credentials {
+        user: Some(b"alice".to_vec()),
+        password: b"hunter2".to_vec(),
+    });
+    let mut replica = Replica::new(config, None, Now::default());
+    replica.handle_connected(Now::default());
+    replica.handle_bytes(Now::default(), &mut "+PONG\r\n".into());
+    let text = format!("{replica:?}");
+    assert!(text.contains("alice"), "{text}");
+    assert!(
+        !text.contains("hunter2") && !text.contains("104, 117, 110"),
+        "{text}"
+    );
+}

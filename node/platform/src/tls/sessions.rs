@@ -1,13 +1,13 @@
 //! The server-side cache for TLS session resumption (`tls-session-cache-size`).
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use tokio_rustls::rustls::server::StoresServerSessions;
 
 /// The session cache of one acceptor. Memory is allocated on demand, not for the maximum size.
-#[derive(Debug)]
 pub(super) struct Sessions {
     cache: Mutex<Cache>,
     /// The maximum number of sessions; `None` for no limit.
@@ -16,7 +16,17 @@ pub(super) struct Sessions {
     lifetime: Duration,
 }
 
-#[derive(Debug, Default)]
+impl fmt::Debug for Sessions {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        // The cache is omitted, because it holds the session keys.
+        f.debug_struct("Sessions")
+            .field("max", &self.max)
+            .field("lifetime", &self.lifetime)
+            .finish_non_exhaustive()
+    }
+}
+
+#[derive(Default)]
 struct Cache {
     sessions: BTreeMap<Vec<u8>, Session>,
     /// The session keys by insertion number, oldest first.
@@ -24,7 +34,6 @@ struct Cache {
     last: u64,
 }
 
-#[derive(Debug)]
 struct Session {
     number: u64,
     created_at: Instant,

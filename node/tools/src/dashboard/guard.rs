@@ -16,13 +16,21 @@ const TOKEN: &str = "x-shoal-token";
 /// The HTTP status and body of the response to a rejected request.
 type Rejection = (StatusCode, &'static str);
 
-#[derive(Debug)]
 pub(super) struct Guard {
     token: String,
     /// Whether the dashboard listens on a loopback address, so that only this machine can connect.
     local: bool,
     /// Whether read-only requests also need the access token.
     secret: bool,
+}
+
+impl std::fmt::Debug for Guard {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        // Keep the token out of logs.
+        f.debug_struct("Guard")
+            .field("local", &self.local)
+            .finish_non_exhaustive()
+    }
 }
 
 impl Guard {

@@ -38,7 +38,7 @@ use target::Target;
 ///
 /// Clients may keep writing to the source. After they stop, run the same command with --replace to
 /// copy the changes. The exit status is 0 only if the last comparison found nothing left to copy.
-#[derive(Clone, Debug, Parser)]
+#[derive(Clone, Parser)]
 #[command(name = "shoal import", bin_name = "shoal import", version)]
 struct Options {
     /// A server or any node of a cluster (HOST:PORT or a local PORT), or an RDB file.

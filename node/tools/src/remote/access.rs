@@ -10,7 +10,7 @@ use tokio_rustls::TlsConnector;
 const PASSWORD: &str = "REDISCLI_AUTH";
 
 /// The command-line options for authentication and TLS.
-#[derive(Clone, Debug, Default, Args)]
+#[derive(Clone, Default, Args)]
 pub(crate) struct Login {
     /// Password for the nodes. Prefer the REDISCLI_AUTH environment variable, because other users
     /// can read command lines.
@@ -31,6 +31,16 @@ pub(crate) struct Login {
     /// Private key of the client certificate.
     #[arg(long, value_name = "FILE", requires = "cert")]
     key: Option<String>,
+}
+
+impl std::fmt::Debug for Login {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        // Keep the password out of logs.
+        f.debug_struct("Login")
+            .field("user", &self.user)
+            .field("tls", &self.tls)
+            .finish_non_exhaustive()
+    }
 }
 
 /// The user name, password and TLS configuration loaded from a [`Login`]. All connections share

@@ -27,10 +27,19 @@ impl Target {
 }
 
 /// The `AUTH` arguments for the target.
-#[derive(Clone, Debug, Eq, PartialEq)]
+#[derive(Clone, Eq, PartialEq)]
 pub(crate) struct Credentials {
     pub(crate) user: Option<Vec<u8>>,
     pub(crate) password: Vec<u8>,
+}
+
+impl core::fmt::Debug for Credentials {
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        // Keep the password out of logs.
+        f.debug_struct("Credentials")
+            .field("user", &self.user)
+            .finish_non_exhaustive()
+    }
 }
 
 /// The arguments of `MIGRATE`, except for the keys.
