@@ -70,6 +70,12 @@ pub use notice::{NodeLabel, Notice};
 pub use open_slots::SetSlot;
 pub use peer::{Address, Liveness, Peer};
 pub use prefetch::Prefetch;
-pub use shoal_slots::{ClusterAuth, UnresolvedAddress};
 pub use stats::{PACKET_NAMES, PACKET_TYPES, Stats};
 pub use timers::Timing;
+
+// The crates that appear in the public API, and their most used types.
+pub use bytes::{self, Bytes, BytesMut};
+pub use shoal_slots::{
+    self, ClusterAuth, ClusterState, ClusterView, Epoch, Instant, NodeId, Now, ReplOffset, Role,
+    RouteOptions, ShardId, Slot, SlotSet, UnixMillis, UnresolvedAddress,
+};

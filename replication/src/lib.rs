@@ -47,3 +47,9 @@ pub use replconf::{ReplconfOption, SnapshotFilter};
 pub use replica::{LinkState, Received, Replica, StreamCommand};
 pub use timing::{EarlyStart, Timing};
 pub use voter::{Candidate, VoteError, VoteRequest, Voter, VoterAction, VoterContext};
+
+// The crates that appear in the public API, and their most used types.
+pub use bytes::{self, Bytes, BytesMut};
+pub use rand_core;
+pub use shoal_resp::{self, Args};
+pub use shoal_slots::{self, Epoch, Instant, NodeId, Now, ReplId, ReplOffset, Slot, SlotSet};

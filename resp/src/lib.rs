@@ -43,3 +43,6 @@ pub use request::{
 };
 pub use simple::{BigNumber, LineBreak, NotANumber, SimpleStr};
 pub use strtod::{DoublePrefix, parse_double_prefix};
+
+// The crates that appear in the public API, and their most used types.
+pub use bytes::{self, Bytes, BytesMut};

@@ -2,6 +2,7 @@
 
 use core::cmp::Ordering;
 use core::fmt;
+use core::num::ParseIntError;
 use core::str::FromStr;
 
 use rand_core::Rng;
@@ -146,6 +147,14 @@ impl Epoch {
     }
 }
 
+impl FromStr for Epoch {
+    type Err = ParseIntError;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        text.parse().map(Self)
+    }
+}
+
 impl fmt::Display for Epoch {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.0.fmt(f)
@@ -161,6 +170,14 @@ impl ReplOffset {
     #[must_use]
     pub const fn advance(self, bytes: u64) -> Self {
         Self(self.0.saturating_add(bytes))
+    }
+}
+
+impl FromStr for ReplOffset {
+    type Err = ParseIntError;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        text.parse().map(Self)
     }
 }
 

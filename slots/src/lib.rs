@@ -28,7 +28,7 @@ mod unresolved;
 mod view;
 
 #[cfg(feature = "client")]
-pub use address::{Address, Host};
+pub use address::{Address, Host, ParseAddressError};
 pub use builder::ViewBuilder;
 pub use client_address::ClientAddress;
 #[doc(hidden)]
@@ -49,3 +49,8 @@ pub use table::{NodeIndex, SlotTable};
 pub use time::{Instant, Now, UnixMillis};
 pub use unresolved::UnresolvedAddress;
 pub use view::{ClusterState, ClusterView, RouteOptions};
+
+// The crates that appear in the public API, and their most used types.
+pub use rand_core;
+#[cfg(feature = "client")]
+pub use shoal_resp::{self, Frame};

@@ -46,6 +46,23 @@ fn parse_slot(text: &str) -> Result<Slot, ParseSlotsError> {
         .ok_or(ParseSlotsError::OutOfRange)
 }
 
+impl FromStr for Slot {
+    type Err = ParseSlotsError;
+
+    /// Parses a slot number. To hash a key, use [`Slot::of_key`].
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        parse_slot(text)
+    }
+}
+
+impl TryFrom<u16> for Slot {
+    type Error = ParseSlotsError;
+
+    fn try_from(number: u16) -> Result<Self, ParseSlotsError> {
+        Self::new(number).ok_or(ParseSlotsError::OutOfRange)
+    }
+}
+
 impl FromStr for SlotSet {
     type Err = ParseSlotsError;
 

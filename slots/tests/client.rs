@@ -364,3 +364,28 @@ mod replies {
         );
     }
 }
+
+#[test]
+fn address_parses_from_its_own_text_and_rejects_malformed_text() {
+    use shoal_slots::Address;
+    for host in ["localhost", "10.0.0.1", "::1", "fe80::1%eth0"] {
+        let address = Address::new(host, 7000);
+        assert_eq!(address.to_string().parse(), Ok(address));
+    }
+    let socket: std::net::SocketAddr = "[::1]:7000".parse().unwrap();
+    assert_eq!(socket.to_string().parse(), Ok(Address::from(socket)));
+    for text in [
+        "",
+        "host",
+        "host:",
+        ":1",
+        "[]:1",
+        "[::1:1",
+        "a b:1",
+        "a:+1",
+        "a:65536",
+        "redis://a:1",
+    ] {
+        assert!(text.parse::<Address>().is_err(), "{text}");
+    }
+}

@@ -155,3 +155,17 @@ fn parse_range_distinguishes_non_numeric_out_of_range_and_reversed_input() {
         assert_eq!(parse_range(text), Err(error), "{text}");
     }
 }
+
+#[test]
+fn slots_and_counters_parse_only_within_their_ranges() {
+    use shoal_slots::{Epoch, ParseSlotsError, ReplOffset};
+    assert_eq!("16383".parse().map(Slot::get), Ok(16383));
+    assert_eq!("16384".parse::<Slot>(), Err(ParseSlotsError::OutOfRange));
+    assert_eq!(Slot::try_from(16383).ok(), Slot::new(16383));
+    assert_eq!(Slot::try_from(16384), Err(ParseSlotsError::OutOfRange));
+    assert_eq!(
+        ("7".parse(), "8".parse()),
+        (Ok(Epoch(7)), Ok(ReplOffset(8)))
+    );
+    assert!("-1".parse::<Epoch>().is_err());
+}

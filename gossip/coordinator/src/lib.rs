@@ -20,4 +20,9 @@ pub use coordinator::Coordinator;
 pub use input::{Command, CommandError, DataStatus, Input, Options, Reply};
 pub use member_event::MemberEvent;
 pub use output::{Notice, Output};
-pub use shoal_replication::{ManualKind, PrimaryLink, Timing};
+
+// The crates that appear in the public API, and their most used types.
+pub use bytes::{self, Bytes};
+pub use shoal_gossip::{self, Config as GossipConfig, Gossip, LinkChange, LinkId, Transmit};
+pub use shoal_replication::{self, ManualKind, PrimaryLink, Timing};
+pub use shoal_slots::{self, ClusterState, Epoch, Instant, NodeId, Now, ReplOffset, Slot, SlotSet};

@@ -14,3 +14,6 @@ pub use conn::{ConnId, Transport};
 pub use faults::Faults;
 pub use host::HostId;
 pub use network::{Arrival, Network};
+
+// The crates that appear in the public API, and their most used types.
+pub use shoal_slots::{self, Instant};

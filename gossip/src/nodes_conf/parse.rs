@@ -2,6 +2,7 @@
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
+use core::str::FromStr;
 
 use shoal_slots::{Epoch, NodeId, SlotSet};
 
@@ -46,6 +47,14 @@ impl NodesConf {
             last_vote_epoch: vars.last_vote_epoch,
             has_foreign_data: vars.has_foreign_data,
         })
+    }
+}
+
+impl FromStr for NodesConf {
+    type Err = NodesConfError;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        Self::parse(text)
     }
 }
 

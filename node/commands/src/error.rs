@@ -1,14 +1,22 @@
 //! Command lookup errors, worded as in Redis.
 
 use alloc::format;
-use alloc::string::ToString;
+use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use core::fmt;
 
 use shoal_resp::ReplyWriter;
 
 /// An error in the command name or the argument count of a request.
-#[derive(Clone, Debug, Eq, PartialEq)]
+///
+/// ```
+/// use shoal_commands::{Args, TABLE};
+///
+/// let error = TABLE.resolve(Args::from_slices(&[b"CONFIG", b"FOO"])).unwrap_err();
+/// assert_eq!(error.to_string(), "ERR unknown subcommand 'FOO'. Try CONFIG HELP.");
+/// assert!(format!("{error:?}").contains("FOO"));
+/// ```
+#[derive(Clone, Eq, PartialEq)]
 pub enum CommandError {
     /// The command does not exist.
     Unknown {
@@ -28,6 +36,23 @@ pub enum CommandError {
         /// The command's full name.
         name: &'static str,
     },
+}
+
+impl fmt::Debug for CommandError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Unknown { shown } => f
+                .debug_struct("Unknown")
+                .field("shown", &String::from_utf8_lossy(shown))
+                .finish(),
+            Self::UnknownSubcommand { container, shown } => f
+                .debug_struct("UnknownSubcommand")
+                .field("container", container)
+                .field("shown", &String::from_utf8_lossy(shown))
+                .finish(),
+            Self::WrongArity { name } => f.debug_struct("WrongArity").field("name", name).finish(),
+        }
+    }
 }
 
 impl CommandError {

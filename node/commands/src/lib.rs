@@ -37,3 +37,6 @@ pub use glob::{Glob, glob_matches};
 pub use key_spec::{BeginSearch, FindKeys, KeySpec};
 pub use keys::{KeyFinder, KeyPosition, Keys};
 pub use resolve::Table;
+
+// The crates that appear in the public API, and their most used types.
+pub use shoal_resp::{self, Args, ReplyWriter};

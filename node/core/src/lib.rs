@@ -31,3 +31,14 @@ pub use messages::{PrimaryLinkStatus, ReplicationStatus, Ticket, ToControl, ToDa
 /// The values that [`DataEvent::Free`] passes to the driver for lazy freeing.
 pub use shoal_keyspace::LazyFreeQueue;
 pub use slot_migration::SlotMigration;
+
+// The crates that appear in the public API, and their most used types.
+pub use bytes::{self, Bytes};
+pub use shoal_config::{self, Config};
+pub use shoal_gossip::{self, Gossip, LinkChange, LinkId, Transmit};
+pub use shoal_keyspace::{self, Keyspace};
+pub use shoal_migration;
+pub use shoal_replication;
+pub use shoal_slots::{
+    self, ClusterView, Instant, NodeId, Now, ReplOffset, Slot, SlotSet, UnixMillis,
+};

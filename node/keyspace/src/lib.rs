@@ -66,12 +66,16 @@ pub use options::Options;
 pub use prefetch::{HashedKey, PrefetchHint};
 pub use rdb::{IncrementalDump, IncrementalRestore, Loaded};
 pub use reload::ReloadError;
-pub use shoal_commands::glob_matches;
-pub use shoal_resp::Frame;
-pub use shoal_slots::UnixMillis;
 pub use signals::{Interest, KeyName};
 pub use snapshot::{
     CommandWriter, SnapshotBusy, SnapshotOptions, SnapshotProgress, SnapshotWriter,
 };
 pub use store::{CallError, LoadError, Store};
 pub use tracking::{TrackingClients, TrackingStats};
+
+// The crates that appear in the public API, and their most used types.
+pub use bytes::{self, Bytes};
+pub use shoal_commands::{self, glob_matches};
+pub use shoal_rdb::{self, RdbError, Writer, WriterConfig};
+pub use shoal_resp::{self, Args, Frame, ReplyWriter, Version};
+pub use shoal_slots::{self, Slot, SlotSet, UnixMillis};

@@ -34,3 +34,7 @@ pub use migration::{Migration, Migrations};
 pub use observer::Observer;
 pub use request::{CLIENT_NAME, Request, Response};
 pub use status::{Snapshot, Status};
+
+// The crates that appear in the public API, and their most used types.
+pub use shoal_resp::{self, Frame};
+pub use shoal_slots::{self, Instant, Now, SlotSet};

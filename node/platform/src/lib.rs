@@ -12,6 +12,13 @@ pub mod tls;
 #[allow(deprecated)]
 pub use compat::system_text;
 
+// The crates that appear in the public API, and their most used types.
+pub use axum;
+pub use shoal_config::{self, Config};
+pub use shoal_slots::{self, Instant, Now};
+pub use tokio;
+pub use tokio_rustls;
+
 /// Formats an error as `strerror` does, without Rust's `(os error N)` suffix.
 pub fn error_text(error: &std::io::Error) -> String {
     let text = error.to_string();

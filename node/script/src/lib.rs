@@ -35,3 +35,6 @@ pub use libraries::{Function, Libraries, Library, LoadLibraryError};
 pub use run::{Outcome, Run};
 pub use scripts::{CompileError, Scripts};
 pub use shebang::ScriptFlags;
+
+// The crates that appear in the public API, and their most used types.
+pub use shoal_resp::{self, Args, Version};

@@ -1,6 +1,7 @@
 //! Function libraries, as used by `FUNCTION` and `FCALL`.
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -52,8 +53,17 @@ pub struct Function {
 }
 
 /// An error loading a library. Holds the message, without an error code.
-#[derive(Clone, Debug, Eq, PartialEq)]
+#[derive(Clone, Eq, PartialEq, thiserror::Error)]
+#[error("{}", String::from_utf8_lossy(.0))]
 pub struct LoadLibraryError(pub Vec<u8>);
+
+impl fmt::Debug for LoadLibraryError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("LoadLibraryError")
+            .field(&String::from_utf8_lossy(&self.0))
+            .finish()
+    }
+}
 
 impl Libraries {
     /// Creates an empty set. Functions see `redis_version` as `redis.REDIS_VERSION`.

@@ -2,6 +2,7 @@
 
 use core::cell::Cell;
 use std::collections::BTreeMap;
+use std::fmt;
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -47,8 +48,17 @@ struct Script {
 }
 
 /// An error compiling a script. Holds the message, without an error code.
-#[derive(Clone, Debug, Eq, PartialEq)]
+#[derive(Clone, Eq, PartialEq, thiserror::Error)]
+#[error("{}", String::from_utf8_lossy(.0))]
 pub struct CompileError(pub Vec<u8>);
+
+impl fmt::Debug for CompileError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("CompileError")
+            .field(&String::from_utf8_lossy(&self.0))
+            .finish()
+    }
+}
 
 impl Scripts {
     /// Creates an empty cache. Scripts see `redis_version` as `redis.REDIS_VERSION`.

@@ -39,10 +39,11 @@ mod timer;
 mod tls;
 mod working_dir;
 
-pub use shoal_config::{Config, FatalError};
-
 pub use builder::Builder;
 pub use cli::main;
 pub use error::{Exit, ShutdownError, StartError, StartErrorKind};
 pub use process::ProcessControl;
 pub use server::{Addresses, Server};
+
+// The crates that appear in the public API, and their most used types.
+pub use shoal_config::{self, Config, FatalError};

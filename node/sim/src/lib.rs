@@ -26,6 +26,13 @@ pub use scenario::{
     Action, BuiltInScenario, FileError, Jump, Nodes, Report, Scenario, ScenarioEvent, Shrunk, Step,
     TimedEvent,
 };
-pub use shoal_simnet::{Faults, HostId};
 pub use trace::{Trace, TraceEvent};
 pub use world::{Connection, InjectedBug, Options, SimError, World};
+
+// The crates that appear in the public API, and their most used types.
+pub use bytes::{self, Bytes};
+pub use shoal_core::{self, ControlPlane, DataPlane};
+pub use shoal_gossip::{self, Gossip};
+pub use shoal_observer;
+pub use shoal_simnet::{self, Faults, HostId, Network};
+pub use shoal_slots::{self, Epoch, Instant, NodeId, Now, Slot};

@@ -23,3 +23,7 @@ pub use manifest::{FileInfo, FileKind, Manifest, ManifestError, ManifestErrorKin
 pub use names::Names;
 pub use reader::{AofLimits, AofReader};
 pub use writer::{AofWriter, write_timestamp};
+
+// The crates that appear in the public API, and their most used types.
+pub use shoal_resp::{self, Args, RequestError};
+pub use shoal_slots::{self, UnixMillis};

@@ -10,12 +10,16 @@ mod position;
 mod snapshot;
 mod value;
 
-pub use bytes::Bytes;
 pub use capture::{Capture, Config};
 pub use change::{Change, Command};
 pub use error::CaptureError;
 pub use position::{ParsePositionError, Position};
-pub use shoal_rdb::{FieldWithTtl, RdbError, StreamGroup, StreamId};
 pub use shoal_replication::Credentials;
-pub use shoal_slots::{Instant, ReplId, ReplOffset, UnixMillis};
 pub use value::{Stream, StreamEntry, Value};
+
+// The crates that appear in the public API, and their most used types.
+pub use bytes::{self, Bytes};
+pub use shoal_rdb::{
+    self, FieldWithTtl, PendingEntry, RdbError, StreamConsumer, StreamGroup, StreamId,
+};
+pub use shoal_slots::{self, Instant, ReplId, ReplOffset, UnixMillis};

@@ -13,10 +13,6 @@ mod plan;
 mod ranges;
 mod timer;
 
-pub use bytes::Bytes;
-pub use shoal_resp::Args;
-pub use shoal_slots::{ClusterView, Instant, NodeId, Now, SlotSet};
-
 pub use config::MigrationConfig;
 pub use export::{Export, ExportEvent, SourceStatus};
 pub use import::{Import, ImportEvent};
@@ -25,3 +21,9 @@ pub use message::{Message, MessageError};
 pub use outcome::{Failure, Outcome};
 pub use plan::{MigrationId, Owner, Plan};
 pub use ranges::{RangeError, parse_slot_ranges};
+
+// The crates that appear in the public API, and their most used types.
+pub use bytes::{self, Bytes};
+pub use rand_core;
+pub use shoal_resp::{self, Args};
+pub use shoal_slots::{self, ClusterView, Instant, NodeId, Now, ParseIdError, Slot, SlotSet};

@@ -1,11 +1,19 @@
 //! The identity of a migration: its name, its two nodes and its slots.
 
 use core::fmt;
+use core::str::FromStr;
 
 use rand_core::Rng;
-use shoal_slots::{ClusterView, NodeId, SlotSet};
+use shoal_slots::{ClusterView, NodeId, ParseIdError, SlotSet};
 
 /// The name of a migration: 40 hexadecimal digits, the same on every node.
+///
+/// ```
+/// use shoal_migration::MigrationId;
+///
+/// let text = "8371b4fb1155b71f4a04d3e1bc3e18c4a990aeeb";
+/// assert_eq!(text.parse::<MigrationId>().unwrap().to_string(), text);
+/// ```
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub struct MigrationId(NodeId);
 
@@ -25,6 +33,14 @@ impl MigrationId {
     #[must_use]
     pub const fn as_bytes(&self) -> &[u8] {
         self.0.as_bytes()
+    }
+}
+
+impl FromStr for MigrationId {
+    type Err = ParseIdError;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        text.parse().map(Self)
     }
 }
 

@@ -45,10 +45,15 @@ pub use error::{DamagedValue, ModuleName, RdbError, RdbErrorKind, StreamError, V
 pub use header::{Family, Header, VersionCheck};
 pub use item::{Attributes, Checksum, Item, Limits};
 pub use reader::{Reader, SlotImport};
-pub use stream::{PendingEntry, Stream, StreamConsumer, StreamGroup, StreamId, StreamNode};
+pub use stream::{
+    ParseStreamIdError, PendingEntry, Stream, StreamConsumer, StreamGroup, StreamId, StreamNode,
+};
 pub use types::{VERSION_MAX, VERSION_WITH_FIELD_TTLS, ValueType};
 pub use value::{FieldWithTtl, ListNode, Value};
 pub use value_writer::{CollectionWriter, StreamMetadata, StreamWriter, ValueWriter};
 pub use writer::{Writer, WriterConfig};
 pub use ziplist::ZiplistError;
 pub use zipmap::ZipmapError;
+
+// The crates that appear in the public API, and their most used types.
+pub use bytes::{self, Bytes};

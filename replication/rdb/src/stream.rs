@@ -1,10 +1,21 @@
 //! The RDB representation of a stream: nodes of entries, and consumer groups with pending entries.
 
 use alloc::vec::Vec;
+use core::fmt;
+use core::str::FromStr;
 
 use bytes::Bytes;
 
 /// The ID of a stream entry.
+///
+/// ```
+/// use shoal_rdb::StreamId;
+///
+/// let id = StreamId { ms: 1526919030474, seq: 55 };
+/// assert_eq!(id.to_string(), "1526919030474-55");
+/// assert_eq!("1526919030474-55".parse(), Ok(id));
+/// assert!("1526919030474-*".parse::<StreamId>().is_err());
+/// ```
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub struct StreamId {
     /// The time part, normally in milliseconds since the Unix epoch. Clients may choose any value.
@@ -30,6 +41,30 @@ impl StreamId {
         }
     }
 }
+
+impl fmt::Display for StreamId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}-{}", self.ms, self.seq)
+    }
+}
+
+impl FromStr for StreamId {
+    type Err = ParseStreamIdError;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let (ms, seq) = text.split_once('-').ok_or(ParseStreamIdError)?;
+        Ok(Self {
+            ms: ms.parse().map_err(|_| ParseStreamIdError)?,
+            seq: seq.parse().map_err(|_| ParseStreamIdError)?,
+        })
+    }
+}
+
+/// The error for text that is not a [`StreamId`].
+#[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
+#[error("invalid stream ID: expected <milliseconds>-<sequence number>")]
+#[non_exhaustive]
+pub struct ParseStreamIdError;
 
 /// A stream node: the base ID of its entries, and a listpack of them (see [`crate::stream_node`]).
 pub type StreamNode = (StreamId, Bytes);

@@ -66,6 +66,16 @@ pub struct World {
     steps_at_now: u32,
 }
 
+impl fmt::Debug for World {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("World")
+            .field("seed", &self.seed)
+            .field("now", &self.now)
+            .field("nodes", &self.nodes.len())
+            .finish_non_exhaustive()
+    }
+}
+
 const REPLY_TIMEOUT_MS: u32 = 2000;
 /// The interval at which [`World::run_until`] evaluates its condition. Evaluating it after every
 /// event could cost more than the events themselves.

@@ -6,6 +6,7 @@
 use alloc::borrow::ToOwned;
 use alloc::string::String;
 use alloc::vec::Vec;
+use core::str::FromStr;
 
 use shoal_resp::{Args, Limits, Progress, RequestParser};
 
@@ -87,6 +88,14 @@ impl Manifest {
         } else {
             self.base_seq = self.base_seq.max(file.seq);
         }
+    }
+}
+
+impl FromStr for Manifest {
+    type Err = ManifestError;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        Self::parse(text.as_bytes())
     }
 }
 

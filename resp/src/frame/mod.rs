@@ -3,6 +3,8 @@
 //! Aggregates hold their children in [`Items`], [`Pairs`] or [`Attributed`], which drop, clone and
 //! compare without recursion, so deeply nested input cannot overflow the stack.
 
+mod convert;
+
 use core::fmt;
 
 use bytes::Bytes;
