@@ -131,8 +131,12 @@ pub struct ReplicaConfig {
     /// The server version that the replica reports with `REPLCONF version`, as in Valkey 8. If the
     /// primary rejects the option, the handshake continues.
     ///
-    /// Set this to `9.0.0` if the driver can load the RDB format of Valkey 9. Otherwise, a Valkey 9
-    /// primary aborts every full resync while any hash has a field TTL.
+    /// While any hash has a field TTL, a Valkey 9 primary aborts the full resync of a replica that
+    /// has not reported version 9 or later. With `None`, the replica therefore reports no version
+    /// at first, and `9.0.0` after an aborted snapshot, until the driver fails to load a snapshot.
+    ///
+    /// Set this to `9.0.0` to avoid the aborted attempt. If the driver cannot load the RDB format
+    /// of Valkey 9, set an older version, such as `7.2.0`.
     pub announce_version: Option<String>,
     /// This replica's cluster node ID, which it sends with `REPLCONF set-cluster-node-id` as in
     /// Valkey 9. The primary needs the ID to fail over to this replica at shutdown. If the primary
@@ -152,6 +156,12 @@ pub struct ReplicaConfig {
     /// replication stream. The delay resets to [`ReplicaConfig::retry_delay`] once a link has
     /// stayed up for `retry_delay_max`.
     pub retry_delay_max: Duration,
+    /// Maximum delay before reconnecting after the primary has aborted a snapshot, by an error or
+    /// by closing the connection.
+    ///
+    /// The delay starts at [`ReplicaConfig::retry_delay`], and doubles with each aborted snapshot
+    /// until the link is up. Zero keeps the delay constant, as in Redis.
+    pub aborted_retry_delay_max: Duration,
     /// Maximum length in bytes of a reply line from the primary.
     pub line_len_max: usize,
     /// Limit on the bytes received from the primary but not yet processed. At this limit,
@@ -175,6 +185,7 @@ impl ReplicaConfig {
             ack_period: Duration::from_secs(1),
             retry_delay: Duration::from_secs(1),
             retry_delay_max: Duration::from_secs(300),
+            aborted_retry_delay_max: Duration::from_secs(60),
             line_len_max: 4096,
             buffer_len_max: 1024 * 1024,
         }

@@ -127,6 +127,10 @@ pub struct Replica {
     last_io: Instant,
     down_since: Option<Instant>,
     backoff: Backoff,
+    /// The backoff for the snapshots that the primary has aborted since the link was last up.
+    abort_backoff: Backoff,
+    /// Whether to report the version of Valkey 9 if the configuration has no version.
+    announce_fallback: bool,
     /// When the next ACK or keepalive newline is due.
     next_heartbeat: Instant,
     out: VecDeque<Bytes>,
@@ -170,6 +174,8 @@ impl Replica {
             last_io: now.instant,
             down_since: None,
             backoff: Backoff::default(),
+            abort_backoff: Backoff::default(),
+            announce_fallback: false,
             next_heartbeat: now.instant,
             out: VecDeque::new(),
             events: VecDeque::new(),
@@ -489,6 +495,7 @@ impl Replica {
     /// resync instead.
     pub fn snapshot_failed(&mut self, now: Now) {
         if matches!(self.phase, Phase::Loading { .. } | Phase::Receiving(_)) {
+            self.announce_fallback = false;
             self.disconnect(now, Some(DisconnectReason::LoadFailed));
         }
     }
@@ -497,6 +504,7 @@ impl Replica {
         self.phase = Phase::Streaming;
         self.down_since = None;
         self.backoff.link_up(now.instant);
+        self.abort_backoff = Backoff::default();
         self.next_heartbeat = now.instant + self.config.ack_period;
         self.events.push_back(ReplicaEvent::LinkUp);
     }
@@ -738,14 +746,24 @@ impl Replica {
     /// Closes the connection and schedules a reconnect. The delay depends on the situation:
     ///
     /// - There is no delay if the link was up and a partial resync is possible.
-    /// - The delay grows exponentially if the primary's snapshot or stream was unusable.
+    /// - The delay grows exponentially if the primary's snapshot or stream was unusable, or if the
+    ///   primary aborted the snapshot.
     /// - In all other cases, the delay is `retry_delay`.
     fn disconnect(&mut self, now: Now, reason: Option<DisconnectReason>) {
         let resumable = matches!(self.phase, Phase::Streaming) && self.history.is_some();
+        let expects_snapshot = matches!(
+            self.phase,
+            Phase::AwaitingPayload { .. } | Phase::Receiving(_)
+        );
         let (first, longest) = (self.config.retry_delay, self.config.retry_delay_max);
         let pause = match &reason {
             Some(reason) if reason.needs_backoff() => {
                 self.backoff.pause(now.instant, first, longest)
+            }
+            None | Some(DisconnectReason::Aborted(_)) if expects_snapshot => {
+                self.announce_fallback = true;
+                let longest = self.config.aborted_retry_delay_max;
+                self.abort_backoff.pause(now.instant, first, longest)
             }
             _ => first,
         };

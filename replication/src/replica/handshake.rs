@@ -37,6 +37,9 @@ pub(super) enum Reply {
 /// The reply of a standalone server to every `CLUSTER` subcommand.
 const CLUSTER_DISABLED: &[u8] = b"-ERR This instance has cluster support disabled";
 
+/// The oldest replica version to which Valkey sends hash field TTLs.
+const FALLBACK_VERSION: &str = "9.0.0";
+
 impl Replica {
     /// Sets the cluster node ID that the primary must have in subsequent handshakes. `None`, the
     /// default, accepts any server.
@@ -148,7 +151,8 @@ impl Replica {
             &[b"REPLCONF", b"capa", b"eof", b"capa", b"psync2"],
         );
         awaited.push_back(Reply::Replconf);
-        if let Some(version) = &self.config.announce_version {
+        let fallback = self.announce_fallback.then_some(FALLBACK_VERSION);
+        if let Some(version) = self.config.announce_version.as_deref().or(fallback) {
             write_command(&mut out, &[b"REPLCONF", b"version", version.as_bytes()]);
             awaited.push_back(Reply::Replconf);
         }

@@ -4,6 +4,7 @@
 
 mod support;
 
+mod aborted;
 mod backlog;
 mod captures;
 mod failover;

@@ -275,6 +275,8 @@ pub(crate) fn replica_config(config: &Config) -> ReplicaConfig {
         password,
     });
     settings.timeout = config.repl_timeout();
+    // As in Redis, retry every second, so that the resync starts as soon as the primary recovers.
+    settings.aborted_retry_delay_max = core::time::Duration::ZERO;
     // Announce a Valkey version to the primary. If a replica announces none, a Valkey 9 primary
     // falls back to an older RDB format. It then sends no snapshot at all if that format cannot
     // represent one of its values.
