@@ -9,6 +9,7 @@ const UNAUTHENTICATED_BULK_MAX: u64 = 16_384;
 
 /// The protocol version of a connection. Connections start in RESP2 and switch with `HELLO 3`.
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, Ord, PartialEq, PartialOrd)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Version {
     /// The protocol of Redis 2 to 5, which has five types.
     #[default]

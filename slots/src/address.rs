@@ -14,6 +14,7 @@ use core::str::FromStr;
 /// assert_eq!("[::1]:7000".parse(), Ok(Address::new("::1", 7000)));
 /// ```
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Address {
     /// An IPv4 or IPv6 address without brackets, or a host name.
     pub host: String,
@@ -75,6 +76,7 @@ pub struct ParseAddressError;
 
 /// A node's host as reported by a server. The form depends on `cluster-preferred-endpoint-type`.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Host {
     /// An IP address or host name.
     Named(String),

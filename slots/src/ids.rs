@@ -134,6 +134,7 @@ impl NodeId {
 
 /// A logical clock of the cluster: `currentEpoch`, `configEpoch` and vote epochs.
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, Ord, PartialEq, PartialOrd)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Epoch(pub u64);
 
 impl Epoch {
@@ -163,6 +164,7 @@ impl fmt::Display for Epoch {
 
 /// A replication offset: the number of bytes of the replication stream produced or processed.
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, Ord, PartialEq, PartialOrd)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct ReplOffset(pub u64);
 
 impl ReplOffset {

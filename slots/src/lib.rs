@@ -2,14 +2,17 @@
 #![forbid(unsafe_code)]
 #![no_std]
 extern crate alloc;
-#[cfg(test)]
+#[cfg(any(test, feature = "std"))]
 extern crate std;
 
 #[cfg(feature = "client")]
 mod address;
 mod builder;
 mod client_address;
+#[cfg(feature = "std")]
+mod clock;
 mod compat;
+mod features;
 mod ids;
 #[cfg(feature = "client")]
 mod map;
@@ -31,6 +34,8 @@ mod view;
 pub use address::{Address, Host, ParseAddressError};
 pub use builder::ViewBuilder;
 pub use client_address::ClientAddress;
+#[cfg(feature = "std")]
+pub use clock::Clock;
 #[doc(hidden)]
 pub use compat::*;
 pub use ids::{Epoch, NodeId, ParseIdError, ReplId, ReplOffset, ShardId};

@@ -7,6 +7,7 @@ use crate::table::NodeIndex;
 
 /// The role of a node in its shard.
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Role {
     /// A node that can own slots and accepts writes (`master` on the wire).
     Primary,

@@ -9,6 +9,7 @@ use crate::slot::Slot;
 
 /// A redirection parsed from an error reply.
 #[derive(Clone, Debug, Eq, PartialEq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Redirect {
     /// Whether the redirection applies to the slot permanently or only to this request.
     pub kind: RedirectKind,
@@ -17,11 +18,16 @@ pub struct Redirect {
     /// The host of the target node.
     pub host: Host,
     /// The port of the target node.
+    #[cfg_attr(
+        feature = "serde",
+        serde(deserialize_with = "crate::features::serialize::port")
+    )]
     pub port: u16,
 }
 
 /// The two redirections of Redis Cluster.
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum RedirectKind {
     /// The target node now owns the slot.
     Moved,

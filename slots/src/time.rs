@@ -73,6 +73,7 @@ impl Sub for Instant {
 
 /// Wall-clock time in milliseconds since the Unix epoch. May be negative, as `EXPIREAT` allows.
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, Ord, PartialEq, PartialOrd)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct UnixMillis(pub i64);
 
 impl UnixMillis {

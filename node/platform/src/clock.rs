@@ -1,44 +1,36 @@
 //! The system clocks. All threads of a node use copies of one [`Clock`], so an instant that one
 //! thread puts in a message is meaningful to the others.
 
-use std::time::{Instant as SystemInstant, SystemTime, UNIX_EPOCH};
+use std::time::Instant as SystemInstant;
 
 use shoal_slots::{Instant, Now};
 
 /// The monotonic clock and the wall clock of the process.
 #[derive(Clone, Copy, Debug)]
-pub struct Clock {
-    origin: SystemInstant,
-}
+pub struct Clock(shoal_slots::Clock);
 
 impl Clock {
     /// Starts the monotonic clock at zero. Call it once, and share copies of the result.
     pub fn start() -> Self {
-        Self {
-            origin: SystemInstant::now(),
-        }
+        Self(shoal_slots::Clock::start())
     }
 
     /// Returns the current monotonic time and Unix time.
     #[inline]
     pub fn now(self) -> Now {
-        Now {
-            instant: self.instant(),
-            unix_micros: unix_micros(),
-        }
+        self.0.now()
     }
 
     /// Returns the current monotonic time.
     #[inline]
     pub fn instant(self) -> Instant {
-        let micros = self.origin.elapsed().as_micros();
-        Instant::from_micros(u64::try_from(micros).unwrap_or(u64::MAX))
+        self.0.instant()
     }
 
     /// Returns the nanoseconds since the clock was started.
     #[inline]
     pub fn nanos(self) -> u64 {
-        u64::try_from(self.origin.elapsed().as_nanos()).unwrap_or(u64::MAX)
+        u64::try_from(self.0.elapsed().as_nanos()).unwrap_or(u64::MAX)
     }
 
     /// Converts a state machine's deadline to a tokio instant, for use in a timer.
@@ -55,8 +47,5 @@ impl Clock {
 /// Returns the microseconds since the Unix epoch.
 #[inline]
 pub fn unix_micros() -> u64 {
-    let elapsed = SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .unwrap_or_default();
-    u64::try_from(elapsed.as_micros()).unwrap_or(u64::MAX)
+    shoal_slots::Clock::unix_micros()
 }

@@ -6,12 +6,15 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use shoal_slots::UnixMillis;
 
+#[cfg(feature = "serde")]
+use crate::deserialize;
 use crate::position::Position;
 use crate::value::Value;
 
 /// An item of the server's snapshot, a later write, or a boundary between the two.
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Change {
     /// A snapshot of the whole dataset follows. Discard all captured data and the stored position.
     FullResync,
@@ -50,6 +53,7 @@ pub enum Change {
     /// Commands that the server executed atomically.
     Transaction {
         /// At least one command. `MULTI`, `EXEC` and `SELECT` are not included.
+        #[cfg_attr(feature = "serde", serde(deserialize_with = "deserialize::nonempty"))]
         commands: Vec<Command>,
         /// The position directly after the transaction.
         position: Position,
@@ -59,9 +63,11 @@ pub enum Change {
 /// A command of a [`Change::Transaction`].
 #[derive(Clone, Debug, Eq, PartialEq)]
 #[non_exhaustive]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Command {
     /// The database that the command applies to.
     pub db: u32,
     /// The command's name, in any letter case, and its arguments.
+    #[cfg_attr(feature = "serde", serde(deserialize_with = "deserialize::nonempty"))]
     pub args: Vec<Bytes>,
 }

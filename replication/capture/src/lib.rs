@@ -5,6 +5,8 @@ extern crate alloc;
 
 mod capture;
 mod change;
+#[cfg(feature = "serde")]
+mod deserialize;
 mod error;
 mod position;
 mod snapshot;
@@ -22,4 +24,6 @@ pub use bytes::{self, Bytes};
 pub use shoal_rdb::{
     self, FieldWithTtl, PendingEntry, RdbError, StreamConsumer, StreamGroup, StreamId,
 };
+#[cfg(feature = "std")]
+pub use shoal_slots::Clock;
 pub use shoal_slots::{self, Instant, ReplId, ReplOffset, UnixMillis};

@@ -17,6 +17,7 @@ use shoal_slots::{ReplId, ReplOffset};
 /// assert_eq!((position.offset.0, position.to_string().as_str()), (1042, text));
 /// ```
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Position {
     /// The replication ID, which identifies the history of the dataset.
     pub replid: ReplId,

@@ -7,12 +7,16 @@ use bytes::Bytes;
 use shoal_rdb::stream_node::StreamNodeRef;
 use shoal_rdb::{FieldWithTtl, StreamGroup, StreamId, StreamNode, Value as Encoded};
 
+#[cfg(feature = "serde")]
+use crate::deserialize;
+
 /// The whole value of a key.
 ///
 /// Strings may share the buffer in which they were received. Copy a small string before keeping it
 /// for long.
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Value {
     /// A string. Bitmaps and HyperLogLogs are strings too.
     String(Bytes),
@@ -21,6 +25,7 @@ pub enum Value {
     /// The members of a set, in any order.
     Set(Vec<Bytes>),
     /// The members of a sorted set with their scores, in any order.
+    #[cfg_attr(feature = "serde", serde(deserialize_with = "deserialize::scores"))]
     SortedSet(Vec<(Bytes, f64)>),
     /// The fields of a hash with their values and expiry times, in any order.
     Hash(Vec<FieldWithTtl>),
@@ -31,8 +36,10 @@ pub enum Value {
 /// The entries and consumer groups of a stream.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 #[non_exhaustive]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Stream {
     /// The entries, in ID order.
+    #[cfg_attr(feature = "serde", serde(deserialize_with = "deserialize::entries"))]
     pub entries: Vec<StreamEntry>,
     /// The last ID assigned to an entry.
     pub last_id: StreamId,
@@ -46,6 +53,7 @@ pub struct Stream {
 
 /// An entry of a stream.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct StreamEntry {
     /// The entry ID.
     pub id: StreamId,

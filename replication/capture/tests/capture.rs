@@ -282,3 +282,22 @@ fn malformed_position_is_rejected() {
         assert!(format!("{ID}{rest}").parse::<Position>().is_err(), "{rest}");
     }
 }
+
+#[test]
+fn changes_round_trip_through_serde_and_empty_commands_are_rejected() {
+    use serde_json::{from_value, json, to_value};
+
+    let snapshot =
+        rdb(|writer| writer.hash(&Attributes::default(), b"h", [(&b"f"[..], &b"v"[..])]));
+    let mut capture = Capture::new(Config::default(), None, NOW);
+    capture.handle_bytes(NOW, &[full_resync(&snapshot), resp(&["SET k v"])].concat());
+    let changes: Vec<Change> = std::iter::from_fn(|| capture.poll_change(NOW).unwrap()).collect();
+    assert_eq!(changes.len(), 4, "{changes:?}");
+    let mut stored = to_value(&changes).unwrap();
+    assert_eq!(from_value::<Vec<Change>>(stored.clone()).unwrap(), changes);
+
+    stored[3]["Transaction"]["commands"][0]["args"] = json!([]);
+    assert!(from_value::<Change>(stored[3].clone()).is_err());
+    stored[3]["Transaction"]["commands"] = json!([]);
+    assert!(from_value::<Change>(stored[3].clone()).is_err());
+}

@@ -28,6 +28,7 @@ impl Default for Limits {
 
 /// Optional per-key metadata, which precedes the key in the file.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Attributes {
     /// The expiry time in milliseconds since the Unix epoch.
     pub expire_at: Option<i64>,

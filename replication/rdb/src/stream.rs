@@ -17,6 +17,7 @@ use bytes::Bytes;
 /// assert!("1526919030474-*".parse::<StreamId>().is_err());
 /// ```
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, Ord, PartialEq, PartialOrd)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct StreamId {
     /// The time part, normally in milliseconds since the Unix epoch. Clients may choose any value.
     pub ms: u64,
@@ -72,6 +73,7 @@ pub type StreamNode = (StreamId, Bytes);
 /// A fully validated stream. The nodes are well formed and ordered, `length` is recounted, and
 /// every pending entry belongs to exactly one consumer of its group.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 pub struct Stream {
     /// The nodes in ID order, each with at least one live entry. For a large stream, this excludes
     /// the nodes that the reader returned in earlier parts.
@@ -92,6 +94,7 @@ pub struct Stream {
 
 /// A consumer group.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 pub struct StreamGroup {
     /// The group name.
     pub name: Bytes,
@@ -107,6 +110,7 @@ pub struct StreamGroup {
 
 /// A stream entry that was delivered but not yet acknowledged.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct PendingEntry {
     /// The ID of the entry, which may since have been deleted.
     pub id: StreamId,
@@ -118,6 +122,7 @@ pub struct PendingEntry {
 
 /// A consumer of a group.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct StreamConsumer {
     /// The consumer name.
     pub name: Bytes,

@@ -4,6 +4,10 @@
 //! compare without recursion, so deeply nested input cannot overflow the stack.
 
 mod convert;
+#[cfg(feature = "arbitrary")]
+mod generate;
+#[cfg(feature = "serde")]
+mod serialize;
 
 use core::fmt;
 

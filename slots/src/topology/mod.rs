@@ -48,6 +48,7 @@ pub enum TopologyError {
 
 /// The reported health of a node.
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, PartialEq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Health {
     /// No problem is reported.
     #[default]
@@ -62,6 +63,7 @@ pub enum Health {
 
 /// A node as described in a topology reply.
 #[derive(Clone, Debug, Eq, PartialEq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct TopologyNode {
     /// The node ID, which servers before Redis 4 omit.
     pub id: Option<NodeId>,
@@ -99,8 +101,13 @@ impl TopologyNode {
 
 /// A primary with its slots and replicas.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Shard {
     /// The slot ranges, in reply order.
+    #[cfg_attr(
+        feature = "serde",
+        serde(deserialize_with = "crate::features::serialize::ranges")
+    )]
     pub slots: Vec<RangeInclusive<Slot>>,
     /// The primary, if the reply lists one.
     pub primary: Option<TopologyNode>,
@@ -125,6 +132,7 @@ impl Shard {
 
 /// The shards of a cluster.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Topology {
     /// The shards, in reply order.
     pub shards: Vec<Shard>,

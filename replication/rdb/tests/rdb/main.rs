@@ -8,6 +8,7 @@ mod bad;
 mod bad_collections;
 mod bad_streams;
 mod captures;
+mod features;
 mod newer;
 mod real_server;
 mod real_types;

@@ -1,6 +1,11 @@
 //! Decoded values of every data type. A value in a compact encoding that Redis also uses in memory,
 //! such as a listpack or an intset, keeps that encoding.
 
+#[cfg(feature = "serde")]
+mod deserialize;
+#[cfg(feature = "arbitrary")]
+mod generate;
+
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
@@ -19,6 +24,7 @@ use crate::stream::{Stream, StreamNode};
 /// inserts the elements.
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Value {
     /// A string.
     String(Bytes),
@@ -27,21 +33,39 @@ pub enum Value {
     /// A set, as a list of members.
     Set(Vec<Bytes>),
     /// A set of integers ([`IntsetRef`]).
+    #[cfg_attr(feature = "serde", serde(deserialize_with = "deserialize::set_intset"))]
     SetIntset(Bytes),
     /// A set, as a listpack of unique members.
+    #[cfg_attr(
+        feature = "serde",
+        serde(deserialize_with = "deserialize::set_listpack")
+    )]
     SetListpack(Bytes),
     /// A sorted set as members and scores (never NaN), in any order.
+    #[cfg_attr(feature = "serde", serde(deserialize_with = "deserialize::zset"))]
     Zset(Vec<(Bytes, f64)>),
     /// A sorted set, as a listpack of unique members and their scores, sorted by (score, member).
+    #[cfg_attr(
+        feature = "serde",
+        serde(deserialize_with = "deserialize::zset_listpack")
+    )]
     ZsetListpack(Bytes),
     /// A hash, as a list of field-value pairs.
     Hash(Vec<(Bytes, Bytes)>),
     /// A hash, as a listpack of unique fields and their values.
+    #[cfg_attr(
+        feature = "serde",
+        serde(deserialize_with = "deserialize::hash_listpack")
+    )]
     HashListpack(Bytes),
     /// A hash in which at least one field has a time to live.
     TimedHash(Vec<FieldWithTtl>),
     /// A batch of nodes of a large stream. More parts follow, and the last one is a
     /// [`Value::Stream`].
+    #[cfg_attr(
+        feature = "serde",
+        serde(deserialize_with = "deserialize::stream_nodes")
+    )]
     StreamNodes(Vec<StreamNode>),
     /// A whole stream, or the last part of a large one.
     Stream(Box<Stream>),
@@ -49,6 +73,7 @@ pub enum Value {
 
 /// A hash field with an optional expiry time.
 #[derive(Clone, Debug, Eq, Ord, PartialEq, PartialOrd)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct FieldWithTtl {
     /// The field name.
     pub field: Bytes,
@@ -60,10 +85,16 @@ pub struct FieldWithTtl {
 
 /// A node of a quicklist.
 #[derive(Clone, Debug, Eq, PartialEq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum ListNode {
     /// One element, too long for a listpack.
+    #[cfg_attr(feature = "serde", serde(deserialize_with = "deserialize::plain_node"))]
     Plain(Bytes),
     /// A validated, nonempty listpack of elements.
+    #[cfg_attr(
+        feature = "serde",
+        serde(deserialize_with = "deserialize::listpack_node")
+    )]
     Listpack(Bytes),
 }
 

@@ -1,0 +1,6 @@
+//! Implementations of the traits of optional dependencies.
+
+#[cfg(feature = "arbitrary")]
+mod generate;
+#[cfg(feature = "serde")]
+pub(crate) mod serialize;
