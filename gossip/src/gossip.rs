@@ -48,6 +48,17 @@ use crate::wire::{
 /// The membership state machine of one node. It tracks nodes, failures, epochs and slot ownership.
 ///
 /// Dereferences to [`Cluster`], which has the read-only queries.
+///
+/// ```
+/// use shoal_gossip::{Config, Event, Gossip, Now, Output};
+///
+/// let now = Now::default();
+/// let mut gossip = Gossip::new(Config::new(7000, 17000), 42, now);
+/// gossip.meet(now, "127.0.0.1", 7001, None).unwrap();
+/// gossip.handle_timeout(now);
+/// let mut outputs = std::iter::from_fn(|| gossip.poll_output());
+/// assert!(outputs.any(|it| matches!(it, Output::Event(Event::Connect { port: 17001, .. }))));
+/// ```
 #[derive(Clone, Debug)]
 pub struct Gossip {
     pub(crate) cluster: Cluster,

@@ -72,6 +72,17 @@ pub struct SyncStats {
 }
 
 /// The state machine that serves replicas. See the crate documentation for the call sequences.
+///
+/// ```
+/// use shoal_replication::{Now, Primary, PrimaryConfig, PsyncOutcome, PsyncRequest};
+/// use shoal_replication::{ReplicaKey, Upstream};
+///
+/// let mut primary = Primary::new(PrimaryConfig::new(), 42);
+/// // A replica without a history sends `PSYNC ? -1`.
+/// let request = PsyncRequest::new(None);
+/// let outcome = primary.psync(Now::default(), ReplicaKey(1), request, Upstream::None);
+/// assert_eq!(outcome, PsyncOutcome::FullSync);
+/// ```
 #[derive(Debug)]
 pub struct Primary {
     config: PrimaryConfig,

@@ -101,6 +101,16 @@ impl Received {
 }
 
 /// The replica's side of one replication link.
+///
+/// ```
+/// use shoal_replication::{Now, Replica, ReplicaConfig, ReplicaEvent};
+///
+/// let now = Now::default();
+/// let mut replica = Replica::new(ReplicaConfig::new(7001), None, now);
+/// assert_eq!(replica.poll_event(), Some(ReplicaEvent::Connect));
+/// replica.handle_connected(now);
+/// assert_eq!(replica.poll_transmit().unwrap(), "*1\r\n$4\r\nPING\r\n");
+/// ```
 pub struct Replica {
     config: ReplicaConfig,
     phase: Phase,

@@ -17,6 +17,14 @@ pub struct ArgRange {
 }
 
 /// The arguments of a request, starting with the command name.
+///
+/// ```
+/// use shoal_resp::Args;
+///
+/// let args = Args::from_slices(&[b"DEL", b"a", b"b"]);
+/// assert_eq!(args.first(), Some(&b"DEL"[..]));
+/// assert_eq!(args.slice(1..).len(), 2);
+/// ```
 #[derive(Clone, Copy, Debug)]
 pub struct Args<'a>(Source<'a>);
 

@@ -16,6 +16,16 @@ use lines::{one_line, scalar};
 use payload::whole_payload;
 
 /// Decodes frames from the byte stream of one connection.
+///
+/// ```
+/// use shoal_resp::{BytesMut, Decoder, Frame, Limits};
+///
+/// let mut decoder = Decoder::new(Limits::default());
+/// let mut input = BytesMut::from("$5\r\nhel");
+/// assert_eq!(decoder.decode(&mut input), Ok(None));
+/// input.extend_from_slice(b"lo\r\n");
+/// assert_eq!(decoder.decode(&mut input), Ok(Some(Frame::bulk("hello"))));
+/// ```
 #[derive(Debug)]
 pub struct Decoder {
     limits: Limits,

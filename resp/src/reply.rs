@@ -10,6 +10,18 @@ use crate::simple::push_one_line;
 use crate::{SimpleStr, Version};
 
 /// Writes replies for one client.
+///
+/// ```
+/// use shoal_resp::{ReplyWriter, Version};
+///
+/// let mut output = Vec::new();
+/// let mut reply = ReplyWriter::new(&mut output, Version::Resp2);
+/// reply.map(1);
+/// reply.bulk(b"port");
+/// reply.integer(7000);
+/// // RESP2 has no maps, so the client receives an array.
+/// assert_eq!(output, b"*2\r\n$4\r\nport\r\n:7000\r\n");
+/// ```
 #[derive(Debug)]
 pub struct ReplyWriter<'a> {
     out: &'a mut Vec<u8>,

@@ -62,6 +62,15 @@ enum Stage {
 }
 
 /// An incremental parser for the requests of one client.
+///
+/// ```
+/// use shoal_resp::{Limits, Progress, RequestParser};
+///
+/// let input = b"*2\r\n$3\r\nGET\r\n$1\r\nk\r\n";
+/// let mut parser = RequestParser::new(Limits::default());
+/// assert_eq!(parser.parse(input), Ok(Progress::Request { consumed: input.len() }));
+/// assert_eq!(parser.args(input).first(), Some(&b"GET"[..]));
+/// ```
 #[derive(Clone, Debug)]
 pub struct RequestParser {
     limits: Limits,

@@ -22,6 +22,19 @@ use crate::slot_report::SlotReport;
 
 /// One node's cluster membership and failover logic, combined into a single state machine. See the
 /// crate documentation for how to drive it.
+///
+/// ```
+/// use core::time::Duration;
+/// use shoal_coordinator::{Command, Coordinator, Gossip, GossipConfig, Now, Options};
+/// use shoal_coordinator::{Output, Slot, Timing};
+///
+/// let now = Now::default();
+/// let gossip = Gossip::new(GossipConfig::new(7000, 17000), 1, now);
+/// let options = Options::new(Timing::redis(Duration::from_secs(15)));
+/// let mut node = Coordinator::new(gossip, options, 1, now);
+/// node.execute(now, Command::AddSlots(&[Slot::of_key(b"foo")])).unwrap();
+/// assert!(std::iter::from_fn(|| node.poll_output()).any(|it| it == Output::View));
+/// ```
 #[derive(Clone, Debug)]
 pub struct Coordinator {
     pub(crate) gossip: Gossip,

@@ -4,6 +4,11 @@ use crate::member::Command;
 use crate::nodes::NodeName;
 
 /// The operator commands and faults to explore in every order, within `limits`.
+///
+/// ```
+/// let report = shoal_explore::Scenario::slot_migration().search();
+/// assert!(report.complete && report.fault.is_none());
+/// ```
 #[derive(Clone, Debug)]
 pub struct Scenario {
     /// The name shown in the report.

@@ -20,6 +20,20 @@ const UNIX_START: u64 = 1_700_000_000_000_000;
 /// example.
 ///
 /// Methods that take a [`HostId`] panic if [`Self::add`] or [`Self::add_with`] did not return it.
+///
+/// ```
+/// use std::time::Duration;
+/// use shoal_simbus::SimCluster;
+///
+/// let mut cluster = SimCluster::new(42);
+/// let host = cluster.add(Duration::from_secs(2));
+/// let deadline = cluster.now() + Duration::from_millis(100);
+/// while let Some((host, event)) = cluster.poll(deadline) {
+///     println!("{host}: {event:?}");
+/// }
+/// cluster.crash(host);
+/// assert!(!cluster.is_running(host));
+/// ```
 #[derive(Debug)]
 pub struct SimCluster {
     network: Network<Bytes>,

@@ -120,6 +120,16 @@ impl<P> Step<P> {
 }
 
 /// A simulated network whose messages carry payloads of type `P`.
+///
+/// ```
+/// use shoal_simnet::{Arrival, Faults, HostId, Instant, Network, Transport};
+///
+/// let mut net = Network::<&str>::new(42, Faults::default());
+/// net.listen(HostId(1), 7000);
+/// net.dial(Instant::ORIGIN, HostId(0), HostId(1), 7000, Transport::Stream);
+/// let at = net.next_arrival().unwrap();
+/// assert!(matches!(net.poll(at), Some(Arrival::Accepted { .. })));
+/// ```
 #[derive(Debug)]
 pub struct Network<P> {
     rng: Pcg64Mcg,

@@ -58,6 +58,16 @@ impl UserFlags {
 }
 
 /// An ACL user and its permissions. Immutable: `Users::set` replaces it with a modified copy.
+///
+/// ```
+/// use shoal_acl::{Args, Policy, TABLE, User};
+///
+/// let args = Args::from_slices(&[b"GET", b"key"]);
+/// let get = TABLE.resolve(args).unwrap();
+/// assert!(User::default_user(Policy::default()).check(get, args).is_ok());
+/// // A new user has no permissions.
+/// assert!(User::new(b"alice", Policy::default()).check(get, args).is_err());
+/// ```
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct User {
     name: Vec<u8>,

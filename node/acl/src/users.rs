@@ -8,6 +8,15 @@ use crate::parse::{lossy, merge};
 use crate::user::{Policy, User};
 
 /// The ACL users of a server. Always includes `default`, the user of new connections.
+///
+/// ```
+/// use shoal_acl::{Policy, Users};
+///
+/// let mut users = Users::new(Policy::default());
+/// users.set(b"alice", &[b"on", b">secret"]).unwrap();
+/// assert!(users.authenticate(b"alice", b"secret").is_some());
+/// assert!(users.authenticate(b"alice", b"guess").is_none());
+/// ```
 #[derive(Clone, Debug)]
 pub struct Users {
     pub(crate) all: BTreeMap<Vec<u8>, Arc<User>>,

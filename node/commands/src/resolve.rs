@@ -15,6 +15,15 @@ use crate::lookup::NameIndex;
 const ECHO_LEN_MAX: usize = 128;
 
 /// All commands, each with a handler of type `H`. [`TABLE`](crate::TABLE) has no handlers.
+///
+/// ```
+/// use shoal_commands::{Args, TABLE};
+///
+/// let args = Args::from_slices(&[b"MSET", b"a", b"1", b"b", b"2"]);
+/// let command = TABLE.resolve(args).unwrap();
+/// assert!(command.may_write());
+/// assert!(command.keys(args).map(|found| found.key).eq([b"a", b"b"]));
+/// ```
 #[derive(Debug)]
 pub struct Table<H: 'static = ()> {
     commands: [Command<H>; COMMAND_COUNT],

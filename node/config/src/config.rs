@@ -16,6 +16,14 @@ const REDACTED: &str = "(redacted)";
 /// The current configuration of a node.
 ///
 /// Read an option by passing a constant from [`options`] to [`Config::read`], or with its getter.
+///
+/// ```
+/// use shoal_config::{Config, SetContext, options};
+///
+/// let mut config = Config::new();
+/// config.update(&[(b"maxmemory", b"1gb")], SetContext::default()).unwrap();
+/// assert_eq!(config.read(options::MAXMEMORY), 1 << 30);
+/// ```
 #[derive(Clone, PartialEq)]
 pub struct Config {
     /// The value of every option, in the order of the option table.

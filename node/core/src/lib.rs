@@ -1,6 +1,9 @@
 #![doc = include_str!("../README.md")]
 #![forbid(unsafe_code)]
 
+// The tests in `tests/` drive a single plane, or data planes joined by replication links. Tests
+// that need a cluster run on `shoal-sim`, in `node/sim/tests`.
+
 mod cluster_request;
 mod compat;
 pub mod control_plane;

@@ -135,6 +135,17 @@ impl Location {
 }
 
 /// All keys of a node.
+///
+/// ```
+/// use shoal_keyspace::{Keyspace, KeyspaceConfig, Slot, Store, UnixMillis};
+///
+/// let (mut store, now) = (Store::with_config(KeyspaceConfig::cluster(), 42), UnixMillis(0));
+/// store.call(now, &["SET", "foo", "1"]).unwrap();
+///
+/// let keyspace: &Keyspace = store.keyspace();
+/// assert!(keyspace.contains(0, b"foo", now));
+/// assert_eq!(keyspace.count_keys_in_slot(Slot::of_key(b"foo")), 1);
+/// ```
 #[derive(Debug)]
 pub struct Keyspace {
     pub(crate) databases: Databases,

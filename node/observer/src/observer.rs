@@ -40,6 +40,17 @@ const STATS_INTERVAL: Duration = Duration::from_secs(5);
 
 /// A state machine that monitors a cluster by querying its nodes. See the crate documentation for
 /// how to drive it.
+///
+/// ```
+/// use shoal_observer::{Now, Observer, Response};
+///
+/// let now = Now::default();
+/// let mut observer = Observer::new(vec!["127.0.0.1:7000".into()], now);
+/// while let Some(request) = observer.poll_request(now) {
+///     observer.handle_response(now, &request, Response::Silence("connection refused".into()));
+/// }
+/// assert!(observer.discovery_error().is_some());
+/// ```
 #[derive(Debug)]
 pub struct Observer {
     /// The addresses that the user supplied. Other nodes are discovered through `CLUSTER NODES`.

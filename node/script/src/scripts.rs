@@ -22,6 +22,18 @@ const EVICTABLE_MAX: usize = 500;
 ///
 /// The cache can move to another thread. It creates a new Lua state there, and compiles each script
 /// again when the script is next started.
+///
+/// ```
+/// use shoal_script::{Scripts, sha1_hex};
+///
+/// let mut scripts = Scripts::new("7.2.4");
+/// let sha = sha1_hex(b"return 1");
+/// scripts.load(sha, b"return 1").unwrap();
+/// assert_eq!(scripts.text(&sha), Some(&b"return 1"[..]));
+///
+/// let error = scripts.load(sha1_hex(b"return ("), b"return (").unwrap_err();
+/// assert!(error.to_string().contains("unexpected symbol"));
+/// ```
 #[derive(Debug, Default)]
 pub struct Scripts {
     vm: LazyVm,

@@ -15,6 +15,13 @@ use crate::working_dir::WorkingDir;
 use crate::{Exit, ProcessControl, Server, StartError, StartErrorKind, node, server};
 
 /// Configures and starts a node.
+///
+/// ```
+/// use shoal_server::Builder;
+///
+/// assert!(Builder::parse("port 7000\nmaxmemory 1gb").is_ok());
+/// assert!(Builder::parse("port none").is_err());
+/// ```
 #[derive(Debug)]
 #[must_use]
 pub struct Builder {

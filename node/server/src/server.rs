@@ -25,6 +25,16 @@ const STACK_SIZE: usize = 8 << 20;
 ///
 /// The `_async` methods work on any executor. The other methods block the calling thread. They
 /// never depend on the caller's runtime, so they cannot deadlock inside one.
+///
+/// ```
+/// use shoal_server::{Builder, Exit};
+///
+/// let dir = tempfile::tempdir().unwrap();
+/// let config = format!("dir {:?}\nbind 127.0.0.1\nlogfile node.log", dir.path());
+/// let server = Builder::parse(config).unwrap().ephemeral_ports(true).start().unwrap();
+/// println!("listening on {}", server.addresses().client[0]);
+/// assert_eq!(server.shutdown().unwrap(), Exit::Shutdown);
+/// ```
 #[derive(Debug)]
 #[must_use = "dropping the handle kills the node"]
 pub struct Server {

@@ -1,6 +1,10 @@
 #![doc = include_str!("../README.md")]
 #![forbid(unsafe_code)]
 
+// `tests/sim` has the workspace's multi-node tests in virtual time: elections, slot migration,
+// shutdown, and `CLUSTER` replies compared with captures from Redis 7.2. To run the tests of one
+// file, name its module: `cargo test -p shoal-sim --test sim slot_migration::`.
+
 mod check;
 mod clients;
 mod compat;

@@ -1,4 +1,5 @@
-//! Checks that the links, subcommands, commands, options and log messages in the manual exist.
+//! Checks that the links, subcommands, commands, options and log messages in the manual exist,
+//! and that the front page of each library follows the conventions.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -328,6 +329,57 @@ fn documented_cargo_targets_exist() {
             if ["--bin", "--bench", "--example"].contains(&pair[0].as_str()) {
                 assert!(sources.contains(&pair[1]), "{page}: {}", pair[1]);
             }
+        }
+    }
+}
+
+/// Returns the name, manifest and README of each library that programs are meant to depend on.
+fn front_pages() -> Vec<(String, String, String)> {
+    // These crates are published only as parts of the `shoal` binary.
+    let internal = ["shoal-platform", "shoal-tools"];
+    let mut found = Vec::new();
+    for manifest in files(&root(), "Cargo.toml") {
+        let read = |name| std::fs::read_to_string(manifest.with_file_name(name));
+        if !read("src/lib.rs").is_ok_and(|lib| lib.contains("../README.md")) {
+            continue;
+        }
+        let manifest = read("Cargo.toml").unwrap();
+        let name = manifest.split('"').nth(1).unwrap().to_owned();
+        if !internal.contains(&name.as_str()) && !manifest.contains("publish = false") {
+            found.push((name, manifest, read("README.md").unwrap()));
+        }
+    }
+    assert!(found.len() > 20, "{}", found.len());
+    found
+}
+
+#[test]
+fn front_pages_have_a_dependency_line_and_an_example_without_hidden_lines() {
+    let (version, _) = env!("CARGO_PKG_VERSION").rsplit_once('.').unwrap();
+    for (name, _, text) in front_pages() {
+        let dependency = format!("{name} = \"{version}\"");
+        assert!(
+            lines(&text, Some("toml")).contains(&dependency.as_str()),
+            "{name}: no dependency line"
+        );
+        let kinds = text.lines().filter_map(|line| line.strip_prefix("```"));
+        let kinds = kinds.filter(|kind| kind.starts_with("rust"));
+        let code: Vec<&str> = kinds.flat_map(|kind| lines(&text, Some(kind))).collect();
+        assert!(!code.is_empty(), "{name}: no example");
+        for line in code {
+            assert_ne!(line.split_whitespace().next(), Some("#"), "{name}: {line}");
+        }
+        assert!(!text.contains("](../"), "{name}: a link leaves the package");
+    }
+}
+
+#[test]
+fn front_pages_list_their_optional_features() {
+    for (name, manifest, text) in front_pages() {
+        for feature in ["arbitrary", "serde", "std"] {
+            let exists = manifest.contains(&format!("\n{feature} = ["));
+            let is_listed = text.contains(&format!("\n| `{feature}` |"));
+            assert_eq!(exists, is_listed, "{name}: {feature}");
         }
     }
 }

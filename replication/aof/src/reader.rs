@@ -26,6 +26,17 @@ impl Default for AofLimits {
 }
 
 /// An incremental AOF parser that accepts input in chunks of any size.
+///
+/// ```
+/// use shoal_aof::{AofEntry, AofLimits, AofReader};
+///
+/// let mut reader = AofReader::new(AofLimits::default());
+/// reader.feed(b"*2\r\n$3\r\nDEL\r\n$1\r\nk\r\n");
+/// let Ok(Some(AofEntry::Command { args, .. })) = reader.next() else {
+///     panic!("expected a command");
+/// };
+/// assert_eq!(args.first(), Some(&b"DEL"[..]));
+/// ```
 #[derive(Debug)]
 pub struct AofReader {
     parser: RequestParser,

@@ -8,6 +8,14 @@ use shoal_resp::write_command;
 use shoal_slots::UnixMillis;
 
 /// Appends commands to an AOF, tracking the selected database and the last timestamp.
+///
+/// ```
+/// use shoal_aof::{AofWriter, UnixMillis};
+///
+/// let mut file = Vec::new();
+/// AofWriter::default().command(&mut file, UnixMillis(0), 0, b"*1\r\n$7\r\nFLUSHDB\r\n");
+/// assert!(file.starts_with(b"*2\r\n$6\r\nSELECT\r\n") && file.ends_with(b"FLUSHDB\r\n"));
+/// ```
 #[derive(Clone, Debug, Default)]
 pub struct AofWriter {
     db: Option<u32>,

@@ -71,6 +71,19 @@ enum Stage {
 /// of that connection to [`handle_message`](Self::handle_message), and apply the other commands
 /// while [`accepts_data`](Self::accepts_data) returns `true`. After each input, call
 /// [`advance`](Self::advance) and drain [`poll_event`](Self::poll_event).
+///
+/// ```
+/// use shoal_migration::{Import, ImportEvent, Message, MigrationConfig, Now};
+///
+/// let now = Now::default();
+/// let mut import = Import::new(now, MigrationConfig::default());
+/// import.handle_message(now, &Message::Ack);
+/// import.handle_message(now, &Message::SnapshotEof);
+/// import.advance(now, true);
+/// // The target's replicas must have the snapshot before the source pauses writes.
+/// let mut events = std::iter::from_fn(|| import.poll_event());
+/// assert!(events.any(|event| matches!(event, ImportEvent::Replicate { .. })));
+/// ```
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub struct Import {
     config: MigrationConfig,

@@ -8,6 +8,8 @@
 //!
 //! Output is bounded in both directions. [`decompress`] returns exactly the declared length, and
 //! never allocates more than the input can expand to.
+//!
+//! LZF is implemented here because the external crate that provided it is deprecated.
 
 use alloc::vec;
 use alloc::vec::Vec;

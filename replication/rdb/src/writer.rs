@@ -48,6 +48,15 @@ impl Default for WriterConfig {
 ///
 /// The caller is responsible for the order: [`Self::aux`] fields, then functions, then for each
 /// database [`Self::select_db`], [`Self::resize_db`] and its keys, and finally [`Self::finish`].
+///
+/// ```
+/// use shoal_rdb::{Attributes, Writer, WriterConfig};
+///
+/// let mut writer = Writer::new(WriterConfig::default());
+/// writer.select_db(0);
+/// writer.string(&Attributes::default(), b"greeting", b"hello");
+/// assert!(writer.finish().starts_with(b"REDIS0010"));
+/// ```
 #[derive(Debug)]
 pub struct Writer {
     config: WriterConfig,

@@ -16,6 +16,16 @@ use bytes::Bytes;
 use crate::{Attributed, BigNumber, Items, Pairs, SimpleStr};
 
 /// A RESP2 or RESP3 value, which can represent any reply or request.
+///
+/// ```
+/// use shoal_resp::{Frame, Version, encode};
+///
+/// let command = Frame::from_iter(["GET", "key"]);
+/// let mut bytes = Vec::new();
+/// encode(&command, Version::Resp2, &mut bytes);
+/// assert_eq!(bytes, b"*2\r\n$3\r\nGET\r\n$3\r\nkey\r\n");
+/// assert_eq!(Frame::from(7).as_integer(), Some(7));
+/// ```
 #[derive(Clone)]
 pub enum Frame {
     /// A simple string (`+`): one line of text.

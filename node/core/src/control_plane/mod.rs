@@ -56,6 +56,15 @@ pub enum StartError {
 }
 
 /// The sans-IO state machine for a node's cluster state. See the [module documentation](self).
+///
+/// ```
+/// use shoal_core::{Config, ControlEvent, ControlPlane, Now};
+///
+/// // A node without nodes.conf generates an ID, and requests that the driver save it.
+/// let mut plane = ControlPlane::new(Config::new(), None, 1, Now::default()).unwrap();
+/// let mut events = std::iter::from_fn(|| plane.poll_event());
+/// assert!(events.any(|event| matches!(event, ControlEvent::Save { .. })));
+/// ```
 #[derive(Debug)]
 pub struct ControlPlane {
     config: Config,

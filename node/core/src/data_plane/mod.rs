@@ -162,6 +162,17 @@ enum Inline {
 /// killed process has acknowledged only writes that it had passed to the AOF and the replicas. A
 /// driver with I/O threads keeps the order with [`may_reply_inline`](Self::may_reply_inline) and
 /// [`needs_catch_up`](Self::needs_catch_up).
+///
+/// ```
+/// use shoal_core::{Config, DataPlane, Now, PeerInfo};
+///
+/// let now = Now::default();
+/// let mut plane = DataPlane::new(Config::new(), 1, now);
+/// let peer = PeerInfo { addr: "127.0.0.1:50000".into(), ..PeerInfo::default() };
+/// let client = plane.connect(now, peer).unwrap();
+/// plane.handle_input(now, client, b"INCR visits\r\n");
+/// assert_eq!(plane.output(client), b":1\r\n");
+/// ```
 pub struct DataPlane {
     // Fields that every command uses.
     keyspace: Keyspace,

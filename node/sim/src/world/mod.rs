@@ -41,6 +41,15 @@ const START_UNIX_MICROS: u64 = 1_700_000_000_000_000;
 /// A `World` can be moved to another thread, and used or dropped there. Moving it affects only Lua:
 /// the variables of function libraries are reset, and a paused script is aborted. See [the thread
 /// rules of the data plane](shoal_core#threads).
+///
+/// ```
+/// use shoal_sim::{HostId, Options, World};
+///
+/// let mut world = World::new(7, Options { nodes: 3, ..Options::default() });
+/// let client = world.connect(HostId(0)).unwrap();
+/// world.send(client, b"PING\r\n");
+/// assert_eq!(world.receive(client), b"+PONG\r\n");
+/// ```
 pub struct World {
     seed: u64,
     options: Options,

@@ -44,6 +44,14 @@ pub struct FileInfo {
 }
 
 /// The list of files that make up an AOF. The default is empty.
+///
+/// ```
+/// use shoal_aof::Manifest;
+///
+/// let manifest: Manifest = "file appendonly.aof.1.incr.aof seq 1 type i\n".parse().unwrap();
+/// assert!(manifest.base().is_none());
+/// assert_eq!(manifest.increments().len(), 1);
+/// ```
 #[derive(Clone, Debug, Default)]
 pub struct Manifest {
     base: Option<FileInfo>,
