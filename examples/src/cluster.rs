@@ -5,6 +5,7 @@
 //! requests that the future has submitted still execute, and their replies are discarded.
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::future::{Future, poll_fn};
 use std::hash::{BuildHasher, RandomState};
 use std::io;
@@ -34,6 +35,14 @@ pub struct Client {
     timer: Pin<Box<Sleep>>,
     /// The result of the last refresh of the slot map.
     refreshed: Option<Outcome<()>>,
+}
+
+impl fmt::Debug for Client {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Client")
+            .field("machine", &self.machine)
+            .finish_non_exhaustive()
+    }
 }
 
 enum Socket {
