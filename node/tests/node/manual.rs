@@ -16,7 +16,8 @@ fn root() -> PathBuf {
     node.parent().unwrap().to_owned()
 }
 
-/// Returns all files below `folder` with this suffix, skipping `target` and hidden directories.
+/// Returns all files below `folder` with this suffix, skipping `target`, hidden directories and
+/// symbolic links.
 fn files(folder: &Path, ending: &str) -> Vec<PathBuf> {
     let mut found = Vec::new();
     for entry in std::fs::read_dir(folder).unwrap() {
@@ -24,7 +25,7 @@ fn files(folder: &Path, ending: &str) -> Vec<PathBuf> {
         let name = path.file_name().unwrap().to_string_lossy().into_owned();
         if path.is_dir() && !name.starts_with('.') && name != "target" {
             found.extend(files(&path, ending));
-        } else if name.ends_with(ending) {
+        } else if name.ends_with(ending) && !path.is_symlink() {
             found.push(path);
         }
     }
