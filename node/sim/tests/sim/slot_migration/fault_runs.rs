@@ -44,7 +44,7 @@ fn interrupted_migration_preserves_data_with_odd_seeds() {
     run(1);
 }
 
-const REGRESSION_SEEDS: [u64; 5] = [348, 789, 1803, 2016, 6669];
+const REGRESSION_SEEDS: [u64; 6] = [348, 789, 1803, 2016, 6669, 8571];
 
 #[test]
 fn migration_run_passes_with_seeds_that_previously_found_bugs() {

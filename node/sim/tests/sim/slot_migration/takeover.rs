@@ -204,3 +204,17 @@ fn manual_failover_of_source_waits_until_write_pause_ends() {
     assert_clean(&mut world, REPLICA);
     assert_clean(&mut world, SOURCE);
 }
+
+#[test]
+fn promoted_replica_of_source_delays_writes_to_the_exported_slots_for_one_second() {
+    let mut world = filled(&[SOURCE], "");
+    hold_after_grant(&mut world);
+    assert_eq!(world.cmd(REPLICA, "CLUSTER FAILOVER TAKEOVER"), OK);
+    let client = world.client(REPLICA);
+    assert_eq!(world.ask(client, "SET {a}:0 new"), "");
+    assert_eq!(world.cmd(REPLICA, "SET foo other-slot"), OK);
+    world.advance_ms(900);
+    assert_eq!(world.read(client), "");
+    world.advance_ms(200);
+    assert_eq!(world.read(client), OK);
+}

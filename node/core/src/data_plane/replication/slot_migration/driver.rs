@@ -309,6 +309,14 @@ impl SlotMigrator<'_> {
         for plan in exports.chain(imports.map(|job| &job.plan)) {
             paused.get_or_insert_default().union_with(&plan.slots);
         }
+        let now = self.outbox.now.instant;
+        migrations.inherited.take_if(|(_, until)| *until <= now);
+        if let Some((slots, _)) = &migrations.inherited {
+            let owned = slots.intersection(&self.view.my_slots());
+            if !owned.is_empty() {
+                paused.get_or_insert_default().union_with(&owned);
+            }
+        }
         if paused != migrations.paused {
             // An evicted key would return when the target takes over.
             let exempt = paused.as_deref().cloned().unwrap_or_default();

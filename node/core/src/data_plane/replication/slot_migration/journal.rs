@@ -1,5 +1,7 @@
 //! Writes the journal of migrations, and deletes the copies that it records.
 
+use core::time::Duration;
+
 use shoal_migration::{Direction, Journal, Message};
 use shoal_resp::{ReplyWriter, Version};
 use shoal_slots::{Slot, SlotSet};
@@ -10,6 +12,9 @@ use crate::messages::ToControl;
 
 /// The first major version of Valkey whose replicas accept `CLUSTER SYNCSLOTS`.
 const SYNCSLOTS_MAJOR_MIN: u32 = 9;
+/// The time in which a promotion reaches the target of an export, and an earlier claim of that target
+/// reaches this node.
+const CLAIM_DELAY: Duration = Duration::from_secs(1);
 /// The maximum number of keys in one propagated `UNLINK`.
 const KEYS_PER_COMMAND: usize = 128;
 /// The number of copies that one step deletes. Clients wait during a step.
@@ -54,9 +59,17 @@ impl SlotMigrator<'_> {
     /// The old primary may have taken over the slots of a complete import without announcing that.
     /// Its config epoch then equals that of this node's election, and it could win the shard back
     /// when the collision is resolved. This node therefore takes a greater epoch.
+    ///
+    /// The old primary may also have granted the takeover of an export. Writes to those slots wait
+    /// until the target's claim, if there is one, has arrived.
     pub(crate) fn handle_promotion(&mut self) {
         let reason = "A failover occurred during slot import";
         self.slot_migrations.set_interruption(reason);
+        let exported = self.slot_migrations.copies.slots(Direction::Export);
+        if !exported.is_empty() {
+            let until = self.outbox.now.instant + CLAIM_DELAY;
+            self.slot_migrations.inherited = Some((Box::new(exported), until));
+        }
         let owned = self.view.my_slots();
         let mut records = self.slot_migrations.journal().records().iter();
         if let Some(record) = records.find(|it| {

@@ -64,6 +64,9 @@ pub(crate) struct SlotMigrations {
     config: MigrationConfig,
     /// The slots to which client writes are delayed, if any.
     paused: Option<Box<SlotSet>>,
+    /// The slots that the previous primary was exporting, and the time until which writes to them are
+    /// delayed.
+    inherited: Option<(Box<SlotSet>, Instant)>,
     /// The deadline of a manual failover that waits until no slot is paused.
     deferred_failover: Option<Instant>,
     pub(crate) breakpoints: Breakpoints,
@@ -92,7 +95,8 @@ impl SlotMigrations {
     /// Returns `true` if [`SlotMigrator::advance`] has nothing to do.
     #[inline]
     pub(crate) fn is_idle(&self) -> bool {
-        !self.is_running() && self.copies.is_empty() && self.deferred_failover.is_none()
+        let is_waiting = self.deferred_failover.is_some() || self.inherited.is_some();
+        !self.is_running() && self.copies.is_empty() && !is_waiting
     }
 
     /// Returns `true` if this node is the source or the target of a migration.
@@ -151,7 +155,8 @@ impl SlotMigrations {
         let exports = self.exports.iter().filter_map(|job| job.due(key_delay));
         let imports = self.imports.iter().map(|job| job.machine.poll_timeout());
         let all = exports.chain(imports.flatten());
-        all.chain(self.copies.due()).min()
+        let inherited = self.inherited.as_ref().map(|(_, until)| *until);
+        all.chain(self.copies.due()).chain(inherited).min()
     }
 
     /// Starts an export for the `CLUSTER MIGRATESLOTS` command with the ticket `requester`.
