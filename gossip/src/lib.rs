@@ -75,8 +75,6 @@ pub use timers::Timing;
 
 // The crates that appear in the public API, and their most used types.
 pub use bytes::{self, Bytes, BytesMut};
-#[cfg(feature = "std")]
-pub use shoal_slots::Clock;
 pub use shoal_slots::{
     self, ClusterAuth, ClusterState, ClusterView, Epoch, Instant, NodeId, Now, ReplOffset, Role,
     RouteOptions, ShardId, Slot, SlotSet, UnixMillis, UnresolvedAddress,

@@ -52,6 +52,4 @@ pub use voter::{Candidate, VoteError, VoteRequest, Voter, VoterAction, VoterCont
 pub use bytes::{self, Bytes, BytesMut};
 pub use rand_core;
 pub use shoal_resp::{self, Args};
-#[cfg(feature = "std")]
-pub use shoal_slots::Clock;
 pub use shoal_slots::{self, Epoch, Instant, NodeId, Now, ReplId, ReplOffset, Slot, SlotSet};

@@ -9,8 +9,6 @@ extern crate std;
 mod address;
 mod builder;
 mod client_address;
-#[cfg(feature = "std")]
-mod clock;
 mod compat;
 mod features;
 mod ids;
@@ -23,6 +21,8 @@ mod route;
 mod set;
 mod set_text;
 mod slot;
+#[cfg(feature = "std")]
+mod system_time;
 mod table;
 mod time;
 #[cfg(feature = "client")]
@@ -34,8 +34,6 @@ mod view;
 pub use address::{Address, Host, ParseAddressError};
 pub use builder::ViewBuilder;
 pub use client_address::ClientAddress;
-#[cfg(feature = "std")]
-pub use clock::Clock;
 #[doc(hidden)]
 pub use compat::*;
 pub use ids::{Epoch, NodeId, ParseIdError, ReplId, ReplOffset, ShardId};

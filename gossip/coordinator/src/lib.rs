@@ -25,6 +25,4 @@ pub use output::{Notice, Output};
 pub use bytes::{self, Bytes};
 pub use shoal_gossip::{self, Config as GossipConfig, Gossip, LinkChange, LinkId, Transmit};
 pub use shoal_replication::{self, ManualKind, PrimaryLink, Timing};
-#[cfg(feature = "std")]
-pub use shoal_slots::Clock;
 pub use shoal_slots::{self, ClusterState, Epoch, Instant, NodeId, Now, ReplOffset, Slot, SlotSet};

@@ -42,8 +42,6 @@ pub use shoal_gossip::{self, Gossip, LinkChange, LinkId, Transmit};
 pub use shoal_keyspace::{self, Keyspace};
 pub use shoal_migration;
 pub use shoal_replication;
-#[cfg(feature = "std")]
-pub use shoal_slots::Clock;
 pub use shoal_slots::{
     self, ClusterView, Instant, NodeId, Now, ReplOffset, Slot, SlotSet, UnixMillis,
 };

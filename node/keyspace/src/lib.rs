@@ -78,6 +78,4 @@ pub use bytes::{self, Bytes};
 pub use shoal_commands::{self, glob_matches};
 pub use shoal_rdb::{self, RdbError, Writer, WriterConfig};
 pub use shoal_resp::{self, Args, Frame, ReplyWriter, Version};
-#[cfg(feature = "std")]
-pub use shoal_slots::Clock;
 pub use shoal_slots::{self, Slot, SlotSet, UnixMillis};

@@ -37,6 +37,4 @@ pub use status::{Snapshot, Status};
 
 // The crates that appear in the public API, and their most used types.
 pub use shoal_resp::{self, Frame};
-#[cfg(feature = "std")]
-pub use shoal_slots::Clock;
 pub use shoal_slots::{self, Instant, Now, SlotSet};

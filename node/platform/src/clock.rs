@@ -1,36 +1,44 @@
 //! The system clocks. All threads of a node use copies of one [`Clock`], so an instant that one
 //! thread puts in a message is meaningful to the others.
 
-use std::time::Instant as SystemInstant;
+use std::time::{Instant as SystemInstant, SystemTime, UNIX_EPOCH};
 
 use shoal_slots::{Instant, Now};
 
 /// The monotonic clock and the wall clock of the process.
 #[derive(Clone, Copy, Debug)]
-pub struct Clock(shoal_slots::Clock);
+pub struct Clock {
+    origin: SystemInstant,
+}
 
 impl Clock {
     /// Starts the monotonic clock at zero. Call it once, and share copies of the result.
     pub fn start() -> Self {
-        Self(shoal_slots::Clock::start())
+        Self {
+            origin: SystemInstant::now(),
+        }
     }
 
     /// Returns the current monotonic time and Unix time.
     #[inline]
     pub fn now(self) -> Now {
-        self.0.now()
+        Now {
+            instant: self.instant(),
+            unix_micros: unix_micros(),
+        }
     }
 
     /// Returns the current monotonic time.
     #[inline]
     pub fn instant(self) -> Instant {
-        self.0.instant()
+        let micros = self.origin.elapsed().as_micros();
+        Instant::from_micros(u64::try_from(micros).unwrap_or(u64::MAX))
     }
 
     /// Returns the nanoseconds since the clock was started.
     #[inline]
     pub fn nanos(self) -> u64 {
-        u64::try_from(self.0.elapsed().as_nanos()).unwrap_or(u64::MAX)
+        u64::try_from(self.origin.elapsed().as_nanos()).unwrap_or(u64::MAX)
     }
 
     /// Converts a state machine's deadline to a tokio instant, for use in a timer.
@@ -47,5 +55,8 @@ impl Clock {
 /// Returns the microseconds since the Unix epoch.
 #[inline]
 pub fn unix_micros() -> u64 {
-    shoal_slots::Clock::unix_micros()
+    let elapsed = SystemTime::now()
+        .duration_since(UNIX_EPOCH)
+        .unwrap_or_default();
+    u64::try_from(elapsed.as_micros()).unwrap_or(u64::MAX)
 }

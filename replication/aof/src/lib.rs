@@ -26,6 +26,4 @@ pub use writer::{AofWriter, write_timestamp};
 
 // The crates that appear in the public API, and their most used types.
 pub use shoal_resp::{self, Args, RequestError};
-#[cfg(feature = "std")]
-pub use shoal_slots::Clock;
 pub use shoal_slots::{self, UnixMillis};

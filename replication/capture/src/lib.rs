@@ -24,6 +24,4 @@ pub use bytes::{self, Bytes};
 pub use shoal_rdb::{
     self, FieldWithTtl, PendingEntry, RdbError, StreamConsumer, StreamGroup, StreamId,
 };
-#[cfg(feature = "std")]
-pub use shoal_slots::Clock;
 pub use shoal_slots::{self, Instant, ReplId, ReplOffset, UnixMillis};

@@ -26,6 +26,4 @@ pub use ranges::{RangeError, parse_slot_ranges};
 pub use bytes::{self, Bytes};
 pub use rand_core;
 pub use shoal_resp::{self, Args};
-#[cfg(feature = "std")]
-pub use shoal_slots::Clock;
 pub use shoal_slots::{self, ClusterView, Instant, NodeId, Now, ParseIdError, Slot, SlotSet};
