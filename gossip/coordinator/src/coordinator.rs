@@ -141,7 +141,7 @@ impl Coordinator {
             Input::DataTurned(at) => self.data_alive_at = self.data_alive_at.max(at),
             Input::Loading => {
                 self.loading = true;
-                self.slot_report.expect();
+                self.slot_report.begin();
                 self.mute_if_stuck();
             }
             Input::Loaded(slots) => self.handle_loaded(slots),
@@ -531,7 +531,7 @@ impl Coordinator {
         self.gossip.promote_self(self.now, epoch);
         self.notify(Notice::TookOver { epoch });
         self.outputs.push_back(Output::NameSlots);
-        self.slot_report.expect();
+        self.slot_report.begin();
         self.election.reset();
         self.manual.end(ManualEnd::Done);
     }

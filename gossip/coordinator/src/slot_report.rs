@@ -16,7 +16,7 @@ pub(crate) struct SlotReport {
 
 impl SlotReport {
     /// Records that the driver will report the slots that have keys.
-    pub(crate) const fn expect(&mut self) {
+    pub(crate) const fn begin(&mut self) {
         self.is_outstanding = true;
     }
 
