@@ -490,13 +490,18 @@ fn claim_to_a_slot_that_moves_straight_back_wins_if_it_is_expected() {
     let mut cluster = Cluster::of_primaries(5, 3, Faults::default());
     let other = cluster.id(1);
     let slot = cluster.gossip(1).slots_of(&other).first().unwrap();
-    set_owner(&mut cluster, slot.get(), 0, 0);
-    while cluster.gossip(1).slot_owner(slot) == Some(other) {
-        cluster.run_for(Duration::from_micros(100));
-    }
     let slots = core::iter::once(slot).collect();
+    let take = |cluster: &mut Cluster, target: usize, source: usize| {
+        let source = cluster.id(source);
+        cluster.call(target, |gossip, now| {
+            gossip.begin_import(now, &slots, &source).unwrap();
+            gossip.commit_import(now, &slots, &source).unwrap();
+        });
+    };
+    take(&mut cluster, 0, 1);
+    cluster.run_until("moved", |c| c.gossip(1).slot_owner(slot) != Some(other));
     cluster.call(0, |gossip, _| gossip.expect_claim(&other, &slots));
-    set_owner(&mut cluster, slot.get(), 1, 1);
+    take(&mut cluster, 1, 0);
     cluster.run_for(2 * T);
     for n in 0..3 {
         assert_eq!(cluster.gossip(n).slot_owner(slot), Some(other), "node {n}");
