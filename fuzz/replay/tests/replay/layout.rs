@@ -103,6 +103,9 @@ fn resp_request_builds_only_shoal_resp() {
     let target = targets().into_iter().find(|it| it.name == "resp_request");
     assert_eq!(target.unwrap().features, ["shoal-resp"]);
     let manifest = std::fs::read_to_string(fuzz_dir().join("../resp/Cargo.toml")).unwrap();
-    let ours = manifest.lines().find(|line| line.starts_with("shoal-"));
+    // The crate is its own dev-dependency, which enables its optional features in tests.
+    let ours = manifest
+        .lines()
+        .find(|line| line.starts_with("shoal-") && !line.starts_with("shoal-resp "));
     assert_eq!(ours, None, "shoal-resp depends on another Shoal crate");
 }
