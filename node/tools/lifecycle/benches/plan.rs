@@ -1,0 +1,54 @@
+//! Measures the survey and the planning of a rebalance that adds one shard to a cluster.
+
+#![allow(missing_docs, reason = "criterion generates an undocumented function")]
+
+use criterion::{Criterion, criterion_group, criterion_main};
+use shoal_lifecycle::{Action, Address, Config, Frame, Goal, Instant, Measure, Operation};
+
+/// Returns the replies of node `me` in a cluster whose last primary has no slots.
+fn replies(me: u16, shards: u16) -> Vec<Frame> {
+    let bound = |shard: u16| u32::from(shard) * 16384 / u32::from(shards);
+    let line = |node: u16| {
+        let flags = if node == me {
+            "myself,master"
+        } else {
+            "master"
+        };
+        let slots = (node < shards).then(|| format!(" {}-{}", bound(node), bound(node + 1) - 1));
+        let (port, slots) = (7000 + node, slots.unwrap_or_default());
+        format!("{node:040x} 127.0.0.1:{port}@1{port} {flags} - 0 0 {node} connected{slots}\n")
+    };
+    let nodes = Frame::bulk((0..=shards).map(line).collect::<String>());
+    let rest = ["cluster_state:ok", "", "", "", ""].map(Frame::bulk);
+    [nodes].into_iter().chain(rest).collect()
+}
+
+fn plan(criterion: &mut Criterion) {
+    for shards in [10, 100] {
+        let nodes = Vec::from_iter((0..=shards).map(|node| replies(node, shards)));
+        let count_steps = || {
+            let (member, goal) = (
+                Address::new("127.0.0.1", 7000),
+                Goal::Rebalance(Measure::Slots),
+            );
+            let mut operation = Operation::new(member, goal, Config::default());
+            while let Action::Send(requests) = match operation.poll(Instant::ORIGIN) {
+                Action::Confirm(plan) => return plan.steps.len(),
+                action => action,
+            } {
+                let indices = requests
+                    .iter()
+                    .map(|it| usize::from(it.address().port - 7000));
+                operation.handle_responses(indices.map(|it| Ok(nodes[it].clone())).collect());
+            }
+            0
+        };
+        assert!(count_steps() >= usize::from(shards));
+        criterion.bench_function(&format!("rebalance {shards} shards"), |it| {
+            it.iter(count_steps)
+        });
+    }
+}
+
+criterion_group!(benches, plan);
+criterion_main!(benches);

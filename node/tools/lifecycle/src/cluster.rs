@@ -1,0 +1,220 @@
+//! The state of a cluster at the time of a survey.
+
+use std::collections::BTreeMap;
+
+use shoal_slots::{Address, NodeId, Slot, SlotSet};
+
+use crate::error::Error;
+use crate::goal::NodeRef;
+use crate::status::{Peer, Status};
+use crate::step::Name;
+
+/// The nodes of a cluster, as [`Operation::survey`](crate::Operation::survey) found them.
+#[derive(Clone, Debug)]
+pub struct Cluster {
+    /// The member whose view the survey started from.
+    pub(crate) root: NodeId,
+    pub(crate) nodes: Vec<Node>,
+    /// The node that replied at each queried address.
+    ids: BTreeMap<Address, Result<NodeId, Error>>,
+}
+
+/// A node of a [`Cluster`].
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Node {
+    /// The node ID.
+    pub id: NodeId,
+    /// The address at which the node replied, or else the address that the cluster lists.
+    pub address: Address,
+    /// Whether the node is a working member.
+    pub state: State,
+    /// The node's primary, if it is a replica.
+    pub primary: Option<NodeId>,
+    /// The slots that the node owns.
+    pub slots: SlotSet,
+    /// The IP address and client port that other nodes use.
+    pub(crate) announced: Address,
+    pub(crate) bus_port: u16,
+    pub(crate) status: Status,
+}
+
+/// The relation of a [`Node`] to its cluster.
+#[derive(Clone, Debug, Eq, PartialEq)]
+#[non_exhaustive]
+pub enum State {
+    /// The node is a member, and has replied.
+    Up,
+    /// The node is a member, but neither the survey nor some other member can reach it.
+    Down,
+    /// The node is a member that the survey cannot query, although no member reports it as down.
+    Unreachable(Error),
+    /// Members list the node, but the node does not know the cluster, as after `CLUSTER RESET`.
+    Detached,
+    /// The node has replied, but no member lists it.
+    Outside,
+}
+
+impl Node {
+    pub(crate) fn new(
+        id: NodeId,
+        address: Address,
+        state: State,
+        peer: &Peer,
+        status: Status,
+    ) -> Self {
+        Self {
+            id,
+            address,
+            state,
+            primary: peer.primary,
+            slots: peer.slots(),
+            announced: peer.address.clone(),
+            bus_port: peer.bus_port,
+            status,
+        }
+    }
+
+    /// Returns `true` if the node is a member and has replied.
+    #[must_use]
+    pub fn is_up(&self) -> bool {
+        self.state == State::Up
+    }
+
+    /// Returns `true` if the node is a replica whose link to its primary is up.
+    #[must_use]
+    pub const fn is_synced(&self) -> bool {
+        self.status.is_synced
+    }
+
+    /// Returns the number of keys in all databases, or 0 if the node has not replied.
+    #[must_use]
+    pub const fn keys(&self) -> u64 {
+        self.status.keys
+    }
+
+    /// Returns the replication offset, or 0 if the node has not replied.
+    #[must_use]
+    pub const fn offset(&self) -> u64 {
+        self.status.offset
+    }
+
+    /// Returns `true` if the node has a slot in the migrating or importing state.
+    #[must_use]
+    pub const fn has_open_slots(&self) -> bool {
+        !self.status.open_slots.is_empty()
+    }
+
+    /// Returns the IP address, which identifies the node's machine.
+    pub(crate) fn host(&self) -> &str {
+        &self.announced.host
+    }
+
+    pub(crate) fn name(&self) -> Name {
+        Name {
+            id: self.id,
+            address: self.address.clone(),
+        }
+    }
+}
+
+impl Cluster {
+    pub(crate) const fn new(
+        root: NodeId,
+        nodes: Vec<Node>,
+        ids: BTreeMap<Address, Result<NodeId, Error>>,
+    ) -> Self {
+        Self { root, nodes, ids }
+    }
+
+    /// Returns the nodes, ordered by address.
+    #[must_use]
+    pub fn nodes(&self) -> &[Node] {
+        &self.nodes
+    }
+
+    /// Returns the node with this ID.
+    #[must_use]
+    pub fn node(&self, id: NodeId) -> Option<&Node> {
+        self.nodes.iter().find(|node| node.id == id)
+    }
+
+    /// Returns the replicas of `primary`, in any state.
+    pub fn replicas_of(&self, primary: NodeId) -> impl Iterator<Item = &Node> + Clone {
+        let members = self.members();
+        members.filter(move |node| node.primary == Some(primary))
+    }
+
+    pub(crate) fn members(&self) -> impl Iterator<Item = &Node> + Clone {
+        self.nodes.iter().filter(|it| it.state != State::Outside)
+    }
+
+    pub(crate) fn up(&self) -> impl Iterator<Item = &Node> + Clone {
+        self.nodes.iter().filter(|node| node.is_up())
+    }
+
+    /// Returns the primaries that are up, including those without slots.
+    pub(crate) fn primaries(&self) -> impl Iterator<Item = &Node> + Clone {
+        self.up().filter(|node| node.primary.is_none())
+    }
+
+    pub(crate) fn owner(&self, slot: Slot) -> Option<&Node> {
+        self.members().find(|node| node.slots.contains(slot))
+    }
+
+    /// Returns the primary of the shard of `node`. A replica that is down can still be listed under
+    /// a primary that has since become a replica, so this follows the chain.
+    pub(crate) fn primary_of<'a>(&'a self, node: &'a Node) -> &'a Node {
+        let chain = core::iter::successors(Some(node), |it| self.node(it.primary?));
+        chain.take(self.nodes.len()).last().unwrap_or(node)
+    }
+
+    /// Returns the node that replied at `address`, or the reason why none did.
+    pub(crate) fn node_at(&self, address: &Address) -> Result<&Node, Error> {
+        let id = self.ids.get(address).cloned().transpose()?;
+        id.and_then(|id| self.node(id))
+            .ok_or_else(|| Error::Unreachable {
+                address: address.clone(),
+                reason: "the node has not replied".into(),
+            })
+    }
+
+    /// Returns the member that an operator has named.
+    pub(crate) fn find(&self, member: &NodeRef) -> Option<&Node> {
+        let mut members = self.members();
+        match member {
+            NodeRef::Id(id) => members.find(|node| node.id == *id),
+            NodeRef::Address(address) => {
+                let replied = self.node_at(address).ok();
+                let replied = replied.filter(|node| node.state != State::Outside);
+                replied.or_else(|| members.find(|node| node.announced == *address))
+            }
+        }
+    }
+
+    /// Returns the reason why the survey is not yet a reliable basis for a change, if there is one.
+    pub(crate) fn unsettled(&self) -> Option<String> {
+        for node in &self.nodes {
+            if let State::Unreachable(error) = &node.state {
+                return Some(format!("Waiting for a node to reply or to fail ({error})"));
+            }
+        }
+        for subject in self.up() {
+            let own = subject.status.view.get(&subject.id)?;
+            for observer in self.up() {
+                let (observer_at, subject_at) = (&observer.address, &subject.address);
+                let Some(seen) = observer.status.view.get(&subject.id) else {
+                    return Some(format!(
+                        "Waiting for {observer_at} to connect to {subject_at} on the cluster bus"
+                    ));
+                };
+                if (seen.primary, &seen.ranges) != (own.primary, &own.ranges) {
+                    return Some(format!(
+                        "Waiting for {observer_at} to learn the role and the slots of {subject_at}"
+                    ));
+                }
+            }
+        }
+        None
+    }
+}

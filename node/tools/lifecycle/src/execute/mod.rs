@@ -1,0 +1,210 @@
+//! Sends the commands of one step, and waits for their effect on the nodes that receive them.
+
+mod atomic;
+mod key_by_key;
+
+use core::time::Duration;
+
+use shoal_observer::Info;
+use shoal_slots::{NodeId, Slot, SlotSet};
+
+use crate::cluster::{Cluster, Node, State};
+use crate::error::{Error, refuse};
+use crate::goal::Config;
+use crate::io::{Io, Request, Wait};
+use crate::status::{REPLICA_MIGRATION, is_synced};
+use crate::step::{Name, Step};
+use crate::weights::count_keys;
+
+/// The longest wait for a manual failover. By default, the replica gives up after five seconds.
+const FAILOVER_TIMEOUT: Duration = Duration::from_secs(10);
+
+pub(crate) struct Executor<'a> {
+    pub(crate) io: &'a Io,
+    pub(crate) config: &'a Config,
+    /// The survey from which the step was chosen.
+    pub(crate) cluster: &'a Cluster,
+}
+
+impl Executor<'_> {
+    pub(crate) async fn execute(&self, step: &Step) -> Result<(), Error> {
+        let to = |node: &Name| Request::to(&node.address);
+        let request = match step {
+            Step::Join(node) => self.join(self.node(node)),
+            Step::CopyFunctions { source, target } => {
+                let dump = self.io.query(to(source).with("FUNCTION DUMP")).await?;
+                let args = [dump[0].as_bytes().unwrap_or_default(), b"REPLACE"];
+                to(target).with_args("FUNCTION RESTORE", args)
+            }
+            Step::Replicate { replica, primary } => {
+                to(replica).with_args("CLUSTER REPLICATE", [primary.id.as_str()])
+            }
+            Step::AssignSlots { slots, node } => {
+                // A node that joined after the old owner died has never learned of its slots.
+                let peers = self.node(node).status.view.values();
+                let known = peers.fold(SlotSet::new(), |all, peer| all.union(&peer.slots()));
+                let (known, mut request) = (known.intersection(slots), to(node));
+                if !known.is_empty() {
+                    request = request.with_args("CLUSTER DELSLOTSRANGE", bounds(&known));
+                }
+                (request.with("CLUSTER BUMPEPOCH"))
+                    .with_args("CLUSTER ADDSLOTSRANGE", bounds(slots))
+            }
+            Step::PinToShard(node) => to(node).with_args("CONFIG SET", [REPLICA_MIGRATION, "no"]),
+            Step::Reset(node) => to(node).with("CLUSTER RESET SOFT"),
+            Step::AwaitSync(node) => return self.await_sync(node).await,
+            Step::Promote(node) => return self.promote(node, "CLUSTER FAILOVER").await,
+            Step::TakeOver(node) => return self.promote(node, "CLUSTER FAILOVER TAKEOVER").await,
+            Step::CloseSlot { slot, node } => return self.close_slot(*slot, self.node(node)).await,
+            Step::Forget(node) => return self.forget(node.id).await,
+            Step::Migrate {
+                slots,
+                source,
+                target,
+                is_atomic,
+            } => {
+                let (source, target) = (self.node(source), self.node(target));
+                self.check_databases(slots, source, target).await?;
+                if *is_atomic {
+                    match self.migrate_atomically(slots, source, target).await {
+                        Err(error) if atomic::is_unsupported(&error) => {}
+                        result => return result,
+                    }
+                }
+                return self.migrate_key_by_key(slots, source, target).await;
+            }
+        };
+        self.io.query(request).await.map(drop)
+    }
+
+    fn node(&self, name: &Name) -> &Node {
+        let node = self.cluster.node(name.id);
+        node.expect("a step names only nodes of its survey")
+    }
+
+    /// Returns the commands with which `new` meets every member.
+    fn join(&self, new: &Node) -> Request {
+        let mut request = Request::to(&new.address);
+        // A node that has been removed from a cluster needs a new ID, because members ignore the old
+        // one for a minute. Its epochs must not influence this cluster either.
+        if new.state == State::Outside && new.status.is_alone() && new.status.current_epoch > 0 {
+            request = request.with("CLUSTER RESET HARD");
+        }
+        self.cluster.up().fold(request, |request, member| {
+            let (port, bus_port) = (member.announced.port, member.bus_port);
+            let args = [member.host().into(), port.to_string(), bus_port.to_string()];
+            request.with_args("CLUSTER MEET", args)
+        })
+    }
+
+    /// Fails before anything moves if `slots` have keys in a database that the target lacks.
+    async fn check_databases(
+        &self,
+        slots: &SlotSet,
+        source: &Node,
+        target: &Node,
+    ) -> Result<(), Error> {
+        for &db in &source.status.databases {
+            let Err(error @ Error::Reply { .. }) = self.check_database(target, db).await else {
+                continue;
+            };
+            let slots = Vec::from_iter(slots.iter());
+            let counts = count_keys(self.io, &source.address, db, &slots).await?;
+            if let Some((slot, _)) = slots.iter().zip(counts).find(|(_, keys)| *keys > 0) {
+                refuse!(
+                    "No slot was moved: slot {slot} has keys in database {db}, which {} cannot \
+                     select ({error}). Check its cluster-databases",
+                    target.name()
+                );
+            }
+        }
+        Ok(())
+    }
+
+    async fn check_database(&self, node: &Node, db: u32) -> Result<(), Error> {
+        if db != 0 {
+            self.io.query_in(db, Request::to(&node.address)).await?;
+        }
+        Ok(())
+    }
+
+    async fn info(&self, node: &Name) -> Result<Info, Error> {
+        let request = Request::to(&node.address).with("INFO");
+        Ok(Info::from(&self.io.query(request).await?[0]))
+    }
+
+    async fn await_sync(&self, node: &Name) -> Result<(), Error> {
+        let mut wait = Wait::new(self.io, self.config.transfer_timeout);
+        loop {
+            let info = self.info(node).await?;
+            if is_synced(&info) || info.get("role") == Some("master") {
+                return Ok(());
+            }
+            let fields = ["master_sync_read_bytes", "loading_loaded_bytes"];
+            let bytes = fields.iter().filter_map(|it| info.number::<u64>(it)).max();
+            let text = match bytes {
+                Some(bytes) => format!("{node} has read {} MB of the snapshot", bytes / 1_000_000),
+                None => format!(
+                    "Waiting for {node} to start a full resync. If it does not, check its log and \
+                     its masterauth"
+                ),
+            };
+            wait.pause(text).await?;
+        }
+    }
+
+    async fn promote(&self, node: &Name, command: &'static str) -> Result<(), Error> {
+        let request = Request::to(&node.address).with(command);
+        self.io.query(request).await?;
+        let mut wait = Wait::new(self.io, FAILOVER_TIMEOUT);
+        while self.info(node).await?.get("role") != Some("master") {
+            let paused = wait.pause(format!("Waiting for the promotion of {node}"));
+            paused.await.map_err(|_| {
+                Error::Failed(format!(
+                    "{node} was not promoted within {} seconds. Check its server log for the cause",
+                    FAILOVER_TIMEOUT.as_secs()
+                ))
+            })?;
+        }
+        Ok(())
+    }
+
+    async fn close_slot(&self, slot: Slot, node: &Node) -> Result<(), Error> {
+        let owner = self.cluster.owner(slot).map(|owner| owner.id);
+        for &db in &node.status.databases {
+            // The keys may be outdated copies or the only ones, which the cluster cannot tell.
+            if owner != Some(node.id)
+                && count_keys(self.io, &node.address, db, &[slot]).await? != [0]
+            {
+                refuse!(
+                    "{} has keys in slot {slot}, which it does not own. If they are current, move \
+                     them with redis-cli --cluster fix. Otherwise delete them with CLUSTER FLUSHSLOT",
+                    node.name()
+                );
+            }
+        }
+        let args = [slot.to_string(), "STABLE".into()];
+        let request = Request::to(&node.address).with_args("CLUSTER SETSLOT", args);
+        self.io.query(request.slow()).await.map(drop)
+    }
+
+    async fn forget(&self, id: NodeId) -> Result<(), Error> {
+        let request =
+            |it: &Node| Request::to(&it.address).with_args("CLUSTER FORGET", [id.as_str()]);
+        let requests = self.cluster.up().map(request).collect();
+        for results in self.io.exchange(requests).await {
+            // A member may already have forgotten the node, through gossip or an earlier run.
+            match results?.remove(0) {
+                Err(error) if !error.is_reply_with("Unknown node") => return Err(error),
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Returns the first and the last slot of each range, as the arguments of a command.
+fn bounds(slots: &SlotSet) -> Vec<String> {
+    let bounds = slots.ranges().flat_map(|it| [*it.start(), *it.end()]);
+    bounds.map(|slot| slot.to_string()).collect()
+}

@@ -1,0 +1,24 @@
+#![doc = include_str!("../README.md")]
+#![forbid(unsafe_code)]
+
+mod cluster;
+mod error;
+mod execute;
+mod goal;
+mod io;
+mod operation;
+mod planner;
+mod run;
+mod status;
+mod step;
+mod survey;
+mod weights;
+
+pub use cluster::{Cluster, Node, State};
+pub use error::Error;
+pub use goal::{Config, Goal, Measure, NodeRef};
+pub use io::{Request, Response};
+pub use operation::{Action, Operation};
+pub use shoal_resp::Frame;
+pub use shoal_slots::{Address, Instant, NodeId, Slot, SlotSet};
+pub use step::{Name, Plan, Step};

@@ -1,0 +1,113 @@
+//! The state machine that a driver runs.
+
+use core::fmt;
+use core::pin::Pin;
+use core::task::{Context, Poll, Waker};
+
+use shoal_slots::{Address, Instant};
+
+use crate::cluster::Cluster;
+use crate::error::Error;
+use crate::goal::{Config, Goal};
+use crate::io::{Effect, Io, Request, Response};
+use crate::run::run;
+use crate::step::{Plan, Step};
+use crate::survey::Surveyor;
+
+/// A procedure on a cluster, which yields a `T` if it succeeds.
+///
+/// Call [`poll`](Self::poll) and perform the returned [`Action`], until the action is
+/// [`Action::Finished`]. Dropping the operation at any point is safe: all of its progress is stored
+/// in the cluster.
+pub struct Operation<T = ()> {
+    io: Io,
+    procedure: Option<Procedure<T>>,
+}
+
+/// An `async` block that awaits only [`Io`], and therefore needs no runtime.
+type Procedure<T> = Pin<Box<dyn Future<Output = Result<T, Error>> + Send>>;
+
+/// The next duty of an [`Operation`]'s driver.
+#[derive(Debug)]
+#[non_exhaustive]
+pub enum Action<T = ()> {
+    /// Send these requests, in any order or concurrently. Then pass one response per request to
+    /// [`Operation::handle_responses`].
+    Send(Vec<Request>),
+    /// Poll again at this time.
+    Sleep(Instant),
+    /// Show the plan. Poll again to execute it, or drop the operation, which has changed nothing so
+    /// far. The plan is empty if the cluster has already reached the goal.
+    Confirm(Plan),
+    /// This step begins. If the cluster has changed since the plan was made, the steps can differ.
+    Begin(Step),
+    /// The text describes the progress of the current step, or a condition that delays the next.
+    Progress(String),
+    /// The operation has ended.
+    Finished(Result<T, Error>),
+}
+
+impl Operation {
+    /// Creates an operation that brings a cluster to `goal`. `member` is the address of any node
+    /// that stays in the cluster.
+    #[must_use]
+    pub fn new(member: Address, goal: Goal, config: Config) -> Self {
+        let io = Io::default();
+        let procedure = Box::pin(run(io.clone(), member, goal, config));
+        Self {
+            io,
+            procedure: Some(procedure),
+        }
+    }
+}
+
+impl Operation<Cluster> {
+    /// Creates an operation that queries every node of the cluster of `member`, and changes nothing.
+    #[must_use]
+    pub fn survey(member: Address) -> Self {
+        let io = Io::default();
+        let mut surveyor = Surveyor::new(io.clone(), member, Vec::new());
+        let procedure = Box::pin(async move { surveyor.survey().await });
+        Self {
+            io,
+            procedure: Some(procedure),
+        }
+    }
+}
+
+impl<T> Operation<T> {
+    /// Advances the operation to its next action.
+    ///
+    /// # Panics
+    /// Panics if the operation has already returned [`Action::Finished`].
+    pub fn poll(&mut self, now: Instant) -> Action<T> {
+        self.io.set_now(now);
+        let procedure = self.procedure.as_mut().expect("the operation has finished");
+        let mut context = Context::from_waker(Waker::noop());
+        if let Poll::Ready(result) = procedure.as_mut().poll(&mut context) {
+            self.procedure = None;
+            return Action::Finished(result);
+        }
+        match self.io.take_effect().expect("only `Io` suspends") {
+            Effect::Send(requests) => Action::Send(requests),
+            Effect::Sleep(until) => Action::Sleep(until),
+            Effect::Confirm(plan) => Action::Confirm(plan),
+            Effect::Begin(step) => Action::Begin(step),
+            Effect::Progress(text) => Action::Progress(text),
+        }
+    }
+
+    /// Passes the responses to the last [`Action::Send`], in the order of its requests. A missing
+    /// response counts as a failed connection.
+    pub fn handle_responses(&mut self, responses: Vec<Response>) {
+        self.io.set_responses(responses);
+    }
+}
+
+impl<T> fmt::Debug for Operation<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Operation")
+            .field("is_finished", &self.procedure.is_none())
+            .finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,216 @@
+//! Chooses the next step toward a goal, as a pure function of the cluster's state.
+
+mod balance;
+mod join;
+mod remove;
+mod replace;
+mod slots;
+mod spread;
+
+use std::collections::BTreeSet;
+
+use shoal_slots::{Address, NodeId, SlotSet};
+
+use crate::cluster::{Cluster, Node};
+use crate::error::{Error, refuse};
+use crate::goal::{Goal, NodeRef};
+use crate::step::{Plan, Step};
+use crate::weights::Weights;
+
+/// The maximum number of steps in a plan. A longer plan means that the prediction does not converge.
+const STEPS_MAX: usize = 20_000;
+/// The minimum number of primaries with slots for a majority to remain after one fails.
+const VOTERS_MIN: usize = 3;
+
+/// The result of choosing one step.
+#[derive(Debug, PartialEq)]
+pub(crate) enum Next {
+    /// The goal, or one part of it, is reached.
+    Done,
+    Step(Step),
+    /// No step is possible until the described condition changes.
+    Wait(String),
+}
+
+/// The result of planning all steps in advance.
+pub(crate) enum Prediction {
+    Plan(Plan),
+    /// One of the steps depends on the described condition, whose outcome is unknown.
+    Wait(String),
+}
+
+/// Returns from the calling function unless `$next` is [`Next::Done`].
+macro_rules! first {
+    ($next:expr) => {
+        match $next {
+            $crate::planner::Next::Done => {}
+            next => return Ok(next),
+        }
+    };
+}
+use first;
+
+/// A [`Goal`] whose members are resolved to node IDs.
+///
+/// The members are resolved once, so that the operation cannot remove other nodes than those in the
+/// confirmed plan. New nodes remain addresses, because a node can get a new ID when it joins.
+#[derive(Debug)]
+pub(crate) enum Planner {
+    AddShard {
+        primary: Address,
+        replicas: Vec<Address>,
+    },
+    AddReplica {
+        new: Address,
+        of: Option<NodeId>,
+    },
+    Rebalance(Weights),
+    RemoveShard {
+        named: Option<NodeId>,
+        leaving: BTreeSet<NodeId>,
+    },
+    Replace {
+        old: Option<NodeId>,
+        new: Address,
+        force: bool,
+    },
+    MoveSlots {
+        slots: Box<SlotSet>,
+        to: NodeId,
+    },
+    Promote(NodeId),
+}
+
+impl Planner {
+    /// Resolves `goal`. A planner for [`Goal::Rebalance`] starts with equal weights.
+    pub(crate) fn new(goal: &Goal, cluster: &Cluster) -> Result<Self, Error> {
+        join::check_distinct(cluster, &goal.new_nodes())?;
+        let id = |member: &NodeRef| match cluster.find(member) {
+            Some(node) => Ok(node.id),
+            None => refuse!("{member} is not a member of this cluster"),
+        };
+        Ok(match goal.clone() {
+            Goal::AddShard { primary, replicas } => Self::AddShard { primary, replicas },
+            Goal::AddReplica { new, of } => {
+                let of = of.as_ref().map(id).transpose()?;
+                Self::AddReplica { new, of }
+            }
+            Goal::Rebalance(_) => Self::Rebalance(Weights::default()),
+            Goal::RemoveShard(member) => {
+                let named = cluster.find(&member);
+                let leaving = remove::leaving(cluster, named)?;
+                let named = named.map(|node| node.id);
+                Self::RemoveShard { named, leaving }
+            }
+            Goal::Replace { old, new, force } => {
+                let old = replace::resolve(cluster, &old, &new)?;
+                Self::Replace { old, new, force }
+            }
+            Goal::MoveSlots { slots, to } => Self::MoveSlots {
+                slots,
+                to: id(&to)?,
+            },
+            Goal::Promote(member) => Self::Promote(id(&member)?),
+        })
+    }
+
+    pub(crate) fn next(&self, cluster: &Cluster) -> Result<Next, Error> {
+        match self {
+            Self::AddShard { primary, replicas } => join::add_shard(cluster, primary, replicas),
+            Self::AddReplica { new, of } => join::add_replica(cluster, new, *of),
+            Self::Rebalance(weights) => {
+                first!(slots::prepare(cluster)?);
+                first!(balance::next(cluster, weights));
+                Ok(spread::next(cluster))
+            }
+            Self::RemoveShard { named, leaving } => remove::next(cluster, *named, leaving),
+            Self::Replace { old, new, force } => replace::next(cluster, *old, new, *force),
+            Self::MoveSlots { slots, to } => slots::move_to(cluster, slots, member(cluster, *to)?),
+            Self::Promote(id) => Ok(promote(cluster, member(cluster, *id)?)),
+        }
+    }
+
+    /// Predicts all steps, assuming that each succeeds and that nothing else changes.
+    pub(crate) fn predict(&self, mut cluster: Cluster) -> Result<Prediction, Error> {
+        let voters = |cluster: &Cluster| cluster.members().filter(has_slots).count();
+        let (mut plan, voters_before) = (Plan::default(), voters(&cluster));
+        loop {
+            let step = match self.next(&cluster)? {
+                Next::Done => break,
+                Next::Step(step) => step,
+                Next::Wait(text) => return Ok(Prediction::Wait(text)),
+            };
+            if plan.steps.len() == STEPS_MAX {
+                refuse!("The plan has more than {STEPS_MAX} steps");
+            }
+            plan.warnings.extend(warning(&cluster, &step));
+            step.predict(&mut cluster);
+            plan.steps.push(step);
+        }
+        if voters(&cluster) < voters_before.min(VOTERS_MIN) {
+            plan.warnings.push(format!(
+                "Fewer than {VOTERS_MIN} shards will remain, so automatic failover will not work"
+            ));
+        }
+        Ok(Prediction::Plan(plan))
+    }
+}
+
+fn warning(cluster: &Cluster, step: &Step) -> Option<String> {
+    match step {
+        Step::AssignSlots { slots, .. } => Some(format!(
+            "The data of {} slots is lost. The slots will be served without their keys",
+            slots.len()
+        )),
+        Step::TakeOver(node) => Some(format!("Writes that {node} has not received are lost")),
+        Step::Replicate { replica, primary } => {
+            let host = cluster.node(replica.id)?.host();
+            let is_shared = cluster.node(primary.id)?.host() == host;
+            let has_choice = cluster.up().any(|node| node.host() != host);
+            (is_shared && has_choice)
+                .then(|| format!("{replica} runs on the same host as its primary {primary}"))
+        }
+        _ => None,
+    }
+}
+
+fn has_slots(node: &&Node) -> bool {
+    !node.slots.is_empty()
+}
+
+fn member(cluster: &Cluster, id: NodeId) -> Result<&Node, Error> {
+    match cluster.find(&NodeRef::Id(id)) {
+        Some(node) => Ok(node),
+        None => refuse!("Node {id} is no longer a member of this cluster"),
+    }
+}
+
+/// Waits for a node that is not up.
+fn await_up(node: &Node) -> Next {
+    match (node.is_up(), node.slots.is_empty()) {
+        (true, _) => Next::Done,
+        (false, true) => Next::Wait(format!("Waiting for {}, which is down", node.name())),
+        (false, false) => Next::Wait(format!(
+            "Waiting for the primary {} to return, or for a replica to replace it",
+            node.name()
+        )),
+    }
+}
+
+fn await_sync(node: &Node) -> Next {
+    match node.primary.is_none() || node.is_synced() {
+        true => Next::Done,
+        false => Next::Step(Step::AwaitSync(node.name())),
+    }
+}
+
+/// Makes `node` the primary of its shard with a manual failover.
+fn promote(cluster: &Cluster, node: &Node) -> Next {
+    let primary = cluster.primary_of(node);
+    let preconditions = [await_up(node), await_up(primary), await_sync(node)];
+    let unmet = preconditions.into_iter().find(|next| *next != Next::Done);
+    unmet.unwrap_or_else(|| match node.primary {
+        Some(_) => Next::Step(Step::Promote(node.name())),
+        None => Next::Done,
+    })
+}

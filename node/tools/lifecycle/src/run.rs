@@ -1,0 +1,154 @@
+//! The main loop of an operation: survey the cluster, choose one step, execute it, and repeat.
+//!
+//! No step depends on the memory of an earlier one. An operation that replaces an interrupted one
+//! therefore finds the same next step.
+
+use core::time::Duration;
+
+use shoal_slots::Address;
+
+use crate::cluster::{Cluster, State};
+use crate::error::{Error, refuse};
+use crate::execute::Executor;
+use crate::goal::{Config, Goal, NodeRef};
+use crate::io::{Effect, Io, Wait};
+use crate::planner::{Next, Planner, Prediction};
+use crate::step::Step;
+use crate::survey::Surveyor;
+use crate::weights::Weights;
+
+/// The number of steps in a row that may fail before the operation fails.
+const ATTEMPTS: u32 = 3;
+/// The number of times that an operation returns to a step, for example because another operator
+/// reverts it.
+const REPETITIONS_MAX: usize = 5;
+/// The pause after a failed step, during which the nodes can clean up or detect a failure.
+const RETRY_DELAY: Duration = Duration::from_secs(1);
+/// The error codes that no amount of waiting resolves.
+const ACCESS_ERRORS: [&str; 3] = ["NOAUTH", "WRONGPASS", "NOPERM"];
+
+pub(crate) async fn run(io: Io, member: Address, goal: Goal, config: Config) -> Result<(), Error> {
+    let mut named = goal.new_nodes();
+    if let Some(NodeRef::Address(address)) = goal.member() {
+        named.push(address.clone());
+    }
+    let mut run = Run {
+        io: &io,
+        config: &config,
+        surveyor: Surveyor::new(io.clone(), member, named),
+    };
+    let planner = run.plan(&goal).await?;
+    run.execute(&planner).await
+}
+
+struct Run<'a> {
+    io: &'a Io,
+    config: &'a Config,
+    surveyor: Surveyor,
+}
+
+impl Run<'_> {
+    /// Makes the plan, and waits for the driver to confirm it.
+    async fn plan(&mut self, goal: &Goal) -> Result<Planner, Error> {
+        let mut wait = Wait::new(self.io, self.config.timeout);
+        loop {
+            let cluster = self.settled_survey(&mut wait).await?;
+            let mut planner = Planner::new(goal, &cluster)?;
+            if let (Goal::Rebalance(by), Prediction::Plan(_)) =
+                (goal, planner.predict(cluster.clone())?)
+            {
+                planner = Planner::Rebalance(Weights::measure(self.io, &cluster, *by).await?);
+            }
+            match planner.predict(cluster)? {
+                Prediction::Wait(text) => wait.pause(text).await?,
+                Prediction::Plan(plan) => {
+                    self.io.perform(Effect::Confirm(plan)).await;
+                    return Ok(planner);
+                }
+            }
+        }
+    }
+
+    async fn execute(&mut self, planner: &Planner) -> Result<(), Error> {
+        let (io, config) = (self.io, self.config);
+        let mut wait = Wait::new(io, config.timeout);
+        let (mut begun, mut failures) = (Vec::<Step>::new(), 0);
+        loop {
+            let cluster = self.settled_survey(&mut wait).await?;
+            let step = match planner.next(&cluster)? {
+                Next::Done => return Ok(()),
+                Next::Step(step) => step,
+                Next::Wait(text) => {
+                    wait.pause(text).await?;
+                    continue;
+                }
+            };
+            let is_repeated = begun.last().is_some_and(|it| is_same(it, &step));
+            if !is_repeated {
+                if begun.iter().filter(|it| is_same(it, &step)).count() == REPETITIONS_MAX {
+                    refuse!("Something keeps undoing this step: {step}");
+                }
+                begun.push(step.clone());
+                io.perform(Effect::Begin(step.clone())).await;
+            }
+            let cluster = &cluster;
+            let result = Executor {
+                io,
+                config,
+                cluster,
+            }
+            .execute(&step)
+            .await;
+            match result {
+                Ok(()) if is_repeated && failures == 0 => wait.pause(awaited_effect(&step)).await?,
+                Ok(()) => (failures, wait) = (0, Wait::new(io, config.timeout)),
+                Err(error @ (Error::Refused(_) | Error::Timeout { .. })) => return Err(error),
+                Err(error) if failures + 1 == ATTEMPTS => return Err(error),
+                Err(error) => {
+                    failures += 1;
+                    let text = format!("Retrying after an error: {error}");
+                    io.perform(Effect::Progress(text)).await;
+                    io.sleep(RETRY_DELAY).await;
+                    wait = Wait::new(io, config.timeout);
+                }
+            }
+        }
+    }
+
+    /// Surveys the cluster until all members have replied or are down, and agree on its layout.
+    async fn settled_survey(&mut self, wait: &mut Wait<'_>) -> Result<Cluster, Error> {
+        loop {
+            let cluster = self.surveyor.survey().await?;
+            for node in cluster.nodes() {
+                if let State::Unreachable(error) = &node.state
+                    && ACCESS_ERRORS.iter().any(|code| error.is_reply_with(code))
+                {
+                    return Err(error.clone());
+                }
+            }
+            match cluster.unsettled() {
+                Some(text) => wait.pause(text).await?,
+                None => return Ok(cluster),
+            }
+        }
+    }
+}
+
+/// Compares two steps, ignoring that a node can get a new ID when it joins.
+fn is_same(a: &Step, b: &Step) -> bool {
+    match (a, b) {
+        (Step::Join(a), Step::Join(b)) => a.address == b.address,
+        _ => a == b,
+    }
+}
+
+/// Describes the wait for a step that has succeeded, but whose effect is not yet visible.
+fn awaited_effect(step: &Step) -> String {
+    match step {
+        Step::Join(node) => format!(
+            "Waiting for {node} to connect on the cluster bus. The bus ports must be reachable, \
+             and tls-cluster, cluster-name and cluster-auth must match"
+        ),
+        _ => format!("Waiting for the effect of this step: {step}"),
+    }
+}

@@ -1,0 +1,175 @@
+//! The state that a single node reports about itself and its peers.
+
+use core::ops::RangeInclusive;
+use std::collections::BTreeMap;
+
+use shoal_gossip::nodes_conf::{NodeLine, OpenSlot, parse_nodes};
+use shoal_gossip::wire::NodeFlags;
+use shoal_observer::{Info, Migration};
+use shoal_resp::Frame;
+use shoal_slots::{Address, NodeId, Slot, SlotSet};
+
+use crate::error::Error;
+use crate::io::Request;
+
+pub(crate) const REPLICA_MIGRATION: &str = "cluster-allow-replica-migration";
+
+/// One line of `CLUSTER NODES`. Slots are kept as ranges, because a survey holds one such line for
+/// every pair of nodes.
+#[derive(Clone, Debug)]
+pub(crate) struct Peer {
+    /// The IP address and client port. The host is empty if it is unknown.
+    pub(crate) address: Address,
+    pub(crate) bus_port: u16,
+    pub(crate) primary: Option<NodeId>,
+    pub(crate) ranges: Vec<RangeInclusive<Slot>>,
+    /// Whether the peer is flagged PFAIL, FAIL or NOADDR.
+    pub(crate) is_down: bool,
+}
+
+impl Peer {
+    pub(crate) fn slots(&self) -> SlotSet {
+        let mut slots = SlotSet::new();
+        for range in &self.ranges {
+            slots.insert_range(range.clone());
+        }
+        slots
+    }
+}
+
+impl From<&NodeLine> for Peer {
+    fn from(line: &NodeLine) -> Self {
+        let down = NodeFlags::PFAIL | NodeFlags::FAIL | NodeFlags::NOADDR;
+        Self {
+            address: Address::new(line.ip.as_str(), line.port),
+            bus_port: line.cport,
+            primary: line.primary,
+            ranges: line.slots.ranges().collect(),
+            is_down: line.flags.intersects(down),
+        }
+    }
+}
+
+/// The replies of one node to a survey. The default describes a node that did not reply.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Status {
+    /// The nodes that have completed the handshake, including this one.
+    pub(crate) view: BTreeMap<NodeId, Peer>,
+    has_handshakes: bool,
+    pub(crate) open_slots: Vec<OpenSlot>,
+    /// The IP address at which the node accepted the survey's connection.
+    pub(crate) local_ip: Option<String>,
+    pub(crate) keys: u64,
+    /// The databases that have keys.
+    pub(crate) databases: Vec<u32>,
+    pub(crate) function_libraries: u64,
+    /// Whether the node is a replica whose link to its primary is up.
+    pub(crate) is_synced: bool,
+    pub(crate) offset: u64,
+    pub(crate) is_cluster_ok: bool,
+    pub(crate) current_epoch: u64,
+    /// The running atomic migrations, or `None` if the node lacks that feature.
+    pub(crate) migrations: Option<Vec<Migration>>,
+    /// Whether the node is known to stay in its shard when the shard loses its last slot.
+    pub(crate) stays_in_shard: bool,
+}
+
+impl Status {
+    pub(crate) fn request(address: &Address) -> Request {
+        Request::to(address)
+            .with("CLUSTER NODES")
+            .with("CLUSTER INFO")
+            .with("INFO")
+            .with("CLUSTER GETSLOTMIGRATIONS")
+            .with("CLIENT INFO")
+            .with_args("CONFIG GET", [REPLICA_MIGRATION])
+    }
+
+    /// Parses the replies to [`Self::request`], and returns the node's ID with its status. Only the
+    /// first three commands must have succeeded.
+    pub(crate) fn parse(
+        address: &Address,
+        replies: Vec<Result<Frame, Error>>,
+    ) -> Result<(NodeId, Self), Error> {
+        let malformed = |reply: String| Error::Reply {
+            address: address.clone(),
+            command: "CLUSTER NODES".into(),
+            reply,
+        };
+        let mut replies = replies.into_iter();
+        let mut next = || replies.next().unwrap_or(Ok(Frame::Null));
+        let lines = parse_nodes(&text_of(&next()?)).map_err(|it| malformed(it.to_string()))?;
+        let (cluster, info) = (Info::from(&next()?), Info::from(&next()?));
+        let (migrations, client, option) = (next().ok(), next().ok(), next().ok());
+
+        let (count, lines) = (lines.len(), lines.iter());
+        let mut lines = lines.filter(|line| !line.flags.contains(NodeFlags::HANDSHAKE));
+        let view = BTreeMap::from_iter(lines.clone().map(|line| (line.id, line.into())));
+        let myself = lines.find(|line| line.flags.contains(NodeFlags::MYSELF));
+        let myself = myself.ok_or_else(|| malformed("no line has the flag myself".into()))?;
+        let running = |reply: Frame| {
+            let rows = Migration::parse_all(&reply).into_iter();
+            rows.filter(Migration::is_running).collect()
+        };
+        let option = option.as_ref().and_then(|it| it.as_pairs()?.next());
+        let status = Self {
+            has_handshakes: view.len() < count,
+            view,
+            open_slots: myself.marks.clone(),
+            local_ip: client.and_then(|reply| local_ip(&text_of(&reply))),
+            keys: (info.databases()).fold(0, |sum, (_, keys)| keys.saturating_add(sum)),
+            databases: info.databases().map(|(db, _)| db).collect(),
+            function_libraries: info.number("number_of_libraries").unwrap_or(0),
+            is_synced: is_synced(&info),
+            offset: info.number("master_repl_offset").unwrap_or(0),
+            is_cluster_ok: cluster.get("cluster_state") == Some("ok"),
+            current_epoch: cluster.number("cluster_current_epoch").unwrap_or(0),
+            migrations: migrations.map(running),
+            stays_in_shard: option.is_some_and(|(_, value)| value.as_bytes() == Some(b"no")),
+        };
+        Ok((myself.id, status))
+    }
+
+    /// Returns `true` if the node neither knows nor is meeting another node.
+    pub(crate) fn is_alone(&self) -> bool {
+        self.view.len() == 1 && !self.has_handshakes
+    }
+}
+
+pub(crate) fn is_synced(info: &Info) -> bool {
+    info.get("master_link_status") == Some("up")
+}
+
+fn text_of(reply: &Frame) -> String {
+    String::from_utf8_lossy(reply.as_bytes().unwrap_or_default()).into_owned()
+}
+
+/// Extracts the IP address from the `laddr` field of a `CLIENT INFO` reply.
+fn local_ip(client: &str) -> Option<String> {
+    let mut fields = client.split_whitespace();
+    let (ip, _port) = (fields.find_map(|it| it.strip_prefix("laddr="))?).rsplit_once(':')?;
+    let ip: core::net::IpAddr = ip.trim_matches(['[', ']']).parse().ok()?;
+    Some(ip.to_canonical().to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Such a node must not be reset as a former member, although its epoch may already have grown.
+    #[test]
+    fn node_in_a_handshake_is_not_alone() {
+        let line = |digit: &str, flags| {
+            let id = digit.repeat(40);
+            format!("{id} 127.0.0.1:7000@17000 {flags} - 0 0 0 connected\n")
+        };
+        let is_alone = |nodes: String| {
+            let parsed = Status::parse(&Address::new("a", 1), vec![Ok(Frame::bulk(nodes))]);
+            parsed.unwrap().1.is_alone()
+        };
+        assert!(is_alone(line("a", "myself,master")));
+        assert!(!is_alone(
+            line("a", "myself,master") + &line("b", "handshake")
+        ));
+    }
+}

@@ -1,0 +1,235 @@
+//! The steps that plans consist of, and their expected effects.
+
+use core::fmt;
+
+use shoal_gossip::nodes_conf::OpenSlot;
+use shoal_slots::{Address, NodeId, Slot, SlotSet};
+
+use crate::cluster::{Cluster, Node, State};
+
+/// The number of slot ranges up to which a step's description lists them.
+const RANGES_SHOWN_MAX: usize = 4;
+
+/// The steps that an [`Operation`](crate::Operation) expects to take.
+#[derive(Clone, Debug, Default, Eq, PartialEq)]
+#[non_exhaustive]
+pub struct Plan {
+    /// The steps, in order.
+    pub steps: Vec<Step>,
+    /// The consequences that the operator should know before confirming.
+    pub warnings: Vec<String>,
+}
+
+/// A node in a [`Step`]. Displays as its address, or as its ID if the address is unknown.
+#[derive(Clone, Debug, Eq, PartialEq)]
+#[non_exhaustive]
+pub struct Name {
+    /// The node ID.
+    pub id: NodeId,
+    /// The client address.
+    pub address: Address,
+}
+
+/// One change to a cluster. Displays as an instruction, such as `Join 10.0.0.7:7000 to the cluster`.
+#[derive(Clone, Debug, Eq, PartialEq)]
+#[non_exhaustive]
+pub enum Step {
+    /// Introduces an empty node to all members.
+    Join(Name),
+    /// Copies the function libraries to a new primary.
+    CopyFunctions {
+        /// A primary that has the libraries.
+        source: Name,
+        /// The new primary.
+        target: Name,
+    },
+    /// Makes a node a replica.
+    Replicate {
+        /// The new replica.
+        replica: Name,
+        /// Its primary.
+        primary: Name,
+    },
+    /// Waits until this replica has its primary's data.
+    AwaitSync(Name),
+    /// Promotes this replica with a manual failover, which loses no write.
+    Promote(Name),
+    /// Promotes this replica of a primary that is down, without an election.
+    TakeOver(Name),
+    /// Moves slots with their keys, or completes such a migration.
+    Migrate {
+        /// The slots.
+        slots: Box<SlotSet>,
+        /// The owner.
+        source: Name,
+        /// The new owner.
+        target: Name,
+        /// `true` for `CLUSTER MIGRATESLOTS`, and `false` for a migration key by key.
+        is_atomic: bool,
+    },
+    /// Gives the slots of a shard whose data is lost to an empty primary.
+    AssignSlots {
+        /// The slots.
+        slots: Box<SlotSet>,
+        /// The new owner.
+        node: Name,
+    },
+    /// Clears the migrating or importing state of a slot on a node that has none of its keys.
+    CloseSlot {
+        /// The slot.
+        slot: Slot,
+        /// The node.
+        node: Name,
+    },
+    /// Keeps this node from joining another shard when its own shard loses its last slot.
+    PinToShard(Name),
+    /// Makes this node leave the cluster and delete its data.
+    Reset(Name),
+    /// Removes this node from the node table of every member.
+    Forget(Name),
+}
+
+impl Step {
+    /// Returns a stable name for the kind of step, such as `join`, for machine-readable output.
+    #[must_use]
+    pub const fn kind(&self) -> &'static str {
+        match self {
+            Self::Join(_) => "join",
+            Self::CopyFunctions { .. } => "copy-functions",
+            Self::Replicate { .. } => "replicate",
+            Self::AwaitSync(_) => "await-sync",
+            Self::Promote(_) => "promote",
+            Self::TakeOver(_) => "take-over",
+            Self::Migrate { .. } => "migrate",
+            Self::AssignSlots { .. } => "assign-slots",
+            Self::CloseSlot { .. } => "close-slot",
+            Self::PinToShard(_) => "pin-to-shard",
+            Self::Reset(_) => "reset",
+            Self::Forget(_) => "forget",
+        }
+    }
+
+    /// Changes `cluster` as a successful execution would, so that a plan can be made in advance.
+    pub(crate) fn predict(&self, cluster: &mut Cluster) {
+        if let Self::Promote(replica) | Self::TakeOver(replica) = self {
+            return promote(cluster, replica.id);
+        }
+        cluster.nodes.retain_mut(|node| {
+            self.predict_for(node);
+            !matches!(self, Self::Forget(name) if name.id == node.id)
+        });
+    }
+
+    fn predict_for(&self, node: &mut Node) {
+        let (id, status) = (node.id, &mut node.status);
+        match self {
+            Self::Join(name) if name.id == id => {
+                (node.state, node.primary) = (State::Up, None);
+                status.is_cluster_ok = true;
+            }
+            Self::CopyFunctions { target, .. } if target.id == id => status.function_libraries = 1,
+            Self::Replicate { replica, primary } if replica.id == id => {
+                (node.primary, status.is_synced) = (Some(primary.id), false);
+            }
+            Self::AwaitSync(name) if name.id == id => status.is_synced = true,
+            Self::Migrate { slots, target, .. }
+            | Self::AssignSlots {
+                slots,
+                node: target,
+            } => {
+                match target.id == id {
+                    true => node.slots.union_with(slots),
+                    false => node.slots.subtract(slots),
+                }
+                (status.open_slots).retain(|open| !slots.contains(slot_of(*open)));
+                if let Some(running) = &mut status.migrations {
+                    running.retain(|migration| !migration.slot_set().intersects(slots));
+                }
+            }
+            Self::CloseSlot { slot, node } if node.id == id => {
+                status.open_slots.retain(|open| slot_of(*open) != *slot);
+            }
+            Self::PinToShard(name) if name.id == id => status.stays_in_shard = true,
+            Self::Reset(name) if name.id == id => {
+                (node.state, node.primary) = (State::Detached, None);
+                status.view.retain(|peer, _| *peer == id);
+            }
+            _ => {}
+        }
+    }
+}
+
+pub(crate) const fn slot_of(open: OpenSlot) -> Slot {
+    match open {
+        OpenSlot::Migrating { slot, .. } | OpenSlot::Importing { slot, .. } => slot,
+    }
+}
+
+/// Predicts a failover to `replica`.
+fn promote(cluster: &mut Cluster, replica: NodeId) {
+    let old = cluster
+        .node(replica)
+        .and_then(|it| cluster.node(it.primary?));
+    let Some((old, slots)) = old.map(|node| (node.id, node.slots.clone())) else {
+        return;
+    };
+    for node in &mut cluster.nodes {
+        if node.id == replica {
+            (node.primary, node.slots) = (None, slots.clone());
+        } else if node.id == old || node.primary == Some(old) {
+            (node.primary, node.slots) = (Some(replica), SlotSet::new());
+            node.status.is_synced = node.is_up();
+        }
+    }
+}
+
+impl fmt::Display for Name {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.address.host.is_empty() {
+            true => self.id.fmt(f),
+            false => self.address.fmt(f),
+        }
+    }
+}
+
+impl fmt::Display for Step {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Join(node) => write!(f, "Join {node} to the cluster"),
+            Self::CopyFunctions { source, target } => {
+                write!(f, "Copy the function libraries from {source} to {target}")
+            }
+            Self::Replicate { replica, primary } => {
+                write!(f, "Make {replica} a replica of {primary}")
+            }
+            Self::AwaitSync(node) => write!(f, "Wait until {node} has its primary's data"),
+            Self::Promote(node) => write!(f, "Promote {node} with a manual failover"),
+            Self::TakeOver(node) => write!(f, "Promote {node} without an election"),
+            Self::Migrate {
+                slots,
+                source,
+                target,
+                is_atomic,
+            } => {
+                match (slots.len(), slots.ranges().count()) {
+                    (1, _) => write!(f, "Move slot {slots}"),
+                    (len, ..=RANGES_SHOWN_MAX) => write!(f, "Move {len} slots ({slots})"),
+                    (len, ranges) => write!(f, "Move {len} slots ({ranges} ranges)"),
+                }?;
+                let method = if *is_atomic { "" } else { ", key by key" };
+                write!(f, " from {source} to {target}{method}")
+            }
+            Self::AssignSlots { slots, node } => {
+                write!(
+                    f,
+                    "Assign {} slots to {node}, without their keys",
+                    slots.len()
+                )
+            }
+            Self::CloseSlot { slot, node } => write!(f, "Close the open slot {slot} on {node}"),
+            Self::PinToShard(node) => write!(f, "Turn off replica migration on {node}"),
+            Self::Reset(node) => write!(f, "Reset {node}, which deletes its data"),
+            Self::Forget(node) => write!(f, "Make all nodes forget {node}"),
+        }
+    }
+}

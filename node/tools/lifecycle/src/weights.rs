@@ -1,0 +1,128 @@
+//! The load that each slot contributes to its shard.
+
+use shoal_resp::Frame;
+use shoal_slots::{Address, Slot, SlotSet};
+
+use crate::cluster::{Cluster, Node};
+use crate::error::Error;
+use crate::goal::Measure;
+use crate::io::{Effect, Io, Request};
+
+/// The number of slots that one request measures.
+const SLOTS_PER_REQUEST: usize = 512;
+/// The number of keys per slot and database whose memory usage is queried.
+const SAMPLE_KEYS: usize = 16;
+/// Measured loads that differ by at most this percentage of their mean count as even. Writes and
+/// sampling would otherwise cause a small migration in every run.
+const TOLERANCE_PERCENT: u64 = 2;
+/// The upper bound of a slot's weight, which keeps the sum of all weights within 64 bits.
+const WEIGHT_MAX: u64 = 1 << 48;
+
+/// The weight of each slot. The default gives every slot the weight 1.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Weights(Option<Vec<u64>>);
+
+impl Weights {
+    /// Queries the primaries of `cluster` for the weights of their slots.
+    pub(crate) async fn measure(io: &Io, cluster: &Cluster, by: Measure) -> Result<Self, Error> {
+        if by == Measure::Slots {
+            return Ok(Self::default());
+        }
+        let mut weights = vec![0; Slot::all().count()];
+        for primary in cluster.primaries() {
+            let text = format!("Measuring the slots of {}", primary.address);
+            io.perform(Effect::Progress(text)).await;
+            measure_primary(io, primary, by, &mut weights).await?;
+        }
+        Ok(Self::measured(weights))
+    }
+
+    pub(crate) const fn measured(weights: Vec<u64>) -> Self {
+        Self(Some(weights))
+    }
+
+    pub(crate) fn of(&self, slot: Slot) -> u64 {
+        (self.0.as_ref()).map_or(1, |weights| weights[usize::from(slot.get())])
+    }
+
+    pub(crate) fn sum(&self, slots: &SlotSet) -> u64 {
+        match self.0 {
+            None => slots.len() as u64,
+            Some(_) => slots.iter().map(|slot| self.of(slot)).sum(),
+        }
+    }
+
+    /// Returns the largest difference between two loads that counts as even.
+    pub(crate) fn tolerance(&self, mean: u64) -> u64 {
+        (self.0.as_ref()).map_or(0, |_| mean / 100 * TOLERANCE_PERCENT)
+    }
+}
+
+async fn measure_primary(
+    io: &Io,
+    primary: &Node,
+    by: Measure,
+    weights: &mut [u64],
+) -> Result<(), Error> {
+    let (address, slots) = (&primary.address, Vec::from_iter(primary.slots.iter()));
+    for &db in &primary.status.databases {
+        for slots in slots.chunks(SLOTS_PER_REQUEST) {
+            let counts = count_keys(io, address, db, slots).await?;
+            let sizes = match by {
+                Measure::Memory => mean_sizes(io, address, db, slots).await?,
+                _ => vec![1; slots.len()],
+            };
+            for ((slot, count), size) in slots.iter().zip(counts).zip(sizes) {
+                let weight = &mut weights[usize::from(slot.get())];
+                *weight = (weight.saturating_add(count.saturating_mul(size))).min(WEIGHT_MAX);
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Returns the number of keys in each of `slots` in one database of a node.
+pub(crate) async fn count_keys(
+    io: &Io,
+    address: &Address,
+    db: u32,
+    slots: &[Slot],
+) -> Result<Vec<u64>, Error> {
+    let add = |request: Request, slot: &Slot| {
+        request.with_args("CLUSTER COUNTKEYSINSLOT", [slot.to_string()])
+    };
+    let request = slots.iter().fold(Request::to(address), add);
+    Ok(io.query_in(db, request).await?.iter().map(number).collect())
+}
+
+/// Returns the mean memory usage of a sample of the keys in each of `slots`.
+async fn mean_sizes(
+    io: &Io,
+    address: &Address,
+    db: u32,
+    slots: &[Slot],
+) -> Result<Vec<u64>, Error> {
+    let list = |request: Request, slot: &Slot| {
+        let args = [slot.to_string(), SAMPLE_KEYS.to_string()];
+        request.with_args("CLUSTER GETKEYSINSLOT", args)
+    };
+    let request = slots.iter().fold(Request::to(address), list);
+    let samples = io.query_in(db, request).await?;
+    let samples = Vec::from_iter(samples.iter().map(|it| it.as_items().unwrap_or_default()));
+    let measure = |request: Request, key: &Frame| {
+        request.with_args("MEMORY USAGE", [key.as_bytes().unwrap_or_default()])
+    };
+    let request = (samples.concat().iter()).fold(Request::to(address).slow(), measure);
+    let sizes = io.query_in(db, request).await?;
+    let mut sizes = sizes.iter().map(number);
+    let mean = |keys: &&[Frame]| {
+        let sum = (sizes.by_ref().take(keys.len())).fold(0, u64::saturating_add);
+        sum.checked_div(keys.len() as u64).unwrap_or(0)
+    };
+    Ok(samples.iter().map(mean).collect())
+}
+
+/// Returns the value of an integer reply, or 0 for the null reply about a deleted key.
+fn number(reply: &Frame) -> u64 {
+    (reply.as_integer().and_then(|it| it.try_into().ok())).unwrap_or(0)
+}

@@ -1,0 +1,164 @@
+//! Operations that are killed, and clusters that fail during an operation.
+
+use core::time::Duration;
+
+use shoal_lifecycle::{Goal, Measure, Slot};
+
+use crate::harness::*;
+use crate::writer::key;
+
+/// Kills the operation after each request that changes the cluster, and runs it again: at once, or
+/// after the cluster has had time to react.
+fn kill_at_every_step(prepare: fn(&mut Harness), goal: &Goal, layout: &str) {
+    for last in 1.. {
+        for delay_ms in [0, 3000] {
+            let mut harness = Harness::new(last as u64);
+            prepare(&mut harness);
+            let trace = harness.run(goal, |_, mutations| mutations < last);
+            if let Some(result) = trace.result {
+                assert!(last > 2, "the operation has several steps");
+                return result.unwrap();
+            }
+            harness.advance(Duration::from_millis(delay_ms));
+            let again = harness.reach(goal);
+            assert_eq!(harness.layout(), layout, "{trace:#?}\n{again:#?}");
+            harness.assert_layout(layout);
+        }
+    }
+}
+
+#[test]
+fn add_shard_completes_after_a_kill_at_any_step() {
+    kill_at_every_step(|_| {}, &add_shard(), "A:5461+D B:5461+E C:5462+F X:0+Y");
+}
+
+#[test]
+fn add_replica_completes_after_a_kill_at_any_step() {
+    let (new, of) = (address(X), Some(member(B)));
+    let layout = "A:5461+D B:5461+E+X C:5462+F";
+    kill_at_every_step(|_| {}, &Goal::AddReplica { new, of }, layout);
+}
+
+#[test]
+fn rebalance_completes_after_a_kill_at_any_step() {
+    let prepare = |harness: &mut Harness| drop(harness.reach(&add_shard()));
+    let layout = "A:4096+D B:4096+E C:4096+F X:4096+Y";
+    kill_at_every_step(prepare, &Goal::Rebalance(Measure::Slots), layout);
+}
+
+#[test]
+fn migration_key_by_key_completes_after_a_kill_at_any_step() {
+    let slots = (0..).map(|index| Slot::of_key(key(index).as_bytes()));
+    let slots = Box::new(slots.filter(|slot| slot.get() < 5461).take(2).collect());
+    let (goal, layout) = (
+        Goal::MoveSlots {
+            slots,
+            to: member(B),
+        },
+        "A:5459+D B:5463+E C:5462+F",
+    );
+    kill_at_every_step(Harness::disable_atomic_migration, &goal, layout);
+}
+
+#[test]
+fn remove_shard_named_by_its_primary_completes_after_a_kill_at_any_step() {
+    kill_at_every_step(|_| {}, &Goal::RemoveShard(member(B)), "A:8192+D C:8192+F");
+}
+
+#[test]
+fn remove_shard_named_by_a_replica_completes_after_a_kill_at_any_step() {
+    kill_at_every_step(|_| {}, &Goal::RemoveShard(member(E)), "A:8192+D C:8192+F");
+}
+
+#[test]
+fn remove_shard_with_a_dead_replica_completes_after_a_kill_at_any_step() {
+    kill_at_every_step(
+        |it| it.kill(E),
+        &Goal::RemoveShard(member(B)),
+        "A:8192+D C:8192+F",
+    );
+}
+
+#[test]
+fn replacement_of_a_running_primary_completes_after_a_kill_at_any_step() {
+    kill_at_every_step(|_| {}, &replace(B, false), "A:5461+D C:5462+F X:5461+E");
+}
+
+#[test]
+fn replacement_of_a_running_replica_completes_after_a_kill_at_any_step() {
+    kill_at_every_step(|_| {}, &replace(E, false), "A:5461+D B:5461+X C:5462+F");
+}
+
+#[test]
+fn replacement_of_a_dead_primary_completes_after_a_kill_at_any_step() {
+    kill_at_every_step(
+        |it| it.kill(B),
+        &replace(B, false),
+        "A:5461+D C:5462+F E:5461+X",
+    );
+}
+
+/// Runs `goal`, and calls `fault` while its first migration is held before the write pause.
+fn run_with_fault(harness: &mut Harness, goal: &Goal, fault: fn(&mut Harness)) -> Trace {
+    harness.command(C, "DEBUG SLOTMIGRATION PREVENT-PAUSE 1");
+    let mut is_due = true;
+    harness.run(goal, |harness, _| {
+        if is_due && harness.command(C, "CLUSTER GETSLOTMIGRATIONS") != "*0\r\n" {
+            is_due = false;
+            fault(harness);
+            harness
+                .world
+                .command(C, &["DEBUG", "SLOTMIGRATION", "PREVENT-PAUSE", "0"]);
+        }
+        true
+    })
+}
+
+#[test]
+fn rebalance_continues_after_a_failover_of_the_source_or_the_target() {
+    let faults: [(fn(&mut Harness), _); 2] = [
+        (|it| it.kill(C), "A:4096+D B:4096+E C:0 F:4096 X:4096+Y"),
+        (|it| it.kill(X), "A:4096+D B:4096+E C:4096+F X:0 Y:4096"),
+    ];
+    for (fault, layout) in faults {
+        let mut harness = Harness::new(1);
+        harness.reach(&add_shard());
+        // A primary without slots is not failed over.
+        let (slots, to) = (Box::new("0".parse().unwrap()), member(X));
+        harness.reach(&Goal::MoveSlots { slots, to });
+        let trace = run_with_fault(&mut harness, &Goal::Rebalance(Measure::Slots), fault);
+        assert_eq!(trace.result, Some(Ok(())), "{trace:#?}");
+        harness.assert_layout(layout);
+    }
+}
+
+#[test]
+fn remove_shard_continues_after_a_failover_of_that_shard() {
+    let mut harness = Harness::new(2);
+    let trace = run_with_fault(&mut harness, &Goal::RemoveShard(member(C)), |it| it.kill(C));
+    assert_eq!(trace.result, Some(Ok(())), "{trace:#?}");
+    harness.assert_layout("A:8192+D B:8192+E");
+}
+
+#[test]
+fn canceled_migration_ends_the_operation() {
+    let mut harness = Harness::new(3);
+    let cancel = |it: &mut Harness| drop(it.command(C, "CLUSTER CANCELSLOTMIGRATIONS"));
+    let trace = run_with_fault(&mut harness, &Goal::RemoveShard(member(C)), cancel);
+    let error = trace.result.unwrap().unwrap_err();
+    assert_eq!(error.to_string(), "The migration was canceled");
+    harness.assert_layout("A:5461+D B:5461+E C:5462+F");
+}
+
+#[test]
+fn full_target_fails_the_operation_until_it_has_memory() {
+    let mut harness = Harness::new(4);
+    harness.reach(&add_shard());
+    harness.command(X, "CONFIG SET maxmemory 1");
+    let goal = Goal::Rebalance(Measure::Slots);
+    let (error, _) = harness.fail(&goal);
+    assert!(error.contains("OOM"), "{error}");
+    harness.command(X, "CONFIG SET maxmemory 0");
+    harness.reach(&goal);
+    harness.assert_layout("A:4096+D B:4096+E C:4096+F X:4096+Y");
+}

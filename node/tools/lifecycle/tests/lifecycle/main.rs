@@ -1,0 +1,10 @@
+//! Runs the operations against simulated clusters, while a client writes.
+
+#![allow(clippy::unwrap_used, clippy::panic, reason = "a test may fail")]
+#![allow(unreachable_pub, reason = "the modules of a test share helpers")]
+
+mod goals;
+mod harness;
+mod interruptions;
+mod refusals;
+mod writer;
