@@ -15,31 +15,14 @@ use shoal_config::REDIS_VERSION;
 
 const USAGE: &str = "\
 Usage: shoal [/path/to/redis.conf] [-] [--option value ...]
-       shoal local [--primaries 3] [--replicas 1] [--base-port 7000]
-       shoal simulate [--nodes 6] [--scenario kill-one] [--seed 1]
-       shoal create HOST:PORT ... [--replicas 1]
-       shoal ping [HOST:PORT ...] [--cluster] [--wait 20]
-       shoal doctor [HOST:PORT ...]
-       shoal top [HOST:PORT ...] [--once]
-       shoal dashboard [HOST:PORT ...] [--listen 127.0.0.1:7980]
-       shoal import SOURCE HOST:PORT [--databases same|merge|prefix|skip]
-       shoal check-aof [--fix|--truncate-to-timestamp <seconds>] <file.manifest|file.aof>
-       shoal check-rdb <file.rdb>
+       shoal SUBCOMMAND [ARGUMENT...]
+       shoal help [SUBCOMMAND]
        shoal -v or --version
        shoal -h or --help
 
-Subcommands (each has its own --help, except the two check commands):
-       local       Run a cluster on this machine
-       simulate    Run a cluster through a failure in virtual time
-       create      Form a cluster from running nodes
-       ping        Check that nodes are ready
-       doctor      List the problems of a cluster and their remedies
-       top         Show ops/sec, memory and replication lag per node
-       dashboard   Serve a web dashboard for a cluster
-       import      Copy the data of a server or an RDB file into a cluster
-       check-aof   Verify or repair an AOF
-       check-rdb   Verify an RDB file
-
+Subcommands (NODE is HOST:PORT, a local PORT, or a redis:// or rediss:// URL):
+";
+const EXAMPLES: &str = "
 Examples:
        shoal (run the server with the defaults)
        echo 'maxmemory 128mb' | shoal -
@@ -72,25 +55,12 @@ fn main() -> ExitCode {
         return fail(text);
     }
     match args.first().map(Vec::as_slice) {
-        Some(b"local") => shoal_tools::local(),
-        Some(b"simulate") => shoal_tools::simulate(),
-        Some(b"import") => shoal_tools::import(),
-        Some(b"create") => shoal_tools::create(),
-        Some(b"ping") => shoal_tools::ping(),
-        Some(b"doctor") => shoal_tools::doctor(),
-        Some(b"top") => shoal_tools::top(),
-        Some(b"dashboard") => shoal_tools::dashboard(),
-        Some(b"check-aof") => shoal_tools::check_aof(
-            "shoal check-aof",
-            &to_strings(args.get(1..).unwrap_or_default()),
-        ),
-        Some(b"check-rdb") => shoal_tools::check_rdb(
-            "shoal check-rdb",
-            &to_strings(args.get(1..).unwrap_or_default()),
-        ),
         Some(b"-v" | b"--version") => print_version(),
-        Some(b"-h" | b"--help") => print(USAGE),
-        _ => shoal_server::main(&args),
+        Some(b"help") if args.len() > 1 => shoal_tools::help(&String::from_utf8_lossy(&args[1])),
+        Some(b"-h" | b"--help" | b"help") => {
+            print(&[USAGE, &shoal_tools::summary(), EXAMPLES].concat())
+        }
+        _ => shoal_tools::dispatch().unwrap_or_else(|| shoal_server::main(&args)),
     }
 }
 

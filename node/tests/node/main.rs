@@ -41,6 +41,7 @@ mod import;
 mod io_threads;
 mod io_threads_kill;
 mod kill;
+mod lifecycle;
 mod local;
 mod manual;
 mod metrics;

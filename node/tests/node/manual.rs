@@ -159,14 +159,9 @@ fn documented_subcommands_and_flags_exist() {
                 "{page}: shoal {first}"
             );
         }
-        // `check-aof` and `check-rdb` have no `--help`, as in Redis. The main usage text covers
-        // them.
-        let help = match *first {
-            "check-aof" | "check-rdb" => usage.clone(),
-            first if subcommand => {
-                String::from_utf8(run(&shoal(), &[first, "--help"]).stdout).unwrap()
-            }
-            _ => String::new(),
+        let help = match subcommand {
+            true => String::from_utf8(run(&shoal(), &["help", first]).stdout).unwrap(),
+            false => String::new(),
         };
         let options = [first]
             .into_iter()

@@ -12,7 +12,7 @@ use crate::terminal::{options, print, run_with_exit_code};
 /// are warnings or errors, and 2 if no node can be queried.
 #[derive(Clone, Debug, Parser)]
 #[command(name = "shoal doctor", bin_name = "shoal doctor", version)]
-struct Options {
+pub(crate) struct Options {
     #[command(flatten)]
     seeds: Seeds,
 }

@@ -1,12 +1,17 @@
 #![doc = include_str!("../README.md")]
 #![forbid(unsafe_code)]
 
+mod backup;
+mod call;
 mod check_aof;
 mod check_rdb;
+mod commands;
+mod console;
 mod create;
 mod dashboard;
 mod doctor;
 mod import;
+mod lifecycle;
 mod local;
 mod ping;
 mod remote;
@@ -16,6 +21,7 @@ mod top;
 
 pub use check_aof::main as check_aof;
 pub use check_rdb::main as check_rdb;
+pub use commands::{dispatch, help, summary};
 pub use create::main as create;
 pub use dashboard::main as dashboard;
 pub use doctor::main as doctor;

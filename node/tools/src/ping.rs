@@ -7,7 +7,7 @@ use clap::Parser;
 use shoal_observer::{Info, readiness};
 use tokio::time::Instant;
 
-use crate::remote::{Access, Address, Client, Failure, Login, may_retry};
+use crate::remote::{Access, Address, Client, Endpoint, Failure, Login, may_retry};
 use crate::terminal::{options, print, print_error, run};
 
 const POLL: Duration = Duration::from_millis(100);
@@ -19,14 +19,14 @@ const POLL: Duration = Duration::from_millis(100);
 /// for it before `shoal create`.
 #[derive(Clone, Debug, Parser)]
 #[command(name = "shoal ping", bin_name = "shoal ping", version)]
-struct Options {
+pub(crate) struct Options {
     /// The nodes [default: 127.0.0.1:6379].
     #[arg(
         value_name = "HOST:PORT",
         default_value = ":6379",
         hide_default_value = true
     )]
-    nodes: Vec<Address>,
+    nodes: Vec<Endpoint>,
     /// Accept any reply, even from a node that is loading or requires a password.
     #[arg(long, conflicts_with = "cluster")]
     alive: bool,
@@ -46,10 +46,10 @@ pub fn main() -> ExitCode {
 }
 
 async fn ping(options: Options) -> Result<(), String> {
-    let access = options.login.prepare()?;
     let deadline = Instant::now() + Duration::from_secs(options.wait.into());
     let mut errors = Vec::new();
-    for node in &options.nodes {
+    for endpoint in &options.nodes {
+        let (access, node) = (options.login.prepare(endpoint)?, &endpoint.address);
         let mut result = query(&options, &access, node).await;
         while result.is_err() && may_retry(deadline, POLL).await {
             result = query(&options, &access, node).await;

@@ -35,9 +35,8 @@ pub(super) fn without_replica(cluster: &ClusterView, _: Instant, findings: &mut 
                 "No replica is available for failover of {}",
                 names(cluster, &unprotected)
             ),
-            "Start the replica if it is down. To add one, run 'shoal create' with the addresses of \
-             the cluster and of a new node, or run CLUSTER MEET and CLUSTER REPLICATE on the new \
-             node",
+            "Start the replica if it is down. To add one, start an empty node and run \
+             'shoal add-replica MEMBER NEW'",
         ));
     }
 }

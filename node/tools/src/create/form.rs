@@ -8,6 +8,8 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::Duration;
 
+use shoal_gossip::nodes_conf::NodeLine;
+use shoal_gossip::wire::NodeFlags;
 use shoal_observer::Info;
 use shoal_slots::{NodeId, SlotSet};
 use tokio::time::Instant;
@@ -15,7 +17,6 @@ use tokio::time::Instant;
 use super::diagnose::explain;
 use super::member::{Member, POLL};
 use super::plan::{Plan, assign_replicas, plan};
-use super::{check_addresses, expect_empty};
 use crate::remote::may_retry;
 use crate::terminal::print;
 
@@ -79,26 +80,21 @@ pub(super) async fn join(members: &mut [Member]) -> Result<(), String> {
     finish_interrupted(members).await
 }
 
-/// Adds `new`, which must be empty and in no cluster, as a replica of `primary`.
-pub(crate) async fn add_replica(primary: Member, new: Member) -> Result<(), String> {
-    if !new.is_alone() {
-        return Err(format!("{} already belongs to a cluster", new.address));
-    }
-    let id = primary.id;
-    let mut members = [primary, new];
-    check_addresses(&members)?;
-    expect_empty(&mut members).await?;
-    connect_all(&mut members).await?;
-    replicate(&mut members, vec![(1, id)]).await
+pub(super) fn is_down(line: &NodeLine) -> bool {
+    line.flags
+        .intersects(NodeFlags::PFAIL | NodeFlags::FAIL | NodeFlags::NOADDR)
 }
 
-/// Returns two parallel lists with one entry per shard that owns slots: the ID of its primary, and
-/// the IP addresses of its nodes.
+/// Returns two parallel lists with one entry per running primary that owns slots: its ID, and the IP
+/// addresses of the running nodes in its shard.
 fn shards(members: &[Member]) -> (Vec<NodeId>, Vec<Vec<IpAddr>>) {
     let mut shards: BTreeMap<NodeId, Vec<IpAddr>> = BTreeMap::new();
     let view = members.first().map(|member| member.nodes.as_slice());
-    let view = view.unwrap_or_default();
-    for line in view.iter().filter(|line| !line.slots.is_empty()) {
+    let view = view
+        .unwrap_or_default()
+        .iter()
+        .filter(|line| !is_down(line));
+    for line in view.clone().filter(|line| !line.slots.is_empty()) {
         shards.entry(line.id).or_default();
     }
     for line in view {
@@ -196,6 +192,11 @@ async fn send_meets(members: &mut [Member]) -> Result<(), String> {
 async fn replicate(members: &mut [Member], replicas: Vec<(usize, NodeId)>) -> Result<(), String> {
     for (replica, primary) in replicas {
         if let Some(member) = members.get_mut(replica) {
+            // A primary that is not among the members becomes known through gossip.
+            let deadline = Instant::now() + STEP_MAX;
+            while !member.knows_node(primary) && may_retry(deadline, POLL).await {
+                member.refresh_view().await?;
+            }
             member
                 .query(&["CLUSTER", "REPLICATE", primary.as_str()])
                 .await?;

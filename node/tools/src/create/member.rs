@@ -23,7 +23,6 @@ pub(crate) struct Member {
     pub(super) ip: IpAddr,
     access: Access,
     client: Option<Client>,
-    has_selected: bool,
     pub(super) id: NodeId,
     /// The latest reply to `CLUSTER NODES`.
     pub(crate) nodes: Vec<NodeLine>,
@@ -77,7 +76,6 @@ impl Member {
             ip,
             access: access.clone(),
             client: Some(client),
-            has_selected: false,
             id,
             nodes: Vec::new(),
         };
@@ -110,38 +108,6 @@ impl Member {
             };
         }
         result.map_err(|failure| format!("{}: {}: {failure}", self.address, args.join(" ")))
-    }
-
-    /// Selects database `db`. Skips `SELECT` as long as only database 0 has been used, so that an
-    /// ACL user without permission for `SELECT` can still work with database 0.
-    pub(crate) async fn select(&mut self, db: &str) -> Result<(), String> {
-        if db != "0" || self.has_selected {
-            self.query(&["SELECT", db]).await?;
-            self.has_selected = true;
-        }
-        Ok(())
-    }
-
-    /// Selects database `db` and runs a command in it.
-    ///
-    /// Unlike [`Self::query_frame`], does not reconnect and retry after a disconnect. A new
-    /// connection starts in database 0, so the retried command would run in the wrong database.
-    pub(crate) async fn query_in_database(
-        &mut self,
-        db: &str,
-        args: &[&str],
-    ) -> Result<Frame, String> {
-        self.select(db).await?;
-        let result = async { self.client()?.query_frame(args).await }.await;
-        result.map_err(|failure| format!("{}: {}: {failure}", self.address, args.join(" ")))
-    }
-
-    /// Sends an already encoded command that may be slow, such as `MIGRATE`. The usual 2-second
-    /// reply timeout does not apply, and the command is never retried.
-    pub(crate) async fn send(&mut self, request: &[u8]) -> Result<(), String> {
-        let replies = async { self.client()?.exchange(request, 1).await }.await;
-        let result = replies.and_then(|replies| replies.iter().try_for_each(Failure::check));
-        result.map_err(|failure| format!("{}: {failure}", self.address))
     }
 
     /// Sends `command` with the first and last slot of each range in `slots` appended as arguments,

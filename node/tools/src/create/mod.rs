@@ -14,9 +14,9 @@ use shoal_gossip::nodes_conf::NodeLine;
 use shoal_gossip::wire::NodeFlags;
 use tokio::time::Instant;
 
-use crate::remote::{Address, Login};
+use crate::remote::{Address, Endpoint, Login};
 use crate::terminal::{options, plural, print, run};
-pub(crate) use form::{add_replica, form_cluster, has_shard_data, wait_until_up};
+pub(crate) use form::{form_cluster, has_shard_data, wait_until_up};
 pub(crate) use member::Member;
 
 /// The minimum cluster size for which `--replicas` defaults to 1 instead of 0.
@@ -28,10 +28,10 @@ const MAJORITY_FROM: usize = 3;
 /// form a cluster, add the others to it.
 #[derive(Clone, Debug, Parser)]
 #[command(name = "shoal create", bin_name = "shoal create", version)]
-struct Options {
+pub(crate) struct Options {
     /// The nodes, at addresses that are also reachable from the other nodes.
     #[arg(value_name = "HOST:PORT", required = true)]
-    nodes: Vec<Address>,
+    nodes: Vec<Endpoint>,
     /// Replicas per primary in a new cluster [default: 1 with six or more nodes, otherwise 0].
     #[arg(long, value_name = "COUNT")]
     replicas: Option<u16>,
@@ -48,10 +48,10 @@ pub fn main() -> ExitCode {
 }
 
 async fn create(options: Options) -> Result<(), String> {
-    let access = options.login.prepare()?;
+    let access = options.login.prepare(&options.nodes[0])?;
     let deadline = Instant::now() + Duration::from_secs(options.wait.into());
     let mut members: Vec<Member> = Vec::new();
-    for address in &options.nodes {
+    for Endpoint { address, .. } in &options.nodes {
         let member = Member::find(&access, address, deadline).await?;
         if let Some(same) = members.iter().find(|other| other.id == member.id) {
             return Err(format!("{} and {address} are the same node", same.address));
@@ -172,7 +172,12 @@ async fn show(members: &mut [Member]) -> Result<(), String> {
     let mut rows: Vec<[String; 3]> = Vec::new();
     for line in &first.nodes {
         let (role, about) = role_columns(line, &first.nodes, address);
-        rows.push([address(line), role.into(), about]);
+        let remark = match line {
+            _ if form::is_down(line) => " (down)",
+            _ if about.is_empty() => "no slots (see 'shoal rebalance' and 'shoal add-replica')",
+            _ => "",
+        };
+        rows.push([address(line), role.into(), about + remark]);
     }
     rows.sort();
     let width = rows

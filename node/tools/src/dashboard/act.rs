@@ -1,25 +1,23 @@
-//! Operator actions on the dashboard, implemented with the commands that the manual documents.
-
-mod migration;
+//! Operator actions on the dashboard, implemented with the plans of the command line.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use serde::Deserialize;
-use shoal_observer::{Health, Info, Kind, Node, Role};
+use shoal_lifecycle::{Action as Stage, Config, Goal, NodeId, NodeRef, Operation};
+use shoal_observer::{Health, Kind, Node, Role};
+use shoal_slots::{Slot, SlotSet};
 use tokio::sync::Mutex;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::timeout;
 
 use super::feed::Feed;
-use crate::create::{Member, add_replica};
-use crate::remote::{Access, Address, Watcher};
+use crate::remote::{Access, Address, OperationDriver, Watcher};
 
 /// The maximum wait for the previous action to finish. Most actions are short.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(2);
 const DISCOVERY_TIMEOUT: Duration = Duration::from_secs(5);
-const FAILOVER_TIMEOUT: Duration = Duration::from_secs(10);
-/// The interval between checks for the end of a failover.
-const POLL: Duration = Duration::from_millis(50);
+/// The longest wait for nodes to connect or to agree, during which the browser awaits its response.
+const STEP_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// An action requested by the browser.
 #[derive(Debug, Deserialize)]
@@ -77,10 +75,10 @@ impl ActionRunner {
                 let runner = self.clone();
                 let nodes = self.nodes().await?;
                 let (from, to) = (pick(&nodes, &from)?.clone(), pick(&nodes, &to)?.clone());
-                let (slots, text) = migration::choose(&from, &to, slots)?;
+                let (slots, text) = choose_slots(&from, &to, slots)?;
                 tokio::spawn(async move {
                     let nodes = vec![from.id.clone(), to.id.clone()];
-                    let moved = migration::migrate(&runner.access, &from, &to, &slots).await;
+                    let moved = runner.move_slots(&from, &to, slots).await;
                     runner.publish(nodes, &moved).await;
                     drop(busy);
                 });
@@ -125,37 +123,61 @@ impl ActionRunner {
                 format!("{} has no healthy, connected replica", candidate.address)
             })?;
         }
-        let mut member = find(&self.access, &candidate.address).await?;
-        member.query(&["CLUSTER", "FAILOVER"]).await?;
-        let deadline = Instant::now() + FAILOVER_TIMEOUT;
-        while Instant::now() < deadline {
-            let info = member.query(&["INFO", "replication"]).await?;
-            if Info::new(info).get("role") == Some("master") {
-                return Ok(format!(
-                    "Failover complete: {} is now the primary",
-                    candidate.address
-                ));
-            }
-            sleep(POLL).await;
-        }
-        Err(format!(
-            "{} was not promoted within {} seconds. Check its server log for the cause",
-            candidate.address,
-            FAILOVER_TIMEOUT.as_secs()
+        let goal = Goal::Promote(node_ref(candidate)?);
+        self.driver(candidate, goal)?.finish().await?;
+        Ok(format!(
+            "Failover complete: {} is now the primary",
+            candidate.address
         ))
+    }
+
+    async fn move_slots(&self, from: &Node, to: &Node, slots: SlotSet) -> Result<String, String> {
+        let done = format!(
+            "Slots {slots} moved from {} to {}",
+            from.address, to.address
+        );
+        let (slots, to) = (Box::new(slots), node_ref(to)?);
+        self.driver(from, Goal::MoveSlots { slots, to })?
+            .finish()
+            .await?;
+        Ok(done)
     }
 
     async fn add_replica(&self, address: &str, primary: &str) -> Result<String, String> {
         let nodes = self.nodes().await?;
         let primary = pick(&nodes, primary)?;
-        let new = find(&self.access, address).await?;
-        let known = find(&self.access, &primary.address).await?;
-        add_replica(known, new).await?;
-        Ok(format!(
-            "Added {address} as a replica of {}",
-            primary.address
-        ))
+        let (new, of) = (address.parse::<Address>()?.into(), Some(node_ref(primary)?));
+        let mut driver = self.driver(primary, Goal::AddReplica { new, of })?;
+        loop {
+            match driver.next().await {
+                Stage::Confirm(plan) if plan.steps.is_empty() => {
+                    return Err(format!("{address} already belongs to a cluster"));
+                }
+                // The page shows the progress of the full resync.
+                Stage::Begin(shoal_lifecycle::Step::AwaitSync(_)) | Stage::Finished(Ok(())) => {
+                    return Ok(format!(
+                        "Added {address} as a replica of {}",
+                        primary.address
+                    ));
+                }
+                Stage::Finished(Err(error)) => return Err(error.to_string()),
+                _ => {}
+            }
+        }
     }
+
+    /// Returns a driver for the operation that brings the cluster of `member` to `goal`.
+    fn driver(&self, member: &Node, goal: Goal) -> Result<OperationDriver, String> {
+        let mut config = Config::default();
+        (config.timeout, config.migrate_auth) = (STEP_TIMEOUT, self.access.auth_args());
+        let operation = Operation::new(member.address.parse::<Address>()?.into(), goal, config);
+        Ok(OperationDriver::new(self.access.clone(), operation))
+    }
+}
+
+fn node_ref(node: &Node) -> Result<NodeRef, String> {
+    let id = NodeId::parse(node.id.as_bytes());
+    id.map(NodeRef::Id).map_err(|error| error.to_string())
 }
 
 fn pick<'a>(nodes: &'a [Node], id: &str) -> Result<&'a Node, String> {
@@ -163,8 +185,47 @@ fn pick<'a>(nodes: &'a [Node], id: &str) -> Result<&'a Node, String> {
     node.ok_or_else(|| format!("Node {id} is not in this cluster"))
 }
 
-/// Connects to a node without retrying, and reads its view of the cluster.
-async fn find(access: &Access, address: &str) -> Result<Member, String> {
-    let address: Address = address.parse()?;
-    Member::find(access, &address, Instant::now()).await
+/// Selects the slots to migrate: the `count` highest slots of `from`, so that its remaining slots
+/// stay in few ranges. Also returns a progress message for the user.
+fn choose_slots(from: &Node, to: &Node, count: u16) -> Result<(SlotSet, String), String> {
+    for node in [from, to] {
+        if node.role != Role::Primary {
+            return Err(format!("{} is not a primary", node.address));
+        }
+    }
+    if from.id == to.id {
+        return Err("The source and the target are the same node".into());
+    }
+    let slots = from.slots.iter().rev();
+    let slots = slots.flat_map(|(first, last)| (*first..=*last).rev());
+    let slots: SlotSet = slots.take(count.into()).filter_map(Slot::new).collect();
+    if slots.is_empty() {
+        return Err(format!("{} has no slots to migrate", from.address));
+    }
+    let text = format!(
+        "Migrating slots {slots} from {} to {}",
+        from.address, to.address
+    );
+    Ok((slots, text))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn slot_migration_selects_highest_slots_and_rejects_invalid_requests() {
+        let mut from = Node::new("a", "10.0.0.1:7000");
+        from.slots = vec![(0, 99), (200, 209)];
+        let to = Node::new("b", "10.0.0.2:7000");
+        let (slots, text) = choose_slots(&from, &to, 15).unwrap();
+        assert_eq!(slots.to_string(), "95-99 200-209");
+        assert!(
+            text.contains("from 10.0.0.1:7000 to 10.0.0.2:7000"),
+            "{text}"
+        );
+        assert!(choose_slots(&from, &from, 15).is_err());
+        assert!(choose_slots(&to, &from, 15).is_err());
+        assert!(choose_slots(&from, &to, 0).is_err());
+    }
 }

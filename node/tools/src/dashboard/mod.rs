@@ -26,7 +26,7 @@ const PORTS: u16 = 100;
 /// Serve a web dashboard for monitoring and operating a cluster. Press Ctrl-C to exit.
 #[derive(Clone, Debug, Parser)]
 #[command(name = "shoal dashboard", bin_name = "shoal dashboard", version)]
-struct Options {
+pub(crate) struct Options {
     /// Address to listen on. Non-loopback addresses require the token in the printed URL [default:
     /// 127.0.0.1:7980, or the next free port].
     #[arg(long, value_name = "IP[:PORT]|PORT", value_parser = listen_address)]
@@ -43,7 +43,7 @@ pub fn main() -> ExitCode {
 async fn serve(options: Options) -> Result<(), String> {
     // Connect first, so that a mistyped address causes an error instead of an empty page.
     let access = options.seeds.discover().await?.access;
-    let nodes = options.seeds.nodes;
+    let nodes = options.seeds.addresses();
     let dashboard = match options.listen {
         Some(address) => Dashboard::open(address, 1, access, nodes).await?,
         None => open_local(access, nodes).await?,

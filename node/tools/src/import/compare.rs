@@ -12,7 +12,7 @@ use super::plan::Existing;
 use super::report::{CopyErrors, speed};
 use super::source::Source;
 use super::{Import, PassStats};
-use crate::terminal::{plural, print};
+use crate::terminal::plural;
 
 /// The maximum number of passes that compare the target with the source. The import fails if the
 /// last pass still finds differences.
@@ -87,15 +87,15 @@ impl Import {
             batch = next?;
         }
         bar.finish_and_clear();
-        print(&speed("verified", equal, began.elapsed()));
+        (self.print)(&speed("verified", equal, began.elapsed()));
         if stats.written > 0 {
-            print(&format!(
+            (self.print)(&format!(
                 "Copied {} that differed from the source",
                 plural(stats.written, "key", "keys")
             ));
         }
         if stats.taken + stats.shadowed > 0 {
-            print(&format!(
+            (self.print)(&format!(
                 "Skipped {} whose name is already used in the cluster for a different value",
                 plural(stats.taken + stats.shadowed, "key", "keys")
             ));

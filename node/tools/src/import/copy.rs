@@ -8,40 +8,37 @@ use shoal_rdb::{Family, dump};
 use shoal_resp::Frame;
 
 use super::entry::{Databases, Entry};
-use super::journal::Journal;
 use super::plan::{Existing, check_fit};
 use super::report::{bar, speed};
 use super::source::{Batch, Position, Source, key_error};
-use super::{Import, Options, PassStats, functions};
-use crate::terminal::{plural, print};
+use super::{Import, PassStats, functions};
+use crate::terminal::plural;
 
 /// The interval between checks for evictions in the target while keys are copied.
 const EVICTION_CHECK: Duration = Duration::from_secs(1);
 
 impl Import {
     /// Copies all keys to the target, resuming from the position in the state file if there is one.
-    pub(super) async fn copy(
-        &mut self,
-        source: &mut Source,
-        journal: &mut Journal,
-    ) -> Result<(), String> {
+    pub(super) async fn copy(&mut self, source: &mut Source) -> Result<(), String> {
         let bar = self.begin_pass("copying", source)?;
-        match journal.position.clone() {
+        match self.journal.position.clone() {
             Some(position) if source.seek(&position) => {
-                let copied = plural(journal.copied, "key", "keys");
-                bar.suspend(|| print(&format!("Resuming the import: {copied} already copied")));
+                let copied = plural(self.journal.copied, "key", "keys");
+                bar.suspend(|| {
+                    (self.print)(&format!("Resuming the import: {copied} already copied"))
+                });
             }
             Some(_) => {
-                bar.suspend(|| print(
+                bar.suspend(|| (self.print)(
                     "Cannot resume, because the source has restarted or changed. Copying from the \
                      beginning"));
-                journal.copied = 0;
+                self.journal.copied = 0;
             }
             // Create the state file before the first key is written, so that even an import that is
             // interrupted immediately can be resumed.
-            None => journal.record(Position::Start)?,
+            None => self.journal.record(Position::Start)?,
         }
-        let (began, before) = (Instant::now(), journal.copied);
+        let (began, before) = (Instant::now(), self.journal.copied);
         let (mut stats, mut checked) = (PassStats::default(), began);
         bar.set_position(before);
         let mut batch = source.next().await?;
@@ -56,8 +53,8 @@ impl Import {
             // Read the next batch while this one is written.
             let (next, stored) = tokio::join!(source.next(), self.store(entries, &mut stats));
             stored?;
-            journal.copied = before + stats.written;
-            journal.record(position)?;
+            self.journal.copied = before + stats.written;
+            self.journal.record(position)?;
             bar.inc(read);
             if checked.elapsed() >= EVICTION_CHECK {
                 self.check_evictions().await?;
@@ -65,10 +62,10 @@ impl Import {
             }
             batch = next?;
         }
-        journal.record(Position::End)?;
+        self.journal.record(Position::End)?;
         bar.finish_and_clear();
         self.check_evictions().await?;
-        print(&speed("copied", stats.written, began.elapsed()));
+        (self.print)(&speed("copied", stats.written, began.elapsed()));
         Ok(())
     }
 
@@ -209,19 +206,15 @@ impl Import {
     }
 
     /// Copies the function libraries. Returns a description of each one that could not be copied.
-    pub(super) async fn copy_functions(
-        &mut self,
-        source: &Source,
-        options: &Options,
-    ) -> Result<Vec<String>, String> {
+    pub(super) async fn copy_functions(&mut self, source: &Source) -> Result<Vec<String>, String> {
         let libraries = match source.functions().await {
             Ok(libraries) => libraries,
             Err(error) => return Ok(vec![format!("all function libraries: {error}")]),
         };
-        let outcome = functions::copy(&mut self.target, libraries, options.replace).await?;
+        let outcome = functions::copy(&mut self.target, libraries, self.replace_functions).await?;
         if outcome.copied > 0 {
             let copied = plural(outcome.copied as u64, "library", "libraries");
-            print(&format!("Functions: {copied} copied"));
+            (self.print)(&format!("Functions: {copied} copied"));
         }
         let mut errors = outcome.refused;
         for error in &mut errors {
@@ -234,7 +227,7 @@ impl Import {
         }
         for error in outcome.taken {
             if self.existing == Existing::Keep {
-                print(&format!("Kept an existing function library: {error}"));
+                (self.print)(&format!("Kept an existing function library: {error}"));
             } else {
                 errors.push(format!(
                     "{error} with different code; use --replace or --keep"

@@ -13,7 +13,9 @@ mod info;
 mod journal;
 mod names;
 mod plan;
+mod rdb_items;
 mod report;
+pub(crate) mod restore;
 mod servers;
 mod snapshot;
 mod source;
@@ -22,9 +24,9 @@ mod target;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use clap::Parser;
+use clap::{Args, Parser};
 
-use crate::remote::{Address, Login};
+use crate::remote::{Endpoint, Login, SourceLogin};
 use crate::terminal::{self, plural, print};
 use entry::Databases;
 use journal::Journal;
@@ -40,11 +42,25 @@ use target::Target;
 /// copy the changes. The exit status is 0 only if the last comparison found nothing left to copy.
 #[derive(Clone, Parser)]
 #[command(name = "shoal import", bin_name = "shoal import", version)]
-struct Options {
-    /// A server or any node of a cluster (HOST:PORT or a local PORT), or an RDB file.
+pub(crate) struct Options {
+    /// A server or any node of a cluster (HOST:PORT, a local PORT or a URL), or an RDB file.
     source: String,
     /// Any node of the target cluster.
-    target: Address,
+    target: Endpoint,
+    /// State file for resuming an interrupted import [default: a file in ~/.local/state/shoal].
+    #[arg(long, value_name = "FILE")]
+    state: Option<PathBuf>,
+    #[command(flatten)]
+    conflicts: Conflicts,
+    #[command(flatten)]
+    login: Login,
+    #[command(flatten)]
+    source_login: SourceLogin,
+}
+
+/// The options for data that does not fit into the target as it is.
+#[derive(Clone, Debug, Args)]
+struct Conflicts {
     /// How to import databases other than 0. Prompts if omitted and the cluster has too few.
     #[arg(long)]
     databases: Option<Databases>,
@@ -54,95 +70,110 @@ struct Options {
     /// Keep keys and function libraries that already exist in the cluster.
     #[arg(long)]
     keep: bool,
-    /// Password for the source, if it differs from the target's.
-    #[arg(long, value_name = "PASSWORD")]
-    from_pass: Option<String>,
-    /// User name for the source, if it differs from the target's.
-    #[arg(long, value_name = "NAME")]
-    from_user: Option<String>,
-    /// Also use TLS for the source.
-    #[arg(long, requires = "tls")]
-    from_tls: bool,
-    /// State file for resuming an interrupted import [default: a file in ~/.local/state/shoal].
-    #[arg(long, value_name = "FILE")]
-    state: Option<PathBuf>,
-    #[command(flatten)]
-    login: Login,
 }
 
 /// Runs `shoal import` with the arguments of the process.
 pub fn main() -> ExitCode {
-    terminal::run(run(terminal::options()))
+    let options = terminal::options();
+    terminal::run(interruptible(import(&options)))
 }
 
-async fn run(options: Options) -> Result<(), String> {
+async fn interruptible(work: impl Future<Output = Result<(), String>>) -> Result<(), String> {
     let stopped = terminal::stop_signal()?;
     tokio::select! {
-        result = import(&options) => result,
+        result = work => result,
         () = stopped => Err("Stopped. Run the same command to resume the import".into()),
     }
 }
 
 async fn import(options: &Options) -> Result<(), String> {
-    let access = options.login.prepare()?;
-    let (user, password) = (options.from_user.clone(), options.from_pass.clone());
-    let from = access.with_overrides(user, password, options.from_tls);
-    let mut target = Target::open(access, options.target.clone()).await?;
-    let mut source = Source::open(&options.source, from).await?;
-    let default_path = || {
-        // Canonicalize the source path, so that the state file gets the same name from any working
-        // directory.
-        let file = std::fs::canonicalize(&options.source).ok();
-        let source = file.map_or(options.source.clone(), |file| file.display().to_string());
-        Journal::default_path(&source, &options.target.to_string())
+    let address = &options.target.address;
+    let target = Target::open(options.login.prepare(&options.target)?, address.clone()).await?;
+    let text = &options.source;
+    let (source, name) = if Source::is_file(text) {
+        // Canonicalize the path, so that the state file gets the same name from any directory.
+        let name = std::fs::canonicalize(text).map_or(text.clone(), |it| it.display().to_string());
+        (Source::open_file(text.as_ref())?, name)
+    } else {
+        let endpoint: Endpoint = text.parse()?;
+        let access = options.source_login.prepare(&endpoint, &options.login)?;
+        // A URL can contain a password, which must not become part of a file name.
+        let name = match text.contains("://") {
+            true => endpoint.address.to_string(),
+            false => text.clone(),
+        };
+        (Source::open_servers(endpoint.address, access).await?, name)
     };
-    let path = options.state.clone().unwrap_or_else(default_path);
-    let target_databases = target.databases().await?;
-    let (mut journal, existing) =
-        plan(options, &path, &source, &mut target, target_databases).await?;
-    let databases = journal.rules.databases;
-    if databases == Databases::Skip {
-        source.keep_only_db0();
-    }
-    let mut import = Import {
-        target,
-        target_databases,
-        databases,
-        existing,
-        names: None,
-        refused: CopyErrors::default(),
-    };
-    let evicted_before = source.evicted_keys();
-    import.check_evictions().await?;
-    if !matches!(journal.position, Some(Position::End | Position::Done)) {
-        import.copy(&mut source, &mut journal).await?;
-    }
-    let libraries = import.copy_functions(&source, options).await?;
-    let last = import.converge(&mut source).await?;
-    journal.record(Position::Done)?;
+    let default_state = || Journal::default_path(&name, &address.to_string());
+    let state = options.state.clone().unwrap_or_else(default_state);
+    let import = Import::prepare(&options.conflicts, state, &source, target).await?;
+    import.run(source).await
+}
 
-    let evicted = source.evicted_keys().saturating_sub(evicted_before);
-    if evicted > 0 {
-        let evicted = plural(evicted, "key", "keys");
-        print(&format!(
-            "Warning: the source evicted {evicted} during the import"
-        ));
+impl Import {
+    /// Checks that `source` can be copied to `target`, and reads the state file. Changes nothing.
+    async fn prepare(
+        conflicts: &Conflicts,
+        state: PathBuf,
+        source: &Source,
+        mut target: Target,
+    ) -> Result<Self, String> {
+        let target_databases = target.databases().await?;
+        let (journal, existing) =
+            plan(conflicts, &state, source, &mut target, target_databases).await?;
+        Ok(Self {
+            target,
+            target_databases,
+            databases: journal.rules.databases,
+            journal,
+            existing,
+            replace_functions: conflicts.replace,
+            names: None,
+            refused: CopyErrors::default(),
+            print,
+        })
     }
-    import.refused.extend(libraries);
-    let failures = import.failures(&last);
-    if !failures.is_empty() {
-        return Err(failures.join("\n"));
-    }
-    let (there, total) = (import.target.count().await?, source.key_count());
-    if last.taken + last.shadowed == 0 && there > total {
-        print(&format!(
-            "The cluster has {} than the source. Extra keys were deleted from the source after \
+
+    /// Copies the keys and the functions, and compares the result with the source.
+    async fn run(mut self, mut source: Source) -> Result<(), String> {
+        if self.databases == Databases::Skip {
+            source.keep_only_db0();
+        }
+        let evicted_before = source.evicted_keys();
+        self.check_evictions().await?;
+        if !matches!(self.journal.position, Some(Position::End | Position::Done)) {
+            self.copy(&mut source).await?;
+        }
+        let libraries = self.copy_functions(&source).await?;
+        let last = self.converge(&mut source).await?;
+        self.journal.record(Position::Done)?;
+
+        let evicted = source.evicted_keys().saturating_sub(evicted_before);
+        if evicted > 0 {
+            let evicted = plural(evicted, "key", "keys");
+            (self.print)(&format!(
+                "Warning: the source evicted {evicted} during the import"
+            ));
+        }
+        self.refused.extend(libraries);
+        let failures = self.failures(&last);
+        if !failures.is_empty() {
+            return Err(failures.join("\n"));
+        }
+        if let Source::File(_) = source {
+            return Ok(());
+        }
+        let (there, total) = (self.target.count().await?, source.key_count());
+        if last.taken + last.shadowed == 0 && there > total {
+            (self.print)(&format!(
+                "The cluster has {} than the source. Extra keys were deleted from the source after \
              being copied, or were written directly to the cluster",
-            plural(there - total, "more key", "more keys")
-        ));
+                plural(there - total, "more key", "more keys")
+            ));
+        }
+        (self.print)("To copy later writes to the source, run the same command with --replace");
+        Ok(())
     }
-    print("To copy later writes to the source, run the same command with --replace");
-    Ok(())
 }
 
 /// The counters of one copy or comparison pass over the source.
@@ -163,9 +194,13 @@ struct Import {
     target: Target,
     target_databases: u32,
     databases: Databases,
+    journal: Journal,
     existing: Existing,
+    replace_functions: bool,
     /// The key names read from the source so far, for detecting name collisions. `None` unless
     /// `--databases merge` combines several databases.
     names: Option<MergedNames>,
     refused: CopyErrors,
+    /// Prints a line about the progress.
+    print: fn(&str),
 }

@@ -6,7 +6,7 @@ use std::path::Path;
 use clap::ValueEnum;
 use indicatif::HumanCount;
 
-use super::Options;
+use super::Conflicts;
 use super::entry::Databases;
 use super::journal::{Journal, SavedOptions};
 use super::source::{Position, Source};
@@ -29,7 +29,7 @@ pub(super) enum Existing {
 /// Command-line options override the state file. The state file alone never permits overwriting
 /// keys, because clients may have written to the target since the file was saved.
 pub(super) async fn plan(
-    options: &Options,
+    options: &Conflicts,
     path: &Path,
     source: &Source,
     target: &mut Target,

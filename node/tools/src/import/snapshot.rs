@@ -1,14 +1,14 @@
-//! An RDB file as the source of an import.
+//! An RDB file, or the RDB files of a backup, as the source of an import.
 
-use std::fs::File;
-use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
 
 use bytes::Bytes;
-use shoal_rdb::{Attributes, Item, Limits, Reader, Value, dump};
+use shoal_rdb::{Attributes, Value, dump};
+use shoal_slots::{Slot, SlotSet};
 
 use super::entry::Entry;
+use super::rdb_items::Items;
 use super::source::{Batch, PAYLOAD_MAX, Position, TOO_LONG, VERSION, key_error};
 
 /// The maximum number of keys in a batch.
@@ -17,11 +17,17 @@ const KEYS: usize = 1000;
 const BYTES: usize = 2 << 20;
 
 pub(super) struct Snapshot {
-    path: PathBuf,
+    /// Each file, and the slots whose keys are read from it. A shard's file can also hold the copies
+    /// of an unfinished slot import.
+    files: Vec<(PathBuf, SlotSet)>,
+    /// The index of the file that `items` reads.
+    current: usize,
+    /// One error message per key of an unsupported type that has not been reported yet.
+    unsupported: Vec<String>,
     /// Pairs of a database number and its key count.
     pub(super) databases: Vec<(u32, u64)>,
     pub(super) functions: Vec<Bytes>,
-    /// The size and modification time, which detect a replaced file when an import resumes.
+    /// The sizes and modification times, which detect a replaced file when an import resumes.
     stamp: String,
     items: Items,
     /// The number of keys read from the file so far, including those that a resumed import skips
@@ -31,54 +37,65 @@ pub(super) struct Snapshot {
     only_db0: bool,
 }
 
-/// A reader that reassembles the chunks of large values into complete entries.
-struct Items {
-    file: File,
-    reader: Reader,
-    database: u32,
-    /// The key that is being read, with the part of its value that has been decoded so far.
-    open: Option<(Bytes, Value, Attributes)>,
-    functions: Vec<Bytes>,
-    /// One error message for each key that was skipped because Shoal does not support its value
-    /// type.
-    unsupported: Vec<String>,
-    ended: bool,
-}
-
 impl Snapshot {
-    /// Opens the file and validates all of it, so that nothing is copied from a corrupt file.
-    pub(super) fn open(path: &Path) -> Result<Self, String> {
-        let with_context = |why: String| format!("{}: {why}", path.display());
-        let (mut items, mut databases) = (Items::open(path)?, Vec::<(u32, u64)>::new());
-        while let Some(entry) = items.next().map_err(with_context)? {
-            match databases.last_mut() {
-                Some((database, keys)) if *database == entry.0 => *keys += 1,
-                _ => databases.push((entry.0, 1)),
-            }
-        }
-        let metadata = std::fs::metadata(path).map_err(|error| with_context(error.to_string()))?;
-        let changed = metadata.modified().ok();
-        let changed = changed.and_then(|time| time.duration_since(UNIX_EPOCH).ok());
-        Ok(Self {
-            path: path.to_owned(),
-            databases,
-            functions: items.functions,
-            stamp: format!(
-                "{} {}",
-                metadata.len(),
-                changed.unwrap_or_default().as_nanos()
-            ),
-            items: Items::open(path)?,
+    pub(super) fn of_file(path: &Path) -> Result<Self, String> {
+        Self::of_shards(vec![(path.to_owned(), SlotSet::full())])
+    }
+
+    /// Opens the files and validates all of them, so that nothing is copied from a corrupt file.
+    pub(super) fn of_shards(files: Vec<(PathBuf, SlotSet)>) -> Result<Self, String> {
+        let (first, _) = files.first().ok_or("There is no file to read")?;
+        let items = Items::open(first)?;
+        let stamps = files.iter().map(|(path, _)| stamp(path));
+        let mut snapshot = Self {
+            stamp: stamps.collect::<Result<Vec<_>, _>>()?.join(" "),
+            files,
+            current: 0,
+            unsupported: Vec::new(),
+            databases: Vec::new(),
+            functions: Vec::new(),
+            items,
             read: 0,
             skip: 0,
             only_db0: false,
-        })
+        };
+        while let Some((database, ..)) = snapshot.next_key()? {
+            match snapshot.databases.last_mut() {
+                Some((last, keys)) if *last == database => *keys += 1,
+                _ => snapshot.databases.push((database, 1)),
+            }
+        }
+        snapshot.rewind().map(|()| snapshot)
     }
 
     pub(super) fn rewind(&mut self) -> Result<(), String> {
-        self.items = Items::open(&self.path)?;
-        (self.read, self.skip) = (0, 0);
+        self.items = Items::open(&self.files[0].0)?;
+        (self.current, self.read, self.skip) = (0, 0, 0);
+        self.unsupported.clear();
         Ok(())
+    }
+
+    /// Returns the database, key, value and attributes of the next key in any of the files.
+    fn next_key(&mut self) -> Result<Option<(u32, Bytes, Value, Attributes)>, String> {
+        loop {
+            let (path, slots) = &self.files[self.current];
+            let next = self.items.next();
+            let next = next.map_err(|why| format!("{}: {why}", path.display()))?;
+            self.unsupported.append(&mut self.items.unsupported);
+            for code in self.items.functions.drain(..) {
+                if !self.functions.contains(&code) {
+                    self.functions.push(code);
+                }
+            }
+            match (next, self.files.get(self.current + 1)) {
+                (Some(next), _) if slots.contains(Slot::of_key(&next.1)) => return Ok(Some(next)),
+                (Some(_), _) => {}
+                (None, Some((path, _))) => {
+                    (self.items, self.current) = (Items::open(path)?, self.current + 1)
+                }
+                (None, None) => return Ok(None),
+            }
+        }
     }
 
     pub(super) fn keep_only_db0(&mut self) {
@@ -99,9 +116,7 @@ impl Snapshot {
         let (mut entries, mut refused, mut bytes) = (Vec::new(), Vec::new(), 0);
         let before = self.read.max(self.skip);
         while entries.len() < KEYS && bytes < BYTES {
-            let next = self.items.next();
-            let next = next.map_err(|why| format!("{}: {why}", self.path.display()))?;
-            let Some((database, key, value, attributes)) = next else {
+            let Some((database, key, value, attributes)) = self.next_key()? else {
                 break;
             };
             self.read += 1;
@@ -121,7 +136,7 @@ impl Snapshot {
                 expires: attributes.expire_at,
             });
         }
-        refused.append(&mut self.items.unsupported);
+        refused.append(&mut self.unsupported);
         let read = self.read.saturating_sub(before);
         let position = Position::File {
             stamp: self.stamp.clone(),
@@ -136,81 +151,13 @@ impl Snapshot {
     }
 }
 
-impl Items {
-    fn open(path: &Path) -> Result<Self, String> {
-        let file = File::open(path).map_err(|error| format!("{}: {error}", path.display()))?;
-        let mut reader = Reader::new(Limits::default());
-        reader.skip_unsupported();
-        Ok(Self {
-            file,
-            reader,
-            unsupported: Vec::new(),
-            database: 0,
-            open: None,
-            functions: Vec::new(),
-            ended: false,
-        })
-    }
-
-    /// Returns the database, key, value and attributes of the next entry.
-    fn next(&mut self) -> Result<Option<(u32, Bytes, Value, Attributes)>, String> {
-        loop {
-            let item = if self.ended { None } else { self.item()? };
-            let database = self.database;
-            let whole = |open: Option<(Bytes, Value, Attributes)>| {
-                open.map(|(key, value, attributes)| (database, key, value, attributes))
-            };
-            match item {
-                Some(Item::More { value, .. }) => {
-                    self.open = self
-                        .open
-                        .take()
-                        .map(|(key, before, attributes)| (key, before.joined(value), attributes));
-                }
-                Some(Item::Entry {
-                    key,
-                    value,
-                    attributes,
-                }) => {
-                    let before = self.open.replace((key, value, attributes));
-                    if before.is_some() {
-                        return Ok(whole(before));
-                    }
-                }
-                Some(Item::SelectDb(number)) => {
-                    self.database = number;
-                    let before = self.open.take();
-                    if before.is_some() {
-                        return Ok(whole(before));
-                    }
-                }
-                Some(Item::LeftOut { key, why }) => {
-                    let key = key.unwrap_or_default();
-                    self.unsupported
-                        .push(key_error(database, &key, &why.to_string()));
-                }
-                Some(Item::Function(code)) => self.functions.push(code),
-                Some(Item::Eof(_)) => self.ended = true,
-                Some(_) => {}
-                None => return Ok(whole(self.open.take())),
-            }
-        }
-    }
-
-    fn item(&mut self) -> Result<Option<Item>, String> {
-        loop {
-            if let Some(item) = self.reader.next().map_err(|error| error.to_string())? {
-                return Ok(Some(item));
-            }
-            let mut chunk = vec![0; 1 << 18];
-            let read = self.file.read(&mut chunk);
-            match read.map_err(|error| error.to_string())? {
-                0 => {
-                    self.reader.finish().map_err(|error| error.to_string())?;
-                    return Ok(None);
-                }
-                read => self.reader.feed(chunk.get(..read).unwrap_or_default()),
-            }
-        }
-    }
+fn stamp(path: &Path) -> Result<String, String> {
+    let metadata = std::fs::metadata(path).map_err(|it| format!("{}: {it}", path.display()))?;
+    let changed = metadata.modified().ok();
+    let changed = changed.and_then(|time| time.duration_since(UNIX_EPOCH).ok());
+    Ok(format!(
+        "{} {}",
+        metadata.len(),
+        changed.unwrap_or_default().as_nanos()
+    ))
 }

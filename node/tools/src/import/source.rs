@@ -96,19 +96,24 @@ pub(super) enum Source {
 }
 
 impl Source {
-    /// Opens `text` as an RDB file if it looks like a path, and otherwise as a server address.
-    pub(super) async fn open(text: &str, access: Access) -> Result<Self, String> {
-        let path = Path::new(text);
+    /// Returns `true` if `text` looks like a path, and not like the address of a server.
+    pub(super) fn is_file(text: &str) -> bool {
+        let is_path = text.contains('/') || text.ends_with(".rdb");
+        Path::new(text).exists() || (is_path && !text.contains("://"))
+    }
+
+    pub(super) fn open_file(path: &Path) -> Result<Self, String> {
         if path.is_dir() {
             return Err(format!(
-                "{text} is a directory. Specify an RDB file. To import an AOF, start a server that \
-                 loads it, and import from that server"
+                "{} is a directory. Specify an RDB file, or load a backup with 'shoal restore'. To \
+                 import an AOF, start a server that loads it, and import from that server",
+                path.display()
             ));
         }
-        if path.exists() || text.contains('/') || text.ends_with(".rdb") {
-            return Ok(Self::File(Box::new(Snapshot::open(path)?)));
-        }
-        let seed: Address = text.parse()?;
+        Ok(Self::File(Box::new(Snapshot::of_file(path)?)))
+    }
+
+    pub(super) async fn open_servers(seed: Address, access: Access) -> Result<Self, String> {
         let servers = Servers::open(access.clone(), &seed).await?;
         Ok(Self::Servers(Box::new(servers), access, seed))
     }

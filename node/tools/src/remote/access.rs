@@ -5,12 +5,21 @@ use shoal_config::{Config, SetContext};
 use shoal_platform::tls::Contexts;
 use tokio_rustls::TlsConnector;
 
+use super::Endpoint;
+
 /// The environment variable that holds the password, as in redis-cli. It is safer than `-a`,
 /// because other users can read a process's command line.
 const PASSWORD: &str = "REDISCLI_AUTH";
+/// The places where Debian, Fedora, and Alpine or macOS keep the system's CA certificates.
+const CA_BUNDLES: [&str; 3] = [
+    "/etc/ssl/certs/ca-certificates.crt",
+    "/etc/pki/tls/certs/ca-bundle.crt",
+    "/etc/ssl/cert.pem",
+];
 
 /// The command-line options for authentication and TLS.
 #[derive(Clone, Default, Args)]
+#[command(next_help_heading = "Connection options")]
 pub(crate) struct Login {
     /// Password for the nodes. Prefer the REDISCLI_AUTH environment variable, because other users
     /// can read command lines.
@@ -20,10 +29,10 @@ pub(crate) struct Login {
     #[arg(long, value_name = "NAME")]
     user: Option<String>,
     /// Connect with TLS.
-    #[arg(long, requires = "cacert")]
+    #[arg(long)]
     tls: bool,
-    /// CA certificates for verifying the nodes.
-    #[arg(long, value_name = "FILE", requires = "tls")]
+    /// CA certificates for verifying the nodes [default: those of the system].
+    #[arg(long, value_name = "FILE")]
     cacert: Option<String>,
     /// Client certificate, for nodes that require one.
     #[arg(long, value_name = "FILE", requires = "key")]
@@ -43,6 +52,48 @@ impl std::fmt::Debug for Login {
     }
 }
 
+/// The options for the source of an import, where they differ from those of the target.
+#[derive(Clone, Debug, Args)]
+#[command(next_help_heading = "Source options")]
+pub(crate) struct SourceLogin {
+    /// Password for the source [default: the target's].
+    #[arg(long, value_name = "PASSWORD")]
+    from_pass: Option<String>,
+    /// User name for the source [default: the target's].
+    #[arg(long, value_name = "NAME")]
+    from_user: Option<String>,
+    /// Connect to the source with TLS.
+    #[arg(long)]
+    from_tls: bool,
+    /// CA certificates for verifying the source [default: the target's].
+    #[arg(long, value_name = "FILE")]
+    from_cacert: Option<String>,
+    /// Client certificate for the source [default: the target's].
+    #[arg(long, value_name = "FILE", requires = "from_key")]
+    from_cert: Option<String>,
+    /// Private key of that client certificate.
+    #[arg(long, value_name = "FILE", requires = "from_cert")]
+    from_key: Option<String>,
+}
+
+impl SourceLogin {
+    /// Loads the credentials for `source`. `target` provides the defaults.
+    pub(crate) fn prepare(&self, source: &Endpoint, target: &Login) -> Result<Access, String> {
+        let tls = self.from_tls || source.tls;
+        let either =
+            |own: &Option<String>, default: &Option<String>| own.clone().or(default.clone());
+        let login = Login {
+            password: either(&self.from_pass, &target.password),
+            user: either(&self.from_user, &target.user),
+            tls,
+            cacert: either(&self.from_cacert, &target.cacert.clone().filter(|_| tls)),
+            cert: either(&self.from_cert, &target.cert),
+            key: either(&self.from_key, &target.key),
+        };
+        login.prepare(source)
+    }
+}
+
 /// The user name, password and TLS configuration loaded from a [`Login`]. All connections share
 /// them, so certificate files are read only once.
 #[derive(Clone, Default)]
@@ -53,21 +104,6 @@ pub(crate) struct Access {
 }
 
 impl Access {
-    /// Returns a copy of these credentials. `user` and `password` replace the existing values if
-    /// they are `Some`. TLS is disabled if `tls` is `false`.
-    pub(crate) fn with_overrides(
-        &self,
-        user: Option<String>,
-        password: Option<String>,
-        tls: bool,
-    ) -> Self {
-        Self {
-            user: user.or_else(|| self.user.clone()),
-            password: password.or_else(|| self.password.clone()),
-            connector: self.connector.clone().filter(|_| tls),
-        }
-    }
-
     /// Returns `true` if a password or TLS is configured, which indicates that the cluster
     /// restricts access. The dashboard uses this to decide whether viewing it requires an access
     /// token.
@@ -91,19 +127,33 @@ impl Access {
 }
 
 impl Login {
-    /// Loads the credentials. Fails if a certificate or key file is unreadable or invalid.
-    pub(crate) fn prepare(&self) -> Result<Access, String> {
+    /// Loads the credentials for `endpoint`, whose URL overrides the options. Fails if a certificate
+    /// or key file is unreadable or invalid.
+    pub(crate) fn prepare(&self, endpoint: &Endpoint) -> Result<Access, String> {
         let from_environment = || std::env::var(PASSWORD).ok().filter(|text| !text.is_empty());
+        let password = endpoint.password.as_ref().or(self.password.as_ref());
+        let tls = self.tls || endpoint.tls;
+        if self.cacert.is_some() && !tls {
+            return Err("A CA certificate needs TLS. Add --tls, or use a rediss:// URL".into());
+        }
         Ok(Access {
-            user: self.user.clone(),
-            password: self.password.clone().or_else(from_environment),
-            connector: self.tls.then(|| self.connector()).transpose()?,
+            user: endpoint.user.clone().or_else(|| self.user.clone()),
+            password: password.cloned().or_else(from_environment),
+            connector: tls.then(|| self.connector()).transpose()?,
         })
     }
 
     fn connector(&self) -> Result<TlsConnector, String> {
+        let system = CA_BUNDLES
+            .iter()
+            .find(|it| std::path::Path::new(it).exists());
+        let cacert = self.cacert.clone().or(std::env::var("SSL_CERT_FILE").ok());
+        let cacert = cacert.or(system.map(ToString::to_string));
+        if cacert.is_none() {
+            return Err("The system has no CA certificates. Specify them with --cacert".into());
+        }
         let files = [
-            ("tls-ca-cert-file", &self.cacert),
+            ("tls-ca-cert-file", &cacert),
             ("tls-client-cert-file", &self.cert),
             ("tls-client-key-file", &self.key),
         ];

@@ -31,11 +31,20 @@ impl From<&shoal_slots::Address> for Address {
     }
 }
 
+impl From<Address> for shoal_slots::Address {
+    fn from(address: Address) -> Self {
+        Self::new(address.host, address.port)
+    }
+}
+
 impl FromStr for Address {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
         let wrong = |why: &str| format!("{why}. Expected HOST:PORT, such as 10.0.0.1:{PORT}");
+        if text.contains("://") {
+            return Err(wrong("only the node that names the cluster can be a URL"));
+        }
         let (host, port) = match text.strip_prefix('[') {
             Some(rest) => {
                 let (host, rest) = rest

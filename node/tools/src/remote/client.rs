@@ -94,7 +94,7 @@ impl Client {
     }
 
     /// Returns the authenticated connection, for use by another driver.
-    pub(super) fn into_stream(self) -> Stream {
+    pub(crate) fn into_stream(self) -> Stream {
         self.stream
     }
 

@@ -4,16 +4,20 @@ mod access;
 mod address;
 mod client;
 mod cluster;
+mod endpoint;
+mod operation;
 mod watcher;
 
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-pub(crate) use access::{Access, Login};
+pub(crate) use access::{Access, Login, SourceLogin};
 pub(crate) use address::Address;
 pub(crate) use client::{Client, Failure, encode, field, text_of};
 pub(crate) use cluster::Cluster;
+pub(crate) use endpoint::Endpoint;
+pub(crate) use operation::{OperationDriver, survey};
 pub(crate) use watcher::{Seeds, Watcher};
 
 /// Returns whether there is time for another attempt before `deadline`. If there is, first sleeps

@@ -11,7 +11,7 @@ use shoal_slots::Now;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
-use super::{Access, Address, Client, Login, encode};
+use super::{Access, Address, Client, Endpoint, Login, encode};
 
 /// The timeout after which a node counts as unresponsive.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
@@ -26,7 +26,7 @@ const IDLE_MAX: Duration = Duration::from_secs(60);
 pub(crate) struct Seeds {
     /// One or more nodes of the cluster. The others are discovered automatically.
     #[arg(value_name = "HOST:PORT", default_value = "127.0.0.1:6379")]
-    pub(crate) nodes: Vec<Address>,
+    nodes: Vec<Endpoint>,
     #[command(flatten)]
     login: Login,
 }
@@ -34,7 +34,12 @@ pub(crate) struct Seeds {
 impl Seeds {
     /// Returns a watcher that has queried every node of the cluster once.
     pub(crate) async fn discover(&self) -> Result<Watcher, String> {
-        Watcher::discover(self.login.prepare()?, &self.nodes, DISCOVERY_MAX).await
+        let access = self.login.prepare(&self.nodes[0])?;
+        Watcher::discover(access, &self.addresses(), DISCOVERY_MAX).await
+    }
+
+    pub(crate) fn addresses(&self) -> Vec<Address> {
+        self.nodes.iter().map(|it| it.address.clone()).collect()
     }
 }
 

@@ -15,7 +15,7 @@ use shoal_config::Config;
 use shoal_sim::{Report, Scenario, ScenarioEvent, TimedEvent, Traffic};
 
 use crate::terminal::{self, plural, print};
-use options::Options;
+pub(crate) use options::Options;
 use output::Output;
 use view::View;
 

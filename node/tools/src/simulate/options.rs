@@ -12,7 +12,7 @@ use shoal_sim::{BuiltInScenario, Scenario};
 /// A scenario file also sets the size of the cluster. Command-line options override the file.
 #[derive(Clone, Debug, Parser)]
 #[command(name = "shoal simulate", bin_name = "shoal simulate", version)]
-pub(super) struct Options {
+pub(crate) struct Options {
     /// Total number of nodes [default: 6].
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=5000))]
     nodes: Option<u32>,

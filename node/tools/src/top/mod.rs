@@ -24,7 +24,7 @@ const REDRAW_INTERVAL: Duration = Duration::from_millis(500);
 /// Ctrl-C to exit.
 #[derive(Clone, Debug, Parser)]
 #[command(name = "shoal top", bin_name = "shoal top", version)]
-struct Options {
+pub(crate) struct Options {
     /// Print once and exit. This is the default if the output is not a terminal.
     #[arg(long)]
     once: bool,

@@ -1,0 +1,124 @@
+//! `shoal backup` and `shoal restore`.
+
+use std::os::unix::fs::PermissionsExt;
+
+use super::*;
+
+const LIBRARY: &str = "#!lua name=lib\nredis.register_function('one', function() return 1 end)";
+
+fn single_shard(lines: &[&str]) -> Node {
+    let node = Node::start(shoal(), lines);
+    create(std::slice::from_ref(&node));
+    node
+}
+
+#[test]
+fn backup_of_shoal_redis_or_valkey_restores_keys_ttls_and_functions() {
+    let programs = peers().iter().map(|peer| peer.program.clone());
+    for program in programs.chain([shoal()]) {
+        let source = Cluster::form(start(&program, 4));
+        let (member, keys) = (source.nodes[0].address(), keys_in("key", 0..=16383, 100));
+        let mut client = source.client();
+        for key in &keys {
+            client.text(&["SET", key, key, "EX", "1000"]);
+        }
+        execute(&["call", &member, "FUNCTION", "LOAD", LIBRARY, "--primaries"]);
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("new/backup");
+        let output = execute(&["backup", &member, path.to_str().unwrap()]);
+        assert!(!output.contains("from the primary"), "{output}");
+        let mode = path
+            .join("shard-2.rdb")
+            .metadata()
+            .unwrap()
+            .permissions()
+            .mode();
+        assert_eq!(mode & 0o077, 0);
+
+        let target = single_shard(&[]);
+        execute(&["restore", path.to_str().unwrap(), &target.address()]);
+        keys.iter()
+            .for_each(|key| assert_eq!(target.text(&["GET", key]), *key));
+        assert!((1..=1000).contains(&target.client().number(&["TTL", &keys[0]])));
+        assert_eq!(target.text(&["FCALL", "one", "0"]), "1");
+    }
+}
+
+#[test]
+fn backup_during_an_atomic_migration_restores_only_the_keys_of_the_owner() {
+    let nodes = Cluster::form(start(&shoal(), 4)).nodes;
+    nodes[0].ok(&["SET", "b", "current"]);
+    nodes[0].ok(&["DEBUG", "SLOTMIGRATION", "PREVENT-PAUSE", "1"]);
+    assert_eq!(nodes[0].migrate_slots("0", "8000", &nodes[1]), "OK");
+    wait_long("the snapshot to be sent", || {
+        nodes[0]
+            .text(&["CLUSTER", "GETSLOTMIGRATIONS"])
+            .contains("waiting-to-pause")
+            .then_some(())
+    });
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path().to_str().unwrap();
+    execute(&["backup", &nodes[0].address(), dir]);
+    let target = single_shard(&[]);
+    assert_contains!(execute(&["restore", dir, &target.address()]), "Copy 1 key ");
+    assert_eq!(target.text(&["GET", "b"]), "current");
+}
+
+#[test]
+fn backup_is_not_overwritten_and_a_damaged_one_is_not_restored() {
+    let (node, dir) = (
+        single_shard(&["cluster-databases 3"]),
+        tempfile::tempdir().unwrap(),
+    );
+    let (member, path) = (node.address(), dir.path().to_str().unwrap());
+    let mut client = node.client();
+    client.ok(&["SELECT", "2"]);
+    client.ok(&["SET", "a", "saved"]);
+    assert_fails(&["restore", path, &member, "--yes"], "has completed");
+    // An interrupted backup leaves a partial file, and no manifest.
+    std::fs::write(dir.path().join("shard-1.rdb"), vec![0; 100_000]).unwrap();
+    execute(&["backup", &member, path]);
+    assert_fails(
+        &["backup", &member, path, "--yes"],
+        "already holds a backup",
+    );
+
+    client.ok(&["SET", "a", "changed"]);
+    assert_fails(&["restore", path, &member, "--yes"], "already has 1 key");
+    assert_fails(&["restore", path, &member, "--replace"], "add --yes");
+    assert_eq!(client.text(&["GET", "a"]), "changed");
+    let output = execute(&["restore", path, &member, "--replace", "--json"]);
+    assert!(
+        output.lines().all(|line| line.parse::<Value>().is_ok()),
+        "{output}"
+    );
+    assert_eq!(client.text(&["GET", "a"]), "saved");
+
+    let manifest = dir.path().join("manifest.json");
+    let text = std::fs::read_to_string(&manifest).unwrap();
+    for (old, new, reason) in [
+        ("\"sha256\": \"", "\"sha256\": \"0", "the file is damaged"),
+        ("shard-1", "../shard-1", "outside the backup"),
+        ("0-16383", "1-16383", "no file for the slots 0"),
+        ("\"format\": 1", "\"format\": 2", "a later version"),
+    ] {
+        std::fs::write(&manifest, text.replace(old, new)).unwrap();
+        assert_fails(&["restore", path, &member, "--replace", "--yes"], reason);
+    }
+}
+
+#[test]
+fn backup_is_refused_while_a_slot_is_open() {
+    let (nodes, dir) = (
+        Cluster::form(start(&shoal(), 4)).nodes,
+        tempfile::tempdir().unwrap(),
+    );
+    nodes[1].ok(&["CLUSTER", "SETSLOT", "0", "IMPORTING", &nodes[0].id()]);
+    let args = [
+        "backup",
+        &nodes[0].address(),
+        dir.path().to_str().unwrap(),
+        "--yes",
+    ];
+    assert_fails(&args, "is migrating slots");
+}

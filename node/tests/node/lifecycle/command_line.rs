@@ -1,0 +1,45 @@
+//! Help, suggestions, completions and exit codes.
+
+use super::run;
+use crate::harness::{self, free_port, shoal};
+
+fn exit_code(args: &[&str]) -> Option<i32> {
+    harness::run(&shoal(), args).status.code()
+}
+
+#[test]
+fn every_listed_subcommand_has_help_a_manual_page_and_completion() {
+    let (ok, usage) = run(&["help"]);
+    let names = usage
+        .lines()
+        .filter_map(|line| line.strip_prefix("  shoal ")?.split(' ').next());
+    let names = Vec::from_iter(names);
+    assert!(ok && names.len() > 15, "{usage}");
+    let scripts = ["bash", "zsh", "fish"].map(|shell| run(&["completions", shell]).1);
+    for name in names {
+        for args in [["help", name], [name, "--help"]] {
+            let (ok, help) = run(&args);
+            assert!(
+                ok && help.contains(&format!("Usage: shoal {name} ")),
+                "{help}"
+            );
+        }
+        assert_contains!(run(&["man", name]).1, &format!(".TH shoal-{name} 1"));
+        assert!(scripts.iter().all(|script| script.contains(name)));
+    }
+    assert_contains!(run(&["man"]).1, "SUBCOMMANDS");
+}
+
+#[test]
+fn misspelled_subcommand_gets_a_suggestion_but_a_file_name_does_not() {
+    assert_contains!(run(&["rebalence", "7000"]).1, "Did you mean 'rebalance'?");
+    assert_contains!(run(&["help", "nothing"]).1, "is not a subcommand");
+    assert_contains!(run(&["rebalence.conf"]).1, "can't open config file");
+}
+
+#[test]
+fn exit_code_distinguishes_invalid_arguments_from_failures() {
+    assert_eq!(exit_code(&["rebalence"]), Some(2));
+    assert_eq!(exit_code(&["rebalance"]), Some(2));
+    assert_eq!(exit_code(&["rebalance", &free_port().to_string()]), Some(1));
+}

@@ -1,0 +1,86 @@
+//! Receives a node's snapshot, as a replica does in a full resync.
+
+use std::fs::File;
+use std::io::{self, Write};
+
+use bytes::BytesMut;
+use sha2::{Digest, Sha256};
+use shoal_platform::clock::Clock;
+use shoal_platform::error_text;
+use shoal_rdb::{Limits, Reader};
+use shoal_replication::{DisconnectReason, Replica, ReplicaConfig, ReplicaEvent};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::time::timeout_at;
+
+use super::manifest::hex;
+use crate::remote::Client;
+
+/// Valkey sends hash field TTLs only to a replica that announces at least this version.
+const ANNOUNCED_VERSION: &str = "9.0.0";
+const READ_LEN: usize = 1 << 18;
+
+/// Writes the snapshot of the node behind `client` to `file`, and checks its structure and its CRC.
+/// Calls `progress` with the number of bytes so far. Returns the size and the SHA-256 of the file.
+pub(super) async fn download(
+    client: Client,
+    file: &mut File,
+    progress: impl Fn(u64),
+) -> Result<(u64, String), String> {
+    let (mut stream, clock) = (client.into_stream(), Clock::start());
+    let mut config = ReplicaConfig::new(0);
+    config.announce_version = Some(ANNOUNCED_VERSION.into());
+    let mut replica = Replica::new(config, None, clock.now());
+    replica.handle_connected(clock.now());
+    let mut reader = Reader::new(Limits::default());
+    reader.skip_unsupported();
+    let (mut hasher, mut len, mut input) = (Sha256::new(), 0, BytesMut::new());
+    let socket_error = |error: io::Error| error_text(&error);
+    let file_error = |error: io::Error| format!("cannot write the file: {}", error_text(&error));
+    loop {
+        while let Some(event) = replica.poll_event() {
+            match event {
+                ReplicaEvent::Disconnect(reason) => return Err(describe(&reason)),
+                ReplicaEvent::SnapshotBytes(bytes) => {
+                    file.write_all(&bytes).map_err(file_error)?;
+                    hasher.update(&bytes);
+                    reader.feed(&bytes);
+                    while reader.next().map_err(|it| it.to_string())?.is_some() {}
+                    len += bytes.len() as u64;
+                    progress(len);
+                }
+                ReplicaEvent::SnapshotDone => {
+                    reader.finish().map_err(|error| error.to_string())?;
+                    file.sync_all().map_err(file_error)?;
+                    return Ok((len, hex(hasher)));
+                }
+                _ => {}
+            }
+        }
+        while let Some(bytes) = replica.poll_transmit() {
+            stream.write_all(&bytes).await.map_err(socket_error)?;
+        }
+        stream.flush().await.map_err(socket_error)?;
+        input.reserve(READ_LEN);
+        let deadline = clock.deadline(replica.poll_timeout());
+        match timeout_at(deadline, stream.read_buf(&mut input)).await {
+            Ok(Ok(0)) => return Err("connection closed by the server".into()),
+            Ok(Ok(_)) => replica.handle_bytes(clock.now(), &mut input),
+            Ok(Err(error)) => return Err(socket_error(error)),
+            Err(_) => {}
+        }
+        replica.handle_timeout(clock.now());
+    }
+}
+
+fn describe(reason: &DisconnectReason) -> String {
+    match reason {
+        DisconnectReason::Refused(line) | DisconnectReason::Aborted(line) => {
+            let line = line.strip_prefix(b"-").unwrap_or(line);
+            format!(
+                "the node refused to send a snapshot: {}",
+                line.escape_ascii()
+            )
+        }
+        other => format!("the transfer of the snapshot failed ({other:?})"),
+    }
+}

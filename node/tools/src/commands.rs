@@ -1,0 +1,242 @@
+//! The table of subcommands, and everything that is generated from it: help, suggestions, shell
+//! completions and the manual page.
+
+use std::io::Write;
+use std::process::ExitCode;
+
+use clap::{Arg, ArgAction, Command, CommandFactory, Parser};
+use clap_complete::Shell;
+
+use crate::terminal::{options, print, print_error};
+use crate::{
+    backup, call, check_aof, check_rdb, create, dashboard, doctor, import, lifecycle, local, ping,
+    simulate, top,
+};
+
+/// The exit code for invalid arguments, which clap uses too.
+const USAGE_ERROR: u8 = 2;
+/// The Jaro-Winkler similarity from which a word counts as a misspelling of a subcommand.
+const SIMILARITY_MIN: f64 = 0.8;
+
+struct Subcommand {
+    name: &'static str,
+    arguments: &'static str,
+    summary: &'static str,
+    definition: fn() -> Command,
+    run: fn() -> ExitCode,
+}
+
+macro_rules! subcommands {
+    ($($name:literal $arguments:literal, $summary:literal, $definition:expr, $run:expr;)*) => {
+        &[$(Subcommand {
+            name: $name,
+            arguments: $arguments,
+            summary: $summary,
+            definition: $definition,
+            run: $run,
+        }),*]
+    };
+}
+
+const SUBCOMMANDS: &[Subcommand] = subcommands! {
+    "local" "[--primaries 3]", "Run a cluster on this machine",
+        local::Options::command, local::main;
+    "simulate" "[--scenario kill-one]", "Simulate a failure in virtual time",
+        simulate::Options::command, simulate::main;
+    "create" "HOST:PORT...", "Form a cluster from running nodes",
+        create::Options::command, create::main;
+    "add-shard" "NODE PRIMARY [REPLICA...]", "Add a shard",
+        lifecycle::AddShard::command, lifecycle::add_shard;
+    "add-replica" "NODE NEW", "Add a replica where it is needed most",
+        lifecycle::AddReplica::command, lifecycle::add_replica;
+    "rebalance" "NODE", "Even out the shards",
+        lifecycle::Rebalance::command, lifecycle::rebalance;
+    "remove-shard" "NODE MEMBER", "Drain a shard and remove its nodes",
+        lifecycle::RemoveShard::command, lifecycle::remove_shard;
+    "replace" "NODE OLD NEW", "Replace a running or dead node",
+        lifecycle::Replace::command, lifecycle::replace;
+    "call" "NODE COMMAND...", "Run a command on all nodes",
+        call::Options::command, call::main;
+    "backup" "NODE DIR", "Save all shards to a directory",
+        backup::Options::command, backup::main;
+    "restore" "DIR NODE", "Load a backup into a cluster",
+        import::restore::Options::command, import::restore::main;
+    "import" "SOURCE NODE", "Copy a server or an RDB file into a cluster",
+        import::Options::command, import::main;
+    "ping" "[NODE...]", "Check that nodes are ready",
+        ping::Options::command, ping::main;
+    "doctor" "[NODE...]", "List a cluster's problems and their remedies",
+        doctor::Options::command, doctor::main;
+    "top" "[NODE...]", "Show ops/sec, memory and lag per node",
+        top::Options::command, top::main;
+    "dashboard" "[NODE...]", "Serve a web dashboard",
+        dashboard::Options::command, dashboard::main;
+    "check-aof" "[--fix] FILE", "Verify or repair an AOF",
+        check_aof_definition, || run_check(check_aof_definition, check_aof::main);
+    "check-rdb" "FILE", "Verify an RDB file",
+        check_rdb_definition, || run_check(check_rdb_definition, check_rdb::main);
+    "completions" "SHELL", "Print a script for shell completion",
+        Completions::command, completions;
+    "man" "[SUBCOMMAND]", "Print a manual page in roff format",
+        Man::command, man;
+};
+
+/// Runs the subcommand that the process's first argument names. Returns `None` if that argument is
+/// meant for the server: an option, or the path of a configuration file.
+#[must_use]
+pub fn dispatch() -> Option<ExitCode> {
+    let first = std::env::args_os().nth(1)?;
+    let first = first.to_str()?;
+    match find(first) {
+        Ok(subcommand) => Some((subcommand.run)()),
+        // A configuration file may have any name.
+        Err(_) if first.starts_with('-') || first.contains(['/', '.']) => None,
+        Err(_) if std::path::Path::new(first).is_file() => None,
+        Err(unknown) => suggestion(first).map(|_| usage_error(&unknown)),
+    }
+}
+
+/// Returns one line per subcommand, with its arguments and its purpose.
+#[must_use]
+pub fn summary() -> String {
+    let line = |it: &Subcommand| {
+        let usage = format!("shoal {} {}", it.name, it.arguments);
+        format!("  {usage:<43}{}\n", it.summary)
+    };
+    SUBCOMMANDS.iter().map(line).collect()
+}
+
+/// Prints the help of the subcommand `name`.
+#[must_use]
+pub fn help(name: &str) -> ExitCode {
+    find(name).map_or_else(|it| usage_error(&it), |it| print_help(it.definition))
+}
+
+fn print_help(definition: fn() -> Command) -> ExitCode {
+    print(definition().render_long_help().to_string().trim_end());
+    ExitCode::SUCCESS
+}
+
+fn find(name: &str) -> Result<&'static Subcommand, String> {
+    SUBCOMMANDS
+        .iter()
+        .find(|it| it.name == name)
+        .ok_or_else(|| {
+            let hint = suggestion(name).map(|it| format!(" Did you mean '{it}'?"));
+            let (name, hint) = (name.escape_debug(), hint.unwrap_or_default());
+            format!("'{name}' is not a subcommand.{hint} For a list, run 'shoal help'")
+        })
+}
+
+fn suggestion(word: &str) -> Option<&'static str> {
+    let score = |it: &Subcommand| (strsim::jaro_winkler(word, it.name), it.name);
+    let (score, name) = (SUBCOMMANDS.iter().map(score)).max_by(|a, b| a.0.total_cmp(&b.0))?;
+    (score >= SIMILARITY_MIN).then_some(name)
+}
+
+fn usage_error(text: &str) -> ExitCode {
+    print_error(text);
+    ExitCode::from(USAGE_ERROR)
+}
+
+/// Runs a check command, which parses its arguments itself to behave like Redis's program.
+fn run_check(definition: fn() -> Command, main: fn(&str, &[String]) -> ExitCode) -> ExitCode {
+    let args = std::env::args_os().skip(2);
+    let args = Vec::from_iter(args.map(|arg| arg.to_string_lossy().into_owned()));
+    match args.first().map(String::as_str) {
+        Some("-h" | "--help") => print_help(definition),
+        _ => main(definition().get_name(), &args),
+    }
+}
+
+fn check_aof_definition() -> Command {
+    let fix = Arg::new("fix").long("fix").action(ArgAction::SetTrue);
+    let truncate = Arg::new("truncate").long("truncate-to-timestamp");
+    Command::new("shoal check-aof")
+        .about("Verify or repair an AOF")
+        .arg(fix.help("Truncate the AOF after its last valid command"))
+        .arg((truncate.value_name("SECONDS")).help("Remove the commands after this Unix time"))
+        .arg(
+            Arg::new("FILE")
+                .required(true)
+                .help("A manifest, or a single AOF file"),
+        )
+}
+
+fn check_rdb_definition() -> Command {
+    let command = Command::new("shoal check-rdb").about("Verify an RDB file");
+    command.arg(Arg::new("FILE").required(true).help("The RDB file"))
+}
+
+/// Returns the definition of the whole command line.
+fn root() -> Command {
+    let config = Arg::new("CONFIG").value_hint(clap::ValueHint::FilePath);
+    let subcommand = |it: &Subcommand| (it.definition)().name(it.name).about(it.summary);
+    Command::new("shoal")
+        .version(env!("CARGO_PKG_VERSION"))
+        .about("A Redis Cluster server, and the tools to operate it")
+        .arg(config.help("A redis.conf file. Any of its options can follow as --option value"))
+        .subcommands(SUBCOMMANDS.iter().map(subcommand))
+}
+
+/// Print a script that completes subcommands and options.
+#[derive(Debug, Parser)]
+#[command(name = "shoal completions", bin_name = "shoal completions")]
+struct Completions {
+    shell: Shell,
+}
+
+fn completions() -> ExitCode {
+    let (Completions { shell }, mut script) = (options(), Vec::new());
+    clap_complete::generate(shell, &mut root(), "shoal", &mut script);
+    write_output(&script)
+}
+
+/// Print the manual page of shoal or of a subcommand, in roff format.
+#[derive(Debug, Parser)]
+#[command(name = "shoal man", bin_name = "shoal man")]
+struct Man {
+    subcommand: Option<String>,
+}
+
+fn man() -> ExitCode {
+    let (Man { subcommand }, mut page) = (options(), Vec::new());
+    let command = match subcommand.as_deref().map(find) {
+        None => root(),
+        Some(Ok(it)) => (it.definition)().display_name(format!("shoal-{}", it.name)),
+        Some(Err(unknown)) => return usage_error(&unknown),
+    };
+    match clap_mangen::Man::new(command).render(&mut page) {
+        Ok(()) => write_output(&page),
+        Err(error) => print_error(&error.to_string()),
+    }
+}
+
+fn write_output(bytes: &[u8]) -> ExitCode {
+    match std::io::stdout().write_all(bytes) {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => print_error(&shoal_platform::error_text(&error)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_subcommand_has_a_consistent_definition_with_its_own_name() {
+        root().debug_assert();
+        for subcommand in SUBCOMMANDS {
+            let name = format!("shoal {}", subcommand.name);
+            assert_eq!((subcommand.definition)().get_name(), name);
+        }
+    }
+
+    #[test]
+    fn only_words_that_resemble_a_subcommand_get_a_suggestion() {
+        assert_eq!(suggestion("rebalence"), Some("rebalance"));
+        assert_eq!(suggestion("add_shard"), Some("add-shard"));
+        assert_eq!(suggestion("docter"), Some("doctor"));
+        assert_eq!(suggestion("myconf"), None);
+    }
+}

@@ -1,0 +1,174 @@
+//! The dialog of a command that follows a plan: the plan, its confirmation, the progress and the
+//! result, as text or as JSON.
+
+use std::cell::{Cell, RefCell};
+use std::fmt::Display;
+use std::io::{BufRead, IsTerminal, stdin, stdout};
+use std::process::ExitCode;
+use std::time::Duration;
+
+use clap::Args;
+use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
+use serde::Serialize;
+use serde_json::{Value, json};
+use tokio::time::{Instant, interval_at};
+
+use crate::terminal::{print, print_raw, run};
+
+/// The interval between progress lines if the output is not a terminal.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
+
+/// The options of all commands that follow a plan.
+#[derive(Clone, Debug, Args)]
+pub(crate) struct ConsoleOptions {
+    /// Execute the plan without asking.
+    #[arg(short, long)]
+    yes: bool,
+    /// Show the plan, and change nothing.
+    #[arg(long)]
+    dry_run: bool,
+    /// Print one JSON object per line instead of text.
+    #[arg(long)]
+    json: bool,
+}
+
+/// One step of a plan.
+#[derive(Clone, Debug, Serialize)]
+pub(crate) struct PlanStep {
+    kind: &'static str,
+    text: String,
+}
+
+impl PlanStep {
+    pub(crate) fn new(kind: &'static str, text: impl Display) -> Self {
+        let text = text.to_string();
+        Self { kind, text }
+    }
+}
+
+pub(crate) struct Console {
+    options: ConsoleOptions,
+    /// The line that shows the progress on a terminal.
+    status_line: ProgressBar,
+    /// The progress that has not been printed yet, if there is no status line.
+    pending: RefCell<Option<String>>,
+    steps_begun: Cell<usize>,
+}
+
+impl ConsoleOptions {
+    /// Runs a command. It returns its closing message, or the reason why it has failed.
+    pub(crate) fn run(
+        &self,
+        work: impl AsyncFnOnce(&Console) -> Result<String, String>,
+    ) -> ExitCode {
+        let target = match !self.json && stdout().is_terminal() {
+            true => ProgressDrawTarget::stdout(),
+            false => ProgressDrawTarget::hidden(),
+        };
+        let style = ProgressStyle::with_template("     {msg}");
+        let style = style.unwrap_or_else(|_| ProgressStyle::default_spinner());
+        let console = Console {
+            options: self.clone(),
+            status_line: ProgressBar::with_draw_target(None, target).with_style(style),
+            pending: RefCell::default(),
+            steps_begun: Cell::default(),
+        };
+        run(async {
+            let result = tokio::select! {
+                result = work(&console) => result,
+                () = console.print_progress() => unreachable!("the loop never ends"),
+            };
+            console.status_line.finish_and_clear();
+            match result {
+                Ok(text) => console.emit(json!({"event": "done", "text": text}), &text),
+                Err(text) if self.json => {
+                    console.emit(json!({"event": "error", "text": text}), &text);
+                    return Err(text);
+                }
+                Err(text) => return Err(text),
+            }
+            Ok(())
+        })
+    }
+}
+
+impl Console {
+    /// Shows a plan and asks whether to execute it. Returns `None` to proceed, and the closing message
+    /// for a dry run.
+    pub(crate) fn confirm(
+        &self,
+        steps: &[PlanStep],
+        warnings: &[String],
+    ) -> Result<Option<String>, String> {
+        let numbered = steps.iter().zip(1..);
+        let lines = numbered.map(|(step, number)| format!("\n{number:>3}. {}", step.text));
+        let lines = lines.chain(warnings.iter().map(|it| format!("\nWarning: {it}")));
+        let plan = json!({"event": "plan", "steps": steps, "warnings": warnings});
+        self.emit(plan, &format!("Plan:{}", lines.collect::<String>()));
+        let ConsoleOptions { yes, dry_run, json } = self.options;
+        if dry_run {
+            return Ok(Some("Dry run: nothing was changed".into()));
+        }
+        if yes {
+            return Ok(None);
+        }
+        if json || !stdin().is_terminal() {
+            return Err("Nothing was changed. To execute this plan, add --yes".into());
+        }
+        let mut answer = String::new();
+        let read = self.status_line.suspend(|| {
+            print_raw("Proceed? [y/N] ");
+            stdin().lock().read_line(&mut answer)
+        });
+        read.map_err(|error| format!("Cannot read the answer: {error}"))?;
+        match answer.trim().to_ascii_lowercase().as_str() {
+            "y" | "yes" => Ok(None),
+            _ => Err("Nothing was changed".into()),
+        }
+    }
+
+    pub(crate) fn begin(&self, step: &PlanStep) {
+        let number = self.steps_begun.get() + 1;
+        self.steps_begun.set(number);
+        let event = json!({"event": "step", "kind": step.kind, "text": step.text});
+        self.emit(event, &format!("[{number}] {} ...", step.text));
+    }
+
+    /// Replaces the description of the current step's progress.
+    pub(crate) fn progress(&self, text: String) {
+        match self.status_line.is_hidden() {
+            true => drop(self.pending.replace(Some(text))),
+            false => self.status_line.set_message(text),
+        }
+    }
+
+    /// Returns a function that prints a line of progress at once.
+    pub(crate) fn printer(&self) -> fn(&str) {
+        match self.options.json {
+            true => |text| print(&json!({"event": "progress", "text": text}).to_string()),
+            false => print,
+        }
+    }
+
+    /// Prints `event` with `--json`, and otherwise `text`. Discards the earlier progress.
+    pub(crate) fn emit(&self, event: Value, text: &str) {
+        self.pending.take();
+        self.status_line.set_message("");
+        match self.options.json {
+            true => print(&event.to_string()),
+            false => self.status_line.suspend(|| print(text)),
+        }
+    }
+
+    /// Prints the latest progress at intervals, so that a log is neither flooded nor silent.
+    async fn print_progress(&self) {
+        let mut ticks = interval_at(Instant::now() + PROGRESS_INTERVAL, PROGRESS_INTERVAL);
+        loop {
+            ticks.tick().await;
+            if let Some(text) = self.pending.take() {
+                let event = json!({"event": "progress", "text": text});
+                self.emit(event, &format!("     {text}"));
+            }
+        }
+    }
+}

@@ -1,0 +1,103 @@
+//! Reads the keys of one RDB file, each with its complete value.
+
+use std::fs::File;
+use std::io::Read;
+use std::path::Path;
+
+use bytes::Bytes;
+use shoal_rdb::{Attributes, Item, Limits, Reader, Value};
+
+use super::source::key_error;
+
+/// A reader that reassembles the chunks of large values into complete entries.
+pub(super) struct Items {
+    file: File,
+    reader: Reader,
+    database: u32,
+    /// The key that is being read, with the part of its value that has been decoded so far.
+    open: Option<(Bytes, Value, Attributes)>,
+    pub(super) functions: Vec<Bytes>,
+    /// One error message for each key that was skipped because Shoal does not support its value
+    /// type.
+    pub(super) unsupported: Vec<String>,
+    ended: bool,
+}
+
+impl Items {
+    pub(super) fn open(path: &Path) -> Result<Self, String> {
+        let file = File::open(path).map_err(|error| format!("{}: {error}", path.display()))?;
+        let mut reader = Reader::new(Limits::default());
+        reader.skip_unsupported();
+        Ok(Self {
+            file,
+            reader,
+            unsupported: Vec::new(),
+            database: 0,
+            open: None,
+            functions: Vec::new(),
+            ended: false,
+        })
+    }
+
+    /// Returns the database, key, value and attributes of the next entry.
+    pub(super) fn next(&mut self) -> Result<Option<(u32, Bytes, Value, Attributes)>, String> {
+        loop {
+            let item = if self.ended { None } else { self.item()? };
+            let database = self.database;
+            let whole = |open: Option<(Bytes, Value, Attributes)>| {
+                open.map(|(key, value, attributes)| (database, key, value, attributes))
+            };
+            match item {
+                Some(Item::More { value, .. }) => {
+                    self.open = self
+                        .open
+                        .take()
+                        .map(|(key, before, attributes)| (key, before.joined(value), attributes));
+                }
+                Some(Item::Entry {
+                    key,
+                    value,
+                    attributes,
+                }) => {
+                    let before = self.open.replace((key, value, attributes));
+                    if before.is_some() {
+                        return Ok(whole(before));
+                    }
+                }
+                Some(Item::SelectDb(number)) => {
+                    self.database = number;
+                    let before = self.open.take();
+                    if before.is_some() {
+                        return Ok(whole(before));
+                    }
+                }
+                Some(Item::LeftOut { key, why }) => {
+                    let key = key.unwrap_or_default();
+                    self.unsupported
+                        .push(key_error(database, &key, &why.to_string()));
+                }
+                Some(Item::Function(code)) => self.functions.push(code),
+                Some(Item::Eof(_)) => self.ended = true,
+                Some(_) => {}
+                None => return Ok(whole(self.open.take())),
+            }
+        }
+    }
+
+    fn item(&mut self) -> Result<Option<Item>, String> {
+        loop {
+            if let Some(item) = self.reader.next().map_err(|error| error.to_string())? {
+                return Ok(Some(item));
+            }
+            let mut chunk = vec![0; 1 << 18];
+            let read = self.file.read(&mut chunk);
+            match read.map_err(|error| error.to_string())? {
+                0 => {
+                    self.reader.finish().map_err(|error| error.to_string())?;
+                    return Ok(None);
+                }
+                read => self.reader.feed(chunk.get(..read).unwrap_or_default()),
+            }
+        }
+    }
+}

@@ -1,0 +1,109 @@
+//! Network I/O and timers for an [`Operation`] of `shoal-lifecycle`.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use shoal_lifecycle::{Action, Address as NodeAddress, Cluster, Operation, Request, Response};
+use shoal_platform::clock::Clock;
+use tokio::time::{sleep_until, timeout};
+
+use super::{Access, Address, Client, Failure};
+
+/// The timeout for the replies to a request that is not [slow](Request::is_slow).
+const REPLY_TIMEOUT: Duration = Duration::from_secs(5);
+
+pub(crate) struct OperationDriver<T = ()> {
+    operation: Operation<T>,
+    access: Access,
+    clock: Clock,
+    connections: BTreeMap<NodeAddress, Client>,
+}
+
+impl<T> OperationDriver<T> {
+    pub(crate) fn new(access: Access, operation: Operation<T>) -> Self {
+        Self {
+            operation,
+            access,
+            clock: Clock::start(),
+            connections: BTreeMap::new(),
+        }
+    }
+
+    /// Runs the operation until it has an action for the operator.
+    pub(crate) async fn next(&mut self) -> Action<T> {
+        loop {
+            match self.operation.poll(self.clock.instant()) {
+                Action::Send(requests) => {
+                    let responses = self.send(&requests).await;
+                    self.operation.handle_responses(responses);
+                }
+                Action::Sleep(until) => sleep_until(self.clock.deadline(Some(until))).await,
+                action @ Action::Confirm(_) => {
+                    // The nodes may close idle connections while the operator reads the plan.
+                    self.connections.clear();
+                    return action;
+                }
+                action => return action,
+            }
+        }
+    }
+
+    /// Runs the operation to its end, without confirmation.
+    pub(crate) async fn finish(mut self) -> Result<T, String> {
+        loop {
+            if let Action::Finished(result) = self.next().await {
+                return result.map_err(|error| error.to_string());
+            }
+        }
+    }
+
+    async fn send(&mut self, requests: &[Request]) -> Vec<Response> {
+        let mut exchanges = Vec::new();
+        for request in requests {
+            let client = self.connections.remove(request.address());
+            exchanges.push(exchange(&self.access, client, request));
+        }
+        let mut responses = Vec::new();
+        for (request, result) in requests.iter().zip(join_all(exchanges).await) {
+            responses.push(match result {
+                Ok((client, frames)) => {
+                    self.connections.insert(request.address().clone(), client);
+                    Ok(frames)
+                }
+                // Report a refused login as an error reply, which no retry resolves.
+                Err(Failure::Refused(text)) => Ok(vec![
+                    shoal_resp::Frame::error(&text);
+                    request.command_count()
+                ]),
+                Err(failure) => Err(failure.to_string()),
+            });
+        }
+        responses
+    }
+}
+
+async fn exchange(
+    access: &Access,
+    client: Option<Client>,
+    request: &Request,
+) -> Result<(Client, Vec<shoal_resp::Frame>), Failure> {
+    let mut client = match client {
+        Some(client) => client,
+        None => Client::connect(access, &request.address().into()).await?,
+    };
+    let replies = client.exchange(request.bytes(), request.command_count());
+    let frames = match request.is_slow() {
+        true => replies.await?,
+        false => timeout(REPLY_TIMEOUT, replies).await??,
+    };
+    Ok((client, frames))
+}
+
+/// Queries every member of the cluster of `member`.
+pub(crate) async fn survey(access: &Access, member: &Address) -> Result<Cluster, String> {
+    let operation = Operation::survey(member.clone().into());
+    OperationDriver::new(access.clone(), operation)
+        .finish()
+        .await
+}
