@@ -193,6 +193,7 @@ targets! {
         config_set "../../../fuzz_targets/node/config_set.rs"
         function_load "../../../fuzz_targets/node/function_load.rs"
         hyperloglog "../../../fuzz_targets/node/hyperloglog.rs"
+        lifecycle "../../../fuzz_targets/node/lifecycle.rs"
         observer "../../../fuzz_targets/node/observer.rs"
         rdb_restore "../../../fuzz_targets/node/rdb_restore.rs"
         redis_conf "../../../fuzz_targets/node/redis_conf.rs"
