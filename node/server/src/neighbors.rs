@@ -20,12 +20,15 @@ struct Routes {
     gateways: Vec<Ipv4Addr>,
 }
 
-/// Returns whether `client` connects from outside this machine's directly connected networks. A
-/// gateway's address also counts as outside, because forwarded connections can appear to come from
-/// it.
-pub(crate) fn is_outside(client: IpAddr) -> bool {
+/// Returns whether a connection from `client` to `local` comes from outside this machine's directly
+/// connected networks.
+///
+/// Forwarded connections also count as outside. They appear to come from a gateway or, with rootless
+/// podman, from the container's own address.
+pub(crate) fn is_outside(client: IpAddr, local: IpAddr) -> bool {
     let read = || Routes::parse(&std::fs::read_to_string("/proc/net/route").unwrap_or_default());
     match client.to_canonical() {
+        IpAddr::V4(ip) if ip == local.to_canonical() => !ip.is_loopback(),
         IpAddr::V4(ip) => ROUTES.get_or_init(read).is_outside(ip),
         IpAddr::V6(_) => false,
     }
@@ -65,6 +68,18 @@ impl Routes {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn client_at_the_local_address_is_external_unless_that_is_loopback() {
+        for (ip, outside) in [
+            ("10.89.0.7", true),
+            ("::ffff:10.89.0.7", true),
+            ("127.0.0.1", false),
+        ] {
+            let ip = ip.parse().unwrap();
+            assert_eq!(is_outside(ip, ip), outside, "{ip}");
+        }
+    }
 
     /// The test input is the `/proc/net/route` of a container, in little-endian byte order.
     #[cfg(target_endian = "little")]

@@ -125,9 +125,10 @@ pub(crate) fn peer_info(stream: &TcpStream, tls: bool) -> PeerInfo {
         local_addr: text(stream.local_addr()),
         unix: false,
         tls,
-        outside: stream
-            .peer_addr()
-            .is_ok_and(|address| neighbors::is_outside(address.ip())),
+        outside: match (stream.peer_addr(), stream.local_addr()) {
+            (Ok(client), Ok(local)) => neighbors::is_outside(client.ip(), local.ip()),
+            _ => false,
+        },
     }
 }
 
