@@ -277,3 +277,41 @@ fn create_adds_new_nodes_through_one_member_to_the_shard_with_a_dead_replica() {
         nodes[1].id()
     );
 }
+
+#[test]
+fn nodes_at_one_address_are_spread_over_availability_zones() {
+    let start_in = |zone: &str| {
+        let zone = format!("availability-zone {zone}");
+        Node::start(shoal(), &[&CONF[..], &[&zone]].concat())
+    };
+    let zone_of = |node: &Node| node.info_field(&["INFO", "server"], "availability_zone");
+    let primary_of = |node: &Node| node.view().unwrap().0[&node.id()].primary.clone();
+    // Placement by position would pair the nodes of each zone, and put no primary in zone c.
+    let nodes = ["a", "b", "b", "a", "c", "c"].map(start_in);
+    create(&nodes);
+    let (replicas, primaries): (Vec<_>, Vec<_>) = nodes.iter().partition(|it| it.is_replica());
+    let zones = Vec::from_iter(primaries.iter().filter_map(|node| zone_of(node)));
+    assert_eq!(zones, ["a", "b", "c"]);
+    let zones_of_shard = |replica: &Node| {
+        let id = primary_of(replica);
+        let shard = nodes
+            .iter()
+            .filter(|it| it.id() == id || primary_of(it) == id);
+        Vec::from_iter(shard.filter_map(zone_of))
+    };
+    for replica in replicas {
+        let zones = zones_of_shard(replica);
+        assert_ne!(zones[0], zones[1]);
+    }
+
+    // For each zone, exactly one shard has no node in it.
+    let (by_create, by_add_replica) = (start_in("c"), start_in("a"));
+    assert!(run(&["create", &nodes[0].address(), &by_create.address()]).0);
+    assert!(!zones_of_shard(&by_create).contains(&"c".into()));
+    execute(&[
+        "add-replica",
+        &nodes[0].address(),
+        &by_add_replica.address(),
+    ]);
+    assert!(!zones_of_shard(&by_add_replica).contains(&"a".into()));
+}

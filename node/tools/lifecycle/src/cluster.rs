@@ -6,6 +6,7 @@ use shoal_slots::{Address, NodeId, Slot, SlotSet};
 
 use crate::error::Error;
 use crate::goal::NodeRef;
+use crate::placement::failure_domains;
 use crate::status::{Peer, Status};
 use crate::step::Name;
 
@@ -36,6 +37,8 @@ pub struct Node {
     /// The IP address and client port that other nodes use.
     pub(crate) announced: Address,
     pub(crate) bus_port: u16,
+    /// The zone or host, as [`failure_domains`] determines it.
+    pub(crate) domain: String,
     pub(crate) status: Status,
 }
 
@@ -71,6 +74,7 @@ impl Node {
             slots: peer.slots(),
             announced: peer.address.clone(),
             bus_port: peer.bus_port,
+            domain: String::new(),
             status,
         }
     }
@@ -105,7 +109,7 @@ impl Node {
         !self.status.open_slots.is_empty()
     }
 
-    /// Returns the IP address, which identifies the node's machine.
+    /// Returns the IP address that other nodes use.
     pub(crate) fn host(&self) -> &str {
         &self.announced.host
     }
@@ -119,11 +123,15 @@ impl Node {
 }
 
 impl Cluster {
-    pub(crate) const fn new(
+    pub(crate) fn new(
         root: NodeId,
-        nodes: Vec<Node>,
+        mut nodes: Vec<Node>,
         ids: BTreeMap<Address, Result<NodeId, Error>>,
     ) -> Self {
+        let locations = Vec::from_iter(nodes.iter().map(|it| (&*it.status.zone, it.host())));
+        for (domain, node) in failure_domains(&locations).into_iter().zip(&mut nodes) {
+            node.domain = domain;
+        }
         Self { root, nodes, ids }
     }
 

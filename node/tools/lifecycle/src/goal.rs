@@ -23,7 +23,8 @@ pub enum Goal {
         /// Any node of the shard to join. The default is the shard with the fewest running nodes.
         of: Option<NodeRef>,
     },
-    /// All shards have about the same load, and the primaries are spread over the hosts.
+    /// All shards have about the same load, and the primaries are spread over the failure
+    /// domains.
     Rebalance(Measure),
     /// The slots of this node's shard belong to other shards, and its nodes have left the cluster.
     RemoveShard(NodeRef),

@@ -59,6 +59,8 @@ pub(crate) struct Status {
     pub(crate) open_slots: Vec<OpenSlot>,
     /// The IP address at which the node accepted the survey's connection.
     pub(crate) local_ip: Option<String>,
+    /// The availability zone, which is empty if the node has none.
+    pub(crate) zone: String,
     pub(crate) keys: u64,
     /// The databases that have keys.
     pub(crate) databases: Vec<u32>,
@@ -117,6 +119,7 @@ impl Status {
             view,
             open_slots: myself.marks.clone(),
             local_ip: client.and_then(|reply| local_ip(&text_of(&reply))),
+            zone: info.get("availability_zone").unwrap_or_default().into(),
             keys: (info.databases()).fold(0, |sum, (_, keys)| keys.saturating_add(sum)),
             databases: info.databases().map(|(db, _)| db).collect(),
             function_libraries: info.number("number_of_libraries").unwrap_or(0),

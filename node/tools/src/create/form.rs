@@ -5,7 +5,6 @@
 //! still empty and serve no clients.
 
 use std::collections::BTreeMap;
-use std::net::IpAddr;
 use std::time::Duration;
 
 use shoal_gossip::nodes_conf::NodeLine;
@@ -15,6 +14,7 @@ use shoal_slots::{NodeId, SlotSet};
 use tokio::time::Instant;
 
 use super::diagnose::explain;
+use super::domains::Domains;
 use super::member::{Member, POLL};
 use super::plan::{Plan, assign_replicas, plan};
 use crate::remote::may_retry;
@@ -40,11 +40,12 @@ pub(crate) async fn form_cluster(members: &mut [Member], primaries: usize) -> Re
         }
     }
     connect_all(members).await?;
-    let hosts: Vec<IpAddr> = members.iter().map(|member| member.ip).collect();
+    let domains = Domains::query(members).await;
+    let domains = Vec::from_iter(members.iter().map(|member| domains.of(member.id)));
     let Plan {
         primaries,
         replicas,
-    } = plan(&hosts, primaries);
+    } = plan(&domains, primaries);
     for primary in &primaries {
         let member = members.get(*primary);
         if let Some(member) = member.filter(|member| member.is_replica()) {
@@ -69,10 +70,10 @@ pub(super) async fn join(members: &mut [Member]) -> Result<(), String> {
         .filter(|index| members.get(*index).is_some_and(Member::is_alone))
         .collect();
     connect_all(members).await?;
-    let host = |index: &usize| Some(members.get(*index)?.ip);
-    let hosts: Vec<IpAddr> = new.iter().filter_map(host).collect();
-    let (primaries, mut shards) = shards(members);
-    let assignments = assign_replicas(&mut shards, &hosts);
+    let domains = Domains::query(members).await;
+    let domain = |index: &usize| Some(domains.of(members.get(*index)?.id));
+    let (primaries, mut shards) = shards(members, &domains);
+    let assignments = assign_replicas(&mut shards, &Vec::from_iter(new.iter().filter_map(domain)));
     let primary_of = |index: usize| primaries.get(index).copied();
     let replicas = new.into_iter().zip(assignments);
     let replicas = replicas.filter_map(|(node, index)| Some((node, primary_of(index)?)));
@@ -85,10 +86,10 @@ pub(super) fn is_down(line: &NodeLine) -> bool {
         .intersects(NodeFlags::PFAIL | NodeFlags::FAIL | NodeFlags::NOADDR)
 }
 
-/// Returns two parallel lists with one entry per running primary that owns slots: its ID, and the IP
-/// addresses of the running nodes in its shard.
-fn shards(members: &[Member]) -> (Vec<NodeId>, Vec<Vec<IpAddr>>) {
-    let mut shards: BTreeMap<NodeId, Vec<IpAddr>> = BTreeMap::new();
+/// Returns two parallel lists with one entry per running primary that owns slots: its ID, and the
+/// failure domains of the running nodes in its shard.
+fn shards<'a>(members: &[Member], domains: &'a Domains) -> (Vec<NodeId>, Vec<Vec<&'a str>>) {
+    let mut shards: BTreeMap<NodeId, Vec<&str>> = BTreeMap::new();
     let view = members.first().map(|member| member.nodes.as_slice());
     let view = view
         .unwrap_or_default()
@@ -98,14 +99,8 @@ fn shards(members: &[Member]) -> (Vec<NodeId>, Vec<Vec<IpAddr>>) {
         shards.entry(line.id).or_default();
     }
     for line in view {
-        let shard = shards.get_mut(&line.primary.unwrap_or(line.id));
-        // Prefer the IP address at which this tool reached the node, because a node does not always
-        // list its own address in `CLUSTER NODES`.
-        let known = members.iter().find(|member| member.id == line.id);
-        let ip = known.map(|member| member.ip);
-        let ip = ip.or_else(|| line.ip.as_str().parse().ok());
-        if let Some((shard, ip)) = shard.zip(ip) {
-            shard.push(ip);
+        if let Some(shard) = shards.get_mut(&line.primary.unwrap_or(line.id)) {
+            shard.push(domains.of(line.id));
         }
     }
     shards.into_iter().unzip()

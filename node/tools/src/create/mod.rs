@@ -2,6 +2,7 @@
 //! idempotent, so scripts can run it at every start.
 
 mod diagnose;
+mod domains;
 mod form;
 mod member;
 mod plan;

@@ -1,6 +1,5 @@
-//! Role assignment that spreads each shard over hosts, so that no host has every copy of a slot.
-
-use std::net::IpAddr;
+//! Role assignment that spreads each shard over failure domains, so that no host or zone has every
+//! copy of a slot.
 
 /// The choice of primaries and replicas for a new cluster. Nodes are identified by their index.
 #[derive(Debug, Eq, PartialEq)]
@@ -10,17 +9,18 @@ pub(super) struct Plan {
     pub(super) replicas: Vec<(usize, usize)>,
 }
 
-/// Selects `primaries` nodes as primaries and makes the rest replicas. `hosts` has each node's IP.
-pub(super) fn plan(hosts: &[IpAddr], primaries: usize) -> Plan {
-    let count = primaries.max(1).min(hosts.len());
-    let mut primaries = interleave_by_host(hosts);
+/// Selects `primaries` nodes as primaries and makes the rest replicas. `domains` has each node's
+/// failure domain.
+pub(super) fn plan<D: Copy + Eq>(domains: &[D], primaries: usize) -> Plan {
+    let count = primaries.max(1).min(domains.len());
+    let mut primaries = interleave_by_domain(domains);
     let others = primaries.split_off(count);
-    let host_of = |node: &usize| hosts.get(*node).copied();
-    let mut shards: Vec<Vec<IpAddr>> = primaries
+    let domain_of = |node: &usize| domains.get(*node).copied();
+    let mut shards: Vec<Vec<D>> = primaries
         .iter()
-        .map(|node| host_of(node).into_iter().collect())
+        .map(|node| domain_of(node).into_iter().collect())
         .collect();
-    let new: Vec<IpAddr> = others.iter().filter_map(host_of).collect();
+    let new: Vec<D> = others.iter().filter_map(domain_of).collect();
     let shard_of = assign_replicas(&mut shards, &new);
     let primary_of = |shard: usize| primaries.get(shard).copied();
     let replicas = others.iter().copied().zip(shard_of);
@@ -31,16 +31,16 @@ pub(super) fn plan(hosts: &[IpAddr], primaries: usize) -> Plan {
     }
 }
 
-/// Returns all node indices, ordered round-robin by host.
-fn interleave_by_host(hosts: &[IpAddr]) -> Vec<usize> {
-    let round = |node: usize, host: &IpAddr| {
-        let before = hosts.iter().take(node);
-        before.filter(|other| *other == host).count()
+/// Returns all node indices, ordered round-robin by domain.
+fn interleave_by_domain<D: Copy + Eq>(domains: &[D]) -> Vec<usize> {
+    let round = |node: usize, domain: &D| {
+        let before = domains.iter().take(node);
+        before.filter(|other| *other == domain).count()
     };
-    let mut order: Vec<(usize, usize)> = hosts
+    let mut order: Vec<(usize, usize)> = domains
         .iter()
         .enumerate()
-        .map(|(node, host)| (round(node, host), node))
+        .map(|(node, domain)| (round(node, domain), node))
         .collect();
     order.sort_unstable();
     order.into_iter().map(|(_, node)| node).collect()
@@ -48,23 +48,23 @@ fn interleave_by_host(hosts: &[IpAddr]) -> Vec<usize> {
 
 /// Chooses a shard for each new replica. Returns one index into `shards` per replica.
 ///
-/// `new` holds the IP address of each new replica, and `shards` holds the IP addresses of each
-/// shard's nodes. A replica goes to the shard with the fewest nodes. Among equal shards, it goes to
-/// the one with the fewest nodes at the replica's IP address.
-pub(super) fn assign_replicas(shards: &mut [Vec<IpAddr>], new: &[IpAddr]) -> Vec<usize> {
+/// `new` holds the failure domain of each new replica, and `shards` those of each shard's nodes. A
+/// replica goes to the shard with the fewest nodes. Among equal shards, it goes to the one with the
+/// fewest nodes in the replica's domain.
+pub(super) fn assign_replicas<D: Copy + Eq>(shards: &mut [Vec<D>], new: &[D]) -> Vec<usize> {
     let mut assignments = Vec::with_capacity(new.len());
-    for host in new {
-        let cost = |(_, shard): &(usize, &Vec<IpAddr>)| (shard.len(), count_on_host(shard, host));
+    for domain in new {
+        let cost = |(_, shard): &(usize, &Vec<D>)| (shard.len(), count_in_domain(shard, domain));
         let Some((index, _)) = shards.iter().enumerate().min_by_key(cost) else {
             return assignments;
         };
         if let Some(shard) = shards.get_mut(index) {
-            shard.push(*host);
+            shard.push(*domain);
         }
         assignments.push(index);
     }
-    // The greedy loop above may have put a replica into a shard that already has a node on the same
-    // host. Swap the shards of two replicas wherever that reduces the number of such conflicts.
+    // The greedy loop above may have put a replica into a shard that already has a node in the same
+    // domain. Swap the shards of two replicas wherever that reduces the number of such conflicts.
     for one in 0..new.len() {
         for other in 0..one {
             swap_if_better(shards, new, &mut assignments, one, other);
@@ -73,13 +73,13 @@ pub(super) fn assign_replicas(shards: &mut [Vec<IpAddr>], new: &[IpAddr]) -> Vec
     assignments
 }
 
-fn count_on_host(shard: &[IpAddr], host: &IpAddr) -> usize {
-    shard.iter().filter(|other| *other == host).count()
+fn count_in_domain<D: Copy + Eq>(shard: &[D], domain: &D) -> usize {
+    shard.iter().filter(|other| *other == domain).count()
 }
 
-fn swap_if_better(
-    shards: &mut [Vec<IpAddr>],
-    hosts: &[IpAddr],
+fn swap_if_better<D: Copy + Eq>(
+    shards: &mut [Vec<D>],
+    domains: &[D],
     assignments: &mut [usize],
     one: usize,
     other: usize,
@@ -87,26 +87,26 @@ fn swap_if_better(
     let (Some(&a), Some(&b)) = (assignments.get(one), assignments.get(other)) else {
         return;
     };
-    let (Some(host_a), Some(host_b)) = (hosts.get(one), hosts.get(other)) else {
+    let (Some(domain_a), Some(domain_b)) = (domains.get(one), domains.get(other)) else {
         return;
     };
-    if a == b || host_a == host_b {
+    if a == b || domain_a == domain_b {
         return;
     }
-    let count = |shard: usize, host| {
+    let count = |shard: usize, domain| {
         shards
             .get(shard)
-            .map_or(0, |shard| count_on_host(shard, host))
+            .map_or(0, |shard| count_in_domain(shard, domain))
     };
-    // Swap only if the two replicas then share their hosts with fewer nodes of their own shards.
+    // Swap only if the two replicas then share their domains with fewer nodes of their own shards.
     // `now` counts such nodes before the swap, and `then` after it. `now` includes the two replicas
     // themselves, so add 2 to `then` to make the counts comparable.
-    let now = count(a, host_a) + count(b, host_b);
-    let then = count(a, host_b) + count(b, host_a) + 2;
+    let now = count(a, domain_a) + count(b, domain_b);
+    let then = count(a, domain_b) + count(b, domain_a) + 2;
     if then >= now {
         return;
     }
-    for (shard, leaves, comes) in [(a, host_a, host_b), (b, host_b, host_a)] {
+    for (shard, leaves, comes) in [(a, domain_a, domain_b), (b, domain_b, domain_a)] {
         let nodes = shards.get_mut(shard);
         if let Some(node) = nodes.and_then(|nodes| nodes.iter_mut().rfind(|node| *node == leaves)) {
             *node = *comes;
@@ -119,21 +119,16 @@ fn swap_if_better(
 mod tests {
     use super::*;
 
-    fn hosts(numbers: &[u8]) -> Vec<IpAddr> {
-        let host = |number: &u8| IpAddr::from([10, 0, 0, *number]);
-        numbers.iter().map(host).collect()
-    }
-
     #[test]
     fn plan_on_single_host_makes_first_nodes_primaries_and_the_rest_replicas() {
-        let plan = plan(&hosts(&[1; 6]), 3);
+        let plan = plan(&[1; 6], 3);
         assert_eq!(plan.primaries, [0, 1, 2]);
         assert_eq!(plan.replicas, [(3, 0), (4, 1), (5, 2)]);
     }
 
     #[test]
     fn plan_spreads_each_shard_over_distinct_hosts() {
-        for (numbers, primaries) in [
+        for (hosts, primaries) in [
             (&[1, 1, 2, 2, 3, 3][..], 3),
             (&[1, 2, 3, 1, 2, 3], 3),
             (&[1, 2, 3, 4, 5, 6], 3),
@@ -142,32 +137,31 @@ mod tests {
             (&[1, 1, 2, 2], 2),
             (&[1, 2, 3, 4, 4, 3, 2, 1], 4),
         ] {
-            let hosts = hosts(numbers);
-            let plan = plan(&hosts, primaries);
+            let plan = plan(hosts, primaries);
             assert_eq!(plan.primaries.len(), primaries);
             assert_eq!(plan.replicas.len(), hosts.len() - primaries);
             for primary in &plan.primaries {
                 let copies = plan.replicas.iter().filter(|(_, of)| of == primary);
-                let mut shard: Vec<IpAddr> = copies.map(|(node, _)| hosts[*node]).collect();
-                assert_eq!(shard.len(), hosts.len() / primaries - 1, "{numbers:?}");
+                let mut shard: Vec<u8> = copies.map(|(node, _)| hosts[*node]).collect();
+                assert_eq!(shard.len(), hosts.len() / primaries - 1, "{hosts:?}");
                 shard.push(hosts[*primary]);
                 shard.sort();
                 shard.dedup();
-                assert_eq!(shard.len(), hosts.len() / primaries, "{numbers:?} {plan:?}");
+                assert_eq!(shard.len(), hosts.len() / primaries, "{hosts:?} {plan:?}");
             }
         }
     }
 
     #[test]
     fn new_replica_joins_smallest_shard() {
-        let mut shards = vec![hosts(&[1, 2]), hosts(&[2]), hosts(&[3])];
-        assert_eq!(assign_replicas(&mut shards, &hosts(&[2, 3])), [2, 1]);
-        assert_eq!(assign_replicas(&mut [], &hosts(&[1])), [0; 0]);
+        let mut shards = vec![vec![1, 2], vec![2], vec![3]];
+        assert_eq!(assign_replicas(&mut shards, &[2, 3]), [2, 1]);
+        assert_eq!(assign_replicas(&mut [], &[1]), [0; 0]);
     }
 
     #[test]
     fn cluster_plan_has_one_primary_even_if_zero_are_requested() {
-        let plan = plan(&hosts(&[1]), 0);
+        let plan = plan(&[1], 0);
         assert_eq!((plan.primaries, plan.replicas), (vec![0], vec![]));
     }
 }

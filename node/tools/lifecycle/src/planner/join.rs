@@ -79,7 +79,7 @@ pub(super) fn attach(cluster: &Cluster, new: &Node, primary: &Node) -> Result<Ne
 }
 
 /// Returns the primary that `new` already replicates, or else the one that needs a replica most: the
-/// one with the fewest running replicas, and among those, with the fewest nodes on the host of `new`.
+/// one with the fewest running replicas, and among those, with the fewest nodes in the domain of `new`.
 pub(super) fn neediest<'a>(cluster: &'a Cluster, new: &'a Node) -> Result<&'a Node, Error> {
     if new.is_up() && new.primary.is_some() {
         return Ok(cluster.primary_of(new));
@@ -87,8 +87,8 @@ pub(super) fn neediest<'a>(cluster: &'a Cluster, new: &'a Node) -> Result<&'a No
     let need = |primary: &&Node| {
         let replicas = cluster.replicas_of(primary.id).filter(|it| it.is_up());
         let shard = replicas.chain([*primary]);
-        let on_host = shard.clone().filter(|node| node.host() == new.host());
-        (shard.count(), on_host.count())
+        let in_domain = shard.clone().filter(|node| node.domain == new.domain);
+        (shard.count(), in_domain.count())
     };
     match cluster.primaries().filter(has_slots).min_by_key(need) {
         Some(primary) => Ok(primary),

@@ -164,11 +164,12 @@ fn warning(cluster: &Cluster, step: &Step) -> Option<String> {
         )),
         Step::TakeOver(node) => Some(format!("Writes that {node} has not received are lost")),
         Step::Replicate { replica, primary } => {
-            let host = cluster.node(replica.id)?.host();
-            let is_shared = cluster.node(primary.id)?.host() == host;
-            let has_choice = cluster.up().any(|node| node.host() != host);
-            (is_shared && has_choice)
-                .then(|| format!("{replica} runs on the same host as its primary {primary}"))
+            let domain = &cluster.node(replica.id)?.domain;
+            let is_shared = cluster.node(primary.id)?.domain == *domain;
+            let has_choice = cluster.up().any(|node| node.domain != *domain);
+            (is_shared && has_choice).then(|| {
+                format!("{replica} and its primary {primary} share the host or zone {domain}")
+            })
         }
         _ => None,
     }

@@ -1,4 +1,4 @@
-//! Spreads the primaries over the hosts with manual failovers.
+//! Spreads the primaries over the failure domains with manual failovers.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,21 +6,21 @@ use super::{Next, has_slots};
 use crate::cluster::Cluster;
 use crate::step::Step;
 
-/// A failover that moves a primary from one host to another, and the replica to promote.
+/// A failover that moves a primary from one domain to another, and the replica to promote.
 type Edge<'a, T> = (&'a str, &'a str, T);
 
 pub(super) fn next(cluster: &Cluster) -> Next {
     let (mut counts, mut edges) = (BTreeMap::new(), Vec::new());
     for primary in cluster.primaries().filter(has_slots) {
-        *counts.entry(primary.host()).or_default() += 1;
+        *counts.entry(&*primary.domain).or_default() += 1;
         let replicas = cluster.replicas_of(primary.id).filter(|it| it.is_synced());
-        edges.extend(replicas.map(|replica| (primary.host(), replica.host(), replica)));
+        edges.extend(replicas.map(|replica| (&*primary.domain, &*replica.domain, replica)));
     }
     let replica = next_failover(&counts, &edges);
     replica.map_or(Next::Done, |node| Next::Step(Step::Promote(node.name())))
 }
 
-/// Finds the shortest chain of failovers from any host to one with at least two primaries fewer, and
+/// Finds the shortest chain of failovers from any domain to one with at least two primaries fewer, and
 /// returns its last failover. After that failover, a shorter chain remains.
 fn next_failover<T: Copy>(counts: &BTreeMap<&str, usize>, edges: &[Edge<'_, T>]) -> Option<T> {
     let chain_from = |(&start, &count): (&&str, &usize)| {
@@ -49,12 +49,12 @@ fn next_failover<T: Copy>(counts: &BTreeMap<&str, usize>, edges: &[Edge<'_, T>])
 mod tests {
     use super::*;
 
-    /// Applies all failovers to shards of two nodes, given as `(primary host, replica host)`.
+    /// Applies all failovers to shards of two nodes, given as `(primary domain, replica domain)`.
     fn spread<'a>(mut shards: Vec<(&'a str, &'a str)>) -> String {
         loop {
             let mut counts = BTreeMap::new();
-            for (host, _) in &shards {
-                *counts.entry(*host).or_default() += 1;
+            for (domain, _) in &shards {
+                *counts.entry(*domain).or_default() += 1;
             }
             let edges = shards.iter().enumerate().map(|(at, it)| (it.0, it.1, at));
             match next_failover(&counts, &Vec::from_iter(edges)) {
@@ -65,7 +65,7 @@ mod tests {
     }
 
     #[test]
-    fn primary_moves_to_a_host_without_one_directly_or_through_a_chain() {
+    fn primary_moves_to_a_domain_without_one_directly_or_through_a_chain() {
         assert_eq!(spread(vec![("a", "b"), ("a", "c"), ("b", "c")]), "acb");
         assert_eq!(spread(vec![("a", "b"), ("a", "b"), ("b", "c")]), "bac");
     }
