@@ -1,11 +1,11 @@
 # The Shoal container image. It uses the same port, volume, user ID and way of passing options as
 # the official redis image.
 #
-#   podman build -t shoal .
+#   podman build --format docker -t shoal .
 #   podman run -d --name shoal -p 6379:6379 -v shoal:/data shoal --appendonly yes
 #
-# docker accepts the same arguments. To skip compiling and use the existing binary in
-# target/release, pass `--build-arg BINARY=ready`.
+# docker accepts the same arguments, except `--format`, without which podman drops the health check.
+# To skip compiling and use the existing binary in target/release, pass `--build-arg BINARY=ready`.
 ARG BINARY=compiled
 
 FROM docker.io/library/rust:1-bookworm AS compiled
@@ -25,7 +25,8 @@ COPY --from=binary --chmod=755 /shoal /usr/local/bin/shoal
 COPY --chmod=755 node/packaging/container/entrypoint.sh /usr/local/bin/
 # Scripts and compose files written for Redis invoke the binary by these names.
 RUN cd /usr/local/bin && ln -s shoal redis-server && ln -s shoal redis-check-aof && ln -s shoal redis-check-rdb
-USER shoal
+# Kubernetes can verify `runAsNonRoot` only for a numeric user.
+USER 999:999
 WORKDIR /data
 VOLUME /data
 # The client port and the cluster bus port.

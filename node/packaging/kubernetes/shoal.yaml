@@ -76,7 +76,12 @@ spec:
       labels: {app: shoal}
     spec:
       terminationGracePeriodSeconds: 60
-      securityContext: {runAsNonRoot: true, runAsUser: 999, runAsGroup: 999, fsGroup: 999}
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 999
+        runAsGroup: 999
+        fsGroup: 999
+        seccompProfile: {type: RuntimeDefault}
       affinity:
         podAntiAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:
@@ -88,11 +93,20 @@ spec:
       containers:
         - name: shoal
           image: shoal
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
           args:
             - /etc/shoal/shoal.conf
             - --cluster-announce-hostname
             - $(POD_NAME).shoal-nodes.$(POD_NAMESPACE).svc.cluster.local
+            # Lets `shoal create` put a primary and its replica on different machines.
+            - --availability-zone
+            - $(NODE_NAME)
           env:
+            - name: NODE_NAME
+              valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
             - name: POD_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - name: POD_NAMESPACE
@@ -147,9 +161,18 @@ spec:
       labels: {app: shoal-create}
     spec:
       restartPolicy: OnFailure
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 999
+        runAsGroup: 999
+        seccompProfile: {type: RuntimeDefault}
       containers:
         - name: create
           image: shoal
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
           args:
             - create
             - --wait

@@ -47,6 +47,7 @@ mod manual;
 mod metrics;
 mod nodes_conf;
 mod observe;
+mod packaging;
 mod peers;
 mod persistence;
 mod process;

@@ -1,0 +1,97 @@
+//! The container entrypoint and the Grafana dashboard.
+
+use std::fs::{Permissions, set_permissions, write};
+use std::os::unix::fs::PermissionsExt;
+use std::process::Command;
+
+use serde_json::{Value, json};
+
+use crate::harness::cluster::run_to_end;
+use crate::harness::tool;
+
+#[test]
+fn entrypoint_runs_shoal_without_protected_mode_unless_a_file_sets_it() {
+    let dir = tempfile::tempdir().unwrap();
+    for (name, text) in [
+        ("plain.conf", "# protected-mode yes\r\nmaxmemory 1gb\r\n"),
+        ("protected.conf", "PROTECTED-MODE yes\n"),
+        ("including.conf", "include other.conf\n"),
+    ] {
+        write(dir.path().join(name), text).unwrap();
+        set_permissions(dir.path().join(name), Permissions::from_mode(0o755)).unwrap();
+    }
+    let script = include_str!("../../packaging/container/entrypoint.sh");
+    let script = script.replace("exec \"$@\"", "echo \"$@\"");
+    for (args, expected) in [
+        ("", "shoal --protected-mode no"),
+        ("--port 1", "shoal --protected-mode no --port 1"),
+        (
+            "./plain.conf --port 1",
+            "shoal ./plain.conf --protected-mode no --port 1",
+        ),
+        ("./protected.conf", "shoal ./protected.conf"),
+        ("./including.conf", "shoal ./including.conf"),
+        ("./missing.conf", "shoal ./missing.conf"),
+        ("add-shard a b", "shoal add-shard a b"),
+        ("sh -c true", "sh -c true"),
+    ] {
+        let mut command = Command::new("sh");
+        command.args(["-c", &script, "entrypoint.sh"]);
+        command.args(args.split_whitespace()).current_dir(&dir);
+        assert_eq!(run_to_end(command).1.trim(), expected);
+    }
+}
+
+/// Nodes export only the histogram buckets that they have used, so their buckets cannot be added.
+#[test]
+fn grafana_queries_are_valid_and_percentiles_are_correct_for_nodes_with_different_buckets() {
+    let Some(promtool) = tool("promtool") else {
+        return;
+    };
+    let text = include_str!("../../packaging/grafana/shoal.json");
+    assert!(
+        !text.contains("m])"),
+        "a fixed range fails for long scrape intervals"
+    );
+    let text = text.replace("$__rate_interval", "4m").replace("$job", ".*");
+    let dashboard: Value = serde_json::from_str(&text.replace("$node", ".*")).unwrap();
+    let panels = dashboard["panels"].as_array().unwrap().iter();
+    let targets = panels.filter_map(|panel| panel["targets"].as_array());
+    let queries = Vec::from_iter(targets.flatten().filter_map(|it| it["expr"].as_str()));
+    let percentile = queries.iter().find(|it| it.contains("quantile")).unwrap();
+
+    let bucket = |node: &str, bound: &str| {
+        let labels = format!(r#"cmd="get",instance="{node}",le="{bound}""#);
+        let series = format!("redis_commands_latencies_usec_bucket{{{labels}}}");
+        json!({ "series": series, "values": "0+100x10" })
+    };
+    // No call takes more than 4 µs, but node b has used a high bucket in the past.
+    let buckets = [
+        ("a", "2"),
+        ("a", "+Inf"),
+        ("b", "4"),
+        ("b", "16384"),
+        ("b", "+Inf"),
+    ];
+    let rule = |query| json!({ "record": "query", "expr": query });
+    let rules =
+        json!({ "groups": [{ "name": "all", "rules": Vec::from_iter(queries.iter().map(rule)) }] });
+    let tests = json!({ "rule_files": ["rules.json"], "tests": [{
+        "interval": "1m",
+        "input_series": buckets.map(|(node, bound)| bucket(node, bound)),
+        "promql_expr_test": [{
+            "expr": format!("ceil({percentile})"),
+            "eval_time": "10m",
+            "exp_samples": [{ "labels": r#"{cmd="get"}"#, "value": 4 }],
+        }],
+    }] });
+    let dir = tempfile::tempdir().unwrap();
+    write(dir.path().join("rules.json"), rules.to_string()).unwrap();
+    write(dir.path().join("tests.json"), tests.to_string()).unwrap();
+    let mut command = Command::new(promtool);
+    command
+        .args(["test", "rules", "tests.json"])
+        .current_dir(&dir);
+    let (ok, output) = run_to_end(command);
+    assert!(ok, "{output}");
+}
