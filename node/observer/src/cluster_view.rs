@@ -25,6 +25,8 @@ pub(crate) struct ClusterView {
     pub(crate) changed: Option<Instant>,
     /// Whether the cluster is down, according to `cluster_state:fail` in `CLUSTER INFO`.
     pub(crate) is_down: bool,
+    /// Whether the nodes are a standalone server and its replicas.
+    pub(crate) is_standalone: bool,
 }
 
 impl ClusterView {

@@ -28,7 +28,7 @@ pub use compat::{Answer, Question};
 pub use info::Info;
 pub use message::{
     Cluster, Command, Commands, Event, Finding, Findings, Health, Heat, HotKey, Kind, Level,
-    Message, Move, Node, NodeId, Nodes, Role,
+    Message, Move, Node, NodeId, Nodes, Role, Standalone,
 };
 pub use migration::{Migration, Migrations};
 pub use observer::Observer;

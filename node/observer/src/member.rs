@@ -22,6 +22,8 @@ pub(crate) struct Member {
     pub(crate) is_seed: bool,
     /// Whether the node has ever responded.
     pub(crate) reached: bool,
+    /// Whether the topology reflects the outcome of a request to this standalone server.
+    pub(crate) has_confirmed_role: bool,
     /// Round-trip time of the last request that contained only cheap queries. Requests with
     /// expensive queries are not measured, because they would overstate the latency.
     pub(crate) latency: Option<Duration>,
@@ -105,11 +107,12 @@ impl Member {
     }
 
     /// Returns `true` if the node has replied to every query that the health checks need.
-    pub(crate) fn is_discovered(&self) -> bool {
+    pub(crate) fn is_discovered(&self, is_standalone: bool) -> bool {
         let lists_migrations = |server| Query::Migrations.is_supported_by(server);
         let awaits_migrations =
             self.migrations.is_none() && self.server().is_some_and(lists_migrations);
-        self.view.is_some() && self.info.is_some() && self.settings_fetched && !awaits_migrations
+        let has_cluster_state = self.view.is_some() && !awaits_migrations;
+        self.info.is_some() && self.settings_fetched && (is_standalone || has_cluster_state)
     }
 
     pub(crate) fn server(&self) -> Option<&str> {

@@ -36,6 +36,19 @@ pub enum Message {
     Commands(Commands),
     /// All running and recently failed atomic slot migrations.
     Migrations(Migrations),
+    /// The nodes are not in cluster mode.
+    Standalone(Standalone),
+}
+
+/// A notice that the nodes are a standalone server and its replicas.
+///
+/// All other messages describe them as a cluster of one shard: the primary owns all slots, and each
+/// node has an ID that is derived from its address. There are no [`Heat`] messages.
+#[derive(Clone, Debug, Default, Eq, PartialEq, Serialize)]
+#[non_exhaustive]
+pub struct Standalone {
+    /// The timestamp in milliseconds.
+    pub at: u64,
 }
 
 /// A summary of the cluster.

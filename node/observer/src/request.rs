@@ -83,6 +83,13 @@ impl Query {
         )
     }
 
+    pub(crate) const fn needs_cluster_mode(self) -> bool {
+        matches!(
+            self,
+            Self::Events(_) | Self::Nodes | Self::State | Self::Migrations
+        )
+    }
+
     /// Returns `true` if `server`, such as `redis 7.2.4`, supports this query. The observer avoids
     /// sending unsupported commands, because they would increase the node's error statistics.
     pub(crate) fn is_supported_by(self, server: &str) -> bool {

@@ -29,7 +29,7 @@ const BATCH_WINDOW: Duration = Duration::from_millis(20);
 /// How long to postpone a Shoal- or Valkey-specific query while the node's `INFO` reply has not yet
 /// identified the server.
 const UNKNOWN_SERVER_RETRY: Duration = Duration::from_millis(100);
-const NEVER: Instant = Instant::from_micros(u64::MAX);
+pub(crate) const NEVER: Instant = Instant::from_micros(u64::MAX);
 
 /// The due times of one node's queries.
 #[derive(Clone, Debug)]
@@ -42,6 +42,8 @@ pub(crate) struct Schedule {
     pub(crate) extra: Vec<Query>,
     /// Whether this node is the reference node, whose view of the cluster the observer reports.
     pub(crate) is_reference: bool,
+    /// Whether the node is not in cluster mode, and would reject `CLUSTER` commands.
+    pub(crate) is_standalone: bool,
     /// Whether `CLUSTER GETSLOTMIGRATIONS` is sent only rarely, because its reply is long and lists
     /// no running migration.
     pub(crate) has_long_migration_log: bool,
@@ -63,6 +65,7 @@ impl Schedule {
             not_before: now,
             extra: Vec::new(),
             is_reference: false,
+            is_standalone: false,
             has_long_migration_log: false,
             last_event: 0,
             phase: Duration::ZERO,
@@ -100,6 +103,10 @@ impl Schedule {
         }
         for (query, due) in PERIODIC_QUERIES.into_iter().zip(&mut self.due) {
             if *due > now + BATCH_WINDOW {
+                continue;
+            }
+            if self.is_standalone && query.needs_cluster_mode() {
+                *due = NEVER;
                 continue;
             }
             // Until the server type is known, send only commands that all servers support.

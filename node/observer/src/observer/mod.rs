@@ -4,6 +4,10 @@
 //! takes the cluster's topology from the `CLUSTER NODES` reply of a single *reference node*. The
 //! first seed that replies becomes the reference node, and is replaced if it becomes unreachable or
 //! is cut off from the majority.
+//!
+//! If a seed is a standalone server, the topology comes from the `INFO` replies of all servers.
+
+mod standalone;
 
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -20,12 +24,13 @@ use crate::events;
 use crate::heat::Heat;
 use crate::info::Info;
 use crate::member::{Contact, SlotView, is};
-use crate::message::{Cluster, Findings, Message, Nodes};
+use crate::message::{Cluster, Findings, Message, Nodes, Standalone};
 use crate::migration::{Migration, MigrationLog, Migrations};
 use crate::node_info::NodeInfo;
 use crate::request::{Query, Request, Response};
-use crate::schedule::Schedule;
+use crate::schedule::{NEVER, Schedule};
 use crate::timeline::Timeline;
+use standalone::ReplicationGroup;
 
 /// How long the observer polls at a higher rate after a cluster event. The period is long enough to
 /// cover a failover.
@@ -60,6 +65,10 @@ pub struct Observer {
     /// The last error from querying a seed address or parsing `CLUSTER NODES`.
     last_error: Option<String>,
     seed_failures: usize,
+    /// A seed that has rejected `CLUSTER NODES`. Its `INFO` shows whether it is a standalone server.
+    seed_to_identify: Option<String>,
+    /// The servers and their replication links, if they are not in cluster mode.
+    group: Option<ReplicationGroup>,
     cluster: ClusterView,
     schedules: BTreeMap<NodeId, Schedule>,
     /// The reference node: the node whose `CLUSTER NODES` reply the observer reports as the
@@ -97,6 +106,8 @@ impl Observer {
             seed_schedule: Schedule::new(now),
             last_error: None,
             seed_failures: 0,
+            seed_to_identify: None,
+            group: None,
             cluster: ClusterView::default(),
             schedules: BTreeMap::new(),
             reference: None,
@@ -122,6 +133,13 @@ impl Observer {
     #[must_use]
     pub fn poll_request(&mut self, now: Now) -> Option<Request> {
         let now = now.instant;
+        if let Some(address) = self.seed_to_identify.take() {
+            return Some(Request {
+                address,
+                node: None,
+                queries: vec![Query::Info],
+            });
+        }
         if self.reference.is_none() && !self.seed_schedule.begin(now, None).is_empty() {
             let address = self.seeds.get(self.next_seed % self.seeds.len().max(1))?;
             self.next_seed += 1;
@@ -228,6 +246,9 @@ impl Observer {
             .map(Message::Cluster)
             .into_iter()
             .collect();
+        if self.is_standalone() {
+            messages.push(Message::Standalone(Standalone { at }));
+        }
         messages.extend([
             Message::Nodes(Nodes { at, nodes, gone }),
             Message::Commands(self.command_stats.message(at)),
@@ -236,6 +257,12 @@ impl Observer {
         ]);
         messages.extend(self.heat.message(at).map(Message::Heat));
         messages
+    }
+
+    /// Returns `true` if the observed servers are not in cluster mode. See [`Standalone`].
+    #[must_use]
+    pub const fn is_standalone(&self) -> bool {
+        self.cluster.is_standalone
     }
 
     /// Runs the health checks and returns their findings.
@@ -254,7 +281,7 @@ impl Observer {
         let mut members = self.cluster.members.values();
         !self.cluster.members.is_empty()
             && members.all(|member| {
-                member.is_discovered() || member.is_unreachable() || member.address.ends_with(":0")
+                member.is_discovered(self.is_standalone()) || member.is_unreachable() || member.address.ends_with(":0")
             })
     }
 
@@ -304,6 +331,10 @@ impl Observer {
             self.change_reference(now, None);
         }
         self.note_change(now, id);
+        if let Some(group) = &mut self.group {
+            group.record_failure(id);
+        }
+        self.update_group(now);
         self.count_served(now);
     }
 
@@ -337,11 +368,17 @@ impl Observer {
                         self.handle_reply(now, node, *query, frame, took);
                     }
                 }
+                (None, None) if *query == Query::Info => {
+                    self.handle_seed_info(now, &request.address, &frame.into());
+                }
                 (None, None) => self.handle_seed_view(now, &request.address, frame),
                 (None, Some(node)) => self.handle_reply(now, node, *query, frame, took),
             }
         }
         match request.node {
+            None if refused.contains(&Query::Nodes) => {
+                self.seed_to_identify = Some(request.address.clone());
+            }
             None => self.finish_seed_request(now),
             Some(id) => {
                 let is_reference = self.reference == Some(id);
@@ -361,6 +398,7 @@ impl Observer {
                     }
                 }
                 self.note_change(now, id);
+                self.update_group(now);
             }
         }
         // Counting the served slots is expensive in a large cluster. Recount only if the topology
@@ -390,6 +428,9 @@ impl Observer {
                 }
             }
             Query::Info => {
+                if let Some(group) = &mut self.group {
+                    group.record_info(node, &frame.into());
+                }
                 if let Some(member) = self.cluster.members.get_mut(&node) {
                     member.record_info(now, took, NodeInfo::read(&frame.into()));
                 }
@@ -471,7 +512,42 @@ impl Observer {
         member.address = address.into();
         member.is_seed = true;
         self.reference = Some(id);
+        if self.group.take().is_some() {
+            (self.cluster.is_standalone, self.heat.due) = (false, now.instant);
+        }
         self.handle_view(now, id, nodes);
+    }
+
+    /// Handles the `INFO` reply from a seed address that has rejected `CLUSTER NODES`.
+    fn handle_seed_info(&mut self, now: Now, address: &str, info: &Info) {
+        let is_cluster = self.group.is_none() && !self.cluster.lines.is_empty();
+        if is_cluster || !ReplicationGroup::is_standalone(info) {
+            return;
+        }
+        if self.group.is_none() {
+            self.group = ReplicationGroup::new(now.instant, address);
+            (self.cluster.is_standalone, self.heat.due) = (true, NEVER);
+            let message = Message::Standalone(Standalone { at: millis(now) });
+            self.messages.push_back(message);
+        }
+        self.reference = self.group.as_ref().map(ReplicationGroup::owner);
+        self.update_group(now);
+    }
+
+    /// Derives the topology of standalone servers from their latest replies.
+    fn update_group(&mut self, now: Now) {
+        let Some(group) = &mut self.group else { return };
+        let (nodes, owner) = (group.topology(now.instant), group.owner());
+        // A primary that was never contacted can still turn out to be a replica, which is no event.
+        let previous = self.cluster.owners().next();
+        let previous = previous.and_then(|line| self.cluster.members.get(&line.id));
+        let is_initial = previous.is_none_or(|member| !member.has_confirmed_role);
+        for (id, address) in group.addresses() {
+            let member = self.cluster.members.entry(id).or_default();
+            member.address = address.into();
+            member.has_confirmed_role = member.contact != Contact::None;
+        }
+        self.apply_topology(now, owner, nodes, is_initial);
     }
 
     fn handle_view(&mut self, now: Now, by: NodeId, mut nodes: Vec<NodeLine>) {
@@ -490,11 +566,17 @@ impl Observer {
             self.change_reference(now, Some(other));
             return;
         }
+        self.apply_topology(now, by, nodes, self.cluster.lines.is_empty());
+    }
+
+    /// Replaces the topology with `nodes`, which node `by` has reported. Emits an event for each
+    /// change, unless `is_initial` is set.
+    fn apply_topology(&mut self, now: Now, by: NodeId, nodes: Vec<NodeLine>, is_initial: bool) {
         let lines: BTreeMap<NodeId, NodeLine> =
             nodes.into_iter().map(|line| (line.id, line)).collect();
         let at = millis(now);
         let before = core::mem::take(&mut self.cluster.lines);
-        if before.is_empty() {
+        if is_initial {
             self.timeline.begin(at, &lines);
         } else {
             self.timeline.compare(at, by, &before, &lines);
@@ -506,15 +588,16 @@ impl Observer {
             }
             let flags_or_slots_differ =
                 |old: &NodeLine| (old.flags, &old.slots) != (line.flags, &line.slots);
-            if old.is_some_and(flags_or_slots_differ) {
+            if !is_initial && old.is_some_and(flags_or_slots_differ) {
                 self.boost_polling(now);
             }
             let member = self.cluster.members.entry(*id).or_default();
-            if !member.is_seed {
-                member.address = address_of(line);
+            if !member.is_seed && self.group.is_none() {
+                member.address = join_address(line.ip.as_str(), line.port);
             }
             let schedule = self.schedules.entry(*id);
             let schedule = schedule.or_insert_with(|| Schedule::new(now.instant));
+            schedule.is_standalone = self.group.is_some();
             schedule.align_with_shard(line.primary.unwrap_or(*id));
             let differs = |old: &NodeLine| {
                 (old.flags, old.primary, &old.slots) != (line.flags, line.primary, &line.slots)
@@ -668,11 +751,10 @@ fn millis(now: Now) -> u64 {
 }
 
 /// Formats a node's client address, with brackets around an IPv6 address.
-fn address_of(line: &NodeLine) -> String {
-    let (ip, port) = (line.ip.as_str(), line.port);
-    if ip.contains(':') {
-        format!("[{ip}]:{port}")
+fn join_address(host: &str, port: u16) -> String {
+    if host.contains(':') {
+        format!("[{host}]:{port}")
     } else {
-        format!("{ip}:{port}")
+        format!("{host}:{port}")
     }
 }

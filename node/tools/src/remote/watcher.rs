@@ -24,7 +24,8 @@ const IDLE_MAX: Duration = Duration::from_secs(60);
 /// The arguments of the commands that watch a cluster.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct Seeds {
-    /// One or more nodes of the cluster. The others are discovered automatically.
+    /// One or more nodes of the cluster, or a standalone server. The other nodes are discovered
+    /// automatically.
     #[arg(value_name = "HOST:PORT", default_value = "127.0.0.1:6379")]
     nodes: Vec<Endpoint>,
     #[command(flatten)]
@@ -131,6 +132,9 @@ impl Watcher {
                 break;
             }
         }
+        if watcher.nodes().nodes.is_empty() {
+            return Err(format!("No node replied within {} s", limit.as_secs()));
+        }
         Ok(watcher)
     }
 
@@ -180,18 +184,10 @@ impl Watcher {
 
 /// Appends advice to an error message if its cause is recognized.
 fn explain(why: &str) -> String {
-    for (pattern, advice) in [
-        ("NOAUTH", "set REDISCLI_AUTH to the password"),
-        (
-            "cluster support disabled",
-            "start the node with 'cluster-enabled yes'",
-        ),
-    ] {
-        if why.contains(pattern) {
-            return format!("{why}: {advice}");
-        }
+    match why.contains("NOAUTH") {
+        true => format!("{why}: set REDISCLI_AUTH to the password"),
+        false => why.to_owned(),
     }
-    why.to_owned()
 }
 
 /// Sends queries to one node and reports the results, until the channel closes.
