@@ -127,7 +127,8 @@ impl ClusterView {
         }
         for (id, line) in &self.lines {
             let gone = |member: &Member| {
-                (member.is_unreachable() && member.reached) || member.is_loading()
+                (member.is_unreachable() && member.reached && !member.rejects_login())
+                    || member.is_loading()
             };
             let gone = self.members.get(id).is_some_and(gone);
             if !gone && !is(line, NodeFlags::FAIL) {
@@ -155,16 +156,19 @@ impl ClusterView {
             .map(|line| line.id)
     }
 
+    /// Returns the primary of a node's shard, which may be the node itself.
+    pub(crate) fn shard(&self, id: NodeId) -> NodeId {
+        let primary = self.lines.get(&id).and_then(|line| line.primary);
+        primary.unwrap_or(id)
+    }
+
     pub(crate) fn owners(&self) -> impl Iterator<Item = &NodeLine> {
         self.lines.values().filter(|line| !line.slots.is_empty())
     }
 
     pub(crate) fn address(&self, id: NodeId) -> String {
-        // A node flagged `noaddr` has port 0, and is named by its ID instead.
-        let member = self
-            .members
-            .get(&id)
-            .filter(|it| !it.address.ends_with(":0"));
+        // A node without an address is named by its ID.
+        let member = self.members.get(&id).filter(|it| it.has_address());
         member.map_or_else(|| id.to_string(), |member| member.address.clone())
     }
 

@@ -25,6 +25,7 @@ mod timeline;
 #[doc(hidden)]
 #[allow(deprecated, reason = "re-exports the old names")]
 pub use compat::{Answer, Question};
+pub use doctor::unexamined::Unexamined;
 pub use info::Info;
 pub use message::{
     Cluster, Command, Commands, Event, Finding, Findings, Health, Heat, HotKey, Kind, Level,

@@ -1,15 +1,20 @@
 //! The last known state of one node.
 
 use core::time::Duration;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 
 use shoal_gossip::nodes_conf::{NodeLine, OpenSlot};
 use shoal_gossip::wire::NodeFlags;
 use shoal_slots::{Epoch, Instant, NodeId, Now, SlotSet};
 
+use crate::doctor::Inspection;
 use crate::migration::MigrationLog;
 use crate::node_info::NodeInfo;
-use crate::request::Query;
+use crate::request::{HEALTH_CHECKS, Query};
+
+/// The number of `INFO` replies over which CPU usage is averaged. Shoal updates its CPU time only
+/// once per second, so two consecutive replies can have the same value.
+const CPU_SAMPLES: usize = 6;
 
 /// The state that the observer collects by polling one node directly, such as its `INFO` fields and
 /// its latency.
@@ -33,11 +38,12 @@ pub(crate) struct Member {
     pub(crate) clock_ahead: Option<i64>,
     pub(crate) view: Option<SlotView>,
     pub(crate) settings: BTreeMap<String, String>,
-    /// Whether the node has replied to `CONFIG GET`, even with an error.
-    pub(crate) settings_fetched: bool,
+    pub(crate) inspection: Inspection,
     /// `None` until the node has replied to `CLUSTER GETSLOTMIGRATIONS`, even with an error.
     pub(crate) migrations: Option<MigrationLog>,
     measured: Option<Instant>,
+    /// The latest readings of the node's CPU time in seconds, oldest first.
+    cpu_times: VecDeque<(Instant, f64)>,
 }
 
 /// The outcome of the last request to a node.
@@ -47,7 +53,7 @@ pub(crate) enum Contact {
     #[default]
     None,
     Responded,
-    /// The node did not respond, for this reason.
+    /// The node did not respond, or rejected all commands, for this reason.
     Failed(String),
 }
 
@@ -77,6 +83,11 @@ impl Member {
         let before = self.info.replace(info);
         let passed = self.measured.replace(now.instant);
         let Some(info) = &self.info else { return };
+        if self.cpu_times.len() == CPU_SAMPLES {
+            self.cpu_times.pop_front();
+        }
+        self.cpu_times
+            .extend(info.cpu.map(|cpu| (now.instant, cpu)));
         if let Some((before, passed)) = before.zip(passed) {
             let seconds = now.instant.since(passed).as_secs_f64();
             let rate = |after: Option<u64>, before: Option<u64>| {
@@ -106,21 +117,45 @@ impl Member {
         self.clock_ahead = info.clock.and_then(ahead);
     }
 
-    /// Returns `true` if the node has replied to every query that the health checks need.
+    /// Returns the recent CPU usage, where 1.0 is one fully used core.
+    pub(crate) fn cpu_usage(&self) -> Option<f64> {
+        let ((start, before), (end, after)) = self.cpu_times.front().zip(self.cpu_times.back())?;
+        let usage = (after - before) / end.since(*start).as_secs_f64();
+        // The CPU time decreases if the node has restarted.
+        (usage.is_finite() && usage >= 0.0 && !self.is_unreachable()).then_some(usage)
+    }
+
+    /// Returns `true` if the node has replied to every query that the health checks need, even
+    /// with an error.
     pub(crate) fn is_discovered(&self, is_standalone: bool) -> bool {
-        let lists_migrations = |server| Query::Migrations.is_supported_by(server);
-        let awaits_migrations =
-            self.migrations.is_none() && self.server().is_some_and(lists_migrations);
-        let has_cluster_state = self.view.is_some() && !awaits_migrations;
-        self.info.is_some() && self.settings_fetched && (is_standalone || has_cluster_state)
+        let needed = HEALTH_CHECKS.into_iter();
+        let mut needed = needed.filter(|query| self.needs(*query, is_standalone));
+        needed.all(|query| self.inspection.has_reply(query))
+    }
+
+    /// Returns `true` if `query` applies to this node's mode and server version.
+    pub(crate) fn needs(&self, query: Query, is_standalone: bool) -> bool {
+        !(is_standalone && query.needs_cluster_mode())
+            && query.is_supported_by(self.server().unwrap_or("redis"))
     }
 
     pub(crate) fn server(&self) -> Option<&str> {
         self.info.as_ref()?.server.as_deref()
     }
 
+    /// Returns `false` for a node flagged `noaddr`, which has port 0.
+    pub(crate) fn has_address(&self) -> bool {
+        !self.address.ends_with(":0")
+    }
+
     pub(crate) fn is_unreachable(&self) -> bool {
         matches!(self.contact, Contact::Failed(_))
+    }
+
+    /// Returns `true` if the node is running, but does not accept the observer's credentials.
+    pub(crate) fn rejects_login(&self) -> bool {
+        let is_about_login = |why| matches!(error_code(why), Some("NOAUTH" | "WRONGPASS"));
+        matches!(&self.contact, Contact::Failed(why) if is_about_login(why))
     }
 
     pub(crate) fn is_loading(&self) -> bool {
@@ -140,6 +175,21 @@ impl SlotView {
             marks: myself.map(|line| line.marks.clone()).unwrap_or_default(),
         }
     }
+}
+
+/// Returns the code of an error reply, such as `NOAUTH`. Returns `None` if `reason` describes a
+/// failed connection instead.
+pub(crate) fn error_code(reason: &str) -> Option<&str> {
+    const CODES: [&str; 7] = [
+        "BUSY",
+        "ERR",
+        "LOADING",
+        "MASTERDOWN",
+        "NOAUTH",
+        "NOPERM",
+        "WRONGPASS",
+    ];
+    reason.split(' ').next().filter(|code| CODES.contains(code))
 }
 
 pub(crate) fn micros(duration: Duration) -> u64 {

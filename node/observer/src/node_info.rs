@@ -39,6 +39,8 @@ pub(crate) struct NodeInfo {
     pub(crate) input: Option<u64>,
     /// Bytes sent to clients since startup.
     pub(crate) output: Option<u64>,
+    /// CPU seconds that all threads have used since startup.
+    pub(crate) cpu: Option<f64>,
     /// Number of keys in all databases.
     pub(crate) keys: u64,
     /// Whether the replication link is up; `None` on a primary.
@@ -57,6 +59,9 @@ impl NodeInfo {
         });
         let is_not = |name, value| info.get(name).is_some_and(|found| found != value);
         let keys = info.databases().map(|(_, keys)| keys);
+        let cpu = info
+            .number("used_cpu_sys")
+            .zip(info.number("used_cpu_user"));
         Self {
             server,
             clock: info.number("server_time_usec"),
@@ -72,6 +77,7 @@ impl NodeInfo {
             commands: info.number("total_commands_processed"),
             input: info.number("total_net_input_bytes"),
             output: info.number("total_net_output_bytes"),
+            cpu: cpu.map(|(system, user): (f64, f64)| system + user),
             keys: keys.fold(0, u64::saturating_add),
             link_up: info.get("master_link_status").map(|link| link == "up"),
             offset: info.number("master_repl_offset"),

@@ -53,6 +53,8 @@ pub(crate) enum Query {
     Info,
     Migrations,
     Settings,
+    Users,
+    Libraries,
     Slow,
     LargeRequests,
     LargeReplies,
@@ -71,6 +73,20 @@ pub(crate) const SETTINGS: [&str; 6] = [
     "maxmemory",
     "maxmemory-policy",
     "min-replicas-to-write",
+];
+
+/// The settings that the health checks read, but do not compare.
+const LOGIN_SETTINGS: &str = "masterauth masteruser tls-auth-clients-user tls-port";
+
+/// The queries whose replies the health checks need.
+pub(crate) const HEALTH_CHECKS: [Query; 7] = [
+    Query::Nodes,
+    Query::State,
+    Query::Info,
+    Query::Migrations,
+    Query::Settings,
+    Query::Users,
+    Query::Libraries,
 ];
 
 impl Query {
@@ -107,9 +123,11 @@ impl Query {
             Self::Events(since) => format!("CLUSTER EVENTS {since}"),
             Self::Nodes => "CLUSTER NODES".into(),
             Self::State => "CLUSTER INFO".into(),
-            Self::Info => format!("INFO {}", SECTIONS.join(" ")),
+            Self::Info => format!("INFO {} cpu tls", SECTIONS.join(" ")),
             Self::Migrations => "CLUSTER GETSLOTMIGRATIONS".into(),
-            Self::Settings => format!("CONFIG GET {}", SETTINGS.join(" ")),
+            Self::Settings => format!("CONFIG GET {} {LOGIN_SETTINGS}", SETTINGS.join(" ")),
+            Self::Users => "ACL LIST".into(),
+            Self::Libraries => "FUNCTION LIST WITHCODE".into(),
             Self::Slow => "SLOWLOG GET 10".into(),
             Self::LargeRequests => "COMMANDLOG GET 10 large-request".into(),
             Self::LargeReplies => "COMMANDLOG GET 10 large-reply".into(),

@@ -8,7 +8,7 @@ use crate::member::micros;
 use crate::request::Query;
 
 /// The queries that are sent periodically.
-const PERIODIC_QUERIES: [Query; 10] = [
+const PERIODIC_QUERIES: [Query; 12] = [
     Query::Events(0),
     Query::Nodes,
     Query::State,
@@ -19,10 +19,14 @@ const PERIODIC_QUERIES: [Query; 10] = [
     Query::LargeRequests,
     Query::LargeReplies,
     Query::HotKeys,
+    Query::Users,
+    Query::Libraries,
 ];
 
 /// Retry interval for a command that the node does not support or permit.
 const UNSUPPORTED_RETRY: Duration = Duration::from_secs(300);
+/// Retry interval for a command that failed with `LOADING` or `MASTERDOWN`.
+const TEMPORARY_ERROR_RETRY: Duration = Duration::from_secs(2);
 /// A query that is due within this time is sent early, so that it shares a request with the queries
 /// that are due now.
 const BATCH_WINDOW: Duration = Duration::from_millis(20);
@@ -158,6 +162,15 @@ impl Schedule {
         self.last_event = 0;
     }
 
+    /// Repeats `queries` soon, because the node has rejected them only temporarily.
+    pub(crate) fn retry_soon(&mut self, now: Instant, queries: &[Query]) {
+        for (query, due) in PERIODIC_QUERIES.into_iter().zip(&mut self.due) {
+            if queries.contains(&query) {
+                *due = (*due).min(now + TEMPORARY_ERROR_RETRY);
+            }
+        }
+    }
+
     /// Makes all cheap queries due immediately.
     pub(crate) fn expedite(&mut self, now: Instant) {
         self.not_before = now;
@@ -175,7 +188,7 @@ fn period(query: Query, is_reference: bool, fast: bool) -> Duration {
         Query::Events(_) if fast => 200,
         Query::Nodes | Query::State if is_reference => 1000,
         Query::Events(_) | Query::Info => 1000,
-        Query::Settings => 60_000,
+        Query::Settings | Query::Users | Query::Libraries => 60_000,
         _ => 10_000,
     })
 }

@@ -3,46 +3,71 @@
 //! Each check is a function that inspects the observed cluster state and appends a [`Finding`] for
 //! each problem. A finding's advice names only commands that the manual documents.
 
+mod access;
+mod inspection;
 mod nodes;
+mod placement;
 mod settings;
 mod shards;
 mod slots;
+pub(crate) mod unexamined;
 
 use shoal_slots::{Instant, NodeId};
 
 use crate::cluster_view::ClusterView;
+use crate::member::{Contact, Member};
 use crate::message::{Finding, Level};
+pub(crate) use inspection::{Inspection, certificate_lifetimes};
 
 const NAMES_MAX: usize = 5;
 
 type Findings = Vec<Finding>;
+type Rule = fn(&ClusterView, Instant, &mut Findings);
+
+const CLUSTER_RULES: &[Rule] = &[
+    slots::without_owner,
+    slots::of_failed_primaries,
+    slots::cluster_down,
+    nodes::flagged,
+    slots::disagreement,
+    slots::open,
+    slots::migrations,
+    shards::without_replica,
+    shards::too_few,
+    placement::majority_on_one_host,
+    placement::uneven_shards,
+];
+
+const STANDALONE_RULES: &[Rule] = &[shards::single_server, shards::several_primaries];
+
+const COMMON_RULES: &[Rule] = &[
+    unexamined::report,
+    nodes::loading,
+    nodes::disks,
+    nodes::memory,
+    nodes::clients,
+    shards::lagging_replicas,
+    access::certificates,
+    access::primary_passwords,
+    access::users,
+    access::libraries,
+    placement::same_host,
+    placement::same_zone,
+    nodes::clocks,
+    settings::differ,
+];
 
 /// Runs all health checks and returns the findings, most severe first.
 pub(crate) fn run_checks(cluster: &ClusterView, now: Instant) -> Findings {
-    let rules: [fn(&ClusterView, Instant, &mut Findings); 17] = [
-        slots::without_owner,
-        slots::of_failed_primaries,
-        slots::cluster_down,
-        nodes::flagged,
-        nodes::unreachable_from_observer,
-        nodes::disks,
-        nodes::memory,
-        nodes::clients,
-        slots::disagreement,
-        slots::open,
-        slots::migrations,
-        shards::without_replica,
-        shards::lagging_replicas,
-        shards::same_host,
-        shards::majority,
-        nodes::clocks,
-        settings::differ,
-    ];
     let mut findings = Findings::new();
     if cluster.lines.is_empty() {
         return findings;
     }
-    for rule in rules {
+    let rules = match cluster.is_standalone {
+        true => STANDALONE_RULES,
+        false => CLUSTER_RULES,
+    };
+    for rule in rules.iter().chain(COMMON_RULES) {
         rule(cluster, now, &mut findings);
     }
     findings.sort_by_key(|finding| finding.level);
@@ -50,11 +75,33 @@ pub(crate) fn run_checks(cluster: &ClusterView, now: Instant) -> Findings {
 }
 
 fn finding(level: Level, nodes: &[NodeId], title: String, advice: impl Into<String>) -> Finding {
+    // The texts quote the nodes' replies, which must not be able to control a terminal.
+    let printable = |text: String| text.replace(char::is_control, " ");
     Finding {
         level,
-        title,
-        advice: advice.into(),
+        title: printable(title),
+        advice: printable(advice.into()),
         nodes: nodes.iter().map(ToString::to_string).collect(),
+    }
+}
+
+/// Returns the nodes that replied to the last request.
+fn responsive(cluster: &ClusterView) -> impl Iterator<Item = (NodeId, &Member)> {
+    let members = cluster.members.iter().map(|(id, member)| (*id, member));
+    members.filter(|(_, member)| member.contact == Contact::Responded)
+}
+
+/// Returns the address of a responsive node, for the `NODE` argument of a `shoal` command.
+fn member_address(cluster: &ClusterView) -> &str {
+    let member = responsive(cluster).min_by_key(|(_, member)| !member.is_seed);
+    member.map_or("NODE", |(_, member)| &member.address)
+}
+
+/// Returns the instruction that runs `command` on all nodes and saves its effect.
+fn on_all_nodes(cluster: &ClusterView, command: &str) -> String {
+    match cluster.is_standalone {
+        true => format!("{command} on each server, and CONFIG REWRITE"),
+        false => format!("shoal call {} {command} --save", member_address(cluster)),
     }
 }
 
@@ -76,16 +123,14 @@ fn plural(count: usize, one: &str, many: &str) -> String {
     format!("{count} {}", if count == 1 { one } else { many })
 }
 
-fn host(cluster: &ClusterView, node: NodeId) -> String {
-    let address = cluster.address(node);
-    let host = address.rsplit_once(':').map(|(host, _)| host.to_owned());
-    host.unwrap_or(address)
-}
-
 /// Returns the redis-cli command line that connects to a node.
 fn cli(cluster: &ClusterView, node: NodeId) -> String {
     let address = cluster.address(node);
-    let (host, port) = address.rsplit_once(':').unwrap_or((&address, "6379"));
-    let host = host.trim_matches(['[', ']']);
+    let (host, port) = host_and_port(&address);
     format!("redis-cli -h {host} -p {port}")
+}
+
+fn host_and_port(address: &str) -> (&str, &str) {
+    let (host, port) = address.rsplit_once(':').unwrap_or((address, "6379"));
+    (host.trim_matches(['[', ']']), port)
 }

@@ -3,7 +3,7 @@
 use shoal_gossip::wire::NodeFlags;
 use shoal_slots::{Instant, NodeId};
 
-use super::{Findings, cli, finding, names};
+use super::{Findings, cli, finding, member_address, names, on_all_nodes, responsive};
 use crate::cluster_view::ClusterView;
 use crate::member::is;
 use crate::message::Level;
@@ -14,11 +14,7 @@ const CLOCK_SKEW_MAX: i64 = 1_000_000;
 
 /// Returns the responsive nodes with their INFO fields.
 fn node_infos(cluster: &ClusterView) -> impl Iterator<Item = (NodeId, &NodeInfo)> {
-    let members = cluster
-        .members
-        .iter()
-        .filter(|(_, member)| !member.is_unreachable());
-    members.filter_map(|(id, member)| Some((*id, member.info.as_ref()?)))
+    responsive(cluster).filter_map(|(id, member)| Some((id, member.info.as_ref()?)))
 }
 
 pub(super) fn flagged(cluster: &ClusterView, _: Instant, findings: &mut Findings) {
@@ -27,13 +23,17 @@ pub(super) fn flagged(cluster: &ClusterView, _: Instant, findings: &mut Findings
         lines.map(|line| line.id).collect::<Vec<NodeId>>()
     };
     let failed = flagged(NodeFlags::FAIL);
-    if !failed.is_empty() {
+    if let Some(first) = failed.first() {
         findings.push(finding(
             Level::Warning,
             &failed,
             format!("Marked as failed (FAIL): {}", names(cluster, &failed)),
-            "A majority of the primaries cannot reach these nodes. Restart them. To remove a node \
-             permanently, run CLUSTER FORGET on every other node",
+            format!(
+                "A majority of the primaries cannot reach these nodes. Restart them. To replace a \
+                 node instead, run: shoal replace {} {} NEW",
+                member_address(cluster),
+                cluster.address(*first)
+            ),
         ));
     }
     let suspected = flagged(NodeFlags::PFAIL);
@@ -48,26 +48,22 @@ pub(super) fn flagged(cluster: &ClusterView, _: Instant, findings: &mut Findings
     }
 }
 
-pub(super) fn unreachable_from_observer(
-    cluster: &ClusterView,
-    _: Instant,
-    findings: &mut Findings,
-) {
-    for (id, line) in &cluster.lines {
-        let known = line.flags.intersects(NodeFlags::FAIL | NodeFlags::PFAIL);
-        if let Some(why) = cluster.request_error(*id).filter(|_| !known) {
-            let address = cluster.address(*id);
-            findings.push(finding(
-                Level::Warning,
-                &[*id],
-                format!(
-                    "{address} is unreachable from here, but not suspected down by the cluster: \
-                     {why}"
-                ),
-                "Clients on this network may be unable to reach the node too. Check \
-                 cluster-announce-ip, the firewall and the password",
-            ));
-        }
+pub(super) fn loading(cluster: &ClusterView, _: Instant, findings: &mut Findings) {
+    for (id, _) in node_infos(cluster).filter(|(_, info)| info.loading) {
+        let owns_slots = cluster.owners().any(|line| line.id == id);
+        findings.push(finding(
+            if owns_slots {
+                Level::Error
+            } else {
+                Level::Warning
+            },
+            &[id],
+            format!(
+                "{} is loading its data, and rejects commands",
+                cluster.address(id)
+            ),
+            format!("'{} info persistence' shows the progress", cli(cluster, id)),
+        ));
     }
 }
 
@@ -95,27 +91,34 @@ pub(super) fn disks(cluster: &ClusterView, _: Instant, findings: &mut Findings) 
 }
 
 pub(super) fn memory(cluster: &ClusterView, _: Instant, findings: &mut Findings) {
-    for (id, info) in node_infos(cluster) {
-        // Skip a node with an eviction policy, because reaching `maxmemory` is normal for it.
-        let (Some(used), Some(max), false) = (info.memory, info.memory_max, info.evicts) else {
+    // Reaching `maxmemory` is normal for a node that can evict keys.
+    for (id, member) in responsive(cluster).filter(|(_, it)| !it.inspection.can_evict) {
+        let Some(info) = &member.info else { continue };
+        let Some((used, max)) = info.memory.zip(info.memory_max) else {
             continue;
         };
         let percent = u128::from(used) * 100 / u128::from(max.max(1));
-        if percent >= 90 {
-            let full = percent >= 100;
-            findings.push(finding(
-                if full { Level::Error } else { Level::Warning },
-                &[id],
-                format!("{} uses {percent}% of its maxmemory", cluster.address(id)),
-                if full {
-                    "The node rejects writes. Raise maxmemory, delete keys, or move slots to other \
-                     shards"
-                } else {
-                    "The node will reject writes when it reaches the limit. Raise maxmemory, or \
-                     move slots to other shards"
-                },
-            ));
-        }
+        let (level, effect) = match percent {
+            ..90 => continue,
+            90..100 => (Level::Warning, "will reject writes with OOM at the limit"),
+            _ => (Level::Error, "rejects writes with OOM"),
+        };
+        let cause = match info.evicts {
+            true => ", and has no key that its maxmemory-policy can evict",
+            false => "",
+        };
+        findings.push(finding(
+            level,
+            &[id],
+            format!(
+                "{} uses {percent}% of its maxmemory{cause}",
+                cluster.address(id)
+            ),
+            format!(
+                "The node {effect}. Delete keys, add a shard, or run: {}",
+                on_all_nodes(cluster, "CONFIG SET maxmemory BYTES")
+            ),
+        ));
     }
 }
 

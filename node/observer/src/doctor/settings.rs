@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use shoal_slots::{Instant, NodeId};
 
-use super::{Findings, finding, names, plural};
+use super::{Findings, finding, names, on_all_nodes, plural};
 use crate::cluster_view::ClusterView;
 use crate::message::Level;
 use crate::request::SETTINGS;
@@ -23,7 +23,8 @@ pub(super) fn differ(cluster: &ClusterView, _: Instant, findings: &mut Findings)
              same features",
         ));
     }
-    for name in SETTINGS {
+    let applies = |name: &&str| !cluster.is_standalone || !name.starts_with("cluster-");
+    for name in SETTINGS.into_iter().filter(applies) {
         let values = cluster
             .members
             .iter()
@@ -34,9 +35,8 @@ pub(super) fn differ(cluster: &ClusterView, _: Instant, findings: &mut Findings)
             "maxmemory" => {
                 let mut shards: BTreeMap<NodeId, Vec<(String, NodeId)>> = BTreeMap::new();
                 for (value, id) in values {
-                    let primary = cluster.lines.get(&id).and_then(|line| line.primary);
                     shards
-                        .entry(primary.unwrap_or(id))
+                        .entry(cluster.shard(id))
                         .or_default()
                         .push((value, id));
                 }
@@ -51,8 +51,8 @@ pub(super) fn differ(cluster: &ClusterView, _: Instant, findings: &mut Findings)
                     &outliers,
                     format!("{name} differs between nodes: {text}"),
                     format!(
-                        "Set the same value on each node with CONFIG SET {name}, then run CONFIG \
-                         REWRITE"
+                        "To set one value, run: {}",
+                        on_all_nodes(cluster, &format!("CONFIG SET {name} VALUE"))
                     ),
                 ));
             }

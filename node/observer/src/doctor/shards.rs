@@ -1,13 +1,11 @@
 //! Checks of whether each shard, and the cluster, would survive another failure.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use shoal_gossip::wire::NodeFlags;
 use shoal_slots::{Instant, NodeId};
 
-use super::{Findings, cli, finding, host, names, plural};
+use super::{Findings, cli, finding, host_and_port, member_address, names, plural, responsive};
 use crate::cluster_view::ClusterView;
-use crate::member::is;
+use crate::member::{error_code, is};
 use crate::message::Level;
 
 /// Replication lag in bytes above which a replica is reported, because a failover would lose data.
@@ -21,7 +19,11 @@ pub(super) fn without_replica(cluster: &ClusterView, _: Instant, findings: &mut 
             .lines
             .get(id)
             .is_some_and(|line| is(line, NodeFlags::FAIL));
-        !failed && cluster.request_error(*id).is_none()
+        // A node that replies with an error such as NOAUTH is running.
+        !failed
+            && cluster
+                .request_error(*id)
+                .is_none_or(|why| error_code(why).is_some())
     };
     let unprotected = cluster
         .owners()
@@ -35,8 +37,11 @@ pub(super) fn without_replica(cluster: &ClusterView, _: Instant, findings: &mut 
                 "No replica is available for failover of {}",
                 names(cluster, &unprotected)
             ),
-            "Start the replica if it is down. To add one, start an empty node and run \
-             'shoal add-replica MEMBER NEW'",
+            format!(
+                "Start the replica if it is down. To add one, start an empty node and run: shoal \
+                 add-replica {} NEW",
+                member_address(cluster)
+            ),
         ));
     }
 }
@@ -81,45 +86,9 @@ pub(super) fn lagging_replicas(cluster: &ClusterView, _: Instant, findings: &mut
     }
 }
 
-pub(super) fn same_host(cluster: &ClusterView, _: Instant, findings: &mut Findings) {
-    let hosts: BTreeSet<String> = cluster.lines.keys().map(|id| host(cluster, *id)).collect();
-    if hosts.len() < 2 {
-        let ids: Vec<NodeId> = cluster.lines.keys().copied().collect();
-        if ids.len() > 1 {
-            findings.push(finding(
-                Level::Note,
-                &[],
-                "All nodes run on the same host".into(),
-                "This is fine for testing. In production, run replicas on other hosts",
-            ));
-        }
-        return;
-    }
-    let colocated = cluster.lines.iter().filter(|(id, line)| {
-        let same = |primary| host(cluster, primary) == host(cluster, **id);
-        line.primary.is_some_and(same)
-    });
-    let colocated: Vec<NodeId> = colocated.map(|(id, _)| *id).collect();
-    if !colocated.is_empty() {
-        findings.push(finding(
-            Level::Warning,
-            &colocated,
-            format!(
-                "Replicas on the same host as their primary: {}",
-                names(cluster, &colocated)
-            ),
-            "A host failure takes down both the primary and its replica. Use CLUSTER REPLICATE to \
-             assign each replica to a primary on another host",
-        ));
-    }
-}
-
-pub(super) fn majority(cluster: &ClusterView, _: Instant, findings: &mut Findings) {
+pub(super) fn too_few(cluster: &ClusterView, _: Instant, findings: &mut Findings) {
     let owners: Vec<NodeId> = cluster.owners().map(|line| line.id).collect();
-    if owners.is_empty() {
-        return;
-    }
-    if owners.len() < PRIMARIES_MIN {
+    if (1..PRIMARIES_MIN).contains(&owners.len()) {
         findings.push(finding(
             Level::Warning,
             &owners,
@@ -128,32 +97,46 @@ pub(super) fn majority(cluster: &ClusterView, _: Instant, findings: &mut Finding
                 plural(owners.len(), "primary", "primaries")
             ),
             format!(
-                "Failover needs a majority of the primaries, so run at least {PRIMARIES_MIN}. \
-                 Until then, fail over manually with CLUSTER FAILOVER TAKEOVER on a replica, \
-                 which loses any writes that the replica has not received"
+                "Failover needs a majority of the primaries, so run at least {PRIMARIES_MIN}: \
+                 'shoal add-shard {} PRIMARY REPLICA' adds one. Until then, fail over manually \
+                 with CLUSTER FAILOVER TAKEOVER on a replica, which loses any writes that the \
+                 replica has not received",
+                member_address(cluster)
             ),
         ));
+    }
+}
+
+pub(super) fn single_server(cluster: &ClusterView, _: Instant, findings: &mut Findings) {
+    if let (1, Some(id)) = (cluster.lines.len(), cluster.lines.keys().next()) {
+        findings.push(finding(
+            Level::Note,
+            &[*id],
+            format!("{} has no connected replica", cluster.address(*id)),
+            "To add one, start another server with --replicaof HOST PORT",
+        ));
+    }
+}
+
+/// Reports standalone servers that were connected by replication, but now all accept writes.
+pub(super) fn several_primaries(cluster: &ClusterView, _: Instant, findings: &mut Findings) {
+    let Some(owner) = cluster.owners().next() else {
         return;
-    }
-    let mut hosts: BTreeMap<String, Vec<NodeId>> = BTreeMap::new();
-    for id in &owners {
-        hosts.entry(host(cluster, *id)).or_default().push(*id);
-    }
-    let largest = hosts.iter().max_by_key(|(_, nodes)| nodes.len());
-    if let Some((host, nodes)) = largest
-        && hosts.len() > 1
-        && nodes.len() * 2 >= owners.len()
+    };
+    let address = cluster.address(owner.id);
+    let (host, port) = host_and_port(&address);
+    for (id, _) in
+        responsive(cluster).filter(|(id, _)| cluster.shard(*id) == *id && *id != owner.id)
     {
         findings.push(finding(
             Level::Warning,
-            nodes,
+            &[id, owner.id],
+            format!("Both {} and {address} are primaries", cluster.address(id)),
             format!(
-                "{} of {} primaries are on {host}",
-                nodes.len(),
-                owners.len()
+                "Their data diverges if clients write to both. To replace the data of the first, \
+                 run: {} replicaof {host} {port}",
+                cli(cluster, id)
             ),
-            "If that host fails, no majority is left for automatic failover. Run CLUSTER FAILOVER \
-             on replicas on other hosts to spread the primaries",
         ));
     }
 }

@@ -7,7 +7,7 @@ use shoal_gossip::nodes_conf::OpenSlot;
 use shoal_gossip::wire::NodeFlags;
 use shoal_slots::{Instant, NodeId, SlotSet};
 
-use super::{Findings, cli, finding, names, plural};
+use super::{Findings, cli, finding, member_address, names, plural};
 use crate::cluster_view::ClusterView;
 use crate::member::is;
 use crate::message::Level;
@@ -54,7 +54,11 @@ pub(super) fn of_failed_primaries(cluster: &ClusterView, _: Instant, findings: &
                      replica"
                 )
             }
-            None => "Restart the primary: no replica is available for failover".into(),
+            None => format!(
+                "Restart the primary: no replica is available for failover. To serve the slots \
+                 without their keys instead, run: shoal replace {} {address} NEW --force",
+                member_address(cluster)
+            ),
         };
         findings.push(finding(
             Level::Error,

@@ -129,6 +129,10 @@ impl Page {
                 self.add_percentiles(command, value);
             }
         }
+        for (name, seconds) in crate::doctor::certificate_lifetimes(info) {
+            let (metric, labels) = ("shoal_tls_cert_expires_in_seconds", [("cert", name)]);
+            self.families.add(Gauge, metric, &labels, seconds);
+        }
         if let Some(uptime) = info.number("uptime_in_seconds") {
             self.gauge("start_time_seconds", &[], now.saturating_sub(uptime));
         }

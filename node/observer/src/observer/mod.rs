@@ -19,11 +19,11 @@ use shoal_slots::{Instant, NodeId, Now};
 
 use crate::cluster_view::ClusterView;
 use crate::command_stats::{CommandStats, List};
-use crate::doctor;
+use crate::doctor::{self, unexamined};
 use crate::events;
 use crate::heat::Heat;
 use crate::info::Info;
-use crate::member::{Contact, SlotView, is};
+use crate::member::{Contact, Member, SlotView, is};
 use crate::message::{Cluster, Findings, Message, Nodes, Standalone};
 use crate::migration::{Migration, MigrationLog, Migrations};
 use crate::node_info::NodeInfo;
@@ -159,8 +159,7 @@ impl Observer {
             let Some(member) = self.cluster.members.get(id) else {
                 continue;
             };
-            // Port 0 means that the node's address is unknown.
-            if member.address.ends_with(":0") {
+            if !member.has_address() {
                 continue;
             }
             let queries = schedule.begin(now, member.server());
@@ -189,15 +188,32 @@ impl Observer {
         if !self.changed.is_empty() {
             next = next.min(self.next_batch);
         }
-        let schedules = self.schedules.values().map(Schedule::next);
-        schedules.fold(next, Instant::min)
+        // A node without an address is never polled, so its queries stay overdue.
+        let is_polled = |id| {
+            self.cluster
+                .members
+                .get(id)
+                .is_some_and(Member::has_address)
+        };
+        let schedules = self.schedules.iter().filter(|(id, _)| is_polled(*id));
+        schedules.map(|(_, it)| it.next()).fold(next, Instant::min)
     }
 
     /// Handles the replies to a request, or its failure.
     pub fn handle_response(&mut self, now: Now, request: &Request, response: Response) {
         match response {
             Response::Silence(why) => self.handle_failure(now, request, why),
-            Response::Replies { frames, took } => self.handle_replies(now, request, &frames, took),
+            Response::Replies { frames, took } => {
+                // After these errors, the node rejects every command.
+                let is_total =
+                    |error: &&[u8]| error.starts_with(b"NOAUTH ") || error.starts_with(b"BUSY ");
+                match frames.iter().filter_map(Frame::as_error).find(is_total) {
+                    Some(error) => {
+                        self.handle_failure(now, request, String::from_utf8_lossy(error).into())
+                    }
+                    None => self.handle_replies(now, request, &frames, took),
+                }
+            }
         }
     }
 
@@ -265,6 +281,13 @@ impl Observer {
         self.cluster.is_standalone
     }
 
+    /// Returns the CPU usage of the node with the ID `node` over the last five seconds, where 1.0
+    /// is one fully used core. Returns `None` if it is unknown.
+    #[must_use]
+    pub fn cpu_usage(&self, node: &str) -> Option<f64> {
+        self.cluster.members.get(&node.parse().ok()?)?.cpu_usage()
+    }
+
     /// Runs the health checks and returns their findings.
     #[must_use]
     pub fn findings(&self, now: Now) -> Findings {
@@ -274,6 +297,13 @@ impl Observer {
         }
     }
 
+    /// Returns each node and health check that [`Self::findings`] could not examine. The findings
+    /// include the same information as text.
+    #[must_use]
+    pub fn unexamined(&self) -> Vec<unexamined::Unexamined> {
+        unexamined::list(&self.cluster)
+    }
+
     /// Returns `true` once discovery is complete: every reachable node has replied to the queries
     /// that the health checks need, so [`Self::findings`] is meaningful.
     #[must_use]
@@ -281,7 +311,9 @@ impl Observer {
         let mut members = self.cluster.members.values();
         !self.cluster.members.is_empty()
             && members.all(|member| {
-                member.is_discovered(self.is_standalone()) || member.is_unreachable() || member.address.ends_with(":0")
+                member.is_discovered(self.is_standalone())
+                    || member.is_unreachable()
+                    || !member.has_address()
             })
     }
 
@@ -347,13 +379,20 @@ impl Observer {
             member.is_some_and(|member| !member.is_unreachable() && !member.is_loading())
         };
         let served = serves(self);
-        let mut refused = Vec::new();
+        let (mut refused, mut postponed) = (Vec::new(), Vec::new());
         for (query, frame) in request.queries.iter().zip(frames) {
+            if let Some(member) = request
+                .node
+                .and_then(|id| self.cluster.members.get_mut(&id))
+            {
+                member.inspection.record(*query, frame);
+            }
             match (frame.as_error(), request.node) {
                 (Some(error), node) => {
-                    // Queries in `refused` are not retried for several minutes. Leave out a query
-                    // that failed with `LOADING`, because that error is temporary.
-                    if !error.starts_with(b"LOADING") {
+                    // Queries in `refused` are not retried for several minutes.
+                    if error.starts_with(b"LOADING") || error.starts_with(b"MASTERDOWN") {
+                        postponed.push(*query);
+                    } else {
                         refused.push(*query);
                     }
                     if node.is_none() {
@@ -385,6 +424,7 @@ impl Observer {
                 if let Some(schedule) = self.schedules.get_mut(&id) {
                     schedule.is_reference = is_reference;
                     schedule.finish(now.instant, &request.queries, &refused, fast);
+                    schedule.retry_soon(now.instant, &postponed);
                 }
                 if let Some(member) = self.cluster.members.get_mut(&id) {
                     let changed = member.is_unreachable();
@@ -445,6 +485,7 @@ impl Observer {
             }
             Query::Migrations => self.record_migrations(now, node, frame),
             Query::Settings => self.record_settings(node, frame),
+            Query::Users | Query::Libraries => {}
             Query::Slow => self.command_stats.record_commands(node, List::Slow, frame),
             Query::LargeRequests => {
                 self.command_stats
@@ -474,9 +515,6 @@ impl Observer {
         let Some(member) = self.cluster.members.get_mut(&node) else {
             return;
         };
-        // Mark the settings as fetched even if the node rejected `CONFIG GET`. Otherwise discovery
-        // would never complete.
-        member.settings_fetched = true;
         let text = |frame: &Frame| {
             frame
                 .as_bytes()
@@ -486,6 +524,8 @@ impl Observer {
         member.settings = pairs
             .filter_map(|(name, value)| Some((text(name)?, text(value)?)))
             .collect();
+        // Only `Inspection` keeps the password, as a hash.
+        member.settings.remove("masterauth");
     }
 
     /// Handles the `CLUSTER NODES` reply from a seed address. The node at that address becomes the

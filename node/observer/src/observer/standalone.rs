@@ -119,9 +119,8 @@ impl ReplicationGroup {
         self.follow_links(now);
         self.choose_owner();
         let (seed, owner) = (self.seed, self.owner);
-        self.servers.retain(|id, server| {
-            *id == seed || *id == owner || now < server.linked_at + RETENTION
-        });
+        self.servers
+            .retain(|id, server| *id == seed || *id == owner || now < server.linked_at + RETENTION);
         self.ids.retain(|_, id| self.servers.contains_key(id));
         self.servers.keys().map(|id| self.line(*id)).collect()
     }

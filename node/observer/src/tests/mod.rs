@@ -1,6 +1,8 @@
 //! Tests of the observer against mock servers that replay captured replies.
 
+mod doctor;
 pub(crate) mod replies;
+mod standalone;
 
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -22,8 +24,10 @@ struct MockCluster {
     unreachable: Vec<String>,
     /// `CLUSTER EVENTS` entries: time, reporting node, event name and affected node.
     record: Vec<(u64, String, &'static str, Option<String>)>,
-    /// The `CLUSTER GETSLOTMIGRATIONS` rows of each node that has the command.
+    /// The `CLUSTER GETSLOTMIGRATIONS` rows of each node.
     migrations: BTreeMap<String, Vec<Frame>>,
+    /// Replies that replace the usual ones.
+    overrides: BTreeMap<(String, Query), Frame>,
     state: &'static str,
     now: Now,
     observer: Observer,
@@ -55,6 +59,7 @@ impl MockCluster {
             unreachable: Vec::new(),
             record: Vec::new(),
             migrations: BTreeMap::new(),
+            overrides: BTreeMap::new(),
             state: "cluster_state:ok\r\n",
             now,
             observer: Observer::new(vec![address(first.unwrap())], now),
@@ -77,9 +82,17 @@ impl MockCluster {
         *info = info.replace(old.unwrap(), &format!("{name}:{value}"));
     }
 
+    fn add_info(&mut self, address: &str, lines: &str) {
+        self.infos.get_mut(address).unwrap().insert_str(0, lines);
+    }
+
     fn response(&self, address: &str, query: Query) -> Frame {
         let error = Frame::error("ERR unknown command");
+        if let Some(reply) = self.overrides.get(&(address.into(), query)) {
+            return reply.clone();
+        }
         match query {
+            Query::Users | Query::Libraries => Frame::array([]),
             Query::Nodes => {
                 // In a real `CLUSTER NODES` reply, the line of the node that was queried has the
                 // `myself` flag.
@@ -104,11 +117,9 @@ impl MockCluster {
                     pairs.flat_map(|(name, value)| [Frame::bulk(*name), Frame::bulk(*value)]),
                 )
             }
-            Query::Migrations => self
-                .migrations
-                .get(address)
-                .cloned()
-                .map_or(error, Frame::array),
+            Query::Migrations => {
+                Frame::array(self.migrations.get(address).cloned().unwrap_or_default())
+            }
             Query::KeysInSlot(slot) => Frame::Integer(i64::from(slot % 3)),
             Query::Events(since) => {
                 let entries = self.record.iter().filter(|(id, ..)| *id > since);
@@ -175,6 +186,13 @@ impl MockCluster {
         assert_eq!(found.level, level, "{}", found.title);
         assert!(!found.advice.is_empty());
         found.advice.clone()
+    }
+
+    /// Asserts that no finding's title contains `text`.
+    fn expect_none(&mut self, text: &str) {
+        let findings = self.findings().findings;
+        let found = findings.iter().find(|finding| finding.title.contains(text));
+        assert_eq!(found, None);
     }
 
     fn events(&self) -> Vec<&Event> {
@@ -244,6 +262,18 @@ fn idle_nodes_are_polled_once_per_second() {
     // The expected requests are one per second to each of four nodes (120 in total), plus those
     // that collect slot statistics.
     assert!((120..500).contains(&asked), "{asked}");
+}
+
+#[test]
+fn cpu_usage_is_the_growth_of_cpu_time_over_the_last_replies() {
+    let mut servers = MockCluster::new(&REDIS_7);
+    let address = servers.at(" 0-5460");
+    servers.add_info(&address, "used_cpu_sys:1\nused_cpu_user:10\n");
+    servers.run(Duration::from_secs(10));
+    servers.change(&address, "used_cpu_user", "12.5");
+    servers.run(Duration::from_secs(2));
+    let id = servers.node(&address).id;
+    assert_eq!(servers.observer.cpu_usage(&id), Some(0.5));
 }
 
 /// The stages are outage, PFAIL, FAIL, promotion and recovery.
@@ -428,6 +458,7 @@ fn alert_identifies_a_failed_primary_by_node_id_if_it_has_no_address() {
     servers.nodes = servers.nodes.replace(&before, &after);
     servers.unreachable.push(":0".into());
     servers.expect(Level::Error, &format!("because primary {id} has failed"));
+    assert!(servers.observer.poll_timeout() >= servers.now.instant);
 }
 
 #[test]

@@ -1,0 +1,195 @@
+//! Checks of how nodes are spread over hosts and zones, and data over shards.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use shoal_slots::{Instant, NodeId};
+
+use super::{Findings, finding, member_address, names};
+use crate::cluster_view::ClusterView;
+use crate::message::Level;
+
+/// Minimum difference in bytes between the largest and the smallest shard that counts as uneven.
+const MEMORY_DIFFERENCE_MIN: u64 = 64 << 20;
+/// Minimum number of keys per shard for an even key count to be more than chance.
+const KEYS_MIN: u64 = 1000;
+
+pub(super) fn same_host(cluster: &ClusterView, _: Instant, findings: &mut Findings) {
+    let hosts = BTreeSet::from_iter(cluster.lines.keys().filter_map(|id| host(cluster, *id)));
+    if hosts.len() < 2 {
+        if cluster.lines.len() > 1 {
+            findings.push(finding(
+                Level::Note,
+                &[],
+                "All nodes run on the same host".into(),
+                "This is fine for testing. In production, run replicas on other hosts",
+            ));
+        }
+        return;
+    }
+    let colocated = cluster.lines.iter().filter(|(id, line)| {
+        let own = host(cluster, **id);
+        own.is_some() && own == line.primary.and_then(|primary| host(cluster, primary))
+    });
+    let colocated = Vec::from_iter(colocated.map(|(id, _)| *id));
+    if let Some(first) = colocated.first() {
+        findings.push(finding(
+            Level::Warning,
+            &colocated,
+            format!(
+                "Replicas on the same host as their primary: {}",
+                names(cluster, &colocated)
+            ),
+            format!(
+                "A host failure takes down both the primary and its replica. {}",
+                relocate(cluster, *first, "on another host")
+            ),
+        ));
+    }
+}
+
+pub(super) fn same_zone(cluster: &ClusterView, _: Instant, findings: &mut Findings) {
+    let zone = |id: &NodeId| cluster.members.get(id)?.inspection.zone.as_deref();
+    let zones = BTreeSet::from_iter(cluster.lines.keys().map(zone));
+    if let (1, Some(Some(zone))) = (zones.len(), zones.first()) {
+        if cluster.lines.len() > 1 {
+            findings.push(finding(
+                Level::Note,
+                &[],
+                format!("All nodes are in availability zone '{zone}'"),
+                "To survive the failure of a zone, run replicas in other zones",
+            ));
+        }
+        return;
+    }
+    for primary in cluster.owners().map(|line| line.id) {
+        let replicas = Vec::from_iter(cluster.replicas(primary));
+        if let (Some(shared), Some(first)) = (zone(&primary), replicas.first())
+            && replicas.iter().all(|id| zone(id) == Some(shared))
+        {
+            findings.push(finding(
+                Level::Warning,
+                &[&[primary], &replicas[..]].concat(),
+                format!(
+                    "Primary {} and all its replicas are in availability zone '{shared}'",
+                    cluster.address(primary)
+                ),
+                format!(
+                    "A failure of that zone takes down the shard. {}",
+                    relocate(cluster, *first, "in another zone")
+                ),
+            ));
+        }
+    }
+}
+
+/// Returns the advice for moving `replica` to a new node at `location`.
+fn relocate(cluster: &ClusterView, replica: NodeId, location: &str) -> String {
+    if cluster.is_standalone {
+        return format!("Start a replica {location}");
+    }
+    let (primary, replica) = (
+        cluster.address(cluster.shard(replica)),
+        cluster.address(replica),
+    );
+    format!("Start an empty node {location}, and run: shoal replace {primary} {replica} NEW")
+}
+
+pub(super) fn majority_on_one_host(cluster: &ClusterView, _: Instant, findings: &mut Findings) {
+    let mut hosts: BTreeMap<String, Vec<NodeId>> = BTreeMap::new();
+    for id in cluster.owners().map(|line| line.id) {
+        if let Some(host) = host(cluster, id) {
+            hosts.entry(host).or_default().push(id);
+        }
+    }
+    let owners = cluster.owners().count();
+    if let Some((host, nodes)) = hosts.iter().max_by_key(|(_, nodes)| nodes.len())
+        && hosts.len() > 1
+        && nodes.len() > 1
+        && nodes.len() * 2 >= owners
+    {
+        findings.push(finding(
+            Level::Warning,
+            nodes,
+            format!("{} of {owners} primaries are on {host}", nodes.len()),
+            format!(
+                "If that host fails, no majority is left for automatic failover. To promote \
+                 replicas on other hosts, run: shoal rebalance {}",
+                member_address(cluster)
+            ),
+        ));
+    }
+}
+
+pub(super) fn uneven_shards(cluster: &ClusterView, _: Instant, findings: &mut Findings) {
+    let primaries = cluster.lines.values().filter(|line| line.primary.is_none());
+    // A failed primary that was replaced has no slots either, but is not a shard.
+    let primaries =
+        primaries.filter(|line| !line.slots.is_empty() || cluster.request_error(line.id).is_none());
+    let info = |id| cluster.members.get(&id)?.info.as_ref();
+    let slots = Spread::of(
+        primaries
+            .clone()
+            .map(|it| Some((it.slots.len() as u64, it.id))),
+    );
+    let keys = Spread::of(primaries.clone().map(|it| Some((info(it.id)?.keys, it.id))));
+    let memory = Spread::of(primaries.map(|it| Some((info(it.id)?.memory?, it.id))));
+    // `shoal rebalance --by keys` and `--by memory` leave the other measures uneven on purpose.
+    if keys.is_some_and(|it| !it.is_uneven() && it.least.0 >= KEYS_MIN)
+        && slots.is_some_and(Spread::is_uneven)
+        || memory.is_some_and(|it| !it.is_uneven() && it.least.0 >= MEMORY_DIFFERENCE_MIN)
+    {
+        return;
+    }
+    let memory = memory.filter(|it| it.most.0 - it.least.0 >= MEMORY_DIFFERENCE_MIN);
+    let (spread, shift, unit, option) = match (slots, memory) {
+        (Some(slots), _) if slots.is_uneven() => (slots, 0, "slots", ""),
+        (_, Some(memory)) if memory.is_uneven() => (memory, 20, "MiB", " --by memory"),
+        _ => return,
+    };
+    let [most, least] = [spread.most, spread.least]
+        .map(|(amount, id)| format!("{} has {} {unit}", cluster.address(id), amount >> shift));
+    findings.push(finding(
+        Level::Note,
+        &[spread.most.1, spread.least.1],
+        format!("Shards are uneven: {most}, and {least}"),
+        format!(
+            "Unless this is intended, run: shoal rebalance {}{option}",
+            member_address(cluster)
+        ),
+    ));
+}
+
+/// The largest and the smallest amount of something that any primary has.
+#[derive(Clone, Copy)]
+struct Spread {
+    most: (u64, NodeId),
+    least: (u64, NodeId),
+}
+
+impl Spread {
+    /// Returns `None` if there is no amount, or if one is unknown.
+    fn of(amounts: impl Iterator<Item = Option<(u64, NodeId)>>) -> Option<Self> {
+        let amounts: Vec<_> = amounts.collect::<Option<_>>()?;
+        let (most, least) = (*amounts.iter().max()?, *amounts.iter().min()?);
+        Some(Self { most, least })
+    }
+
+    /// Returns `true` if the largest amount exceeds the smallest by more than half.
+    const fn is_uneven(self) -> bool {
+        self.most.0 - self.least.0 > self.least.0 / 2
+    }
+}
+
+/// Returns the host of a node, or `None` if its address is unknown.
+fn host(cluster: &ClusterView, node: NodeId) -> Option<String> {
+    // Prefer the address that the cluster uses, because the user may name a seed differently.
+    let host = match cluster.lines.get(&node)?.ip.as_str() {
+        "" => cluster.members.get(&node)?.address.rsplit_once(':')?.0,
+        ip => ip,
+    };
+    match host.trim_matches(['[', ']']).to_ascii_lowercase().as_str() {
+        "" => None,
+        "localhost" | "::1" => Some("127.0.0.1".into()),
+        host => Some(host.into()),
+    }
+}

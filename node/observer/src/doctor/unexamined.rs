@@ -1,0 +1,214 @@
+//! Reports the nodes and checks that the observer could not examine.
+
+use std::collections::BTreeMap;
+
+use serde::Serialize;
+use shoal_gossip::wire::NodeFlags;
+use shoal_slots::{Instant, NodeId};
+
+use super::{Findings, cli, finding, member_address};
+use crate::cluster_view::ClusterView;
+use crate::member::{Contact, Member, error_code};
+use crate::message::{self, Level};
+use crate::request::Query;
+
+const NO_REPLY: &str = "no reply in time";
+const NO_ADDRESS: &str = "its address is unknown";
+const NOT_REPORTED: &str = "INFO does not report the expiry";
+
+/// A health check that could not examine a node, so that a problem there would go unnoticed.
+#[derive(Clone, Debug, Eq, PartialEq, Serialize)]
+#[non_exhaustive]
+pub struct Unexamined {
+    /// The node ID.
+    pub node: message::NodeId,
+    /// The node's address, or its ID if the address is unknown.
+    pub address: String,
+    /// The check: `status`, `slots`, `migrations`, `settings`, `users`, `functions` or
+    /// `certificates`, or `all` for every check.
+    pub check: &'static str,
+    /// The node's error reply, or a description of the failure.
+    pub reason: String,
+}
+
+#[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
+struct Check {
+    name: &'static str,
+    /// The text between "Could not examine" and the list of nodes.
+    subject: &'static str,
+    /// The ACL rules that the check's commands need.
+    permissions: &'static str,
+}
+
+const fn check(name: &'static str, subject: &'static str, permissions: &'static str) -> Check {
+    Check {
+        name,
+        subject,
+        permissions,
+    }
+}
+
+const ALL: Check = check("all", "", "");
+const CERTIFICATES: Check = check("certificates", "the certificates of ", "+info");
+
+/// The check that each query serves.
+#[rustfmt::skip]
+const CHECKS: [(Query, Check); 7] = [
+    (Query::Info, check("status", "the memory, disks and replication of ", "+info")),
+    (Query::Nodes, check("slots", "the slots of ", "'+cluster|nodes'")),
+    (Query::State, check("slots", "the cluster state of ", "'+cluster|info'")),
+    (Query::Migrations, check("migrations", "the slot migrations of ", "'+cluster|getslotmigrations'")),
+    (Query::Settings, check("settings", "the settings and masterauth of ", "'+config|get'")),
+    (Query::Users, check("users", "the ACL users of ", "'+acl|list'")),
+    (Query::Libraries, check("functions", "the function libraries of ", "'+function|list'")),
+];
+
+pub(crate) fn list(cluster: &ClusterView) -> Vec<Unexamined> {
+    let entries = cluster.members.iter().flat_map(|(id, member)| {
+        let gaps = gaps(cluster, member).into_iter();
+        gaps.map(|(check, reason)| Unexamined {
+            node: id.to_string(),
+            address: cluster.address(*id),
+            check: check.name,
+            reason: reason.into(),
+        })
+    });
+    entries.collect()
+}
+
+/// Returns each check that could not examine `member`, with the reason.
+fn gaps<'a>(cluster: &ClusterView, member: &'a Member) -> Vec<(Check, &'a str)> {
+    match &member.contact {
+        _ if !member.has_address() => return vec![(ALL, NO_ADDRESS)],
+        Contact::None => return vec![(ALL, NO_REPLY)],
+        Contact::Failed(why) => return vec![(ALL, why)],
+        Contact::Responded => {}
+    }
+    let checks = CHECKS.into_iter();
+    let checks = checks.filter(|(query, _)| member.needs(*query, cluster.is_standalone));
+    let gaps = checks.filter_map(
+        |(query, check)| match member.inspection.outcomes.get(&query) {
+            Some(Ok(())) => None,
+            Some(Err(error)) => Some((check, error.as_str())),
+            None => Some((check, NO_REPLY)),
+        },
+    );
+    let uses_tls = member.settings.get("tls-port").is_some_and(|it| it != "0");
+    let lacks_expiry =
+        uses_tls && member.info.is_some() && member.inspection.certificates.is_none();
+    gaps.chain(lacks_expiry.then_some((CERTIFICATES, NOT_REPORTED)))
+        .collect()
+}
+
+/// Reports everything that was not examined. Nodes with the same check and reason share a finding.
+pub(super) fn report(cluster: &ClusterView, _: Instant, findings: &mut Findings) {
+    let mut groups: BTreeMap<(Check, &str), Vec<NodeId>> = BTreeMap::new();
+    for (id, member) in &cluster.members {
+        let line = cluster.lines.get(id);
+        let is_flagged =
+            line.is_some_and(|it| it.flags.intersects(NodeFlags::FAIL | NodeFlags::PFAIL));
+        match cluster.request_error(*id) {
+            Some(why) if !is_flagged && error_code(why).is_none() => {
+                findings.push(unreachable(cluster, *id, member, why));
+            }
+            _ => {
+                for gap in gaps(cluster, member) {
+                    groups.entry(gap).or_default().push(*id);
+                }
+            }
+        }
+    }
+    for ((check, reason), nodes) in groups {
+        let mut addresses = Vec::from_iter(nodes.iter().map(|id| cluster.address(*id)));
+        addresses.sort();
+        let (subject, addresses) = (check.subject, addresses.join(", "));
+        let (level, advice) = remedy(cluster, &nodes, check, reason);
+        let title = format!("Could not examine {subject}{addresses}: {reason}");
+        findings.push(finding(level, &nodes, title, advice));
+    }
+}
+
+fn remedy(cluster: &ClusterView, nodes: &[NodeId], check: Check, reason: &str) -> (Level, String) {
+    let cli = nodes
+        .first()
+        .map(|id| cli(cluster, *id))
+        .unwrap_or_default();
+    let advice = match (error_code(reason), reason) {
+        (Some("BUSY"), _) => {
+            let advice = format!(
+                "A script blocks all clients. To stop the script, run '{cli} script kill', or \
+                 'function kill' for a function"
+            );
+            return (Level::Error, advice);
+        }
+        (_, NOT_REPORTED) => {
+            let advice = "Check the files with 'openssl x509 -noout -enddate -in FILE'";
+            return (Level::Note, advice.into());
+        }
+        (Some("NOAUTH" | "WRONGPASS"), _) => format!(
+            "These nodes need another password than the others. To set this program's password \
+             there, log in with theirs and run: {cli} config set requirepass PASSWORD"
+        ),
+        (Some("NOPERM"), _) => format!(
+            "Use another --user, or have an administrator run: {}",
+            super::on_all_nodes(cluster, &format!("ACL SETUSER USER {}", check.permissions))
+        ),
+        (Some("LOADING" | "MASTERDOWN"), _) => "Check again when the data has been loaded".into(),
+        (Some(_), _) => "The command may be disabled by rename-command or a hosting service".into(),
+        (None, NO_REPLY) => "Check whether the nodes are overloaded, and try again".into(),
+        (None, _) => "Check again when the nodes are back".into(),
+    };
+    (Level::Warning, advice)
+}
+
+/// Describes a node whose connection has failed, but that no peer has flagged PFAIL or FAIL.
+fn unreachable(cluster: &ClusterView, id: NodeId, member: &Member, why: &str) -> message::Finding {
+    let (address, line) = (cluster.address(id), cluster.lines.get(&id));
+    let has_lost_link = |replica| {
+        let info = cluster
+            .members
+            .get(&replica)
+            .and_then(|it| it.info.as_ref());
+        info.is_some_and(|info| info.link_up == Some(false))
+    };
+    // A crash closes the node's links at once, long before the node timeout.
+    let seems_down = member.reached
+        || line.is_some_and(|line| !line.connected)
+        || cluster.replicas(id).any(has_lost_link);
+    if !seems_down {
+        let title = format!("{address} is unreachable from here and was not examined: {why}");
+        let option = match cluster.is_standalone {
+            true => "replica-announce-ip",
+            false => "cluster-announce-ip",
+        };
+        let advice = format!(
+            "No other node reports a failure. Check that the node is running, and then {option} \
+             and the firewall, because clients on this network may be unable to reach it too"
+        );
+        return finding(Level::Warning, &[id], title, advice);
+    }
+    let owns_slots = line.is_some_and(|line| !line.slots.is_empty());
+    let replica = (cluster.replicas(id)).find(|id| cluster.request_error(*id).is_none());
+    let next = match (replica.filter(|_| owns_slots), cluster.is_standalone) {
+        (Some(replica), true) => format!(
+            "To promote a replica instead, run: {} replicaof no one",
+            cli(cluster, replica)
+        ),
+        (Some(_), false) => "Failover begins after cluster-node-timeout".into(),
+        (None, false) if !owns_slots => format!(
+            "To replace it instead, run: shoal replace {} {address} NEW",
+            member_address(cluster)
+        ),
+        (None, _) => "Its server log may show the cause".into(),
+    };
+    finding(
+        if owns_slots {
+            Level::Error
+        } else {
+            Level::Warning
+        },
+        &[id],
+        format!("{address} appears to be down and was not examined: {why}"),
+        format!("Restart the node if it has exited. {next}"),
+    )
+}

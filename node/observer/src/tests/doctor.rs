@@ -1,0 +1,238 @@
+//! Tests of the health checks for unexamined nodes, access and placement.
+
+use super::*;
+
+/// The SHA-256 hash of `secret`.
+const SECRET: &str = "2bb80d537b1da3e38bd30361aa855686bde0eacd7162fef6a25fe97bf527a25b";
+
+impl MockCluster {
+    fn reply(&mut self, address: &str, query: Query, reply: Frame) {
+        self.overrides.insert((address.into(), query), reply);
+    }
+
+    fn addresses(&self) -> Vec<String> {
+        self.infos.keys().cloned().collect()
+    }
+
+    fn define_users(&mut self, address: &str, users: &[&str]) {
+        let lines = users.iter().map(|user| Frame::bulk(format!("user {user}")));
+        self.reply(address, Query::Users, Frame::array(lines));
+    }
+
+    fn unexamined(&self) -> Vec<(String, &'static str)> {
+        let list = self.observer.unexamined().into_iter();
+        list.map(|it| (it.address, it.check)).collect()
+    }
+}
+
+#[test]
+fn node_that_rejects_all_commands_is_reported_until_it_accepts_them() {
+    for (error, level, remedy) in [
+        (
+            "NOAUTH Authentication required.",
+            Level::Warning,
+            "requirepass",
+        ),
+        (
+            "BUSY Redis is busy running a script.",
+            Level::Error,
+            "script kill",
+        ),
+    ] {
+        let mut servers = MockCluster::new(&REDIS_7);
+        let node = servers.at(" 5461-10922");
+        servers.reply(&node, Query::Info, Frame::error(error));
+        let advice = servers.expect(level, &format!("Could not examine {node}: {error}"));
+        assert!(advice.contains(remedy), "{advice}");
+        assert_eq!(servers.unexamined(), [(node, "all")]);
+        servers.overrides.clear();
+        servers.expect_none("Could not examine");
+    }
+}
+
+#[test]
+fn each_rejected_query_is_reported_as_an_unexamined_check() {
+    for (query, check) in [
+        (Query::Info, "status"),
+        (Query::Nodes, "slots"),
+        (Query::Migrations, "migrations"),
+        (Query::Settings, "settings"),
+        (Query::Users, "users"),
+        (Query::Libraries, "functions"),
+    ] {
+        let mut servers = MockCluster::new(&SHOAL);
+        let node = servers.at(" 5461-10922");
+        servers.reply(&node, query, Frame::error("NOPERM denied"));
+        let advice = servers.expect(Level::Warning, &format!("of {node}: NOPERM denied"));
+        assert!(advice.contains("ACL SETUSER USER "), "{advice}");
+        assert_eq!(servers.unexamined(), [(node, check)]);
+    }
+}
+
+#[test]
+fn loading_node_is_reported_and_examined_soon_after_it_has_loaded() {
+    let mut servers = MockCluster::new(&REDIS_8);
+    let node = servers.at(" 5461-10922");
+    servers.change(&node, "loading", "1");
+    servers.reply(&node, Query::Libraries, Frame::error("LOADING wait"));
+    servers.expect(Level::Error, &format!("{node} is loading"));
+    servers.expect(Level::Warning, &format!("libraries of {node}: LOADING"));
+    servers.overrides.clear();
+    servers.run(Duration::from_secs(3));
+    assert_eq!(servers.unexamined(), []);
+}
+
+#[test]
+fn crashed_primary_gets_no_advice_about_the_firewall() {
+    let mut servers = MockCluster::new(&SHOAL);
+    let node = servers.at(" 5461-10922");
+    servers.unreachable.push(node.clone());
+    servers.nodes = servers.nodes.replace("connected 5461", "disconnected 5461");
+    let advice = servers.expect(Level::Error, &format!("{node} appears to be down"));
+    assert!(advice.starts_with("Restart the node"), "{advice}");
+}
+
+#[test]
+fn full_node_with_a_volatile_policy_is_reported_only_without_expiring_keys() {
+    let mut servers = MockCluster::new(&REDIS_7);
+    let node = servers.at(" 5461-10922");
+    servers.change(&node, "maxmemory", "100");
+    servers.change(&node, "maxmemory_policy", "volatile-lru");
+    servers.add_info(&node, "db7:keys=9,expires=0\n");
+    servers.expect(
+        Level::Error,
+        "has no key that its maxmemory-policy can evict",
+    );
+    servers.change(&node, "db7", "keys=9,expires=1");
+    servers.run(Duration::from_secs(2));
+    servers.expect_none("maxmemory");
+}
+
+#[test]
+fn differing_users_are_reported_without_their_password_hashes() {
+    let mut servers = MockCluster::new(&SHOAL);
+    let node = servers.at(" 5461-10922");
+    for address in servers.addresses() {
+        let app = format!("app on #{SECRET}");
+        let users = [&app, "old on", "reader on +get", "same on #a #b ~a ~b +get"];
+        servers.define_users(&address, &users);
+    }
+    let users = [
+        "app on #ff",
+        "reader on +set",
+        "same on sanitize-payload #b #a ~b ~a +get",
+    ];
+    servers.define_users(&node, &users);
+    servers.expect(Level::Warning, &format!("'old' is missing on {node}"));
+    servers.expect(
+        Level::Warning,
+        &format!("'reader' has other permissions on {node}"),
+    );
+    servers.expect(Level::Warning, "'app' has another password");
+    servers.expect_none("'same'");
+    assert!(!format!("{:?} {:?}", servers.findings(), servers.observer).contains(SECRET));
+}
+
+#[test]
+fn masterauth_is_checked_against_the_users_of_the_other_nodes_in_the_shard() {
+    for (default, user, password, is_accepted) in [
+        ("nopass", "", "", true),
+        ("nopass", "", "secret", false),
+        ("nopass", "sync", "secret", true),
+        ("nopass", "disabled", "secret", false),
+        ("nopass", "unknown", "secret", false),
+        ("SECRET", "", "secret", true),
+        ("SECRET", "", "not-the-password", false),
+        ("SECRET", "", "", false),
+    ] {
+        let mut servers = MockCluster::new(&SHOAL);
+        let (primary, replica) = (servers.at(" 0-5460"), servers.at(" slave "));
+        let users = [
+            &format!("default on {default}"),
+            "sync on SECRET",
+            "disabled off SECRET",
+        ];
+        let users = users.map(|user| user.replace("SECRET", &format!("#{SECRET}")));
+        servers.define_users(&replica, &users.each_ref().map(String::as_str));
+        let settings = vec![("masteruser", user), ("masterauth", password)];
+        servers.settings.insert(primary.clone(), settings);
+        let title = format!("masterauth or masteruser of {primary} is not accepted");
+        match is_accepted {
+            true => servers.expect_none(&title),
+            false => drop(servers.expect(Level::Warning, &title)),
+        }
+        assert!(!format!("{:?}", servers.observer).contains("not-the-password"));
+    }
+}
+
+#[test]
+fn certificates_are_reported_from_two_weeks_before_their_expiry() {
+    let mut servers = MockCluster::new(&REDIS_7);
+    let (node, redis) = (servers.at(" 5461-10922"), servers.at(" 0-5460"));
+    for (name, serial, seconds) in [
+        ("server", "1A", 1_209_600),
+        ("client", "none", 0),
+        ("ca", "2B", 80_000),
+    ] {
+        let lines = format!(
+            "tls_{name}_cert_serial:{serial}\ntls_{name}_cert_expires_in_seconds:{seconds}\n"
+        );
+        servers.add_info(&node, &lines);
+    }
+    servers
+        .settings
+        .insert(redis.clone(), vec![("tls-port", "6380")]);
+    servers.expect(
+        Level::Warning,
+        &format!("CA certificate of {node} expires within 23 hours"),
+    );
+    servers.expect(
+        Level::Note,
+        &format!("Could not examine the certificates of {redis}"),
+    );
+    servers.expect_none("server certificate");
+    servers.expect_none("client certificate");
+    servers.change(&node, "tls_server_cert_expires_in_seconds", "0");
+    servers.run(Duration::from_secs(2));
+    servers.expect(
+        Level::Error,
+        &format!("server certificate of {node} has expired"),
+    );
+}
+
+#[test]
+fn shard_in_one_availability_zone_is_reported() {
+    let mut servers = MockCluster::new(&REDIS_7);
+    let (primary, replica) = (servers.at(" 0-5460"), servers.at(" slave "));
+    for address in [&primary, &replica] {
+        servers.add_info(address, "availability_zone:east\n");
+    }
+    let advice = servers.expect(Level::Warning, "replicas are in availability zone 'east'");
+    assert!(advice.ends_with(&format!("shoal replace {primary} {replica} NEW")));
+    servers.change(&replica, "availability_zone", "west");
+    servers.run(Duration::from_secs(2));
+    servers.expect_none("zone");
+}
+
+#[test]
+fn uneven_slots_are_reported_unless_they_even_out_the_keys() {
+    let mut servers = MockCluster::new(&REDIS_7);
+    let nodes = servers.nodes.replace(" 0-5460", " 0-1460");
+    servers.nodes = nodes.replace(" 5461-10922", " 1461-10922");
+    let advice = servers.expect(Level::Note, "has 9462 slots, and ");
+    assert!(advice.contains("shoal rebalance"), "{advice}");
+    for address in servers.addresses() {
+        servers.add_info(&address, "db7:keys=5000\n");
+    }
+    servers.run(Duration::from_secs(2));
+    servers.expect_none("uneven");
+}
+
+#[test]
+fn uneven_memory_usage_of_even_slots_is_reported() {
+    let mut servers = MockCluster::new(&REDIS_7);
+    let node = servers.at(" 5461-10922");
+    servers.change(&node, "used_memory", &(300 << 20).to_string());
+    let advice = servers.expect(Level::Note, &format!("{node} has 300 MiB"));
+    assert!(advice.ends_with("--by memory"), "{advice}");
+}
