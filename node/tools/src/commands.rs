@@ -67,7 +67,7 @@ const SUBCOMMANDS: &[Subcommand] = subcommands! {
         ping::Options::command, ping::main;
     "doctor" "[NODE...]", "List a cluster's problems and their remedies",
         doctor::Options::command, doctor::main;
-    "top" "[NODE...]", "Show ops/sec, memory and lag per node",
+    "top" "[NODE...]", "Show load, memory and lag per node",
         top::Options::command, top::main;
     "dashboard" "[NODE...]", "Serve a web dashboard",
         dashboard::Options::command, dashboard::main;

@@ -1,111 +1,117 @@
 //! The screen content of `shoal top`: one row per node, grouped by shard, and the latest events.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 
 use indicatif::{BinaryBytes, HumanCount};
 use jiff::{Timestamp, tz::TimeZone};
+use serde_json::{Value, json};
 use shoal_observer::{
-    Cluster, Event, Finding, Health, Kind, Level, Message, Migration, Node, NodeId, Role,
+    Cluster, Event, Finding, Health, Kind, Message, Migration, Node, NodeId, Observer, Role,
 };
 use shoal_slots::SLOT_COUNT;
 
-const EVENTS_MAX: usize = 15;
+use super::history::History;
+use crate::doctor::count_problems;
+use crate::terminal::plural;
 
-type Row = [String; 7];
-
-const HEADINGS: [&str; 7] = [
-    "node",
-    "role",
-    "slots",
-    "ops/sec",
-    "memory",
-    "keys",
-    "replication lag",
+const HEADINGS: [&str; 9] = [
+    "node", "role", "slots", "ops/sec", "cpu", "latency", "memory", "keys", "lag",
 ];
+const SLOTS_COLUMN: usize = 2;
 
 /// The cluster state accumulated from the observer's messages.
 #[derive(Default)]
 pub(super) struct Board {
     cluster: Option<Cluster>,
+    is_standalone: bool,
     nodes: BTreeMap<NodeId, Node>,
-    /// The latest events. Each event is paired with the start time of the incident that it belongs
-    /// to, in Unix milliseconds, so that the screen can show the elapsed time. An incident lasts
-    /// until the cluster is reported healthy again.
-    events: VecDeque<(u64, Event)>,
+    /// The CPU usage of each node, in percent of one core.
+    cpu: BTreeMap<NodeId, Option<f64>>,
+    history: History,
     findings: Vec<Finding>,
     migrations: Vec<Migration>,
 }
 
 impl Board {
-    pub(super) fn take(&mut self, message: Message) {
+    pub(super) fn take(&mut self, message: Message, observer: &Observer) {
+        self.is_standalone = observer.is_standalone();
         match message {
             Message::Cluster(cluster) => self.cluster = Some(cluster),
             Message::Nodes(update) => {
-                for node in update.nodes {
-                    self.nodes.insert(node.id.clone(), node);
-                }
                 for id in update.gone {
                     self.nodes.remove(&id);
+                    self.cpu.remove(&id);
+                }
+                for node in update.nodes {
+                    let percent = observer.cpu_usage(&node.id).map(|it| (it * 100.0).round());
+                    self.cpu.insert(node.id.clone(), percent);
+                    self.nodes.insert(node.id.clone(), node);
                 }
             }
             // Skip server log lines, because the screen has no room for them.
-            Message::Event(event) if event.kind == Kind::Noted => {}
-            Message::Event(event) => {
-                let last = self.events.back();
-                let last = last.filter(|(_, last)| last.kind != Kind::Well);
-                let began = last.map_or(event.at, |(began, _)| *began);
-                self.events.push_back((began, event));
-                if self.events.len() > EVENTS_MAX {
-                    self.events.pop_front();
-                }
-            }
+            Message::Event(event) if event.kind != Kind::Noted => self.history.insert(event),
             Message::Findings(findings) => self.findings = findings.findings,
             Message::Migrations(list) => self.migrations = list.migrations,
             _ => {}
         }
     }
 
-    /// Renders the summary, the table of nodes, the slot migrations and the events.
-    pub(super) fn text(&self) -> String {
-        let mut rows = vec![HEADINGS.map(str::to_owned)];
-        let mut primaries: Vec<&Node> = self
-            .nodes
-            .values()
-            .filter(|node| is_primary(node))
-            .collect();
-        primaries.sort_by_key(|node| {
-            (
-                node.slots.first().map_or(u16::MAX, |range| range.0),
-                &node.address,
-            )
-        });
-        for primary in primaries {
-            rows.push(row(primary, ""));
-            rows.extend(self.replicas(Some(&primary.id)));
+    /// Renders the summary, the table of nodes, the slot migrations, and as many of the latest
+    /// events as fit into `height` lines.
+    pub(super) fn text(&self, height: usize) -> String {
+        let mut rows = vec![Vec::from(HEADINGS.map(str::to_owned))];
+        rows.extend(self.by_shard().map(|(indent, node)| self.row(node, indent)));
+        if self.is_standalone {
+            rows.iter_mut()
+                .for_each(|row| drop(row.remove(SLOTS_COLUMN)));
         }
-        // List the replicas whose primary is unknown or is no longer a primary.
-        let orphans = self.nodes.values().filter(|node| !is_primary(node));
-        let orphans = orphans.filter(|node| {
-            let primary = node.primary.as_ref().and_then(|id| self.nodes.get(id));
-            primary.is_none_or(|primary| !is_primary(primary))
-        });
-        rows.extend(orphans.map(|node| row(node, "? ")));
-        let mut lines = vec![self.summary(), String::new()];
-        lines.extend(table(&rows));
-        if !self.migrations.is_empty() {
-            lines.push(String::new());
-        }
-        lines.extend(self.migrations.iter().map(|it| self.migration(it)));
-        if !self.events.is_empty() {
-            lines.push(String::new());
-        }
+        let mut lines = vec![self.summary()];
+        // Migrations precede the table, because a large cluster's table is clipped.
         lines.extend(
-            self.events
+            self.migrations
                 .iter()
-                .map(|(began, event)| self.event(*began, event)),
+                .map(|it| format!("  {}", self.migration(it))),
         );
         lines.push(String::new());
-        lines.join("\n")
+        lines.extend(table(&rows));
+        let events = self.history.latest(height.saturating_sub(lines.len() + 1));
+        lines.push(String::new());
+        lines.extend(events.map(|(after, event)| self.event(after, event)));
+        lines.join("\n").trim_end().into()
+    }
+
+    /// Returns the content of [`Self::text`] as the objects of `--json`.
+    pub(super) fn json(&self) -> Vec<Value> {
+        let nodes = self.by_shard().map(|(_, node)| {
+            json!({
+                "event": "node",
+                "node": node.address,
+                "role": node.role,
+                "primary": node.primary.as_ref().map(|id| self.address(id)),
+                "state": state(node).unwrap_or("ok"),
+                "slots": (!self.is_standalone).then(|| slot_count(node)),
+                "ops_per_sec": node.rate,
+                "cpu_percent": self.cpu.get(&node.id),
+                "latency_usec": node.latency,
+                "memory_bytes": node.memory,
+                "keys": node.keys,
+                "lag_bytes": node.lag,
+            })
+        });
+        let migrations = self.migrations.iter().map(|it| {
+            let (source, target) = (self.address(&it.source), self.address(&it.target));
+            let text = self.migration(it);
+            json!({"event": "migration", "source": source, "target": target, "text": text})
+        });
+        let events = self.history.latest(usize::MAX).map(|(_, event)| {
+            json!({"event": "history", "unix_millis": event.at, "text": self.describe_event(event)})
+        });
+        let done = json!({"event": "done", "text": self.summary()});
+        nodes
+            .chain(migrations)
+            .chain(events)
+            .chain([done])
+            .collect()
     }
 
     fn summary(&self) -> String {
@@ -113,55 +119,92 @@ impl Board {
             Some(cluster) => (cluster.name.as_str(), cluster.served),
             None => ("", 0),
         };
-        let rate: f64 = self.nodes.values().filter_map(|node| node.rate).sum();
-        let mut text = format!(
-            "{name}: {} nodes, {served} of {SLOT_COUNT} slots served, {rate:.0} ops/sec",
-            self.nodes.len()
-        );
-        let wrong = self
-            .findings
-            .iter()
-            .filter(|finding| finding.level < Level::Note);
-        match wrong.count() {
-            0 => {}
-            1 => text.push_str("; 1 warning (shoal doctor)"),
-            count => text.push_str(&format!("; {count} warnings (shoal doctor)")),
-        }
-        text
+        let nodes = plural(self.nodes.len() as u64, "node", "nodes");
+        let slots = match self.is_standalone {
+            true => "standalone".into(),
+            false => format!("{served} of {SLOT_COUNT} slots served"),
+        };
+        let rates = self.nodes.values().filter_map(|node| node.rate);
+        let rate = rates.fold(0.0, |sum, rate| sum + rate);
+        let problems = count_problems(&self.findings).map(|it| format!("; {it} (shoal doctor)"));
+        let problems = problems.unwrap_or_default();
+        format!("{name}: {nodes}, {slots}, {rate:.0} ops/sec{problems}")
     }
 
-    fn replicas(&self, primary: Option<&NodeId>) -> impl Iterator<Item = Row> {
-        let replicas = self
-            .nodes
-            .values()
-            .filter(|node| node.primary.as_ref() == primary);
-        let mut replicas: Vec<&Node> = replicas.collect();
-        replicas.sort_by_key(|node| &node.address);
-        replicas.into_iter().map(|node| row(node, "  "))
+    /// Returns each primary followed by its replicas, with the indentation of each node's row. The
+    /// replicas whose primary is unknown, or is no longer a primary, come last.
+    fn by_shard(&self) -> impl Iterator<Item = (&'static str, &Node)> {
+        let primary = |node: &Node| {
+            let primary = self.nodes.get(node.primary.as_ref().unwrap_or(&node.id));
+            primary.filter(|primary| primary.role == Role::Primary)
+        };
+        let mut nodes = Vec::from_iter(self.nodes.values());
+        nodes.sort_by_cached_key(|node| {
+            let shard =
+                primary(node).map(|it| (it.slots.is_empty(), it.slots.first(), &it.address));
+            (
+                shard.is_none(),
+                shard,
+                node.role == Role::Replica,
+                &node.address,
+            )
+        });
+        nodes
+            .into_iter()
+            .map(move |node| match (node.role, primary(node)) {
+                (Role::Primary, _) => ("", node),
+                (Role::Replica, Some(_)) => ("  ", node),
+                (Role::Replica, None) => ("? ", node),
+            })
+    }
+
+    fn row(&self, node: &Node, indent: &str) -> Vec<String> {
+        let role = match node.role {
+            Role::Primary => "primary",
+            Role::Replica => "replica",
+        };
+        let slots = Some(slot_count(node)).filter(|slots| *slots > 0);
+        let cpu = self.cpu.get(&node.id).copied().flatten();
+        let bytes = |bytes: u64| BinaryBytes(bytes).to_string();
+        let cells = [
+            Some(format!("{indent}{}", node.address)),
+            Some(state(node).map_or(role.into(), |state| format!("{role}, {state}"))),
+            slots.map(|slots| slots.to_string()),
+            node.rate.map(|rate| format!("{rate:.0}")),
+            cpu.map(|percent| format!("{percent}%")),
+            (node.latency).map(|micros| format!("{:.1} ms", micros as f64 / 1000.0)),
+            node.memory.map(bytes),
+            node.keys.map(|keys| HumanCount(keys).to_string()),
+            node.lag.map(bytes),
+        ];
+        cells.map(Option::unwrap_or_default).into()
+    }
+
+    fn address<'a>(&'a self, id: &'a NodeId) -> &'a str {
+        self.nodes.get(id).map_or(id, |node| &node.address)
     }
 
     /// Formats a slot migration with its progress, or with the reason for its failure.
     fn migration(&self, migration: &Migration) -> String {
-        let [source, target] = [&migration.source, &migration.target]
-            .map(|id| self.nodes.get(id).map_or(id, |node| &node.address));
+        let [source, target] = [&migration.source, &migration.target].map(|id| self.address(id));
         let status = match &migration.failure {
             Some(reason) => format!("failed: {reason}"),
             None => migration.progress(),
         };
         let count = migration.slot_set().len();
         let noun = if count == 1 { "slot" } else { "slots" };
-        format!("  migration of {count} {noun} from {source} to {target}: {status}")
+        format!("migration of {count} {noun} from {source} to {target}: {status}")
     }
 
     /// Formats an event as `12:03:07.512  +2.014 s  promoted to primary: 127.0.0.1:7003`.
-    fn event(&self, began: u64, event: &Event) -> String {
+    fn event(&self, after: u64, event: &Event) -> String {
         let at = i64::try_from(event.at).unwrap_or(i64::MAX);
         let time = Timestamp::from_millisecond(at).unwrap_or_default();
         let time = time
             .to_zoned(TimeZone::system())
             .strftime("%H:%M:%S%.3f")
             .to_string();
-        let after = event.at.saturating_sub(began) as f64 / 1000.0;
+        let after = after as f64 / 1000.0;
         format!("  {time} {after:>+9.3} s  {}", self.describe_event(event))
     }
 
@@ -173,50 +216,41 @@ impl Board {
                 id.clone_from(&node.address);
             }
         }
-        event.to_string()
+        match (event.kind, self.is_standalone) {
+            (Kind::Unserved, true) => "the primary is unavailable".into(),
+            (Kind::Served, true) => "the primary is available".into(),
+            (Kind::Replaced, true) => format!("no longer the primary: {}", event.nodes.join(", ")),
+            (Kind::Well, true) => "all replicas are connected".into(),
+            _ => event.to_string(),
+        }
     }
 }
 
-fn is_primary(node: &Node) -> bool {
-    node.role == Role::Primary
+/// Returns the problem of a node, or `None` if it is healthy.
+fn state(node: &Node) -> Option<&'static str> {
+    match node.health {
+        Health::Well => (node.connected == Some(false)).then_some("link down"),
+        Health::Loading => Some("loading"),
+        Health::Silent => Some("unreachable"),
+        Health::Suspected => Some("suspected down"),
+        Health::Failed => Some("failed"),
+    }
 }
 
-fn row(node: &Node, indent: &str) -> Row {
-    let role = match node.role {
-        Role::Primary => "primary",
-        Role::Replica => "replica",
-    };
-    let role = match node.health {
-        Health::Well if node.connected == Some(false) => format!("{role}, link down"),
-        Health::Well => role.into(),
-        Health::Loading => format!("{role}, loading"),
-        Health::Silent => format!("{role}, unreachable"),
-        Health::Suspected => format!("{role}, suspected down"),
-        Health::Failed => format!("{role}, failed"),
-    };
-    let slots = node.slots.iter();
-    let slots: u32 = slots.map(|(first, last)| u32::from(last - first) + 1).sum();
-    let slots = Some(slots).filter(|slots| *slots > 0);
-    let bytes = |bytes: u64| BinaryBytes(bytes).to_string();
-    [
-        Some(format!("{indent}{}", node.address)),
-        Some(role),
-        slots.map(|slots| slots.to_string()),
-        node.rate.map(|rate| format!("{rate:.0}")),
-        node.memory.map(bytes),
-        node.keys.map(|keys| HumanCount(keys).to_string()),
-        node.lag.map(bytes),
-    ]
-    .map(Option::unwrap_or_default)
+fn slot_count(node: &Node) -> u32 {
+    let ranges = node.slots.iter();
+    ranges
+        .map(|(first, last)| u32::from(last - first) + 1)
+        .sum()
 }
 
 /// Formats rows as columns of minimal width, with names left-aligned and numbers right-aligned.
-fn table(rows: &[Row]) -> impl Iterator<Item = String> {
+fn table(rows: &[Vec<String>]) -> impl Iterator<Item = String> {
     let width = |column: usize| {
-        let lengths = rows.iter().map(|row| row[column].chars().count());
-        lengths.max().unwrap_or(0)
+        let cells = rows.iter().filter_map(|row| row.get(column));
+        cells.map(|cell| cell.chars().count()).max().unwrap_or(0)
     };
-    let widths: [usize; 7] = core::array::from_fn(width);
+    let widths: [usize; HEADINGS.len()] = core::array::from_fn(width);
     rows.iter().map(move |row| {
         let cells = row.iter().zip(widths).enumerate();
         let cells = cells.map(|(column, (text, width))| match column {
@@ -229,7 +263,7 @@ fn table(rows: &[Row]) -> impl Iterator<Item = String> {
 
 #[cfg(test)]
 mod tests {
-    use shoal_observer::Nodes;
+    use shoal_observer::{Nodes, Now};
 
     use super::*;
 
@@ -245,31 +279,41 @@ mod tests {
             memory: Some(3 << 20),
             keys: Some(12_000),
             rate: Some(17.2),
+            latency: Some(340),
             ..Node::new(id, format!("10.0.0.{id}:7000"))
         }
     }
 
     #[test]
     fn top_output_lists_nodes_by_shard_followed_by_events() {
-        let mut board = Board::default();
-        board.take(Message::Nodes(Nodes {
-            nodes: vec![
-                node("2", Role::Replica, Some("1")),
-                node("1", Role::Primary, None),
-            ],
-            ..Nodes::default()
-        }));
+        let (mut board, observer) = (Board::default(), Observer::new(vec![], Now::default()));
+        board.take(
+            Message::Nodes(Nodes {
+                nodes: vec![
+                    node("2", Role::Replica, Some("1")),
+                    node("1", Role::Primary, None),
+                ],
+                ..Nodes::default()
+            }),
+            &observer,
+        );
+        board.cpu.insert("1".into(), Some(42.0));
         let event = |at, kind, text: &str| Message::Event(Event::new(at, kind, ["1"], text));
-        board.take(event(5_000, Kind::Failed, ""));
-        board.take(event(7_250, Kind::Served, "2250"));
-        let text = board.text();
+        board.take(event(7_250, Kind::Served, "2250"), &observer);
+        board.take(event(5_000, Kind::Failed, ""), &observer);
+        let clipped = board.text(7);
+        assert!(
+            clipped.lines().count() == 7 && clipped.ends_with("2.2 s"),
+            "{clipped}"
+        );
+        let text = board.text(24);
         let lines: Vec<&str> = text.lines().collect();
         assert_eq!(
             lines[2..5],
             [
-                "node             role     slots  ops/sec    memory    keys  replication lag",
-                "10.0.0.1:7000    primary  16384       17  3.00 MiB  12,000",
-                "  10.0.0.2:7000  replica              17  3.00 MiB  12,000         2.00 KiB",
+                "node             role     slots  ops/sec  cpu  latency    memory    keys       lag",
+                "10.0.0.1:7000    primary  16384       17  42%   0.3 ms  3.00 MiB  12,000",
+                "  10.0.0.2:7000  replica              17        0.3 ms  3.00 MiB  12,000  2.00 KiB",
             ]
         );
         assert!(
