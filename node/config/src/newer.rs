@@ -128,13 +128,6 @@ pub(crate) const UNSUPPORTED: &[(&str, Handling)] = &[
         Reject(&["off"], "Shoal does not map TLS certificates to ACL users"),
     ),
     (
-        "tls-auto-reload-interval",
-        Warn(
-            &["0"],
-            "to reload certificates, set tls-cert-file again with CONFIG SET",
-        ),
-    ),
-    (
         "unixsocketgroup",
         Warn(
             &[""],

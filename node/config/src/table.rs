@@ -626,6 +626,9 @@ options! {
     /// Whether TLS clients must present a valid certificate. With `optional`, a certificate is
     /// verified only if one is presented.
     (TLS_AUTH_CLIENTS: TlsAuthClients, "tls-auth-clients", "", CLIENT_AUTH_MODES, "yes", MUTABLE) => tls_auth_clients,
+    /// Seconds between checks for changed certificates and keys, which are then reloaded. `0`
+    /// disables the checks, and is the default in Valkey.
+    (TLS_AUTO_RELOAD_INTERVAL: Option<Duration>, "tls-auto-reload-interval", "", nonzero_seconds(0, INT_MAX), "60", MUTABLE),
     /// Path of a directory of trusted CA certificates.
     (TLS_CA_CERT_DIR: Option<String>, "tls-ca-cert-dir", "", optional_text(Check::Any), "", VOLATILE) => tls_ca_cert_dir,
     /// Path of a file of trusted CA certificates.

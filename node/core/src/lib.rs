@@ -21,9 +21,9 @@ pub use control_plane::{
     ControlEvent, ControlEventHandler, ControlPlane, Generation, Lookup, Save, StartError,
 };
 pub use data_plane::{
-    AllocatorAnswer, AllocatorRequest, ClientId, ClientInput, Concern, DataEvent, DataEventHandler,
-    DataPlane, DriverOption, LogLevel, MemoryStats, NotApplied, PeerInfo, PrimaryLinkInput,
-    ProcessInfo, Rejected, ShutdownRequest, Stopwatch,
+    AllocatorAnswer, AllocatorRequest, CertificateInfo, ClientId, ClientInput, Concern, DataEvent,
+    DataEventHandler, DataPlane, DriverOption, LogLevel, MemoryStats, NotApplied, PeerInfo,
+    PrimaryLinkInput, ProcessInfo, Rejected, ShutdownRequest, Stopwatch,
 };
 pub use disk::{
     DiskAnswer, DiskDone, DiskError, DiskErrorKind, DiskOperation, DiskRequest, DiskTicket,

@@ -31,7 +31,7 @@ use crate::links::{Links, Remote};
 use crate::metrics::Metrics;
 use crate::options::Changed;
 use crate::timer::Timer;
-use crate::tls::Tls;
+use crate::tls::{self, Tls};
 use crate::{Exit, allocator, log, metrics, process, stats};
 
 /// Maximum time that an exiting node waits for pending replies to be written.
@@ -213,6 +213,8 @@ impl Data {
         self.plane
             .lock()
             .set_memory_stats(stats::memory(&Probe::default()));
+        tls::report_certificates(self);
+        spawn_local(tls::reload::run(self.clone()));
         spawn_local(clients::serve(self.clone()));
         spawn_local(io_threads::serve(self.clone()));
         spawn_local(metrics::serve_pipes(self.clone()));

@@ -11,7 +11,7 @@ use tokio::sync::mpsc;
 
 use crate::data::Data;
 use crate::listeners::{Accepting, Kind, Ports};
-use crate::{allocator, context, descriptors, log, process};
+use crate::{allocator, context, descriptors, log, process, tls};
 
 /// The options that one `CONFIG SET` changed, and the ticket that identifies the request. The
 /// ticket is passed back to the data plane with the result.
@@ -98,13 +98,13 @@ async fn apply(
         }
         Concern::TlsPort => {
             descriptors::raise_limit_for_port("tls-port", config);
-            configure_tls(data, config)?;
+            configure_tls(data, config).await?;
             accepting
                 .rebind(Kind::Tls, config)
                 .await
                 .map_err(|()| NO_PORT)?;
         }
-        Concern::Tls => configure_tls(data, config)?,
+        Concern::Tls => configure_tls(data, config).await?,
         Concern::MetricsPort => {
             let served = data.io.metrics.serve(config, &mut Ports::default());
             served.map_err(|error| error.to_string())?;
@@ -116,8 +116,12 @@ async fn apply(
     Ok(())
 }
 
-fn configure_tls(data: &Data, config: &Config) -> Result<(), String> {
-    data.io.tls.configure(config).map_err(|reason| {
+async fn configure_tls(data: &Data, config: &Config) -> Result<(), String> {
+    let (tls, config) = (data.io.tls.clone(), config.clone());
+    let result = tokio::task::spawn_blocking(move || tls.configure(&config)).await;
+    tls::report_certificates(data);
+    let result = result.unwrap_or_else(|error| Err(error.to_string()));
+    result.map_err(|reason| {
         log::warning(&reason);
         "Unable to update TLS configuration. Check server logs.".to_owned()
     })

@@ -63,6 +63,7 @@ use crate::messages::{ToControl, ToData};
 #[expect(deprecated, reason = "kept for compatibility")]
 pub use crate::compat::{MemoryFacts, ProcessFacts, ShellOption};
 pub use clients::ClientId;
+pub use commands::info::tls::CertificateInfo;
 pub use driver_options::{Concern, DriverOption, NotApplied};
 pub use event::{
     AllocatorAnswer, AllocatorRequest, ClientInput, DataEvent, DataEventHandler, LogLevel,
@@ -229,6 +230,8 @@ pub struct DataPlane {
     outbox: Outbox,
     aof: aof::Aof,
     process: ProcessInfo,
+    /// The server, client and CA certificates, for `INFO tls`.
+    certificates: [Option<CertificateInfo>; 3],
     io_threads: usize,
     /// `CONFIG SET` changes that the driver has not applied yet.
     pending_options: driver_options::PendingChanges,
@@ -335,6 +338,7 @@ impl DataPlane {
             outbox: Outbox::new(now),
             aof,
             process: ProcessInfo::default(),
+            certificates: Default::default(),
             io_threads: 1,
             pending_options: driver_options::PendingChanges::new(),
             rng,
@@ -715,6 +719,16 @@ impl DataPlane {
     pub fn set_process_info(&mut self, info: ProcessInfo) {
         self.aof.set_pid(info.pid);
         self.process = info;
+    }
+
+    /// Sets the certificates that `INFO tls` reports. `ca` is the CA certificate that expires first.
+    pub fn set_certificates(
+        &mut self,
+        server: Option<CertificateInfo>,
+        client: Option<CertificateInfo>,
+        ca: Option<CertificateInfo>,
+    ) {
+        self.certificates = [server, client, ca];
     }
 
     /// Sets the thread count that `INFO` reports for `io-threads`.

@@ -13,6 +13,7 @@ use tokio_rustls::rustls::server::{NoClientAuth, NoServerSessionStorage, WebPkiC
 use tokio_rustls::rustls::{ClientConfig, RootCertStore, ServerConfig, SupportedProtocolVersion};
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
+use super::certificate::{Certificate, Certificates};
 use super::sessions::Sessions;
 use super::verify::{AnyNameVerifier, Authorities, ClientVerifier};
 use super::{ciphers, errors, files, keys};
@@ -27,6 +28,8 @@ pub struct Contexts {
     pub peers: Option<TlsAcceptor>,
     /// The connector for outgoing connections to other nodes.
     pub connector: TlsConnector,
+    /// The serial numbers and validity periods of the certificates in use.
+    pub certificates: Certificates,
 }
 
 #[derive(Debug)]
@@ -99,8 +102,22 @@ impl Contexts {
             .tls_cluster()
             .then(|| common.server(config, identity.clone(), TlsAuthClients::Yes))
             .transpose()?;
-        let client = common.client(Some(client_identity(config, dir)?.unwrap_or(identity)))?;
+        let client_identity = client_identity(config, dir)?;
+        let leaf = |identity: &Identity| Certificate::parse(identity.chain.first()?);
+        let authorities = common
+            .authorities
+            .iter()
+            .flat_map(|it| it.certificates.iter());
+        let certificates = Certificates {
+            server: leaf(&identity),
+            client: client_identity.as_ref().and_then(leaf),
+            ca: authorities
+                .filter_map(|it| Certificate::parse(it))
+                .min_by_key(|it| it.not_after),
+        };
+        let client = common.client(Some(client_identity.unwrap_or(identity)))?;
         Ok(Self {
+            certificates,
             clients: Arc::new(clients).into(),
             peers: peers.map(|peers| Arc::new(peers).into()),
             connector: Arc::new(client).into(),

@@ -104,6 +104,19 @@ wyqkDaeAGOTsKWJPBzAKBggqhkjOPQQDAgNHADBEAiBiu1Sqzs179QBxjNpXr1h2
     }
 
     #[test]
+    fn serial_and_validity_of_a_certificate_without_version_field_are_read() {
+        let der = CertificateDer::from_pem_slice(VERSION_1.as_bytes()).unwrap();
+        let certificate = crate::tls::Certificate::parse(&der).unwrap();
+        assert_eq!(
+            certificate.serial,
+            "690D4E0429C309118E47EE41142094ED9766C1DF"
+        );
+        let times = [certificate.not_before, certificate.not_after];
+        assert_eq!(times.map(|it| it.as_secs()), [1_797_871_494, 4_951_471_494]);
+        assert_eq!(crate::tls::Certificate::parse(&der[..100]), None);
+    }
+
+    #[test]
     fn missing_or_empty_certificate_file_is_reported() {
         assert_eq!(
             chain("/nowhere/node.crt").unwrap_err(),

@@ -1,11 +1,13 @@
 //! TLS for clients, replication and the cluster bus, using rustls and Redis' `tls-*` options.
 
+mod certificate;
 mod ciphers;
 mod contexts;
 mod errors;
 mod files;
 mod keys;
 mod p521;
+mod renewal;
 mod sessions;
 mod stream;
 mod verify;
@@ -18,8 +20,10 @@ use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_rustls::server::TlsStream;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
+pub use certificate::{Certificate, Certificates};
 pub use contexts::Contexts;
 pub use errors::is_hang_up;
+pub use renewal::Fingerprint;
 pub use stream::Stream;
 
 #[doc(hidden)]

@@ -45,7 +45,13 @@ fn assert_fails(args: &[&str], reason: &str) {
 /// Runs the manual's example that contains `part`. Port 7000 + n stands for `nodes[n]`.
 #[track_caller]
 fn execute_example(part: &str, nodes: &[Node]) -> String {
-    let mut examples = MANUAL.lines().filter(|line| line.starts_with("shoal "));
+    execute_example_of(MANUAL, part, nodes)
+}
+
+/// Like [`execute_example`], for another page of the manual.
+#[track_caller]
+pub(crate) fn execute_example_of(page: &str, part: &str, nodes: &[Node]) -> String {
+    let mut examples = page.lines().filter(|line| line.starts_with("shoal "));
     let example = examples.find(|line| line.contains(part)).unwrap();
     let argument = |word: &str| match word.strip_prefix("127.0.0.1:700") {
         Some(index) => nodes[index.parse::<usize>().unwrap()].address(),
@@ -244,8 +250,9 @@ fn call_reports_differences_and_changes_users_and_the_password_on_all_nodes() {
         "failed on 2 of 4 nodes",
     );
 
-    assert!(!execute_example("SETUSER", &nodes).contains("app-secret"));
-    execute_example("requirepass", &nodes);
+    let security = include_str!("../../../docs/security.md");
+    assert!(!execute_example_of(security, "SETUSER app", &nodes).contains("app-secret"));
+    execute_example_of(security, "requirepass", &nodes);
     assert_fails(&["call", &member, "PING", "--yes"], "NOAUTH");
     nodes[3].kill();
     let conf = std::fs::read_to_string(nodes[3].file("redis.conf")).unwrap();
@@ -259,6 +266,34 @@ fn call_reports_differences_and_changes_users_and_the_password_on_all_nodes() {
         "1) app"
     );
     assert_fails(&["call", &url, "PING", "--yes"], "failed on 1 of 4 nodes");
+}
+
+#[test]
+fn password_rotation_of_the_manual_accepts_both_passwords_in_between() {
+    let nodes = Cluster::form(start(&shoal(), 2)).nodes;
+    let (member, old) = (nodes[0].address(), "old-secret");
+    execute(&[
+        "call",
+        &member,
+        "CONFIG",
+        "SET",
+        "masterauth",
+        old,
+        "requirepass",
+        old,
+    ]);
+    let page = include_str!("../../../docs/security.md");
+    let page = page.replace("shoal call ", "shoal call -a old-secret ");
+    let accepts = |password| nodes.iter().all(|it| it.text(&["AUTH", password]) == "OK");
+    execute_example_of(&page, "SETUSER default", &nodes);
+    assert!(accepts(old) && accepts("new-secret"));
+    execute_example_of(&page, "requirepass", &nodes);
+    assert!(accepts("new-secret"));
+    for node in &nodes {
+        assert_contains!(node.text(&["AUTH", old]), "WRONGPASS");
+        let conf = std::fs::read_to_string(node.file("redis.conf")).unwrap();
+        assert!(!conf.contains(old), "{conf}");
+    }
 }
 
 #[test]

@@ -9,6 +9,7 @@ mod persistence;
 mod replication;
 mod server;
 mod stats;
+pub(crate) mod tls;
 
 use core::time::Duration;
 use std::borrow::Cow;
@@ -45,6 +46,7 @@ type Section = (&'static str, Group, fn(&DataPlane) -> Lines);
 #[rustfmt::skip]
 static SECTIONS: &[Section] = &[
     ("Server", Group::Default, server::server),
+    ("TLS", Group::All, tls::tls),
     ("Clients", Group::Default, server::clients),
     ("Memory", Group::Default, memory::memory),
     ("Persistence", Group::Default, persistence::persistence),

@@ -1,5 +1,7 @@
 //! TLS for clients, replication and the cluster bus, tested against redis-cli and Redis.
 
+mod renewal;
+
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
@@ -51,9 +53,14 @@ impl Authority {
     }
 
     fn sign(&self, name: &str) {
+        self.sign_with(name, |_| ());
+    }
+
+    fn sign_with(&self, name: &str, customize: impl FnOnce(&mut CertificateParams)) {
         let key = KeyPair::generate().unwrap();
         let mut params = CertificateParams::new(vec![name.to_owned()]).unwrap();
         params.distinguished_name = subject_name(name);
+        customize(&mut params);
         let certificate = params.signed_by(&key, &self.issuer).unwrap();
         std::fs::write(self.file(name, "crt"), certificate.pem()).unwrap();
         std::fs::write(self.file(name, "key"), key.serialize_pem()).unwrap();

@@ -1,20 +1,29 @@
 //! The TLS state of a node, shared by its threads.
 //!
-//! The state is replaced as a whole when the options change. Existing connections keep their
-//! certificates; new connections use the new ones.
+//! The state is replaced as a whole when the options or the files change. Existing connections
+//! keep their certificates; new connections use the new ones.
 
+pub(crate) mod reload;
+
+use std::ffi::OsString;
 use std::io;
 use std::net::IpAddr;
+use std::os::unix::ffi::OsStringExt;
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 
 use shoal_config::Config;
-use shoal_core::LogLevel;
-use shoal_platform::tls::{self, Contexts, Stream};
+use shoal_core::{CertificateInfo, LogLevel};
+use shoal_platform::tls::{self, Certificate, Contexts, Fingerprint, Stream};
+use shoal_slots::UnixMillis;
 use tokio::net::TcpStream;
+use tokio::sync::Notify;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
+use crate::data::Data;
 use crate::{context, log, socket};
+use reload::Files;
 
 /// The purpose of an outbound connection, which selects the option that enables TLS.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -28,11 +37,16 @@ pub(crate) enum Purpose {
 
 /// A shared handle to the TLS configuration.
 #[derive(Clone, Default)]
-pub(crate) struct Tls(Arc<Mutex<State>>);
+pub(crate) struct Tls {
+    state: Arc<Mutex<State>>,
+    /// Notified when the options have changed.
+    configured: Arc<Notify>,
+}
 
 #[derive(Clone, Default)]
 struct State {
     contexts: Option<Contexts>,
+    files: Option<Arc<Files>>,
     replication: bool,
     cluster: bool,
     /// The source address of outbound connections (`bind-source-addr`).
@@ -40,26 +54,38 @@ struct State {
 }
 
 impl Tls {
-    /// Loads the certificates and keys if any option needs TLS. On error the state is unchanged.
+    /// Loads the certificates and keys if any option needs TLS, which blocks. On error the state is
+    /// unchanged.
     pub(crate) fn configure(&self, config: &Config) -> Result<(), String> {
         let (replication, cluster) = (config.tls_replication(), config.tls_cluster());
-        let contexts = if replication || cluster || config.tls_port() != 0 {
-            Some(Contexts::load(config, &context::current().dir.base())?)
+        let (contexts, files) = if replication || cluster || config.tls_port() != 0 {
+            let working_dir = &context::current().dir;
+            let dir = PathBuf::from(OsString::from_vec(working_dir.absolute()));
+            // Read the fingerprint first, so that a change during loading causes a reload.
+            let files = Files {
+                fingerprint: Fingerprint::read(config, &dir),
+                config: config.clone(),
+                dir,
+            };
+            let contexts = Contexts::load(config, &working_dir.base())?;
+            (Some(contexts), Some(Arc::new(files)))
         } else {
-            None
+            (None, None)
         };
         let state = State {
             contexts,
+            files,
             replication,
             cluster,
             source: config.bind_source_addr().and_then(|text| text.parse().ok()),
         };
-        *context::lock(&self.0) = state;
+        *context::lock(&self.state) = state;
+        self.configured.notify_one();
         Ok(())
     }
 
     fn state(&self) -> State {
-        context::lock(&self.0).clone()
+        context::lock(&self.state).clone()
     }
 
     /// Performs the TLS handshake with a client, and logs a failure.
@@ -97,6 +123,18 @@ impl Tls {
         };
         tls::connect(&contexts.connector, host, stream).await
     }
+}
+
+/// Passes the certificates in use to the data plane, for `INFO tls`.
+pub(crate) fn report_certificates(data: &Data) {
+    let contexts = data.io.tls.state().contexts;
+    let loaded = contexts.map(|it| it.certificates).unwrap_or_default();
+    let info = |certificate: Certificate| {
+        let expires = certificate.not_after.as_millis().try_into();
+        CertificateInfo::new(certificate.serial, UnixMillis(expires.unwrap_or_default()))
+    };
+    let [server, client, ca] = [loaded.server, loaded.client, loaded.ca].map(|it| it.map(info));
+    data.plane.lock().set_certificates(server, client, ca);
 }
 
 /// Performs the server side of a handshake with `peer`, and logs a failure.
