@@ -166,6 +166,8 @@ fn doctor_names_each_node_and_check_that_it_cannot_examine() {
         done["text"].as_str().unwrap(),
         "could not fully examine 4 of 6 nodes"
     );
+    nodes[2].signal("-CONT");
+    assert_contains!(run(&["top", &nodes[0].address()]).1, "replica, NOAUTH");
 }
 
 #[test]

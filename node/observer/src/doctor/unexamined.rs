@@ -146,8 +146,8 @@ fn remedy(cluster: &ClusterView, nodes: &[NodeId], check: Check, reason: &str) -
             return (Level::Note, advice.into());
         }
         (Some("NOAUTH" | "WRONGPASS"), _) => format!(
-            "These nodes need another password than the others. To set this program's password \
-             there, log in with theirs and run: {cli} config set requirepass PASSWORD"
+            "These nodes reject the login that the others accept. To change a node's password, \
+             run: {cli} --askpass config set requirepass PASSWORD"
         ),
         (Some("NOPERM"), _) => format!(
             "Use another --user, or have an administrator run: {}",

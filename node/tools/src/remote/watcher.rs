@@ -245,9 +245,13 @@ async fn exchange(
             let address: Address = request.address.parse()?;
             let connected = Client::connect(access, &address).await;
             let client = client.insert(connected.map_err(|failure| failure.to_string())?);
-            // Ignore errors: an ACL may forbid `CLIENT SETNAME`, and monitoring works without a
-            // name.
-            let _ = client.query(&["CLIENT", "SETNAME", CLIENT_NAME]).await;
+            // Monitoring works without a name, so ignore an ACL that forbids `CLIENT SETNAME`. Stop
+            // at NOAUTH: before a login, a server closes the connection if a command has more than
+            // ten arguments, which would hide the reason.
+            let named = client.query(&["CLIENT", "SETNAME", CLIENT_NAME]).await;
+            if let Some(failure) = named.err().filter(|failure| failure.is("NOAUTH")) {
+                return Err(failure.to_string());
+            }
             client
         }
     };

@@ -27,6 +27,8 @@ pub(super) struct Board {
     nodes: BTreeMap<NodeId, Node>,
     /// The CPU usage of each node, in percent of one core.
     cpu: BTreeMap<NodeId, Option<f64>>,
+    /// The error code, such as `NOAUTH`, of each node that rejects all commands or `INFO`.
+    error_codes: BTreeMap<NodeId, String>,
     history: History,
     findings: Vec<Finding>,
     migrations: Vec<Migration>,
@@ -38,6 +40,14 @@ impl Board {
         match message {
             Message::Cluster(cluster) => self.cluster = Some(cluster),
             Message::Nodes(update) => {
+                let gaps = observer.unexamined().into_iter();
+                let gaps = gaps.filter(|gap| ["all", "status"].contains(&gap.check));
+                let codes = gaps.filter_map(|gap| {
+                    let (code, _) = gap.reason.split_once(' ')?;
+                    let is_code = code.bytes().all(|byte| byte.is_ascii_uppercase());
+                    is_code.then(|| (gap.node.clone(), code.to_owned()))
+                });
+                self.error_codes = codes.collect();
                 for id in update.gone {
                     self.nodes.remove(&id);
                     self.cpu.remove(&id);
@@ -88,7 +98,7 @@ impl Board {
                 "node": node.address,
                 "role": node.role,
                 "primary": node.primary.as_ref().map(|id| self.address(id)),
-                "state": state(node).unwrap_or("ok"),
+                "state": self.state(node).unwrap_or("ok"),
                 "slots": (!self.is_standalone).then(|| slot_count(node)),
                 "ops_per_sec": node.rate,
                 "cpu_percent": self.cpu.get(&node.id),
@@ -168,7 +178,10 @@ impl Board {
         let bytes = |bytes: u64| BinaryBytes(bytes).to_string();
         let cells = [
             Some(format!("{indent}{}", node.address)),
-            Some(state(node).map_or(role.into(), |state| format!("{role}, {state}"))),
+            Some(
+                self.state(node)
+                    .map_or(role.into(), |state| format!("{role}, {state}")),
+            ),
             slots.map(|slots| slots.to_string()),
             node.rate.map(|rate| format!("{rate:.0}")),
             cpu.map(|percent| format!("{percent}%")),
@@ -178,6 +191,18 @@ impl Board {
             node.lag.map(bytes),
         ];
         cells.map(Option::unwrap_or_default).into()
+    }
+
+    /// Returns the problem of a node, or `None` if it is healthy.
+    fn state(&self, node: &Node) -> Option<&str> {
+        match (node.health, self.error_codes.get(&node.id)) {
+            (Health::Failed, _) => Some("failed"),
+            (Health::Suspected, _) => Some("suspected down"),
+            (_, Some(code)) => Some(code),
+            (Health::Silent, None) => Some("unreachable"),
+            (Health::Loading, None) => Some("loading"),
+            (Health::Well, None) => (node.connected == Some(false)).then_some("link down"),
+        }
     }
 
     fn address<'a>(&'a self, id: &'a NodeId) -> &'a str {
@@ -223,17 +248,6 @@ impl Board {
             (Kind::Well, true) => "all replicas are connected".into(),
             _ => event.to_string(),
         }
-    }
-}
-
-/// Returns the problem of a node, or `None` if it is healthy.
-fn state(node: &Node) -> Option<&'static str> {
-    match node.health {
-        Health::Well => (node.connected == Some(false)).then_some("link down"),
-        Health::Loading => Some("loading"),
-        Health::Silent => Some("unreachable"),
-        Health::Suspected => Some("suspected down"),
-        Health::Failed => Some("failed"),
     }
 }
 
