@@ -34,7 +34,7 @@ const CLUSTER_RULES: &[Rule] = &[
     slots::migrations,
     shards::without_replica,
     shards::too_few,
-    placement::majority_on_one_host,
+    placement::majority,
     placement::uneven_shards,
 ];
 

@@ -48,7 +48,7 @@ pub(super) fn same_host(cluster: &ClusterView, _: Instant, findings: &mut Findin
 }
 
 pub(super) fn same_zone(cluster: &ClusterView, _: Instant, findings: &mut Findings) {
-    let zone = |id: &NodeId| cluster.members.get(id)?.inspection.zone.as_deref();
+    let zone = |id: &NodeId| zone(cluster, *id);
     let zones = BTreeSet::from_iter(cluster.lines.keys().map(zone));
     if let (1, Some(Some(zone))) = (zones.len(), zones.first()) {
         if cluster.lines.len() > 1 {
@@ -94,29 +94,44 @@ fn relocate(cluster: &ClusterView, replica: NodeId, location: &str) -> String {
     format!("Start an empty node {location}, and run: shoal replace {primary} {replica} NEW")
 }
 
-pub(super) fn majority_on_one_host(cluster: &ClusterView, _: Instant, findings: &mut Findings) {
-    let mut hosts: BTreeMap<String, Vec<NodeId>> = BTreeMap::new();
+/// Reports a host or a zone whose failure would leave no majority of the primaries.
+pub(super) fn majority(cluster: &ClusterView, _: Instant, findings: &mut Findings) {
+    let zones = BTreeSet::from_iter(cluster.lines.keys().filter_map(|id| zone(cluster, *id)));
+    let (mut by_host, mut by_zone) = (BTreeMap::new(), BTreeMap::new());
     for id in cluster.owners().map(|line| line.id) {
         if let Some(host) = host(cluster, id) {
-            hosts.entry(host).or_default().push(id);
+            by_host
+                .entry(format!("on {host}"))
+                .or_insert(vec![])
+                .push(id);
+        }
+        if let Some(zone) = zone(cluster, id) {
+            let location = format!("in availability zone '{zone}'");
+            by_zone.entry(location).or_insert(vec![]).push(id);
         }
     }
     let owners = cluster.owners().count();
-    if let Some((host, nodes)) = hosts.iter().max_by_key(|(_, nodes)| nodes.len())
-        && hosts.len() > 1
-        && nodes.len() > 1
-        && nodes.len() * 2 >= owners
-    {
-        findings.push(finding(
-            Level::Warning,
-            nodes,
-            format!("{} of {owners} primaries are on {host}", nodes.len()),
-            format!(
-                "If that host fails, no majority is left for automatic failover. To promote \
-                 replicas on other hosts, run: shoal rebalance {}",
-                member_address(cluster)
-            ),
-        ));
+    // With fewer than three zones, one of them always has at least half of the primaries.
+    for (kind, can_spread, groups) in [
+        ("host", by_host.len() > 1, by_host),
+        ("zone", zones.len() > 2, by_zone),
+    ] {
+        if let Some((location, nodes)) = groups.iter().max_by_key(|(_, nodes)| nodes.len())
+            && can_spread
+            && nodes.len() > 1
+            && nodes.len() * 2 >= owners
+        {
+            findings.push(finding(
+                Level::Warning,
+                nodes,
+                format!("{} of {owners} primaries are {location}", nodes.len()),
+                format!(
+                    "If that {kind} fails, no majority is left for automatic failover. To promote \
+                     replicas elsewhere, run: shoal rebalance {}",
+                    member_address(cluster)
+                ),
+            ));
+        }
     }
 }
 
@@ -134,10 +149,10 @@ pub(super) fn uneven_shards(cluster: &ClusterView, _: Instant, findings: &mut Fi
     let keys = Spread::of(primaries.clone().map(|it| Some((info(it.id)?.keys, it.id))));
     let memory = Spread::of(primaries.map(|it| Some((info(it.id)?.memory?, it.id))));
     // `shoal rebalance --by keys` and `--by memory` leave the other measures uneven on purpose.
-    if keys.is_some_and(|it| !it.is_uneven() && it.least.0 >= KEYS_MIN)
-        && slots.is_some_and(Spread::is_uneven)
-        || memory.is_some_and(|it| !it.is_uneven() && it.least.0 >= MEMORY_DIFFERENCE_MIN)
-    {
+    let is_even =
+        |spread: Option<Spread>, min| spread.is_some_and(|it| !it.is_uneven() && it.least.0 >= min);
+    let is_even_by_keys = is_even(keys, KEYS_MIN) && slots.is_some_and(Spread::is_uneven);
+    if is_even_by_keys || is_even(memory, MEMORY_DIFFERENCE_MIN) {
         return;
     }
     let memory = memory.filter(|it| it.most.0 - it.least.0 >= MEMORY_DIFFERENCE_MIN);
@@ -178,6 +193,10 @@ impl Spread {
     const fn is_uneven(self) -> bool {
         self.most.0 - self.least.0 > self.least.0 / 2
     }
+}
+
+fn zone(cluster: &ClusterView, node: NodeId) -> Option<&str> {
+    cluster.members.get(&node)?.inspection.zone.as_deref()
 }
 
 /// Returns the host of a node, or `None` if its address is unknown.

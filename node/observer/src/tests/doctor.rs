@@ -215,6 +215,26 @@ fn shard_in_one_availability_zone_is_reported() {
 }
 
 #[test]
+fn majority_of_primaries_in_one_zone_is_reported_if_there_are_three_zones() {
+    let mut servers = MockCluster::new(&REDIS_7);
+    for (node, zone) in [
+        (" 0-5460", "a"),
+        (" 5461-", "a"),
+        (" 10923-", "b"),
+        (" slave ", "b"),
+    ] {
+        servers.add_info(&servers.at(node), &format!("availability_zone:{zone}\n"));
+    }
+    servers.expect_none("zone");
+    servers.change(&servers.at(" slave "), "availability_zone", "c");
+    servers.run(Duration::from_secs(2));
+    servers.expect(
+        Level::Warning,
+        "2 of 3 primaries are in availability zone 'a'",
+    );
+}
+
+#[test]
 fn uneven_slots_are_reported_unless_they_even_out_the_keys() {
     let mut servers = MockCluster::new(&REDIS_7);
     let nodes = servers.nodes.replace(" 0-5460", " 0-1460");
