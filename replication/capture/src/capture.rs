@@ -43,6 +43,7 @@ const ANNOUNCED_VERSION: &str = "9.0.0";
 pub struct Capture {
     replica: Replica,
     change_len_max: usize,
+    keep_encoding: bool,
     snapshot: Option<Snapshot>,
     position: Option<Position>,
     error: Option<CaptureError>,
@@ -66,6 +67,7 @@ impl Capture {
         Self {
             replica,
             change_len_max: config.change_len_max,
+            keep_encoding: config.keep_encoding,
             snapshot: None,
             position,
             error: None,
@@ -149,7 +151,7 @@ impl Capture {
             ReplicaEvent::FullSync { .. } => {
                 self.replica.discard_history();
                 self.position = None;
-                self.snapshot = Some(Snapshot::new(self.change_len_max));
+                self.snapshot = Some(Snapshot::new(self.change_len_max, self.keep_encoding));
                 Some(Change::FullResync)
             }
             ReplicaEvent::SnapshotBytes(bytes) => {
@@ -229,6 +231,9 @@ pub struct Config {
     /// received. Defaults to 1 GiB. The memory that a capture uses is proportional to the largest
     /// value or transaction.
     pub change_len_max: usize,
+    /// Whether the keys of a snapshot are returned as [`Change::EncodedKey`] instead of being
+    /// decoded, which suits a program that copies them to another server. Defaults to `false`.
+    pub keep_encoding: bool,
 }
 
 impl Default for Config {
@@ -237,6 +242,7 @@ impl Default for Config {
             credentials: None,
             timeout: Duration::from_secs(60),
             change_len_max: 1 << 30,
+            keep_encoding: false,
         }
     }
 }

@@ -58,6 +58,18 @@ pub enum Change {
         /// The position directly after the transaction.
         position: Position,
     },
+    /// A key of the snapshot, in place of [`Self::Key`] if
+    /// [`Config::keep_encoding`](crate::Config::keep_encoding) is set.
+    EncodedKey {
+        /// The database index.
+        db: u32,
+        /// The key.
+        key: Bytes,
+        /// The whole value, which [`shoal_rdb::dump::write`] converts to a payload for `RESTORE`.
+        value: shoal_rdb::Value,
+        /// The expiry time. If it is in the past, a later transaction deletes the key.
+        expire_at: Option<UnixMillis>,
+    },
 }
 
 /// A command of a [`Change::Transaction`].

@@ -8,13 +8,14 @@ use shoal_slots::UnixMillis;
 
 use crate::change::Change;
 use crate::error::CaptureError;
-use crate::value::{TooLarge, ValueBuilder};
+use crate::value::{Assembled, TooLarge, ValueBuilder};
 
 /// A snapshot that is being received.
 #[derive(Debug)]
 pub(crate) struct Snapshot {
     reader: Reader,
     len_max: usize,
+    keep_encoding: bool,
     /// The file offset after the last item.
     item_end: u64,
     db: u32,
@@ -33,7 +34,7 @@ struct OpenKey {
 }
 
 impl Snapshot {
-    pub(crate) fn new(len_max: usize) -> Self {
+    pub(crate) fn new(len_max: usize, keep_encoding: bool) -> Self {
         let mut reader = Reader::new(Limits {
             string_len_max: len_max as u64,
             ..Limits::default()
@@ -43,6 +44,7 @@ impl Snapshot {
         Self {
             reader,
             len_max,
+            keep_encoding,
             item_end: 0,
             db: 0,
             stream_db: None,
@@ -105,7 +107,7 @@ impl Snapshot {
             } => {
                 self.open = Some(OpenKey {
                     key: key.clone(),
-                    value: ValueBuilder::new(self.len_max),
+                    value: ValueBuilder::new(self.len_max, self.keep_encoding),
                     expire_at: attributes.expire_at.map(UnixMillis),
                 });
                 self.add_part(&key, value)?;
@@ -147,7 +149,13 @@ impl Snapshot {
 impl OpenKey {
     fn into_change(self, db: u32) -> Change {
         match self.value.finish() {
-            Some(value) => Change::Key {
+            Some(Assembled::Encoded(value)) => Change::EncodedKey {
+                db,
+                key: self.key,
+                value,
+                expire_at: self.expire_at,
+            },
+            Some(Assembled::Decoded(value)) => Change::Key {
                 db,
                 key: self.key,
                 value,

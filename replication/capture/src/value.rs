@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 use shoal_rdb::stream_node::StreamNodeRef;
-use shoal_rdb::{FieldWithTtl, StreamGroup, StreamId, StreamNode, Value as Encoded};
+use shoal_rdb::{FieldWithTtl, ListNode, StreamGroup, StreamId, StreamNode, Value as Encoded};
 
 #[cfg(feature = "serde")]
 use crate::deserialize;
@@ -65,7 +65,17 @@ pub struct StreamEntry {
 #[derive(Debug)]
 pub(crate) struct ValueBuilder {
     value: Option<Value>,
+    /// The value if `keep_encoding` is set.
+    encoded: Option<Encoded>,
+    keep_encoding: bool,
     budget: Budget,
+}
+
+/// The result of a [`ValueBuilder`].
+#[derive(Debug)]
+pub(crate) enum Assembled {
+    Decoded(Value),
+    Encoded(Encoded),
 }
 
 /// The error for a value that exceeds its size limit.
@@ -73,15 +83,25 @@ pub(crate) struct ValueBuilder {
 pub(crate) struct TooLarge;
 
 impl ValueBuilder {
-    pub(crate) const fn new(len_max: usize) -> Self {
+    pub(crate) const fn new(len_max: usize, keep_encoding: bool) -> Self {
         Self {
             value: None,
+            encoded: None,
+            keep_encoding,
             budget: Budget(len_max),
         }
     }
 
-    /// Decodes `part` and appends its elements.
+    /// Appends the elements of `part`.
     pub(crate) fn add(&mut self, part: Encoded) -> Result<(), TooLarge> {
+        if self.keep_encoding {
+            self.budget.charge_encoded(&part)?;
+            self.encoded = Some(match self.encoded.take() {
+                Some(before) => before.joined(part),
+                None => part,
+            });
+            return Ok(());
+        }
         match (&mut self.value, decode(part, &mut self.budget)?) {
             (Some(Value::List(all)), Some(Value::List(part)))
             | (Some(Value::Set(all)), Some(Value::Set(part))) => all.extend(part),
@@ -99,8 +119,9 @@ impl ValueBuilder {
     }
 
     /// Returns the value, or `None` if its encoding is of none of the six types.
-    pub(crate) fn finish(self) -> Option<Value> {
-        self.value
+    pub(crate) fn finish(self) -> Option<Assembled> {
+        let encoded = self.encoded.map(Assembled::Encoded);
+        encoded.or(self.value.map(Assembled::Decoded))
     }
 }
 
@@ -116,6 +137,24 @@ impl Budget {
             self.0 = self.0.checked_sub(size).ok_or(TooLarge)?;
         }
         Ok(())
+    }
+
+    /// Deducts the memory that `part` uses without being decoded.
+    fn charge_encoded(&mut self, part: &Encoded) -> Result<(), TooLarge> {
+        let node_len = |(_, bytes): &StreamNode| bytes.len();
+        match part {
+            Encoded::List(nodes) => self.charge(nodes, |node| match node {
+                ListNode::Plain(bytes) | ListNode::Listpack(bytes) => bytes.len(),
+            }),
+            Encoded::Set(members) => self.charge(members, Bytes::len),
+            Encoded::Zset(members) => self.charge(members, |(member, _)| member.len()),
+            Encoded::Hash(pairs) => self.charge(pairs, |(field, value)| field.len() + value.len()),
+            Encoded::TimedHash(fields) => self.charge(fields, |it| it.field.len() + it.value.len()),
+            Encoded::StreamNodes(nodes) => self.charge(nodes, node_len),
+            Encoded::Stream(stream) => self.charge(&stream.nodes, node_len),
+            // Any other value is a single string, whose length the reader limits.
+            _ => Ok(()),
+        }
     }
 }
 

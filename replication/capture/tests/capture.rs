@@ -301,3 +301,27 @@ fn changes_round_trip_through_serde_and_empty_commands_are_rejected() {
     stored[3]["Transaction"]["commands"] = json!([]);
     assert!(from_value::<Change>(stored[3].clone()).is_err());
 }
+
+#[test]
+fn keep_encoding_returns_a_large_value_whole_and_within_the_size_limit() {
+    let members = (0..50_000).map(|number| Bytes::from(format!("member {number}")));
+    let value = shoal_rdb::Value::Set(members.collect());
+    let attributes = Attributes::default();
+    let bytes = full_resync(&rdb(|out| out.entry(&attributes, b"set").value(&value)));
+    let capture = |change_len_max| {
+        let mut config = limited(change_len_max);
+        config.keep_encoding = true;
+        feed(&mut Capture::new(config, None, NOW), &bytes, 4096)
+    };
+    let expected = Change::EncodedKey {
+        db: 0,
+        key: "set".into(),
+        value: value.clone(),
+        expire_at: None,
+    };
+    assert!(capture(1 << 30).unwrap()[1] == expected);
+    assert!(matches!(
+        capture(1 << 20),
+        Err(CaptureError::TooLarge { .. })
+    ));
+}
