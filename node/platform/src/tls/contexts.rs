@@ -73,6 +73,8 @@ struct Common {
     versions: Vec<&'static SupportedProtocolVersion>,
     /// The trusted CAs; `None` if none is configured and no peer needs to be verified.
     authorities: Option<Authorities>,
+    /// Whether outgoing connections check the host name in the server's certificate.
+    checks_names: bool,
 }
 
 impl fmt::Debug for Contexts {
@@ -134,6 +136,18 @@ impl Contexts {
         let client = Common::load(config, dir)?.client(client_identity(config, dir)?)?;
         Ok(Arc::new(client).into())
     }
+
+    /// Like [`Self::connector`], but a server's certificate must also be valid for the host name
+    /// that is connected to. Use this with CAs that sign certificates for other parties too.
+    ///
+    /// # Errors
+    /// Returns a message for the user if a file or an option is missing or invalid.
+    pub fn connector_checking_names(config: &Config) -> Result<TlsConnector, String> {
+        let dir = Path::new("");
+        let mut common = Common::load(config, dir)?;
+        common.checks_names = true;
+        Ok(Arc::new(common.client(client_identity(config, dir)?)?).into())
+    }
 }
 
 /// Loads the separate certificate for outgoing connections, if one is configured.
@@ -177,6 +191,7 @@ impl Common {
             provider: Arc::new(provider),
             versions: ciphers::versions(config.tls_protocols().as_deref())?,
             authorities,
+            checks_names: false,
         })
     }
 
@@ -239,6 +254,9 @@ impl Common {
             .with_protocol_versions(&self.versions)
             .map_err(text)?;
         let builder = match authorities {
+            Some(authorities) if self.checks_names => {
+                builder.with_root_certificates(authorities.roots)
+            }
             Some(authorities) => {
                 let provider = self.provider.clone();
                 let roots = authorities.roots.clone();
