@@ -1,12 +1,21 @@
-//! Arguments, output, signals and the runtime, shared by all commands.
+//! Arguments, input, output, signals and the runtime, shared by all commands.
 
-use std::io::Write;
+use std::io::{BufRead, IsTerminal, Write, stdin};
+use std::os::fd::AsFd;
 use std::process::ExitCode;
+use std::thread;
+use std::time::Duration;
 
 use clap::Parser;
 use indicatif::HumanCount;
+use rustix::process::getpgrp;
+use rustix::termios::tcgetpgrp;
 use tokio::runtime::Builder;
 use tokio::signal::unix::{SignalKind, signal};
+use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
+
+/// The interval between checks for whether this process is in the foreground.
+const FOREGROUND_POLL: Duration = Duration::from_millis(500);
 
 /// Parses the arguments after the name of the command. Exits if they are invalid.
 pub(crate) fn options<T: Parser>() -> T {
@@ -36,6 +45,35 @@ pub(crate) fn plural(count: u64, one: &str, many: &str) -> String {
 pub(crate) fn print_error(reason: &str) -> ExitCode {
     eprintln!("{reason}");
     ExitCode::FAILURE
+}
+
+/// Returns a channel of input lines, which closes at the end of input. A dedicated thread reads
+/// them, because a read from a terminal cannot be canceled.
+pub(crate) fn lines() -> UnboundedReceiver<String> {
+    let (sender, receiver) = unbounded_channel();
+    // If the thread cannot be spawned, the command still runs, without interactive input.
+    let _ = thread::Builder::new().name("stdin".into()).spawn(move || {
+        loop {
+            wait_for_foreground();
+            let mut line = String::new();
+            let read = stdin().lock().read_line(&mut line);
+            if !read.is_ok_and(|len| len > 0) || sender.send(line).is_err() {
+                break;
+            }
+        }
+    });
+    receiver
+}
+
+/// Waits until this process is in the terminal's foreground. A background job (`shoal local &`)
+/// that reads from the terminal would be stopped by SIGTTIN.
+fn wait_for_foreground() {
+    let input = stdin();
+    while input.is_terminal()
+        && tcgetpgrp(input.as_fd()).is_ok_and(|foreground| foreground != getpgrp())
+    {
+        thread::sleep(FOREGROUND_POLL);
+    }
 }
 
 /// Installs handlers for SIGINT and SIGTERM, and returns a future that waits for either.

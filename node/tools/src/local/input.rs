@@ -1,17 +1,5 @@
 //! The interactive commands of `shoal local`, read from standard input.
 
-use std::io::{BufRead, IsTerminal, stdin};
-use std::os::fd::AsFd;
-use std::thread;
-use std::time::Duration;
-
-use rustix::process::getpgrp;
-use rustix::termios::tcgetpgrp;
-use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
-
-/// The interval between checks for whether this process is in the foreground.
-const FOREGROUND_POLL: Duration = Duration::from_millis(500);
-
 pub(super) const HELP: &str = "  k [port]   kill a node to simulate a crash (default: a primary)
   e [port]   shut down a node gracefully, failing over to a replica first
   p [port]   pause a node, so that it stays alive but does not respond
@@ -48,35 +36,6 @@ impl UserCommand {
             _ => return None,
         };
         tokens.next().is_none().then_some(command)
-    }
-}
-
-/// Returns a channel of input lines, which closes at the end of input. A dedicated thread reads
-/// them, because a read from a terminal cannot be canceled.
-pub(super) fn lines() -> UnboundedReceiver<String> {
-    let (sender, receiver) = unbounded_channel();
-    // If the thread cannot be spawned, the cluster still runs, without interactive commands.
-    let _ = thread::Builder::new().name("stdin".into()).spawn(move || {
-        loop {
-            wait_for_foreground();
-            let mut line = String::new();
-            let read = stdin().lock().read_line(&mut line);
-            if !read.is_ok_and(|len| len > 0) || sender.send(line).is_err() {
-                break;
-            }
-        }
-    });
-    receiver
-}
-
-/// Waits until this process is in the terminal's foreground. A background job (`shoal local &`)
-/// that reads from the terminal would be stopped by SIGTTIN.
-fn wait_for_foreground() {
-    let input = stdin();
-    while input.is_terminal()
-        && tcgetpgrp(input.as_fd()).is_ok_and(|foreground| foreground != getpgrp())
-    {
-        thread::sleep(FOREGROUND_POLL);
     }
 }
 

@@ -8,7 +8,7 @@ use shoal_slots::Slot;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::{Instant, sleep};
 
-use super::input::{self, HELP, UserCommand};
+use super::input::{HELP, UserCommand};
 use super::nodes::{Node, Nodes, POLL, State};
 use super::{print, table};
 use crate::create::has_shard_data;
@@ -43,7 +43,7 @@ struct Watch {
 /// Prints cluster events and executes interactive commands until the user quits.
 pub(super) async fn watch(nodes: &mut Nodes) -> Result<(), String> {
     let mut child_exits = signal(SignalKind::child()).map_err(|error| error.to_string())?;
-    let mut lines = input::lines();
+    let mut lines = crate::terminal::lines();
     let view = nodes.view().await;
     let mut watch = Watch {
         began: Instant::now(),
