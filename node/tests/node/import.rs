@@ -1,5 +1,8 @@
 //! `shoal import` from Redis and Valkey servers, from a cluster and from an RDB file.
 
+mod connecting;
+mod follow;
+mod follower;
 mod safety;
 
 use std::path::Path;

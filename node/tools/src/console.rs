@@ -56,6 +56,15 @@ pub(crate) struct Console {
 }
 
 impl ConsoleOptions {
+    /// Returns the options for a command that has no plan to confirm.
+    pub(crate) const fn without_plan(json: bool) -> Self {
+        Self {
+            yes: true,
+            dry_run: false,
+            json,
+        }
+    }
+
     /// Runs a command. It returns its closing message, or the reason why it has failed.
     pub(crate) fn run(
         &self,
@@ -140,6 +149,11 @@ impl Console {
             true => drop(self.pending.replace(Some(text))),
             false => self.status_line.set_message(text),
         }
+    }
+
+    pub(crate) fn warn(&self, text: &str) {
+        let event = json!({"event": "warning", "text": text});
+        self.emit(event, &format!("Warning: {text}"));
     }
 
     /// Returns a function that prints a line of progress at once.

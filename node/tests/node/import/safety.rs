@@ -8,7 +8,7 @@ use tempfile::TempDir;
 
 use super::{Cluster, import, succeeded};
 use crate::harness::peers::peers;
-use crate::harness::{Client, Server, free_port, output_text, shoal};
+use crate::harness::{Client, Server, free_port, output_text, run, shoal};
 
 /// A source, a target and a directory for the state file.
 struct Setup {
@@ -314,4 +314,72 @@ fn import_from_rdb_or_server_keeps_hash_field_ttls_if_target_supports_them() {
             "{name}"
         );
     }
+}
+
+#[test]
+fn import_with_replace_removes_only_its_own_copies_of_deleted_keys() {
+    let setup = Setup::new();
+    setup.run(&["MSET", "kept", "1", "revoked", "1", "taken", "1"]);
+    assert_eq!(setup.cluster.text(&["SET", "taken", "target"]), "OK");
+    succeeded(&setup.import(&["--keep"]));
+    setup.run(&["DEL", "revoked", "taken"]);
+    succeeded(&setup.import(&["--keep"]));
+    assert_eq!(setup.cluster.size(), 3);
+    assert_contains!(succeeded(&setup.import(&["--replace"])), "Removed 1 key");
+    assert_eq!(setup.cluster.text(&["GET", "revoked"]), "(nil)");
+
+    // The removed key is no longer the import's, so a client of the cluster may use its name.
+    assert_eq!(setup.cluster.text(&["SET", "revoked", "target"]), "OK");
+    succeeded(&setup.import(&["--replace"]));
+    setup.run(&["FLUSHALL"]);
+    assert_fails(&setup.import(&["--replace"]), "The source is empty");
+    assert_eq!(setup.cluster.size(), 3);
+}
+
+#[test]
+fn import_with_replace_removes_deleted_keys_of_a_source_cluster() {
+    let (source, cluster, home) = (Cluster::start(), Cluster::start(), TempDir::new().unwrap());
+    for key in ["a", "b", "c", "d"] {
+        assert_eq!(source.text(&["SET", key, "1"]), "OK");
+    }
+    succeeded(&import(&source.address(), &cluster, home.path(), &[]));
+    assert_eq!(["a", "b"].map(|key| source.text(&["DEL", key])), ["1"; 2]);
+    let args = ["--replace", "--json"];
+    let output = succeeded(&import(&source.address(), &cluster, home.path(), &args));
+    assert_contains!(output, r#""text":"Removed 2 keys"#);
+    assert_eq!(cluster.size(), 2);
+}
+
+#[test]
+fn check_lists_what_would_not_be_copied_and_changes_nothing() {
+    let Some(program) = super::follow::redis_8() else {
+        return;
+    };
+    let source = Server::start_program(program, &["--save", ""]);
+    let setup = Setup::of(source, Cluster::start());
+    setup.run(&["SET", "plain", "1"]);
+    setup.run(&["ACL", "SETUSER", "app"]);
+    let output = succeeded(&setup.import(&["--check"]));
+    assert_contains!(output, "ACL users are not copied: app");
+    assert_contains!(output, "1 key and 0 function libraries can be copied");
+
+    setup.run(&["VADD", "vectors", "VALUES", "1", "1", "x"]);
+    setup.run(&["COPY", "plain", "other", "DB", "3"]);
+    setup.run(&["ACL", "SETUSER", "default", "-psync"]);
+    let (source, target) = (setup.source.port.to_string(), setup.cluster.address());
+    let output = run(
+        &shoal(),
+        &["import", &source, &target, "--check", "--follow"],
+    );
+    for reason in [
+        "key 'vectors'",
+        "vectorset",
+        "keys in database 3",
+        "forbids replication",
+    ] {
+        assert_fails(&output, reason);
+    }
+    assert_eq!(setup.cluster.size(), 0);
+    assert_eq!(setup.source.client().info_number("sync_full"), 0);
+    assert_eq!(setup.home.path().read_dir().unwrap().count(), 0);
 }

@@ -88,7 +88,7 @@ impl Authority {
     }
 
     /// Starts a Shoal or Redis server, and returns it with its TLS port.
-    fn start(&self, program: &Path, more: &[&str]) -> (Server, u16) {
+    pub(crate) fn start(&self, program: &Path, more: &[&str]) -> (Server, u16) {
         let port = free_port();
         let options = self.options(port);
         let mut args: Vec<&str> = options.iter().map(String::as_str).collect();

@@ -6,10 +6,10 @@ use shoal_client::{Destination, Request};
 use shoal_rdb::{FieldWithTtl, Limits, Value, dump};
 use shoal_resp::Frame;
 
-use super::budget::Budget;
 use super::entry::{Databases, Entry, now_ms};
 use super::plan::Existing;
 use super::report::{CopyErrors, speed};
+use super::scan::Budget;
 use super::source::Source;
 use super::{Import, PassStats};
 use crate::terminal::plural;
@@ -19,7 +19,7 @@ use crate::terminal::plural;
 const ROUNDS: u32 = 3;
 /// The tolerance, in milliseconds, when a key's TTL in the source is compared with its TTL in the
 /// target. The TTLs differ slightly because the two servers are queried at different times.
-const TTL_SLACK_MS: i64 = 2000;
+pub(super) const TTL_SLACK_MS: i64 = 2000;
 
 impl Import {
     /// Compares the target with the source and copies the differing keys. Repeats until a pass
@@ -171,7 +171,7 @@ fn target_has_entry(entry: &Entry, reply: &[Frame]) -> bool {
     }
 }
 
-fn is_same(one: &[u8], other: &[u8]) -> bool {
+pub(super) fn is_same(one: &[u8], other: &[u8]) -> bool {
     if one == other {
         return true;
     }

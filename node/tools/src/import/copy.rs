@@ -160,7 +160,18 @@ impl Import {
             let args: [&[u8]; 5] = [b"RESTORE", key, left, payload, b"REPLACE"];
             Request::new(Destination::key(key), &args[..count])
         };
+        // List a key before it is written, so that a killed process leaves a complete list.
+        // Without `REPLACE`, only the reply shows whether the key is a copy.
+        let is_replacing = self.existing == Existing::Replace;
+        if is_replacing {
+            self.record_copies(entries.iter())?;
+        }
         let replies = self.query(&entries, 1, restore).await?;
+        if !is_replacing {
+            let written = entries.iter().zip(&replies);
+            let written = written.filter(|(_, reply)| reply.as_error().is_none());
+            self.record_copies(written.map(|(entry, _)| entry))?;
+        }
         let mut rejected = Vec::new();
         for (entry, reply) in entries.into_iter().zip(replies) {
             let error = reply.as_error();

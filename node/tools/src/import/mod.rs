@@ -1,13 +1,16 @@
 //! `shoal import`: copies a server, a cluster or an RDB file into a cluster, and verifies the copy.
 //!
-//! The tool is an ordinary client: it sends `SCAN` and `DUMP` to the source and `RESTORE` to the
-//! target. It therefore works with any server that has these commands, without access to its files.
-//! Each batch is read while the previous one is written.
+//! With `--follow`, the tool replicates the source; see [`follow`]. Otherwise, the tool is an
+//! ordinary client: it sends `SCAN` and `DUMP` to the source and `RESTORE` to the target. It then
+//! works with any server that has these commands, without access to its files. Each batch is read
+//! while the previous one is written.
 
-mod budget;
+mod check;
 mod compare;
 mod copy;
+mod deletions;
 mod entry;
+mod follow;
 mod functions;
 mod info;
 mod journal;
@@ -16,6 +19,7 @@ mod plan;
 mod rdb_items;
 mod report;
 pub(crate) mod restore;
+mod scan;
 mod servers;
 mod snapshot;
 mod source;
@@ -26,8 +30,10 @@ use std::process::ExitCode;
 
 use clap::{Args, Parser};
 
+use crate::console::{Console, ConsoleOptions};
 use crate::remote::{Endpoint, Login, SourceLogin};
 use crate::terminal::{self, plural, print};
+use deletions::CopiedKeys;
 use entry::Databases;
 use journal::Journal;
 use names::MergedNames;
@@ -38,8 +44,9 @@ use target::Target;
 
 /// Copy a server, a cluster or an RDB file into a cluster, and verify the copy.
 ///
-/// Clients may keep writing to the source. After they stop, run the same command with --replace to
-/// copy the changes. The exit status is 0 only if the last comparison found nothing left to copy.
+/// Clients may keep writing to the source. With --follow, their writes are copied continuously.
+/// Without it, stop the clients and run the same command with --replace to copy the changes. The
+/// exit status is 0 only if nothing is left to copy.
 #[derive(Clone, Parser)]
 #[command(name = "shoal import", bin_name = "shoal import", version)]
 pub(crate) struct Options {
@@ -50,8 +57,16 @@ pub(crate) struct Options {
     /// State file for resuming an interrupted import [default: a file in ~/.local/state/shoal].
     #[arg(long, value_name = "FILE")]
     state: Option<PathBuf>,
+    /// List what would not be copied, and change nothing.
+    #[arg(long)]
+    check: bool,
+    /// Print one JSON object per line instead of text.
+    #[arg(long)]
+    json: bool,
     #[command(flatten)]
     conflicts: Conflicts,
+    #[command(flatten)]
+    follow: FollowOptions,
     #[command(flatten)]
     login: Login,
     #[command(flatten)]
@@ -72,10 +87,25 @@ struct Conflicts {
     keep: bool,
 }
 
+/// The options for replicating the source.
+#[derive(Clone, Debug, Args)]
+#[command(next_help_heading = "Replication options")]
+struct FollowOptions {
+    /// Replicate the source until Enter or SIGUSR1 requests the cut-over. Needs PSYNC.
+    #[arg(long = "follow", conflicts_with_all = ["replace", "keep", "state"])]
+    enabled: bool,
+    /// Cut over without a request, as soon as the copy is verified and the writes have stopped.
+    #[arg(long, requires = "enabled")]
+    cut_over: bool,
+    /// Delete all keys and function libraries in the cluster first.
+    #[arg(long, requires = "enabled")]
+    flush: bool,
+}
+
 /// Runs `shoal import` with the arguments of the process.
 pub fn main() -> ExitCode {
-    let options = terminal::options();
-    terminal::run(interruptible(import(&options)))
+    let options: Options = terminal::options();
+    ConsoleOptions::without_plan(options.json).run(async |console| import(&options, console).await)
 }
 
 async fn interruptible(work: impl Future<Output = Result<(), String>>) -> Result<(), String> {
@@ -86,7 +116,7 @@ async fn interruptible(work: impl Future<Output = Result<(), String>>) -> Result
     }
 }
 
-async fn import(options: &Options) -> Result<(), String> {
+async fn import(options: &Options, console: &Console) -> Result<String, String> {
     let address = &options.target.address;
     let target = Target::open(options.login.prepare(&options.target)?, address.clone()).await?;
     let text = &options.source;
@@ -96,7 +126,7 @@ async fn import(options: &Options) -> Result<(), String> {
         (Source::open_file(text.as_ref())?, name)
     } else {
         let endpoint: Endpoint = text.parse()?;
-        let access = options.source_login.prepare(&endpoint, &options.login)?;
+        let access = (options.source_login).prepare(&endpoint, &options.login, &options.target)?;
         // A URL can contain a password, which must not become part of a file name.
         let name = match text.contains("://") {
             true => endpoint.address.to_string(),
@@ -104,10 +134,24 @@ async fn import(options: &Options) -> Result<(), String> {
         };
         (Source::open_servers(endpoint.address, access).await?, name)
     };
+    if options.check {
+        return check::run(options, source, target, console).await;
+    }
+    if options.follow.enabled {
+        return follow::run(options, &source, target, console).await;
+    }
     let default_state = || Journal::default_path(&name, &address.to_string());
     let state = options.state.clone().unwrap_or_else(default_state);
-    let import = Import::prepare(&options.conflicts, state, &source, target).await?;
-    import.run(source).await
+    let mut import = Import::prepare(&options.conflicts, state.clone(), &source, target).await?;
+    import.print = console.printer();
+    if let Source::File(_) = source {
+        interruptible(import.run(source)).await?;
+        return Ok("The import is complete".into());
+    }
+    let is_first = import.journal.position.is_none() || import.target.count().await? == 0;
+    import.copies = Some(CopiedKeys::open(&state, &name, address, is_first)?);
+    interruptible(import.run(source)).await?;
+    Ok("To copy later writes to the source, run the same command with --replace".into())
 }
 
 impl Import {
@@ -129,6 +173,7 @@ impl Import {
             existing,
             replace_functions: conflicts.replace,
             names: None,
+            copies: None,
             refused: CopyErrors::default(),
             print,
         })
@@ -144,6 +189,7 @@ impl Import {
         if !matches!(self.journal.position, Some(Position::End | Position::Done)) {
             self.copy(&mut source).await?;
         }
+        self.remove_deleted(&source).await?;
         let libraries = self.copy_functions(&source).await?;
         let last = self.converge(&mut source).await?;
         self.journal.record(Position::Done)?;
@@ -166,12 +212,11 @@ impl Import {
         let (there, total) = (self.target.count().await?, source.key_count());
         if last.taken + last.shadowed == 0 && there > total {
             (self.print)(&format!(
-                "The cluster has {} than the source. Extra keys were deleted from the source after \
-             being copied, or were written directly to the cluster",
+                "The cluster has {} than the source. They were written directly to the cluster, or \
+                 were deleted from the source after the last run with --replace",
                 plural(there - total, "more key", "more keys")
             ));
         }
-        (self.print)("To copy later writes to the source, run the same command with --replace");
         Ok(())
     }
 }
@@ -200,6 +245,8 @@ struct Import {
     /// The key names read from the source so far, for detecting name collisions. `None` unless
     /// `--databases merge` combines several databases.
     names: Option<MergedNames>,
+    /// The list of all keys that were copied. `None` if the source is a file.
+    copies: Option<CopiedKeys>,
     refused: CopyErrors,
     /// Prints a line about the progress.
     print: fn(&str),

@@ -10,17 +10,33 @@ use crate::terminal::plural;
 const LISTED_MAX: usize = 10;
 
 /// The keys and libraries that cannot be copied: their number, and the first few with the reason.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct CopyErrors {
     count: usize,
     listed: Vec<String>,
+    listed_max: usize,
+}
+
+impl Default for CopyErrors {
+    fn default() -> Self {
+        Self::listing(LISTED_MAX)
+    }
 }
 
 impl CopyErrors {
+    /// Returns an empty collection whose report lists at most `listed_max` errors.
+    pub(super) const fn listing(listed_max: usize) -> Self {
+        Self {
+            count: 0,
+            listed: Vec::new(),
+            listed_max,
+        }
+    }
+
     pub(super) fn extend(&mut self, errors: impl IntoIterator<Item = String>) {
         for key_error in errors {
             self.count += 1;
-            if self.listed.len() < LISTED_MAX {
+            if self.listed.len() < self.listed_max {
                 self.listed.push(key_error);
             }
         }
@@ -28,11 +44,11 @@ impl CopyErrors {
 
     pub(super) fn report(&self) -> Option<String> {
         let (count, mut listed) = (self.count, self.listed.join("\n  "));
-        if count > LISTED_MAX {
-            listed += &format!("\n  and {} more", count - LISTED_MAX);
+        if count > self.listed_max {
+            listed += &format!("\n  and {} more", count - self.listed_max);
         }
         let items = plural(count as u64, "item", "items");
-        (count > 0).then(|| format!("{items} could not be copied:\n  {listed}"))
+        (count > 0).then(|| format!("{items} cannot be copied:\n  {listed}"))
     }
 }
 

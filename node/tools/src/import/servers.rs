@@ -4,24 +4,18 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use shoal_observer::Info;
-use shoal_rdb::{VERSION_WITH_FIELD_TTLS, dump};
+use shoal_rdb::VERSION_WITH_FIELD_TTLS;
 use shoal_resp::{Frame, write_command};
 use shoal_slots::topology::parse_slots;
 use shoal_slots::{Slot, SlotMap};
 
-use super::budget::Budget;
 use super::entry::Entry;
 use super::functions;
-use super::info::{evicted_keys, free_memory, incomplete_data_error, predates_functions};
-use super::source::{Batch, PAYLOAD_MAX, Position, TOO_LONG, VERSION, key_error};
+use super::info::{evicted_keys, incomplete_data_error, predates_functions};
+use super::scan::Scan;
+use super::source::{Batch, Position, VERSION, convert_payload, key_error};
 use super::target::{connect, connect_seed};
 use crate::remote::{Access, Address, Client, Failure};
-
-/// The maximum `COUNT` argument of a `SCAN` command.
-const KEYS: u64 = 1000;
-/// The assumed size of one key name in a `SCAN` reply, in bytes. Used to choose a `COUNT` whose
-/// reply fits into the server's free memory.
-const NAME_BYTES: u64 = 256;
 
 /// The source servers of an import. Their databases are scanned one at a time.
 pub(super) struct Servers {
@@ -31,20 +25,9 @@ pub(super) struct Servers {
     slots: SlotMap,
     /// The databases that are still to be read, lowest first. The first one is being read.
     source_dbs: VecDeque<SourceDatabase>,
-    scan: Scan,
-}
-
-struct Scan {
-    /// The connection to the source server, with the database that is being scanned already
-    /// selected.
+    /// The connection for the first of `source_dbs`, with its database selected.
     client: Option<Client>,
-    /// The cursor of the `SCAN` call that returned the keys in `waiting`.
-    cursor: Bytes,
-    /// The cursor for the next `SCAN` call, or `None` if the scan is complete.
-    next: Option<Bytes>,
-    /// Keys that are still to be read, each with its size in bytes.
-    waiting: VecDeque<(Bytes, u64)>,
-    budget: Budget,
+    scan: Scan,
 }
 
 /// One database on one source server, which is the unit that a `SCAN` iterates over.
@@ -99,8 +82,19 @@ impl Servers {
             nodes,
             slots,
             source_dbs: source_dbs.into(),
-            scan: Scan::at(START),
+            client: None,
+            scan: Scan::new(),
         })
+    }
+
+    /// Returns each primary with its reply to `INFO`.
+    pub(super) fn nodes(&self) -> &[(Address, Info)] {
+        &self.nodes
+    }
+
+    /// Returns the slot map, which is empty for a standalone server.
+    pub(super) const fn slots(&self) -> &SlotMap {
+        &self.slots
     }
 
     /// Returns whether every slot has the same primary as in `earlier`.
@@ -138,7 +132,7 @@ impl Servers {
             .position(|source_db| source_db.text() == *server);
         if let Some(found) = found {
             self.source_dbs.drain(..found);
-            self.scan = Scan::at(cursor.clone().into());
+            (self.client, self.scan) = (None, Scan::at(cursor.clone().into()));
         }
         found.is_some()
     }
@@ -147,16 +141,16 @@ impl Servers {
     pub(super) async fn next(&mut self) -> Result<Option<Batch>, String> {
         while let Some(source_db) = self.source_dbs.front() {
             let scan = &mut self.scan;
-            if scan.waiting.is_empty() && scan.next.is_none() {
+            if scan.is_done() {
                 self.source_dbs.pop_front();
-                *scan = Scan::at(START);
+                (self.client, *scan) = (None, Scan::new());
                 continue;
             }
             let with_context = |failure: Failure| {
                 let node = &source_db.node;
                 format!("{node}: {failure}. Run the same command to resume the import")
             };
-            let mut client = match scan.client.take() {
+            let mut client = match self.client.take() {
                 Some(client) => client,
                 None => {
                     let mut client = connect(&self.access, &source_db.node).await?;
@@ -170,10 +164,7 @@ impl Servers {
                     client
                 }
             };
-            if scan.waiting.is_empty() {
-                scan.find_keys(&mut client).await.map_err(with_context)?;
-            }
-            let keys = scan.take_keys();
+            let keys = scan.next_keys(&mut client).await.map_err(with_context)?;
             let mut request = Vec::new();
             for key in &keys {
                 // Send `PTTL` before `DUMP`, so that `DUMP` is the last command of the pipeline.
@@ -185,7 +176,7 @@ impl Servers {
             }
             let frames = client.exchange(&request, 2 * keys.len()).await;
             let frames = frames.map_err(with_context)?;
-            scan.client = Some(client);
+            self.client = Some(client);
             if !keys.is_empty() {
                 return source_db.batch(&scan.cursor, keys, &frames).map(Some);
             }
@@ -216,7 +207,11 @@ impl Servers {
 }
 
 /// Reads `CLUSTER SLOTS` from a client that is connected to `node`.
-async fn slot_map(client: &mut Client, access: &Access, node: &Address) -> Result<SlotMap, String> {
+pub(super) async fn slot_map(
+    client: &mut Client,
+    access: &Access,
+    node: &Address,
+) -> Result<SlotMap, String> {
     let reply = client.query_frame(&["CLUSTER", "SLOTS"]).await;
     let reply = reply.map_err(|failure| failure.to_string())?;
     let topology = parse_slots(&reply).map_err(|error| error.to_string())?;
@@ -244,67 +239,6 @@ async fn incomplete_cluster_error(client: &mut Client) -> Option<&'static str> {
         .then_some("is migrating a slot. Finish the migration, then run the command again")
 }
 
-impl Scan {
-    fn at(cursor: Bytes) -> Self {
-        Self {
-            client: None,
-            next: Some(cursor.clone()),
-            cursor,
-            waiting: VecDeque::new(),
-            budget: Budget::SMALLEST,
-        }
-    }
-
-    /// Runs one `SCAN` call, measures each returned key with `MEMORY USAGE`, and queues the keys in
-    /// `waiting`.
-    ///
-    /// Also reads the server's free memory, which limits how many values one pipeline may request.
-    async fn find_keys(&mut self, client: &mut Client) -> Result<(), Failure> {
-        let Some(cursor) = self.next.take() else {
-            return Ok(());
-        };
-        let count = KEYS.min(self.budget.bytes() / NAME_BYTES).to_string();
-        let mut request = Vec::new();
-        write_command(&mut request, &[b"INFO", b"memory"]);
-        write_command(
-            &mut request,
-            &[b"SCAN", &cursor, b"COUNT", count.as_bytes()],
-        );
-        let mut frames = client.exchange(&request, 2).await?;
-        frames.iter().try_for_each(Failure::check)?;
-        let unexpected = || Failure::Refused("unexpected reply to SCAN".into());
-        let (next, keys) = frames
-            .pop()
-            .and_then(parse_scan_reply)
-            .ok_or_else(unexpected)?;
-        let free = frames.first().and_then(|info| free_memory(&info.into()));
-        self.budget = Budget { free };
-
-        request.clear();
-        for key in &keys {
-            write_command(&mut request, &Budget::measure(key));
-        }
-        let sizes = client.exchange(&request, keys.len()).await?;
-        let sizes = sizes.iter().map(|reply| self.budget.size_in(reply));
-        self.waiting = keys.into_iter().zip(sizes).collect();
-        self.cursor = cursor;
-        self.next = (next != START).then_some(next);
-        Ok(())
-    }
-
-    /// Dequeues the keys for the next `DUMP` pipeline: as many as fit into the reply size limit,
-    /// but at least one.
-    fn take_keys(&mut self) -> Vec<Bytes> {
-        let count = self
-            .budget
-            .fitting(self.waiting.iter().map(|(_, size)| *size));
-        self.waiting.drain(..count).map(|(key, _)| key).collect()
-    }
-}
-
-/// The cursor that starts a `SCAN`, and that the server returns at its end.
-const START: Bytes = Bytes::from_static(b"0");
-
 impl SourceDatabase {
     /// Returns the identifier of this database in the state file.
     fn text(&self) -> String {
@@ -321,10 +255,6 @@ impl SourceDatabase {
                 // Skip a key that has expired or was deleted since `SCAN`, possibly between `PTTL`
                 // and `DUMP`.
                 [_, Frame::Null] | [Frame::Integer(-2), _] => continue,
-                [_, Frame::Bulk(payload)] if payload.len() > PAYLOAD_MAX => {
-                    refused.push(key_error(self.database, &key, TOO_LONG));
-                    continue;
-                }
                 [Frame::Integer(expires), Frame::Bulk(payload)] => (payload, *expires),
                 other => {
                     let mut errors = other.iter().filter_map(Frame::as_error);
@@ -332,19 +262,14 @@ impl SourceDatabase {
                     return Err(format!("{}: {error}", self.node));
                 }
             };
-            let lowered = dump::for_version(payload, VERSION)
-                .or_else(|_| dump::for_version(payload, VERSION_WITH_FIELD_TTLS));
-            match lowered {
-                Ok(lowered) => entries.push(Entry {
+            match convert_payload(payload, [VERSION, VERSION_WITH_FIELD_TTLS]) {
+                Ok(payload) => entries.push(Entry {
                     database: self.database,
-                    payload: match lowered {
-                        std::borrow::Cow::Borrowed(_) => payload.clone(),
-                        std::borrow::Cow::Owned(payload) => payload.into(),
-                    },
+                    payload,
                     key,
                     expires: Entry::expires_in(expires),
                 }),
-                Err(error) => refused.push(key_error(self.database, &key, &error.to_string())),
+                Err(why) => refused.push(key_error(self.database, &key, &why)),
             }
         }
         // Record the cursor that returned these keys as the resume position, not the next cursor.
@@ -362,21 +287,10 @@ impl SourceDatabase {
     }
 }
 
-/// Parses a `SCAN` reply into the next cursor and the keys.
-fn parse_scan_reply(reply: Frame) -> Option<(Bytes, Vec<Bytes>)> {
-    let [cursor, keys] = reply.as_items()? else {
-        return None;
-    };
-    let bytes = |frame: &Frame| match frame {
-        Frame::Bulk(bytes) => Some(bytes.clone()),
-        _ => None,
-    };
-    let keys = keys.as_items()?.iter().map(bytes);
-    Some((bytes(cursor)?, keys.collect::<Option<_>>()?))
-}
-
 #[cfg(test)]
 mod tests {
+    use shoal_rdb::dump;
+
     use super::*;
 
     #[test]
@@ -390,7 +304,7 @@ mod tests {
         let value = || Frame::Bulk(dump::string(b"x", VERSION, false).into());
         let frames = [Frame::Integer(-2), value(), Frame::Integer(-1), value()];
         let keys = vec!["gone".into(), "there".into()];
-        let batch = source_db.batch(&START, keys, &frames).unwrap();
+        let batch = source_db.batch(b"0", keys, &frames).unwrap();
         let entries = batch
             .entries
             .iter()

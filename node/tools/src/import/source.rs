@@ -1,10 +1,12 @@
 //! The source of an import, and resumable positions in it.
 
+use std::borrow::Cow;
 use std::fmt;
 use std::path::Path;
 use std::str::FromStr;
 
 use bytes::Bytes;
+use shoal_rdb::dump::{self, DumpError};
 
 use super::entry::Entry;
 use super::servers::Servers;
@@ -81,6 +83,29 @@ impl FromStr for Position {
             }),
             _ => Err(wrong()),
         }
+    }
+}
+
+/// Converts a `DUMP` payload to the first of two RDB `versions` that can represent its value.
+/// Returns the reason if the value cannot be copied.
+pub(super) fn convert_payload(payload: &Bytes, versions: [u16; 2]) -> Result<Bytes, String> {
+    if payload.len() > PAYLOAD_MAX {
+        return Err(TOO_LONG.into());
+    }
+    let [first, second] = versions;
+    match dump::for_version(payload, first).or_else(|_| dump::for_version(payload, second)) {
+        Ok(Cow::Borrowed(_)) => Ok(payload.clone()),
+        Ok(Cow::Owned(converted)) if converted.len() > PAYLOAD_MAX => Err(TOO_LONG.into()),
+        Ok(Cow::Owned(converted)) => Ok(converted.into()),
+        Err(error) => Err(describe_dump_error(error)),
+    }
+}
+
+/// Describes why a payload is unreadable. For a value type that Shoal lacks, names the type.
+pub(super) fn describe_dump_error(error: DumpError) -> String {
+    match error {
+        DumpError::BadFormat(kind) => kind.to_string(),
+        DumpError::VersionOrChecksum => error.to_string(),
     }
 }
 

@@ -7,11 +7,11 @@ use shoal_client::{Cause, Config, Destination, Error, Request};
 use shoal_observer::Info;
 use shoal_observer::readiness::is_cluster_node;
 use shoal_resp::Frame;
-use shoal_slots::{Address as NodeAddress, SLOT_COUNT};
+use shoal_slots::{Address as NodeAddress, SLOT_COUNT, SlotMap};
 use tokio::time::Instant;
 
-use super::budget::Budget;
 use super::info::{evicted_keys, free_memory};
+use super::scan::Budget;
 use crate::remote::{Access, Address, Client, Cluster, Failure, field, may_retry, text_of};
 
 /// The import fails if retried commands make no progress for this long. The timeout is long enough
@@ -24,6 +24,8 @@ pub(super) struct Target {
     access: Access,
     config: Config,
     cluster: Cluster,
+    /// The clients for the databases that were selected earlier.
+    unselected: BTreeMap<u32, Cluster>,
     /// The `evicted_keys` counter of each primary at the last check.
     evicted: BTreeMap<NodeAddress, u64>,
 }
@@ -48,6 +50,7 @@ impl Target {
                 access,
                 config,
                 cluster,
+                unselected: BTreeMap::new(),
                 evicted: BTreeMap::new(),
             }),
             covered => Err(format!(
@@ -57,15 +60,43 @@ impl Target {
         }
     }
 
-    /// Makes later queries use `database`. Reconnects if another database is selected.
+    pub(super) const fn access(&self) -> &Access {
+        &self.access
+    }
+
+    pub(super) const fn map(&self) -> &SlotMap {
+        self.cluster.map()
+    }
+
+    /// Makes later queries use `database`. Each database has its own connections.
     pub(super) async fn select(&mut self, database: u32) -> Result<(), String> {
-        if database != self.config.database {
-            self.config.database = database;
-            self.config.extra_seed_nodes = self.cluster.map().primaries().cloned().collect();
-            let cluster = Cluster::connect(self.access.clone(), self.config.clone()).await;
-            self.cluster = cluster.map_err(|cause| cause.to_string())?;
+        let before = self.config.database;
+        if database == before {
+            return Ok(());
         }
+        let cluster = match self.unselected.remove(&database) {
+            Some(cluster) => cluster,
+            None => {
+                let mut config = self.config.clone();
+                config.database = database;
+                config.extra_seed_nodes = self.map().primaries().cloned().collect();
+                let cluster = Cluster::connect(self.access.clone(), config).await;
+                cluster.map_err(|cause| cause.to_string())?
+            }
+        };
+        self.config.database = database;
+        let cluster = std::mem::replace(&mut self.cluster, cluster);
+        self.unselected.insert(before, cluster);
         Ok(())
+    }
+
+    /// Returns the result of each request. Unlike [`Self::query`], never repeats a write that may
+    /// have been executed.
+    pub(super) async fn pipeline(
+        &mut self,
+        requests: impl IntoIterator<Item = Request>,
+    ) -> Vec<Result<Frame, Error>> {
+        self.cluster.pipeline(requests).await
     }
 
     /// Returns the replies to `count` requests, which `request` builds from their indices.
@@ -138,7 +169,8 @@ impl Target {
         replies.collect()
     }
 
-    async fn info(&mut self, section: &str) -> Result<Vec<(NodeAddress, Info)>, String> {
+    /// Returns one section of `INFO` from each primary, ordered by address.
+    pub(super) async fn info(&mut self, section: &str) -> Result<Vec<(NodeAddress, Info)>, String> {
         let args = [b"INFO", section.as_bytes()];
         let replies = match self.query_primaries(&args).await {
             Ok(replies) => replies,

@@ -10,6 +10,8 @@ use super::Endpoint;
 /// The environment variable that holds the password, as in redis-cli. It is safer than `-a`,
 /// because other users can read a process's command line.
 const PASSWORD: &str = "REDISCLI_AUTH";
+/// The environment variable that holds the password for the source of an import.
+const SOURCE_PASSWORD: &str = "SHOAL_FROM_PASS";
 /// The places where Debian, Fedora, and Alpine or macOS keep the system's CA certificates.
 const CA_BUNDLES: [&str; 3] = [
     "/etc/ssl/certs/ca-certificates.crt",
@@ -31,7 +33,8 @@ pub(crate) struct Login {
     /// Connect with TLS.
     #[arg(long)]
     tls: bool,
-    /// CA certificates for verifying the nodes [default: those of the system].
+    /// CA certificates for verifying the nodes [default: those of the system, in which case a
+    /// node's certificate must also match its host name].
     #[arg(long, value_name = "FILE")]
     cacert: Option<String>,
     /// Client certificate, for nodes that require one.
@@ -53,10 +56,11 @@ impl std::fmt::Debug for Login {
 }
 
 /// The options for the source of an import, where they differ from those of the target.
-#[derive(Clone, Debug, Args)]
+#[derive(Clone, Default, Args)]
 #[command(next_help_heading = "Source options")]
 pub(crate) struct SourceLogin {
-    /// Password for the source [default: the target's].
+    /// Password for the source, or '' for none. Prefer the SHOAL_FROM_PASS environment variable
+    /// [default: the target's, unless only the target uses TLS].
     #[arg(long, value_name = "PASSWORD")]
     from_pass: Option<String>,
     /// User name for the source [default: the target's].
@@ -76,22 +80,56 @@ pub(crate) struct SourceLogin {
     from_key: Option<String>,
 }
 
-impl SourceLogin {
-    /// Loads the credentials for `source`. `target` provides the defaults.
-    pub(crate) fn prepare(&self, source: &Endpoint, target: &Login) -> Result<Access, String> {
-        let tls = self.from_tls || source.tls;
-        let either =
-            |own: &Option<String>, default: &Option<String>| own.clone().or(default.clone());
-        let login = Login {
-            password: either(&self.from_pass, &target.password),
-            user: either(&self.from_user, &target.user),
-            tls,
-            cacert: either(&self.from_cacert, &target.cacert.clone().filter(|_| tls)),
-            cert: either(&self.from_cert, &target.cert),
-            key: either(&self.from_key, &target.key),
-        };
-        login.prepare(source)
+impl std::fmt::Debug for SourceLogin {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("SourceLogin")
+            .field("from_user", &self.from_user)
+            .field("from_tls", &self.from_tls)
+            .finish_non_exhaustive()
     }
+}
+
+impl SourceLogin {
+    /// Loads the credentials for `source`. The options in `login`, which are for `target`, provide
+    /// the defaults.
+    pub(crate) fn prepare(
+        &self,
+        source: &Endpoint,
+        login: &Login,
+        target: &Endpoint,
+    ) -> Result<Access, String> {
+        let tls = self.from_tls || source.tls;
+        if !tls && (self.from_cacert.is_some() || self.from_cert.is_some()) {
+            return Err(
+                "Certificates for the source need TLS. Add --from-tls, or use a rediss:// URL"
+                    .into(),
+            );
+        }
+        // A login that the target receives encrypted is never sent in clear text.
+        let is_downgrade = !tls && (login.tls || target.tls);
+        let inherits_login = source.password.is_none() && !is_downgrade;
+        let inherited = |value: Option<String>| value.filter(|_| inherits_login);
+        let password = (source.password.clone().or(self.from_pass.clone()))
+            .or_else(|| environment(SOURCE_PASSWORD))
+            .or_else(|| inherited(login.password.clone().or_else(|| environment(PASSWORD))));
+        let user = source.user.clone().or(self.from_user.clone());
+        let certificates = Login {
+            cacert: self.from_cacert.clone().or(login.cacert.clone()),
+            cert: self.from_cert.clone().or(login.cert.clone()),
+            key: self.from_key.clone().or(login.key.clone()),
+            ..Login::default()
+        };
+        Ok(Access {
+            user: user.or_else(|| inherited(login.user.clone())),
+            password: password.filter(|password| !password.is_empty()),
+            connector: tls.then(|| certificates.connector()).transpose()?,
+            setup: None,
+        })
+    }
+}
+
+fn environment(name: &str) -> Option<String> {
+    std::env::var(name).ok().filter(|text| !text.is_empty())
 }
 
 /// The user name, password and TLS configuration loaded from a [`Login`]. All connections share
@@ -101,9 +139,19 @@ pub(crate) struct Access {
     pub(super) user: Option<String>,
     pub(super) password: Option<String>,
     pub(super) connector: Option<TlsConnector>,
+    /// A command that is sent on each new connection. An error reply to it is ignored.
+    pub(super) setup: Option<&'static [&'static str]>,
 }
 
 impl Access {
+    /// Returns a copy whose connections start by sending `command`.
+    pub(crate) fn with_setup(&self, command: &'static [&'static str]) -> Self {
+        Self {
+            setup: Some(command),
+            ..self.clone()
+        }
+    }
+
     /// Returns `true` if a password or TLS is configured, which indicates that the cluster
     /// restricts access. The dashboard uses this to decide whether viewing it requires an access
     /// token.
@@ -127,10 +175,9 @@ impl Access {
 }
 
 impl Login {
-    /// Loads the credentials for `endpoint`, whose URL overrides the options. Fails if a certificate
-    /// or key file is unreadable or invalid.
+    /// Loads the credentials for `endpoint`, whose URL overrides the options. Fails if a
+    /// certificate or key file is unreadable or invalid.
     pub(crate) fn prepare(&self, endpoint: &Endpoint) -> Result<Access, String> {
-        let from_environment = || std::env::var(PASSWORD).ok().filter(|text| !text.is_empty());
         let password = endpoint.password.as_ref().or(self.password.as_ref());
         let tls = self.tls || endpoint.tls;
         if self.cacert.is_some() && !tls {
@@ -138,8 +185,9 @@ impl Login {
         }
         Ok(Access {
             user: endpoint.user.clone().or_else(|| self.user.clone()),
-            password: password.cloned().or_else(from_environment),
+            password: password.cloned().or_else(|| environment(PASSWORD)),
             connector: tls.then(|| self.connector()).transpose()?,
+            setup: None,
         })
     }
 
@@ -165,6 +213,53 @@ impl Login {
         config
             .update(&given.collect::<Vec<_>>(), SetContext::default())
             .map_err(|error| error.to_string())?;
-        Contexts::connector(&config)
+        match self.cacert {
+            Some(_) => Contexts::connector(&config),
+            // Anyone can obtain a certificate for some host name from the system's CAs.
+            None => Contexts::connector_checking_names(&config),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn target_login() -> Login {
+        Login {
+            user: Some("admin".into()),
+            password: Some("target-secret".into()),
+            ..Login::default()
+        }
+    }
+
+    fn source_options(password: Option<&str>) -> SourceLogin {
+        SourceLogin {
+            from_pass: password.map(Into::into),
+            ..SourceLogin::default()
+        }
+    }
+
+    #[test]
+    fn source_inherits_the_login_unless_it_has_its_own_or_lacks_the_tls_of_the_target() {
+        for (source, from_pass, target, expected) in [
+            ("old", None, "new", "AUTH2 admin target-secret"),
+            ("old", Some("own"), "new", "AUTH2 admin own"),
+            ("old", Some(""), "new", ""),
+            ("redis://own@old", None, "new", "AUTH own"),
+            ("old", None, "rediss://new", ""),
+            ("old", Some("own"), "rediss://new", "AUTH own"),
+        ] {
+            let (source, target) = (source.parse().unwrap(), target.parse().unwrap());
+            let access = source_options(from_pass).prepare(&source, &target_login(), &target);
+            assert_eq!(access.unwrap().auth_args().join(" "), expected);
+        }
+    }
+
+    #[test]
+    fn debug_output_has_no_password() {
+        let endpoint: Endpoint = "redis://user:url-secret@db1".parse().unwrap();
+        let all = (target_login(), source_options(Some("secret")), endpoint);
+        assert!(!format!("{all:?}").contains("secret"));
     }
 }

@@ -74,9 +74,12 @@ impl Client {
         let stream = timeout(REPLY_TIMEOUT, dial(access, address))
             .await
             .map_err(late)??;
+        // A reply to `DUMP` can be longer than the longest argument of a request.
+        let mut limits = Limits::default();
+        limits.bulk_len_max = u32::MAX.into();
         let mut client = Self {
             stream,
-            decoder: Decoder::new(Limits::default()),
+            decoder: Decoder::new(limits),
             input: BytesMut::new(),
         };
         if let Some(password) = &access.password {
@@ -89,6 +92,11 @@ impl Client {
                 Err(Failure::Refused(text)) if text.contains("without any password") => {}
                 answer => drop(answer?),
             }
+        }
+        if let Some(setup) = access.setup
+            && let Err(failure @ Failure::Unreachable(_)) = client.query(setup).await
+        {
+            return Err(failure);
         }
         Ok(client)
     }
@@ -179,6 +187,8 @@ pub(crate) fn text_of(frame: &Frame) -> String {
 async fn dial(access: &Access, address: &Address) -> io::Result<Stream> {
     let Address { host, port } = address;
     let stream = TcpStream::connect((host.as_str(), *port)).await?;
+    // Otherwise, the end of a pipeline could wait for the server's delayed ACK.
+    stream.set_nodelay(true)?;
     match &access.connector {
         None => Ok(Stream::Plain(stream)),
         Some(connector) => tls::connect(connector, host, stream).await,

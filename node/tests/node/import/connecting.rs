@@ -1,0 +1,92 @@
+//! The source and the target of an import have separate passwords and TLS settings.
+
+use std::process::{Command, Stdio};
+
+use super::Cluster;
+use crate::harness::{Server, output_text, shoal};
+use crate::tls::Authority;
+
+/// Runs `shoal import`. Returns whether it succeeded, and its output.
+fn import(args: &[&str], environment: &[(&str, &str)]) -> (bool, String) {
+    let (mut command, state) = (Command::new(shoal()), tempfile::tempdir().unwrap());
+    command.arg("import").args(args).stdin(Stdio::null());
+    command.env_remove("REDISCLI_AUTH");
+    command.env("XDG_STATE_HOME", state.path());
+    let output = command.envs(environment.iter().copied()).output().unwrap();
+    let text = output_text(&output);
+    assert!(!text.contains("-secret"), "{text}");
+    (output.status.success(), text)
+}
+
+/// Starts a source that requires TLS with a client certificate and a password, and has one key.
+fn start_source(authority: &Authority) -> (Server, u16) {
+    let options = ["--save", "", "--repl-diskless-sync-delay", "0"];
+    let (source, port) = authority.start(&shoal(), &options);
+    let mut client = source.client();
+    client.ok(&["SET", "key", "1"]);
+    client.ok(&["CONFIG", "SET", "requirepass", "source-secret"]);
+    (source, port)
+}
+
+#[test]
+fn import_reads_a_tls_source_into_a_plain_target() {
+    let (authority, cluster) = (Authority::new(), Cluster::start());
+    let (_source, port) = start_source(&authority);
+    let [cert, key] = ["crt", "key"].map(|kind| authority.path("node", kind));
+    let (source, target) = (port.to_string(), cluster.address());
+    let identity = ["--from-cert", &cert, "--from-key", &key, "--from-tls"];
+    let args = [&[&*source, &target][..], &identity].concat();
+    let password = ("SHOAL_FROM_PASS", "source-secret");
+    let (ca, other) = (authority.path("ca", "crt"), Authority::new());
+
+    let wrong_ca = other.path("ca", "crt");
+    let (ok, output) = import(
+        &[&args[..], &["--from-cacert", &wrong_ca]].concat(),
+        &[password],
+    );
+    assert!(!ok && output.contains("certificate"), "{output}");
+    // The certificate is for the name `node`, which matters only with the system's CAs.
+    let (ok, output) = import(&args, &[password, ("SSL_CERT_FILE", &ca)]);
+    assert!(!ok && output.contains("not valid for name"), "{output}");
+    let args = [&args[..], &["--from-cacert", &ca]].concat();
+    let (ok, output) = import(&args, &[]);
+    assert!(!ok && output.contains("NOAUTH"), "{output}");
+    let (ok, output) = import(&args, &[password]);
+    assert!(ok && cluster.size() == 1, "{output}");
+}
+
+#[test]
+fn follow_uses_separate_urls_and_authorities_for_the_source_and_the_target() {
+    let (old, new) = (Authority::new(), Authority::new());
+    let (_source, source_port) = start_source(&old);
+    let options = ["--cluster-enabled", "yes", "--tls-cluster", "yes"];
+    let (target, target_port) = new.start(&shoal(), &options);
+    let mut client = target.client();
+    client.ok(&["CLUSTER", "ADDSLOTSRANGE", "0", "16383"]);
+    client.wait_for_text(&["CLUSTER", "INFO"], "cluster_state:ok");
+    client.ok(&[
+        "ACL",
+        "SETUSER",
+        "app",
+        "on",
+        ">target-secret",
+        "~*",
+        "+@all",
+    ]);
+    client.ok(&["CONFIG", "SET", "requirepass", "other-secret"]);
+
+    let mut args = vec![
+        format!("rediss://source-secret@127.0.0.1:{source_port}"),
+        format!("rediss://app:target-secret@127.0.0.1:{target_port}"),
+        "--follow".into(),
+        "--cut-over".into(),
+    ];
+    for (prefix, authority) in [("--from-", &old), ("--", &new)] {
+        args.extend([format!("{prefix}cacert"), authority.path("ca", "crt")]);
+        args.extend([format!("{prefix}cert"), authority.path("node", "crt")]);
+        args.extend([format!("{prefix}key"), authority.path("node", "key")]);
+    }
+    let (ok, output) = import(&Vec::from_iter(args.iter().map(String::as_str)), &[]);
+    assert!(ok, "{output}");
+    assert_eq!(client.text(&["GET", "key"]), "1");
+}

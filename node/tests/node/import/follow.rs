@@ -1,0 +1,379 @@
+//! `shoal import --follow` ends with identical data, or fails with the reason.
+
+use std::path::Path;
+
+use serde_json::Value;
+
+use super::Cluster;
+use super::follower::{ACROSS_SLOTS, Follower, WITHIN_SLOTS, Writer, assert_identical};
+use crate::harness::cluster::{self, Node};
+use crate::harness::dataset::{change, change_field_ttls, fill, fill_field_ttls};
+use crate::harness::peers::{peers, valkey};
+use crate::harness::{Server, shoal, wait_for};
+
+const SOURCE_OPTIONS: [&str; 6] = [
+    "--save",
+    "",
+    "--repl-diskless-sync-delay",
+    "0",
+    "--enable-debug-command",
+    "yes",
+];
+const NODE_CONF: [&str; 2] = ["cluster-node-timeout 4000", "repl-diskless-sync-delay 0"];
+
+pub(super) fn redis_8() -> Option<&'static Path> {
+    let peer = peers().iter().find(|peer| peer.name == "Redis 8")?;
+    Some(&peer.program)
+}
+
+/// A standalone source, and a target with four databases.
+struct Setup {
+    source: Server,
+    cluster: Cluster,
+}
+
+impl Setup {
+    fn new(program: &Path) -> Self {
+        Self {
+            source: Server::start_program(program, &SOURCE_OPTIONS),
+            cluster: Cluster::start_with("4"),
+        }
+    }
+
+    fn follow(&self, options: &[&str]) -> Follower {
+        Follower::start(self.source.port, self.cluster.0[0].port, options)
+    }
+
+    fn write(&self) -> Writer {
+        let commands = [WITHIN_SLOTS, ACROSS_SLOTS].concat();
+        Writer::start(vec![self.source.port], commands)
+    }
+
+    /// Runs commands, whose arguments are separated by spaces, over one connection to the source.
+    #[track_caller]
+    fn run(&self, commands: &[&str]) {
+        let mut client = self.source.client();
+        for command in commands {
+            let reply = client.text(&Vec::from_iter(command.split(' ')));
+            assert!(!reply.starts_with('-'), "{command}: {reply}");
+        }
+    }
+
+    fn wait_for_copy(&self, key: &str, value: &str) {
+        wait_for(key, || self.cluster.text(&["GET", key]) == value);
+    }
+
+    #[track_caller]
+    fn assert_identical(&self, keys_min: usize) {
+        assert_identical(&[self.source.port], &self.cluster.ports(), keys_min);
+        self.cluster.assert_import_mode_is_off();
+    }
+}
+
+impl Cluster {
+    fn ports(&self) -> [u16; 2] {
+        self.0.each_ref().map(|node| node.port)
+    }
+
+    fn assert_import_mode_is_off(&self) {
+        for node in &self.0 {
+            let mode = node.client().text(&["CONFIG", "GET", "import-mode"]);
+            assert_eq!(mode, "import-mode no");
+        }
+    }
+}
+
+fn move_standalone_server(setup: &Setup, has_field_ttls: bool) {
+    let mut client = setup.source.client();
+    fill(&mut client);
+    fill_field_ttls(&mut client);
+    let writer = setup.write();
+    writer.wait_for_more_writes();
+    let heading = "Move a standalone server into a cluster";
+    let mut follower = Follower::start_example(heading, setup.source.port, setup.cluster.0[0].port);
+    follower.wait_until_ready();
+    change(&mut client, "later");
+    if has_field_ttls {
+        change_field_ttls(&mut client, "later");
+    }
+    writer.wait_for_more_writes();
+    drop(writer);
+    follower.cut_over();
+    setup.assert_identical(500);
+}
+
+#[test]
+fn follow_of_standalone_redis_8_under_writes_ends_with_identical_data() {
+    redis_8().inspect(|program| move_standalone_server(&Setup::new(program), true));
+}
+
+#[test]
+fn follow_of_standalone_redis_7_under_writes_ends_with_identical_data() {
+    (peers().first()).inspect(|peer| move_standalone_server(&Setup::new(&peer.program), false));
+}
+
+#[test]
+fn follow_of_standalone_shoal_into_a_valkey_cluster_ends_with_identical_data() {
+    let Some(valkey) = valkey() else { return };
+    let setup = Setup {
+        source: Server::start(&SOURCE_OPTIONS),
+        cluster: Cluster::start_program(valkey, &["--cluster-databases", "4"]),
+    };
+    move_standalone_server(&setup, true);
+}
+
+#[test]
+fn follow_of_a_valkey_cluster_survives_its_failover_and_ends_with_identical_data() {
+    let Some(valkey) = valkey() else { return };
+    let nodes = Vec::from_iter((0..4).map(|_| Node::start(valkey.into(), &NODE_CONF)));
+    let mut source = cluster::Cluster::form(nodes).nodes;
+    let target = Cluster::start();
+    let writer = Writer::start(
+        source.iter().map(|it| it.port).collect(),
+        WITHIN_SLOTS.into(),
+    );
+    writer.wait_for_more_writes();
+    let heading = "Move in from a Valkey cluster";
+    let mut follower = Follower::start_example(heading, source[0].port, target.0[0].port);
+    follower.wait_until_ready();
+
+    source[0].kill();
+    source[2].ok(&["CLUSTER", "FAILOVER", "TAKEOVER"]);
+    follower.wait_for("has failed over to");
+    writer.wait_for_more_writes();
+    // The cut-over waits for the writes to stop.
+    follower.signal("-USR1");
+    writer.wait_for_more_writes();
+    drop(writer);
+    assert!(!follower.expect_exit(0).contains("differed"));
+    assert_identical(&[source[1].port, source[2].port], &target.ports(), 500);
+}
+
+#[test]
+fn follow_deletes_only_the_keys_of_a_flushed_shard_and_stops_at_a_resharding() {
+    let Some(valkey) = valkey() else { return };
+    let source = Cluster::start_program(valkey, &SOURCE_OPTIONS[2..]);
+    let target = Server::start_node(&["--save", ""]);
+    let mut client = target.client();
+    client.ok(&["CLUSTER", "ADDSLOTSRANGE", "0", "16383"]);
+    client.wait_for_text(&["CLUSTER", "INFO"], "cluster_state:ok");
+    // Key `b` is in the first shard, and `a` in the second.
+    for key in ["a", "b"] {
+        assert_eq!(source.text(&["SET", key, "1"]), "OK");
+    }
+    let mut follower = Follower::start(source.0[0].port, target.port, &[]);
+    follower.wait_until_ready();
+    source.0[0].client().ok(&["FLUSHALL"]);
+    client.wait_for_reply(&["KEYS", "*"], "a");
+
+    let id = source.0[1].client().text(&["CLUSTER", "MYID"]);
+    for node in source.0.iter().rev() {
+        node.client().ok(&["CLUSTER", "SETSLOT", "0", "NODE", &id]);
+    }
+    assert_contains!(follower.expect_exit(1), "has moved slots");
+    let mode = client.text(&["CONFIG", "GET", "import-mode"]);
+    assert_eq!(mode, "import-mode no");
+}
+
+#[test]
+fn follow_replays_flushes_swapped_databases_and_functions_and_reports_in_json() {
+    let setup = Setup::new(&shoal());
+    let load = |name: &str| {
+        let code = format!(
+            "#!lua name={name}\nredis.register_function('{name}', function() return 7 end)"
+        );
+        assert_eq!(
+            setup.source.client().text(&["FUNCTION", "LOAD", &code]),
+            name
+        );
+    };
+    load("old");
+    setup.run(&["MSET a 1 b 2"]);
+    let mut follower = setup.follow(&["--json"]);
+    follower.wait_until_ready();
+    assert_eq!(setup.cluster.text(&["FCALL", "old", "1", "a"]), "7");
+    setup.run(&["SELECT 3", "SET swapped 1", "SWAPDB 0 3"]);
+    setup.wait_for_copy("swapped", "1");
+    setup.run(&["FLUSHALL", "SET c 3", "SELECT 3", "SET d 4", "FLUSHDB"]);
+    setup.run(&["COPY c e DB 3", "PUBLISH news x", "FUNCTION DELETE old"]);
+    load("new");
+    let output = follower.cut_over();
+    setup.assert_identical(2);
+    assert_eq!(setup.cluster.text(&["FCALL", "new", "1", "a"]), "7");
+    assert_contains!(setup.cluster.text(&["FCALL", "old", "1", "a"]), "not found");
+
+    let events = Vec::from_iter(output.lines().map(|it| it.parse::<Value>().unwrap()));
+    assert!(
+        events
+            .iter()
+            .any(|it| it["event"] == "switch" && it["keys"] == 2)
+    );
+    assert!(events.iter().any(|it| it.get("lag_bytes").is_some()));
+    assert_eq!(events.last().unwrap()["event"], "done");
+    assert_contains!(output, "did not forward 1 Pub/Sub message");
+}
+
+#[test]
+fn follow_keeps_a_key_whose_persist_arrives_after_its_expiry_time() {
+    let Some(program) = redis_8() else { return };
+    let setup = Setup::new(program);
+    let mut follower = setup.follow(&[]);
+    follower.wait_until_ready();
+    setup.run(&["SET lease 5 PX 3000"]);
+    setup.wait_for_copy("lease", "5");
+    follower.signal("-STOP");
+    setup.run(&["INCR lease", "PERSIST lease"]);
+    setup.wait_for_copy("lease", "(nil)");
+    follower.signal("-CONT");
+    follower.cut_over();
+    assert_eq!(setup.cluster.text(&["GET", "lease"]), "6");
+    setup.assert_identical(1);
+}
+
+#[test]
+fn follow_keeps_a_key_and_a_field_that_expire_during_the_transfer_of_the_snapshot() {
+    let Some(program) = redis_8() else { return };
+    let setup = Setup::new(program);
+    setup.run(&[
+        "CONFIG SET rdb-key-save-delay 1700000",
+        "SET lease 5 PX 3000",
+        "HSETEX hash PX 3000 FIELDS 1 field 5",
+    ]);
+    let mut follower = setup.follow(&[]);
+    let mut client = setup.source.client();
+    client.wait_for_text(&["INFO"], "rdb_bgsave_in_progress:1");
+    setup.run(&["PERSIST lease", "HPERSIST hash FIELDS 1 field"]);
+    follower.cut_over();
+    setup.assert_identical(2);
+}
+
+#[test]
+fn follow_resumes_after_a_disconnect_and_deletes_missed_keys_after_a_full_resync() {
+    let Some(program) = redis_8() else { return };
+    let setup = Setup::new(program);
+    setup.run(&["SET revoked 1", "CONFIG SET repl-backlog-size 64mb"]);
+    let (writer, mut follower) = (setup.write(), setup.follow(&[]));
+    follower.wait_until_ready();
+    let mut client = setup.source.client();
+    setup.run(&["CLIENT KILL TYPE replica"]);
+    client.wait_for_text(&["INFO"], "sync_partial_ok:1");
+    writer.wait_for_more_writes();
+    setup.run(&["SET resumed 1"]);
+    setup.wait_for_copy("resumed", "1");
+    assert_eq!(client.info_number("sync_full"), 1);
+
+    follower.signal("-STOP");
+    setup.run(&[
+        "CLIENT KILL TYPE replica",
+        "DEL revoked",
+        "DEBUG CHANGE-REPL-ID",
+    ]);
+    follower.signal("-CONT");
+    follower.wait_for("Copying it again");
+    writer.wait_for_more_writes();
+    drop(writer);
+    follower.cut_over();
+    setup.assert_identical(300);
+}
+
+#[test]
+fn follow_starts_over_after_a_failover_of_the_target_and_applies_each_write_once() {
+    let source = Server::start(&SOURCE_OPTIONS);
+    let nodes = Vec::from_iter((0..4).map(|_| Node::start(shoal(), &NODE_CONF)));
+    let mut target = cluster::Cluster::form(nodes).nodes;
+    let writer = Writer::start(vec![source.port], WITHIN_SLOTS.into());
+    let mut follower = Follower::start(source.port, target[0].port, &[]);
+    follower.wait_until_ready();
+    writer.wait_for_more_writes();
+    target[0].kill();
+    target[2].ok(&["CLUSTER", "FAILOVER", "TAKEOVER"]);
+    follower.wait_for("Copying all data again");
+    writer.wait_for_more_writes();
+    drop(writer);
+    follower.cut_over();
+    assert_identical(&[source.port], &[target[1].port, target[2].port], 300);
+}
+
+#[test]
+fn killed_follow_starts_over_only_with_flush() {
+    let setup = Setup::new(&shoal());
+    setup.run(&["MSET kept 1 revoked 1"]);
+    let mut follower = setup.follow(&[]);
+    follower.wait_until_ready();
+    drop(follower);
+    setup.run(&["DEL revoked", "INCR kept"]);
+    assert_contains!(setup.follow(&[]).expect_exit(1), "add --flush");
+    assert_eq!(setup.cluster.size(), 2);
+
+    let mut follower = setup.follow(&["--flush"]);
+    follower.wait_until_ready();
+    follower.signal("-INT");
+    assert_contains!(follower.expect_exit(1), "Stopped");
+    setup.cluster.assert_import_mode_is_off();
+    setup.follow(&["--flush", "--cut-over"]).expect_exit(0);
+    setup.assert_identical(1);
+}
+
+#[test]
+fn follow_fails_if_a_client_writes_to_the_cluster_before_or_to_the_source_after_the_cut_over() {
+    let setup = Setup::new(&shoal());
+    let mut follower = setup.follow(&[]);
+    follower.wait_until_ready();
+    assert_eq!(setup.cluster.text(&["SET", "early", "1"]), "OK");
+    follower.press_enter();
+    assert_contains!(follower.expect_exit(1), "Do not switch");
+
+    let mut follower = setup.follow(&["--flush", "--cut-over"]);
+    let mut client = setup.source.client();
+    follower.wait_for("Clients may switch");
+    client.ok(&["SET", "late", "1"]);
+    assert_contains!(follower.expect_exit(1), "lacks 1 write");
+}
+
+#[test]
+fn follow_reports_keys_of_an_unsupported_type_and_copies_the_others() {
+    let Some(program) = redis_8() else { return };
+    let setup = Setup::new(program);
+    setup.run(&[
+        "SET plain 1",
+        "VADD before VALUES 1 1 x",
+        "VADD deleted VALUES 1 1 x",
+    ]);
+    let mut follower = setup.follow(&[]);
+    follower.wait_until_ready();
+    setup.run(&["VADD after VALUES 1 1 x", "DEL deleted"]);
+    follower.press_enter();
+    let output = follower.expect_exit(1);
+    let (_, result) = output.split_once("Clients may switch").unwrap();
+    assert_contains!(result, "2 items cannot be copied");
+    assert!(result.contains("key 'before'") && result.contains("key 'after'"));
+    assert_eq!(setup.cluster.size(), 1);
+}
+
+#[test]
+fn follow_explains_that_the_source_forbids_psync() {
+    let cluster = Cluster::start();
+    for peer in peers() {
+        for options in [
+            "--rename-command PSYNC hidden",
+            "--user default on nopass ~* +@all -psync -sync",
+            "--user default on nopass ~* +@all -psync -acl",
+        ] {
+            let options = [&SOURCE_OPTIONS[..], &Vec::from_iter(options.split(' '))].concat();
+            let source = Server::start_program(&peer.program, &options);
+            let output = Follower::start(source.port, cluster.0[0].port, &[]).expect_exit(1);
+            assert_contains!(output, "forbids replication");
+        }
+    }
+    cluster.assert_import_mode_is_off();
+}
+
+#[test]
+fn follow_refuses_to_flush_its_own_source() {
+    let cluster = Cluster::start();
+    assert_eq!(cluster.text(&["SET", "key", "1"]), "OK");
+    let [one, other] = cluster.ports();
+    let output = Follower::start(one, other, &["--flush"]).expect_exit(1);
+    assert_contains!(output, "is a node of the target");
+    assert_eq!(cluster.size(), 1);
+}

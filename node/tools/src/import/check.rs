@@ -1,0 +1,178 @@
+//! `shoal import --check`, and the conditions under which `--follow` can start.
+
+use shoal_rdb::{Limits, dump};
+use shoal_resp::Frame;
+
+use super::Options;
+use super::entry::Databases;
+use super::functions;
+use super::plan::check_fit;
+use super::report::{CopyErrors, bar};
+use super::source::{Source, describe_dump_error, key_error};
+use super::target::{Target, connect};
+use crate::console::Console;
+use crate::remote::{Address, Client, field, text_of};
+use crate::terminal::plural;
+
+/// The maximum number of keys that `--check` names.
+const LISTED_MAX: usize = 1000;
+
+/// Reads the whole source, and lists everything that the import would not copy. Changes nothing.
+pub(super) async fn run(
+    options: &Options,
+    mut source: Source,
+    mut target: Target,
+    console: &Console,
+) -> Result<String, String> {
+    let mut failures = obstacles(options, &source, &mut target).await?;
+    if options.conflicts.databases == Some(Databases::Skip) {
+        for (database, keys) in source.databases().into_iter().filter(|it| it.0 > 0) {
+            let keys = plural(keys, "key", "keys");
+            console.warn(&format!("Skipping {keys} in database {database}"));
+        }
+        source.keep_only_db0();
+    }
+    if let Source::Servers(_, access, seed) = &source {
+        console.warn(&match acl_users(&mut connect(access, seed).await?).await {
+            Ok(users) if users.is_empty() => "The configuration is not copied".into(),
+            Ok(users) => format!("The configuration and these ACL users are not copied: {users}"),
+            Err(error) => format!("The configuration and ACL users are not copied ({error})"),
+        });
+    }
+    let (mut errors, mut keys) = (CopyErrors::listing(LISTED_MAX), 0);
+    let bar = bar("checking", source.key_count());
+    while let Some(batch) = source.next().await? {
+        errors.extend(batch.refused);
+        for entry in &batch.entries {
+            match dump::read(&entry.payload, &Limits::default()).map_err(describe_dump_error) {
+                Ok(_) => keys += 1,
+                Err(why) => errors.extend([key_error(entry.database, &entry.key, &why)]),
+            }
+        }
+        bar.inc(batch.read);
+    }
+    bar.finish_and_clear();
+    let libraries = source.functions().await.unwrap_or_else(|error| {
+        errors.extend([format!("all function libraries: {error}")]);
+        Vec::new()
+    });
+    failures.extend(errors.report());
+    let summary = format!(
+        "{} and {} can be copied. Nothing was changed",
+        plural(keys, "key", "keys"),
+        plural(
+            libraries.len() as u64,
+            "function library",
+            "function libraries"
+        )
+    );
+    match failures.is_empty() {
+        true => Ok(summary),
+        false => Err(format!("{}\n{summary}", failures.join("\n"))),
+    }
+}
+
+/// Returns one message for each reason why the import cannot start with these options.
+pub(super) async fn obstacles(
+    options: &Options,
+    source: &Source,
+    target: &mut Target,
+) -> Result<Vec<String>, String> {
+    let databases = options.conflicts.databases.unwrap_or(Databases::Same);
+    let fit = check_fit(databases, &source.databases(), target.databases().await?);
+    let mut obstacles = Vec::from_iter(fit.err());
+    let keys = target.count().await?;
+    if !options.follow.enabled {
+        if keys > 0 && !options.conflicts.replace && !options.conflicts.keep {
+            let keys = plural(keys, "key", "keys");
+            obstacles.push(format!(
+                "The cluster already has {keys}. Add --replace or --keep"
+            ));
+        }
+        return Ok(obstacles);
+    }
+    let Source::Servers(servers, access, _) = source else {
+        return Ok(vec!["--follow needs a running server, not a file".into()]);
+    };
+    if matches!(databases, Databases::Merge | Databases::Prefix) {
+        obstacles.push(
+            "--follow cannot merge databases. Raise the cluster's cluster-databases, or use \
+             --databases skip"
+                .into(),
+        );
+    }
+    let targets = target.info("server").await?;
+    for (node, info) in servers.nodes() {
+        let run_id = info.get("run_id");
+        if run_id.is_some() && targets.iter().any(|(_, it)| it.get("run_id") == run_id) {
+            return Ok(vec![format!("The source {node} is a node of the target")]);
+        }
+        if info.get("role") != Some("master") {
+            obstacles.push(replica_error(node));
+        }
+        let denial = psync_denial(&mut connect(access, node).await?).await;
+        obstacles.extend(denial.map(|why| psync_error(node, &why)));
+    }
+    let modes = target
+        .broadcast(&[b"CONFIG", b"GET", b"import-mode"])
+        .await?;
+    if modes.iter().any(|it| field(it, "import-mode").is_none()) {
+        obstacles.push(
+            "--follow must set import-mode on the cluster, which needs Shoal or Valkey 8.1 or \
+             later, and permission for CONFIG"
+                .into(),
+        );
+    }
+    let lists = target
+        .broadcast(&functions::LIST.map(str::as_bytes))
+        .await?;
+    let libraries = lists.iter().filter_map(functions::parse_list);
+    let libraries = libraries.map(|list| list.len() as u64).max().unwrap_or(0);
+    if keys + libraries > 0 && !options.follow.flush {
+        obstacles.push(format!(
+            "The cluster already has {} and {}, but --follow needs an empty cluster. To delete \
+             them, add --flush",
+            plural(keys, "key", "keys"),
+            plural(libraries, "function library", "function libraries")
+        ));
+    }
+    Ok(obstacles)
+}
+
+pub(super) fn psync_error(node: &Address, why: &str) -> String {
+    format!(
+        "The source {node} forbids replication: {why}. Permit PSYNC and REPLCONF, or import \
+         without --follow"
+    )
+}
+
+pub(super) fn replica_error(node: &Address) -> String {
+    format!("The source {node} is a replica. Run the command with its primary as the source")
+}
+
+/// Returns the reason why the server would refuse to replicate, if it can be found without sending
+/// `PSYNC`, which would start a snapshot.
+async fn psync_denial(client: &mut Client) -> Option<String> {
+    let command = client.query_frame(&["COMMAND", "INFO", "psync"]).await.ok();
+    if let Some([Frame::Null]) = command.as_ref().and_then(Frame::as_items) {
+        return Some("the command PSYNC is disabled".into());
+    }
+    let user = client.query(&["ACL", "WHOAMI"]).await.ok()?;
+    for args in [&["PSYNC", "?", "-1"], &["REPLCONF", "ACK", "0"]] {
+        let dry_run = [&["ACL", "DRYRUN", &user][..], args].concat();
+        let verdict = client.query(&dry_run).await.ok()?;
+        if verdict != "OK" {
+            return Some(verdict);
+        }
+    }
+    None
+}
+
+/// Returns the names of the ACL users other than `default`, separated by commas.
+async fn acl_users(client: &mut Client) -> Result<String, String> {
+    let reply = client.query_frame(&["ACL", "USERS"]).await;
+    let reply = reply.map_err(|failure| format!("cannot list the users: {failure}"))?;
+    let names = reply.as_items().into_iter().flatten().map(text_of);
+    let names = names.filter(|name| name != "default");
+    Ok(Vec::from_iter(names.map(|name| name.escape_debug().to_string())).join(", "))
+}

@@ -1,0 +1,202 @@
+//! Classifies the commands of a replication stream by the way that they reach a cluster.
+
+use bytes::Bytes;
+use shoal_commands::{Args, KeyFlags, TABLE};
+use shoal_slots::Slot;
+
+/// A key name in one database.
+#[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
+pub(super) struct Key {
+    pub(super) db: u32,
+    pub(super) name: Bytes,
+}
+
+impl Key {
+    pub(super) fn new(db: u32, name: &Bytes) -> Self {
+        let name = name.clone();
+        Self { db, name }
+    }
+
+    pub(super) fn slot(&self) -> Slot {
+        Slot::of_key(&self.name)
+    }
+}
+
+/// The effect of a replicated command.
+#[derive(Debug, Eq, PartialEq)]
+pub(super) enum Effect {
+    /// The command accesses only the key at this argument index.
+    OneKey(usize),
+    /// The command equals one `name` command for each group of `width` arguments.
+    Split { name: &'static str, width: usize },
+    /// The command accesses several keys of one slot and database.
+    OneSlot { read: Vec<Key>, written: Vec<Key> },
+    /// A cluster cannot execute the command, so the keys that it writes must be copied again.
+    Recopy(Vec<Key>),
+    /// The command deletes the keys of one database, or of all for `None`.
+    Flush(Option<u32>),
+    /// The command swaps two databases.
+    SwapDb,
+    /// The command changes the function libraries.
+    Functions,
+    /// The command publishes a Pub/Sub message.
+    Publish,
+    /// The command is part of a slot migration.
+    Migration,
+    /// The command is a script, which can write keys that it does not declare. Only servers before
+    /// Redis 7 can replicate a script instead of its writes.
+    Script,
+    /// The command table does not know the keys of the command.
+    Unknown,
+    /// The command changes no data.
+    None,
+}
+
+impl Effect {
+    /// Classifies a command that the source has executed in database `db`.
+    pub(super) fn of(db: u32, args: &[Bytes]) -> Self {
+        let request = Args::from_bytes(args);
+        let Some(command) = TABLE.find(request) else {
+            let is_trim = |name: &Bytes| name.eq_ignore_ascii_case(b"TRIMSLOTS");
+            return match args.first().is_some_and(is_trim) {
+                true => Self::Migration,
+                false => Self::Unknown,
+            };
+        };
+        let split = |name, width| Self::Split { name, width };
+        let number = |arg: &Bytes| str::from_utf8(arg).ok()?.parse::<u32>().ok();
+        let container = command.name.split('|').next().unwrap_or_default();
+        match (container, args) {
+            ("del" | "unlink", [_, _, _, ..]) => return split("UNLINK", 1),
+            // The source replicates MSETNX only if it has set all keys.
+            ("mset" | "msetnx", _) => return split("SET", 2),
+            ("flushall", _) => return Self::Flush(None),
+            ("flushdb", _) => return Self::Flush(Some(db)),
+            ("swapdb", _) => return Self::SwapDb,
+            ("function", _) => return Self::Functions,
+            ("publish" | "spublish", _) => return Self::Publish,
+            ("cluster" | "restore-asking", _) => return Self::Migration,
+            ("eval" | "evalsha" | "fcall", _) => return Self::Script,
+            ("ping" | "replconf" | "script", _) => return Self::None,
+            ("move", [_, key, to, ..]) => {
+                let both = |to| Self::Recopy(vec![Key::new(db, key), Key::new(to, key)]);
+                return number(to).map_or(Self::Unknown, both);
+            }
+            ("copy", [_, _, key, options @ ..]) => {
+                let mut pairs = options.windows(2);
+                if let Some([_, to]) = pairs.rfind(|pair| pair[0].eq_ignore_ascii_case(b"DB")) {
+                    let copy = |to| Self::Recopy(vec![Key::new(to, key)]);
+                    return number(to).map_or(Self::Unknown, copy);
+                }
+            }
+            _ => {}
+        }
+        // The patterns of SORT read keys in any slot, and its order depends on the server's locale.
+        let is_sort = container == "sort";
+        let mut keys = command.keys(request);
+        match (keys.next(), keys.next()) {
+            (None, _) => return Self::Unknown,
+            (Some(only), None) if !is_sort => return Self::OneKey(only.index),
+            _ => {}
+        }
+        let (mut read, mut written) = (Vec::new(), Vec::new());
+        for found in command.keys(request) {
+            let key = Key::new(db, &args[found.index]);
+            match command.flags_of(&found, request).contains(KeyFlags::RO) {
+                true => read.push(key),
+                false => written.push(key),
+            }
+        }
+        let slot = written.first().map(Key::slot);
+        let mut all = read.iter().chain(&written);
+        match !is_sort && all.all(|key| Some(key.slot()) == slot) {
+            true => Self::OneSlot { read, written },
+            false => Self::Recopy(written),
+        }
+    }
+}
+
+/// Returns whether a replicated command proves that a client still writes to the source.
+///
+/// A deletion proves nothing, because the source also replicates an expiry or eviction as one.
+pub(super) fn is_client_write(args: &[Bytes]) -> bool {
+    let is = |name: &str| (args.first()).is_some_and(|it| it.eq_ignore_ascii_case(name.as_bytes()));
+    let is_expiry = is("HDEL") || (args.len() == 2 && (is("DEL") || is("UNLINK")));
+    !(is_expiry || is("PUBLISH") || is("SPUBLISH") || is("PING") || is("REPLCONF"))
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use super::*;
+
+    pub(crate) fn args(text: &'static str) -> Vec<Bytes> {
+        text.split(' ').map(Bytes::from).collect()
+    }
+
+    pub(crate) fn key(db: u32, name: &'static str) -> Key {
+        Key::new(db, &name.into())
+    }
+
+    fn effect(text: &'static str) -> Effect {
+        Effect::of(2, &args(text))
+    }
+
+    #[test]
+    fn command_on_independent_keys_is_split() {
+        let split = |name, width| Effect::Split { name, width };
+        assert_eq!(effect("del a b"), split("UNLINK", 1));
+        assert_eq!(effect("MSETNX a 1 b 2"), split("SET", 2));
+        assert_eq!(effect("DEL a"), Effect::OneKey(1));
+        assert_eq!(effect("XGROUP CREATE s g 0"), Effect::OneKey(2));
+    }
+
+    #[test]
+    fn command_within_one_slot_is_replayed() {
+        let (read, written) = (vec![key(2, "{t}b")], vec![key(2, "{t}a")]);
+        let expected = Effect::OneSlot { read, written };
+        assert_eq!(effect("SUNIONSTORE {t}a {t}b"), expected);
+        assert_eq!(effect("COPY {t}b {t}a REPLACE"), expected);
+    }
+
+    #[test]
+    fn command_across_slots_or_databases_recopies_only_the_written_keys() {
+        for (text, written) in [
+            ("RENAME a b", vec![key(2, "a"), key(2, "b")]),
+            ("ZUNIONSTORE a 2 b c", vec![key(2, "a")]),
+            ("BITOP AND a b c", vec![key(2, "a")]),
+            ("SORT {t}a BY w* STORE {t}b", vec![key(2, "{t}b")]),
+            ("MOVE a 5", vec![key(2, "a"), key(5, "a")]),
+            ("COPY a a REPLACE db 5", vec![key(5, "a")]),
+        ] {
+            assert_eq!(effect(text), Effect::Recopy(written), "{text}");
+        }
+    }
+
+    #[test]
+    fn command_without_known_keys_is_never_ignored_if_it_may_change_data() {
+        for (text, expected) in [
+            ("FLUSHALL ASYNC", Effect::Flush(None)),
+            ("FLUSHDB", Effect::Flush(Some(2))),
+            ("SWAPDB 0 1", Effect::SwapDb),
+            ("FUNCTION DELETE library", Effect::Functions),
+            ("RESTORE-ASKING a 0 x", Effect::Migration),
+            ("CLUSTER SYNCSLOTS FINISH", Effect::Migration),
+            ("TRIMSLOTS RANGES 1 0 5", Effect::Migration),
+            ("EVALSHA 00 1 a", Effect::Script),
+            ("JSON.SET a $ 1", Effect::Unknown),
+            ("MOVE a x", Effect::Unknown),
+            ("SET", Effect::Unknown),
+            ("SCRIPT LOAD x", Effect::None),
+        ] {
+            assert_eq!(effect(text), expected, "{text}");
+        }
+    }
+
+    #[test]
+    fn expiry_is_not_taken_for_a_client_write() {
+        for text in ["DEL a", "unlink a", "HDEL a f g", "PUBLISH c m"] {
+            assert!(!is_client_write(&args(text)), "{text}");
+        }
+        assert!(is_client_write(&args("DEL a b")) && is_client_write(&args("INCR a")));
+    }
+}

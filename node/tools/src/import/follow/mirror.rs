@@ -1,0 +1,211 @@
+//! The target cluster while it follows the source.
+//!
+//! The primaries run in `import-mode`, so that a key expires only when the source's stream deletes
+//! it. Otherwise, a key could expire before a delayed `PERSIST` or `INCR` reaches it.
+
+use bytes::Bytes;
+use shoal_client::{Destination, Request};
+use shoal_resp::Frame;
+use shoal_slots::{Slot, SlotMap, SlotSet};
+
+use super::batch::{Batch, Defect};
+use super::command::Key;
+use super::{Stop, topology};
+use crate::import::functions;
+use crate::import::scan::parse_scan_reply;
+use crate::import::target::Target;
+use crate::remote::{Access, Address, Client, Failure};
+
+const IMPORT_SOURCE: &[&str] = &["CLIENT", "IMPORT-SOURCE", "ON"];
+const IMPORT_MODE_ON: &[&str] = &["CONFIG", "SET", "import-mode", "yes"];
+const IMPORT_MODE_OFF: &[&str] = &["CONFIG", "SET", "import-mode", "no"];
+
+pub(super) struct Mirror {
+    target: Target,
+    /// The slot map and the primaries' replication IDs at the start. A failover or restart changes
+    /// them, and may have lost writes that were already acknowledged.
+    map: SlotMap,
+    replids: Vec<Option<String>>,
+}
+
+impl Mirror {
+    /// Turns `import-mode` on, and deletes all keys and functions. Adds the nodes that may have
+    /// `import-mode` on to `configured`.
+    pub(super) async fn open(
+        access: &Access,
+        seed: Address,
+        configured: &mut Vec<Address>,
+    ) -> Result<Self, Stop> {
+        let target = Target::open(access.with_setup(IMPORT_SOURCE), seed).await;
+        let target = target.map_err(Stop::Restart)?;
+        let map = target.map().clone();
+        for primary in map.primaries().map(Address::from) {
+            if !configured.contains(&primary) {
+                configured.push(primary);
+            }
+        }
+        let mut mirror = Self {
+            target,
+            map,
+            replids: Vec::new(),
+        };
+        mirror.broadcast(IMPORT_MODE_ON).await?;
+        mirror.broadcast(IMPORT_SOURCE).await?;
+        mirror.replids = mirror.read_replids().await?;
+        mirror.flush(None, &SlotSet::full()).await?;
+        mirror.replace_functions(Vec::new()).await?;
+        Ok(mirror)
+    }
+
+    pub(super) fn members(&self) -> Vec<Address> {
+        topology::members(&self.map)
+    }
+
+    /// Executes and empties `batch`. Returns the keys that are wrong afterwards.
+    pub(super) async fn apply(&mut self, batch: &mut Batch) -> Result<Vec<(Key, Defect)>, Stop> {
+        let mut defects = Vec::new();
+        for groups in batch.groups().chunk_by(|a, b| a.db() == b.db()) {
+            self.select(groups[0].db()).await?;
+            let requests = groups.iter().map(|group| group.request());
+            for (group, result) in groups.iter().zip(self.target.pipeline(requests).await) {
+                // A write with an unknown outcome is never sent again.
+                let reply = result.map_err(|error| lost(error.cause()))?;
+                group.check(&reply, &mut defects).map_err(|error| {
+                    format!(
+                        "The cluster refused a write: {error}. Remove the cause, then run the \
+                         command again with --flush"
+                    )
+                })?;
+            }
+        }
+        batch.clear();
+        Ok(defects)
+    }
+
+    /// Deletes the keys in `slots` from one database, or from all for `None`.
+    pub(super) async fn flush(&mut self, db: Option<u32>, slots: &SlotSet) -> Result<(), Stop> {
+        let mut databases = Vec::from_iter(self.counts().await?.into_iter().map(|(db, _)| db));
+        databases.retain(|found| db.is_none_or(|db| db == *found));
+        databases.sort_unstable();
+        databases.dedup();
+        for db in databases {
+            self.select(db).await?;
+            if slots.is_full() {
+                self.broadcast(&["FLUSHDB", "ASYNC"]).await?;
+                continue;
+            }
+            for (primary, served) in topology::shards(&self.map) {
+                if served.intersects(slots) {
+                    self.delete_slots(&primary, slots).await?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Replaces all function libraries. Returns an error message for each one that is rejected.
+    pub(super) async fn replace_functions(
+        &mut self,
+        libraries: Vec<Bytes>,
+    ) -> Result<Vec<String>, Stop> {
+        self.broadcast(&["FUNCTION", "FLUSH"]).await?;
+        let outcome = functions::copy(&mut self.target, libraries, false).await;
+        let outcome = outcome.map_err(lost)?;
+        let errors = outcome.refused.iter().chain(&outcome.taken);
+        Ok(errors.map(|it| format!("function library: {it}")).collect())
+    }
+
+    /// Returns a database index and a key count for each database of each primary.
+    pub(super) async fn counts(&mut self) -> Result<Vec<(u32, u64)>, Stop> {
+        let infos = self.target.info("keyspace").await.map_err(lost)?;
+        Ok(infos.iter().flat_map(|(_, it)| it.databases()).collect())
+    }
+
+    /// Fails if the cluster may have lost a write since [`Self::open`].
+    pub(super) async fn check_unchanged(&mut self) -> Result<(), Stop> {
+        let replids = self.read_replids().await?;
+        if replids != self.replids || !self.map.ranges().eq(self.target.map().ranges()) {
+            return Err(lost("a primary was replaced, or slots have moved"));
+        }
+        Ok(())
+    }
+
+    /// Turns `import-mode` off, and removes the primaries from `configured`.
+    pub(super) async fn release(&mut self, configured: &mut Vec<Address>) -> Result<(), Stop> {
+        self.broadcast(IMPORT_MODE_OFF).await?;
+        configured.retain(|node| !self.map.primaries().any(|it| Address::from(it) == *node));
+        Ok(())
+    }
+
+    async fn select(&mut self, db: u32) -> Result<(), Stop> {
+        self.target.select(db).await.map_err(lost)
+    }
+
+    /// Returns the replication ID of each primary, or `None` for a node that has become a replica.
+    async fn read_replids(&mut self) -> Result<Vec<Option<String>>, Stop> {
+        let infos = self.target.info("replication").await.map_err(lost)?;
+        let replids = infos.iter().map(|(_, info)| {
+            info.get("role").filter(|role| *role == "master")?;
+            info.get("master_replid").map(str::to_owned)
+        });
+        Ok(replids.collect())
+    }
+
+    async fn broadcast(&mut self, args: &[&str]) -> Result<(), Stop> {
+        let bytes = Vec::from_iter(args.iter().map(|arg| arg.as_bytes()));
+        let replies = self.target.broadcast(&bytes).await.map_err(lost)?;
+        replies.iter().try_for_each(|it| check(it, &args.join(" ")))
+    }
+
+    /// Deletes the keys in `slots` from the selected database of one primary.
+    async fn delete_slots(&mut self, primary: &Address, slots: &SlotSet) -> Result<(), Stop> {
+        let mut cursor = Bytes::from("0");
+        loop {
+            let args: [&[u8]; 4] = [b"SCAN", &cursor, b"COUNT", b"2000"];
+            let scan = Request::new(Destination::node(primary.clone().into()), &args);
+            let reply = self.execute([scan], "SCAN").await?.pop();
+            let reply = reply.and_then(parse_scan_reply);
+            let (next, keys) = reply.ok_or_else(|| lost("unexpected reply to SCAN"))?;
+            let keys = keys.iter().filter(|key| slots.contains(Slot::of_key(key)));
+            let unlink = |key: &Bytes| Request::new(Destination::key(key), &[&b"UNLINK"[..], key]);
+            self.execute(keys.map(unlink), "UNLINK").await?;
+            if next == "0" {
+                return Ok(());
+            }
+            cursor = next;
+        }
+    }
+
+    async fn execute(
+        &mut self,
+        requests: impl IntoIterator<Item = Request>,
+        name: &str,
+    ) -> Result<Vec<Frame>, Stop> {
+        let results = self.target.pipeline(requests).await.into_iter();
+        let replies = results.map(|result| {
+            let reply = result.map_err(|error| lost(error.cause()))?;
+            check(&reply, name).map(|()| reply)
+        });
+        replies.collect()
+    }
+}
+
+/// Turns `import-mode` off on one node.
+pub(super) async fn release_node(access: &Access, node: &Address) -> Result<(), Failure> {
+    let mut client = Client::connect(access, node).await?;
+    client.query(IMPORT_MODE_OFF).await.map(drop)
+}
+
+fn lost(cause: impl ToString) -> Stop {
+    let cause = cause.to_string();
+    Stop::Restart(format!("The cluster may have lost writes ({cause})"))
+}
+
+/// Fails if `reply`, the reply to `command`, is an error.
+fn check(reply: &Frame, command: &str) -> Result<(), Stop> {
+    let temporary = ["READONLY", "LOADING", "CLUSTERDOWN", "MASTERDOWN", "BUSY"];
+    Failure::check(reply).map_err(|failure| match temporary.iter().any(|it| failure.is(it)) {
+        true => lost(failure),
+        false => Stop::Fail(format!("The cluster refused {command}: {failure}")),
+    })
+}

@@ -1,0 +1,195 @@
+//! `shoal import --follow`: replicates a server or a cluster into a cluster until the cut-over.
+//!
+//! The *cut-over* is the moment at which clients switch from the source to the target. `command`,
+//! `replay`, `batch` and `cut_over` make the decisions without I/O, and `session` drives them.
+
+mod batch;
+mod command;
+mod cut_over;
+mod link;
+mod mirror;
+mod replay;
+mod sampler;
+mod session;
+mod shard;
+mod status;
+mod topology;
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use tokio::signal::unix::{SignalKind, signal};
+use tokio::time::Instant;
+
+use super::entry::Databases;
+use super::servers::Servers;
+use super::source::Source;
+use super::target::Target;
+use super::{Options, check};
+use crate::console::Console;
+use crate::remote::{Access, Address, may_retry};
+use crate::terminal;
+use mirror::Mirror;
+use replay::{ReplayError, Scope};
+use session::Session;
+use topology::SlotMapReader;
+
+/// The time for which an unavailable server is retried, long enough for a failover.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
+const RETRY_DELAY: Duration = Duration::from_millis(200);
+/// The maximum number of times to start over without a complete verification in between.
+const RESTARTS_MAX: u32 = 5;
+
+/// The reason why a session has ended before the cut-over.
+#[derive(Debug)]
+enum Stop {
+    /// The target may differ from the source in unknown keys, so all data must be copied again.
+    Restart(String),
+    Fail(String),
+}
+
+impl From<String> for Stop {
+    fn from(message: String) -> Self {
+        Self::Fail(message)
+    }
+}
+
+impl From<ReplayError> for Stop {
+    fn from(error: ReplayError) -> Self {
+        Self::Fail(error.to_string())
+    }
+}
+
+/// Follows `source` until the cut-over. Returns the closing message.
+pub(super) async fn run(
+    options: &Options,
+    source: &Source,
+    mut target: Target,
+    console: &Console,
+) -> Result<String, String> {
+    let trigger = Trigger::listen(options.follow.cut_over)?;
+    let stopped = terminal::stop_signal()?;
+    let obstacles = check::obstacles(options, source, &mut target).await?;
+    let (Source::Servers(servers, access, seed), []) = (source, &obstacles[..]) else {
+        return Err(obstacles.join("\n"));
+    };
+    let mut follower = Follower {
+        options,
+        console,
+        trigger,
+        scope: match options.conflicts.databases {
+            Some(Databases::Skip) => Scope::OnlyDb0,
+            _ => Scope::All(target.databases().await?),
+        },
+        source: access.clone(),
+        slot_maps: SlotMapReader::new(access.clone(), seed.clone()),
+        target: target.access().clone(),
+        target_nodes: vec![options.target.address.clone()],
+        configured: Vec::new(),
+        restarts: 0,
+    };
+    drop(target);
+    follower.slot_maps.learn(servers.slots());
+    let result = tokio::select! {
+        result = follower.run() => result,
+        () = stopped => Err("Stopped. To start over, run the command again with --flush".into()),
+    };
+    for node in &follower.configured {
+        if let Err(failure) = mirror::release_node(&follower.target, node).await {
+            console.warn(&format!(
+                "Cannot turn import-mode off on {node}: {failure}. If that node still runs, send \
+                 it CONFIG SET import-mode no"
+            ));
+        }
+    }
+    result
+}
+
+/// The state that outlasts a [`Session`].
+struct Follower<'a> {
+    options: &'a Options,
+    console: &'a Console,
+    trigger: Trigger,
+    scope: Scope,
+    source: Access,
+    slot_maps: SlotMapReader,
+    target: Access,
+    /// The known nodes of the target, starting with the one to connect to. Never empty.
+    target_nodes: Vec<Address>,
+    /// The nodes of the target on which `import-mode` must still be turned off.
+    configured: Vec<Address>,
+    restarts: u32,
+}
+
+impl Follower<'_> {
+    async fn run(&mut self) -> Result<String, String> {
+        loop {
+            let (source, mirror) = self.connect().await?;
+            let reason = match Session::start(self, &source, mirror).run().await {
+                Ok(message) => return Ok(message),
+                Err(Stop::Fail(message)) => return Err(message),
+                Err(Stop::Restart(reason)) => reason,
+            };
+            self.restarts += 1;
+            if self.restarts > RESTARTS_MAX {
+                return Err(format!(
+                    "{reason}, and the import has already started over {RESTARTS_MAX} times. \
+                     Remove the cause, then run the command again with --flush"
+                ));
+            }
+            self.console
+                .warn(&format!("{reason}. Copying all data again"));
+        }
+    }
+
+    /// Waits until both sides are available, and empties the target.
+    async fn connect(&mut self) -> Result<(Servers, Mirror), String> {
+        let deadline = Instant::now() + RETRY_TIMEOUT;
+        loop {
+            match self.try_connect().await {
+                Ok(both) => return Ok(both),
+                Err(Stop::Restart(_)) if may_retry(deadline, RETRY_DELAY).await => {}
+                Err(Stop::Restart(message) | Stop::Fail(message)) => return Err(message),
+            }
+            self.target_nodes.rotate_left(1);
+        }
+    }
+
+    async fn try_connect(&mut self) -> Result<(Servers, Mirror), Stop> {
+        let source = self.survey().await.map_err(Stop::Restart)?;
+        let seed = self.target_nodes[0].clone();
+        let mirror = Mirror::open(&self.target, seed, &mut self.configured).await?;
+        self.target_nodes = mirror.members();
+        Ok((source, mirror))
+    }
+
+    /// Queries all primaries of the source.
+    async fn survey(&mut self) -> Result<Servers, String> {
+        let servers = Servers::open(self.source.clone(), self.slot_maps.node()).await;
+        servers.inspect_err(|_| self.slot_maps.try_another_node())
+    }
+}
+
+/// The request for the cut-over: `--cut-over`, a line on standard input, or SIGUSR1.
+struct Trigger(Arc<AtomicBool>);
+
+impl Trigger {
+    fn listen(is_set: bool) -> Result<Self, String> {
+        let flag = Arc::new(AtomicBool::new(is_set));
+        let mut signal = signal(SignalKind::user_defined1()).map_err(|error| error.to_string())?;
+        let (mut lines, shared) = (terminal::lines(), flag.clone());
+        tokio::spawn(async move {
+            tokio::select! {
+                Some(_) = lines.recv() => {}
+                _ = signal.recv() => {}
+            }
+            shared.store(true, Ordering::Relaxed);
+        });
+        Ok(Self(flag))
+    }
+
+    fn is_set(&self) -> bool {
+        self.0.load(Ordering::Relaxed)
+    }
+}

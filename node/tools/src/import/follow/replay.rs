@@ -1,0 +1,401 @@
+//! Turns the replication stream of one source shard into commands for the target. Performs no I/O.
+//!
+//! A key is *stale* if the target's copy is wrong, because a write to it could not be replayed. A
+//! *sample* is a key's value as read from the source, with the replication offset at that moment.
+//! Writes to a stale key are skipped until the stream reaches the offset of a sample, which then
+//! replaces the key. Every write therefore takes effect once: in the sample or after it.
+//!
+//! A sample of a key that is not stale is compared with the target at the same offset. That
+//! verifies the copy while clients keep writing.
+
+use std::collections::{BTreeMap, BTreeSet, HashSet, VecDeque};
+
+use bytes::Bytes;
+use shoal_capture::{Position, ReplId};
+use shoal_slots::{Slot, SlotSet};
+
+use super::batch::{Batch, Defect, Operation, Purpose};
+use super::command::{Effect, Key, is_client_write};
+use crate::import::source::key_error;
+
+/// The databases that are copied.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Scope {
+    /// All databases. The target has this many.
+    All(u32),
+    OnlyDb0,
+}
+
+impl Scope {
+    pub(super) const fn includes(self, db: u32) -> bool {
+        db == 0 || matches!(self, Self::All(_))
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct Sample {
+    pub(super) key: Key,
+    pub(super) offset: u64,
+    pub(super) content: Content,
+}
+
+/// The state of a key in the source.
+#[derive(Debug)]
+pub(super) enum Content {
+    Missing,
+    /// A value in `DUMP` format, and its expiry time in Unix milliseconds.
+    Value(Bytes, Option<i64>),
+    /// A value that cannot be copied, for this reason.
+    Unsupported(String),
+}
+
+/// Work that the driver must finish before it passes the next command.
+#[derive(Debug, Eq, PartialEq)]
+pub(super) enum Action {
+    /// Delete the shard's keys in one database or in all, and call [`Replay::handle_flushed`].
+    Flush(Option<u32>),
+    /// Query the source for the keys of this command, and call [`Replay::invalidate`] for each.
+    FindKeys(Vec<Bytes>),
+    CopyFunctions,
+    /// Copy all data again, because the source has swapped two databases.
+    StartOver,
+}
+
+#[derive(Debug, Eq, PartialEq, thiserror::Error)]
+pub(super) enum ReplayError {
+    #[error(
+        "The source cluster has moved slots, which an import cannot follow. Finish the resharding, \
+         then run the command again with --flush"
+    )]
+    Resharded,
+    #[error(
+        "The source has keys in database {0}, which the cluster lacks. Restart the nodes with a \
+         higher cluster-databases, or add --databases skip"
+    )]
+    NoSuchDatabase(u32),
+    #[error(
+        "The source replicates scripts instead of their writes. Set lua-replicate-commands yes on \
+         the source, then run the command again with --flush"
+    )]
+    Script,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Counters {
+    /// The number of keys read from snapshots.
+    pub(super) loaded: u64,
+    /// The number of commands read from the stream.
+    pub(super) commands: u64,
+    /// The number of those commands for which [`is_client_write`] holds.
+    pub(super) client_writes: u64,
+    /// The number of Pub/Sub messages, which are not forwarded.
+    pub(super) messages: u64,
+    pub(super) compared: u64,
+    /// The number of keys whose comparison failed.
+    pub(super) differed: u64,
+}
+
+#[derive(Debug)]
+pub(super) struct Replay {
+    slots: SlotSet,
+    scope: Scope,
+    /// The replication ID and the offset up to which the stream is handled. `None` until the
+    /// snapshot is complete.
+    position: Option<(ReplId, u64)>,
+    stale: HashSet<Key>,
+    /// The stale keys for which no sample has been read.
+    wanted: BTreeSet<Key>,
+    /// The samples that are ahead of the stream, in offset order.
+    samples: VecDeque<Sample>,
+    sample_bytes: usize,
+    /// The keys that cannot be copied and are missing in the target, each with the reason.
+    refused: BTreeMap<Key, String>,
+    pub(super) counters: Counters,
+}
+
+impl Replay {
+    pub(super) fn new(slots: SlotSet, scope: Scope) -> Self {
+        Self {
+            slots,
+            scope,
+            position: None,
+            stale: HashSet::new(),
+            wanted: BTreeSet::new(),
+            samples: VecDeque::new(),
+            sample_bytes: 0,
+            refused: BTreeMap::new(),
+            counters: Counters::default(),
+        }
+    }
+
+    pub(super) const fn slots(&self) -> &SlotSet {
+        &self.slots
+    }
+
+    pub(super) const fn position(&self) -> Option<(ReplId, u64)> {
+        self.position
+    }
+
+    /// Returns the number of bytes by which the stream is behind the source's `offset`, or `None`
+    /// if the snapshot is incomplete.
+    pub(super) fn lag(&self, offset: u64) -> Option<u64> {
+        let (_, handled) = self.position?;
+        Some(offset.saturating_sub(handled))
+    }
+
+    /// Returns whether the target equals the source at the current offset, except for refused keys.
+    pub(super) fn is_exact(&self) -> bool {
+        self.position.is_some() && self.stale.is_empty() && self.samples.is_empty()
+    }
+
+    /// Returns the memory that the samples use, in bytes.
+    pub(super) const fn sample_bytes(&self) -> usize {
+        self.sample_bytes
+    }
+
+    /// Returns a database, and at most `max` of its stale keys for which to read samples.
+    pub(super) fn wanted(&self, max: usize) -> Option<(u32, Vec<Bytes>)> {
+        let db = self.position.and(self.wanted.first())?.db;
+        let keys = self.wanted.iter().take_while(|key| key.db == db).take(max);
+        Some((db, keys.map(|key| key.name.clone()).collect()))
+    }
+
+    /// Returns the database and an error message for each key that cannot be copied.
+    pub(super) fn refused(&self) -> impl Iterator<Item = (u32, String)> {
+        (self.refused.iter()).map(|(key, why)| (key.db, key_error(key.db, &key.name, why)))
+    }
+
+    /// Discards all state about keys, because a new snapshot follows.
+    pub(super) fn handle_full_resync(&mut self) {
+        let counters = self.counters;
+        *self = Self::new(self.slots.clone(), self.scope);
+        self.counters = counters;
+    }
+
+    pub(super) fn handle_snapshot_key(
+        &mut self,
+        key: Key,
+        content: Content,
+        batch: &mut Batch,
+    ) -> Result<(), ReplayError> {
+        if self.admit(key.db, &key.name)?.is_some() {
+            self.counters.loaded += 1;
+            self.replace(key, content, batch);
+        }
+        Ok(())
+    }
+
+    /// Starts or resumes the stream at `position`. Returns `true` if the replication ID has
+    /// changed, which discards the samples: the new primary may lack writes that they contain.
+    pub(super) fn handle_stream_start(&mut self, position: Position) -> bool {
+        let before = self.position.replace((position.replid, position.offset.0));
+        let is_new = before.is_none_or(|(replid, _)| replid != position.replid);
+        if is_new {
+            let keys = self.samples.drain(..).map(|sample| sample.key);
+            (self.wanted).extend(keys.filter(|key| self.stale.contains(key)));
+            self.sample_bytes = 0;
+        }
+        is_new
+    }
+
+    /// Records that all commands up to `offset` are handled, and uses the samples that are due.
+    ///
+    /// Before the commands of a transaction, call this with the offset of its last byte but one.
+    pub(super) fn advance(&mut self, offset: u64, batch: &mut Batch) {
+        let Some((_, handled)) = &mut self.position else {
+            return;
+        };
+        *handled = offset.max(*handled);
+        let handled = *handled;
+        while self.samples.front().is_some_and(|it| it.offset <= handled)
+            && let Some(sample) = self.samples.pop_front()
+        {
+            self.sample_bytes -= sample.size();
+            self.use_sample(sample, batch);
+        }
+    }
+
+    /// Accepts samples from the primary whose replication ID is that of [`Self::position`].
+    pub(super) fn handle_samples(&mut self, samples: Vec<Sample>, batch: &mut Batch) {
+        for sample in samples {
+            self.wanted.remove(&sample.key);
+            self.sample_bytes += sample.size();
+            self.samples.push_back(sample);
+        }
+        self.advance(0, batch);
+    }
+
+    /// Handles one command. A transaction is replayed command by command, because no client reads
+    /// the target before the cut-over.
+    pub(super) fn handle_command(
+        &mut self,
+        db: u32,
+        args: Vec<Bytes>,
+        batch: &mut Batch,
+    ) -> Result<Option<Action>, ReplayError> {
+        self.counters.commands += 1;
+        self.counters.client_writes += u64::from(is_client_write(&args));
+        match Effect::of(db, &args) {
+            Effect::OneKey(index) => self.write(db, args, index, batch)?,
+            Effect::Split { name, width } => {
+                for group in args[1..].chunks_exact(width) {
+                    let args = [name.into()].into_iter().chain(group.iter().cloned());
+                    self.write(db, args.collect(), 1, batch)?;
+                }
+            }
+            Effect::OneSlot { read, written } => {
+                if read.iter().chain(&written).any(|key| self.is_wrong(key)) {
+                    written.into_iter().try_for_each(|it| self.invalidate(it))?;
+                } else if let Some(slot) = self.admit(db, &written[0].name)? {
+                    let purpose = Purpose::MultiKeyWrite(written);
+                    batch.push(Operation {
+                        db,
+                        slot,
+                        args,
+                        purpose,
+                    });
+                }
+            }
+            Effect::Recopy(keys) => keys.into_iter().try_for_each(|it| self.invalidate(it))?,
+            Effect::Flush(db) => return Ok(Some(Action::Flush(db))),
+            Effect::SwapDb => return Ok(Some(Action::StartOver)),
+            Effect::Functions => return Ok(Some(Action::CopyFunctions)),
+            Effect::Unknown => return Ok(Some(Action::FindKeys(args))),
+            Effect::Migration => return Err(ReplayError::Resharded),
+            Effect::Script => return Err(ReplayError::Script),
+            Effect::Publish => self.counters.messages += 1,
+            Effect::None => {}
+        }
+        Ok(None)
+    }
+
+    pub(super) fn handle_flushed(&mut self, db: Option<u32>) {
+        (self.refused).retain(|key, _| db.is_some_and(|db| db != key.db));
+    }
+
+    pub(super) fn handle_defect(
+        &mut self,
+        key: Key,
+        defect: Defect,
+        batch: &mut Batch,
+    ) -> Result<(), ReplayError> {
+        match defect {
+            Defect::Rejected(why) if !self.stale.contains(&key) => {
+                self.replace(key, Content::Unsupported(why), batch);
+                return Ok(());
+            }
+            Defect::Differs if !self.stale.contains(&key) => self.counters.differed += 1,
+            _ => {}
+        }
+        self.invalidate(key)
+    }
+
+    /// Marks a key as stale.
+    pub(super) fn invalidate(&mut self, key: Key) -> Result<(), ReplayError> {
+        if self.admit(key.db, &key.name)?.is_some() && self.stale.insert(key.clone()) {
+            self.refused.remove(&key);
+            self.wanted.insert(key);
+        }
+        Ok(())
+    }
+
+    /// Returns the slot of a key, or `None` if its database is not copied.
+    fn admit(&self, db: u32, name: &[u8]) -> Result<Option<Slot>, ReplayError> {
+        let slot = Slot::of_key(name);
+        match self.scope {
+            _ if !self.slots.contains(slot) => Err(ReplayError::Resharded),
+            Scope::All(count) if db >= count => Err(ReplayError::NoSuchDatabase(db)),
+            scope => Ok(scope.includes(db).then_some(slot)),
+        }
+    }
+
+    fn is_wrong(&self, key: &Key) -> bool {
+        self.stale.contains(key) || self.refused.contains_key(key)
+    }
+
+    /// Replays a command whose only key is argument `index`.
+    fn write(
+        &mut self,
+        db: u32,
+        args: Vec<Bytes>,
+        index: usize,
+        batch: &mut Batch,
+    ) -> Result<(), ReplayError> {
+        if !(self.stale.is_empty() && self.refused.is_empty()) {
+            let key = Key::new(db, &args[index]);
+            if self.is_wrong(&key) {
+                return self.invalidate(key);
+            }
+        }
+        if let Some(slot) = self.admit(db, &args[index])? {
+            let purpose = Purpose::Write(index);
+            batch.push(Operation {
+                db,
+                slot,
+                args,
+                purpose,
+            });
+        }
+        Ok(())
+    }
+
+    fn use_sample(&mut self, Sample { key, content, .. }: Sample, batch: &mut Batch) {
+        if self.stale.remove(&key) {
+            self.wanted.remove(&key);
+            return self.replace(key, content, batch);
+        }
+        // A missing key is not compared. Reading it may have expired it, and the stream has that
+        // deletion only after the sample's offset.
+        if let (Content::Value(payload, expires), false) = (content, self.is_wrong(&key)) {
+            self.counters.compared += 1;
+            let (value, expiry) = (
+                Purpose::CompareValue(payload),
+                Purpose::CompareExpiry(expires),
+            );
+            batch.push(operation("DUMP", &key, [], value));
+            batch.push(operation("PEXPIRETIME", &key, [], expiry));
+        }
+    }
+
+    fn replace(&mut self, key: Key, content: Content, batch: &mut Batch) {
+        if let Content::Value(payload, expires) = content {
+            // RESTORE takes 0 for a key without an expiry time.
+            let expires = expires.map_or("0".into(), |at| at.max(1).to_string().into());
+            let args = [expires, payload, "REPLACE".into(), "ABSTTL".into()];
+            return batch.push(operation("RESTORE", &key, args, Purpose::Restore));
+        }
+        batch.push(operation("UNLINK", &key, [], Purpose::Write(1)));
+        if let Content::Unsupported(why) = content {
+            self.refused.insert(key, why);
+        }
+    }
+}
+
+impl Sample {
+    /// Returns the memory that the sample uses, in bytes.
+    pub(super) fn size(&self) -> usize {
+        let value = match &self.content {
+            Content::Value(payload, _) => payload.len(),
+            _ => 0,
+        };
+        size_of::<Self>() + self.key.name.len() + value
+    }
+}
+
+fn operation<const N: usize>(
+    name: &'static str,
+    key: &Key,
+    rest: [Bytes; N],
+    purpose: Purpose,
+) -> Operation {
+    let args = [name.into(), key.name.clone()].into_iter().chain(rest);
+    Operation {
+        db: key.db,
+        slot: key.slot(),
+        args: args.collect(),
+        purpose,
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,224 @@
+//! The client connection to a source primary, which reads keys together with replication offsets.
+
+use std::collections::VecDeque;
+
+use bytes::Bytes;
+use shoal_observer::Info;
+use shoal_rdb::{Family, VERSION_MAX, Value, dump};
+use shoal_resp::{Frame, write_command};
+
+use super::command::Key;
+use super::cut_over::Checkpoint;
+use super::replay::{Content, Replay, Sample, Scope};
+use crate::import::entry::Entry;
+use crate::import::info::{free_memory, predates_functions};
+use crate::import::scan::{Budget, Scan};
+use crate::import::source::{PAYLOAD_MAX, TOO_LONG, convert_payload};
+use crate::remote::{Access, Address, Client, Failure, encode};
+
+/// The number of replies to the transaction that reads one sample.
+const REPLIES: usize = 5;
+
+pub(super) struct Sampler {
+    access: Access,
+    pub(super) address: Address,
+    /// The connection and its selected database.
+    connection: Option<(Client, u32)>,
+    budget: Budget,
+    /// Whether the server has `PEXPIRETIME`.
+    has_expire_time: bool,
+    /// The databases that are still to be verified; `None` until the verification starts.
+    unverified: Option<VecDeque<u32>>,
+    scan: Scan,
+}
+
+impl Sampler {
+    pub(super) fn new(access: Access, address: Address) -> Self {
+        Self {
+            access,
+            address,
+            connection: None,
+            budget: Budget::SMALLEST,
+            has_expire_time: false,
+            unverified: None,
+            scan: Scan::new(),
+        }
+    }
+
+    pub(super) fn set_primary(&mut self, address: Address) {
+        *self = Self::new(self.access.clone(), address);
+    }
+
+    pub(super) fn restart_verification(&mut self) {
+        (self.unverified, self.scan) = (None, Scan::new());
+    }
+
+    /// Returns whether [`Self::next_unverified`] has returned every key.
+    pub(super) fn has_scanned_all(&self) -> bool {
+        self.unverified.as_ref().is_some_and(VecDeque::is_empty)
+    }
+
+    pub(super) async fn info(&mut self) -> Result<Info, Failure> {
+        let (mut client, db) = self.take_connection().await?;
+        let info = client.info(&["INFO"]).await?;
+        self.connection = Some((client, db));
+        self.budget.free = free_memory(&info);
+        // `PEXPIRETIME` is as old as functions.
+        self.has_expire_time = !predates_functions(&info);
+        Ok(info)
+    }
+
+    /// Returns the source's list of the keys of a command.
+    pub(super) async fn keys_of(&mut self, args: &[Bytes]) -> Result<Vec<Bytes>, Failure> {
+        let request = [&["COMMAND".into(), "GETKEYS".into()], args].concat();
+        let (mut client, db) = self.take_connection().await?;
+        let replies = client.exchange(&encode(&request), 1).await?;
+        self.connection = Some((client, db));
+        replies.iter().try_for_each(Failure::check)?;
+        let names = replies.iter().filter_map(Frame::as_items).flatten();
+        let names = names.filter_map(Frame::as_bytes);
+        Ok(names.map(Bytes::copy_from_slice).collect())
+    }
+
+    /// Reads samples of `names`, or of as many of them as fit into about `bytes_max` bytes.
+    pub(super) async fn read(
+        &mut self,
+        db: u32,
+        names: Vec<Bytes>,
+        bytes_max: usize,
+        replay: &Replay,
+    ) -> Result<Vec<Sample>, Failure> {
+        let mut client = self.select(db).await?;
+        let mut scan = Scan::of_keys(&mut client, names, self.budget).await?;
+        let (mut samples, mut bytes) = (Vec::new(), 0);
+        while !scan.is_done() && bytes < bytes_max {
+            let names = scan.next_keys(&mut client).await?;
+            let read = self.read_pipeline(&mut client, db, names, replay).await?;
+            bytes += read.iter().map(Sample::size).sum::<usize>();
+            samples.extend(read);
+        }
+        self.connection = Some((client, db));
+        Ok(samples)
+    }
+
+    /// Reads samples of the next keys that have not been verified.
+    pub(super) async fn next_unverified(
+        &mut self,
+        scope: Scope,
+        replay: &Replay,
+    ) -> Result<Vec<Sample>, Failure> {
+        if self.unverified.is_none() {
+            let info = self.info().await?;
+            let databases = info.databases().map(|(db, _)| db);
+            self.unverified = Some(databases.filter(|db| scope.includes(*db)).collect());
+        }
+        let Some(&db) = self.unverified.iter().flatten().next() else {
+            return Ok(Vec::new());
+        };
+        let mut client = self.select(db).await?;
+        // Advance a copy of the scan, so that a failed attempt skips no key.
+        let mut scan = self.scan.clone();
+        let names = scan.next_keys(&mut client).await?;
+        let samples = self.read_pipeline(&mut client, db, names, replay).await?;
+        if scan.is_done() {
+            self.unverified.as_mut().and_then(VecDeque::pop_front);
+            scan = Scan::new();
+        }
+        (self.connection, self.scan) = (Some((client, db)), scan);
+        Ok(samples)
+    }
+
+    /// Takes the connection out of `self`, so that it is closed if a request fails.
+    async fn take_connection(&mut self) -> Result<(Client, u32), Failure> {
+        match self.connection.take() {
+            Some(connection) => Ok(connection),
+            None => Ok((Client::connect(&self.access, &self.address).await?, 0)),
+        }
+    }
+
+    async fn select(&mut self, db: u32) -> Result<Client, Failure> {
+        if self.connection.is_none() {
+            self.info().await?;
+        }
+        let (mut client, selected) = self.take_connection().await?;
+        if selected != db {
+            client.query(&["SELECT", &db.to_string()]).await?;
+        }
+        Ok(client)
+    }
+
+    /// Reads each key in one transaction with `ROLE`, whose reply has the replication offset.
+    async fn read_pipeline(
+        &self,
+        client: &mut Client,
+        db: u32,
+        names: Vec<Bytes>,
+        replay: &Replay,
+    ) -> Result<Vec<Sample>, Failure> {
+        let expiry: &[u8] = match self.has_expire_time {
+            true => b"PEXPIRETIME",
+            false => b"PTTL",
+        };
+        let mut request = Vec::new();
+        for name in &names {
+            write_command(&mut request, &[b"MULTI"]);
+            write_command(&mut request, &[expiry, name]);
+            write_command(&mut request, &[b"DUMP", name]);
+            write_command(&mut request, &[b"ROLE"]);
+            write_command(&mut request, &[b"EXEC"]);
+        }
+        let frames = client.exchange(&request, REPLIES * names.len()).await?;
+        frames.iter().try_for_each(Failure::check)?;
+        let replaced = || Failure::Unreachable("the primary has been replaced".into());
+        let checkpoint = Checkpoint::of(&client.info(&["INFO", "replication"]).await?);
+        if !checkpoint.is_some_and(|checkpoint| checkpoint.belongs_to(replay)) {
+            return Err(replaced());
+        }
+        let samples = names.into_iter().zip(frames.chunks(REPLIES));
+        let samples = samples.map(|(name, frames)| {
+            let results = frames.last().and_then(Frame::as_items).unwrap_or_default();
+            results.iter().try_for_each(Failure::check)?;
+            self.sample(Key { db, name }, results).ok_or_else(replaced)
+        });
+        samples.collect()
+    }
+
+    fn sample(&self, key: Key, results: &[Frame]) -> Option<Sample> {
+        let [Frame::Integer(expiry), value, role] = results else {
+            return None;
+        };
+        let offset = role.as_items()?.get(1)?.as_integer()?.try_into().ok()?;
+        let expires = match self.has_expire_time {
+            true => Some(*expiry).filter(|at| *at >= 0),
+            false => Entry::expires_in(*expiry),
+        };
+        let content = match value {
+            Frame::Bulk(payload) => match convert_payload(payload, [VERSION_MAX, TIMED_HASH]) {
+                Ok(payload) => Content::Value(payload, expires),
+                Err(why) => Content::Unsupported(why),
+            },
+            _ => Content::Missing,
+        };
+        Some(Sample {
+            key,
+            offset,
+            content,
+        })
+    }
+}
+
+/// The RDB version for hashes with field TTLs. Only Shoal and Valkey have `import-mode`, and both
+/// read Valkey's format.
+const TIMED_HASH: u16 = Family::Valkey.version_with_field_ttls();
+
+/// Converts a value of a snapshot.
+pub(super) fn content_of(value: &Value, expires: Option<i64>) -> Content {
+    let version = match value {
+        Value::TimedHash(_) => TIMED_HASH,
+        _ => VERSION_MAX,
+    };
+    match dump::write(version, false, |writer| writer.value(value)) {
+        payload if payload.len() > PAYLOAD_MAX => Content::Unsupported(TOO_LONG.into()),
+        payload => Content::Value(payload.into(), expires),
+    }
+}
