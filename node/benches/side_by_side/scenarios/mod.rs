@@ -8,6 +8,7 @@ mod aof;
 mod expiry;
 mod failover;
 mod idle;
+mod import;
 mod large_slot;
 mod replica;
 mod reshard;
@@ -35,12 +36,14 @@ struct Scenario {
     run: fn(Program, Scale) -> Measured,
 }
 
-const SCENARIOS: [Scenario; 24] = [
+const SCENARIOS: [Scenario; 26] = [
     start::FROM_RDB,
     start::FROM_AOF,
     sync::FULL,
     sync::PARTIAL,
     replica::WRITES,
+    import::SMALL,
+    import::LARGE,
     snapshot::SAVE,
     snapshot::SAVE_UNDER_OVERWRITE,
     snapshot::REWRITE,

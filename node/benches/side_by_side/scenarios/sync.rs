@@ -14,7 +14,7 @@ use crate::proxy::Proxy;
 use crate::server::Server;
 
 /// Disables snapshots and the sync delay, and sizes the backlog for the writes during [`CUT`].
-const OPTIONS: &[&str] = &[
+pub(super) const OPTIONS: &[&str] = &[
     "--save",
     "",
     "--repl-diskless-sync-delay",
