@@ -2,6 +2,7 @@
 
 mod backup;
 mod command_line;
+mod memory;
 
 use std::path::Path;
 use std::process::Command;
@@ -349,4 +350,20 @@ fn nodes_at_one_address_are_spread_over_availability_zones() {
         &by_add_replica.address(),
     ]);
     assert!(!zones_of_shard(&by_add_replica).contains(&"a".into()));
+}
+
+#[test]
+fn slots_move_to_valkey_key_by_key_if_several_databases_are_in_use() {
+    for peer in peers().into_iter().filter(|peer| peer.name == "Valkey 9") {
+        let conf = [&CONF[..], &["cluster-databases 2"]].concat();
+        let nodes = [&shoal(), &peer.program].map(|it| Node::start(it.clone(), &conf));
+        create(&nodes[..1]);
+        execute(&["add-shard", &nodes[0].address(), &nodes[1].address()]);
+        let plan = || execute(&["rebalance", &nodes[0].address(), "--dry-run"]);
+        assert!(!plan().contains("key by key"));
+        let mut client = nodes[0].client();
+        client.ok(&["SELECT", "1"]);
+        client.ok(&["SET", "key", "value"]);
+        assert_contains!(plan(), "key by key");
+    }
 }

@@ -153,6 +153,10 @@ impl Cluster {
         members.filter(move |node| node.primary == Some(primary))
     }
 
+    pub(crate) fn node_mut(&mut self, id: NodeId) -> Option<&mut Node> {
+        self.nodes.iter_mut().find(|node| node.id == id)
+    }
+
     pub(crate) fn members(&self) -> impl Iterator<Item = &Node> + Clone {
         self.nodes.iter().filter(|it| it.state != State::Outside)
     }

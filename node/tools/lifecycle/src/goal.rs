@@ -116,6 +116,9 @@ pub struct Config {
     pub transfer_timeout: Duration,
     /// The `AUTH` or `AUTH2` arguments with which `MIGRATE` logs in to the target.
     pub migrate_auth: Vec<String>,
+    /// Whether a node may receive more data than its `maxmemory` allows, and evict keys as a result.
+    /// The default is `false`.
+    pub allow_eviction: bool,
 }
 
 impl Default for Config {
@@ -124,6 +127,7 @@ impl Default for Config {
             timeout: Duration::from_secs(60),
             transfer_timeout: Duration::from_secs(600),
             migrate_auth: Vec::new(),
+            allow_eviction: false,
         }
     }
 }
@@ -134,6 +138,7 @@ impl fmt::Debug for Config {
         f.debug_struct("Config")
             .field("timeout", &self.timeout)
             .field("transfer_timeout", &self.transfer_timeout)
+            .field("allow_eviction", &self.allow_eviction)
             .finish_non_exhaustive()
     }
 }

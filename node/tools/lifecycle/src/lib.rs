@@ -6,6 +6,7 @@ mod error;
 mod execute;
 mod goal;
 mod io;
+mod memory;
 mod operation;
 mod placement;
 mod planner;

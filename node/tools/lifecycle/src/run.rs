@@ -54,12 +54,13 @@ impl Run<'_> {
         loop {
             let cluster = self.settled_survey(&mut wait).await?;
             let mut planner = Planner::new(goal, &cluster)?;
-            if let (Goal::Rebalance(by), Prediction::Plan(_)) =
-                (goal, planner.predict(cluster.clone())?)
+            if let Goal::Rebalance(by) = goal
+                && !matches!(planner.next(&cluster)?, Next::Wait(_))
+                && let Planner::Rebalance { weights, .. } = &mut planner
             {
-                planner = Planner::Rebalance(Weights::measure(self.io, &cluster, *by).await?);
+                *weights = Weights::measure(self.io, &cluster, *by).await?;
             }
-            match planner.predict(cluster)? {
+            match planner.predict(cluster, self.config)? {
                 Prediction::Wait(text) => wait.pause(text).await?,
                 Prediction::Plan(plan) => {
                     self.io.perform(Effect::Confirm(plan)).await;

@@ -11,6 +11,7 @@ use shoal_slots::{Address, NodeId, Slot, SlotSet};
 
 use crate::error::Error;
 use crate::io::Request;
+use crate::memory::Memory;
 
 pub(crate) const REPLICA_MIGRATION: &str = "cluster-allow-replica-migration";
 
@@ -65,6 +66,8 @@ pub(crate) struct Status {
     /// The databases that have keys.
     pub(crate) databases: Vec<u32>,
     pub(crate) function_libraries: u64,
+    pub(crate) memory: Memory,
+    pub(crate) is_valkey: bool,
     /// Whether the node is a replica whose link to its primary is up.
     pub(crate) is_synced: bool,
     pub(crate) offset: u64,
@@ -123,6 +126,8 @@ impl Status {
             keys: (info.databases()).fold(0, |sum, (_, keys)| keys.saturating_add(sum)),
             databases: info.databases().map(|(db, _)| db).collect(),
             function_libraries: info.number("number_of_libraries").unwrap_or(0),
+            memory: Memory::from(&info),
+            is_valkey: info.get("server_name") == Some("valkey"),
             is_synced: is_synced(&info),
             offset: info.number("master_repl_offset").unwrap_or(0),
             is_cluster_ok: cluster.get("cluster_state") == Some("ok"),

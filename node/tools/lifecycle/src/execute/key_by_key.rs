@@ -71,14 +71,14 @@ impl Executor<'_> {
             if !keys.is_empty() {
                 // After a failed `SELECT`, Valkey's `MIGRATE` writes the keys to another database.
                 self.check_database(target, db).await?;
-                self.migrate(keys, db, source, target).await?;
+                self.migrate_keys(keys, db, source, target).await?;
                 has_moved = true;
             }
         }
         Ok(has_moved)
     }
 
-    async fn migrate(
+    async fn migrate_keys(
         &self,
         keys: &[Frame],
         db: u32,

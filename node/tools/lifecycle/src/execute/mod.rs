@@ -12,6 +12,7 @@ use crate::cluster::{Cluster, Node, State};
 use crate::error::{Error, refuse};
 use crate::goal::Config;
 use crate::io::{Io, Request, Wait};
+use crate::memory::Memory;
 use crate::status::{REPLICA_MIGRATION, is_synced};
 use crate::step::{Name, Step};
 use crate::weights::count_keys;
@@ -65,13 +66,8 @@ impl Executor<'_> {
             } => {
                 let (source, target) = (self.node(source), self.node(target));
                 self.check_databases(slots, source, target).await?;
-                if *is_atomic {
-                    match self.migrate_atomically(slots, source, target).await {
-                        Err(error) if atomic::is_unsupported(&error) => {}
-                        result => return result,
-                    }
-                }
-                return self.migrate_key_by_key(slots, source, target).await;
+                self.migrate(slots, source, target, *is_atomic).await?;
+                return self.check_evictions(target).await;
             }
         };
         self.io.query(request).await.map(drop)
@@ -95,6 +91,38 @@ impl Executor<'_> {
             let args = [member.host().into(), port.to_string(), bus_port.to_string()];
             request.with_args("CLUSTER MEET", args)
         })
+    }
+
+    async fn migrate(
+        &self,
+        slots: &SlotSet,
+        source: &Node,
+        target: &Node,
+        is_atomic: bool,
+    ) -> Result<(), Error> {
+        if is_atomic {
+            match self.migrate_atomically(slots, source, target).await {
+                Err(error) if atomic::is_unsupported(&error) => {}
+                result => return result,
+            }
+        }
+        self.migrate_key_by_key(slots, source, target).await
+    }
+
+    /// Fails if `target` has evicted keys since the survey. The plan's estimate misses slots that
+    /// hold more than their share of the data.
+    async fn check_evictions(&self, target: &Node) -> Result<(), Error> {
+        let (before, name) = (target.status.memory, target.name());
+        if before.evicts && !self.config.allow_eviction {
+            let after = Memory::from(&self.info(&name).await?);
+            if let evicted @ 1.. = after.evicted_keys.saturating_sub(before.evicted_keys) {
+                refuse!(
+                    "{name} has evicted {evicted} keys during the migration. Raise its maxmemory, \
+                     or allow eviction"
+                );
+            }
+        }
+        Ok(())
     }
 
     /// Fails before anything moves if `slots` have keys in a database that the target lacks.
@@ -177,8 +205,9 @@ impl Executor<'_> {
                 && count_keys(self.io, &node.address, db, &[slot]).await? != [0]
             {
                 refuse!(
-                    "{} has keys in slot {slot}, which it does not own. If they are current, move \
-                     them with redis-cli --cluster fix. Otherwise delete them with CLUSTER FLUSHSLOT",
+                    "{} has keys in slot {slot}, which it does not own. After a failover during a \
+                     migration, these can be the only copies. To move them to the owner, run \
+                     redis-cli --cluster fix",
                     node.name()
                 );
             }

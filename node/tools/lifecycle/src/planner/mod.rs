@@ -11,9 +11,10 @@ use std::collections::BTreeSet;
 
 use shoal_slots::{Address, NodeId, SlotSet};
 
-use crate::cluster::{Cluster, Node};
+use crate::cluster::{Cluster, Node, State};
 use crate::error::{Error, refuse};
-use crate::goal::{Goal, NodeRef};
+use crate::goal::{Config, Goal, NodeRef};
+use crate::memory::{self, Shortage};
 use crate::step::{Plan, Step};
 use crate::weights::Weights;
 
@@ -64,7 +65,11 @@ pub(crate) enum Planner {
         new: Address,
         of: Option<NodeId>,
     },
-    Rebalance(Weights),
+    Rebalance {
+        weights: Weights,
+        /// The number of running primaries when the plan was made.
+        shards: usize,
+    },
     RemoveShard {
         named: Option<NodeId>,
         leaving: BTreeSet<NodeId>,
@@ -95,7 +100,10 @@ impl Planner {
                 let of = of.as_ref().map(id).transpose()?;
                 Self::AddReplica { new, of }
             }
-            Goal::Rebalance(_) => Self::Rebalance(Weights::default()),
+            Goal::Rebalance(_) => Self::Rebalance {
+                weights: Weights::default(),
+                shards: cluster.primaries().count(),
+            },
             Goal::RemoveShard(member) => {
                 let named = cluster.find(&member);
                 let leaving = remove::leaving(cluster, named)?;
@@ -118,8 +126,14 @@ impl Planner {
         match self {
             Self::AddShard { primary, replicas } => join::add_shard(cluster, primary, replicas),
             Self::AddReplica { new, of } => join::add_replica(cluster, new, *of),
-            Self::Rebalance(weights) => {
+            Self::Rebalance { weights, shards } => {
                 first!(slots::prepare(cluster)?);
+                // A primary that dies before it has received a slot is not failed over.
+                if cluster.primaries().count() < *shards
+                    && let Some(node) = dead_primaries(cluster).next()
+                {
+                    return Ok(await_up(node));
+                }
                 first!(balance::next(cluster, weights));
                 Ok(spread::next(cluster))
             }
@@ -131,9 +145,22 @@ impl Planner {
     }
 
     /// Predicts all steps, assuming that each succeeds and that nothing else changes.
-    pub(crate) fn predict(&self, mut cluster: Cluster) -> Result<Prediction, Error> {
+    pub(crate) fn predict(
+        &self,
+        mut cluster: Cluster,
+        config: &Config,
+    ) -> Result<Prediction, Error> {
         let voters = |cluster: &Cluster| cluster.members().filter(has_slots).count();
         let (mut plan, voters_before) = (Plan::default(), voters(&cluster));
+        let equal_weights = Weights::default();
+        let weights = match self {
+            Self::Rebalance { weights, .. } => {
+                let warning = |it: &Node| format!("{} is down, so it gets no slots", it.name());
+                plan.warnings.extend(dead_primaries(&cluster).map(warning));
+                weights
+            }
+            _ => &equal_weights,
+        };
         loop {
             let step = match self.next(&cluster)? {
                 Next::Done => break,
@@ -144,6 +171,12 @@ impl Planner {
                 refuse!("The plan has more than {STEPS_MAX} steps");
             }
             plan.warnings.extend(warning(&cluster, &step));
+            if let Some(Shortage { text, evicts }) = memory::predict(&step, weights, &mut cluster) {
+                if evicts && !config.allow_eviction {
+                    refuse!("{text}. Raise its maxmemory, or allow eviction");
+                }
+                plan.warnings.push(text);
+            }
             step.predict(&mut cluster);
             plan.steps.push(step);
         }
@@ -173,6 +206,10 @@ fn warning(cluster: &Cluster, step: &Step) -> Option<String> {
         }
         _ => None,
     }
+}
+
+fn dead_primaries(cluster: &Cluster) -> impl Iterator<Item = &Node> {
+    (cluster.members()).filter(|node| node.state == State::Down && node.primary.is_none())
 }
 
 fn has_slots(node: &&Node) -> bool {

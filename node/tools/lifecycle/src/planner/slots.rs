@@ -39,7 +39,13 @@ pub(super) fn migrate(slots: SlotSet, source: &Node, target: &Node) -> Next {
     if let Some(node) = [source, target].iter().find(|it| !it.status.is_cluster_ok) {
         return Next::Wait(format!("Waiting for cluster_state:ok on {}", node.name()));
     }
-    let is_atomic = source.status.migrations.is_some() && target.status.migrations.is_some();
+    // While Valkey 9.1 imports slots, it and its replicas can apply a write to the wrong database.
+    let has_databases = |node: &Node| node.status.databases.iter().any(|&db| db != 0);
+    let is_unsafe = target.status.is_valkey && (has_databases(source) || has_databases(target));
+    let is_atomic = [source, target]
+        .iter()
+        .all(|it| it.status.migrations.is_some())
+        && !is_unsafe;
     step(slots, source, target, is_atomic)
 }
 

@@ -162,3 +162,18 @@ fn full_target_fails_the_operation_until_it_has_memory() {
     harness.reach(&goal);
     harness.assert_layout("A:4096+D B:4096+E C:4096+F X:4096+Y");
 }
+
+#[test]
+fn rebalance_fails_if_its_empty_target_dies() {
+    let mut harness = Harness::new(1);
+    harness.reach(&add_shard());
+    harness.config.timeout = Duration::from_secs(20);
+    let trace = run_with_fault(&mut harness, &Goal::Rebalance(Measure::Slots), |it| {
+        it.kill(X)
+    });
+    let error = trace.result.unwrap().unwrap_err().to_string();
+    assert!(
+        error.contains(&format!("{X}:7000, which is down")),
+        "{error}"
+    );
+}

@@ -1,0 +1,52 @@
+//! Nodes whose `maxmemory` is too small for the data that they would receive.
+
+use super::*;
+
+/// Stores 10 MB in `slots`.
+fn fill(node: &Node, slots: std::ops::RangeInclusive<u16>) {
+    let (mut client, value) = (node.client(), "v".repeat(100_000));
+    for key in keys_in("key", slots, 100) {
+        client.ok(&["SET", &key, &value]);
+    }
+}
+
+/// Makes `node` evict keys once it has `headroom` bytes more than now.
+fn limit(node: &Node, headroom: u64) {
+    let used = node.info_field(&["INFO", "memory"], "used_memory").unwrap();
+    let limit = (used.parse::<u64>().unwrap() + headroom).to_string();
+    node.ok(&[
+        "CONFIG",
+        "SET",
+        "maxmemory",
+        &limit,
+        "maxmemory-policy",
+        "allkeys-lru",
+    ]);
+}
+
+#[test]
+fn plan_that_would_evict_keys_is_refused_unless_eviction_is_allowed() {
+    let nodes = start(&shoal(), 3);
+    create(&nodes[..2]);
+    fill(&nodes[1], 8192..=16383);
+    limit(&nodes[0], 4_000_000);
+    limit(&nodes[2], 4_000_000);
+    let [member, old, new] = [0, 1, 2].map(|index| nodes[index].address());
+    assert_fails(&["replace", &member, &old, &new, "-y"], "would evict keys");
+    assert_fails(&["remove-shard", &member, &old, "-y"], "would evict keys");
+    assert_eq!(nodes[1].text(&["DBSIZE"]), "100");
+
+    let output = execute(&["replace", &member, &old, &new, "--allow-eviction"]);
+    assert_contains!(output, "would evict keys");
+}
+
+#[test]
+fn rebalance_stops_when_the_target_evicts_keys_despite_the_estimate() {
+    let nodes = start(&shoal(), 2);
+    create(&nodes[..1]);
+    // Half of the slots move, but they hold all the data.
+    fill(&nodes[0], 8192..=16383);
+    execute(&["add-shard", &nodes[0].address(), &nodes[1].address()]);
+    limit(&nodes[1], 8_000_000);
+    assert_fails(&["rebalance", &nodes[0].address(), "-y"], "has evicted");
+}
