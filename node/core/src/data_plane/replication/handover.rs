@@ -114,7 +114,8 @@ impl Handover {
         let Self::Waiting { target, timeout } = self else {
             return;
         };
-        let wanted = |synced: &Target| target.as_ref().is_none_or(|target| target == synced);
+        // A client that only captures the stream has no listening port, and cannot take over.
+        let wanted = |synced: &Target| target.as_ref().map_or(synced.port != 0, |it| it == synced);
         if let Some(synced) = synced.into_iter().find(wanted) {
             let text = format!("Failover target {synced} is synced, failing over.");
             return self.offer(synced, text, outbox);
@@ -190,6 +191,23 @@ mod tests {
     fn wanted(outbox: &mut Outbox) -> Vec<String> {
         let followups = core::iter::from_fn(|| outbox.next_followup());
         followups.map(|followup| format!("{followup:?}")).collect()
+    }
+
+    #[test]
+    fn failover_to_any_replica_skips_one_without_a_listening_port() {
+        let (mut outbox, mut handover) = (Outbox::new(Now::default()), Handover::default());
+        let target = |port| Target {
+            host: "h".to_owned(),
+            port,
+        };
+        handover.begin(None, None, &mut outbox);
+        handover.advance([target(0)], &mut outbox);
+        assert!(handover.is_waiting());
+        handover.advance([target(0), target(1)], &mut outbox);
+        assert!(matches!(
+            handover,
+            Handover::Offered(Target { port: 1, .. })
+        ));
     }
 
     #[test]
