@@ -2,6 +2,7 @@
 
 use alloc::string::ToString;
 use alloc::vec::Vec;
+use core::time::Duration;
 
 use shoal_resp::Frame;
 use shoal_slots::topology::parse_slots;
@@ -9,6 +10,10 @@ use shoal_slots::{Address, Instant, Patch, Slot, SlotMap};
 
 use crate::rejection::error_text;
 use crate::{Cause, Config, Event};
+
+/// The age of the map from which a read for a replica causes a refresh. No redirection announces a
+/// new replica, and `CLUSTER SLOTS` omits a replica until it has data.
+const REPLICAS_MAX_AGE: Duration = Duration::from_secs(10);
 
 pub(crate) struct Discovery {
     map: SlotMap,
@@ -27,6 +32,8 @@ pub(crate) struct Discovery {
     /// The number of nodes that have failed during the current refresh.
     failures: usize,
     not_before: Instant,
+    /// The start of the last query.
+    queried_at: Instant,
 }
 
 impl Discovery {
@@ -41,6 +48,7 @@ impl Discovery {
             queried: None,
             failures: 0,
             not_before: Instant::ORIGIN,
+            queried_at: Instant::ORIGIN,
         }
     }
 
@@ -65,6 +73,10 @@ impl Discovery {
         self.wanted |= self.map.patch(slot, owner) != Patch::Unchanged;
     }
 
+    pub(crate) fn handle_replica_read(&mut self, now: Instant) {
+        self.wanted |= self.queried_at + REPLICAS_MAX_AGE <= now;
+    }
+
     pub(crate) const fn request_refresh(&mut self) {
         self.wanted = true;
     }
@@ -79,7 +91,7 @@ impl Discovery {
         self.deadline().filter(|&deadline| deadline <= now)?;
         let node = self.next_node();
         self.next = self.next.wrapping_add(1);
-        self.wanted = false;
+        (self.wanted, self.queried_at) = (false, now);
         Some(self.queried.insert(node))
     }
 

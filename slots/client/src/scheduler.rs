@@ -209,6 +209,9 @@ impl Network {
             && request.read_only
             && pending.failed_attempts == 0
             && !lane.has_writes();
+        if prefer_replica {
+            self.discovery.handle_replica_read(now);
+        }
         let (address, asking) = match &pending.redirection {
             Some(redirection) => (&redirection.address, redirection.asking),
             None => (

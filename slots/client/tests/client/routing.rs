@@ -228,6 +228,26 @@ fn read_goes_to_a_replica_unless_it_follows_a_write_or_the_replica_fails() {
 }
 
 #[test]
+fn read_for_a_replica_refreshes_an_old_map_and_finds_a_new_replica() {
+    let mut h = Harness::with(|config| {
+        config.read_from_replicas = true;
+        config.min_refresh_interval = core::time::Duration::ZERO;
+    });
+    h.submit(request("GET b"));
+    assert_eq!(h.accept_handshake(3), ["GET b"]);
+    h.reply(3, ":1\r\n");
+    assert_eq!(h.client.poll_timeout(), None);
+
+    h.now += core::time::Duration::from_secs(10);
+    h.submit(request("GET b"));
+    h.exchange(3, &["GET b"], ":2\r\n");
+    assert_eq!(h.accept_handshake(2), ["CLUSTER SLOTS"]);
+    h.reply(2, &slots(&[(0, 8191, &[1, 3]), (8192, 16383, &[2, 4])]));
+    h.submit(request("GET a"));
+    assert_eq!(h.accept_handshake(4), ["GET a"]);
+}
+
+#[test]
 fn request_for_one_node_is_neither_redirected_nor_retried() {
     let mut h = Harness::new();
     let get = || Request::new(Destination::node(address(3)), &["GET", "a"]);
