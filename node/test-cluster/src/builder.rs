@@ -65,7 +65,8 @@ impl Builder {
     }
 
     /// Sets how long each step of an operation waits before it fails with
-    /// [`ErrorKind::TimedOut`]. The default is 30 seconds.
+    /// [`ErrorKind::TimedOut`]. The default is 30 seconds. The timeout does not apply to
+    /// [`start`](Self::start), which gives up after two minutes of virtual time.
     pub const fn timeout(mut self, timeout: Duration) -> Self {
         self.timeout = timeout;
         self

@@ -204,8 +204,9 @@ impl TestCluster {
     /// writes. Waits for [convergence](Self#convergence), and returns the new primary.
     ///
     /// # Errors
-    /// Returns [`ErrorKind::InvalidState`] if `primary` is down, is paused, is a replica or has no
-    /// reachable replica. Returns [`ErrorKind::Rejected`] if the replica rejects the command.
+    /// Returns [`ErrorKind::InvalidState`] if `primary` is down, is paused, is a replica, owns no
+    /// slots or has no reachable replica. Returns [`ErrorKind::Rejected`] if the replica rejects the
+    /// command.
     pub fn failover(&self, primary: Node) -> Result<Node, Error> {
         let driver = &self.driver;
         let replica = driver.call(move |bridge| bridge.topology().successor(primary))?;

@@ -96,7 +96,11 @@ impl<'a> Topology<'a> {
 
     /// Returns the replica that a manual failover of `primary` promotes.
     pub(crate) fn successor(self, primary: Node) -> Result<Node, Error> {
-        self.active_primary(primary)?;
+        let view = self.active_primary(primary)?;
+        if view.slot_count_of(&view.my_id()) == 0 {
+            let message = format!("{primary} owns no slots, so it cannot be failed over");
+            return Err(ErrorKind::InvalidState.error(message));
+        }
         let replicas = self.replicas_of(primary);
         let mut reachable = self.reachable(primary).map(|(node, _)| node);
         let replica = reachable.find(|node| replicas.contains(node));
