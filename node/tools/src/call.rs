@@ -12,7 +12,7 @@ use shoal_resp::Frame;
 
 use crate::console::{Console, ConsoleOptions, PlanStep};
 use crate::remote::{Access, Client, Endpoint, Failure, Login, encode, field, survey};
-use crate::terminal::{options, plural};
+use crate::terminal::{interruptible, options, plural};
 
 /// Run a command on all nodes of a cluster, and report the differences between their replies.
 #[derive(Clone, Debug, Parser)]
@@ -47,13 +47,14 @@ async fn call(options: &Options, console: &Console) -> Result<String, String> {
     let access = options.login.prepare(&options.node)?;
     let cluster = survey(&access, &options.node.address).await?;
     let is_chosen = |node: &&Node| match node.primary {
+        // A dead primary stays listed as one after a replica has replaced it.
+        None if options.primaries => node.is_up() || !node.slots.is_empty(),
         None => !options.replicas,
         Some(_) => !options.primaries,
     };
     let nodes = Vec::from_iter(cluster.nodes().iter().filter(is_chosen));
     let args = Vec::from_iter(options.command.iter().map(|arg| arg.as_bytes()));
-    // The arguments are not shown, because they can contain a password.
-    let name = args[0].escape_ascii().to_string().to_uppercase();
+    let name = command_name(&args);
     let count = plural(nodes.len() as u64, "node", "nodes");
     let mut steps = vec![PlanStep::new("call", format!("Run {name} on {count}"))];
     steps.extend((options.save).then(|| PlanStep::new("save", "Save their configuration")));
@@ -68,7 +69,9 @@ async fn call(options: &Options, console: &Console) -> Result<String, String> {
         .iter()
         .map(|it| call_node(&access, it, &request, options.save));
     let mut groups: Vec<(Result<Value, String>, Vec<String>)> = Vec::new();
-    for (node, result) in nodes.iter().zip(join_all(calls).await) {
+    let stopped = "Stopped. Some nodes may have executed the command";
+    let results = interruptible(stopped, async { Ok(join_all(calls).await) }).await?;
+    for (node, result) in nodes.iter().zip(results) {
         let result = result.map(|reply| to_json(&reply));
         let (result, address) = (
             result.map_err(|it| it.to_string()),
@@ -98,6 +101,17 @@ async fn call(options: &Options, console: &Console) -> Result<String, String> {
         (0, groups) => Ok(format!("{groups} different replies from {count}")),
         _ => Err(format!("The command failed on {failed} of {count}")),
     }
+}
+
+/// Returns the command and its subcommand. The arguments are omitted, because they can contain a
+/// password.
+fn command_name(args: &[&[u8]]) -> String {
+    const WITH_SUBCOMMANDS: [&str; 8] = [
+        "ACL", "CLIENT", "CLUSTER", "CONFIG", "FUNCTION", "MEMORY", "SCRIPT", "SLOWLOG",
+    ];
+    let upper = |arg: &&[u8]| arg.escape_ascii().to_string().to_uppercase();
+    let len = 1 + usize::from(WITH_SUBCOMMANDS.contains(&upper(&args[0]).as_str()));
+    Vec::from_iter(args.iter().take(len).map(upper)).join(" ")
 }
 
 async fn call_node(

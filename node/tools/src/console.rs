@@ -2,6 +2,7 @@
 //! result, as text or as JSON.
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::io::{BufRead, IsTerminal, stdin, stdout};
 use std::process::ExitCode;
@@ -37,12 +38,23 @@ pub(crate) struct ConsoleOptions {
 pub(crate) struct PlanStep {
     kind: &'static str,
     text: String,
+    /// The nodes and slots that the step concerns, for `--json`.
+    #[serde(flatten)]
+    details: BTreeMap<&'static str, String>,
 }
 
 impl PlanStep {
     pub(crate) fn new(kind: &'static str, text: impl Display) -> Self {
-        let text = text.to_string();
-        Self { kind, text }
+        Self {
+            kind,
+            text: text.to_string(),
+            details: BTreeMap::new(),
+        }
+    }
+
+    pub(crate) fn with(mut self, name: &'static str, value: impl Display) -> Self {
+        self.details.insert(name, value.to_string());
+        self
     }
 }
 
@@ -139,7 +151,8 @@ impl Console {
     pub(crate) fn begin(&self, step: &PlanStep) {
         let number = self.steps_begun.get() + 1;
         self.steps_begun.set(number);
-        let event = json!({"event": "step", "kind": step.kind, "text": step.text});
+        let mut event = json!(step);
+        event["event"] = "step".into();
         self.emit(event, &format!("[{number}] {} ...", step.text));
     }
 

@@ -89,6 +89,18 @@ pub(crate) fn stop_signal() -> Result<impl Future<Output = ()>, String> {
     })
 }
 
+/// Runs `work`, or fails with `message` on SIGINT or SIGTERM.
+pub(crate) async fn interruptible<T>(
+    message: &str,
+    work: impl Future<Output = Result<T, String>>,
+) -> Result<T, String> {
+    let stopped = stop_signal()?;
+    tokio::select! {
+        result = work => result,
+        () = stopped => Err(message.into()),
+    }
+}
+
 /// Runs a subcommand on a new tokio runtime. Prints any error to standard error.
 pub(crate) fn run(work: impl Future<Output = Result<(), String>>) -> ExitCode {
     run_with_exit_code(

@@ -122,3 +122,53 @@ fn backup_is_refused_while_a_slot_is_open() {
     ];
     assert_fails(&args, "is migrating slots");
 }
+
+#[test]
+fn interrupted_restore_resumes_only_on_the_same_cluster() {
+    let (source, dir) = (single_shard(&[]), tempfile::tempdir().unwrap());
+    let (mut client, value) = (source.client(), "v".repeat(100_000));
+    for key in 0..100 {
+        client.ok(&["SET", &key.to_string(), &value]);
+    }
+    let backup = dir.path().join("backup");
+    let backup = backup.to_str().unwrap();
+    execute(&["backup", &source.address(), backup]);
+    let restore = |target: &Node| {
+        let mut command = Command::new(shoal());
+        command.args(["restore", backup, &target.address(), "--yes"]);
+        command.env("XDG_STATE_HOME", dir.path());
+        run_to_end(command)
+    };
+    let interrupt = |target: &Node| {
+        let used = target.info_field(&["INFO"], "used_memory").unwrap();
+        let limit = used.parse::<u64>().unwrap() + 7_000_000;
+        target.ok(&["CONFIG", "SET", "maxmemory", &limit.to_string()]);
+        assert!(!restore(target).0);
+        target.ok(&["CONFIG", "SET", "maxmemory", "0"]);
+    };
+
+    let target = single_shard(&[]);
+    interrupt(&target);
+    let (ok, output) = restore(&target);
+    assert!(ok, "{output}");
+    assert_eq!(target.text(&["DBSIZE"]), "100");
+
+    target.ok(&["FLUSHALL"]);
+    interrupt(&target);
+    target.ok(&["FLUSHALL"]);
+    target.ok(&["CLUSTER", "RESET", "HARD"]);
+    target.ok(&["CLUSTER", "ADDSLOTSRANGE", "0", "16383"]);
+    target.wait_for_state("ok");
+    target.ok(&["SET", "live", "1"]);
+    assert_contains!(restore(&target).1, "already has 1 key");
+}
+
+#[test]
+fn backup_needs_only_the_documented_rights() {
+    let rights = "+cluster +info +psync +replconf";
+    assert_contains!(MANUAL, rights);
+    let node = single_shard(&[&format!("user backup on >secret {rights}")]);
+    let dir = tempfile::tempdir().unwrap();
+    let url = format!("redis://backup:secret@{}", node.address());
+    execute(&["backup", &url, dir.path().to_str().unwrap()]);
+}

@@ -221,6 +221,7 @@ fn plan_is_executed_only_with_confirmation() {
         .find(|event| event["event"] == "plan")
         .unwrap();
     assert_eq!(plan["steps"][1]["kind"], "replicate");
+    assert_eq!(plan["steps"][1]["node"], new);
     assert_eq!(events.last().unwrap()["event"], "done");
     assert_contains!(execute(&["add-replica", &member, &new]), "Nothing to do");
 }
@@ -366,4 +367,19 @@ fn slots_move_to_valkey_key_by_key_if_several_databases_are_in_use() {
         client.ok(&["SET", "key", "value"]);
         assert_contains!(plan(), "key by key");
     }
+}
+
+#[test]
+fn call_on_primaries_skips_a_dead_primary_that_has_been_replaced() {
+    let mut nodes = Cluster::start(&CONF).nodes;
+    nodes[1].kill();
+    nodes[4].wait_until_promoted();
+    let args = [
+        "call",
+        &nodes[4].address(),
+        "FUNCTION",
+        "FLUSH",
+        "--primaries",
+    ];
+    assert_contains!(execute(&args), "Run FUNCTION FLUSH on 3 nodes");
 }

@@ -43,6 +43,12 @@ impl Manifest {
         }
     }
 
+    /// Returns a short name that differs between backups.
+    pub(crate) fn id(&self) -> String {
+        let digest = self.shards.first().and_then(|shard| shard.sha256.get(..16));
+        format!("{}-{}", self.created, digest.unwrap_or_default())
+    }
+
     /// Writes the manifest atomically. Its presence marks the backup as complete.
     pub(crate) fn write(&self, dir: &Path) -> io::Result<()> {
         let temporary = dir.join(format!("{FILE_NAME}.partial"));

@@ -20,7 +20,7 @@ use tokio::time::Instant;
 
 use crate::console::{Console, ConsoleOptions, PlanStep};
 use crate::remote::{Access, Client, Endpoint, Login, may_retry, survey};
-use crate::terminal::{options, plural};
+use crate::terminal::{interruptible, options, plural};
 use manifest::{Manifest, Shard};
 
 /// The longest wait for a replica to receive the writes from before the backup.
@@ -61,19 +61,25 @@ async fn back_up(options: &Options, console: &Console) -> Result<String, String>
     if let Some(ending) = console.confirm(&steps(&parts(&planned)?, dir), &[])? {
         return Ok(ending);
     }
+    let stopped = "Stopped. The backup is incomplete; run the same command again";
+    interruptible(stopped, save_all(&access, options, console)).await
+}
+
+async fn save_all(access: &Access, options: &Options, console: &Console) -> Result<String, String> {
+    let dir = &options.dir;
     let _lock = lock(dir)?;
     let created = jiff::Timestamp::now().strftime("%FT%TZ").to_string();
-    let before = survey(&access, &options.node.address).await?;
+    let before = survey(access, &options.node.address).await?;
     let parts = parts(&before)?;
     steps(&parts, dir)
         .iter()
         .for_each(|step| console.begin(step));
     let total = || HumanBytes(parts.iter().map(|part| part.received.get()).sum());
     let report = || console.progress(format!("{} received", total()));
-    let shards = try_join_all(parts.iter().map(|part| save(&access, part, dir, report))).await?;
+    let shards = try_join_all(parts.iter().map(|part| save(access, part, dir, report))).await?;
 
     // The snapshots are from different moments, so a key that moved in between could be in none.
-    let after = survey(&access, &options.node.address).await?;
+    let after = survey(access, &options.node.address).await?;
     let layout =
         |parts: &[Part<'_>]| Vec::from_iter(parts.iter().map(|it| it.primary.slots.clone()));
     if layout(&self::parts(&after)?) != layout(&parts) {
@@ -155,6 +161,8 @@ fn steps(parts: &[Part<'_>], dir: &Path) -> Vec<PlanStep> {
             path.display()
         );
         PlanStep::new("save-shard", text)
+            .with("node", &part.source.address)
+            .with("slots", &part.primary.slots)
     };
     parts.iter().map(step).collect()
 }

@@ -42,6 +42,8 @@ use report::CopyErrors;
 use source::{Position, Source};
 use target::Target;
 
+const STOPPED: &str = "Stopped. To resume, run the same command again";
+
 /// Copy a server, a cluster or an RDB file into a cluster, and verify the copy.
 ///
 /// Clients may keep writing to the source. With --follow, their writes are copied continuously.
@@ -108,14 +110,6 @@ pub fn main() -> ExitCode {
     ConsoleOptions::without_plan(options.json).run(async |console| import(&options, console).await)
 }
 
-async fn interruptible(work: impl Future<Output = Result<(), String>>) -> Result<(), String> {
-    let stopped = terminal::stop_signal()?;
-    tokio::select! {
-        result = work => result,
-        () = stopped => Err("Stopped. Run the same command to resume the import".into()),
-    }
-}
-
 async fn import(options: &Options, console: &Console) -> Result<String, String> {
     let address = &options.target.address;
     let target = Target::open(options.login.prepare(&options.target)?, address.clone()).await?;
@@ -145,12 +139,12 @@ async fn import(options: &Options, console: &Console) -> Result<String, String> 
     let mut import = Import::prepare(&options.conflicts, state.clone(), &source, target).await?;
     import.print = console.printer();
     if let Source::File(_) = source {
-        interruptible(import.run(source)).await?;
+        terminal::interruptible(STOPPED, import.run(source)).await?;
         return Ok("The import is complete".into());
     }
     let is_first = import.journal.position.is_none() || import.target.count().await? == 0;
     import.copies = Some(CopiedKeys::open(&state, &name, address, is_first)?);
-    interruptible(import.run(source)).await?;
+    terminal::interruptible(STOPPED, import.run(source)).await?;
     Ok("To copy later writes to the source, run the same command with --replace".into())
 }
 

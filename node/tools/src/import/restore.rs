@@ -8,12 +8,12 @@ use clap::Parser;
 use super::journal::Journal;
 use super::snapshot::Snapshot;
 use super::source::Source;
-use super::target::Target;
-use super::{Conflicts, Import, interruptible};
+use super::target::{Target, connect};
+use super::{Conflicts, Import, STOPPED};
 use crate::backup::manifest::Manifest;
 use crate::console::{Console, ConsoleOptions, PlanStep};
 use crate::remote::{Endpoint, Login};
-use crate::terminal::{options, plural};
+use crate::terminal::{interruptible, options, plural};
 
 /// Load a backup into a cluster with any number of shards, and verify the result.
 #[derive(Clone, Debug, Parser)]
@@ -43,8 +43,12 @@ async fn restore(options: &Options, console: &Console) -> Result<String, String>
     console.progress("Verifying the backup".into());
     let files = manifest.verify(dir)?;
     let source = Source::File(Box::new(Snapshot::of_shards(files)?));
-    let canonical = std::fs::canonicalize(dir).unwrap_or_else(|_| dir.clone());
-    let state = Journal::default_path(&canonical.display().to_string(), &address.to_string());
+    // The saved progress must apply neither to another backup in the same directory, nor to another
+    // cluster at the same address.
+    let mut node = connect(target.access(), address).await?;
+    let id = node.query(&["CLUSTER", "MYID"]).await;
+    let id = id.map_err(|failure| format!("{address}: {failure}"))?;
+    let state = Journal::default_path(&manifest.id(), &id);
     let (keys, created) = (plural(source.key_count(), "key", "keys"), &manifest.created);
     let created = created.escape_debug();
     let step = format!("Copy {keys} and the functions from the backup of {created} to the cluster");
@@ -57,6 +61,6 @@ async fn restore(options: &Options, console: &Console) -> Result<String, String>
         return Ok(ending);
     }
     console.begin(&step);
-    interruptible(import.run(source)).await?;
+    interruptible(STOPPED, import.run(source)).await?;
     Ok("The backup is restored".into())
 }
