@@ -43,10 +43,14 @@ fn plan_that_would_evict_keys_is_refused_unless_eviction_is_allowed() {
 #[test]
 fn rebalance_stops_when_the_target_evicts_keys_despite_the_estimate() {
     let nodes = start(&shoal(), 2);
-    create(&nodes[..1]);
-    // Half of the slots move, but they hold all the data.
-    fill(&nodes[0], 8192..=16383);
-    execute(&["add-shard", &nodes[0].address(), &nodes[1].address()]);
-    limit(&nodes[1], 8_000_000);
+    for (node, first, last) in [(&nodes[0], "0", "12287"), (&nodes[1], "12288", "16383")] {
+        node.ok(&["CLUSTER", "ADDSLOTSRANGE", first, last]);
+    }
+    nodes[0].ok(&["CLUSTER", "MEET", "127.0.0.1", &nodes[1].port.to_string()]);
+    nodes.iter().for_each(|node| node.wait_for_state("ok"));
+    // A third of the source's slots move, but they hold all its data.
+    fill(&nodes[0], 8192..=12287);
+    fill(&nodes[1], 12288..=16383);
+    limit(&nodes[1], 7_000_000);
     assert_fails(&["rebalance", &nodes[0].address(), "-y"], "has evicted");
 }

@@ -66,8 +66,12 @@ impl Executor<'_> {
             } => {
                 let (source, target) = (self.node(source), self.node(target));
                 self.check_databases(slots, source, target).await?;
-                self.migrate(slots, source, target, *is_atomic).await?;
-                return self.check_evictions(target).await;
+                let result = self.migrate(slots, source, target, *is_atomic).await;
+                // A migration that has failed can also have caused evictions.
+                return match self.check_evictions(target).await {
+                    refused @ Err(Error::Refused(_)) => refused,
+                    _ => result,
+                };
             }
         };
         self.io.query(request).await.map(drop)
