@@ -88,7 +88,8 @@ fn unusable_files_are_not_loaded_until_they_are_repaired() {
         let text = fs::read_to_string(&path).unwrap();
         fs::write(path, format!("{text}{}", &text[..text.len() / 2])).unwrap();
     }
-    let faults: [(&str, fn(&Authority)); 4] = [
+    type Damage = fn(&Authority);
+    let faults: [(&str, Damage); 4] = [
         ("node.crt: ", |it| truncate(it.file("node", "crt"))),
         ("ca.crt: it is incomplete", |it| {
             truncate(it.file("ca", "crt"))
@@ -98,7 +99,7 @@ fn unusable_files_are_not_loaded_until_they_are_repaired() {
             fs::copy(it.file("client", "key"), it.file("node", "key")).unwrap();
         }),
     ];
-    let check = |reason: &str, damage: fn(&Authority)| {
+    let check = |reason: &str, damage: Damage| {
         let (authority, server, port) = start(&[]);
         let (old, ca) = (
             authority.certificate(),
