@@ -46,6 +46,9 @@ pub enum Goal {
     },
     /// This replica is the primary of its shard, after a manual failover.
     Promote(NodeRef),
+    /// This replica has replaced its primary, which is down, without an election. The writes that
+    /// the replica has not received are lost.
+    ForceFailover(NodeRef),
 }
 
 impl Goal {
@@ -68,7 +71,8 @@ impl Goal {
             Self::RemoveShard(member)
             | Self::Replace { old: member, .. }
             | Self::MoveSlots { to: member, .. }
-            | Self::Promote(member) => Some(member),
+            | Self::Promote(member)
+            | Self::ForceFailover(member) => Some(member),
         }
     }
 }

@@ -84,6 +84,7 @@ pub(crate) enum Planner {
         to: NodeId,
     },
     Promote(NodeId),
+    ForceFailover(NodeId),
 }
 
 impl Planner {
@@ -119,6 +120,7 @@ impl Planner {
                 to: id(&to)?,
             },
             Goal::Promote(member) => Self::Promote(id(&member)?),
+            Goal::ForceFailover(member) => Self::ForceFailover(id(&member)?),
         })
     }
 
@@ -141,6 +143,7 @@ impl Planner {
             Self::Replace { old, new, force } => replace::next(cluster, *old, new, *force),
             Self::MoveSlots { slots, to } => slots::move_to(cluster, slots, member(cluster, *to)?),
             Self::Promote(id) => Ok(promote(cluster, member(cluster, *id)?)),
+            Self::ForceFailover(id) => force_failover(cluster, member(cluster, *id)?),
         }
     }
 
@@ -240,6 +243,22 @@ fn await_sync(node: &Node) -> Next {
         true => Next::Done,
         false => Next::Step(Step::AwaitSync(node.name())),
     }
+}
+
+/// Makes `node` the primary of its shard without an election.
+fn force_failover(cluster: &Cluster, node: &Node) -> Result<Next, Error> {
+    first!(await_up(node));
+    let primary = cluster.primary_of(node);
+    if primary.id == node.id {
+        return Ok(Next::Done);
+    }
+    if primary.is_up() {
+        refuse!(
+            "The primary {} is running. Use a manual failover, which loses no writes",
+            primary.name()
+        );
+    }
+    Ok(Next::Step(Step::TakeOver(node.name())))
 }
 
 /// Makes `node` the primary of its shard with a manual failover.

@@ -205,3 +205,15 @@ fn forced_replacement_without_a_majority_promotes_the_surviving_replica() {
     harness.reach(&replace(B, true));
     harness.assert_layout("A:8192+D E:8192+X");
 }
+
+#[test]
+fn forced_failover_promotes_a_replica_only_if_its_primary_is_down() {
+    let mut harness = Harness::new(13);
+    harness.reach(&Goal::RemoveShard(member(C)));
+    let goal = Goal::ForceFailover(member(E));
+    let (error, mutations) = harness.fail(&goal);
+    assert!(error.contains("is running") && mutations == 0, "{error}");
+    harness.kill(B);
+    assert_eq!(harness.reach(&goal).kinds(), "take-over");
+    assert!(harness.reach(&goal).plan.steps.is_empty());
+}
