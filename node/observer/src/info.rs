@@ -53,12 +53,50 @@ impl Info {
         })
     }
 
+    /// Returns the number of commands that the server has executed, without those for which
+    /// [`is_monitoring_command`] is `true`.
+    ///
+    /// If the reply has no `commandstats` section, returns `total_commands_processed`.
+    #[must_use]
+    pub fn application_commands(&self) -> Option<u64> {
+        let counts = self.fields().filter_map(|(name, value)| {
+            let is_monitoring = is_monitoring_command(name.strip_prefix("cmdstat_")?);
+            let calls: u64 = Self::subfield(value, "calls")?.parse().ok()?;
+            Some(if is_monitoring { 0 } else { calls })
+        });
+        let sum = counts.reduce(u64::saturating_add);
+        sum.or_else(|| self.number("total_commands_processed"))
+    }
+
     /// Returns one part of a compound value such as `keys=3,expires=0`.
     #[must_use]
     pub fn subfield<'a>(value: &'a str, name: &str) -> Option<&'a str> {
         let mut parts = value.split(',');
         parts.find_map(|part| part.strip_prefix(name)?.strip_prefix('='))
     }
+}
+
+/// Returns `true` for a command that monitors or administers a server, or sets up a connection.
+/// `name` is lowercase, as in `INFO commandstats`: `info` or `cluster|nodes`.
+#[must_use]
+pub fn is_monitoring_command(name: &str) -> bool {
+    const COMMANDS: [&str; 14] = [
+        "acl",
+        "auth",
+        "client",
+        "cluster",
+        "commandlog",
+        "config",
+        "function",
+        "hotkeys",
+        "info",
+        "latency",
+        "module",
+        "psync",
+        "replconf",
+        "slowlog",
+    ];
+    COMMANDS.contains(&name.split_once('|').map_or(name, |(command, _)| command))
 }
 
 impl From<&Frame> for Info {
@@ -73,6 +111,15 @@ impl From<&Frame> for Info {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn application_commands_omit_monitoring_if_command_statistics_are_present() {
+        let total = "total_commands_processed:12\r\n";
+        assert_eq!(Info::new(total).application_commands(), Some(12));
+        let stats = "cmdstat_get:calls=3\r\ncmdstat_info:calls=4\r\ncmdstat_cluster|nodes:calls=5";
+        let info = Info::new(format!("{total}{stats}"));
+        assert_eq!(info.application_commands(), Some(3));
+    }
 
     #[test]
     fn key_count_of_each_database_is_parsed_from_the_keyspace_section_of_info() {

@@ -26,7 +26,7 @@ mod timeline;
 #[allow(deprecated, reason = "re-exports the old names")]
 pub use compat::{Answer, Question};
 pub use doctor::unexamined::Unexamined;
-pub use info::Info;
+pub use info::{Info, is_monitoring_command};
 pub use message::{
     Cluster, Command, Commands, Event, Finding, Findings, Health, Heat, HotKey, Kind, Level,
     Message, Move, Node, NodeId, Nodes, Role, Standalone,

@@ -3,13 +3,14 @@
 use crate::Info;
 
 /// The INFO sections to request, all of which are cheap to produce.
-pub(crate) const SECTIONS: [&str; 7] = [
+pub(crate) const SECTIONS: [&str; 8] = [
     "server",
     "clients",
     "memory",
     "persistence",
     "stats",
     "replication",
+    "commandstats",
     "keyspace",
 ];
 
@@ -33,7 +34,7 @@ pub(crate) struct NodeInfo {
     pub(crate) loading: bool,
     pub(crate) snapshot_failed: bool,
     pub(crate) aof_failed: bool,
-    /// Commands processed since startup.
+    /// Commands processed since startup, without monitoring commands.
     pub(crate) commands: Option<u64>,
     /// Bytes received from clients since startup.
     pub(crate) input: Option<u64>,
@@ -74,7 +75,7 @@ impl NodeInfo {
             snapshot_failed: is_not("rdb_last_bgsave_status", "ok"),
             aof_failed: is_not("aof_last_write_status", "ok")
                 || is_not("aof_last_bgrewrite_status", "ok"),
-            commands: info.number("total_commands_processed"),
+            commands: info.application_commands(),
             input: info.number("total_net_input_bytes"),
             output: info.number("total_net_output_bytes"),
             cpu: cpu.map(|(system, user): (f64, f64)| system + user),
