@@ -177,7 +177,15 @@ impl Timeline {
             } else {
                 self.trusted(at, *id, by);
             }
-            if reported.owns_slots {
+            let was_primary = before.get(id).is_some_and(|old| old.primary.is_none());
+            let has_imported = |(source, old): (&NodeId, &NodeLine)| {
+                owns(after, source) && old.slots.intersects(&line.slots)
+            };
+            let has_first_slots = reported.owns_slots && !owns(before, id);
+            if has_first_slots && was_primary && before.iter().any(has_imported) {
+                // A new shard has received slots by migration, which is not a promotion.
+                self.nodes.entry(*id).or_default().status.owns_slots = true;
+            } else if reported.owns_slots {
                 self.promoted(at, *id);
             }
         }
