@@ -12,7 +12,7 @@ use crate::harness::{Server, WAIT_TIMEOUT, shoal};
 use crate::idle_connections::{HTTP_PREFIXES, flood, wait_until_open_at_most};
 
 /// A dashboard process that is killed on drop.
-struct Dashboard {
+pub(crate) struct Dashboard {
     child: Child,
     /// The host and port, such as `127.0.0.1:7980`.
     host: String,
@@ -28,7 +28,7 @@ impl Drop for Dashboard {
 }
 
 impl Dashboard {
-    fn start(args: &[&str]) -> Self {
+    pub(crate) fn start(args: &[&str]) -> Self {
         let mut command = Command::new(shoal());
         command.arg("dashboard").args(args);
         let mut child = command
@@ -50,7 +50,13 @@ impl Dashboard {
     }
 
     /// Sends an HTTP request and reads the response until the connection closes.
-    fn ask(&self, method: &str, path: &str, headers: &[(&str, &str)], body: &str) -> String {
+    pub(crate) fn ask(
+        &self,
+        method: &str,
+        path: &str,
+        headers: &[(&str, &str)],
+        body: &str,
+    ) -> String {
         let mut answer = String::new();
         let mut stream = self.send(method, path, headers, body);
         stream.read_to_string(&mut answer).unwrap();
@@ -80,32 +86,44 @@ impl Dashboard {
         rest.split('"').next().unwrap().to_owned()
     }
 
-    /// Posts an action with the headers that the page would send.
+    pub(crate) fn url(&self) -> String {
+        format!("http://{}{}", self.host, self.path)
+    }
+
     fn act(&self, body: &str) -> String {
+        self.post("/act", body)
+    }
+
+    /// Posts JSON with the headers that the page would send.
+    pub(crate) fn post(&self, path: &str, body: &str) -> String {
         let (token, origin) = (self.token(), format!("http://{}", self.host));
         let headers = [
             ("Content-Type", "application/json"),
             ("Origin", &origin),
             ("X-Shoal-Token", &token),
         ];
-        self.ask("POST", "/act", &headers, body)
+        self.ask("POST", path, &headers, body)
     }
 
     /// Returns the messages of the server-sent event stream.
-    fn feed(&self) -> impl Iterator<Item = String> {
+    pub(crate) fn feed(&self) -> impl Iterator<Item = String> {
         let lines = BufReader::new(self.send("GET", "/feed", &[], "")).lines();
         let lines = lines.map(|line| line.expect("the event stream should stay open"));
         lines.filter_map(|line| Some(line.strip_prefix("data: ")?.to_owned()))
     }
 }
 
-fn status(answer: &str) -> u16 {
+pub(crate) fn status(answer: &str) -> u16 {
     answer.split(' ').nth(1).unwrap().parse().unwrap()
 }
 
-/// Starts six nodes with a short node timeout and no full resync delay.
-fn cluster() -> Cluster {
-    Cluster::start(&["cluster-node-timeout 2000", "repl-diskless-sync-delay 0"])
+/// Starts six nodes with a short node timeout, no full resync delay, and `DEBUG` enabled.
+pub(crate) fn cluster() -> Cluster {
+    Cluster::start(&[
+        "cluster-node-timeout 2000",
+        "repl-diskless-sync-delay 0",
+        "enable-debug-command yes",
+    ])
 }
 
 /// Also checks the security headers of the page.

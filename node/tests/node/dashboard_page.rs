@@ -1,11 +1,77 @@
-//! The dashboard of `shoal local` in a real browser, while a primary is killed.
+//! The dashboard's page in a real browser.
 
 #![allow(clippy::print_stdout, reason = "prints measurements")]
 
-use crate::harness::cluster::run_to_end;
+use crate::dashboard::{Dashboard, cluster};
+use crate::harness::cluster::{Cluster, Node, run_to_end};
 use crate::harness::javascript::javascript;
-use crate::harness::{Client, free_ports, tool, wait_for};
+use crate::harness::{Client, Server, free_ports, run, shoal, tool, wait_for};
 use crate::local;
+
+/// Runs a scenario of `console.cjs` on the page at `url`.
+fn browse(scenario: &str, url: &str, args: &[&str]) {
+    let script = javascript("console.cjs", "playwright-core");
+    let Some((browser, mut command)) = tool("chromium").zip(script) else {
+        return;
+    };
+    command.arg(browser).args([scenario, url]).args(args);
+    let (succeeded, text) = run_to_end(command);
+    assert!(succeeded && text.trim_end().ends_with("ok"), "{text}");
+}
+
+#[test]
+fn browser_adds_a_shard_cancels_a_rebalance_and_removes_the_shard() {
+    let cluster = cluster();
+    let spare = Node::start(shoal(), &["cluster-node-timeout 2000"]);
+    for node in &cluster.nodes {
+        node.ok(&["DEBUG", "SLOTMIGRATION", "PREVENT-PAUSE", "1"]);
+    }
+    let dashboard = Dashboard::start(&[&cluster.nodes[0].address()]);
+    browse("operations", &dashboard.url(), &[&spare.address()]);
+}
+
+#[test]
+fn read_only_page_shows_charts_and_keeps_its_layout_during_a_failover() {
+    let name = "</script><b>shop</b>";
+    let cluster = Cluster::start(&[
+        "cluster-node-timeout 2000",
+        "repl-diskless-sync-delay 0",
+        "enable-debug-command yes",
+        &format!("cluster-name {name}"),
+    ]);
+    let node = &cluster.nodes[1];
+    node.ok(&["SLOWLOG", "RESET"]);
+    node.ok(&["DEBUG", "SLEEP", "0.5"]);
+    node.ok(&["CONFIG", "SET", "slowlog-log-slower-than", "0"]);
+    node.text(&["ECHO", "<i>key</i>"]);
+    node.ok(&["CONFIG", "SET", "slowlog-log-slower-than", "-1"]);
+    let dashboard = Dashboard::start(&[&node.address(), "--read-only"]);
+    let pid = cluster.nodes[0].client().info("process_id");
+    browse("monitoring", &dashboard.url(), &[name, &pid]);
+}
+
+#[test]
+fn standalone_server_has_charts_but_no_cluster_actions() {
+    let server = Server::start(&[]);
+    let dashboard = Dashboard::start(&[&server.port.to_string()]);
+    let response = dashboard.post("/plan", r#"{"do":"rebalance","by":"slots"}"#);
+    assert_contains!(response, "cluster mode disabled");
+    browse("standalone", &dashboard.url(), &[]);
+}
+
+#[test]
+fn grid_of_a_hundred_nodes_fits_on_one_screen() {
+    let home = tempfile::tempdir().unwrap();
+    let [scenario, page] = ["scenario", "run.html"].map(|name| home.path().join(name));
+    let text = "nodes 6\nprimaries 3\nquiet 1s\nwait 1s\n";
+    std::fs::write(&scenario, text).unwrap();
+    let [scenario, page] = [&scenario, &page].map(|path| path.to_str().unwrap());
+    run(
+        &shoal(),
+        &["simulate", "--scenario", scenario, "--view", page],
+    );
+    browse("grid", &format!("file://{page}"), &[]);
+}
 
 #[test]
 fn browser_shows_failover_and_runs_simulation() {

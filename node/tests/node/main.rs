@@ -31,6 +31,7 @@ mod config;
 mod connections;
 mod create;
 mod dashboard;
+mod dashboard_console;
 mod dashboard_page;
 mod disk_full;
 mod embedded;

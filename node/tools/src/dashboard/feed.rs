@@ -1,29 +1,27 @@
 //! Broadcasts the cluster monitor's messages to all connected browsers, called subscribers.
 //!
-//! One [`Watcher`] polls the nodes on behalf of all subscribers. Polling stops while there are
-//! none.
+//! One [`Watcher`] polls the nodes on behalf of all subscribers. Unless the feed always polls,
+//! polling stops while there are none.
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use serde::Serialize;
 use shoal_observer::{Event, Kind, Message, Node};
 use shoal_platform::clock::unix_micros;
-use tokio::sync::{broadcast, mpsc, oneshot};
+use tokio::sync::{broadcast, mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep_until};
 
 use super::history::{Entry, History};
+use super::runner::Status;
 use crate::remote::Watcher;
 
 /// The time that polling continues after the last subscriber leaves, to cover a page reload.
 const LINGER: Duration = Duration::from_secs(30);
 /// The number of unread messages at which a subscriber is disconnected and must resubscribe.
 const LAG_MAX: usize = 1024;
-/// The interval at which the state of all nodes is saved to the history that new subscribers
-/// receive. Large clusters use a multiple of this interval.
-const SAMPLE_INTERVAL: Duration = Duration::from_secs(2);
-/// The number of nodes per [`SAMPLE_INTERVAL`] between two saves of the node states to the history.
-/// Up to 30 nodes are saved at every interval, up to 60 nodes at every second interval, and so on.
-const NODES_PER_SAMPLE: u32 = 30;
+/// The minimum time between two messages about the running operation.
+const STATUS_INTERVAL: Duration = Duration::from_millis(200);
 
 pub(super) struct Subscription {
     /// The messages to send before the live ones: the history that the subscriber has missed,
@@ -39,6 +37,7 @@ enum Request {
         reply: oneshot::Sender<Subscription>,
     },
     Nodes(oneshot::Sender<Vec<Node>>),
+    PolledNodes(oneshot::Sender<Vec<Node>>),
     Publish(Event),
 }
 
@@ -47,9 +46,14 @@ enum Request {
 pub(super) struct Feed(mpsc::Sender<Request>);
 
 impl Feed {
-    pub(super) fn start(watcher: Watcher) -> Self {
+    /// Starts the task, which also broadcasts the changes of the operation `status`.
+    pub(super) fn start(
+        watcher: Watcher,
+        status: watch::Receiver<Status>,
+        always_polls: bool,
+    ) -> Self {
         let (sender, requests) = mpsc::channel(64);
-        tokio::spawn(FeedTask::new(watcher, requests).run());
+        tokio::spawn(FeedTask::new(watcher, requests, status, always_polls).run());
         Self(sender)
     }
 
@@ -62,10 +66,17 @@ impl Feed {
         subscription.await.ok()
     }
 
-    /// Returns the last known state of all nodes, which is stale if there are no subscribers.
+    /// Returns the last known state of all nodes, which is stale while polling is stopped.
     pub(super) async fn nodes(&self) -> Vec<Node> {
         let (reply, nodes) = oneshot::channel();
         let _ = self.0.send(Request::Nodes(reply)).await;
+        nodes.await.unwrap_or_default()
+    }
+
+    /// Returns the state of all nodes, or no nodes while polling is stopped.
+    pub(super) async fn polled_nodes(&self) -> Vec<Node> {
+        let (reply, nodes) = oneshot::channel();
+        let _ = self.0.send(Request::PolledNodes(reply)).await;
         nodes.await.unwrap_or_default()
     }
 
@@ -85,11 +96,19 @@ struct FeedTask {
     id: u64,
     /// The last time at which there was a subscriber.
     subscribed_at: Option<Instant>,
-    sample: Instant,
+    always_polls: bool,
+    status: watch::Receiver<Status>,
+    /// The earliest time of the next message about the running operation.
+    next_status: Instant,
 }
 
 impl FeedTask {
-    fn new(watcher: Watcher, requests: mpsc::Receiver<Request>) -> Self {
+    fn new(
+        watcher: Watcher,
+        requests: mpsc::Receiver<Request>,
+        status: watch::Receiver<Status>,
+        always_polls: bool,
+    ) -> Self {
         Self {
             watcher,
             requests,
@@ -100,7 +119,9 @@ impl FeedTask {
             // ID that it saw.
             id: unix_micros(),
             subscribed_at: None,
-            sample: Instant::now(),
+            always_polls,
+            status,
+            next_status: Instant::now(),
         }
     }
 
@@ -109,32 +130,41 @@ impl FeedTask {
             if self.subscribers.receiver_count() > 0 {
                 self.subscribed_at = Some(Instant::now());
             }
-            let watched = self
-                .subscribed_at
-                .is_some_and(|subscribed_at| subscribed_at.elapsed() < LINGER);
+            let watched =
+                self.always_polls || self.subscribed_at.is_some_and(|at| at.elapsed() < LINGER);
+            let status_changed = async {
+                sleep_until(self.next_status).await;
+                self.status.changed().await
+            };
             tokio::select! {
                 request = self.requests.recv() => match request {
-                    Some(request) => self.serve(request),
+                    Some(request) => self.serve(request, watched),
                     None => return,
                 },
                 message = self.watcher.next(), if watched => self.publish(message),
-                () = sleep_until(self.sample), if watched => self.take_sample(),
+                Ok(()) = status_changed => self.publish_status(),
             }
         }
     }
 
-    fn serve(&mut self, request: Request) {
+    fn serve(&mut self, request: Request, is_polling: bool) {
         match request {
             Request::Subscribe { since, reply } => {
                 let live = self.subscribers.subscribe();
                 let mut before = self.history.since(since);
                 let now = self.watcher.observer().current_state(self.watcher.now());
                 before.extend(now.iter().filter_map(|message| self.entry(message)));
+                let status = self.status.borrow().clone();
+                before.extend(self.entry(&status));
                 // The subscriber may have disconnected already.
                 let _ = reply.send(Subscription { before, live });
             }
             Request::Nodes(reply) => {
                 let _ = reply.send(self.watcher.nodes().nodes);
+            }
+            Request::PolledNodes(reply) => {
+                let nodes = is_polling.then(|| self.watcher.nodes().nodes);
+                let _ = reply.send(nodes.unwrap_or_default());
             }
             Request::Publish(event) => {
                 self.publish(Message::Event(event));
@@ -143,7 +173,7 @@ impl FeedTask {
         }
     }
 
-    fn entry(&mut self, message: &Message) -> Option<Entry> {
+    fn entry(&mut self, message: &impl Serialize) -> Option<Entry> {
         self.id += 1;
         let json: Arc<str> = serde_json::to_string(message).ok()?.into();
         Some(Entry { id: self.id, json })
@@ -153,9 +183,8 @@ impl FeedTask {
         let Some(entry) = self.entry(&message) else {
             return;
         };
-        // Add only events and cluster summaries to the history that new subscribers receive. Node
-        // states are added separately, by `take_sample`. For all other messages, a new subscriber
-        // needs only the latest one.
+        // Add only events and cluster summaries to the history that new subscribers receive. For all
+        // other messages, a new subscriber needs only the latest one.
         if let Message::Event(_) | Message::Cluster(_) = message {
             let now = unix_micros() / 1000;
             self.history.push(now, entry.clone());
@@ -163,13 +192,11 @@ impl FeedTask {
         let _ = self.subscribers.send(entry);
     }
 
-    fn take_sample(&mut self) {
-        let nodes = self.watcher.nodes();
-        let count = u32::try_from(nodes.nodes.len()).unwrap_or(u32::MAX);
-        self.sample = Instant::now() + SAMPLE_INTERVAL * count.div_ceil(NODES_PER_SAMPLE).max(1);
-        let at = nodes.at;
-        if let Some(entry) = self.entry(&Message::Nodes(nodes)) {
-            self.history.push(at, entry);
+    fn publish_status(&mut self) {
+        self.next_status = Instant::now() + STATUS_INTERVAL;
+        let status = self.status.borrow_and_update().clone();
+        if let Some(entry) = self.entry(&status) {
+            let _ = self.subscribers.send(entry);
         }
     }
 }

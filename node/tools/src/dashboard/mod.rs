@@ -1,11 +1,14 @@
 //! `shoal dashboard`: a web interface for monitoring and operating a cluster.
 
-mod act;
+mod action;
 mod feed;
 mod guard;
 mod history;
+mod metrics;
 pub(crate) mod page;
+mod runner;
 mod server;
+mod settings;
 mod simulation;
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -17,11 +20,13 @@ use tokio::signal::ctrl_c;
 use crate::remote::{Access, Address, Seeds};
 use crate::terminal::{options, print, run};
 pub(crate) use server::Dashboard;
+use settings::Settings;
 
 /// The dashboard's default port. If this port is in use, the next higher ones are tried, up to
 /// [`PORTS`] ports in total.
 const PORT: u16 = 7980;
 const PORTS: u16 = 100;
+const LOCAL: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), PORT);
 
 /// Serve a web dashboard for monitoring and operating a cluster. Press Ctrl-C to exit.
 #[derive(Clone, Debug, Parser)]
@@ -31,6 +36,9 @@ pub(crate) struct Options {
     /// 127.0.0.1:7980, or the next free port].
     #[arg(long, value_name = "IP[:PORT]|PORT", value_parser = listen_address)]
     listen: Option<SocketAddr>,
+    /// Refuse all requests that would change the cluster.
+    #[arg(long)]
+    read_only: bool,
     #[command(flatten)]
     seeds: Seeds,
 }
@@ -44,10 +52,13 @@ async fn serve(options: Options) -> Result<(), String> {
     // Connect first, so that a mistyped address causes an error instead of an empty page.
     let access = options.seeds.discover().await?.access;
     let nodes = options.seeds.addresses();
-    let dashboard = match options.listen {
-        Some(address) => Dashboard::open(address, 1, access, nodes).await?,
-        None => open_local(access, nodes).await?,
+    let settings = Settings {
+        is_read_only: options.read_only,
+        always_polls: true,
+        ..Settings::read(&access, &nodes).await
     };
+    let (address, ports) = options.listen.map_or((LOCAL, PORTS), |it| (it, 1));
+    let dashboard = Dashboard::open(address, ports, access, nodes, settings).await?;
     print(&format!("The dashboard is at {}", dashboard.url()));
     tokio::select! {
         () = dashboard.serve() => Ok(()),
@@ -55,10 +66,10 @@ async fn serve(options: Options) -> Result<(), String> {
     }
 }
 
-/// Opens a dashboard on the first free loopback port, starting at [`PORT`].
+/// Opens a dashboard on the first free loopback port, starting at [`PORT`]. The dashboard polls
+/// the nodes only while a browser is connected.
 pub(crate) async fn open_local(access: Access, nodes: Vec<Address>) -> Result<Dashboard, String> {
-    let address = SocketAddr::from((Ipv4Addr::LOCALHOST, PORT));
-    Dashboard::open(address, PORTS, access, nodes).await
+    Dashboard::open(LOCAL, PORTS, access, nodes, Settings::default()).await
 }
 
 fn listen_address(text: &str) -> Result<SocketAddr, String> {

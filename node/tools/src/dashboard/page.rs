@@ -7,8 +7,13 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use sha2::{Digest, Sha256};
 
+use super::settings::Settings;
+
 const TEMPLATE: &str = include_str!("page/page.html");
-const STYLE: &str = include_str!("page/page.css");
+const STYLE: &str = concat!(
+    include_str!("page/page.css"),
+    include_str!("page/views/views.css")
+);
 /// All scripts, in dependency order.
 const SCRIPT: &str = concat!(
     include_str!("page/words.js"),
@@ -16,11 +21,15 @@ const SCRIPT: &str = concat!(
     include_str!("page/cluster.js"),
     include_str!("page/findings.js"),
     include_str!("page/slots.js"),
-    include_str!("page/shards.js"),
-    include_str!("page/charts.js"),
     include_str!("page/events.js"),
-    include_str!("page/commands.js"),
-    include_str!("page/actions.js"),
+    include_str!("page/views/dialog.js"),
+    include_str!("page/views/operations.js"),
+    include_str!("page/views/activity.js"),
+    include_str!("page/views/node-panel.js"),
+    include_str!("page/views/topology.js"),
+    include_str!("page/views/time-chart.js"),
+    include_str!("page/views/metrics.js"),
+    include_str!("page/views/command-log.js"),
     include_str!("page/rehearsal.js"),
     include_str!("page/player.js"),
     include_str!("page/page.js"),
@@ -48,9 +57,20 @@ pub(crate) static POLICY: LazyLock<String> = LazyLock::new(|| {
 
 /// Returns the HTML of the dashboard for a live cluster. The page embeds `token`, which must be
 /// alphanumeric, and sends it with every request.
-pub(crate) fn live(token: &str) -> String {
+pub(super) fn live(token: &str, settings: &Settings) -> String {
     let (before, after) = &*DOCUMENT;
-    format!("{before}<meta name=\"shoal-token\" content=\"{token}\">{after}")
+    let settings = json(settings);
+    format!(
+        "{before}<meta name=\"shoal-token\" content=\"{token}\">\
+         <script type=\"application/json\" id=\"settings\">{settings}</script>{after}"
+    )
+}
+
+/// Serializes `value` for embedding in HTML. Escapes `<`, which could close the script element.
+pub(crate) fn json(value: &impl serde::Serialize) -> String {
+    // Serializing strings and messages cannot fail.
+    let json = serde_json::to_string(value).unwrap_or_default();
+    json.replace('<', "\\u003c")
 }
 
 /// Returns the HTML that goes before and after the recorded messages of a simulation. The caller
@@ -76,7 +96,7 @@ mod tests {
 
     #[test]
     fn csp_contains_hashes_of_embedded_script_and_style() {
-        let page = live("abc123");
+        let page = live("abc123", &Settings::default());
         for (open, close) in [("<script>", "</script>"), ("<style>", "</style>")] {
             let text = inside(&page, open, close);
             assert!(text.len() > 1000, "{open} is missing or too short");
@@ -89,7 +109,7 @@ mod tests {
 
     #[test]
     fn page_loads_no_external_resources() {
-        let page = live("");
+        let page = live("", &Settings::default());
         for word in ["http://", "https://", "@import", "url(", "innerHTML"] {
             assert!(!page.contains(word), "{word}");
         }

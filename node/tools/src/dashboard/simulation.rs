@@ -30,9 +30,11 @@ pub(super) struct NamedScenario {
     text: String,
 }
 
-/// Returns all built-in scenarios, sized to match the cluster of `nodes`.
-pub(super) fn scenarios(nodes: &[Node]) -> Vec<NamedScenario> {
+/// Returns all built-in scenarios, sized to match the cluster of `nodes`. Uses the simulator's
+/// default if the cluster's `node_timeout` is unknown.
+pub(super) fn scenarios(nodes: &[Node], node_timeout: Option<Duration>) -> Vec<NamedScenario> {
     let mut cluster = Scenario::default();
+    cluster.options.node_timeout = node_timeout.unwrap_or(cluster.options.node_timeout);
     let count = u32::try_from(nodes.len()).unwrap_or(u32::MAX);
     cluster.options.nodes = count.clamp(1, NODES_MAX);
     let shards = nodes.iter().filter(|node| !node.slots.is_empty()).count();
@@ -113,21 +115,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn built_in_simulations_have_as_many_nodes_and_shards_as_the_monitored_cluster() {
+    fn built_in_simulations_have_the_size_and_node_timeout_of_the_monitored_cluster() {
         let node = |number: u16| Node {
             slots: Vec::from_iter((number < 4).then_some((number, number))),
             ..Node::new(number.to_string(), "10.0.0.1:7000")
         };
         let nodes: Vec<Node> = (0..12).map(node).collect();
-        for named in scenarios(&nodes) {
+        let timeout = Duration::from_secs(15);
+        for named in scenarios(&nodes, Some(timeout)) {
             let scenario: Scenario = named
                 .text
                 .parse()
                 .expect("a built-in scenario should parse");
             assert_eq!((scenario.options.nodes, scenario.shards), (12, 4));
+            assert_eq!(scenario.options.node_timeout, timeout);
             assert!(!scenario.steps.is_empty(), "{}", named.name);
         }
-        assert!(!scenarios(&[]).is_empty());
+        assert!(!scenarios(&[], None).is_empty());
     }
 
     #[tokio::test]

@@ -7,7 +7,7 @@ use shoal_observer::{Finding, Findings, Level, Message};
 use shoal_sim::{Report, Scenario};
 
 use super::output::Output;
-use crate::dashboard::page;
+use crate::dashboard::page::{self, json};
 
 pub(super) struct View {
     file: Output,
@@ -51,11 +51,4 @@ impl View {
         self.file.write(format_args!("\n]}}{after}"));
         self.file.finish()
     }
-}
-
-/// Serializes `value` for embedding in HTML. Escapes `<`, which could close the script element.
-fn json(value: &impl serde::Serialize) -> String {
-    // Serializing strings and messages cannot fail.
-    let json = serde_json::to_string(value).unwrap_or_default();
-    json.replace('<', "\\u003c")
 }

@@ -16,9 +16,12 @@ class Cluster {
   findings = [];
   /** The running atomic slot migrations. Failed ones are listed as findings. */
   migrations = [];
+  /** The status of the latest operation that was started from this dashboard. */
+  operation = null;
+  isStandalone = false;
   commands = null;
   heat = null;
-  /** What the whole cluster did, about once a second. */
+  /** The acknowledged writes per second in a simulation. */
   history = [];
   /** From when to when the charts reach, if that is known: of a recording. */
   span = null;
@@ -30,7 +33,7 @@ class Cluster {
   /** The time of the newest message. */
   at = 0;
   /** Grows with every change of the nodes, the events, and so on: who shows them sees whether there is news. */
-  version = { nodes: 0, events: 0, findings: 0, migrations: 0, commands: 0, heat: 0, history: 0 };
+  version = { nodes: 0, events: 0, findings: 0, migrations: 0, operation: 0, commands: 0, heat: 0, history: 0 };
 
   #shardOf = new Map();
   #shardCount = 0;
@@ -40,10 +43,11 @@ class Cluster {
     this.at = Math.max(this.at, message.at ?? 0);
     switch (message.what) {
       case "cluster":
-        this.name = message.name;
+        // A live cluster keeps the name from the settings.
+        if (message.simulated || !this.name) this.name = message.name;
         this.simulated = message.simulated;
         this.served = message.served;
-        if (message.writes !== undefined) this.#addPoint(message.at, { writes: message.writes });
+        if (message.writes !== undefined) this.#addPoint(message.at, message.writes);
         this.version.nodes += 1;
         break;
       case "nodes":
@@ -57,12 +61,17 @@ class Cluster {
         this.version.heat += 1;
         break;
       case "findings":
-        this.findings = message.findings;
+        // Running migrations have their own section.
+        this.findings = message.findings.filter(({ level, title }) => level !== "note" || !title.startsWith("Migration of "));
         this.version.findings += 1;
         break;
       case "migrations":
         this.migrations = message.migrations.filter(({ failure }) => failure === undefined);
         this.version.migrations += 1;
+        break;
+      case "operation":
+        this.operation = message;
+        this.version.operation += 1;
         break;
       case "commands":
         this.commands = message;
@@ -91,7 +100,7 @@ class Cluster {
     return this.served === 0 && this.shards.some(({ owner }) => owner && Cluster.answers(owner));
   }
 
-  #takeNodes({ at, nodes, gone = [] }) {
+  #takeNodes({ nodes, gone = [] }) {
     for (const id of gone) {
       this.nodes.delete(id);
       this.#shardOf.delete(id);
@@ -100,7 +109,6 @@ class Cluster {
     const order = (one, other) => one.role.localeCompare(other.role) || one.address.localeCompare(other.address, "en", { numeric: true });
     for (const node of nodes.toSorted(order)) this.nodes.set(node.id, { slots: [], moving: [], ...node });
     this.#divide();
-    this.#remember(at);
     this.version.nodes += 1;
   }
 
@@ -130,32 +138,16 @@ class Cluster {
     this.shards = [...shards.values()].sort((one, other) => (one.number || Infinity) - (other.number || Infinity));
   }
 
-  #remember(at) {
-    const sum = (field) => [...this.nodes.values()].reduce((sum, node) => sum + (node[field] ?? 0), 0);
-    const latencies = [...this.nodes.values()].map((node) => node.latency).filter((latency) => latency !== undefined);
-    if (!latencies.length) return;
-    latencies.sort((one, other) => one - other);
-    this.#addPoint(at, {
-      rate: this.rate,
-      input: sum("input"),
-      output: sum("output"),
-      memory: sum("memory"),
-      latency: latencies[latencies.length >> 1] ?? 0,
-      slowest: latencies.at(-1) ?? 0,
-    });
-  }
-
-  /** Nodes are told of one after the other: what comes within a second belongs together. */
-  #addPoint(at, values) {
-    const last = this.history.at(-1);
-    if (last && !this.simulated && at - last.at < 900) Object.assign(last, values);
-    else this.history.push({ at, ...values });
+  #addPoint(at, writes) {
+    this.history.push({ at, writes });
     while (this.history[0].at < at - HISTORY) this.history.shift();
     this.version.history += 1;
   }
 
   /** Nodes tell what they remember when they are asked: an event may come later than what followed it. */
   #takeEvent({ at, kind, nodes = [], by = [], text = "" }) {
+    // Skip the result of an action that the observer also reports, as a promotion or a migration.
+    if (kind === "done" && nodes.length && !this.simulated) return;
     this.version.events += 1;
     if (this.#addToKnown(at, kind, nodes, by)) return;
     const event = { key: (this.#eventCount += 1), at, kind, nodes, by: [...by], text, votes: [] };

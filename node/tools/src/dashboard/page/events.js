@@ -9,7 +9,7 @@ const are = (nodes) => (nodes.length === 1 ? "is" : "are");
 /** A sign for each kind of event, and what it says. `names` turns ids into names. */
 const EVENTS = {
   done: ["›", ({ text }) => text],
-  refused: ["✕", ({ nodes, text }, names) => `Action failed on ${names(nodes)}: ${text}`],
+  refused: ["✕", ({ nodes, text }, names) => (nodes.length ? `Action failed on ${names(nodes)}: ${text}` : `Failed: ${text}`)],
   noted: ["·", ({ nodes, text }, names) => `${names(nodes)}: ${text}`],
   suspected: ["?", ({ nodes, by }, names) => `${names(nodes)} ${are(nodes)} suspected down by ${by.length ? names(by) : "at least one node"}`],
   failed: ["✕", ({ nodes }, names) => `${names(nodes)} marked as failed`],
@@ -18,8 +18,8 @@ const EVENTS = {
   voted: ["△", ({ nodes }, names) => `${names(nodes)} is a failover candidate`],
   promoted: ["▲", ({ nodes }, names) => `${names(nodes)} promoted to primary`],
   replaced: ["▽", ({ nodes }, names) => `${names(nodes)} ${are(nodes)} no longer serving slots`],
-  unserved: ["✕", ({ text }) => `${number.format(text)} of ${number.format(SLOTS)} slots are served`],
-  served: ["✓", ({ outage }) => (outage ? `All slots are served again after an outage of ${seconds(outage)}` : "All slots are served")],
+  unserved: ["✕", ({ text }, _, { isStandalone }) => (isStandalone ? "The primary is unavailable" : `${number.format(text)} of ${number.format(SLOTS)} slots are served`)],
+  served: ["✓", ({ outage }, _, cluster) => servedText(cluster) + (outage ? ` again after an outage of ${seconds(outage)}` : "")],
   moved: ["→", ({ nodes, text }, names) => `Slots ${text} moved from ${names(nodes.slice(0, 1))} to ${names(nodes.slice(1))}`],
   well: ["✓", () => "Cluster is healthy: all nodes agree, and all replicas are connected"],
 };
@@ -67,7 +67,7 @@ class EventsView {
 
   #sentence(event) {
     const names = (ids) => list(ids.map((id) => this.#cluster.nameOf(id)));
-    return EVENTS[event.kind]?.[1](event, names) ?? `${event.kind} ${event.text}`;
+    return EVENTS[event.kind]?.[1](event, names, this.#cluster) ?? `${event.kind} ${event.text}`;
   }
 
   #time(event) {

@@ -2,6 +2,8 @@
 
 const LEVELS = { error: ["✕", "Error"], warning: ["!", "Warning"], note: ["i", "Note"] };
 
+const servedText = ({ isStandalone }) => (isStandalone ? "The primary is available" : "All slots are served");
+
 class FindingsView {
   constructor() {
     this.section = byId("findings");
@@ -27,9 +29,8 @@ class FindingsView {
   }
 
   update(cluster) {
-    const wrong = cluster.findings.some(({ level }) => level !== "note");
-    say(byId("findings-title"), wrong ? "Problems" : "Notes");
-    show(this.section, cluster.findings.length > 0);
+    const count = cluster.findings.filter(({ level }) => level !== "note").length;
+    say(byId("findings-title"), count ? `Problems (${count})` : cluster.findings.length ? "Notes" : "Problems");
     this.rows.update(cluster.findings);
   }
 }
@@ -48,10 +49,10 @@ class StateView {
     const whole = served === SLOTS;
     mark(byId("state"), "class", !known ? undefined : whole ? "well" : "error");
     say(byId("state").querySelector(".sign"), !known ? "" : whole ? "✓" : "✕");
-    const missing = `${number.format(SLOTS - served)} of ${number.format(SLOTS)} slots are not served`;
-    if (known) say(byId("state-text"), whole ? "All slots are served" : missing);
+    const missing = cluster.isStandalone ? "The primary is unavailable" : `${number.format(SLOTS - served)} of ${number.format(SLOTS)} slots are not served`;
+    if (known) say(byId("state-text"), whole ? servedText(cluster) : missing);
     else if (!connected) say(byId("state-text"), "Disconnected from the dashboard server: showing the last known state");
-    say(byId("since"), known && !whole && cluster.outage ? stageOf(cluster, at) : "");
+    say(byId("since"), known && !whole && cluster.outage && !cluster.isStandalone ? stageOf(cluster, at) : "");
 
     const all = [...nodes.values()];
     const sum = (field) => all.reduce((sum, node) => sum + (node[field] ?? 0), 0);

@@ -7,18 +7,18 @@ class Page {
   #at = 0;
   #connected = true;
 
-  constructor({ actions, seek }) {
+  constructor({ operations, seek }) {
     this.state = new StateView();
     /** Which part shows what, by the versions of the cluster that it depends on. */
     this.views = [
       [new FindingsView(), ["findings"]],
       [new SlotsView(), ["nodes", "heat", "migrations"]],
-      [new MigrationsView(), ["nodes", "migrations"]],
-      [new ChartsView(), ["history"]],
-      [new ShardsView(actions), ["nodes"]],
-      [new CommandsView(), ["commands"]],
+      [new ActivityView(operations), ["nodes", "migrations", "operation"]],
+      [new TopologyView(operations), ["nodes"]],
+      [new CommandLogView(), ["commands"]],
       [new EventsView(seek), ["events"]],
     ];
+    if (seek) this.views.push([new SimulatedWritesView(), ["history"]]);
   }
 
   /** The cluster has changed, or time has passed. */
@@ -59,9 +59,15 @@ class Page {
 /** Shows a running cluster, as its server tells of it. */
 function follow(token) {
   const dialog = new Dialog();
-  const page = new Page({ actions: new Actions(dialog) });
-  new Rehearsal(dialog);
-  const cluster = new Cluster();
+  const { name, is_standalone: isStandalone, is_read_only: isReadOnly } = JSON.parse(byId("settings").textContent);
+  const page = new Page({ operations: isStandalone || isReadOnly ? undefined : new Operations(dialog) });
+  new MetricsView();
+  if (isStandalone) say(byId("shards-title"), "Nodes");
+  else new Rehearsal(dialog);
+  document.body.classList.toggle("standalone", isStandalone);
+  show(byId("mode"), isReadOnly);
+  // Without a name, a standalone server is displayed under its address.
+  const cluster = Object.assign(new Cluster(), { isStandalone, name: name || (isStandalone ? "" : "Cluster") });
   const source = new EventSource(`/feed${token ? `?token=${encodeURIComponent(token)}` : ""}`);
   let heard = 0;
   source.addEventListener("message", ({ data }) => {

@@ -90,7 +90,7 @@ class Player {
 
   /** Space plays, arrows go from event to event. A field that has the focus keeps its keys. */
   #key(event) {
-    if (event.ctrlKey || event.metaKey || event.altKey || byId("dialog").open) return;
+    if (event.ctrlKey || event.metaKey || event.altKey || document.querySelector("dialog[open]")) return;
     const { target } = event;
     const typing = target.closest("input:not([type=range]), select, textarea");
     const keys = {

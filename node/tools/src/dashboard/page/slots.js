@@ -38,6 +38,7 @@ class SlotsView {
     this.picture.paint();
     const text = this.#slot === null ? this.#summary() : this.#describe(this.#slot);
     say(byId("strip-text"), text);
+    mark(byId("strip-text"), "title", text);
     mark(this.canvas, "aria-label", `Slots by ${this.#by()}`);
   }
 
@@ -141,44 +142,6 @@ class SlotsView {
       const high = (value / most) * (height - 4);
       pen.fillRect(place * wide, height - high, Math.max(wide - 0.5, 0.5), high);
     });
-  }
-}
-
-/** The running atomic slot migrations, each with a progress bar. */
-class MigrationsView {
-  #cluster = null;
-
-  constructor() {
-    this.rows = new Rows(
-      byId("migrations"),
-      (migration) => migration.name,
-      () => {
-        const [bar, text] = [element("progress", { "aria-label": "Share of the data that has been sent" }), element("span")];
-        const update = (migration) => {
-          const total = migration.bytes_done + migration.bytes_remaining;
-          // A Valkey source reports no amounts. Without a value, the bar is indeterminate.
-          mark(bar, "value", total > 0 ? (migration.bytes_done / total).toFixed(3) : undefined);
-          say(text, this.#describe(migration));
-        };
-        return { element: element("li", {}, bar, text), update };
-      },
-    );
-  }
-
-  update(cluster) {
-    this.#cluster = cluster;
-    this.rows.update(cluster.migrations);
-  }
-
-  #describe({ source, target, slots, state, keys_done, keys_remaining, bytes_done, bytes_remaining }) {
-    const amount = (done, remaining, format) => format(done) + (remaining === undefined ? "" : ` of ${format(done + remaining)}`);
-    const progress = [
-      state,
-      keys_done !== undefined && `${amount(keys_done, keys_remaining, number.format)} keys`,
-      bytes_done !== undefined && amount(bytes_done, bytes_remaining, bytes),
-    ].filter(Boolean);
-    const [from, to] = [source, target].map((id) => this.#cluster.nameOf(id));
-    return `Migrating slots ${ranges(slots, 4)} from ${from} to ${to}: ${progress.join(", ")}.`;
   }
 }
 

@@ -1,0 +1,128 @@
+// Operates the dashboard's page in a browser.
+//
+// Usage: node console.cjs CHROMIUM SCENARIO URL [ARGUMENT...]
+// NODE_PATH must name the directory that contains playwright-core.
+
+const assert = require("node:assert");
+const fs = require("node:fs");
+const { main, withPage } = require("./browser.cjs");
+
+const [program, scenario, url, ...args] = process.argv.slice(2);
+
+const waitForText = (page, selector, hasText) =>
+  page.locator(selector, { hasText }).first().waitFor();
+const press = (scope, name) => scope.getByRole("button", { name, exact: true }).click();
+const chart = (page, name) => page.getByRole("figure", { name, exact: true });
+
+async function runPlan(page, step) {
+  await press(page, "Show plan");
+  await waitForText(page, ".plan li", step);
+  await press(page, "Run plan");
+}
+
+const SCENARIOS = {
+  /** Needs three shards whose slot migrations never complete, and the address of an empty node. */
+  async operations(page, spare) {
+    await press(page, "Add shard…");
+    await page.getByLabel("Primary", { exact: true }).fill("<b>:x");
+    await press(page, "Show plan");
+    await page.locator("#dialog-answer.error").waitFor();
+    await page.getByLabel("Primary", { exact: true }).fill(spare);
+    await runPlan(page, `Join ${spare} to the cluster`);
+    await waitForText(page, "#activity .done", "Rebalance to give it slots");
+
+    for (const activity of ["operation", "migration"]) {
+      await press(page, "Rebalance…");
+      await runPlan(page, "Move 1365 slots");
+      await waitForText(page, "#activity .running", "Step 1 of 3");
+      await waitForText(page, "#activity .migration", `to ${spare}`);
+      await press(page.locator(`#activity .${activity}`), "Cancel…");
+      await press(page, `Cancel ${activity}`);
+      await waitForText(page, "#activity .canceled", "Rebalance by slots");
+      await page.locator("#activity .migration").waitFor({ state: "detached" });
+    }
+
+    await page.locator("article button", { hasText: spare }).click();
+    await press(page, "Remove shard…");
+    await runPlan(page, `Make all nodes forget ${spare}`);
+    await waitForText(page, "#events li", `Removed the shard of ${spare}`);
+    await page.locator("article", { hasText: spare }).waitFor({ state: "detached" });
+  },
+
+  /** Needs a read-only dashboard of a cluster with a slow log, and the PID of a primary to kill. */
+  async monitoring(page, name, pid) {
+    await waitForText(page, "#name", name);
+    await waitForText(page, "#mode", "Read-only");
+    await waitForText(page, "#commands td", "<i>key</i>");
+    assert.strictEqual(await page.locator("#name *, #commands td *").count(), 0);
+    const slowest = page.locator("#commands tbody tr").first();
+    assert.match(await slowest.innerText(), /DEBUG SLEEP.*\d\d:\d\d:\d\d/);
+
+    await page.locator("article button").first().click();
+    await waitForText(page, "#node dd", "healthy");
+    assert.strictEqual(await page.locator("#cluster-actions button, #node menu button").count(), 0);
+    await press(page, "Close");
+
+    const memory = chart(page, "Memory");
+    await memory.locator(".legend li", { hasText: /[KM]iB/ }).nth(5).waitFor();
+    assert.match(await memory.locator("text.time").first().textContent(), /^\d\d:\d\d$/);
+    await page.getByLabel("Nodes in the charts").selectOption("total");
+    await chart(page, "Latency").getByText("p99.9").waitFor();
+    const response = page.waitForResponse(/range=3600/);
+    await page.getByText("1 h", { exact: true }).click();
+    assert.strictEqual((await (await response).json()).step, 20_000);
+    assert.strictEqual(
+      await page.evaluate("linePath([0, 1, 2, 3], [5, 6, null, 7])"),
+      "M0.0 5.0h0L1.0 6.0M3.0 7.0h0",
+    );
+
+    const positions = () =>
+      page.locator("#shards, #charts, #events").evaluateAll((sections) =>
+        sections.map((it) => it.offsetTop),
+      );
+    const before = await positions();
+    process.kill(Number(pid), "SIGKILL");
+    await page.locator("#findings li:is(.warning, .error)").first().waitFor();
+    assert.deepStrictEqual(await positions(), before);
+    await waitForText(page, "#events li", "promoted to primary");
+    await page.locator("article li.gone:not(.owner):last-child").waitFor();
+  },
+
+  /** Needs the dashboard of a standalone server. */
+  async standalone(page) {
+    await waitForText(page, "#state-text", "The primary is available");
+    await waitForText(page, "article", "Standalone server");
+    await chart(page, "Memory").locator(".legend li", { hasText: /[KM]iB/ }).waitFor();
+    assert.doesNotMatch(await page.locator("body").innerText(), /slot|shard|Manage|Simulate/i);
+  },
+
+  /** Needs any replay. Its recording is replaced, because simulating 100 nodes takes too long. */
+  async grid(page) {
+    const id = (index) => `10.0.0.${index + 1}`;
+    const nodes = Array.from({ length: 100 }, (_, index) => ({
+      id: id(index),
+      address: id(index),
+      health: index === 0 ? "silent" : "well",
+      ...(index < 50
+        ? { role: "primary", slots: [[index * 327, index * 327 + 326]] }
+        : { role: "replica", primary: id(index - 50) }),
+    }));
+    const recording = JSON.stringify({ scenario: "", messages: [{ what: "nodes", at: 0, nodes }] });
+    const file = new URL(url);
+    const html = fs.readFileSync(file, "utf8");
+    fs.writeFileSync(file, html.replace(/(?<=id="recording">)[^<]*/, recording));
+    await page.reload();
+    await page.locator(".tile.lost").waitFor();
+    assert.strictEqual(await page.locator(".tile.lost").count(), 1);
+    assert.strictEqual(await page.locator(".tile button").count(), 100);
+    const last = await page.locator(".tile").last().boundingBox();
+    const player = await page.locator("#player").boundingBox();
+    assert.ok(last.y + last.height < player.y, "the grid does not fit on the screen");
+    await page.getByLabel("Find a node").fill("unreachable");
+    assert.strictEqual(await page.locator(".tile").count(), 1);
+    await page.locator(".tile .gone").click();
+    await waitForText(page, "#node h2", "10.0.0.1");
+  },
+};
+
+main(() => withPage(program, url, (page) => SCENARIOS[scenario](page, ...args)));
