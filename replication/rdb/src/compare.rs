@@ -4,7 +4,8 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use crate::stream::{Stream, StreamId, StreamNode};
+use crate::stream::extended::ExtendedStream;
+use crate::stream::{PendingEntry, Stream, StreamId, StreamNode};
 use crate::stream_node::StreamNodeRef;
 use crate::value::{Value, owned};
 
@@ -37,6 +38,17 @@ impl Value {
         match both {
             [Self::String(one), Self::String(other)] => return one == other,
             [Self::Stream(one), Self::Stream(other)] => return one.has_same_content(other),
+            [Self::ExtendedStream(one), Self::ExtendedStream(other)] => {
+                let unowned = |whole: &ExtendedStream| -> Vec<Vec<StreamId>> {
+                    let ids = |group: &Vec<PendingEntry>| group.iter().map(|it| it.id).collect();
+                    whole.unowned.iter().map(ids).map(in_order).collect()
+                };
+                let producers =
+                    |whole: &ExtendedStream| in_order(whole.idempotency.producers.clone());
+                return one.stream.has_same_content(&other.stream)
+                    && unowned(one) == unowned(other)
+                    && producers(one) == producers(other);
+            }
             _ => {}
         }
         let [hash, hashes] = both.map(|value| value.fields_with_ttls().map(in_order));

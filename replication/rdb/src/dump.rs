@@ -17,7 +17,7 @@ use crate::cursor::Stop;
 use crate::error::{DamagedValue, RdbErrorKind};
 use crate::header::{Family, Header, VersionCheck};
 use crate::item::Limits;
-use crate::types::{VERSION_MAX, ValueType};
+use crate::types::{VERSION_MAX, VERSION_WITH_EXTENDED_STREAMS, ValueType};
 use crate::value::Value;
 use crate::value_writer::ValueWriter;
 use crate::writer::{VERSION_VALKEY, Writer, WriterConfig};
@@ -71,7 +71,8 @@ impl DumpError {
 /// Builds a DUMP payload. The closure `write` writes the value, and this function adds the footer.
 ///
 /// The footer normally declares RDB `version`. Hash field TTLs need at least version 12, so the
-/// version is raised to 12 if the value has any.
+/// version is raised to 12 if the value has any. An [extended
+/// stream](ValueWriter::extended_stream) always has version 14.
 ///
 /// ```
 /// use shoal_rdb::{Limits, Value, dump};
@@ -95,7 +96,11 @@ pub fn write(version: u16, compress: bool, write: impl FnOnce(ValueWriter<'_>)) 
     write(ValueWriter::new(&mut writer, None));
     let raised = writer.version() > initial;
     let version = if raised { writer.version() } else { version };
-    append_footer(writer.take(), version)
+    let body = writer.take();
+    if body.first() == Some(&ValueType::Stream5.id()) {
+        return append_footer(body, VERSION_WITH_EXTENDED_STREAMS);
+    }
+    append_footer(body, version)
 }
 
 /// Returns the payload of a string.

@@ -45,12 +45,14 @@ pub use error::{DamagedValue, ModuleName, RdbError, RdbErrorKind, StreamError, V
 pub use header::{Family, Header, VersionCheck};
 pub use item::{Attributes, Checksum, Item, Limits};
 pub use reader::{Reader, SlotImport};
+pub use stream::extended::{ExtendedStream, StreamIdempotency, StreamProducer};
+pub use stream::writer::{StreamMetadata, StreamWriter};
 pub use stream::{
     ParseStreamIdError, PendingEntry, Stream, StreamConsumer, StreamGroup, StreamId, StreamNode,
 };
 pub use types::{VERSION_MAX, VERSION_WITH_FIELD_TTLS, ValueType};
 pub use value::{FieldWithTtl, ListNode, Value};
-pub use value_writer::{CollectionWriter, StreamMetadata, StreamWriter, ValueWriter};
+pub use value_writer::{CollectionWriter, ValueWriter};
 pub use writer::{Writer, WriterConfig};
 pub use ziplist::ZiplistError;
 pub use zipmap::ZipmapError;

@@ -39,6 +39,7 @@ use crate::value::Value;
 pub struct Parts {
     input: Input,
     next: Next,
+    keeps_extended_streams: bool,
 }
 
 #[derive(Debug)]
@@ -77,7 +78,17 @@ impl Parts {
         let (header, body) = body_of(payload, limits.verify_checksum, check)?;
         let mut input = Input::complete(body, limits.string_len_max);
         let next = Next::of(header, &mut input).map_err(DumpError::of)?;
-        Ok(Self { input, next })
+        Ok(Self {
+            input,
+            next,
+            keeps_extended_streams: false,
+        })
+    }
+
+    /// Makes the decoder return [`Value::ExtendedStream`] for a stream with `XADD IDMP` or `XNACK`
+    /// state. By default, such a stream is [converted](crate::ExtendedStream::into_plain).
+    pub const fn keep_extended_streams(&mut self) {
+        self.keeps_extended_streams = true;
     }
 
     /// Returns `true` if [`next`](Self::next) has returned all parts of the value.
@@ -131,7 +142,7 @@ impl Parts {
         } else if first && value.is_empty_aggregate() {
             Err(DumpError::BadFormat(RdbErrorKind::EmptyAggregate))
         } else {
-            Ok(Some(value))
+            Ok(Some(value.with_extensions(self.keeps_extended_streams)))
         }
     }
 }

@@ -10,6 +10,8 @@ pub(crate) const VERSION_WITH_CHECKSUM: u16 = 5;
 pub const VERSION_MAX: u16 = 11;
 /// The RDB version that introduced hash field TTLs (Redis 7.4), written when a hash has any.
 pub const VERSION_WITH_FIELD_TTLS: u16 = 12;
+/// The RDB version that introduced the stream encoding with `XNACK` state (Redis 8.8).
+pub(crate) const VERSION_WITH_EXTENDED_STREAMS: u16 = 14;
 
 pub(crate) mod opcode {
     //! Opcodes, which appear in the position of a value type byte.

@@ -5,13 +5,13 @@
 
 use crate::item::Attributes;
 use crate::listpack::ListpackRef;
-use crate::stream::{PendingEntry, Stream, StreamId};
+use crate::stream::writer::StreamWriter;
 use crate::types::ValueType;
 use crate::value::{ListNode, Value};
 use crate::writer::{VERSION_VALKEY, Writer};
 
 /// The first RDB version with listpack sets and stream encoding 3.
-const VERSION_7_2: u16 = 11;
+pub(crate) const VERSION_7_2: u16 = 11;
 
 /// Writes one value.
 #[derive(Debug)]
@@ -166,6 +166,17 @@ impl<'a> ValueWriter<'a> {
         StreamWriter::resume(writer)
     }
 
+    /// Begins a stream of `nodes` nodes in the encoding of Redis 8.8, which also stores the state
+    /// of `XADD IDMP` and `XNACK`; see [`StreamWriter`] for the calls that must follow.
+    ///
+    /// The version in a file's header does not change. [`Reader`](crate::Reader) and Redis 8.8 read
+    /// the stream regardless of that version. Older Redis versions and Valkey fail at the stream.
+    pub fn extended_stream(self, nodes: usize) -> StreamWriter<'a> {
+        let writer = self.begin(ValueType::Stream5);
+        writer.number(nodes as u64);
+        StreamWriter::resume_extended(writer)
+    }
+
     /// Writes a complete value. If the reader returned the value in several parts,
     /// [join](Value::joined) them first.
     ///
@@ -208,38 +219,10 @@ impl<'a> ValueWriter<'a> {
                 let mut stream = self.stream(nodes.len());
                 nodes.iter().for_each(|(id, node)| stream.node(*id, node));
             }
-            Value::Stream(stream) => self.whole_stream(stream),
-        }
-    }
-
-    fn whole_stream(self, stream: &Stream) {
-        let mut writer = self.stream(stream.nodes.len());
-        for (id, node) in &stream.nodes {
-            writer.node(*id, node);
-        }
-        writer.metadata(
-            &StreamMetadata {
-                length: stream.length,
-                last_id: stream.last_id,
-                first_id: stream.first_id,
-                max_deleted_id: stream.max_deleted_id,
-                entries_added: stream.entries_added,
-            },
-            stream.groups.len(),
-        );
-        for group in &stream.groups {
-            writer.group(
-                &group.name,
-                group.last_id,
-                group.entries_read,
-                group.pending.len(),
-            );
-            group.pending.iter().for_each(|entry| writer.pending(entry));
-            writer.consumers(group.consumers.len());
-            for consumer in &group.consumers {
-                let (seen, active) = (consumer.seen_time_ms, consumer.active_time_ms);
-                writer.consumer(&consumer.name, seen, active, consumer.pending.len());
-                consumer.pending.iter().for_each(|id| writer.owned(*id));
+            Value::Stream(stream) => self.stream(stream.nodes.len()).whole(stream),
+            Value::ExtendedStream(whole) => {
+                self.extended_stream(whole.stream.nodes.len())
+                    .whole_extended(whole);
             }
         }
     }
@@ -310,109 +293,6 @@ impl<'a> CollectionWriter<'a> {
     fn element_done(&mut self) {
         debug_assert!(self.missing > 0, "more elements written than declared");
         self.missing = self.missing.wrapping_sub(1);
-        self.writer.flush_if_full();
-    }
-}
-
-/// The stream metadata that follows the nodes in an RDB file.
-#[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
-pub struct StreamMetadata {
-    /// The number of live (not deleted) entries.
-    pub length: u64,
-    /// The last ID assigned to an entry.
-    pub last_id: StreamId,
-    /// The ID of the first entry.
-    pub first_id: StreamId,
-    /// The greatest ID of a deleted entry.
-    pub max_deleted_id: StreamId,
-    /// The number of entries ever added.
-    pub entries_added: u64,
-}
-
-/// Writes a stream value. Call the methods in this order:
-///
-/// 1. [`Self::node`] for each node.
-/// 2. [`Self::metadata`].
-/// 3. For each consumer group: [`Self::group`], [`Self::pending`] for each pending entry, and
-///    [`Self::consumers`].
-/// 4. For each consumer of that group, before the next group: [`Self::consumer`], and
-///    [`Self::owned`] for each of its pending entries.
-#[derive(Debug)]
-#[must_use]
-pub struct StreamWriter<'a> {
-    writer: &'a mut Writer,
-    encoding: u8,
-}
-
-impl<'a> StreamWriter<'a> {
-    pub(crate) const fn resume(writer: &'a mut Writer) -> Self {
-        let encoding = Self::encoding_for(writer);
-        Self { writer, encoding }
-    }
-
-    const fn encoding_for(writer: &Writer) -> u8 {
-        if writer.version() >= VERSION_7_2 {
-            3
-        } else {
-            2
-        }
-    }
-
-    /// Writes a node with its base ID.
-    pub fn node(&mut self, id: StreamId, listpack: &[u8]) {
-        let id = id.to_bytes();
-        self.writer.number(id.len() as u64);
-        self.writer.raw(&id);
-        self.writer.text(listpack);
-        self.writer.flush_if_full();
-    }
-
-    /// Writes the stream metadata and the number of consumer groups.
-    pub fn metadata(&mut self, metadata: &StreamMetadata, groups: usize) {
-        self.writer.number(metadata.length);
-        for id in [metadata.last_id, metadata.first_id, metadata.max_deleted_id] {
-            self.writer.number(id.ms);
-            self.writer.number(id.seq);
-        }
-        self.writer.number(metadata.entries_added);
-        self.writer.number(groups as u64);
-    }
-
-    /// Begins a consumer group with `pending` pending entries.
-    pub fn group(&mut self, name: &[u8], last: StreamId, read: Option<u64>, pending: usize) {
-        self.writer.text(name);
-        self.writer.number(last.ms);
-        self.writer.number(last.seq);
-        self.writer.number(read.unwrap_or(u64::MAX));
-        self.writer.number(pending as u64);
-    }
-
-    /// Writes a pending entry of the current group. Entries must be in ID order.
-    pub fn pending(&mut self, entry: &PendingEntry) {
-        self.writer.raw(&entry.id.to_bytes());
-        self.writer.raw(&entry.delivery_time_ms.to_le_bytes());
-        self.writer.number(entry.delivery_count);
-        self.writer.flush_if_full();
-    }
-
-    /// Writes the number of consumers in the current group.
-    pub fn consumers(&mut self, count: usize) {
-        self.writer.number(count as u64);
-    }
-
-    /// Begins a consumer that owns `pending` pending entries.
-    pub fn consumer(&mut self, name: &[u8], seen_ms: i64, active_ms: Option<i64>, pending: usize) {
-        self.writer.text(name);
-        self.writer.raw(&seen_ms.to_le_bytes());
-        if self.encoding >= 3 {
-            self.writer.raw(&active_ms.unwrap_or(-1).to_le_bytes());
-        }
-        self.writer.number(pending as u64);
-    }
-
-    /// Writes the ID of a pending entry that the current consumer owns. IDs must be in order.
-    pub fn owned(&mut self, id: StreamId) {
-        self.writer.raw(&id.to_bytes());
         self.writer.flush_if_full();
     }
 }

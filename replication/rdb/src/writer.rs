@@ -11,8 +11,9 @@ use crate::encode;
 use crate::error::VersionTooOld;
 use crate::header::Header;
 use crate::item::Attributes;
+use crate::stream::writer::StreamWriter;
 use crate::types::{VERSION_WITH_FIELD_TTLS, ValueType, opcode};
-use crate::value_writer::{CollectionWriter, StreamWriter, ValueWriter};
+use crate::value_writer::{CollectionWriter, ValueWriter};
 
 /// The oldest RDB version written, which is that of Redis 7.0.
 const VERSION_WRITTEN_MIN: u16 = 10;
@@ -231,6 +232,11 @@ impl Writer {
     /// large stream over several steps.
     pub const fn resume_stream(&mut self) -> StreamWriter<'_> {
         StreamWriter::resume(self)
+    }
+
+    /// Like [`Self::resume_stream`], for a stream that [`ValueWriter::extended_stream`] has begun.
+    pub const fn resume_extended_stream(&mut self) -> StreamWriter<'_> {
+        StreamWriter::resume_extended(self)
     }
 
     /// Returns a separate writer for keys that must be saved while this writer is in the middle of

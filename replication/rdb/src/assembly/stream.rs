@@ -1,7 +1,8 @@
 //! Incremental decoding of stream values. A stream is stored as its nodes, its metadata, and then
 //! each consumer group with its pending entries and consumers.
 //!
-//! The decoder checks that IDs are in order and that each pending entry has exactly one owner.
+//! The decoder checks that IDs are in order and that each pending entry has exactly one owner or
+//! is listed as released by `XNACK`.
 //!
 //! The decoder also recounts the entries, because the stored stream length can be wrong. Early
 //! Redis 5.0 releases did not decrease the length on `XDEL`, and later versions carry that error
@@ -10,6 +11,7 @@
 use alloc::collections::BTreeSet;
 use alloc::vec;
 use alloc::vec::Vec;
+use core::mem::take;
 
 use bytes::Bytes;
 
@@ -18,6 +20,7 @@ use crate::cursor::Stop;
 use crate::error::{RdbErrorKind, StreamError};
 use crate::input::Input;
 use crate::record::{LengthEncodedId, Millis};
+use crate::stream::extended::{ExtendedStream, StreamIdempotency};
 use crate::stream::{PendingEntry, Stream, StreamConsumer, StreamGroup, StreamId, StreamNode};
 use crate::stream_node::StreamNodeRef;
 use crate::value::Value;
@@ -34,11 +37,9 @@ enum Stage {
     Owned(Sequence),
     /// Reading the IDs of the pending entries that were released with `XNACK` and have no consumer.
     Released(Sequence),
-    /// Skipping the deduplication state of `XADD IDMP` (idempotent adds), which Shoal does not
-    /// support. Holds the number of producers that remain to be skipped.
+    /// Reading the producers of `XADD IDMP`, of which this number remain.
     Producers(u64),
-    /// Skipping the `XADD IDMP` deduplication entries of one producer. The `u64` is the number of
-    /// producers that follow it.
+    /// Reading the idempotent IDs of one producer. The `u64` is the number of producers after it.
     ProducerEntries(Sequence, u64),
     End,
 }
@@ -52,6 +53,9 @@ pub(crate) struct StreamAssembly {
     pub(super) nodes: Vec<StreamNode>,
     seen: NodeSummary,
     stream: Stream,
+    /// The pending entries without a consumer, for each group in `stream`.
+    unowned: Vec<Vec<PendingEntry>>,
+    idempotency: StreamIdempotency,
     /// The stream length stored in the file, if it differs from the actual number of entries.
     wrong_length: Option<u64>,
     groups_missing: u64,
@@ -73,8 +77,9 @@ struct GroupAssembly {
     group: StreamGroup,
     consumers_missing: u64,
     consumer_names: BTreeSet<Bytes>,
-    /// For each pending entry, whether a consumer owns it.
+    /// For each pending entry, whether it is listed by a consumer or as released.
     owned: Vec<bool>,
+    unowned: Vec<PendingEntry>,
 }
 
 impl StreamAssembly {
@@ -85,6 +90,8 @@ impl StreamAssembly {
             nodes: Vec::new(),
             seen: NodeSummary::default(),
             stream: Stream::default(),
+            unowned: Vec::new(),
+            idempotency: StreamIdempotency::default(),
             wrong_length: None,
             groups_missing: 0,
             group_names: BTreeSet::new(),
@@ -98,29 +105,41 @@ impl StreamAssembly {
             Stage::Metadata => self.read_metadata(input)?,
             Stage::Group if self.groups_missing == 0 && self.encoding < 4 => Stage::End,
             Stage::Group if self.groups_missing == 0 => {
-                // Skip the settings of `XADD IDMP` (idempotent adds): a duration and a maximum
-                // size.
-                let (_, producers): ((u64, u64), u64) = input.record()?;
+                let (settings, producers): ((u64, u64), u64) = input.record()?;
+                (self.idempotency.duration_secs, self.idempotency.max_size) = settings;
                 Stage::Producers(producers)
             }
             Stage::Producers(0) => {
-                let _: (u64, u64) = input.record()?;
+                let counters: (u64, u64) = input.record()?;
+                (self.idempotency.added, self.idempotency.duplicates) = counters;
                 Stage::End
             }
             Stage::Producers(missing) => {
-                let (_, entries): (Bytes, u64) = input.record()?;
+                let (producer, entries): (Bytes, u64) = input.record()?;
+                self.idempotency.producers.push((producer, Vec::new()));
                 Stage::ProducerEntries(Sequence::new(entries), missing - 1)
             }
             Stage::ProducerEntries(mut sequence, missing) => {
-                match sequence.step(input, |_: (Bytes, LengthEncodedId)| Ok(()))? {
+                let progress = sequence.step(input, |(iid, id): (Bytes, LengthEncodedId)| {
+                    if let Some((_, records)) = self.idempotency.producers.last_mut() {
+                        records.push((iid, id.0));
+                    }
+                    Ok(())
+                })?;
+                match progress {
                     Progress::End => Stage::Producers(missing),
                     _ => Stage::ProducerEntries(sequence, missing),
                 }
             }
             Stage::End => {
-                let mut stream = core::mem::take(&mut self.stream);
-                stream.nodes = core::mem::take(&mut self.nodes);
-                return Ok(Assembled::End(Value::Stream(stream.into())));
+                let mut stream = take(&mut self.stream);
+                stream.nodes = take(&mut self.nodes);
+                let whole = ExtendedStream {
+                    stream,
+                    unowned: take(&mut self.unowned),
+                    idempotency: take(&mut self.idempotency),
+                };
+                return Ok(Assembled::End(whole.into_value()));
             }
             Stage::Group => self.group_head(input)?,
             Stage::Pending(mut sequence) => {
@@ -137,16 +156,14 @@ impl StreamAssembly {
                 self.finish_group()?
             }
             Stage::Consumer if self.group.consumers_missing == 0 => {
-                let count = input.record()?;
-                if count > 0 {
-                    self.group.add_xnack_consumer();
-                }
-                Stage::Released(Sequence::new(count))
+                Stage::Released(Sequence::new(input.record()?))
             }
-            Stage::Released(mut sequence) => match sequence.step(input, |id| self.group.own(id))? {
-                Progress::End => self.finish_group()?,
-                _ => Stage::Released(sequence),
-            },
+            Stage::Released(mut sequence) => {
+                match sequence.step(input, |id| self.group.release(id))? {
+                    Progress::End => self.finish_group()?,
+                    _ => Stage::Released(sequence),
+                }
+            }
             Stage::Consumer => self.consumer(input)?,
             Stage::Owned(mut sequence) => {
                 let progress = sequence.step(input, |id| self.group.own(id))?;
@@ -168,7 +185,7 @@ impl StreamAssembly {
         })?;
         self.stage = next_stage(sequence, progress, Stage::Nodes, Stage::Metadata);
         Ok(if progress == Progress::Part {
-            Assembled::Part(Value::StreamNodes(core::mem::take(&mut self.nodes)))
+            Assembled::Part(Value::StreamNodes(take(&mut self.nodes)))
         } else {
             Assembled::Nothing
         })
@@ -256,12 +273,18 @@ impl StreamAssembly {
         Ok(Stage::Owned(Sequence::new(pending)))
     }
 
-    /// Checks that every pending entry has an owner, then adds the group to the stream.
+    /// Checks that every pending entry is accounted for, then adds the group to the stream.
     fn finish_group(&mut self) -> Result<Stage, Stop> {
-        let group = core::mem::take(&mut self.group);
+        let mut group = take(&mut self.group);
         if !group.owned.iter().all(|&owned| owned) {
             return Err(bad(StreamError::PendingUnowned));
         }
+        let unowned: BTreeSet<StreamId> = group.unowned.iter().map(|entry| entry.id).collect();
+        group
+            .group
+            .pending
+            .retain(|entry| !unowned.contains(&entry.id));
+        self.unowned.push(group.unowned);
         self.stream.groups.push(group.group);
         Ok(Stage::Group)
     }
@@ -288,31 +311,33 @@ impl NodeSummary {
 }
 
 impl GroupAssembly {
-    /// Adds a placeholder consumer named `XNACK`, which will own the pending entries that were
-    /// released with the `XNACK` command. Such entries have no consumer in the file, but Shoal can
-    /// claim a pending entry only if it has one.
-    fn add_xnack_consumer(&mut self) {
-        let mut name = b"XNACK".to_vec();
-        while self.consumer_names.contains(&name[..]) {
-            name.push(b'+');
-        }
-        self.group.consumers.push(StreamConsumer {
-            name: name.into(),
-            ..StreamConsumer::default()
-        });
-    }
-
-    /// Makes the consumer that is being decoded the owner of the group's pending entry `id`.
-    fn own(&mut self, id: StreamId) -> Result<(), RdbErrorKind> {
+    /// Marks the pending entry `id` as accounted for, and returns its index. Fails if the entry
+    /// is not pending or was already accounted for.
+    fn account(&mut self, id: StreamId) -> Result<usize, RdbErrorKind> {
         let index = self
             .group
             .pending
             .binary_search_by_key(&id, |entry| entry.id);
-        let owned = index.ok().and_then(|index| self.owned.get_mut(index));
-        let owned = owned.ok_or(RdbErrorKind::Stream(StreamError::PendingUnknown))?;
+        let owned = index
+            .ok()
+            .and_then(|index| Some((index, self.owned.get_mut(index)?)));
+        let (index, owned) = owned.ok_or(RdbErrorKind::Stream(StreamError::PendingUnknown))?;
         if core::mem::replace(owned, true) {
             return Err(RdbErrorKind::Stream(StreamError::PendingShared));
         }
+        Ok(index)
+    }
+
+    /// Records that the pending entry `id` has no owner. Such IDs are stored in release order.
+    fn release(&mut self, id: StreamId) -> Result<(), RdbErrorKind> {
+        let index = self.account(id)?;
+        self.unowned.extend(self.group.pending.get(index));
+        Ok(())
+    }
+
+    /// Makes the consumer that is being decoded the owner of the group's pending entry `id`.
+    fn own(&mut self, id: StreamId) -> Result<(), RdbErrorKind> {
+        self.account(id)?;
         if let Some(consumer) = self.group.consumers.last_mut() {
             if consumer.pending.last().is_some_and(|&last| id <= last) {
                 return Err(RdbErrorKind::Stream(StreamError::PendingUnordered));

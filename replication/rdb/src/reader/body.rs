@@ -19,6 +19,7 @@ use crate::record::text;
 use crate::skip::Skipper;
 use crate::types::{VERSION_MAX, ValueType, opcode};
 use crate::value::Value;
+use crate::writer::VERSION_VALKEY;
 
 /// A key whose value is partially decoded.
 #[derive(Debug)]
@@ -72,6 +73,11 @@ impl Reader {
             // type, as Redis 8 does. Such a file results when a streaming writer sends the header
             // before it reaches the hash; see `Writer::check_version`.
             _ if code == ValueType::HashTimed.id() && is_redis => self.entry(ValueType::HashTimed),
+            // An extended stream does not raise the version in the header of the files that this
+            // crate writes; see `ValueWriter::extended_stream`.
+            _ if code == ValueType::Stream5.id() && self.header.version <= VERSION_VALKEY => {
+                self.entry(ValueType::Stream5)
+            }
             _ => match ValueType::for_header(self.header, code) {
                 Some(ValueType::Module) if self.skips_unsupported => {
                     cursor.string()?;
@@ -361,7 +367,7 @@ impl Reader {
             // empty. The list itself may not be empty, because later nodes can have elements.
             Assembled::Part(value) if value.is_empty_aggregate() => return Ok(Step::Continue),
             Assembled::Part(value) => (value, false),
-            Assembled::End(value) => (value, true),
+            Assembled::End(value) => (value.with_extensions(self.keeps_extended_streams), true),
         };
         let (key, begun) = (partial.key.clone(), partial.begun);
         let attributes = core::mem::take(&mut partial.attributes);

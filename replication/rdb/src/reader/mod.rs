@@ -67,6 +67,7 @@ pub struct Reader {
     notice: Option<Item>,
     refused_key: Option<Bytes>,
     skips_unsupported: bool,
+    keeps_extended_streams: bool,
     version_check: VersionCheck,
     templates: Templates,
     slot_imports: SlotImports,
@@ -112,6 +113,7 @@ impl Reader {
             notice: None,
             refused_key: None,
             skips_unsupported: false,
+            keeps_extended_streams: false,
             version_check: VersionCheck::Strict,
             templates: Templates::default(),
             slot_imports: SlotImports::default(),
@@ -123,6 +125,13 @@ impl Reader {
     /// is reported as [`Item::LeftOut`]. Call this before feeding any input.
     pub fn skip_unsupported(&mut self) {
         self.skips_unsupported = true;
+    }
+
+    /// Makes the reader return [`Value::ExtendedStream`](crate::Value::ExtendedStream) for a stream
+    /// with `XADD IDMP` or `XNACK` state. By default, such a stream is
+    /// [converted](crate::ExtendedStream::into_plain). Call this before feeding any input.
+    pub const fn keep_extended_streams(&mut self) {
+        self.keeps_extended_streams = true;
     }
 
     /// Sets whether a file with an unknown RDB version is read. Call this before feeding any input.

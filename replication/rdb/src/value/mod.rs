@@ -13,6 +13,7 @@ use bytes::Bytes;
 
 use crate::intset::IntsetRef;
 use crate::listpack::{Element, ListpackRef};
+use crate::stream::extended::ExtendedStream;
 use crate::stream::{Stream, StreamNode};
 
 /// The value of a key, or one part of a large value (see [`Item::More`](crate::Item::More)).
@@ -69,6 +70,9 @@ pub enum Value {
     StreamNodes(Vec<StreamNode>),
     /// A whole stream, or the last part of a large one.
     Stream(Box<Stream>),
+    /// Like [`Value::Stream`], with the state of `XADD IDMP` and `XNACK`. Readers return this
+    /// variant only on request; see [`ExtendedStream`].
+    ExtendedStream(Box<ExtendedStream>),
 }
 
 /// A hash field with an optional expiry time.
@@ -104,7 +108,9 @@ impl Value {
     #[must_use]
     pub fn is_empty_aggregate(&self) -> bool {
         match self {
-            Self::String(_) | Self::Stream(_) | Self::StreamNodes(_) => false,
+            Self::String(_) | Self::Stream(_) | Self::StreamNodes(_) | Self::ExtendedStream(_) => {
+                false
+            }
             Self::List(nodes) => nodes.is_empty(),
             Self::Set(members) => members.is_empty(),
             Self::Zset(members) => members.is_empty(),
@@ -141,6 +147,10 @@ impl Value {
             (Self::StreamNodes(a), Self::Stream(mut stream)) => {
                 stream.nodes = both(a, core::mem::take(&mut stream.nodes));
                 Self::Stream(stream)
+            }
+            (Self::StreamNodes(a), Self::ExtendedStream(mut whole)) => {
+                whole.stream.nodes = both(a, core::mem::take(&mut whole.stream.nodes));
+                Self::ExtendedStream(whole)
             }
             (_, next) => next,
         }

@@ -339,6 +339,54 @@ fn rdb_files_with_extra_records_from_newer_redis_and_valkey_versions_still_load(
 }
 
 #[test]
+fn extended_stream_is_kept_on_request_and_rewritten_unchanged() {
+    let id = |ms: u8| [0, 0, 0, 0, 0, 0, 0, ms, 0, 0, 0, 0, 0, 0, 0, 0];
+    // An empty stream, whose group has two pending entries that were released in descending order.
+    let body = [
+        &b"\x1b\0\0\0\0\0\0\0\0\0\x01\x01g\0\0\0\x02"[..],
+        &id(1),
+        &[0; 9],
+        &id(2),
+        &[0; 9],
+        b"\0\x02",
+        &id(2),
+        &id(1),
+        b"\x05\x06\x01\x01p\x01\x01i\x02\0\x07\x08",
+    ];
+    let payload = dump::append_footer(body.concat(), 14);
+    let mut parts = dump::Parts::new(&payload, &Limits::default()).unwrap();
+    parts.keep_extended_streams();
+    let value = parts.next().unwrap().unwrap();
+    assert_eq!(dump::write(10, false, |out| out.value(&value)), payload);
+    let Value::ExtendedStream(whole) = value else {
+        panic!("{value:?}");
+    };
+    assert!(whole.unowned[0].iter().map(|entry| entry.id.ms).eq([2, 1]));
+    let state = &whole.idempotency;
+    assert_eq!(
+        (
+            state.duration_secs,
+            state.max_size,
+            state.added,
+            state.duplicates
+        ),
+        (5, 6, 7, 8)
+    );
+    let plain = whole.into_plain();
+    assert!(
+        plain.groups[0].consumers[0]
+            .pending
+            .iter()
+            .map(|id| id.ms)
+            .eq([1, 2])
+    );
+    assert_eq!(
+        dump::read(&payload, &Limits::default()),
+        Ok(Value::Stream(plain.into()))
+    );
+}
+
+#[test]
 fn reader_can_skip_keys_of_unsupported_types_and_read_the_remaining_keys() {
     let module = b"\x81\x48\x9e\0\0\0\0\0\0\x05\x02xy\x03abcd\x04abcdefgh\x01\x09\0";
     let values: [(&str, u8, &[u8]); 6] = [

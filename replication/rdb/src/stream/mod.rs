@@ -1,5 +1,8 @@
 //! The RDB representation of a stream: nodes of entries, and consumer groups with pending entries.
 
+pub(crate) mod extended;
+pub(crate) mod writer;
+
 use alloc::vec::Vec;
 use core::fmt;
 use core::str::FromStr;
