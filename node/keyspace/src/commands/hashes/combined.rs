@@ -20,7 +20,8 @@ pub(crate) fn hgetex(ctx: &mut Ctx<'_>) {
 }
 
 fn try_hgetex(ctx: &mut Ctx<'_>) -> Outcome {
-    let (fields, options) = fields_and_options(ctx.args.slice(2..), 1, |words| {
+    let mut buffer = Vec::new();
+    let (fields, options) = fields_and_options(ctx.args.slice(2..), 1, &mut buffer, |words| {
         SetOptions::parse(words, Target::Get)
     })?;
     let key = ctx.arg(1);
@@ -126,7 +127,8 @@ pub(crate) fn hsetex(ctx: &mut Ctx<'_>) {
 }
 
 fn try_hsetex(ctx: &mut Ctx<'_>) -> Outcome {
-    let (fields, options) = fields_and_options(ctx.args.slice(2..), 2, |words| {
+    let mut buffer = Vec::new();
+    let (fields, options) = fields_and_options(ctx.args.slice(2..), 2, &mut buffer, |words| {
         SetOptions::parse(words, Target::Fields)
     })?;
     let key = ctx.arg(1);

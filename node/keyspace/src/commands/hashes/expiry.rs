@@ -46,7 +46,8 @@ pub(crate) fn hpexpireat(ctx: &mut Ctx<'_>) {
 }
 
 fn set_expiry(ctx: &mut Ctx<'_>, form: TimeForm, command: &'static str) -> Outcome {
-    let (fields, conditions) = fields_and_options(ctx.args.slice(3..), 1, |words| {
+    let mut buffer = Vec::new();
+    let (fields, conditions) = fields_and_options(ctx.args.slice(3..), 1, &mut buffer, |words| {
         Conditions::parse(words.iter())
     })?;
     let amount = ctx.int_arg(2)?;

@@ -13,24 +13,26 @@ const BAD_NUMFIELDS: ErrorReply = ErrorReply::Text(
 /// and the parsed options.
 ///
 /// `width` is the number of arguments per field: 2 if each field has a value, and otherwise 1. The
-/// options may precede or follow the clause, but not both.
-pub(super) fn fields_and_options<'a, T>(
+/// options may precede and follow the clause, as in Redis 8.8. `buffer` is storage for joining them.
+pub(super) fn fields_and_options<'a: 'b, 'b, T>(
     args: Args<'a>,
     width: usize,
-    options: impl Fn(Args<'a>) -> Result<T, ErrorReply>,
+    buffer: &'b mut Vec<&'a [u8]>,
+    options: impl Fn(Args<'b>) -> Result<T, ErrorReply>,
 ) -> Result<(Args<'a>, T), ErrorReply> {
     let at = args.iter().position(|word| is_word(word, "FIELDS"));
     let at = at.ok_or(BAD_NUMFIELDS)?;
     let number = args.get(at + 1).ok_or(BAD_NUMFIELDS)?;
     let before = options(args.slice(..at))?;
     let (fields, after) = split_fields(args.slice(at + 2..), int_of(number)?, width)?;
-    match (at, after.is_empty()) {
-        (_, true) => Ok((fields, before)),
-        // Parse the arguments after the fields as options. If that fails, they may be surplus
-        // fields, so report that `numfields` is wrong.
-        (0, false) => Ok((fields, options(after).map_err(|_| BAD_NUMFIELDS)?)),
-        (_, false) => Err(BAD_NUMFIELDS),
+    if after.is_empty() {
+        return Ok((fields, before));
     }
+    // Parse the arguments after the fields as more options. If that fails, they may be surplus
+    // fields, so report that `numfields` is wrong.
+    buffer.extend(args.slice(..at).iter().chain(after.iter()));
+    let all = options(Args::from_slices(buffer)).map_err(|_| BAD_NUMFIELDS)?;
+    Ok((fields, all))
 }
 
 /// Parses the FIELDS clause of a command that has no options.
