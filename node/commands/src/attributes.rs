@@ -118,6 +118,9 @@ bitflags! {
         /// The command takes another command as its trailing arguments, as in
         /// `ACL DRYRUN user GET key`. The name of the inner command is the last required argument.
         const WRAPS_COMMAND = 1 << 40;
+        /// The command deletes all keys of some slots, like `CLUSTER FLUSHSLOT` and `TRIMSLOTS`.
+        /// Valkey and Redis primaries send such commands in the replication stream.
+        const DELETES_SLOTS = 1 << 41;
     }
 }
 

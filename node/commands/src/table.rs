@@ -652,7 +652,7 @@ macro_rules! full_table {
         flags: "write denyoom movablekeys", keys: "OW update, RO access",
     }
     /// Returns the intersection of the given sorted sets.
-    fn zinter "ZINTER numkeys key... [WEIGHTS weight...] [AGGREGATE (SUM | MIN | MAX)] [WITHSCORES]" {
+    fn zinter "ZINTER numkeys key... [WEIGHTS weight...] [AGGREGATE (SUM | MIN | MAX | COUNT)] [WITHSCORES]" {
         group: SortedSet, since: "6.2.0",
         cost: "O(N*K)+O(M*log(M)) for K inputs, N members in the smallest input and M in the result",
         flags: "readonly movablekeys", keys: "RO access",
@@ -663,19 +663,19 @@ macro_rules! full_table {
         flags: "readonly movablekeys", keys: "RO access",
     }
     /// Stores the intersection of the given sorted sets at the destination key.
-    fn zinterstore "ZINTERSTORE destination numkeys key... [WEIGHTS weight...] [AGGREGATE (SUM | MIN | MAX)]" {
+    fn zinterstore "ZINTERSTORE destination numkeys key... [WEIGHTS weight...] [AGGREGATE (SUM | MIN | MAX | COUNT)]" {
         group: SortedSet, since: "2.0.0",
         cost: "O(N*K)+O(M*log(M)) for K inputs, N members in the smallest input and M in the result",
         flags: "write denyoom movablekeys", keys: "OW update, RO access",
     }
     /// Returns the union of the given sorted sets.
-    fn zunion "ZUNION numkeys key... [WEIGHTS weight...] [AGGREGATE (SUM | MIN | MAX)] [WITHSCORES]" {
+    fn zunion "ZUNION numkeys key... [WEIGHTS weight...] [AGGREGATE (SUM | MIN | MAX | COUNT)] [WITHSCORES]" {
         group: SortedSet, since: "6.2.0",
         cost: "O(N)+O(M*log(M)) for N members in all inputs and M members in the result", flags: "readonly movablekeys",
         keys: "RO access",
     }
     /// Stores the union of the given sorted sets at the destination key.
-    fn zunionstore "ZUNIONSTORE destination numkeys key... [WEIGHTS weight...] [AGGREGATE (SUM | MIN | MAX)]" {
+    fn zunionstore "ZUNIONSTORE destination numkeys key... [WEIGHTS weight...] [AGGREGATE (SUM | MIN | MAX | COUNT)]" {
         group: SortedSet, since: "2.0.0",
         cost: "O(N)+O(M*log(M)) for N members in all inputs and M members in the result",
         flags: "write denyoom movablekeys", keys: "OW update, RO access",
@@ -726,15 +726,16 @@ macro_rules! full_table {
         flags: "readonly", keys: "RO access",
         deprecated: Some(("6.2.0", "`GEOSEARCH` with the `BYRADIUS` and `FROMMEMBER` arguments")),
     }
-    /// Returns the members of a geospatial index that lie in a circle or box.
-    fn geosearch "GEOSEARCH key (FROMMEMBER member | FROMLONLAT (longitude latitude)) by=(circle=(BYRADIUS radius (M | KM | FT | MI)) | box=(BYBOX width height (M | KM | FT | MI))) [ASC | DESC] [COUNT count [ANY]] [WITHCOORD] [WITHDIST] [WITHHASH]" {
+    /// Returns the members of a geospatial index that lie in a circle, box or polygon.
+    fn geosearch "GEOSEARCH key [FROMMEMBER member | FROMLONLAT (longitude latitude)] by=(circle=(BYRADIUS radius (M | KM | FT | MI)) | box=(BYBOX width height (M | KM | FT | MI)) | polygon=(BYPOLYGON num-vertices:integer vertex=(longitude latitude)...)) [ASC | DESC] [COUNT count [ANY]] [WITHCOORD] [WITHDIST] [WITHHASH]" {
         group: Geo, since: "6.2.0", cost: "O(N+log(M)) for M members, of which N are in the geohash cells that cover the area",
-        flags: "readonly", keys: "RO access", history: &[("7.0.0", "Units can be uppercase.")],
+        arity: -7, flags: "readonly", keys: "RO access", history: &[("7.0.0", "Units can be uppercase.")],
     }
-    /// Stores the members of a geospatial index that lie in a circle or box.
-    fn geosearchstore "GEOSEARCHSTORE destination source (FROMMEMBER member | FROMLONLAT (longitude latitude)) by=(circle=(BYRADIUS radius (M | KM | FT | MI)) | box=(BYBOX width height (M | KM | FT | MI))) [ASC | DESC] [COUNT count [ANY]] [STOREDIST]" {
+    /// Stores the members of a geospatial index that lie in a circle, box or polygon.
+    fn geosearchstore "GEOSEARCHSTORE destination source [FROMMEMBER member | FROMLONLAT (longitude latitude)] by=(circle=(BYRADIUS radius (M | KM | FT | MI)) | box=(BYBOX width height (M | KM | FT | MI)) | polygon=(BYPOLYGON num-vertices:integer vertex=(longitude latitude)...)) [ASC | DESC] [COUNT count [ANY]] [STOREDIST]" {
         group: Geo, since: "6.2.0", cost: "O(N+log(M)) for M members, of which N are in the geohash cells that cover the area",
-        flags: "write denyoom", keys: "OW update, RO access", history: &[("7.0.0", "Units can be uppercase.")],
+        arity: -8, flags: "write denyoom", keys: "OW update, RO access",
+        history: &[("7.0.0", "Units can be uppercase.")],
     }
     /// Returns the list element at an index.
     fn lindex "LINDEX key index" {
@@ -845,7 +846,7 @@ macro_rules! full_table {
         deprecated: Some(("6.2.0", "`BLMOVE` with the `RIGHT` and `LEFT` arguments")),
     }
     /// Appends an entry to a stream, creating the key if needed, and can trim it.
-    fn xadd "XADD key [NOMKSTREAM] [KEEPREF | DELREF | ACKED] trim=[(MAXLEN | MINID) [= | ~] threshold [LIMIT count]] id-selector=(* | id) data=(field value)..." {
+    fn xadd "XADD key [NOMKSTREAM] [KEEPREF | DELREF | ACKED] idmp=[IDMPAUTO pid:string | IDMP (pid:string iid:string)] trim=[(MAXLEN | MINID) [= | ~] threshold [LIMIT count]] id-selector=(* | id) data=(field value)..." {
         group: Stream, since: "5.0.0", cost: "O(1), plus O(N) for N trimmed entries",
         flags: "write denyoom fast", keys: "RW update",
         note: "UPDATE instead of INSERT because of the optional trimming feature",
@@ -894,6 +895,18 @@ macro_rules! full_table {
     fn xackdel "XACKDEL key group [KEEPREF | DELREF | ACKED] IDS (numids id...)" {
         group: Stream, since: "8.2.0", cost: "O(1) for each entry and consumer group", flags: "write fast",
         keys: "RW update delete",
+    }
+    /// Releases pending entries, so that any consumer can claim them immediately.
+    fn xnack "XNACK key group mode=(SILENT | FAIL | FATAL) IDS (numids id...) [RETRYCOUNT count] [FORCE]" {
+        group: Stream, since: "8.8.0", cost: "O(1) for each entry", flags: "write fast", keys: "RW update",
+    }
+    /// Sets how long and how many idempotent IDs a stream retains.
+    fn xcfgset "XCFGSET key [IDMP-DURATION idmp-duration:integer] [IDMP-MAXSIZE idmp-maxsize:integer]" {
+        group: Stream, since: "8.6.0", cost: "O(1)", flags: "write fast", keys: "RW update",
+    }
+    /// Records the idempotent ID of a stream entry. Used by replication.
+    fn xidmprecord "XIDMPRECORD key pid:string iid:string stream-id:string" {
+        group: Stream, since: "8.6.2", cost: "O(1)", flags: "write denyoom fast", keys: "RW update",
     }
     /// Scans for idle pending entries, and transfers them to the given consumer.
     fn xautoclaim "XAUTOCLAIM key group consumer min-idle-time start:string [COUNT count] [JUSTID]" {
@@ -1406,10 +1419,10 @@ macro_rules! full_table {
         group: Cluster, since: "3.0.0", cost: "O(1)", flags: "admin stale no_async_loading",
     } with DENY_SCRIPT | STARTS_FAILOVER
     /// Deletes all keys in a slot.
-    cluster Flushslot "CLUSTER FLUSHSLOT slot flush-type=[ASYNC | SYNC]" => cluster::flushslot {
+    cluster Flushslot "CLUSTER FLUSHSLOT slot flush-type=[ASYNC | SYNC]" => slot_deletion::flushslot {
         group: Cluster, since: "9.0.0", cost: "O(N) where N is the number of keys in the slot",
         flags: "write admin no_async_loading", acl: "@keyspace",
-    } with DENY_SCRIPT | ALL_DATABASES
+    } with DENY_SCRIPT | ALL_DATABASES | DELETES_SLOTS
     /// Marks all slots that this node owns as unassigned.
     cluster Flushslots "CLUSTER FLUSHSLOTS" => cluster::ask_control(ClusterRequest::FlushSlots) {
         group: Cluster, since: "3.0.0", cost: "O(1)", flags: "admin stale no_async_loading",
@@ -1525,6 +1538,11 @@ macro_rules! full_table {
         group: Cluster, since: "9.0.0", cost: "O(N) where N is the number of slots",
         flags: "admin stale no_async_loading no_multi",
     } with DENY_SCRIPT
+    /// Deletes all keys in slots that this node does not own.
+    node Trimslots "TRIMSLOTS RANGES (numranges:integer slots=(startslot:integer endslot:integer)...)" => slot_deletion::trimslots {
+        group: Server, since: "8.4.0", cost: "O(N) where N is the number of keys in the slots", flags: "write",
+        acl: "@dangerous @keyspace",
+    } with CLUSTER_ONLY | DENY_SCRIPT | ALL_DATABASES | DELETES_SLOTS
     /// Iterates over the keys of the whole cluster with a cursor.
     node Clusterscan "CLUSTERSCAN cursor:string [MATCH pattern] [COUNT count] [TYPE type] [SLOT slot]" => cluster_scan::clusterscan {
         group: Cluster, since: "9.1.0", cost: "O(N) where N is the number of keys returned", flags: "readonly",

@@ -39,6 +39,7 @@ impl Keyspace {
             string_len_max: u64::MAX,
             ..Limits::default()
         });
+        reader.keep_extended_streams();
         let writer = Writer::new(WriterConfig {
             version: VERSION_MAX,
             ..WriterConfig::default()

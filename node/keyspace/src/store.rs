@@ -185,6 +185,7 @@ impl Store {
             string_len_max: loaded.options.string_len_max as u64,
             ..shoal_rdb::Limits::default()
         });
+        reader.keep_extended_streams();
         let mut db = 0;
         for chunk in rdb.chunks(CHUNK_LEN) {
             reader.feed(chunk);

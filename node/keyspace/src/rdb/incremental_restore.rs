@@ -44,8 +44,10 @@ enum PartialValue {
 
 impl IncrementalRestore {
     fn new(payload: &[u8], limits: &Limits, check: VersionCheck) -> Result<Self, DumpError> {
+        let mut parts = Parts::with_version_check(payload, limits, check)?;
+        parts.keep_extended_streams();
         Ok(Self {
-            parts: Parts::with_version_check(payload, limits, check)?,
+            parts,
             value: None,
             failure: None,
             fingerprint: fingerprint_of(payload),
@@ -191,7 +193,9 @@ pub(super) fn collection(part: RdbValue, context: EditContext<'_>) -> Option<Val
             loaded::<Set>(part, context)
         }
         RdbValue::Zset(_) | RdbValue::ZsetListpack(_) => loaded::<Zset>(part, context),
-        RdbValue::Stream(_) | RdbValue::StreamNodes(_) => loaded::<Stream>(part, context),
+        RdbValue::Stream(_) | RdbValue::StreamNodes(_) | RdbValue::ExtendedStream(_) => {
+            loaded::<Stream>(part, context)
+        }
         _ => None,
     }
 }

@@ -203,7 +203,8 @@ fn save_as<C: RdbCollection>(entry: &Entry, out: ValueWriter<'_>) {
 /// Returns the `DUMP` payload of an entry in RDB version `version`.
 ///
 /// For a hash with field TTLs, `version` is ignored. The payload then uses the version in which
-/// `family` (Redis or Valkey) encodes such hashes.
+/// `family` (Redis or Valkey) encodes such hashes. A stream with `XADD IDMP` or `XNACK` state
+/// always uses the version of Redis 8.8.
 pub(crate) fn dump(entry: &Entry, version: u16, family: Family) -> Vec<u8> {
     let version = if entry.has_field_ttls() {
         family.version_with_field_ttls()
@@ -220,7 +221,8 @@ pub(crate) fn dump_uncompressed(entry: &Entry) -> Vec<u8> {
 }
 
 /// Converts a validated `DUMP` payload to [`PORTABLE_VERSION`], which Redis 7.0 can read. Returns
-/// `None` if the payload already has that version or an older one.
+/// `None` if the payload already has that version or an older one. A stream with `XADD IDMP` or
+/// `XNACK` state keeps the version of Redis 8.8.
 ///
 /// `entry` is the value that was loaded from the payload. It must not have field TTLs.
 pub(crate) fn portable_payload(original: &[u8], entry: &Entry) -> Option<Vec<u8>> {

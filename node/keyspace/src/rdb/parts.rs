@@ -155,6 +155,9 @@ impl<'w> PartWriter<'w> {
             LargeValue::Set(table) => Self::Elements(out.set(table.len())),
             LargeValue::Zset(tree) => Self::Elements(out.zset(tree.len())),
             LargeValue::List(list) => Self::Elements(out.list(list.nodes().len())),
+            LargeValue::Stream(stream) if stream.is_extended() => {
+                Self::Stream(out.extended_stream(stream.node_count()))
+            }
             LargeValue::Stream(stream) => Self::Stream(out.stream(stream.node_count())),
         }
     }
@@ -162,6 +165,9 @@ impl<'w> PartWriter<'w> {
     /// Resumes a partly written value. Nothing else may have been written to `out` in between.
     pub(crate) fn resume(whole: LargeValue<'_>, out: &'w mut Writer) -> Self {
         match whole {
+            LargeValue::Stream(stream) if stream.is_extended() => {
+                Self::Stream(out.resume_extended_stream())
+            }
             LargeValue::Stream(_) => Self::Stream(out.resume_stream()),
             LargeValue::Hash(table) if table.expiring() > 0 => {
                 Self::TimedFields(out.resume_collection())

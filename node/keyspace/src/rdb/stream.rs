@@ -1,28 +1,22 @@
 //! RDB loading and saving of streams: nodes in their in-memory format, metadata and groups.
 
 use shoal_rdb::{PendingEntry, StreamGroup, StreamMetadata, StreamNode, StreamWriter};
-use shoal_rdb::{Value as RdbValue, ValueWriter};
+use shoal_rdb::{StreamIdempotency, Value as RdbValue, ValueWriter};
 
 use super::{LargeValue, RdbCollection};
 use crate::encodings::context::EditContext;
-use crate::encodings::stream::{Group, Metadata, Pending, Stream, id};
+use crate::encodings::stream::{Group, Idempotency, Metadata, Pending, Stream, id};
 
 impl RdbCollection for Stream {
     fn add(&mut self, part: RdbValue, _: EditContext<'_>) -> bool {
         match part {
             RdbValue::StreamNodes(nodes) => push_nodes(self, nodes),
-            RdbValue::Stream(stream) => {
-                self.set_metadata(Metadata {
-                    length: stream.length,
-                    first_id: stream.first_id,
-                    last_id: stream.last_id,
-                    max_deleted_id: stream.max_deleted_id,
-                    entries_added: stream.entries_added,
-                });
-                push_nodes(self, stream.nodes)
-                    && stream.groups.iter().all(|group| {
-                        load_group(group).is_some_and(|loaded| self.add_group(&group.name, loaded))
-                    })
+            RdbValue::Stream(stream) => load_rest(self, *stream, &[]),
+            RdbValue::ExtendedStream(whole) => {
+                if whole.idempotency != StreamIdempotency::default() {
+                    *self.idempotency_mut() = Idempotency::load(&whole.idempotency);
+                }
+                load_rest(self, whole.stream, &whole.unowned)
             }
             _ => false,
         }
@@ -33,13 +27,49 @@ impl RdbCollection for Stream {
     }
 }
 
-/// Writes the metadata and the consumer groups, which follow the nodes.
+/// Writes the metadata, the consumer groups and the state of `XADD IDMP`, which follow the nodes.
 pub(super) fn save_rest(stream: &Stream, mut out: StreamWriter<'_>) {
-    let groups = stream.groups();
+    let (groups, is_extended) = (stream.groups(), stream.is_extended());
     out.metadata(&numbers(stream), groups.len());
     for (name, group) in groups {
         save_group(name, group, &mut out);
+        if is_extended {
+            let pending = group.pending_from(id::MIN);
+            let unowned = pending.filter(|(_, pending)| pending.owner.is_none());
+            out.unowned(group.unowned_len(), unowned.map(|(id, _)| id));
+        }
     }
+    if is_extended {
+        out.idempotency(
+            &stream
+                .idempotency()
+                .map(Idempotency::save)
+                .unwrap_or_default(),
+        );
+    }
+}
+
+/// Adds the last part of a saved stream. `unowned` has each group's pending entries that have no
+/// consumer. Returns `false` if the part is invalid.
+fn load_rest(stream: &mut Stream, saved: shoal_rdb::Stream, unowned: &[Vec<PendingEntry>]) -> bool {
+    stream.set_metadata(Metadata {
+        length: saved.length,
+        first_id: saved.first_id,
+        last_id: saved.last_id,
+        max_deleted_id: saved.max_deleted_id,
+        entries_added: saved.entries_added,
+    });
+    push_nodes(stream, saved.nodes)
+        && saved.groups.iter().enumerate().all(|(index, group)| {
+            let Some(mut loaded) = load_group(group) else {
+                return false;
+            };
+            for entry in unowned.get(index).into_iter().flatten() {
+                let count = entry.delivery_count.min(Pending::FATAL);
+                loaded.assign(entry.id, Pending::unowned(count));
+            }
+            stream.add_group(&group.name, loaded)
+        })
 }
 
 fn push_nodes(stream: &mut Stream, nodes: Vec<StreamNode>) -> bool {
@@ -62,7 +92,7 @@ fn load_group(group: &StreamGroup) -> Option<Group> {
             loaded.assign(
                 *id,
                 Pending {
-                    owner,
+                    owner: Some(owner),
                     time: entry.delivery_time_ms,
                     count: entry.delivery_count,
                 },

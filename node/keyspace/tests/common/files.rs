@@ -30,6 +30,7 @@ pub(crate) fn files() -> Vec<(String, Vec<u8>)> {
 /// Loads an RDB file into `keyspace`, feeding the reader in chunks.
 pub(crate) fn load(keyspace: &mut Keyspace, file: &[u8]) {
     let (mut reader, mut db) = (Reader::new(Limits::default()), 0);
+    reader.keep_extended_streams();
     for piece in file.chunks(1000) {
         reader.feed(piece);
         while let Some(item) = reader.next().unwrap() {

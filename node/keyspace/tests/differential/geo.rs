@@ -6,7 +6,9 @@ use shoal_resp::Frame;
 
 use crate::arguments::pick;
 use crate::compare::{Family, compare};
+use crate::newer::compare_newer;
 use crate::replies::frame;
+use crate::server::VALKEY_9;
 use crate::zsets;
 
 /// Templates of random commands. Placeholders: `o` longitude, `a` latitude, `m` member, `d`
@@ -162,6 +164,40 @@ pub(crate) const FAMILY: Family = Family {
 #[test]
 fn geo_replies_match_redis() {
     compare(FAMILY);
+}
+
+#[test]
+fn polygon_search_replies_match_valkey_9() {
+    const TEMPLATES: &[&str] = &[
+        "GEOADD K o a m o a m",
+        "GEOADD K o a m o a m o a m",
+        "GEOSEARCH K BYPOLYGON 3 o a o a o a",
+        "GEOSEARCH K BYPOLYGON 3 o a o a o a ASC WITHDIST WITHHASH",
+        "GEOSEARCH K DESC BYPOLYGON 5 o a o a o a o a o a WITHDIST",
+        "GEOSEARCH K BYPOLYGON 4 o a o a o a o a COUNT n ANY",
+        "GEOSEARCH K BYPOLYGON n o a o a o a",
+        "GEOSEARCH K BYPOLYGON V o a o a o a",
+        "GEOSEARCH K BYPOLYGON 3 o a o a o V",
+        "GEOSEARCH K BYPOLYGON 3 o a o a o a BYPOLYGON 3 o a o a o a",
+        "GEOSEARCH K BYPOLYGON 3 o a o a o a FROMLONLAT o a",
+        "GEOSEARCH K BYPOLYGON 3 o a o a o a BYRADIUS d u",
+        "GEOSEARCH K FROMMEMBER m BYPOLYGON 3 o a o a o a",
+        "GEOSEARCH K BYBOX d d u BYPOLYGON 3 o a o a o a",
+        "GEOSEARCHSTORE out K BYPOLYGON 4 o a o a o a o a",
+        "GEOSEARCHSTORE out K BYPOLYGON 3 o a o a o a STOREDIST",
+        "ZCARD out",
+    ];
+    compare_newer(
+        VALKEY_9,
+        Family {
+            templates: TEMPLATES,
+            // Valkey rejects hexadecimal floats, which Redis and Shoal accept.
+            token: |rng, name| {
+                token(rng, name).map(|it| if it == b"0x10" { b"16".into() } else { it })
+            },
+            ..FAMILY
+        },
+    );
 }
 
 /// Compares search results without their order, because equidistant members may be returned in any

@@ -7,6 +7,8 @@
 //! - `SHOAL_REDIS_SERVER`: the server executable. With Redis 7.0, the keyspace uses that version's
 //!   encodings.
 //! - `SHOAL_REDIS_8_6`: a Redis 8.6 executable, for the newest commands.
+//!
+//! The commands of Redis 8.8 are compared with the program `redis-server-8.8`.
 #![allow(
     clippy::disallowed_methods,
     clippy::disallowed_types,
@@ -40,6 +42,7 @@ mod hyperloglog;
 mod lcs;
 mod lists;
 mod newer;
+mod redis_8_8;
 mod sets;
 mod sorting;
 mod streams;

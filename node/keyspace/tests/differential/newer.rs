@@ -141,13 +141,13 @@ fn string_and_scan_replies_match_valkey_9() {
     compare_newer(VALKEY_9, conditions::OF_VALKEY);
 }
 
-fn compare_newer(script: &str, family: Family) {
+pub(crate) fn compare_newer(script: &str, family: Family) {
     if let Some(program) = newer_program(script) {
         compare_with_program(&program, family);
     }
 }
 
-fn compare_with_program(program: &str, family: Family) {
+pub(crate) fn compare_with_program(program: &str, family: Family) {
     for version in [Version::Resp2, Version::Resp3] {
         let redis = Redis::start_program(program, false, family.options);
         let mut node = node(family);

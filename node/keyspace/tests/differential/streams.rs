@@ -228,7 +228,7 @@ pub(crate) fn family() -> Family {
     }
 }
 
-fn token(rng: &mut Pcg64Mcg, token: &str) -> Option<Vec<u8>> {
+pub(crate) fn token(rng: &mut Pcg64Mcg, token: &str) -> Option<Vec<u8>> {
     const ODD: &[&str] = &[
         "",
         "-",
@@ -321,7 +321,7 @@ fn same_as_7_0(args: &[&[u8]], want: &[u8], got: &[u8]) -> Option<bool> {
 
 /// Formats a reply for comparison, with placeholders for the values that may differ between
 /// servers. `name` is the name of the field that holds `frame`, or else the command name.
-fn show(frame: &Frame, name: &str, old: bool) -> String {
+pub(crate) fn show(frame: &Frame, name: &str, old: bool) -> String {
     const TIME: i64 = 1_000_000_000_000;
     let pair = |(name, value): (&Frame, &Frame)| {
         let name = name.as_bytes().unwrap().escape_ascii().to_string();

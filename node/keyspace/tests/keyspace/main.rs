@@ -22,4 +22,5 @@ mod signals;
 mod slot_deletion;
 mod sparse_ttls;
 mod store;
+mod stream_extensions;
 mod streams;

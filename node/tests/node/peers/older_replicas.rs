@@ -20,7 +20,7 @@ const OPTIONS: [&str; 6] = [
 ];
 
 /// Runs before every case. Entries 1-0 and 3-0 are acknowledged, and 2-0 is pending.
-const FIXTURE: &str = "MSET a abc b cde n 5; SET t abc EX 5000; HSET h f 1 g 2; \
+pub(super) const FIXTURE: &str = "MSET a abc b cde n 5; SET t abc EX 5000; HSET h f 1 g 2; \
     XADD s 1 f v; XADD s 2 f v; XADD s 3 f v; XADD s 4 f v; XADD s 5 f v; XGROUP CREATE s g 0; \
     XREADGROUP GROUP g c COUNT 3 STREAMS s >; XACK s g 1 3";
 
@@ -29,7 +29,7 @@ const FIXTURE: &str = "MSET a abc b cde n 5; SET t abc EX 5000; HSET h f 1 g 2; 
 
 /// Test cases that create no hash field TTLs, so that every Redis and Valkey version can store the
 /// resulting data.
-const WITHOUT_FIELD_TTLS: &[&str] = &[
+pub(super) const WITHOUT_FIELD_TTLS: &[&str] = &[
     "SET t x {IFEQ abc|IFNE x|IFDEQ 78af5f94892f3950|IFDNE 0000000000000000} {|GET|KEEPTTL|EX 100}",
     "DELEX a {|IFEQ abc|IFNE x|IFDEQ 78af5f94892f3950|IFDNE 0000000000000000}",
     "DELIFEQ a abc",
@@ -48,6 +48,9 @@ const WITHOUT_FIELD_TTLS: &[&str] = &[
     "XTRIM s MAXLEN ~ 0 {KEEPREF|DELREF|ACKED}",
     "XDELEX s {|KEEPREF|DELREF|ACKED} IDS 2 1 2",
     "XACKDEL s g {|KEEPREF|DELREF|ACKED} IDS 2 1 2",
+    "ZADD z 5 x 6 y; ZADD y 7 y; {ZUNIONSTORE|ZINTERSTORE} {t|z} 2 z y AGGREGATE COUNT",
+    "GEOADD z 1 1 x 9 9 y; GEOSEARCHSTORE {t|z} z BYPOLYGON 3 0 0 2 0 1 3",
+    "GEOADD z 9 9 y; GEOSEARCHSTORE t z BYPOLYGON 3 0 0 2 0 1 3",
     "HGETDEL h FIELDS 1 f",
     "HSETEX h {|XX|FXX|KEEPTTL|PXAT 1} FIELDS 1 f x",
     "HSETEX new {NX|FNX|KEEPTTL} FIELDS 1 f x",
@@ -56,7 +59,7 @@ const WITHOUT_FIELD_TTLS: &[&str] = &[
 ];
 
 /// Test cases that create hash field TTLs, which need Redis 7.4 or Valkey 9.
-const WITH_FIELD_TTLS: &[&str] = &[
+pub(super) const WITH_FIELD_TTLS: &[&str] = &[
     "{HEXPIRE h 900|HPEXPIRE h 900000|HEXPIREAT h 4102444800|HPEXPIREAT h 4102444800000} \
      {|NX|LT} FIELDS 1 f",
     "HEXPIRE h 500 FIELDS 1 f; \
@@ -70,7 +73,11 @@ const WITH_FIELD_TTLS: &[&str] = &[
 ];
 
 /// Newer write commands that need cluster mode. They propagate `DEL` or `UNLINK`.
-const CLUSTER_ONLY: &[&str] = &["cluster|flushslot"];
+const CLUSTER_ONLY: &[&str] = &["cluster|flushslot", "trimslots"];
+
+/// Commands and options that create state which only Redis 8.8 and Shoal can store. They are tested
+/// in `newer_primaries`.
+const NEED_REDIS_8_8: &[&str] = &["xnack", "xcfgset", "xidmprecord", "IDMP", "IDMPAUTO"];
 
 fn expand(pattern: &str) -> Vec<String> {
     let Some((before, rest)) = pattern.split_once('{') else {
@@ -81,16 +88,16 @@ fn expand(pattern: &str) -> Vec<String> {
     choices.split('|').flat_map(with).collect()
 }
 
-fn cases(patterns: &[&str]) -> Vec<String> {
+pub(super) fn cases(patterns: &[&str]) -> Vec<String> {
     patterns.iter().copied().flat_map(expand).collect()
 }
 
-fn ask(client: &mut Client, command: &str) -> Frame {
+pub(super) fn ask(client: &mut Client, command: &str) -> Frame {
     client.ask(&command.split_whitespace().collect::<Vec<_>>())
 }
 
 /// Runs commands separated by `;`, all of which must succeed.
-fn run(client: &mut Client, script: &str) {
+pub(super) fn run(client: &mut Client, script: &str) {
     for command in script.split(';').filter(|it| !it.trim().is_empty()) {
         let reply = ask(client, command);
         assert!(reply.as_error().is_none(), "{command}: {reply:?}");
@@ -120,6 +127,7 @@ fn contents(client: &mut Client, db: usize) -> Vec<String> {
         let value = match &*client.text(&["TYPE", &key]) {
             "string" => format!("{:?}", client.ask(&["GET", &key])),
             "set" => sorted(items(client, &format!("SMEMBERS {key}"))).join(" "),
+            "zset" => items(client, &format!("ZRANGE {key} 0 -1 WITHSCORES")).join(" "),
             "hash" => describe_hash(client, &key),
             "stream" => describe_stream(client, &key),
             other => panic!("unexpected type {other} of {key}"),
@@ -250,7 +258,7 @@ fn hash_field_ttl_commands_replicate_correctly_to_servers_that_support_them() {
     Deployment::start(true).run_cases(&cases(WITH_FIELD_TTLS));
 }
 
-fn tokens(arguments: &'static [ArgSpec]) -> Vec<&'static str> {
+pub(super) fn tokens(arguments: &'static [ArgSpec]) -> Vec<&'static str> {
     let nested = |argument: &ArgSpec| argument.token.into_iter().chain(tokens(argument.arguments));
     arguments.iter().flat_map(nested).collect()
 }
@@ -271,7 +279,9 @@ fn every_write_command_newer_than_redis_7_0_has_a_propagation_test_case() {
     let tested: Vec<_> = tested.collect();
     let is_write = |spec: &&CommandSpec| {
         let propagated = CommandFlags::WRITE | CommandFlags::MAY_REPLICATE;
-        spec.flags.intersects(propagated) && !CLUSTER_ONLY.contains(&spec.name)
+        spec.flags.intersects(propagated)
+            && !CLUSTER_ONLY.contains(&spec.name)
+            && !NEED_REDIS_8_8.contains(&spec.name)
     };
     let specs = commands().flat_map(|spec| [spec].into_iter().chain(spec.subcommands));
     let mut missing = Vec::new();
@@ -287,7 +297,10 @@ fn every_write_command_newer_than_redis_7_0_has_a_propagation_test_case() {
             // Remove quotes before comparing, because `COMMAND DOCS` of Redis 7.0 lists the empty
             // key argument of `MIGRATE` without them.
             let known = docs.contains(&format!(" TOKEN {} ", token.trim_matches('"')));
-            if !known && !own.iter().any(|args| args.contains(&token)) {
+            if !known
+                && !NEED_REDIS_8_8.contains(&token)
+                && !own.iter().any(|args| args.contains(&token))
+            {
                 missing.push(format!("{} {token}", spec.name));
             }
         }

@@ -7,7 +7,6 @@
 use std::sync::Arc;
 
 use shoal_keyspace::Keyspace;
-use shoal_keyspace::command::{Handler, lookup};
 use shoal_resp::Args;
 use shoal_slots::{ClusterView, Slot};
 
@@ -16,15 +15,11 @@ use crate::data_plane::DataPlane;
 use crate::data_plane::clients::Clients;
 use crate::data_plane::clients::blocked::Blocked;
 use crate::data_plane::clients::session::Flags;
-use crate::data_plane::execution::call::{Call, Flow, INVALID_SLOT, NOT_AN_INTEGER, SYNTAX};
-use crate::data_plane::execution::owned_request::OwnedRequest;
+use crate::data_plane::execution::call::{Call, Flow, NOT_AN_INTEGER};
 use crate::data_plane::execution::reply::{Outcome, Reply};
 use crate::data_plane::replication::slot_changes::{SlotReplicator, keys_in_named_slot};
 use crate::data_plane::settings::Settings;
 use crate::messages::ToControl;
-
-/// Maximum number of keys in each deletion command of `CLUSTER FLUSHSLOT`.
-const KEYS_PER_COMMAND: usize = 1000;
 
 context! {
     /// The parts of the data plane for commands that read the keys of a slot, or that set a
@@ -48,35 +43,6 @@ pub(crate) fn countkeysinslot(cx: SlotContext<'_>, call: &Call<'_>) -> Outcome {
     let slot = call.arg_slot(2).ok_or("ERR Invalid slot")?;
     let db = cx.clients.db_of(call.client);
     Ok(Reply::count(cx.keyspace.count_keys_of(db, slot)))
-}
-
-/// `CLUSTER FLUSHSLOT slot [ASYNC|SYNC]`: deletes the slot's keys in all databases. The deletions
-/// are propagated as `DEL` or `UNLINK`, because not every replica knows this command.
-pub(crate) fn flushslot(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
-    if call.args.len() > 4 {
-        return Err(call.usage_error());
-    }
-    let slot = call.arg_slot(2).ok_or(INVALID_SLOT)?;
-    let sync = call.arg_is(3, "SYNC");
-    if call.args.len() == 4 && !sync && !call.arg_is(3, "ASYNC") {
-        return Err(SYNTAX.into());
-    }
-    let name: &[u8] = if sync { b"del" } else { b"unlink" };
-    plane.slot_migrations.fail_import(slot, "Data was flushed");
-    let spec = lookup(name).expect("DEL and UNLINK are in the command table");
-    let Handler::Keyspace(run) = spec.handler else {
-        unreachable!("DEL and UNLINK are keyspace commands");
-    };
-    for db in 0..plane.settings.databases {
-        let keys = plane.keyspace.keys_of(db, slot, usize::MAX);
-        for keys in keys.chunks(KEYS_PER_COMMAND) {
-            let keys = keys.iter().map(Vec::as_slice);
-            let args: Vec<&[u8]> = core::iter::once(name).chain(keys).collect();
-            let request = OwnedRequest::new(spec, Args::from_slices(&args));
-            plane.run_without_reply(call.client, db, spec, run, request.request());
-        }
-    }
-    Ok(Reply::Ok)
 }
 
 /// `CLUSTER GETKEYSINSLOT slot count`.

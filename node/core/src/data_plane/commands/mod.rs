@@ -20,6 +20,7 @@ mod module;
 mod persistence;
 mod replication;
 mod server;
+pub(super) mod slot_deletion;
 
 use shoal_keyspace::command::{Attributes, COMMAND_COUNT, number_of, reply};
 

@@ -12,6 +12,7 @@ use crate::data_plane::DataPlane;
 use crate::data_plane::Notifier;
 use crate::data_plane::clients::monitor::CommandSource;
 use crate::data_plane::clients::pubsub::{Publisher, Topic};
+use crate::data_plane::commands::slot_deletion;
 use crate::data_plane::dataset::scripts;
 use crate::data_plane::execution::call::printable;
 use crate::data_plane::execution::routing::is_shard_pubsub;
@@ -70,6 +71,10 @@ impl DataPlane {
             let args = args.iter().skip(2).map(Bytes::copy_from_slice).collect();
             self.outbox.send_to_control(ToControl::SlotChange { args });
             return Ok(());
+        }
+        if attributes.contains(Attributes::DELETES_SLOTS) {
+            let is_subcommand = spec.name.contains('|');
+            return slot_deletion::replay(self, args, is_subcommand).map_err(ApplyError::answered);
         }
         if attributes.contains(Attributes::MANAGES_FUNCTIONS) {
             self.dirty += 1;

@@ -25,9 +25,9 @@ const ORDER: [(i8, i8); 9] = [
 ];
 
 /// Returns the geohash cells that cover the search area, in the order in which they are scanned.
-pub(super) fn cells(center: Point, shape: Shape) -> Vec<Cell> {
+pub(super) fn cells(center: Point, shape: &Shape) -> Vec<Cell> {
     let bounds = bounds(center, shape);
-    let mut steps = steps_for(shape, center.latitude);
+    let mut steps = steps_for(shape, center);
     let mut cell = center.cell(steps);
     if steps > 1 && extends_past_neighbors(cell, bounds) {
         steps -= 1;
@@ -66,8 +66,9 @@ pub(super) fn cells(center: Point, shape: Shape) -> Vec<Cell> {
 }
 
 /// Returns the bounding box of the search area.
-fn bounds(center: Point, shape: Shape) -> Area {
-    let (width, height) = match shape {
+fn bounds(center: Point, shape: &Shape) -> Area {
+    let (width, height) = match *shape {
+        Shape::Polygon(ref polygon) => return polygon.bounds(),
         Shape::Circle { radius } => (radius, radius),
         Shape::Box { width, height } => (width / 2.0, height / 2.0),
     };
@@ -92,8 +93,9 @@ fn bounds(center: Point, shape: Shape) -> Area {
 
 /// Estimates the geohash precision, in bits per coordinate, at which a 3x3 block of cells is large
 /// enough to cover `shape`.
-fn steps_for(shape: Shape, latitude: f64) -> u32 {
-    let mut reach = match shape {
+fn steps_for(shape: &Shape, center: Point) -> u32 {
+    let mut reach = match *shape {
+        Shape::Polygon(ref polygon) => polygon.reach(center),
         Shape::Circle { radius } => radius,
         Shape::Box { width, height } => {
             ((width / 2.0) * (width / 2.0) + (height / 2.0) * (height / 2.0)).sqrt()
@@ -108,7 +110,7 @@ fn steps_for(shape: Shape, latitude: f64) -> u32 {
         steps += 1;
     }
     // Geohash cells become narrower toward the poles, so use larger cells at high latitudes.
-    let nearer = u32::from(latitude.abs() > 66.0) + u32::from(latitude.abs() > 80.0);
+    let nearer = u32::from(center.latitude.abs() > 66.0) + u32::from(center.latitude.abs() > 80.0);
     steps.saturating_sub(2 + nearer).clamp(1, STEPS_MAX)
 }
 
@@ -143,7 +145,7 @@ mod tests {
             };
             if shape.distance(center, point).is_some() {
                 let score = point.score();
-                let found = cells(center, shape).iter().any(|cell| {
+                let found = cells(center, &shape).iter().any(|cell| {
                     let (first, end) = cell.scores();
                     (first..end).contains(&score)
                 });
@@ -155,7 +157,7 @@ mod tests {
     #[test]
     fn search_radius_covering_whole_earth_scans_at_most_nine_geohash_cells() {
         let center = Point::new(0.0, 0.0).unwrap();
-        let all = cells(center, Shape::Circle { radius: 3e7 });
+        let all = cells(center, &Shape::Circle { radius: 3e7 });
         assert!(
             all.len() <= 9 && all.iter().all(|cell| cell.steps == 1),
             "{all:?}"

@@ -3,6 +3,7 @@
 use core::f64::consts::PI;
 
 use super::geohash::Point;
+use super::polygon::Polygon;
 
 /// The Earth's radius in meters, as defined by Redis.
 pub(super) const EARTH_RADIUS: f64 = 6_372_797.560_856;
@@ -34,16 +35,18 @@ pub(super) fn between(from: Point, to: Point) -> f64 {
 }
 
 /// The shape of a search area, with dimensions in meters.
-#[derive(Clone, Copy, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq)]
 pub(super) enum Shape {
     Circle { radius: f64 },
     Box { width: f64, height: f64 },
+    Polygon(Polygon),
 }
 
 impl Shape {
     /// Returns the distance in meters from `center` to `point`, if `point` is inside the shape.
-    pub(super) fn distance(self, center: Point, point: Point) -> Option<f64> {
-        match self {
+    pub(super) fn distance(&self, center: Point, point: Point) -> Option<f64> {
+        match *self {
+            Self::Polygon(ref polygon) => polygon.contains(point).then(|| between(center, point)),
             Self::Circle { radius } => Some(between(center, point)).filter(|&far| far <= radius),
             Self::Box { width, height } => {
                 if along_meridian(point.latitude, center.latitude) > height / 2.0 {

@@ -6,6 +6,7 @@ mod distance;
 mod geohash;
 mod get;
 mod options;
+mod polygon;
 mod reader;
 mod search;
 

@@ -66,7 +66,7 @@ pub(super) struct Target<'a> {
     pub(super) distances: bool,
 }
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Region {
     /// The center of the search. Once parsing has succeeded, this is `None` only if the center is
     /// given as a member and the source key does not exist.
@@ -76,7 +76,7 @@ pub(super) struct Region {
     pub(super) unit: f64,
 }
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Options<'a> {
     pub(super) region: Region,
     pub(super) order: Order,
@@ -132,7 +132,8 @@ impl<'a> Options<'a> {
                 "ERR STORE option in GEORADIUS is not compatible with WITHDIST, WITHHASH and WITHCOORD options"
             }));
         }
-        if form.is_search() && !self.from_member && !self.from_point {
+        let is_polygon = matches!(self.region.shape, Some(Shape::Polygon(_)));
+        if form.is_search() && !self.from_member && !self.from_point && !is_polygon {
             let text = "ERR exactly one of FROMMEMBER or FROMLONLAT can be specified for ";
             return Err(quoting(text, ctx.arg(0)));
         }

@@ -3,6 +3,7 @@
 use super::distance::Shape;
 use super::geohash::Point;
 use super::options::{Form, Options, Order, Region, Target};
+use super::polygon::Polygon;
 use super::{point_arg, unit_arg};
 use crate::commands::zsets::zset_at;
 use crate::commands::{int_of, is_word};
@@ -11,6 +12,7 @@ use crate::double;
 use crate::encodings::zset::ZsetRef;
 use crate::error_reply::ErrorReply;
 use crate::keyspace::Location;
+use crate::numbers::parse_int;
 
 pub(super) struct Reader<'c, 'a> {
     pub(super) ctx: &'c Ctx<'a>,
@@ -100,6 +102,23 @@ impl<'a> Reader<'_, 'a> {
         Ok((shape, unit))
     }
 
+    /// Parses `num-vertices longitude latitude ...` at the next argument.
+    fn polygon(&self) -> Result<Polygon, ErrorReply> {
+        let count = parse_int(self.ctx.arg(self.at))
+            .and_then(|count| i32::try_from(count).ok())
+            .ok_or(ErrorReply::Text("ERR invalid number of vertices"))?;
+        let count = usize::try_from(count).unwrap_or(0);
+        if count < 3 || !self.has(1 + 2 * count) {
+            return Err(ErrorReply::Text(
+                "ERR GEOSEARCH BYPOLYGON must have at least 3 vertices",
+            ));
+        }
+        let vertices = (0..count).map(|nth| point_arg(self.ctx, self.at + 1 + 2 * nth));
+        Ok(Polygon {
+            vertices: vertices.collect::<Result<_, _>>()?,
+        })
+    }
+
     pub(super) fn read(mut self, options: &mut Options<'a>) -> Result<(), ErrorReply> {
         while self.at < self.ctx.args.len() {
             let word = self.ctx.arg(self.at);
@@ -176,12 +195,22 @@ impl<'a> Reader<'_, 'a> {
         Ok(stores)
     }
 
-    /// Parses FROMMEMBER, FROMLONLAT, BYRADIUS or BYBOX. Returns whether `word` was accepted.
+    /// Parses FROMMEMBER, FROMLONLAT, BYRADIUS, BYBOX or BYPOLYGON. Returns whether `word` was
+    /// accepted.
     fn area(&mut self, options: &mut Options<'_>, word: &[u8]) -> Result<bool, ErrorReply> {
         let region = &mut options.region;
         let is_box = matches!(region.shape, Some(Shape::Box { .. }));
         let is_circle = matches!(region.shape, Some(Shape::Circle { .. }));
-        if is_word(word, "FROMMEMBER") && self.has(1) && !options.from_point {
+        let is_polygon = matches!(region.shape, Some(Shape::Polygon(_)));
+        let has_other_area = is_box || is_circle || options.from_member || options.from_point;
+        if is_word(word, "BYPOLYGON") && self.has(2) && !has_other_area {
+            let polygon = self.polygon()?;
+            self.at += 1 + 2 * polygon.vertices.len();
+            region.center = Some(polygon.center());
+            region.shape = Some(Shape::Polygon(polygon));
+        } else if is_polygon {
+            return Ok(false);
+        } else if is_word(word, "FROMMEMBER") && self.has(1) && !options.from_point {
             region.center = self.member(self.at)?;
             options.from_member = true;
             self.at += 1;

@@ -10,7 +10,7 @@ use super::distance::Shape;
 use super::geohash::Point;
 use super::options::{Form, Options, Order, Target};
 use super::reply_point;
-use crate::commands::zsets::{read_location, store_result, zset_at};
+use crate::commands::zsets::{propagate_result, read_location, store_result, zset_at};
 use crate::commands::{Outcome, bulk_item};
 use crate::ctx::Ctx;
 use crate::double;
@@ -38,7 +38,7 @@ pub(crate) fn georadiusbymember_ro(ctx: &mut Ctx<'_>) {
 }
 
 /// Implements `GEOSEARCH key FROMMEMBER member|FROMLONLAT longitude latitude BYRADIUS …|BYBOX …
-/// [options]`.
+/// [options]` and `GEOSEARCH key BYPOLYGON … [options]`.
 pub(crate) fn geosearch(ctx: &mut Ctx<'_>) {
     search(ctx, Form::Search);
 }
@@ -73,6 +73,9 @@ fn try_search(ctx: &mut Ctx<'_>, form: Form) -> Outcome {
         return Ok(());
     };
     let result = to_store(&found, &options, target, ctx)?;
+    if matches!(options.region.shape, Some(Shape::Polygon(_))) {
+        propagate_result(ctx, target.key, &result);
+    }
     let event = if form.is_search() {
         "geosearchstore"
     } else {
@@ -84,7 +87,7 @@ fn try_search(ctx: &mut Ctx<'_>, form: Form) -> Outcome {
 
 /// Returns the members inside the search area, sorted and truncated according to `options`.
 fn find<'z>(zset: ZsetRef<'z>, options: &Options<'_>) -> Vec<Found<'z>> {
-    let (Some(center), Some(shape)) = (options.region.center, options.region.shape) else {
+    let (Some(center), Some(shape)) = (options.region.center, &options.region.shape) else {
         return Vec::new();
     };
     let limit = match options.count {
@@ -105,7 +108,7 @@ fn find<'z>(zset: ZsetRef<'z>, options: &Options<'_>) -> Vec<Found<'z>> {
 
 /// Returns up to `limit` members inside the search area, in the order in which the geohash cells
 /// are scanned rather than by distance.
-fn collect(zset: ZsetRef<'_>, center: Point, shape: Shape, limit: usize) -> Vec<Found<'_>> {
+fn collect<'z>(zset: ZsetRef<'z>, center: Point, shape: &Shape, limit: usize) -> Vec<Found<'z>> {
     let mut found = Vec::new();
     for cell in area::cells(center, shape) {
         let (first, end) = cell.scores();

@@ -1,5 +1,6 @@
 //! The XADD command.
 
+use super::idempotency::MessageId;
 use super::trim::AddOrTrim;
 use crate::commands::Outcome;
 use crate::ctx::Ctx;
@@ -9,8 +10,8 @@ use crate::error_reply::ErrorReply;
 use crate::events::EventClass;
 use crate::keyspace::Location;
 
-/// Implements `XADD key [NOMKSTREAM] [KEEPREF | DELREF | ACKED] [MAXLEN | MINID [= | ~] threshold
-/// [LIMIT count]] * | id field value [field value ...]`.
+/// Implements `XADD key [NOMKSTREAM] [KEEPREF | DELREF | ACKED] [IDMPAUTO pid | IDMP pid iid]
+/// [MAXLEN | MINID [= | ~] threshold [LIMIT count]] * | id field value [field value ...]`.
 pub(crate) fn xadd(ctx: &mut Ctx<'_>) {
     let outcome = try_xadd(ctx);
     ctx.reply_if_error(outcome);
@@ -33,8 +34,20 @@ fn try_xadd(ctx: &mut Ctx<'_>) -> Outcome {
         ctx.reply.null();
         return Ok(());
     }
+    let fields = ctx.args.slice(options.end + 1..);
+    let message = options.idmp.map(|idmp| idmp.message(ctx, fields));
+    if let Some(message) = &message
+        && options.id.is_none()
+        && message.reply_if_duplicate(ctx, location)
+    {
+        return Ok(());
+    }
     let id = next_id(ctx, location, options.id)?;
-    append(ctx, location, id, &options)
+    append(ctx, location, id, &options, message.as_ref())?;
+    if let Some(message) = message {
+        message.propagate(ctx, id);
+    }
+    Ok(())
 }
 
 /// Returns the ID of the new entry. `requested` is `None` for `*`.
@@ -72,7 +85,13 @@ fn next_id(
     }
 }
 
-fn append(ctx: &mut Ctx<'_>, location: Location, id: StreamId, options: &AddOrTrim) -> Outcome {
+fn append(
+    ctx: &mut Ctx<'_>,
+    location: Location,
+    id: StreamId,
+    options: &AddOrTrim,
+    message: Option<&MessageId<'_>>,
+) -> Outcome {
     let key = ctx.arg(1);
     let (args, first) = (ctx.args, options.end + 1);
     let pairs = (first..args.len()).step_by(2).map(|at| {
@@ -81,6 +100,9 @@ fn append(ctx: &mut Ctx<'_>, location: Location, id: StreamId, options: &AddOrTr
             args.get(at + 1).unwrap_or_default(),
         )
     });
+    // A replica runs the command later than its primary, so it expires the same idempotent IDs
+    // only if it uses the time in the entry's ID. An ID from the future must not expire any early.
+    let time = id.ms.min(ctx.now.0.cast_unsigned());
     let updated = ctx.update::<Stream, _>(key, location, |stream, context| {
         let limits = NodeLimits {
             bytes: context.options.stream_node_max_bytes,
@@ -88,6 +110,14 @@ fn append(ctx: &mut Ctx<'_>, location: Location, id: StreamId, options: &AddOrTr
         };
         let added = stream.append(id, pairs, limits).ok();
         added.map(|()| {
+            if stream.idempotency().is_some() {
+                stream.idempotency_mut().remove_expired(time);
+            }
+            if let Some(message) = message {
+                stream
+                    .idempotency_mut()
+                    .insert(message.pid, &message.iid, id);
+            }
             options
                 .trim
                 .as_ref()

@@ -155,15 +155,19 @@ impl Search {
         now: i64,
     ) -> Option<PelChange> {
         if entries.get(id).is_none() {
-            return remove_deleted(group, id, pending);
+            return Some(remove_deleted(group, id, pending));
         }
-        if self.min_idle > 0 && now.wrapping_sub(pending.time) < self.min_idle {
+        if self.min_idle > 0 && !pending.is_idle(self.min_idle, now) {
             return None;
         }
         let pending = Pending {
-            owner,
+            owner: Some(owner),
             time: now,
-            count: pending.count.wrapping_add(u64::from(!self.just_id)),
+            count: if self.just_id {
+                pending.count
+            } else {
+                pending.next_count()
+            },
         };
         group.assign(id, pending);
         group.consumer_mut(owner)?.active = Some(now);

@@ -41,6 +41,8 @@ pub(super) enum PelChange {
     /// The entry no longer exists in the stream, so it was removed from the pending entries list.
     /// Holds its last delivery state and the name of the consumer that owned it.
     Deleted(Pending, std::sync::Arc<[u8]>),
+    /// Like `Deleted`, for an entry that had no owner.
+    DeletedUnowned,
 }
 
 impl PelChange {
@@ -117,7 +119,8 @@ fn propagate(ctx: &mut Ctx<'_>, changes: &[Option<PelChange>], moved: bool, new_
     }
     // Replicas normally learn the group's new last delivered ID from the propagated XCLAIM
     // commands. If the ID advanced but there were no such commands, send it in an XGROUP SETID.
-    if moved && changes.iter().all(Option::is_none) {
+    let is_xack = |change: &PelChange| matches!(change, PelChange::DeletedUnowned);
+    if moved && changes.iter().flatten().all(is_xack) {
         propagate_position(ctx, target, last_id, read);
         ctx.effects.changed(1);
     }
@@ -140,8 +143,8 @@ pub(super) fn write_claimed(ctx: &mut Ctx<'_>, key: &[u8], ids: &[StreamId], jus
     }
 }
 
-/// Sends a change of the pending entries list (PEL) to replicas and the AOF as an XCLAIM, and
-/// counts it as a write.
+/// Sends a change of the pending entries list (PEL) to replicas and the AOF as an XCLAIM or an
+/// XACK, and counts it as a write.
 pub(super) fn propagate_pel(
     ctx: &mut Ctx<'_>,
     target: GroupName<'_>,
@@ -158,18 +161,19 @@ pub(super) fn propagate_pel(
         PelChange::Deleted(pending, owner) => {
             propagate_claim(ctx, target, owner, id, *pending, last_id)
         }
+        PelChange::DeletedUnowned => ctx
+            .effects
+            .instead(&[b"XACK", target.key, target.group, id]),
     }
 }
 
 /// Removes an ID from the pending entries list because its entry was deleted from the stream.
-pub(super) fn remove_deleted(
-    group: &mut Group,
-    id: StreamId,
-    pending: Pending,
-) -> Option<PelChange> {
-    let owner = group.consumer(pending.owner)?.name.clone();
+pub(super) fn remove_deleted(group: &mut Group, id: StreamId, pending: Pending) -> PelChange {
+    let owner = group.owner(pending).map(|owner| owner.name.clone());
     group.release(id);
-    Some(PelChange::Deleted(pending, owner))
+    owner.map_or(PelChange::DeletedUnowned, |owner| {
+        PelChange::Deleted(pending, owner)
+    })
 }
 
 impl Claim {
@@ -188,20 +192,24 @@ impl Claim {
     ) -> Option<PelChange> {
         let pending = group.pending(id);
         if entries.get(id).is_none() {
-            return remove_deleted(group, id, pending?);
+            return Some(remove_deleted(group, id, pending?));
         }
-        let idle = |pending: Pending| now.wrapping_sub(pending.time);
-        if pending.is_some_and(|pending| self.min_idle > 0 && idle(pending) < self.min_idle) {
+        if pending.is_some_and(|pending| self.min_idle > 0 && !pending.is_idle(self.min_idle, now))
+        {
             return None;
         }
         let before = match pending {
-            Some(pending) => pending.count,
-            None if self.force => 1,
+            Some(pending) => pending,
+            None if self.force => Pending::unowned(1),
             None => return None,
         };
-        let again = before.wrapping_add(u64::from(!self.just_id));
+        let again = if self.just_id {
+            before.count
+        } else {
+            before.next_count()
+        };
         let pending = Pending {
-            owner,
+            owner: Some(owner),
             time: self.time,
             count: self.count.unwrap_or(again),
         };

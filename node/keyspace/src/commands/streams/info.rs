@@ -76,11 +76,10 @@ fn with_stream<'a>(ctx: &mut Ctx<'a>, subcommand: Subcommand<'a>) -> Outcome {
 
 fn stream(request: &Request<'_>, stream: &Stream, reply: &mut ReplyWriter<'_>) -> Outcome {
     if let Some(count) = request.full.clone()? {
-        super::info_full::write(reply, stream, count);
+        super::info_full::write(reply, stream, count, request.now);
         return Ok(());
     }
-    reply.map(10);
-    write_metadata(reply, stream);
+    begin_stream(reply, stream, 3, request.now);
     reply.bulk(b"groups");
     reply.integer(stream.groups().len() as i64);
     let entries = stream.entries();
@@ -98,8 +97,32 @@ fn entry_or_null(reply: &mut ReplyWriter<'_>, entry: Option<Entry<'_>>) {
     }
 }
 
-/// Writes the seven fields that start the reply of XINFO STREAM, with or without FULL.
-pub(super) fn write_metadata(reply: &mut ReplyWriter<'_>, stream: &Stream) {
+/// Begins the reply of XINFO STREAM, with or without FULL. The caller must write `more` fields.
+///
+/// The fields of `XADD IDMP` appear only for a stream that has used it, because clients for Redis 7
+/// may reject fields that they do not know.
+pub(super) fn begin_stream(reply: &mut ReplyWriter<'_>, stream: &Stream, more: usize, now: i64) {
+    let idempotency = stream.idempotency().map(|state| {
+        let (producers, records) = state.count_live(now.cast_unsigned());
+        [
+            ("idmp-duration", state.retention().duration_secs),
+            ("idmp-maxsize", state.retention().max_size),
+            ("pids-tracked", producers as u64),
+            ("iids-tracked", records as u64),
+            ("iids-added", state.added),
+            ("iids-duplicates", state.duplicates),
+        ]
+    });
+    reply.map(7 + idempotency.map_or(0, |fields| fields.len()) + more);
+    write_metadata(reply, stream);
+    for (name, value) in idempotency.into_iter().flatten() {
+        reply.bulk(name.as_bytes());
+        reply.integer(value.cast_signed());
+    }
+}
+
+/// Writes the seven fields that start the reply of XINFO STREAM.
+fn write_metadata(reply: &mut ReplyWriter<'_>, stream: &Stream) {
     let nodes = stream.node_count() as i64;
     let metadata = stream.metadata();
     reply.bulk(b"length");

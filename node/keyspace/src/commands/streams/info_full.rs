@@ -2,7 +2,7 @@
 
 use shoal_resp::ReplyWriter;
 
-use super::info::{write_metadata, write_position};
+use super::info::{begin_stream, write_position};
 use super::reply::{write_entries, write_id};
 use super::usage_error;
 use crate::commands::is_word;
@@ -35,9 +35,8 @@ pub(super) fn parse(ctx: &Ctx<'_>) -> Result<Option<usize>, ErrorReply> {
     }))
 }
 
-pub(super) fn write(reply: &mut ReplyWriter<'_>, stream: &Stream, count: usize) {
-    reply.map(9);
-    write_metadata(reply, stream);
+pub(super) fn write(reply: &mut ReplyWriter<'_>, stream: &Stream, count: usize, now: i64) {
+    begin_stream(reply, stream, 2, now);
     reply.bulk(b"entries");
     let entries = stream.entries().range(id::MIN, id::MAX);
     write_entries(reply, entries.take(count));
@@ -45,7 +44,7 @@ pub(super) fn write(reply: &mut ReplyWriter<'_>, stream: &Stream, count: usize) 
     let groups = stream.groups();
     reply.array(groups.len());
     for (name, group) in groups {
-        reply.map(7);
+        reply.map(7 + usize::from(group.unowned_len() > 0));
         reply.bulk(b"name");
         reply.bulk(name);
         write_position(reply, group, stream.metadata());
@@ -62,12 +61,16 @@ pub(super) fn write(reply: &mut ReplyWriter<'_>, stream: &Stream, count: usize) 
 fn write_pending(reply: &mut ReplyWriter<'_>, group: &Group, count: usize) {
     reply.bulk(b"pel-count");
     reply.integer(group.pending_len() as i64);
+    if group.unowned_len() > 0 {
+        reply.bulk(b"nacked-count");
+        reply.integer(group.unowned_len() as i64);
+    }
     reply.bulk(b"pending");
     reply.array(group.pending_len().min(count));
     for (id, pending) in group.pending_from(id::MIN).take(count) {
         reply.array(4);
         write_id(reply, id);
-        let owner = group.consumer(pending.owner);
+        let owner = group.owner(pending);
         reply.bulk(owner.map_or(&[], |owner| &owner.name));
         write_delivery(reply, pending);
     }

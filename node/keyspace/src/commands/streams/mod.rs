@@ -7,6 +7,7 @@ mod autoclaim;
 mod claim;
 mod delete;
 mod groups;
+mod idempotency;
 mod info;
 mod info_full;
 mod pending;
@@ -19,7 +20,7 @@ mod reply;
 mod set_id;
 mod trim;
 
-pub(crate) use ack::xack;
+pub(crate) use ack::{xack, xnack};
 pub(crate) use add::xadd;
 pub(crate) use autoclaim::xautoclaim;
 pub(crate) use claim::xclaim;
@@ -28,6 +29,7 @@ pub(crate) use groups::{
     xgroup_create, xgroup_createconsumer, xgroup_delconsumer, xgroup_destroy, xgroup_help,
     xgroup_setid,
 };
+pub(crate) use idempotency::{xcfgset, xidmprecord};
 pub(crate) use info::{xinfo_consumers, xinfo_groups, xinfo_help, xinfo_stream};
 pub(crate) use pending::xpending;
 pub(crate) use range::{xlen, xrange, xrevrange};

@@ -110,18 +110,17 @@ impl Filter<'_> {
         pending: impl Iterator<Item = (StreamId, Pending)>,
         now: i64,
     ) {
-        let idle = |pending: &Pending| now.wrapping_sub(pending.time);
         let chosen = pending
             .take_while(|(id, _)| *id <= self.end)
-            .filter(|(_, pending)| self.min_idle == 0 || idle(pending) >= self.min_idle)
+            .filter(|(_, pending)| self.min_idle == 0 || pending.is_idle(self.min_idle, now))
             .take(self.count);
         let (mark, mut count) = (reply.mark(), 0);
         for (id, pending) in chosen {
             reply.array(4);
             write_id(reply, id);
-            let owner = group.consumer(pending.owner);
+            let owner = group.owner(pending);
             reply.bulk(owner.map_or(&[], |owner| &owner.name));
-            reply.integer(idle(&pending).max(0));
+            reply.integer(owner.map_or(-1, |_| now.wrapping_sub(pending.time).max(0)));
             reply.integer(pending.count.cast_signed());
             count += 1;
         }

@@ -92,7 +92,7 @@ impl<'a> ReadGroup<'a> {
         }
         ctx.reply.array_since(mark, ids.len());
         let delivery = Pending {
-            owner: reader.key,
+            owner: Some(reader.key),
             time: ctx.now.0,
             count: 1,
         };

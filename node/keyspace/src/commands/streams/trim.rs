@@ -1,6 +1,7 @@
 //! XTRIM, and the options that it shares with XADD.
 
 use super::args::{BAD_ID, strict_id};
+use super::idempotency::IdmpOption;
 use super::references::{Deletions, References};
 use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
@@ -51,6 +52,8 @@ pub(super) struct AddOrTrim {
     pub(super) references: Option<References>,
     /// Index of the `KEEPREF`, `DELREF` or `ACKED` argument.
     references_at: Option<usize>,
+    /// The IDMP or IDMPAUTO option of XADD, if given.
+    pub(super) idmp: Option<IdmpOption>,
     /// The ID argument of XADD, or `None` for `*`.
     pub(super) id: Option<Parsed>,
     /// Index of the first argument after the options, which for XADD is the ID.
@@ -108,8 +111,22 @@ impl AddOrTrim {
             {
                 parsed.references = Some(references);
                 parsed.references_at = Some(at);
+            } else if add && let Some(idmp) = IdmpOption::find(ctx, at) {
+                if parsed.idmp.replace(idmp).is_some() {
+                    return Err(ErrorReply::Text(
+                        "ERR syntax error, IDMP/IDMPAUTO specified multiple times",
+                    ));
+                }
+                idmp.check(ctx)?;
+                at = *idmp.span().end();
             } else if add {
                 parsed.id = Some(id::parse(option).ok_or(BAD_ID)?);
+                // A Redis primary propagates the option together with the generated ID.
+                if parsed.idmp.is_some() && !ctx.from_primary {
+                    return Err(ErrorReply::Text(
+                        "ERR syntax error, IDMP/IDMPAUTO can be used only with auto-generated IDs",
+                    ));
+                }
                 break;
             } else {
                 return Err(ErrorReply::Syntax);
@@ -127,6 +144,7 @@ impl AddOrTrim {
     /// - `generated_id` replaces the ID argument of XADD.
     /// - An approximate (`~`) trim becomes an exact trim to `threshold`.
     /// - KEEPREF, DELREF and ACKED are dropped, because they require Redis 8.2.
+    /// - IDMP and IDMPAUTO are dropped. The caller must propagate an XIDMPRECORD instead.
     ///
     /// Dropping DELREF or ACKED can change the effect of the trim. In that case, the caller must
     /// propagate the individual changes through [`Deletions`] instead.
@@ -144,7 +162,8 @@ impl AddOrTrim {
         }
         let threshold_at = approximate.map(|trim| trim.threshold_at);
         let rewrite = |(at, arg)| {
-            if self.references_at == Some(at) {
+            let is_idmp = self.idmp.is_some_and(|idmp| idmp.span().contains(&at));
+            if self.references_at == Some(at) || is_idmp {
                 None
             } else if threshold_at == Some(at + 1) {
                 Some(&b"="[..])

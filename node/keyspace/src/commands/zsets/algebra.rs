@@ -15,19 +15,34 @@ pub(super) enum Aggregate {
     Sum,
     Min,
     Max,
+    /// Sums the weights of the sets that contain the member, ignoring its scores.
+    Count,
 }
 
 impl Aggregate {
     pub(super) fn parse(word: &[u8]) -> Option<Self> {
-        let all = [("SUM", Self::Sum), ("MIN", Self::Min), ("MAX", Self::Max)];
+        let all = [
+            ("SUM", Self::Sum),
+            ("MIN", Self::Min),
+            ("MAX", Self::Max),
+            ("COUNT", Self::Count),
+        ];
         let found = all.into_iter().find(|(name, _)| is_word(word, name));
         found.map(|(_, aggregate)| aggregate)
+    }
+
+    /// Returns the contribution of a member with `score` in a set with `weight`.
+    fn weigh(self, score: f64, weight: f64) -> f64 {
+        match self {
+            Self::Count => weight,
+            Self::Sum | Self::Min | Self::Max => score * weight,
+        }
     }
 
     /// Combines two scores. The sum of opposite infinities is 0.
     fn apply(self, a: f64, b: f64) -> f64 {
         match self {
-            Self::Sum => nan_to_zero(a + b),
+            Self::Sum | Self::Count => nan_to_zero(a + b),
             Self::Min if b < a => b,
             Self::Max if b > a => b,
             Self::Min | Self::Max => a,
@@ -68,7 +83,10 @@ pub(super) fn union(
     let (mut result, mut digits) = (ZsetTree::default(), itoa::Buffer::new());
     for source in sources {
         for (member, score) in source.iter() {
-            let (text, mut score) = (member.text(&mut digits), nan_to_zero(source.weight * score));
+            let (text, mut score) = (
+                member.text(&mut digits),
+                nan_to_zero(aggregate.weigh(score, source.weight)),
+            );
             if let Some(old) = result.score(text, context.hasher) {
                 score = aggregate.apply(old, score);
             }
@@ -88,10 +106,10 @@ pub(super) fn intersection(
         return Ok(result);
     };
     for (member, score) in first.iter() {
-        let start = nan_to_zero(first.weight * score);
+        let start = nan_to_zero(aggregate.weigh(score, first.weight));
         let combined = others.iter().try_fold(start, |sum, other| {
             let score = other.score(member, context.hasher)?;
-            Some(aggregate.apply(sum, score * other.weight))
+            Some(aggregate.apply(sum, aggregate.weigh(score, other.weight)))
         });
         if let Some(score) = combined {
             result.overwrite(member.text(&mut digits), score, context.hasher)?;

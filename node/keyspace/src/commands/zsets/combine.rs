@@ -10,13 +10,13 @@ use crate::error_reply::ErrorReply;
 use crate::keyspace::Location;
 use crate::value::Value;
 
-/// Implements `ZUNION numkeys key [key ...] [WEIGHTS weight [weight ...]] [AGGREGATE SUM|MIN|MAX]
+/// Implements `ZUNION numkeys key [key ...] [WEIGHTS weight [weight ...]] [AGGREGATE function]
 /// [WITHSCORES]`.
 pub(crate) fn zunion(ctx: &mut Ctx<'_>) {
     reply_combined(ctx, "zunion", Operation::Union);
 }
 
-/// Implements `ZINTER numkeys key [key ...] [WEIGHTS weight [weight ...]] [AGGREGATE SUM|MIN|MAX]
+/// Implements `ZINTER numkeys key [key ...] [WEIGHTS weight [weight ...]] [AGGREGATE function]
 /// [WITHSCORES]`.
 pub(crate) fn zinter(ctx: &mut Ctx<'_>) {
     reply_combined(ctx, "zinter", Operation::Intersection);
@@ -91,7 +91,7 @@ pub(super) struct Request {
     form: Form,
     locations: Vec<Location>,
     weights: Vec<f64>,
-    aggregate: Aggregate,
+    pub(super) aggregate: Aggregate,
     with_scores: bool,
     /// The LIMIT of ZINTERCARD, or 0 for no limit.
     limit: usize,

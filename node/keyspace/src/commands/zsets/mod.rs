@@ -25,7 +25,9 @@ pub(crate) use range::{
 };
 pub(crate) use remove::{zrem, zremrangebylex, zremrangebyrank, zremrangebyscore};
 pub(crate) use scan::zscan;
-pub(crate) use store::{store_result, zdiffstore, zinterstore, zrangestore, zunionstore};
+pub(crate) use store::{
+    propagate_result, store_result, zdiffstore, zinterstore, zrangestore, zunionstore,
+};
 
 use shoal_rdb::listpack::Element;
 use shoal_resp::{ReplyWriter, Version};

@@ -1,5 +1,6 @@
 //! The ZRANGESTORE, ZUNIONSTORE, ZINTERSTORE and ZDIFFSTORE commands.
 
+use super::algebra::Aggregate;
 use super::combine::{Form as CombineForm, Operation, Request};
 use super::query::{Form, Query};
 use super::{read_location, zset_at};
@@ -7,6 +8,9 @@ use crate::commands::Outcome;
 use crate::ctx::Ctx;
 use crate::encodings::zset::Zset;
 use crate::events::EventClass;
+
+/// Maximum number of members in each `ZADD` of [`propagate_result`].
+const MEMBERS_PER_COMMAND: usize = 1024;
 
 /// Implements `ZRANGESTORE dst src min max [BYSCORE|BYLEX] [REV] [LIMIT offset count]`.
 pub(crate) fn zrangestore(ctx: &mut Ctx<'_>) {
@@ -39,14 +43,14 @@ fn try_zrangestore(ctx: &mut Ctx<'_>) -> Outcome {
 }
 
 /// Implements `ZUNIONSTORE destination numkeys key [key ...] [WEIGHTS weight [weight ...]]
-/// [AGGREGATE SUM|MIN|MAX]`.
+/// [AGGREGATE function]`.
 pub(crate) fn zunionstore(ctx: &mut Ctx<'_>) {
     let outcome = store_combined(ctx, "zunionstore", Operation::Union);
     ctx.reply_if_error(outcome);
 }
 
 /// Implements `ZINTERSTORE destination numkeys key [key ...] [WEIGHTS weight [weight ...]]
-/// [AGGREGATE SUM|MIN|MAX]`.
+/// [AGGREGATE function]`.
 pub(crate) fn zinterstore(ctx: &mut Ctx<'_>) {
     let outcome = store_combined(ctx, "zinterstore", Operation::Intersection);
     ctx.reply_if_error(outcome);
@@ -66,10 +70,34 @@ fn store_combined(ctx: &mut Ctx<'_>, name: &'static str, operation: Operation) -
         replies: false,
         counts: false,
     };
-    let result = Request::parse(ctx, form)?.combine(ctx)?;
-    let result = Zset::from_tree(result, ctx.keyspace.edit_context());
+    let request = Request::parse(ctx, form)?;
+    let result = Zset::from_tree(request.combine(ctx)?, ctx.keyspace.edit_context());
+    if matches!(request.aggregate, Aggregate::Count) {
+        propagate_result(ctx, ctx.arg(1), &result);
+    }
     store_result(ctx, ctx.arg(1), result, name);
     Ok(())
+}
+
+/// Propagates `DEL` and `ZADD` commands that replace `key` with `result`. Call this for a command
+/// with an option that some supported replicas lack.
+pub(crate) fn propagate_result(ctx: &mut Ctx<'_>, key: &[u8], result: &Zset) {
+    if !ctx.effects.enabled {
+        return;
+    }
+    ctx.effects.instead(&[b"DEL", key]);
+    let mut members = result.as_ref().iter().peekable();
+    while members.peek().is_some() {
+        let batch = members.by_ref().take(MEMBERS_PER_COMMAND);
+        // `Debug` prints the shortest text that parses back to the same score.
+        let pairs =
+            batch.flat_map(|(member, score)| [format!("{score:?}").into(), member.to_vec()]);
+        let args: Vec<Vec<u8>> = pairs.collect();
+        let command = [b"ZADD", key]
+            .into_iter()
+            .chain(args.iter().map(Vec::as_slice));
+        ctx.effects.instead(&command.collect::<Vec<_>>());
+    }
 }
 
 /// Replaces `key` with `result`, or deletes `key` if `result` is empty, and replies with the size.

@@ -1,8 +1,8 @@
 //! Consumer groups, which track the entries that were delivered but not yet acknowledged.
 //!
-//! The group's pending entries list (PEL) is authoritative and records one owner per entry. Each
-//! consumer also keeps the IDs of its own pending entries, as an index into the group's PEL. The
-//! functions here update both together, so two consumers never own the same entry.
+//! The group's pending entries list (PEL) is authoritative and records at most one owner per entry.
+//! Each consumer also keeps the IDs of its own pending entries, as an index into the group's PEL.
+//! The functions here update both together, so two consumers never own the same entry.
 
 use core::ops::Bound;
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,12 +18,40 @@ pub(crate) struct ConsumerKey(u32);
 /// The delivery state of an unacknowledged entry.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) struct Pending {
-    /// The consumer that the entry was delivered to.
-    pub(crate) owner: ConsumerKey,
+    /// The consumer that the entry was delivered to, or `None` if `XNACK` has released the entry.
+    pub(crate) owner: Option<ConsumerKey>,
     /// The time of the last delivery, in milliseconds since the Unix epoch.
     pub(crate) time: i64,
     /// Number of deliveries.
     pub(crate) count: u64,
+}
+
+impl Pending {
+    /// The delivery count that `XNACK FATAL` sets. Further deliveries do not change it.
+    pub(crate) const FATAL: u64 = i64::MAX.cast_unsigned();
+
+    /// Returns the state of an entry that has no owner.
+    pub(crate) const fn unowned(count: u64) -> Self {
+        Self {
+            owner: None,
+            time: 0,
+            count,
+        }
+    }
+
+    /// Returns the delivery count after one more delivery.
+    pub(crate) const fn next_count(self) -> u64 {
+        match self.count {
+            Self::FATAL => Self::FATAL,
+            count => count.wrapping_add(1),
+        }
+    }
+
+    /// Returns `true` if the entry has no owner, or was delivered at least `min_idle` milliseconds
+    /// before `now`.
+    pub(crate) const fn is_idle(self, min_idle: i64, now: i64) -> bool {
+        self.owner.is_none() || now.wrapping_sub(self.time) >= min_idle
+    }
 }
 
 #[derive(Clone, Debug)]
@@ -45,6 +73,8 @@ pub(crate) struct Group {
     /// up to the group's last delivered ID. `None` if that number is unknown.
     pub(crate) entries_read: Option<u64>,
     pending: BTreeMap<StreamId, Pending>,
+    /// Number of pending entries without an owner.
+    unowned: usize,
     names: BTreeMap<Arc<[u8]>, ConsumerKey>,
     consumers: Vec<Option<Consumer>>,
     /// Indexes in `consumers` that deleted consumers have freed, and that new consumers reuse.
@@ -77,6 +107,16 @@ impl Group {
         self.pending.len()
     }
 
+    /// Returns the number of pending entries that have no owner.
+    pub(crate) const fn unowned_len(&self) -> usize {
+        self.unowned
+    }
+
+    /// Returns the consumer that owns a pending entry.
+    pub(crate) fn owner(&self, pending: Pending) -> Option<&Consumer> {
+        self.consumer(pending.owner?)
+    }
+
     /// Returns the lowest and the highest pending ID.
     pub(crate) fn pending_ends(&self) -> Option<(StreamId, StreamId)> {
         let (first, _) = self.pending.first_key_value()?;
@@ -99,18 +139,19 @@ impl Group {
             .map(|(id, pending)| (*id, *pending))
     }
 
-    /// Makes entry `id` pending for the consumer `delivery.owner`. If the entry was pending for
-    /// another consumer, that consumer loses it.
+    /// Makes entry `id` pending for the consumer `delivery.owner`, if any. If the entry was pending
+    /// for another consumer, that consumer loses it.
     pub(crate) fn assign(&mut self, id: StreamId, delivery: Pending) {
         let before = self.pending.insert(id, delivery).map(|before| before.owner);
         if before == Some(delivery.owner) {
             return;
         }
-        if let Some(previous) = before.and_then(|previous| self.consumer_mut(previous)) {
-            previous.pending.remove(&id);
+        if let Some(previous) = before {
+            self.disown(id, previous);
         }
-        if let Some(owner) = self.consumer_mut(delivery.owner) {
-            owner.pending.insert(id);
+        match delivery.owner.and_then(|owner| self.consumer_mut(owner)) {
+            Some(owner) => _ = owner.pending.insert(id),
+            None => self.unowned += 1,
         }
     }
 
@@ -118,7 +159,7 @@ impl Group {
     pub(crate) fn redeliver(&mut self, id: StreamId, time: i64) {
         if let Some(pending) = self.pending.get_mut(&id) {
             pending.time = time;
-            pending.count = pending.count.wrapping_add(1);
+            pending.count = pending.next_count();
         }
     }
 
@@ -138,10 +179,16 @@ impl Group {
         let Some(pending) = self.pending.remove(&id) else {
             return false;
         };
-        if let Some(owner) = self.consumer_mut(pending.owner) {
-            owner.pending.remove(&id);
-        }
+        self.disown(id, pending.owner);
         true
+    }
+
+    /// Removes `id` from the index of `owner`, or from the count of unowned entries.
+    fn disown(&mut self, id: StreamId, owner: Option<ConsumerKey>) {
+        match owner.and_then(|owner| self.consumer_mut(owner)) {
+            Some(owner) => _ = owner.pending.remove(&id),
+            None => self.unowned = self.unowned.saturating_sub(1),
+        }
     }
 
     pub(crate) fn consumer_len(&self) -> usize {
@@ -258,10 +305,11 @@ impl Group {
     #[cfg(test)]
     pub(super) fn check(&self) {
         let indexed: usize = self.consumers().map(Consumer::pending_len).sum();
-        assert_eq!(indexed, self.pending.len());
+        assert_eq!(indexed + self.unowned, self.pending.len());
         for (id, pending) in &self.pending {
-            let owner = self.consumer(pending.owner).unwrap();
-            assert!(owner.pending.contains(id));
+            if let Some(owner) = pending.owner {
+                assert!(self.consumer(owner).unwrap().pending.contains(id));
+            }
         }
         for (name, key) in &self.names {
             assert_eq!(&self.consumer(*key).unwrap().name, name);

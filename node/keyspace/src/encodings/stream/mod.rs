@@ -7,6 +7,7 @@
 mod entry;
 mod group;
 pub(crate) mod id;
+mod idempotency;
 mod metadata;
 mod node;
 mod node_entries;
@@ -27,6 +28,7 @@ use shoal_rdb::listpack::ListpackFull;
 pub(crate) use entry::Entry;
 pub(crate) use group::{Consumer, ConsumerKey, Group, Pending};
 pub(crate) use id::StreamId;
+pub(crate) use idempotency::{Idempotency, Retention};
 pub(crate) use metadata::Metadata;
 pub(crate) use nodes::NodeLimits;
 pub(crate) use range::Entries;
@@ -48,6 +50,10 @@ pub(crate) struct Stream {
     groups: BTreeMap<Arc<[u8]>, Group>,
     /// Memory usage of all groups, in bytes.
     group_bytes: usize,
+    /// Number of pending entries without an owner, in all groups.
+    unowned: usize,
+    /// The state of `XADD IDMP`, or `None` if the stream has never used it.
+    idempotency: Option<Box<Idempotency>>,
 }
 
 impl Stream {
@@ -60,8 +66,23 @@ impl Stream {
         self.nodes.len()
     }
 
-    pub(crate) const fn heap_bytes(&self) -> usize {
-        self.nodes.heap_bytes() + self.group_bytes
+    pub(crate) fn heap_bytes(&self) -> usize {
+        let idempotency = self.idempotency().map_or(0, Idempotency::heap_bytes);
+        self.nodes.heap_bytes() + self.group_bytes + idempotency
+    }
+
+    pub(crate) fn idempotency(&self) -> Option<&Idempotency> {
+        self.idempotency.as_deref()
+    }
+
+    /// Returns the state of `XADD IDMP`, and creates it if necessary.
+    pub(crate) fn idempotency_mut(&mut self) -> &mut Idempotency {
+        self.idempotency.get_or_insert_default()
+    }
+
+    /// Returns `true` if the stream has state that only the RDB encoding of Redis 8.8 can store.
+    pub(crate) fn is_extended(&self) -> bool {
+        self.idempotency().is_some_and(Idempotency::is_in_use) || self.unowned > 0
     }
 
     /// Prefetches the memory that `XADD` will access into the CPU cache, in two calls. `step` 0
@@ -205,9 +226,10 @@ impl Stream {
         change: impl FnOnce(&mut Group, Entries<'_>, &Metadata) -> R,
     ) -> Option<R> {
         let group = self.groups.get_mut(name)?;
-        let before = group.heap_bytes();
+        let (before, unowned) = (group.heap_bytes(), group.unowned_len());
         let result = change(group, Entries::new(&self.nodes), &self.metadata);
         self.group_bytes = (self.group_bytes + group.heap_bytes()).saturating_sub(before);
+        self.unowned = (self.unowned + group.unowned_len()).saturating_sub(unowned);
         Some(result)
     }
 
@@ -217,6 +239,7 @@ impl Stream {
             return false;
         }
         self.group_bytes += name.len() + group.heap_bytes();
+        self.unowned += group.unowned_len();
         self.groups.insert(name.into(), group);
         true
     }
@@ -225,11 +248,12 @@ impl Stream {
         let group = self.groups.remove(name)?;
         let bytes = name.len() + group.heap_bytes();
         self.group_bytes = self.group_bytes.saturating_sub(bytes);
+        self.unowned = self.unowned.saturating_sub(group.unowned_len());
         Some(group)
     }
 
-    /// Frees about `budget` nodes and pending entries. Returns the unused budget, which is nonzero
-    /// only if the stream's contents are completely freed.
+    /// Frees about `budget` nodes, pending entries and idempotent IDs. Returns the unused budget,
+    /// which is nonzero only if the stream's contents are completely freed.
     pub(crate) fn free_some(&mut self, budget: usize) -> usize {
         let mut left = budget;
         while left > 0 && self.nodes.pop_first().is_some() {
@@ -243,14 +267,16 @@ impl Stream {
                 group.remove();
             }
         }
-        left
+        let idempotency = self.idempotency.as_mut();
+        idempotency.map_or(left, |state| state.free_some(left))
     }
 
     /// Estimates the work of freeing the stream. This is about the budget that [`Self::free_some`]
     /// needs to free everything.
     pub(crate) fn free_cost(&self) -> usize {
         let groups = self.groups.values();
-        self.nodes.len() + groups.map(Group::free_cost).sum::<usize>()
+        let records = self.idempotency().map_or(0, Idempotency::len);
+        self.nodes.len() + groups.map(Group::free_cost).sum::<usize>() + records
     }
 
     /// Returns `true` if the stream is large enough to be freed incrementally.

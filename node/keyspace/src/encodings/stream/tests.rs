@@ -248,7 +248,7 @@ proptest! {
                 GroupOp::Assign(ms, name) => {
                     let id = StreamId { ms, seq: 0 };
                     if let Some(owner) = group.find_consumer(&[name]) {
-                        group.assign(id, Pending { owner, time: 0, count: 1 });
+                        group.assign(id, Pending { owner: Some(owner), time: 0, count: 1 });
                         model.insert(ms, name);
                     }
                 }
@@ -270,7 +270,7 @@ proptest! {
             group.check();
             let owners: BTreeMap<u64, u8> = group
                 .pending_from(id::MIN)
-                .map(|(id, pending)| (id.ms, group.consumer(pending.owner).unwrap().name[0]))
+                .map(|(id, pending)| (id.ms, group.owner(pending).unwrap().name[0]))
                 .collect();
             prop_assert_eq!(&owners, &model);
         }
@@ -348,7 +348,7 @@ fn large_stream_is_freed_incrementally() {
     let owner = group.add_consumer(b"c", 0).unwrap();
     for ms in 1..=300 {
         let delivery = Pending {
-            owner,
+            owner: Some(owner),
             time: 0,
             count: 1,
         };

@@ -1,9 +1,9 @@
 //! The transfer of a stream: first its groups and consumers, then its entries in ID order, and last
 //! its metadata.
 //!
-//! Each entry is followed by its records in the pending entries lists (PELs). The target ignores
-//! `XCLAIM`, `XACK` and `XDEL` for IDs that it does not have yet, so these commands can be
-//! forwarded unchanged.
+//! Each entry is accompanied by its idempotent IDs and its records in the pending entries lists
+//! (PELs). The target ignores `XCLAIM`, `XNACK`, `XACK` and `XDEL` for IDs that it does not have
+//! yet, so these commands can be forwarded unchanged.
 
 use core::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -27,7 +27,8 @@ pub(crate) enum Cursor {
     /// The target has the groups before `group`, with their consumers. It also has `group` itself,
     /// with the consumers before `consumer`.
     Groups { group: Vec<u8>, consumer: Vec<u8> },
-    /// The target has all groups and consumers, and the entries and PEL records before this ID.
+    /// The target has all groups and consumers, and the entries, idempotent IDs and PEL records
+    /// before this ID.
     Entries(StreamId),
 }
 
@@ -75,8 +76,14 @@ impl Cursor {
         match name {
             "xadd" if !may_trim(args) => {}
             "xadd" | "xtrim" => trim(stream, key, out),
-            "xdel" | "xack" => out.forward(args),
-            "xclaim" => {
+            "xdel" | "xack" | "xcfgset" => out.forward(args),
+            "xidmprecord" => {
+                let id = id::parse(args.get(4)?)?.or_seq(0)?;
+                if matches!(self, Self::Entries(from) if id < *from) {
+                    out.forward(args);
+                }
+            }
+            "xclaim" | "xnack" => {
                 if self.has_group(args.get(2)?) {
                     out.forward(args);
                 }
@@ -121,6 +128,7 @@ fn create(stream: &Stream, key: &[u8], out: &mut Output<'_>) {
     let added = digits.format(stream.metadata().entries_added).as_bytes();
     commands::empty(key, out.bytes);
     out.command(&[b"XSETID", key, b"0-0", b"ENTRIESADDED", added]);
+    commands::retention(stream, key, out.bytes);
 }
 
 /// Sends groups and consumers until the output has `end` bytes, and returns the next cursor.
@@ -157,8 +165,8 @@ fn send_groups(
     Cursor::Entries(FIRST_ID)
 }
 
-/// Sends entries and their PEL records, starting at ID `from`, until the output has `end` bytes.
-/// Returns the next ID, or `None` after the last one.
+/// Sends entries with their idempotent IDs and PEL records, starting at ID `from`, until the output
+/// has `end` bytes. Returns the next ID, or `None` after the last one.
 fn send_entries(
     stream: &Stream,
     key: &[u8],
@@ -168,15 +176,30 @@ fn send_entries(
 ) -> Option<StreamId> {
     let mut entries = stream.entries().range(from, id::MAX).peekable();
     let mut pending = PendingIds::new(stream, from);
+    // As in `PendingIds::push`, the cursor must not pass IDs that the source may still assign.
+    let mut records = (stream.idempotency().into_iter())
+        .flat_map(|state| state.records_from(from))
+        .take_while(|(id, ..)| *id <= stream.metadata().last_id)
+        .peekable();
     loop {
         let next_entry = entries.peek().map(|entry| entry.id);
-        let id = next_entry.into_iter().chain(pending.peek()).min()?;
+        let next_record = records.peek().map(|(id, ..)| *id);
+        let id = [next_entry, next_record, pending.peek()]
+            .into_iter()
+            .flatten()
+            .min()?;
         if out.size() >= end {
             return Some(id);
+        }
+        while let Some((_, pid, iid)) = records.next_if(|record| record.0 == id) {
+            commands::record(key, pid, iid, id, out.bytes);
         }
         if let Some(entry) = entries.next_if(|entry| entry.id == id) {
             commands::add(key, entry, out.bytes);
             pending.send(id, key, out);
+            continue;
+        }
+        if pending.peek() != Some(id) {
             continue;
         }
         // The entry was deleted, but is still pending. `XCLAIM` needs the entry, so a placeholder
@@ -246,10 +269,11 @@ impl<'a> PendingIds<'a> {
             && let Some(Reverse((_, name))) = self.next.pop()
             && let Some(group) = self.stream.group(name)
         {
-            if let Some(pending) = group.pending(id)
-                && let Some(owner) = group.consumer(pending.owner)
-            {
-                commands::claim(key, name, owner, id, pending, out.bytes);
+            if let Some(pending) = group.pending(id) {
+                match group.owner(pending) {
+                    Some(owner) => commands::claim(key, name, owner, id, pending, out.bytes),
+                    None => commands::nack(key, name, id, pending, out.bytes),
+                }
             }
             if let Some(next) = id::next(id) {
                 self.push(name, group, next);

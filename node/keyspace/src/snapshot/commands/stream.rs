@@ -4,7 +4,9 @@ use shoal_rdb::listpack::Element;
 use shoal_resp::{ReplyWriter, Version, write_command};
 
 use crate::encodings::stream::id::{self, IdText};
-use crate::encodings::stream::{Consumer, Entry, Group, Pending, Stream, StreamId};
+use crate::encodings::stream::{
+    Consumer, Entry, Group, Idempotency, Pending, Retention, Stream, StreamId,
+};
 
 pub(super) fn write(stream: &Stream, key: &[u8], out: &mut Vec<u8>) {
     let mut entries = stream.entries().range(id::MIN, id::MAX).peekable();
@@ -24,12 +26,45 @@ pub(super) fn write_node(stream: &Stream, node: StreamId, key: &[u8], out: &mut 
     entries.for_each(|entry| add(key, entry, out));
 }
 
-/// Writes the metadata and the consumer groups, which follow the entries.
+/// Writes the metadata, the consumer groups and the state of `XADD IDMP`, which follow the entries.
 pub(super) fn write_rest(stream: &Stream, key: &[u8], out: &mut Vec<u8>) {
     set_numbers(stream, key, out);
     for (name, group) in stream.groups() {
         write_group(key, name, group, out);
     }
+    retention(stream, key, out);
+    let state = stream.idempotency().into_iter();
+    for (id, pid, iid) in state.flat_map(|state| state.records_from(id::MIN)) {
+        record(key, pid, iid, id, out);
+    }
+}
+
+/// Writes the `XCFGSET` that restores the stream's `XADD IDMP` settings, unless they are the
+/// defaults. The command removes all idempotent IDs, so it must precede them.
+pub(crate) fn retention(stream: &Stream, key: &[u8], out: &mut Vec<u8>) {
+    let retention = stream.idempotency().map(Idempotency::retention);
+    let Some(retention) = retention.filter(|it| *it != Retention::default()) else {
+        return;
+    };
+    write_command(
+        out,
+        &[
+            b"XCFGSET",
+            key,
+            b"IDMP-DURATION",
+            itoa::Buffer::new()
+                .format(retention.duration_secs)
+                .as_bytes(),
+            b"IDMP-MAXSIZE",
+            itoa::Buffer::new().format(retention.max_size).as_bytes(),
+        ],
+    );
+}
+
+/// Writes the `XIDMPRECORD` that maps a producer's idempotent ID to the entry `id`.
+pub(crate) fn record(key: &[u8], pid: &[u8], iid: &[u8], id: StreamId, out: &mut Vec<u8>) {
+    let id = IdText::new(id);
+    write_command(out, &[b"XIDMPRECORD", key, pid, iid, id.as_bytes()]);
 }
 
 /// Writes a command that creates an empty stream. `XADD` adds a dummy entry, which `MAXLEN 0`
@@ -86,6 +121,11 @@ fn write_group(key: &[u8], name: &[u8], group: &Group, out: &mut Vec<u8>) {
                 claim(key, name, consumer, id, pending, out);
             }
         }
+    }
+    let pending = group.pending_from(id::MIN);
+    let unowned = pending.filter(|(_, pending)| pending.owner.is_none());
+    for (id, pending) in unowned.take(group.unowned_len()) {
+        nack(key, name, id, pending, out);
     }
 }
 
@@ -146,6 +186,26 @@ pub(crate) fn claim(
                 .format(pending.count.cast_signed())
                 .as_bytes(),
             b"JUSTID",
+            b"FORCE",
+        ],
+    );
+}
+
+/// Writes the `XNACK` that makes entry `id` pending without an owner. The command has no effect
+/// unless the stream contains that entry.
+pub(crate) fn nack(key: &[u8], group: &[u8], id: StreamId, pending: Pending, out: &mut Vec<u8>) {
+    write_command(
+        out,
+        &[
+            b"XNACK",
+            key,
+            group,
+            b"FAIL",
+            b"IDS",
+            b"1",
+            IdText::new(id).as_bytes(),
+            b"RETRYCOUNT",
+            itoa::Buffer::new().format(pending.count).as_bytes(),
             b"FORCE",
         ],
     );

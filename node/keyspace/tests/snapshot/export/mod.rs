@@ -162,7 +162,9 @@ impl Migration {
 /// Describes a key by its digest, and by the data that the digest omits: expiry times, and the
 /// metadata and consumer groups of a stream.
 fn describe(node: &mut Node, db: usize, key: &str) -> Vec<String> {
-    const NOT_EXPORTED: [&str; 4] = [
+    const NOT_EXPORTED: [&str; 6] = [
+        "iids-added",
+        "iids-duplicates",
         "radix-tree-keys",
         "radix-tree-nodes",
         "seen-time",

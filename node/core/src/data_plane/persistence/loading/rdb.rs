@@ -49,6 +49,7 @@ impl Accepted {
 
     pub(crate) fn reader(self) -> Reader {
         let mut reader = Reader::new(self.limits);
+        reader.keep_extended_streams();
         reader.set_version_check(self.version_check);
         if self.skip_unknown {
             reader.skip_unsupported();

@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use shoal_keyspace::Keyspace;
-use shoal_rdb::Family;
+use shoal_rdb::{Family, ValueType};
 use shoal_slots::UnixMillis;
 
 use super::client::{Client, Pending, Reply};
@@ -137,7 +137,10 @@ impl Sender {
             (false, false) => &[],
         };
         let head = [restore.command, key, ttl.as_bytes()];
-        let pending = Pending::Key(key.to_vec(), shoal_rdb::dump::family(&payload));
+        // A stream with `XADD IDMP` or `XNACK` state has no other format to retry with.
+        let is_extended_stream = payload.first() == Some(&ValueType::Stream5.id());
+        let family = shoal_rdb::dump::family(&payload).filter(|_| !is_extended_stream);
+        let pending = Pending::Key(key.to_vec(), family);
         self.client
             .enqueue_with_payload(pending, &head, payload, options);
     }
