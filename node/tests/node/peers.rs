@@ -3,6 +3,7 @@
 
 #![allow(clippy::print_stdout, reason = "prints its progress")]
 
+mod newer_primaries;
 mod older_replicas;
 
 use std::path::{Path, PathBuf};
