@@ -177,11 +177,11 @@ fn polygon_search_replies_match_valkey_9() {
         "GEOSEARCH K BYPOLYGON 4 o a o a o a o a COUNT n ANY",
         "GEOSEARCH K BYPOLYGON n o a o a o a",
         "GEOSEARCH K BYPOLYGON V o a o a o a",
-        "GEOSEARCH K BYPOLYGON 3 o a o a o V",
+        "GEOSEARCH K BYPOLYGON 3 o a o a o x",
         "GEOSEARCH K BYPOLYGON 3 o a o a o a BYPOLYGON 3 o a o a o a",
         "GEOSEARCH K BYPOLYGON 3 o a o a o a FROMLONLAT o a",
         "GEOSEARCH K BYPOLYGON 3 o a o a o a BYRADIUS d u",
-        "GEOSEARCH K FROMMEMBER m BYPOLYGON 3 o a o a o a",
+        "GEOSEARCH K FROMLONLAT o a BYPOLYGON 3 o a o a o a",
         "GEOSEARCH K BYBOX d d u BYPOLYGON 3 o a o a o a",
         "GEOSEARCHSTORE out K BYPOLYGON 4 o a o a o a o a",
         "GEOSEARCHSTORE out K BYPOLYGON 3 o a o a o a STOREDIST",
@@ -191,13 +191,23 @@ fn polygon_search_replies_match_valkey_9() {
         VALKEY_9,
         Family {
             templates: TEMPLATES,
-            // Valkey rejects hexadecimal floats, which Redis and Shoal accept.
-            token: |rng, name| {
-                token(rng, name).map(|it| if it == b"0x10" { b"16".into() } else { it })
-            },
+            token: polygon_token,
             ..FAMILY
         },
     );
+}
+
+/// Like [`token`], but avoids two inputs for which Valkey differs: hexadecimal floats, and polygons
+/// whose center is too close to a pole to have a geohash.
+fn polygon_token(rng: &mut Pcg64Mcg, name: &str) -> Option<Vec<u8>> {
+    let text = token(rng, name)?;
+    let scale = match name {
+        "o" => 1.0 / 3.0,
+        "a" => 0.8,
+        _ => return Some(text),
+    };
+    let degrees: f64 = str::from_utf8(&text).ok()?.parse().unwrap_or(16.0);
+    Some((degrees * scale).to_string().into())
 }
 
 /// Compares search results without their order, because equidistant members may be returned in any

@@ -4,8 +4,8 @@ use serde_json::Value;
 use shoal_keyspace::command::{commands, find_by_full_name, reply, resolve};
 use shoal_resp::{Args, ReplyWriter, Version};
 
-/// Returns the captured COMMAND reply of Redis 7.2.6, extended with newer commands from Redis 8.6.3,
-/// Redis 8.8.0 and Valkey 9.1.2.
+/// Returns the captured COMMAND reply of Redis 7.2.6, extended with newer commands from Redis
+/// 8.6.3, Redis 8.8.0 and Valkey 9.1.2.
 fn captured() -> Vec<Value> {
     let files = [
         include_str!("../data/command-redis-7.2.6.json"),

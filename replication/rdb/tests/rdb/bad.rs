@@ -355,7 +355,8 @@ fn bad_signature_or_version_is_rejected() {
 /// Unknown AUX fields are accepted.
 #[test]
 fn rdb_with_an_unknown_opcode_or_module_data_is_rejected() {
-    for code in (26..=0xf3).chain([0xf4]) {
+    // Type 27, the stream encoding of Redis 8.8, is accepted in every version.
+    for code in (28..=0xf4).chain([26]) {
         assert_eq!(kind(&with_body(&[code])), RdbErrorKind::UnknownOpcode(code));
     }
     assert_eq!(kind(&with_body(&[8])), RdbErrorKind::UnknownOpcode(8));

@@ -13,7 +13,7 @@ const BAD_NUMFIELDS: ErrorReply = ErrorReply::Text(
 /// and the parsed options.
 ///
 /// `width` is the number of arguments per field: 2 if each field has a value, and otherwise 1. The
-/// options may precede and follow the clause, as in Redis 8.8. `buffer` is storage for joining them.
+/// options may precede and follow the clause, as in Redis 8.8. `buffer` is used to join them.
 pub(super) fn fields_and_options<'a: 'b, 'b, T>(
     args: Args<'a>,
     width: usize,

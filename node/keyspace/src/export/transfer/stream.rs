@@ -62,6 +62,15 @@ impl Cursor {
             return true;
         }
         commands::set_numbers(stream, key, out.bytes);
+        // `XSETID` can leave idempotent IDs above the last ID, which `send_entries` omits.
+        if let Some((state, above)) = stream
+            .idempotency()
+            .zip(id::next(stream.metadata().last_id))
+        {
+            for (id, pid, iid) in state.records_from(above) {
+                commands::record(key, pid, iid, id, out.bytes);
+            }
+        }
         false
     }
 

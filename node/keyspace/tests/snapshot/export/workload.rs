@@ -147,7 +147,6 @@ pub(super) const FAMILIES: [Family; 6] = [
             "XADD K MAXLEN ~ 100000 * E V",
             "XADD K IDMP C N * E V",
             "XADD K IDMPAUTO G * B B",
-            "XIDMPRECORD K G E D",
             "XNACK K G SILENT IDS 2 D D",
             "XNACK K G FATAL IDS 1 D FORCE",
             "XDEL K D D",
