@@ -186,13 +186,16 @@ impl LongDouble {
             );
             kept + u128::from(rest > half || (rest == half && kept & 1 == 1))
         };
-        let digits = format!("{units:0width$}", width = FRACTION_DIGITS + 1);
-        let (whole, fraction) = digits
-            .split_at_checked(digits.len() - FRACTION_DIGITS)
-            .unwrap_or((&digits, ""));
-        let fraction = fraction.trim_end_matches('0');
-        let point = if fraction.is_empty() { "" } else { "." };
-        [whole, point, fraction].concat().into_bytes()
+        let mut buffer = itoa::Buffer::new();
+        let digits = buffer.format(units).as_bytes();
+        // Leave room for a sign, the point and leading zeros.
+        let mut text = Vec::with_capacity(digits.len() + FRACTION_DIGITS + 3);
+        text.resize((FRACTION_DIGITS + 1).saturating_sub(digits.len()), b'0');
+        text.extend_from_slice(digits);
+        text.insert(text.len() - FRACTION_DIGITS, b'.');
+        while text.pop_if(|byte| *byte == b'0').is_some() {}
+        text.pop_if(|byte| *byte == b'.');
+        text
     }
 }
 

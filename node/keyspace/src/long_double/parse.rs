@@ -27,7 +27,7 @@ impl LongDouble {
         }
         let number = match rest {
             [b'0', b'x' | b'X', digits @ ..] => parse_hex(digits),
-            digits => parse_decimal(digits),
+            digits => parse_short_decimal(digits).or_else(|| parse_decimal(digits)),
         }?;
         number.is_finite().then_some(Self { negative, ..number })
     }
@@ -72,6 +72,39 @@ fn split_exponent(text: &[u8], letter: u8) -> Option<(&[u8], i64)> {
         (sum * 10 + i64::from(digit - b'0')).min(1_000_000)
     });
     Some((digits, if negative { -magnitude } else { magnitude }))
+}
+
+/// Parses a decimal number with 128-bit arithmetic, and without allocating. Returns `None` if the
+/// number has an exponent or too many digits, or is invalid.
+fn parse_short_decimal(text: &[u8]) -> Option<LongDouble> {
+    /// Any number with this many digits fits into a `u128`.
+    const DIGITS_MAX: usize = 38;
+    /// 5^26 has 61 bits, so the quotient keeps more than the 66 bits that rounding needs.
+    const PLACES_MAX: usize = 26;
+
+    let mut parts = text.splitn(2, |&byte| byte == b'.');
+    let (whole, fraction) = (parts.next()?, parts.next().unwrap_or_default());
+    if !(1..=DIGITS_MAX).contains(&(whole.len() + fraction.len())) || fraction.len() > PLACES_MAX {
+        return None;
+    }
+    let mut number = 0;
+    for &digit in whole.iter().chain(fraction) {
+        number = number * 10 + u128::from(char::from(digit).to_digit(10)?);
+    }
+    if number == 0 {
+        return Some(LongDouble::ZERO);
+    }
+    // Dividing by 10^places is dividing by 5^places and lowering the exponent by `places`.
+    let (up, places) = (number.leading_zeros(), fraction.len() as u32);
+    let (dividend, divisor) = (number << up, u128::from(5u64.pow(places)));
+    let quotient = dividend / divisor;
+    let is_inexact = quotient * divisor != dividend;
+    let exponent = -((up + places) as i32);
+    Some(LongDouble::round(
+        false,
+        quotient | u128::from(is_inexact),
+        exponent,
+    ))
 }
 
 fn parse_decimal(text: &[u8]) -> Option<LongDouble> {
@@ -130,4 +163,20 @@ fn parse_hex(text: &[u8]) -> Option<LongDouble> {
     let (value, lost) = number.shifted_right(down);
     let exponent = i32::try_from(exponent - 4 * places + i64::from(down)).ok()?;
     Some(LongDouble::round(false, value | u128::from(lost), exponent))
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn short_decimals_parse_as_with_arbitrary_precision(
+            text in "[0-9]{0,12}\\.[0-9]{0,26}|[0-9]{0,38}|[09]{1,20}\\.[059]{0,18}|[1.x]{0,4}",
+        ) {
+            prop_assert_eq!(parse_short_decimal(text.as_bytes()), parse_decimal(text.as_bytes()));
+        }
+    }
 }
