@@ -52,11 +52,7 @@ impl Registers {
 
     /// Returns the estimated cardinality.
     pub(crate) fn count(&self) -> u64 {
-        let mut histogram = [0; 64];
-        for &register in self.0.iter() {
-            histogram[usize::from(register & dense::REGISTER_MAX)] += 1;
-        }
-        estimate::cardinality(&histogram)
+        estimate::cardinality(&dense::histogram(&self.0))
     }
 
     pub(crate) const fn as_slice(&self) -> &[u8] {
@@ -112,14 +108,14 @@ impl<'a> Hll<'a> {
 
     /// Computes the estimated cardinality, ignoring the cache.
     pub(crate) fn count(&self) -> Result<u64, Corrupt> {
+        if self.encoding == Encoding::Dense {
+            let mut registers = Registers::new();
+            self.merge_into(&mut registers)?;
+            return Ok(registers.count());
+        }
         let mut histogram = [0; 64];
-        match self.encoding {
-            Encoding::Dense => dense::count_registers(self.body, &mut histogram),
-            Encoding::Sparse => {
-                for (_, run) in sparse::checked_runs(self.body)? {
-                    histogram[usize::from(run.value)] += run.len as u32;
-                }
-            }
+        for (_, run) in sparse::checked_runs(self.body)? {
+            histogram[usize::from(run.value)] += run.len as u32;
         }
         Ok(estimate::cardinality(&histogram))
     }

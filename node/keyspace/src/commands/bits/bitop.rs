@@ -1,5 +1,7 @@
 //! The BITOP command.
 
+use multiversion::multiversion;
+
 use crate::commands::strings::store_computed;
 use crate::commands::{Outcome, is_word, text_of};
 use crate::ctx::Ctx;
@@ -139,6 +141,7 @@ fn combine_all(ctx: &mut Ctx<'_>, operation: Operation) -> Result<Vec<u8>, Error
 
 /// Applies `operation` to `result` in place, zero-padding the shorter operand. The loops are
 /// written so that the compiler vectorizes them.
+#[multiversion(targets("x86_64+avx2"))]
 fn combine(operation: Operation, result: &mut Vec<u8>, source: &[u8]) {
     let common = result.len().min(source.len());
     let (target, rest) = result.split_at_mut(common);
@@ -177,7 +180,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn bitop_on_strings_of_different_lengths_matches_bytewise_result_with_zero_padding(a in vec(any::<u8>(), 0..50), b in vec(any::<u8>(), 0..50)) {
+        fn bitop_on_strings_of_different_lengths_matches_bytewise_result_with_zero_padding(a in vec(any::<u8>(), 0..300), b in vec(any::<u8>(), 0..300)) {
             let at = |bytes: &[u8], i: usize| bytes.get(i).copied().unwrap_or(0);
             for (operation, byte) in [
                 (Operation::And, (|a, b| a & b) as fn(u8, u8) -> u8),

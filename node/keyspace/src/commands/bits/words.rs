@@ -1,4 +1,8 @@
 //! Bit counting and searching, one 64-bit word at a time.
+//!
+//! The compiler vectorizes the loops. `multiversion` adds a copy for AVX2, and selects it at run time.
+
+use multiversion::multiversion;
 
 /// Counts the set bits in `first..=last`, ignoring offsets past the end of `bytes`.
 pub(super) fn count_ones(bytes: &[u8], first: u64, last: u64) -> u64 {
@@ -17,6 +21,7 @@ pub(super) fn count_ones(bytes: &[u8], first: u64, last: u64) -> u64 {
     popcount(bytes) - u64::from(before.count_ones() + after.count_ones())
 }
 
+#[multiversion(targets("x86_64+avx2+popcnt"))]
 fn popcount(bytes: &[u8]) -> u64 {
     let (words, rest) = bytes.as_chunks::<8>();
     let words = words.iter().map(|word| u64::from_ne_bytes(*word));
@@ -40,7 +45,20 @@ pub(super) fn find(bytes: &[u8], set: bool, first: u64, last: u64) -> Option<u64
     (at <= last).then_some(at)
 }
 
+/// Returns the length of the leading blocks in which every byte equals `byte`.
+#[multiversion(targets("x86_64+avx2"))]
+fn uniform_len(bytes: &[u8], byte: u8) -> usize {
+    const BLOCK: usize = 256;
+    let is_uniform = |block: &&[u8; BLOCK]| block.iter().fold(0, |all, it| all | (it ^ byte)) == 0;
+    bytes.as_chunks().0.iter().take_while(is_uniform).count() * BLOCK
+}
+
 fn first_one(bytes: &[u8], flip: u8) -> Option<u64> {
+    let skipped = uniform_len(bytes, flip);
+    Some(skipped as u64 * 8 + first_one_by_words(&bytes[skipped..], flip)?)
+}
+
+fn first_one_by_words(bytes: &[u8], flip: u8) -> Option<u64> {
     let (words, rest) = bytes.as_chunks::<8>();
     let skip = u64::from_ne_bytes([flip; 8]);
     let in_words = words
@@ -69,10 +87,11 @@ mod tests {
     proptest! {
         #[test]
         fn word_wise_bit_count_and_search_match_bit_by_bit_results(
-            bytes in vec(prop_oneof![Just(0u8), Just(0xff), any::<u8>()], 1..40),
+            runs in vec((prop_oneof![Just(0u8), Just(0xff), any::<u8>()], prop_oneof![1..3usize, 1..600usize]), 1..8),
             ends in any::<(u16, u16)>(),
             set in any::<bool>(),
         ) {
+            let bytes = Vec::from_iter(runs.into_iter().flat_map(|(byte, len)| vec![byte; len]));
             let len = bytes.len() as u64 * 8;
             let (a, b) = (u64::from(ends.0) % len, u64::from(ends.1) % len);
             let (first, last) = (a.min(b), a.max(b));
