@@ -6,7 +6,7 @@ use crate::commands::{Outcome, bulk_item, is_word};
 use crate::ctx::Ctx;
 use crate::encodings::collection::Collection as _;
 use crate::encodings::context::EditContext;
-use crate::encodings::set::{Set, SetRef, difference, intersect, smallest_first, union};
+use crate::encodings::set::{Combined, Set, SetRef, difference, intersect, smallest_first, union};
 use crate::error_reply::ErrorReply;
 use crate::keyspace::{Keyspace, Location};
 use crate::numbers::parse_int;
@@ -90,29 +90,28 @@ pub(crate) fn sdiff(ctx: &mut Ctx<'_>) {
 }
 
 /// A function that computes the union or the difference of sets. A `None` input is a missing key.
-pub(super) type Combine = fn(&[Option<SetRef<'_>>], EditContext<'_>) -> Set;
+pub(super) type Combine = for<'k> fn(&[Option<SetRef<'k>>], EditContext<'_>) -> Combined<'k>;
 
 fn reply_combined(ctx: &mut Ctx<'_>, combine: Combine) -> Outcome {
-    let set = combined(ctx, ctx.args.slice(1..), combine)?;
-    ctx.reply.set(set.len());
-    for member in set.as_ref().iter() {
-        bulk_item(&mut ctx.reply, member);
-    }
-    ctx.keyspace
-        .lazy_free_queue
-        .lazy_free_value(Value::Set(set));
-    Ok(())
-}
-
-/// Applies `combine` to the sets at `keys`.
-pub(super) fn combined(
-    ctx: &mut Ctx<'_>,
-    keys: Args<'_>,
-    combine: Combine,
-) -> Result<Set, ErrorReply> {
-    let locations = find_sets(ctx, keys)?;
+    let locations = find_sets(ctx, ctx.args.slice(1..))?;
     let sets: Vec<_> = sets_at(ctx.keyspace, &locations).collect();
-    Ok(combine(&sets, ctx.keyspace.edit_context()))
+    match combine(&sets, ctx.keyspace.edit_context()) {
+        Combined::Large(members) => {
+            ctx.reply.set(members.len());
+            for member in members {
+                bulk_item(&mut ctx.reply, member);
+            }
+        }
+        Combined::Set(set) => {
+            ctx.reply.set(set.len());
+            for member in set.as_ref().iter() {
+                bulk_item(&mut ctx.reply, member);
+            }
+            let queue = &mut ctx.keyspace.lazy_free_queue;
+            queue.lazy_free_value(Value::Set(set));
+        }
+    }
+    Ok(())
 }
 
 /// Looks up `keys` for reading, and checks that each existing key holds a set.

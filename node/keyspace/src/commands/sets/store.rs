@@ -1,6 +1,6 @@
 //! The SINTERSTORE, SUNIONSTORE and SDIFFSTORE commands.
 
-use super::combine::{Combine, combined, find_sets, sets_at};
+use super::combine::{Combine, find_sets, sets_at};
 use crate::commands::Outcome;
 use crate::ctx::Ctx;
 use crate::encodings::set::{Set, difference, intersection, smallest_first, union};
@@ -35,7 +35,9 @@ pub(crate) fn sdiffstore(ctx: &mut Ctx<'_>) {
 }
 
 fn store_combined(ctx: &mut Ctx<'_>, combine: Combine, event: &'static str) -> Outcome {
-    let set = combined(ctx, ctx.args.slice(2..), combine)?;
+    let locations = find_sets(ctx, ctx.args.slice(2..))?;
+    let sets: Vec<_> = sets_at(ctx.keyspace, &locations).collect();
+    let set = combine(&sets, ctx.keyspace.edit_context()).into_set(&ctx.keyspace.hasher);
     store(ctx, set, event);
     Ok(())
 }

@@ -6,9 +6,10 @@
 use core::cmp::Reverse;
 use core::ops::ControlFlow;
 
+use hashbrown::hash_table::{Entry, HashTable};
 use shoal_rdb::listpack::Element;
 
-use super::{Set, SetRef, number_of};
+use super::{Set, SetRef, SetTable, number_of};
 use crate::encodings::context::EditContext;
 use crate::encodings::pack::Pack;
 use crate::hashing::KeyHasher;
@@ -40,65 +41,103 @@ pub(crate) fn intersect<'k>(
     }
 }
 
+/// The result of a set operation.
+pub(crate) enum Combined<'k> {
+    /// Distinct members, too many for any encoding but a hash table. Their order is unspecified, so
+    /// a reply needs no table.
+    Large(Vec<Element<'k>>),
+    Set(Set),
+}
+
+impl<'k> Combined<'k> {
+    /// Creates the result of adding the distinct `members` to the empty set `empty`.
+    fn new(members: Vec<Element<'k>>, mut empty: Set, context: EditContext<'_>) -> Self {
+        let options = context.options;
+        let is_large = members.len() > options.set_max_listpack_entries
+            && (members.len() > options.set_max_intset_entries
+                || members.iter().any(|&member| number_of(member).is_none()));
+        if is_large {
+            return Self::Large(members);
+        }
+        for member in members {
+            empty.add(member, context);
+        }
+        Self::Set(empty)
+    }
+
+    pub(crate) fn into_set(self, hasher: &KeyHasher) -> Set {
+        match self {
+            Self::Large(members) => Set::Table(SetTable::from_distinct(&members, hasher)),
+            Self::Set(set) => set,
+        }
+    }
+}
+
 /// Returns the intersection. The first set must be the smallest.
 pub(crate) fn intersection(sets: &[SetRef<'_>], context: EditContext<'_>) -> Set {
-    let mut result = match sets.first() {
+    let empty = match sets.first() {
         Some(SetRef::Pack(_) | SetRef::Table(_)) if !context.options.encodings_of_7_0 => {
             Set::Pack(Pack::default())
         }
         _ => Set::default(),
     };
-    let mut integers = true;
+    let mut members = Vec::new();
     intersect(sets, context.hasher, |member| {
-        integers = integers && number_of(member).is_some();
-        result.add(member, context);
+        members.push(member);
         ControlFlow::Continue(())
     });
-    if integers {
-        result = result.into_ints(context.options);
+    let integers = members.iter().all(|&member| number_of(member).is_some());
+    let result = Combined::new(members, empty, context).into_set(context.hasher);
+    match integers {
+        true => result.into_ints(context.options),
+        false => result,
     }
-    result
 }
 
 /// Returns the union. Missing sets are treated as empty.
-pub(crate) fn union(sets: &[Option<SetRef<'_>>], context: EditContext<'_>) -> Set {
-    let mut result = Set::default();
-    for member in sets.iter().flatten().flat_map(|set| set.iter()) {
-        result.add(member, context);
+pub(crate) fn union<'k>(sets: &[Option<SetRef<'k>>], context: EditContext<'_>) -> Combined<'k> {
+    let sets = sets.iter().flatten();
+    let largest = sets.clone().map(|set| set.len()).max().unwrap_or(0);
+    // The members with their hashes. A member can be `Int` in one set and `Str` in another.
+    let mut seen = HashTable::<(u64, Element<'k>)>::with_capacity(largest * 2);
+    let mut members = Vec::with_capacity(largest);
+    let (mut digits, mut other_digits) = (itoa::Buffer::new(), itoa::Buffer::new());
+    for member in sets.flat_map(|set| set.iter()) {
+        let text = member.text(&mut digits);
+        let hash = context.hasher.hash(text);
+        let is_equal = |it: &(u64, Element<'_>)| it.1.text(&mut other_digits) == text;
+        if let Entry::Vacant(entry) = seen.entry(hash, is_equal, |it| it.0) {
+            entry.insert((hash, member));
+            members.push(member);
+        }
     }
-    result
+    Combined::new(members, Set::default(), context)
 }
 
 /// Returns the members of the first set that are in none of the others.
-pub(crate) fn difference(sets: &[Option<SetRef<'_>>], context: EditContext<'_>) -> Set {
+pub(crate) fn difference<'k>(
+    sets: &[Option<SetRef<'k>>],
+    context: EditContext<'_>,
+) -> Combined<'k> {
     let Some((&Some(first), others)) = sets.split_first() else {
-        return Set::default();
+        return Combined::Set(Set::default());
     };
     let mut others: Vec<_> = others.iter().flatten().copied().collect();
     let all: usize = others.iter().map(|set| set.len()).sum();
     let lookup_cost = first.len().saturating_mul(others.len() + 1) / 2;
-    if lookup_cost <= all.saturating_add(first.len()) {
-        // The lookups for a member stop at the first set that contains it. Put the largest sets
-        // first, because they are the most likely to contain it.
-        others.sort_by_key(|set| Reverse(set.len()));
-        difference_by_lookup(first, &others, context)
-    } else {
-        difference_by_removal(first, &others, context)
+    if lookup_cost > all.saturating_add(first.len()) {
+        return Combined::Set(difference_by_removal(first, &others, context));
     }
-}
-
-/// Computes the difference by looking up each member of the first set in the others.
-fn difference_by_lookup(first: SetRef<'_>, others: &[SetRef<'_>], context: EditContext<'_>) -> Set {
-    let mut result = Set::default();
-    for member in first.iter() {
-        if !others
-            .iter()
-            .any(|set| set.contains(member, context.hasher))
-        {
-            result.add(member, context);
-        }
-    }
-    result
+    // The lookups for a member stop at the first set that contains it. Put the largest sets first,
+    // because they are the most likely to contain it.
+    others.sort_by_key(|set| Reverse(set.len()));
+    let is_kept =
+        |&member: &Element<'_>| !others.iter().any(|it| it.contains(member, context.hasher));
+    Combined::new(
+        first.iter().filter(is_kept).collect(),
+        Set::default(),
+        context,
+    )
 }
 
 /// Computes the difference by copying the first set and removing the members of `others` from the
@@ -108,7 +147,8 @@ fn difference_by_removal(
     others: &[SetRef<'_>],
     context: EditContext<'_>,
 ) -> Set {
-    let mut result = union(&[Some(first)], context);
+    let copy = Combined::new(first.iter().collect(), Set::default(), context);
+    let mut result = copy.into_set(context.hasher);
     for set in others {
         if result.len() == 0 {
             break;

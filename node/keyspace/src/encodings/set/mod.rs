@@ -16,7 +16,7 @@ mod table;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use algebra::{difference, intersect, intersection, smallest_first, union};
+pub(crate) use algebra::{Combined, difference, intersect, intersection, smallest_first, union};
 pub(crate) use ints::{Ints, IntsRef};
 pub(crate) use iter::SetIter;
 pub(crate) use table::SetTable;

@@ -1,6 +1,7 @@
 //! The hash table encoding of large sets. Each member is stored as a key with an empty value.
 
 use rand_core::Rng;
+use shoal_rdb::listpack::Element;
 
 use crate::entry::{Entry, Payload};
 use crate::hashing::KeyHasher;
@@ -10,6 +11,17 @@ use crate::table::Table;
 pub(crate) struct SetTable(Table);
 
 impl SetTable {
+    /// Creates a table from members that contain no duplicate.
+    pub(super) fn from_distinct(members: &[Element<'_>], hasher: &KeyHasher) -> Self {
+        let (mut table, mut digits) = (Self::default(), itoa::Buffer::new());
+        table.0.reserve(members.len());
+        for member in members {
+            let member = member.text(&mut digits);
+            table.insert_new(hasher.hash(member), member, hasher);
+        }
+        table
+    }
+
     pub(crate) const fn table(&self) -> &Table {
         &self.0
     }
@@ -37,12 +49,13 @@ impl SetTable {
         let hash = hasher.hash(member);
         let new = self.0.find(hash, member).is_none();
         if new {
-            self.insert_entry(hash, Entry::new(member, Payload::Bytes(b""), None), hasher);
+            self.insert_new(hash, member, hasher);
         }
         new
     }
 
-    fn insert_entry(&mut self, hash: u64, entry: Entry, hasher: &KeyHasher) {
+    fn insert_new(&mut self, hash: u64, member: &[u8], hasher: &KeyHasher) {
+        let entry = Entry::new(member, Payload::Bytes(b""), None);
         self.0.insert(hash, entry, hasher);
     }
 

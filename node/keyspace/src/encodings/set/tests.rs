@@ -103,8 +103,8 @@ proptest! {
         let views: Vec<_> = made.iter().map(|set| Some(set.as_ref()).filter(|_| set.len() > 0)).collect();
         let all = sets.iter().skip(1);
         let rest = all.clone().fold(BTreeSet::new(), |sum, set| &sum | set);
-        prop_assert_eq!(members(&union(&views, context)), &rest | &sets[0]);
-        prop_assert_eq!(members(&difference(&views, context)), &sets[0] - &rest);
+        prop_assert_eq!(members(&union(&views, context).into_set(context.hasher)), &rest | &sets[0]);
+        prop_assert_eq!(members(&difference(&views, context).into_set(context.hasher)), &sets[0] - &rest);
         let common = all.fold(sets[0].clone(), |common, set| &common & set);
         let found = smallest_first(views.into_iter()).map_or_else(Set::default, |sets| intersection(&sets, context));
         prop_assert_eq!(members(&found), common);
@@ -204,7 +204,7 @@ fn sdiff_result_is_an_intset_or_a_listpack_depending_on_the_algorithm_used() {
     // When one set is subtracted, `difference` starts with an empty result and adds the members
     // that remain. The string "x" is never added, so the result is an intset.
     assert_eq!(
-        encoding(&difference(&[view(first), view(x)], context)),
+        encoding(&difference(&[view(first), view(x)], context).into_set(context.hasher)),
         "ints"
     );
     // When many small sets are subtracted, `difference` instead copies the first set and removes
@@ -213,7 +213,10 @@ fn sdiff_result_is_an_intset_or_a_listpack_depending_on_the_algorithm_used() {
         .into_iter()
         .chain((0..9).map(|_| view(x)))
         .collect();
-    assert_eq!(encoding(&difference(&many, context)), "pack");
+    assert_eq!(
+        encoding(&difference(&many, context).into_set(context.hasher)),
+        "pack"
+    );
 }
 
 #[test]
