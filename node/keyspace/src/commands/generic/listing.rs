@@ -3,12 +3,16 @@
 use crate::commands::Outcome;
 use crate::commands::scanning::{Cursor, ScanOptions, Scanned};
 use crate::ctx::Ctx;
+use crate::entry::Entry;
 use crate::hidden::Population;
 use crate::key_counts::KeyFilter;
 use crate::keyspace::is_expired;
 use crate::table::{END, POSITION_BITS, reverse_cursor_bits};
 use rand_core::Rng;
 use shoal_commands::Glob;
+
+/// The number of entries by which prefetching runs ahead in `KEYS`.
+const PREFETCH_DISTANCE: usize = 16;
 
 /// Implements `KEYS pattern`.
 pub(crate) fn keys(ctx: &mut Ctx<'_>) {
@@ -19,7 +23,16 @@ pub(crate) fn keys(ctx: &mut Ctx<'_>) {
         table = db.next_with(table, KeyFilter::All)?;
         db.table(table)
     }) {
+        // Each entry is a separate allocation, so request its memory before it is needed.
+        let mut ahead = entries.iter();
+        ahead
+            .by_ref()
+            .take(PREFETCH_DISTANCE)
+            .for_each(Entry::prefetch);
         for entry in entries.iter() {
+            if let Some(later) = ahead.next() {
+                later.prefetch();
+            }
             // Skip expired keys; the active expiry cycle deletes them later.
             let visible = ctx.sees_expired() || !is_expired(entry, ctx.now);
             if visible && pattern.matches(entry.key()) {
