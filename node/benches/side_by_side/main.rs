@@ -13,7 +13,7 @@
 //! runs one short round. Environment variables:
 //!
 //! - `SIDE_BY_SIDE=GET,zset` selects rows by a part of their name. The filters `commands`,
-//!   `memory`, `threads` and `scenarios` each select a whole section.
+//!   `families`, `memory`, `threads` and `scenarios` each select a whole section.
 //! - `SIDE_BY_SIDE_SHOAL=path` measures another build.
 //! - `SIDE_BY_SIDE_PEER=redis8,valkey` lists the servers to compare with. Each is `redis` (the
 //!   default), `redis8`, `valkey` or a path.
@@ -25,6 +25,7 @@ mod affinity;
 mod chart;
 mod clients;
 mod datasets;
+mod families;
 mod load;
 mod operations;
 #[path = "../parts/mod.rs"]
@@ -107,7 +108,8 @@ fn compare(scale: Scale) -> Result<(), Box<dyn Error>> {
     threads::compare(scale)?;
     compare_memory(scale)?;
     let _pinned = OneCore::pin()?;
-    compare_speed(scale)
+    compare_speed(scale)?;
+    families::compare(scale)
 }
 
 /// Compares memory use, with a new server for each dataset.

@@ -1,0 +1,130 @@
+//! A broad comparison: commands of every family, on small and large values.
+
+mod fixtures;
+
+use std::error::Error;
+use std::time::{Duration, Instant};
+
+use shoal_resp::Frame;
+
+use crate::connection::{Connection, command};
+use crate::parts::comparison::Comparison;
+use crate::parts::median;
+use crate::program::Program;
+use crate::server::Server;
+use crate::{Scale, chosen};
+
+/// One workload per line. The file's header describes the format.
+const WORKLOADS: &str = include_str!("workloads.txt");
+/// The duration of one run at full scale.
+const RUN_TIME: Duration = Duration::from_millis(40);
+/// The number of repetitions of a workload in one pipeline, unless that exceeds `PIPELINE_BYTES`.
+const PIPELINE_DEPTH: usize = 16;
+const PIPELINE_BYTES: usize = 64 << 10;
+
+pub(crate) fn compare(scale: Scale) -> Result<(), Box<dyn Error>> {
+    let lines = WORKLOADS.lines().filter(|line| !line.starts_with('#'));
+    let mut workloads = Vec::from_iter(lines.filter_map(|line| line.split_once(" | ")));
+    workloads.retain(|(name, _)| chosen("families", name));
+    if workloads.is_empty() {
+        return Ok(());
+    }
+    let sides = Program::all().map(|program| Side::start(program, scale));
+    let mut sides = sides.collect::<Result<Vec<_>, _>>()?;
+
+    println!("\n{}", Comparison::header("CPU µs per repetition"));
+    let mut ratios = Vec::new();
+    for (name, commands) in workloads {
+        let pipeline = Pipeline::new(commands, &mut sides[0].connection)?;
+        let cpu = Comparison::measure(&mut sides, scale.runs.div_ceil(3), |side| {
+            let cpu = side.cpu_per_repetition(&pipeline, RUN_TIME.mul_f64(scale.time));
+            Ok(vec![cpu.map_err(|error| format!("{name}: {error}"))?])
+        })?;
+        println!("{}", cpu[0].row(name));
+        ratios.push((cpu[0].ratio_to_best(), name));
+    }
+
+    ratios.sort_by(|a, b| b.0.total_cmp(&a.0));
+    let (count, median) = (ratios.len(), median(ratios.iter().map(|it| it.0)));
+    println!("\nmedian ratio to the fastest peer over {count} workloads: {median:.3}");
+    let slower = ratios.iter().filter(|(ratio, _)| *ratio > 1.0).count();
+    for (ratio, name) in &ratios[..slower.max(1)] {
+        println!("{ratio:8.3}  {name}");
+    }
+    Ok(())
+}
+
+/// The encoded commands of a workload, repeated.
+struct Pipeline {
+    bytes: Vec<u8>,
+    repetitions: usize,
+    replies: usize,
+}
+
+impl Pipeline {
+    /// Encodes a line of the workload file. `source` provides the payloads for `dump:KEY`.
+    fn new(commands: &str, source: &mut Connection) -> Result<Self, Box<dyn Error>> {
+        let (mut bytes, mut replies) = (Vec::new(), 0);
+        for line in commands.split("; ") {
+            let args = line.split(' ').map(|arg| expand(arg, source));
+            replies += command(&mut bytes, &args.collect::<Result<Vec<_>, _>>()?);
+        }
+        let repetitions = (PIPELINE_BYTES / bytes.len()).clamp(1, PIPELINE_DEPTH);
+        Ok(Self {
+            bytes: bytes.repeat(repetitions),
+            repetitions,
+            replies: replies * repetitions,
+        })
+    }
+}
+
+/// Expands the placeholders that the workload file describes.
+fn expand(arg: &str, source: &mut Connection) -> Result<Vec<u8>, Box<dyn Error>> {
+    Ok(match arg.split_once(':') {
+        Some(("bytes", len)) => vec![b'v'; len.parse()?],
+        Some(("dump", key)) => match source.ask(&["DUMP", &fixtures::key(key)])? {
+            Frame::Bulk(payload) => payload.to_vec(),
+            other => return Err(format!("DUMP {key}: {other:?}").into()),
+        },
+        _ => match arg.strip_prefix('@') {
+            Some(name) => fixtures::key(name).into(),
+            None => arg.replace('~', " ").into(),
+        },
+    })
+}
+
+/// One program under test with its connection.
+struct Side {
+    server: Server,
+    connection: Connection,
+}
+
+impl Side {
+    fn start(program: Program, scale: Scale) -> Result<Self, Box<dyn Error>> {
+        let server = Server::start(program, &[])?;
+        let mut connection = server.connect()?;
+        fixtures::load(&mut connection, scale.keys / 10)?;
+        Ok(Self { server, connection })
+    }
+
+    /// Sends `pipeline` for about `duration`. Returns the server's CPU time per repetition of the
+    /// workload, in microseconds.
+    fn cpu_per_repetition(
+        &mut self,
+        pipeline: &Pipeline,
+        duration: Duration,
+    ) -> Result<f64, Box<dyn Error>> {
+        let mut send = || {
+            self.connection.send(&pipeline.bytes)?;
+            self.connection.read_replies(pipeline.replies)
+        };
+        // Warm up the caches, which another server has just used.
+        send()?;
+        let (before, start, mut repetitions) = (self.server.cpu_nanos()?, Instant::now(), 0);
+        while repetitions == 0 || start.elapsed() < duration {
+            send()?;
+            repetitions += pipeline.repetitions;
+        }
+        Ok((self.server.cpu_nanos()? - before) as f64 / 1000.0 / repetitions as f64)
+    }
+}
