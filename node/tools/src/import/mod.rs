@@ -1,6 +1,6 @@
 //! `shoal import`: copies a server, a cluster or an RDB file into a cluster, and verifies the copy.
 //!
-//! With `--follow`, the tool replicates the source; see [`follow`]. Otherwise, the tool is an
+//! With `--follow`, the tool replicates the source; see `follow`. Otherwise, the tool is an
 //! ordinary client: it sends `SCAN` and `DUMP` to the source and `RESTORE` to the target. It then
 //! works with any server that has these commands, without access to its files. Each batch is read
 //! while the previous one is written.

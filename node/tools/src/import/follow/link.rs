@@ -111,7 +111,7 @@ enum Closed {
 
 impl Task {
     async fn run(mut self, mut primary: watch::Receiver<Address>) {
-        loop {
+        let message = loop {
             let address = primary.borrow_and_update().clone();
             let closed = tokio::select! {
                 Err(closed) = self.replicate(&address) => closed,
@@ -120,21 +120,24 @@ impl Task {
             };
             let was_up = self.down_since.is_none();
             let down_for = self.down_since.get_or_insert_with(Instant::now).elapsed();
-            let event = match closed {
-                Closed::Permanent(message) => Event::Failed(message),
-                Closed::Temporary(why) if down_for > RETRY_TIMEOUT => Event::Failed(format!(
+            let why = match closed {
+                Closed::Permanent(message) => break message,
+                Closed::Temporary(why) => why,
+            };
+            if down_for > RETRY_TIMEOUT {
+                break format!(
                     "Cannot replicate from the source {address}: {why}. When the source is \
                      available, run the command again with --flush"
-                )),
-                Closed::Temporary(why) => Event::Disconnected(format!("{address}: {why}")),
-            };
-            let has_failed = matches!(event, Event::Failed(_));
-            if (was_up || has_failed) && self.sender.send(vec![event]).await.is_err() || has_failed
-            {
-                return;
+                );
+            }
+            if was_up {
+                let event = Event::Disconnected(format!("{address}: {why}"));
+                // If the session has ended, it aborts this task.
+                let _ = self.sender.send(vec![event]).await;
             }
             sleep(RECONNECT_DELAY).await;
-        }
+        };
+        let _ = self.sender.send(vec![Event::Failed(message)]).await;
     }
 
     /// Forwards the changes of one connection. Returns `Ok` if the session has ended.
