@@ -79,7 +79,7 @@ fn follow_uses_separate_urls_and_authorities_for_the_source_and_the_target() {
         format!("rediss://source-secret@127.0.0.1:{source_port}"),
         format!("rediss://app:target-secret@127.0.0.1:{target_port}"),
         "--follow".into(),
-        "--cut-over".into(),
+        "--auto-cut-over".into(),
     ];
     for (prefix, authority) in [("--from-", &old), ("--", &new)] {
         args.extend([format!("{prefix}cacert"), authority.path("ca", "crt")]);

@@ -310,7 +310,7 @@ fn killed_follow_starts_over_only_with_flush() {
     follower.signal("-INT");
     assert_contains!(follower.expect_exit(1), "Stopped");
     setup.cluster.assert_import_mode_is_off();
-    setup.follow(&["--flush", "--cut-over"]).expect_exit(0);
+    setup.follow(&["--flush", "--auto-cut-over"]).expect_exit(0);
     setup.assert_identical(1);
 }
 
@@ -323,11 +323,57 @@ fn follow_fails_if_a_client_writes_to_the_cluster_before_or_to_the_source_after_
     follower.press_enter();
     assert_contains!(follower.expect_exit(1), "Do not switch");
 
-    let mut follower = setup.follow(&["--flush", "--cut-over"]);
+    let mut follower = setup.follow(&["--flush", "--auto-cut-over"]);
     let mut client = setup.source.client();
     follower.wait_for("Clients may switch");
     client.ok(&["SET", "late", "1"]);
-    assert_contains!(follower.expect_exit(1), "lacks 1 write");
+    assert_contains!(follower.expect_exit(3), "lacks 1 write");
+}
+
+#[test]
+fn deletion_after_the_cut_over_fails_the_import_but_expiry_does_not() {
+    let setup = Setup::new(&shoal());
+    setup.run(&["SET consumed 1", "HSET hash a 1 b 2"]);
+    let mut follower = setup.follow(&["--auto-cut-over"]);
+    follower.wait_for("Clients may switch");
+    setup.run(&["GETDEL consumed", "HDEL hash a"]);
+    assert_contains!(follower.expect_exit(3), "lacks 2 writes");
+
+    setup.run(&["DEBUG SET-ACTIVE-EXPIRE 0", "SET brief 1 PX 1500"]);
+    let mut follower = setup.follow(&["--flush", "--auto-cut-over"]);
+    follower.wait_for("Clients may switch");
+    setup.run(&["PEXPIRE brief 0"]);
+    follower.expect_exit(0);
+}
+
+#[test]
+fn second_follow_into_the_same_cluster_is_refused_and_leaves_the_first_intact() {
+    let setup = Setup::new(&shoal());
+    setup.run(&["SET key 1"]);
+    let mut first = setup.follow(&["--quiet-period", "50"]);
+    first.wait_until_ready();
+    assert_contains!(setup.follow(&["--flush"]).expect_exit(1), "Another import");
+    let mode = setup.cluster.text(&["CONFIG", "GET", "import-mode"]);
+    assert_eq!(mode, "import-mode yes");
+    first.cut_over();
+    setup.assert_identical(1);
+}
+
+#[test]
+fn cut_over_waits_for_the_replicas_of_the_cluster() {
+    let source = Server::start(&SOURCE_OPTIONS);
+    let nodes = [(); 2].map(|()| Node::start(shoal(), &NODE_CONF));
+    let addresses = nodes.each_ref().map(Node::address);
+    Follower::spawn(&["create", "--replicas", "1", &addresses[0], &addresses[1]]).expect_exit(0);
+    nodes[1].wait_until_synced();
+    nodes[1].signal("-STOP");
+    source.client().ok(&["SET", "key", "1"]);
+    let mut follower = Follower::start(source.port, nodes[0].port, &["--auto-cut-over", "--json"]);
+    follower.wait_for("waiting for the cluster's replica");
+    assert!(!follower.output().contains("Clients may switch"));
+    nodes[1].signal("-CONT");
+    follower.expect_exit(0);
+    assert_eq!(nodes[1].text(&["DBSIZE"]), "1");
 }
 
 #[test]
@@ -343,7 +389,7 @@ fn follow_reports_keys_of_an_unsupported_type_and_copies_the_others() {
     follower.wait_until_ready();
     setup.run(&["VADD after VALUES 1 1 x", "DEL deleted"]);
     follower.press_enter();
-    let output = follower.expect_exit(1);
+    let output = follower.expect_exit(3);
     let (_, result) = output.split_once("Clients may switch").unwrap();
     assert_contains!(result, "2 items cannot be copied");
     assert!(result.contains("key 'before'") && result.contains("key 'after'"));

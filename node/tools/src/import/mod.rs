@@ -25,6 +25,7 @@ mod snapshot;
 mod source;
 mod target;
 
+use std::cell::Cell;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
@@ -42,6 +43,8 @@ use report::CopyErrors;
 use source::{Position, Source};
 use target::Target;
 
+/// The exit code for a failure after which the cluster is in use, and must not be flushed.
+const FAILED_AFTER_CUT_OVER: u8 = 3;
 const STOPPED: &str = "Stopped. To resume, run the same command again";
 
 /// Copy a server, a cluster or an RDB file into a cluster, and verify the copy.
@@ -98,7 +101,15 @@ struct FollowOptions {
     enabled: bool,
     /// Cut over without a request, as soon as the copy is verified and the writes have stopped.
     #[arg(long, requires = "enabled")]
-    cut_over: bool,
+    auto_cut_over: bool,
+    /// The time without writes to the source that the cut-over waits for.
+    #[arg(
+        long,
+        requires = "enabled",
+        value_name = "MILLISECONDS",
+        default_value_t = 200
+    )]
+    quiet_period: u32,
     /// Delete all keys and function libraries in the cluster first.
     #[arg(long, requires = "enabled")]
     flush: bool,
@@ -107,10 +118,18 @@ struct FollowOptions {
 /// Runs `shoal import` with the arguments of the process.
 pub fn main() -> ExitCode {
     let options: Options = terminal::options();
-    ConsoleOptions::without_plan(options.json).run(async |console| import(&options, console).await)
+    let (console, has_switched) = (ConsoleOptions::without_plan(options.json), Cell::new(false));
+    match console.run(async |console| import(&options, console, &has_switched).await) {
+        code if code != ExitCode::SUCCESS && has_switched.get() => FAILED_AFTER_CUT_OVER.into(),
+        code => code,
+    }
 }
 
-async fn import(options: &Options, console: &Console) -> Result<String, String> {
+async fn import(
+    options: &Options,
+    console: &Console,
+    has_switched: &Cell<bool>,
+) -> Result<String, String> {
     let address = &options.target.address;
     let target = Target::open(options.login.prepare(&options.target)?, address.clone()).await?;
     let text = &options.source;
@@ -132,7 +151,7 @@ async fn import(options: &Options, console: &Console) -> Result<String, String> 
         return check::run(options, source, target, console).await;
     }
     if options.follow.enabled {
-        return follow::run(options, &source, target, console).await;
+        return follow::run(options, &source, target, console, has_switched).await;
     }
     let default_state = || Journal::default_path(&name, &address.to_string());
     let state = options.state.clone().unwrap_or_else(default_state);

@@ -9,31 +9,31 @@ use shoal_slots::Instant;
 
 use super::replay::{Replay, Scope};
 
-/// The time without client writes after which a cut-over is attempted.
-const QUIET_PERIOD: Duration = Duration::from_millis(200);
-
 /// Detects that clients have stopped writing to the source.
 #[derive(Debug)]
 pub(super) struct WriteWatch {
+    /// The time without client writes after which a cut-over is attempted.
+    quiet_period: Duration,
     writes: u64,
     last_write: Instant,
 }
 
 impl WriteWatch {
-    pub(super) const fn new(now: Instant) -> Self {
+    pub(super) const fn new(now: Instant, quiet_period: Duration) -> Self {
         Self {
+            quiet_period,
             writes: 0,
             last_write: now,
         }
     }
 
     /// Records the total number of client writes so far. Returns whether the number has been
-    /// unchanged for [`QUIET_PERIOD`].
+    /// unchanged for the quiet period.
     pub(super) fn is_quiet(&mut self, now: Instant, writes: u64) -> bool {
         if writes != self.writes {
             (self.writes, self.last_write) = (writes, now);
         }
-        now >= self.last_write + QUIET_PERIOD
+        now >= self.last_write + self.quiet_period
     }
 }
 
@@ -64,6 +64,18 @@ impl Checkpoint {
     pub(super) fn is_reached_by(&self, replay: &Replay) -> bool {
         self.belongs_to(replay) && replay.lag(self.offset) == Some(0)
     }
+}
+
+/// Returns the address of a replica that has not acknowledged `offset`, given the reply of its
+/// primary to `INFO replication`.
+pub(super) fn lagging_replica(info: &Info, offset: u64) -> Option<String> {
+    info.fields().find_map(|(name, line)| {
+        name.strip_prefix("slave")?.parse::<u32>().ok()?;
+        let field = |name| Info::subfield(line, name).unwrap_or_default();
+        let has_all =
+            field("state") == "online" && field("offset").parse().is_ok_and(|it: u64| it >= offset);
+        (!has_all).then(|| format!("{}:{}", field("ip"), field("port")))
+    })
 }
 
 /// Checks that each database of the target has as many keys as the source, apart from the refused
@@ -118,7 +130,7 @@ mod tests {
     #[test]
     fn each_client_write_restarts_the_quiet_period() {
         let at = |millis| Instant::ORIGIN + Duration::from_millis(millis);
-        let mut watch = WriteWatch::new(at(0));
+        let mut watch = WriteWatch::new(at(0), Duration::from_millis(200));
         assert!(!watch.is_quiet(at(199), 0) && watch.is_quiet(at(200), 0));
         assert!(!watch.is_quiet(at(900), 1) && !watch.is_quiet(at(1099), 1));
         assert!(watch.is_quiet(at(1100), 1));

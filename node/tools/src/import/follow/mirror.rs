@@ -3,19 +3,29 @@
 //! The primaries run in `import-mode`, so that a key expires only when the source's stream deletes
 //! it. Otherwise, a key could expire before a delayed `PERSIST` or `INCR` reaches it.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use shoal_client::{Destination, Request};
 use shoal_resp::Frame;
 use shoal_slots::{Slot, SlotMap, SlotSet};
+use tokio::time::Instant;
 
 use super::batch::{Batch, Defect};
 use super::command::Key;
+use super::cut_over::lagging_replica;
 use super::{Stop, topology};
 use crate::import::functions;
 use crate::import::scan::parse_scan_reply;
 use crate::import::target::Target;
-use crate::remote::{Access, Address, Client, Failure};
+use crate::remote::{Access, Address, Client, Failure, text_of};
 
+/// The start of the client name of every import that follows a source.
+pub(super) const NAME_PREFIX: &str = "shoal-import-";
+/// The longest wait for the cluster's replicas in one attempt to cut over.
+const REPLICA_TIMEOUT: Duration = Duration::from_millis(500);
+/// The TTL above which a deletion is not taken for an expiry. Allows for clocks that differ.
+const EXPIRY_TOLERANCE_MS: i64 = 2000;
 const IMPORT_SOURCE: &[&str] = &["CLIENT", "IMPORT-SOURCE", "ON"];
 const IMPORT_MODE_ON: &[&str] = &["CONFIG", "SET", "import-mode", "yes"];
 const IMPORT_MODE_OFF: &[&str] = &["CONFIG", "SET", "import-mode", "no"];
@@ -29,32 +39,55 @@ pub(super) struct Mirror {
 }
 
 impl Mirror {
-    /// Turns `import-mode` on, and deletes all keys and functions. Adds the nodes that may have
-    /// `import-mode` on to `configured`.
+    /// Claims the cluster with the client name `name`, turns `import-mode` on, and deletes all keys
+    /// and functions. Adds the nodes that may have `import-mode` on to `configured`.
     pub(super) async fn open(
         access: &Access,
         seed: Address,
+        name: &str,
         configured: &mut Vec<Address>,
     ) -> Result<Self, Stop> {
         let target = Target::open(access.with_setup(IMPORT_SOURCE), seed).await;
         let target = target.map_err(Stop::Restart)?;
         let map = target.map().clone();
-        for primary in map.primaries().map(Address::from) {
-            if !configured.contains(&primary) {
-                configured.push(primary);
-            }
-        }
         let mut mirror = Self {
             target,
             map,
             replids: Vec::new(),
         };
+        mirror.claim(name).await?;
+        for primary in mirror.map.primaries().map(Address::from) {
+            if !configured.contains(&primary) {
+                configured.push(primary);
+            }
+        }
         mirror.broadcast(IMPORT_MODE_ON).await?;
         mirror.broadcast(IMPORT_SOURCE).await?;
         mirror.replids = mirror.read_replids().await?;
         mirror.flush(None, &SlotSet::full()).await?;
         mirror.replace_functions(Vec::new()).await?;
         Ok(mirror)
+    }
+
+    /// Fails if another import follows a source into this cluster. Each import sets its name before
+    /// it checks for others, so two imports cannot both succeed.
+    async fn claim(&mut self, name: &str) -> Result<(), Stop> {
+        self.broadcast(&["CLIENT", "SETNAME", name]).await?;
+        let lists = self.target.broadcast(&[b"CLIENT", b"LIST"]).await;
+        for list in lists.map_err(lost)? {
+            check(&list, "CLIENT LIST")?;
+            let list = text_of(&list);
+            let mut names = list
+                .split(' ')
+                .filter_map(|field| field.strip_prefix("name="));
+            if let Some(other) = names.find(|it| it.starts_with(NAME_PREFIX) && *it != name) {
+                return Err(Stop::Fail(format!(
+                    "Another import is writing to the cluster, as the client {}. Stop it first",
+                    other.escape_debug()
+                )));
+            }
+        }
+        Ok(())
     }
 
     pub(super) fn members(&self) -> Vec<Address> {
@@ -128,6 +161,51 @@ impl Mirror {
             return Err(lost("a primary was replaced, or slots have moved"));
         }
         Ok(())
+    }
+
+    /// Waits briefly until all connected replicas have the data. Returns one that does not.
+    pub(super) async fn await_replicas(&mut self) -> Result<Option<String>, Stop> {
+        let deadline = Instant::now() + REPLICA_TIMEOUT;
+        let mut infos = self.target.info("replication").await.map_err(lost)?;
+        let offsets = infos
+            .iter()
+            .map(|(_, info)| info.number("master_repl_offset"));
+        let offsets = Vec::from_iter(offsets.map(Option::unwrap_or_default));
+        loop {
+            let mut primaries = infos.iter().zip(&offsets);
+            let lagging = primaries.find_map(|((_, info), offset)| lagging_replica(info, *offset));
+            if lagging.is_none() || Instant::now() >= deadline {
+                return Ok(lagging);
+            }
+            // A WAIT that cannot succeed makes the replicas acknowledge their offsets at once.
+            self.broadcast(&["WAIT", "1000000", "10"]).await?;
+            infos = self.target.info("replication").await.map_err(lost)?;
+        }
+    }
+
+    /// Returns whether a `DEL`, `UNLINK` or `HDEL` of the source concerns a key or field that is not
+    /// about to expire in the cluster. Such a command comes from a client.
+    pub(super) async fn is_client_deletion(
+        &mut self,
+        db: u32,
+        args: &[Bytes],
+    ) -> Result<bool, Stop> {
+        let is = |name: &str| args[0].eq_ignore_ascii_case(name.as_bytes());
+        let query: &[&[u8]] = match args {
+            [_, key] if is("DEL") || is("UNLINK") => &[b"PTTL", key],
+            [_, key, field, ..] if is("HDEL") => &[b"HPTTL", key, b"FIELDS", b"1", field],
+            _ => return Ok(false),
+        };
+        self.select(db).await?;
+        let request = Request::new(Destination::key(&args[1]), query);
+        let replies = self.execute([request], "PTTL").await?;
+        let ttl = replies[0]
+            .as_items()
+            .and_then(<[_]>::first)
+            .unwrap_or(&replies[0]);
+        Ok(ttl
+            .as_integer()
+            .is_some_and(|ms| ms == -1 || ms > EXPIRY_TOLERANCE_MS))
     }
 
     /// Turns `import-mode` off, and removes the primaries from `configured`.

@@ -15,10 +15,13 @@ mod shard;
 mod status;
 mod topology;
 
+use std::cell::Cell;
+use std::io::{IsTerminal, stdout};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use shoal_platform::clock::unix_micros;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::Instant;
 
@@ -61,14 +64,16 @@ impl From<ReplayError> for Stop {
     }
 }
 
-/// Follows `source` until the cut-over. Returns the closing message.
+/// Follows `source` until the cut-over. Returns the closing message. Sets `has_switched` when
+/// clients may use the target.
 pub(super) async fn run(
     options: &Options,
     source: &Source,
     mut target: Target,
     console: &Console,
+    has_switched: &Cell<bool>,
 ) -> Result<String, String> {
-    let trigger = Trigger::listen(options.follow.cut_over)?;
+    let trigger = Trigger::listen(options.follow.auto_cut_over)?;
     let stopped = terminal::stop_signal()?;
     let obstacles = check::obstacles(options, source, &mut target).await?;
     let (Source::Servers(servers, access, seed), []) = (source, &obstacles[..]) else {
@@ -78,6 +83,8 @@ pub(super) async fn run(
         options,
         console,
         trigger,
+        has_switched,
+        name: format!("{}{}", mirror::NAME_PREFIX, unix_micros()),
         scope: match options.conflicts.databases {
             Some(Databases::Skip) => Scope::OnlyDb0,
             _ => Scope::All(target.databases().await?),
@@ -93,7 +100,8 @@ pub(super) async fn run(
     follower.slot_maps.learn(servers.slots());
     let result = tokio::select! {
         result = follower.run() => result,
-        () = stopped => Err("Stopped. To start over, run the command again with --flush".into()),
+        () = stopped => Err(stop_message(has_switched.get())),
+        () = hangup() => Err(stop_message(has_switched.get())),
     };
     for node in &follower.configured {
         if let Err(failure) = mirror::release_node(&follower.target, node).await {
@@ -106,11 +114,30 @@ pub(super) async fn run(
     result
 }
 
+fn stop_message(has_switched: bool) -> String {
+    String::from(match has_switched {
+        true => "Stopped after the cut-over. The cluster is complete; do not import again",
+        false => "Stopped. To start over, run the command again with --flush",
+    })
+}
+
+/// Waits until the terminal is closed. Without a terminal, as under `nohup`, SIGHUP keeps its
+/// inherited disposition.
+async fn hangup() {
+    match stdout().is_terminal().then(|| signal(SignalKind::hangup())) {
+        Some(Ok(mut signal)) => signal.recv().await.unwrap_or_default(),
+        _ => std::future::pending().await,
+    }
+}
+
 /// The state that outlasts a [`Session`].
 struct Follower<'a> {
     options: &'a Options,
     console: &'a Console,
     trigger: Trigger,
+    has_switched: &'a Cell<bool>,
+    /// The client name with which this import claims the target.
+    name: String,
     scope: Scope,
     source: Access,
     slot_maps: SlotMapReader,
@@ -159,7 +186,7 @@ impl Follower<'_> {
     async fn try_connect(&mut self) -> Result<(Servers, Mirror), Stop> {
         let source = self.survey().await.map_err(Stop::Restart)?;
         let seed = self.target_nodes[0].clone();
-        let mirror = Mirror::open(&self.target, seed, &mut self.configured).await?;
+        let mirror = Mirror::open(&self.target, seed, &self.name, &mut self.configured).await?;
         self.target_nodes = mirror.members();
         Ok((source, mirror))
     }
@@ -171,7 +198,7 @@ impl Follower<'_> {
     }
 }
 
-/// The request for the cut-over: `--cut-over`, a line on standard input, or SIGUSR1.
+/// The request for the cut-over: `--auto-cut-over`, a line on standard input, or SIGUSR1.
 struct Trigger(Arc<AtomicBool>);
 
 impl Trigger {

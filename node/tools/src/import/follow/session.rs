@@ -48,8 +48,8 @@ pub(super) struct Session<'a, 'b> {
     /// Whether the function libraries must be copied again.
     are_functions_stale: bool,
     function_errors: Vec<String>,
-    /// The reason why the source could not be queried for its functions or for a cut-over. The
-    /// query is repeated after the next poll.
+    /// The reason why the source could not be queried for its functions, or why a cut-over was not
+    /// possible. The attempt is repeated after the next poll.
     obstacle: Option<String>,
 }
 
@@ -62,6 +62,7 @@ impl<'a, 'b> Session<'a, 'b> {
         }
         let (access, scope, clock) = (&follower.source, follower.scope, Clock::start());
         let start = |(primary, slots)| Shard::start(access, primary, slots, scope);
+        let quiet_period = Duration::from_millis(follower.options.follow.quiet_period.into());
         Self {
             shards: shards.into_iter().map(start).collect(),
             follower,
@@ -69,7 +70,7 @@ impl<'a, 'b> Session<'a, 'b> {
             is_cluster,
             batch: Batch::default(),
             clock,
-            writes: WriteWatch::new(clock.instant()),
+            writes: WriteWatch::new(clock.instant(), quiet_period),
             are_functions_stale: false,
             function_errors: Vec::new(),
             obstacle: None,
@@ -341,6 +342,10 @@ impl<'a, 'b> Session<'a, 'b> {
             }
             self.wait_for_events(|index| behind[index]).await;
         }
+        if let Some(replica) = self.mirror.await_replicas().await? {
+            self.obstacle = Some(format!("waiting for the cluster's replica {replica}"));
+            return Ok(None);
+        }
         let counts = self.mirror.counts().await?;
         self.mirror.check_unchanged().await?;
         let replays = self.shards.iter().map(|shard| &shard.replay);
@@ -351,6 +356,7 @@ impl<'a, 'b> Session<'a, 'b> {
     /// Releases the target to the clients, and checks that no more writes reach the source.
     async fn finish(mut self, keys: u64) -> Result<String, Stop> {
         self.mirror.release(&mut self.follower.configured).await?;
+        self.follower.has_switched.set(true);
         let errors = self.errors();
         let text = format!(
             "The lag is zero, and the cluster has {}. Clients may switch to the cluster now",
@@ -359,21 +365,40 @@ impl<'a, 'b> Session<'a, 'b> {
         let event = json!({"event": "switch", "keys": keys, "text": text});
         self.follower.console.emit(event, &text);
 
+        let late = match self.count_late_writes().await {
+            Ok(late) => late,
+            // Starting over would delete the data of the clients that have switched.
+            Err(Stop::Restart(reason) | Stop::Fail(reason)) => {
+                return Err(format!("Cannot check for writes after the cut-over: {reason}").into());
+            }
+        };
+        Ok(Status::of(&self.shards).conclude(errors, late)?)
+    }
+
+    /// Counts the client writes that reach the source within [`LATE_WRITE_PERIOD`].
+    async fn count_late_writes(&mut self) -> Result<u64, Stop> {
         let (deadline, mut late) = (Instant::now() + LATE_WRITE_PERIOD, 0);
         while Instant::now() < deadline {
             self.wait_for_events(|_| true).await;
-            for shard in &mut self.shards {
-                while let Some(event) = shard.link.pop() {
-                    if let Event::Change(Change::Transaction { commands, .. }) = event {
-                        late += commands
-                            .iter()
-                            .filter(|it| is_client_write(&it.args))
-                            .count();
-                    }
+            let events = self.shards.iter_mut().filter_map(|shard| shard.link.pop());
+            for event in Vec::from_iter(events) {
+                let Event::Change(Change::Transaction { commands, .. }) = event else {
+                    continue;
+                };
+                for command in commands
+                    .iter()
+                    .filter(|it| self.follower.scope.includes(it.db))
+                {
+                    let is_write = is_client_write(&command.args)
+                        || self
+                            .mirror
+                            .is_client_deletion(command.db, &command.args)
+                            .await?;
+                    late += u64::from(is_write);
                 }
             }
         }
-        Ok(Status::of(&self.shards).conclude(errors, late as u64)?)
+        Ok(late)
     }
 
     /// Returns a list of the keys and libraries that cannot be copied, if there are any.
