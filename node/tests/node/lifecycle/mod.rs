@@ -355,7 +355,7 @@ fn nodes_at_one_address_are_spread_over_availability_zones() {
 
 #[test]
 fn slots_move_to_valkey_key_by_key_if_several_databases_are_in_use() {
-    for peer in peers().into_iter().filter(|peer| peer.name == "Valkey 9") {
+    for peer in peers().iter().filter(|peer| peer.name == "Valkey 9") {
         let conf = [&CONF[..], &["cluster-databases 2"]].concat();
         let nodes = [&shoal(), &peer.program].map(|it| Node::start(it.clone(), &conf));
         create(&nodes[..1]);

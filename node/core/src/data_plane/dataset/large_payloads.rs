@@ -31,6 +31,10 @@ struct Job {
 }
 
 #[derive(Debug)]
+#[expect(
+    clippy::large_enum_variant,
+    reason = "the payloads are far larger than either variant"
+)]
 enum Work {
     Restore(IncrementalRestore),
     Dump(IncrementalDump),
