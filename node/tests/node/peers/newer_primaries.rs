@@ -265,7 +265,7 @@ fn check_replica_of(program: &Path) {
     pair.primary.send(&request(&[
         &b"FUNCTION"[..],
         b"RESTORE",
-        &payload.as_bytes().unwrap()[..],
+        payload.as_bytes().unwrap(),
     ]));
     assert_eq!(text_of(&pair.primary.receive()), "OK");
     pair.assert_same_data("FUNCTION RESTORE");
@@ -301,7 +301,7 @@ fn idempotent_ids_and_nacked_entries_replicate_between_shoal_and_redis_8_8() {
         let mut pair = Pair::start(primary, replica, &script);
         pair.assert_same_data("the full resync");
         let payload = ask(&mut pair.primary, "DUMP s");
-        let payload = &payload.as_bytes().unwrap()[..];
+        let payload = payload.as_bytes().unwrap();
         pair.primary
             .send(&request(&[b"RESTORE", &b"x"[..], b"0", payload]));
         assert_eq!(text_of(&pair.primary.receive()), "OK");
