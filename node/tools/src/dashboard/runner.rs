@@ -125,6 +125,8 @@ impl Runner {
         let member = parse(&action.entry_point(&nodes)?.address)?;
         let mut config = Config::default();
         config.migrate_auth = self.access.auth_args();
+        // The page shows expected evictions as a warning, which the operator confirms with the plan.
+        config.allow_eviction = true;
         let operation = Operation::new(member, task.goal.clone(), config);
         let mut driver = OperationDriver::new(self.access.clone(), operation);
         // A rebalance measures every slot, which can take longer in a large cluster.
