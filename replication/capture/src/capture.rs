@@ -44,6 +44,7 @@ pub struct Capture {
     replica: Replica,
     change_len_max: usize,
     keep_encoding: bool,
+    keep_extended_streams: bool,
     snapshot: Option<Snapshot>,
     position: Option<Position>,
     error: Option<CaptureError>,
@@ -68,6 +69,7 @@ impl Capture {
             replica,
             change_len_max: config.change_len_max,
             keep_encoding: config.keep_encoding,
+            keep_extended_streams: config.keep_encoding && config.keep_extended_streams,
             snapshot: None,
             position,
             error: None,
@@ -151,7 +153,11 @@ impl Capture {
             ReplicaEvent::FullSync { .. } => {
                 self.replica.discard_history();
                 self.position = None;
-                self.snapshot = Some(Snapshot::new(self.change_len_max, self.keep_encoding));
+                let mut snapshot = Snapshot::new(self.change_len_max, self.keep_encoding);
+                if self.keep_extended_streams {
+                    snapshot.keep_extended_streams();
+                }
+                self.snapshot = Some(snapshot);
                 Some(Change::FullResync)
             }
             ReplicaEvent::SnapshotBytes(bytes) => {
@@ -234,6 +240,10 @@ pub struct Config {
     /// Whether the keys of a snapshot are returned as [`Change::EncodedKey`] instead of being
     /// decoded, which suits a program that copies them to another server. Defaults to `false`.
     pub keep_encoding: bool,
+    /// Whether a [`Change::EncodedKey`] keeps the `XADD IDMP` and `XNACK` state of a stream, as a
+    /// [`shoal_rdb::Value::ExtendedStream`]. Has no effect without [`Self::keep_encoding`].
+    /// Defaults to `false`, which [converts](shoal_rdb::ExtendedStream::into_plain) such a stream.
+    pub keep_extended_streams: bool,
 }
 
 impl Default for Config {
@@ -243,6 +253,7 @@ impl Default for Config {
             timeout: Duration::from_secs(60),
             change_len_max: 1 << 30,
             keep_encoding: false,
+            keep_extended_streams: false,
         }
     }
 }

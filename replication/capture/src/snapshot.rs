@@ -53,6 +53,10 @@ impl Snapshot {
         }
     }
 
+    pub(crate) const fn keep_extended_streams(&mut self) {
+        self.reader.keep_extended_streams();
+    }
+
     pub(crate) fn feed(&mut self, bytes: &[u8]) {
         self.reader.feed(bytes);
     }

@@ -152,6 +152,7 @@ impl Budget {
             Encoded::TimedHash(fields) => self.charge(fields, |it| it.field.len() + it.value.len()),
             Encoded::StreamNodes(nodes) => self.charge(nodes, node_len),
             Encoded::Stream(stream) => self.charge(&stream.nodes, node_len),
+            Encoded::ExtendedStream(whole) => self.charge(&whole.stream.nodes, node_len),
             // Any other value is a single string, whose length the reader limits.
             _ => Ok(()),
         }
