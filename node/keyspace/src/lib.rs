@@ -48,6 +48,7 @@ mod usage;
 mod value;
 
 pub use blocking::{Awaited, BlockOn, Blocking, NullReply};
+pub use commands::streams::idmpauto_id;
 #[doc(hidden)]
 pub use compat::*;
 pub use ctx::Ctx;

@@ -57,7 +57,7 @@ impl IdmpOption {
         MessageId {
             pid: ctx.arg(self.at + 1),
             iid: if self.is_auto {
-                content_hash(fields).to_vec().into()
+                idmpauto_id(fields).to_vec().into()
             } else {
                 ctx.arg(self.at + 2).into()
             },
@@ -65,8 +65,10 @@ impl IdmpOption {
     }
 }
 
-/// Hashes field-value pairs, regardless of their order.
-fn content_hash(fields: Args<'_>) -> [u8; 16] {
+/// Returns the idempotent ID that `XADD IDMPAUTO` derives from the field-value pairs of an entry.
+/// The order of the pairs does not matter. Redis derives a different ID.
+#[must_use]
+pub fn idmpauto_id(fields: Args<'_>) -> [u8; 16] {
     let pairs = fields.iter().zip(fields.iter().skip(1)).step_by(2);
     let hashes = pairs.map(|(field, value)| {
         let both = [xxh3_128(field), xxh3_128_with_seed(value, 1)].map(u128::to_le_bytes);

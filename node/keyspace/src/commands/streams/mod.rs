@@ -29,6 +29,7 @@ pub(crate) use groups::{
     xgroup_create, xgroup_createconsumer, xgroup_delconsumer, xgroup_destroy, xgroup_help,
     xgroup_setid,
 };
+pub use idempotency::idmpauto_id;
 pub(crate) use idempotency::{xcfgset, xidmprecord};
 pub(crate) use info::{xinfo_consumers, xinfo_groups, xinfo_help, xinfo_stream};
 pub(crate) use pending::xpending;
