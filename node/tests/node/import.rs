@@ -4,6 +4,7 @@ mod connecting;
 mod follow;
 mod follower;
 mod safety;
+mod streams;
 
 use std::path::Path;
 use std::process::{Command, Output, Stdio};

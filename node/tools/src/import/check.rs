@@ -1,14 +1,14 @@
 //! `shoal import --check`, and the conditions under which `--follow` can start.
 
-use shoal_rdb::{Limits, dump};
+use serde_json::json;
 use shoal_resp::Frame;
 
 use super::Options;
-use super::entry::Databases;
+use super::entry::{Databases, EXTENDED_STREAM_UNSUPPORTED, is_extended_stream, read_payload};
 use super::functions;
 use super::plan::check_fit;
 use super::report::{CopyErrors, bar};
-use super::source::{Source, describe_dump_error, key_error};
+use super::source::{Batch, KeyError, Source, describe_dump_error};
 use super::target::{Target, connect};
 use crate::console::Console;
 use crate::remote::{Address, Client, field, text_of};
@@ -24,7 +24,7 @@ pub(super) async fn run(
     mut target: Target,
     console: &Console,
 ) -> Result<String, String> {
-    let mut failures = obstacles(options, &source, &mut target).await?;
+    let blockers = obstacles(options, &source, &mut target).await?;
     if options.conflicts.databases == Some(Databases::Skip) {
         for (database, keys) in source.databases().into_iter().filter(|it| it.0 > 0) {
             let keys = plural(keys, "key", "keys");
@@ -32,31 +32,64 @@ pub(super) async fn run(
         }
         source.keep_only_db0();
     }
+    let mut users = None;
     if let Source::Servers(_, access, seed) = &source {
-        console.warn(&match acl_users(&mut connect(access, seed).await?).await {
-            Ok(users) if users.is_empty() => "The configuration is not copied".into(),
-            Ok(users) => format!("The configuration and these ACL users are not copied: {users}"),
+        let listed = acl_users(&mut connect(access, seed).await?).await;
+        console.warn(&match &listed {
+            Ok(names) if names.is_empty() => "The configuration is not copied".into(),
+            Ok(names) => format!(
+                "The configuration and these ACL users are not copied: {}",
+                names.join(", ").escape_debug()
+            ),
             Err(error) => format!("The configuration and ACL users are not copied ({error})"),
         });
+        users = listed.ok();
     }
+    let has_extended_streams = supports_extended_streams(&mut target).await?;
     let (mut errors, mut keys) = (CopyErrors::listing(LISTED_MAX), 0);
+    let (mut refused_keys, mut refused_count) = (Vec::new(), 0);
     let bar = bar("checking", source.key_count());
-    while let Some(batch) = source.next().await? {
-        errors.extend(batch.refused);
-        for entry in &batch.entries {
-            match dump::read(&entry.payload, &Limits::default()).map_err(describe_dump_error) {
-                Ok(_) => keys += 1,
-                Err(why) => errors.extend([key_error(entry.database, &entry.key, &why)]),
+    while let Some(Batch {
+        entries,
+        mut refused,
+        read,
+        ..
+    }) = source.next().await?
+    {
+        for entry in &entries {
+            match check_payload(&entry.payload, has_extended_streams) {
+                Ok(()) => keys += 1,
+                Err(why) => refused.push(KeyError::new(entry.database, &entry.key, &why)),
             }
         }
-        bar.inc(batch.read);
+        let listed = refused.iter().take(LISTED_MAX - refused_keys.len());
+        refused_keys.extend(listed.map(|error| {
+            let key = String::from_utf8_lossy(&error.key);
+            json!({"database": error.database, "key": key, "reason": error.reason})
+        }));
+        refused_count += refused.len();
+        errors.extend(refused);
+        bar.inc(read);
     }
     bar.finish_and_clear();
-    let libraries = source.functions().await.unwrap_or_else(|error| {
-        errors.extend([format!("all function libraries: {error}")]);
-        Vec::new()
-    });
-    failures.extend(errors.report());
+    let (libraries, functions_error) = match source.functions().await {
+        Ok(libraries) => (libraries, None),
+        Err(error) => (Vec::new(), Some(format!("all function libraries: {error}"))),
+    };
+    if options.json {
+        let event = json!({
+            "event": "check",
+            "keys": keys,
+            "refused_count": refused_count,
+            "refused_keys": refused_keys,
+            "libraries": functions_error.is_none().then_some(libraries.len()),
+            "users": users,
+            "blockers": blockers,
+        });
+        console.emit(event, "");
+    }
+    errors.extend(functions_error);
+    let failures = Vec::from_iter(blockers.into_iter().chain(errors.report()));
     let summary = format!(
         "{} and {} can be copied. Nothing was changed",
         plural(keys, "key", "keys"),
@@ -70,6 +103,21 @@ pub(super) async fn run(
         true => Ok(summary),
         false => Err(format!("{}\n{summary}", failures.join("\n"))),
     }
+}
+
+/// Returns whether every primary of the target has `XNACK`, and can therefore store extended
+/// streams. Assumes so for a primary that denies `COMMAND`.
+async fn supports_extended_streams(target: &mut Target) -> Result<bool, String> {
+    let replies = target.broadcast(&[b"COMMAND", b"INFO", b"xnack"]).await?;
+    Ok(!(replies.iter()).any(|reply| matches!(reply.as_items(), Some([Frame::Null]))))
+}
+
+/// Returns the reason why the target would reject `payload`, if there is one.
+fn check_payload(payload: &[u8], has_extended_streams: bool) -> Result<(), String> {
+    if is_extended_stream(payload) && !has_extended_streams {
+        return Err(EXTENDED_STREAM_UNSUPPORTED.into());
+    }
+    read_payload(payload).map(drop).map_err(describe_dump_error)
 }
 
 /// Returns one message for each reason why the import cannot start with these options.
@@ -168,11 +216,10 @@ async fn psync_denial(client: &mut Client) -> Option<String> {
     None
 }
 
-/// Returns the names of the ACL users other than `default`, separated by commas.
-async fn acl_users(client: &mut Client) -> Result<String, String> {
+/// Returns the names of the ACL users other than `default`.
+async fn acl_users(client: &mut Client) -> Result<Vec<String>, String> {
     let reply = client.query_frame(&["ACL", "USERS"]).await;
     let reply = reply.map_err(|failure| format!("cannot list the users: {failure}"))?;
     let names = reply.as_items().into_iter().flatten().map(text_of);
-    let names = names.filter(|name| name != "default");
-    Ok(Vec::from_iter(names.map(|name| name.escape_debug().to_string())).join(", "))
+    Ok(names.filter(|name| name != "default").collect())
 }

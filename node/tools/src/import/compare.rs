@@ -2,11 +2,12 @@
 
 use std::time::Instant;
 
+use bytes::Bytes;
 use shoal_client::{Destination, Request};
-use shoal_rdb::{FieldWithTtl, Limits, Value, dump};
+use shoal_rdb::{ExtendedStream, FieldWithTtl, Limits, Value, dump};
 use shoal_resp::Frame;
 
-use super::entry::{Databases, Entry, now_ms};
+use super::entry::{Databases, Entry, idempotent_id_expiry, now_ms, read_payload};
 use super::plan::Existing;
 use super::report::{CopyErrors, speed};
 use super::scan::Budget;
@@ -176,9 +177,47 @@ pub(super) fn is_same(one: &[u8], other: &[u8]) -> bool {
         return true;
     }
     let until = now_ms() + TTL_SLACK_MS;
-    let read =
-        |payload| dump::read(payload, &Limits::default()).map(|value| drop_expiring(value, until));
-    matches!((read(one), read(other)), (Ok(one), Ok(other)) if one.has_same_content(&other))
+    let (Ok(one), Ok(other)) = (read_payload(one), read_payload(other)) else {
+        return false;
+    };
+    let [one, other] = [one, other].map(|value| normalize(value, until));
+    stream_settings(&one) == stream_settings(&other) && one.has_same_content(&other)
+}
+
+/// Removes the parts of a value that may differ between two correct copies. `until` is the Unix
+/// time in milliseconds up to which a part counts as expired.
+fn normalize(value: Value, until: i64) -> Value {
+    let mut whole = match value {
+        Value::ExtendedStream(whole) => whole,
+        // A stream becomes a plain one when its last idempotent ID expires.
+        Value::Stream(stream) => {
+            let mut whole = Box::<ExtendedStream>::default();
+            whole.stream = *stream;
+            whole
+        }
+        other => return drop_expiring(other, until),
+    };
+    whole.unowned.resize(whole.stream.groups.len(), Vec::new());
+    let duration_secs = whole.idempotency.duration_secs;
+    whole.idempotency.producers.retain_mut(|(_, records)| {
+        records.retain(|(_, id)| idempotent_id_expiry(*id, duration_secs) > until);
+        // Redis and Shoal derive different idempotent IDs for `IDMPAUTO`, so compare only which
+        // entries have one.
+        for (idempotent_id, _) in &mut *records {
+            *idempotent_id = Bytes::new();
+        }
+        records.sort_unstable();
+        !records.is_empty()
+    });
+    Value::ExtendedStream(whole)
+}
+
+/// Returns the `XCFGSET` settings of a normalized stream.
+fn stream_settings(value: &Value) -> Option<(u64, u64)> {
+    let Value::ExtendedStream(whole) = value else {
+        return None;
+    };
+    Some((whole.idempotency.duration_secs, whole.idempotency.max_size))
 }
 
 /// Removes the hash fields that expire at or before `until`, in Unix milliseconds. Comparisons
@@ -188,4 +227,53 @@ fn drop_expiring(mut value: Value, until: i64) -> Value {
         fields.retain(|FieldWithTtl { expire_at, .. }| expire_at.is_none_or(|at| at > until));
     }
     value
+}
+
+#[cfg(test)]
+mod tests {
+    use shoal_rdb::StreamId;
+
+    use super::super::entry::{is_extended_stream, write_payload};
+    use super::*;
+
+    const EXPIRED: u64 = 1;
+    const LIVE: u64 = 1 << 50;
+
+    fn stream(change: impl FnOnce(&mut ExtendedStream)) -> Value {
+        let mut whole = Box::default();
+        change(&mut whole);
+        Value::ExtendedStream(whole)
+    }
+
+    fn with_record(iid: &'static str, ms: u64) -> Value {
+        let records = vec![(iid.into(), StreamId { ms, seq: 0 })];
+        stream(|whole| whole.idempotency.producers = vec![("p".into(), records)])
+    }
+
+    fn same(one: &Value, other: &Value) -> bool {
+        let payload = |value| dump::write(11, false, |writer| writer.value(value));
+        is_same(&payload(one), &payload(other))
+    }
+
+    #[test]
+    fn stream_with_only_counters_or_expired_ids_is_compared_and_written_as_plain() {
+        let counted = stream(|whole| whole.idempotency.duplicates = 5);
+        for value in [counted, with_record("i", EXPIRED)] {
+            assert!(same(&value, &Value::Stream(Box::default())));
+            assert!(!is_extended_stream(&write_payload(&value, 11)));
+        }
+    }
+
+    #[test]
+    fn stream_comparison_detects_live_ids_settings_and_a_different_last_id() {
+        let configured = stream(|whole| whole.idempotency.max_size = 7);
+        for value in [configured, with_record("i", LIVE)] {
+            assert!(!same(&value, &stream(|_| {})));
+            assert!(is_extended_stream(&write_payload(&value, 11)));
+        }
+        assert!(same(&with_record("i", LIVE), &with_record("j", LIVE)));
+        assert!(!same(&with_record("i", LIVE), &with_record("i", LIVE + 1)));
+        let longer = stream(|whole| whole.stream.last_id.ms = 9);
+        assert!(!same(&longer, &with_record("i", EXPIRED)));
+    }
 }

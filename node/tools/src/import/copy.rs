@@ -7,10 +7,10 @@ use shoal_client::{Destination, Request};
 use shoal_rdb::{Family, dump};
 use shoal_resp::Frame;
 
-use super::entry::{Databases, Entry};
+use super::entry::{Databases, EXTENDED_STREAM_UNSUPPORTED, Entry, is_extended_stream};
 use super::plan::{Existing, check_fit};
 use super::report::{bar, speed};
-use super::source::{Batch, Position, Source, key_error};
+use super::source::{Batch, KeyError, Position, Source};
 use super::{Import, PassStats, functions};
 use crate::terminal::plural;
 
@@ -120,6 +120,11 @@ impl Import {
         // accepts either format.
         let mut for_valkey = Vec::new();
         for (entry, error) in self.restore(entries, stats).await? {
+            if is_extended_stream(&entry.payload) {
+                let why = format!("{error} ({EXTENDED_STREAM_UNSUPPORTED})");
+                (self.refused).extend([KeyError::new(entry.database, &entry.key, &why)]);
+                continue;
+            }
             let version = Family::Valkey.version_with_field_ttls();
             let converted = dump::family(&entry.payload)
                 .and_then(|_| dump::for_version(&entry.payload, version).ok())
@@ -128,13 +133,13 @@ impl Import {
                 Some(payload) => for_valkey.push(Entry { payload, ..entry }),
                 None => self
                     .refused
-                    .extend([key_error(entry.database, &entry.key, &error)]),
+                    .extend([KeyError::new(entry.database, &entry.key, &error)]),
             }
         }
         for (entry, error) in self.restore(for_valkey, stats).await? {
             let why = format!("{error} (hash field TTLs need Redis 7.4, Valkey 9 or Shoal)");
             self.refused
-                .extend([key_error(entry.database, &entry.key, &why)]);
+                .extend([KeyError::new(entry.database, &entry.key, &why)]);
         }
         Ok(())
     }

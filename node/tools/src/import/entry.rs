@@ -1,10 +1,16 @@
-//! A key being imported, and the mapping of source databases to the target.
+//! A key being imported, its `DUMP` payload, and the mapping of source databases to the target.
 
 use std::borrow::Cow;
 
 use bytes::Bytes;
 use clap::ValueEnum;
 use shoal_platform::clock::unix_micros;
+use shoal_rdb::dump::{self, DumpError, Parts};
+use shoal_rdb::{ExtendedStream, Limits, StreamId, StreamIdempotency, Value, ValueType};
+
+/// The reason why a server other than Shoal or Redis 8.8 rejects an [`ExtendedStream`].
+pub(super) const EXTENDED_STREAM_UNSUPPORTED: &str =
+    "a stream with IDMP, XCFGSET or XNACK state needs Redis 8.8 or Shoal";
 
 #[derive(Clone, Debug)]
 pub(super) struct Entry {
@@ -33,6 +39,55 @@ impl Entry {
 
 pub(super) fn now_ms() -> i64 {
     i64::try_from(unix_micros() / 1000).unwrap_or(i64::MAX)
+}
+
+/// Returns whether `payload` has an encoding that can hold an [`ExtendedStream`]. After
+/// [`write_payload`], only a stream that needs such an encoding has one.
+pub(super) fn is_extended_stream(payload: &[u8]) -> bool {
+    let value_type = payload.first().and_then(|id| ValueType::from_id(*id));
+    matches!(value_type, Some(ValueType::Stream4 | ValueType::Stream5))
+}
+
+/// Decodes a payload. Unlike [`dump::read`], keeps the state of an [`ExtendedStream`].
+pub(super) fn read_payload(payload: &[u8]) -> Result<Value, DumpError> {
+    if !is_extended_stream(payload) {
+        return dump::read(payload, &Limits::default());
+    }
+    let mut parts = Parts::new(payload, &Limits::default())?;
+    parts.keep_extended_streams();
+    let mut whole = Value::StreamNodes(Vec::new());
+    while let Some(part) = parts.next()? {
+        whole = whole.joined(part);
+    }
+    Ok(whole)
+}
+
+/// Encodes `value` for RDB `version`, or for a later version if the value needs one.
+///
+/// A stream whose only extended state is counters and expired idempotent IDs is written as a plain
+/// stream, which every server accepts.
+pub(super) fn write_payload(value: &Value, version: u16) -> Vec<u8> {
+    let write = |value: &Value| dump::write(version, false, |writer| writer.value(value));
+    match value {
+        Value::ExtendedStream(whole) if !has_live_extensions(whole) => {
+            write(&Value::Stream(Box::new(whole.stream.clone())))
+        }
+        _ => write(value),
+    }
+}
+
+fn has_live_extensions(whole: &ExtendedStream) -> bool {
+    let (state, default, now) = (&whole.idempotency, StreamIdempotency::default(), now_ms());
+    let mut records = state.producers.iter().flat_map(|(_, records)| records);
+    (state.duration_secs, state.max_size) != (default.duration_secs, default.max_size)
+        || whole.unowned.iter().any(|entries| !entries.is_empty())
+        || records.any(|(_, id)| idempotent_id_expiry(*id, state.duration_secs) > now)
+}
+
+/// Returns the Unix time in milliseconds at which the idempotent ID of the entry `id` expires.
+pub(super) fn idempotent_id_expiry(id: StreamId, duration_secs: u64) -> i64 {
+    let at = id.ms.saturating_add(duration_secs.saturating_mul(1000));
+    i64::try_from(at).unwrap_or(i64::MAX)
 }
 
 /// The handling of source databases other than 0.

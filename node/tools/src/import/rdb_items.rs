@@ -7,7 +7,7 @@ use std::path::Path;
 use bytes::Bytes;
 use shoal_rdb::{Attributes, Item, Limits, Reader, Value};
 
-use super::source::key_error;
+use super::source::KeyError;
 
 /// A reader that reassembles the chunks of large values into complete entries.
 pub(super) struct Items {
@@ -17,9 +17,8 @@ pub(super) struct Items {
     /// The key that is being read, with the part of its value that has been decoded so far.
     open: Option<(Bytes, Value, Attributes)>,
     pub(super) functions: Vec<Bytes>,
-    /// One error message for each key that was skipped because Shoal does not support its value
-    /// type.
-    pub(super) unsupported: Vec<String>,
+    /// The keys that were skipped because Shoal does not support their value type.
+    pub(super) unsupported: Vec<KeyError>,
     ended: bool,
 }
 
@@ -28,6 +27,7 @@ impl Items {
         let file = File::open(path).map_err(|error| format!("{}: {error}", path.display()))?;
         let mut reader = Reader::new(Limits::default());
         reader.skip_unsupported();
+        reader.keep_extended_streams();
         Ok(Self {
             file,
             reader,
@@ -74,7 +74,7 @@ impl Items {
                 Some(Item::LeftOut { key, why }) => {
                     let key = key.unwrap_or_default();
                     self.unsupported
-                        .push(key_error(database, &key, &why.to_string()));
+                        .push(KeyError::new(database, &key, &why.to_string()));
                 }
                 Some(Item::Function(code)) => self.functions.push(code),
                 Some(Item::Eof(_)) => self.ended = true,

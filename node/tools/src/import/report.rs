@@ -33,11 +33,11 @@ impl CopyErrors {
         }
     }
 
-    pub(super) fn extend(&mut self, errors: impl IntoIterator<Item = String>) {
+    pub(super) fn extend(&mut self, errors: impl IntoIterator<Item = impl ToString>) {
         for key_error in errors {
             self.count += 1;
             if self.listed.len() < self.listed_max {
-                self.listed.push(key_error);
+                self.listed.push(key_error.to_string());
             }
         }
     }

@@ -13,7 +13,7 @@ use super::entry::Entry;
 use super::functions;
 use super::info::{evicted_keys, incomplete_data_error, predates_functions};
 use super::scan::Scan;
-use super::source::{Batch, Position, VERSION, convert_payload, key_error};
+use super::source::{Batch, KeyError, Position, VERSION, convert_payload};
 use super::target::{connect, connect_seed};
 use crate::remote::{Access, Address, Client, Failure};
 
@@ -269,7 +269,7 @@ impl SourceDatabase {
                     key,
                     expires: Entry::expires_in(expires),
                 }),
-                Err(why) => refused.push(key_error(self.database, &key, &why)),
+                Err(why) => refused.push(KeyError::new(self.database, &key, &why)),
             }
         }
         // Record the cursor that returned these keys as the resume position, not the next cursor.

@@ -4,12 +4,12 @@ use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
 
 use bytes::Bytes;
-use shoal_rdb::{Attributes, Value, dump};
+use shoal_rdb::{Attributes, Value};
 use shoal_slots::{Slot, SlotSet};
 
-use super::entry::Entry;
+use super::entry::{Entry, write_payload};
 use super::rdb_items::Items;
-use super::source::{Batch, PAYLOAD_MAX, Position, TOO_LONG, VERSION, key_error};
+use super::source::{Batch, KeyError, PAYLOAD_MAX, Position, TOO_LONG, VERSION};
 
 /// The maximum number of keys in a batch.
 const KEYS: usize = 1000;
@@ -22,8 +22,8 @@ pub(super) struct Snapshot {
     files: Vec<(PathBuf, SlotSet)>,
     /// The index of the file that `items` reads.
     current: usize,
-    /// One error message per key of an unsupported type that has not been reported yet.
-    unsupported: Vec<String>,
+    /// The keys of unsupported types that have not been reported yet.
+    unsupported: Vec<KeyError>,
     /// Pairs of a database number and its key count.
     pub(super) databases: Vec<(u32, u64)>,
     pub(super) functions: Vec<Bytes>,
@@ -123,10 +123,10 @@ impl Snapshot {
             if self.read <= self.skip || (self.only_db0 && database != 0) {
                 continue;
             }
-            let payload = dump::write(VERSION, false, |writer| writer.value(&value));
+            let payload = write_payload(&value, VERSION);
             bytes += payload.len();
             if payload.len() > PAYLOAD_MAX {
-                refused.push(key_error(database, &key, TOO_LONG));
+                refused.push(KeyError::new(database, &key, TOO_LONG));
                 continue;
             }
             entries.push(Entry {

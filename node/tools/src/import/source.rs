@@ -8,10 +8,10 @@ use std::str::FromStr;
 use bytes::Bytes;
 use shoal_rdb::dump::{self, DumpError};
 
-use super::entry::Entry;
+use super::entry::{Entry, is_extended_stream, read_payload, write_payload};
 use super::servers::Servers;
 use super::snapshot::Snapshot;
-use crate::remote::{Access, Address};
+use crate::remote::{Access, Address, Endpoint};
 
 /// The RDB version of the `RESTORE` payloads that the import sends, which Redis 7.0 and later
 /// accept. Hashes with field TTLs need version 12 instead.
@@ -25,8 +25,7 @@ pub(super) const TOO_LONG: &str = "the value is larger than 512 MiB";
 
 pub(super) struct Batch {
     pub(super) entries: Vec<Entry>,
-    /// Error messages for the keys that cannot be copied.
-    pub(super) refused: Vec<String>,
+    pub(super) refused: Vec<KeyError>,
     /// The number of source keys consumed, including skipped ones.
     pub(super) read: u64,
     /// The position to resume from once this batch has been written.
@@ -93,7 +92,12 @@ pub(super) fn convert_payload(payload: &Bytes, versions: [u16; 2]) -> Result<Byt
         return Err(TOO_LONG.into());
     }
     let [first, second] = versions;
-    match dump::for_version(payload, first).or_else(|_| dump::for_version(payload, second)) {
+    // `for_version` would discard the state of an extended stream.
+    let converted = match is_extended_stream(payload) {
+        true => read_payload(payload).map(|value| write_payload(&value, first).into()),
+        false => dump::for_version(payload, first).or_else(|_| dump::for_version(payload, second)),
+    };
+    match converted {
         Ok(Cow::Borrowed(_)) => Ok(payload.clone()),
         Ok(Cow::Owned(converted)) if converted.len() > PAYLOAD_MAX => Err(TOO_LONG.into()),
         Ok(Cow::Owned(converted)) => Ok(converted.into()),
@@ -109,10 +113,30 @@ pub(super) fn describe_dump_error(error: DumpError) -> String {
     }
 }
 
-/// Formats the error message for a key that cannot be copied.
-pub(super) fn key_error(database: u32, key: &[u8], why: &str) -> String {
-    let key: String = key.iter().take(100).copied().map(char::from).collect();
-    format!("key '{}' in database {database}: {why}", key.escape_debug())
+/// A key that cannot be copied, and the reason.
+#[derive(Debug)]
+pub(super) struct KeyError {
+    pub(super) database: u32,
+    pub(super) key: Bytes,
+    pub(super) reason: String,
+}
+
+impl KeyError {
+    pub(super) fn new(database: u32, key: &[u8], reason: &str) -> Self {
+        Self {
+            database,
+            key: Bytes::copy_from_slice(key),
+            reason: reason.into(),
+        }
+    }
+}
+
+impl fmt::Display for KeyError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let key: String = self.key.iter().take(100).copied().map(char::from).collect();
+        let (key, database) = (key.escape_debug(), self.database);
+        write!(f, "key '{key}' in database {database}: {}", self.reason)
+    }
 }
 
 pub(super) enum Source {
@@ -124,7 +148,9 @@ impl Source {
     /// Returns `true` if `text` looks like a path, and not like the address of a server.
     pub(super) fn is_file(text: &str) -> bool {
         let is_path = text.contains('/') || text.ends_with(".rdb");
-        Path::new(text).exists() || (is_path && !text.contains("://"))
+        // A directory is never a source, so its name must not hide an address such as `7000`.
+        let is_address = Path::new(text).is_dir() && text.parse::<Endpoint>().is_ok();
+        (Path::new(text).exists() && !is_address) || (is_path && !text.contains("://"))
     }
 
     pub(super) fn open_file(path: &Path) -> Result<Self, String> {

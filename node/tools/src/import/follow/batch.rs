@@ -7,6 +7,7 @@ use shoal_slots::Slot;
 
 use super::command::Key;
 use crate::import::compare::{TTL_SLACK_MS, is_same};
+use crate::import::entry::{EXTENDED_STREAM_UNSUPPORTED, is_extended_stream};
 
 /// One command for the target.
 #[derive(Debug)]
@@ -130,6 +131,9 @@ impl Group<'_> {
             let defect = match (&operation.purpose, error) {
                 (_, Some(error)) if is_fatal(&error) => return Err(error.into_owned()),
                 _ if is_aborted => Defect::NotReplayed,
+                (Purpose::Restore, Some(error)) if operation.restores_extended_stream() => {
+                    Defect::Rejected(format!("{error} ({EXTENDED_STREAM_UNSUPPORTED})"))
+                }
                 (Purpose::Restore, Some(error)) => Defect::Rejected(error.into_owned()),
                 (_, Some(_)) => Defect::NotReplayed,
                 (_, None) if operation.matches(reply) => continue,
@@ -159,6 +163,11 @@ fn is_fatal(error: &str) -> bool {
 impl Operation {
     const fn is_multi_key(&self) -> bool {
         matches!(self.purpose, Purpose::MultiKeyWrite(_))
+    }
+
+    /// Returns whether the payload of this `RESTORE` command is an extended stream.
+    fn restores_extended_stream(&self) -> bool {
+        (self.args.get(3)).is_some_and(|payload| is_extended_stream(payload))
     }
 
     /// Returns the name of the operation's key, or of the first key that it writes.

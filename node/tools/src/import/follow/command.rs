@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use shoal_commands::{Args, KeyFlags, TABLE};
+use shoal_keyspace::idmpauto_id;
 use shoal_slots::Slot;
 
 /// A key name in one database.
@@ -27,6 +28,9 @@ impl Key {
 pub(super) enum Effect {
     /// The command accesses only the key at this argument index.
     OneKey(usize),
+    /// A client may not send the command, but these commands have the same effect. The only key of
+    /// each is argument 1.
+    Rewritten(Vec<Vec<Bytes>>),
     /// The command equals one `name` command for each group of `width` arguments.
     Split { name: &'static str, width: usize },
     /// The command accesses several keys of one slot and database.
@@ -57,11 +61,7 @@ impl Effect {
     pub(super) fn of(db: u32, args: &[Bytes]) -> Self {
         let request = Args::from_bytes(args);
         let Some(command) = TABLE.find(request) else {
-            let is_trim = |name: &Bytes| name.eq_ignore_ascii_case(b"TRIMSLOTS");
-            return match args.first().is_some_and(is_trim) {
-                true => Self::Migration,
-                false => Self::Unknown,
-            };
+            return Self::Unknown;
         };
         let split = |name, width| Self::Split { name, width };
         let number = |arg: &Bytes| str::from_utf8(arg).ok()?.parse::<u32>().ok();
@@ -75,9 +75,14 @@ impl Effect {
             ("swapdb", _) => return Self::SwapDb,
             ("function", _) => return Self::Functions,
             ("publish" | "spublish", _) => return Self::Publish,
-            ("cluster" | "restore-asking", _) => return Self::Migration,
+            ("cluster" | "restore-asking" | "trimslots", _) => return Self::Migration,
             ("eval" | "evalsha" | "fcall", _) => return Self::Script,
             ("ping" | "replconf" | "script", _) => return Self::None,
+            ("xadd", _) => {
+                if let Some(commands) = rewrite_idempotent_add(args) {
+                    return Self::Rewritten(commands);
+                }
+            }
             ("move", [_, key, to, ..]) => {
                 let both = |to| Self::Recopy(vec![Key::new(db, key), Key::new(to, key)]);
                 return number(to).map_or(Self::Unknown, both);
@@ -116,6 +121,57 @@ impl Effect {
     }
 }
 
+/// Rewrites an `XADD` with `IDMP` or `IDMPAUTO`. Returns `None` for any other `XADD`.
+///
+/// Redis replicates the option together with the generated entry ID, which a client may not
+/// combine. Redis replicates a duplicate with its original `*`, although it has added nothing.
+fn rewrite_idempotent_add(args: &[Bytes]) -> Option<Vec<Vec<Bytes>>> {
+    let (mut at, mut option) = (2, None);
+    loop {
+        let is =
+            |name: &str| (args.get(at)).is_some_and(|it| it.eq_ignore_ascii_case(name.as_bytes()));
+        at += if is("IDMP") || is("IDMPAUTO") {
+            let len = if is("IDMP") { 3 } else { 2 };
+            option = Some(at..at + len);
+            len
+        } else if is("MAXLEN") || is("MINID") {
+            2 + usize::from(matches!(&args.get(at + 1)?[..], b"=" | b"~"))
+        } else if is("LIMIT") {
+            2
+        } else if ["NOMKSTREAM", "KEEPREF", "DELREF", "ACKED"]
+            .into_iter()
+            .any(is)
+        {
+            1
+        } else {
+            break;
+        };
+    }
+    let option = option?;
+    let (id, fields) = args.get(at..)?.split_first()?;
+    if id == "*" {
+        return Some(Vec::new());
+    }
+    let (producer, idempotent_id) = match &args[option.clone()] {
+        [_, producer, explicit] => (producer, explicit.clone()),
+        [_, producer] => (
+            producer,
+            idmpauto_id(Args::from_bytes(fields)).to_vec().into(),
+        ),
+        _ => return None,
+    };
+    let add = [&args[..option.start], &args[option.end..]].concat();
+    let (key, producer) = (args[1].clone(), producer.clone());
+    let record = vec![
+        "XIDMPRECORD".into(),
+        key,
+        producer,
+        idempotent_id,
+        id.clone(),
+    ];
+    Some(vec![add, record])
+}
+
 /// Returns whether a replicated command proves that a client still writes to the source.
 ///
 /// A deletion proves nothing, because the source also replicates an expiry or eviction as one.
@@ -148,6 +204,21 @@ pub(super) mod tests {
         assert_eq!(effect("MSETNX a 1 b 2"), split("SET", 2));
         assert_eq!(effect("DEL a"), Effect::OneKey(1));
         assert_eq!(effect("XGROUP CREATE s g 0"), Effect::OneKey(2));
+    }
+
+    #[test]
+    fn idempotent_add_is_rewritten_and_its_duplicate_is_skipped() {
+        let commands = ["XADD s DELREF MAXLEN = 5 1-0 f v", "XIDMPRECORD s p * 1-0"];
+        assert_eq!(
+            effect("XADD s DELREF idmp p * MAXLEN = 5 1-0 f v"),
+            Effect::Rewritten(commands.map(args).into())
+        );
+        for text in ["XADD s IDMP p i * f v", "XADD s MINID 3 IDMPAUTO p * f v"] {
+            assert_eq!(effect(text), Effect::Rewritten(Vec::new()), "{text}");
+        }
+        for text in ["XADD IDMP 1-0 IDMP p i v", "XADD s LIMIT 1 IDMP p"] {
+            assert_eq!(effect(text), Effect::OneKey(1), "{text}");
+        }
     }
 
     #[test]

@@ -16,7 +16,7 @@ use shoal_slots::{Slot, SlotSet};
 
 use super::batch::{Batch, Defect, Operation, Purpose};
 use super::command::{Effect, Key, is_client_write};
-use crate::import::source::key_error;
+use crate::import::source::KeyError;
 
 /// The databases that are copied.
 #[derive(Clone, Copy, Debug)]
@@ -162,7 +162,8 @@ impl Replay {
 
     /// Returns the database and an error message for each key that cannot be copied.
     pub(super) fn refused(&self) -> impl Iterator<Item = (u32, String)> {
-        (self.refused.iter()).map(|(key, why)| (key.db, key_error(key.db, &key.name, why)))
+        let message = |key: &Key, why: &str| KeyError::new(key.db, &key.name, why).to_string();
+        (self.refused.iter()).map(move |(key, why)| (key.db, message(key, why)))
     }
 
     /// Discards all state about keys, because a new snapshot follows.
@@ -237,6 +238,9 @@ impl Replay {
         self.counters.client_writes += u64::from(is_client_write(&args));
         match Effect::of(db, &args) {
             Effect::OneKey(index) => self.write(db, args, index, batch)?,
+            Effect::Rewritten(commands) => {
+                (commands.into_iter()).try_for_each(|args| self.write(db, args, 1, batch))?;
+            }
             Effect::Split { name, width } => {
                 for group in args[1..].chunks_exact(width) {
                     let args = [name.into()].into_iter().chain(group.iter().cloned());

@@ -4,13 +4,13 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use shoal_observer::Info;
-use shoal_rdb::{Family, VERSION_MAX, Value, dump};
+use shoal_rdb::{Family, VERSION_MAX, Value};
 use shoal_resp::{Frame, write_command};
 
 use super::command::Key;
 use super::cut_over::Checkpoint;
 use super::replay::{Content, Replay, Sample, Scope};
-use crate::import::entry::Entry;
+use crate::import::entry::{Entry, write_payload};
 use crate::import::info::{free_memory, predates_functions};
 use crate::import::scan::{Budget, Scan};
 use crate::import::source::{PAYLOAD_MAX, TOO_LONG, convert_payload};
@@ -217,7 +217,7 @@ pub(super) fn content_of(value: &Value, expires: Option<i64>) -> Content {
         Value::TimedHash(_) => TIMED_HASH,
         _ => VERSION_MAX,
     };
-    match dump::write(version, false, |writer| writer.value(value)) {
+    match write_payload(value, version) {
         payload if payload.len() > PAYLOAD_MAX => Content::Unsupported(TOO_LONG.into()),
         payload => Content::Value(payload.into(), expires),
     }
