@@ -487,23 +487,23 @@ fn node_that_loads_keys_of_a_slot_it_does_not_own_claims_or_imports_the_slot() {
 /// A Valkey node sends no heartbeat between losing a slot and claiming it in the next migration.
 #[test]
 fn claim_to_a_slot_that_moves_straight_back_wins_if_it_is_expected() {
-    let mut cluster = Cluster::of_primaries(5, 3, Faults::default());
-    let other = cluster.id(1);
-    let slot = cluster.gossip(1).slots_of(&other).first().unwrap();
-    let slots = core::iter::once(slot).collect();
-    let take = |cluster: &mut Cluster, target: usize, source: usize| {
-        let source = cluster.id(source);
-        cluster.call(target, |gossip, now| {
-            gossip.begin_import(now, &slots, &source).unwrap();
-            gossip.commit_import(now, &slots, &source).unwrap();
+    for (is_expected, winner) in [(true, 1), (false, 0)] {
+        let mut cluster = Cluster::of_primaries(5, 3, Faults::default());
+        let (other, winner) = (cluster.id(1), cluster.id(winner));
+        let slot = cluster.gossip(1).slots_of(&other).first().unwrap();
+        let slots = core::iter::once(slot).collect();
+        cluster.call(0, |gossip, now| {
+            gossip.begin_import(now, &slots, &other).unwrap();
+            gossip.commit_import(now, &slots, &other).unwrap();
+            if is_expected {
+                gossip.expect_claim(&other, &slots);
+            }
         });
-    };
-    take(&mut cluster, 0, 1);
-    cluster.run_until("moved", |c| c.gossip(1).slot_owner(slot) != Some(other));
-    cluster.call(0, |gossip, _| gossip.expect_claim(&other, &slots));
-    take(&mut cluster, 1, 0);
-    cluster.run_for(2 * T);
-    for n in 0..3 {
-        assert_eq!(cluster.gossip(n).slot_owner(slot), Some(other), "node {n}");
+        // The other node claims the slot with a greater epoch before it learns of the import.
+        cluster.call(1, |gossip, now| gossip.outbid_unseen_claim(now).unwrap());
+        cluster.run_for(2 * T);
+        for n in 0..3 {
+            assert_eq!(cluster.gossip(n).slot_owner(slot), Some(winner), "node {n}");
+        }
     }
 }
