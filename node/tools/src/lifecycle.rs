@@ -18,7 +18,7 @@ struct Common {
     /// may show no progress for ten times as long.
     #[arg(long, value_name = "SECONDS", default_value_t = 60)]
     timeout: u32,
-    /// Proceed even if a node would exceed its maxmemory and evict keys.
+    /// Accept a plan in which a node exceeds its maxmemory and evicts keys.
     #[arg(long)]
     allow_eviction: bool,
     #[command(flatten)]

@@ -120,8 +120,8 @@ pub struct Config {
     pub transfer_timeout: Duration,
     /// The `AUTH` or `AUTH2` arguments with which `MIGRATE` logs in to the target.
     pub migrate_auth: Vec<String>,
-    /// Whether a node may receive more data than its `maxmemory` allows, and evict keys as a result.
-    /// The default is `false`.
+    /// Whether a plan that would make a node evict keys has a warning, instead of being refused. The
+    /// default is `false`. Evictions of which the plan has not warned always end the operation.
     pub allow_eviction: bool,
 }
 

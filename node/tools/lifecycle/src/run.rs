@@ -36,6 +36,7 @@ pub(crate) async fn run(io: Io, member: Address, goal: Goal, config: Config) -> 
         io: &io,
         config: &config,
         surveyor: Surveyor::new(io.clone(), member, named),
+        expects_eviction: false,
     };
     let planner = run.plan(&goal).await?;
     run.execute(&planner).await
@@ -45,6 +46,7 @@ struct Run<'a> {
     io: &'a Io,
     config: &'a Config,
     surveyor: Surveyor,
+    expects_eviction: bool,
 }
 
 impl Run<'_> {
@@ -63,6 +65,7 @@ impl Run<'_> {
             match planner.predict(cluster, self.config)? {
                 Prediction::Wait(text) => wait.pause(text).await?,
                 Prediction::Plan(plan) => {
+                    self.expects_eviction = plan.expects_eviction;
                     self.io.perform(Effect::Confirm(plan)).await;
                     return Ok(planner);
                 }
@@ -97,6 +100,7 @@ impl Run<'_> {
                 io,
                 config,
                 cluster,
+                expects_eviction: self.expects_eviction,
             }
             .execute(&step)
             .await;

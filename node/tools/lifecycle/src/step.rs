@@ -18,6 +18,8 @@ pub struct Plan {
     pub steps: Vec<Step>,
     /// The consequences that the operator should know before confirming.
     pub warnings: Vec<String>,
+    /// Whether a warning announces that a node will evict keys.
+    pub(crate) expects_eviction: bool,
 }
 
 /// A node in a [`Step`]. Displays as its address, or as its ID if the address is unknown.

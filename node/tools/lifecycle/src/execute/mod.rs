@@ -25,6 +25,8 @@ pub(crate) struct Executor<'a> {
     pub(crate) config: &'a Config,
     /// The survey from which the step was chosen.
     pub(crate) cluster: &'a Cluster,
+    /// Whether the confirmed plan has warned of evictions.
+    pub(crate) expects_eviction: bool,
 }
 
 impl Executor<'_> {
@@ -117,12 +119,12 @@ impl Executor<'_> {
     /// hold more than their share of the data.
     async fn check_evictions(&self, target: &Node) -> Result<(), Error> {
         let (before, name) = (target.status.memory, target.name());
-        if before.evicts && !self.config.allow_eviction {
+        if before.evicts && !self.expects_eviction {
             let after = Memory::from(&self.info(&name).await?);
             if let evicted @ 1.. = after.evicted_keys.saturating_sub(before.evicted_keys) {
                 refuse!(
-                    "{name} has evicted {evicted} keys during the migration. Raise its maxmemory, \
-                     or allow eviction"
+                    "{name} has evicted {evicted} keys during the migration. Raise its maxmemory \
+                     before you continue"
                 );
             }
         }

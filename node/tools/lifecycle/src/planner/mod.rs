@@ -178,6 +178,7 @@ impl Planner {
                 if evicts && !config.allow_eviction {
                     refuse!("{text}. Raise its maxmemory, or allow eviction");
                 }
+                plan.expects_eviction |= evicts;
                 plan.warnings.push(text);
             }
             step.predict(&mut cluster);
