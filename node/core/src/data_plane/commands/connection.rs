@@ -32,7 +32,7 @@ pub(crate) fn ping(clients: &mut Clients, call: &Call<'_>) -> Flow {
     let mut reply = clients.reply(call.client);
     match call.arg(1) {
         // In RESP2 subscriber mode, the reply to `PING` is an array, like a Pub/Sub message.
-        message if is_subscriber => reply.bulks(&[b"pong", message.unwrap_or_default()]),
+        message if is_subscriber => reply.bulks(&[&b"pong"[..], message.unwrap_or_default()]),
         Some(message) => reply.bulk(message),
         None => reply.simple("PONG"),
     }
