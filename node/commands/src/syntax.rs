@@ -469,6 +469,8 @@ mod tests {
         let expected = "key:key rule=0, nomkstream:pure-token NOMKSTREAM since=6.2.0 optional, \
                         condition:oneof optional (keepref:pure-token KEEPREF, delref:pure-token DELREF, \
                         acked:pure-token ACKED), \
+                        idmp:oneof optional (pid:string IDMPAUTO, \
+                        idmp:block IDMP (pid:string, iid:string)), \
                         trim:block optional (strategy:oneof (maxlen:pure-token MAXLEN, \
                         minid:pure-token MINID since=6.2.0), \
                         operator:oneof optional (equal:pure-token =, approximately:pure-token ~), \
