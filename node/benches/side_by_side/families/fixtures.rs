@@ -64,7 +64,11 @@ pub(super) fn load(connection: &mut Connection, others: u32) -> io::Result<()> {
         ("1m", 1 << 20),
     ] {
         let value = Vec::from_iter((0..len).map(|_| random.next() as u8));
-        connection.ask(&[b"SET", key(&format!("string{name}")).as_bytes(), &value])?;
+        connection.ask(&[
+            &b"SET"[..],
+            key(&format!("string{name}")).as_bytes(),
+            &value,
+        ])?;
     }
     connection.run_all(&[&["XGROUP", "CREATE", &key("queue"), "group", "$", "MKSTREAM"]])
 }

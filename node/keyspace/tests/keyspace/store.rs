@@ -29,8 +29,8 @@ fn add_large_set(store: &mut Store, key: &str) {
 fn call_with_binary_arguments_returns_them_unchanged() {
     let mut store = Store::new(1);
     let (key, value) = (&b"\xff\r\n"[..], &b"\x00\r\n\xfe"[..]);
-    store.call(NOW, &[b"SET", key, value]).unwrap();
-    assert_eq!(store.call(NOW, &[b"GET", key]), Ok(Frame::bulk(value)));
+    store.call(NOW, &[&b"SET"[..], key, value]).unwrap();
+    assert_eq!(store.call(NOW, &[&b"GET"[..], key]), Ok(Frame::bulk(value)));
 }
 
 #[test]

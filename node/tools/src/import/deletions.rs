@@ -148,7 +148,8 @@ impl Import {
             let entries = listed.by_ref().take(KEYS).collect::<io::Result<_>>();
             let (present, deleted) = lookup.partition(entries.map_err(file_error)?).await?;
             kept.append(present.iter()).map_err(file_error)?;
-            let unlink = |_, key: &[u8]| Request::new(Destination::key(key), &[b"UNLINK", key]);
+            let unlink =
+                |_, key: &[u8]| Request::new(Destination::key(key), &[&b"UNLINK"[..], key]);
             for reply in self.query(&deleted, 1, unlink).await? {
                 Failure::check(&reply).map_err(|it| format!("Cannot delete a key: {it}"))?;
                 removed += u64::from(reply == Frame::Integer(1));
