@@ -51,9 +51,9 @@ pub(crate) fn xackdel(ctx: &mut Ctx<'_>) {
 }
 
 fn delete(ctx: &mut Ctx<'_>, options: usize, group: Option<&[u8]>) -> Outcome {
-    let (references, ids) = parse(ctx, options)?;
     let key = ctx.arg(1);
     let location = ctx.locate_for_write::<Stream>(key)?;
+    let (references, ids) = parse(ctx, options)?;
     let stream = ctx.view_at::<Stream>(location);
     let exists = stream.is_some_and(|stream| group.is_none_or(|name| stream.group(name).is_some()));
     if !exists {
