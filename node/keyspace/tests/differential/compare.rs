@@ -42,6 +42,9 @@ pub(crate) fn compare_with(mut redis: Redis, mut node: Node, family: Family, ver
     for _ in 0..commands() {
         let args = random_command(&mut rng, family);
         let args: Vec<&[u8]> = args.iter().map(Vec::as_slice).collect();
+        if (family.skip)(&args) {
+            continue;
+        }
         let shown = show(&args);
         history.push(shown.clone());
         let want = redis.call(&args);

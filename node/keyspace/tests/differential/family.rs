@@ -29,6 +29,8 @@ pub(crate) struct Family {
     pub(crate) phrases: &'static [(&'static str, &'static [&'static str])],
     /// Whether to occasionally remove or insert an argument.
     pub(crate) mangled: bool,
+    /// Returns whether to leave a command out, because Shoal differs from this server on purpose.
+    pub(crate) skip: fn(&[&[u8]]) -> bool,
     /// Returns a random argument for a placeholder that is specific to these templates. `None`
     /// falls back to the shared placeholders in `arguments.rs`.
     pub(crate) token: fn(&mut Pcg64Mcg, &str) -> Option<Vec<u8>>,
@@ -49,6 +51,7 @@ impl Family {
             templates,
             phrases: &[],
             mangled: false,
+            skip: |_| false,
             token: |_, _| None,
             same: |_, _, _| None,
             options: &[],

@@ -122,7 +122,19 @@ fn string_replies_match_redis_8_6() {
 
 #[test]
 fn hash_field_ttl_replies_match_valkey_9() {
-    compare_newer(VALKEY_9, fields::FAMILY);
+    // Unlike Valkey, Shoal and Redis accept options after the fields.
+    let skip = |args: &[&[u8]]| {
+        let options = ["NX", "XX", "GT", "LT", "FNX", "FXX", "KEEPTTL", "PERSIST"];
+        let is_last = |option: &str| args[args.len() - 1].eq_ignore_ascii_case(option.as_bytes());
+        options.into_iter().any(is_last)
+    };
+    compare_newer(
+        VALKEY_9,
+        Family {
+            skip,
+            ..fields::FAMILY
+        },
+    );
 }
 
 #[test]

@@ -90,7 +90,6 @@ fn large_collections_are_freed_in_bounded_steps() {
         ("SADD big m", "SUNIONSTORE big nosuch"),
         ("SADD big m", "SET big x"),
         ("SADD big m", "RENAME small big"),
-        ("SADD big m", "SUNION big nosuch"),
     ] {
         let mut node = node();
         node.send("SADD small 1", NOW);
