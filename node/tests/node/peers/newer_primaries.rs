@@ -303,7 +303,7 @@ fn idempotent_ids_and_nacked_entries_replicate_between_shoal_and_redis_8_8() {
         let payload = ask(&mut pair.primary, "DUMP s");
         let payload = payload.as_bytes().unwrap();
         pair.primary
-            .send(&request(&[b"RESTORE", &b"x"[..], b"0", payload]));
+            .send(&request(&[&b"RESTORE"[..], b"x", b"0", payload]));
         assert_eq!(text_of(&pair.primary.receive()), "OK");
         pair.assert_same_data("RESTORE");
         for case in cases(EXTENDED_STREAMS) {
