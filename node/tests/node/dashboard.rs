@@ -305,7 +305,8 @@ fn slot_move_between_shoal_and_valkey_keeps_all_databases() {
         let report = move_last_slots(&cluster);
         assert_contains!(report, "Slots 8189-8191 moved");
         let migrations = cluster.nodes[0].text(&["CLUSTER", "GETSLOTMIGRATIONS"]);
-        assert_contains!(migrations, "state success");
+        // With several databases, only Shoal imports slots atomically.
+        assert_eq!(migrations.contains("state success"), programs[1] == shoal);
         assert_has_both_databases(&cluster.nodes[1], &keys);
     }
 }
