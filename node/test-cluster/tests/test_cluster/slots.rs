@@ -20,7 +20,8 @@ fn slots_of_several_owners_move_with_their_keys_and_can_move_back() {
         let replica = cluster.replicas_of(target).unwrap()[0];
         assert_eq!(try_send(replica, "DBSIZE"), Ok(1000));
     }
-    assert_error(cluster.failover(second), InvalidState, "owns no slots");
+    let drained = cluster.nodes()[2];
+    assert_error(cluster.failover(drained), InvalidState, "owns no slots");
     for number in 0..1000 {
         assert_eq!(redis.get(number), Ok(number));
     }
