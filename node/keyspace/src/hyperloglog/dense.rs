@@ -56,11 +56,13 @@ pub(super) fn histogram(registers: &[u8; REGISTERS]) -> [u32; 64] {
 pub(super) fn merge_into(body: &[u8], registers: &mut [u8; REGISTERS]) {
     let blocks = registers.as_chunks_mut::<32>().0.iter_mut();
     for (registers, packed) in blocks.zip(body.as_chunks::<24>().0) {
-        let mut others = [[0; 4]; 8];
-        for (four, &group) in others.iter_mut().zip(packed.as_chunks().0) {
-            *four = unpack(group);
+        // The compiler vectorizes this indexed loop, but not its equivalent with iterators.
+        let mut others = [0; 32];
+        for i in 0..8 {
+            let group = [packed[3 * i], packed[3 * i + 1], packed[3 * i + 2]];
+            others[4 * i..4 * i + 4].copy_from_slice(&unpack(group));
         }
-        for (register, &other) in registers.iter_mut().zip(others.as_flattened()) {
+        for (register, other) in registers.iter_mut().zip(others) {
             *register = other.max(*register);
         }
     }
