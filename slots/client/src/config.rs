@@ -34,6 +34,9 @@ pub struct Config {
     /// Whether [read-only](crate::Request::read_only) requests go to replicas, which may return
     /// stale data. Default: `false`.
     pub read_from_replicas: bool,
+    /// Whether each connection starts with `CLIENT CAPA cluster`. Shoal nodes with `sentinel-port`
+    /// need the command, and Redis refuses it. Default: `false`.
+    pub announce_cluster_capability: bool,
     /// The time allowed for opening a connection, and for each reply of the handshake.
     /// Default: 5 seconds.
     pub connect_timeout: Duration,
@@ -79,6 +82,7 @@ impl Config {
             protocol: Version::Resp2,
             database: 0,
             read_from_replicas: false,
+            announce_cluster_capability: false,
             connect_timeout: Duration::from_secs(5),
             response_timeout: Duration::from_secs(10),
             retry_timeout: Duration::from_secs(30),

@@ -91,6 +91,9 @@ impl Connection {
         if config.protocol == Version::Resp3 {
             send(&[b"HELLO", b"3"]);
         }
+        if config.announce_cluster_capability {
+            send(&[b"CLIENT", b"CAPA", b"cluster"]);
+        }
         if config.database != 0 {
             send(&[b"SELECT", config.database.to_string().as_bytes()]);
         }

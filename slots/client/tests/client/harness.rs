@@ -49,7 +49,9 @@ impl Harness {
     /// Answers the handshake commands, if any, and returns the commands that follow them.
     pub(crate) fn accept_handshake(&mut self, port: u16) -> Vec<String> {
         let commands = self.sent(port);
-        let is_handshake = |command: &String| command == "READONLY" || command == "HELLO 3";
+        let is_handshake = |command: &String| {
+            ["READONLY", "HELLO 3", "CLIENT CAPA cluster"].contains(&command.as_str())
+        };
         if !commands.iter().all(is_handshake) {
             return commands;
         }

@@ -212,6 +212,15 @@ fn transaction_whose_multi_fails_has_an_unknown_outcome() {
 }
 
 #[test]
+fn cluster_capability_is_announced_before_the_first_request() {
+    let mut h = Harness::with(|config| config.announce_cluster_capability = true);
+    h.submit(request("GET a"));
+    h.exchange(2, &["CLIENT CAPA cluster"], "+OK\r\n");
+    h.exchange(2, &["GET a"], ":1\r\n");
+    assert_eq!(h.results(), integers([1]));
+}
+
+#[test]
 fn read_goes_to_a_replica_unless_it_follows_a_write_or_the_replica_fails() {
     let mut h = Harness::with(|config| config.read_from_replicas = true);
     h.submit(request("GET b"));
