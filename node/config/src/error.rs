@@ -12,7 +12,7 @@ pub const REDIS_VERSION: &str = "7.4.7";
 
 /// The error message for an attempt to run this node as a Sentinel.
 pub const NO_SENTINEL: &str = "Shoal has no Sentinel mode. Run the redis-sentinel of Redis or the valkey-sentinel of Valkey, which can \
-     monitor Shoal servers, or use cluster mode (cluster-enabled yes), which has automatic failover.";
+     monitor Shoal servers, or set sentinel-port on the nodes of a cluster, which then answer Sentinel clients.";
 
 /// A configuration error that prevents startup. `Display` matches the output of Redis.
 #[derive(Clone, Debug, Eq, PartialEq, thiserror::Error)]

@@ -134,6 +134,14 @@ pub(crate) const IPV6_ADDRESS: Format<Option<String>> = Format {
     validate: |value| check_syntax::<Ipv6Addr>(value, "Invalid IPv6 address"),
     ..optional_text(Check::Any)
 };
+/// A name that fits into Sentinel's events, whose fields are separated by spaces.
+pub(crate) const MASTER_NAME: Format<String> = Format {
+    validate: |value| match value.bytes() {
+        Some(name @ [_, ..]) if name.iter().all(u8::is_ascii_graphic) => Ok(()),
+        _ => Err("The name must consist of printable ASCII characters without spaces"),
+    },
+    ..text(Check::Any)
+};
 
 /// Returns `reason` as an error unless a text value is empty or parses as `T`.
 fn check_syntax<T: FromStr>(value: &Value, reason: &'static str) -> Result<(), &'static str> {

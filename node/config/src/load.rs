@@ -338,7 +338,16 @@ impl Loader<'_> {
             });
         }
         let databases = self.config.read(options::DATABASES);
-        if cluster && databases > 1 {
+        if self.config.sentinel_port() != 0 {
+            if !cluster {
+                return Err(FatalError::Whole {
+                    reason: "sentinel-port needs cluster-enabled yes".into(),
+                });
+            }
+            // Clients read `databases` and cluster tools read `cluster-databases`.
+            self.config
+                .put(Id::CLUSTER_DATABASES, Value::Number(databases.into()));
+        } else if cluster && databases > 1 {
             // Warn only if the operator has changed `databases`. Redis also warns when cluster mode
             // overrides the default of 16, but Shoal does not.
             if !self.config.has_default(Id::DATABASES) {

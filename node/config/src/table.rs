@@ -310,7 +310,8 @@ options! {
     (CRASH_MEMCHECK_ENABLED: bool, "crash-memcheck-enabled", "", BOOL, "yes", UNIMPLEMENTED),
     /// Whether the process detaches from its terminal and runs in the background.
     (DAEMONIZE: bool, "daemonize", "", BOOL, "no", IMMUTABLE) => daemonize,
-    /// Number of databases outside cluster mode. In cluster mode, `cluster-databases` applies.
+    /// Number of databases outside cluster mode, or with `sentinel-port`. Otherwise,
+    /// `cluster-databases` applies.
     (DATABASES: u32, "databases", "", int(1, INT_MAX), "16", IMMUTABLE),
     /// Name of the RDB snapshot file, inside `dir`.
     (DBFILENAME: String, "dbfilename", "", text(Check::FileName), "dump.rdb", PROTECTED) => dbfilename,
@@ -569,6 +570,13 @@ options! {
     /// have passed and that many changes were made since the last snapshot. An empty value disables
     /// automatic snapshots.
     (SAVE: Vec<(u64, u64)>, "save", "", SAVE_POINTS, "3600 1 300 100 60 10000", MULTI) => save_points,
+    /// Name under which the Sentinel port reports the primary. Use the same name on every node.
+    (SENTINEL_MASTER_NAME: String, "sentinel-master-name", "", MASTER_NAME, "mymaster", IMMUTABLE),
+    /// Port on which a node of a cluster with one shard answers Sentinel clients, on the `bind`
+    /// addresses. The data port then behaves like that of a standalone server. `0` disables both.
+    (SENTINEL_PORT: u16, "sentinel-port", "", int(0, 65535), "0", IMMUTABLE) => sentinel_port,
+    /// Password of the Sentinel port. If empty, that port needs no password.
+    (SENTINEL_REQUIREPASS: Option<Vec<u8>>, "sentinel-requirepass", "", CREDENTIAL, "", IMMUTABLE | SENSITIVE),
     /// CPUs for the threads that serve clients and the cluster bus.
     (SERVER_CPULIST: Option<String>, "server_cpulist", "", optional_text(Check::Any), "", IMMUTABLE) => server_cpulist,
     /// Maximum number of members in a set of integers with the compact `intset` encoding.

@@ -122,6 +122,9 @@ pub enum ToData {
     /// The primary has answered the cluster bus PING that [`ToControl::ConfirmPrimary`] requested
     /// with this ticket, so the replication link leads to the right node.
     PrimaryConfirmed(Ticket),
+    /// The IDs of all voters, including this node if it is one. Empty while the cluster has no
+    /// voters. The Sentinel interface lists the voters as Sentinels.
+    Voters(Vec<NodeId>),
 }
 
 /// A message from the data plane to the control plane.

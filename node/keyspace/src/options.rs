@@ -66,6 +66,9 @@ pub struct Options {
     pub skip_checksums: bool,
     /// `rdb-version-check`: whether `RESTORE` accepts a payload with an unknown RDB version.
     pub version_check: VersionCheck,
+    /// Whether a cluster keyspace allows `SWAPDB`, and `SORT` patterns that refer to other slots.
+    /// Enable this only if the cluster has a single shard.
+    pub single_shard: bool,
     /// Has no effect. Kept for compatibility.
     pub rules: Rules,
 }
@@ -98,6 +101,7 @@ impl Default for Options {
             string_len_max: 512 * 1024 * 1024,
             skip_checksums: false,
             version_check: VersionCheck::Strict,
+            single_shard: false,
             rules: Rules::ALL,
         }
     }

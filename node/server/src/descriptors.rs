@@ -62,10 +62,12 @@ pub(crate) fn raise_limit_for_port(option: &str, config: &Config) {
 /// Returns the number of descriptors that are not available to clients.
 fn reserve(config: &Config, pool_size: u64) -> u64 {
     // Reserve `pool_size` descriptors for each kind of connection that `maxclients` does not count.
-    // Metrics requests and TLS handshakes are one kind each. The cluster bus has three kinds: links
-    // from unidentified peers, inbound links from members, and outbound links.
+    // Metrics requests are one kind, and so are the TLS handshakes on each port. The cluster bus
+    // has three kinds: links from unidentified peers, inbound links from members, and outbound
+    // links.
     let pools = 3 * u64::from(config.cluster_enabled())
         + u64::from(config.metrics_port() != 0)
-        + u64::from(config.tls_port() != 0);
+        + u64::from(config.tls_port() != 0)
+        + u64::from(config.tls_port() != 0 && config.sentinel_port() != 0);
     BASE + pools * pool_size
 }

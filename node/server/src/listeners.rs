@@ -1,4 +1,5 @@
-//! The listeners for `bind`, `port`, `tls-port` and `unixsocket`, and their accept tasks.
+//! The listeners for `bind`, `port`, `tls-port`, `sentinel-port` and `unixsocket`, and their accept
+//! tasks.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -26,13 +27,18 @@ pub(crate) enum Kind {
     Plain,
     /// The TLS port (`tls-port`).
     Tls,
+    /// The port for Sentinel clients (`sentinel-port`).
+    Sentinel,
 }
 
 impl Kind {
+    pub(crate) const ALL: [Self; 3] = [Self::Plain, Self::Tls, Self::Sentinel];
+
     fn port(self, config: &Config) -> u16 {
         match self {
             Self::Plain => config.port(),
             Self::Tls => config.tls_port(),
+            Self::Sentinel => config.sentinel_port(),
         }
     }
 
@@ -40,6 +46,7 @@ impl Kind {
         match self {
             Self::Plain => "tcp",
             Self::Tls => "tls",
+            Self::Sentinel => "sentinel",
         }
     }
 }
@@ -61,6 +68,7 @@ impl Ports {
             ("port", config.port() != 0),
             ("tls-port", config.tls_port() != 0),
             ("cluster-port", config.cluster_enabled()),
+            ("sentinel-port", config.sentinel_port() != 0),
             ("metrics-port", config.metrics_port() != 0),
         ] {
             if !enabled {
@@ -103,6 +111,7 @@ pub(crate) fn cannot_listen(port: u16, name: &str, error: io::Error) -> StartErr
 pub(crate) struct Listeners {
     plain: Vec<tokio::net::TcpListener>,
     tls: Vec<tokio::net::TcpListener>,
+    sentinel: Vec<tokio::net::TcpListener>,
     unix: Option<(UnixListener, String)>,
 }
 
@@ -112,6 +121,7 @@ impl Listeners {
         let listeners = Self {
             plain: listen_on(Kind::Plain, config, ports)?,
             tls: listen_on(Kind::Tls, config, ports)?,
+            sentinel: listen_on(Kind::Sentinel, config, ports)?,
             unix: listen_unix(config)?,
         };
         if listeners.addresses() == Addresses::default() {
@@ -126,6 +136,7 @@ impl Listeners {
         Addresses {
             client: self.plain.iter().flat_map(local).collect(),
             tls: self.tls.iter().flat_map(local).collect(),
+            sentinel: self.sentinel.iter().flat_map(local).collect(),
             unix: self.unix.as_ref().map(|(_, path)| resolve(path)),
             ..Addresses::default()
         }
@@ -137,6 +148,7 @@ pub(crate) struct Accepting {
     data: Rc<Data>,
     plain: Vec<JoinHandle<()>>,
     tls: Vec<JoinHandle<()>>,
+    sentinel: Vec<JoinHandle<()>>,
 }
 
 impl Accepting {
@@ -146,8 +158,13 @@ impl Accepting {
             data: data.clone(),
             plain: Vec::new(),
             tls: Vec::new(),
+            sentinel: Vec::new(),
         };
-        for (kind, sockets) in [(Kind::Plain, listeners.plain), (Kind::Tls, listeners.tls)] {
+        for (kind, sockets) in [
+            (Kind::Plain, listeners.plain),
+            (Kind::Tls, listeners.tls),
+            (Kind::Sentinel, listeners.sentinel),
+        ] {
             if !sockets.is_empty() {
                 log::notice(&format!("Ready to accept connections {}", kind.name()));
             }
@@ -165,6 +182,7 @@ impl Accepting {
         let tasks = listeners.into_iter().map(|listener| match kind {
             Kind::Plain => spawn_local(clients::accept_tcp(data.clone(), listener)),
             Kind::Tls => spawn_local(clients::accept_tls(data.clone(), listener)),
+            Kind::Sentinel => spawn_local(clients::accept_sentinel(data.clone(), listener)),
         });
         let tasks = tasks.collect();
         *self.tasks(kind) = tasks;
@@ -174,6 +192,7 @@ impl Accepting {
         match kind {
             Kind::Plain => &mut self.plain,
             Kind::Tls => &mut self.tls,
+            Kind::Sentinel => &mut self.sentinel,
         }
     }
 
@@ -234,7 +253,7 @@ pub(crate) fn info_lines(config: &Config) -> Vec<String> {
         .map(|address| format!("bind={address},"))
         .collect();
     let mut info_lines = Vec::new();
-    for kind in [Kind::Plain, Kind::Tls] {
+    for kind in Kind::ALL {
         let (port, name) = (kind.port(config), kind.name());
         if port != 0 {
             info_lines.push(format!("name={name},{bind}port={port}"));

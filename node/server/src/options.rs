@@ -89,7 +89,7 @@ async fn apply(
             .await
             .map_err(|()| NO_PORT)?,
         Concern::Addresses => {
-            for kind in [Kind::Plain, Kind::Tls] {
+            for kind in Kind::ALL {
                 accepting
                     .rebind(kind, config)
                     .await

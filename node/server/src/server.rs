@@ -58,6 +58,8 @@ pub struct Addresses {
     pub bus: Vec<SocketAddr>,
     /// The addresses of the HTTP endpoints (`metrics-port`).
     pub metrics: Vec<SocketAddr>,
+    /// The addresses for Sentinel clients (`sentinel-port`).
+    pub sentinel: Vec<SocketAddr>,
     /// The path of the Unix socket (`unixsocket`).
     pub unix: Option<PathBuf>,
 }

@@ -2,7 +2,7 @@
 
 mod connecting;
 mod follow;
-mod follower;
+pub(crate) mod follower;
 mod safety;
 mod streams;
 

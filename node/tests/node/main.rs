@@ -58,6 +58,7 @@ mod releases;
 mod replication_matrix;
 mod restart;
 mod restore;
+mod sentinel;
 mod simulate;
 mod single;
 mod slot_migration;

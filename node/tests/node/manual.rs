@@ -196,7 +196,8 @@ fn commands_in_redis_cli_examples_exist() {
                 args.nth(usize::from(has_value))
             };
         }
-        let Some(command) = command else {
+        // `SENTINEL` exists only on the Sentinel port.
+        let Some(command) = command.filter(|command| *command != "sentinel") else {
             continue;
         };
         let args: Vec<&str> = args.collect();

@@ -11,6 +11,7 @@ use super::persistence::snapshots::Scheduler;
 use super::replication::slot_changes::SlotReplicator;
 use super::replication::slot_migration::SlotMigrator;
 use super::replication::{Propagator, StatusReporter, has_lost_primary, offset, status};
+use super::sentinel::{SentinelUpdater, standalone};
 use crate::data_plane::Unblocker;
 use crate::messages::{ReplicationStatus, ToControl, ToData};
 
@@ -28,6 +29,11 @@ impl DataPlane {
                 }
                 if self.is_replica() && self.pause.end_if_demoted(&self.view) {
                     self.pause_changed();
+                }
+                if self.settings.has_sentinel_port {
+                    standalone::close_if_deposed(&previous, &self.view, &mut self.clients);
+                    self.reconcile_clients();
+                    SentinelUpdater::of(self).update();
                 }
                 Unblocker::of(self).redirect_blocked();
                 self.pubsub
@@ -122,6 +128,10 @@ impl DataPlane {
                 SlotReplicator::of(self).replicate(request.ticket, request.args)
             }
             ToData::OpenSlots(open) => SlotReplicator::of(self).replicate_open_slots(&open),
+            ToData::Voters(voters) => {
+                self.voters = voters;
+                SentinelUpdater::of(self).update();
+            }
             ToData::BusBuffers(bytes) => self.bus_buffers = bytes,
             ToData::Published {
                 channel,

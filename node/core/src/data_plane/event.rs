@@ -63,12 +63,18 @@ impl PeerInfo {
     /// Returns the peer's address without the port, as used by `REPLCONF` and `ROLE`.
     #[must_use]
     pub fn ip(&self) -> &str {
-        let host = self
-            .addr
-            .rsplit_once(':')
-            .map_or(self.addr.as_str(), |(host, _)| host);
-        host.trim_start_matches('[').trim_end_matches(']')
+        without_port(&self.addr)
     }
+
+    /// Returns the local address of the connection without the port.
+    pub(crate) fn local_ip(&self) -> &str {
+        without_port(&self.local_addr)
+    }
+}
+
+fn without_port(address: &str) -> &str {
+    let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
+    host.trim_start_matches('[').trim_end_matches(']')
 }
 
 /// A refused connection. The driver writes the reply and then closes the connection.

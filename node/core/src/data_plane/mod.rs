@@ -12,6 +12,7 @@
 //! | `dataset` | expiry, eviction, memory accounting, scripts |
 //! | `persistence` | the AOF, snapshots, loading, shutdown |
 //! | `replication` | roles, the replication stream, both ends of a link, migrations |
+//! | `sentinel` | the Sentinel interface |
 //! | `stats` | counters, latency, the slow log, hot keys |
 //! | `control`, `cron` | messages from the control plane; timers |
 //!
@@ -40,6 +41,7 @@ mod outbox;
 mod pending_work;
 mod persistence;
 mod replication;
+mod sentinel;
 mod settings;
 mod stats;
 
@@ -122,6 +124,7 @@ enum Inline {
 /// A driver passes in one input, drains the `poll_*` methods, waits, and repeats.
 ///
 /// - **Inputs** report an event and its time. Clients: [`connect`](Self::connect),
+///   [`connect_sentinel`](Self::connect_sentinel),
 ///   [`handle_input`](Self::handle_input) or the batched [`handle_inputs`](Self::handle_inputs),
 ///   [`output_written`](Self::output_written),
 ///   [`report_buffered_output`](Self::report_buffered_output),
@@ -209,6 +212,10 @@ pub struct DataPlane {
     reported: Option<(crate::messages::ReplicationStatus, Instant)>,
     /// Bytes in the buffers of cluster bus links, as last reported by the control plane.
     bus_buffers: u64,
+    /// The voters of the cluster, as last reported by the control plane.
+    voters: Vec<NodeId>,
+    /// Present only if `sentinel-port` is set.
+    sentinel: Option<Box<sentinel::Sentinel>>,
     pubsub: pubsub::PubSub,
     blocked_clients: blocking::BlockedClients,
     watched_keys: transactions::WatchedKeys,
@@ -295,6 +302,7 @@ impl DataPlane {
         let aof = aof::Aof::new(config.append_only(), config.dir());
         let access = acl::Access::new(&config, seed);
         let names = names::Names::of(&config);
+        let sentinel = sentinel::Sentinel::new(&config, seed);
         let primary = Primary::new(settings::primary_config(&config), rng.next_u64());
         let run_id = ReplId::random(&mut rng);
         let mut plane = Self {
@@ -322,6 +330,8 @@ impl DataPlane {
             slot_changes: slot_changes::SlotChanges::default(),
             reported: None,
             bus_buffers: 0,
+            voters: Vec::new(),
+            sentinel,
             pubsub: pubsub::PubSub::default(),
             blocked_clients: blocking::BlockedClients::default(),
             watched_keys: transactions::WatchedKeys::default(),
@@ -401,19 +411,36 @@ impl DataPlane {
     /// # Errors
     /// Returns [`Rejected`] if `maxclients` is reached or protected mode forbids the peer.
     pub fn connect(&mut self, now: Now, peer: PeerInfo) -> Result<ClientId, Rejected> {
+        let users = self.access.users();
+        let (user, has_password) = (Arc::clone(users.default_user()), users.must_authenticate());
+        let mut flags = Flags::empty();
+        flags.set(Flags::STANDALONE, self.settings.has_sentinel_port);
+        self.admit(now, peer, &user, has_password, flags)
+    }
+
+    /// Creates a session with `flags`, unless `maxclients` or protected mode forbids it.
+    fn admit(
+        &mut self,
+        now: Now,
+        peer: PeerInfo,
+        user: &Arc<User>,
+        has_password: bool,
+        flags: Flags,
+    ) -> Result<ClientId, Rejected> {
         self.outbox.now = now;
         let admitted = if self.clients.len() >= self.settings.clients_max {
             Err(Rejected::because("ERR max number of clients reached"))
         } else {
-            check_protected_mode(&self.settings, &self.access, &peer)
+            check_protected_mode(&self.settings, has_password, &peer)
         };
         if let Err(rejected) = admitted {
             self.stats.connections_rejected += 1;
             return Err(rejected);
         }
         self.stats.connections_received += 1;
-        let user = self.access.users().default_user();
-        Ok(self.clients.connect(peer, user, now))
+        let client = self.clients.connect(peer, user, now);
+        self.clients.set_flag(client, flags, true);
+        Ok(client)
     }
 
     /// Registers an internal client that collects metrics on behalf of `peer`. The client has all
@@ -427,7 +454,8 @@ impl DataPlane {
     /// Returns [`Rejected`] if protected mode forbids the peer.
     pub fn connect_internal(&mut self, now: Now, peer: PeerInfo) -> Result<ClientId, Rejected> {
         self.outbox.now = now;
-        check_protected_mode(&self.settings, &self.access, &peer)?;
+        let has_password = self.access.users().must_authenticate();
+        check_protected_mode(&self.settings, has_password, &peer)?;
         let user = Arc::new(User::default_user(Policy::default()));
         let client = self.clients.connect(peer, &user, now);
         if let Some(session) = self.clients.get_mut(client) {
@@ -801,10 +829,10 @@ impl DataPlane {
 /// Rejects clients from other machines while protected mode is on and no password is required.
 fn check_protected_mode(
     settings: &Settings,
-    access: &acl::Access,
+    has_password: bool,
     peer: &PeerInfo,
 ) -> Result<(), Rejected> {
-    if settings.protected_mode && !access.users().must_authenticate() && !peer.is_local() {
+    if settings.protected_mode && !has_password && !peer.is_local() {
         return Err(Rejected::because(PROTECTED_MODE));
     }
     Ok(())

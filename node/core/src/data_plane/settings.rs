@@ -21,6 +21,8 @@ use shoal_resp::Limits;
 #[derive(Clone, Debug)]
 pub(crate) struct Settings {
     pub(crate) cluster_enabled: bool,
+    /// Whether `sentinel-port` is set, which makes the data port behave like a standalone server's.
+    pub(crate) has_sentinel_port: bool,
     /// Whether one command may use keys of several slots (`cluster-allow-cross-slot-keys`).
     pub(crate) cross_slot_keys: bool,
     /// `cluster-slot-stats-enabled`. Always `false` outside cluster mode.
@@ -85,6 +87,7 @@ impl Settings {
 
     pub(crate) fn of(config: &Config) -> Self {
         let cluster_enabled = config.cluster_enabled();
+        let has_sentinel_port = config.sentinel_port() != 0;
         let mut limits = Limits::default();
         limits.bulk_len_max = config.proto_max_bulk_len();
         // Disable the parser's own size limit, because it also counts arguments that are already
@@ -95,8 +98,10 @@ impl Settings {
             memory::limit(config.read(options::MAXMEMORY_CLIENTS), config.maxmemory());
         Self {
             cluster_enabled,
+            has_sentinel_port,
             query_buffer_max: size(config.client_query_buffer_limit()),
-            cross_slot_keys: config.read(options::CLUSTER_ALLOW_CROSS_SLOT_KEYS),
+            cross_slot_keys: has_sentinel_port
+                || config.read(options::CLUSTER_ALLOW_CROSS_SLOT_KEYS),
             slot_stats: config.cluster_enabled()
                 && config.read(options::CLUSTER_SLOT_STATS_ENABLED),
             databases: (config.databases() as usize).min(usize::from(u16::MAX)),
@@ -208,6 +213,7 @@ pub(crate) fn tune_keyspace(config: &Config, options: &mut Options) {
         "relaxed" => VersionCheck::Relaxed,
         _ => VersionCheck::Strict,
     };
+    options.single_shard = config.sentinel_port() != 0;
     options.lazy_expire = config.read(options::LAZYFREE_LAZY_EXPIRE);
     options.lazy_server_del = config.read(options::LAZYFREE_LAZY_SERVER_DEL);
     options.string_len_max = size(config.proto_max_bulk_len());

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::rc::Rc;
 use std::time::Duration;
 
-use shoal_core::{ClientId, PeerInfo, Rejected};
+use shoal_core::{ClientId, Config, PeerInfo, Rejected};
 use shoal_platform::gate::{Gate, pool_size};
 use shoal_platform::tls::HANDSHAKE_TIMEOUT;
 use tokio::io::{AsyncWrite, AsyncWriteExt, DuplexStream};
@@ -103,6 +103,40 @@ pub(crate) async fn accept_tls(data: Rc<Data>, listener: TcpListener) {
                 serve(&data, stream, peer);
             }
         });
+    }
+}
+
+/// Accepts Sentinel clients. They send few commands, so the data thread serves all of them.
+pub(crate) async fn accept_sentinel(data: Rc<Data>, listener: TcpListener) {
+    let handshakes = Gate::new(HANDSHAKE_GRACE, HANDSHAKE_TIMEOUT);
+    loop {
+        let stream = next_client(&data, &listener).await;
+        let tls = sentinel_uses_tls(data.plane.lock().config());
+        let peer = peer_info(&stream, tls);
+        if !tls {
+            serve_sentinel(&data, stream, peer);
+            continue;
+        }
+        let (data, permit) = (data.clone(), handshakes.admit(pool_size()).await);
+        spawn_local(async move {
+            if let Some(Ok(stream)) = permit.run(data.io.tls.accept(stream)).await {
+                serve_sentinel(&data, stream, peer);
+            }
+        });
+    }
+}
+
+/// Returns whether the Sentinel port uses TLS, and therefore reports TLS ports. If a node has both
+/// kinds of data port, `tls-replication` decides, as it does for the ports that Sentinel reports.
+fn sentinel_uses_tls(config: &Config) -> bool {
+    config.tls_port() != 0 && (config.port() == 0 || config.tls_replication())
+}
+
+fn serve_sentinel(data: &Rc<Data>, stream: impl ClientStream, peer: PeerInfo) {
+    let (now, stream) = (data.clock.now(), Box::new(stream));
+    match data.call(|plane| plane.connect_sentinel(now, peer)) {
+        Ok(client) => data.io.connections.borrow_mut().add(client, stream),
+        Err(rejected) => reject(stream, rejected),
     }
 }
 

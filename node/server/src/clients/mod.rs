@@ -19,7 +19,9 @@ mod ring;
 mod stream;
 mod table;
 
-pub(crate) use accept::{accept_tcp, accept_tls, accept_unix, admit, peer_info, serve_internal};
+pub(crate) use accept::{
+    accept_sentinel, accept_tcp, accept_tls, accept_unix, admit, peer_info, serve_internal,
+};
 pub(crate) use batch::Batch;
 pub(crate) use connections::{Close, Connections, Outputs};
 pub(crate) use data_thread::{serve, serve_ready, write};

@@ -16,13 +16,13 @@ use crate::harness::{Client, request, send_signal, shoal, text_of};
 
 const MANUAL: &str = include_str!("../../../docs/migrating.md");
 
-pub(super) struct Follower {
+pub(crate) struct Follower {
     child: Child,
     output: NamedTempFile,
 }
 
 impl Follower {
-    pub(super) fn start(source: u16, target: u16, options: &[&str]) -> Self {
+    pub(crate) fn start(source: u16, target: u16, options: &[&str]) -> Self {
         let [source, target] = [source, target].map(|port| port.to_string());
         Self::spawn(&[&["import", &source, &target, "--follow"], options].concat())
     }
@@ -63,7 +63,7 @@ impl Follower {
     }
 
     #[track_caller]
-    pub(super) fn wait_until_ready(&mut self) {
+    pub(crate) fn wait_until_ready(&mut self) {
         self.wait_for("Ready for the cut-over");
     }
 
@@ -85,7 +85,7 @@ impl Follower {
 
     /// Requests the cut-over, which must succeed. No key may have failed the verification.
     #[track_caller]
-    pub(super) fn cut_over(&mut self) -> String {
+    pub(crate) fn cut_over(&mut self) -> String {
         self.press_enter();
         let output = self.expect_exit(0);
         assert!(output.contains("Clients may switch") && !output.contains("differed"));

@@ -97,7 +97,12 @@ impl Authority {
     }
 
     /// Runs redis-cli over TLS, optionally with a client certificate, and returns its output.
-    fn cli(&self, port: u16, certificate: Option<&str>, args: &[&str]) -> Option<String> {
+    pub(crate) fn cli(
+        &self,
+        port: u16,
+        certificate: Option<&str>,
+        args: &[&str],
+    ) -> Option<String> {
         let ca = self.path("ca", "crt");
         let mut all = vec!["--tls".to_owned(), "--cacert".into(), ca];
         if let Some(name) = certificate {

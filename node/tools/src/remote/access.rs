@@ -124,6 +124,7 @@ impl SourceLogin {
             password: password.filter(|password| !password.is_empty()),
             connector: tls.then(|| certificates.connector()).transpose()?,
             setup: None,
+            is_source: true,
         })
     }
 }
@@ -141,6 +142,8 @@ pub(crate) struct Access {
     pub(super) connector: Option<TlsConnector>,
     /// A command that is sent on each new connection. An error reply to it is ignored.
     pub(super) setup: Option<&'static [&'static str]>,
+    /// Whether the server is the source of an import, which needs no `CLIENT CAPA cluster`.
+    pub(super) is_source: bool,
 }
 
 impl Access {
@@ -188,6 +191,7 @@ impl Login {
             password: password.cloned().or_else(|| environment(PASSWORD)),
             connector: tls.then(|| self.connector()).transpose()?,
             setup: None,
+            is_source: false,
         })
     }
 

@@ -93,12 +93,27 @@ impl Client {
                 answer => drop(answer?),
             }
         }
+        if !access.is_source {
+            client.reveal_cluster().await?;
+        }
         if let Some(setup) = access.setup
             && let Err(failure @ Failure::Unreachable(_)) = client.query(setup).await
         {
             return Err(failure);
         }
         Ok(client)
+    }
+
+    /// Sends `CLIENT CAPA cluster` if the node hides its cluster because of `sentinel-port`. Other
+    /// servers do not get the command, because Redis would count it as an error.
+    async fn reveal_cluster(&mut self) -> Result<(), Failure> {
+        match self.info(&["INFO", "cluster"]).await {
+            Ok(info) if info.get("sentinel_port").is_some() => {
+                self.query(&["CLIENT", "CAPA", "cluster"]).await.map(drop)
+            }
+            Ok(_) | Err(Failure::Refused(_)) => Ok(()),
+            Err(failure) => Err(failure),
+        }
     }
 
     /// Returns the authenticated connection, for use by another driver.

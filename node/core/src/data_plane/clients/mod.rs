@@ -667,6 +667,7 @@ impl Clients {
                     subscriptions: None,
                     tracking: None,
                     monitors: false,
+                    sentinel: false,
                     replica: false,
                 });
                 self.changed = true;
@@ -881,6 +882,7 @@ impl Clients {
             subscriptions: session.subscriptions.take(),
             tracking: session.tracking.take(),
             monitors: session.flags.contains(Flags::MONITOR),
+            sentinel: session.flags.contains(Flags::SENTINEL),
             replica: session.is_replica() && session.is_closing(),
         });
         session.flags.remove(Flags::REGISTERED);

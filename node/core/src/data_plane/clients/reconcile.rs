@@ -28,6 +28,8 @@ pub(super) struct Registrations {
     pub(super) subscriptions: Option<Box<Subscriptions>>,
     pub(super) tracking: Option<Box<ClientTracking>>,
     pub(super) monitors: bool,
+    /// Whether the subscriptions are to channels of the Sentinel port.
+    pub(super) sentinel: bool,
     pub(super) replica: bool,
 }
 
@@ -55,7 +57,10 @@ impl DataPlane {
                 self.watched_keys.forget(client, &mut transaction, keyspace);
             }
             if let Some(subscriptions) = ended.subscriptions {
-                self.pubsub.forget(&subscriptions);
+                match self.sentinel.as_mut().filter(|_| ended.sentinel) {
+                    Some(sentinel) => sentinel.pubsub.forget(&subscriptions),
+                    None => self.pubsub.forget(&subscriptions),
+                }
             }
             if let Some(tracking) = ended.tracking {
                 self.tracking.forget(client, &tracking, keyspace);

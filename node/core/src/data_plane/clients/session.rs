@@ -81,6 +81,11 @@ bitflags! {
         const IMPORT_SOURCE = 1 << 22;
         /// The client is the source of an atomic slot migration to this node.
         const SLOT_IMPORT = 1 << 23;
+        /// The cluster is hidden from this client, because `sentinel-port` is set and the client
+        /// has not sent `CLIENT CAPA cluster`.
+        const STANDALONE = 1 << 29;
+        /// The client is connected to `sentinel-port`.
+        const SENTINEL = 1 << 30;
         /// An internal connection that the node opened for metrics or a health probe
         /// (`internal_queries.rs`).
         const INTERNAL = 1 << 31;
@@ -97,6 +102,7 @@ impl Flags {
         .union(Self::REPLY_SKIP)
         .union(Self::REPLICA)
         .union(Self::SLOT_IMPORT)
+        .union(Self::SENTINEL)
         .union(Self::CLOSING)
         .union(Self::MULTI)
         .union(Self::SUBSCRIBED);
@@ -113,6 +119,11 @@ impl Flags {
         .union(Self::TRACKING)
         .union(Self::TRACKS_READS)
         .union(Self::MONITOR);
+
+    /// Returns whether a cluster replica may serve the client's reads.
+    pub(crate) const fn reads_from_replicas(self) -> bool {
+        self.intersects(Self::READONLY.union(Self::STANDALONE))
+    }
 
     /// Returns whether the reply to the current command must be discarded.
     pub(crate) const fn suppresses_reply(self) -> bool {
@@ -332,6 +343,7 @@ impl Session {
             | Flags::ANNOUNCED
             | Flags::RESUMING
             | Flags::CAPA_REDIRECT
+            | Flags::STANDALONE
             | Flags::IMPORT_SOURCE;
         // After `CLIENT REPLY SKIP`, the reply to `RESET` itself must still be skipped.
         self.flags &= kept | Flags::REPLY_SKIP;

@@ -112,6 +112,9 @@ pub(crate) fn capa(clients: &mut Clients, call: &Call<'_>) -> Outcome {
     if call.args.iter().skip(2).any(|arg| is_word(arg, "REDIRECT")) {
         clients.set_flag(call.client, Flags::CAPA_REDIRECT, true);
     }
+    if call.args.iter().skip(2).any(|arg| is_word(arg, "CLUSTER")) {
+        clients.set_flag(call.client, Flags::STANDALONE, false);
+    }
     Ok(Reply::Ok)
 }
 

@@ -11,14 +11,15 @@ use shoal_resp::Args;
 use shoal_slots::{ClusterView, Slot};
 
 use crate::cluster_request::{self, ClusterCall, ClusterRequest, Parsed};
-use crate::data_plane::DataPlane;
 use crate::data_plane::clients::Clients;
 use crate::data_plane::clients::blocked::Blocked;
 use crate::data_plane::clients::session::Flags;
 use crate::data_plane::execution::call::{Call, Flow, NOT_AN_INTEGER};
 use crate::data_plane::execution::reply::{Outcome, Reply};
 use crate::data_plane::replication::slot_changes::{SlotReplicator, keys_in_named_slot};
+use crate::data_plane::sentinel::standalone::check_slot_move;
 use crate::data_plane::settings::Settings;
+use crate::data_plane::{ClientId, DataPlane};
 use crate::messages::ToControl;
 
 context! {
@@ -103,6 +104,9 @@ pub(crate) fn forward(
 ) -> Outcome {
     let mut request = parse(call.args.slice(2..))?;
     if let Some(slot) = slot_to_set(&request).filter(|_| !plane.is_replica()) {
+        if call.arg_is(3, "MIGRATING") || call.arg_is(3, "IMPORTING") {
+            check_slot_move(plane.sentinel.as_deref())?;
+        }
         if plane.slot_migrations.exporting().contains(slot) {
             return Err("ERR Slot export in progress.".into());
         }
@@ -132,7 +136,16 @@ fn slot_to_set(request: &ClusterRequest) -> Option<Slot> {
 
 /// Sends a request to the control plane and blocks the client until the reply.
 pub(crate) fn ask_control(plane: &mut DataPlane, call: &Call<'_>, request: ClusterRequest) -> Flow {
-    let Some(session) = plane.clients.get(call.client) else {
+    ask_control_for(plane, call.client, request)
+}
+
+/// Like [`ask_control`], for a command that is not in the command table.
+pub(crate) fn ask_control_for(
+    plane: &mut DataPlane,
+    client: ClientId,
+    request: ClusterRequest,
+) -> Flow {
+    let Some(session) = plane.clients.get(client) else {
         return Flow::Stop;
     };
     let (version, peer) = (session.version, &session.info.peer);
@@ -152,7 +165,7 @@ pub(crate) fn ask_control(plane: &mut DataPlane, call: &Call<'_>, request: Clust
         replication: plane.replication_status(),
     };
     plane.outbox.send_to_control(ToControl::Cluster(request));
-    plane.clients.block(call.client, Blocked::Admin(ticket));
+    plane.clients.block(client, Blocked::Admin(ticket));
     Flow::Stop
 }
 

@@ -5,6 +5,7 @@ use shoal_config::{Config, options};
 use shoal_resp::Version;
 
 use super::client::set_name;
+use super::mode::Mode;
 use crate::data_plane::clients::Clients;
 use crate::data_plane::clients::acl::Access;
 use crate::data_plane::clients::session::Flags;
@@ -122,18 +123,20 @@ pub(crate) fn hello(cx: ConnectionContext<'_>, call: &Call<'_>) -> Outcome {
     };
     session.version = version.unwrap_or(session.version);
     let (id, resp3) = (session.number, session.version == Version::Resp3);
-    let (in_cluster, is_replica) = (cx.settings.cluster_enabled, cx.upstream.is_some());
-    let mode = if in_cluster { "cluster" } else { "standalone" };
-    let role = if is_replica { "replica" } else { "master" };
+    let mode = Mode::of(flags, cx.settings);
+    let role = cx.upstream.as_ref().map_or("master", |_| "replica");
+    let role = Some(role).filter(|_| mode != Mode::Sentinel);
     let zone = cx.config.read_bytes(options::AVAILABILITY_ZONE);
     let mut reply = cx.clients.reply(call.client);
-    reply.map(7 + usize::from(zone.is_some()));
+    reply.map(6 + usize::from(role.is_some()) + usize::from(zone.is_some()));
     reply.field("server").bulk(b"redis");
     reply.field("version").bulk(REDIS_VERSION.as_bytes());
     reply.field("proto").integer(if resp3 { 3 } else { 2 });
     reply.field("id").count(id);
-    reply.field("mode").bulk(mode.as_bytes());
-    reply.field("role").bulk(role.as_bytes());
+    reply.field("mode").bulk(mode.name().as_bytes());
+    if let Some(role) = role {
+        reply.field("role").bulk(role.as_bytes());
+    }
     reply.field("modules").array(0);
     if let Some(zone) = zone {
         reply.field("availability_zone").bulk(zone);

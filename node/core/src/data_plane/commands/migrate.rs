@@ -16,6 +16,7 @@ use crate::data_plane::replication::slot_changes::SlotChanges;
 use crate::data_plane::replication::slot_migration::{
     ExportRequest, SlotMigrations, SlotMigrator, check_import,
 };
+use crate::data_plane::sentinel::{Sentinel, standalone::check_slot_move};
 use crate::data_plane::{Clients, DataPlane, Outbox};
 
 /// `MIGRATE host port key|"" db timeout [COPY] [REPLACE] [AUTH password | AUTH2 user password]
@@ -74,12 +75,16 @@ context! {
     /// use.
     pub(crate) struct SlotMigrationContext from DataPlane {
         mut { slot_migrations: SlotMigrations, clients: Clients, outbox: Outbox, rng: Pcg64Mcg }
-        ref { slot_changes: SlotChanges, view: ClusterView, config: Config }
+        ref {
+            slot_changes: SlotChanges, view: ClusterView, config: Config,
+            sentinel: Option<Box<Sentinel>>,
+        }
     }
 }
 
 /// `CLUSTER MIGRATESLOTS SLOTSRANGE first last [first last …] NODE id [SLOTSRANGE … NODE id …]`
 pub(crate) fn migrateslots(cx: SlotMigrationContext<'_>, call: &Call<'_>) -> Outcome {
+    check_slot_move(cx.sentinel.as_deref())?;
     let (exporting, tls) = (cx.slot_migrations.exporting(), cx.config.tls_cluster());
     let requests = ExportRequest::parse(call.args.slice(2..), cx.view, &exporting, tls, cx.rng)?;
     let changing = |request: &ExportRequest| cx.slot_changes.is_changing(&request.plan.slots);

@@ -6,16 +6,17 @@
 
 mod client;
 mod client_control;
-mod cluster;
+pub(super) mod cluster;
 mod cluster_scan;
 mod command;
 mod config;
-mod connection;
+pub(super) mod connection;
 mod debug;
 pub(crate) mod help;
 pub(super) mod info;
 pub(crate) mod memory;
 mod migrate;
+mod mode;
 mod module;
 mod persistence;
 mod replication;
@@ -23,13 +24,16 @@ mod server;
 pub(super) mod slot_deletion;
 
 use shoal_keyspace::command::{Attributes, COMMAND_COUNT, number_of, reply};
+use shoal_migration::Message;
 
 use super::clients::acl::{AclFile, commands as acl};
 use super::clients::pubsub::{Topic, commands as pubsub};
+use super::clients::session::Flags;
 use super::clients::{monitor, tracking, transactions};
 use super::dataset::scripts::{eval, functions, manage};
 use super::execution::call::{Call, Flow};
 use super::replication::waits;
+use super::sentinel::standalone::CLUSTER_HIDDEN;
 use super::stats::hot_keys::command as hot_keys;
 use super::stats::slot_stats;
 use super::stats::timing::{command_log, latency};
@@ -40,9 +44,15 @@ use crate::cluster_request::{self, ClusterRequest};
 /// `INFO`. The caller has already checked whether the client may run it.
 pub(crate) fn run(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let number = number_of(call.spec);
-    if !plane.settings.cluster_enabled && Attributes::of(number).contains(Attributes::CLUSTER_ONLY)
-    {
-        return plane.clients.error(call.client, cluster::NO_CLUSTER);
+    if Attributes::of(number).contains(Attributes::CLUSTER_ONLY) {
+        if !plane.settings.cluster_enabled {
+            return plane.clients.error(call.client, cluster::NO_CLUSTER);
+        }
+        // The source of a slot migration is a cluster node, although it sends no `CLIENT CAPA`.
+        let caller = plane.clients.flags_of(call.client);
+        if caller.contains(Flags::STANDALONE) && !Message::is_syncslots(call.args) {
+            return plane.clients.error(call.client, CLUSTER_HIDDEN);
+        }
     }
     match HANDLERS[number] {
         Some(handler) => handler(plane, call),

@@ -122,6 +122,12 @@ pub(crate) fn role(cx: ReplicationContext<'_>, call: &Call<'_>) -> Flow {
 
 /// `REPLCONF option value ...`.
 pub(crate) fn replconf(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+    if call.arg_is(1, "set-cluster-node-id") {
+        // The client is a cluster replica, which sends `CLUSTER MYID` next.
+        plane
+            .clients
+            .set_flag(call.client, Flags::STANDALONE, false);
+    }
     match plane
         .primary
         .replconf(call.now, key_of(call.client), call.args.slice(1..))

@@ -32,6 +32,8 @@ use crate::data_plane::{ClientId, DataPlane, Notifier};
 /// a pause.
 const TOUCHES_KEYS: CommandFlags = MAY_WRITE.union(CommandFlags::READONLY);
 
+pub(crate) const NO_AUTH: &str = "NOAUTH Authentication required.";
+
 impl DataPlane {
     pub(super) fn execute_slow(&mut self, client: ClientId, request: Request<'_>) -> Flow {
         if self.clients.flags_of(client).contains(Flags::INTERNAL)
@@ -45,6 +47,9 @@ impl DataPlane {
         let before = session.flags;
         if before.contains(Flags::SLOT_IMPORT) {
             return self.execute_import(client, request);
+        }
+        if before.contains(Flags::SENTINEL) {
+            return self.execute_sentinel(client, request.args);
         }
         // `ASKING` and `CLIENT REPLY SKIP` apply to this command only.
         session
@@ -118,7 +123,7 @@ impl DataPlane {
         };
         let caller = self.clients.flags_of(client);
         if caller.contains(Flags::UNAUTHENTICATED) && !spec.flags.contains(CommandFlags::NO_AUTH) {
-            return Admission::of(self).reject(client, spec, "NOAUTH Authentication required.");
+            return Admission::of(self).reject(client, spec, NO_AUTH);
         }
         if caller.contains(Flags::MULTI) && spec.flags.contains(CommandFlags::NO_MULTI) {
             let text = "ERR Command not allowed inside a transaction";
@@ -169,11 +174,7 @@ impl DataPlane {
             .is_some_and(Session::is_in_subscriber_mode)
             && !attributes(spec).contains(Attributes::ALLOW_SUBSCRIBED)
         {
-            let text = format!(
-                "ERR Can't execute '{}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in \
-                 this context",
-                spec.name
-            );
+            let text = subscriber_mode_error(spec.name);
             return Admission::of(self).reject(client, spec, &text);
         }
         if !self.slow_path.is_empty()
@@ -274,6 +275,14 @@ impl DataPlane {
                 .flags_of(client)
                 .contains(Flags::DISCARD_OUTPUT)
     }
+}
+
+/// Returns the error reply to a RESP2 subscriber that sends the command `name`.
+pub(crate) fn subscriber_mode_error(name: &str) -> String {
+    format!(
+        "ERR Can't execute '{name}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET \
+         are allowed in this context"
+    )
 }
 
 /// Returns the command table entry of a request that failed with the wrong number of arguments, or

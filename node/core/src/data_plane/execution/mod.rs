@@ -7,7 +7,7 @@
 //! `run.rs`, which calls the handler and propagates its effects.
 
 pub(crate) mod call;
-mod checks;
+pub(crate) mod checks;
 mod holds;
 pub(crate) mod input;
 pub(crate) mod internal_queries;
@@ -227,7 +227,7 @@ impl DataPlane {
             hash: key.map(|key| key.hash()),
         };
         if self.settings.cluster_enabled {
-            let replica_reads = reads && caller.contains(Flags::READONLY);
+            let replica_reads = reads && caller.reads_from_replicas();
             keys.slot = Some(resolved.plain_slot(&self.view, args, replica_reads)?);
         }
         self.stats.commands += 1;

@@ -13,6 +13,7 @@ use shoal_slots::{ClusterView, CommandKind, Route, RouteRequest, Slot, fast_path
 use super::owned_request::OwnedRequest;
 use crate::data_plane::clients::session::{Flags, Session};
 use crate::data_plane::clients::transactions::Transaction;
+use crate::data_plane::sentinel::standalone;
 use crate::data_plane::{ClientId, Clients, DataPlane, Outbox, Settings, Unblocker};
 
 context! {
@@ -107,6 +108,13 @@ impl<'a> Router<'a> {
         keys: impl Iterator<Item = &'k [u8]> + Clone,
         present: impl Fn(&[u8]) -> bool + Copy,
     ) -> Route<'a> {
+        if self.settings.has_sentinel_port
+            && keys
+                .clone()
+                .all(|key| self.is_stale_read(request, Slot::of_key(key)))
+        {
+            return Route::Local;
+        }
         let decision = route(self.view, request, keys.clone(), present);
         if decision == Route::CrossSlot
             && self.settings.cross_slot_keys
@@ -135,6 +143,15 @@ impl<'a> Router<'a> {
         }
     }
 
+    /// Returns whether this replica serves a read even if the cluster is down. With `sentinel-port`
+    /// it does, like a standalone replica that has lost its primary.
+    pub(crate) fn is_stale_read(self, request: &RouteRequest, slot: Slot) -> bool {
+        self.settings.has_sentinel_port
+            && request.readonly_client
+            && request.kind != CommandKind::Write
+            && self.view.is_owned_by_my_primary(slot)
+    }
+
     /// Returns the common slot of `keys`, for a request that has passed routing. Returns `None` if
     /// there are no keys or they span several slots (`cluster-allow-cross-slot-keys`).
     pub(crate) fn slot_of_all<'k>(
@@ -149,6 +166,11 @@ impl<'a> Router<'a> {
     /// Returns the error reply for `route`, such as `MOVED` or `ASK`, with a host that this client
     /// can reach. Returns `None` if the request runs on this node.
     pub(crate) fn route_error(self, session: &Session, route: &Route<'_>) -> Option<String> {
+        if session.flags.contains(Flags::STANDALONE)
+            && let Some(text) = standalone::route_error(self.view, route)
+        {
+            return Some(text);
+        }
         let peer = &session.info.peer;
         let target = match *route {
             Route::Local => return None,
@@ -224,7 +246,7 @@ pub(crate) fn route_request_of(
 ) -> RouteRequest {
     RouteRequest {
         kind: kind_of(spec, flags),
-        readonly_client: session.flags.contains(Flags::READONLY),
+        readonly_client: session.flags.reads_from_replicas(),
         asking: asking || spec.flags.contains(CommandFlags::ASKING),
         is_migrate: attributes(spec).contains(Attributes::MIGRATES_KEYS),
     }

@@ -16,6 +16,7 @@ use crate::data_plane::{DataPlane, Outbox, PrimaryLink, Settings};
 
 const MASTER_DOWN: &str =
     "MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'.";
+pub(crate) const READ_ONLY: &str = "READONLY You can't write against a read only replica.";
 const NO_REPLICAS: &str = "NOREPLICAS Not enough good replicas to write.";
 const LOADING: &str = "LOADING Redis is loading the dataset in memory";
 const NOT_SAVED: &str = "MISCONF Redis is configured to save RDB snapshots, but it's currently unable to persist to \
@@ -59,7 +60,7 @@ impl StateChecks<'_> {
         let text = if writes && self.lacks_replicas() {
             NO_REPLICAS
         } else if writes && self.is_read_only() {
-            "READONLY You can't write against a read only replica."
+            READ_ONLY
         } else if self.slow_path.contains(SlowPath::STALE)
             && !flags.contains(CommandFlags::STALE)
             && !caller.contains(Flags::REPLICA)
@@ -86,7 +87,8 @@ impl StateChecks<'_> {
         if flags.contains(ScriptFlags::UNDECLARED) {
             return stale.then_some(MASTER_DOWN.into());
         }
-        if flags.contains(ScriptFlags::NO_CLUSTER) && self.settings.cluster_enabled {
+        let is_sharded = self.settings.cluster_enabled && !self.settings.has_sentinel_port;
+        if flags.contains(ScriptFlags::NO_CLUSTER) && is_sharded {
             return Some("ERR Can not run script on cluster, 'no-cluster' flag is set.".into());
         }
         if stale && !flags.contains(ScriptFlags::ALLOW_STALE) {

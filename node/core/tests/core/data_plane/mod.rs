@@ -43,6 +43,7 @@ mod resync_errors;
 mod saving;
 mod script_snapshots;
 mod scripts;
+mod sentinel;
 mod shutdown;
 mod slow_replica;
 mod threads;

@@ -96,5 +96,7 @@ impl<'a> Request<'a> {
 
 /// Returns whether `pattern` may name a key in a different slot from the sorted key.
 fn may_cross_slots(pattern: &[u8], ctx: &Ctx<'_>) -> bool {
-    ctx.keyspace.is_cluster() && Slot::of_pattern(pattern) != Some(Slot::of_key(ctx.arg(1)))
+    ctx.keyspace.is_cluster()
+        && !ctx.keyspace.options().single_shard
+        && Slot::of_pattern(pattern) != Some(Slot::of_key(ctx.arg(1)))
 }

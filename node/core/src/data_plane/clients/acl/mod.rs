@@ -56,9 +56,14 @@ impl Access {
     /// Creates the `default` user with the configured password. `seed` initializes `ACL GENPASS`
     /// predictably, which is suitable only for tests.
     pub(crate) fn new(config: &Config, seed: u64) -> Self {
+        Self::with_password(config, config.requirepass().as_deref(), seed)
+    }
+
+    /// Like [`Self::new`], but uses `password` instead of `requirepass`.
+    pub(crate) fn with_password(config: &Config, password: Option<&[u8]>, seed: u64) -> Self {
         let mut users = Users::new(policy(config));
-        if let Some(password) = config.requirepass() {
-            users.set_default_password(Some(&password));
+        if password.is_some() {
+            users.set_default_password(password);
         }
         let mut secret = [0; 32];
         for (target, byte) in secret.iter_mut().zip(seed.to_le_bytes()) {
@@ -183,7 +188,9 @@ impl Access {
         // No client has to authenticate while the `default` user needs no password.
         let open = !self.users.must_authenticate();
         for id in clients.ids() {
-            let Some(session) = clients.get_mut(id) else {
+            // The Sentinel port has a `default` user of its own.
+            let session = clients.get_mut(id);
+            let Some(session) = session.filter(|it| !it.flags.contains(Flags::SENTINEL)) else {
                 continue;
             };
             if let Some(user) = replacement(session) {

@@ -109,14 +109,14 @@ impl Unblocker<'_> {
             };
             let spec = waiter.request.spec;
             let request = RouteRequest {
-                readonly_client: session.flags.contains(Flags::READONLY),
+                readonly_client: session.flags.reads_from_replicas(),
                 ..RouteRequest::of(kind_of(spec, spec.flags))
             };
-            let mut slots = waiter.keys.iter().map(|key| Slot::of_key(&key.key));
+            let router = Router::of(self);
+            let slots = waiter.keys.iter().map(|key| Slot::of_key(&key.key));
+            let mut slots = slots.filter(|slot| !router.is_stale_read(&request, *slot));
             let route = slots.find_map(|slot| route_blocked(self.view, &request, slot));
-            if let Some(text) =
-                route.and_then(|route| Router::of(self).route_error(session, &route))
-            {
+            if let Some(text) = route.and_then(|route| router.route_error(session, &route)) {
                 self.end_wait(client, Some(&text));
             }
         }

@@ -16,8 +16,8 @@ use shoal_slots::{ClusterView, Slot};
 
 use super::Clients;
 use super::session::{Flags, Session};
-use crate::data_plane::ClientId;
 use crate::data_plane::outbox::Outbox;
+use crate::data_plane::{ClientId, PeerInfo};
 
 pub(crate) use commands::Publisher;
 pub(crate) use message::Message;
@@ -179,6 +179,31 @@ impl PubSub {
             }
         }
         delivered
+    }
+
+    /// Delivers a message whose text depends on the subscriber's connection to the subscribers of
+    /// `channel` and of matching patterns.
+    pub(crate) fn deliver_per_client(
+        &self,
+        channel: &[u8],
+        message: impl Fn(&PeerInfo) -> String,
+        clients: &mut Clients,
+        outbox: &mut Outbox,
+    ) {
+        let by_name = self.channels.get(channel);
+        let by_name = by_name.map(|listeners| (vec![&b"message"[..], channel], listeners));
+        let patterns = self.patterns.iter();
+        let by_pattern = patterns
+            .filter(|(pattern, _)| glob_matches(pattern, channel))
+            .map(|(pattern, listeners)| (vec![b"pmessage", &pattern[..], channel], listeners));
+        for (header, listeners) in by_name.into_iter().chain(by_pattern) {
+            for &client in listeners.values() {
+                if let Some(text) = clients.get(client).map(|it| message(&it.info.peer)) {
+                    let parts = [&header[..], &[text.as_bytes()]].concat();
+                    clients.push_message(client, outbox, &mut Message::new(&parts));
+                }
+            }
+        }
     }
 
     /// Removes the subscriptions to shard channels whose slot has moved to another shard, and

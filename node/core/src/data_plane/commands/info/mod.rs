@@ -14,9 +14,10 @@ pub(crate) mod tls;
 use core::time::Duration;
 use std::borrow::Cow;
 
-use crate::data_plane::DataPlane;
+use super::mode::Mode;
 use crate::data_plane::execution::call::{Call, is_word};
 use crate::data_plane::execution::reply::{Outcome, Reply};
+use crate::data_plane::{DataPlane, PeerInfo, sentinel};
 
 /// The `name:value` lines of a section.
 pub(crate) type Lines = Vec<(Cow<'static, str>, String)>;
@@ -41,25 +42,40 @@ enum Group {
 }
 
 /// The name of a section, its group, and the function that produces its lines.
-type Section = (&'static str, Group, fn(&DataPlane) -> Lines);
+type Section = (&'static str, Group, fn(&DataPlane, &Caller<'_>) -> Lines);
+
+/// The properties of the calling client that affect the reply.
+struct Caller<'a> {
+    mode: Mode,
+    peer: &'a PeerInfo,
+}
 
 #[rustfmt::skip]
 static SECTIONS: &[Section] = &[
-    ("Server", Group::Default, server::server),
-    ("TLS", Group::All, tls::tls),
-    ("Clients", Group::Default, server::clients),
-    ("Memory", Group::Default, memory::memory),
-    ("Persistence", Group::Default, persistence::persistence),
-    ("Stats", Group::Default, stats::stats),
-    ("Replication", Group::Default, replication::replication),
-    ("CPU", Group::Default, |plane| server::cpu(&plane.process, &plane.timing)),
-    ("Modules", Group::Default, |_| Lines::new()),
-    ("Commandstats", Group::All, |plane| stats::commandstats(&plane.timing)),
-    ("Errorstats", Group::Default, |plane| stats::errorstats(&plane.clients)),
-    ("Latencystats", Group::All, |plane| stats::latencystats(&plane.timing, &plane.settings)),
-    ("Cluster", Group::Default, server::cluster),
-    ("Keyspace", Group::Default, |plane| server::keyspace(&plane.keyspace, &plane.settings)),
-    ("Debug", Group::None, |plane| stats::debug(&plane.timing)),
+    ("Server", Group::Default, |plane, caller| server::server(plane, caller.mode)),
+    ("TLS", Group::All, |plane, _| tls::tls(plane)),
+    ("Clients", Group::Default, |plane, _| server::clients(plane)),
+    ("Memory", Group::Default, |plane, _| memory::memory(plane)),
+    ("Persistence", Group::Default, |plane, _| persistence::persistence(plane)),
+    ("Stats", Group::Default, |plane, _| stats::stats(plane)),
+    ("Replication", Group::Default, |plane, _| replication::replication(plane)),
+    ("CPU", Group::Default, |plane, _| server::cpu(&plane.process, &plane.timing)),
+    ("Modules", Group::Default, |_, _| Lines::new()),
+    ("Commandstats", Group::All, |plane, _| stats::commandstats(&plane.timing)),
+    ("Errorstats", Group::Default, |plane, _| stats::errorstats(&plane.clients)),
+    ("Latencystats", Group::All, |plane, _| stats::latencystats(&plane.timing, &plane.settings)),
+    ("Cluster", Group::Default, |plane, caller| server::cluster(plane, caller.mode)),
+    ("Keyspace", Group::Default, |plane, _| server::keyspace(&plane.keyspace, &plane.settings)),
+    ("Debug", Group::None, |plane, _| stats::debug(&plane.timing)),
+];
+
+/// The sections for a connection to the Sentinel port.
+#[rustfmt::skip]
+static SENTINEL_SECTIONS: &[Section] = &[
+    ("Server", Group::Default, |plane, caller| server::server(plane, caller.mode)),
+    ("Clients", Group::Default, |plane, _| server::clients(plane)),
+    ("CPU", Group::Default, |plane, _| server::cpu(&plane.process, &plane.timing)),
+    ("Sentinel", Group::Default, |plane, caller| sentinel::info_section(plane, caller.peer)),
 ];
 
 /// `INFO [section ...]`.
@@ -68,9 +84,19 @@ pub(crate) fn info(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
     let all = has("all") || has("everything");
     let default = call.args.len() == 1 || has("default");
     let mut text = String::with_capacity(4096);
-    for &(name, group, lines) in SECTIONS {
+    // A script can call `INFO` after its client has disconnected.
+    let (session, unknown) = (plane.clients.get(call.client), PeerInfo::default());
+    let caller = Caller {
+        mode: Mode::of(plane.clients.flags_of(call.client), &plane.settings),
+        peer: session.map_or(&unknown, |session| &session.info.peer),
+    };
+    let sections = match caller.mode {
+        Mode::Sentinel => SENTINEL_SECTIONS,
+        Mode::Standalone | Mode::Cluster => SECTIONS,
+    };
+    for &(name, group, lines) in sections {
         if has(name) || (all && group != Group::None) || (default && group == Group::Default) {
-            push_section(&mut text, name, lines(plane));
+            push_section(&mut text, name, lines(plane, &caller));
         }
     }
     Ok(Reply::Text(text))

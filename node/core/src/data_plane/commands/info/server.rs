@@ -3,14 +3,14 @@
 use shoal_config::options;
 use shoal_keyspace::Keyspace;
 
-use super::{Lines, lines};
+use super::{Lines, Mode, lines};
 use crate::data_plane::clients::pause::{PauseKind, PauseStatus};
 use crate::data_plane::clients::session::{Flags, Session};
 use crate::data_plane::settings::Settings;
 use crate::data_plane::stats::timing::Timing;
 use crate::data_plane::{DataPlane, ProcessInfo, REDIS_VERSION, SHOAL_VERSION};
 
-pub(super) fn server(plane: &DataPlane) -> Lines {
+pub(super) fn server(plane: &DataPlane, mode: Mode) -> Lines {
     let uptime = plane
         .outbox
         .now
@@ -26,7 +26,7 @@ pub(super) fn server(plane: &DataPlane) -> Lines {
         "redis_git_sha1": "00000000",
         "redis_git_dirty": 0,
         "redis_build_id": "0",
-        "redis_mode": if plane.settings.cluster_enabled { "cluster" } else { "standalone" },
+        "redis_mode": mode.name(),
         "os": process.os,
         "arch_bits": usize::BITS,
         "monotonic_clock": "POSIX clock_gettime",
@@ -37,7 +37,10 @@ pub(super) fn server(plane: &DataPlane) -> Lines {
         "process_id": process.pid,
         "process_supervised": process.supervised,
         "run_id": plane.run_id,
-        "tcp_port": plane.config.port(),
+        "tcp_port": match mode {
+            Mode::Sentinel => plane.config.sentinel_port(),
+            Mode::Standalone | Mode::Cluster => plane.config.port(),
+        },
         "server_time_usec": plane.outbox.now.unix_micros,
         "uptime_in_seconds": uptime,
         "uptime_in_days": uptime / 86_400,
@@ -139,15 +142,19 @@ pub(super) fn cpu(process: &ProcessInfo, timing: &Timing) -> Lines {
     }
 }
 
-pub(super) fn cluster(plane: &DataPlane) -> Lines {
-    if !plane.settings.cluster_enabled {
-        return lines! { "cluster_enabled": 0 };
+pub(super) fn cluster(plane: &DataPlane, mode: Mode) -> Lines {
+    let mut lines = match mode {
+        Mode::Standalone | Mode::Sentinel => lines! { "cluster_enabled": 0 },
+        Mode::Cluster => lines! {
+            "cluster_enabled": 1,
+            "slot_exports": plane.slot_migrations.export_summary(&plane.keyspace),
+            "slot_imports": plane.slot_migrations.import_summary(&plane.keyspace),
+        },
+    };
+    if plane.settings.has_sentinel_port {
+        lines.extend(lines! { "sentinel_port": plane.config.sentinel_port() });
     }
-    lines! {
-        "cluster_enabled": 1,
-        "slot_exports": plane.slot_migrations.export_summary(&plane.keyspace),
-        "slot_imports": plane.slot_migrations.import_summary(&plane.keyspace),
-    }
+    lines
 }
 
 pub(super) fn keyspace(keyspace: &Keyspace, settings: &Settings) -> Lines {

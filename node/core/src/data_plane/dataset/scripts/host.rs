@@ -208,7 +208,7 @@ impl<'a> Host<'a> {
             let flags = plane.clients.flags_of(self.state.client);
             let request = RouteRequest {
                 kind: kind_of(spec, spec.flags),
-                readonly_client: flags.contains(Flags::READONLY),
+                readonly_client: flags.reads_from_replicas(),
                 asking: self.state.restrictions.asking,
                 is_migrate: false,
             };

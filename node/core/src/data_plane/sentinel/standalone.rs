@@ -1,0 +1,58 @@
+//! The data port of a node with `sentinel-port`, which behaves like that of a standalone server.
+//!
+//! Sentinel clients do not follow redirections, and some switch to cluster mode if a server
+//! supports `CLUSTER`. New connections therefore get [`Flags::STANDALONE`], which hides the cluster
+//! until the client sends `CLIENT CAPA cluster`.
+
+use shoal_slots::{ClusterState, ClusterView, Role, Route};
+
+use super::{SEVERAL_SHARDS, Sentinel};
+use crate::data_plane::Clients;
+use crate::data_plane::clients::session::Flags;
+use crate::data_plane::execution::state_checks::READ_ONLY;
+
+/// The error reply to `CLUSTER`. Clients recognize a standalone server by the first sentence.
+pub(crate) const CLUSTER_HIDDEN: &str = "ERR This instance has cluster support disabled. Because \
+    sentinel-port is set, send CLIENT CAPA cluster first";
+
+/// Returns the error that replaces the redirection or `CLUSTERDOWN` error `route` for a client with
+/// [`Flags::STANDALONE`], or `None` to keep that error.
+pub(crate) fn route_error(view: &ClusterView, route: &Route<'_>) -> Option<String> {
+    let has_data = || !view.my_slots().is_empty();
+    match *route {
+        Route::Moved { slot, .. } if view.is_owned_by_my_primary(slot) => Some(READ_ONLY.into()),
+        Route::Down(_) if view.my_role() == Role::Replica && has_data() => Some(READ_ONLY.into()),
+        Route::Moved { .. } if !has_data() => {
+            Some("MASTERDOWN This node has no data. Ask a Sentinel for the primary.".into())
+        }
+        Route::Moved { .. } | Route::Ask { .. } => Some(format!("ERR {SEVERAL_SHARDS}")),
+        _ => None,
+    }
+}
+
+/// Returns an error reply if moving slots would add a second shard behind the Sentinel interface.
+pub(crate) fn check_slot_move(sentinel: Option<&Sentinel>) -> Result<(), &'static str> {
+    match sentinel {
+        Some(sentinel) if sentinel.shards() == 1 => Err(
+            "ERR Cannot move slots, because sentinel-port supports only one shard. Remove \
+             sentinel-port from all nodes first",
+        ),
+        _ => Ok(()),
+    }
+}
+
+/// Closes the connections of standalone clients if this primary has stopped accepting writes,
+/// because it was demoted or lost contact with the majority. The clients then ask a Sentinel for
+/// the primary again.
+pub(crate) fn close_if_deposed(old: &ClusterView, new: &ClusterView, clients: &mut Clients) {
+    let went_down = old.state() == ClusterState::Ok && new.state() == ClusterState::Fail;
+    if old.my_role() == Role::Replica || !(went_down || new.my_role() == Role::Replica) {
+        return;
+    }
+    for client in clients.ids() {
+        let flags = clients.flags_of(client);
+        if flags.contains(Flags::STANDALONE) && !flags.contains(Flags::REPLICA) {
+            clients.close_after_reply(client);
+        }
+    }
+}
