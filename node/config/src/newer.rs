@@ -56,7 +56,6 @@ use Handling::{Ignore, Reject, Warn};
 
 /// The options of Redis 8 and Valkey 9 that Shoal lacks, sorted by name.
 pub(crate) const UNSUPPORTED: &[(&str, Handling)] = &[
-    ("active-defrag-cycle-us", Ignore),
     ("aof-load-corrupt-tail-max-size", Ignore),
     ("array-slice-size", Ignore),
     ("array-sparse-kmax", Ignore),

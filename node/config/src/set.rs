@@ -12,9 +12,6 @@ use crate::value::{Value, parse};
 /// Minimum `repl-backlog-size`, in bytes.
 const BACKLOG_MIN: i128 = 16 * 1024;
 
-const NO_DEFRAG: &str = "Active defragmentation cannot be enabled: it requires a Redis server compiled with a modified \
-                         Jemalloc like the one shipped by default with the Redis source distribution";
-
 /// The conditions that determine which options a client may set.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub struct SetContext {
@@ -60,7 +57,7 @@ pub(crate) fn set(
             (false, text) => vec![text],
         };
         let old = config.raw(spec.id).clone();
-        match parse(spec, &args, Some(&old), true).and_then(|new| adjust(spec.id, &old, new)) {
+        match parse(spec, &args, Some(&old), true).map(|new| clamp(spec.id, new)) {
             Ok(value) if value == old && !spec.flags.contains(Flags::VOLATILE) => {}
             Ok(value) => {
                 config.put(spec.id, value);
@@ -99,18 +96,12 @@ fn resolve_options<'a>(
     Ok(assignments)
 }
 
-/// Adjusts or rejects a parsed value, for the options that CONFIG SET treats specially.
-///
-/// `hz` and `repl-backlog-size` are clamped to their limits.
-///
-/// `activedefrag yes` is rejected, as in a Redis build without defragmentation. In a configuration
-/// file, the same setting only causes a warning.
-fn adjust(id: Id, old: &Value, new: Value) -> Result<Value, String> {
+/// Clamps a parsed value of `hz` or `repl-backlog-size` to the option's limits.
+fn clamp(id: Id, new: Value) -> Value {
     match (id, &new) {
-        (Id::ACTIVEDEFRAG, Value::Bool(true)) if new != *old => Err(NO_DEFRAG.to_owned()),
-        (Id::HZ, &Value::Number(hz)) => Ok(Value::Number(hz.clamp(HZ_BOUNDS.0, HZ_BOUNDS.1))),
-        (Id::REPL_BACKLOG_SIZE, &Value::Number(size)) => Ok(Value::Number(size.max(BACKLOG_MIN))),
-        _ => Ok(new),
+        (Id::HZ, &Value::Number(hz)) => Value::Number(hz.clamp(HZ_BOUNDS.0, HZ_BOUNDS.1)),
+        (Id::REPL_BACKLOG_SIZE, &Value::Number(size)) => Value::Number(size.max(BACKLOG_MIN)),
+        _ => new,
     }
 }
 
@@ -209,10 +200,6 @@ mod tests {
                     "slave-priority",
                     "argument must be between 0 and 2147483647 inclusive",
                 ),
-            ),
-            (
-                &[("activedefrag", "yes")],
-                failed("activedefrag", NO_DEFRAG),
             ),
             (
                 &[("port", "1"), ("foo", "2")],

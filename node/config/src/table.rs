@@ -96,24 +96,30 @@ options! {
     (ACLFILE: Option<String>, "aclfile", "", TEXT_OR_NONE, "", IMMUTABLE) => aclfile,
     /// Maximum number of entries that `ACL LOG` keeps.
     (ACLLOG_MAX_LEN: usize, "acllog-max-len", "", int(0, LONG_MAX), "128", MUTABLE),
-    /// Has no effect, because Shoal does not defragment.
-    (ACTIVE_DEFRAG_CYCLE_MAX: u32, "active-defrag-cycle-max", "", int(1, 99), "25", UNIMPLEMENTED),
-    /// Has no effect, because Shoal does not defragment.
-    (ACTIVE_DEFRAG_CYCLE_MIN: u32, "active-defrag-cycle-min", "", int(1, 99), "1", UNIMPLEMENTED),
-    /// Has no effect, because Shoal does not defragment.
-    (ACTIVE_DEFRAG_IGNORE_BYTES: u64, "active-defrag-ignore-bytes", "", memory(1, LONG_MAX), "104857600", UNIMPLEMENTED),
-    /// Has no effect, because Shoal does not defragment.
+    /// Percentage of one CPU core that active defragmentation uses once fragmentation has reached
+    /// `active-defrag-threshold-upper`.
+    (ACTIVE_DEFRAG_CYCLE_MAX: u32, "active-defrag-cycle-max", "", int(1, 99), "25", MUTABLE),
+    /// Percentage of one CPU core that active defragmentation uses while fragmentation is at
+    /// `active-defrag-threshold-lower`.
+    (ACTIVE_DEFRAG_CYCLE_MIN: u32, "active-defrag-cycle-min", "", int(1, 99), "1", MUTABLE),
+    /// Duration of one step of active defragmentation, in microseconds. Clients wait during a step.
+    (ACTIVE_DEFRAG_CYCLE_US: u64, "active-defrag-cycle-us", "", int(0, 100_000), "500", MUTABLE),
+    /// Minimum number of bytes lost to fragmentation for active defragmentation to start.
+    (ACTIVE_DEFRAG_IGNORE_BYTES: u64, "active-defrag-ignore-bytes", "", memory(1, LONG_MAX), "4194304", MUTABLE),
+    /// Has no effect, because collections of every size are defragmented in bounded steps.
     (ACTIVE_DEFRAG_MAX_SCAN_FIELDS: u64, "active-defrag-max-scan-fields", "", int(1, LONG_MAX), "1000", UNIMPLEMENTED),
-    /// Has no effect, because Shoal does not defragment.
-    (ACTIVE_DEFRAG_THRESHOLD_LOWER: u32, "active-defrag-threshold-lower", "", int(0, 1000), "10", UNIMPLEMENTED),
-    /// Has no effect, because Shoal does not defragment.
-    (ACTIVE_DEFRAG_THRESHOLD_UPPER: u32, "active-defrag-threshold-upper", "", int(0, 1000), "100", UNIMPLEMENTED),
+    /// Minimum fragmentation for active defragmentation to start, as a percentage of the allocated
+    /// memory.
+    (ACTIVE_DEFRAG_THRESHOLD_LOWER: u32, "active-defrag-threshold-lower", "", int(0, 1000), "10", MUTABLE),
+    /// Fragmentation at which active defragmentation uses `active-defrag-cycle-max`, as a percentage
+    /// of the allocated memory.
+    (ACTIVE_DEFRAG_THRESHOLD_UPPER: u32, "active-defrag-threshold-upper", "", int(0, 1000), "100", MUTABLE),
     /// Effort spent on finding and deleting expired keys in the background. Higher values free
     /// memory sooner and use more CPU.
     (ACTIVE_EXPIRE_EFFORT: u32, "active-expire-effort", "", int(1, 10), "1", MUTABLE) => active_expire_effort,
-    /// Has no effect, because Shoal does not defragment. `CONFIG SET activedefrag yes` returns the
-    /// same error as a redis-server built without defragmentation.
-    (ACTIVEDEFRAG: bool, "activedefrag", "", BOOL, "no", UNIMPLEMENTED),
+    /// Whether keys and values are moved out of sparsely used pages, so that the pages can be
+    /// returned to the operating system. Takes effect only with jemalloc.
+    (ACTIVEDEFRAG: bool, "activedefrag", "", BOOL, "yes", MUTABLE),
     /// Has no effect. Hash tables grow incrementally with each write, so no background rehashing is
     /// needed.
     (ACTIVEREHASHING: bool, "activerehashing", "", BOOL, "yes", UNIMPLEMENTED),

@@ -147,7 +147,7 @@ fn cluster_mode_has_one_database_unless_cluster_databases_is_set() {
 
 #[test]
 fn unimplemented_options_are_stored_with_warning() {
-    let (config, warnings) = load("io-threads-do-reads yes\nactivedefrag no").unwrap();
+    let (config, warnings) = load("io-threads-do-reads yes\nactiverehashing yes").unwrap();
     assert!(config.read(options::IO_THREADS_DO_READS));
     assert_eq!(
         warnings,

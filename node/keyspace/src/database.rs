@@ -4,10 +4,11 @@
 use shoal_slots::Slot;
 
 use crate::compaction::Compaction;
+use crate::defrag::Mover;
 use crate::entry::Entry;
 use crate::hashing::KeyHasher;
 use crate::key_counts::{GROUP, KeyCounts, KeyFilter, find_nth};
-use crate::table::{Cells, Position, Table};
+use crate::table::{Cells, Position, Table, TableCursor};
 
 #[derive(Debug)]
 pub(crate) struct Database {
@@ -185,6 +186,18 @@ impl Database {
     pub(crate) fn compact(&mut self, budget: usize) -> Vec<Cells> {
         self.compaction
             .advance(&mut self.tables, self.table_bytes, budget)
+    }
+
+    /// Calls [`Table::defragment`] on the table at `index`.
+    pub(crate) fn defragment(
+        &mut self,
+        index: usize,
+        at: &mut TableCursor,
+        mover: &mut Mover<'_>,
+        visit: impl FnMut(&mut Entry, &mut Mover<'_>) -> bool,
+    ) -> bool {
+        let table = self.tables.get_mut(index);
+        table.is_none_or(|table| table.defragment(at, mover, visit))
     }
 
     pub(crate) const fn average_ttl(&self) -> i64 {

@@ -168,6 +168,12 @@ impl Databases {
         }
     }
 
+    /// Returns a database for active defragmentation, which changes only the addresses of entries.
+    /// The snapshot in progress therefore needs no old values.
+    pub(crate) fn for_defrag(&mut self, db: usize) -> Option<&mut Database> {
+        self.all.get_mut(db)
+    }
+
     /// Swaps two databases. Returns `false` if either index is out of range.
     pub(crate) fn swap(&mut self, a: usize, b: usize) -> bool {
         let exist = a < self.all.len() && b < self.all.len();

@@ -7,6 +7,7 @@ use shoal_slots::{SLOT_COUNT, Slot, SlotSet, UnixMillis};
 
 use crate::database::Database;
 use crate::databases::Databases;
+use crate::defrag::DefragStats;
 use crate::effects::Effects;
 use crate::entry::Entry;
 use crate::events::EventClass;
@@ -177,6 +178,7 @@ pub struct Keyspace {
     pub(crate) evictor: crate::eviction::Evictor,
     /// The slots that [`Keyspace::set_hidden_slots`] has hidden.
     pub(crate) hidden: ExcludedSlots,
+    pub(crate) defrag_stats: DefragStats,
 }
 
 impl Keyspace {
@@ -204,6 +206,7 @@ impl Keyspace {
             signals: Signals::default(),
             evictor: crate::eviction::Evictor::default(),
             hidden: ExcludedSlots::default(),
+            defrag_stats: DefragStats::default(),
         }
     }
 
@@ -256,6 +259,7 @@ impl Keyspace {
     /// Resets the counters (`CONFIG RESETSTAT`).
     pub fn reset_stats(&mut self) {
         self.stats = KeyspaceStats::default();
+        self.defrag_stats = DefragStats::default();
         self.lazy_free_queue.reset_freed();
     }
 
@@ -456,6 +460,7 @@ impl Keyspace {
         old.flush(None);
         self.databases.take_over_from(&mut old.databases);
         self.stats = old.stats;
+        self.defrag_stats = old.defrag_stats;
         self.lazy_free_queue.adopt(old.lazy_free_queue.take());
     }
 

@@ -10,6 +10,7 @@ mod compat;
 mod ctx;
 mod database;
 mod databases;
+mod defrag;
 mod digest;
 mod double;
 mod effects;
@@ -52,6 +53,7 @@ pub use commands::streams::idmpauto_id;
 #[doc(hidden)]
 pub use compat::*;
 pub use ctx::Ctx;
+pub use defrag::{Allocation, DefragCursor, DefragHint, DefragStats};
 pub use effects::{Effects, ExpiredKey, Propagation};
 pub use events::{EventClass, KeyEvent};
 pub use eviction::{Eviction, EvictionPolicy};

@@ -5,6 +5,8 @@ use core::ops::Deref;
 
 use bytes::Bytes;
 
+use crate::defrag::Mover;
+
 /// A string that does not fit inside its entry.
 #[derive(Clone)]
 pub(crate) enum Text {
@@ -42,6 +44,14 @@ impl Text {
         match self {
             Self::Own(text) => text.capacity(),
             Self::Shared(bytes) => size_of::<Bytes>() + bytes.len(),
+        }
+    }
+
+    /// Moves the buffer, unless it is shared.
+    pub(crate) fn defragment(&mut self, mover: &mut Mover<'_>) {
+        match self {
+            Self::Own(text) => mover.vec(text),
+            Self::Shared(bytes) => mover.boxed(bytes),
         }
     }
 }

@@ -1,6 +1,7 @@
 //! Values that are stored separately from their key's hash table entry. This applies to values that
 //! are too large to store inline, and to collections while they are being modified.
 
+use crate::defrag::{Mover, ValueCursor};
 use crate::encodings::hash::{Hash, TimedPack};
 use crate::encodings::list::List;
 use crate::encodings::pack::Pack;
@@ -83,6 +84,32 @@ impl Value {
             Self::Zset(zset) => zset.heap_bytes(),
             Self::Stream(stream) => size_of::<Stream>() + stream.heap_bytes(),
         }
+    }
+
+    /// Moves the value's allocations from `at` onward. Returns `false` if the budget ran out first.
+    pub(crate) fn defragment(&mut self, at: &mut ValueCursor, mover: &mut Mover<'_>) -> bool {
+        match self {
+            Self::String(text) => text.defragment(mover),
+            Self::Hash(Hash::Pack(pack))
+            | Self::List(List::Pack(pack))
+            | Self::Set(Set::Pack(pack))
+            | Self::Zset(Zset::Pack(pack)) => pack.defragment(mover),
+            Self::Hash(Hash::Timed(timed)) => timed.defragment(mover),
+            Self::Set(Set::Ints(ints)) => ints.defragment(mover),
+            Self::List(List::Listpack(node)) => node.defragment(mover),
+            Self::Hash(Hash::Table(table)) => return table.defragment(at, mover),
+            Self::Set(Set::Table(table)) => return table.defragment(at, mover),
+            Self::List(List::Quicklist(list)) => return list.defragment(at, mover),
+            Self::Zset(Zset::Tree(tree)) => {
+                mover.boxed(tree);
+                return tree.defragment(at, mover);
+            }
+            Self::Stream(stream) => {
+                mover.boxed(stream);
+                return stream.defragment(at, mover);
+            }
+        }
+        true
     }
 
     /// Returns `true` if the value is large enough to be freed incrementally.

@@ -4,7 +4,7 @@
 // - `builder.rs`, `server.rs`, `error.rs`, `cli.rs`: the public API
 // - `node.rs`, `startup.rs`, `shutdown.rs`: start and exit of a node
 // - `context.rs`, `log.rs`, `working_dir.rs`: per-node state, threads and panics
-// - `process/`, `allocator.rs`, `descriptors.rs`: process-wide settings
+// - `process/`, `allocator/`, `descriptors.rs`: process-wide settings
 // - `driver.rs`, `timer.rs`, `connection.rs`: calls into a plane, its timer, and connections to
 //   other servers
 // - `data.rs`, `links.rs`, `options.rs`: the data thread, its links to the primary and other

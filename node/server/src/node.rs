@@ -286,6 +286,9 @@ impl Node {
 fn data_plane(config: &Config, clock: Clock) -> Result<DataPlane, String> {
     let mut plane = DataPlane::from_disk(config.clone(), seed(), clock.now());
     plane.set_stopwatch(Box::new(move || clock.nanos()));
+    if let Some(hint) = crate::allocator::defrag_hint() {
+        plane.set_defrag_hint(hint);
+    }
     let mut secret = [0; 32];
     if getrandom::fill(&mut secret).is_ok() {
         plane.set_secret(secret);

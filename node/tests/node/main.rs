@@ -33,6 +33,8 @@ mod create;
 mod dashboard;
 mod dashboard_console;
 mod dashboard_page;
+#[cfg(feature = "jemalloc")]
+mod defrag;
 mod disk_full;
 mod embedded;
 mod handover;

@@ -17,6 +17,7 @@ use arguments::Generator;
 use libfuzzer_sys::arbitrary::{Result, Unstructured};
 use libfuzzer_sys::fuzz_target;
 use node::{Node, NodeConfig};
+use shoal_keyspace::{Allocation, DefragCursor, DefragHint};
 use shoal_resp::Version;
 
 const STEPS_MAX: usize = 150;
@@ -24,6 +25,18 @@ const STEPS_MAX: usize = 150;
 const PAUSES: [i64; 8] = [0, 0, 0, 1, 7, 1000, 60_000, 10_000_000];
 /// Offset of the replica's clock from the primary's, in milliseconds.
 const DELAY: i64 = 5_000;
+
+/// Small enough that a defragmentation pass stops in the middle of a collection.
+const DEFRAG_BUDGET: usize = 40;
+
+struct MoveAll;
+
+impl DefragHint for MoveAll {
+    fn should_move(&mut self, allocation: Allocation<'_>) -> bool {
+        assert!(allocation.size() > 0);
+        true
+    }
+}
 
 fuzz_target!(|data: &[u8]| {
     // Running out of input in the middle of a step is not a failure.
@@ -35,6 +48,7 @@ fn run(input: &mut Unstructured<'_>) -> Result<()> {
     let mut primary = Node::primary(&config);
     let mut replica = Node::replica(&config);
     let mut generator = Generator::new(config.cluster);
+    let mut defrag = DefragCursor::default();
     history::begin();
     let mut now = 1_700_000_000_000;
     for _ in 0..STEPS_MAX {
@@ -49,6 +63,13 @@ fn run(input: &mut Unstructured<'_>) -> Result<()> {
             1 => {
                 primary.keyspace.free_some(input.int_in_range(0..=100)?);
                 replica.keyspace.free_some(100);
+                // The replica is not defragmented, so a damaged value shows up as a difference.
+                if !primary
+                    .keyspace
+                    .defragment(&mut defrag, DEFRAG_BUDGET, &mut MoveAll)
+                {
+                    defrag = DefragCursor::default();
+                }
             }
             2 => primary.version = *input.choose(&[Version::Resp2, Version::Resp3])?,
             3 if !config.cluster => primary.db = input.int_in_range(0..=1)?,

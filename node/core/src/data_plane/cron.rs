@@ -87,6 +87,7 @@ timers! { |plane, now|
             plane.evict_keys();
         }
     },
+    plane.defrag.due() => plane.defrag.advance(&mut plane.keyspace, &mut plane.timing, plane.outbox.now),
     plane.snapshots.due(&plane.primary, &plane.settings.saving) => Scheduler::of(plane).advance_snapshot(),
     plane.snapshots.transfer.due(&plane.primary, now) => {
         plane.snapshots.transfer.advance(&mut plane.primary, &mut plane.outbox);

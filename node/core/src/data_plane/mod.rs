@@ -78,6 +78,7 @@ use clients::pause::Pause;
 use clients::session::Flags;
 use clients::{Clients, Notifier, Written};
 use clients::{acl, blocking, monitor, pubsub, tracking, transactions};
+use dataset::defrag::Defragmenter;
 use dataset::expire::Expiry;
 use dataset::memory::MemoryTracker;
 use dataset::{evict, large_payloads, replica_ttl_keys, scripts};
@@ -144,7 +145,8 @@ enum Inline {
 /// - **Measurements** feed `INFO` and the limits: [`set_process_info`](Self::set_process_info),
 ///   [`set_memory_stats`](Self::set_memory_stats),
 ///   [`record_timeout_duration`](Self::record_timeout_duration),
-///   [`set_stopwatch`](Self::set_stopwatch), [`set_io_threads`](Self::set_io_threads).
+///   [`set_stopwatch`](Self::set_stopwatch), [`set_io_threads`](Self::set_io_threads),
+///   [`set_defrag_hint`](Self::set_defrag_hint).
 /// - **Getters** have no side effects: [`config`](Self::config),
 ///   [`rewritten_config`](Self::rewritten_config), [`acl_path`](Self::acl_path),
 ///   [`keyspace`](Self::keyspace), [`view`](Self::view),
@@ -261,6 +263,7 @@ pub struct DataPlane {
     memory: MemoryTracker,
     evictor: evict::Evictor,
     expiry: Expiry,
+    defrag: Defragmenter,
     /// Keys that were given a TTL by clients of this writable replica.
     replica_ttl_keys: replica_ttl_keys::ReplicaTtlKeys,
 }
@@ -365,12 +368,14 @@ impl DataPlane {
             memory: MemoryTracker::default(),
             evictor: evict::Evictor::default(),
             expiry: Expiry::default(),
+            defrag: Defragmenter::default(),
             replica_ttl_keys: replica_ttl_keys::ReplicaTtlKeys::default(),
         };
         plane.effects.wanted_events = plane.settings.notifications.classes();
         plane.timing.reconfigure(&plane.settings);
         plane.clients.reconfigure(&plane.settings);
         plane.slot_migrations.reconfigure(&plane.config);
+        plane.defrag.reconfigure(&plane.config, now.instant);
         plane.slot_stats.set_enabled(plane.settings.slot_stats);
         let in_cluster = plane.settings.cluster_enabled;
         if from_disk {

@@ -12,6 +12,7 @@ use core::cell::Cell;
 use shoal_rdb::listpack::{Element, ListpackRef, bare, canonical_integer};
 
 use super::needle::EncodedNeedle;
+use crate::defrag::Mover;
 
 /// Maximum size of a [`Pack`] in bytes. Saving converts it to a full listpack, which can be up to
 /// twice as large and must stay within the listpack limit of 1 GiB.
@@ -291,6 +292,10 @@ impl Pack {
             rest.rotate_right(added);
         }
         self.bytes.drain(start + added..end + added);
+    }
+
+    pub(crate) fn defragment(&mut self, mover: &mut Mover<'_>) {
+        mover.vec(&mut self.bytes);
     }
 }
 

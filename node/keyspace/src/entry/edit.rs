@@ -3,6 +3,7 @@
 
 use super::raw::STEP;
 use super::{Entry, INLINE_MAX, PACK_MAX, Payload, Repr, Shape, View};
+use crate::defrag::Mover;
 use crate::options::Options;
 use crate::value::{Kind, Value};
 
@@ -81,6 +82,20 @@ impl Entry {
         };
         let new = Self::allocate(self.key(), payload, expiry, spare);
         self.replace_with(new);
+    }
+
+    /// Moves the entry and the box of its value, but not the allocations that the value owns.
+    pub(crate) fn defragment(&mut self, mover: &mut Mover<'_>) {
+        if mover.should_move(self.base(), self.capacity()) {
+            let shape = self.shape();
+            // Pad the layout to the current capacity, so that the memory usage stays the same.
+            let val_len = self.capacity() - shape.value_at();
+            self.reallocate(Shape { val_len, ..shape });
+            self.update_field_ttl_flag();
+        }
+        if let Some(value) = self.take_boxed() {
+            self.overwrite(Payload::Boxed(mover.owned(value)), self.expiry());
+        }
     }
 
     /// Writes `data` into a string value at offset `at`. A string shorter than `new_len` bytes is

@@ -143,7 +143,7 @@ impl Entry {
     }
 
     #[inline]
-    fn base(&self) -> *mut u8 {
+    pub(super) fn base(&self) -> *mut u8 {
         self.0.as_ptr().map_addr(|address| address & ADDRESS)
     }
 

@@ -7,6 +7,7 @@
 use super::segment::{FEW_ENTRIES, MAX_ENTRIES, Segment};
 use super::tag_at;
 use super::volatile::{VolatileCounts, VolatileIndex};
+use crate::defrag::Mover;
 use crate::entry::Entry;
 use crate::hashing::KeyHasher;
 use crate::key_counts::KeyFilter;
@@ -169,6 +170,13 @@ impl Leaves {
 
     pub(super) fn segments_mut(&mut self) -> impl Iterator<Item = &mut Segment> {
         self.leaves.iter_mut().map(|leaf| &mut leaf.segment)
+    }
+
+    /// Moves the directory, but not the segments.
+    pub(super) fn defragment(mut self: Box<Self>, mover: &mut Mover<'_>) -> Box<Self> {
+        mover.vec(&mut self.directory);
+        mover.vec(&mut self.leaves);
+        mover.owned(self)
     }
 
     pub(super) fn as_slice(&self) -> &[Leaf] {

@@ -8,6 +8,7 @@
 //! entries at a time, and doubling the directory copies only indexes. Entries are ordered by hash,
 //! so a hash prefix is a scan cursor that stays valid while the table grows or shrinks.
 
+mod defrag;
 mod iter;
 mod leaves;
 mod random;
@@ -17,6 +18,7 @@ mod segment;
 mod tests;
 mod volatile;
 
+pub(crate) use defrag::TableCursor;
 pub(crate) use iter::TableIter;
 pub(crate) use scan::{END, POSITION_BITS, position_of, reverse_cursor_bits};
 pub(crate) use segment::Cells;

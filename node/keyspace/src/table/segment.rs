@@ -14,6 +14,7 @@
 use shoal_prefetch::prefetch;
 
 use super::volatile::VolatileCounts;
+use crate::defrag::Mover;
 use crate::entry::Entry;
 use crate::key_counts::KeyFilter;
 
@@ -268,6 +269,10 @@ impl Segment {
         let mut old = core::mem::take(&mut self.cells);
         self.cells = old.iter_mut().map(Option::take).collect();
         old
+    }
+
+    pub(super) fn defragment(&mut self, mover: &mut Mover<'_>) {
+        mover.slice(&mut self.cells);
     }
 
     /// Removes the entry in cell `at`, and shrinks the segment if it is mostly empty.

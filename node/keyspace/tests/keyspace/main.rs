@@ -6,6 +6,7 @@
 mod common;
 
 mod command_reply;
+mod defrag;
 mod eviction;
 mod from_primary;
 mod hash_fields;

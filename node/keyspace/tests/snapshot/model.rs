@@ -4,7 +4,8 @@
 use rand_core::{Rng, SeedableRng};
 use rand_pcg::Pcg64Mcg;
 use shoal_keyspace::{
-    CommandWriter, Keyspace, KeyspaceConfig, SnapshotOptions, SnapshotProgress, SnapshotWriter,
+    Allocation, CommandWriter, DefragCursor, DefragHint, Keyspace, KeyspaceConfig, SnapshotOptions,
+    SnapshotProgress, SnapshotWriter,
 };
 use shoal_rdb::{Writer, WriterConfig};
 use shoal_slots::{Slot, UnixMillis};
@@ -19,11 +20,20 @@ enum Format {
     Commands,
 }
 
+struct MoveAll;
+
+impl DefragHint for MoveAll {
+    fn should_move(&mut self, _: Allocation<'_>) -> bool {
+        true
+    }
+}
+
 /// A keyspace under a random workload.
 struct World {
     node: Node,
     rng: Pcg64Mcg,
     now: i64,
+    defrag: DefragCursor,
 }
 
 impl World {
@@ -32,6 +42,7 @@ impl World {
             node: Node::new(Keyspace::new(config.clone(), seed)),
             rng: Pcg64Mcg::seed_from_u64(seed),
             now: 1_700_000_000_000,
+            defrag: DefragCursor::default(),
         };
         (0..300).for_each(|_| world.command());
         (0..10).for_each(|_| world.add_large_value());
@@ -115,7 +126,16 @@ impl World {
             20..30 => self.expire(),
             34..38 => self.add_large_value(),
             30..34 => while self.node.keyspace.free_some(10) {},
+            38..60 => self.defragment(),
             _ => self.command(),
+        }
+    }
+
+    fn defragment(&mut self) {
+        let budget = self.below(1000) as usize;
+        let keyspace = &mut self.node.keyspace;
+        if !keyspace.defragment(&mut self.defrag, budget, &mut MoveAll) {
+            self.defrag = DefragCursor::default();
         }
     }
 

@@ -82,6 +82,7 @@ pub(crate) fn resetstat(plane: &mut DataPlane, _: &Call<'_>) -> Outcome {
     plane.timing.reset();
     plane.keyspace.reset_stats();
     plane.expiry.reset();
+    plane.defrag.reset_stats();
     plane.slot_stats.reset();
     plane.slot_migrations.reset_stats();
     if plane.settings.cluster_enabled {
@@ -161,6 +162,8 @@ impl DataPlane {
         }
         resolve_dir(&mut self.config, changes);
         self.settings = Settings::of(&self.config);
+        self.defrag
+            .reconfigure(&self.config, self.outbox.now.instant);
         self.timing.reconfigure(&self.settings);
         self.hot_keys
             .reconfigure(self.settings.hot_keys, self.outbox.now.instant);

@@ -1,8 +1,9 @@
-//! Active expiry, eviction, memory accounting and scripts.
+//! Active expiry, eviction, defragmentation, memory accounting and scripts.
 //!
 //! Expiry and eviction change the dataset without a client command. A replica leaves them to its
 //! primary, and both stop during a pause so that the replication offset stays fixed.
 
+pub(crate) mod defrag;
 pub(crate) mod evict;
 pub(crate) mod expire;
 mod import_mode;
@@ -13,8 +14,8 @@ pub(crate) mod scripts;
 
 use core::time::Duration;
 
-use shoal_keyspace::Propagation;
 use shoal_keyspace::command::{Attributes, CommandFlags, CommandSpec, attributes};
+use shoal_keyspace::{DefragHint, Propagation};
 
 use super::clients::session::Flags;
 use super::event::MemoryStats;
@@ -70,6 +71,7 @@ impl DataPlane {
 
     /// Records a sample of the allocator's statistics. Call this a few times per second.
     pub fn set_memory_stats(&mut self, mut stats: MemoryStats) {
+        self.defrag.handle_sample(stats, self.outbox.now.instant);
         // Memory reserved for arguments that have not arrived yet must not cause eviction.
         stats.allocated = stats
             .allocated
@@ -80,6 +82,12 @@ impl DataPlane {
             .eviction_output
             .keep(0, self.clients.pooled_memory());
         self.check_maxmemory();
+    }
+
+    /// Makes active defragmentation possible. Without a hint from the allocator, `activedefrag` has
+    /// no effect. The samples from [`Self::set_memory_stats`] determine when a pass starts.
+    pub fn set_defrag_hint(&mut self, hint: Box<dyn DefragHint + Send>) {
+        self.defrag.set_hint(hint);
     }
 
     /// Compares the used memory with `maxmemory`.

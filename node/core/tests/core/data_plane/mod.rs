@@ -16,6 +16,7 @@ mod cluster_scan;
 mod control;
 mod corrupt_input;
 mod debug;
+mod defrag;
 mod diskless;
 mod driver;
 mod dump_restore;

@@ -16,6 +16,7 @@ use shoal_slots::UnixMillis;
 use super::collection::Collection;
 use super::context::EditContext;
 use super::pack::{Pack, PackRef};
+use crate::defrag::{Mover, ValueCursor};
 use crate::entry::{Entry, PackKind, Payload, View};
 use crate::hashing::KeyHasher;
 use crate::table::Table;
@@ -44,6 +45,11 @@ impl HashTable {
                 .0
                 .insert(hash, Entry::new(name, payload, expire_at), hasher),
         }
+    }
+
+    /// Moves the fields from `at` onward. Returns `false` if the budget ran out first.
+    pub(crate) fn defragment(&mut self, at: &mut ValueCursor, mover: &mut Mover<'_>) -> bool {
+        self.0.defragment_elements(&mut at.table, mover)
     }
 }
 

@@ -6,6 +6,7 @@
 use shoal_rdb::listpack::Element;
 use shoal_slots::UnixMillis;
 
+use crate::defrag::Mover;
 use crate::encodings::pack::{Needle, Pack, PackRef};
 
 #[derive(Clone, Copy, Debug)]
@@ -142,6 +143,10 @@ impl TimedPack {
         if let Some((at, _)) = self.as_ref().find(name) {
             self.0.remove(at, ELEMENTS_PER_FIELD);
         }
+    }
+
+    pub(crate) fn defragment(&mut self, mover: &mut Mover<'_>) {
+        self.0.defragment(mover);
     }
 }
 

@@ -3,6 +3,7 @@
 //! As in an RDB intset, the integers are little-endian and 2, 4 or 8 bytes wide, depending on the
 //! widest one ever inserted. The header is a single byte with the width, instead of eight bytes.
 
+use crate::defrag::Mover;
 use core::cmp::Ordering;
 
 /// The size of each integer in bytes.
@@ -222,6 +223,10 @@ impl Ints {
 
     pub(crate) const fn heap_bytes(&self) -> usize {
         self.0.capacity()
+    }
+
+    pub(crate) fn defragment(&mut self, mover: &mut Mover<'_>) {
+        mover.vec(&mut self.0);
     }
 }
 

@@ -3,6 +3,7 @@
 use rand_core::Rng;
 use shoal_rdb::listpack::Element;
 
+use crate::defrag::{Mover, ValueCursor};
 use crate::entry::{Entry, Payload};
 use crate::hashing::KeyHasher;
 use crate::table::Table;
@@ -69,5 +70,10 @@ impl SetTable {
     pub(crate) fn take_random<R: Rng>(&mut self, rng: &mut R) -> Option<Entry> {
         let position = self.0.random_position(rng)?;
         self.0.remove_at(position)
+    }
+
+    /// Moves the members from `at` onward. Returns `false` if the budget ran out first.
+    pub(crate) fn defragment(&mut self, at: &mut ValueCursor, mover: &mut Mover<'_>) -> bool {
+        self.0.defragment_elements(&mut at.table, mover)
     }
 }

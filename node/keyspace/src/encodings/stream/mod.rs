@@ -37,6 +37,7 @@ pub(crate) use trim::{Keep, Trim};
 use nodes::Nodes;
 
 use super::collection::Collection;
+use crate::defrag::{Mover, ValueCursor};
 use crate::entry::{Entry as KeyEntry, View};
 use crate::value::Value;
 
@@ -283,6 +284,11 @@ impl Stream {
     pub(crate) fn is_large(&self) -> bool {
         const MANY: usize = 64;
         self.free_cost() > MANY
+    }
+
+    /// Moves the nodes from `at` onward. Returns `false` if the budget ran out first.
+    pub(crate) fn defragment(&mut self, at: &mut ValueCursor, mover: &mut Mover<'_>) -> bool {
+        self.nodes.defragment(at, mover)
     }
 }
 

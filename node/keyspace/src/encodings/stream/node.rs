@@ -17,6 +17,7 @@ use super::entry::{DELETED, SAME_FIELDS};
 use super::id::StreamId;
 use super::node_entries::{NodeEntries, NodeEntriesBack, number};
 use super::nodes::NodeLimits;
+use crate::defrag::Mover;
 
 /// The hard limit on the size of a node in bytes, regardless of the options.
 const BYTES_MAX: usize = 1 << 30;
@@ -184,6 +185,16 @@ impl Node {
 
     pub(super) fn entries_back(&self, from: StreamId) -> NodeEntriesBack<'_> {
         NodeEntriesBack::new(NodeEntries::new(from, self.header(), self.0.iter_end()))
+    }
+
+    pub(super) fn defragment(&mut self, mover: &mut Mover<'_>) {
+        if mover.should_move(self.as_bytes().as_ptr(), self.heap_bytes()) {
+            let mut bytes = Vec::with_capacity(self.heap_bytes());
+            bytes.extend_from_slice(self.as_bytes());
+            if let Ok(moved) = Listpack::from_bytes(bytes) {
+                self.0 = moved;
+            }
+        }
     }
 }
 

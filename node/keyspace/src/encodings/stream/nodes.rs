@@ -9,8 +9,9 @@ use std::option;
 use shoal_prefetch::prefetch;
 use shoal_rdb::listpack::ListpackFull;
 
-use super::id::StreamId;
+use super::id::{self, StreamId};
 use super::node::Node;
+use crate::defrag::{Mover, ValueCursor};
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct NodeLimits {
@@ -195,5 +196,21 @@ impl Nodes {
     pub(super) fn backward(&self, end: StreamId) -> Backward<'_> {
         let last = self.last().filter(|(id, _)| **id <= end);
         last.into_iter().chain(self.full.range(..=end).rev())
+    }
+
+    /// Moves the nodes from `at` onward. Returns `false` if the budget ran out first.
+    pub(super) fn defragment(&mut self, at: &mut ValueCursor, mover: &mut Mover<'_>) -> bool {
+        for (&id, node) in self.full.range_mut(at.id..) {
+            node.defragment(mover);
+            // The last node has a higher ID, so `id` has a successor.
+            at.id = id::next(id).unwrap_or(id::MAX);
+            if mover.finish_part() {
+                return false;
+            }
+        }
+        if let Some((_, node)) = &mut self.last {
+            node.defragment(mover);
+        }
+        true
     }
 }

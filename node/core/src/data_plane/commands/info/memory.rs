@@ -65,7 +65,7 @@ pub(super) fn memory(plane: &DataPlane) -> Lines {
         "mem_cluster_links": overhead.cluster_links,
         "mem_aof_buffer": plane.aof.buffered(),
         "mem_allocator": plane.process.allocator,
-        "active_defrag_running": 0,
+        "active_defrag_running": plane.defrag.effort(),
         "lazyfree_pending_objects": lazyfree.pending_objects(),
         "lazyfreed_objects": lazyfree.freed_objects(),
     }

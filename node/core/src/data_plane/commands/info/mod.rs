@@ -1,7 +1,7 @@
 //! `INFO`: selects and orders the sections, which the submodules produce.
 //!
 //! Field names match Redis, because tools parse them. If a tool is known to read a field about a
-//! feature that Shoal lacks, such as forking or defragmentation, the field is present with a
+//! feature that Shoal lacks, such as forking, the field is present with a
 //! constant value such as 0.
 
 mod memory;

@@ -11,6 +11,7 @@ pub(super) fn stats(plane: &DataPlane) -> Lines {
     let stats = &plane.stats;
     let rates = &stats.rates;
     let keys = plane.keyspace.stats();
+    let defrag = plane.keyspace.defrag_stats();
     lines! {
         "total_connections_received": stats.connections_received,
         "total_commands_processed": stats.commands,
@@ -48,12 +49,12 @@ pub(super) fn stats(plane: &DataPlane) -> Lines {
         "total_forks": 0,
         "migrate_cached_sockets": plane.migrations.links(),
         "slave_expires_tracked_keys": plane.replica_ttl_keys.len(),
-        "active_defrag_hits": 0,
-        "active_defrag_misses": 0,
-        "active_defrag_key_hits": 0,
-        "active_defrag_key_misses": 0,
-        "total_active_defrag_time": 0,
-        "current_active_defrag_time": 0,
+        "active_defrag_hits": defrag.hits,
+        "active_defrag_misses": defrag.misses,
+        "active_defrag_key_hits": defrag.key_hits,
+        "active_defrag_key_misses": defrag.key_misses,
+        "total_active_defrag_time": plane.defrag.total_time(plane.outbox.now.instant).as_millis(),
+        "current_active_defrag_time": plane.defrag.current_time(plane.outbox.now.instant).as_millis(),
         "tracking_total_keys": plane.keyspace.tracking_stats().keys,
         "tracking_total_items": plane.keyspace.tracking_stats().readers,
         "tracking_total_prefixes": plane.tracking.prefixes(),

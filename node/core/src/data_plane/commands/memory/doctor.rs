@@ -25,7 +25,7 @@ const TOTAL: &str = " * High fragmentation: the resident set size (RSS) is more 
     size.\n";
 const ALLOCATOR: &str = " * Allocator fragmentation: the allocator's active pages exceed the \
     allocated memory by more than 10%. This happens when keys of many different sizes are \
-    created and deleted.\n";
+    created and deleted. With activedefrag enabled, the node reclaims this memory.\n";
 const RESIDENT: &str = " * Unused allocator pages: the allocator's resident memory exceeds its \
     active pages by more than 10%, typically after a memory peak. Run MEMORY PURGE to release \
     them to the operating system.\n";

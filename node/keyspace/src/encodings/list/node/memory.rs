@@ -1,6 +1,7 @@
 //! Buffer management of a list node: resizing, and shifting elements to open or close a gap.
 
 use super::Node;
+use crate::defrag::Mover;
 use crate::encodings::list::End;
 
 /// Minimum capacity in bytes of a node's buffer once the buffer has had to grow.
@@ -106,5 +107,9 @@ impl Node {
         self.memory = memory;
         self.start = in_front;
         self.end = in_front + len;
+    }
+
+    pub(crate) fn defragment(&mut self, mover: &mut Mover<'_>) {
+        mover.slice(&mut self.memory);
     }
 }

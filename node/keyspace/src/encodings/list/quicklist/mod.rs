@@ -12,6 +12,7 @@ use shoal_rdb::listpack::Element;
 use super::limits::Limits;
 use super::node::Node;
 use super::{Direction, End};
+use crate::defrag::{Mover, ValueCursor};
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Quicklist {
@@ -216,6 +217,21 @@ impl Quicklist {
         if self.nodes.capacity() > KEPT && self.nodes.len() < self.nodes.capacity() / 4 {
             self.nodes.shrink_to(self.nodes.len() * 2);
         }
+    }
+
+    /// Moves the nodes from `at` onward. Returns `false` if the budget ran out first.
+    pub(crate) fn defragment(&mut self, at: &mut ValueCursor, mover: &mut Mover<'_>) -> bool {
+        if at.index == 0 {
+            mover.deque(&mut self.nodes);
+        }
+        while let Some(node) = self.nodes.get_mut(at.index) {
+            node.defragment(mover);
+            at.index += 1;
+            if mover.finish_part() {
+                return false;
+            }
+        }
+        true
     }
 }
 

@@ -14,6 +14,7 @@ use segment::{Bucket, Segment};
 use shoal_prefetch::prefetch;
 
 use super::members::Handle;
+use crate::defrag::Mover;
 
 /// Maximum number of leading hash bits that select a segment (a sub-table of the index). A full
 /// segment that already uses this many bits keeps growing instead of splitting.
@@ -171,6 +172,17 @@ impl Index {
     /// unusable afterwards. Returns `false` if no segment is left.
     pub(super) fn free_segment(&mut self) -> bool {
         self.segments.pop().is_some()
+    }
+
+    /// Moves the segment at `index`, if there is one. Index 0 also moves the directory.
+    pub(super) fn defragment_segment(&mut self, index: usize, mover: &mut Mover<'_>) {
+        if index == 0 {
+            mover.vec(&mut self.directory);
+            mover.vec(&mut self.segments);
+        }
+        if let Some(segment) = self.segments.get_mut(index) {
+            segment.defragment(mover);
+        }
     }
 }
 

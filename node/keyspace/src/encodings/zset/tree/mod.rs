@@ -16,6 +16,7 @@ pub(crate) use index::END;
 
 use shoal_prefetch::prefetch_all;
 
+use crate::defrag::{Mover, ValueCursor};
 use crate::hashing::KeyHasher;
 use index::Index;
 use members::{Handle, Members};
@@ -229,6 +230,25 @@ impl ZsetTree {
             left -= 1;
         }
         0
+    }
+
+    /// Moves the allocations from `at` onward. Returns `false` if the budget ran out first.
+    pub(crate) fn defragment(&mut self, at: &mut ValueCursor, mover: &mut Mover<'_>) -> bool {
+        while at.index < self.members.pages().max(self.index.segments()) {
+            self.members.defragment_page(at.index, mover);
+            self.index.defragment_segment(at.index, mover);
+            at.index += 1;
+            if mover.finish_part() {
+                return false;
+            }
+        }
+        while let Some(next) = self.order.defragment_leaf(at.rank, mover) {
+            at.rank = next;
+            if mover.finish_part() {
+                return false;
+            }
+        }
+        true
     }
 }
 

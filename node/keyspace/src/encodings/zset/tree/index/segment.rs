@@ -8,6 +8,7 @@
 
 use shoal_prefetch::prefetch;
 
+use crate::defrag::Mover;
 use crate::encodings::zset::tree::members::Handle;
 
 /// Maximum number of buckets in a segment, including the overflow buckets. A full segment of this
@@ -250,6 +251,10 @@ impl Segment {
             f(bucket.handle());
         }
         end
+    }
+
+    pub(super) fn defragment(&mut self, mover: &mut Mover<'_>) {
+        mover.vec(&mut self.buckets);
     }
 }
 

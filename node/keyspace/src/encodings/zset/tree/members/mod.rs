@@ -10,6 +10,7 @@
 
 mod page;
 
+use crate::defrag::Mover;
 use page::{NONE, Page, SIZES, SLOTS, class_of};
 
 /// The ID of a sorted set member, which encodes its position in the slab storage. It stays valid
@@ -160,6 +161,16 @@ impl Members {
     /// Returns `false` if no page is left.
     pub(super) fn free_page(&mut self) -> bool {
         self.pages.pop().is_some()
+    }
+
+    /// Moves the page at `index`, if there is one. Index 0 also moves the list of pages.
+    pub(super) fn defragment_page(&mut self, index: usize, mover: &mut Mover<'_>) {
+        if index == 0 {
+            mover.vec(&mut self.pages);
+        }
+        if let Some(page) = self.pages.get_mut(index) {
+            page.defragment(mover);
+        }
     }
 }
 

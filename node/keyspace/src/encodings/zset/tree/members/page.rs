@@ -1,6 +1,8 @@
 //! A page of the slab that stores sorted set members: up to 256 equally sized slots, each of which
 //! holds one member and its score.
 
+use crate::defrag::Mover;
+
 pub(super) const SLOTS: usize = 256;
 /// The step between the slab's size classes: every slot size is a multiple of this many bytes.
 const STEP: usize = 8;
@@ -183,6 +185,16 @@ impl Page {
                 if let Some(link) = bytes.and_then(|bytes| bytes.first_chunk_mut::<2>()) {
                     *link = next;
                 }
+            }
+        }
+    }
+
+    pub(super) fn defragment(&mut self, mover: &mut Mover<'_>) {
+        match &mut self.body {
+            Body::Slots(slots) => mover.vec(slots),
+            Body::Long(texts) => {
+                mover.vec(texts);
+                texts.iter_mut().for_each(|text| mover.slice(text));
             }
         }
     }

@@ -22,6 +22,7 @@ pub(super) use walk::Walk;
 use shoal_prefetch::prefetch_all;
 
 use super::members::Handle;
+use crate::defrag::Mover;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(super) struct Item {
@@ -187,6 +188,29 @@ impl Order {
         }
         self.leaves = self.leaves.saturating_sub(1);
         true
+    }
+
+    /// Moves the leaf that contains `rank`, and the branches whose first member has that rank.
+    /// Returns the rank that follows the leaf, or `None` if no member has `rank`.
+    pub(super) fn defragment_leaf(&mut self, rank: usize, mover: &mut Mover<'_>) -> Option<usize> {
+        let (mut node, mut inside) = (&mut self.root, rank);
+        loop {
+            match node {
+                Node::Leaf(leaf) => {
+                    let rest = leaf.len().checked_sub(inside).filter(|&rest| rest > 0)?;
+                    mover.boxed(leaf);
+                    return Some(rank + rest);
+                }
+                Node::Branch(branch) => {
+                    if inside == 0 {
+                        mover.boxed(branch);
+                        mover.vec(&mut branch.children);
+                    }
+                    let (at, rest) = branch.child_with(inside)?;
+                    (node, inside) = (branch.children.get_mut(at)?, rest);
+                }
+            }
+        }
     }
 }
 

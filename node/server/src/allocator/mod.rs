@@ -4,7 +4,11 @@
 //! application has granted the [`ProcessControl::ALLOCATOR`](crate::ProcessControl::ALLOCATOR)
 //! flag.
 
+#[cfg(feature = "jemalloc")]
+mod defrag;
+
 use shoal_core::{AllocatorAnswer, AllocatorRequest, MemoryStats};
+use shoal_keyspace::DefragHint;
 
 const NOT_PERMITTED: &str = "Operation not permitted";
 const NOT_SUPPORTED: &str = "Stats not supported for the current allocator";
@@ -55,6 +59,11 @@ pub(crate) fn answer(request: AllocatorRequest) -> Result<AllocatorAnswer, Strin
 /// Returns the allocator's name and version, such as `jemalloc-5.3.0`.
 pub(crate) fn name() -> String {
     if_jemalloc!(jemalloc::name(), "libc".into())
+}
+
+/// Returns the hint for active defragmentation, or `None` if the allocator provides none.
+pub(crate) fn defrag_hint() -> Option<Box<dyn DefragHint + Send>> {
+    if_jemalloc!(Some(Box::new(defrag::SparseSlabs::new()?)), None)
 }
 
 /// Flushes this thread's allocator cache, whose contents would otherwise count as allocated.
@@ -156,9 +165,13 @@ mod jemalloc {
 
     /// Flushes the thread cache by disabling and re-enabling it.
     pub(super) fn flush_thread_cache() {
-        let name = "thread.tcache.enabled\0".name();
-        let _ = name.write(false);
-        let _ = name.write(true);
+        use_thread_cache(false);
+        use_thread_cache(true);
+    }
+
+    /// Enables or disables the calling thread's cache. Disabling the cache flushes it.
+    pub(super) fn use_thread_cache(enabled: bool) {
+        let _ = "thread.tcache.enabled\0".name().write(enabled);
     }
 
     /// Enables or disables jemalloc's background threads. Ignores failure, because without them

@@ -1,0 +1,193 @@
+//! Scheduling of active defragmentation (`activedefrag`).
+//!
+//! Each allocator sample shows the *waste*: the bytes of the allocator's pages that no allocation
+//! uses. When the waste exceeds the thresholds, a *pass* over the keyspace starts. A pass runs in
+//! steps of `active-defrag-cycle-us`, and the pauses between the steps limit its share of the CPU.
+
+use core::time::Duration;
+
+use shoal_config::{Config, options};
+use shoal_keyspace::{DefragCursor, DefragHint, Keyspace};
+use shoal_slots::{Instant, Now};
+
+use crate::data_plane::MemoryStats;
+use crate::data_plane::stats::timing::Timing;
+
+/// The budget of [`Keyspace::defragment`] between two readings of the stopwatch.
+const BUDGET: usize = 64;
+/// The time that one [`BUDGET`] is assumed to take if the driver has supplied no stopwatch.
+const NOMINAL_NANOS: u64 = 10_000;
+/// A pass is futile if the bytes that it moved, multiplied by this factor, are less than the
+/// remaining waste.
+const FUTILE_FACTOR: u64 = 16;
+
+/// The `activedefrag` and `active-defrag-*` options.
+#[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
+struct Options {
+    enabled: bool,
+    ignore_bytes: u64,
+    /// The lower and the upper threshold, as percentages of the allocated memory.
+    thresholds: (u64, u64),
+    /// The CPU percentages at the lower and at the upper threshold.
+    efforts: (u64, u64),
+    step_nanos: u64,
+}
+
+impl Options {
+    fn of(config: &Config) -> Self {
+        let percent = |key| u64::from(config.read::<u32>(key));
+        Self {
+            enabled: config.read(options::ACTIVEDEFRAG),
+            ignore_bytes: config.read(options::ACTIVE_DEFRAG_IGNORE_BYTES),
+            thresholds: (
+                percent(options::ACTIVE_DEFRAG_THRESHOLD_LOWER),
+                percent(options::ACTIVE_DEFRAG_THRESHOLD_UPPER),
+            ),
+            efforts: (
+                percent(options::ACTIVE_DEFRAG_CYCLE_MIN),
+                percent(options::ACTIVE_DEFRAG_CYCLE_MAX),
+            ),
+            step_nanos: config.read(options::ACTIVE_DEFRAG_CYCLE_US) * 1000,
+        }
+    }
+
+    /// Returns the CPU percentage to spend on `waste` bytes, or `None` below the thresholds.
+    fn effort(&self, waste: u64, allocated: u64) -> Option<u64> {
+        let ((lower, upper), (min, max)) = (self.thresholds, self.efforts);
+        let percent = waste.saturating_mul(100).checked_div(allocated)?;
+        if waste < self.ignore_bytes || percent < lower {
+            return None;
+        }
+        if percent >= upper {
+            return Some(max);
+        }
+        Some((min + max.saturating_sub(min) * (percent - lower) / (upper - lower)).min(max))
+    }
+}
+
+/// The state of active defragmentation.
+#[derive(Default)]
+pub(crate) struct Defragmenter {
+    hint: Option<Box<dyn DefragHint + Send>>,
+    options: Options,
+    pass: Option<Pass>,
+    /// The bytes that the last pass moved, until the next allocator sample shows its effect.
+    last_moved: Option<u64>,
+    /// The waste that a futile pass left behind, such as the padding of large allocations. Only
+    /// waste beyond this amount starts another pass.
+    unavoidable: u64,
+    /// The total duration of the finished passes.
+    finished: Duration,
+}
+
+struct Pass {
+    cursor: DefragCursor,
+    started: Instant,
+    next_step: Instant,
+    /// The CPU percentage. It never falls during a pass, so that the pass finishes although the
+    /// waste shrinks.
+    effort: u64,
+    moved_bytes: u64,
+}
+
+impl Defragmenter {
+    pub(crate) fn set_hint(&mut self, hint: Box<dyn DefragHint + Send>) {
+        self.hint = Some(hint);
+    }
+
+    /// Applies the options. A change ends the current pass, and the next allocator sample may start
+    /// another one.
+    pub(crate) fn reconfigure(&mut self, config: &Config, now: Instant) {
+        let options = Options::of(config);
+        if options != self.options {
+            self.end_pass(now);
+            (self.options, self.last_moved, self.unavoidable) = (options, None, 0);
+        }
+    }
+
+    /// Starts a pass or raises its effort, if an allocator sample shows enough waste.
+    pub(crate) fn handle_sample(&mut self, stats: MemoryStats, now: Instant) {
+        if !self.options.enabled || self.hint.is_none() {
+            return;
+        }
+        let waste = stats.active.saturating_sub(stats.allocated);
+        self.unavoidable = match self.last_moved.take() {
+            Some(moved) if moved.saturating_mul(FUTILE_FACTOR) < waste => waste,
+            _ => self.unavoidable.min(waste),
+        };
+        let avoidable = waste - self.unavoidable;
+        let Some(effort) = self.options.effort(avoidable, stats.allocated) else {
+            return;
+        };
+        let pass = self.pass.get_or_insert_with(|| Pass {
+            cursor: DefragCursor::default(),
+            started: now,
+            next_step: now,
+            effort,
+            moved_bytes: 0,
+        });
+        pass.effort = pass.effort.max(effort);
+    }
+
+    /// Returns the time of the next step.
+    #[inline]
+    pub(crate) fn due(&self) -> Option<Instant> {
+        self.pass.as_ref().map(|pass| pass.next_step)
+    }
+
+    /// Runs one step, if it is due.
+    pub(crate) fn advance(&mut self, keyspace: &mut Keyspace, timing: &mut Timing, now: Now) {
+        let pass = self.pass.as_mut();
+        let pass = pass.filter(|pass| pass.next_step <= now.instant);
+        let (Some(pass), Some(hint)) = (pass, self.hint.as_deref_mut()) else {
+            return;
+        };
+        let (began, moved_before) = (timing.read(), keyspace.defrag_stats().moved_bytes);
+        let mut nanos = 0;
+        hint.begin_step();
+        let unfinished = loop {
+            let unfinished = keyspace.defragment(&mut pass.cursor, BUDGET, hint);
+            nanos = match began.zip(timing.read()) {
+                Some((began, reading)) => reading.saturating_sub(began),
+                None => nanos + NOMINAL_NANOS,
+            };
+            if !unfinished || nanos >= self.options.step_nanos {
+                break unfinished;
+            }
+        };
+        hint.end_step();
+        timing.record_spike(now, "active-defrag-cycle", nanos);
+        pass.moved_bytes += keyspace.defrag_stats().moved_bytes - moved_before;
+        let period = nanos.max(NOMINAL_NANOS).saturating_mul(100) / pass.effort;
+        pass.next_step = now.instant + Duration::from_nanos(period);
+        if !unfinished {
+            self.last_moved = Some(pass.moved_bytes);
+            self.end_pass(now.instant);
+        }
+    }
+
+    fn end_pass(&mut self, now: Instant) {
+        self.finished += self.current_time(now);
+        self.pass = None;
+    }
+
+    /// Returns the CPU percentage of the current pass, or 0 if there is none.
+    pub(crate) fn effort(&self) -> u64 {
+        self.pass.as_ref().map_or(0, |pass| pass.effort)
+    }
+
+    /// Returns the time since the current pass started, or zero if there is none.
+    pub(crate) fn current_time(&self, now: Instant) -> Duration {
+        let pass = self.pass.as_ref();
+        pass.map_or(Duration::ZERO, |pass| now.since(pass.started))
+    }
+
+    /// Returns the total duration of all passes, including the pauses between their steps.
+    pub(crate) fn total_time(&self, now: Instant) -> Duration {
+        self.finished + self.current_time(now)
+    }
+
+    pub(crate) const fn reset_stats(&mut self) {
+        self.finished = Duration::ZERO;
+    }
+}
