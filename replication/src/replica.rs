@@ -92,6 +92,17 @@ impl Received {
         found.then(|| self.0.current())?
     }
 
+    /// Calls `f` with the database and the arguments of the command from [`Self::next_command`],
+    /// and of the commands that follow it in the same transaction, until `f` returns `Some`.
+    ///
+    /// This lets the caller postpone a whole transaction because of one of its commands.
+    pub fn find_ahead<T>(
+        &self,
+        f: impl FnMut(u32, shoal_resp::Args<'_>) -> Option<T>,
+    ) -> Option<T> {
+        self.0.find_ahead(f)
+    }
+
     /// Marks the current command as applied, like [`Replica::applied`]. `link` must be the
     /// [`Replica`] whose `lend_received` returned `self`.
     pub fn applied(&mut self, link: &mut Replica) {

@@ -87,6 +87,43 @@ impl Databases {
         db.remove(location.table, location.position?)
     }
 
+    /// Deletes an entry and frees it lazily, after passing it to `inspect`. Returns `None` if there
+    /// is no such entry.
+    ///
+    /// If the snapshot in progress still needs the value and cannot write it at once, the snapshot
+    /// takes ownership of the entry.
+    #[inline]
+    pub(crate) fn delete<R>(
+        &mut self,
+        location: Location,
+        lazy_free_queue: &mut LazyFreeQueue,
+        inspect: impl FnOnce(&Entry) -> R,
+    ) -> Option<R> {
+        if self.must_write_first(location)
+            && let Some(snapshot) = &mut self.snapshot
+        {
+            let db = self.all.get_mut(location.db)?;
+            let entry = db.remove(location.table, location.position?)?;
+            let result = inspect(&entry);
+            snapshot.keep_deleted(&location, entry);
+            return Some(result);
+        }
+        let entry = self.remove(location)?;
+        let result = inspect(&entry);
+        lazy_free_queue.lazy_free_entry(entry);
+        Some(result)
+    }
+
+    /// Returns `true` if modifying the entry at `location` would make the snapshot in progress
+    /// serialize a huge value in one step.
+    #[inline]
+    pub(crate) fn must_write_first(&self, location: Location) -> bool {
+        self.snapshot.as_ref().is_some_and(|snapshot| {
+            let entry = self.entry(location);
+            entry.is_some_and(|entry| snapshot.must_write_first(&location, entry))
+        })
+    }
+
     /// Marks a new entry so that the snapshot in progress omits it, because it was created after
     /// the snapshot began.
     #[cold]
@@ -168,9 +205,9 @@ impl Databases {
         }
     }
 
-    /// Returns a database for active defragmentation, which changes only the addresses of entries.
-    /// The snapshot in progress therefore needs no old values.
-    pub(crate) fn for_defrag(&mut self, db: usize) -> Option<&mut Database> {
+    /// Returns a database for a change that alters only where values are stored, such as active
+    /// defragmentation. The snapshot in progress needs no old values for such a change.
+    pub(crate) fn for_relocation(&mut self, db: usize) -> Option<&mut Database> {
         self.all.get_mut(db)
     }
 

@@ -195,6 +195,12 @@ impl Keyspace {
                 at = END;
             }
         }
+        if !expired.is_empty() && self.databases.must_write_first(location) {
+            // Commands already ignore these fields. A later scan removes them, once the snapshot
+            // has written the hash in steps.
+            self.databases.prioritize(location);
+            return (checked, 0);
+        }
         if !expired.is_empty() {
             let updated = self.update(access, &key, location, |hash: &mut Hash, context| {
                 hash.remove_all(expired.iter().map(Vec::as_slice), context)

@@ -715,12 +715,16 @@ impl Keyspace {
 
     /// Deletes an entry, freeing a large value lazily. Returns `true` if the entry existed.
     pub(crate) fn delete(&mut self, location: Location) -> bool {
-        let removed = self.remove(location);
-        let existed = removed.is_some();
-        if let Some(entry) = removed {
-            self.lazy_free_queue.lazy_free_entry(entry);
-        }
-        existed
+        let signals = &mut self.signals;
+        let signal = |entry: &Entry| {
+            if !signals.is_idle() {
+                signals.removed(location, entry);
+            }
+        };
+        let deleted = self
+            .databases
+            .delete(location, &mut self.lazy_free_queue, signal);
+        deleted.is_some()
     }
 }
 

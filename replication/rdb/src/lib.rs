@@ -30,6 +30,7 @@ pub mod score;
 mod skip;
 mod stream;
 pub mod stream_node;
+mod string_parts;
 mod template;
 mod types;
 mod value;
@@ -50,6 +51,7 @@ pub use stream::writer::{StreamMetadata, StreamWriter};
 pub use stream::{
     ParseStreamIdError, PendingEntry, Stream, StreamConsumer, StreamGroup, StreamId, StreamNode,
 };
+pub use string_parts::StringParts;
 pub use types::{VERSION_MAX, VERSION_WITH_FIELD_TTLS, ValueType};
 pub use value::{FieldWithTtl, ListNode, Value};
 pub use value_writer::{CollectionWriter, ValueWriter};

@@ -135,7 +135,7 @@ impl Stage {
 }
 
 /// Returns the block that starts at offset `done`, and advances `done` past it.
-fn next_block<'a>(bytes: &'a [u8], done: &mut usize) -> &'a [u8] {
+pub(crate) fn next_block<'a>(bytes: &'a [u8], done: &mut usize) -> &'a [u8] {
     let rest = bytes.get(*done..).unwrap_or_default();
     let block = rest.get(..lzf::BLOCK).unwrap_or(rest);
     *done += block.len();

@@ -6,6 +6,7 @@
 use crate::item::Attributes;
 use crate::listpack::ListpackRef;
 use crate::stream::writer::StreamWriter;
+use crate::string_parts::StringParts;
 use crate::types::ValueType;
 use crate::value::{ListNode, Value};
 use crate::writer::{VERSION_VALKEY, Writer};
@@ -65,6 +66,11 @@ impl<'a> ValueWriter<'a> {
     /// Writes a string.
     pub fn string(self, text: &[u8]) {
         self.blob(ValueType::String, text);
+    }
+
+    /// Begins a long string; follow with [`StringParts::write_next`] until it returns `false`.
+    pub fn string_in_parts(self, text: &[u8]) -> StringParts {
+        StringParts::begin(text, self.begin(ValueType::String))
     }
 
     /// Begins a hash of `len` fields; follow with [`CollectionWriter::pair`].

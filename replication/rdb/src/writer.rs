@@ -327,6 +327,10 @@ impl Writer {
         self.text(key);
     }
 
+    pub(crate) const fn compresses(&self) -> bool {
+        self.config.compress
+    }
+
     pub(crate) fn text(&mut self, text: &[u8]) {
         encode::string(text, self.config.compress, &mut self.out);
     }

@@ -224,6 +224,37 @@ impl Stream {
         })
     }
 
+    /// Calls `f` with the database and the arguments of the current command and of the rest of its
+    /// transaction, until `f` returns `Some`.
+    pub(super) fn find_ahead<T>(&self, mut f: impl FnMut(u32, Args<'_>) -> Option<T>) -> Option<T> {
+        let current = self.current()?;
+        let Transaction::Complete { end } = self.transaction else {
+            return f(current.db, current.args);
+        };
+        let mut parser = RequestParser::new(Limits::primary_link());
+        let (mut rest, mut db) = (self.input.get(self.next..end)?, self.db);
+        loop {
+            let len = match parser.parse(rest).ok()? {
+                Progress::Incomplete => return None,
+                Progress::Skipped { consumed } => consumed,
+                Progress::Request { consumed } => {
+                    let args = parser.args(rest);
+                    match kind(args).ok()? {
+                        CommandKind::Select(selected) => db = selected,
+                        CommandKind::Command => {
+                            if let Some(found) = f(db, args) {
+                                return Some(found);
+                            }
+                        }
+                        _ => {}
+                    }
+                    consumed
+                }
+            };
+            rest = rest.get(len..)?;
+        }
+    }
+
     pub(super) fn applied(&mut self) {
         if let Some(len) = self.current.take() {
             self.consume_to(self.next + len);

@@ -88,7 +88,7 @@ impl Keyspace {
         hint: &mut dyn DefragHint,
     ) -> bool {
         let mut mover = Mover::new(hint, budget, &mut self.defrag_stats);
-        while let Some(database) = self.databases.for_defrag(cursor.db) {
+        while let Some(database) = self.databases.for_relocation(cursor.db) {
             if !cursor.visit_database(database, &mut mover) {
                 return true;
             }

@@ -191,11 +191,10 @@ impl Keyspace {
     }
 
     fn evict_candidate(&mut self, location: Location, effects: &mut Effects) -> Eviction {
-        let Some(entry) = self.remove(location) else {
+        let Some(key) = self.entry(location).map(|entry| entry.key().to_vec()) else {
             return Eviction::Searching;
         };
-        let key = entry.key().to_vec();
-        self.lazy_free_queue.lazy_free_entry(entry);
+        self.delete(location);
         if !self.signals.is_idle() {
             self.signals.touched(location.hash, location.db, &key);
         }

@@ -48,14 +48,15 @@ impl Keyspace {
         now: UnixMillis,
     ) -> Option<IncrementalDump> {
         let location = self.locate(Access::plain(db, now), key);
-        // `Text::share` needs mutable access to the entry, but does not change the value. Call
-        // `databases.edit` directly, so that `WATCH` and client tracking do not see a modification.
-        let text = self
-            .databases
-            .edit(location, |entry| match entry.boxed_mut() {
+        // `Text::share` needs mutable access to the entry, but does not change the value. Snapshots,
+        // `WATCH` and client tracking must not see a modification.
+        let database = self.databases.for_relocation(db)?;
+        let text = database.edit(location.table, location.position?, |entry| {
+            match entry.boxed_mut() {
                 Some(Value::String(text)) => Some(text.share()),
                 _ => None,
-            });
+            }
+        });
         Some(IncrementalDump(LongString::new(text??, PORTABLE_VERSION)))
     }
 

@@ -108,15 +108,15 @@ impl Keyspace {
     /// Returns the extra memory that the snapshot holds, in bytes. This includes:
     ///
     /// - its buffered output, which is mostly old values of changed keys, and
-    /// - the hash tables of flushed databases and dropped slots that it has yet to write.
+    /// - the flushed databases, dropped slots and deleted huge values that it has yet to write.
     #[must_use]
     pub fn snapshot_memory(&self) -> usize {
         self.databases.snapshot().map_or(0, Snapshot::memory)
     }
 
-    /// Returns the bytes used by flushed databases and dropped slots that cannot be freed yet,
-    /// because the snapshot still has to write their keys. [`Self::snapshot_memory`] includes this
-    /// amount.
+    /// Returns the bytes used by flushed databases, dropped slots and deleted huge values that
+    /// cannot be freed yet, because the snapshot still has to write them.
+    /// [`Self::snapshot_memory`] includes this amount.
     #[must_use]
     pub fn snapshot_flushed_memory(&self) -> usize {
         self.databases
@@ -156,11 +156,7 @@ impl Keyspace {
     #[must_use]
     pub fn must_wait_for_snapshot(&self, db: usize, key: &[u8], now: UnixMillis) -> bool {
         let location = self.locate(Access::plain(db, now), key);
-        let entry = self.databases.entry(location);
-        let snapshot = self.databases.snapshot();
-        snapshot
-            .zip(entry)
-            .is_some_and(|(snapshot, entry)| snapshot.must_write_first(&location, entry))
+        self.databases.must_write_first(location)
     }
 
     /// Makes the snapshot write `key` next, incrementally, so that a command that is waiting to
@@ -171,8 +167,8 @@ impl Keyspace {
         self.databases.prioritize(location);
     }
 
-    /// Returns the number of large values that the snapshot has written incrementally. When it
-    /// increases, retry the commands that were delayed because of [`Self::must_wait_for_snapshot`].
+    /// Returns a counter that increases whenever the snapshot has written or taken over a large
+    /// value. Then retry the commands that were delayed because of [`Self::must_wait_for_snapshot`].
     #[must_use]
     pub fn snapshot_large_values_written(&self) -> u64 {
         self.databases.snapshot().map_or(0, Snapshot::large_done)

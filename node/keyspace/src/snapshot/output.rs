@@ -3,14 +3,13 @@
 use shoal_rdb::Attributes;
 use shoal_slots::UnixMillis;
 
-use super::writer::OpenValue;
+use super::writer::{Divisible, OpenValue};
 use super::{SnapshotOptions, SnapshotProgress, SnapshotWriter};
 use crate::database::Database;
 use crate::entry::Entry;
 use crate::key_counts::KeyFilter;
 use crate::keyspace::is_expired;
 use crate::options::Options;
-use crate::rdb::LargeValue;
 use crate::usage;
 
 /// The eviction data that is written for each key.
@@ -113,7 +112,7 @@ impl Output {
     /// Writes the next part of a large value. Returns `true` if parts remain, in which case the
     /// next call must pass the same entry.
     pub(super) fn write_part(&mut self, db: usize, entry: &Entry) -> bool {
-        let Some(whole) = LargeValue::large(entry) else {
+        let Some(whole) = Divisible::of(entry) else {
             self.write(db, entry);
             return false;
         };
@@ -130,7 +129,7 @@ impl Output {
         false
     }
 
-    fn begin(&mut self, db: usize, entry: &Entry, whole: LargeValue<'_>) -> PartialValue {
+    fn begin(&mut self, db: usize, entry: &Entry, whole: Divisible<'_>) -> PartialValue {
         self.progress.done += 1;
         let attributes = self.attributes(entry);
         self.select(db);
@@ -147,6 +146,13 @@ impl Output {
     /// Returns `true` if a value is partly written.
     pub(super) const fn is_open(&self) -> bool {
         self.open.is_some()
+    }
+
+    /// Returns `true` if a string is partly written as RDB. A part of such a string may take long to
+    /// compress, although it adds nothing to the output.
+    pub(super) fn is_in_rdb_string(&self) -> bool {
+        let open = self.open.as_ref();
+        open.is_some_and(|open| matches!(open.value, OpenValue::RdbString(_)))
     }
 
     /// Returns the number of bytes that [`Self::take`] would return.

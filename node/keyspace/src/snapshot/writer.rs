@@ -1,11 +1,12 @@
 //! The output formats of a snapshot: RDB or commands. Large values are written in parts.
 
-use shoal_rdb::{Attributes, Writer};
+use shoal_rdb::{Attributes, StringParts, Writer};
 
 use super::CommandWriter;
 use super::commands::OpenCollection;
-use crate::entry::Entry;
+use crate::entry::{Entry, View};
 use crate::rdb::{self, LargeValue, PartCursor, PartWriter};
+use crate::value::Value;
 
 /// The writer of a snapshot, which determines its format.
 #[derive(Debug)]
@@ -55,6 +56,35 @@ impl SnapshotWriter {
         }
     }
 
+    /// Writes the parts of a collection at the cursor `at`. Returns the next cursor, or `None` once
+    /// the collection is complete.
+    fn next_parts(
+        &mut self,
+        entry: &Entry,
+        whole: LargeValue<'_>,
+        at: PartCursor,
+        collection: &mut OpenCollection,
+    ) -> Option<PartCursor> {
+        match self {
+            Self::Rdb(writer) => {
+                let mut out = PartWriter::resume(whole, writer);
+                let next = whole.next_parts(at, &mut |part| out.part(part));
+                if next.is_none() {
+                    out.end(whole);
+                }
+                next
+            }
+            Self::Commands(writer) => {
+                let next =
+                    whole.next_parts(at, &mut |part| writer.part(entry, whole, collection, part));
+                if next.is_none() {
+                    writer.end(entry, whole);
+                }
+                next
+            }
+        }
+    }
+
     pub(crate) fn buffered(&self) -> usize {
         match self {
             Self::Rdb(writer) => writer.buffered(),
@@ -98,27 +128,58 @@ impl SnapshotWriter {
     }
 }
 
+/// A value that a snapshot writes in parts.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Divisible<'a> {
+    Collection(LargeValue<'a>),
+    String(&'a [u8]),
+}
+
+impl<'a> Divisible<'a> {
+    /// Length in bytes above which a string is written in parts.
+    const LONG_STRING: usize = 2 << 20;
+
+    pub(super) fn of(entry: &'a Entry) -> Option<Self> {
+        match entry.view() {
+            View::Boxed(Value::String(text)) => {
+                (text.len() > Self::LONG_STRING).then_some(Self::String(text))
+            }
+            _ => LargeValue::large(entry).map(Self::Collection),
+        }
+    }
+}
+
 /// The state of a partly written large value.
 #[derive(Debug)]
-pub(super) struct OpenValue {
-    next: PartCursor,
-    collection: OpenCollection,
+pub(super) enum OpenValue {
+    Collection(PartCursor, OpenCollection),
+    RdbString(StringParts),
+    /// The value of a `SET` command, of which this many bytes are written.
+    CommandString(usize),
 }
 
 impl OpenValue {
     /// Writes the header of a large value.
     pub(super) fn begin(
         entry: &Entry,
-        whole: LargeValue<'_>,
+        whole: Divisible<'_>,
         attributes: &Attributes,
         writer: &mut SnapshotWriter,
     ) -> Self {
-        if let SnapshotWriter::Rdb(writer) = writer {
-            PartWriter::begin(whole, writer.entry(attributes, entry.key()));
-        }
-        Self {
-            next: whole.first(),
-            collection: OpenCollection::new(whole),
+        match (whole, writer) {
+            (Divisible::Collection(whole), writer) => {
+                if let SnapshotWriter::Rdb(writer) = writer {
+                    PartWriter::begin(whole, writer.entry(attributes, entry.key()));
+                }
+                Self::Collection(whole.first(), OpenCollection::new(whole))
+            }
+            (Divisible::String(text), SnapshotWriter::Rdb(writer)) => {
+                Self::RdbString(writer.entry(attributes, entry.key()).string_in_parts(text))
+            }
+            (Divisible::String(text), SnapshotWriter::Commands(writer)) => {
+                writer.begin_string(entry.key(), text.len());
+                Self::CommandString(0)
+            }
         }
     }
 
@@ -126,30 +187,27 @@ impl OpenValue {
     pub(super) fn write_next(
         &mut self,
         entry: &Entry,
-        whole: LargeValue<'_>,
+        whole: Divisible<'_>,
         writer: &mut SnapshotWriter,
     ) -> bool {
-        let next = match writer {
-            SnapshotWriter::Rdb(writer) => {
-                let mut out = PartWriter::resume(whole, writer);
-                let next = whole.next_parts(self.next, &mut |part| out.part(part));
-                if next.is_none() {
-                    out.end(whole);
-                }
-                next
+        match (self, whole, writer) {
+            (Self::Collection(at, collection), Divisible::Collection(whole), writer) => {
+                let next = writer.next_parts(entry, whole, *at, collection);
+                *at = next.unwrap_or(*at);
+                next.is_some()
             }
-            SnapshotWriter::Commands(writer) => {
-                let collection = &mut self.collection;
-                let next = whole.next_parts(self.next, &mut |part| {
-                    writer.part(entry, whole, collection, part)
-                });
-                if next.is_none() {
-                    writer.end(entry, whole);
-                }
-                next
+            (Self::RdbString(parts), Divisible::String(text), SnapshotWriter::Rdb(writer)) => {
+                parts.write_next(text, writer)
             }
-        };
-        self.next = next.unwrap_or(self.next);
-        next.is_some()
+            (
+                Self::CommandString(done),
+                Divisible::String(text),
+                SnapshotWriter::Commands(writer),
+            ) => writer.string_part(entry, text, done),
+            _ => {
+                debug_assert!(false, "a value changed while it was partly written");
+                false
+            }
+        }
     }
 }

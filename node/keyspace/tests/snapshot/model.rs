@@ -46,6 +46,7 @@ impl World {
         };
         (0..300).for_each(|_| world.command());
         (0..10).for_each(|_| world.add_large_value());
+        world.add_huge_value();
         world.fill(400);
         world
     }
@@ -112,6 +113,25 @@ impl World {
         self.node.send(&read, now);
     }
 
+    /// Creates a value so large that a snapshot takes it over when it is deleted. The key expires
+    /// soon.
+    fn add_huge_value(&mut self) {
+        self.node.db = self.below(self.databases()) as usize;
+        let key = format!("{{tag{}}}huge{}", self.below(3), self.below(3));
+        self.node.send(&format!("DEL {key}"), self.now);
+        if self.below(4) == 0 {
+            self.node
+                .send(&format!("SETRANGE {key} 2200000 x"), self.now);
+        } else {
+            for n in 0..100 {
+                let member = format!("{n}{}", "x".repeat(6000));
+                self.node.send(&format!("SADD {key} {member}"), self.now);
+            }
+        }
+        let ttl = 1 + self.below(1000);
+        self.node.send(&format!("PEXPIRE {key} {ttl}"), self.now);
+    }
+
     /// Performs one random operation, usually a command.
     fn event(&mut self) {
         match self.below(400) {
@@ -126,7 +146,8 @@ impl World {
             20..30 => self.expire(),
             34..38 => self.add_large_value(),
             30..34 => while self.node.keyspace.free_some(10) {},
-            38..60 => self.defragment(),
+            50..60 => self.defragment(),
+            60 if self.below(8) == 0 => self.add_huge_value(),
             _ => self.command(),
         }
     }

@@ -2,7 +2,8 @@
 
 use bytes::Bytes;
 use shoal_replication::{DisconnectReason, History, Received, ReplicaEventHandler};
-use shoal_slots::{ReplId, Slot};
+use shoal_resp::Args;
+use shoal_slots::{ReplId, ReplOffset, Slot};
 
 use super::slot_migration::SlotMigrator;
 use super::unapplied::ErrorAction;
@@ -81,9 +82,42 @@ impl DataPlane {
         any
     }
 
+    /// Returns whether the next command or transaction from the primary must wait, because it would
+    /// modify a large value that the running snapshot has not saved yet. `last_offset` is the
+    /// replication offset at the previous command.
+    #[inline]
+    fn stream_waits_for_snapshot(
+        &mut self,
+        received: &mut Received,
+        last_offset: Option<ReplOffset>,
+    ) -> bool {
+        let Some(upstream) = self
+            .upstream
+            .as_mut()
+            .filter(|_| self.snapshots.is_writing())
+        else {
+            return false;
+        };
+        let has_command = received
+            .next_command(&mut upstream.link, self.outbox.now)
+            .is_some();
+        // An unchanged offset means that a transaction has begun, and must not be interrupted.
+        if !has_command || last_offset == Some(upstream.offset()) {
+            return false;
+        }
+        let waits = |db: u32, args: Args<'_>| {
+            let spec = self.names.resolve(args).ok()?;
+            CowLimiter::of(self)
+                .holds_command(db as usize, spec, args)
+                .then_some(())
+        };
+        received.find_ahead(waits).is_some()
+    }
+
     fn apply_received(&mut self, received: &mut Received) -> bool {
         let (mut any, mut in_unit, mut last_offset) = (false, false, None);
         while !self.pause.for_client()
+            && !self.stream_waits_for_snapshot(received, last_offset)
             && let Some(upstream) = &mut self.upstream
             && let Some(command) = received.next_command(&mut upstream.link, self.outbox.now)
         {

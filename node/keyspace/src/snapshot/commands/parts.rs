@@ -1,5 +1,6 @@
-//! Serializes a large collection as commands, incrementally.
+//! Serializes a large collection or a long string as commands, incrementally.
 
+use shoal_rdb::StringParts;
 use shoal_rdb::listpack::Element;
 
 use super::batcher::{BatchState, Batcher};
@@ -80,5 +81,28 @@ impl CommandWriter {
             stream::write_rest(stream, entry.key(), &mut self.out);
         }
         self.expiry(entry);
+    }
+
+    /// Writes a `SET` command up to the start of its value, which is `len` bytes long.
+    pub(crate) fn begin_string(&mut self, key: &[u8], len: usize) {
+        let mut args = self.args();
+        args.array(3);
+        args.bulk(b"SET");
+        args.bulk(key);
+        self.out.extend_from_slice(format!("${len}\r\n").as_bytes());
+    }
+
+    /// Writes the part of `text` that starts at offset `done`, and advances `done`. After the last
+    /// part, writes the key's expiry time and returns `false`.
+    pub(crate) fn string_part(&mut self, entry: &Entry, text: &[u8], done: &mut usize) -> bool {
+        let rest = text.get(*done..).unwrap_or_default();
+        let part = rest.get(..StringParts::LEN).unwrap_or(rest);
+        self.out.extend_from_slice(part);
+        *done += part.len();
+        if *done == text.len() {
+            self.out.extend_from_slice(b"\r\n");
+            self.expiry(entry);
+        }
+        *done < text.len()
     }
 }

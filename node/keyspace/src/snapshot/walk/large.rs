@@ -10,6 +10,8 @@
 //! 2. Call [`Snapshot::prioritize`] to have the value written next.
 //! 3. Delay the command until the value is written.
 //!
+//! Deleting a large value needs no delay, because the snapshot takes over the deleted entry.
+//!
 //! Other keys that must be saved while a value is partly written go to a [side
 //! buffer](super::Output) until the value is complete.
 
@@ -17,18 +19,30 @@ use super::Snapshot;
 use crate::database::Database;
 use crate::entry::Entry;
 use crate::keyspace::Location;
-use crate::rdb::LargeValue;
+use crate::lazy_free::LazyFreeQueue;
+use crate::snapshot::writer::Divisible;
 use crate::table::Table;
 
 /// A key with a large value that is queued to be written in parts.
 #[derive(Debug)]
 pub(super) struct QueuedValue {
     pub(super) db: usize,
-    /// The index of the key's hash table within its database. `None` means that the table was
-    /// removed, as by `FLUSHDB`. The key is then in the first table of `Snapshot::detached`.
-    pub(super) table: Option<usize>,
-    pub(super) hash: u64,
-    pub(super) key: Box<[u8]>,
+    pub(super) source: Source,
+}
+
+/// The owner of a queued value.
+#[derive(Debug)]
+pub(super) enum Source {
+    /// A hash table.
+    Table {
+        /// The index of the table within its database. `None` means that the table was removed, as
+        /// by `FLUSHDB`. The key is then in the first table of `Snapshot::detached`.
+        index: Option<usize>,
+        hash: u64,
+        key: Box<[u8]>,
+    },
+    /// The snapshot itself, because the key was deleted.
+    Deleted(Entry),
 }
 
 /// Size in bytes above which a value is too large to serialize in one step. A command that modifies
@@ -40,7 +54,7 @@ impl Snapshot {
     /// Returns `true` if a command that modifies `entry` should be delayed. That is the case if the
     /// value is larger than [`HUGE`] and the snapshot has not finished writing it.
     pub(crate) fn must_write_first(&self, location: &Location, entry: &Entry) -> bool {
-        let huge = LargeValue::large(entry).is_some() && entry.memory() > HUGE;
+        let huge = Divisible::of(entry).is_some() && entry.memory() > HUGE;
         huge && (self.position_of_large(location, entry).is_some()
             || entry.mark() != self.mark && self.is_ahead(location) && self.output.includes(entry))
     }
@@ -61,44 +75,107 @@ impl Snapshot {
             next,
             QueuedValue {
                 db: self.original(location.db),
-                table: Some(location.table),
-                hash: location.hash,
-                key: entry.key().into(),
+                source: Source::Table {
+                    index: Some(location.table),
+                    hash: location.hash,
+                    key: entry.key().into(),
+                },
             },
         );
     }
 
+    /// Takes over an entry that was deleted from `location` although [`Self::must_write_first`] was
+    /// true for it.
+    pub(crate) fn keep_deleted(&mut self, location: &Location, entry: Entry) {
+        let queued = self.position_of_large(location, &entry);
+        self.own(self.original(location.db), queued, entry);
+    }
+
+    /// Moves the queued large values out of a table that was removed from its database.
+    pub(super) fn keep_queued_values(&mut self, db: usize, index: usize, table: &mut Table) {
+        for at in (0..self.large.len()).rev() {
+            if let Some(queued) = self.large.get(at).filter(|queued| queued.db == db)
+                && let Source::Table {
+                    index: Some(source),
+                    hash,
+                    key,
+                } = &queued.source
+                && *source == index
+                && let Some(entry) = table.remove(*hash, key)
+            {
+                self.own(db, Some(at), entry);
+            }
+        }
+    }
+
+    /// Queues an entry that has left its table. `queued` is its current position in the queue.
+    fn own(&mut self, db: usize, queued: Option<usize>, entry: Entry) {
+        self.detached_bytes += entry.memory();
+        self.large_done += 1;
+        let source = Source::Deleted(entry);
+        let owned = QueuedValue { db, source };
+        if let Some(at) = queued {
+            self.large.remove(at);
+        }
+        if queued == Some(0) && self.output.is_open() {
+            self.large.push_front(owned);
+        } else {
+            self.deleted.push_back(owned);
+        }
+    }
+
     /// Writes a part of the first queued large value. Returns `false` if the queue is empty.
-    pub(super) fn step_large(&mut self, databases: &[Database]) -> bool {
+    pub(super) fn step_large(
+        &mut self,
+        databases: &[Database],
+        lazy_free_queue: &mut LazyFreeQueue,
+    ) -> bool {
+        if self.large.is_empty() {
+            self.large.extend(self.deleted.pop_front());
+        }
         let Some(large) = self.large.front() else {
             return false;
         };
-        let table = match large.table {
-            Some(table) => {
-                let current = self
-                    .current_dbs
-                    .get(large.db)
-                    .and_then(|&current| databases.get(current));
-                current.and_then(|database| database.table(table))
+        let entry = match &large.source {
+            Source::Deleted(entry) => Some(entry),
+            Source::Table { index, hash, key } => {
+                let table = match *index {
+                    Some(index) => {
+                        let current = self.current_dbs.get(large.db);
+                        current.and_then(|&current| databases.get(current)?.table(index))
+                    }
+                    None => self.detached.front().map(|kept| &kept.table),
+                };
+                table.and_then(|table| table.get(*hash, key))
             }
-            None => self.detached.front().map(|kept| &kept.table),
         };
-        let entry = table.and_then(|table| table.get(large.hash, &large.key));
         debug_assert!(
             entry.is_some(),
             "a value was removed while it was queued for the snapshot"
         );
-        if !entry.is_some_and(|entry| self.output.write_part(large.db, entry)) {
-            self.large.pop_front();
-            self.large_done += 1;
+        if entry.is_some_and(|entry| self.output.write_part(large.db, entry)) {
+            return true;
+        }
+        self.large_done += 1;
+        if let Some(Source::Deleted(entry)) = self.large.pop_front().map(|large| large.source) {
+            self.detached_bytes = self.detached_bytes.saturating_sub(entry.memory());
+            lazy_free_queue.lazy_free_entry(entry);
         }
         true
     }
 
-    /// Writes the rest of a queued large value, because it is about to be modified.
+    /// Dequeues a large value and writes the rest of it, because it is about to be modified.
     pub(super) fn finish_before_change(&mut self, location: &Location, entry: &Entry) {
-        if let Some(touched) = self.position_of_large(location, entry) {
-            self.finish(touched, entry);
+        let Some(at) = self.position_of_large(location, entry) else {
+            return;
+        };
+        self.large.remove(at);
+        self.large_done += 1;
+        let db = self.original(location.db);
+        if at == 0 && self.output.is_open() {
+            while self.output.write_part(db, entry) {}
+        } else {
+            self.output.write(db, entry);
         }
     }
 
@@ -106,35 +183,16 @@ impl Snapshot {
         if self.large.is_empty() {
             return None;
         }
-        let (db, table) = (self.original(location.db), Some(location.table));
-        self.large.iter().position(|large| {
-            (large.hash, large.db, large.table) == (location.hash, db, table)
-                && *large.key == *entry.key()
-        })
-    }
-
-    /// Dequeues the large value at `index` and writes the rest of it.
-    fn finish(&mut self, index: usize, entry: &Entry) {
-        let Some(large) = self.large.remove(index) else {
-            return;
-        };
-        if index == 0 && self.output.is_open() {
-            while self.output.write_part(large.db, entry) {}
-        } else {
-            self.output.write(large.db, entry);
-        }
-    }
-
-    /// Finishes writing all queued large values of `table`. Called when the table is removed from
-    /// its database.
-    pub(super) fn finish_all_in(&mut self, db: usize, index: usize, table: &Table) {
-        let here = |large: &QueuedValue| large.db == db && large.table == Some(index);
-        while let Some(first) = self.large.iter().position(here) {
-            let large = self.large.get(first);
-            match large.and_then(|large| table.get(large.hash, &large.key)) {
-                Some(entry) => self.finish(first, entry),
-                None => drop(self.large.remove(first)),
+        let wanted = (
+            location.hash,
+            self.original(location.db),
+            Some(location.table),
+        );
+        self.large.iter().position(|large| match &large.source {
+            Source::Table { index, hash, key } => {
+                (*hash, large.db, *index) == wanted && **key == *entry.key()
             }
-        }
+            Source::Deleted(_) => false,
+        })
     }
 }

@@ -9,24 +9,26 @@
 //! - The traversal skips marked entries.
 //!
 //! If a whole table is removed, as by `FLUSHDB`, the snapshot keeps that table until the traversal
-//! has written it. Such a table is called *detached*.
+//! has written it. Such a table is called *detached*. The snapshot also keeps a deleted key whose
+//! value is too large to write at once.
 
 mod large;
 
 use std::collections::VecDeque;
 
+use shoal_rdb::StringParts;
 use shoal_slots::UnixMillis;
 
 use super::marks;
 use super::output::Output;
+use super::writer::Divisible;
 use crate::database::Database;
 use crate::entry::Entry;
 use crate::hashing::KeyHasher;
 use crate::keyspace::Location;
 use crate::lazy_free::LazyFreeQueue;
-use crate::rdb::LargeValue;
 use crate::table::{self, END, Table};
-use large::QueuedValue;
+use large::{QueuedValue, Source};
 
 /// Number of bytes that each traversal step is charged in addition to the bytes that it writes.
 /// Steps that write nothing thus still use up the byte budget of `Snapshot::advance`.
@@ -61,11 +63,14 @@ pub(crate) struct Snapshot {
     hasher: KeyHasher,
     cursor: Cursor,
     detached: VecDeque<Detached>,
-    /// Memory usage in bytes of the removed tables that the snapshot has yet to write.
+    /// Memory usage in bytes of the removed tables and keys that the snapshot has yet to write.
     detached_bytes: usize,
     /// Large values that are queued to be written in parts. The first may be partly written.
     large: VecDeque<QueuedValue>,
-    /// Number of large values that were written in parts.
+    /// Deleted keys that join `large` once it is empty. They are kept apart, because every write
+    /// searches `large`.
+    deleted: VecDeque<QueuedValue>,
+    /// Number of large values for which writes no longer have to wait.
     large_done: u64,
     /// Maps the index that each database had when the snapshot began to its current index. The two
     /// differ after `SWAPDB`.
@@ -87,6 +92,7 @@ impl Snapshot {
             detached: VecDeque::new(),
             detached_bytes: 0,
             large: VecDeque::new(),
+            deleted: VecDeque::new(),
             large_done: 0,
             current_dbs: (0..databases).collect(),
             complete: false,
@@ -160,9 +166,9 @@ impl Snapshot {
     /// the snapshot can still write its keys.
     ///
     /// Returns the table to the caller instead if none of its keys remain to be written.
-    pub(crate) fn keep(&mut self, db: usize, index: usize, table: Table) -> Option<Table> {
+    pub(crate) fn keep(&mut self, db: usize, index: usize, mut table: Table) -> Option<Table> {
         let db = self.original(db);
-        self.finish_all_in(db, index, &table);
+        self.keep_queued_values(db, index, &mut table);
         let (here, walk) = ((db, index), (self.cursor.db, self.cursor.table));
         if here < walk || self.complete || table.is_empty() {
             return Some(table);
@@ -198,11 +204,16 @@ impl Snapshot {
         self.cursor.db = usize::MAX;
     }
 
-    /// Moves the removed tables that the snapshot has not yet written to the lazy-free queue.
+    /// Moves the removed tables and keys that the snapshot has not yet written to the lazy-free queue.
     pub(super) fn release_tables(&mut self, lazy_free_queue: &mut LazyFreeQueue) {
         self.detached_bytes = 0;
         for kept in self.detached.drain(..) {
             lazy_free_queue.lazy_free_table(kept.table);
+        }
+        for queued in self.large.drain(..).chain(self.deleted.drain(..)) {
+            if let Source::Deleted(entry) = queued.source {
+                lazy_free_queue.lazy_free_entry(entry);
+            }
         }
     }
 
@@ -218,14 +229,17 @@ impl Snapshot {
         let mut left = budget.max(1);
         while left > 0 {
             let before = self.output.buffered();
-            let more = self.step_large(databases)
+            let more = self.step_large(databases, lazy_free_queue)
                 || self.step_detached(lazy_free_queue)
                 || self.step_databases(databases);
             if !more {
                 self.complete = true;
                 return false;
             }
-            let written = self.output.buffered().saturating_sub(before);
+            let mut written = self.output.buffered().saturating_sub(before);
+            if self.output.is_in_rdb_string() {
+                written = written.max(StringParts::LEN);
+            }
             left = left.saturating_sub(written + STEP_COST);
         }
         true
@@ -295,12 +309,14 @@ impl Snapshot {
             if mark == self.mark {
                 return;
             }
-            if LargeValue::large(entry).is_some() && output.includes(entry) {
+            if Divisible::of(entry).is_some() && output.includes(entry) {
                 large.push_back(QueuedValue {
                     db,
-                    table: index,
-                    hash: hasher.hash(entry.key()),
-                    key: entry.key().into(),
+                    source: Source::Table {
+                        index,
+                        hash: hasher.hash(entry.key()),
+                        key: entry.key().into(),
+                    },
                 });
             } else {
                 output.write(db, entry);

@@ -11,7 +11,7 @@ use shoal_keyspace::command::{CommandFlags, CommandSpec};
 use shoal_script::{Execution, Finished, Outcome};
 use shoal_slots::{Instant, Now, ReplOffset};
 
-use super::host::{Host, State};
+use super::host::{Host, Restart, State};
 use super::replay::log_replay_error;
 use super::{BUSY_FUNCTION, BUSY_SCRIPT, Running, Scripting};
 use crate::data_plane::DataPlane;
@@ -51,7 +51,7 @@ pub(crate) struct Suspended {
 
 impl DataPlane {
     /// Runs the first time slice of a script. If the script does not finish, suspends it and blocks
-    /// its client.
+    /// its client. Returns [`Flow::Hold`] if the script must be [restarted](Restart).
     pub(super) fn begin_script(&mut self, mut execution: Execution, mut script: Suspended) -> Flow {
         let client = script.state.client;
         if script.opens_unit {
@@ -61,7 +61,17 @@ impl DataPlane {
             let limit = self.settings.reply_limits.of_reply(session.flags);
             execution.limit_reply(limit);
         }
-        match execution.resume(&mut Host::new(self, &mut script.state)) {
+        // A function may have changed its library's variables, and a transaction cannot be undone.
+        let is_eval = self.scripts.running.as_ref().is_some_and(|it| it.is_eval);
+        if self.snapshots.is_writing() && is_eval && script.opens_unit {
+            script.state.restart = Restart::Possible;
+        }
+        let finished = execution.resume(&mut Host::new(self, &mut script.state));
+        if core::mem::replace(&mut script.state.restart, Restart::Impossible) == Restart::Required {
+            self.end_script(finished.map(|_| execution), script, false);
+            return Flow::Hold;
+        }
+        match finished {
             Some(finished) => {
                 self.end_script(Some(execution), script, finished.outcome.error_counted);
                 let mut reply = self.clients.reply(client);

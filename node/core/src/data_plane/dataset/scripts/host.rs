@@ -26,13 +26,15 @@ use crate::data_plane::execution::routing::{Router, kind_of};
 use crate::data_plane::execution::run::reads_all_keys;
 use crate::data_plane::execution::slow_path::SlowPath;
 use crate::data_plane::execution::state_checks::StateChecks;
-use crate::data_plane::execution::{Request, only_key};
+use crate::data_plane::execution::{MAY_WRITE, Request, only_key};
 use crate::data_plane::persistence::snapshots::CowLimiter;
 use crate::data_plane::replication::stream::Destinations;
 use crate::data_plane::{ClientId, DataPlane, Notifier};
 
 /// The length of a script's time slice, in ticks of 100,000 Lua instructions each.
 const TICKS_PER_SLICE: u32 = 10;
+/// The error that ends an abandoned run of a script. No client receives it.
+const RESTARTING: &str = "The script will be restarted";
 
 /// The restrictions under which a script runs.
 #[derive(Clone, Copy, Debug)]
@@ -65,6 +67,18 @@ impl Restrictions {
     }
 }
 
+/// Whether a script can be abandoned and run again later, because it has had no effects yet.
+///
+/// A running script cannot wait, since no other command may run meanwhile. Restarting lets other
+/// clients run while a snapshot saves a large value that the script modifies but did not declare.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(super) enum Restart {
+    Impossible,
+    Possible,
+    /// This run is abandoned. Its further calls fail, and its reply is discarded.
+    Required,
+}
+
 /// The execution state of a running script.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct State {
@@ -77,6 +91,7 @@ pub(crate) struct State {
     wrote: bool,
     /// The number of ticks (100,000 Lua instructions each) that the script has run so far.
     ticks: u32,
+    pub(super) restart: Restart,
 }
 
 impl State {
@@ -87,6 +102,7 @@ impl State {
             db,
             wrote: false,
             ticks: 0,
+            restart: Restart::Impossible,
         }
     }
 }
@@ -354,6 +370,21 @@ impl<'a> Host<'a> {
         self.plane.scripts.awaited = Some((ticket, version));
     }
 
+    /// Decides whether the script must be restarted instead of calling this command.
+    #[cold]
+    fn update_restart(&mut self, spec: &CommandSpec, args: Args<'_>) {
+        if CowLimiter::of(self.plane).holds_command(self.state.db, spec, args) {
+            self.state.restart = Restart::Required;
+            return;
+        }
+        let only_reads = matches!(spec.handler, Handler::Keyspace(_))
+            && !spec.flags.intersects(MAY_WRITE)
+            || attributes(spec).contains(Attributes::SELECTS_DATABASE);
+        if !only_reads {
+            self.state.restart = Restart::Impossible;
+        }
+    }
+
     fn refuse(&mut self, spec: Option<&'static CommandSpec>, text: &str) -> Refused {
         let counted = text.strip_prefix('-').unwrap_or("ERR");
         self.plane.clients.errors.count(counted.as_bytes());
@@ -367,6 +398,9 @@ impl<'a> Host<'a> {
 impl ScriptHost for Host<'_> {
     fn call(&mut self, call: &HostCall<'_>, reply: &mut Vec<u8>) -> Result<(), Refused> {
         self.plane.reconcile_clients();
+        if self.state.restart == Restart::Required {
+            return Err(Refused::new(RESTARTING));
+        }
         let spec = match self.plane.names.resolve(call.args) {
             Ok(spec) => spec,
             Err(error) => {
@@ -383,6 +417,12 @@ impl ScriptHost for Host<'_> {
             Ok(slot) => slot,
             Err(text) => return Err(self.refuse(Some(spec), &text)),
         };
+        if self.state.restart == Restart::Possible {
+            self.update_restart(spec, call.args);
+            if self.state.restart == Restart::Required {
+                return Err(Refused::new(RESTARTING));
+            }
+        }
         CowLimiter::of(self.plane).enforce_hard_limit();
         let source = CommandSource::Script(self.state.client);
         self.plane.feed_monitors(source, true, spec, call.args);
@@ -403,8 +443,9 @@ impl ScriptHost for Host<'_> {
     }
 
     fn log(&mut self, level: LogLevel, text: &[u8]) {
-        let text = String::from_utf8_lossy(text);
-        self.plane.outbox.log(level, text);
+        if self.state.restart != Restart::Required {
+            self.plane.outbox.log(level, String::from_utf8_lossy(text));
+        }
     }
 
     fn is_allowed(&mut self, args: Args<'_>) -> Option<bool> {
@@ -425,6 +466,9 @@ impl ScriptHost for Host<'_> {
 
     fn tick(&mut self) -> Tick {
         self.state.ticks += 1;
+        if self.state.restart == Restart::Required {
+            return Tick::Kill(RESTARTING);
+        }
         let Some(running) = &self.plane.scripts.running else {
             return Tick::Continue;
         };

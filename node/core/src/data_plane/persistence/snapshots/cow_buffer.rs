@@ -16,7 +16,7 @@ use shoal_keyspace::Keyspace;
 use shoal_keyspace::command::CommandSpec;
 use shoal_replication::Primary;
 use shoal_resp::Args;
-use shoal_slots::Instant;
+use shoal_slots::{Instant, Now};
 
 use super::{Job, OUTPUT_LEN_MIN, Purpose, Scheduler, SnapshotResult, Snapshots};
 use crate::data_plane::execution::MAY_WRITE;
@@ -74,6 +74,14 @@ impl CowBuffer {
     /// already left the queue.
     pub(super) const fn scan_advanced(&mut self) {
         self.from_writes = 0;
+    }
+
+    /// Counts `len` bytes of a large value that were queued for a waiting write, although the
+    /// output queue was full. Like a huge value that is saved at once, they can pause writes but
+    /// cannot abort the snapshot.
+    pub(super) const fn queued_for_waiting_write(&mut self, len: usize) {
+        self.from_writes += len;
+        self.largest_step += len;
     }
 
     /// Returns whether the snapshot must be aborted because too many old values are buffered for
@@ -338,31 +346,52 @@ impl CowLimiter<'_> {
         spec: &CommandSpec,
         args: Args<'_>,
     ) -> bool {
-        if !self.snapshots.may_delay_writes() {
+        if !self.snapshots.is_writing() {
             return false;
         }
         let (keyspace, now) = (&*self.keyspace, self.outbox.now);
-        let unsaved_large_key = |db: usize, spec: &CommandSpec, args: Args<'_>| {
-            let mut keys = spec.keys(args).map(|position| position.key);
-            let unsaved_large_key = spec.flags.intersects(MAY_WRITE).then(|| {
-                keys.find(|key| keyspace.must_wait_for_snapshot(db, key, now.unix()))
-                    .map(|key| (db, key.to_vec()))
-            });
-            unsaved_large_key.flatten()
-        };
+        let unsaved = |db, spec, args| unsaved_large_key(keyspace, now, db, spec, args);
         let key = match self.clients.transaction_to_execute(client, spec) {
             Some(transaction) => transaction
                 .commands_with_db()
-                .find_map(|(db, kept)| unsaved_large_key(db, kept.spec, kept.args())),
+                .find_map(|(db, kept)| Some((db, unsaved(db, kept.spec, kept.args())?))),
             // Inside `MULTI` the command is only queued, so it modifies nothing yet.
             None if self.clients.flags_of(client).contains(Flags::MULTI) => None,
-            None => unsaved_large_key(self.clients.db_of(client), spec, args),
+            None => {
+                let db = self.clients.db_of(client);
+                unsaved(db, spec, args).map(|key| (db, key))
+            }
         };
-        if let Some((db, key)) = &key {
-            self.snapshots.hold(*db, key, self.keyspace, now);
+        if let Some((db, key)) = key {
+            self.snapshots.hold(db, key, self.keyspace, now);
         }
         key.is_some()
     }
+
+    /// Like [`Self::waits_for_snapshot`], for a command on `db` that comes from a script or from
+    /// the primary.
+    pub(crate) fn holds_command(&mut self, db: usize, spec: &CommandSpec, args: Args<'_>) -> bool {
+        let key = unsaved_large_key(self.keyspace, self.outbox.now, db, spec, args);
+        if let Some(key) = key {
+            self.snapshots.hold(db, key, self.keyspace, self.outbox.now);
+        }
+        key.is_some()
+    }
+}
+
+/// Returns a key that the command may modify, and whose value is large and not saved yet.
+fn unsaved_large_key<'a>(
+    keyspace: &Keyspace,
+    now: Now,
+    db: usize,
+    spec: &CommandSpec,
+    args: Args<'a>,
+) -> Option<&'a [u8]> {
+    if !spec.flags.intersects(MAY_WRITE) {
+        return None;
+    }
+    let mut keys = spec.keys(args).map(|position| position.key);
+    keys.find(|key| keyspace.must_wait_for_snapshot(db, key, now.unix()))
 }
 
 impl Scheduler<'_> {

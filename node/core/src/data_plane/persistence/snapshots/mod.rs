@@ -46,7 +46,8 @@ const OUTPUT_LEN_MIN: usize = 64 * 1024;
 const WRITE_MAX: usize = 1024 * 1024;
 /// The delay before an automatic save is retried after a failure.
 const RETRY_DELAY_SECS: u64 = 5;
-/// The maximum time that a command waits for the snapshot to save a large value.
+/// Once a command has waited this long for a large value to be saved, the snapshot saves the value
+/// without waiting for the disk or the replicas.
 const WRITE_DELAY_MAX: Duration = Duration::from_secs(1);
 
 /// The reason for a snapshot.
@@ -233,19 +234,23 @@ impl Job {
 /// that at once for a large value would block all clients. The command therefore waits while the
 /// snapshot saves the value in parts.
 ///
-/// The value is still serialized at once if the wait exceeds [`WRITE_DELAY_MAX`], or if the write
-/// cannot wait. Expiry, commands from the primary, and a script's writes to undeclared keys cannot
-/// wait.
+/// The value is still serialized at once if a script modifies it and cannot be restarted.
 #[derive(Debug, Default)]
 struct DelayedWrites {
     /// When the first of the waiting commands was delayed.
     since: Option<Instant>,
-    /// The number of large values that the snapshot had saved when a write command last had to wait
-    /// for one. The waiting commands are retried as soon as the snapshot has saved one more.
+    /// The number of large values that the snapshot had saved when the first of the waiting commands
+    /// was delayed. The waiting commands are retried as soon as the snapshot has saved one more.
     written: u64,
     /// Whether a command has waited longer than [`WRITE_DELAY_MAX`] for a large value to be saved.
-    /// After that, this snapshot delays no more commands.
+    /// For the rest of the snapshot, such values are then saved even if the output queue is full.
     over: bool,
+}
+
+impl DelayedWrites {
+    const fn are_urgent(&self) -> bool {
+        self.over && self.since.is_some()
+    }
 }
 
 /// The running snapshot, the queued ones, and save statistics.
@@ -459,6 +464,9 @@ impl Snapshots {
     /// or a replica.
     pub(crate) fn due(&self, primary: &Primary, saving: &PersistenceSettings) -> Option<Instant> {
         let job = self.job.as_ref().filter(|job| job.writing)?;
+        if self.delayed.are_urgent() {
+            return Some(Instant::ORIGIN);
+        }
         // Ignore `rdb-key-save-delay` while writes are paused for this snapshot, so that it does
         // not prolong the pause.
         let delay = if self.throttle.is_pausing_writes() {
@@ -488,15 +496,21 @@ impl Snapshots {
         job.memory_peak = job.memory_peak.max(memory);
         let step_size = self.step_size.take();
         // `rdb-key-save-delay` applies to each key, so serialize one at a time.
-        let budget = if saving.key_delay > 0 { 1 } else { step_size };
+        let is_paced = saving.key_delay > 0 && !self.delayed.are_urgent();
+        let budget = if is_paced { 1 } else { step_size };
         let more = keyspace.advance_snapshot(now.unix(), budget);
         let done = keyspace.snapshot_progress().map_or(0, |all| all.done);
         job.pace
             .spend(done.saturating_sub(job.paced), saving.key_delay);
         job.paced = done;
         if keyspace.snapshot_buffered() >= OUTPUT_LEN_MIN || !more {
-            job.queue_output(keyspace.take_snapshot_bytes(), primary, outbox);
-            job.cow_buffer.scan_advanced();
+            let bytes = keyspace.take_snapshot_bytes();
+            if job.has_room(primary) {
+                job.cow_buffer.scan_advanced();
+            } else {
+                job.cow_buffer.queued_for_waiting_write(bytes.len());
+            }
+            job.queue_output(bytes, primary, outbox);
         }
         if more {
             self.poll_held(keyspace, outbox);
@@ -615,28 +629,26 @@ impl Snapshots {
         self.job.as_ref().is_some_and(|job| job.writing)
     }
 
-    /// Returns whether a write to a large value may have to wait until the running snapshot has
-    /// saved that value.
-    pub(crate) fn may_delay_writes(&self) -> bool {
-        !self.delayed.over && self.is_writing()
-    }
-
     /// Records that a command waits for `key`, and makes the snapshot serialize that key next.
     pub(crate) fn hold(&mut self, db: usize, key: &[u8], keyspace: &mut Keyspace, now: Now) {
         keyspace.prioritize_in_snapshot(db, key, now.unix());
-        self.delayed.since.get_or_insert(now.instant);
-        self.delayed.written = keyspace.snapshot_large_values_written();
+        // Keep the count from the first waiting command. A later count could already include the
+        // value for which that command waits.
+        if self.delayed.since.is_none() {
+            self.delayed.since = Some(now.instant);
+            self.delayed.written = keyspace.snapshot_large_values_written();
+        }
     }
 
     /// Retries the write commands that wait for the snapshot to save a large value. Does nothing
-    /// until the snapshot has saved one more large value or [`WRITE_DELAY_MAX`] has passed.
+    /// until the snapshot has saved one more large value.
     pub(crate) fn poll_held(&mut self, keyspace: &Keyspace, outbox: &mut Outbox) {
         let Some(since) = self.delayed.since else {
             return;
         };
         let late = outbox.now.instant.since(since) > WRITE_DELAY_MAX;
-        if late || keyspace.snapshot_large_values_written() != self.delayed.written {
-            self.delayed.over |= late;
+        self.delayed.over |= late;
+        if keyspace.snapshot_large_values_written() != self.delayed.written {
             self.retry_delayed_writes(outbox);
         }
     }
