@@ -138,6 +138,8 @@ fn option_defaults_match_redis() {
     // Options that are not compared. Their defaults differ per process, between Redis 7.0 and 7.2,
     // or on purpose (see node/docs/differences).
     let own = [
+        "activedefrag",
+        "active-defrag-ignore-bytes",
         "port",
         "dir",
         "pidfile",
