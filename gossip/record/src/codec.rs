@@ -1,0 +1,367 @@
+//! The binary format of messages and of the durable state. The README specifies it.
+
+use alloc::boxed::Box;
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+use shoal_slots::{Epoch, NodeId, SLOT_COUNT, ShardId, Slot, SlotSet};
+
+use crate::change::{Change, Key, Proposal};
+use crate::message::{Message, Position, Status};
+use crate::record::{InvalidRecord, Phase, Record, RecordId, Shard, Stamp, Token};
+use crate::state::{Binding, Replica, State};
+
+/// The first byte of every encoding.
+const FORMAT: u8 = 1;
+
+/// The reason why bytes cannot be decoded.
+#[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
+#[non_exhaustive]
+pub enum DecodeError {
+    /// A later release has written the data.
+    #[error("format {0} requires a later release")]
+    Format(u8),
+    /// The data ends in the middle of a value.
+    #[error("the data is truncated")]
+    Truncated,
+    /// A value is out of range.
+    #[error("invalid {0}")]
+    Invalid(&'static str),
+    /// The data contains an invalid record.
+    #[error(transparent)]
+    Record(#[from] InvalidRecord),
+}
+
+type Result<T> = core::result::Result<T, DecodeError>;
+
+/// A value with a binary encoding.
+trait Codec: Sized {
+    fn write(&self, out: &mut Vec<u8>);
+    fn read(input: &mut &[u8]) -> Result<Self>;
+}
+
+macro_rules! public_codec {
+    ($($name:ident),*) => {$(
+        impl $name {
+            /// Returns the binary encoding.
+            #[must_use]
+            pub fn encode(&self) -> Bytes {
+                let mut out = Vec::from([FORMAT]);
+                self.write(&mut out);
+                out.into()
+            }
+
+            /// Decodes the result of [`Self::encode`]. Ignores trailing bytes, such as padding.
+            ///
+            /// # Errors
+            /// Returns an error if the data is truncated or invalid, or has a later format.
+            pub fn decode(mut input: &[u8]) -> core::result::Result<Self, DecodeError> {
+                match u8::read(&mut input)? {
+                    FORMAT => Self::read(&mut input),
+                    other => Err(DecodeError::Format(other)),
+                }
+            }
+        }
+    )*};
+}
+
+public_codec!(Message, State, Status);
+
+fn take<const N: usize>(input: &mut &[u8]) -> Result<[u8; N]> {
+    let (head, rest) = input.split_first_chunk().ok_or(DecodeError::Truncated)?;
+    *input = rest;
+    Ok(*head)
+}
+
+macro_rules! integer_codec {
+    ($($name:ident),*) => {$(
+        impl Codec for $name {
+            fn write(&self, out: &mut Vec<u8>) {
+                out.extend_from_slice(&self.to_be_bytes());
+            }
+
+            fn read(input: &mut &[u8]) -> Result<Self> {
+                take(input).map(Self::from_be_bytes)
+            }
+        }
+    )*};
+}
+
+integer_codec!(u8, u16, u32, u64);
+
+macro_rules! id_codec {
+    ($($name:ident),*) => {$(
+        impl Codec for $name {
+            fn write(&self, out: &mut Vec<u8>) {
+                out.extend_from_slice(self.as_bytes());
+            }
+
+            fn read(input: &mut &[u8]) -> Result<Self> {
+                Self::parse(&take::<40>(input)?).map_err(|_| DecodeError::Invalid("ID"))
+            }
+        }
+    )*};
+}
+
+id_codec!(NodeId, ShardId);
+
+/// Encodes a struct as its fields, in the order given. An optional closure validates the result.
+macro_rules! struct_codec {
+    ($name:ident { $($field:tt),* } $(, $check:expr)?) => {
+        impl Codec for $name {
+            fn write(&self, out: &mut Vec<u8>) {
+                $(self.$field.write(out);)*
+            }
+
+            fn read(input: &mut &[u8]) -> Result<Self> {
+                let value = Self { $($field: Codec::read(input)?),* };
+                $($check(&value)?;)?
+                Ok(value)
+            }
+        }
+    };
+}
+
+/// Encodes an enum as a one-byte tag, followed by the fields of the variant.
+macro_rules! enum_codec {
+    ($name:ident, $($tag:literal => $variant:ident { $($field:tt: $value:ident),* },)*) => {
+        impl Codec for $name {
+            fn write(&self, out: &mut Vec<u8>) {
+                match self {
+                    $(Self::$variant { $($field: $value),* } => {
+                        out.push($tag);
+                        $($value.write(out);)*
+                    })*
+                }
+            }
+
+            fn read(input: &mut &[u8]) -> Result<Self> {
+                match u8::read(input)? {
+                    $($tag => Ok(Self::$variant { $($field: Codec::read(input)?),* }),)*
+                    _ => Err(DecodeError::Invalid(stringify!($name))),
+                }
+            }
+        }
+    };
+}
+
+struct_codec!(Epoch { 0 });
+struct_codec!(Token { 0 });
+struct_codec!(RecordId { generation, nonce });
+struct_codec!(Stamp { term, version });
+struct_codec!(Position { id, version });
+struct_codec!(Status {
+    token,
+    position,
+    is_active,
+    is_bound
+});
+struct_codec!(Shard {
+    id,
+    epoch,
+    slots,
+    version,
+    fence
+});
+struct_codec!(Proposal {
+    base,
+    epoch,
+    change
+});
+struct_codec!(State { token, replica });
+struct_codec!(
+    Record {
+        id,
+        stamp,
+        phase,
+        leader,
+        epoch,
+        voters,
+        voters_version,
+        shards,
+        absent_version,
+        members
+    },
+    Record::validate
+);
+struct_codec!(
+    Replica {
+        binding,
+        term,
+        committed,
+        uncommitted,
+        undecided
+    },
+    validate_replica
+);
+
+enum_codec! { Phase,
+    0 => Enabling {},
+    1 => Enabled {},
+    2 => Disabled {},
+}
+
+enum_codec! { Binding,
+    0 => Unbound {},
+    1 => Bound {},
+    2 => Abandoned {},
+}
+
+enum_codec! { Key,
+    0 => Voters {},
+    1 => Shard { 0: primary },
+}
+
+enum_codec! { Change,
+    0 => Enable {},
+    1 => Disable {},
+    2 => AddVoter { 0: node, 1: token },
+    3 => RemoveVoter { 0: node },
+    4 => Assign { to: to, shard: shard, slots: slots },
+    5 => Unassign { from: from, slots: slots },
+    6 => Move { from: from, to: to, shard: shard, slots: slots },
+    7 => Promote { from: from, to: to },
+    8 => Fence { primary: primary, nonce: nonce },
+    9 => Touch { 0: key },
+}
+
+enum_codec! { Message,
+    0 => Probe {},
+    1 => Status { 0: status },
+    2 => Commit { 0: record },
+    3 => Propose { 0: id, 1: proposal },
+    4 => RequestVote { id: id, term: term, candidate: candidate, stamp: stamp },
+    5 => Vote { id: id, term: term, candidate: candidate, voter: voter, newer: newer },
+    6 => Store { 0: copy },
+    7 => Stored { id: id, stamp: stamp, voter: voter },
+    8 => Reject { id: id, term: term },
+}
+
+fn validate_replica(replica: &Replica) -> Result<()> {
+    let (committed, latest) = (&replica.committed, replica.latest());
+    let is_ordered = replica.uncommitted.is_none() || latest.stamp > committed.stamp;
+    if is_ordered && latest.id == committed.id && latest.stamp.term <= replica.term {
+        Ok(())
+    } else {
+        Err(DecodeError::Invalid("order of copies"))
+    }
+}
+
+impl Codec for bool {
+    fn write(&self, out: &mut Vec<u8>) {
+        out.push(u8::from(*self));
+    }
+
+    fn read(input: &mut &[u8]) -> Result<Self> {
+        match u8::read(input)? {
+            byte @ (0 | 1) => Ok(byte == 1),
+            _ => Err(DecodeError::Invalid("boolean")),
+        }
+    }
+}
+
+impl<T: Codec> Codec for Option<T> {
+    fn write(&self, out: &mut Vec<u8>) {
+        self.is_some().write(out);
+        self.iter().for_each(|value| value.write(out));
+    }
+
+    fn read(input: &mut &[u8]) -> Result<Self> {
+        bool::read(input)?.then(|| T::read(input)).transpose()
+    }
+}
+
+impl<A: Codec, B: Codec> Codec for (A, B) {
+    fn write(&self, out: &mut Vec<u8>) {
+        self.0.write(out);
+        self.1.write(out);
+    }
+
+    fn read(input: &mut &[u8]) -> Result<Self> {
+        Ok((A::read(input)?, B::read(input)?))
+    }
+}
+
+impl Codec for Arc<Record> {
+    fn write(&self, out: &mut Vec<u8>) {
+        Record::write(self, out);
+    }
+
+    fn read(input: &mut &[u8]) -> Result<Self> {
+        Record::read(input).map(Self::new)
+    }
+}
+
+impl Codec for Box<SlotSet> {
+    fn write(&self, out: &mut Vec<u8>) {
+        SlotSet::write(self, out);
+    }
+
+    fn read(input: &mut &[u8]) -> Result<Self> {
+        SlotSet::read(input).map(Self::new)
+    }
+}
+
+/// Reads the length of a collection. The limit bounds the memory that a short input can claim,
+/// because a shard takes 2 KiB in memory but only 100 bytes in the encoding.
+fn read_len(input: &mut &[u8]) -> Result<u32> {
+    let len = Some(u32::read(input)?).filter(|len| *len <= SLOT_COUNT.into());
+    len.ok_or(DecodeError::Invalid("length"))
+}
+
+fn write_len(len: usize, out: &mut Vec<u8>) {
+    u32::try_from(len).unwrap_or(u32::MAX).write(out);
+}
+
+impl<V: Codec> Codec for BTreeMap<NodeId, V> {
+    fn write(&self, out: &mut Vec<u8>) {
+        write_len(self.len(), out);
+        for (node, value) in self {
+            node.write(out);
+            value.write(out);
+        }
+    }
+
+    fn read(input: &mut &[u8]) -> Result<Self> {
+        (0..read_len(input)?).map(|_| Codec::read(input)).collect()
+    }
+}
+
+impl Codec for BTreeSet<NodeId> {
+    fn write(&self, out: &mut Vec<u8>) {
+        write_len(self.len(), out);
+        self.iter().for_each(|node| node.write(out));
+    }
+
+    fn read(input: &mut &[u8]) -> Result<Self> {
+        (0..read_len(input)?).map(|_| Codec::read(input)).collect()
+    }
+}
+
+impl Codec for SlotSet {
+    fn write(&self, out: &mut Vec<u8>) {
+        let ranges: Vec<_> = self.ranges().collect();
+        write_len(ranges.len(), out);
+        for range in ranges {
+            (range.start().get(), range.end().get()).write(out);
+        }
+    }
+
+    fn read(input: &mut &[u8]) -> Result<Self> {
+        let mut slots = Self::new();
+        let mut previous = None;
+        for _ in 0..read_len(input)? {
+            let (first, last) = Codec::read(input)?;
+            match (Slot::new(first), Slot::new(last)) {
+                (Some(first), Some(last)) if previous < Some(first) && first <= last => {
+                    slots.insert_range(first..=last);
+                    previous = Some(last);
+                }
+                _ => return Err(DecodeError::Invalid("slot range")),
+            }
+        }
+        Ok(slots)
+    }
+}

@@ -1,0 +1,22 @@
+#![doc = include_str!("../README.md")]
+#![forbid(unsafe_code)]
+#![no_std]
+extern crate alloc;
+
+mod agreement;
+mod change;
+mod codec;
+mod message;
+mod record;
+mod state;
+
+pub use agreement::{Agreement, Output};
+pub use change::{Change, Key, Proposal};
+pub use codec::DecodeError;
+pub use message::{Message, Position, Status};
+pub use record::{InvalidRecord, Phase, Record, RecordId, Shard, Stamp, Token};
+pub use state::State;
+
+// The crates that appear in the public API, and their most used types.
+pub use bytes::{self, Bytes};
+pub use shoal_slots::{self, Epoch, NodeId, ShardId, Slot, SlotSet};

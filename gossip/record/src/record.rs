@@ -1,0 +1,228 @@
+//! The cluster record: the voters, and the primary of each slot.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+
+use shoal_slots::{Epoch, NodeId, ShardId, Slot, SlotSet};
+
+/// The identity that all versions of a record share. Enabling voter mode again creates a record
+/// with a greater ID.
+#[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
+pub struct RecordId {
+    /// One more than the generation of the previous record.
+    pub generation: u64,
+    /// Distinguishes records that two nodes found at the same time.
+    pub nonce: u64,
+}
+
+/// Orders the copies of a record, first by term and then by version.
+#[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
+pub struct Stamp {
+    /// The term of the leader that wrote the copy.
+    pub term: u64,
+    /// One more than the version of the copy that this one was derived from.
+    pub version: u64,
+}
+
+/// A random number that a node stores with its term. A node that loses its stored state has a new
+/// token, and so no longer counts as the voter that it was.
+#[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
+pub struct Token(pub u64);
+
+/// The stage of a record's life.
+#[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
+#[non_exhaustive]
+pub enum Phase {
+    /// The members are accepting the record. No slot can change its owner.
+    Enabling,
+    /// The record determines the owner of every slot.
+    Enabled,
+    /// The record is final and has no authority.
+    Disabled,
+}
+
+/// The entry of a primary that owns slots.
+#[derive(Clone, Debug, Eq, Hash, PartialEq)]
+#[non_exhaustive]
+pub struct Shard {
+    /// The shard's ID, which a failover does not change.
+    pub id: ShardId,
+    /// The primary's config epoch.
+    pub epoch: Epoch,
+    /// The slots. Never empty.
+    pub slots: SlotSet,
+    /// The version of the record in which this entry last changed.
+    pub version: u64,
+    /// The nonce of the last [`Change::Fence`](crate::Change::Fence), or 0.
+    pub fence: u64,
+}
+
+impl Shard {
+    /// Creates an entry for the first version of a record.
+    #[must_use]
+    pub const fn new(id: ShardId, epoch: Epoch, slots: SlotSet) -> Self {
+        Self {
+            id,
+            epoch,
+            slots,
+            version: 0,
+            fence: 0,
+        }
+    }
+}
+
+/// The reason why a record is invalid.
+#[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
+#[non_exhaustive]
+pub enum InvalidRecord {
+    /// The record has no voter, or more than [`Record::MAX_VOTERS`].
+    #[error("a cluster needs between 1 and {} voters", Record::MAX_VOTERS)]
+    VoterCount,
+    /// A shard has no slots, or a slot of another shard.
+    #[error("the slots of primary {0} are empty or overlap those of another primary")]
+    Slots(NodeId),
+    /// An entry has a greater version or epoch than the record.
+    #[error("an entry is newer than its record")]
+    NewerEntry,
+}
+
+/// One version of the cluster record.
+#[derive(Clone, Debug, Eq, Hash, PartialEq)]
+pub struct Record {
+    pub(crate) id: RecordId,
+    pub(crate) stamp: Stamp,
+    pub(crate) phase: Phase,
+    pub(crate) leader: Option<NodeId>,
+    /// The greatest config epoch that has been assigned.
+    pub(crate) epoch: Epoch,
+    pub(crate) voters: BTreeMap<NodeId, Token>,
+    /// The version in which the voters or the phase last changed.
+    pub(crate) voters_version: u64,
+    pub(crate) shards: BTreeMap<NodeId, Shard>,
+    /// The version of every absent shard entry. It grows whenever an entry is removed, so that a
+    /// delayed proposal cannot mistake a removed entry for one that never existed.
+    pub(crate) absent_version: u64,
+    /// The nodes that must accept the record. Empty once the record is enabled.
+    pub(crate) members: BTreeSet<NodeId>,
+}
+
+impl Record {
+    /// The maximum number of voters.
+    pub const MAX_VOTERS: usize = 15;
+
+    /// Creates the first version of a record, in [`Phase::Enabling`]. `shards` is keyed by primary.
+    ///
+    /// # Errors
+    /// Returns an error if the number of voters is out of range, or if a slot has two owners.
+    pub fn new(
+        id: RecordId,
+        members: BTreeSet<NodeId>,
+        voters: BTreeMap<NodeId, Token>,
+        shards: BTreeMap<NodeId, Shard>,
+    ) -> Result<Self, InvalidRecord> {
+        let epoch = shards.values().map(|shard| shard.epoch).max();
+        let record = Self {
+            id,
+            stamp: Stamp {
+                term: 0,
+                version: 0,
+            },
+            phase: Phase::Enabling,
+            leader: None,
+            epoch: epoch.unwrap_or_default(),
+            voters,
+            voters_version: 0,
+            shards,
+            absent_version: 0,
+            members,
+        };
+        record.validate().map(|()| record)
+    }
+
+    pub(crate) fn validate(&self) -> Result<(), InvalidRecord> {
+        if !(1..=Self::MAX_VOTERS).contains(&self.voters.len()) {
+            return Err(InvalidRecord::VoterCount);
+        }
+        let mut assigned = SlotSet::new();
+        let mut version = self.voters_version.max(self.absent_version);
+        let mut epoch = Epoch(0);
+        for (primary, shard) in &self.shards {
+            if shard.slots.is_empty() || shard.slots.intersects(&assigned) {
+                return Err(InvalidRecord::Slots(*primary));
+            }
+            assigned.union_with(&shard.slots);
+            version = version.max(shard.version);
+            epoch = epoch.max(shard.epoch);
+        }
+        if version > self.stamp.version || epoch > self.epoch {
+            return Err(InvalidRecord::NewerEntry);
+        }
+        Ok(())
+    }
+
+    /// Returns the record's identity.
+    #[must_use]
+    pub const fn id(&self) -> RecordId {
+        self.id
+    }
+
+    /// Returns the term and version of this copy.
+    #[must_use]
+    pub const fn stamp(&self) -> Stamp {
+        self.stamp
+    }
+
+    /// Returns the record's phase.
+    #[must_use]
+    pub const fn phase(&self) -> Phase {
+        self.phase
+    }
+
+    /// Returns `true` unless the record is disabled.
+    #[must_use]
+    pub fn is_active(&self) -> bool {
+        self.phase != Phase::Disabled
+    }
+
+    /// Returns the leader that wrote this copy, or `None` for the first version.
+    #[must_use]
+    pub const fn leader(&self) -> Option<NodeId> {
+        self.leader
+    }
+
+    /// Returns the voters and their tokens.
+    #[must_use]
+    pub const fn voters(&self) -> &BTreeMap<NodeId, Token> {
+        &self.voters
+    }
+
+    /// Returns the entries of the shards, keyed by primary.
+    #[must_use]
+    pub const fn shards(&self) -> &BTreeMap<NodeId, Shard> {
+        &self.shards
+    }
+
+    /// Returns the nodes that must accept the record. Empty unless it is in [`Phase::Enabling`].
+    #[must_use]
+    pub const fn members(&self) -> &BTreeSet<NodeId> {
+        &self.members
+    }
+
+    /// Returns the primary that owns `slot`.
+    #[must_use]
+    pub fn owner(&self, slot: Slot) -> Option<NodeId> {
+        let mut shards = self.shards.iter();
+        shards.find_map(|(primary, shard)| shard.slots.contains(slot).then_some(*primary))
+    }
+
+    /// Returns whether `node` is a voter and still has the token with which it was added.
+    #[must_use]
+    pub fn is_voter(&self, node: &NodeId, token: Token) -> bool {
+        self.voters.get(node) == Some(&token)
+    }
+
+    /// Returns whether `nodes` includes a majority of the voters.
+    pub(crate) fn is_majority(&self, nodes: &BTreeMap<NodeId, Token>) -> bool {
+        let is_voter = |(node, token): &(&NodeId, &Token)| self.is_voter(node, **token);
+        nodes.iter().filter(is_voter).count() > self.voters.len() / 2
+    }
+}

@@ -1,0 +1,47 @@
+//! The binary format.
+
+use shoal_record::{Change, DecodeError, Epoch, InvalidRecord, Message, Phase, State};
+
+use crate::network::{A, B, C, Network, id};
+
+fn after_promotion() -> Network {
+    let mut network = Network::enabled(3, &[A, B, C]);
+    let (from, to) = (id(A), id(B));
+    network.commit(B, C, Change::Promote { from, to });
+    network
+}
+
+#[test]
+fn messages_round_trip_and_truncated_ones_are_rejected() {
+    for message in after_promotion().log {
+        let bytes = message.encode();
+        assert_eq!(Message::decode(&bytes), Ok(message));
+        for len in 0..bytes.len() {
+            assert_eq!(Message::decode(&bytes[..len]), Err(DecodeError::Truncated));
+        }
+    }
+}
+
+#[test]
+fn later_format_is_reported() {
+    assert_eq!(State::decode(&[2, 0]), Err(DecodeError::Format(2)));
+}
+
+#[test]
+fn record_without_voters_is_rejected() {
+    let network = after_promotion();
+    let id = network.record(A).id();
+    let record = shoal_record::Record::new(id, [].into(), [].into(), [].into());
+    assert_eq!(record, Err(InvalidRecord::VoterCount));
+}
+
+/// Every later release must be able to read this file.
+#[test]
+fn state_in_format_1_is_readable() {
+    let state = State::decode(include_bytes!("../data/state-1.bin")).unwrap();
+    let node = shoal_record::Agreement::new(id(B), state);
+    let record = node.record().unwrap();
+    assert_eq!((record.phase(), record.voters().len()), (Phase::Enabled, 3));
+    let shard = &record.shards()[&id(B)];
+    assert!(node.is_bound() && shard.slots.is_full() && shard.epoch == Epoch(2));
+}
