@@ -384,6 +384,12 @@ impl Gossip {
         if keys_here == 0 {
             slots.open.end_migration(slot);
         }
+        if !slots.follows_gossip() {
+            if mine {
+                slots.open.end_import(slot);
+            }
+            return;
+        }
         slots.give(nodes, slot, &owner);
         if owner != me {
             let emptied = mine && !slots.has_slots(&me);
@@ -440,6 +446,7 @@ impl Gossip {
                 }
             }
             SetSlot::Stable => slots.open.close(slot),
+            SetSlot::Node { .. } if !slots.follows_gossip() => {}
             SetSlot::Node { id, .. } => match find(id).map(|peer| (peer.id, peer.is_primary())) {
                 // The slot goes to this replica's primary, which has not announced it yet. Only
                 // remember the slot for now. If this replica is promoted before the announcement,
@@ -477,7 +484,7 @@ impl Gossip {
     /// Makes loaded keys reachable if they are in slots that this node does not own. `loaded` is
     /// the set of slots that have keys. For each slot in that set:
     ///
-    /// - If the slot is unassigned, this node takes it.
+    /// - If the slot is unassigned, this node takes it, except in voter mode.
     /// - If another node owns the slot, it is set to importing, so that the operator can move the
     ///   keys.
     ///
@@ -495,7 +502,8 @@ impl Gossip {
         for slot in &foreign {
             match slots.owner(slot) {
                 _ if slots.open.importing().contains_key(&slot) => {}
-                None => slots.give(nodes, slot, &me),
+                None if slots.follows_gossip() => slots.give(nodes, slot, &me),
+                None => {}
                 Some(owner) => slots.open.import_from(slot, owner),
             }
         }

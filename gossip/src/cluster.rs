@@ -15,6 +15,7 @@ use shoal_slots::{
 };
 
 use crate::address_requests::AddressRequests;
+use crate::authority::Authority;
 use crate::blacklist::Blacklist;
 use crate::config::Config;
 use crate::context::Context;
@@ -23,7 +24,7 @@ use crate::epochs::Epochs;
 use crate::error::{ReplicasError, SetSlotError, UnknownNode};
 use crate::event::{Event, LinkId};
 use crate::failure_detector::FailureDetector;
-use crate::health::Health;
+use crate::health::{Health, reaches_majority};
 use crate::links::{LinkInfo, LinkTable};
 use crate::node_status::Status;
 use crate::nodes::NodeTable;
@@ -32,6 +33,7 @@ use crate::open_slots::SetSlot;
 use crate::own_address::OwnAddress;
 use crate::peer::{Address, Peer};
 use crate::persist;
+use crate::record_api::RecordSupport;
 use crate::redial::RedialQueue;
 use crate::roles::Roles;
 use crate::rosters::Rosters;
@@ -71,6 +73,7 @@ pub struct Cluster {
     pub(crate) seeds: SeedLookups,
     pub(crate) lost: AddressRequests,
     pub(crate) stats: Stats,
+    pub(crate) record: RecordSupport,
 }
 
 impl Cluster {
@@ -92,6 +95,7 @@ impl Cluster {
             seeds: SeedLookups::default(),
             lost: AddressRequests::default(),
             stats: Stats::default(),
+            record: RecordSupport::default(),
         };
         cluster.refresh_myself();
         cluster
@@ -285,8 +289,7 @@ impl Cluster {
         self.nodes.statuses().digest()
     }
 
-    /// Returns the IDs of the voters (primaries with slots) that are PFAIL, followed by those that
-    /// are FAIL.
+    /// Returns the IDs of the primaries with slots that are PFAIL, followed by those that are FAIL.
     pub fn suspected_or_failed_voters(&self) -> impl Iterator<Item = &NodeId> {
         let ids = |status| self.nodes.ids_with_status(status);
         let suspected_or_failed = ids(Status::Suspected).chain(ids(Status::Failed));
@@ -314,13 +317,26 @@ impl Cluster {
         Some((peer.repl_offset, peer.repl_offset_at))
     }
 
-    /// Returns whether a node is a voter: a primary that owns at least one slot.
+    /// Returns what determines the slot owners and the voters.
     #[must_use]
-    pub fn is_voter(&self, id: &NodeId) -> bool {
-        self.slots.has_slots(id)
+    pub const fn authority(&self) -> &Authority {
+        &self.slots.authority
     }
 
-    /// Returns the number of votes that make a majority of the voters (the primaries with slots).
+    /// Returns whether a node is a voter: one of [`Authority::Record`], or else a primary that owns
+    /// at least one slot.
+    #[must_use]
+    pub fn is_voter(&self, id: &NodeId) -> bool {
+        self.slots.is_voter(id)
+    }
+
+    /// Returns whether a majority of the voters are neither PFAIL nor FAIL.
+    #[must_use]
+    pub fn reaches_majority(&self) -> bool {
+        reaches_majority(&self.nodes, &self.slots)
+    }
+
+    /// Returns the number of votes that make a majority of the voters.
     #[must_use]
     pub fn quorum(&self) -> usize {
         self.slots.quorum()

@@ -60,6 +60,12 @@ pub struct Config {
     /// share one fsync. If `true`, the driver must sync the file before the slot's first key moves.
     /// If `false`, each command requests its own fsync.
     pub late_marks: bool,
+    /// `cluster-arbiter`: whether this node announces that it takes no slots and replicates no
+    /// primary. This crate does not enforce that.
+    pub arbiter: bool,
+    /// `cluster-replica-priority`: among replicas with equal offsets, the one with the lowest value
+    /// is promoted.
+    pub replica_priority: u32,
     /// Resource limits that apply to any input from peers.
     pub limits: Limits,
     /// Unused. The field remains only for API compatibility.
@@ -138,6 +144,8 @@ impl Config {
             refused_timeout: None,
             rosters: true,
             late_marks: false,
+            arbiter: false,
+            replica_priority: 0,
             limits: Limits::default(),
             rules: Rules::default(),
         }

@@ -110,7 +110,8 @@ impl Epochs {
         // a primary and its slots match the slot table. A replica's header carries the configEpoch
         // of its primary, not its own.
         let is_own = || header.primary.is_none() && slots.slots_of(&sender) == *header.slots;
-        if header.config_epoch > peer.config_epoch && (is_heartbeat || is_own()) {
+        let is_recorded = !slots.follows_gossip() && slots.has_slots(&sender);
+        if header.config_epoch > peer.config_epoch && !is_recorded && (is_heartbeat || is_own()) {
             peer.config_epoch = header.config_epoch;
             peer.epoch_raised_at = Some(cx.now.instant);
             // The sender's configEpoch changed. Save it only if the sender is a primary, because

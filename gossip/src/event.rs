@@ -190,6 +190,20 @@ pub enum Event {
     /// A node joined: its handshake completed, or another member's gossip named it. The node's
     /// slots and primary may not be known yet. Not emitted for the nodes in a restored nodes.conf.
     NodeAdded(NodeId),
+    /// A member sent a message about the cluster record.
+    RecordMessage {
+        /// The sender.
+        from: NodeId,
+        /// The encoded message.
+        message: Bytes,
+    },
+    /// A heartbeat arrived while this node or the sender has a status of the cluster record.
+    RecordStatus {
+        /// The sender.
+        from: NodeId,
+        /// The sender's encoded status, if it has one.
+        status: Option<Bytes>,
+    },
 }
 
 /// A handler with one method per [`Event`], so that a new event cannot be overlooked.
@@ -214,6 +228,10 @@ pub trait EventHandler {
     fn role_changed(&mut self, node: NodeId);
     /// Handles a node that joined ([`Event::NodeAdded`]). Does nothing by default.
     fn node_added(&mut self, _node: NodeId) {}
+    /// Handles [`Event::RecordMessage`]. Does nothing by default.
+    fn record_message(&mut self, _from: NodeId, _message: Bytes) {}
+    /// Handles [`Event::RecordStatus`]. Does nothing by default.
+    fn record_status(&mut self, _from: NodeId, _status: Option<Bytes>) {}
     /// Handles the removal of a node from the node table ([`Event::NodeRemoved`]).
     fn node_removed(&mut self, node: NodeId);
     /// Deletes the keys of slots that another node took over ([`Event::SlotsLost`]).
@@ -254,6 +272,8 @@ impl Event {
             Self::NodeRecovered(node) => handler.node_recovered(node),
             Self::RoleChanged(node) => handler.role_changed(node),
             Self::NodeAdded(node) => handler.node_added(node),
+            Self::RecordMessage { from, message } => handler.record_message(from, message),
+            Self::RecordStatus { from, status } => handler.record_status(from, status),
             Self::NodeRemoved(node) => handler.node_removed(node),
             Self::SlotsLost(slots) => handler.slots_lost(slots),
             Self::BecomeReplicaOf { primary } => handler.become_replica_of(primary),

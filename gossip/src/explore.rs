@@ -29,6 +29,7 @@ pub(crate) fn digest(cluster: &Cluster, state: &mut impl Hasher) {
         own_address: _,
         seeds: _,
         lost: _,
+        record: _,
         stats: _,
     } = cluster;
     nodes.me().id.hash(state);
@@ -76,6 +77,9 @@ fn digest_peer(peer: &Peer, state: &mut impl Hasher) {
         address_lost_at: _,
         migrate_to,
         nofailover,
+        supports_voters: _,
+        arbiter: _,
+        replica_priority: _,
         extensions_supported,
         light_supported,
         accepts_all_extensions: _,

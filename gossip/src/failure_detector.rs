@@ -1,7 +1,8 @@
 //! Failure detection: setting and clearing the PFAIL and FAIL flags.
 //!
 //! PFAIL is one node's suspicion that a peer is down. A node that has failure reports from a
-//! majority of the voters (the primaries with slots) sets FAIL and broadcasts it.
+//! majority of the voters sets FAIL and broadcasts it. The voters are those of the cluster record in
+//! voter mode, and otherwise the primaries with slots.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -49,10 +50,8 @@ impl FailureDetector {
         self.last_suspicion = Some(cx.now.instant);
         cx.out.view();
         cx.out.state();
-        // If this node is the only primary with slots, its own suspicion is already a majority.
-        slots.owner_count() == 1
-            && slots.has_slots(&nodes.me().id)
-            && fail_if_agreed(nodes, slots, cx, id)
+        // If this node is the only voter, its own suspicion is already a majority.
+        slots.voters() == [nodes.me().id] && fail_if_agreed(nodes, slots, cx, id)
     }
 
     pub(crate) const fn has_unreported(&self) -> bool {
@@ -60,7 +59,7 @@ impl FailureDetector {
     }
 
     /// Returns the links on which to send this node's PFAIL reports now. The list is empty unless
-    /// this node is a voter (a primary with slots) and has flagged some node PFAIL.
+    /// this node is a voter and has flagged some node PFAIL.
     ///
     /// Regular heartbeats also carry the reports, but spread them slowly in a large cluster. Every
     /// voter therefore also reports directly to the same few primaries, which quickly collect a
@@ -72,12 +71,12 @@ impl FailureDetector {
     ) -> Vec<LinkId> {
         self.has_unreported = false;
         let me = nodes.me().id;
-        if nodes.statuses().count(Status::Suspected) == 0 || !slots.has_slots(&me) {
+        if nodes.statuses().count(Status::Suspected) == 0 || !slots.is_voter(&me) {
             return Vec::new();
         }
         let voters = nodes
             .iter()
-            .filter(|peer| peer.id != me && peer.is_alive() && slots.has_slots(&peer.id));
+            .filter(|peer| peer.id != me && peer.is_alive() && slots.is_voter(&peer.id));
         let links = voters.filter_map(|peer| peer.outbound);
         links.take(REPORT_FANOUT).collect()
     }
@@ -141,7 +140,7 @@ pub(crate) fn has_missed_fail(nodes: &NodeTable, cx: &Context, entry: &GossipEnt
 }
 
 /// Removes the expired failure reports about a node, and counts the remaining reports that come
-/// from voters (primaries with slots).
+/// from voters.
 pub(crate) fn count_reports(
     nodes: &mut NodeTable,
     slots: &SlotTable,
@@ -154,10 +153,10 @@ pub(crate) fn count_reports(
     };
     peer.reports.retain(|_, at| cx.since(*at) <= validity);
     let reporters = peer.reports.keys();
-    reporters.filter(|voter| slots.has_slots(voter)).count()
+    reporters.filter(|voter| slots.is_voter(voter)).count()
 }
 
-/// Changes a node's PFAIL flag to FAIL if a majority of the voters (primaries with slots) report
+/// Changes a node's PFAIL flag to FAIL if a majority of the voters report
 /// the failure. Returns whether the flag changed. Replicas run this check too.
 ///
 /// Does nothing while this node is in a minority partition. The stored reports may then come from
@@ -167,7 +166,7 @@ fn fail_if_agreed(nodes: &mut NodeTable, slots: &SlotTable, cx: &mut Context, id
         return false;
     }
     let quorum = slots.quorum();
-    let mine = usize::from(slots.has_slots(&nodes.me().id));
+    let mine = usize::from(slots.is_voter(&nodes.me().id));
     // Fast path: return if even all stored reports, including expired ones, are too few for a
     // quorum. This function runs for every report received, and `count_reports` is slower.
     if nodes
@@ -215,7 +214,7 @@ pub(crate) fn fail_if_noaddr(
     }
     let contact_after = Some(peer.address_lost_at + timeout / 2);
     let is_in_contact = |voter: &&Peer| voter.is_alive() && last_seen(voter) >= contact_after;
-    let voters = slots.owners().filter_map(|(voter, _)| nodes.get(voter));
+    let voters = slots.voters().iter().filter_map(|voter| nodes.get(voter));
     let agreeing = voters.filter(|voter| voter.id == nodes.me().id || is_in_contact(voter));
     if agreeing.count() < slots.quorum() {
         return false;
@@ -268,6 +267,9 @@ pub(crate) fn mark_alive(nodes: &mut NodeTable, slots: &SlotTable, cx: &mut Cont
     nodes.set_liveness(id, Liveness::Alive);
     if was_cut_off && reaches_majority(nodes, slots) {
         restart_timeouts(nodes, cx.now.instant);
+        if !slots.follows_gossip() {
+            recheck_failed_primary(nodes);
+        }
     }
     if recovered {
         cx.out.event(Event::NodeRecovered(*id));
@@ -275,6 +277,20 @@ pub(crate) fn mark_alive(nodes: &mut NodeTable, slots: &SlotTable, cx: &mut Cont
     }
     cx.out.view();
     cx.out.state();
+}
+
+/// Changes the FAIL flag of this replica's primary back to PFAIL, until the voters report it again.
+///
+/// The primary may have recovered while this node was partitioned. In voter mode, no voter would
+/// refuse a promotion for that reason.
+fn recheck_failed_primary(nodes: &mut NodeTable) {
+    let failed = nodes.my_primary().filter(|primary| primary.is_failed());
+    if let Some(id) = failed.map(|primary| primary.id) {
+        nodes.set_liveness(&id, Liveness::Suspected);
+        if let Some(peer) = nodes.get_mut(&id) {
+            peer.reports.clear();
+        }
+    }
 }
 
 /// Clears all PFAIL flags and restarts the timeouts of those nodes. Called when this node rejoins

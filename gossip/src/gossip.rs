@@ -33,6 +33,7 @@ use crate::nodes_conf::{self, NodesConf, NodesConfText};
 use crate::peer::Peer;
 use crate::persist;
 use crate::prefetch::Depth;
+use crate::record_api;
 use crate::redial::Refusals;
 use crate::roles;
 use crate::saved_lines::{self, SavedLines};
@@ -67,7 +68,7 @@ pub struct Gossip {
     saved: SavedLines,
     /// Whether the configuration was modified since the last tick. A timeout may have changed, so
     /// the next tick checks all nodes instead of only those whose timers are due.
-    options_dirty: bool,
+    pub(crate) options_dirty: bool,
     /// The type of incoming packets to drop (`DEBUG DROP-CLUSTER-PACKET-FILTER`).
     drop_filter: Option<u16>,
 }
@@ -272,6 +273,12 @@ impl Gossip {
         self.cluster.cx.out.poll()
     }
 
+    /// Returns whether [`Self::poll_output`] would return an output.
+    #[must_use]
+    pub fn has_output(&self) -> bool {
+        self.cluster.cx.out.has_output()
+    }
+
     /// Returns the text of nodes.conf like [`Cluster::nodes_conf_text`], but caches the lines of
     /// unchanged nodes. The ping time, pong time and link state in a cached line may be stale.
     #[must_use]
@@ -449,6 +456,7 @@ impl Gossip {
         let sender = links.sender_of(nodes, cx, link, header);
         if let Some(sender) = &sender {
             nodes.record_packet(sender, cx.now.instant);
+            record_api::apply_capabilities(nodes, header);
             let is_heartbeat = matches!(body, Body::Ping(_) | Body::Pong(_) | Body::Meet(_));
             if !epochs.apply_header(nodes, slots, cx, header, is_heartbeat) {
                 return;
@@ -478,6 +486,11 @@ impl Gossip {
             Body::Fail(node) => detector::handle_fail(nodes, cx, &node),
             Body::Publish(publication) => cx.out.event(published(publication, false)),
             Body::PublishShard(publication) => cx.out.event(published(publication, true)),
+            Body::Record(message) => cx.out.event(Event::RecordMessage {
+                from: sender,
+                message,
+            }),
+            Body::AuthRequest | Body::AuthAck | Body::Update(_) if !slots.follows_gossip() => {}
             Body::AuthRequest => {
                 let request = VoteRequest {
                     from: sender,
@@ -592,6 +605,7 @@ impl Gossip {
             self.cluster.nodes.mark_dirty(&sender);
             self.cluster.cx.out.save();
         }
+        record_api::apply_extensions(&mut self.cluster, &sender, &heartbeat.extensions);
         if kind == kind::PING && !outbound {
             handshake::update_address(&mut self.cluster, link, header);
         }
@@ -611,7 +625,8 @@ impl Gossip {
             return;
         }
         roles.apply_role(nodes, slots, cx, header);
-        if !slots.confirm(nodes, header) {
+        let follows_gossip = slots.follows_gossip();
+        if follows_gossip && !slots.confirm(nodes, header) {
             if nodes.get(&sender).is_some_and(Peer::is_primary) {
                 self.apply_claim(&sender, header.config_epoch, &header.slots);
             }
@@ -620,7 +635,9 @@ impl Gossip {
         let Cluster {
             cx, nodes, epochs, ..
         } = &mut self.cluster;
-        epochs.resolve_collision(nodes, &mut cx.out, header);
+        if follows_gossip {
+            epochs.resolve_collision(nodes, &mut cx.out, header);
+        }
         for depth in [Depth::Bucket, Depth::Ids, Depth::Entries] {
             let ids = heartbeat.gossip.iter().map(|entry| &entry.node);
             ids.for_each(|id| nodes.prefetch(id, depth));
@@ -652,7 +669,7 @@ impl Gossip {
         }
         gossip_section::note_stale_address(nodes, sender, entry);
         let fail_message = Body::Fail(entry.node);
-        let is_voter = entry.node != *sender && slots.has_slots(sender);
+        let is_voter = entry.node != *sender && slots.is_voter(sender);
         if is_voter && detector::handle_report(nodes, slots, cx, sender, entry) {
             let (cluster, mflags) = (&mut self.cluster, MessageFlags::empty());
             self.sender
@@ -789,8 +806,8 @@ impl Gossip {
         }
     }
 
-    /// Flags a node PFAIL. If this node is the only primary with slots, also flags the node FAIL
-    /// and broadcasts that.
+    /// Flags a node PFAIL. If this node is the only voter, also flags the node FAIL and broadcasts
+    /// that.
     fn suspect(&mut self, id: &NodeId) {
         let Cluster {
             cx,

@@ -391,11 +391,13 @@ fn handle_forgotten(cluster: &mut Cluster, sender: &NodeId, node: &NodeId, ttl_s
     let Cluster {
         cx,
         nodes,
+        slots,
         blacklist,
         ..
     } = cluster;
     let me = nodes.me();
-    let is_protected = *node == me.id || Some(*node) == me.primary || node == sender;
+    let is_recorded = !slots.follows_gossip() && (slots.has_slots(node) || slots.is_voter(node));
+    let is_protected = *node == me.id || Some(*node) == me.primary || node == sender || is_recorded;
     let Some(peer) = nodes.known(node).filter(|_| !is_protected && ttl_secs > 0) else {
         return;
     };

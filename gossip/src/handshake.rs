@@ -140,17 +140,25 @@ pub(crate) enum Admission {
     RefusedWithReply,
 }
 
-/// Refuses a heartbeat from an unknown node that has a different cluster name.
+/// Refuses a heartbeat from an unknown node that has a different cluster name, or that lacks the
+/// voter mode which this cluster uses.
 pub(crate) fn admit(cluster: &mut Cluster, kind: u16, link: LinkId, header: &Header) -> Admission {
+    let is_capable =
+        cluster.slots.follows_gossip() || header.abilities.contains(Capabilities::VOTERS);
     let Cluster {
         cx, nodes, links, ..
     } = cluster;
     let (ours, theirs) = (cx.config.cluster, header.cluster);
     let same = ours == theirs || !ours.is_named() || !theirs.is_named();
-    if same || nodes.known(&header.sender).is_some() {
+    if same && is_capable || nodes.known(&header.sender).is_some() {
         return Admission::Granted;
     }
-    links.report_foreign(nodes, cx, link, header.sender);
+    if same {
+        let node = header.sender;
+        cx.out.notice_rate_limited(Notice::LacksVoterMode { node });
+    } else {
+        links.report_foreign(nodes, cx, link, header.sender);
+    }
     let dialed = links.peer_of(link).filter(|_| !link.is_inbound());
     match dialed.and_then(|id| nodes.get(&id)) {
         // This node sent a MEET or PING to a node of another cluster, so abort that handshake.
@@ -162,7 +170,8 @@ pub(crate) fn admit(cluster: &mut Cluster, kind: u16, link: LinkId, header: &Hea
         // A node of another cluster answered at a member's address. Admit the packet anyway, so
         // that `check_identity` sees the wrong ID and flags the member NOADDR.
         Some(_) => Admission::Granted,
-        None if kind == kind::PONG => Admission::Refused,
+        // A PONG would make a node that ignores the voter mode consider itself a member.
+        None if kind == kind::PONG || same => Admission::Refused,
         None => Admission::RefusedWithReply,
     }
 }

@@ -1,11 +1,12 @@
 //! The cluster state (`ok` or `fail`), which depends on slot coverage and on reaching a majority.
 
-use shoal_slots::{ClusterState, Instant};
+use shoal_slots::{ClusterState, Instant, NodeId};
 
 use crate::context::Context;
 use crate::event::Event;
 use crate::node_status::Status;
 use crate::nodes::NodeTable;
+use crate::peer::Peer;
 use crate::slot_table::SlotTable;
 
 /// The cluster state and the timestamps that delay its return to `ok`.
@@ -71,8 +72,13 @@ impl Health {
     }
 }
 
-/// Returns whether a majority of the voters (the primaries with slots) are neither PFAIL nor FAIL.
-/// This node counts if it is a voter.
+/// Returns whether a majority of the voters are neither PFAIL nor FAIL. This node counts if it is a
+/// voter.
 pub(crate) fn reaches_majority(nodes: &NodeTable, slots: &SlotTable) -> bool {
-    nodes.statuses().voters(Status::Alive) >= slots.quorum()
+    let is_alive = |id: &&NodeId| nodes.get(id).is_some_and(Peer::is_alive);
+    let alive = match slots.authority.voters() {
+        Some(voters) => voters.iter().filter(is_alive).count(),
+        None => nodes.statuses().voters(Status::Alive),
+    };
+    alive >= slots.quorum()
 }

@@ -108,6 +108,11 @@ pub enum Notice {
         /// The failed node.
         node: NodeId,
     },
+    /// A node was not admitted, because this cluster has voters and the node does not support them.
+    LacksVoterMode {
+        /// The refused node.
+        node: NodeId,
+    },
 }
 
 /// A node's ID and human-readable name, for log messages.
@@ -221,6 +226,10 @@ impl fmt::Display for Notice {
                     "Removing node {node}: node {told_by} reports that it was removed with CLUSTER FORGET"
                 )
             }
+            Self::LacksVoterMode { node } => write!(
+                f,
+                "Refusing node {node}: this cluster has voters, which Redis, Valkey and earlier Shoal releases do not support"
+            ),
             Self::SendBufferExceeded { node } => {
                 write!(
                     f,

@@ -105,6 +105,10 @@ impl Outbox {
         prefetch(self.ready.as_slices().0.as_ptr());
     }
 
+    pub(crate) fn has_output(&self) -> bool {
+        !self.ready.is_empty()
+    }
+
     pub(crate) fn poll(&mut self) -> Option<Output> {
         self.ready.pop_front()
     }

@@ -104,6 +104,12 @@ pub struct Peer {
     pub migrate_to: bool,
     /// Whether the node has `cluster-replica-no-failover` set, and so starts no automatic election.
     pub nofailover: bool,
+    /// Whether the node's last packet announced support for voter mode.
+    pub supports_voters: bool,
+    /// Whether the node's last packet announced that it is an arbiter.
+    pub arbiter: bool,
+    /// The announced `cluster-replica-priority`; 0 if none.
+    pub replica_priority: u32,
     /// Whether the node has sent packets with the EXT_DATA flag.
     pub extensions_supported: bool,
     /// Whether the node supports light messages (Valkey 8).
@@ -177,6 +183,9 @@ impl Peer {
             address_lost_at: now,
             migrate_to: false,
             nofailover: false,
+            supports_voters: false,
+            arbiter: false,
+            replica_priority: 0,
             extensions_supported: false,
             light_supported: false,
             accepts_all_extensions: false,

@@ -62,6 +62,11 @@ impl Roles {
         cx: &mut Context,
         header: &Header,
     ) {
+        // In voter mode, only the record makes a node an owner of slots or ends that.
+        let claims_slots = header.primary.is_none() && !header.slots.is_empty();
+        if !slots.follows_gossip() && (claims_slots || slots.has_slots(&header.sender)) {
+            return;
+        }
         // A node that names itself as its primary is treated as a primary.
         match header.primary.filter(|primary| *primary != header.sender) {
             None => {

@@ -76,7 +76,7 @@ impl SavedLines {
         let mut parts = Vec::with_capacity(self.pages.len() + 2);
         parts.push(lines.of(nodes.me()).to_string().into());
         parts.extend(pages.cloned());
-        parts.push(vars.to_string().into());
+        parts.push(vars.to_line(cluster.record.state()).into());
         NodesConfText::new(parts)
     }
 

@@ -16,6 +16,7 @@ use crate::client_info::ClientInfo;
 use crate::cluster::Cluster;
 use crate::event::LinkId;
 use crate::gossip_section;
+use crate::record_api;
 use crate::wire::{
     Body, Capabilities, Extension, Header, Heartbeat, IpText, MessageFlags, Name, NodeFlags,
     Packet, kind,
@@ -98,6 +99,9 @@ impl Sender {
         );
         let header = header(cluster, mflags);
         let mut extensions = own_extensions(cluster, accepts_all_extensions, accepts_client_info);
+        if peer.is_some_and(|peer| peer.supports_voters) {
+            record_api::add_extensions(cluster, &mut extensions);
+        }
         if cluster.cx.config.rosters && supports_rosters {
             let (nodes, slots) = (&mut cluster.nodes, &cluster.slots);
             let rosters = &mut cluster.rosters;
@@ -278,6 +282,8 @@ fn header(cluster: &Cluster, mut mflags: MessageFlags) -> Header {
     abilities.set(Capabilities::EXTENSIONS, all);
     let has_macs = config.auth.mode != ClusterAuth::Off;
     abilities.set(Capabilities::RECEIVER_ID_IN_MAC, has_macs);
+    abilities.set(Capabilities::VOTERS, cluster.record.is_supported());
+    abilities.set(Capabilities::ARBITER, config.arbiter);
     let ip = config.announce.ip.as_deref().and_then(IpText::new);
     Header {
         port: me.address.port,

@@ -19,6 +19,7 @@ use alloc::vec::Vec;
 use shoal_prefetch::{prefetch, prefetch_all};
 use shoal_slots::{Epoch, Instant, NodeId, SLOT_COUNT, Slot, SlotSet};
 
+use crate::authority::Authority;
 use crate::context::Context;
 use crate::error::{ImportError, SetSlotError};
 use crate::ids::{Ids, same};
@@ -114,6 +115,7 @@ pub(crate) struct SlotTable {
     /// processing skips that bitmap.
     any_unclaimed: bool,
     pub(crate) open: OpenSlots,
+    pub(crate) authority: Authority,
     /// Whether any slot changed owner since [`Self::check`] last verified the table's invariants.
     unchecked: bool,
 }
@@ -132,6 +134,7 @@ impl SlotTable {
             unclaimed: Box::default(),
             any_unclaimed: false,
             open: OpenSlots::default(),
+            authority: Authority::Gossip,
             unchecked: false,
         }
     }
@@ -165,7 +168,7 @@ impl SlotTable {
         self.entry(id).map_or(0, |owner| owner.count)
     }
 
-    /// Returns whether a node owns any slot, which makes it a voter.
+    /// Returns whether a node owns any slot.
     pub(crate) fn has_slots(&self, id: &NodeId) -> bool {
         self.owner_ids.find(id).is_ok()
     }
@@ -202,8 +205,29 @@ impl SlotTable {
         self.owner_ids.len()
     }
 
+    /// Returns the voters: those of the cluster record, or else the primaries with slots.
+    pub(crate) fn voters(&self) -> &[NodeId] {
+        self.authority.voters().unwrap_or(self.owner_ids.as_slice())
+    }
+
+    pub(crate) fn is_voter(&self, id: &NodeId) -> bool {
+        let voters = self.authority.voters();
+        voters.map_or_else(|| self.has_slots(id), |voters| voters.contains(id))
+    }
+
     pub(crate) fn quorum(&self) -> usize {
-        self.owner_count() / 2 + 1
+        self.voters().len() / 2 + 1
+    }
+
+    /// Returns whether claims in heartbeats, and commands on this node, can change slot owners.
+    pub(crate) const fn follows_gossip(&self) -> bool {
+        matches!(self.authority, Authority::Gossip)
+    }
+
+    /// Treats all slots as claimed by their owners again.
+    pub(crate) fn clear_unclaimed(&mut self) {
+        *self.unclaimed = SlotSet::new();
+        self.any_unclaimed = false;
     }
 
     pub(crate) fn give(&mut self, nodes: &mut NodeTable, slot: Slot, id: &NodeId) {
@@ -551,7 +575,7 @@ impl SlotTable {
         nodes: &mut NodeTable,
         cx: &mut Context,
     ) -> bool {
-        if self.open.importing().is_empty() || !nodes.me().is_primary() {
+        if self.open.importing().is_empty() || !nodes.me().is_primary() || !self.follows_gossip() {
             return false;
         }
         let (now, timeout) = (cx.now.instant, cx.config.node_timeout);

@@ -24,6 +24,10 @@ const EPSILON: Duration = Duration::from_micros(1);
 /// cluster starts, and still connects to a thousand nodes in a second.
 const DIALS_MAX: usize = 100;
 
+/// The maximum ping interval for a watched peer. The node timeout starts with the first unanswered
+/// ping, so this interval adds to the time of a failover.
+const WATCHED_PING_INTERVAL: Duration = Duration::from_millis(200);
+
 /// The action that a tick must take for a node.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum Action {
@@ -159,7 +163,7 @@ fn needed_action(cluster: &Cluster, peer: &Peer) -> Action {
         && peer.ping_sent.is_none()
     {
         let last = nodes.last_pong(peer, config);
-        if last.is_none_or(|at| cx.since(at) > config.ping_interval()) {
+        if last.is_none_or(|at| cx.since(at) > ping_interval(cluster, peer)) {
             return if links.is_connected(link) {
                 Action::Ping(link)
             } else {
@@ -190,6 +194,24 @@ fn needed_action(cluster: &Cluster, peer: &Peer) -> Action {
         Action::Suspect
     } else {
         Action::Nothing
+    }
+}
+
+/// Returns whether the time of a failover in voter mode depends on how soon this node suspects
+/// `peer`. That applies between a voter and a slot owner, and to a replica's own primary.
+fn is_watched(cluster: &Cluster, peer: &Peer) -> bool {
+    let (me, slots) = (cluster.nodes.me(), &cluster.slots);
+    let pairs = |voter, owner| slots.is_voter(voter) && slots.has_slots(owner);
+    slots.authority.voters().is_some()
+        && (me.primary == Some(peer.id) || pairs(&me.id, &peer.id) || pairs(&peer.id, &me.id))
+}
+
+fn ping_interval(cluster: &Cluster, peer: &Peer) -> Duration {
+    let usual = cluster.cx.config.ping_interval();
+    if is_watched(cluster, peer) {
+        usual.min(WATCHED_PING_INTERVAL)
+    } else {
+        usual
     }
 }
 
@@ -244,6 +266,7 @@ fn may_idle(cluster: &Cluster, peer: &Peer) -> bool {
     cluster.links.connected_to(peer).is_some()
         && peer.ping_sent.is_none()
         && peer.is_alive()
+        && !is_watched(cluster, peer)
         && cluster
             .nodes
             .is_covered_by_rosters(peer, &cluster.cx.config)
@@ -259,7 +282,7 @@ fn next_check(cluster: &Cluster, peer: &Peer) -> Instant {
     } = cluster;
     let (now, config) = (cx.now.instant, &cx.config);
     let (timeout, half) = (config.node_timeout, config.node_timeout / 2);
-    let interval = config.ping_interval();
+    let interval = ping_interval(cluster, peer);
     let link = peer.outbound.and_then(|link| links.get(link));
     // Find the time from which the node timeout counts while a ping is pending. It is the later of
     // two times: when the ping was sent, and when the peer's last packet arrived.

@@ -1,12 +1,13 @@
 //! Formatting of nodes.conf in each dialect, and of `CLUSTER NODES` lines.
 
-use alloc::string::{String, ToString};
+use alloc::format;
+use alloc::string::String;
 use alloc::vec::Vec;
 use core::fmt::{self, Display};
 
 use shoal_slots::Epoch;
 
-use super::{AuxFields, NodeLine, NodesConf, OpenSlot};
+use super::{AuxFields, NodeLine, NodesConf, OpenSlot, record_var};
 use crate::client_info::ClientInfo;
 use crate::wire::{Dialect, Name};
 
@@ -39,11 +40,11 @@ impl NodesConf {
         for node in &self.nodes {
             file.line(node, None, runs_of(node));
         }
-        file.into_text() + &vars.to_string()
+        file.into_text() + &vars.to_line(None)
     }
 }
 
-/// The `vars` line that follows the node lines. Its `Display` output includes the newline.
+/// The `vars` line that follows the node lines.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Vars {
     pub(crate) current_epoch: Epoch,
@@ -51,15 +52,18 @@ pub(crate) struct Vars {
     pub(crate) has_foreign_data: bool,
 }
 
-impl Display for Vars {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+impl Vars {
+    /// Returns the line, including the newline. `record` is the state of the cluster record.
+    pub(crate) fn to_line(self, record: Option<&[u8]>) -> String {
         let (current, last_vote) = (self.current_epoch, self.last_vote_epoch);
-        write!(f, "vars currentEpoch {current} lastVoteEpoch {last_vote}")?;
+        let mut line = format!("vars currentEpoch {current} lastVoteEpoch {last_vote}");
         if self.has_foreign_data {
-            f.write_str(" foreignData 1\n")
-        } else {
-            f.write_str("\n")
+            line.push_str(" foreignData 1");
         }
+        if let Some(state) = record {
+            record_var::write(state, &mut line);
+        }
+        line + "\n"
     }
 }
 

@@ -1,6 +1,6 @@
 //! The differences between the bus protocols of Redis and Valkey versions.
 
-use super::ext::{ExtensionKind, ROSTER};
+use super::ext::{ExtensionKind, RECORD_STATUS, REPLICA_PRIORITY, ROSTER};
 
 /// A variant of the bus protocol. All variants share the packet format. They differ in optional
 /// features, and in the meaning of extension type 4.
@@ -55,6 +55,8 @@ impl Dialect {
     pub const fn extension(self, number: u16) -> Option<ExtensionKind> {
         match (number, self) {
             (ROSTER, _) => Some(ExtensionKind::Roster),
+            (RECORD_STATUS, _) => Some(ExtensionKind::RecordStatus),
+            (REPLICA_PRIORITY, _) => Some(ExtensionKind::ReplicaPriority),
             (0, _) => Some(ExtensionKind::Hostname),
             (_, Self::Redis70) => None,
             (1, _) => Some(ExtensionKind::HumanNodename),

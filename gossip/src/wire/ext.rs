@@ -36,6 +36,8 @@ const _: () = {
 /// The extension type number of Shoal's [`Roster`]. Redis numbers its extensions from 0 upward, so
 /// this large value avoids a collision.
 pub(crate) const ROSTER: u16 = 0x5348;
+pub(crate) const RECORD_STATUS: u16 = ROSTER + 1;
+pub(crate) const REPLICA_PRIORITY: u16 = ROSTER + 2;
 
 /// The type of an extension, independent of its number in a dialect.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
@@ -63,6 +65,10 @@ pub enum ExtensionKind {
     ClientPort,
     /// The TLS port that clients use.
     ClientTlsPort,
+    /// [`Extension::RecordStatus`]
+    RecordStatus,
+    /// [`Extension::ReplicaPriority`]
+    ReplicaPriority,
 }
 
 /// An extension of a PING, PONG or MEET.
@@ -107,6 +113,11 @@ pub enum Extension {
     ClientPort(u16),
     /// The TLS port that clients use.
     ClientTlsPort(u16),
+    /// The sender's encoded `shoal_record::Status`, padded with zeros. Only Shoal sends it, and
+    /// only in voter mode.
+    RecordStatus(Bytes),
+    /// The sender's `cluster-replica-priority`. Only Shoal sends it, and only if it is not 0.
+    ReplicaPriority(u32),
 }
 
 /// Parses `count` extensions starting at offset `at`. Also returns the offset after the last one.
@@ -175,6 +186,10 @@ impl Extension {
             ExtensionKind::ForgottenNode => forgotten(data)?,
             ExtensionKind::ShardId => Self::ShardId(ShardId::parse(data).ok()?),
             ExtensionKind::Roster => Self::Roster(Roster::parse(shared())?),
+            ExtensionKind::RecordStatus => Self::RecordStatus(shared()),
+            ExtensionKind::ReplicaPriority => {
+                Self::ReplicaPriority(u32::from_be_bytes(*data.first_chunk()?))
+            }
             ExtensionKind::InternalSecret => Self::InternalSecret(data.try_into().ok()?),
         })
     }
@@ -202,6 +217,8 @@ impl Extension {
             Self::ClientTlsPort(_) => 7,
             Self::AvailabilityZone(_) => 8,
             Self::Roster(_) => ROSTER,
+            Self::RecordStatus(_) => RECORD_STATUS,
+            Self::ReplicaPriority(_) => REPLICA_PRIORITY,
             Self::Unknown { kind, .. } => *kind,
         }
     }
@@ -215,11 +232,13 @@ impl Extension {
                 | Self::AvailabilityZone(name)
                 | Self::ClientIpv4(name)
                 | Self::ClientIpv6(name) => (name.as_str().len() + 1).next_multiple_of(8),
-                Self::ClientPort(_) | Self::ClientTlsPort(_) => 8,
+                Self::ClientPort(_) | Self::ClientTlsPort(_) | Self::ReplicaPriority(_) => 8,
                 Self::ForgottenNode { .. } => 48,
                 Self::ShardId(_) | Self::InternalSecret(_) => 40,
                 Self::Roster(roster) => roster.len(),
-                Self::Unknown { data, .. } => unknown_data(data).len().next_multiple_of(8),
+                Self::Unknown { data, .. } | Self::RecordStatus(data) => {
+                    unknown_data(data).len().next_multiple_of(8)
+                }
             }
     }
 
@@ -243,7 +262,10 @@ impl Extension {
             Self::ShardId(shard) => out.extend_from_slice(shard.as_bytes()),
             Self::InternalSecret(secret) => out.extend_from_slice(secret),
             Self::Roster(roster) => roster.write(out),
-            Self::Unknown { data, .. } => out.extend_from_slice(unknown_data(data)),
+            Self::ReplicaPriority(priority) => out.put_u32(*priority),
+            Self::Unknown { data, .. } | Self::RecordStatus(data) => {
+                out.extend_from_slice(unknown_data(data))
+            }
         }
         out.resize(end, 0);
     }

@@ -113,6 +113,11 @@ bitflags! {
         /// - The node sends an extension other than the hostname.
         /// - The node sets EXT_DATA in a packet that has no extensions.
         const EXTENSIONS = 4;
+        /// The sender supports voter mode, including [`Body::Record`](super::Body::Record) and the
+        /// extensions for the record's status and the replica priority.
+        const VOTERS = 8;
+        /// The sender is an arbiter: a member that takes no slots and replicates no primary.
+        const ARBITER = 16;
         /// Bits defined by later Shoal versions.
         const _ = !0;
     }

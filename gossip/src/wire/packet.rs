@@ -38,6 +38,8 @@ pub mod kind {
     pub const MODULE: u16 = 9;
     /// A sharded Pub/Sub message.
     pub const PUBLISH_SHARD: u16 = 10;
+    /// A message about the cluster record. Only Shoal has this type.
+    pub const RECORD: u16 = 0x5348;
 }
 
 /// A cluster bus message with the full 2256-byte header.
@@ -83,6 +85,9 @@ pub enum Body {
     Module(ModuleMessage),
     /// A message of an unknown type. The header is still valid; the body is discarded.
     Unknown(u16),
+    /// An encoded message of the `shoal-record` crate. It is sent only to nodes that announce
+    /// [`Capabilities::VOTERS`](super::Capabilities::VOTERS).
+    Record(Bytes),
 }
 
 impl Packet {
@@ -140,6 +145,7 @@ impl Body {
             kind::UPDATE => Self::Update(Box::new(Update::parse(packet, number)?)),
             kind::MF_START => nothing().map(|_| Self::MfStart)?,
             kind::MODULE => Self::Module(ModuleMessage::parse(input, number)?),
+            kind::RECORD => Self::Record(input.take(HEADER_LEN..packet.len())),
             unknown => Self::Unknown(unknown),
         })
     }
@@ -159,6 +165,7 @@ impl Body {
             Self::Update(_) => kind::UPDATE,
             Self::MfStart => kind::MF_START,
             Self::Module(_) => kind::MODULE,
+            Self::Record(_) => kind::RECORD,
             Self::Unknown(number) => *number,
         }
     }
@@ -178,6 +185,7 @@ impl Body {
             Self::Update(_) => "update",
             Self::MfStart => "mfstart",
             Self::Module(_) => "module",
+            Self::Record(_) => "record",
             Self::Unknown(_) => "unknown",
         }
     }
@@ -209,6 +217,7 @@ impl Body {
             Self::Publish(publication) | Self::PublishShard(publication) => publication.len(),
             Self::Update(_) => UPDATE_LEN,
             Self::Module(module) => module.len(),
+            Self::Record(message) => message.len(),
             Self::AuthRequest | Self::AuthAck | Self::MfStart | Self::Unknown(_) => 0,
         }
     }
@@ -222,6 +231,7 @@ impl Body {
             Self::Publish(publication) | Self::PublishShard(publication) => publication.write(out),
             Self::Update(update) => update.write(out),
             Self::Module(module) => module.write(out),
+            Self::Record(message) => out.extend_from_slice(message),
             Self::AuthRequest | Self::AuthAck | Self::MfStart | Self::Unknown(_) => {}
         }
     }

@@ -1,0 +1,143 @@
+//! The calls with which a driver runs the cluster record of voter mode over the cluster bus. This
+//! crate treats the record's messages, status and state as opaque bytes.
+
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+use shoal_slots::{NodeId, Now};
+
+use crate::authority::Authority;
+use crate::cluster::Cluster;
+use crate::event::Event;
+use crate::gossip::Gossip;
+use crate::nodes::NodeTable;
+use crate::ownership::{self, SlotOwner};
+use crate::wire::{Body, Capabilities, Extension, Header};
+
+/// The bytes that the driver has supplied.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct RecordSupport {
+    is_supported: bool,
+    /// The status to include in heartbeats.
+    status: Option<Bytes>,
+    /// The state to store in nodes.conf.
+    state: Option<Bytes>,
+}
+
+impl RecordSupport {
+    pub(crate) const fn is_supported(&self) -> bool {
+        self.is_supported
+    }
+
+    pub(crate) fn state(&self) -> Option<&[u8]> {
+        self.state.as_deref()
+    }
+}
+
+impl Gossip {
+    /// Announces that this node supports voter mode. `state` is the result of
+    /// [`parse_record_state`](crate::nodes_conf::parse_record_state).
+    ///
+    /// The driver must then handle [`Event::RecordMessage`] and [`Event::RecordStatus`], and save
+    /// nodes.conf as text, because [`NodesConf`](crate::nodes_conf::NodesConf) lacks the state.
+    pub fn support_record(&mut self, state: Option<Bytes>) {
+        self.cluster.record.is_supported = true;
+        self.cluster.record.state = state;
+    }
+
+    /// Replaces the record's state in nodes.conf, which is synced before any later packet is sent.
+    pub fn set_record_state(&mut self, state: Option<Bytes>) {
+        self.cluster.record.state = state;
+        self.cluster.cx.out.save_durably();
+        self.end();
+    }
+
+    /// Sets the status that heartbeats carry to the nodes that support voter mode.
+    pub fn set_record_status(&mut self, status: Option<Bytes>) {
+        self.cluster.record.status = status;
+    }
+
+    /// Sends a message about the record to a node, if it is connected and supports voter mode.
+    pub fn send_record_message(&mut self, to: &NodeId, message: Bytes) {
+        let peer = self.cluster.nodes.get(to);
+        if peer.is_some_and(|peer| peer.supports_voters) {
+            let body = Body::Record(message);
+            self.sender.send_to(&mut self.cluster, to, body);
+            self.end();
+        }
+    }
+
+    /// Sets what determines the slot owners and the voters. Unknown voters are added to the node
+    /// table.
+    ///
+    /// Unless the authority is [`Authority::Gossip`], the driver must not call the methods that
+    /// assign slots or epochs, nor remove an owner or a voter.
+    pub fn set_authority(&mut self, now: Now, authority: Authority) {
+        if self.cluster.slots.authority == authority {
+            return;
+        }
+        self.begin(now);
+        for voter in authority.voters().unwrap_or_default() {
+            ownership::ensure_known(&mut self.cluster, voter);
+        }
+        self.cluster.slots.authority = authority;
+        self.cluster.cx.out.cluster_changed();
+        // The ping intervals depend on the voters.
+        self.options_dirty = true;
+        self.end();
+    }
+
+    /// Replaces the slot map and the owners' config epochs with those of a committed record, and
+    /// changes this node's role to match. Returns `true` if that promotes this node.
+    pub fn apply_owners(&mut self, now: Now, owners: &[SlotOwner<'_>]) -> bool {
+        self.begin(now);
+        let before = (self.cluster.my_role(), self.cluster.myself().primary);
+        let digest = self.cluster.slots_digest();
+        ownership::apply(&mut self.cluster, owners);
+        // The ping intervals depend on the owners.
+        self.options_dirty |= digest != self.cluster.slots_digest();
+        let me = self.cluster.myself();
+        let is_promoted = me.is_primary() && me.role != before.0;
+        if (me.role, me.primary) != before {
+            self.cluster.update_state();
+            self.sender.broadcast_pong(&mut self.cluster, false);
+        }
+        self.end();
+        is_promoted
+    }
+}
+
+/// Stores the capabilities in the header of any packet from a known node.
+pub(crate) fn apply_capabilities(nodes: &mut NodeTable, header: &Header) {
+    if let Some(peer) = nodes.get_mut_transient(&header.sender) {
+        peer.supports_voters = header.abilities.contains(Capabilities::VOTERS);
+        peer.arbiter = header.abilities.contains(Capabilities::ARBITER);
+    }
+}
+
+/// Adds the extensions for a heartbeat to a node that supports voter mode.
+pub(crate) fn add_extensions(cluster: &Cluster, extensions: &mut Vec<Extension>) {
+    extensions.extend(cluster.record.status.clone().map(Extension::RecordStatus));
+    let priority = cluster.cx.config.replica_priority;
+    extensions.extend((priority != 0).then_some(Extension::ReplicaPriority(priority)));
+}
+
+/// Handles the extensions that [`add_extensions`] has added to a heartbeat, or their absence.
+pub(crate) fn apply_extensions(cluster: &mut Cluster, sender: &NodeId, extensions: &[Extension]) {
+    let (mut status, mut priority) = (None, 0);
+    for extension in extensions {
+        match extension {
+            Extension::RecordStatus(bytes) => status = Some(bytes.clone()),
+            Extension::ReplicaPriority(value) => priority = *value,
+            _ => {}
+        }
+    }
+    if let Some(peer) = cluster.nodes.get_mut_transient(sender) {
+        peer.replica_priority = priority;
+    }
+    let record = &cluster.record;
+    if record.is_supported && (status.is_some() || record.status.is_some()) {
+        let from = *sender;
+        cluster.cx.out.event(Event::RecordStatus { from, status });
+    }
+}
