@@ -3,14 +3,15 @@
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
 use alloc::string::String;
+use core::mem::discriminant;
 
 use bytes::Bytes;
 use shoal_gossip::nodes_conf::NodesConfText;
 use shoal_gossip::wire::{Dialect, PacketError};
 use shoal_gossip::{Bump, EventHandler, Gossip, LinkId, Peer, UnresolvedAddress, VoteRequest};
 use shoal_replication::{
-    Election, ElectionError, ElectionHandler, ManualEnd, ManualFailover, ManualHandler, ManualKind,
-    Migration, PrimaryLink, VoteError, Voter, VoterAction,
+    Election, ElectionError, ElectionHandler, ElectionStatus, ManualEnd, ManualFailover,
+    ManualHandler, ManualKind, Migration, PrimaryLink, VoteError, Voter, VoterAction,
 };
 use shoal_slots::{ClusterState, Epoch, Instant, NodeId, Now, ReplOffset, Role, SlotSet};
 
@@ -19,6 +20,7 @@ use crate::input::{Command, CommandError, DataStatus, Input, Options, Reply};
 use crate::member_event::MemberEvent;
 use crate::output::{Notice, Output};
 use crate::slot_report::SlotReport;
+use crate::voters::Voters;
 
 /// One node's cluster membership and failover logic, combined into a single state machine. See the
 /// crate documentation for how to drive it.
@@ -42,6 +44,10 @@ pub struct Coordinator {
     pub(crate) voter: Voter,
     pub(crate) manual: ManualFailover,
     migration: Migration,
+    /// The state of voter mode, or `None` if the driver does not support it.
+    pub(crate) voters: Option<Box<Voters>>,
+    /// Whether the cluster had voters when the outputs were last drained.
+    had_voters: bool,
     pub(crate) options: Options,
     data: DataStatus,
     /// When the data plane (the part of the node that executes client commands) last reported that
@@ -81,6 +87,8 @@ impl Coordinator {
             manual: ManualFailover::new(timing),
             migration: Migration::new(timing),
             gossip,
+            voters: None,
+            had_voters: false,
             options,
             data: DataStatus {
                 primary: None,
@@ -165,7 +173,7 @@ impl Coordinator {
     }
 
     /// Executes an administrative command. Drain [`Self::poll_output`] before replying to the
-    /// client.
+    /// client. After [`Self::support_voters`], call [`Self::submit`] instead.
     ///
     /// # Errors
     /// Returns a [`CommandError`] and leaves the state unchanged.
@@ -189,8 +197,14 @@ impl Coordinator {
                 if hard {
                     self.voter.reset();
                 }
+                if let Some(voters) = &mut self.voters {
+                    voters.reset(now, &mut self.gossip);
+                }
             }
-            Command::Failover(kind) => {
+            Command::Failover(mut kind) => {
+                if kind == ManualKind::Takeover && self.has_voters() {
+                    kind = ManualKind::Force;
+                }
                 let context = failover_context::manual(&self.gossip);
                 self.manual.request(now, kind, &context)?;
                 self.notify(Notice::ManualAccepted(kind));
@@ -270,7 +284,8 @@ impl Coordinator {
                     // action runs. An action may resume paused writes, and this node must already
                     // be a replica by then so that it does not accept them.
                     self.follow_primary();
-                    if self.outputs.is_empty() && !self.dispatch_action() {
+                    if self.outputs.is_empty() && !self.dispatch_action() && !self.advance_voters()
+                    {
                         return None;
                     }
                 }
@@ -297,6 +312,8 @@ impl Coordinator {
         let timeouts = [
             self.gossip.poll_timeout(),
             self.manual.poll_timeout(),
+            self.voters()
+                .and_then(|voters| voters.poll_timeout(self.now.instant)),
             // The election does not run without a known primary, so ignore its timer.
             election.filter(|_| self.gossip.my_primary().is_some()),
         ];
@@ -461,8 +478,54 @@ impl Coordinator {
         true
     }
 
+    /// Performs the pending work of voter mode. Returns `false` if that produced no output.
+    fn advance_voters(&mut self) -> bool {
+        let Some(voters) = &mut self.voters else {
+            return false;
+        };
+        if voters.advance(self.now, &mut self.gossip) {
+            let epoch = self.gossip.config_epoch();
+            self.notify(Notice::Elected { epoch });
+            self.finish_promotion(epoch);
+        }
+        // An election cannot continue across a change of the mode.
+        let has_voters = self.has_voters();
+        if core::mem::replace(&mut self.had_voters, has_voters) != has_voters {
+            self.election.reset();
+            self.poll_election();
+            return true;
+        }
+        self.gossip.has_output() || !self.outputs.is_empty()
+    }
+
+    /// Withdraws from the election in voter mode unless this replica can win it. Returns whether it
+    /// can.
+    ///
+    /// A proposal stays valid until it is cancelled, unlike a vote request. Starting over also lets
+    /// the best replica propose first when a majority returns.
+    fn may_propose_promotion(&mut self) -> bool {
+        let eligible = self
+            .election_context()
+            .eligible(self.now, &self.options.timing);
+        let is_possible = self.gossip.reaches_majority() && !self.is_stuck();
+        if let Some(voters) = self
+            .voters
+            .as_mut()
+            .filter(|_| eligible.is_err() || !is_possible)
+        {
+            voters.withdraw_promotion();
+            if !is_possible || self.election.status(self.now) != ElectionStatus::Idle {
+                self.election.reset();
+            }
+        }
+        is_possible
+    }
+
     pub(crate) fn poll_election(&mut self) {
-        if self.gossip.my_primary().is_none() || self.is_stuck() {
+        if self.gossip.my_primary().is_none() {
+            return;
+        }
+        if self.has_voters() && !self.may_propose_promotion() || self.is_stuck() {
             return;
         }
         let before = self.election.last_refusal();
@@ -480,8 +543,19 @@ impl Coordinator {
             .election
             .last_refusal()
             .filter(|_| context.primary_failed);
-        if let Some(refusal) = refusal.filter(|refusal| before != Some(*refusal)) {
+        // Compare only the kinds, because the age of outdated data changes every second.
+        let is_new =
+            |now: &ElectionError| before.as_ref().map(discriminant) != Some(discriminant(now));
+        if let Some(refusal) = refusal.filter(is_new) {
             self.notify(Notice::CannotStand(refusal));
+        }
+    }
+
+    fn propose_promotion(&mut self, epoch: Epoch) {
+        if let (Some(voters), Some(primary)) = (&mut self.voters, self.gossip.myself().primary)
+            && voters.propose_promotion(primary)
+        {
+            self.notify(Notice::VotesRequested { epoch });
         }
     }
 
@@ -496,6 +570,10 @@ impl Coordinator {
     fn migrate_if_due(&mut self) {
         let changed = core::mem::take(&mut self.view_changed);
         if self.gossip.my_role() == Role::Primary || !(changed || self.migration.has_orphans()) {
+            return;
+        }
+        if self.may_receive_slots() {
+            self.view_changed = true;
             return;
         }
         // A primary's last working replica never migrates. In that case, skip the search for
@@ -529,6 +607,10 @@ impl Coordinator {
 
     fn take_over(&mut self, epoch: Epoch) {
         self.gossip.promote_self(self.now, epoch);
+        self.finish_promotion(epoch);
+    }
+
+    fn finish_promotion(&mut self, epoch: Epoch) {
         self.notify(Notice::TookOver { epoch });
         self.outputs.push_back(Output::NameSlots);
         self.slot_report.begin();
@@ -602,6 +684,21 @@ impl EventHandler for Handler<'_> {
 
     fn node_removed(&mut self, node: NodeId) {
         self.0.record(MemberEvent::Removed(node));
+        if let Some(voters) = &mut self.0.voters {
+            voters.forget(&node);
+        }
+    }
+
+    fn record_message(&mut self, from: NodeId, message: Bytes) {
+        if let Some(voters) = &mut self.0.voters {
+            voters.handle_message(&self.0.gossip, from, &message);
+        }
+    }
+
+    fn record_status(&mut self, from: NodeId, status: Option<Bytes>) {
+        if let Some(voters) = &mut self.0.voters {
+            voters.handle_heartbeat(from, status.as_deref());
+        }
     }
 
     // `follow_primary` reads the address from the node table after every input.
@@ -707,6 +804,9 @@ impl ElectionHandler for Handler<'_> {
     }
 
     fn request_votes(&mut self, epoch: Epoch, force: bool) {
+        if self.0.has_voters() {
+            return self.0.propose_promotion(epoch);
+        }
         let epoch = epoch.max(self.0.gossip.raise_current_epoch());
         self.0.notify(Notice::VotesRequested { epoch });
         let now = self.0.now;
@@ -714,6 +814,9 @@ impl ElectionHandler for Handler<'_> {
     }
 
     fn repeat_request(&mut self, epoch: Epoch, force: bool) {
+        if self.0.has_voters() {
+            return self.0.propose_promotion(epoch);
+        }
         let now = self.0.now;
         self.0.gossip.broadcast_vote_request(now, epoch, force);
     }

@@ -1,8 +1,9 @@
 //! Builds the inputs of the failover state machines from the membership state.
 
 use alloc::vec::Vec;
+use core::cmp::Ordering;
 
-use shoal_gossip::{Gossip, Liveness, VoteRequest};
+use shoal_gossip::{Gossip, Liveness, Peer, VoteRequest};
 use shoal_replication::{
     Candidate, ElectionContext, ManualFailoverContext, MigrationContext, PauseContext, PrimaryLink,
     PrimaryState, ReplicaHealth, Sibling, VoterContext,
@@ -24,7 +25,7 @@ pub(crate) fn election(
     let primary_failed = primary.is_some_and(|primary| primary.is_failed());
     let siblings = gossip.siblings().map(|sibling| Sibling {
         id: sibling.id,
-        offset: sibling.repl_offset,
+        offset: relative_offset(sibling, offset, gossip.config().replica_priority),
         heard: sibling.repl_offset_at,
         failed: sibling.is_failed(),
         no_failover: sibling.nofailover,
@@ -42,7 +43,7 @@ pub(crate) fn election(
         manual,
         current_epoch: gossip.current_epoch(),
         quorum: gossip.quorum(),
-        offset,
+        offset: ReplOffset(1),
         link: if gossip.has_foreign_data() {
             PrimaryLink::Never
         } else {
@@ -51,6 +52,21 @@ pub(crate) fn election(
         siblings: siblings.collect(),
         failed_primaries: Vec::new(),
     }
+}
+
+/// Returns the offset by which a sibling is ranked against this replica, whose own is 1.
+///
+/// Elections rank by offset and then by node ID. This inserts `cluster-replica-priority` between
+/// the two.
+fn relative_offset(sibling: &Peer, offset: ReplOffset, priority: u32) -> ReplOffset {
+    let by_offset = sibling.repl_offset.cmp(&offset);
+    ReplOffset(
+        match by_offset.then(priority.cmp(&sibling.replica_priority)) {
+            Ordering::Less => 0,
+            Ordering::Equal => 1,
+            Ordering::Greater => 2,
+        },
+    )
 }
 
 pub(crate) fn vote(gossip: &Gossip, request: &VoteRequest) -> VoterContext {

@@ -12,6 +12,7 @@ mod input;
 mod member_event;
 mod output;
 mod slot_report;
+mod voters;
 
 #[doc(hidden)]
 #[allow(deprecated, reason = "old names stay reachable")]
@@ -20,9 +21,11 @@ pub use coordinator::Coordinator;
 pub use input::{Command, CommandError, DataStatus, Input, Options, Reply};
 pub use member_event::MemberEvent;
 pub use output::{Notice, Output};
+pub use voters::{RequestError, RequestId, RestoreRecordError, Submitted, VoterEvent, Voters};
 
 // The crates that appear in the public API, and their most used types.
 pub use bytes::{self, Bytes};
 pub use shoal_gossip::{self, Config as GossipConfig, Gossip, LinkChange, LinkId, Transmit};
+pub use shoal_record;
 pub use shoal_replication::{self, ManualKind, PrimaryLink, Timing};
 pub use shoal_slots::{self, ClusterState, Epoch, Instant, NodeId, Now, ReplOffset, Slot, SlotSet};

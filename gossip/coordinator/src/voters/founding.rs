@@ -1,0 +1,86 @@
+//! The conditions under which a node founds or accepts a record.
+
+use alloc::collections::BTreeMap;
+
+use shoal_gossip::{Gossip, Peer};
+use shoal_record::{Agreement, Phase, Record, Shard};
+use shoal_slots::{NodeId, Slot};
+
+use super::request::RequestError;
+
+/// Returns the nodes of the cluster, including this one.
+pub(super) fn members(gossip: &Gossip) -> impl Iterator<Item = &Peer> {
+    gossip.nodes().filter(|peer| !peer.handshake)
+}
+
+/// Checks that `peer` can take part in the agreement now.
+pub(super) fn check_member(gossip: &Gossip, peer: &Peer) -> Result<(), RequestError> {
+    if peer.id == gossip.my_id() {
+        Ok(())
+    } else if !peer.is_alive() || peer.repl_offset_at.is_none() {
+        Err(RequestError::Unreachable(peer.id))
+    } else if peer.supports_voters {
+        Ok(())
+    } else {
+        Err(RequestError::MemberLacksSupport(peer.id))
+    }
+}
+
+/// Returns a slot that this primary is migrating or importing key by key.
+fn open_slot(gossip: &Gossip) -> Option<Slot> {
+    let (slot, _) = gossip.migrating().chain(gossip.importing()).next()?;
+    gossip.myself().is_primary().then_some(slot)
+}
+
+/// Builds a record from this node's view, once all members have reported their status.
+pub(super) fn first_record(
+    gossip: &Gossip,
+    agreement: &Agreement,
+    voters: &[NodeId],
+    nonce: u64,
+) -> Result<Record, RequestError> {
+    if let Some(slot) = open_slot(gossip) {
+        return Err(RequestError::OpenSlot(slot));
+    }
+    let token = |node: &NodeId| match agreement.status_of(node) {
+        Some(status) => Ok((*node, status.token)),
+        None => Err(RequestError::Unreachable(*node)),
+    };
+    let voters: Result<BTreeMap<_, _>, _> = voters.iter().map(token).collect();
+    let owners = members(gossip).filter(|peer| gossip.slot_count_of(&peer.id) > 0);
+    let shard = |peer: &Peer| Shard::new(peer.shard, peer.config_epoch, gossip.slots_of(&peer.id));
+    Ok(Record::new(
+        agreement.next_id(nonce),
+        members(gossip).map(|peer| peer.id).collect(),
+        voters?,
+        owners.map(|peer| (peer.id, shard(peer))).collect(),
+    )?)
+}
+
+/// Returns whether this node binds itself to `record`.
+pub(super) fn accepts(gossip: &Gossip, record: &Record) -> bool {
+    if record.phase() == Phase::Enabling {
+        return matches_view(gossip, record);
+    }
+    // A shard that has slots of its own would lose its data by joining.
+    let me = gossip.myself();
+    let primary = me.primary.unwrap_or(me.id);
+    let mut shards = record.shards().iter();
+    gossip.slot_count_of(&primary) == 0
+        || shards.any(|(owner, shard)| *owner == primary || shard.id == me.shard)
+}
+
+/// Returns whether `record` has every member, slot owner and epoch that this node knows.
+fn matches_view(gossip: &Gossip, record: &Record) -> bool {
+    let matches = |(id, shard): (&NodeId, &Shard)| {
+        gossip.node(id).is_some_and(|peer| {
+            peer.config_epoch <= shard.epoch
+                && (peer.shard == shard.id || *id != gossip.my_id())
+                && gossip.slots_of(id) == shard.slots
+        })
+    };
+    open_slot(gossip).is_none()
+        && members(gossip).all(|peer| record.members().contains(&peer.id))
+        && gossip.size() == record.shards().len()
+        && record.shards().iter().all(matches)
+}

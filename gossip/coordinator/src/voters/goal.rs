@@ -1,0 +1,230 @@
+//! The state of the record that a request aims for, and the next step toward it.
+//!
+//! Proposals have no replies. A request instead compares each committed record with its goal, which
+//! also makes it idempotent.
+
+use alloc::boxed::Box;
+use alloc::vec::Vec;
+
+use shoal_gossip::{Gossip, ImportError, SlotsError};
+use shoal_record::{Agreement, Change, InvalidRecord, Phase, Record};
+use shoal_slots::{NodeId, Slot, SlotSet};
+
+use super::founding;
+use super::request::RequestError;
+use crate::input::CommandError;
+
+#[derive(Clone, Debug, Eq, PartialEq)]
+pub(super) enum Goal {
+    /// The nodes are voters. Founds a record if there is none.
+    AddVoters {
+        nodes: Vec<NodeId>,
+        /// The nonce in the ID of the record that this request founds.
+        nonce: u64,
+    },
+    /// The node is not a voter. Disables the record if the node is the last one.
+    RemoveVoter(NodeId),
+    /// The record is no longer being enabled.
+    Abort,
+    /// This node owns the previously unassigned slots.
+    Assign(Box<SlotSet>),
+    /// The slots have no owner.
+    Unassign(Box<SlotSet>),
+    /// The primary owns the slot.
+    SetOwner(Slot, NodeId),
+    /// This node owns the slots that it has imported from the primary.
+    Import(Box<SlotSet>, NodeId),
+    /// This node's entry has this nonce, so no earlier proposal can take its slots.
+    Fence(u64),
+    /// This replica has replaced the primary.
+    Promote(NodeId),
+}
+
+#[derive(Clone, Debug, Eq, PartialEq)]
+pub(super) enum Step {
+    Done,
+    /// Another node must act first.
+    Wait,
+    /// These nodes must report their status.
+    Probe(Vec<NodeId>),
+    Found(Box<Record>),
+    Propose(Change),
+}
+
+type StepResult = Result<Step, RequestError>;
+
+impl Goal {
+    /// Returns whether the requester deletes data after a failure. The failure can then be reported
+    /// only when no proposal of the request can apply any longer.
+    pub(super) const fn needs_certain_outcome(&self) -> bool {
+        matches!(self, Self::Import(..))
+    }
+
+    /// Returns the error for a request that has not reached this goal in time.
+    pub(super) fn timeout_error(&self, gossip: &Gossip) -> RequestError {
+        match self {
+            Self::SetOwner(_, to) if *to != gossip.my_id() && gossip.slot_count_of(to) == 0 => {
+                RequestError::NewOwnerFirst(*to)
+            }
+            _ => RequestError::TimedOut,
+        }
+    }
+
+    pub(super) fn next_step(&self, gossip: &Gossip, agreement: &Agreement) -> StepResult {
+        let record = agreement.record().map(|record| &**record);
+        let is_enabling = record.is_some_and(|record| record.phase() == Phase::Enabling);
+        match (self, record) {
+            (Self::Abort, _) if is_enabling => Ok(Step::Propose(Change::Disable)),
+            (Self::Abort, _) | (Self::RemoveVoter(_), None) => Ok(Step::Done),
+            (Self::AddVoters { nodes, nonce }, None) => found(gossip, agreement, nodes, *nonce),
+            (Self::AddVoters { nonce, .. }, Some(record))
+                if is_enabling && record.id().nonce == *nonce =>
+            {
+                Ok(enable(agreement, record))
+            }
+            _ if is_enabling => Ok(Step::Wait),
+            (_, Some(record)) if agreement.is_bound() => self.change(gossip, agreement, record),
+            _ => Err(RequestError::ModeEnded),
+        }
+    }
+
+    /// Returns the next step while `record` is enabled.
+    fn change(&self, gossip: &Gossip, agreement: &Agreement, record: &Record) -> StepResult {
+        let (me, shard) = (gossip.my_id(), gossip.my_shard());
+        let mine = record.shards().get(&me);
+        let owns = |slots: &SlotSet| mine.is_some_and(|mine| slots.is_subset(&mine.slots));
+        Ok(Step::Propose(match self {
+            Self::Abort => return Ok(Step::Done),
+            Self::AddVoters { nodes, .. } => return add_voter(agreement, record, nodes),
+            Self::RemoveVoter(node) if !record.voters().contains_key(node) => {
+                return Ok(Step::Done);
+            }
+            Self::RemoveVoter(_) if record.voters().len() == 1 => Change::Disable,
+            Self::RemoveVoter(node) => Change::RemoveVoter(*node),
+            Self::Assign(slots) | Self::Import(slots, _) if owns(slots) => return Ok(Step::Done),
+            Self::Assign(_) | Self::Import(..) if gossip.myself().is_replica() => {
+                return Err(CommandError::from(SlotsError::OnReplica).into());
+            }
+            Self::Assign(slots) => {
+                if let Some(slot) = slots.iter().find(|slot| gossip.slot_owner(*slot).is_some()) {
+                    return Err(CommandError::from(SlotsError::Busy(slot)).into());
+                }
+                let slots = slots.clone();
+                Change::Assign {
+                    to: me,
+                    shard,
+                    slots,
+                }
+            }
+            Self::Unassign(slots) => {
+                let mut shards = record.shards().iter();
+                let Some((from, shard)) = shards.find(|(_, it)| it.slots.intersects(slots)) else {
+                    return Ok(Step::Done);
+                };
+                let slots = Box::new(shard.slots.intersection(slots));
+                Change::Unassign { from: *from, slots }
+            }
+            Self::SetOwner(slot, to) => return Ok(set_owner(gossip, record, *slot, *to)),
+            Self::Import(slots, from) => {
+                if let Some(slot) = slots.difference(&gossip.slots_of(from)).first() {
+                    return Err(CommandError::from(ImportError::NotOfSource(slot)).into());
+                }
+                Change::Move {
+                    from: *from,
+                    to: me,
+                    shard,
+                    slots: slots.clone(),
+                }
+            }
+            Self::Fence(nonce) if mine.is_none_or(|it| it.fence == *nonce) => {
+                return Ok(Step::Done);
+            }
+            Self::Fence(nonce) => Change::Fence {
+                primary: me,
+                nonce: *nonce,
+            },
+            Self::Promote(from) => {
+                if gossip.myself().primary != Some(*from) || !record.shards().contains_key(from) {
+                    return Ok(Step::Done);
+                }
+                Change::Promote {
+                    from: *from,
+                    to: me,
+                }
+            }
+        }))
+    }
+}
+
+fn found(gossip: &Gossip, agreement: &Agreement, voters: &[NodeId], nonce: u64) -> StepResult {
+    let position = agreement.status().position;
+    if position.is_some_and(|position| position.id.nonce == nonce) {
+        return Err(RequestError::Disagreement);
+    }
+    // A member with an active record either sends that record, or learns that it is disabled.
+    let is_pending = |id: &NodeId| agreement.status_of(id).is_none_or(|it| it.is_active);
+    let members = founding::members(gossip).map(|peer| peer.id);
+    let pending: Vec<NodeId> = members.filter(is_pending).collect();
+    if !pending.is_empty() {
+        return Ok(Step::Probe(pending));
+    }
+    let record = founding::first_record(gossip, agreement, voters, nonce)?;
+    Ok(Step::Found(Box::new(record)))
+}
+
+fn enable(agreement: &Agreement, record: &Record) -> Step {
+    let awaited: Vec<NodeId> = agreement.awaited_members().copied().collect();
+    let mut positions = awaited
+        .iter()
+        .filter_map(|it| agreement.status_of(it)?.position);
+    if positions.any(|position| position.id == record.id()) {
+        // A member has the record, but has not accepted it.
+        Step::Propose(Change::Disable)
+    } else if awaited.is_empty() {
+        Step::Propose(Change::Enable)
+    } else {
+        Step::Probe(awaited)
+    }
+}
+
+/// Adds the next missing voter. A voter that has lost its token is removed first.
+fn add_voter(agreement: &Agreement, record: &Record, nodes: &[NodeId]) -> StepResult {
+    for node in nodes {
+        let status = agreement.status_of(node);
+        let status = status.filter(|it| it.position.is_some_and(|at| at.id == record.id()));
+        return Ok(match (record.voters().get(node), status) {
+            (Some(token), Some(status)) if *token != status.token => {
+                Step::Propose(Change::RemoveVoter(*node))
+            }
+            (Some(_), _) => continue,
+            (None, _) if record.voters().len() == Record::MAX_VOTERS => {
+                return Err(InvalidRecord::VoterCount.into());
+            }
+            (None, Some(status)) => Step::Propose(Change::AddVoter(*node, status.token)),
+            (None, None) => Step::Probe(Vec::from([*node])),
+        });
+    }
+    Ok(Step::Done)
+}
+
+fn set_owner(gossip: &Gossip, record: &Record, slot: Slot, to: NodeId) -> Step {
+    let from = gossip.slot_owner(slot);
+    let shard = match record.shards().get(&to) {
+        _ if from == Some(to) => return Step::Done,
+        Some(shard) => shard.id,
+        None if to == gossip.my_id() && gossip.myself().is_primary() => gossip.my_shard(),
+        // The node may have become a replica by now. The slot would make it a primary again, with
+        // the data of another shard.
+        None => return Step::Wait,
+    };
+    let slots = Box::new([slot].into_iter().collect());
+    Step::Propose(match from {
+        None => Change::Assign { to, shard, slots },
+        Some(from) => Change::Move {
+            from,
+            to,
+            shard,
+            slots,
+        },
+    })
+}

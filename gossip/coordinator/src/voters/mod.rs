@@ -1,0 +1,230 @@
+//! Voter mode: runs the agreement on the cluster record over the cluster bus, and applies committed
+//! records to the membership state.
+
+mod commands;
+mod founding;
+mod goal;
+mod proposer;
+mod request;
+
+use alloc::collections::VecDeque;
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use rand_core::{Rng, SeedableRng};
+use rand_pcg::Pcg64Mcg;
+use shoal_gossip::nodes_conf::{RecordVarError, parse_record_state};
+use shoal_gossip::{Authority, Gossip, SlotOwner};
+use shoal_record::{Agreement, DecodeError, Message, Output, Phase, Record, State, Status, Token};
+use shoal_slots::{Instant, NodeId, Now};
+
+use goal::Goal;
+use proposer::{Context, Proposer};
+pub use request::{RequestError, RequestId, Submitted, VoterEvent};
+
+/// The time after which a command fails, and after which any member aborts the enabling of a record.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The reason why the cluster record in nodes.conf cannot be read.
+#[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
+#[non_exhaustive]
+pub enum RestoreRecordError {
+    /// The variable is not hexadecimal.
+    #[error(transparent)]
+    Text(#[from] RecordVarError),
+    /// The variable's bytes are invalid.
+    #[error("the variable clusterRecord is invalid: {0}")]
+    Bytes(#[from] DecodeError),
+}
+
+/// A node's state in voter mode. See [`Coordinator::voters`](crate::Coordinator::voters).
+#[derive(Clone, Debug)]
+pub struct Voters {
+    agreement: Agreement,
+    proposer: Proposer,
+    rng: Pcg64Mcg,
+    /// When to abort the record that is being enabled.
+    abort_at: Option<Instant>,
+    /// The result of [`Cluster::reaches_majority`](shoal_gossip::Cluster::reaches_majority) in the
+    /// last call.
+    had_majority: bool,
+    events: VecDeque<VoterEvent>,
+}
+
+impl Voters {
+    /// Returns this node's part in the agreement, which has the committed record.
+    #[must_use]
+    pub const fn agreement(&self) -> &Agreement {
+        &self.agreement
+    }
+
+    /// Returns whether a voter is known to have lost its stored state, and so cannot vote.
+    #[must_use]
+    pub fn has_lost_state(&self, voter: &NodeId) -> bool {
+        let known = self.agreement.record().zip(self.agreement.status_of(voter));
+        known.is_some_and(|(record, status)| !record.is_voter(voter, status.token))
+    }
+
+    pub(crate) fn restore(
+        now: Now,
+        gossip: &mut Gossip,
+        nodes_conf: Option<&str>,
+        seed: u64,
+    ) -> Result<Self, RestoreRecordError> {
+        let mut rng = Pcg64Mcg::seed_from_u64(seed);
+        let stored = parse_record_state(nodes_conf.unwrap_or_default())?;
+        let state = match &stored {
+            Some(bytes) => State::decode(bytes)?,
+            None => State::new(Token(rng.next_u64())),
+        };
+        gossip.support_record(stored.map(Into::into));
+        let mut voters = Self {
+            agreement: Agreement::new(gossip.my_id(), state),
+            proposer: Proposer::default(),
+            rng,
+            abort_at: None,
+            had_majority: true,
+            events: VecDeque::new(),
+        };
+        voters.update_gossip(now, gossip);
+        Ok(voters)
+    }
+
+    /// Discards the record and the token after `CLUSTER RESET`.
+    pub(crate) fn reset(&mut self, now: Now, gossip: &mut Gossip) {
+        let state = State::new(Token(self.rng.next_u64()));
+        self.agreement = Agreement::new(gossip.my_id(), state);
+        gossip.set_record_state(None);
+        self.update_gossip(now, gossip);
+    }
+
+    pub(crate) fn poll_event(&mut self) -> Option<VoterEvent> {
+        self.events.pop_front()
+    }
+
+    pub(crate) fn poll_timeout(&self, now: Instant) -> Option<Instant> {
+        let abort_at = self.abort_at.filter(|at| *at > now);
+        self.proposer
+            .poll_timeout(now)
+            .into_iter()
+            .chain(abort_at)
+            .min()
+    }
+
+    /// Handles a message from a member. A malformed message is ignored.
+    pub(crate) fn handle_message(&mut self, gossip: &Gossip, from: NodeId, message: &[u8]) {
+        if let Ok(message) = Message::decode(message) {
+            let accept = |record: &Record| founding::accepts(gossip, record);
+            self.agreement.handle_message(from, message, accept);
+        }
+    }
+
+    pub(crate) fn handle_heartbeat(&mut self, from: NodeId, status: Option<&[u8]>) {
+        if let Ok(status) = status.map(Status::decode).transpose() {
+            self.agreement.handle_heartbeat(from, status);
+        }
+    }
+
+    pub(crate) fn forget(&mut self, node: &NodeId) {
+        self.agreement.forget(node);
+    }
+
+    /// Proposes that this replica replaces `primary`. Returns `false` if it already does.
+    pub(crate) fn propose_promotion(&mut self, primary: NodeId) -> bool {
+        self.proposer.push_front(Goal::Promote(primary))
+    }
+
+    pub(crate) fn withdraw_promotion(&mut self) {
+        self.proposer.withdraw_promotion();
+    }
+
+    /// Returns whether a proposal of this node may still give it slots. Until that is decided, the
+    /// node must keep its data.
+    pub(crate) fn may_receive_slots(&self) -> bool {
+        let is_promotion = |goal: &Goal| matches!(goal, Goal::Promote(_));
+        self.agreement.undecided().is_some() || self.proposer.has_goal(is_promotion)
+    }
+
+    /// Performs all pending work. Returns `true` if a committed record has promoted this node.
+    pub(crate) fn advance(&mut self, now: Now, gossip: &mut Gossip) -> bool {
+        let mut is_promoted = false;
+        let has_majority = gossip.reaches_majority();
+        if core::mem::replace(&mut self.had_majority, has_majority) != has_majority {
+            self.proposer.reset_backoff();
+        }
+        let mut has_advanced = false;
+        loop {
+            while let Some(output) = self.agreement.poll_output() {
+                is_promoted |= self.perform(now, gossip, output);
+                has_advanced = false;
+            }
+            if core::mem::replace(&mut has_advanced, true) {
+                return is_promoted;
+            }
+            if self.abort_at.is_some_and(|at| at <= now.instant) {
+                self.proposer.push_front(Goal::Abort);
+            }
+            self.proposer.advance(&mut Context {
+                now: now.instant,
+                gossip,
+                agreement: &mut self.agreement,
+                rng: &mut self.rng,
+                events: &mut self.events,
+            });
+        }
+    }
+
+    /// Performs an action of the agreement. Returns `true` if it promotes this node.
+    fn perform(&mut self, now: Now, gossip: &mut Gossip, output: Output) -> bool {
+        match output {
+            Output::Save => gossip.set_record_state(Some(self.agreement.state().encode())),
+            Output::Send(to, message) => gossip.send_record_message(&to, message.encode()),
+            Output::Broadcast(message) => {
+                let (me, message) = (gossip.my_id(), message.encode());
+                let others = founding::members(gossip).map(|peer| peer.id);
+                for to in others.filter(|id| *id != me).collect::<Vec<_>>() {
+                    gossip.send_record_message(&to, message.clone());
+                }
+            }
+            Output::Committed(record) => return self.apply(now, gossip, &record),
+        }
+        false
+    }
+
+    fn apply(&mut self, now: Now, gossip: &mut Gossip, record: &Record) -> bool {
+        if self.agreement.undecided().is_none() {
+            self.proposer.reset_backoff();
+        }
+        // A disabled record has the final owners, which a lagging node must still apply.
+        let has_owners = match record.phase() {
+            Phase::Enabled => self.agreement.is_bound(),
+            Phase::Disabled => *gossip.authority() != Authority::Gossip,
+            _ => false,
+        };
+        if record.phase() == Phase::Enabled && !has_owners {
+            self.events.push_back(VoterEvent::RecordRefused);
+        }
+        self.update_gossip(now, gossip);
+        let owners = record.shards().iter();
+        let owners = owners.map(|(id, it)| SlotOwner::new(*id, it.id, it.epoch, &it.slots));
+        has_owners && gossip.apply_owners(now, &owners.collect::<Vec<_>>())
+    }
+
+    /// Passes the status and the voters of the committed record to the membership state.
+    fn update_gossip(&mut self, now: Now, gossip: &mut Gossip) {
+        let status = self.agreement.status();
+        gossip.set_record_status(status.is_active.then(|| status.encode()));
+        let record = self.agreement.record();
+        let is_enabling = record.is_some_and(|record| record.phase() == Phase::Enabling);
+        self.abort_at = is_enabling.then(|| self.abort_at.unwrap_or(now.instant + REQUEST_TIMEOUT));
+        let authority = match record.filter(|_| status.is_bound) {
+            None => Authority::Gossip,
+            Some(_) if is_enabling => Authority::Frozen,
+            Some(record) => Authority::Record(record.voters().keys().copied().collect()),
+        };
+        if *gossip.authority() != authority {
+            gossip.set_authority(now, authority);
+            self.events.push_back(VoterEvent::AuthorityChanged);
+        }
+    }
+}

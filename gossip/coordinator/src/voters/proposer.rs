@@ -1,0 +1,215 @@
+//! The queue of this node's requests: sends their proposals, repeats them, and reports results.
+
+use alloc::collections::VecDeque;
+use alloc::vec::Vec;
+use core::mem::discriminant;
+use core::time::Duration;
+
+use rand_core::Rng;
+use rand_pcg::Pcg64Mcg;
+use shoal_gossip::Gossip;
+use shoal_record::{Agreement, Change, Record};
+use shoal_slots::{Instant, NodeId};
+
+use super::goal::{Goal, Step};
+use super::request::{RequestId, VoterEvent};
+
+/// The wait before the first retry. It covers two round trips and four fsyncs.
+const FIRST_RETRY: Duration = Duration::from_millis(200);
+/// The number of attempts after which the wait doubles, so that a slow disk or network can finish.
+const ATTEMPTS_PER_DOUBLING: u32 = 2;
+const MAX_DOUBLINGS: u32 = 4;
+const MAX_REQUESTS: usize = 1024;
+
+#[derive(Clone, Debug)]
+struct Request {
+    /// `None` for a request of the coordinator itself, whose result is not reported.
+    id: Option<RequestId>,
+    goal: Goal,
+    deadline: Option<Instant>,
+    /// Whether the agreement's undecided proposal, if any, belongs to this request.
+    has_proposed: bool,
+}
+
+impl Request {
+    fn is_expired(&self, now: Instant) -> bool {
+        self.deadline.is_some_and(|deadline| deadline <= now)
+    }
+}
+
+/// Works on one request at a time, in order.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Proposer {
+    requests: VecDeque<Request>,
+    next_id: u64,
+    /// The last probe or proposal, which is not sent again before `retry_at`.
+    sent: Option<Step>,
+    retry_at: Option<Instant>,
+    /// The number of retries since the last progress.
+    attempts: u32,
+}
+
+/// The state that a [`Proposer`] reads and changes.
+pub(super) struct Context<'a> {
+    pub(super) now: Instant,
+    pub(super) gossip: &'a Gossip,
+    pub(super) agreement: &'a mut Agreement,
+    pub(super) rng: &'a mut Pcg64Mcg,
+    pub(super) events: &'a mut VecDeque<VoterEvent>,
+}
+
+impl Proposer {
+    pub(super) fn is_full(&self) -> bool {
+        self.requests.len() >= MAX_REQUESTS
+    }
+
+    pub(super) fn has_goal(&self, is_wanted: impl Fn(&Goal) -> bool) -> bool {
+        self.requests.iter().any(|it| is_wanted(&it.goal))
+    }
+
+    /// Queues a request of the driver.
+    pub(super) fn push(&mut self, goal: Goal, deadline: Option<Instant>) -> RequestId {
+        let id = RequestId(self.next_id);
+        self.next_id += 1;
+        self.requests.push_back(Request {
+            id: Some(id),
+            goal,
+            deadline,
+            has_proposed: false,
+        });
+        id
+    }
+
+    /// Puts a goal of the coordinator ahead of all requests. Returns `false` if it is already queued.
+    pub(super) fn push_front(&mut self, goal: Goal) -> bool {
+        if self.has_goal(|queued| *queued == goal) {
+            return false;
+        }
+        self.requests.push_front(Request {
+            id: None,
+            goal,
+            deadline: None,
+            has_proposed: false,
+        });
+        true
+    }
+
+    /// Stops proposing this replica's promotion, and cancels a proposal that is under way.
+    pub(super) fn withdraw_promotion(&mut self) {
+        let is_promotion = |it: &Request| matches!(it.goal, Goal::Promote(_));
+        self.requests.retain(|it| !is_promotion(it));
+    }
+
+    /// Restarts the backoff after a commit or a change in the reachable voters.
+    pub(super) fn reset_backoff(&mut self) {
+        (self.sent, self.retry_at, self.attempts) = (None, None, 0);
+    }
+
+    /// Returns the next retry, or the next deadline after `now`.
+    pub(super) fn poll_timeout(&self, now: Instant) -> Option<Instant> {
+        let deadlines = self.requests.iter().filter_map(|request| request.deadline);
+        deadlines.filter(|at| *at > now).chain(self.retry_at).min()
+    }
+
+    /// Reports finished requests, and sends what the first unfinished one needs.
+    pub(super) fn advance(&mut self, cx: &mut Context<'_>) {
+        let step = self.next_step(cx);
+        let is_due = self.retry_at.take_if(|at| *at <= cx.now).is_some();
+        self.attempts += u32::from(is_due);
+        let is_new = match (&self.sent, &step) {
+            (Some(sent @ Step::Probe(_)), _) => discriminant(sent) != discriminant(&step),
+            (sent, _) => sent.as_ref() != Some(&step),
+        };
+        let needs_retry = cx.agreement.needs_retry();
+        match &step {
+            Step::Found(record) => drop(cx.agreement.found(Record::clone(record))),
+            Step::Probe(nodes) if is_new || is_due => {
+                nodes.iter().for_each(|node| cx.agreement.probe(*node));
+            }
+            Step::Propose(change) if is_new || is_due => self.propose(cx, change, is_due),
+            _ if is_due && needs_retry && cx.gossip.reaches_majority() => cx.agreement.retry(),
+            _ => {}
+        }
+        if matches!(step, Step::Done | Step::Wait) && !cx.agreement.needs_retry() {
+            return self.reset_backoff();
+        }
+        self.sent = Some(step);
+        if self.retry_at.is_none() {
+            let doublings = (self.attempts / ATTEMPTS_PER_DOUBLING).min(MAX_DOUBLINGS);
+            let wait = FIRST_RETRY * (1 << doublings);
+            // Jitter keeps two candidates from interrupting each other repeatedly.
+            let jitter = wait * (cx.rng.next_u32() % 100) / 200;
+            self.retry_at = Some(cx.now + wait + jitter);
+        }
+    }
+
+    /// Completes the requests that have reached their goal or failed. Returns the step for the next
+    /// one, or a step that first decides an abandoned proposal.
+    fn next_step(&mut self, cx: &mut Context<'_>) -> Step {
+        let undecided = cx.agreement.undecided();
+        let cancel = undecided.map(|key| Step::Propose(Change::Touch(key)));
+        let mut step = None;
+        self.requests.retain_mut(|request| {
+            let is_first = step.is_none();
+            let owns_undecided = request.has_proposed && undecided.is_some();
+            let result = match is_first.then(|| request.goal.next_step(cx.gossip, cx.agreement)) {
+                Some(Ok(Step::Done)) => Ok(()),
+                Some(Err(error)) => Err(error),
+                _ if request.is_expired(cx.now) => Err(request.goal.timeout_error(cx.gossip)),
+                Some(Ok(next)) => {
+                    let is_blocked = undecided.is_some() && !request.has_proposed;
+                    let is_proposal = matches!(next, Step::Propose(_));
+                    request.has_proposed = is_proposal && !is_blocked;
+                    step = cancel
+                        .clone()
+                        .filter(|_| !request.has_proposed)
+                        .or(Some(next));
+                    return true;
+                }
+                None => {
+                    request.has_proposed &= request.goal.needs_certain_outcome();
+                    return true;
+                }
+            };
+            if result.is_err() && owns_undecided && request.goal.needs_certain_outcome() {
+                step = step.take().or(cancel.clone());
+                return true;
+            }
+            cx.events
+                .extend(request.id.map(|id| VoterEvent::Completed(id, result)));
+            false
+        });
+        step.or(cancel).unwrap_or(Step::Done)
+    }
+
+    fn propose(&self, cx: &mut Context<'_>, change: &Change, is_retry: bool) {
+        // Without a majority, every attempt would only start another futile election.
+        let is_possible = cx.gossip.reaches_majority() || cx.gossip.authority().voters().is_none();
+        let Some(via) = self.choose_voter(cx, change).filter(|_| is_possible) else {
+            return;
+        };
+        if is_retry && via == cx.gossip.my_id() {
+            cx.agreement.retry();
+        }
+        let epoch = cx.gossip.current_epoch();
+        cx.agreement.propose(via, epoch, change.clone());
+    }
+
+    /// Returns the voter to send `change` to. Every node first tries the last leader and then the
+    /// others in ID order, so that concurrent proposals rarely cause competing elections.
+    fn choose_voter(&self, cx: &Context<'_>, change: &Change) -> Option<NodeId> {
+        let record = cx.agreement.record()?;
+        let is_usable = |node: &NodeId| {
+            let status = cx.agreement.status_of(node);
+            cx.gossip.node(node).is_some_and(|peer| peer.is_alive())
+                && status.is_none_or(|status| record.is_voter(node, status.token))
+                && *change != Change::RemoveVoter(*node)
+        };
+        let mut voters: Vec<NodeId> = record.voters().keys().copied().filter(is_usable).collect();
+        // The primary of a forced failover is probably down, even if it is not flagged yet.
+        let is_replaced = |node| matches!(change, Change::Promote { from, .. } if *from == node);
+        voters.sort_by_key(|node| (is_replaced(*node), record.leader() != Some(*node)));
+        let index = (self.attempts as usize).checked_rem(voters.len())?;
+        voters.get(index).copied()
+    }
+}

@@ -1,0 +1,98 @@
+//! The results of requests that the voters must commit.
+
+use shoal_record::InvalidRecord;
+use shoal_slots::{NodeId, Slot};
+
+use crate::input::{CommandError, Reply};
+
+/// Identifies a request whose result is reported later.
+#[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
+pub struct RequestId(pub(super) u64);
+
+/// The immediate result of [`Coordinator::submit`](crate::Coordinator::submit).
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub enum Submitted {
+    /// The command needed no agreement, and has succeeded.
+    Done(Reply),
+    /// [`VoterEvent::Completed`] will report the result.
+    Pending(RequestId),
+}
+
+/// An event of voter mode.
+#[derive(Clone, Debug, Eq, PartialEq)]
+#[non_exhaustive]
+pub enum VoterEvent {
+    /// A request has succeeded and taken effect on this node, or has failed.
+    Completed(RequestId, Result<(), RequestError>),
+    /// [`Cluster::authority`](shoal_gossip::Cluster::authority) has changed.
+    AuthorityChanged,
+    /// This node ignores the record of a cluster in voter mode, because its own shard has slots
+    /// that it did not receive from that cluster.
+    RecordRefused,
+}
+
+/// The reason why a request was refused or has failed.
+#[derive(Clone, Debug, Eq, PartialEq, thiserror::Error)]
+#[non_exhaustive]
+pub enum RequestError {
+    /// The command is invalid with or without voters.
+    #[error(transparent)]
+    Command(#[from] CommandError),
+    /// The record would be invalid.
+    #[error(transparent)]
+    Record(#[from] InvalidRecord),
+    /// [`Coordinator::support_voters`](crate::Coordinator::support_voters) has not been called.
+    #[error("This node does not support voters")]
+    NotSupported,
+    /// A member is a Redis or Valkey node, or runs an earlier release.
+    #[error("Node {0} does not support voters. Upgrade or remove that node first")]
+    MemberLacksSupport(NodeId),
+    /// A node whose reply is needed is flagged PFAIL or FAIL, or has not sent a packet yet.
+    #[error("Node {0} is not reachable")]
+    Unreachable(NodeId),
+    /// Voter mode cannot be enabled during a key-by-key migration.
+    #[error("Slot {0} is being migrated. Finish the migration first")]
+    OpenSlot(Slot),
+    /// A member did not accept the new record.
+    #[error("The members do not agree on the nodes and slots yet, or one of them has an open slot")]
+    Disagreement,
+    /// The voters did not commit the change in time.
+    #[error("A majority of the voters did not respond in time. The change may still take effect")]
+    TimedOut,
+    /// Voter mode ended before the change was committed.
+    #[error("Voter mode was turned off before the change took effect")]
+    ModeEnded,
+    /// Too many requests are waiting, or an earlier proposal of this node may still apply.
+    #[error("The voters have not decided an earlier change by this node yet")]
+    Busy,
+    /// The command would change an epoch without the voters.
+    #[error("The voters assign all config epochs in this cluster")]
+    EpochIsAssigned,
+    /// A voter cannot be forgotten.
+    #[error("Node {0} is a voter. Remove it with CLUSTER DELVOTER first")]
+    IsVoter(NodeId),
+    /// An owner of slots cannot be forgotten.
+    #[error("Node {0} owns slots. Move them, or unassign them with CLUSTER DELSLOTS, first")]
+    OwnsSlots(NodeId),
+    /// The command would give data to an arbiter, or make it a primary of a replica.
+    #[error("Node {0} is an arbiter, which holds no data")]
+    IsArbiter(NodeId),
+    /// Only a primary without slots can tell that it is still a primary.
+    #[error("Node {0} owns no slots yet. Run this command on that node first")]
+    NewOwnerFirst(NodeId),
+}
+
+impl RequestError {
+    /// Returns whether the same request may succeed later, without any action by the operator.
+    #[must_use]
+    pub const fn is_temporary(&self) -> bool {
+        matches!(
+            self,
+            Self::Unreachable(_)
+                | Self::Disagreement
+                | Self::TimedOut
+                | Self::ModeEnded
+                | Self::Busy
+        )
+    }
+}
