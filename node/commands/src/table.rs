@@ -1380,6 +1380,11 @@ macro_rules! full_table {
         group: Cluster, since: "7.0.0", cost: "O(N) where N is the number of slots",
         flags: "admin stale no_async_loading",
     } with DENY_SCRIPT
+    /// Makes nodes voters, and turns voter mode on. Shoal only.
+    cluster Addvoter "CLUSTER ADDVOTER node-id..." => cluster::addvoter {
+        group: Cluster, since: "9.0.0", cost: "O(N) where N is the number of nodes",
+        flags: "admin stale no_async_loading",
+    } with DENY_SCRIPT
     /// Gives this node a new config epoch, unless its epoch is already the highest.
     cluster Bumpepoch "CLUSTER BUMPEPOCH" => cluster::ask_control(ClusterRequest::BumpEpoch) {
         group: Cluster, since: "3.0.0", cost: "O(1)", flags: "admin stale no_async_loading",
@@ -1407,6 +1412,11 @@ macro_rules! full_table {
     /// Marks ranges of slots as unassigned in this node's view of the cluster.
     cluster Delslotsrange "CLUSTER DELSLOTSRANGE (start-slot end-slot)..." => cluster::forward(cluster_request::delslotsrange) {
         group: Cluster, since: "7.0.0", cost: "O(N) where N is the number of slots",
+        flags: "admin stale no_async_loading",
+    } with DENY_SCRIPT
+    /// Removes a voter. Removing the last one turns voter mode off. Shoal only.
+    cluster Delvoter "CLUSTER DELVOTER node-id" => cluster::delvoter {
+        group: Cluster, since: "9.0.0", cost: "O(N) where N is the number of nodes",
         flags: "admin stale no_async_loading",
     } with DENY_SCRIPT
     /// Lists this node's recent failure detection and election events. Shoal only.
@@ -1494,6 +1504,10 @@ macro_rules! full_table {
     cluster Reset "CLUSTER RESET hard_soft=[HARD | SOFT]" => cluster::forward(cluster_request::reset) {
         group: Cluster, since: "3.0.0", cost: "O(N) where N is the number of nodes", flags: "admin noscript stale",
     } with DENY_SCRIPT
+    /// Turns voter mode off on this node alone, to recover from the loss of most voters. Shoal only.
+    cluster Resetvoters "CLUSTER RESETVOTERS" => cluster::ask_voters(VoterRequest::Reset) {
+        group: Cluster, since: "9.0.0", cost: "O(1)", flags: "admin stale no_async_loading",
+    } with DENY_SCRIPT
     /// Writes this node's view of the cluster to nodes.conf.
     cluster Saveconfig "CLUSTER SAVECONFIG" => cluster::ask_control(ClusterRequest::SaveConfig) {
         group: Cluster, since: "3.0.0", cost: "O(1)", flags: "admin stale no_async_loading",
@@ -1538,6 +1552,11 @@ macro_rules! full_table {
         group: Cluster, since: "9.0.0", cost: "O(N) where N is the number of slots",
         flags: "admin stale no_async_loading no_multi",
     } with DENY_SCRIPT
+    /// Lists the voters and the arbiters. Shoal only.
+    cluster Voters "CLUSTER VOTERS" => cluster::ask_voters(VoterRequest::List) {
+        group: Cluster, since: "9.0.0", cost: "O(N) where N is the number of nodes", flags: "stale",
+        tips: &["nondeterministic_output"],
+    } with ALLOW_LOADING | DENY_REPLAYED_SCRIPT
     /// Deletes all keys in slots that this node does not own.
     node Trimslots "TRIMSLOTS RANGES (numranges:integer slots=(startslot:integer endslot:integer)...)" => slot_deletion::trimslots {
         group: Server, since: "8.4.0", cost: "O(N) where N is the number of keys in the slots", flags: "write",

@@ -212,6 +212,9 @@ options! {
     (CLUSTER_ANNOUNCE_PORT: Option<u16>, "cluster-announce-port", "", int(0, 65535), "0", MUTABLE) => cluster_announce_port,
     /// TLS client port that this node advertises. `0` advertises the port that the node listens on.
     (CLUSTER_ANNOUNCE_TLS_PORT: Option<u16>, "cluster-announce-tls-port", "", int(0, 65535), "0", MUTABLE) => cluster_announce_tls_port,
+    /// Whether this node is an arbiter: a member without slots or data, whose purpose is to be a
+    /// voter.
+    (CLUSTER_ARBITER: bool, "cluster-arbiter", "", BOOL, "no", IMMUTABLE),
     /// Authentication on the cluster bus. `require` admits only nodes that have
     /// `cluster-auth-secret`, and `prefer` is the intermediate step toward `require`. Use this
     /// option if the cluster bus has no TLS.
@@ -283,6 +286,9 @@ options! {
     (CLUSTER_REPLICA_MIGRATION_DELAY: Duration, "cluster-replica-migration-delay", "", millis(0, INT_MAX), "5000", MUTABLE) => cluster_replica_migration_delay,
     /// Whether this replica refrains from automatic failover. Manual failover remains possible.
     (CLUSTER_REPLICA_NO_FAILOVER: bool, "cluster-replica-no-failover", "cluster-slave-no-failover", BOOL, "no", MUTABLE) => cluster_replica_no_failover,
+    /// Decides the failover among replicas that have the same replication offset: the one with the
+    /// lowest value is promoted.
+    (CLUSTER_REPLICA_PRIORITY: u32, "cluster-replica-priority", "", int(0, INT_MAX), "0", MUTABLE),
     /// Maximum time, as a multiple of the node timeout, for which a replica may be disconnected
     /// from its primary and still start an election. `0` means no limit.
     (CLUSTER_REPLICA_VALIDITY_FACTOR: u32, "cluster-replica-validity-factor", "cluster-slave-validity-factor", int(0, INT_MAX), "10", MUTABLE) => cluster_replica_validity_factor,

@@ -30,7 +30,7 @@ pub use disk::{
     FileKey, Lane, MemoryDisk,
 };
 pub use link::{DataLinkId, LinkInput};
-pub use messages::{PrimaryLinkStatus, ReplicationStatus, Ticket, ToControl, ToData};
+pub use messages::{PrimaryLinkStatus, ReplicationStatus, Ticket, ToControl, ToData, VoterRequest};
 /// The values that [`DataEvent::Free`] passes to the driver for lazy freeing.
 pub use shoal_keyspace::LazyFreeQueue;
 pub use slot_migration::SlotMigration;
@@ -38,6 +38,7 @@ pub use slot_migration::SlotMigration;
 // The crates that appear in the public API, and their most used types.
 pub use bytes::{self, Bytes};
 pub use shoal_config::{self, Config};
+pub use shoal_coordinator;
 pub use shoal_gossip::{self, Gossip, LinkChange, LinkId, Transmit};
 pub use shoal_keyspace::{self, Keyspace};
 pub use shoal_migration;

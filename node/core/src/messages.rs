@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use shoal_migration::{MigrationId, Plan};
+use shoal_resp::Version;
 use shoal_slots::{ClusterView, Instant, NodeId, ReplOffset, Role, SlotSet};
 
 use crate::cluster_request::ClusterCall;
@@ -125,6 +126,9 @@ pub enum ToData {
     /// The IDs of all voters, including this node if it is one. Empty while the cluster has no
     /// voters. The Sentinel interface lists the voters as Sentinels.
     Voters(Vec<NodeId>),
+    /// Whether the voters may still give this node slots that it requested before a restart. While
+    /// `true`, the keys of an interrupted import must be kept.
+    MayReceiveSlots(bool),
 }
 
 /// A message from the data plane to the control plane.
@@ -240,6 +244,30 @@ pub enum ToControl {
     DetachFromPrimary(Ticket),
     /// Reset the cluster bus counters (`CONFIG RESETSTAT`).
     ResetStats,
+    /// A `CLUSTER` subcommand about voters. The client is blocked until the [`ToData::AdminReply`]
+    /// with this ticket.
+    Voters {
+        /// Identifies the request in the reply.
+        ticket: Ticket,
+        /// The client's protocol version.
+        version: Version,
+        /// The subcommand.
+        request: VoterRequest,
+    },
+}
+
+/// A `CLUSTER` subcommand about voters, with its unvalidated node IDs.
+#[derive(Clone, Debug, Eq, PartialEq)]
+#[non_exhaustive]
+pub enum VoterRequest {
+    /// `ADDVOTER node-id...`
+    Add(Vec<String>),
+    /// `DELVOTER node-id`
+    Remove(String),
+    /// `VOTERS`
+    List,
+    /// `RESETVOTERS`
+    Reset,
 }
 
 /// The replication state that the control plane needs for bus packet headers and elections.

@@ -1,20 +1,23 @@
 //! The two steps of an atomic slot migration that change the cluster state. The data plane runs the
 //! rest of the protocol.
 
-use shoal_coordinator::{Command, CommandError};
+use shoal_coordinator::{Command, RequestError, Submitted};
+use shoal_gossip::Authority;
 use shoal_migration::{Failure, MigrationId, Plan};
 use shoal_slots::{Instant, Slot};
 
 use super::ControlPlane;
+use super::waiters::Waiter;
 use crate::data_plane::LogLevel;
 use crate::messages::ToData;
 
 /// The reason why this node does not take over the slots of an import.
 #[derive(Clone, Debug, Eq, PartialEq, thiserror::Error)]
-enum TakeoverError {
-    /// The source no longer owns the slots, or this node is no longer a primary.
+pub(super) enum TakeoverError {
+    /// The source no longer owns the slots, this node is no longer a primary, or the voters have not
+    /// committed the change.
     #[error("{0}")]
-    Slots(#[from] CommandError),
+    Slots(#[from] RequestError),
     #[error("Slots are being manually imported: slot {0} is in the importing state on the target")]
     Open(Slot),
     #[error("{}", Failure::GrantExpired)]
@@ -25,16 +28,32 @@ impl ControlPlane {
     /// Takes ownership of the slots of an import, unless `deadline` has passed. The change is saved
     /// to disk before any other node or the data plane learns of it.
     pub(super) fn take_over_slots(&mut self, plan: &Plan, deadline: Instant) {
-        let failure = self.claim(plan, deadline).err();
-        self.finish_call();
+        match self.claim(plan, deadline) {
+            Ok(Submitted::Pending(request)) => {
+                let waiter = Waiter::Import(Box::new(plan.clone()));
+                self.waiters.insert(request, waiter);
+            }
+            result => self.end_import(plan, result.map(drop)),
+        }
+    }
+
+    pub(super) fn end_import(&mut self, plan: &Plan, result: Result<(), TakeoverError>) {
+        let (id, source) = (plan.id, plan.source);
+        if result.is_ok() {
+            let epoch = self.gossip().config_epoch();
+            self.notice(format!(
+                "Slot import {id} from {source} is complete. configEpoch set to {epoch}"
+            ));
+        }
+        self.drain_coordinator();
         self.send_to_data(ToData::ImportEnded {
-            name: plan.id.to_string(),
-            failure: failure.map(|error| error.to_string()),
+            name: id.to_string(),
+            failure: result.err().map(|error| error.to_string()),
         });
     }
 
-    fn claim(&mut self, plan: &Plan, deadline: Instant) -> Result<(), TakeoverError> {
-        let (id, slots, source) = (plan.id, &plan.slots, plan.source);
+    fn claim(&mut self, plan: &Plan, deadline: Instant) -> Result<Submitted, TakeoverError> {
+        let (slots, source) = (&plan.slots, plan.source);
         if deadline <= self.now.instant {
             return Err(TakeoverError::Late);
         }
@@ -43,22 +62,21 @@ impl ControlPlane {
             return Err(TakeoverError::Open(slot));
         }
         drop(open);
-        for command in [
-            Command::BeginImport { slots, source },
-            Command::TakeImport { slots, source },
-        ] {
-            self.coordinator.execute(self.now, command)?;
+        // With voters, clients must not reach the imported keys with ASKING before the commit.
+        if *self.gossip().authority() == Authority::Gossip {
+            let begin = Command::BeginImport { slots, source };
+            self.coordinator.submit(self.now, begin)?;
         }
-        let epoch = self.gossip().config_epoch();
-        self.notice(format!(
-            "Slot import {id} from {source} is complete. configEpoch set to {epoch}"
-        ));
-        Ok(())
+        let take = Command::TakeImport { slots, source };
+        Ok(self.coordinator.submit_until(self.now, take, deadline)?)
     }
 
     /// Takes a config epoch that outranks any claim that the target of migration `id` has made without
-    /// the rest of the cluster learning of it.
+    /// the rest of the cluster learning of it. With voters, invalidates the target's proposal instead.
     pub(super) fn fence_target(&mut self, id: MigrationId) {
+        if let Some(request) = self.coordinator.fence(self.now) {
+            return self.waiters.insert(request, Waiter::Fence(id));
+        }
         if let Some(epoch) = self.coordinator.outbid_unseen_claim(self.now) {
             let text = format!(
                 "The target of slot migration {id} may have taken over without announcing it. \
@@ -66,7 +84,7 @@ impl ControlPlane {
             );
             self.log(LogLevel::Warning, text);
         }
-        self.finish_call();
+        self.drain_coordinator();
         self.send_to_data(ToData::TargetFenced(id));
     }
 }

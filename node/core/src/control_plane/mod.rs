@@ -18,6 +18,7 @@ mod lookup;
 mod options;
 mod primary_probe;
 mod views;
+mod waiters;
 
 use std::collections::VecDeque;
 use std::fmt::Write;
@@ -25,7 +26,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use shoal_config::Config;
-use shoal_coordinator::{Coordinator, DataStatus, Input, Notice, Output};
+use shoal_coordinator::{Coordinator, DataStatus, Input, Notice, Output, RestoreRecordError};
 use shoal_gossip::nodes_conf::{NodesConf, NodesConfError};
 use shoal_gossip::wire::PacketError;
 use shoal_gossip::{Gossip, LinkChange, LinkId, RestoreError, Transmit};
@@ -53,6 +54,12 @@ pub enum StartError {
     /// The file parses, but the node's state cannot be restored from it.
     #[error("{0}")]
     Unusable(#[from] RestoreError),
+    /// The cluster record in the file is damaged.
+    #[error("{0}")]
+    Record(#[from] RestoreRecordError),
+    /// `cluster-arbiter` is set, but the file describes a node with data.
+    #[error("cluster-arbiter is set, but this node owns slots or is a replica")]
+    ArbiterWithData,
 }
 
 /// The sans-IO state machine for a node's cluster state. See the [module documentation](self).
@@ -77,6 +84,7 @@ pub struct ControlPlane {
     barrier: Barrier,
     views: views::ViewPacer,
     history: EventHistory,
+    waiters: waiters::Waiters,
     events: VecDeque<ControlEvent>,
     /// The time passed to the current call.
     now: Now,
@@ -109,9 +117,15 @@ impl ControlPlane {
                 gossip
             }
         };
+        let has_data = gossip.myself().is_replica() || gossip.slot_count_of(&gossip.my_id()) > 0;
+        if gossip.config().arbiter && has_data {
+            return Err(StartError::ArbiterWithData);
+        }
         let options = options::coordinator(&config);
+        let mut coordinator = Coordinator::new(gossip, options, seed.rotate_left(17), now);
+        coordinator.support_voters(text, seed.rotate_left(41))?;
         let mut plane = Self {
-            coordinator: Coordinator::new(gossip, options, seed.rotate_left(17), now),
+            coordinator,
             reported_buffers: 0,
             config,
             replicas_online: 0,
@@ -119,6 +133,7 @@ impl ControlPlane {
             barrier: Barrier::default(),
             views: views::ViewPacer::default(),
             history: EventHistory::default(),
+            waiters: waiters::Waiters::default(),
             events: VecDeque::new(),
             now,
         };
@@ -139,6 +154,7 @@ impl ControlPlane {
             // fsync before it moves any key of those slots.
             plane.barrier.send_to_data(ToData::MovesUnsaved);
         }
+        plane.await_earlier_proposal();
         plane.finish_call();
         Ok(plane)
     }
@@ -153,6 +169,12 @@ impl ControlPlane {
     #[must_use]
     pub const fn gossip(&self) -> &Gossip {
         self.coordinator.gossip()
+    }
+
+    /// Returns the state of voter mode, for inspection by simulators and metrics.
+    #[must_use]
+    pub fn voters(&self) -> Option<&shoal_coordinator::Voters> {
+        self.coordinator.voters()
     }
 
     /// Returns the cluster state as this node sees it.
@@ -228,6 +250,11 @@ impl ControlPlane {
             }
             ToControl::DetachFromPrimary(ticket) => self.detach_from_primary(ticket),
             ToControl::ResetStats => self.coordinator.reset_stats(),
+            ToControl::Voters {
+                ticket,
+                version,
+                request,
+            } => self.handle_voter_request(ticket, version, &request),
         }
         self.finish_call();
     }
@@ -461,6 +488,7 @@ impl ControlPlane {
         // Forward the coordinator's output before checking the primary's address. If that address
         // has changed, the data plane must receive the change before `PrimaryConfirmed`.
         self.drain_coordinator();
+        self.handle_voter_events();
         match self.primary_probe.advance(self.now, &mut self.coordinator) {
             Progress::Idle => {}
             Progress::Pinged => self.drain_coordinator(),
@@ -574,6 +602,7 @@ fn level(notice: &Notice) -> LogLevel {
             | Membership::ReachedMyself { .. }
             | Membership::KeptOut { .. }
             | Membership::Unproven { .. }
+            | Membership::LacksVoterMode { .. }
             | Membership::TableFull
             | Membership::SendBufferExceeded { .. },
         )

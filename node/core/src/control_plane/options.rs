@@ -55,6 +55,8 @@ pub(super) fn membership(config: &Config) -> shoal_gossip::Config {
     gossip.require_full_coverage = config.cluster_require_full_coverage();
     gossip.allow_replica_migration = config.cluster_allow_replica_migration();
     gossip.replica_no_failover = config.cluster_replica_no_failover();
+    gossip.replica_priority = config.read(options::CLUSTER_REPLICA_PRIORITY);
+    gossip.arbiter = config.read(options::CLUSTER_ARBITER);
     gossip.link_sendbuf_limit = config.cluster_link_sendbuf_limit().unwrap_or(0);
     // Do not fsync nodes.conf on each `CLUSTER SETSLOT MIGRATING`. The data plane requests the
     // fsync just before it moves the first key, so many slots can share one.

@@ -108,6 +108,7 @@ impl DataPlane {
                     .handle_takeover(self.outbox.now, &name, failure);
             }
             ToData::TargetFenced(id) => self.slot_migrations.handle_fenced(self.outbox.now, id),
+            ToData::MayReceiveSlots(may) => self.slot_migrations.may_receive_slots = may,
             ToData::MovesUnsaved => self.slot_changes.note_saved(false),
             ToData::MovesSaved => {
                 self.slot_changes.note_saved(true);

@@ -15,6 +15,10 @@ const LINES: &[(&str, &str)] = &[
         "Assign ranges of unowned slots to this node.",
     ),
     (
+        "ADDVOTER <node-id> [<node-id> ...]",
+        "Make nodes voters, and turn voter mode on.",
+    ),
+    (
         "BUMPEPOCH",
         "Give this node a new config epoch, unless it already has the greatest.",
     ),
@@ -37,6 +41,10 @@ const LINES: &[(&str, &str)] = &[
     (
         "DELSLOTSRANGE <first> <last> [<first> <last> ...]",
         "Mark ranges of slots as unowned in this node's slot map.",
+    ),
+    (
+        "DELVOTER <node-id>",
+        "Remove a voter. Removing the last one turns voter mode off.",
     ),
     (
         "EVENTS [<id>]",
@@ -102,6 +110,10 @@ const LINES: &[(&str, &str)] = &[
         "Forget all other nodes and slots. HARD also changes the node ID (default: SOFT).",
     ),
     (
+        "RESETVOTERS",
+        "Turn voter mode off on this node alone, after most voters are lost for good.",
+    ),
+    (
         "SET-CONFIG-EPOCH <epoch>",
         "Set the config epoch of a new node that knows no other nodes.",
     ),
@@ -118,6 +130,7 @@ const LINES: &[(&str, &str)] = &[
     ("SLOTS", "List slot ranges with their primary and replicas."),
     ("SHARDS", "List the shards with their slots and nodes."),
     ("LINKS", "List this node's cluster bus connections."),
+    ("VOTERS", "List the voters and the arbiters."),
     ("HELP", "Show this help."),
 ];
 

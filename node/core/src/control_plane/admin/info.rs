@@ -1,31 +1,24 @@
 //! `CLUSTER INFO` and `CLUSTER LINKS`.
 
-use std::fmt::{Display, Write};
+use std::fmt::Write;
 
+use shoal_coordinator::Coordinator;
 use shoal_gossip::{Gossip, PACKET_NAMES};
 use shoal_resp::ReplyWriter;
 use shoal_slots::{ClusterState, NodeId};
 
-use super::CommandResult;
+use super::{CommandResult, voters};
 
-/// Writes the reply to `CLUSTER INFO`. `last_refusal` is the reason why this node's last attempt to
-/// fail over did not succeed.
-pub(super) fn write_info(
-    gossip: &Gossip,
-    last_refusal: Option<impl Display>,
-    out: &mut ReplyWriter<'_>,
-) -> CommandResult {
+/// Writes the reply to `CLUSTER INFO`.
+pub(super) fn write_info(coordinator: &Coordinator, out: &mut ReplyWriter<'_>) -> CommandResult {
     let mut text = String::new();
-    let _ = write_fields(gossip, last_refusal, &mut text);
+    let _ = write_fields(coordinator, &mut text);
     out.verbatim(b"txt", text.as_bytes());
     Ok(())
 }
 
-fn write_fields(
-    gossip: &Gossip,
-    last_refusal: Option<impl Display>,
-    text: &mut String,
-) -> std::fmt::Result {
+fn write_fields(coordinator: &Coordinator, text: &mut String) -> std::fmt::Result {
+    let gossip = coordinator.gossip();
     let slots = gossip.slot_counts();
     let state = match gossip.state() {
         ClusterState::Ok => "ok",
@@ -76,15 +69,39 @@ fn write_fields(
         gossip.suspected_ids().filter(is_voter).count(),
         gossip.failed_ids().filter(is_voter).count(),
     )?;
+    write_voter_fields(coordinator, text)?;
     // `cluster_failover_last_refusal` is not in Redis. It comes last, so that it does not disturb
     // existing parsers, and appears only while this node's primary is flagged FAIL.
     let wanted = gossip
         .my_primary()
         .is_some_and(|primary| primary.is_failed());
-    match last_refusal.filter(|_| wanted) {
+    match coordinator.last_refusal().filter(|_| wanted) {
         Some(refusal) => write!(text, "cluster_failover_last_refusal:{refusal}\r\n"),
         None => Ok(()),
     }
+}
+
+/// Writes the fields that exist only in voter mode.
+fn write_voter_fields(coordinator: &Coordinator, text: &mut String) -> std::fmt::Result {
+    let gossip = coordinator.gossip();
+    let Some((ids, state)) = gossip.authority().voters().zip(coordinator.voters()) else {
+        return Ok(());
+    };
+    let Some(stamp) = state.agreement().record().map(|record| record.stamp()) else {
+        return Ok(());
+    };
+    let is_online = |id: &&NodeId| voters::health(gossip, state, id) == "online";
+    write!(
+        text,
+        "cluster_voters:{}\r\n\
+         cluster_voters_reachable:{}\r\n\
+         cluster_record_term:{}\r\n\
+         cluster_record_version:{}\r\n",
+        ids.len(),
+        ids.iter().filter(is_online).count(),
+        stamp.term,
+        stamp.version,
+    )
 }
 
 /// Writes a line for each packet type with a nonzero count, and one for the total.

@@ -7,18 +7,21 @@
 mod help;
 mod info;
 mod topology;
+mod voters;
 
+use std::error::Error;
 use std::fmt::Display;
 use std::net::IpAddr;
 
 use bytes::Bytes;
-use shoal_coordinator::{Command, Input};
+use shoal_coordinator::{Command, Input, Reply, RequestError, RequestId, Submitted};
 use shoal_gossip::{Gossip, SetSlot, SetSlotError};
-use shoal_resp::ReplyWriter;
+use shoal_resp::{ReplyWriter, Version};
 use shoal_slots::{NodeId, Slot};
 
 use super::event::Generation;
 use super::lookup::{PendingMeet, is_hostname};
+use super::waiters::Waiter;
 use super::{ControlEvent, ControlPlane, Lookup};
 use crate::cluster_request::{self, ClusterCall, ClusterRequest};
 use crate::data_plane::LogLevel;
@@ -36,10 +39,13 @@ impl CommandError {
 }
 
 /// Converts an error of a lower-level crate, whose `Display` output is already the text that the
-/// client should receive.
-impl<E: std::error::Error> From<E> for CommandError {
+/// client should receive. An error that a retry may cure gets the prefix `TRYAGAIN`.
+impl<E: Error + 'static> From<E> for CommandError {
     fn from(error: E) -> Self {
-        Self::new(error)
+        match (&error as &dyn Error).downcast_ref::<RequestError>() {
+            Some(error) if error.is_temporary() => Self(format!("TRYAGAIN {error}")),
+            _ => Self::new(error),
+        }
     }
 }
 
@@ -47,7 +53,7 @@ type CommandResult = Result<(), CommandError>;
 
 impl ControlPlane {
     /// Executes a `CLUSTER` subcommand and queues its reply, unless the reply has to wait for a
-    /// hostname lookup or for replicas.
+    /// hostname lookup, for replicas or for the voters.
     pub(super) fn handle_call(&mut self, call: &ClusterCall) {
         self.handle_status(call.replication);
         let mut reply = Vec::new();
@@ -68,6 +74,9 @@ impl ControlPlane {
 
     /// Executes `CLUSTER REPLICATE NO ONE`, which has no effect on a primary.
     pub(super) fn detach_from_primary(&mut self, ticket: Ticket) {
+        if self.gossip().myself().is_replica() && self.coordinator.may_receive_slots() {
+            return self.reply(ticket, Err(RequestError::Busy.into()));
+        }
         if self.coordinator.detach_from_primary(self.now) {
             let shard = self.gossip().my_shard();
             self.notice(format!(
@@ -76,7 +85,17 @@ impl ControlPlane {
         }
         // Queue the command's effects before its reply.
         self.finish_call();
-        let reply = b"+OK\r\n".to_vec();
+        self.reply(ticket, Ok(()));
+    }
+
+    /// Queues `OK` or an error, which are the same in both protocol versions.
+    pub(super) fn reply(&mut self, ticket: Ticket, result: CommandResult) {
+        let mut reply = Vec::new();
+        let mut writer = ReplyWriter::new(&mut reply, Version::Resp2);
+        match result {
+            Ok(()) => writer.ok(),
+            Err(CommandError(text)) => writer.error(&text),
+        }
         self.send_to_data(ToData::AdminReply { ticket, reply });
     }
 
@@ -95,11 +114,18 @@ impl ControlPlane {
     }
 
     fn dispatch(&mut self, call: &ClusterCall, out: &mut ReplyWriter<'_>) -> CommandResult {
-        let has_keys = call.keys > 0;
+        let (ticket, keys) = (call.ticket, call.keys);
+        let has_keys = keys > 0;
         match &call.request {
-            ClusterRequest::AddSlots(slots) => self.execute(Command::AddSlots(slots))?,
-            ClusterRequest::DelSlots(slots) => self.execute(Command::DelSlots(slots))?,
-            ClusterRequest::FlushSlots => self.execute(Command::FlushSlots { keys: call.keys })?,
+            ClusterRequest::AddSlots(slots) => {
+                return self.change_slots(ticket, Command::AddSlots(slots), out);
+            }
+            ClusterRequest::DelSlots(slots) => {
+                return self.change_slots(ticket, Command::DelSlots(slots), out);
+            }
+            ClusterRequest::FlushSlots => {
+                return self.change_slots(ticket, Command::FlushSlots { keys }, out);
+            }
             ClusterRequest::SetSlot {
                 args,
                 keys_here,
@@ -168,8 +194,8 @@ impl ControlPlane {
                 self.execute(Command::SetConfigEpoch(*epoch))?
             }
             ClusterRequest::BumpEpoch => {
-                if let shoal_coordinator::Reply::Epoch(bump) =
-                    self.coordinator.execute(self.now, Command::BumpEpoch)?
+                if let Submitted::Done(Reply::Epoch(bump)) =
+                    self.coordinator.submit(self.now, Command::BumpEpoch)?
                 {
                     out.simple(&bump.to_string());
                 }
@@ -195,9 +221,7 @@ impl ControlPlane {
             }
             ClusterRequest::Nodes => return self.topology(call).write_nodes(out),
             ClusterRequest::Replicas(node) => return self.topology(call).write_replicas(node, out),
-            ClusterRequest::Info => {
-                return info::write_info(self.gossip(), self.coordinator.last_refusal(), out);
-            }
+            ClusterRequest::Info => return info::write_info(&self.coordinator, out),
             ClusterRequest::Slots => return self.topology(call).write_slots(out),
             ClusterRequest::Shards => return self.topology(call).write_shards(out),
             ClusterRequest::Links => return info::write_links(self.gossip(), out),
@@ -220,8 +244,29 @@ impl ControlPlane {
         Topology::new(self.gossip(), &self.config, call)
     }
 
+    /// Executes a command that changes no slot's owner, and so never waits for the voters.
     fn execute(&mut self, command: Command<'_>) -> CommandResult {
-        self.coordinator.execute(self.now, command)?;
+        self.submit(command).map(drop)
+    }
+
+    /// Executes a command, or returns the request that the voters must commit first.
+    fn submit(&mut self, command: Command<'_>) -> Result<Option<RequestId>, CommandError> {
+        Ok(match self.coordinator.submit(self.now, command)? {
+            Submitted::Done(_) => None,
+            Submitted::Pending(request) => Some(request),
+        })
+    }
+
+    fn change_slots(
+        &mut self,
+        ticket: Ticket,
+        command: Command<'_>,
+        out: &mut ReplyWriter<'_>,
+    ) -> CommandResult {
+        match self.submit(command)? {
+            Some(request) => self.waiters.insert(request, Waiter::Client(ticket)),
+            None => out.ok(),
+        }
         Ok(())
     }
 
@@ -253,9 +298,10 @@ impl ControlPlane {
         }
         if replicas_know || is_between_other_nodes {
             let starts_migrating = matches!(action, SetSlot::Migrating(_));
-            if let Err(error) = self.execute(Command::SetSlot { slot, action }) {
-                self.resend_slot_state(args);
-                return Err(error);
+            let submitted = self.submit(Command::SetSlot { slot, action });
+            if let Some(request) = submitted.inspect_err(|_| self.resend_slot_state(args))? {
+                self.waiters.insert(request, Waiter::Client(ticket));
+                return Ok(SetSlotOutcome::Deferred);
             }
             if starts_migrating {
                 self.send_to_data(ToData::MovesUnsaved);
@@ -338,14 +384,7 @@ impl ControlPlane {
         // Queue the messages that `CLUSTER MEET` produced, such as a new cluster view, so that they
         // precede its reply.
         self.finish_call();
-        let mut reply = Vec::new();
-        let mut writer = ReplyWriter::new(&mut reply, meet.version);
-        match met {
-            Ok(()) => writer.ok(),
-            Err(reason) => writer.error(&format!("ERR {reason}")),
-        }
-        let ticket = meet.ticket;
-        self.send_to_data(ToData::AdminReply { ticket, reply });
+        self.reply(meet.ticket, met.map_err(CommandError::new));
     }
 
     /// Handles a failed save of nodes.conf by sending an error to the clients that requested it
@@ -390,8 +429,8 @@ enum SetSlotOutcome {
     AlreadyApplied,
     /// The command was executed.
     Applied,
-    /// The `CLUSTER SETSLOT` was not executed yet, because the replicas must receive it first. The
-    /// data plane replicates the command and then submits it again.
+    /// The `CLUSTER SETSLOT` was not executed yet. Either the voters must commit it, or the data
+    /// plane must replicate it and then submit it again.
     Deferred,
 }
 

@@ -20,7 +20,7 @@ use crate::data_plane::replication::slot_changes::{SlotReplicator, keys_in_named
 use crate::data_plane::sentinel::standalone::check_slot_move;
 use crate::data_plane::settings::Settings;
 use crate::data_plane::{ClientId, DataPlane};
-use crate::messages::ToControl;
+use crate::messages::{ToControl, VoterRequest};
 
 context! {
     /// The parts of the data plane for commands that read the keys of a slot, or that set a
@@ -94,6 +94,33 @@ pub(crate) fn replicate(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
         }
         _ => Err(call.usage_error()),
     }
+}
+
+/// `CLUSTER ADDVOTER node-id...`
+pub(crate) fn addvoter(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+    let nodes = call.args.slice(2..);
+    let nodes = nodes.iter().map(|id| String::from_utf8_lossy(id).into());
+    ask_voters(plane, call, VoterRequest::Add(nodes.collect()))
+}
+
+/// `CLUSTER DELVOTER node-id`
+pub(crate) fn delvoter(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+    let node = String::from_utf8_lossy(call.args.get(2).unwrap_or_default());
+    ask_voters(plane, call, VoterRequest::Remove(node.into()))
+}
+
+/// Sends a request about voters to the control plane and blocks the client until the reply.
+pub(crate) fn ask_voters(plane: &mut DataPlane, call: &Call<'_>, request: VoterRequest) -> Flow {
+    if let Some(session) = plane.clients.get(call.client) {
+        let ticket = plane.outbox.new_ticket();
+        plane.outbox.send_to_control(ToControl::Voters {
+            ticket,
+            version: session.version,
+            request,
+        });
+        plane.clients.block(call.client, Blocked::Admin(ticket));
+    }
+    Flow::Stop
 }
 
 /// Parses the arguments of a subcommand and forwards the request to the control plane.

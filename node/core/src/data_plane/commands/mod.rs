@@ -39,6 +39,7 @@ use super::stats::slot_stats;
 use super::stats::timing::{command_log, latency};
 use super::{AllocatorRequest, DataPlane};
 use crate::cluster_request::{self, ClusterRequest};
+use crate::messages::VoterRequest;
 
 /// Runs the handler of a command that the keyspace crate does not execute, such as `CLIENT` or
 /// `INFO`. The caller has already checked whether the client may run it.

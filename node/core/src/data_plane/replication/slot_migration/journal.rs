@@ -124,12 +124,15 @@ impl SlotMigrator<'_> {
                 exports,
                 imports,
                 copies,
+                may_receive_slots,
                 ..
             } = &mut *self.slot_migrations;
-            copies.end_interrupted(self.view, |id| {
-                let mut exports = exports.iter().map(|job| job.machine.plan());
-                exports.any(|plan| plan.id == id) || imports.iter().any(|job| job.plan.id == id)
-            });
+            if !*may_receive_slots {
+                copies.end_interrupted(self.view, |id| {
+                    let mut exports = exports.iter().map(|job| job.machine.plan());
+                    exports.any(|plan| plan.id == id) || imports.iter().any(|job| job.plan.id == id)
+                });
+            }
             // Hide the keys first, which invalidates them in client-side caches.
             copies.hide(self.view, self.keyspace);
             if copies.is_deleting() {

@@ -69,6 +69,8 @@ pub(crate) struct SlotMigrations {
     inherited: Option<(Box<SlotSet>, Instant)>,
     /// The deadline of a manual failover that waits until no slot is paused.
     deferred_failover: Option<Instant>,
+    /// Whether the voters may still complete an import that a restart has interrupted.
+    pub(crate) may_receive_slots: bool,
     pub(crate) breakpoints: Breakpoints,
 }
 

@@ -1,0 +1,95 @@
+//! `CLUSTER ADDVOTER`, `DELVOTER`, `RESETVOTERS` and `VOTERS`.
+
+use shoal_coordinator::Voters;
+use shoal_coordinator::shoal_record::Phase;
+use shoal_gossip::Gossip;
+use shoal_resp::{ReplyWriter, Version};
+use shoal_slots::NodeId;
+
+use crate::control_plane::ControlPlane;
+use crate::control_plane::waiters::Waiter;
+use crate::messages::{Ticket, ToData, VoterRequest};
+
+impl ControlPlane {
+    pub(in crate::control_plane) fn handle_voter_request(
+        &mut self,
+        ticket: Ticket,
+        version: Version,
+        request: &VoterRequest,
+    ) {
+        let submitted = match request {
+            VoterRequest::Add(nodes) => {
+                let nodes: Vec<&str> = nodes.iter().map(String::as_str).collect();
+                self.coordinator.add_voters(self.now, &nodes)
+            }
+            VoterRequest::Remove(node) => self.coordinator.remove_voter(self.now, node),
+            VoterRequest::Reset => {
+                self.coordinator.abandon_voters(self.now);
+                self.finish_call();
+                return self.reply(ticket, Ok(()));
+            }
+            VoterRequest::List => {
+                let mut reply = Vec::new();
+                let mut out = ReplyWriter::new(&mut reply, version);
+                write_voters(self.gossip(), self.coordinator.voters(), &mut out);
+                return self.send_to_data(ToData::AdminReply { ticket, reply });
+            }
+        };
+        match submitted {
+            Ok(request) => self.waiters.insert(request, Waiter::Client(ticket)),
+            Err(error) => self.reply(ticket, Err(error.into())),
+        }
+    }
+}
+
+/// Returns the `health` field of a voter.
+pub(super) fn health(gossip: &Gossip, voters: &Voters, id: &NodeId) -> &'static str {
+    match gossip.node(id) {
+        _ if voters.has_lost_state(id) => "lost",
+        Some(peer) if peer.is_alive() => "online",
+        Some(peer) if peer.is_suspected() => "pfail",
+        _ => "fail",
+    }
+}
+
+fn write_voters(gossip: &Gossip, voters: Option<&Voters>, out: &mut ReplyWriter<'_>) {
+    let state = voters.and_then(|voters| Some((voters, voters.agreement().record()?)));
+    let record = state.map(|(_, record)| record);
+    let stamp = record.map(|record| record.stamp());
+    let integer = |number: Option<u64>| i64::try_from(number.unwrap_or(0)).unwrap_or(i64::MAX);
+    out.map(6);
+    out.bulk(b"mode");
+    out.bulk(match record.map(|record| record.phase()) {
+        Some(Phase::Enabling) => b"enabling",
+        _ if gossip.authority().voters().is_some() => b"on",
+        _ => b"off",
+    });
+    out.bulk(b"term");
+    out.integer(integer(stamp.map(|stamp| stamp.term)));
+    out.bulk(b"version");
+    out.integer(integer(stamp.map(|stamp| stamp.version)));
+    out.bulk(b"leader");
+    match record.and_then(|record| record.leader()) {
+        Some(leader) => out.bulk(leader.as_bytes()),
+        None => out.null(),
+    }
+    out.bulk(b"voters");
+    out.array(record.map_or(0, |record| record.voters().len()));
+    if let Some((voters, record)) = state {
+        for id in record.voters().keys() {
+            out.map(2);
+            out.bulk(b"id");
+            out.bulk(id.as_bytes());
+            out.bulk(b"health");
+            out.bulk(health(gossip, voters, id).as_bytes());
+        }
+    }
+    let is_arbiter = |id: &NodeId| {
+        let is_me = *id == gossip.my_id() && gossip.config().arbiter;
+        is_me || gossip.node(id).is_some_and(|peer| peer.arbiter)
+    };
+    let arbiters: Vec<NodeId> = gossip.nodes().map(|it| it.id).filter(is_arbiter).collect();
+    out.bulk(b"arbiters");
+    out.array(arbiters.len());
+    arbiters.iter().for_each(|id| out.bulk(id.as_bytes()));
+}
