@@ -241,7 +241,7 @@ fn check_owners<'a>(
 /// would take longer than the elections.
 fn last_vote(text: &NodesConfText) -> Option<Epoch> {
     let (_, epoch) = text.parts().next_back()?.rsplit_once(" lastVoteEpoch ")?;
-    epoch.trim_end().parse().ok().map(Epoch)
+    epoch.split_whitespace().next()?.parse().ok().map(Epoch)
 }
 
 fn voter_and_epoch(packet: &[u8]) -> Option<(NodeId, Epoch)> {

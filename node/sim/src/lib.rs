@@ -23,7 +23,9 @@ pub use check::Violation;
 #[allow(deprecated, reason = "re-exports the old names")]
 pub use compat::*;
 pub use disk::{DiskFault, Loss};
-pub use fault_runs::{DiskFaultRun, Fsync, MigrationOutcome, MigrationRun, OperatorRun, Outcome};
+pub use fault_runs::{
+    DiskFaultRun, Fsync, MigrationOutcome, MigrationRun, OperatorRun, Outcome, VoterRun,
+};
 pub use log::{EventLog, Traffic};
 pub use regressions::{Prevention, Regression};
 pub use scenario::{

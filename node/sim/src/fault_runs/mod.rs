@@ -3,6 +3,7 @@
 mod disks;
 mod migration;
 mod operator;
+mod voters;
 
 use core::time::Duration;
 
@@ -13,6 +14,7 @@ use shoal_simnet::{Faults, HostId};
 pub use disks::{DiskFaultRun, Fsync};
 pub use migration::{MigrationOutcome, MigrationRun};
 pub use operator::OperatorRun;
+pub use voters::VoterRun;
 
 use crate::clients::Group;
 use crate::disk::DiskFault;

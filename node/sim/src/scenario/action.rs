@@ -35,6 +35,8 @@ pub enum Action {
     Clock(Nodes, Jump),
     /// Sends a command to each of the nodes. The argument `@3` is replaced by the ID of node 3.
     Tell(Nodes, Vec<String>),
+    /// Makes the nodes voters, and waits until all running nodes have stored that.
+    Voters(Nodes),
 }
 
 /// A sudden change of a node's wall clock.
@@ -87,6 +89,7 @@ impl Action {
                     world.set_clock(host, *jump);
                 }
             }
+            Self::Voters(nodes) => world.add_voters(&Vec::from_iter(nodes.in_world(world)))?,
             Self::Tell(nodes, words) => return Ok(send_command(world, nodes, words)),
         }
         Ok(Vec::new())

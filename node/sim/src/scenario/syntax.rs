@@ -8,7 +8,7 @@ use super::time::{self, Time};
 use super::{Action, Jump, Nodes, Step};
 use crate::disk::{DiskFault, Loss};
 
-const USAGE: [(&str, &str); 14] = [
+const USAGE: [(&str, &str); 15] = [
     ("wait", "wait TIME"),
     ("at", "at TIME"),
     ("until", "until served|well"),
@@ -26,6 +26,7 @@ const USAGE: [(&str, &str); 14] = [
     ("disk", "disk NODES broken|repaired|full BYTES"),
     ("clock", "clock NODES +TIME|-TIME"),
     ("tell", "tell NODES COMMAND..."),
+    ("voters", "voters NODES"),
 ];
 
 /// Parses a step for a cluster of `count` nodes.
@@ -44,6 +45,7 @@ pub(super) fn parse(words: &[&str], count: u32) -> Result<Step, String> {
         ["cut", from, to] => Action::Cut(nodes(from)?, nodes(to)?),
         ["slow", from, to, by] => Action::Slow(nodes(from)?, nodes(to)?, time::parse(by)?),
         ["heal"] => Action::Heal,
+        ["voters", selector] => Action::Voters(nodes(selector)?),
         ["network", ref settings @ ..] => Action::Network(network(settings)?),
         ["sync", time] => Action::Sync(time::parse(time)?),
         ["disk", selector, "repaired"] => Action::Disk(nodes(selector)?, None),
@@ -124,6 +126,7 @@ impl fmt::Display for Action {
             Self::Cut(from, to) => write!(f, "cut {from} {to}"),
             Self::Slow(from, to, by) => write!(f, "slow {from} {to} {}", Time(*by)),
             Self::Heal => f.write_str("heal"),
+            Self::Voters(selector) => write!(f, "voters {selector}"),
             Self::Network(faults) => write_network(f, faults),
             Self::Sync(time) => write!(f, "sync {}", Time(*time)),
             Self::Disk(selector, None) => write!(f, "disk {selector} repaired"),
@@ -185,6 +188,7 @@ mod tests {
             "clock 1-2 +3600s",
             "clock 1 -30s",
             "tell 4 CLUSTER FAILOVER",
+            "voters 1-3",
         ] {
             let words: Vec<&str> = text.split(' ').collect();
             let step = parse(&words, 6).map(|step| step.to_string());

@@ -2,6 +2,8 @@
 
 use core::time::Duration;
 
+use shoal_core::shoal_coordinator::Voters;
+use shoal_core::shoal_coordinator::shoal_record::Phase;
 use shoal_gossip::nodes_conf::{LineForm, NodeLine, NodesConf};
 use shoal_gossip::wire::{Dialect, IpText, NodeFlags};
 use shoal_simnet::HostId;
@@ -11,6 +13,7 @@ use super::{Options, SimError, World};
 
 /// The maximum time for a cluster to form. Generous, because virtual time is cheap.
 const FORMATION_TIMEOUT: Duration = Duration::from_secs(120);
+const ADDVOTER_ATTEMPTS: usize = 4;
 
 impl World {
     /// Creates a cluster whose nodes start from a nodes.conf that lists all nodes. For large
@@ -27,7 +30,7 @@ impl World {
     }
 
     /// Gives each stopped node a nodes.conf that lists all nodes, and starts the nodes.
-    pub(super) fn start_preconfigured(&mut self, shards: u16) -> Result<(), SimError> {
+    pub(crate) fn start_preconfigured(&mut self, shards: u16) -> Result<(), SimError> {
         self.shards = shards.max(1);
         let lines = lines(self, u32::from(shards.max(1)));
         let text_of =
@@ -86,6 +89,41 @@ impl World {
             expect_ok(self, *replica, &["CLUSTER", "REPLICATE", &primary])?;
         }
         self.run_until(FORMATION_TIMEOUT, Self::is_fully_healthy)
+    }
+
+    /// Makes `hosts` voters with `CLUSTER ADDVOTER`, and runs until every running node has stored
+    /// that. Repeats the command while it fails.
+    ///
+    /// # Errors
+    /// Returns an error if one of the hosts is not running, or if the command keeps failing.
+    pub fn add_voters(&mut self, hosts: &[HostId]) -> Result<(), SimError> {
+        let ids = hosts.iter().map(|host| {
+            let not_running = || SimError::Refused(format!("voter {host} is not running"));
+            self.id_of(*host).ok_or_else(not_running)
+        });
+        let ids: Vec<NodeId> = ids.collect::<Result<_, _>>()?;
+        let mut words = vec!["CLUSTER", "ADDVOTER"];
+        words.extend(ids.iter().map(NodeId::as_str));
+        let is_done = |world: &Self| {
+            let has_voters = |voters: &Voters| {
+                let can_vote = |id| {
+                    voters.agreement().record().is_some_and(|record| {
+                        record.phase() == Phase::Enabled && record.voters().contains_key(id)
+                    }) && !voters.has_lost_state(id)
+                };
+                ids.iter().all(can_vote)
+            };
+            let mut running = world.nodes.iter().filter_map(|node| node.process.as_ref());
+            running.all(|process| process.control.voters().is_some_and(has_voters))
+        };
+        for host in hosts.iter().cycle().take(ADDVOTER_ATTEMPTS) {
+            self.send_commands(*host, &[&words]);
+            match self.run_until(FORMATION_TIMEOUT / 20, is_done) {
+                Err(SimError::TimedOut) => {}
+                other => return other,
+            }
+        }
+        Err(SimError::TimedOut)
     }
 }
 

@@ -28,4 +28,5 @@ mod slot_migration;
 mod slot_stats;
 mod topology;
 mod traffic;
+mod voters;
 mod world;

@@ -87,6 +87,7 @@ pub struct MigrationRun {
     fault: Fault,
     /// The primary of the shard that the fault affects.
     side: HostId,
+    has_voters: bool,
 }
 
 /// The result of a [`MigrationRun`].
@@ -114,7 +115,15 @@ impl MigrationRun {
             step: Step::TARGETED[index(Step::TARGETED.len())],
             fault: Fault::WEIGHTED[index(Fault::WEIGHTED.len())],
             side: [SOURCE, TARGET][index(2)],
+            has_voters: false,
         }
+    }
+
+    /// Runs the migration in a cluster with three voters.
+    #[must_use]
+    pub const fn with_voters(mut self) -> Self {
+        self.has_voters = true;
+        self
     }
 
     /// Runs the simulation.
@@ -147,7 +156,9 @@ impl MigrationRun {
 
     fn run_in(&self, world: &mut World, step: &mut Option<Step>) -> Outcome {
         // A takeover raises the target's epoch without an election.
-        world.allow_epoch_conflicts();
+        if !self.has_voters {
+            world.allow_epoch_conflicts();
+        }
         let mut run = Run {
             world,
             writers: Writers::new(self.seed, self.replicas, self.fault.is_lossless()),
@@ -168,6 +179,11 @@ impl MigrationRun {
     fn simulate(&self, run: &mut Run<'_>, step: &mut Option<Step>) -> Result<(), SimError> {
         let has_fillers = self.step == Step::Deleting && below(&mut run.rng, 3) == 0;
         run.prepare(if has_fillers { FILLERS } else { 0 })?;
+        if self.has_voters {
+            let first = below(&mut run.rng, 3);
+            run.world
+                .add_voters(&[0, 1, 2].map(|n| HostId(first + n)))?;
+        }
         run.begin_migration(SOURCE, TARGET)?;
         let reached = *step.insert(run.advance_to(self.step)?);
         let text = format_args!("injecting at step {reached:?}: {self:?}");

@@ -1,0 +1,130 @@
+//! Failovers with voters.
+
+use shoal_sim::{HostId, Slot, World};
+use shoal_slots::ClusterState;
+
+use super::{A, B, C, D, call, cluster, cluster_with_voters, id, make_arbiter, ok, voter_counts};
+use crate::support::WorldExt;
+
+fn serves(world: &World, host: HostId) -> bool {
+    let gossip = world.view(host);
+    let is_ready = world
+        .data(host)
+        .is_some_and(|data| data.replication_status().primary.is_none());
+    is_ready && gossip.state() == ClusterState::Ok && gossip.slot_count_of(&gossip.my_id()) > 0
+}
+
+fn replicates(world: &World, replica: HostId, primary: HostId) -> bool {
+    world.view(replica).myself().primary == world.id_of(primary) && world.is_in_sync(replica)
+}
+
+#[test]
+fn single_shard_fails_over_and_the_old_primary_rejoins_as_a_replica() {
+    let mut world = cluster(3, 1);
+    make_arbiter(&mut world, C);
+    world.add_voters(&[A, B, C]).unwrap();
+    ok(&mut world, A, "SET key value");
+    world.wait_for(1000, World::replicas_caught_up);
+    world.kill(A);
+    world.wait_for(3000, |world| serves(world, B));
+    assert_eq!(call(&mut world, B, "GET key"), "$5\r\nvalue\r\n");
+    world.restart(A).unwrap();
+    world.wait_for(10_000, |world| replicates(world, A, B));
+    assert!(world.is_primary(C));
+}
+
+#[test]
+fn failed_arbiter_does_not_stop_the_cluster() {
+    let mut world = cluster(3, 1);
+    make_arbiter(&mut world, C);
+    world.add_voters(&[A, B, C]).unwrap();
+    world.kill(C);
+    world.wait_for(5000, |world| world.view(A).failed_ids().count() == 1);
+    ok(&mut world, A, "SET key value");
+}
+
+#[test]
+fn primary_without_a_majority_of_voters_refuses_writes() {
+    let mut world = cluster_with_voters(3, 1);
+    world.isolate(A);
+    world.wait_for(3000, |world| !serves(world, A));
+    assert!(call(&mut world, A, "SET key value").starts_with("-CLUSTERDOWN"));
+}
+
+#[test]
+fn manual_failover_swaps_the_roles() {
+    for command in [
+        "CLUSTER FAILOVER",
+        "CLUSTER FAILOVER FORCE",
+        "CLUSTER FAILOVER TAKEOVER",
+    ] {
+        let mut world = cluster_with_voters(3, 1);
+        ok(&mut world, C, command);
+        world.wait_for(500, |world| serves(world, C) && !world.is_primary(A));
+        world.wait_for(10_000, |it| replicates(it, A, C) && replicates(it, B, C));
+    }
+}
+
+#[test]
+fn takeover_needs_a_majority_until_the_voters_are_reset() {
+    let mut world = cluster_with_voters(3, 1);
+    let lost = [A, B].map(|host| id(&world, host));
+    world.kill(A);
+    world.kill(B);
+    ok(&mut world, C, "CLUSTER FAILOVER TAKEOVER");
+    world.advance_ms(10_000);
+    assert!(!world.is_primary(C));
+
+    ok(&mut world, C, "CLUSTER RESETVOTERS");
+    ok(&mut world, C, "CLUSTER FAILOVER TAKEOVER");
+    for node in lost {
+        ok(&mut world, C, &format!("CLUSTER FORGET {node}"));
+    }
+    world.add_voters(&[C]).unwrap();
+    world.wait_for(5000, |world| serves(world, C));
+    assert_eq!(voter_counts(&world), [1]);
+}
+
+#[test]
+fn replica_with_the_lowest_priority_value_wins_a_tie() {
+    for has_voters in [true, false] {
+        for (winner, loser) in [(D, HostId(6)), (HostId(6), D)] {
+            let mut world = cluster(9, 3);
+            if has_voters {
+                world.add_voters(&[A, B, C]).unwrap();
+            }
+            ok(&mut world, winner, "CONFIG SET cluster-replica-priority 1");
+            ok(&mut world, loser, "CONFIG SET cluster-replica-priority 2");
+            world.kill(A);
+            world.wait_for(5000, |it| it.is_primary(winner) || it.is_primary(loser));
+            assert!(world.is_primary(winner));
+        }
+    }
+}
+
+#[test]
+fn replica_with_more_data_wins_despite_its_priority() {
+    let mut world = cluster_with_voters(3, 1);
+    ok(&mut world, B, "CONFIG SET cluster-replica-priority 9");
+    world.network_mut().cut(A, C);
+    ok(&mut world, A, "SET key value");
+    world.advance_ms(100);
+    world.kill(A);
+    world.wait_for(5000, |world| serves(world, B) || serves(world, C));
+    assert_eq!(call(&mut world, B, "GET key"), "$5\r\nvalue\r\n");
+}
+
+#[test]
+fn former_primary_rejoins_its_own_shard_after_missing_a_failover_and_a_migration() {
+    let mut world = cluster_with_voters(4, 2);
+    world.kill(A);
+    world.wait_for(5000, |world| serves(world, C));
+    let command = format!("CLUSTER SETSLOT 0 NODE {}", id(&world, B));
+    ok(&mut world, B, &command);
+    world.restart(A).unwrap();
+    world.wait_for(10_000, |world| replicates(world, A, C));
+    assert_eq!(
+        world.view(A).slot_owner(Slot::new(0).unwrap()),
+        world.id_of(B)
+    );
+}

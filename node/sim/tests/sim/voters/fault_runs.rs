@@ -1,0 +1,32 @@
+//! Randomized faults in clusters with voters.
+
+use shoal_sim::{MigrationRun, VoterRun};
+
+use crate::seeds::run_half;
+
+/// The default number of seeds.
+const SEEDS: u64 = 200;
+
+fn run(parity: u64) {
+    let totals = run_half(parity, SEEDS, |seed| VoterRun::from_seed(seed).run());
+    if totals.runs >= SEEDS / 2 {
+        assert!(totals.promoted > 2 * totals.runs, "{totals:?}");
+    }
+}
+
+#[test]
+fn shards_serve_again_within_node_timeout_plus_two_seconds_with_even_seeds() {
+    run(0);
+}
+
+#[test]
+fn shards_serve_again_within_node_timeout_plus_two_seconds_with_odd_seeds() {
+    run(1);
+}
+
+#[test]
+fn interrupted_migration_with_voters_preserves_data() {
+    let run = |seed| MigrationRun::from_seed(seed).with_voters().run().outcome;
+    let totals = run_half(0, SEEDS, run);
+    assert!(totals.moved >= totals.runs, "{totals:?}");
+}
