@@ -150,7 +150,7 @@ mod tests {
     #[test]
     fn config_get_returns_an_option_under_the_alias_or_letter_case_that_was_requested() {
         let config = Config::new();
-        assert_eq!(config.get(&[b"slave-priority", b"*-priority"]).len(), 2);
+        assert_eq!(config.get(&[b"slave-priority", b"replica-prio*"]).len(), 2);
         assert_eq!(
             config.get(&[b"PORT", b"port"]),
             [(b"PORT".to_vec(), b"6379".to_vec())]
