@@ -171,6 +171,7 @@ targets! {
         cluster_auth "../../../fuzz_targets/gossip/cluster_auth.rs"
         coordinator "../../../fuzz_targets/gossip/coordinator/main.rs"
         nodes_conf "../../../fuzz_targets/gossip/nodes_conf.rs"
+        record "../../../fuzz_targets/gossip/record.rs"
     }
     "replication" {
         aof_log "../../../fuzz_targets/replication/aof_log.rs"

@@ -1,4 +1,4 @@
-//! Checks the invariants under every order of events. The `record-*` patches in `fuzz/mutants`
+//! Checks the invariants under every order of events. The `voters-*` patches in `fuzz/mutants`
 //! each remove one rule, and expect one of these tests to fail.
 //!
 //! Each test also asserts that some order reaches the scenario's intended result, so that a
@@ -51,7 +51,7 @@ fn competing_promotions_with_a_restart_give_each_epoch_one_primary() {
 #[test]
 fn repeated_elections_preserve_committed_records() {
     let facts = Scenario {
-        script: vec![(B, Promote(B)), (C, Promote(C))],
+        script: vec![(B, Promote(B)), (C, Promote(C)), (C, Promote(C))],
         cut: &[(B, C)],
         retries: 1,
         restarts: 1,
@@ -80,8 +80,10 @@ fn concurrent_voter_removals_preserve_committed_records() {
             (A, Propose(A, RemoveVoter(id(C)))),
             (B, Propose(A, RemoveVoter(id(B)))),
             (C, Promote(C)),
+            (C, Promote(C)),
         ],
         cut: &[(A, C)],
+        retries: 1,
         ..three_voters()
     }
     .check();
