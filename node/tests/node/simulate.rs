@@ -164,3 +164,19 @@ fn simulation_html_page_plays_in_browser() {
     let (succeeded, text) = run_to_end(command);
     assert!(succeeded && text.trim_end().ends_with("ok"), "{text}");
 }
+
+#[test]
+fn single_shard_with_voters_fails_over() {
+    for scenario in ["kill-one", "kill-half", "partition"] {
+        let options = format!("simulate --nodes 3 --replicas 2 --voters 3 --scenario {scenario}");
+        let output = std::process::Command::new(shoal())
+            .args(options.split(' '))
+            .output();
+        let output = output.unwrap();
+        let text = String::from_utf8_lossy(&output.stdout);
+        assert!(
+            output.status.success() && text.contains("promoted to primary"),
+            "{text}"
+        );
+    }
+}

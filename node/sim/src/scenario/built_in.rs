@@ -73,14 +73,22 @@ impl BuiltInScenario {
 }
 
 impl Scenario {
-    /// Replaces the steps with those of a built-in scenario.
+    /// Replaces the steps with those of a built-in scenario. A first step that adds voters is kept,
+    /// and the scenario then selects its victims by the voters instead of the primaries.
     #[must_use]
     pub fn with(mut self, built_in: BuiltInScenario) -> Self {
         let timeout = self.options.node_timeout;
-        // Select just under half of the primaries, so that a majority survives the fault.
-        let minority = Self::first(usize::from(self.shards.saturating_sub(1) / 2));
+        let voters = match self.steps.first() {
+            Some(Step::Act(Action::Voters(voters))) => Some(voters.clone()),
+            _ => None,
+        };
+        let count = |voters: &Nodes| self.hosts().filter(|host| voters.names(*host)).count();
+        let count = voters.as_ref().map_or(self.shards.into(), count);
+        // Select just under half of the voters, so that a majority survives the fault.
+        let minority = Self::first((count.saturating_sub(1) / 2).min(self.shards.into()));
         self.steps = match built_in {
             BuiltInScenario::KillOne => kill(Self::first(1)),
+            BuiltInScenario::KillHalf if voters.is_some() => kill(minority),
             BuiltInScenario::KillHalf => kill(self.half(minority)),
             BuiltInScenario::Partition => vec![
                 Step::Act(Action::Isolate(minority)),
@@ -98,6 +106,8 @@ impl Scenario {
             BuiltInScenario::Reshard => self.reshard(),
             BuiltInScenario::BadDay => self.draw_steps(),
         };
+        let setup = voters.map(|voters| Step::Act(Action::Voters(voters)));
+        self.steps.splice(..0, setup);
         self
     }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::Parser;
 use shoal_config::read_text;
-use shoal_sim::{BuiltInScenario, Scenario};
+use shoal_sim::{Action, BuiltInScenario, HostId, Scenario, Step};
 
 /// Simulate a failure scenario on a whole cluster in virtual time, and print the events.
 ///
@@ -19,6 +19,9 @@ pub(crate) struct Options {
     /// Number of replicas per primary [default: 1].
     #[arg(long, value_parser = clap::value_parser!(u32).range(0..=100))]
     replicas: Option<u32>,
+    /// Make this many nodes voters, starting with the primaries.
+    #[arg(long, value_parser = clap::value_parser!(u32).range(1..=15))]
+    voters: Option<u32>,
     #[arg(long, value_name = "NAME|FILE", default_value = "kill-one", value_parser = read, help = help())]
     scenario: Source,
     /// Seed of the random number generator.
@@ -96,6 +99,11 @@ impl Options {
             }
         };
         self.adjust(&mut scenario);
+        if let Some(count) = self.voters {
+            let voters = (0..count.min(scenario.options.nodes)).map(HostId);
+            let step = Step::Act(Action::Voters(voters.collect()));
+            scenario.steps.insert(0, step);
+        }
         match self.scenario {
             Source::Named(fault) => scenario.with(fault),
             Source::File(_) => scenario,
