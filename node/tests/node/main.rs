@@ -67,3 +67,4 @@ mod slot_migration;
 mod standalone;
 mod tls;
 mod use_cases;
+mod voters;

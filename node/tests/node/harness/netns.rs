@@ -4,10 +4,12 @@
 //! veth drops its packets silently, as a real network failure does. The host's own namespace is
 //! never modified, so deleting the namespaces cleans up everything.
 
+use std::cell::Cell;
 use std::net::TcpStream;
 use std::path::Path;
 use std::process::Command;
 use std::rc::Rc;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use super::{Client, WAIT_TIMEOUT};
@@ -28,7 +30,7 @@ impl Host {
 
     pub(crate) fn ip(&self) -> String {
         match &self.namespace {
-            Some((_, index)) => format!("10.213.0.{}", index + 1),
+            Some((namespaces, index)) => namespaces.ip(*index),
             None => "127.0.0.1".into(),
         }
     }
@@ -86,13 +88,20 @@ fn connect(address: &str) -> Option<Client> {
 pub(crate) struct Namespaces {
     prefix: String,
     count: usize,
+    /// The last byte of each host's address.
+    addresses: Vec<Cell<usize>>,
 }
 
 impl Namespaces {
     /// Creates the bridge and `count` namespaces, or prints a notice and returns `None` on failure.
     pub(crate) fn new(count: usize) -> Option<Rc<Self>> {
-        let prefix = format!("shoal-{}", std::process::id());
-        let namespaces = Self { prefix, count };
+        static CREATED: AtomicU32 = AtomicU32::new(0);
+        let number = CREATED.fetch_add(1, Ordering::Relaxed);
+        let namespaces = Self {
+            prefix: format!("shoal-{}-{number}", std::process::id()),
+            count,
+            addresses: (1..=count).map(Cell::new).collect(),
+        };
         if let Err(reason) = namespaces.build() {
             // Skip the test even with `SHOAL_REQUIRE_REAL=1`, because namespaces need privileges
             // that installing a package cannot provide.
@@ -109,7 +118,7 @@ impl Namespaces {
         ip(&["-n", &switch, "link", "set", "bridge", "up"])?;
         for index in 0..self.count {
             let (name, veth) = (self.name(index), veth(index));
-            let address = format!("10.213.0.{}/24", index + 1);
+            let address = format!("{}/24", self.ip(index));
             ip(&["netns", "add", &name])?;
             ip(&[
                 "-n", &switch, "link", "add", &veth, "type", "veth", "peer", "name", "net0",
@@ -147,6 +156,21 @@ impl Namespaces {
     pub(crate) fn heal(&self, index: usize) {
         let (switch, veth) = (self.switch(), veth(index));
         ip(&["-n", &switch, "link", "set", &veth, "master", "bridge"]).unwrap();
+    }
+
+    /// Replaces the address of a host with an unused one, which breaks all its connections.
+    pub(crate) fn readdress(&self, index: usize) {
+        let change = |action| {
+            let (name, address) = (self.name(index), format!("{}/24", self.ip(index)));
+            ip(&["-n", &name, "address", action, &address, "dev", "net0"]).unwrap();
+        };
+        change("del");
+        self.addresses[index].update(|last| last + self.count);
+        change("add");
+    }
+
+    fn ip(&self, index: usize) -> String {
+        format!("10.213.0.{}", self.addresses[index].get())
     }
 
     fn switch(&self) -> String {
