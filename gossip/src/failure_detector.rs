@@ -253,9 +253,12 @@ pub(crate) fn handle_pong(
     match peer.liveness {
         Liveness::Alive => {}
         // As in Redis, a primary with slots keeps its FAIL flag for a while after it responds
-        // again, so that a replica has time to complete the failover.
+        // again, so that a replica has time to complete the failover. In voter mode, a promotion is
+        // quick, and the delay would only prolong the outage after a false alarm.
         Liveness::Failed { since: Some(since) }
-            if slots.has_slots(id) && cx.since(since) <= cx.config.fail_undo() => {}
+            if slots.follows_gossip()
+                && slots.has_slots(id)
+                && cx.since(since) <= cx.config.fail_undo() => {}
         Liveness::Suspected | Liveness::Failed { .. } => mark_alive(nodes, slots, cx, id),
     }
     ping_sent.map(|at| cx.since(at))

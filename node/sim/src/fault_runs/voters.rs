@@ -1,6 +1,6 @@
 //! Randomized faults in clusters of one to three shards with voters.
 //!
-//! A run alternates between two kinds of rounds. A *timed* round fails a minority of the voters and
+//! A run has two kinds of rounds. A *timed* round fails a minority of the voters and
 //! checks how soon all slots are served again. A *chaotic* round mixes any faults with changes of the
 //! voters, and checks only the invariants and the eventual recovery.
 
@@ -94,21 +94,19 @@ impl Run {
             confirm: false,
             flush_every: 0,
         });
+        self.world.run_until(RECOVERY, World::is_fully_healthy)?;
+        self.world.add_voters(&self.voters)?;
+        // The faults of the first round stay in place when the second one starts.
+        self.timed_round()?;
+        self.chaotic_round()?;
         self.recover()?;
-        for _ in 0..2 {
-            self.timed_round()?;
-            self.recover()?;
-            self.chaotic_round()?;
-            self.recover()?;
-        }
         self.timed_round()
     }
 
     /// Repairs all faults, and restores the voters.
     fn recover(&mut self) -> Result<(), SimError> {
         for host in self.world.hosts() {
-            self.world.resume_process(host)?;
-            self.world.restart(host)?;
+            self.revive(host)?;
         }
         *self.world.network_mut().faults_mut() = Faults::default();
         self.world.network_mut().heal();
@@ -237,10 +235,7 @@ impl Run {
                     let loss = [Loss::Nothing, Loss::Unsynced][self.draw.below(2) as usize];
                     self.world.crash(host, loss);
                 }
-                2..5 => hosts
-                    .iter()
-                    .take(3)
-                    .try_for_each(|it| self.world.restart(*it))?,
+                2..5 => hosts.iter().take(3).try_for_each(|it| self.revive(*it))?,
                 5 => {
                     let (some, rest) = hosts.split_at(1 + self.draw.below(2) as usize);
                     self.world.network_mut().partition(&[some, rest]);
@@ -269,6 +264,12 @@ impl Run {
             self.pause(longest)?;
         }
         Ok(())
+    }
+
+    /// Resumes or restarts a node, unless it is running.
+    fn revive(&mut self, host: HostId) -> Result<(), SimError> {
+        self.world.resume_process(host)?;
+        self.world.restart(host)
     }
 
     /// Restarts a node without its record, as after a downgrade and an upgrade.

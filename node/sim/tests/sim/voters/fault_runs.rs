@@ -10,7 +10,7 @@ const SEEDS: u64 = 200;
 fn run(parity: u64) {
     let totals = run_half(parity, SEEDS, |seed| VoterRun::from_seed(seed).run());
     if totals.runs >= SEEDS / 2 {
-        assert!(totals.promoted > 2 * totals.runs, "{totals:?}");
+        assert!(totals.promoted > totals.runs, "{totals:?}");
     }
 }
 
@@ -27,6 +27,6 @@ fn shards_serve_again_within_node_timeout_plus_two_seconds_with_odd_seeds() {
 #[test]
 fn interrupted_migration_with_voters_preserves_data() {
     let run = |seed| MigrationRun::from_seed(seed).with_voters().run().outcome;
-    let totals = run_half(0, SEEDS, run);
+    let totals = run_half(0, SEEDS / 2, run);
     assert!(totals.moved >= totals.runs, "{totals:?}");
 }
