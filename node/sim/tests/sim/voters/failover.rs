@@ -1,5 +1,7 @@
 //! Failovers with voters.
 
+use core::time::Duration;
+
 use shoal_sim::{HostId, Slot, World};
 use shoal_slots::ClusterState;
 
@@ -127,4 +129,42 @@ fn former_primary_rejoins_its_own_shard_after_missing_a_failover_and_a_migration
         world.view(A).slot_owner(Slot::new(0).unwrap()),
         world.id_of(B)
     );
+}
+
+/// The source deletes its keys after the commit, so the target has the only primary copy.
+#[test]
+fn target_that_restarts_before_it_learns_of_its_takeover_keeps_the_imported_keys() {
+    let mut world = cluster(4, 2);
+    world.append_conf(B, "appendonly yes\nappendfsync always\n");
+    ok(
+        &mut world,
+        B,
+        "CONFIG SET appendonly yes appendfsync always",
+    );
+    world.add_voters(&[A, C, D]).unwrap();
+    ok(&mut world, A, "SET b value");
+    let (slot, target) = (Slot::of_key(b"b"), world.id_of(B));
+    let command = format!(
+        "CLUSTER MIGRATESLOTS SLOTSRANGE {slot} {slot} NODE {}",
+        id(&world, B)
+    );
+    ok(&mut world, A, &command);
+    let has_moved = |world: &World| {
+        let mut voters = [A, C, D].into_iter();
+        voters.any(|host| world.view(host).slot_owner(slot) == target)
+    };
+    let deadline = world.elapsed() + Duration::from_secs(5);
+    while !has_moved(&world) && world.elapsed() < deadline {
+        world.advance(Duration::from_micros(100));
+    }
+    assert_ne!(world.view(B).slot_owner(slot), target);
+
+    world.kill(B);
+    world.isolate(B);
+    world.restart(B).unwrap();
+    world.advance_ms(500);
+    world.network_mut().heal();
+    world.wait_for(10_000, World::is_fully_healthy);
+    world.advance_ms(100);
+    assert_eq!(call(&mut world, B, "GET b"), "$5\r\nvalue\r\n");
 }
