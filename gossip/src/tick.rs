@@ -198,12 +198,14 @@ fn needed_action(cluster: &Cluster, peer: &Peer) -> Action {
 }
 
 /// Returns whether the time of a failover in voter mode depends on how soon this node suspects
-/// `peer`. That applies between a voter and a slot owner, and to a replica's own primary.
+/// `peer`. That applies between a voter and a slot owner, and within this node's shard.
 fn is_watched(cluster: &Cluster, peer: &Peer) -> bool {
     let (me, slots) = (cluster.nodes.me(), &cluster.slots);
     let pairs = |voter, owner| slots.is_voter(voter) && slots.has_slots(owner);
     slots.authority.voters().is_some()
-        && (me.primary == Some(peer.id) || pairs(&me.id, &peer.id) || pairs(&peer.id, &me.id))
+        && (cluster.nodes.is_in_my_shard(peer)
+            || pairs(&me.id, &peer.id)
+            || pairs(&peer.id, &me.id))
 }
 
 fn ping_interval(cluster: &Cluster, peer: &Peer) -> Duration {

@@ -23,11 +23,14 @@ pub(crate) fn election(
 ) -> ElectionContext {
     let primary = gossip.my_primary();
     let primary_failed = primary.is_some_and(|primary| primary.is_failed());
+    // Voters ping replicas less often than primaries, so a sibling that fails together with its
+    // primary is flagged FAIL later. Do not wait for it.
+    let has_voters = gossip.authority().voters().is_some();
     let siblings = gossip.siblings().map(|sibling| Sibling {
         id: sibling.id,
         offset: relative_offset(sibling, offset, gossip.config().replica_priority),
         heard: sibling.repl_offset_at,
-        failed: sibling.is_failed(),
+        failed: sibling.is_failed() || has_voters && sibling.is_suspected(),
         no_failover: sibling.nofailover,
     });
     ElectionContext {

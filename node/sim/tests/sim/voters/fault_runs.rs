@@ -2,7 +2,7 @@
 
 use shoal_sim::{MigrationRun, VoterRun};
 
-use crate::seeds::run_half;
+use crate::seeds::{run_half, run_seeds};
 
 /// The default number of seeds.
 const SEEDS: u64 = 200;
@@ -29,4 +29,9 @@ fn interrupted_migration_with_voters_preserves_data() {
     let run = |seed| MigrationRun::from_seed(seed).with_voters().run().outcome;
     let totals = run_half(0, SEEDS / 2, run);
     assert!(totals.moved >= totals.runs, "{totals:?}");
+}
+
+#[test]
+fn voter_run_passes_with_seeds_that_previously_found_bugs() {
+    run_seeds([221, 2015], |seed| VoterRun::from_seed(seed).run());
 }
