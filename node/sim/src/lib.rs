@@ -10,6 +10,7 @@ mod clients;
 mod compat;
 mod disk;
 mod fault_runs;
+mod linearizability;
 mod log;
 mod node;
 mod packed;
@@ -26,6 +27,7 @@ pub use disk::{DiskFault, Loss};
 pub use fault_runs::{
     DiskFaultRun, Fsync, MigrationOutcome, MigrationRun, OperatorRun, Outcome, VoterRun,
 };
+pub use linearizability::{Anomaly, LogHistory};
 pub use log::{EventLog, Traffic};
 pub use regressions::{Prevention, Regression};
 pub use scenario::{

@@ -20,6 +20,7 @@ mod detach_replica;
 mod disks;
 mod failover;
 mod large_values;
+mod linearizability;
 mod operator;
 mod random_faults;
 mod regressions;
