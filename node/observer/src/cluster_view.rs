@@ -10,6 +10,7 @@ use shoal_gossip::wire::NodeFlags;
 use shoal_slots::{Instant, NodeId, SlotSet};
 
 use crate::member::{Contact, Member, is, micros, ranges};
+use crate::message::voters::Voters;
 use crate::message::{self, Health, Move, Role};
 use crate::migration::{self, Migration};
 
@@ -27,6 +28,8 @@ pub(crate) struct ClusterView {
     pub(crate) is_down: bool,
     /// Whether the nodes are a standalone server and its replicas.
     pub(crate) is_standalone: bool,
+    /// The reference node's reply to `CLUSTER VOTERS`.
+    pub(crate) voters: Voters,
 }
 
 impl ClusterView {
@@ -164,6 +167,30 @@ impl ClusterView {
 
     pub(crate) fn owners(&self) -> impl Iterator<Item = &NodeLine> {
         self.lines.values().filter(|line| !line.slots.is_empty())
+    }
+
+    /// Returns `true` if voters decide on failovers, even if the observer may not list them.
+    pub(crate) fn is_in_voter_mode(&self) -> bool {
+        self.members
+            .values()
+            .any(|it| it.is_in_voter_mode && !it.is_unreachable())
+    }
+
+    pub(crate) fn voter_ids(&self) -> Vec<NodeId> {
+        let voters = self.voters.voters.iter();
+        voters.filter_map(|voter| voter.id.parse().ok()).collect()
+    }
+
+    pub(crate) fn is_arbiter(&self, id: NodeId) -> bool {
+        self.voters.is_arbiter(id.as_str())
+    }
+
+    /// Returns the name of the nodes whose majority decides on failures and failovers.
+    pub(crate) fn electorate(&self) -> &'static str {
+        match self.is_in_voter_mode() {
+            true => "voters",
+            false => "primaries",
+        }
     }
 
     pub(crate) fn address(&self, id: NodeId) -> String {

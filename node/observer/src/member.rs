@@ -29,6 +29,8 @@ pub(crate) struct Member {
     pub(crate) reached: bool,
     /// Whether the topology reflects the outcome of a request to this standalone server.
     pub(crate) has_confirmed_role: bool,
+    /// Whether `CLUSTER INFO` shows that voter mode is on.
+    pub(crate) is_in_voter_mode: bool,
     /// Round-trip time of the last request that contained only cheap queries. Requests with
     /// expensive queries are not measured, because they would overstate the latency.
     pub(crate) latency: Option<Duration>,
@@ -136,6 +138,7 @@ impl Member {
     /// Returns `true` if `query` applies to this node's mode and server version.
     pub(crate) fn needs(&self, query: Query, is_standalone: bool) -> bool {
         !(is_standalone && query.needs_cluster_mode())
+            && (query != Query::Voters || self.is_in_voter_mode)
             && query.is_supported_by(self.server().unwrap_or("redis"))
     }
 

@@ -52,6 +52,7 @@ pub(crate) enum Query {
     State,
     Info,
     Migrations,
+    Voters,
     Settings,
     Users,
     Libraries,
@@ -79,11 +80,12 @@ pub(crate) const SETTINGS: [&str; 6] = [
 const LOGIN_SETTINGS: &str = "masterauth masteruser tls-auth-clients-user tls-port";
 
 /// The queries whose replies the health checks need.
-pub(crate) const HEALTH_CHECKS: [Query; 7] = [
+pub(crate) const HEALTH_CHECKS: [Query; 8] = [
     Query::Nodes,
     Query::State,
     Query::Info,
     Query::Migrations,
+    Query::Voters,
     Query::Settings,
     Query::Users,
     Query::Libraries,
@@ -95,14 +97,19 @@ impl Query {
     pub(crate) const fn is_cheap(self) -> bool {
         matches!(
             self,
-            Self::Events(_) | Self::Nodes | Self::State | Self::Info | Self::Migrations
+            Self::Events(_)
+                | Self::Nodes
+                | Self::State
+                | Self::Info
+                | Self::Migrations
+                | Self::Voters
         )
     }
 
     pub(crate) const fn needs_cluster_mode(self) -> bool {
         matches!(
             self,
-            Self::Events(_) | Self::Nodes | Self::State | Self::Migrations
+            Self::Events(_) | Self::Nodes | Self::State | Self::Migrations | Self::Voters
         )
     }
 
@@ -111,7 +118,7 @@ impl Query {
     pub(crate) fn is_supported_by(self, server: &str) -> bool {
         let is = |family: &str| server.starts_with(family);
         match self {
-            Self::Events(_) => is("shoal"),
+            Self::Events(_) | Self::Voters => is("shoal"),
             Self::Migrations => !is("redis") && !is("valkey 7.") && !is("valkey 8."),
             Self::LargeRequests | Self::LargeReplies | Self::HotKeys => !is("redis"),
             _ => true,
@@ -125,6 +132,7 @@ impl Query {
             Self::State => "CLUSTER INFO".into(),
             Self::Info => format!("INFO {} cpu tls", SECTIONS.join(" ")),
             Self::Migrations => "CLUSTER GETSLOTMIGRATIONS".into(),
+            Self::Voters => "CLUSTER VOTERS".into(),
             Self::Settings => format!("CONFIG GET {} {LOGIN_SETTINGS}", SETTINGS.join(" ")),
             Self::Users => "ACL LIST".into(),
             Self::Libraries => "FUNCTION LIST WITHCODE".into(),

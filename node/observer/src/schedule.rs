@@ -8,12 +8,13 @@ use crate::member::micros;
 use crate::request::Query;
 
 /// The queries that are sent periodically.
-const PERIODIC_QUERIES: [Query; 12] = [
+const PERIODIC_QUERIES: [Query; 13] = [
     Query::Events(0),
     Query::Nodes,
     Query::State,
     Query::Info,
     Query::Migrations,
+    Query::Voters,
     Query::Settings,
     Query::Slow,
     Query::LargeRequests,
@@ -186,7 +187,7 @@ fn period(query: Query, is_reference: bool, fast: bool) -> Duration {
     Duration::from_millis(match query {
         Query::Nodes | Query::State if is_reference && fast => 100,
         Query::Events(_) if fast => 200,
-        Query::Nodes | Query::State if is_reference => 1000,
+        Query::Nodes | Query::State | Query::Voters if is_reference => 1000,
         Query::Events(_) | Query::Info => 1000,
         Query::Settings | Query::Users | Query::Libraries => 60_000,
         _ => 10_000,

@@ -58,7 +58,8 @@ pub(super) fn libraries(cluster: &ClusterView, _: Instant, findings: &mut Findin
     // A replica gets the libraries with its next resynchronization.
     let is_current =
         |member: &Member| (member.info.as_ref()).is_some_and(|it| it.link_up != Some(false));
-    let nodes = responsive(cluster).filter(|(_, member)| is_current(member));
+    let nodes =
+        responsive(cluster).filter(|(id, member)| is_current(member) && !cluster.is_arbiter(*id));
     let nodes = nodes.filter_map(|(id, member)| Some((id, member.inspection.libraries.as_ref()?)));
     let nodes = Vec::from_iter(nodes);
     let all = BTreeSet::from_iter(nodes.iter().flat_map(|(_, libraries)| libraries.keys()));

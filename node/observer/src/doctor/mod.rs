@@ -11,6 +11,7 @@ mod settings;
 mod shards;
 mod slots;
 pub(crate) mod unexamined;
+mod voters;
 
 use shoal_slots::{Instant, NodeId};
 
@@ -34,6 +35,9 @@ const CLUSTER_RULES: &[Rule] = &[
     slots::migrations,
     shards::without_replica,
     shards::too_few,
+    voters::unavailable,
+    voters::count,
+    voters::enabling,
     placement::majority,
     placement::uneven_shards,
 ];

@@ -29,8 +29,9 @@ pub(super) fn flagged(cluster: &ClusterView, _: Instant, findings: &mut Findings
             &failed,
             format!("Marked as failed (FAIL): {}", names(cluster, &failed)),
             format!(
-                "A majority of the primaries cannot reach these nodes. Restart them. To replace a \
-                 node instead, run: shoal replace {} {} NEW",
+                "A majority of the {} cannot reach these nodes. Restart them. To replace a node \
+                 instead, run: shoal replace {} {} NEW",
+                cluster.electorate(),
                 member_address(cluster),
                 cluster.address(*first)
             ),

@@ -14,8 +14,7 @@ const MEMORY_DIFFERENCE_MIN: u64 = 64 << 20;
 const KEYS_MIN: u64 = 1000;
 
 pub(super) fn same_host(cluster: &ClusterView, _: Instant, findings: &mut Findings) {
-    let hosts = BTreeSet::from_iter(cluster.lines.keys().filter_map(|id| host(cluster, *id)));
-    if hosts.len() < 2 {
+    if hosts(cluster).len() < 2 {
         if cluster.lines.len() > 1 {
             findings.push(finding(
                 Level::Note,
@@ -94,11 +93,17 @@ fn relocate(cluster: &ClusterView, replica: NodeId, location: &str) -> String {
     format!("Start an empty node {location}, and run: shoal replace {primary} {replica} NEW")
 }
 
-/// Reports a host or a zone whose failure would leave no majority of the primaries.
+/// Reports a host or a zone whose failure would leave no majority of the voters or, in a cluster
+/// without voters, of the primaries.
 pub(super) fn majority(cluster: &ClusterView, _: Instant, findings: &mut Findings) {
     let zones = BTreeSet::from_iter(cluster.lines.keys().filter_map(|id| zone(cluster, *id)));
     let (mut by_host, mut by_zone) = (BTreeMap::new(), BTreeMap::new());
-    for id in cluster.owners().map(|line| line.id) {
+    let has_voters = cluster.is_in_voter_mode();
+    let electorate = match has_voters {
+        true => cluster.voter_ids(),
+        false => cluster.owners().map(|line| line.id).collect(),
+    };
+    for &id in &electorate {
         if let Some(host) = host(cluster, id) {
             by_host
                 .entry(format!("on {host}"))
@@ -110,25 +115,37 @@ pub(super) fn majority(cluster: &ClusterView, _: Instant, findings: &mut Finding
             by_zone.entry(location).or_insert(vec![]).push(id);
         }
     }
-    let owners = cluster.owners().count();
-    // With fewer than three zones, one of them always has at least half of the primaries.
+    // With fewer than three zones, one of them always has at least half of the primaries. A vote
+    // can move to any node, even to an arbiter in a further zone.
+    let (several_hosts, several_zones) = match has_voters {
+        true => (hosts(cluster).len() > 1, zones.len() > 1),
+        false => (by_host.len() > 1, zones.len() > 2),
+    };
+    let (count, noun) = (electorate.len(), cluster.electorate());
     for (kind, can_spread, groups) in [
-        ("host", by_host.len() > 1, by_host),
-        ("zone", zones.len() > 2, by_zone),
+        ("host", several_hosts, by_host),
+        ("zone", several_zones, by_zone),
     ] {
         if let Some((location, nodes)) = groups.iter().max_by_key(|(_, nodes)| nodes.len())
             && can_spread
             && nodes.len() > 1
-            && nodes.len() * 2 >= owners
+            && nodes.len() * 2 >= count
         {
+            let remedy = match has_voters {
+                true => "Add a voter elsewhere with CLUSTER ADDVOTER, and remove one of these \
+                         with CLUSTER DELVOTER"
+                    .into(),
+                false => format!(
+                    "To promote replicas elsewhere, run: shoal rebalance {}",
+                    member_address(cluster)
+                ),
+            };
             findings.push(finding(
                 Level::Warning,
                 nodes,
-                format!("{} of {owners} primaries are {location}", nodes.len()),
+                format!("{} of {count} {noun} are {location}", nodes.len()),
                 format!(
-                    "If that {kind} fails, no majority is left for automatic failover. To promote \
-                     replicas elsewhere, run: shoal rebalance {}",
-                    member_address(cluster)
+                    "If that {kind} fails, no majority is left for automatic failover. {remedy}"
                 ),
             ));
         }
@@ -136,7 +153,10 @@ pub(super) fn majority(cluster: &ClusterView, _: Instant, findings: &mut Finding
 }
 
 pub(super) fn uneven_shards(cluster: &ClusterView, _: Instant, findings: &mut Findings) {
-    let primaries = cluster.lines.values().filter(|line| line.primary.is_none());
+    let primaries = cluster
+        .lines
+        .values()
+        .filter(|line| line.primary.is_none() && !cluster.is_arbiter(line.id));
     // A failed primary that was replaced has no slots either, but is not a shard.
     let primaries =
         primaries.filter(|line| !line.slots.is_empty() || cluster.request_error(line.id).is_none());
@@ -197,6 +217,14 @@ impl Spread {
 
 fn zone(cluster: &ClusterView, node: NodeId) -> Option<&str> {
     cluster.members.get(&node)?.inspection.zone.as_deref()
+}
+
+fn hosts(cluster: &ClusterView) -> BTreeSet<String> {
+    cluster
+        .lines
+        .keys()
+        .filter_map(|id| host(cluster, *id))
+        .collect()
 }
 
 /// Returns the host of a node, or `None` if its address is unknown.

@@ -42,7 +42,9 @@ pub(super) fn differ(cluster: &ClusterView, _: Instant, findings: &mut Findings)
                 }
                 shards.into_values().collect()
             }
-            _ => vec![values.collect()],
+            _ if name.starts_with("cluster-") => vec![values.collect()],
+            // The other settings concern the data, of which an arbiter has none.
+            _ => vec![values.filter(|(_, id)| !cluster.is_arbiter(*id)).collect()],
         };
         for group in groups {
             if let Some((text, outliers)) = differences(cluster, group.into_iter()) {

@@ -88,7 +88,7 @@ pub(super) fn lagging_replicas(cluster: &ClusterView, _: Instant, findings: &mut
 
 pub(super) fn too_few(cluster: &ClusterView, _: Instant, findings: &mut Findings) {
     let owners: Vec<NodeId> = cluster.owners().map(|line| line.id).collect();
-    if (1..PRIMARIES_MIN).contains(&owners.len()) {
+    if (1..PRIMARIES_MIN).contains(&owners.len()) && !cluster.is_in_voter_mode() {
         findings.push(finding(
             Level::Warning,
             &owners,
@@ -98,9 +98,10 @@ pub(super) fn too_few(cluster: &ClusterView, _: Instant, findings: &mut Findings
             ),
             format!(
                 "Failover needs a majority of the primaries, so run at least {PRIMARIES_MIN}: \
-                 'shoal add-shard {} PRIMARY REPLICA' adds one. Until then, fail over manually \
-                 with CLUSTER FAILOVER TAKEOVER on a replica, which loses any writes that the \
-                 replica has not received",
+                 'shoal add-shard {} PRIMARY REPLICA' adds one. If all nodes run Shoal, 'shoal \
+                 create NODE... --voters 3' lets any three nodes decide instead. Until then, fail \
+                 over manually with CLUSTER FAILOVER TAKEOVER on a replica, which loses any \
+                 writes that the replica has not received",
                 member_address(cluster)
             ),
         ));

@@ -79,9 +79,12 @@ pub(super) fn cluster_down(cluster: &ClusterView, _: Instant, findings: &mut Fin
             Level::Error,
             &[],
             "The cluster is down (cluster_state:fail)".into(),
-            "The cluster recovers when every slot has a working primary and a majority of the \
-             primaries is reachable. With 'cluster-require-full-coverage no', only commands for \
-             the unserved slots fail",
+            format!(
+                "The cluster recovers when every slot has a working primary and a majority of the \
+                 {} is reachable. With 'cluster-require-full-coverage no', only commands for the \
+                 unserved slots fail",
+                cluster.electorate()
+            ),
         ));
     }
 }

@@ -24,7 +24,7 @@ pub struct Unexamined {
     pub node: message::NodeId,
     /// The node's address, or its ID if the address is unknown.
     pub address: String,
-    /// The check: `status`, `slots`, `migrations`, `settings`, `users`, `functions` or
+    /// The check: `status`, `slots`, `migrations`, `voters`, `settings`, `users`, `functions` or
     /// `certificates`, or `all` for every check.
     pub check: &'static str,
     /// The node's error reply, or a description of the failure.
@@ -53,11 +53,12 @@ const CERTIFICATES: Check = check("certificates", "the certificates of ", "+info
 
 /// The check that each query serves.
 #[rustfmt::skip]
-const CHECKS: [(Query, Check); 7] = [
+const CHECKS: [(Query, Check); 8] = [
     (Query::Info, check("status", "the memory, disks and replication of ", "+info")),
     (Query::Nodes, check("slots", "the slots of ", "'+cluster|nodes'")),
     (Query::State, check("slots", "the cluster state of ", "'+cluster|info'")),
     (Query::Migrations, check("migrations", "the slot migrations of ", "'+cluster|getslotmigrations'")),
+    (Query::Voters, check("voters", "the voters of ", "'+cluster|voters'")),
     (Query::Settings, check("settings", "the settings and masterauth of ", "'+config|get'")),
     (Query::Users, check("users", "the ACL users of ", "'+acl|list'")),
     (Query::Libraries, check("functions", "the function libraries of ", "'+function|list'")),

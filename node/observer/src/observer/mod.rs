@@ -24,6 +24,7 @@ use crate::events;
 use crate::heat::Heat;
 use crate::info::Info;
 use crate::member::{Contact, Member, SlotView, is};
+use crate::message::voters::Voters;
 use crate::message::{Cluster, Findings, Message, Nodes, Standalone};
 use crate::migration::{Migration, MigrationLog, Migrations};
 use crate::node_info::NodeInfo;
@@ -271,6 +272,9 @@ impl Observer {
             Message::Findings(self.findings.clone()),
             Message::Migrations(Migrations { at, migrations }),
         ]);
+        if self.cluster.voters != Voters::default() {
+            messages.push(self.voters_message(now));
+        }
         messages.extend(self.heat.message(at).map(Message::Heat));
         messages
     }
@@ -463,10 +467,15 @@ impl Observer {
                 Err(error) => self.last_error = Some(format!("CLUSTER NODES: {error}")),
             },
             Query::State => {
+                let info = Info::from(frame);
                 if self.reference == Some(node) {
-                    self.cluster.is_down = Info::from(frame).get("cluster_state") == Some("fail");
+                    self.cluster.is_down = info.get("cluster_state") == Some("fail");
+                }
+                if let Some(member) = self.cluster.members.get_mut(&node) {
+                    member.is_in_voter_mode = info.get("cluster_voters").is_some();
                 }
             }
+            Query::Voters => self.record_voters(now, node, frame),
             Query::Info => {
                 if let Some(group) = &mut self.group {
                     group.record_info(node, &frame.into());
@@ -499,6 +508,21 @@ impl Observer {
             Query::SlotStats(..) => self.heat.record_stats(now.instant, frame),
             Query::KeysInSlot(slot) => self.heat.record_count(slot, frame),
         }
+    }
+
+    fn record_voters(&mut self, now: Now, node: NodeId, frame: &Frame) {
+        let voters = Voters::parse(frame);
+        if self.reference == Some(node) && voters != self.cluster.voters {
+            self.cluster.voters = voters;
+            self.messages.push_back(self.voters_message(now));
+        }
+    }
+
+    fn voters_message(&self, now: Now) -> Message {
+        Message::Voters(Voters {
+            at: millis(now),
+            ..self.cluster.voters.clone()
+        })
     }
 
     fn record_migrations(&mut self, now: Now, node: NodeId, frame: &Frame) {

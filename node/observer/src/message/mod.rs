@@ -1,12 +1,15 @@
 //! The messages that describe a cluster. Timestamps are in milliseconds since the Unix epoch, or
 //! since the start of a simulation. Unknown values are omitted when serialized.
 
+pub(crate) mod voters;
+
 use core::fmt;
 
 use serde::Serialize;
 use shoal_slots::SLOT_COUNT;
 
 use crate::migration::Migrations;
+use voters::Voters;
 
 /// A node ID as returned by `CLUSTER MYID`, or the node's address in a simulation.
 pub type NodeId = String;
@@ -38,6 +41,8 @@ pub enum Message {
     Migrations(Migrations),
     /// The nodes are not in cluster mode.
     Standalone(Standalone),
+    /// The voters and arbiters. Sent only for a cluster that has some, or has had some.
+    Voters(Voters),
 }
 
 /// A notice that the nodes are a standalone server and its replicas.

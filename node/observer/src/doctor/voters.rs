@@ -1,0 +1,96 @@
+//! Checks of whether the voters can decide on a failover, now and after another failure.
+
+use shoal_slots::{Instant, NodeId};
+
+use super::{Findings, finding, member_address, names, plural};
+use crate::cluster_view::ClusterView;
+use crate::message::Level;
+use crate::message::voters::{VoterHealth, VoterMode};
+
+/// Returns the voters that have this health.
+fn with_health(cluster: &ClusterView, health: VoterHealth) -> Vec<NodeId> {
+    let voters = cluster.voters.voters.iter();
+    let voters = voters.filter(|voter| voter.health == health);
+    voters.filter_map(|voter| voter.id.parse().ok()).collect()
+}
+
+pub(super) fn unavailable(cluster: &ClusterView, _: Instant, findings: &mut Findings) {
+    let all = cluster.voter_ids();
+    let unreachable = with_health(cluster, VoterHealth::Unreachable);
+    let lost = with_health(cluster, VoterHealth::Lost);
+    let missing = [&unreachable[..], &lost].concat();
+    let available = all.len().saturating_sub(missing.len());
+    let has_majority = available * 2 > all.len();
+    if !has_majority && !all.is_empty() {
+        findings.push(finding(
+            Level::Error,
+            &missing,
+            format!(
+                "No majority: {available} of {} can vote. Missing: {}",
+                plural(all.len(), "voter", "voters"),
+                names(cluster, &missing)
+            ),
+            "No failover is possible. Restart the missing voters. If they can never return, run \
+             CLUSTER RESETVOTERS on every remaining node, and then CLUSTER FAILOVER TAKEOVER on \
+             one replica of each lost primary, which can lose data",
+        ));
+    } else if let Some(first) = unreachable.first() {
+        findings.push(finding(
+            Level::Warning,
+            &unreachable,
+            format!("Unreachable voters: {}", names(cluster, &unreachable)),
+            format!(
+                "{available} of {} voters remain, and failover needs {}. Restart the nodes. To \
+                 move a vote to a new node instead, run: shoal replace {} {} NEW",
+                all.len(),
+                all.len() / 2 + 1,
+                member_address(cluster),
+                cluster.address(*first)
+            ),
+        ));
+    }
+    if let Some(first) = lost.first() {
+        findings.push(finding(
+            Level::Warning,
+            &lost,
+            format!("Voters that lost their state: {}", names(cluster, &lost)),
+            format!("To let such a node vote again, send CLUSTER ADDVOTER {first} to any node"),
+        ));
+    }
+}
+
+pub(super) fn count(cluster: &ClusterView, _: Instant, findings: &mut Findings) {
+    let all = cluster.voter_ids();
+    let (level, title) = match all.len() {
+        0 => return,
+        count @ (1 | 2) => (
+            Level::Warning,
+            format!(
+                "With {}, no majority remains if one fails",
+                plural(count, "voter", "voters")
+            ),
+        ),
+        count if count.is_multiple_of(2) => (
+            Level::Note,
+            format!(
+                "The number of voters is even: {count} survive no more failures than {}",
+                count - 1
+            ),
+        ),
+        _ => return,
+    };
+    let advice = "Use three or five voters. CLUSTER ADDVOTER adds one, which may be an arbiter";
+    findings.push(finding(level, &all, title, advice));
+}
+
+pub(super) fn enabling(cluster: &ClusterView, _: Instant, findings: &mut Findings) {
+    if cluster.voters.mode == VoterMode::Enabling {
+        findings.push(finding(
+            Level::Warning,
+            &[],
+            "Voter mode is being enabled, and no failover is possible meanwhile".into(),
+            "Every member must accept the voters. If this persists, check that all members are \
+             running and can reach each other",
+        ));
+    }
+}
