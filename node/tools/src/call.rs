@@ -47,6 +47,7 @@ async fn call(options: &Options, console: &Console) -> Result<String, String> {
     let access = options.login.prepare(&options.node)?;
     let cluster = survey(&access, &options.node.address).await?;
     let is_chosen = |node: &&Node| match node.primary {
+        None if options.primaries && node.is_arbiter() => false,
         // A dead primary stays listed as one after a replica has replaced it.
         None if options.primaries => node.is_up() || !node.slots.is_empty(),
         None => !options.replicas,

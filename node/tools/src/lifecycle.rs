@@ -264,6 +264,8 @@ fn describe(step: &Step) -> PlanStep {
         | Step::Promote(node)
         | Step::TakeOver(node)
         | Step::PinToShard(node)
+        | Step::AddVoter(node)
+        | Step::RemoveVoter(node)
         | Step::Reset(node)
         | Step::Forget(node) => described.with("node", node),
         _ => described,

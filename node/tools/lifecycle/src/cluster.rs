@@ -40,6 +40,8 @@ pub struct Node {
     /// The zone or host, as [`failure_domains`] determines it.
     pub(crate) domain: String,
     pub(crate) status: Status,
+    pub(crate) is_voter: bool,
+    is_arbiter: bool,
 }
 
 /// The relation of a [`Node`] to its cluster.
@@ -75,6 +77,8 @@ impl Node {
             announced: peer.address.clone(),
             bus_port: peer.bus_port,
             domain: String::new(),
+            is_voter: false,
+            is_arbiter: status.voters.is_arbiter(id.as_str()),
             status,
         }
     }
@@ -89,6 +93,18 @@ impl Node {
     #[must_use]
     pub const fn is_synced(&self) -> bool {
         self.status.is_synced
+    }
+
+    /// Returns `true` if the cluster has voters, and this node is one.
+    #[must_use]
+    pub const fn is_voter(&self) -> bool {
+        self.is_voter
+    }
+
+    /// Returns `true` if the node has `cluster-arbiter yes`, and therefore never stores data.
+    #[must_use]
+    pub const fn is_arbiter(&self) -> bool {
+        self.is_arbiter
     }
 
     /// Returns the number of keys in all databases, or 0 if the node has not replied.
@@ -132,6 +148,14 @@ impl Cluster {
         for (domain, node) in failure_domains(&locations).into_iter().zip(&mut nodes) {
             node.domain = domain;
         }
+        let of_root = nodes.iter().find(|node| node.id == root);
+        let voters = of_root
+            .map(|it| it.status.voters.clone())
+            .unwrap_or_default();
+        for node in &mut nodes {
+            node.is_voter = voters.is_voter(node.id.as_str());
+            node.is_arbiter |= voters.is_arbiter(node.id.as_str());
+        }
         Self { root, nodes, ids }
     }
 
@@ -165,9 +189,15 @@ impl Cluster {
         self.nodes.iter().filter(|node| node.is_up())
     }
 
-    /// Returns the primaries that are up, including those without slots.
+    /// Returns the primaries that are up, including those without slots, but no arbiters.
     pub(crate) fn primaries(&self) -> impl Iterator<Item = &Node> + Clone {
-        self.up().filter(|node| node.primary.is_none())
+        self.up()
+            .filter(|node| node.primary.is_none() && !node.is_arbiter)
+    }
+
+    /// Returns the voters, in any state.
+    pub(crate) fn voters(&self) -> impl Iterator<Item = &Node> + Clone {
+        self.members().filter(|node| node.is_voter)
     }
 
     pub(crate) fn owner(&self, slot: Slot) -> Option<&Node> {
@@ -209,6 +239,16 @@ impl Cluster {
         for node in &self.nodes {
             if let State::Unreachable(error) = &node.state {
                 return Some(format!("Waiting for a node to reply or to fail ({error})"));
+            }
+        }
+        for observer in self.up() {
+            let known = &observer.status.voters;
+            if self
+                .members()
+                .any(|it| known.is_voter(it.id.as_str()) != it.is_voter)
+            {
+                let address = &observer.address;
+                return Some(format!("Waiting for {address} to agree on the voters"));
             }
         }
         for subject in self.up() {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use shoal_gossip::nodes_conf::{NodeLine, OpenSlot, parse_nodes};
 use shoal_gossip::wire::NodeFlags;
-use shoal_observer::{Info, Migration};
+use shoal_observer::{Info, Migration, Voters};
 use shoal_resp::Frame;
 use shoal_slots::{Address, NodeId, Slot, SlotSet};
 
@@ -77,6 +77,7 @@ pub(crate) struct Status {
     pub(crate) migrations: Option<Vec<Migration>>,
     /// Whether the node is known to stay in its shard when the shard loses its last slot.
     pub(crate) stays_in_shard: bool,
+    pub(crate) voters: Voters,
 }
 
 impl Status {
@@ -88,6 +89,7 @@ impl Status {
             .with("CLUSTER GETSLOTMIGRATIONS")
             .with("CLIENT INFO")
             .with_args("CONFIG GET", [REPLICA_MIGRATION])
+            .with("CLUSTER VOTERS")
     }
 
     /// Parses the replies to [`Self::request`], and returns the node's ID with its status. Only the
@@ -134,6 +136,7 @@ impl Status {
             current_epoch: cluster.number("cluster_current_epoch").unwrap_or(0),
             migrations: migrations.map(running),
             stays_in_shard: option.is_some_and(|(_, value)| value.as_bytes() == Some(b"no")),
+            voters: next().map(|it| Voters::parse(&it)).unwrap_or_default(),
         };
         Ok((myself.id, status))
     }

@@ -89,6 +89,10 @@ pub enum Step {
     Reset(Name),
     /// Removes this node from the node table of every member.
     Forget(Name),
+    /// Makes this node a voter.
+    AddVoter(Name),
+    /// Takes the vote from this node.
+    RemoveVoter(Name),
 }
 
 impl Step {
@@ -108,6 +112,8 @@ impl Step {
             Self::PinToShard(_) => "pin-to-shard",
             Self::Reset(_) => "reset",
             Self::Forget(_) => "forget",
+            Self::AddVoter(_) => "add-voter",
+            Self::RemoveVoter(_) => "remove-voter",
         }
     }
 
@@ -151,6 +157,8 @@ impl Step {
             Self::CloseSlot { slot, node } if node.id == id => {
                 status.open_slots.retain(|open| slot_of(*open) != *slot);
             }
+            Self::AddVoter(name) if name.id == id => node.is_voter = true,
+            Self::RemoveVoter(name) if name.id == id => node.is_voter = false,
             Self::PinToShard(name) if name.id == id => status.stays_in_shard = true,
             Self::Reset(name) if name.id == id => {
                 (node.state, node.primary) = (State::Detached, None);
@@ -232,6 +240,8 @@ impl fmt::Display for Step {
             Self::PinToShard(node) => write!(f, "Turn off replica migration on {node}"),
             Self::Reset(node) => write!(f, "Reset {node}, which deletes its data"),
             Self::Forget(node) => write!(f, "Make all nodes forget {node}"),
+            Self::AddVoter(node) => write!(f, "Make {node} a voter"),
+            Self::RemoveVoter(node) => write!(f, "Remove {node} from the voters"),
         }
     }
 }

@@ -50,8 +50,11 @@ impl Executor<'_> {
                 if !known.is_empty() {
                     request = request.with_args("CLUSTER DELSLOTSRANGE", bounds(&known));
                 }
-                (request.with("CLUSTER BUMPEPOCH"))
-                    .with_args("CLUSTER ADDSLOTSRANGE", bounds(slots))
+                // Voters assign the epoch themselves, and refuse `BUMPEPOCH`.
+                if self.cluster.voters().next().is_none() {
+                    request = request.with("CLUSTER BUMPEPOCH");
+                }
+                request.with_args("CLUSTER ADDSLOTSRANGE", bounds(slots))
             }
             Step::PinToShard(node) => to(node).with_args("CONFIG SET", [REPLICA_MIGRATION, "no"]),
             Step::Reset(node) => to(node).with("CLUSTER RESET SOFT"),
@@ -60,6 +63,8 @@ impl Executor<'_> {
             Step::TakeOver(node) => return self.promote(node, "CLUSTER FAILOVER TAKEOVER").await,
             Step::CloseSlot { slot, node } => return self.close_slot(*slot, self.node(node)).await,
             Step::Forget(node) => return self.forget(node.id).await,
+            Step::AddVoter(node) => return self.change_voters("CLUSTER ADDVOTER", node).await,
+            Step::RemoveVoter(node) => return self.change_voters("CLUSTER DELVOTER", node).await,
             Step::Migrate {
                 slots,
                 source,
@@ -221,6 +226,24 @@ impl Executor<'_> {
         let args = [slot.to_string(), "STABLE".into()];
         let request = Request::to(&node.address).with_args("CLUSTER SETSLOT", args);
         self.io.query(request.slow()).await.map(drop)
+    }
+
+    /// Sends `command` for `node` to a member that stays, and repeats it while the voters cannot
+    /// decide yet.
+    async fn change_voters(&self, command: &'static str, node: &Name) -> Result<(), Error> {
+        let root = self.cluster.node(self.cluster.root);
+        let address = root.map_or(&node.address, |root| &root.address);
+        let request = Request::to(address).with_args(command, [node.id.as_str()]);
+        let mut wait = Wait::new(self.io, self.config.timeout);
+        loop {
+            match self.io.query(request.clone().slow()).await {
+                Err(error) if error.is_reply_with("TRYAGAIN") => {
+                    wait.pause(format!("Waiting for the voters ({error})"))
+                        .await?;
+                }
+                result => return result.map(drop),
+            }
+        }
     }
 
     async fn forget(&self, id: NodeId) -> Result<(), Error> {

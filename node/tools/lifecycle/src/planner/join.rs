@@ -4,7 +4,7 @@ use core::net::IpAddr;
 
 use shoal_slots::{Address, NodeId};
 
-use super::{Next, await_sync, await_up, first, has_slots, member};
+use super::{Next, await_sync, await_up, check_stores_data, first, has_slots, member};
 use crate::cluster::{Cluster, Node};
 use crate::error::{Error, refuse};
 use crate::step::Step;
@@ -30,6 +30,7 @@ pub(super) fn add_shard(
     let primary = cluster.node_at(primary)?;
     let replicas = replicas.iter().map(|address| cluster.node_at(address));
     let replicas = replicas.collect::<Result<Vec<_>, _>>()?;
+    check_stores_data(primary)?;
     // The shard may have been added earlier, and may have failed over since.
     let current = cluster.primary_of(primary);
     if current.id != primary.id && !replicas.iter().any(|node| node.id == current.id) {
@@ -128,6 +129,8 @@ pub(super) fn join(cluster: &Cluster, new: &Node) -> Result<Next, Error> {
 
 fn replicate(cluster: &Cluster, replica: &Node, primary: &Node) -> Result<Next, Error> {
     let (name, current) = (replica.name(), cluster.primary_of(replica));
+    check_stores_data(replica)?;
+    check_stores_data(primary)?;
     if !replica.slots.is_empty() {
         refuse!("{name} is a primary that owns slots, so it cannot become a replica");
     }

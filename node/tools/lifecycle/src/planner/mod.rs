@@ -6,6 +6,7 @@ mod remove;
 mod replace;
 mod slots;
 mod spread;
+mod votes;
 
 use std::collections::BTreeSet;
 
@@ -20,7 +21,7 @@ use crate::weights::Weights;
 
 /// The maximum number of steps in a plan. A longer plan means that the prediction does not converge.
 const STEPS_MAX: usize = 20_000;
-/// The minimum number of primaries with slots for a majority to remain after one fails.
+/// The minimum number of voters, or else of primaries with slots, for a majority to remain after one fails.
 const VOTERS_MIN: usize = 3;
 
 /// The result of choosing one step.
@@ -153,7 +154,11 @@ impl Planner {
         mut cluster: Cluster,
         config: &Config,
     ) -> Result<Prediction, Error> {
-        let voters = |cluster: &Cluster| cluster.members().filter(has_slots).count();
+        let has_voters = cluster.voters().next().is_some();
+        let voters = |cluster: &Cluster| match has_voters {
+            true => cluster.voters().count(),
+            false => cluster.members().filter(has_slots).count(),
+        };
         let (mut plan, voters_before) = (Plan::default(), voters(&cluster));
         let equal_weights = Weights::default();
         let weights = match self {
@@ -185,8 +190,9 @@ impl Planner {
             plan.steps.push(step);
         }
         if voters(&cluster) < voters_before.min(VOTERS_MIN) {
+            let noun = if has_voters { "voters" } else { "shards" };
             plan.warnings.push(format!(
-                "Fewer than {VOTERS_MIN} shards will remain, so automatic failover will not work"
+                "Fewer than {VOTERS_MIN} {noun} will remain, so automatic failover will not work"
             ));
         }
         Ok(Prediction::Plan(plan))
@@ -213,7 +219,19 @@ fn warning(cluster: &Cluster, step: &Step) -> Option<String> {
 }
 
 fn dead_primaries(cluster: &Cluster) -> impl Iterator<Item = &Node> {
-    (cluster.members()).filter(|node| node.state == State::Down && node.primary.is_none())
+    let dead = cluster.members().filter(|node| node.state == State::Down);
+    dead.filter(|node| node.primary.is_none() && !node.is_arbiter())
+}
+
+/// Fails if `node` is an arbiter, which can neither own slots nor replicate.
+fn check_stores_data(node: &Node) -> Result<(), Error> {
+    if node.is_arbiter() {
+        refuse!(
+            "{} is an arbiter (cluster-arbiter yes), so it cannot store data",
+            node.name()
+        );
+    }
+    Ok(())
 }
 
 fn has_slots(node: &&Node) -> bool {

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use shoal_slots::{NodeId, SlotSet};
 
 use super::balance::descending;
-use super::{Next, first, has_slots, slots};
+use super::{Next, first, has_slots, slots, votes};
 use crate::cluster::{Cluster, Node, State};
 use crate::error::{Error, refuse};
 use crate::step::Step;
@@ -75,6 +75,7 @@ pub(super) fn next(
     if nodes.iter().any(is_importing) {
         first!(slots::prepare(cluster)?);
     }
+    first!(votes::withdraw(cluster, &nodes));
     // The named node goes last, because the next run finds the shard through it.
     nodes.sort_by_key(|node| (Some(node.id) == named, node.primary.is_none()));
     Ok(retire(&nodes, named))

@@ -3,7 +3,7 @@
 use shoal_slots::{Address, NodeId};
 
 use super::join::{attach, copy_functions, join, neediest};
-use super::{Next, await_sync, first, promote, remove, slots};
+use super::{Next, await_sync, check_stores_data, first, promote, remove, slots, votes};
 use crate::cluster::{Cluster, Node, State};
 use crate::error::{Error, refuse};
 use crate::goal::NodeRef;
@@ -42,7 +42,13 @@ pub(super) fn next(
     };
     let new = cluster.node_at(new)?;
     let primary = cluster.primary_of(old);
+    let is_in_no_shard = primary.id == old.id && cluster.replicas_of(old.id).next().is_none();
+    if !(is_in_no_shard && old.slots.is_empty()) {
+        check_stores_data(new)?;
+    }
     match (old.slots.is_empty(), old.is_up()) {
+        (true, _) if new.is_arbiter() => first!(join(cluster, new)?),
+        (true, true) if old.is_arbiter() => first!(attach(cluster, new, neediest(cluster, new)?)?),
         (false, true) => {
             // A failover would abort a migration, or lose the state of an open slot.
             first!(slots::prepare(cluster)?);
@@ -64,6 +70,7 @@ pub(super) fn next(
     for replica in replicas.filter(|node| node.is_up() && node.id != old.id) {
         first!(await_sync(replica));
     }
+    first!(votes::transfer(old, new));
     Ok(remove::retire(&[old], Some(old.id)))
 }
 

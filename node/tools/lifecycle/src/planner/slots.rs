@@ -26,6 +26,7 @@ pub(super) fn prepare(cluster: &Cluster) -> Result<Next, Error> {
 pub(super) fn move_to(cluster: &Cluster, slots: &SlotSet, to: &Node) -> Result<Next, Error> {
     first!(prepare(cluster)?);
     let target = cluster.primary_of(to);
+    super::check_stores_data(target)?;
     first!(await_up(target));
     let mut sources = cluster.primaries().filter(|node| node.id != target.id);
     Ok(match sources.find(|node| node.slots.intersects(slots)) {

@@ -25,8 +25,10 @@ pub const Y: HostId = HostId(7);
 
 const TICK: Duration = Duration::from_millis(5);
 /// The parts of commands that change a cluster.
-const MUTATIONS: [&str; 10] = [
+const MUTATIONS: [&str; 12] = [
     "ADDSLOTS",
+    "ADDVOTER",
+    "DELVOTER",
     "MEET",
     "REPLICATE",
     "MIGRATE",

@@ -7,4 +7,5 @@ mod goals;
 mod harness;
 mod interruptions;
 mod refusals;
+mod voters;
 mod writer;
