@@ -88,6 +88,16 @@ const SCENARIOS = {
     await page.locator("article li.gone:not(.owner):last-child").waitFor();
   },
 
+  /** Needs a primary, a replica and an arbiter that are all voters. */
+  async voters(page) {
+    await waitForText(page, "article h3", "Arbiters");
+    await waitForText(page, "article .vote", "leader");
+    assert.strictEqual(await page.locator("article .vote", { hasText: "voter" }).count(), 2);
+    await page.locator("article li", { hasText: "arbiter" }).getByRole("button").click();
+    await waitForText(page, "#node dd", "arbiter");
+    assert.doesNotMatch(await page.locator("#node menu").innerText(), /Add replica/);
+  },
+
   /** Needs the dashboard of a standalone server. */
   async standalone(page) {
     await waitForText(page, "#state-text", "The primary is available");

@@ -6,7 +6,7 @@ use indicatif::{BinaryBytes, HumanCount};
 use jiff::{Timestamp, tz::TimeZone};
 use serde_json::{Value, json};
 use shoal_observer::{
-    Cluster, Event, Finding, Health, Kind, Message, Migration, Node, NodeId, Observer, Role,
+    Cluster, Event, Finding, Health, Kind, Message, Migration, Node, NodeId, Observer, Role, Voters,
 };
 use shoal_slots::SLOT_COUNT;
 
@@ -32,6 +32,7 @@ pub(super) struct Board {
     history: History,
     findings: Vec<Finding>,
     migrations: Vec<Migration>,
+    voters: Voters,
 }
 
 impl Board {
@@ -61,6 +62,7 @@ impl Board {
             // Skip server log lines, because the screen has no room for them.
             Message::Event(event) if event.kind != Kind::Noted => self.history.insert(event),
             Message::Findings(findings) => self.findings = findings.findings,
+            Message::Voters(voters) => self.voters = voters,
             Message::Migrations(list) => self.migrations = list.migrations,
             _ => {}
         }
@@ -170,6 +172,7 @@ impl Board {
 
     fn row(&self, node: &Node, indent: &str) -> Vec<String> {
         let role = match node.role {
+            Role::Primary if self.voters.is_arbiter(&node.id) => "arbiter",
             Role::Primary => "primary",
             Role::Replica => "replica",
         };

@@ -19,6 +19,8 @@ class Cluster {
   /** The status of the latest operation that was started from this dashboard. */
   operation = null;
   isStandalone = false;
+  /** The latest `voters` message. */
+  voters = { voters: [], arbiters: [] };
   commands = null;
   heat = null;
   /** The acknowledged writes per second in a simulation. */
@@ -52,6 +54,11 @@ class Cluster {
         break;
       case "nodes":
         this.#takeNodes(message);
+        break;
+      case "voters":
+        this.voters = message;
+        for (const node of this.nodes.values()) this.#addVote(node);
+        this.version.nodes += 1;
         break;
       case "event":
         this.#takeEvent(message);
@@ -107,9 +114,17 @@ class Cluster {
     }
     // Who is new finds its place once, and keeps it: the primary first, then by address.
     const order = (one, other) => one.role.localeCompare(other.role) || one.address.localeCompare(other.address, "en", { numeric: true });
-    for (const node of nodes.toSorted(order)) this.nodes.set(node.id, { slots: [], moving: [], ...node });
+    for (const node of nodes.toSorted(order)) this.nodes.set(node.id, this.#addVote({ slots: [], moving: [], ...node }));
     this.#divide();
     this.version.nodes += 1;
+  }
+
+  /** Sets the `vote` and `isArbiter` properties of a node from the latest `voters` message. */
+  #addVote(node) {
+    const { voters, leader, arbiters } = this.voters;
+    const isVoter = voters.some(({ id }) => id === node.id);
+    const vote = node.id === leader ? "leader" : "voter";
+    return Object.assign(node, { vote: isVoter ? vote : undefined, isArbiter: arbiters.includes(node.id) });
   }
 
   /** A shard stays the same when another node becomes its primary: whoever reads finds it where it was. */

@@ -71,8 +71,10 @@ function nodeDetails(node, cluster) {
   const known = (value, format) => (value === undefined ? "" : format(value));
   const limit = node.memory_max ? ` of ${bytes(node.memory_max)}` : "";
   const isSharded = !cluster.isStandalone;
+  const role = node.isArbiter ? "arbiter" : node.role;
   return Object.entries({
-    Role: node.primary ? `replica of ${cluster.nameOf(node.primary)}` : node.role,
+    Role: node.primary ? `replica of ${cluster.nameOf(node.primary)}` : role,
+    Vote: node.vote === "leader" ? "leader of the voters" : (node.vote ?? ""),
     State: conditionOf(node)[1],
     Version: node.server ?? "",
     Slots: isSharded ? ranges(node.slots, 12) : "",

@@ -27,7 +27,7 @@ class Operations {
     const primary = cluster.nodes.get(node.primary ?? "");
     const isPrimaryUp = Boolean(primary && Cluster.answers(primary));
     const others = [...cluster.nodes.values()].filter((it) => it !== node && Cluster.answers(it));
-    const targets = others.filter(({ role }) => role === "primary");
+    const targets = others.filter(({ role, isArbiter }) => role === "primary" && !isArbiter);
     const hasReplica = others.some((other) => other.primary === node.id);
     const isPrimary = node.role === "primary";
     const canMigrate = isUp && node.slots.length > 0 && targets.length > 0;
@@ -37,7 +37,7 @@ class Operations {
       [isUp && !isPrimary && !isPrimaryUp, "Force failover…", () => this.#forceFailover(node)],
       [isUp && hasReplica, "Fail over…", () => this.#failOver(node)],
       [canMigrate, "Migrate slots…", () => this.#migrate(node, targets)],
-      [isUp && isPrimary, "Add replica…", () => this.#addReplica(node)],
+      [isUp && isPrimary && !node.isArbiter, "Add replica…", () => this.#addReplica(node)],
       [true, "Replace…", () => this.#replace(node)],
       [isPrimary, "Remove shard…", () => this.#removeShard(node)],
     ];

@@ -88,12 +88,13 @@ class TopologyView {
    * @returns {Row<ClusterNode>}
    */
   #nodeRow(id) {
-    const names = ["role", "address", "health", "more"];
-    const [role, address, health, more] = names.map((name) => element("span", { class: name }));
+    const names = ["role", "address", "vote", "health", "more"];
+    const spans = names.map((name) => element("span", { class: name }));
+    const [role, address, vote, health, more] = spans;
     const label = element("span", { class: "open" }, this.buttonLabel);
     const click = () => this.#panel.open(id, this.#cluster);
     const attributes = { type: "button", "aria-haspopup": "dialog", click };
-    const status = element("span", { class: "status" }, health, more);
+    const status = element("span", { class: "status" }, vote, health, more);
     const row = element("li", {}, element("button", attributes, role, address, status, label));
     /** @param {ClusterNode} node */
     const update = (node) => {
@@ -101,6 +102,8 @@ class TopologyView {
       mark(row, "class", nodeClasses(node));
       say(role, roleOf(node));
       say(address, node.address);
+      say(vote, node.vote ?? "");
+      show(vote, Boolean(node.vote));
       say(health, symbol && `${symbol} ${condition}`);
       say(more, loadOf(node));
     };
@@ -139,7 +142,7 @@ class TopologyView {
       const [symbol] = conditionOf(node);
       mark(cell, "class", `cell ${nodeClasses(node)}${symbol ? " unhealthy" : ""}`);
       mark(cell, "aria-label", summaryOf(node));
-      say(cell, symbol || (node.role === "primary" ? "P" : "R"));
+      say(cell, symbol || (node.isArbiter ? "A" : node.role === "primary" ? "P" : "R"));
     };
     return { element: cell, update };
   }
@@ -152,8 +155,9 @@ class TopologyView {
 }
 
 /** @param {Shard} shard */
-function shardName({ number }) {
-  return number ? `Shard ${number}` : "No slots";
+function shardName({ number, nodes }) {
+  if (number) return `Shard ${number}`;
+  return nodes.every(({ isArbiter }) => isArbiter) ? "Arbiters" : "No slots";
 }
 
 /** @param {Shard} shard */
@@ -170,6 +174,7 @@ function primaryFirst({ nodes, owner }) {
 
 /** @param {ClusterNode} node */
 function roleOf(node) {
+  if (node.isArbiter) return "arbiter";
   const isReplaced = node.role === "primary" && !node.slots.length && !Cluster.answers(node);
   return isReplaced ? "replaced" : node.role;
 }
@@ -188,7 +193,8 @@ function conditionOf({ health, connected, answers }) {
 
 /** @param {ClusterNode} node */
 function summaryOf(node) {
-  return `${node.address}: ${roleOf(node)}, ${conditionOf(node)[1]}`;
+  const parts = [roleOf(node), node.vote, conditionOf(node)[1]];
+  return `${node.address}: ${parts.filter(Boolean).join(", ")}`;
 }
 
 /** @param {ClusterNode} node */

@@ -4,13 +4,15 @@
 type SlotRange = [number, number];
 type Health = "well" | "loading" | "silent" | "suspected" | "failed";
 
-/** `shoal_observer::Node`. */
+/** `shoal_observer::Node`, with `vote` and `isArbiter` from `shoal_observer::Voters`. */
 interface ClusterNode {
   id: string;
   address: string;
   role: "primary" | "replica";
   health: Health;
   slots: SlotRange[];
+  vote?: "voter" | "leader";
+  isArbiter: boolean;
   primary?: string;
   answers?: boolean;
   connected?: boolean;
