@@ -344,9 +344,10 @@ impl Loader<'_> {
                     reason: "sentinel-port needs cluster-enabled yes".into(),
                 });
             }
-            // Clients read `databases` and cluster tools read `cluster-databases`.
-            self.config
-                .put(Id::CLUSTER_DATABASES, Value::Number(databases.into()));
+            // Empty databases would take most of an arbiter's memory.
+            let is_arbiter = self.config.read(options::CLUSTER_ARBITER);
+            let count = if is_arbiter { 1 } else { databases.into() };
+            self.config.put(Id::CLUSTER_DATABASES, Value::Number(count));
         } else if cluster && databases > 1 {
             // Warn only if the operator has changed `databases`. Redis also warns when cluster mode
             // overrides the default of 16, but Shoal does not.
