@@ -9,7 +9,7 @@ use crate::harness::{Client, Server, free_ports, run, shoal, tool, wait_for};
 use crate::local;
 
 /// Runs a scenario of `console.cjs` on the page at `url`.
-fn browse(scenario: &str, url: &str, args: &[&str]) {
+pub(crate) fn browse(scenario: &str, url: &str, args: &[&str]) {
     let script = javascript("console.cjs", "playwright-core");
     let Some((browser, mut command)) = tool("chromium").zip(script) else {
         return;

@@ -15,7 +15,7 @@ use crate::harness::{Client, WAIT_TIMEOUT, free_ports, redis_cli, send_signal, s
 const READY_MAX: Duration = Duration::from_secs(if cfg!(debug_assertions) { 12 } else { 6 });
 
 /// A `shoal local` process that is terminated on drop.
-pub(crate) struct Local(Child);
+pub(crate) struct Local(pub(crate) Child);
 
 impl Local {
     /// Sends SIGINT, and expects a successful exit.

@@ -2,6 +2,7 @@
 
 mod clients;
 mod replies;
+mod tools;
 
 use std::process::Command;
 
@@ -13,37 +14,48 @@ use crate::tls::Authority;
 
 const MASTER_ADDRESS: [&str; 3] = ["SENTINEL", "GET-MASTER-ADDR-BY-NAME", "mymaster"];
 
-/// A primary, at first node 0, and two replicas. Each Sentinel port is one above the data port.
+/// Starts a node whose Sentinel port is one above its data port.
+fn start_node(more: &[&str]) -> Node {
+    let port = free_ports(2);
+    let sentinel_port = format!("sentinel-port {}", port + 1);
+    let lines = [
+        &sentinel_port,
+        "bind 127.0.0.1",
+        "cluster-node-timeout 2000",
+        "repl-diskless-sync-delay 0",
+    ];
+    Node::start_at(shoal(), Host::local(), port, &[&lines, more].concat())
+}
+
+/// Three voters: a primary, which is node 0, a replica, and a second replica or an arbiter.
 struct Deployment {
     nodes: Vec<Node>,
 }
 
 impl Deployment {
     fn start() -> Self {
-        let start = |_| {
-            let port = free_ports(2);
-            let sentinel_port = format!("sentinel-port {}", port + 1);
-            let lines = [
-                &sentinel_port,
-                "bind 127.0.0.1",
-                "cluster-node-timeout 1000",
-                "repl-diskless-sync-delay 0",
-            ];
-            Node::start_at(shoal(), Host::local(), port, &lines)
-        };
+        Self::form([start_node(&[]), start_node(&[]), start_node(&[])], 2)
+    }
+
+    fn with_arbiter() -> Self {
+        let arbiter = start_node(&["cluster-arbiter yes"]);
+        Self::form([start_node(&[]), start_node(&[]), arbiter], 1)
+    }
+
+    fn form(nodes: [Node; 3], replicas: usize) -> Self {
         let deployment = Self {
-            nodes: (0..3).map(start).collect(),
+            nodes: nodes.into(),
         };
         let addresses = deployment.nodes.iter().map(Node::address);
         let mut create = Command::new(shoal());
-        create.args(["create", "--replicas", "2"]).args(addresses);
+        create.args(["create", "--voters", "3"]).args(addresses);
         let (succeeded, output) = run_to_end(create);
         assert!(succeeded, "{output}");
+        let expected = format!("num-slaves {replicas} num-other-sentinels 2");
         for index in 0..3 {
-            wait_long("both replicas to be listed", || {
-                let reply = deployment.sentinel(index).text(&["SENTINEL", "MASTERS"]);
-                reply.contains("num-slaves 2")
-            });
+            deployment
+                .sentinel(index)
+                .wait_for_text(&["SENTINEL", "MASTERS"], &expected);
         }
         deployment
     }
@@ -56,12 +68,32 @@ impl Deployment {
         Client::try_connect(self.nodes[index].port + 1).unwrap()
     }
 
-    /// Replaces the primary, and returns the new one.
+    /// Kills the primary, and returns the replica that the voters promote.
     fn fail_over(&mut self) -> &Node {
-        self.sentinel(1).ok(&["SENTINEL", "FAILOVER", "mymaster"]);
-        self.nodes[1].wait_until_promoted();
-        &self.nodes[1]
+        self.nodes[0].kill();
+        wait_long("a promotion", || {
+            let accepts_writes = |node: &&Node| node.text(&["SET", "probe", "1"]) == "OK";
+            self.nodes[1..].iter().find(accepts_writes)
+        })
     }
+}
+
+#[test]
+fn arbiter_announces_the_replica_after_the_primary_is_killed() {
+    let mut deployment = Deployment::with_arbiter();
+    let (old, mut subscriber) = (deployment.nodes[0].port, deployment.sentinel(2));
+    subscriber.ask(&["SUBSCRIBE", "+switch-master"]);
+    let new = deployment.fail_over().port;
+    let switch = format!("mymaster 127.0.0.1 {old} 127.0.0.1 {new}");
+    assert_contains!(text_of(&subscriber.receive()), &switch);
+    let mut arbiter = deployment.sentinel(2);
+    arbiter.wait_for_reply(&MASTER_ADDRESS, &format!("127.0.0.1 {new}"));
+    assert_contains!(deployment.nodes[2].text(&["SELECT", "1"]), "-ERR");
+    deployment.nodes[0].restart();
+    arbiter.wait_for_text(
+        &["SENTINEL", "REPLICAS", "mymaster"],
+        &format!("port {old} "),
+    );
 }
 
 #[test]

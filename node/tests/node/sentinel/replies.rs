@@ -40,7 +40,7 @@ fn replies_match_a_real_sentinel_that_monitors_the_same_nodes() {
     let Some(valkey) = valkey() else { return };
     let (deployment, files) = (Deployment::start(), tempfile::tempdir().unwrap());
     let conf = format!(
-        "sentinel monitor mymaster 127.0.0.1 {} 1\nsentinel down-after-milliseconds mymaster 1000\n",
+        "sentinel monitor mymaster 127.0.0.1 {} 2\nsentinel down-after-milliseconds mymaster 2000\n",
         deployment.nodes[0].port
     );
     std::fs::write(files.path().join("sentinel.conf"), conf).unwrap();

@@ -11,7 +11,14 @@ use crate::remote::{field, text_of};
 
 const ZONE: &str = "availability-zone";
 
-pub(super) struct Domains(BTreeMap<NodeId, String>);
+/// The availability zone and the IP address of a node. Each is empty if it is unknown.
+pub(super) struct Location {
+    pub(super) zone: String,
+    pub(super) host: String,
+}
+
+/// The location and the failure domain of each node.
+pub(super) struct Domains(BTreeMap<NodeId, (Location, String)>);
 
 impl Domains {
     /// Determines the domains of `members`, and of the other nodes that the first member knows.
@@ -31,11 +38,23 @@ impl Domains {
             locations.insert(member.id, (zone, member.ip.to_string()));
         }
         let (ids, locations): (Vec<_>, Vec<_>) = locations.into_iter().unzip();
-        Self(ids.into_iter().zip(failure_domains(&locations)).collect())
+        let domains = failure_domains(&locations);
+        let locations = locations
+            .into_iter()
+            .map(|(zone, host)| Location { zone, host });
+        Self(ids.into_iter().zip(locations.zip(domains)).collect())
     }
 
     pub(super) fn of(&self, node: NodeId) -> &str {
-        self.0.get(&node).map_or("", String::as_str)
+        self.0.get(&node).map_or("", |(_, domain)| domain)
+    }
+
+    pub(super) fn location(&self, node: NodeId) -> &Location {
+        static UNKNOWN: Location = Location {
+            zone: String::new(),
+            host: String::new(),
+        };
+        self.0.get(&node).map_or(&UNKNOWN, |(location, _)| location)
     }
 }
 

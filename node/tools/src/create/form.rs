@@ -28,8 +28,10 @@ const STALL_TIMEOUT: Duration = Duration::from_secs(2);
 /// cluster, only the first node meets the others, which then discover each other through gossip.
 const FULL_MESH_MAX: usize = 16;
 
-/// Creates a new cluster in which `primaries` of the members are primaries.
+/// Creates a new cluster in which `primaries` of the members are primaries. Arbiters get no role,
+/// and are moved to the end of `members`.
 pub(crate) async fn form_cluster(members: &mut [Member], primaries: usize) -> Result<(), String> {
+    members.sort_by_key(|member| member.is_arbiter);
     for (index, member) in members.iter_mut().enumerate() {
         if member.nodes.len() == 1 {
             // Give each node a distinct config epoch to avoid epoch collisions. Ignore the error
@@ -41,7 +43,8 @@ pub(crate) async fn form_cluster(members: &mut [Member], primaries: usize) -> Re
     }
     connect_all(members).await?;
     let domains = Domains::query(members).await;
-    let domains = Vec::from_iter(members.iter().map(|member| domains.of(member.id)));
+    let with_data = members.iter().filter(|member| !member.is_arbiter);
+    let domains = Vec::from_iter(with_data.map(|member| domains.of(member.id)));
     let Plan {
         primaries,
         replicas,
@@ -64,10 +67,14 @@ pub(crate) async fn form_cluster(members: &mut [Member], primaries: usize) -> Re
 }
 
 /// Adds new nodes to an existing cluster. Each node in `members` that is not in a cluster yet
-/// becomes a replica in the shard with the fewest nodes.
+/// becomes a replica in the shard with the fewest nodes, unless it is an arbiter.
 pub(super) async fn join(members: &mut [Member]) -> Result<(), String> {
     let new: Vec<usize> = (0..members.len())
-        .filter(|index| members.get(*index).is_some_and(Member::is_alone))
+        .filter(|index| {
+            members
+                .get(*index)
+                .is_some_and(|it| it.is_alone() && !it.is_arbiter)
+        })
         .collect();
     connect_all(members).await?;
     let domains = Domains::query(members).await;

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use shoal_gossip::nodes_conf::{NodeLine, parse_nodes};
 use shoal_gossip::wire::NodeFlags;
+use shoal_observer::{VoterMode, Voters};
 use shoal_resp::Frame;
 use shoal_slots::{NodeId, SlotSet};
 use tokio::time::Instant;
@@ -24,6 +25,8 @@ pub(crate) struct Member {
     access: Access,
     client: Option<Client>,
     pub(super) id: NodeId,
+    /// Whether the node has `cluster-arbiter yes`.
+    pub(super) is_arbiter: bool,
     /// The latest reply to `CLUSTER NODES`.
     pub(crate) nodes: Vec<NodeLine>,
 }
@@ -77,8 +80,10 @@ impl Member {
             access: access.clone(),
             client: Some(client),
             id,
+            is_arbiter: false,
             nodes: Vec::new(),
         };
+        member.is_arbiter = member.voters().await.is_arbiter(id.as_str());
         member.refresh_view().await?;
         Ok(member)
     }
@@ -136,6 +141,18 @@ impl Member {
         field(&frame, name).map(text_of)
     }
 
+    /// Returns the voters and arbiters that the node knows, or none if the query fails.
+    pub(crate) async fn voters(&mut self) -> Voters {
+        let reply = self.query_frame(&["CLUSTER", "VOTERS"]).await;
+        reply.map(|it| Voters::parse(&it)).unwrap_or_default()
+    }
+
+    /// Returns `true` if the node is in voter mode, and knows all of `ids` as voters.
+    pub(super) async fn has_voters(&mut self, ids: &[&str]) -> bool {
+        let voters = self.voters().await;
+        voters.mode == VoterMode::On && ids.iter().all(|id| voters.is_voter(id))
+    }
+
     pub(super) fn myself(&self) -> Option<&NodeLine> {
         self.nodes
             .iter()
@@ -157,9 +174,9 @@ impl Member {
         self.myself().is_some_and(|line| line.primary.is_some())
     }
 
-    /// Returns `true` if the node is a primary without slots.
+    /// Returns `true` if the node is a primary without slots, and is not an arbiter.
     pub(super) fn is_empty_primary(&self) -> bool {
-        let own = self.myself();
+        let own = self.myself().filter(|_| !self.is_arbiter);
         own.is_some_and(|line| line.primary.is_none() && line.slots.is_empty())
     }
 

@@ -6,6 +6,8 @@ mod domains;
 mod form;
 mod member;
 mod plan;
+mod voters;
+mod warnings;
 
 use std::process::ExitCode;
 use std::time::Duration;
@@ -13,12 +15,15 @@ use std::time::Duration;
 use clap::Parser;
 use shoal_gossip::nodes_conf::NodeLine;
 use shoal_gossip::wire::NodeFlags;
+use shoal_observer::Voters;
 use tokio::time::Instant;
 
 use crate::remote::{Address, Endpoint, Login};
 use crate::terminal::{options, plural, print, run};
+use domains::Domains;
 pub(crate) use form::{form_cluster, has_shard_data, wait_until_up};
 pub(crate) use member::Member;
+pub(crate) use voters::appoint_voters;
 
 /// The minimum cluster size for which `--replicas` defaults to 1 instead of 0.
 const REPLICAS_FROM: usize = 6;
@@ -33,9 +38,14 @@ pub(crate) struct Options {
     /// The nodes, at addresses that are also reachable from the other nodes.
     #[arg(value_name = "HOST:PORT", required = true)]
     nodes: Vec<Endpoint>,
-    /// Replicas per primary in a new cluster [default: 1 with six or more nodes, otherwise 0].
+    /// Replicas per primary in a new cluster [default: 1 with six or more nodes or with --voters,
+    /// otherwise 0. Nodes with sentinel-port form one shard].
     #[arg(long, value_name = "COUNT")]
     replicas: Option<u16>,
+    /// Number of nodes that decide on failovers in place of the primaries, so that even one or two
+    /// shards fail over automatically. Use 3 or 5. Existing voters are kept.
+    #[arg(long, value_name = "COUNT", default_value_t = 0)]
+    voters: u16,
     /// Time to wait for the nodes to start.
     #[arg(long, value_name = "SECONDS", default_value_t = 0)]
     wait: u32,
@@ -60,6 +70,14 @@ async fn create(options: Options) -> Result<(), String> {
         members.push(member);
     }
     check_addresses(&members)?;
+    let voters = usize::from(options.voters);
+    if voters > members.len() {
+        return Err(format!(
+            "Too few nodes for --voters {voters} (got {}). A node with 'cluster-arbiter yes' can \
+             vote without storing data",
+            members.len()
+        ));
+    }
     let formed = members.iter().any(|member| !member.slots().is_empty());
     expect_empty(&mut members).await?;
     if formed {
@@ -77,7 +95,7 @@ async fn create(options: Options) -> Result<(), String> {
         }
         form::join(&mut members).await?;
     } else {
-        let primaries = primaries(members.len(), options.replicas)?;
+        let primaries = primaries(&mut members, &options).await?;
         print(&format!(
             "Creating a cluster of {} with {} ...",
             plural(members.len() as u64, "node", "nodes"),
@@ -86,12 +104,23 @@ async fn create(options: Options) -> Result<(), String> {
         form_cluster(&mut members, primaries).await?;
     }
     wait_until_up(&mut members).await?;
+    appoint_voters(&mut members, voters).await?;
     show(&mut members).await
 }
 
-/// Returns the number of primaries for a new cluster of `nodes` nodes.
-fn primaries(nodes: usize, replicas: Option<u16>) -> Result<usize, String> {
-    let replicas = replicas.map_or(usize::from(nodes >= REPLICAS_FROM), usize::from);
+/// Returns the number of primaries for a new cluster of `members`.
+async fn primaries(members: &mut [Member], options: &Options) -> Result<usize, String> {
+    let nodes = members.iter().filter(|member| !member.is_arbiter).count();
+    let mut has_sentinel_port = false;
+    for member in members {
+        let port = member.option("sentinel-port").await;
+        has_sentinel_port |= port.is_some_and(|port| port != "0");
+    }
+    let replicas = match options.replicas {
+        Some(replicas) => replicas.into(),
+        None if has_sentinel_port => nodes.saturating_sub(1),
+        None => usize::from(nodes >= REPLICAS_FROM || (options.voters > 0 && nodes > 1)),
+    };
     let primaries = nodes / (replicas + 1);
     if primaries == 0 {
         return Err(format!(
@@ -100,10 +129,21 @@ fn primaries(nodes: usize, replicas: Option<u16>) -> Result<usize, String> {
             replicas + 1
         ));
     }
-    if primaries < MAJORITY_FROM {
+    if primaries > 1 && has_sentinel_port {
+        return Err(format!(
+            "Cannot create {primaries} shards, because sentinel-port supports only one. Omit \
+             --replicas, or remove sentinel-port"
+        ));
+    }
+    let deciding = match options.voters {
+        0 => primaries,
+        voters => voters.into(),
+    };
+    if deciding < MAJORITY_FROM {
         print(&format!(
             "Note: automatic failover needs at least {MAJORITY_FROM} primaries, because a majority \
-             of them must agree."
+             of them must agree. With --voters {MAJORITY_FROM}, any {MAJORITY_FROM} nodes can \
+             decide instead."
         ));
     }
     Ok(primaries)
@@ -157,12 +197,16 @@ fn expect_one_cluster(members: &[Member]) -> Result<(), String> {
     }
 }
 
-/// Prints the nodes with their roles and slots, and a command for connecting.
+/// Prints the nodes with their roles and slots, warnings about their placement, and a command for
+/// connecting.
 async fn show(members: &mut [Member]) -> Result<(), String> {
+    let domains = Domains::query(members).await;
     let Some(first) = members.first_mut() else {
         return Ok(());
     };
     first.refresh_view().await?;
+    let voters = first.voters().await;
+    let sentinel_port = first.option("sentinel-port").await.filter(|it| it != "0");
     let address = |line: &NodeLine| {
         if line.flags.contains(NodeFlags::MYSELF) {
             first.address.to_string()
@@ -172,10 +216,11 @@ async fn show(members: &mut [Member]) -> Result<(), String> {
     };
     let mut rows: Vec<[String; 3]> = Vec::new();
     for line in &first.nodes {
-        let (role, about) = role_columns(line, &first.nodes, address);
+        let (role, about) = role_columns(line, &first.nodes, &voters, address);
         let remark = match line {
             _ if form::is_down(line) => " (down)",
             _ if about.is_empty() => "no slots (see 'shoal rebalance' and 'shoal add-replica')",
+            _ if voters.is_voter(line.id.as_str()) => " (voter)",
             _ => "",
         };
         rows.push([address(line), role.into(), about + remark]);
@@ -190,8 +235,16 @@ async fn show(members: &mut [Member]) -> Result<(), String> {
     for [address, role, about] in rows {
         print(&format!("  {address:<width$}  {role}  {about}"));
     }
+    for warning in warnings::placement(&first.nodes, &voters, &domains, address) {
+        print(&warning);
+    }
     let Address { host, port } = &first.address;
-    print(&format!("Connect with:  redis-cli -c -h {host} -p {port}"));
+    match sentinel_port {
+        Some(port) => print(&format!(
+            "Sentinel clients connect to {host}:{port}, and likewise to the other nodes."
+        )),
+        None => print(&format!("Connect with:  redis-cli -c -h {host} -p {port}")),
+    }
     Ok(())
 }
 
@@ -199,13 +252,16 @@ async fn show(members: &mut [Member]) -> Result<(), String> {
 ///
 /// - For a primary, `primary` and its slots.
 /// - For a replica, `replica` and `of <primary>`, where `name` formats the primary.
+/// - For an arbiter, `arbiter` and `no data`.
 pub(crate) fn role_columns(
     line: &NodeLine,
     view: &[NodeLine],
+    voters: &Voters,
     name: impl Fn(&NodeLine) -> String,
 ) -> (&'static str, String) {
     match view.iter().find(|other| Some(other.id) == line.primary) {
         Some(primary) => ("replica", format!("of {}", name(primary))),
+        None if voters.is_arbiter(line.id.as_str()) => ("arbiter", "no data".into()),
         None => ("primary", line.slots.to_string()),
     }
 }

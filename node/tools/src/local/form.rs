@@ -6,7 +6,7 @@ use tokio::time::Instant;
 
 use super::nodes::{Node, Nodes, POLL};
 use super::{Options, print};
-use crate::create::{Member, form_cluster, wait_until_up};
+use crate::create::{Member, appoint_voters, form_cluster, wait_until_up};
 use crate::remote::{Access, Address, may_retry};
 
 const START_MAX: Duration = Duration::from_secs(30);
@@ -42,7 +42,8 @@ async fn form_or_wait(options: &Options, nodes: &Nodes) -> Result<(), String> {
     } else {
         print("Restarting the existing cluster; waiting for the nodes to reconnect ...");
     }
-    wait_until_up(&mut members).await
+    wait_until_up(&mut members).await?;
+    appoint_voters(&mut members, options.voters.into()).await
 }
 
 /// Waits until each node's child process answers on its port. Checks the process ID in `INFO`, so

@@ -16,6 +16,7 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use clap::Parser;
+use clap::builder::ArgPredicate::IsPresent;
 
 use nodes::Nodes;
 
@@ -28,11 +29,32 @@ use crate::terminal::{self, print};
 #[command(name = "shoal local", bin_name = "shoal local", version)]
 pub(crate) struct Options {
     /// Number of primaries.
-    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=1000))]
+    #[arg(
+        long,
+        default_value_t = 3,
+        default_value_if("sentinel_port", IsPresent, "1")
+    )]
+    #[arg(value_parser = clap::value_parser!(u16).range(1..=1000))]
     primaries: u16,
     /// Number of replicas per primary.
-    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u16).range(0..=100))]
+    #[arg(
+        long,
+        default_value_t = 1,
+        default_value_if("sentinel_port", IsPresent, "2")
+    )]
+    #[arg(value_parser = clap::value_parser!(u16).range(0..=100))]
     replicas: u16,
+    /// Number of nodes that decide on failovers in place of the primaries.
+    #[arg(
+        long,
+        default_value_t = 0,
+        default_value_if("sentinel_port", IsPresent, "3")
+    )]
+    voters: u16,
+    /// Sentinel port of the first node; the others use consecutive ports. Changes the defaults to
+    /// one primary, two replicas and three voters.
+    #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..=65_000))]
+    sentinel_port: Option<u16>,
     /// Port of the first node; the others use consecutive ports. Bus ports are 10000 higher
     /// [default: the first free of 7000, 7100, ...].
     #[arg(long)]
@@ -50,6 +72,15 @@ impl Options {
     /// Returns the client ports: first those of the primaries, then those of the replicas.
     fn ports(&self) -> Result<Vec<u16>, String> {
         let count = u32::from(self.primaries) * (1 + u32::from(self.replicas));
+        if u32::from(self.voters) > count {
+            return Err(format!(
+                "Too few nodes for --voters {} (got {count})",
+                self.voters
+            ));
+        }
+        if self.sentinel_port.is_some() && self.primaries > 1 {
+            return Err("--sentinel-port supports only one primary".into());
+        }
         if let Some(base) = self.base_port {
             return ports::range(base, count);
         }
@@ -92,7 +123,7 @@ async fn run(options: &Options) -> Result<(), String> {
 async fn serve(options: &Options, nodes: &mut Nodes, started: Instant) -> Result<(), String> {
     form::form(options, nodes).await?;
     let page = open_dashboard(nodes).await;
-    table::show(nodes, started.elapsed(), &page).await;
+    table::show(options, nodes, started.elapsed(), &page).await;
     watch::watch(nodes).await
 }
 

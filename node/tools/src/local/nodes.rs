@@ -51,7 +51,7 @@ impl Nodes {
             directory.display()
         ));
         let mut nodes = Self(Vec::new());
-        for port in ports {
+        for (index, port) in ports.iter().enumerate() {
             let home = directory.join(port.to_string());
             make_directories(&home, true)
                 .map_err(|error| format!("Cannot create directory {}: {error}", home.display()))?;
@@ -60,6 +60,10 @@ impl Nodes {
             let mut args = vec![conf.to_string_lossy().into_owned()];
             if let Some(timeout) = options.node_timeout {
                 args.extend(["--cluster-node-timeout".into(), timeout.to_string()]);
+            }
+            if let Some(first) = options.sentinel_port {
+                let port = usize::from(first) + index;
+                args.extend(["--sentinel-port".into(), port.to_string()]);
             }
             nodes.0.push(Node {
                 port: *port,

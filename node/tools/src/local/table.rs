@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use shoal_gossip::nodes_conf::NodeLine;
-use shoal_observer::Info;
+use shoal_observer::{Info, Voters};
 
 use super::nodes::Nodes;
-use super::print;
+use super::{Options, print};
 use crate::create::role_columns;
 
 /// Prints the nodes, their roles and slots, and how to connect.
-pub(crate) async fn show(nodes: &mut Nodes, took: Duration, page: &str) {
+pub(crate) async fn show(options: &Options, nodes: &mut Nodes, took: Duration, page: &str) {
     let Some(first) = nodes.0.first_mut() else {
         return;
     };
@@ -29,6 +29,12 @@ pub(crate) async fn show(nodes: &mut Nodes, took: Duration, page: &str) {
     print(&format!(
         "Or try:        redis-cli -c -p {port} set user:1 Alice"
     ));
+    if let Some(first) = options.sentinel_port {
+        let last = usize::from(first) + view.len().saturating_sub(1);
+        print(&format!(
+            "Sentinels:     ports {first} to {last}, with the master name mymaster"
+        ));
+    }
     print(&format!("Dashboard:     {page}"));
     print(
         "Ctrl-C stops all nodes. Type k to kill a node, r to restart it or h for help, then press \
@@ -75,6 +81,8 @@ async fn sorted_view(nodes: &mut Nodes) -> Vec<NodeLine> {
 /// Formats the leading columns of a node's row in the startup and status tables: port, role, and
 /// slots or primary.
 fn first_columns(line: &NodeLine, view: &[NodeLine]) -> String {
-    let (role, about) = role_columns(line, view, |primary| primary.port.to_string());
+    let (role, about) = role_columns(line, view, &Voters::default(), |primary| {
+        primary.port.to_string()
+    });
     format!("  {:<6} {role:<8} {about:<18}", line.port)
 }
