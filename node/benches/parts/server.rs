@@ -16,6 +16,8 @@ use super::process;
 use super::program::Program;
 
 const TIMEOUT: Duration = Duration::from_secs(120);
+/// The name of the optional configuration file in a server's directory.
+const CONF_FILE: &str = "server.conf";
 
 /// A running server; killed and cleaned up when dropped.
 pub(crate) struct Server {
@@ -43,10 +45,26 @@ impl Server {
 
     /// Starts the program with `options`, without waiting for it to be ready.
     pub(crate) fn start_alone(program: Program, options: &[&str]) -> Result<Self, Box<dyn Error>> {
+        Self::start_with(program, None, options)
+    }
+
+    /// Starts the program as a Sentinel whose configuration file contains `conf`.
+    pub(crate) fn start_sentinel(program: Program, conf: &str) -> Result<Self, Box<dyn Error>> {
+        Self::start_with(program, Some(conf), &["--sentinel"])
+    }
+
+    fn start_with(
+        program: Program,
+        conf: Option<&str>,
+        options: &[&str],
+    ) -> Result<Self, Box<dyn Error>> {
         let port = free_port()?;
         let dir =
             std::env::temp_dir().join(format!("shoal-side-by-side-{}-{port}", std::process::id()));
         fs::create_dir_all(&dir)?;
+        if let Some(conf) = conf {
+            fs::write(dir.join(CONF_FILE), conf)?;
+        }
         let options: Vec<String> = options.iter().map(|&word| word.to_owned()).collect();
         let child = spawn(program, port, &dir, &options)?;
         Ok(Self {
@@ -166,6 +184,7 @@ impl Drop for Server {
 fn spawn(program: Program, port: u16, dir: &PathBuf, options: &[String]) -> io::Result<Child> {
     program
         .command()
+        .args(Some(dir.join(CONF_FILE)).filter(|path| path.exists()))
         .args(["--port", &port.to_string(), "--bind", "127.0.0.1", "--dir"])
         .arg(dir)
         .args(options)
@@ -182,7 +201,7 @@ fn reply_contains(admin: &mut Connection, args: &[&str], wanted: &str) -> io::Re
 ///
 /// No port is returned twice, because servers bind only later. Both ports are below the ephemeral
 /// range, so that outgoing connections cannot take them in the meantime.
-fn free_port() -> io::Result<u16> {
+pub(crate) fn free_port() -> io::Result<u16> {
     static GIVEN: AtomicU16 = AtomicU16::new(0);
     let first = 11_000 + (std::process::id() % 5000) as u16;
     loop {

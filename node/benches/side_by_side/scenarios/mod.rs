@@ -12,6 +12,7 @@ mod import;
 mod large_slot;
 mod replica;
 mod reshard;
+mod sentinel;
 mod snapshot;
 mod start;
 mod sync;
@@ -36,7 +37,7 @@ struct Scenario {
     run: fn(Program, Scale) -> Measured,
 }
 
-const SCENARIOS: [Scenario; 26] = [
+const SCENARIOS: [Scenario; 28] = [
     start::FROM_RDB,
     start::FROM_AOF,
     sync::FULL,
@@ -63,6 +64,8 @@ const SCENARIOS: [Scenario; 26] = [
     failover::BY_TIMEOUT,
     failover::BY_REFUSALS,
     failover::SHORT,
+    sentinel::ONE_SECOND,
+    sentinel::FIVE_SECONDS,
 ];
 
 /// Runs the selected scenarios on all servers, and prints the results.
