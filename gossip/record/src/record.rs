@@ -189,6 +189,12 @@ impl Record {
         self.leader
     }
 
+    /// Returns the greatest config epoch that the record has had.
+    #[must_use]
+    pub const fn epoch(&self) -> Epoch {
+        self.epoch
+    }
+
     /// Returns the voters and their tokens.
     #[must_use]
     pub const fn voters(&self) -> &BTreeMap<NodeId, Token> {

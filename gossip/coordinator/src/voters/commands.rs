@@ -81,6 +81,11 @@ impl Coordinator {
     /// Returns an error if the node is unknown.
     pub fn remove_voter(&mut self, now: Now, node: &str) -> Result<RequestId, RequestError> {
         let peer = self.gossip.expect_node(node).map_err(CommandError::from)?;
+        if let Some(voters) = &mut self.voters {
+            // The removal waits for new statuses, which show that the other voters are up.
+            let ids = self.gossip.authority().voters().unwrap_or_default();
+            ids.iter().for_each(|voter| voters.agreement.forget(voter));
+        }
         self.request(now, Goal::RemoveVoter(peer.id))
     }
 

@@ -62,6 +62,12 @@ pub(super) fn accepts(gossip: &Gossip, record: &Record) -> bool {
     if record.phase() == Phase::Enabling {
         return matches_view(gossip, record);
     }
+    // A lagging member can send a record that was disabled long ago. It would undo later failovers.
+    let is_newer =
+        |peer: &Peer| peer.config_epoch > record.epoch() && gossip.slot_count_of(&peer.id) > 0;
+    if members(gossip).any(is_newer) {
+        return false;
+    }
     // A shard that has slots of its own would lose its data by joining.
     let me = gossip.myself();
     let primary = me.primary.unwrap_or(me.id);

@@ -7,11 +7,11 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use shoal_gossip::{Gossip, ImportError, SlotsError};
-use shoal_record::{Agreement, Change, InvalidRecord, Phase, Record};
+use shoal_record::{Agreement, Change, Phase, Record};
 use shoal_slots::{NodeId, Slot, SlotSet};
 
-use super::founding;
 use super::request::RequestError;
+use super::voter_changes::{add_voter, enable, found, remove_voter};
 use crate::input::CommandError;
 
 #[derive(Clone, Debug, Eq, PartialEq)]
@@ -51,7 +51,7 @@ pub(super) enum Step {
     Propose(Change),
 }
 
-type StepResult = Result<Step, RequestError>;
+pub(super) type StepResult = Result<Step, RequestError>;
 
 impl Goal {
     /// Returns whether the requester deletes data after a failure. The failure can then be reported
@@ -60,11 +60,20 @@ impl Goal {
         matches!(self, Self::Import(..))
     }
 
+    /// Returns whether success must be confirmed by a commit. The committed record may satisfy the
+    /// goal while an earlier request, which has timed out, is about to change the voters.
+    pub(super) const fn needs_commit(&self) -> bool {
+        matches!(self, Self::AddVoters { .. } | Self::RemoveVoter(_))
+    }
+
     /// Returns the error for a request that has not reached this goal in time.
     pub(super) fn timeout_error(&self, gossip: &Gossip) -> RequestError {
         match self {
-            Self::SetOwner(_, to) if *to != gossip.my_id() && gossip.slot_count_of(to) == 0 => {
+            Self::SetOwner(slot, to) if !may_set_owner(gossip, *slot, to) => {
                 RequestError::NewOwnerFirst(*to)
+            }
+            Self::AddVoters { .. } if gossip.authority().voters().is_none() => {
+                RequestError::MemberNotReady
             }
             _ => RequestError::TimedOut,
         }
@@ -95,12 +104,8 @@ impl Goal {
         let owns = |slots: &SlotSet| mine.is_some_and(|mine| slots.is_subset(&mine.slots));
         Ok(Step::Propose(match self {
             Self::Abort => return Ok(Step::Done),
-            Self::AddVoters { nodes, .. } => return add_voter(agreement, record, nodes),
-            Self::RemoveVoter(node) if !record.voters().contains_key(node) => {
-                return Ok(Step::Done);
-            }
-            Self::RemoveVoter(_) if record.voters().len() == 1 => Change::Disable,
-            Self::RemoveVoter(node) => Change::RemoveVoter(*node),
+            Self::AddVoters { nodes, .. } => return add_voter(gossip, agreement, record, nodes),
+            Self::RemoveVoter(node) => return remove_voter(gossip, agreement, record, *node),
             Self::Assign(slots) | Self::Import(slots, _) if owns(slots) => return Ok(Step::Done),
             Self::Assign(_) | Self::Import(..) if gossip.myself().is_replica() => {
                 return Err(CommandError::from(SlotsError::OnReplica).into());
@@ -156,67 +161,30 @@ impl Goal {
     }
 }
 
-fn found(gossip: &Gossip, agreement: &Agreement, voters: &[NodeId], nonce: u64) -> StepResult {
-    let position = agreement.status().position;
-    if position.is_some_and(|position| position.id.nonce == nonce) {
-        return Err(RequestError::Disagreement);
+/// Returns whether this node may propose that `to` owns `slot`. If not, it waits for `to` to do so.
+///
+/// - Only the old owner has checked that the slot has no keys left, and only the new owner accepts
+///   the loss of such keys.
+/// - A node without slots may have become a replica by now. The slot would make it a primary again,
+///   with the data of another shard.
+fn may_set_owner(gossip: &Gossip, slot: Slot, to: &NodeId) -> bool {
+    let me = gossip.myself();
+    if *to == me.id {
+        return me.is_primary();
     }
-    // A member with an active record either sends that record, or learns that it is disabled.
-    let is_pending = |id: &NodeId| agreement.status_of(id).is_none_or(|it| it.is_active);
-    let members = founding::members(gossip).map(|peer| peer.id);
-    let pending: Vec<NodeId> = members.filter(is_pending).collect();
-    if !pending.is_empty() {
-        return Ok(Step::Probe(pending));
-    }
-    let record = founding::first_record(gossip, agreement, voters, nonce)?;
-    Ok(Step::Found(Box::new(record)))
-}
-
-fn enable(agreement: &Agreement, record: &Record) -> Step {
-    let awaited: Vec<NodeId> = agreement.awaited_members().copied().collect();
-    let mut positions = awaited
-        .iter()
-        .filter_map(|it| agreement.status_of(it)?.position);
-    if positions.any(|position| position.id == record.id()) {
-        // A member has the record, but has not accepted it.
-        Step::Propose(Change::Disable)
-    } else if awaited.is_empty() {
-        Step::Propose(Change::Enable)
-    } else {
-        Step::Probe(awaited)
-    }
-}
-
-/// Adds the next missing voter. A voter that has lost its token is removed first.
-fn add_voter(agreement: &Agreement, record: &Record, nodes: &[NodeId]) -> StepResult {
-    for node in nodes {
-        let status = agreement.status_of(node);
-        let status = status.filter(|it| it.position.is_some_and(|at| at.id == record.id()));
-        return Ok(match (record.voters().get(node), status) {
-            (Some(token), Some(status)) if *token != status.token => {
-                Step::Propose(Change::RemoveVoter(*node))
-            }
-            (Some(_), _) => continue,
-            (None, _) if record.voters().len() == Record::MAX_VOTERS => {
-                return Err(InvalidRecord::VoterCount.into());
-            }
-            (None, Some(status)) => Step::Propose(Change::AddVoter(*node, status.token)),
-            (None, None) => Step::Probe(Vec::from([*node])),
-        });
-    }
-    Ok(Step::Done)
+    gossip.slot_count_of(to) > 0 && gossip.slot_owner(slot).is_none_or(|owner| owner == me.id)
 }
 
 fn set_owner(gossip: &Gossip, record: &Record, slot: Slot, to: NodeId) -> Step {
     let from = gossip.slot_owner(slot);
-    let shard = match record.shards().get(&to) {
-        _ if from == Some(to) => return Step::Done,
-        Some(shard) => shard.id,
-        None if to == gossip.my_id() && gossip.myself().is_primary() => gossip.my_shard(),
-        // The node may have become a replica by now. The slot would make it a primary again, with
-        // the data of another shard.
-        None => return Step::Wait,
-    };
+    if from == Some(to) {
+        return Step::Done;
+    }
+    if !may_set_owner(gossip, slot, &to) {
+        return Step::Wait;
+    }
+    let entry = record.shards().get(&to);
+    let shard = entry.map_or(gossip.my_shard(), |shard| shard.id);
     let slots = Box::new([slot].into_iter().collect());
     Step::Propose(match from {
         None => Change::Assign { to, shard, slots },

@@ -6,6 +6,7 @@ mod founding;
 mod goal;
 mod proposer;
 mod request;
+mod voter_changes;
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
@@ -58,11 +59,10 @@ impl Voters {
         &self.agreement
     }
 
-    /// Returns whether a voter is known to have lost its stored state, and so cannot vote.
+    /// Returns whether a voter is known to have lost or abandoned its state, and so cannot vote.
     #[must_use]
     pub fn has_lost_state(&self, voter: &NodeId) -> bool {
-        let known = self.agreement.record().zip(self.agreement.status_of(voter));
-        known.is_some_and(|(record, status)| !record.is_voter(voter, status.token))
+        voter_changes::has_lost_state(&self.agreement, voter)
     }
 
     pub(crate) fn restore(

@@ -8,11 +8,12 @@ use core::time::Duration;
 use rand_core::Rng;
 use rand_pcg::Pcg64Mcg;
 use shoal_gossip::Gossip;
-use shoal_record::{Agreement, Change, Record};
+use shoal_record::{Agreement, Change, Key, Record};
 use shoal_slots::{Instant, NodeId};
 
-use super::goal::{Goal, Step};
+use super::goal::{Goal, Step, StepResult};
 use super::request::{RequestId, VoterEvent};
+use super::voter_changes::may_vote;
 
 /// The wait before the first retry. It covers two round trips and four fsyncs.
 const FIRST_RETRY: Duration = Duration::from_millis(200);
@@ -29,9 +30,23 @@ struct Request {
     deadline: Option<Instant>,
     /// Whether the agreement's undecided proposal, if any, belongs to this request.
     has_proposed: bool,
+    has_ever_proposed: bool,
 }
 
 impl Request {
+    fn next_step(&self, cx: &Context<'_>) -> StepResult {
+        let is_confirmed = self.has_ever_proposed && cx.agreement.undecided().is_none();
+        let step = self.goal.next_step(cx.gossip, cx.agreement)?;
+        if step == Step::Done
+            && self.goal.needs_commit()
+            && cx.agreement.is_bound()
+            && !is_confirmed
+        {
+            return Ok(Step::Propose(Change::Touch(Key::Voters)));
+        }
+        Ok(step)
+    }
+
     fn is_expired(&self, now: Instant) -> bool {
         self.deadline.is_some_and(|deadline| deadline <= now)
     }
@@ -76,6 +91,7 @@ impl Proposer {
             goal,
             deadline,
             has_proposed: false,
+            has_ever_proposed: false,
         });
         id
     }
@@ -90,6 +106,7 @@ impl Proposer {
             goal,
             deadline: None,
             has_proposed: false,
+            has_ever_proposed: false,
         });
         true
     }
@@ -152,7 +169,7 @@ impl Proposer {
         self.requests.retain_mut(|request| {
             let is_first = step.is_none();
             let owns_undecided = request.has_proposed && undecided.is_some();
-            let result = match is_first.then(|| request.goal.next_step(cx.gossip, cx.agreement)) {
+            let result = match is_first.then(|| request.next_step(cx)) {
                 Some(Ok(Step::Done)) => Ok(()),
                 Some(Err(error)) => Err(error),
                 _ if request.is_expired(cx.now) => Err(request.goal.timeout_error(cx.gossip)),
@@ -160,6 +177,7 @@ impl Proposer {
                     let is_blocked = undecided.is_some() && !request.has_proposed;
                     let is_proposal = matches!(next, Step::Propose(_));
                     request.has_proposed = is_proposal && !is_blocked;
+                    request.has_ever_proposed |= request.has_proposed;
                     step = cancel
                         .clone()
                         .filter(|_| !request.has_proposed)
@@ -200,10 +218,7 @@ impl Proposer {
     fn choose_voter(&self, cx: &Context<'_>, change: &Change) -> Option<NodeId> {
         let record = cx.agreement.record()?;
         let is_usable = |node: &NodeId| {
-            let status = cx.agreement.status_of(node);
-            cx.gossip.node(node).is_some_and(|peer| peer.is_alive())
-                && status.is_none_or(|status| record.is_voter(node, status.token))
-                && *change != Change::RemoveVoter(*node)
+            may_vote(cx.gossip, cx.agreement, node) && *change != Change::RemoveVoter(*node)
         };
         let mut voters: Vec<NodeId> = record.voters().keys().copied().filter(is_usable).collect();
         // The primary of a forced failover is probably down, even if it is not flagged yet.

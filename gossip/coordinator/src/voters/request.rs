@@ -26,8 +26,8 @@ pub enum VoterEvent {
     Completed(RequestId, Result<(), RequestError>),
     /// [`Cluster::authority`](shoal_gossip::Cluster::authority) has changed.
     AuthorityChanged,
-    /// This node ignores the record of a cluster in voter mode, because its own shard has slots
-    /// that it did not receive from that cluster.
+    /// This node ignores the record of a cluster in voter mode, because it knows slot owners that
+    /// the record lacks.
     RecordRefused,
 }
 
@@ -77,9 +77,20 @@ pub enum RequestError {
     /// The command would give data to an arbiter, or make it a primary of a replica.
     #[error("Node {0} is an arbiter, which holds no data")]
     IsArbiter(NodeId),
-    /// Only a primary without slots can tell that it is still a primary.
-    #[error("Node {0} owns no slots yet. Run this command on that node first")]
+    /// This node cannot give the slot to the named primary.
+    #[error("Node {0} has not taken the slot. Run this command on that node first")]
     NewOwnerFirst(NodeId),
+    /// A member did not report its status, or still has the voters that others have abandoned.
+    #[error("A member did not respond in time, or still has its previous voters")]
+    MemberNotReady,
+    /// Too few of the other voters are reachable to commit the removal.
+    #[error("Without node {0}, no majority of the voters would be reachable")]
+    WouldLoseMajority(NodeId),
+    /// The node has abandoned the record.
+    #[error(
+        "Node {0} has run CLUSTER RESETVOTERS. Run CLUSTER RESET on it, and add it to the cluster again"
+    )]
+    WasReset(NodeId),
 }
 
 impl RequestError {
@@ -90,6 +101,8 @@ impl RequestError {
             self,
             Self::Unreachable(_)
                 | Self::Disagreement
+                | Self::MemberNotReady
+                | Self::WouldLoseMajority(_)
                 | Self::TimedOut
                 | Self::ModeEnded
                 | Self::Busy

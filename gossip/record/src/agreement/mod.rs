@@ -262,6 +262,10 @@ impl Agreement {
             Message::Commit(record) => {
                 if !self.learn(&record, accept) {
                     self.send_record_if_behind(from, position(&record));
+                    // Heartbeats have no status after `abandon`, so report that here.
+                    if self.has_abandoned(record.id) {
+                        self.send_status(from);
+                    }
                 } else if record.phase == Phase::Enabling {
                     self.send_status(from);
                 }
@@ -291,6 +295,11 @@ impl Agreement {
         }
     }
 
+    fn has_abandoned(&self, id: RecordId) -> bool {
+        let replica = self.state.replica.as_ref();
+        replica.is_some_and(|it| it.binding == Binding::Abandoned && it.committed.id == id)
+    }
+
     fn replica(&self) -> Option<&Replica> {
         self.state.replica.as_ref().filter(|it| it.is_active())
     }
@@ -306,16 +315,19 @@ impl Agreement {
     }
 
     fn handle_status(&mut self, from: NodeId, status: Option<Status>) {
-        match status {
-            Some(status) => self.peers.insert(from, status),
-            None => self.peers.remove(&from),
-        };
+        if let Some(status) = status {
+            self.peers.insert(from, status);
+        } else if self.peers.get(&from).is_some_and(|known| known.is_active) {
+            self.peers.remove(&from);
+        }
         let theirs = status.and_then(|status| status.position);
         match self.record() {
             Some(record) if theirs.is_none_or(|theirs| theirs.id < record.id) => {
                 let message = Message::Commit(Arc::clone(record));
                 self.outputs.push_back(Output::Send(from, message));
             }
+            // A node that has abandoned the record would only reply with its status again.
+            _ if status.is_some_and(|status| !status.is_active) => {}
             _ => theirs
                 .into_iter()
                 .for_each(|it| self.send_record_if_behind(from, it)),

@@ -50,8 +50,8 @@ impl ControlPlane {
                 VoterEvent::Completed(request, result) => self.complete(request, result),
                 VoterEvent::AuthorityChanged => self.report_voters(),
                 VoterEvent::RecordRefused => {
-                    let text = "Not joining a cluster with voters, because this node's shard has slots of its own. \
-                                Run CLUSTER RESET on this node, and then CLUSTER MEET";
+                    let text = "Not joining a cluster with voters, because this node knows other slot owners. \
+                                If this persists, run CLUSTER RESET on this node, and then CLUSTER MEET";
                     self.log(LogLevel::Warning, text.into());
                 }
                 _ => {}

@@ -126,6 +126,9 @@ pub(crate) fn syncslots(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
             return Err(format!("ERR CLUSTER SYNCSLOTS {name} {text}"));
         }
     };
+    if plane.config.read(shoal_config::options::CLUSTER_ARBITER) {
+        return Err("ERR The target is an arbiter, which holds no data".into());
+    }
     let importing = plane.slot_migrations.importing();
     check_import(&plan, &importing, &plane.view, &plane.keyspace)?;
     let mut records = plane.slot_migrations.journal().records().iter();

@@ -291,3 +291,72 @@ fn new_node_joins_unless_it_has_slots_of_its_own() {
         assert_eq!(world.view(A).slot_owner(slot(0)), world.id_of(A));
     }
 }
+
+#[test]
+fn delvoter_that_would_leave_no_majority_changes_nothing() {
+    let mut world = cluster_with_voters(3, 1);
+    let [b, c] = [B, C].map(|host| format!("CLUSTER DELVOTER {}", id(&world, host)));
+    world.kill(C);
+    world.advance_ms(50);
+    // C is flagged PFAIL only while the first command waits.
+    for _ in 0..2 {
+        fails(
+            &mut world,
+            A,
+            &b,
+            "no majority of the voters would be reachable",
+        );
+    }
+    ok(&mut world, A, &c);
+}
+
+#[test]
+fn addvoter_of_an_existing_voter_needs_a_majority() {
+    let mut world = cluster_with_voters(3, 1);
+    let command = format!("CLUSTER ADDVOTER {}", id(&world, B));
+    world.isolate(A);
+    fails(&mut world, A, &command, "TRYAGAIN A majority");
+}
+
+#[test]
+fn setslot_node_on_an_uninvolved_primary_does_not_move_the_slot() {
+    let mut world = cluster_with_voters(3, 3);
+    ok(&mut world, A, "SET b value");
+    let command = format!(
+        "CLUSTER SETSLOT {} NODE {}",
+        Slot::of_key(b"b"),
+        id(&world, B)
+    );
+    fails(
+        &mut world,
+        C,
+        &command,
+        "Run this command on that node first",
+    );
+    assert_eq!(call(&mut world, A, "GET b"), "$5\r\nvalue\r\n");
+}
+
+#[test]
+fn voter_that_was_reset_alone_is_reported_until_it_rejoins() {
+    let mut world = cluster_with_voters(3, 1);
+    let command = format!("CLUSTER ADDVOTER {}", id(&world, C));
+    ok(&mut world, C, "CLUSTER RESETVOTERS");
+    for _ in 0..10 {
+        world.advance_ms(700);
+        assert!(call(&mut world, A, "CLUSTER INFO").contains("cluster_voters_reachable:2"));
+    }
+    fails(&mut world, A, &command, "has run CLUSTER RESETVOTERS");
+    ok(&mut world, C, "CLUSTER RESET");
+    ok(&mut world, C, &format!("CLUSTER MEET {A} 7000"));
+    world.advance_ms(3000);
+    ok(&mut world, A, &command);
+    assert!(call(&mut world, A, "CLUSTER INFO").contains("cluster_voters_reachable:3"));
+}
+
+#[test]
+fn migration_to_an_arbiter_is_refused_before_any_key_moves() {
+    let mut world = cluster(3, 1);
+    make_arbiter(&mut world, C);
+    let command = format!("CLUSTER MIGRATESLOTS SLOTSRANGE 0 0 NODE {}", id(&world, C));
+    fails(&mut world, A, &command, "arbiter");
+}

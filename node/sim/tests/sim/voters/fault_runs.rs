@@ -33,5 +33,7 @@ fn interrupted_migration_with_voters_preserves_data() {
 
 #[test]
 fn voter_run_passes_with_seeds_that_previously_found_bugs() {
-    run_seeds([221, 2015], |seed| VoterRun::from_seed(seed).run());
+    run_seeds([221, 2015, 4649, 5164, 5393, 5681], |seed| {
+        VoterRun::from_seed(seed).run()
+    });
 }
