@@ -191,7 +191,17 @@ impl Branch {
         let (at, inside) = self.child_with(rank)?;
         let item = self.children.get_mut(at)?.remove(inside, freed)?;
         self.refresh(at);
-        self.merge(at, freed);
+        if self.counts.get(at) == Some(0) {
+            // An empty child has no first member for searches to compare with. Merging would not
+            // remove it if it has no sibling.
+            match self.take(at) {
+                Some(Node::Leaf(_)) => freed.0 += 1,
+                Some(Node::Branch(_)) => freed.1 += 1,
+                None => {}
+            }
+        } else {
+            self.merge(at, freed);
+        }
         Some(item)
     }
 
