@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use crate::error::RdbErrorKind;
 use crate::intset::IntsetRef;
-use crate::listpack::{Element, Listpack, ListpackRef, canonical_integer};
+use crate::listpack::{Element, Listpack, ListpackRef, distinct_elements};
 use crate::score;
 use crate::value::{FieldWithTtl, ListNode, Value, owned};
 use crate::ziplist::{Entries, Ziplist};
@@ -27,7 +27,7 @@ pub(crate) fn set_intset(bytes: Bytes) -> Checked {
 
 pub(crate) fn set_listpack(bytes: Bytes) -> Checked {
     let list = listpack(&bytes)?;
-    if !distinct_elements(list.iter().collect()) {
+    if !distinct_elements(list, 1) {
         return Err(RdbErrorKind::DuplicateMember);
     }
     Ok(Value::SetListpack(bytes))
@@ -38,7 +38,7 @@ pub(crate) fn hash_listpack(bytes: Bytes) -> Checked {
     if !list.len().is_multiple_of(2) {
         return Err(RdbErrorKind::OddHash);
     }
-    if !distinct_elements(list.pairs().map(|(field, _)| field).collect()) {
+    if !distinct_elements(list, 2) {
         return Err(RdbErrorKind::DuplicateField);
     }
     Ok(Value::HashListpack(bytes))
@@ -62,7 +62,7 @@ pub(crate) fn hash_listpack_with_ttls(bytes: &[u8]) -> Checked {
             expire_at,
         });
     }
-    if !distinct_elements(list.iter().step_by(3).collect()) {
+    if !distinct_elements(list, 3) {
         return Err(RdbErrorKind::DuplicateField);
     }
     if fields.iter().any(|entry| entry.expire_at.is_some()) {
@@ -90,7 +90,7 @@ pub(crate) fn zset_listpack(bytes: Bytes) -> Checked {
         }
         previous = Some((score, member));
     }
-    if !distinct_elements(list.pairs().map(|(member, _)| member).collect()) {
+    if !distinct_elements(list, 2) {
         return Err(RdbErrorKind::DuplicateMember);
     }
     Ok(Value::ZsetListpack(bytes))
@@ -223,27 +223,6 @@ fn listpack(bytes: &[u8]) -> Result<ListpackRef<'_>, RdbErrorKind> {
 fn ziplist(bytes: &[u8]) -> Result<Entries<'_>, RdbErrorKind> {
     let list = Ziplist::parse(bytes).map_err(RdbErrorKind::Ziplist)?;
     Ok(list.entries())
-}
-
-fn distinct_elements(mut elements: Vec<Element<'_>>) -> bool {
-    for element in &mut elements {
-        // The same member can be encoded as an integer or as a string of digits. Convert such
-        // strings to integers, so that the two encodings are detected as duplicates.
-        if let Element::Str(text) = element
-            && let Some(number) = canonical_integer(text)
-        {
-            *element = Element::Int(number);
-        }
-    }
-    let key = |element: &Element<'_>| match *element {
-        Element::Str(_) => None,
-        Element::Int(number) => Some(number),
-    };
-    elements.sort_unstable_by(|a, b| match (a, b) {
-        (Element::Str(a), Element::Str(b)) => a.cmp(b),
-        _ => key(a).cmp(&key(b)),
-    });
-    elements.is_sorted_by(|a, b| a != b)
 }
 
 /// Detects duplicate members or fields while a collection is still being decoded.

@@ -108,6 +108,7 @@ impl<'a> Cursor<'a> {
         self.array::<1>().map(|[byte]| byte)
     }
 
+    #[inline(always)]
     fn length(&mut self) -> Result<Length, Stop> {
         let at = self.position;
         let first = self.byte()?;
@@ -131,6 +132,7 @@ impl<'a> Cursor<'a> {
         }
     }
 
+    #[inline(always)]
     pub(crate) fn string(&mut self) -> Result<RawString, Stop> {
         let at = self.position;
         match self.length()? {

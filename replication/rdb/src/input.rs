@@ -158,8 +158,10 @@ impl Input {
         mut accept: impl FnMut(R) -> Result<(), RdbErrorKind>,
     ) -> Result<Taken, Stop> {
         let mut cursor = self.cursor();
-        let (mut raws, mut end, mut decoded_size) = (Vec::new(), 0, 0);
-        for _ in 0..budget.records.min(RECORDS_PER_STEP) {
+        let count = budget.records.min(RECORDS_PER_STEP) as usize;
+        let mut raws = Vec::with_capacity(count.min(self.len()));
+        let (mut end, mut decoded_size) = (0, 0);
+        for _ in 0..count {
             match R::scan(&mut cursor) {
                 Ok(raw) => raws.push((end, raw)),
                 // Decode the records scanned so far before reporting this error, so that errors are

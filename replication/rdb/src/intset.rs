@@ -3,7 +3,7 @@
 //! The layout is the element width (2, 4 or 8) and the count, each a little-endian `u32`, followed
 //! by the integers.
 
-use crate::listpack::signed_le;
+use crate::listpack::{sign_extended, signed_le};
 
 const HEADER: usize = 8;
 
@@ -51,7 +51,12 @@ impl<'a> IntsetRef<'a> {
             width: width as usize,
             members,
         };
-        if set.iter().is_sorted_by(|a, b| a < b) {
+        let is_sorted = match width {
+            2 => is_increasing::<2>(members),
+            4 => is_increasing::<4>(members),
+            _ => is_increasing::<8>(members),
+        };
+        if is_sorted {
             Ok(set)
         } else {
             Err(IntsetError::Unsorted)
@@ -74,6 +79,12 @@ impl<'a> IntsetRef<'a> {
     pub fn iter(&self) -> impl ExactSizeIterator<Item = i64> + Clone + use<'a> {
         self.members.chunks_exact(self.width).map(signed_le)
     }
+}
+
+/// Returns whether the integers of `WIDTH` bytes in `members` are strictly increasing.
+fn is_increasing<const WIDTH: usize>(members: &[u8]) -> bool {
+    let numbers = members.as_chunks::<WIDTH>().0.iter().map(sign_extended);
+    numbers.is_sorted_by(|a, b| a < b)
 }
 
 #[cfg(test)]

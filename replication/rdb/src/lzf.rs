@@ -8,8 +8,6 @@
 //!
 //! Output is bounded in both directions. [`decompress`] returns exactly the declared length, and
 //! never allocates more than the input can expand to.
-//!
-//! LZF is implemented here because the external crate that provided it is deprecated.
 
 use alloc::vec;
 use alloc::vec::Vec;
@@ -52,6 +50,10 @@ const SKIP_AFTER: usize = 64;
 /// every record of data with fixed-size records.
 const SKIP_MAX: usize = 12;
 
+/// The decompressor copies this many bytes for any shorter literal or match, because a copy of
+/// fixed length needs no `memcpy` call. Later output overwrites the excess.
+const SHORT_COPY: usize = 16;
+
 /// Decompresses `input` to exactly `len` bytes.
 ///
 /// # Errors
@@ -60,65 +62,74 @@ pub fn decompress(input: &[u8], len: usize) -> Result<Vec<u8>, LzfError> {
     if len > input.len().saturating_mul(EXPANSION_MAX) {
         return Err(LzfError::WrongLength);
     }
-    let mut output = Vec::with_capacity(len);
+    let (mut output, mut written) = (vec![0; len], 0);
     let mut rest = input;
     while let Some((&control, after)) = rest.split_first() {
-        rest = if usize::from(control) < LITERAL_MAX {
-            copy_literal(&mut output, usize::from(control) + 1, after)?
+        rest = after;
+        written += if usize::from(control) < LITERAL_MAX {
+            let unwritten = output.get_mut(written..).unwrap_or_default();
+            copy_literal(unwritten, usize::from(control) + 1, &mut rest)?
         } else {
-            copy_reference(&mut output, control, after)?
+            copy_reference(&mut output, written, control, &mut rest)?
         };
-        if output.len() > len {
-            return Err(LzfError::WrongLength);
-        }
     }
-    if output.len() == len {
+    if written == len {
         Ok(output)
     } else {
         Err(LzfError::WrongLength)
     }
 }
 
-fn copy_literal<'a>(
-    output: &mut Vec<u8>,
-    len: usize,
-    input: &'a [u8],
-) -> Result<&'a [u8], LzfError> {
+/// Moves `len` bytes from `input` to the start of `output`, and returns `len`.
+#[inline]
+fn copy_literal(output: &mut [u8], len: usize, input: &mut &[u8]) -> Result<usize, LzfError> {
     let (literal, rest) = input.split_at_checked(len).ok_or(LzfError::Truncated)?;
-    output.extend_from_slice(literal);
-    Ok(rest)
+    match (output.first_chunk_mut::<SHORT_COPY>(), input.first_chunk()) {
+        (Some(target), Some(source)) if len <= SHORT_COPY => *target = *source,
+        _ => {
+            let target = output.get_mut(..len).ok_or(LzfError::WrongLength)?;
+            target.copy_from_slice(literal);
+        }
+    }
+    *input = rest;
+    Ok(len)
 }
 
-fn copy_reference<'a>(
-    output: &mut Vec<u8>,
+/// Consumes a back-reference from `input`, and writes its bytes to `output` at the offset `at`.
+/// Returns their number.
+#[inline]
+fn copy_reference(
+    output: &mut [u8],
+    at: usize,
     control: u8,
-    input: &'a [u8],
-) -> Result<&'a [u8], LzfError> {
-    let mut rest = input.iter();
+    input: &mut &[u8],
+) -> Result<usize, LzfError> {
     let mut next = || {
-        rest.next()
-            .copied()
-            .map(usize::from)
-            .ok_or(LzfError::Truncated)
+        let byte = input.split_off_first().ok_or(LzfError::Truncated)?;
+        Ok(usize::from(*byte))
     };
-    let mut len = usize::from(control >> 5);
-    if len == 7 {
+    let mut len = usize::from(control >> 5) + 2;
+    if control >> 5 == 7 {
         len += next()?;
     }
     let distance = (usize::from(control & 31) << 8) + next()? + 1;
-    let mut start = output
-        .len()
-        .checked_sub(distance)
-        .ok_or(LzfError::BadReference)?;
-    let mut left = len + 2;
+    let start = at.checked_sub(distance).ok_or(LzfError::BadReference)?;
+    if len <= distance.min(SHORT_COPY) && at + SHORT_COPY <= output.len() {
+        output.copy_within(start..start + SHORT_COPY, at);
+        return Ok(len);
+    }
+    if at + len > output.len() {
+        return Err(LzfError::WrongLength);
+    }
     // A back-reference may be longer than its distance, and then repeats bytes that it produces
     // itself. Copy it in steps, each limited to the bytes that already exist.
-    while left > 0 {
-        let piece = left.min(output.len() - start);
-        output.extend_from_within(start..start + piece);
-        (start, left) = (start + piece, left - piece);
+    let mut copied = 0;
+    while copied < len {
+        let piece = (len - copied).min(distance + copied);
+        output.copy_within(start..start + piece, at + copied);
+        copied += piece;
     }
-    Ok(rest.as_slice())
+    Ok(len)
 }
 
 /// Compresses `input`, or returns `None` if the result would not be shorter than `len_max` bytes.
@@ -170,6 +181,7 @@ pub(crate) fn compress_block(input: &[u8], len_max: usize, output: &mut Vec<u8>)
 }
 
 /// Returns the hash table index for the three bytes at `position`.
+#[inline(always)]
 fn bucket(input: &[u8], position: usize, bits: u32) -> Option<usize> {
     let [a, b, c] = *input.get(position..)?.first_chunk()?;
     let value = u32::from_le_bytes([a, b, c, 0]);
@@ -177,6 +189,7 @@ fn bucket(input: &[u8], position: usize, bits: u32) -> Option<usize> {
     Some((value.wrapping_mul(0x9e37_79b1) >> (32 - bits)) as usize)
 }
 
+#[inline(always)]
 fn insert_position(input: &[u8], position: usize, table: &mut [u32], bits: u32) -> Option<usize> {
     let entry = table.get_mut(bucket(input, position, bits)?)?;
     let now = u32::try_from(position).ok()?.checked_add(1)?;
@@ -185,6 +198,7 @@ fn insert_position(input: &[u8], position: usize, table: &mut [u32], bits: u32) 
 
 /// Searches for an earlier occurrence of the bytes at `position`. Returns the distance back to that
 /// occurrence and the number of matching bytes. Also adds `position` to the hash table.
+#[inline(always)]
 fn find(input: &[u8], position: usize, table: &mut [u32], bits: u32) -> Option<(usize, usize)> {
     let earlier = insert_position(input, position, table, bits)?;
     let distance = position - earlier;
@@ -201,6 +215,7 @@ fn find(input: &[u8], position: usize, table: &mut [u32], bits: u32) -> Option<(
 }
 
 /// Returns the length of the common prefix, comparing eight bytes at a time.
+#[inline(always)]
 fn common_len(one: &[u8], other: &[u8]) -> usize {
     let mut len = 0;
     for (one, other) in one.as_chunks().0.iter().zip(other.as_chunks().0) {
@@ -215,11 +230,13 @@ fn common_len(one: &[u8], other: &[u8]) -> usize {
 
 #[inline(always)]
 fn push_literals(output: &mut Vec<u8>, input: &[u8], from: usize, to: usize) {
-    // There are usually zero or one literal bytes between two matches. Handle those cases without a
+    // There are usually few literal bytes between two matches. Handle those cases without a
     // `memcpy` call.
     match input.get(from..to).unwrap_or_default() {
         [] => {}
         [byte] => output.extend_from_slice(&[0, *byte]),
+        [first, second] => output.extend_from_slice(&[1, *first, *second]),
+        [first, second, third] => output.extend_from_slice(&[2, *first, *second, *third]),
         literals => {
             for run in literals.chunks(LITERAL_MAX) {
                 output.push(low_byte(run.len() - 1));
@@ -229,6 +246,7 @@ fn push_literals(output: &mut Vec<u8>, input: &[u8], from: usize, to: usize) {
     }
 }
 
+#[inline(always)]
 fn push_match(output: &mut Vec<u8>, distance: usize, len: usize) {
     let (distance, len) = (distance - 1, len - 2);
     let (high, low) = (low_byte(distance >> 8), low_byte(distance));

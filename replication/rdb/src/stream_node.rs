@@ -199,6 +199,7 @@ fn next_entry<'a>(
     Some((entry, flags & DELETED != 0))
 }
 
+#[inline(always)]
 fn head(
     node: StreamId,
     elements: &mut ListpackIter<'_>,
@@ -217,6 +218,7 @@ fn head(
 }
 
 /// Validates and skips the rest of an entry after its ID.
+#[inline(always)]
 fn check_body(
     flags: i64,
     field_count: u64,
@@ -238,6 +240,7 @@ fn check_body(
     }
 }
 
+#[inline(always)]
 fn number(elements: &mut ListpackIter<'_>) -> Result<i64, StreamNodeError> {
     match elements.next() {
         Some(Element::Int(number)) => Ok(number),
@@ -246,12 +249,14 @@ fn number(elements: &mut ListpackIter<'_>) -> Result<i64, StreamNodeError> {
     }
 }
 
+#[inline(always)]
 fn count(elements: &mut ListpackIter<'_>) -> Result<u64, StreamNodeError> {
     u64::try_from(number(elements)?).map_err(|_| StreamNodeError::BadNumber)
 }
 
 /// Skips `count` elements. Fails as soon as the listpack ends, so a huge `count` cannot cause a
 /// long loop.
+#[inline(always)]
 fn skip(elements: &mut ListpackIter<'_>, count: u64) -> Result<(), StreamNodeError> {
     for _ in 0..count {
         elements.next().ok_or(StreamNodeError::Truncated)?;

@@ -80,10 +80,34 @@ pub fn encode_element(element: Element<'_>, encoded: &mut Vec<u8>) {
 #[must_use]
 pub fn from_listpack(list: ListpackRef<'_>) -> Vec<u8> {
     let mut encoded = Vec::with_capacity(list.as_bytes().len());
-    for element in list {
-        encode_element(element, &mut encoded);
+    let mut rest = list.body();
+    while let Some((element, size)) = decode(rest) {
+        // Another server may have chosen a longer encoding than necessary, but lookups compare
+        // encoded bytes. Copy only the elements that certainly have their shortest encoding.
+        match rest {
+            [0..=0x7f, ..] | [0x81..=0xbf, b':'..=0xff, ..] => {
+                append_prefix(rest, size, &mut encoded)
+            }
+            _ => encode_element(element, &mut encoded),
+        }
+        let next = size + entry::back_length_size(size);
+        rest = rest.get(next..).unwrap_or_default();
     }
     encoded
+}
+
+/// Appends the first `len` bytes of `bytes` to `out`. A short prefix needs no `memcpy` call.
+#[inline(always)]
+fn append_prefix(bytes: &[u8], len: usize, out: &mut Vec<u8>) {
+    const SHORT: usize = 32;
+    match bytes.first_chunk::<SHORT>() {
+        Some(chunk) if len <= SHORT && out.capacity() - out.len() >= SHORT => {
+            let end = out.len() + len;
+            out.extend_from_slice(chunk);
+            out.truncate(end);
+        }
+        _ => out.extend_from_slice(bytes.get(..len).unwrap_or_default()),
+    }
 }
 
 /// Builds a listpack from `encoded`, a sequence of encoded elements, by adding the header, the back
@@ -94,10 +118,9 @@ pub fn to_listpack(encoded: &[u8]) -> Vec<u8> {
     out.resize(HEADER, 0);
     let (mut rest, mut count) = (encoded, 0_u32);
     while let Some((_, size)) = decode(rest) {
-        let (element, tail) = rest.split_at_checked(size).unwrap_or((rest, &[]));
-        out.extend_from_slice(element);
+        append_prefix(rest, size, &mut out);
         entry::push_back_length(size, &mut out);
-        rest = tail;
+        rest = rest.get(size..).unwrap_or_default();
         count = count.saturating_add(1);
     }
     out.push(END);

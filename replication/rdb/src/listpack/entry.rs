@@ -22,6 +22,7 @@ pub enum Element<'a> {
 
 impl<'a> Element<'a> {
     /// Returns the element as text, formatting an integer into `buffer`.
+    #[inline]
     pub fn text<'b>(&self, buffer: &'b mut itoa::Buffer) -> &'b [u8]
     where
         'a: 'b,
@@ -49,6 +50,7 @@ impl<'a> Element<'a> {
 }
 
 /// Parses a 64-bit integer in canonical decimal form: no plus sign, no leading zeros and no `-0`.
+#[inline]
 #[must_use]
 pub fn canonical_integer(text: &[u8]) -> Option<i64> {
     let digits = text.strip_prefix(b"-").unwrap_or(text);
@@ -77,7 +79,7 @@ pub fn canonical_integer(text: &[u8]) -> Option<i64> {
 
 /// Returns the element at the start of `bytes` and its size without the back length, or `None` if
 /// the element is invalid or truncated.
-#[inline]
+#[inline(always)]
 pub(super) fn decode(bytes: &[u8]) -> Option<(Element<'_>, usize)> {
     let (&first, rest) = bytes.split_first()?;
     let string = |head: usize, len: usize| {
@@ -115,8 +117,19 @@ pub(super) fn decode(bytes: &[u8]) -> Option<(Element<'_>, usize)> {
     }
 }
 
+#[inline(always)]
 fn integer<const BYTES: usize>(rest: &[u8]) -> Option<(Element<'static>, usize)> {
-    Some((Element::Int(signed_le(rest.get(..BYTES)?)), 1 + BYTES))
+    let number = sign_extended::<BYTES>(rest.first_chunk()?);
+    Some((Element::Int(number), 1 + BYTES))
+}
+
+/// Decodes a signed little-endian integer of one to eight bytes.
+#[inline(always)]
+pub(crate) fn sign_extended<const BYTES: usize>(bytes: &[u8; BYTES]) -> i64 {
+    let mut wide = [0; 8];
+    wide[..BYTES].copy_from_slice(bytes);
+    let unused = 64 - 8 * BYTES;
+    i64::from_le_bytes(wide) << unused >> unused
 }
 
 pub(crate) fn signed_le(bytes: &[u8]) -> i64 {
@@ -165,6 +178,7 @@ fn size_before(encoded: &[u8]) -> Option<(usize, usize)> {
 ///
 /// The thresholds must match those of Redis exactly, because readers use them to skip the back
 /// length. For example, a size of 16383 takes three bytes although two would suffice.
+#[inline]
 pub(super) const fn back_length_size(size: usize) -> usize {
     match size {
         0..=127 => 1,
@@ -184,8 +198,12 @@ pub(super) fn back_length(size: usize) -> impl Iterator<Item = u8> {
     })
 }
 
+#[inline]
 pub(super) fn push_back_length(size: usize, out: &mut Vec<u8>) {
-    out.extend(back_length(size));
+    match u8::try_from(size) {
+        Ok(byte @ 0..=127) => out.push(byte),
+        _ => out.extend(back_length(size)),
+    }
 }
 
 pub(super) const fn low_byte(value: u64) -> u8 {

@@ -10,6 +10,7 @@
 mod append;
 mod back;
 pub mod bare;
+mod distinct;
 mod edit;
 mod encode;
 mod entry;
@@ -18,10 +19,11 @@ use alloc::vec::Vec;
 use core::iter::FusedIterator;
 
 pub use append::Appender;
+pub(crate) use distinct::distinct_elements;
 pub use edit::{Listpack, ListpackFull};
 pub use encode::EncodedElement;
-pub(crate) use entry::signed_le;
 pub use entry::{Element, canonical_integer, first_element, last_element};
+pub(crate) use entry::{sign_extended, signed_le};
 
 const HEADER: usize = 6;
 const END: u8 = 0xff;
@@ -72,7 +74,15 @@ impl<'a> ListpackRef<'a> {
         }
         let (mut position, mut len) = (HEADER, 0);
         while position < end {
-            position = check_element(bytes, position, end)?;
+            // Most elements are short enough for a back length of one byte.
+            position = match bytes.get(position..end).and_then(bare::size) {
+                Some(size @ ..=127)
+                    if position + size < end && usize::from(bytes[position + size]) == size =>
+                {
+                    position + size + 1
+                }
+                _ => check_element(bytes, position, end)?,
+            };
             len += 1;
         }
         if count != UNCOUNTED && usize::from(count) != len {
@@ -184,6 +194,7 @@ impl ListpackIter<'_> {
 
     /// Returns whether no elements remain.
     #[must_use]
+    #[inline]
     pub fn is_at_end(&self) -> bool {
         self.bytes
             .get(self.position)
@@ -194,11 +205,21 @@ impl ListpackIter<'_> {
 impl<'a> Iterator for ListpackIter<'a> {
     type Item = Element<'a>;
 
+    #[inline]
     fn next(&mut self) -> Option<Element<'a>> {
         // The terminator does not decode as an element, which ends the iteration.
         let (element, size) = entry::decode(self.bytes.get(self.position..)?)?;
         self.position += size + entry::back_length_size(size);
         Some(element)
+    }
+
+    #[inline]
+    fn nth(&mut self, n: usize) -> Option<Element<'a>> {
+        for _ in 0..n {
+            let size = bare::size(self.bytes.get(self.position..)?)?;
+            self.position += size + entry::back_length_size(size);
+        }
+        self.next()
     }
 }
 

@@ -116,9 +116,12 @@ impl Value {
             Self::Zset(members) => members.is_empty(),
             Self::Hash(pairs) => pairs.is_empty(),
             Self::TimedHash(fields) => fields.is_empty(),
-            Self::SetIntset(bytes) => IntsetRef::parse(bytes).is_ok_and(|set| set.is_empty()),
+            // Without elements, an intset has 8 bytes and a listpack 7. Parsing takes linear time.
+            Self::SetIntset(bytes) => {
+                bytes.len() <= 8 && IntsetRef::parse(bytes).is_ok_and(|set| set.is_empty())
+            }
             Self::SetListpack(bytes) | Self::ZsetListpack(bytes) | Self::HashListpack(bytes) => {
-                ListpackRef::parse(bytes).is_ok_and(|list| list.is_empty())
+                bytes.len() <= 7 && ListpackRef::parse(bytes).is_ok_and(|list| list.is_empty())
             }
         }
     }
