@@ -169,7 +169,8 @@ impl<'a> Needle<'a> {
     #[inline]
     pub(crate) fn is(&self, element: Element<'_>) -> bool {
         match element {
-            Element::Str(text) => text == self.text,
+            // Similar strings tend to differ at the end, so check there before calling `memcmp`.
+            Element::Str(text) => text.last() == self.text.last() && text == self.text,
             Element::Int(number) => Some(number) == self.number,
         }
     }
@@ -245,6 +246,11 @@ impl Pack {
     #[inline]
     pub(crate) fn push(&mut self, text: &[u8]) {
         bare::encode(text, &mut self.bytes);
+        self.count(|len| len + 1);
+    }
+
+    pub(crate) fn push_integer(&mut self, number: i64) {
+        bare::encode_element(Element::Int(number), &mut self.bytes);
         self.count(|len| len + 1);
     }
 

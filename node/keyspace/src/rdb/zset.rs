@@ -1,13 +1,13 @@
 //! RDB loading and saving of sorted sets, as a listpack or as members with scores.
 
-use shoal_rdb::listpack::ListpackRef;
+use shoal_rdb::listpack::{Element, ListpackRef};
 use shoal_rdb::{Value as RdbValue, ValueWriter};
 
 use super::{LargeValue, RdbCollection};
 use crate::encodings::collection::Collection as _;
 use crate::encodings::context::EditContext;
 use crate::encodings::pack::Pack;
-use crate::encodings::zset::{Zset, ZsetRef};
+use crate::encodings::zset::{Zset, ZsetRef, sort};
 
 impl RdbCollection for Zset {
     fn add(&mut self, part: RdbValue, context: EditContext<'_>) -> bool {
@@ -20,6 +20,16 @@ impl RdbCollection for Zset {
                 };
                 *self = zset;
                 true
+            }
+            RdbValue::Zset(members)
+                if self.is_empty() && members.len() > context.options.zset_max_listpack_entries =>
+            {
+                let mut sorted =
+                    Vec::from_iter(members.iter().map(|it| (Element::Str(&it.0), it.1)));
+                sort(&mut sorted);
+                Self::from_sorted(&sorted, context)
+                    .map(|zset| *self = zset)
+                    .is_ok()
             }
             RdbValue::Zset(members) => {
                 if members.len() > context.options.zset_max_listpack_entries {

@@ -1,11 +1,11 @@
 //! Union, intersection and difference of sorted sets.
 
+use hashbrown::hash_table::{Entry, HashTable};
 use shoal_rdb::listpack::Element;
 
-use super::inputs::Input;
+use super::inputs::{Input, InputIter};
 use crate::commands::is_word;
-use crate::encodings::context::EditContext;
-use crate::encodings::zset::{Full, ZsetTree};
+use crate::encodings::zset::Scored;
 use crate::hashing::KeyHasher;
 
 /// How scores of the same member are combined.
@@ -66,8 +66,8 @@ impl<'a> Source<'a> {
         self.input.map_or(0, Input::len)
     }
 
-    pub(super) fn iter(self) -> impl Iterator<Item = (Element<'a>, f64)> {
-        self.input.into_iter().flat_map(Input::iter)
+    pub(super) fn iter(self) -> InputIter<'a> {
+        self.input.map_or(InputIter::Empty, Input::iter)
     }
 
     pub(super) fn score(&self, member: Element<'_>, hasher: &KeyHasher) -> Option<f64> {
@@ -75,62 +75,68 @@ impl<'a> Source<'a> {
     }
 }
 
-pub(super) fn union(
-    sources: &[Source<'_>],
+/// Returns the members that are in any source, in no particular order.
+pub(super) fn union<'a>(
+    sources: &[Source<'a>],
     aggregate: Aggregate,
-    context: EditContext<'_>,
-) -> Result<ZsetTree, Full> {
-    let (mut result, mut digits) = (ZsetTree::default(), itoa::Buffer::new());
+    hasher: &KeyHasher,
+) -> Vec<Scored<'a>> {
+    let capacity = sources.iter().map(Source::len).max().unwrap_or(0) * 2;
+    let mut result = Vec::<Scored<'a>>::with_capacity(capacity);
+    // The hash of each member, and its index in `result`.
+    let mut seen = HashTable::<(u64, usize)>::with_capacity(capacity);
+    let (mut digits, mut other_digits) = (itoa::Buffer::new(), itoa::Buffer::new());
     for source in sources {
-        for (member, score) in source.iter() {
-            let (text, mut score) = (
-                member.text(&mut digits),
-                nan_to_zero(aggregate.weigh(score, source.weight)),
-            );
-            if let Some(old) = result.score(text, context.hasher) {
-                score = aggregate.apply(old, score);
+        source.iter().for_each(|(member, score)| {
+            let score = nan_to_zero(aggregate.weigh(score, source.weight));
+            let text = member.text(&mut digits);
+            let hash = hasher.hash(text);
+            let is_equal = |it: &(u64, usize)| result[it.1].0.text(&mut other_digits) == text;
+            match seen.entry(hash, is_equal, |it| it.0) {
+                Entry::Occupied(entry) => {
+                    let sum = &mut result[entry.get().1].1;
+                    *sum = aggregate.apply(*sum, score);
+                }
+                Entry::Vacant(entry) => {
+                    entry.insert((hash, result.len()));
+                    result.push((member, score));
+                }
             }
-            result.overwrite(text, score, context.hasher)?;
-        }
+        });
     }
-    Ok(result)
+    result
 }
 
-pub(super) fn intersection(
-    sources: &[Source<'_>],
+/// Returns the members that are in all sources, in the order of the first.
+pub(super) fn intersection<'a>(
+    sources: &[Source<'a>],
     aggregate: Aggregate,
-    context: EditContext<'_>,
-) -> Result<ZsetTree, Full> {
-    let (mut result, mut digits) = (ZsetTree::default(), itoa::Buffer::new());
+    hasher: &KeyHasher,
+) -> Vec<Scored<'a>> {
+    let mut result = Vec::new();
     let Some((first, others)) = sources.split_first() else {
-        return Ok(result);
+        return result;
     };
-    for (member, score) in first.iter() {
+    first.iter().for_each(|(member, score)| {
         let start = nan_to_zero(aggregate.weigh(score, first.weight));
         let combined = others.iter().try_fold(start, |sum, other| {
-            let score = other.score(member, context.hasher)?;
+            let score = other.score(member, hasher)?;
             Some(aggregate.apply(sum, aggregate.weigh(score, other.weight)))
         });
-        if let Some(score) = combined {
-            result.overwrite(member.text(&mut digits), score, context.hasher)?;
-        }
-    }
-    Ok(result)
+        result.extend(combined.map(|score| (member, score)));
+    });
+    result
 }
 
-pub(super) fn difference(
-    sources: &[Source<'_>],
-    context: EditContext<'_>,
-) -> Result<ZsetTree, Full> {
-    let (mut result, mut digits) = (ZsetTree::default(), itoa::Buffer::new());
+/// Returns the members of the first source that are in none of the others.
+pub(super) fn difference<'a>(sources: &[Source<'a>], hasher: &KeyHasher) -> Vec<Scored<'a>> {
     let Some((first, others)) = sources.split_first() else {
-        return Ok(result);
+        return Vec::new();
     };
-    for (member, score) in first.iter() {
-        let elsewhere = |other: &Source<'_>| other.score(member, context.hasher).is_some();
-        if !others.iter().any(elsewhere) {
-            result.overwrite(member.text(&mut digits), score, context.hasher)?;
-        }
-    }
-    Ok(result)
+    let is_kept = |it: &Scored<'_>| {
+        others
+            .iter()
+            .all(|other| other.score(it.0, hasher).is_none())
+    };
+    first.iter().filter(is_kept).collect()
 }

@@ -5,10 +5,9 @@ use super::{Layout, inputs};
 use crate::commands::is_word;
 use crate::ctx::Ctx;
 use crate::double;
-use crate::encodings::zset::{Zset, ZsetTree};
+use crate::encodings::zset::{Scored, sort};
 use crate::error_reply::ErrorReply;
-use crate::keyspace::Location;
-use crate::value::Value;
+use crate::keyspace::{Keyspace, Location};
 
 /// Implements `ZUNION numkeys key [key ...] [WEIGHTS weight [weight ...]] [AGGREGATE function]
 /// [WITHSCORES]`.
@@ -35,15 +34,9 @@ fn reply_combined(ctx: &mut Ctx<'_>, name: &'static str, operation: Operation) {
         replies: true,
         counts: false,
     };
-    let outcome = Request::parse(ctx, form).and_then(|request| {
-        let result = request.combine(ctx)?;
-        let result = Zset::Tree(Box::new(result));
+    let outcome = Request::parse(ctx, form).map(|request| {
         let layout = Layout::new(request.with_scores, &ctx.reply);
-        layout.write(&mut ctx.reply, result.as_ref().iter());
-        ctx.keyspace
-            .lazy_free_queue
-            .lazy_free_value(Value::Zset(result));
-        Ok(())
+        layout.write(&mut ctx.reply, request.combine(ctx.keyspace).into_iter());
     });
     ctx.reply_if_error(outcome);
 }
@@ -154,35 +147,35 @@ impl Request {
         }
     }
 
-    fn sources<'c>(&self, ctx: &'c Ctx<'_>) -> Vec<Source<'c>> {
+    fn sources<'k>(&self, keyspace: &'k Keyspace) -> Vec<Source<'k>> {
         let locations = self.locations.iter().zip(&self.weights);
         let sources = locations.map(|(&location, &weight)| Source {
-            input: inputs::at(ctx.keyspace, location),
+            input: inputs::at(keyspace, location),
             weight,
         });
         sources.collect()
     }
 
-    /// Computes the union, intersection or difference. The result always uses the tree encoding,
-    /// even if it is small. The listpack encoding would change a score of -0 to 0.
-    pub(super) fn combine(&self, ctx: &Ctx<'_>) -> Result<ZsetTree, ErrorReply> {
-        let (mut sources, context) = (self.sources(ctx), ctx.keyspace.edit_context());
+    /// Computes the union, intersection or difference, in ascending order.
+    pub(super) fn combine<'k>(&self, keyspace: &'k Keyspace) -> Vec<Scored<'k>> {
+        let (mut sources, hasher) = (self.sources(keyspace), &keyspace.hasher);
         if self.form.operation != Operation::Difference {
             // Process the inputs from smallest to largest, as Redis does. Floating-point addition
             // is not associative, so another order could round the scores differently.
             sources.sort_by_key(|source| source.len());
         }
-        let result = match self.form.operation {
-            Operation::Union => union(&sources, self.aggregate, context),
-            Operation::Intersection => intersection(&sources, self.aggregate, context),
-            Operation::Difference => difference(&sources, context),
+        let mut result = match self.form.operation {
+            Operation::Union => union(&sources, self.aggregate, hasher),
+            Operation::Intersection => intersection(&sources, self.aggregate, hasher),
+            Operation::Difference => difference(&sources, hasher),
         };
-        Ok(result?)
+        sort(&mut result);
+        result
     }
 
     /// Returns the cardinality of the intersection, capped at the LIMIT.
     fn count(&self, ctx: &Ctx<'_>) -> usize {
-        let (mut sources, hasher) = (self.sources(ctx), &ctx.keyspace.hasher);
+        let (mut sources, hasher) = (self.sources(ctx.keyspace), &ctx.keyspace.hasher);
         sources.sort_by_key(|source| source.len());
         let Some((first, others)) = sources.split_first() else {
             return 0;

@@ -5,8 +5,8 @@ use shoal_resp::Args;
 
 use crate::ctx::Ctx;
 use crate::encodings::collection::Collection as _;
-use crate::encodings::set::{Set, SetRef};
-use crate::encodings::zset::{Zset, ZsetRef};
+use crate::encodings::set::{Set, SetIter, SetRef};
+use crate::encodings::zset::{Scored, Zset, ZsetRef, ZsetWalk};
 use crate::entry::Entry;
 use crate::error_reply::ErrorReply;
 use crate::hashing::KeyHasher;
@@ -38,13 +38,31 @@ impl<'a> Input<'a> {
         }
     }
 
-    pub(super) fn iter(self) -> impl Iterator<Item = (Element<'a>, f64)> {
-        let (zset, set) = match self {
-            Self::Zset(zset) => (Some(zset.iter()), None),
-            Self::Set(set) => (None, Some(set.iter())),
-        };
-        let members = set.into_iter().flatten().map(|member| (member, 1.0));
-        zset.into_iter().flatten().chain(members)
+    pub(super) fn iter(self) -> InputIter<'a> {
+        match self {
+            Self::Zset(zset) => InputIter::Zset(zset.iter()),
+            Self::Set(set) => InputIter::Set(set.iter()),
+        }
+    }
+}
+
+/// An iterator over the members of an input and their scores.
+pub(super) enum InputIter<'a> {
+    Empty,
+    Zset(ZsetWalk<'a>),
+    Set(SetIter<'a>),
+}
+
+impl<'a> Iterator for InputIter<'a> {
+    type Item = Scored<'a>;
+
+    #[inline]
+    fn next(&mut self) -> Option<Scored<'a>> {
+        match self {
+            Self::Empty => None,
+            Self::Zset(members) => members.next(),
+            Self::Set(members) => Some((members.next()?, 1.0)),
+        }
     }
 }
 

@@ -6,7 +6,7 @@ use super::query::{Form, Query};
 use super::{read_location, zset_at};
 use crate::commands::Outcome;
 use crate::ctx::Ctx;
-use crate::encodings::zset::Zset;
+use crate::encodings::zset::{Scored, Zset, sort};
 use crate::events::EventClass;
 
 /// Maximum number of members in each `ZADD` of [`propagate_result`].
@@ -30,12 +30,17 @@ fn try_zrangestore(ctx: &mut Ctx<'_>) -> Outcome {
     let mut result = Zset::default();
     if let Some(zset) = zset_at(ctx.keyspace, location) {
         let (context, mut digits) = (ctx.keyspace.edit_context(), itoa::Buffer::new());
-        let members = query.select(zset);
-        if query.is_by_rank() {
-            result = Zset::for_members(members.len(), context);
-        }
-        for (member, score) in members {
-            result.set(member.text(&mut digits), score, context)?;
+        let mut members = Vec::from_iter(query.select(zset));
+        let is_large = members.len() > context.options.zset_max_listpack_entries;
+        let is_negative_zero = |it: &Scored<'_>| it.1 == 0.0 && it.1.is_sign_negative();
+        if (is_large && query.is_by_rank()) || !members.iter().any(is_negative_zero) {
+            sort(&mut members);
+            result = Zset::from_sorted(&members, context)?;
+        } else {
+            // Redis starts with a listpack, which changes a score of -0 to 0 until it is converted.
+            for (member, score) in members {
+                result.set(member.text(&mut digits), score, context)?;
+            }
         }
     }
     store_result(ctx, ctx.arg(1), result, "zrangestore");
@@ -71,7 +76,7 @@ fn store_combined(ctx: &mut Ctx<'_>, name: &'static str, operation: Operation) -
         counts: false,
     };
     let request = Request::parse(ctx, form)?;
-    let result = Zset::from_tree(request.combine(ctx)?, ctx.keyspace.edit_context());
+    let result = Zset::from_sorted(&request.combine(ctx.keyspace), ctx.keyspace.edit_context())?;
     if matches!(request.aggregate, Aggregate::Count) {
         propagate_result(ctx, ctx.arg(1), &result);
     }

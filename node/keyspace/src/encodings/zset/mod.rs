@@ -13,12 +13,22 @@ pub(crate) use range::{LexRange, Range, ScoreRange, ranks};
 pub(crate) use tree::{END, Full, ZsetTree};
 pub(crate) use view::{ZsetRef, ZsetWalk};
 
+use shoal_rdb::listpack::Element;
+
 use super::collection::Collection;
 use super::context::EditContext;
 use super::pack::{Pack, PackRef};
 use crate::entry::{Entry, PackKind, View};
 use crate::hashing::KeyHasher;
 use crate::value::Value;
+
+/// A member and its score.
+pub(crate) type Scored<'a> = (Element<'a>, f64);
+
+/// Sorts members into the order of a sorted set. Input that consists of few sorted runs is fastest.
+pub(crate) fn sort(members: &mut [Scored<'_>]) {
+    members.sort_by(|&a, &b| small::compare(a, b));
+}
 
 #[derive(Clone, Debug)]
 pub(crate) enum Zset {
@@ -111,28 +121,25 @@ impl Zset {
         }
     }
 
-    /// Creates an empty sorted set in the encoding that Redis uses for `count` expected members.
-    pub(crate) fn for_members(count: usize, context: EditContext<'_>) -> Self {
-        if count > context.options.zset_max_listpack_entries {
-            Self::Tree(Box::default())
-        } else {
-            Self::default()
-        }
-    }
-
-    /// Creates a sorted set from a fully built tree. Converts it to the listpack encoding if it is
-    /// within the `zset-max-listpack-*` limits.
-    pub(crate) fn from_tree(tree: ZsetTree, context: EditContext<'_>) -> Self {
-        let options = context.options;
-        let fits = |(member, _): (&[u8], f64)| member.len() <= options.zset_max_listpack_value;
-        if tree.len() > options.zset_max_listpack_entries || !tree.walk(0, false).all(fits) {
-            return Self::Tree(Box::new(tree));
+    /// Creates a sorted set from distinct members in ascending order. Uses the listpack encoding if
+    /// they are within the `zset-max-listpack-*` limits. Beyond those limits, a repeated member is
+    /// detected and reported as an error.
+    pub(crate) fn from_sorted(
+        sorted: &[Scored<'_>],
+        context: EditContext<'_>,
+    ) -> Result<Self, Full> {
+        let (options, mut digits) = (context.options, itoa::Buffer::new());
+        let fits =
+            |it: &Scored<'_>| it.0.text(&mut digits).len() <= options.zset_max_listpack_value;
+        if sorted.len() > options.zset_max_listpack_entries || !sorted.iter().all(fits) {
+            let tree = ZsetTree::from_sorted(sorted, context.hasher).ok_or(Full)?;
+            return Ok(Self::Tree(Box::new(tree)));
         }
         let mut pack = Pack::default();
-        for (member, score) in tree.walk(0, false) {
-            small::push(&mut pack, member, score, options);
+        for &(member, score) in sorted {
+            small::push(&mut pack, member.text(&mut digits), score, options);
         }
-        Self::Pack(pack)
+        Ok(Self::Pack(pack))
     }
 
     /// Sets the score of a member, and returns its old score. `score` must not be NaN.
@@ -216,7 +223,10 @@ impl Zset {
     pub(crate) fn from_pack(pack: Pack, context: EditContext<'_>) -> Option<Self> {
         let pairs = small::checked_pairs(pack.as_ref())?;
         let most = context.options.zset_max_listpack_entries;
-        if pairs.len() <= most && small::is_sorted(&pairs) && !small::has_duplicates(&pairs) {
+        if pairs.len() <= most
+            && small::is_sorted(&pairs)
+            && !small::has_duplicates(&pairs, context.hasher)
+        {
             return Some(Self::Pack(pack));
         }
         let mut zset = Self::default();

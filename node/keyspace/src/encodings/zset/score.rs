@@ -12,7 +12,7 @@ const INTEGER_MAX: f64 = 4_611_686_018_427_387_904.0;
 
 /// Returns the score as an integer if it has no fractional part and its magnitude is at most 2^62.
 /// Negative zero becomes 0.
-fn as_integer(score: f64) -> Option<i64> {
+pub(super) fn as_integer(score: f64) -> Option<i64> {
     let number = score as i64;
     (score.abs() <= INTEGER_MAX && number as f64 == score).then_some(number)
 }
@@ -31,6 +31,7 @@ pub(super) fn to_text(score: f64, options: &Options) -> Vec<u8> {
 }
 
 /// Parses a stored score. Returns `None` if it is not a number.
+#[inline]
 pub(super) fn checked(element: Element<'_>) -> Option<f64> {
     match element {
         Element::Int(number) => Some(number as f64),

@@ -2,12 +2,14 @@
 //! scores in ascending order.
 
 use core::cmp::Ordering;
-use std::collections::BTreeSet;
 
+use hashbrown::HashTable;
+use hashbrown::hash_table::Entry;
 use shoal_rdb::listpack::Element;
 
-use super::score;
+use super::{Scored, score};
 use crate::encodings::pack::{Pack, PackRef};
+use crate::hashing::KeyHasher;
 use crate::options::Options;
 
 #[derive(Clone, Copy, Debug)]
@@ -35,12 +37,11 @@ pub(super) fn pairs<'a>(pack: PackRef<'a>) -> impl Iterator<Item = (Element<'a>,
 /// Parses the elements of an unvalidated sorted set into (member, score) pairs. Returns `None` if a
 /// score is invalid or missing.
 pub(super) fn checked_pairs(pack: PackRef<'_>) -> Option<Vec<(Element<'_>, f64)>> {
-    let checked = |(member, score)| Some((member, score::checked(score)?));
-    let even = pack.len().is_multiple_of(2);
-    pack.pairs()
-        .map(checked)
-        .collect::<Option<_>>()
-        .filter(|_| even)
+    let mut pairs = Vec::with_capacity(pack.len() / 2);
+    for (member, score) in pack.pairs() {
+        pairs.push((member, score::checked(score)?));
+    }
+    pack.len().is_multiple_of(2).then_some(pairs)
 }
 
 /// Inserts a new member at its sorted position.
@@ -53,7 +54,10 @@ pub(super) fn insert(pack: &mut Pack, member: &[u8], score: f64, options: &Optio
 /// Appends a member that sorts after all existing ones.
 pub(super) fn push(pack: &mut Pack, member: &[u8], score: f64, options: &Options) {
     pack.push(member);
-    pack.push(&score::to_text(score, options));
+    match score::as_integer(score) {
+        Some(number) => pack.push_integer(number),
+        None => pack.push(&score::to_text(score, options)),
+    }
 }
 
 /// Returns the byte offset at which a member must be inserted.
@@ -71,7 +75,8 @@ fn insertion_offset(pack: PackRef<'_>, member: &[u8], score: f64) -> usize {
 }
 
 /// Compares by score, and then lexicographically by member.
-fn compare(a: (Element<'_>, f64), b: (Element<'_>, f64)) -> Ordering {
+#[inline]
+pub(super) fn compare(a: Scored<'_>, b: Scored<'_>) -> Ordering {
     let texts = || {
         let (mut left, mut right) = (itoa::Buffer::new(), itoa::Buffer::new());
         a.0.text(&mut left).cmp(b.0.text(&mut right))
@@ -87,7 +92,14 @@ pub(super) fn is_sorted(pairs: &[(Element<'_>, f64)]) -> bool {
 }
 
 /// Returns `true` if a member occurs more than once.
-pub(super) fn has_duplicates(pairs: &[(Element<'_>, f64)]) -> bool {
-    let texts: BTreeSet<Vec<u8>> = pairs.iter().map(|(member, _)| member.to_vec()).collect();
-    texts.len() < pairs.len()
+pub(super) fn has_duplicates(pairs: &[Scored<'_>], hasher: &KeyHasher) -> bool {
+    // A pack stores every integer as one, so equal members are equal elements.
+    let hash = |member: &&Element<'_>| hasher.hash(member.text(&mut itoa::Buffer::new()));
+    let mut seen = HashTable::with_capacity(pairs.len());
+    !pairs.iter().all(|(member, _)| {
+        let entry = seen.entry(hash(&member), |it| *it == member, hash);
+        let is_new = matches!(entry, Entry::Vacant(_));
+        entry.or_insert(member);
+        is_new
+    })
 }

@@ -178,7 +178,7 @@ enum Steps<'a> {
 impl<'a> Iterator for ZsetWalk<'a> {
     type Item = (Element<'a>, f64);
 
-    #[inline]
+    #[inline(always)]
     fn next(&mut self) -> Option<Self::Item> {
         self.left = self.left.checked_sub(1)?;
         match &mut self.steps {

@@ -9,7 +9,7 @@
 
 mod segment;
 
-use segment::{Bucket, Segment};
+use segment::{Bucket, PLANNED_ITEMS, Segment};
 
 use shoal_prefetch::prefetch;
 
@@ -52,6 +52,40 @@ const fn stored_bits(hash: u64) -> u32 {
 }
 
 impl Index {
+    /// Creates an index from the hashes and IDs of members. Returns `None` if `is_same` returns
+    /// `true` for two members with the same hash.
+    pub(super) fn from_members(
+        members: &[(u64, Handle)],
+        is_same: impl Fn(Handle, Handle) -> bool,
+    ) -> Option<Self> {
+        let bucket = |&(hash, handle): &(u64, Handle)| Bucket::new(stored_bits(hash), handle);
+        let mut buckets = Vec::from_iter(members.iter().map(bucket));
+        buckets.sort_unstable();
+        for run in buckets.chunk_by(|a, b| a.hash() == b.hash()) {
+            for (at, later) in run.iter().enumerate().skip(1) {
+                if run[..at]
+                    .iter()
+                    .any(|it| is_same(it.handle(), later.handle()))
+                {
+                    return None;
+                }
+            }
+        }
+        let count = buckets.len().div_ceil(PLANNED_ITEMS).next_power_of_two();
+        let depth = count.ilog2().min(MAX_DEPTH);
+        let mut rest = buckets.as_slice();
+        let segments = Vec::from_iter((0..1 << depth).map(|prefix| {
+            let len = rest.partition_point(|it| u64::from(it.hash()) >> (32 - depth) <= prefix);
+            Segment::from_sorted(depth, rest.split_off(..len).unwrap_or_default())
+        }));
+        Some(Self {
+            directory: (0..1 << depth).collect(),
+            depth,
+            bucket_bytes: segments.iter().map(Segment::bytes).sum(),
+            segments,
+        })
+    }
+
     /// Returns the heap memory in bytes.
     pub(super) const fn bytes(&self) -> usize {
         self.bucket_bytes

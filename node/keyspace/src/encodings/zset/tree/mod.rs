@@ -16,6 +16,7 @@ pub(crate) use index::END;
 
 use shoal_prefetch::prefetch_all;
 
+use super::Scored;
 use crate::defrag::{Mover, ValueCursor};
 use crate::hashing::KeyHasher;
 use index::Index;
@@ -24,6 +25,8 @@ use order::{Item, Order, Walk};
 
 /// During iteration, the member this many positions ahead is prefetched into the CPU cache.
 const PREFETCH_DISTANCE: usize = 8;
+/// A shorter set takes only a few pages of memory, so prefetching would cost more than it saves.
+const PREFETCH_LEN_MIN: usize = 2048;
 
 /// The error for a sorted set that has reached its limit of about four billion members.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -37,6 +40,25 @@ pub(crate) struct ZsetTree {
 }
 
 impl ZsetTree {
+    /// Builds a tree from members in ascending order. Returns `None` if a member is repeated, or if
+    /// there are too many.
+    pub(crate) fn from_sorted(sorted: &[Scored<'_>], hasher: &KeyHasher) -> Option<Self> {
+        let (mut members, mut digits) = (Members::default(), itoa::Buffer::new());
+        let mut hashes = Vec::with_capacity(sorted.len());
+        let mut items = Vec::with_capacity(sorted.len());
+        for &(member, score) in sorted {
+            let text = member.text(&mut digits);
+            let handle = members.insert(text, score)?;
+            hashes.push((hasher.hash(text), handle));
+            items.push(Item { score, handle });
+        }
+        Some(Self {
+            index: Index::from_members(&hashes, |a, b| members.text(a) == members.text(b))?,
+            order: Order::from_sorted(&items),
+            members,
+        })
+    }
+
     pub(crate) const fn len(&self) -> usize {
         self.order.len()
     }
@@ -120,29 +142,6 @@ impl ZsetTree {
         score: f64,
         hasher: &KeyHasher,
     ) -> Result<Option<f64>, Full> {
-        self.assign(member, score, hasher, |old| old == score)
-    }
-
-    /// Sets the score of a member, and returns its old score. Unlike [`set`](Self::set), this also
-    /// replaces `0.0` with `-0.0` and vice versa.
-    pub(crate) fn overwrite(
-        &mut self,
-        member: &[u8],
-        score: f64,
-        hasher: &KeyHasher,
-    ) -> Result<Option<f64>, Full> {
-        self.assign(member, score, hasher, |old| {
-            old.to_bits() == score.to_bits()
-        })
-    }
-
-    fn assign(
-        &mut self,
-        member: &[u8],
-        score: f64,
-        hasher: &KeyHasher,
-        stays: impl FnOnce(f64) -> bool,
-    ) -> Result<Option<f64>, Full> {
         let hash = hasher.hash(member);
         let Some(handle) = self.find(hash, member) else {
             let handle = self.members.insert(member, score).ok_or(Full)?;
@@ -152,7 +151,7 @@ impl ZsetTree {
             return Ok(None);
         };
         let old = self.members.score(handle);
-        if !stays(old) {
+        if old != score {
             self.move_member(handle, old, score, member);
         }
         Ok(Some(old))
@@ -262,10 +261,12 @@ pub(crate) struct MemberWalk<'t> {
 impl<'t> Iterator for MemberWalk<'t> {
     type Item = (&'t [u8], f64);
 
-    #[inline]
+    #[inline(always)]
     fn next(&mut self) -> Option<Self::Item> {
         let item = self.walk.next()?;
-        if let Some(later) = self.walk.ahead(PREFETCH_DISTANCE) {
+        if self.tree.len() >= PREFETCH_LEN_MIN
+            && let Some(later) = self.walk.ahead(PREFETCH_DISTANCE)
+        {
             self.tree.members.prefetch(later);
         }
         Some((self.tree.members.text(item.handle), item.score))

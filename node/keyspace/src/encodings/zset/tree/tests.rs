@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use proptest::prelude::*;
+use shoal_rdb::listpack::Element;
 
 use super::*;
 
@@ -124,4 +125,49 @@ fn sixteen_byte_member_takes_under_sixty_bytes() {
     }
     let each = tree.heap_bytes() / tree.len();
     assert!(each < 60, "{each}");
+}
+
+#[test]
+fn tree_built_from_sorted_members_supports_lookups_and_edits() {
+    let hasher = KeyHasher::new(7);
+    // These lengths are at the limits of a leaf, an index segment and an inner node.
+    for len in [0, 1, 63, 64, 800, 4032, 4033] {
+        let mut model = Model::default();
+        let member = |n: usize| format!("member:{n}").into_bytes();
+        model
+            .scores
+            .extend((0..len).map(|n| (member(n), (n % 97) as f64)));
+        let sorted = Vec::from_iter(
+            model
+                .sorted()
+                .into_iter()
+                .map(|it| (Element::Str(it.0), it.1)),
+        );
+        let mut tree = ZsetTree::from_sorted(&sorted, &hasher).unwrap();
+        check(&tree, &model, &hasher);
+        for n in 0..len {
+            if n % 3 == 0 {
+                assert_eq!(tree.set(&member(len + n), 50.0, &hasher), Ok(None));
+                model.scores.insert(member(len + n), 50.0);
+            } else {
+                assert_eq!(
+                    tree.remove(&member(n), &hasher),
+                    model.scores.remove(&member(n))
+                );
+            }
+        }
+        check(&tree, &model, &hasher);
+        while tree.remove_at(tree.len().saturating_sub(1), &hasher) {}
+        check(&tree, &Model::default(), &hasher);
+    }
+}
+
+#[test]
+fn building_a_tree_with_a_repeated_member_fails() {
+    let members = [
+        (Element::Int(1), 0.0),
+        (Element::Int(2), 1.0),
+        (Element::Str(b"1"), 2.0),
+    ];
+    assert!(ZsetTree::from_sorted(&members, &KeyHasher::new(7)).is_none());
 }

@@ -20,6 +20,10 @@ const OVERFLOW_BUCKETS: usize = 16;
 /// Minimum number of buckets in an allocated table, not counting the overflow buckets at its end.
 const BUCKETS_MIN: usize = 16;
 
+/// The most items that a segment holds on average when an index is built at once. It is below the
+/// maximum, because random hashes fill the segments unevenly.
+pub(super) const PLANNED_ITEMS: usize = max_items(BUCKETS_MAX) * 7 / 8;
+
 /// A hash table bucket. The upper 32 bits hold part of a member's hash, and the lower 32 bits hold
 /// the member's ID ([`Handle`]) plus one, so that zero can denote an empty bucket.
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
@@ -36,7 +40,7 @@ impl Bucket {
         (self.0 >> 32) as u32
     }
 
-    const fn handle(self) -> Handle {
+    pub(super) const fn handle(self) -> Handle {
         Handle((self.0 as u32).wrapping_sub(1))
     }
 
@@ -145,15 +149,23 @@ impl Segment {
 
     /// Rebuilds the table with `size` buckets. Uses more buckets if collisions would otherwise push
     /// an item past the end of the table.
-    fn resize(&mut self, mut size: usize) {
+    fn resize(&mut self, size: usize) {
+        let old = core::mem::take(&mut self.buckets);
+        self.fill(&old, size);
+    }
+
+    /// Replaces the table with one of at least `size` buckets that holds the nonempty ones of the
+    /// `sorted` buckets.
+    fn fill(&mut self, sorted: &[Bucket], mut size: usize) {
         loop {
-            let mut new = Self {
-                buckets: vec![Bucket::EMPTY; size],
-                ..*self
-            };
-            let mut buckets = self.buckets.iter().filter(|bucket| !bucket.is_empty());
-            if buckets.all(|&bucket| new.try_insert(bucket)) {
-                *self = new;
+            self.buckets = vec![Bucket::EMPTY; size];
+            let mut free = 0;
+            let fits = sorted.iter().filter(|it| !it.is_empty()).all(|&bucket| {
+                let at = self.ideal_bucket(bucket.hash()).max(free);
+                free = at + 1;
+                self.buckets.get_mut(at).map(|it| *it = bucket).is_some()
+            });
+            if fits {
                 return;
             }
             size = next_size(size);
@@ -200,27 +212,24 @@ impl Segment {
     /// Splits the segment in two by the first hash bit after the shared prefix. Members with that
     /// bit set move to a new segment. Returns the new segment and the lowest hash that it covers.
     pub(super) fn split(&mut self) -> (Self, u32) {
-        let all = core::mem::take(&mut self.buckets);
+        let mut all = core::mem::take(&mut self.buckets);
+        all.retain(|bucket| !bucket.is_empty());
         let bit = 1 << (31 - self.depth);
-        let any = all
-            .iter()
-            .find(|bucket| !bucket.is_empty())
-            .map_or(0, |bucket| bucket.hash());
-        let first = (any & !(bit - 1)) | bit;
-        let buckets = || all.iter().copied().filter(|bucket| !bucket.is_empty());
+        let any = all.first().map_or(0, |bucket| bucket.hash());
+        let (low, high) = all.split_at(all.partition_point(|bucket| bucket.hash() & bit == 0));
         let depth = self.depth + 1;
-        *self = Self::of(depth, buckets().filter(|bucket| bucket.hash() & bit == 0));
-        let sibling = Self::of(depth, buckets().filter(|bucket| bucket.hash() & bit != 0));
-        (sibling, first)
+        *self = Self::from_sorted(depth, low);
+        (Self::from_sorted(depth, high), (any & !(bit - 1)) | bit)
     }
 
-    fn of(depth: u32, buckets: impl Iterator<Item = Bucket> + Clone) -> Self {
+    /// Creates a segment from nonempty buckets whose hashes share their first `depth` bits.
+    pub(super) fn from_sorted(depth: u32, sorted: &[Bucket]) -> Self {
         let mut segment = Self {
+            buckets: Vec::new(),
+            len: sorted.len() as u32,
             depth,
-            ..Self::default()
         };
-        segment.resize(buckets_for(buckets.clone().count()));
-        buckets.for_each(|bucket| segment.insert(bucket));
+        segment.fill(sorted, buckets_for(sorted.len()));
         segment
     }
 

@@ -42,7 +42,9 @@ impl<T: Copy + Default, const N: usize> ArrayVec<T, N> {
         debug_assert!(self.len() < N && at <= self.len());
         let len = self.len();
         if len < N && at <= len {
-            self.items.copy_within(at..len, at + 1);
+            if at < len {
+                self.items.copy_within(at..len, at + 1);
+            }
             if let Some(target) = self.items.get_mut(at) {
                 *target = item;
             }

@@ -31,10 +31,12 @@ impl Branch {
         }
     }
 
-    pub(super) fn of(left: Node, right: Node) -> Self {
+    /// Creates an inner node with at most [`CAPACITY`] children.
+    pub(super) fn of(children: impl IntoIterator<Item = Node>) -> Self {
         let mut branch = Self::new();
-        branch.put(0, left);
-        branch.put(1, right);
+        for child in children {
+            branch.put(branch.len(), child);
+        }
         branch
     }
 

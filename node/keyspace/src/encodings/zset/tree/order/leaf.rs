@@ -18,6 +18,15 @@ pub(super) struct Leaf {
 }
 
 impl Leaf {
+    /// Creates a leaf from at most [`CAPACITY`] members.
+    pub(super) fn from_sorted(items: &[Item]) -> Box<Self> {
+        let mut leaf = Box::<Self>::default();
+        for (at, &item) in items.iter().enumerate() {
+            leaf.put(at, item);
+        }
+        leaf
+    }
+
     pub(super) const fn len(&self) -> usize {
         self.scores.len()
     }

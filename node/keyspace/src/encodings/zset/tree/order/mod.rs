@@ -68,6 +68,26 @@ enum Grown {
 }
 
 impl Order {
+    /// Builds a tree from the bottom up, with full nodes except at the end of each level.
+    pub(super) fn from_sorted(items: &[Item]) -> Self {
+        let leaves = items.chunks(leaf::CAPACITY).map(Leaf::from_sorted);
+        let mut level = Vec::from_iter(leaves.map(Node::Leaf));
+        let (leaves, mut branches) = (level.len().saturating_sub(1), 0);
+        while level.len() > 1 {
+            let count = level.len().div_ceil(branch::CAPACITY);
+            let mut children = level.into_iter();
+            let parent = |_| Box::new(Branch::of(children.by_ref().take(branch::CAPACITY)));
+            level = (0..count).map(parent).map(Node::Branch).collect();
+            branches += count;
+        }
+        Self {
+            root: level.pop().unwrap_or_default(),
+            len: items.len(),
+            leaves,
+            branches,
+        }
+    }
+
     pub(super) const fn len(&self) -> usize {
         self.len
     }
@@ -145,7 +165,7 @@ impl Order {
         let mut created = (0, 0);
         if let Grown::Split(right) = self.root.insert(rank, item, edge, &mut created) {
             let left = core::mem::take(&mut self.root);
-            self.root = Node::Branch(Box::new(Branch::of(left, right)));
+            self.root = Node::Branch(Box::new(Branch::of([left, right])));
             created.1 += 1;
         }
         self.len += 1;

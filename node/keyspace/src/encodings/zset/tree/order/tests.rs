@@ -148,3 +148,16 @@ fn freeing_btree_incrementally_takes_at_least_one_step_per_leaf() {
     assert!(steps >= 10_000 / leaf::CAPACITY);
     assert_eq!(all(&order), []);
 }
+
+#[test]
+fn btree_built_from_sorted_items_stays_valid_while_it_is_emptied_from_the_end() {
+    for len in [0, 63, 64, 63 * 64, 63 * 64 + 1] {
+        let mut order = Order::from_sorted(&Vec::from_iter((0..len).map(item)));
+        assert_eq!(all(&order), Vec::from_iter(0..len));
+        for n in (0..len).rev() {
+            check_all(&order);
+            assert_eq!(order.remove(n as usize), Some(item(n)));
+        }
+        check_all(&order);
+    }
+}
