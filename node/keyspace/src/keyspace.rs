@@ -20,7 +20,7 @@ use crate::options::Options;
 use crate::rdb::{IncrementalDump, IncrementalRestore};
 use crate::signals::Signals;
 use crate::table::{END, Position, Table, reverse_cursor_bits};
-use crate::text::SharedInput;
+use crate::text::{SharedInput, SharedReply};
 
 /// The configuration of a [`Keyspace`].
 #[derive(Clone, Debug)]
@@ -165,6 +165,7 @@ pub struct Keyspace {
     /// Large input buffers of the current command. A string value can keep a reference to one of
     /// them instead of copying its bytes.
     pub(crate) shared_input: SharedInput,
+    pub(crate) shared_reply: SharedReply,
     /// The value for the next `RESTORE`, if it was deserialized incrementally before the command
     /// runs.
     pub(crate) prepared_restore: Option<IncrementalRestore>,
@@ -199,6 +200,7 @@ impl Keyspace {
             no_touch: false,
             scratch: Vec::new(),
             shared_input: SharedInput::default(),
+            shared_reply: SharedReply::default(),
             prepared_restore: None,
             prepared_dump: None,
             cycle: crate::expiry::CyclePosition::default(),

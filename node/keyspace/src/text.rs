@@ -5,20 +5,36 @@ use core::ops::Deref;
 
 use bytes::Bytes;
 
+use crate::ctx::Ctx;
 use crate::defrag::Mover;
+use crate::entry::{Entry, View};
+use crate::keyspace::Keyspace;
+use crate::value::Value;
+
+/// A string of at least this many bytes is stored in a reference-counted buffer, from which replies
+/// can be sent without a copy.
+pub(crate) const SHARED_LEN_MIN: usize = 16 * 1024;
 
 /// A string that does not fit inside its entry.
 #[derive(Clone)]
 pub(crate) enum Text {
     /// An exclusively owned buffer.
     Own(Vec<u8>),
-    /// A reference-counted buffer that is shared with a client's input buffer or with a `DUMP` in
-    /// progress. Sharing avoids a copy, which would stall all clients if the string has hundreds of
-    /// megabytes.
+    /// A reference-counted buffer that is shared with a client's input buffer, with unsent replies
+    /// or with a `DUMP` in progress. Sharing avoids a copy, which would stall all clients if the
+    /// string has hundreds of megabytes.
     Shared(Box<Bytes>),
 }
 
 impl Text {
+    pub(crate) fn copy_of(bytes: &[u8]) -> Self {
+        if bytes.len() < SHARED_LEN_MIN {
+            Self::Own(bytes.to_vec())
+        } else {
+            Self::Shared(Box::new(Bytes::copy_from_slice(bytes)))
+        }
+    }
+
     /// Modifies the string, copying it first if the buffer is shared.
     pub(crate) fn edit<R>(&mut self, change: impl FnOnce(&mut Vec<u8>) -> R) -> R {
         let mut own = match self {
@@ -104,6 +120,55 @@ impl SharedInput {
             let most = inside && part.len() >= input.len() - input.len() / 16;
             most.then(|| Text::Shared(Box::new(input.slice_ref(part))))
         })
+    }
+}
+
+/// The string with which the current command replies, if the caller is to send it without a copy.
+#[derive(Debug, Default)]
+pub(crate) struct SharedReply {
+    /// The length in bytes of the longest string that the caller accepts.
+    len_max: usize,
+    string: Option<Bytes>,
+}
+
+impl Keyspace {
+    /// Lets the next command omit its reply if that is a long bulk string of at most `len_max`
+    /// bytes. Call [`Self::take_shared_reply`] after the command, and send the returned string.
+    #[inline]
+    pub const fn allow_shared_reply(&mut self, len_max: usize) {
+        self.shared_reply.len_max = len_max;
+    }
+
+    /// Returns the string that the last command did not write to its reply, if any. The string
+    /// shares the memory of a stored value. Ends the effect of [`Self::allow_shared_reply`].
+    #[inline]
+    pub const fn take_shared_reply(&mut self) -> Option<Bytes> {
+        self.shared_reply.len_max = 0;
+        self.shared_reply.string.take()
+    }
+}
+
+impl Ctx<'_> {
+    /// Writes `string`, which must be the command's whole reply, or leaves it to the caller.
+    #[cold]
+    pub(crate) fn reply_shared(&mut self, string: Bytes) {
+        let shared = &mut self.keyspace.shared_reply;
+        if (SHARED_LEN_MIN..=shared.len_max).contains(&string.len()) {
+            shared.string = Some(string);
+        } else {
+            self.reply.bulk(&string);
+        }
+    }
+}
+
+impl Entry {
+    /// Returns the value if it is a string in a reference-counted buffer.
+    #[inline]
+    pub(crate) fn shared_string(&self) -> Option<Bytes> {
+        match self.view() {
+            View::Boxed(Value::String(Text::Shared(bytes))) => Some(Bytes::clone(bytes)),
+            _ => None,
+        }
     }
 }
 

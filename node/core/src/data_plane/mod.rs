@@ -599,6 +599,13 @@ impl DataPlane {
         output.unwrap_or_else(|| self.primary.output(key_of(client)))
     }
 
+    /// Returns the pieces of a client's output that follow [`Self::output`], for a vectored write.
+    /// Their bytes may be included in the count for [`Self::output_written`].
+    #[inline]
+    pub fn later_output(&self, client: ClientId) -> impl Iterator<Item = &[u8]> {
+        self.clients.later_output(client).into_iter().flatten()
+    }
+
     /// Removes and returns up to `max` bytes of a client's output, for a driver that writes on
     /// another thread. Combines [`Self::output`] and [`Self::output_written`]. Pub/Sub messages and
     /// large replies are not copied.
@@ -754,7 +761,8 @@ impl DataPlane {
         self.process = info;
     }
 
-    /// Sets the certificates that `INFO tls` reports. `ca` is the CA certificate that expires first.
+    /// Sets the certificates that `INFO tls` reports. `ca` is the CA certificate that expires
+    /// first.
     pub fn set_certificates(
         &mut self,
         server: Option<CertificateInfo>,

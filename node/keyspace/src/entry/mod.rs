@@ -32,6 +32,7 @@ use core::fmt;
 
 pub(crate) use raw::Entry;
 
+use crate::text::Text;
 use crate::value::Value;
 
 /// Maximum length of a string that is stored inside its entry, in bytes.
@@ -98,7 +99,7 @@ impl Payload<'_> {
     fn fitted(self) -> Self {
         match self {
             Self::Bytes(bytes) | Self::Raw(bytes) if bytes.len() > INLINE_MAX => {
-                Payload::Boxed(Box::new(Value::String(bytes.to_vec().into())))
+                Payload::Boxed(Box::new(Value::String(Text::copy_of(bytes))))
             }
             Self::Packed(kind, bytes) if bytes.len() > PACK_MAX => {
                 Payload::Boxed(Box::new(Value::from_packed(kind, bytes.to_vec())))

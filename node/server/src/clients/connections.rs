@@ -5,7 +5,7 @@
 //! output buffer limit.
 
 use std::collections::VecDeque;
-use std::io;
+use std::io::{self, IoSlice};
 use std::os::fd::{AsFd, BorrowedFd};
 use std::pin::Pin;
 use std::task::{Context, Poll, Waker, ready};
@@ -25,7 +25,7 @@ use crate::log;
 /// Maximum bytes read from one connection before the next connection is served. The limit is small
 /// because executing the commands in those bytes may be slow, which delays the other clients.
 const READ_PER_POLL: usize = 16 * 1024;
-/// Maximum bytes read from one connection at a time while its client is sending a large argument.
+/// Maximum bytes read from one connection at a time while its client is sending large arguments.
 ///
 /// Larger reads would delay other clients, because storing the bytes causes page faults. Each fault
 /// can take 15 µs in a virtual machine.
@@ -33,6 +33,8 @@ const READ_PER_POLL_MAX: usize = 64 * 1024;
 /// Buffer size in bytes of each io_uring read. It is deliberately not a power of two: the buffers
 /// are adjacent in memory, and would then all compete for the same CPU cache sets.
 const SHORT_READ: usize = 1024 + 64;
+/// Maximum number of pieces of output in one vectored write.
+const WRITE_PIECES_MAX: usize = 64;
 /// Minimum number of sockets for which io_uring beats one system call per socket.
 const RING_SOCKETS_MIN: usize = 3;
 
@@ -40,6 +42,9 @@ const RING_SOCKETS_MIN: usize = 3;
 pub(crate) trait Outputs {
     /// Returns the next bytes to write to a client, or an empty slice.
     fn output(&self, client: ClientId) -> &[u8];
+
+    /// Returns the pieces of output that follow [`Self::output`].
+    fn later_output(&self, client: ClientId) -> impl Iterator<Item = &[u8]>;
 
     /// Consumes `len` bytes that were written to the socket.
     fn written(&mut self, client: ClientId, len: usize);
@@ -308,6 +313,10 @@ impl Connections {
             let connection = self.table.get(client).filter(|it| !it.is_blocked)?;
             let socket = connection.socket()?;
             let output = Some(outputs.output(client)).filter(|output| !output.is_empty())?;
+            // Output in several pieces needs a vectored write.
+            if outputs.later_output(client).next().is_some() {
+                return None;
+            }
             self.ring_clients.push(client);
             Some((socket, output))
         });
@@ -323,6 +332,18 @@ impl Connections {
     pub(crate) fn next_closed(&mut self) -> Option<ClientId> {
         self.closed.pop()
     }
+}
+
+/// Returns whether the end of `input` has so few lines that it must consist of large arguments.
+/// More of such input can be read without delaying other clients, because it holds few commands.
+fn has_large_arguments(input: &[u8]) -> bool {
+    const SAMPLE_LEN: usize = 2048;
+    /// The number of lines in four `SET` commands.
+    const LINES_MAX: u16 = 28;
+    input.last_chunk::<SAMPLE_LEN>().is_some_and(|sample| {
+        let lines = sample.iter().map(|&byte| u16::from(byte == b'\n'));
+        lines.sum::<u16>() <= LINES_MAX
+    })
 }
 
 struct Connection {
@@ -360,30 +381,35 @@ impl Connection {
     }
 
     /// Reads from the socket into `batch`, until the socket has no more data or `limit` bytes have
-    /// been read.
+    /// been read. The limit rises to [`READ_PER_POLL_MAX`] if the bytes are large arguments.
     ///
     /// `already_read` is the number of bytes that a preceding io_uring read took from this socket.
     /// Those bytes count toward `limit`.
-    fn read(&mut self, batch: &mut Batch, already_read: usize, limit: usize) {
+    fn read(&mut self, batch: &mut Batch, already_read: usize, mut limit: usize) {
         if !self.accepts_input() {
             return;
         }
         let cx = &mut Context::from_waker(&self.waker);
-        let mut room = ReadBuf::new(batch.spare_mut(limit - already_read));
+        let mut len = 0;
         while !self.read_closed {
-            let left = room.remaining();
-            if left == 0 {
+            let buffer = batch.spare_mut(limit - already_read);
+            if len == buffer.len() {
+                if limit < READ_PER_POLL_MAX && has_large_arguments(buffer) {
+                    limit = READ_PER_POLL_MAX;
+                    continue;
+                }
                 // The read limit is reached. More input may be pending, so schedule another read
                 // after the other connections have been served.
                 continue_after_others(cx);
                 break;
             }
+            let mut room = ReadBuf::new(&mut buffer[len..]);
             match Pin::new(&mut self.stream).poll_read(cx, &mut room) {
-                Poll::Ready(read) => self.read_closed = read.is_err() || room.remaining() == left,
+                Poll::Ready(read) => self.read_closed = read.is_err() || room.filled().is_empty(),
                 Poll::Pending => break,
             }
+            len += room.filled().len();
         }
-        let len = room.filled().len();
         if len > 0 {
             self.last_read_was_small = already_read + len < SHORT_READ;
             let range = batch.advance(len);
@@ -422,7 +448,15 @@ impl Connection {
                 // accepted.
                 return Pin::new(&mut self.stream).poll_flush(cx);
             }
-            match ready!(Pin::new(&mut self.stream).poll_write(cx, output))? {
+            let stream = Pin::new(&mut self.stream);
+            let written = if outputs.later_output(self.client).next().is_none() {
+                stream.poll_write(cx, output)
+            } else {
+                let pieces = std::iter::once(output).chain(outputs.later_output(self.client));
+                let slices = Vec::from_iter(pieces.take(WRITE_PIECES_MAX).map(IoSlice::new));
+                stream.poll_write_vectored(cx, &slices)
+            };
+            match ready!(written)? {
                 0 => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
                 len => outputs.written(self.client, len),
             }

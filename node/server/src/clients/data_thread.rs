@@ -63,6 +63,10 @@ impl Outputs for DataPlane {
         self.output(client)
     }
 
+    fn later_output(&self, client: ClientId) -> impl Iterator<Item = &[u8]> {
+        self.later_output(client)
+    }
+
     fn written(&mut self, client: ClientId, len: usize) {
         self.output_written(client, len);
     }

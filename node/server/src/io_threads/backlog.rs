@@ -87,7 +87,12 @@ impl Outputs for Backlogs {
         front.map_or(&[], |chunk| chunk)
     }
 
-    fn written(&mut self, client: ClientId, len: usize) {
+    fn later_output(&self, client: ClientId) -> impl Iterator<Item = &[u8]> {
+        let chunks = self.table.get(client).into_iter().flat_map(|it| &it.chunks);
+        chunks.skip(1).map(|chunk| &chunk[..])
+    }
+
+    fn written(&mut self, client: ClientId, mut len: usize) {
         let Some(Backlog {
             chunks,
             unreported_bytes,
@@ -96,10 +101,12 @@ impl Outputs for Backlogs {
         else {
             return;
         };
-        chunks.pop_front_if(|chunk| {
+        while let Some(chunk) = chunks.pop_front_if(|chunk| chunk.len() <= len) {
+            len -= chunk.len();
+        }
+        if let Some(chunk) = chunks.front_mut() {
             chunk.advance(len);
-            chunk.is_empty()
-        });
+        }
         // Once the client's buffered output is written, send `Done` to the data thread. Each report
         // wakes that thread, so send it only in these cases:
         // - The previous report said that the client's socket was full.

@@ -537,11 +537,8 @@ impl Clients {
             return Some(Written::Stream);
         }
         self.memory.outputs.note(now, session.unsent());
-        if session.shared.is_empty() {
-            session.sent = (session.sent + n).min(session.output.len());
-        } else {
-            session.shared.advance(n);
-        }
+        let own = session.shared.advance(n);
+        session.sent = (session.sent + own).min(session.output.len());
         if session.unsent() == 0 {
             session.sent = 0;
             if let Some(held) = &mut session.held {

@@ -228,7 +228,7 @@ impl DataPlane {
             return self.run_next(client, input, &[], parser);
         }
         let session = self.clients.get(client);
-        let (db, mut start) = session.map_or((0, 0), |it| (it.db, it.output.len()));
+        let (db, mut start) = session.map_or((0, 0), |it| (it.db, it.unsent()));
         batch.find(parser, input, db, &self.names, &self.keyspace);
         if self.hot_keys.is_sample_due(executed + batch.len() as u64) {
             // `HOTKEYS` is due to sample one request of this batch. Cut the batch off before that
@@ -251,16 +251,20 @@ impl DataPlane {
             let Some(session) = self.clients.get(client) else {
                 return Step::End(input.len());
             };
-            let mut output = session.output.len();
+            let (output, buffered) = (session.unsent(), session.output.len());
             let limits_changed = session.update_parser_limits(parser, &self.settings.limits);
             if output > next_check {
-                Recorder::of(self).record_reply_len(client, request.args, output - start);
+                Recorder::of(self).record_reply_len(
+                    client,
+                    request.args,
+                    output.saturating_sub(start),
+                );
                 let closed = self.clients.limit_output(client, &mut self.outbox);
                 if closed {
                     return Step::End(input.len());
                 }
-                if output >= OUTPUT_FREEZE_LEN && self.clients.freeze_output(client) {
-                    output = 0;
+                if buffered >= OUTPUT_FREEZE_LEN {
+                    self.clients.freeze_output(client);
                 }
                 next_check = output + check_interval;
             }
@@ -333,7 +337,7 @@ impl DataPlane {
         request: Request<'_>,
         resolved: Option<Resolved>,
     ) -> Flow {
-        let output = |plane: &Self| plane.clients.get(client).map_or(0, |it| it.output.len());
+        let output = |plane: &Self| plane.clients.get(client).map_or(0, Session::unsent);
         let start = output(self);
         let sampled = self.hot_keys.is_sample_due(self.stats.commands);
         let sampled = sampled.then(|| {

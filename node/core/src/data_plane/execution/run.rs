@@ -13,6 +13,9 @@ use crate::data_plane::clients::blocking::{Attempt, Waiter};
 use crate::data_plane::clients::session::Flags;
 use crate::data_plane::{ClientId, DataPlane, Notifier, commands};
 
+/// Upper bound on the bytes that RESP adds to a bulk string.
+const BULK_FRAMING_MAX: usize = 32;
+
 impl DataPlane {
     /// Runs the handler of a keyspace command, and propagates its effects to the replicas and the
     /// AOF.
@@ -36,6 +39,9 @@ impl DataPlane {
         run(&mut ctx);
         let failed = ctx.reply.since(mark).first() == Some(&b'-');
         let full = ctx.reply.is_full();
+        if let Some(string) = self.keyspace.take_shared_reply() {
+            self.clients.reply_shared(client, string);
+        }
         self.after_handler(client, spec, request, db);
         Recorder::of(self).end_timing(client, spec, request.args, began, failed);
         if full {
@@ -96,6 +102,9 @@ impl DataPlane {
         keys: KnownKeys,
     ) -> Option<Ctx<'a>> {
         self.apply_import_mode(client, spec);
+        // Only the fast path knows the key's hash. The slow path cannot share a reply, because it
+        // refers to replies by their offsets in the output buffer.
+        let may_share = keys.hash.is_some() && self.clients.may_share_replies();
         let session = self.clients.get_with_buffer(client)?;
         let as_7_0 = self.keyspace.options().encodings_of_7_0;
         let all_keys = !session.flags.contains(Flags::ACL_RESTRICTED) || {
@@ -107,6 +116,10 @@ impl DataPlane {
             && !attributes(spec).contains(Attributes::ALWAYS_TOUCHES);
         self.keyspace.set_no_touch(untouched);
         let limit = self.settings.reply_limits.of_buffer(session);
+        if may_share {
+            let room = limit.saturating_sub(session.output.len() + BULK_FRAMING_MAX);
+            self.keyspace.allow_shared_reply(room);
+        }
         Some(Ctx {
             keyspace: &mut self.keyspace,
             args: request.args,

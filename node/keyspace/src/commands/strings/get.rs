@@ -37,7 +37,14 @@ pub(super) fn reply_value(ctx: &mut Ctx<'_>, key: &[u8]) -> Outcome {
 /// Implements `GET key`.
 #[inline]
 pub(crate) fn get(ctx: &mut Ctx<'_>) {
-    let outcome = reply_value(ctx, ctx.arg(1));
+    let (access, key) = (ctx.access(), ctx.arg(1));
+    let Some(entry) = ctx.keyspace.read(access, key, ctx.effects) else {
+        return ctx.reply.null();
+    };
+    if let Some(string) = entry.shared_string() {
+        return ctx.reply_shared(string);
+    }
+    let outcome = reply_with(&mut ctx.reply, entry);
     ctx.reply_if_error(outcome);
 }
 

@@ -1,8 +1,12 @@
-//! Reference-counted output: Pub/Sub messages, and large replies passed to an I/O thread.
+//! Reference-counted output: Pub/Sub messages, long stored strings, and large replies passed to an
+//! I/O thread.
 
 use std::collections::VecDeque;
 
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
+
+use crate::data_plane::clients::session::Flags;
+use crate::data_plane::{ClientId, Clients};
 
 /// The minimum size in bytes of a chunk that gets its own write. Shorter chunks are coalesced.
 pub(crate) const LARGE_CHUNK: usize = 16 * 1024;
@@ -44,13 +48,67 @@ impl SharedOutput {
         Some(chunk)
     }
 
-    /// Consumes `len` written bytes of the first chunk.
-    pub(crate) fn advance(&mut self, len: usize) {
-        self.chunks.pop_front_if(|chunk| {
-            let len = len.min(chunk.len());
-            bytes::Buf::advance(chunk, len);
-            self.len -= len;
-            chunk.is_empty()
-        });
+    /// Consumes up to `len` written bytes. Returns the number by which `len` exceeds the chunks.
+    pub(crate) fn advance(&mut self, mut len: usize) -> usize {
+        while let Some(chunk) = self.chunks.front_mut() {
+            let taken = len.min(chunk.len());
+            chunk.advance(taken);
+            self.len -= taken;
+            len -= taken;
+            if !chunk.is_empty() {
+                break;
+            }
+            self.chunks.pop_front();
+        }
+        len
+    }
+}
+
+impl Clients {
+    /// Returns whether [`Self::reply_shared`] may be called, which is not the case while replies
+    /// wait for the AOF to be synced.
+    #[inline]
+    pub(crate) const fn may_share_replies(&self) -> bool {
+        !self.barrier.is_active()
+    }
+
+    /// Replies with `string` as a bulk string, without copying it. Invalidates all offsets into the
+    /// client's output buffer.
+    #[cold]
+    pub(crate) fn reply_shared(&mut self, client: ClientId, string: Bytes) {
+        let header = format!("${}\r\n", string.len());
+        self.reply(client).raw(header.as_bytes());
+        if self
+            .get(client)
+            .is_some_and(|it| it.output.len() > LARGE_CHUNK)
+        {
+            self.freeze_output(client);
+        }
+        let Some(session) = self.get_mut(client) else {
+            return;
+        };
+        // Copy short output, so that its buffer can be reused.
+        let unsent = session.output.get(session.sent..).unwrap_or_default();
+        if !unsent.is_empty() {
+            session.shared.push(Bytes::copy_from_slice(unsent));
+        }
+        session.output.clear();
+        session.sent = 0;
+        session.shared.push(string);
+        self.reply(client).raw(b"\r\n");
+    }
+
+    /// Returns the pieces of output that follow the one that [`Self::output`] returns.
+    #[inline]
+    pub(crate) fn later_output(&self, client: ClientId) -> Option<impl Iterator<Item = &[u8]>> {
+        let session = self.get(client)?;
+        if session.shared.is_empty() || session.flags.contains(Flags::DISCARD_OUTPUT) {
+            return None;
+        }
+        let own = session
+            .output
+            .get(session.sent..self.barrier.released(session));
+        let shared = session.shared.chunks.iter().skip(1).map(|chunk| &chunk[..]);
+        Some(shared.chain(own.filter(|own| !own.is_empty())))
     }
 }
