@@ -19,23 +19,29 @@ impl RdbCollection for Hash {
                 *self = Self::from_pack(Pack::from_listpack(list), context);
                 true
             }
-            RdbValue::Hash(pairs) => pairs.chunks(PREFETCHED).all(|pairs| {
-                if let Self::Table(hash) = self {
-                    for (field, _) in pairs {
-                        hash.table().prefetch_cells(context.hasher.hash(field));
+            RdbValue::Hash(pairs) => {
+                self.reserve(pairs.len(), context);
+                pairs.chunks(PREFETCHED).all(|pairs| {
+                    if let Self::Table(hash) = self {
+                        for (field, _) in pairs {
+                            hash.table().prefetch_cells(context.hasher.hash(field));
+                        }
                     }
-                }
-                pairs
-                    .iter()
-                    .all(|(field, value)| self.set(field, value, context))
-            }),
-            RdbValue::TimedHash(fields) => fields.iter().all(|timed| {
-                let ttl = timed
-                    .expire_at
-                    .map_or(TtlUpdate::Remove, TtlUpdate::ExpireAt);
-                let before = self.put(&timed.field, &timed.value, ttl, context);
-                before == PreviousState::Missing
-            }),
+                    pairs
+                        .iter()
+                        .all(|(field, value)| self.set(field, value, context))
+                })
+            }
+            RdbValue::TimedHash(fields) => {
+                self.reserve(fields.len(), context);
+                fields.iter().all(|timed| {
+                    let ttl = timed
+                        .expire_at
+                        .map_or(TtlUpdate::Remove, TtlUpdate::ExpireAt);
+                    let before = self.put(&timed.field, &timed.value, ttl, context);
+                    before == PreviousState::Missing
+                })
+            }
             _ => false,
         }
     }

@@ -1,13 +1,13 @@
 //! RDB loading and saving of sets, as an intset, a listpack or individual members.
 
-use shoal_rdb::listpack::{Element, ListpackRef};
+use shoal_rdb::listpack::{Element, ListpackRef, canonical_integer};
 use shoal_rdb::{Value as RdbValue, ValueWriter};
 
 use super::{LargeValue, PREFETCHED, RdbCollection};
 use crate::encodings::collection::Collection as _;
 use crate::encodings::context::EditContext;
 use crate::encodings::pack::Pack;
-use crate::encodings::set::{Ints, Set, SetRef};
+use crate::encodings::set::{Ints, Set, SetRef, SetTable};
 
 impl RdbCollection for Set {
     fn add(&mut self, part: RdbValue, context: EditContext<'_>) -> bool {
@@ -35,8 +35,13 @@ impl RdbCollection for Set {
                 add_all(self, list.iter(), context)
             }
             RdbValue::Set(members) => {
-                if self.is_empty() && members.len() > context.options.set_max_intset_entries {
-                    self.prepare_for_insert(members.len(), context);
+                let (options, len) = (context.options, members.len());
+                let has_text = || members.iter().any(|it| canonical_integer(it).is_none());
+                if self.is_empty()
+                    && (len > options.set_max_intset_entries
+                        || (len > options.set_max_listpack_entries && has_text()))
+                {
+                    *self = Self::Table(SetTable::with_capacity(len));
                 }
                 members.chunks(PREFETCHED).all(|members| {
                     if let Self::Table(set) = self {

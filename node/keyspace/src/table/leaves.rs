@@ -100,6 +100,15 @@ impl Leaves {
         }
     }
 
+    /// Gives each segment of an empty, presized table room for its expected entries.
+    pub(super) fn allocate_expected(&mut self) {
+        for leaf in &mut self.leaves {
+            leaf.segment = Segment::with_room_for(self.expected);
+            self.cell_bytes += leaf.segment.bytes();
+            self.cells_max = leaf.segment.capacity();
+        }
+    }
+
     pub(super) const fn len(&self) -> usize {
         self.len
     }

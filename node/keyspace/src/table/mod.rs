@@ -155,6 +155,18 @@ impl Table {
         }
     }
 
+    /// Creates a table for `entries` entries that the caller is about to insert. Unlike
+    /// [`Self::reserve`], this allocates the cells at once.
+    pub(crate) fn with_capacity(entries: usize) -> Self {
+        let mut table = Self::default();
+        table.reserve(entries);
+        match &mut table.leaves {
+            Some(leaves) => leaves.allocate_expected(),
+            None => table.single = Segment::with_room_for(entries),
+        }
+        table
+    }
+
     /// Returns the segment that `hash` belongs to, and the 16 hash bits (the tag) that locate an
     /// entry within that segment.
     #[inline]

@@ -4,16 +4,32 @@ use super::hash_of;
 use crate::commands::{Outcome, bulk_item};
 use crate::ctx::Ctx;
 use crate::encodings::hash::{Hash, HashRef};
+use crate::text::SHARED_LEN_MIN;
 use shoal_rdb::listpack::Element;
 use shoal_resp::ReplyWriter;
 
 /// Implements `HGET key field`.
 pub(crate) fn hget(ctx: &mut Ctx<'_>) {
-    let outcome = with_field(ctx, |reply, value| match value {
-        Some(value) => bulk_item(reply, value),
-        None => reply.null(),
-    });
+    let outcome = try_hget(ctx);
     ctx.reply_if_error(outcome);
+}
+
+fn try_hget(ctx: &mut Ctx<'_>) -> Outcome {
+    let (access, key, field) = (ctx.access(), ctx.arg(1), ctx.arg(2));
+    let location = ctx.keyspace.read_location(access, key, ctx.effects);
+    let hash = ctx.keyspace.entry(location).map(hash_of).transpose()?;
+    let (hasher, now) = (&ctx.keyspace.hasher, access.now_for_fields());
+    let value = hash.and_then(|hash| hash.get(field, hasher, now));
+    let is_long = matches!(value, Some(Element::Str(text)) if text.len() >= SHARED_LEN_MIN);
+    let shared = hash
+        .filter(|_| is_long)
+        .and_then(|hash| hash.shared_value(field, hasher));
+    match (shared, value) {
+        (Some(string), _) => ctx.reply_shared(string),
+        (None, Some(value)) => bulk_item(&mut ctx.reply, value),
+        (None, None) => ctx.reply.null(),
+    }
+    Ok(())
 }
 
 /// Implements `HEXISTS key field`.

@@ -10,11 +10,12 @@ mod timed;
 pub(crate) use random::Pair;
 pub(crate) use timed::{Field, TimedPack, TimedRef};
 
+use bytes::Bytes;
 use shoal_rdb::listpack::Element;
 use shoal_slots::UnixMillis;
 
 use super::collection::Collection;
-use super::context::EditContext;
+use super::context::{BEFORE_ANY_EXPIRY, EditContext};
 use super::pack::{Pack, PackRef};
 use crate::defrag::{Mover, ValueCursor};
 use crate::entry::{Entry, PackKind, Payload, View};
@@ -34,17 +35,32 @@ impl HashTable {
         &self.0
     }
 
-    fn put(&mut self, name: &[u8], value: &[u8], expire_at: Option<i64>, hasher: &KeyHasher) {
-        let (hash, payload) = (hasher.hash(name), Payload::Bytes(value));
-        match self.0.find(hash, name) {
+    /// Sets a field, and returns the state that it was in at the time `now`.
+    fn put(
+        &mut self,
+        name: &[u8],
+        value: &[u8],
+        ttl: TtlUpdate,
+        hasher: &KeyHasher,
+        now: UnixMillis,
+    ) -> PreviousState {
+        let hash = hasher.hash(name);
+        let position = self.0.find(hash, name);
+        let old = position.and_then(|position| field_of(self.0.at(position)?));
+        let (before, expire_at) = ttl.apply(old, now);
+        match position {
             Some(position) => {
-                let change = |entry: &mut Entry| drop(entry.replace(payload, expire_at));
+                let change =
+                    |entry: &mut Entry| drop(entry.replace(Payload::Bytes(value), expire_at));
                 self.0.edit(position, change);
             }
-            None => self
-                .0
-                .insert(hash, Entry::new(name, payload, expire_at), hasher),
+            None => self.0.insert(
+                hash,
+                Entry::new(name, Payload::Bytes(value), expire_at),
+                hasher,
+            ),
         }
+        before
     }
 
     /// Moves the fields from `at` onward. Returns `false` if the budget ran out first.
@@ -83,6 +99,22 @@ pub(crate) enum TtlUpdate {
     ExpireAt(i64),
     /// Keeps the TTL, unless the field has already expired.
     Keep,
+}
+
+impl TtlUpdate {
+    /// Returns the state of the field `old` at the time `now`, and its expiry time after the write.
+    fn apply(self, old: Option<Field<'_>>, now: UnixMillis) -> (PreviousState, Option<i64>) {
+        let (before, kept) = match old {
+            None => (PreviousState::Missing, None),
+            Some(field) if field.is_alive(now) => (PreviousState::Present, field.expire_at),
+            Some(_) => (PreviousState::Expired, None),
+        };
+        match self {
+            Self::Remove => (before, None),
+            Self::ExpireAt(time) => (before, Some(time)),
+            Self::Keep => (before, kept),
+        }
+    }
 }
 
 /// The state that a hash field was in before a write to it.
@@ -174,6 +206,13 @@ impl Hash {
         }
     }
 
+    /// Prepares an empty hash for `count` distinct fields, in the encoding that they will need.
+    pub(crate) fn reserve(&mut self, count: usize, context: EditContext<'_>) {
+        if self.is_empty() && count > context.options.hash_max_listpack_entries {
+            *self = Self::Table(HashTable(Table::with_capacity(count)));
+        }
+    }
+
     /// Starts loading the bucket of the field `name` into the CPU cache.
     #[inline]
     pub(crate) fn prefetch_field(&self, name: &[u8], context: EditContext<'_>) {
@@ -210,30 +249,17 @@ impl Hash {
             }
             *self = Self::Timed(TimedPack::of_pairs(pack.as_ref()));
         }
-        let old = self.as_ref().find(name, context.hasher);
-        let before = match old {
-            None => PreviousState::Missing,
-            Some(field) if field.is_alive(context.now) => PreviousState::Present,
-            Some(_) => PreviousState::Expired,
-        };
-        let expire_at = match ttl {
-            TtlUpdate::Remove => None,
-            TtlUpdate::ExpireAt(time) => Some(time),
-            TtlUpdate::Keep => old
-                .filter(|_| before == PreviousState::Present)
-                .and_then(|old| old.expire_at),
-        };
-        match self {
-            Self::Timed(timed) => {
-                timed.put(name, value, expire_at);
-                if timed.pack().has_more_than(max.saturating_mul(3)) {
-                    self.convert_to_table(context.hasher);
-                } else if expire_at.is_none() {
-                    self.drop_unused_ttls();
-                }
+        if let Self::Table(table) = self {
+            return table.put(name, value, ttl, context.hasher, context.now);
+        }
+        let (before, expire_at) = ttl.apply(self.as_ref().find(name, context.hasher), context.now);
+        if let Self::Timed(timed) = self {
+            timed.put(name, value, expire_at);
+            if timed.pack().has_more_than(max.saturating_mul(3)) {
+                self.convert_to_table(context.hasher);
+            } else if expire_at.is_none() {
+                self.drop_unused_ttls();
             }
-            Self::Table(table) => table.put(name, value, expire_at, context.hasher),
-            Self::Pack(_) => {}
         }
         before
     }
@@ -288,11 +314,14 @@ impl Hash {
         if matches!(self, Self::Table(_)) {
             return;
         }
-        let mut table = HashTable::default();
+        let mut table = HashTable(Table::with_capacity(self.as_ref().len()));
         let (mut a, mut b) = (itoa::Buffer::new(), itoa::Buffer::new());
         self.as_ref().for_each_field(|name, field| {
             let (name, value) = (name.text(&mut a), field.value.text(&mut b));
-            table.put(name, value, field.expire_at, hasher);
+            let ttl = field
+                .expire_at
+                .map_or(TtlUpdate::Remove, TtlUpdate::ExpireAt);
+            table.put(name, value, ttl, hasher, BEFORE_ANY_EXPIRY);
         });
         *self = Self::Table(table);
     }
@@ -416,6 +445,14 @@ impl<'a> HashRef<'a> {
                 let field = self.find(name, hasher)?;
                 field.is_alive(now).then_some(field.value)
             }
+        }
+    }
+
+    /// Returns the value of a field, even an expired one, if it is in a reference-counted buffer.
+    pub(crate) fn shared_value(self, name: &[u8], hasher: &KeyHasher) -> Option<Bytes> {
+        match self {
+            Self::Table(table) => table.0.get(hasher.hash(name), name)?.shared_string(),
+            Self::Pack(_) | Self::Timed(_) => None,
         }
     }
 

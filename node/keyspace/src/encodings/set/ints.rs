@@ -3,8 +3,11 @@
 //! As in an RDB intset, the integers are little-endian and 2, 4 or 8 bytes wide, depending on the
 //! widest one ever inserted. The header is a single byte with the width, instead of eight bytes.
 
-use crate::defrag::Mover;
 use core::cmp::Ordering;
+
+use shoal_rdb::intset::IntsetRef;
+
+use crate::defrag::Mover;
 
 /// The size of each integer in bytes.
 #[derive(Clone, Copy, Debug, Default, Eq, Ord, PartialEq, PartialOrd)]
@@ -128,13 +131,9 @@ impl Ints {
     /// Parses an RDB intset: a width, a count and the integers. Returns `None` if it is malformed
     /// or not strictly ascending.
     pub(crate) fn from_intset(bytes: &[u8]) -> Option<Self> {
-        let (width, rest) = bytes.split_first_chunk()?;
-        let (len, values) = rest.split_first_chunk()?;
-        let (width, len) = (u32::from_le_bytes(*width), u32::from_le_bytes(*len));
-        let sound =
-            matches!(width, 2 | 4 | 8) && u64::from(width) * u64::from(len) == values.len() as u64;
-        let ints = Self([&[width as u8], values].concat());
-        (sound && ints.view().iter().is_sorted_by(|a, b| a < b)).then_some(ints)
+        IntsetRef::parse(bytes).ok()?;
+        // The header is the width and the length, each a little-endian `u32`.
+        Some(Self([bytes.get(..1)?, bytes.get(8..)?].concat()))
     }
 
     #[inline]

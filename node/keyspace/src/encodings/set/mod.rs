@@ -206,7 +206,7 @@ impl Set {
     }
 
     fn convert_to_table(&mut self, hasher: &KeyHasher) {
-        let mut table = SetTable::default();
+        let mut table = SetTable::with_capacity(self.len());
         for member in self.as_ref().iter() {
             table.insert(member.text(&mut itoa::Buffer::new()), hasher);
         }

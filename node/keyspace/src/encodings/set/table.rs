@@ -12,10 +12,13 @@ use crate::table::Table;
 pub(crate) struct SetTable(Table);
 
 impl SetTable {
+    pub(crate) fn with_capacity(members: usize) -> Self {
+        Self(Table::with_capacity(members))
+    }
+
     /// Creates a table from members that contain no duplicate.
     pub(super) fn from_distinct(members: &[Element<'_>], hasher: &KeyHasher) -> Self {
-        let (mut table, mut digits) = (Self::default(), itoa::Buffer::new());
-        table.0.reserve(members.len());
+        let (mut table, mut digits) = (Self::with_capacity(members.len()), itoa::Buffer::new());
         for member in members {
             let member = member.text(&mut digits);
             table.insert_new(hasher.hash(member), member, hasher);
