@@ -27,18 +27,27 @@ fn parse_digits(text: &[u8]) -> Option<f64> {
 /// Parses a bound of a score range, as in `ZRANGEBYSCORE`. Unlike [`parse`], stops at the first NUL
 /// and accepts leading whitespace, out-of-range values and an empty string.
 pub(crate) fn parse_limit(text: &[u8]) -> Option<f64> {
-    let end = text.iter().position(|&byte| byte == 0);
-    let text = text.get(..end.unwrap_or(text.len()))?;
-    if text.is_empty() {
-        return Some(0.0);
-    }
-    let read = read_prefix(text)?;
-    (read.len == text.len() && !read.value.is_nan()).then_some(read.value)
+    parse_c_string(text).map(|(number, _)| number)
 }
 
 /// Parses a `SORT` weight. Like [`parse_limit`], but rejects overflow and underflow.
 pub(crate) fn parse_weight(text: &[u8]) -> Option<f64> {
-    parse_limit(text).filter(|_| read_prefix(text).is_none_or(|read| !read.out_of_range))
+    let (number, out_of_range) = parse_c_string(text)?;
+    (!out_of_range).then_some(number)
+}
+
+/// Parses `text` up to its first NUL. Returns the number, and whether it is out of range.
+fn parse_c_string(text: &[u8]) -> Option<(f64, bool)> {
+    if let Some(number) = parse_digits(text) {
+        return Some((number, false));
+    }
+    let end = text.iter().position(|&byte| byte == 0);
+    let text = text.get(..end.unwrap_or(text.len()))?;
+    if text.is_empty() {
+        return Some((0.0, false));
+    }
+    let read = read_prefix(text)?;
+    (read.len == text.len() && !read.value.is_nan()).then_some((read.value, read.out_of_range))
 }
 
 /// Parses the number at the start of `text`, after any whitespace. The `len` of the result is the

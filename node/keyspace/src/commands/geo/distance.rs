@@ -34,6 +34,25 @@ pub(super) fn between(from: Point, to: Point) -> f64 {
     2.0 * EARTH_RADIUS * a.sqrt().asin()
 }
 
+/// Returns `true` only if the points are more than `radius` meters apart.
+///
+/// This is much faster than [`between`], because it replaces each function in the haversine formula
+/// with a partial Taylor series that is never greater. A margin covers rounding errors.
+fn is_clearly_beyond(from: Point, to: Point, radius: f64) -> bool {
+    let half_sine = |degrees: f64| {
+        let x = radians(degrees).abs() / 2.0;
+        (x - x * x * x * (1.0 / 6.0)).max(0.0)
+    };
+    let cosine = |degrees: f64| {
+        let y = radians(degrees) * radians(degrees);
+        (1.0 - y * (0.5 - y * (1.0 / 24.0 - y * (1.0 / 720.0)))).max(0.0)
+    };
+    let u = half_sine(to.latitude - from.latitude);
+    let v = half_sine(to.longitude - from.longitude);
+    let limit = (radius * 1.000_001 + 0.001) / (2.0 * EARTH_RADIUS);
+    u * u + cosine(from.latitude) * cosine(to.latitude) * v * v > limit * limit
+}
+
 /// The shape of a search area, with dimensions in meters.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Shape {
@@ -47,6 +66,7 @@ impl Shape {
     pub(super) fn distance(&self, center: Point, point: Point) -> Option<f64> {
         match *self {
             Self::Polygon(ref polygon) => polygon.contains(point).then(|| between(center, point)),
+            Self::Circle { radius } if is_clearly_beyond(center, point, radius) => None,
             Self::Circle { radius } => Some(between(center, point)).filter(|&far| far <= radius),
             Self::Box { width, height } => {
                 if along_meridian(point.latitude, center.latitude) > height / 2.0 {
@@ -99,5 +119,19 @@ mod tests {
         };
         assert!(inside(10.1, 50.0) && inside(10.0, 50.005));
         assert!(!inside(10.2, 50.0) && !inside(10.0, 50.02));
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn point_on_the_circle_is_never_rejected_by_the_estimate(
+            from in (-180.0..=180.0, -85.0..=85.0),
+            to in (-180.0..=180.0, -85.0..=85.0),
+            nearness in 0..30,
+        ) {
+            let toward = |from: f64, to: f64| from + (to - from) / 2_f64.powi(nearness);
+            let to = Point { longitude: toward(from.0, to.0), latitude: toward(from.1, to.1) };
+            let from = Point { longitude: from.0, latitude: from.1 };
+            proptest::prop_assert!(!is_clearly_beyond(from, to, between(from, to)));
+        }
     }
 }

@@ -87,6 +87,7 @@ impl Point {
 
     /// Decodes a geohash that is stored as a sorted set score. A geohash denotes a small rectangle,
     /// so this returns the rectangle's center.
+    #[inline]
     pub(super) fn of_score(score: f64) -> Self {
         let cell = Cell {
             bits: bits_of(score),

@@ -56,6 +56,8 @@ struct Found<'z> {
     point: Point,
     /// Distance from the center, in meters.
     distance: f64,
+    /// The number of members that were found before this one.
+    index: usize,
 }
 
 fn search(ctx: &mut Ctx<'_>, form: Form) {
@@ -95,10 +97,23 @@ fn find<'z>(zset: ZsetRef<'z>, options: &Options<'_>) -> Vec<Found<'z>> {
         _ => usize::MAX,
     };
     let mut found = collect(zset, center, shape, limit);
-    match options.order {
-        Order::Any => {}
-        Order::NearestFirst => found.sort_by(|a, b| a.distance.total_cmp(&b.distance)),
-        Order::FarthestFirst => found.sort_by(|a, b| b.distance.total_cmp(&a.distance)),
+    // Members at the same distance stay in the order in which they were found.
+    let compare = |a: &Found<'_>, b: &Found<'_>| {
+        let (left, right) = if matches!(options.order, Order::FarthestFirst) {
+            (b, a)
+        } else {
+            (a, b)
+        };
+        left.distance
+            .total_cmp(&right.distance)
+            .then(a.index.cmp(&b.index))
+    };
+    if !matches!(options.order, Order::Any) {
+        if (1..found.len()).contains(&options.count) {
+            found.select_nth_unstable_by(options.count, compare);
+            found.truncate(options.count);
+        }
+        found.sort_unstable_by(compare);
     }
     if options.count > 0 {
         found.truncate(options.count);
@@ -125,6 +140,7 @@ fn collect<'z>(zset: ZsetRef<'z>, center: Point, shape: &Shape, limit: usize) ->
                     score,
                     point,
                     distance,
+                    index: found.len(),
                 });
                 if found.len() >= limit {
                     return found;

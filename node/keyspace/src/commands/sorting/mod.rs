@@ -31,13 +31,13 @@ pub(crate) fn sort_ro(ctx: &mut Ctx<'_>) {
 
 fn run(ctx: &mut Ctx<'_>, mut request: Request<'_>) -> Outcome {
     let elements = elements::collect(ctx, &mut request)?;
-    let order = order::of(ctx, &request, &elements)?;
+    let len = elements.texts.len();
     let chosen = if elements.is_limited {
-        0..order.len()
+        0..len
     } else {
-        request.range(order.len())
+        request.range(len)
     };
-    let order = order.get(chosen).unwrap_or_default();
+    let order = &order::of(ctx, &request, &elements.texts, chosen)?;
     match request.store {
         Some(key) => store(ctx, key, &request, &elements.texts, order),
         None => reply(ctx, &request, &elements.texts, order),

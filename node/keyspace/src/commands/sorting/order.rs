@@ -1,11 +1,12 @@
 //! Comparison and ordering of elements for SORT.
 
 use core::cmp::Ordering;
+use core::ops::Range;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use super::Request;
-use super::elements::{Elements, Texts};
+use super::elements::Texts;
 use crate::ctx::Ctx;
 use crate::double;
 use crate::error_reply::ErrorReply;
@@ -24,27 +25,33 @@ enum Weights {
     ByValues(Vec<Option<Rc<[u8]>>>),
 }
 
-/// Returns the indices of the elements in sorted order.
+/// Returns the indices of the elements that have the positions `chosen` in sorted order.
 pub(super) fn of(
     ctx: &mut Ctx<'_>,
     request: &Request<'_>,
-    elements: &Elements,
+    texts: &Texts,
+    chosen: Range<usize>,
 ) -> Result<Vec<usize>, ErrorReply> {
-    let texts = &elements.texts;
-    let mut order: Vec<usize> = (0..texts.len()).collect();
     if request.unsorted {
-        return Ok(order);
+        return Ok(chosen.collect());
     }
     let weights = weigh(ctx, request, texts)?;
-    order.sort_by(|&a, &b| {
-        let order = weights.compare(texts, a, b);
-        if request.descending {
-            order.reverse()
-        } else {
-            order
-        }
-    });
-    Ok(order)
+    let flip = if request.descending { u64::MAX } else { 0 };
+    let item = |index| (weights.prefix(texts, index) ^ flip, index);
+    let mut items = Vec::from_iter((0..texts.len()).map(item));
+    // Comparing the indices last gives the result of a stable sort.
+    let break_tie = |a: usize, b: usize| {
+        let (left, right) = if request.descending { (b, a) } else { (a, b) };
+        weights.compare_rest(texts, left, right).then(a.cmp(&b))
+    };
+    let compare =
+        |a: &(u64, usize), b: &(u64, usize)| a.0.cmp(&b.0).then_with(|| break_tie(a.1, b.1));
+    if chosen.end < items.len() {
+        items.select_nth_unstable_by(chosen.end, compare);
+        items.truncate(chosen.end);
+    }
+    items.sort_unstable_by(compare);
+    Ok(items.iter().skip(chosen.start).map(|it| it.1).collect())
 }
 
 fn weigh(ctx: &mut Ctx<'_>, request: &Request<'_>, texts: &Texts) -> Result<Weights, ErrorReply> {
@@ -87,15 +94,33 @@ fn number(text: &[u8]) -> Result<f64, ErrorReply> {
 }
 
 impl Weights {
-    fn compare(&self, texts: &Texts, a: usize, b: usize) -> Ordering {
+    /// Returns an integer that orders elements as their weights do. Elements with the same integer
+    /// must be compared with [`Self::compare_rest`].
+    fn prefix(&self, texts: &Texts, index: usize) -> u64 {
+        let first_bytes = |text: &[u8]| {
+            let shifted = |(at, &byte): (usize, &u8)| u64::from(byte) << (56 - 8 * at);
+            let padded = || text.iter().enumerate().map(shifted).sum();
+            text.first_chunk()
+                .map_or_else(padded, |it| u64::from_be_bytes(*it))
+        };
         match self {
             Self::Numbers(numbers) => {
-                let order = numbers.get(a).partial_cmp(&numbers.get(b));
-                order
-                    .unwrap_or(Ordering::Equal)
-                    .then_with(|| texts.get(a).cmp(texts.get(b)))
+                // Adding zero changes -0 to 0. The bits of a negative number sort in reverse.
+                let bits = (numbers[index] + 0.0).to_bits();
+                if bits >> 63 == 0 {
+                    bits | 1 << 63
+                } else {
+                    !bits
+                }
             }
-            Self::Texts => texts.get(a).cmp(texts.get(b)),
+            Self::Texts => first_bytes(texts.get(index)),
+            Self::ByValues(values) => values[index].as_deref().map_or(0, first_bytes),
+        }
+    }
+
+    fn compare_rest(&self, texts: &Texts, a: usize, b: usize) -> Ordering {
+        match self {
+            Self::Numbers(_) | Self::Texts => texts.get(a).cmp(texts.get(b)),
             Self::ByValues(values) => values.get(a).cmp(&values.get(b)),
         }
     }
