@@ -175,8 +175,9 @@ impl Stream {
 
     /// Recomputes the first ID after a deletion.
     fn find_first_id(&mut self) {
-        let first = self.entries().range(id::MIN, id::MAX).next();
-        self.metadata.first_id = first.map_or(id::MIN, |entry| entry.id);
+        let first = self.nodes.skip_deleted();
+        let first = first.or_else(|| Some(self.entries().range(id::MIN, id::MAX).next()?.id));
+        self.metadata.first_id = first.unwrap_or(id::MIN);
     }
 
     /// Replaces the stream's metadata, for `XSETID` and for loading from RDB. `metadata.last_id`

@@ -176,11 +176,27 @@ impl Node {
         if let Some(header) = &header {
             elements = header.fields.clone();
             // Skip the rest of the header, which is the shared field names and a terminating zero.
-            for _ in 0..=header.field_count {
-                elements.next();
-            }
+            elements.nth(header.field_count);
         }
         NodeEntries::new(from, header, elements)
+    }
+
+    /// Like [`Self::entries`], but skips entries that take `skipped` bytes in total.
+    pub(super) fn entries_after(&self, from: StreamId, skipped: usize) -> NodeEntries<'_> {
+        let mut entries = self.entries(from);
+        entries.move_to(self.0.iter_at(entries.position() + skipped));
+        entries
+    }
+
+    /// Like [`Self::entries`], but skips most entries below `start` if that ID is near the end of
+    /// the node, as it is for a consumer that keeps up with the stream.
+    pub(super) fn entries_near_end(&self, from: StreamId, start: StreamId) -> NodeEntries<'_> {
+        const NEAR: usize = 4;
+        let mut entries = self.entries_back(from);
+        match entries.by_ref().take(NEAR).any(|entry| entry.id <= start) {
+            true => entries.into_forward(),
+            false => self.entries(from),
+        }
     }
 
     pub(super) fn entries_back(&self, from: StreamId) -> NodeEntriesBack<'_> {

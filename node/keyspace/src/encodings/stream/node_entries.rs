@@ -35,8 +35,19 @@ impl<'a> NodeEntries<'a> {
         }
     }
 
+    /// Returns the byte offset of the next entry in the node.
+    pub(super) const fn position(&self) -> usize {
+        self.elements.position()
+    }
+
+    /// Continues the iteration at the position of `elements`, which must be the start of an entry.
+    pub(super) const fn move_to(&mut self, elements: ListpackIter<'a>) {
+        self.elements = elements;
+    }
+
     /// Parses the flags, the ID and the field count of the next entry. Leaves `self.elements` at
     /// the entry's first field or value.
+    #[inline]
     fn begin(&mut self) -> Option<Entry<'a>> {
         let flags_at = self.elements.position();
         let flags = number(self.elements.next()?)?;
@@ -71,9 +82,7 @@ impl<'a> Iterator for NodeEntries<'a> {
         let entry = self.begin()?;
         // Advance to the next entry by skipping this entry's fields and values, and the element
         // count that ends it.
-        for _ in 0..=entry.fields.elements() {
-            self.elements.next()?;
-        }
+        self.elements.nth(entry.fields.elements())?;
         Some(entry)
     }
 }
@@ -85,6 +94,11 @@ impl<'a> NodeEntriesBack<'a> {
     /// Creates a reverse iterator from `at_end`, which must be positioned at the end of the node.
     pub(super) const fn new(at_end: NodeEntries<'a>) -> Self {
         Self(at_end)
+    }
+
+    /// Returns a forward iterator that starts with the entry that was returned last.
+    pub(super) const fn into_forward(self) -> NodeEntries<'a> {
+        self.0
     }
 }
 
@@ -110,6 +124,7 @@ impl<'a> Iterator for NodeEntriesBack<'a> {
 
 /// Decodes a listpack element that the node layout requires to be an integer, such as a count.
 /// Returns `None` only for a malformed node.
+#[inline]
 pub(super) fn number(element: Element<'_>) -> Option<i64> {
     match element {
         Element::Int(number) => Some(number),

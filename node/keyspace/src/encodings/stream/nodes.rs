@@ -11,6 +11,7 @@ use shoal_rdb::listpack::ListpackFull;
 
 use super::id::{self, StreamId};
 use super::node::Node;
+use super::node_entries::NodeEntries;
 use crate::defrag::{Mover, ValueCursor};
 
 #[derive(Clone, Copy, Debug)]
@@ -32,6 +33,9 @@ pub(super) struct Nodes {
     last: Option<(StreamId, Node)>,
     /// Memory usage of all nodes, in bytes.
     bytes: usize,
+    /// The size in bytes of some deleted entries at the start of the first node. Trimming skips
+    /// them, so that it does not parse them again after every append.
+    trimmed: usize,
 }
 
 /// Estimated memory in bytes that each stream node takes in the `BTreeMap`. The factor 3/2 assumes
@@ -55,6 +59,7 @@ impl Clone for Nodes {
             full: self.full.clone(),
             last: self.last.clone(),
             bytes: 0,
+            trimmed: self.trimmed,
         };
         let all = copy
             .full
@@ -77,6 +82,23 @@ impl Nodes {
     pub(super) fn first(&self) -> Option<(StreamId, &Node)> {
         let first = self.full.first_key_value().or_else(|| self.last());
         first.map(|(id, node)| (*id, node))
+    }
+
+    /// Iterates over the entries of the first node, except for some deleted ones at its start.
+    pub(super) fn first_entries(&self) -> Option<NodeEntries<'_>> {
+        let (from, node) = self.first()?;
+        Some(node.entries_after(from, self.trimmed))
+    }
+
+    /// Returns the ID of the first entry that is not deleted, if the first node has one. Later
+    /// calls of [`Self::first_entries`] start at that entry.
+    pub(super) fn skip_deleted(&mut self) -> Option<StreamId> {
+        let mut entries = self.first_entries()?;
+        let start = entries.position();
+        let first = entries.find(|entry| !entry.is_deleted())?;
+        let (id, skipped) = (first.id, first.flags_at - start);
+        self.trimmed += skipped;
+        Some(id)
     }
 
     fn last(&self) -> Option<(&StreamId, &Node)> {
@@ -139,12 +161,14 @@ impl Nodes {
     }
 
     pub(super) fn pop_first(&mut self) -> Option<Node> {
+        self.trimmed = 0;
         let (_, node) = self.full.pop_first().or_else(|| self.last.take())?;
         self.bytes = self.bytes.saturating_sub(NODE_BYTES + node.heap_bytes());
         Some(node)
     }
 
     pub(super) fn remove(&mut self, id: StreamId) {
+        self.trimmed = 0;
         let removed = match &self.last {
             Some((last, _)) if *last == id => {
                 let new_last = self.full.pop_last();

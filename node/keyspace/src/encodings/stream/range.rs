@@ -60,7 +60,10 @@ impl<'a> Iterator for Range<'a> {
                 }
             }
             let (id, node) = self.nodes.next()?;
-            self.entries = Some(node.entries(*id));
+            self.entries = Some(match *id < self.start {
+                true => node.entries_near_end(*id, self.start),
+                false => node.entries(*id),
+            });
         }
     }
 }

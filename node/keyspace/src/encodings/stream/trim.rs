@@ -63,8 +63,8 @@ impl Stream {
     /// Trims within the stream's first node, whose base ID is `from`. The entries that `MAXLEN` or
     /// `MINID` (`keep`) requires to be removed are only marked as deleted, and stay in the node.
     fn trim_within(&mut self, keep: Keep, from: StreamId) {
-        let old = self.nodes.node_of(from).map(|(_, node)| {
-            let live = node.entries(from).filter(|entry| !entry.is_deleted());
+        let old = self.nodes.first_entries().map(|entries| {
+            let live = entries.filter(|entry| !entry.is_deleted());
             let old = live.enumerate().take_while(|(index, entry)| match keep {
                 Keep::Length(max) => self.metadata.length.saturating_sub(*index as u64) > max,
                 Keep::From(first) => entry.id < first,
