@@ -10,20 +10,30 @@ use super::REGISTERS;
 /// Total size of the registers in bytes.
 pub(super) const LEN: usize = REGISTERS / 4 * 3;
 
-/// Unpacks three bytes into four registers. Shifts of one `u32` vectorize better than of bytes.
-#[inline(always)]
-fn unpack([a, b, c]: [u8; 3]) -> [u8; 4] {
-    let bits = u32::from_le_bytes([a, b, c, 0]);
-    (bits & 0x3f | bits << 2 & 0x3f00 | bits << 4 & 0x3f_0000 | bits << 6 & 0x3f00_0000)
-        .to_le_bytes()
+/// Number of groups of four registers.
+const GROUPS: usize = REGISTERS / 4;
+
+/// Returns the position of register `index` in an unpacked array.
+///
+/// That array holds the first register of every group, then the second one, and so on. In this
+/// order, packing and unpacking vectorize several times better than in the order of the indexes.
+pub(super) const fn position(index: usize) -> usize {
+    index % 4 * GROUPS + index / 4
 }
 
 #[inline(always)]
-fn pack(registers: [u8; 4]) -> [u8; 3] {
-    let bytes = u32::from_le_bytes(registers);
-    let bits = bytes & 0x3f | bytes >> 2 & 0xfc0 | bytes >> 4 & 0x3_f000 | bytes >> 6 & 0xfc_0000;
-    let [a, b, c, _] = bits.to_le_bytes();
-    [a, b, c]
+const fn unpack([a, b, c]: [u8; 3]) -> [u8; 4] {
+    [
+        a & 0x3f,
+        (a >> 6 | b << 2) & 0x3f,
+        (b >> 4 | c << 4) & 0x3f,
+        c >> 2,
+    ]
+}
+
+#[inline(always)]
+const fn pack([a, b, c, d]: [u8; 4]) -> [u8; 3] {
+    [a | b << 6, b >> 2 | c << 4, c >> 4 | d << 2]
 }
 
 /// Counts how many of the unpacked registers have each value.
@@ -54,25 +64,34 @@ pub(super) fn histogram(registers: &[u8; REGISTERS]) -> [u32; 64] {
 /// Merges the packed registers in `body` into `registers`, keeping the larger value of each.
 #[multiversion(targets("x86_64+avx2"))]
 pub(super) fn merge_into(body: &[u8], registers: &mut [u8; REGISTERS]) {
-    let blocks = registers.as_chunks_mut::<32>().0.iter_mut();
-    for (registers, packed) in blocks.zip(body.as_chunks::<24>().0) {
-        // The compiler vectorizes this indexed loop, but not its equivalent with iterators.
-        let mut others = [0; 32];
-        for i in 0..8 {
-            let group = [packed[3 * i], packed[3 * i + 1], packed[3 * i + 2]];
-            others[4 * i..4 * i + 4].copy_from_slice(&unpack(group));
-        }
-        for (register, other) in registers.iter_mut().zip(others) {
-            *register = other.max(*register);
-        }
+    let Some(groups) = body.as_chunks().0.first_chunk::<GROUPS>() else {
+        return;
+    };
+    // The compiler vectorizes this loop only if it reads single bytes instead of whole arrays.
+    for (group, &[a, b, c]) in groups.iter().enumerate() {
+        let values = unpack([a, b, c]);
+        let mut raise = |nth: usize| {
+            let register = &mut registers[nth * GROUPS + group];
+            *register = values[nth].max(*register);
+        };
+        raise(0);
+        raise(1);
+        raise(2);
+        raise(3);
     }
 }
 
 #[multiversion(targets("x86_64+avx2"))]
 pub(super) fn write(body: &mut [u8], registers: &[u8; REGISTERS]) {
-    let groups = body.as_chunks_mut::<3>().0;
-    for (group, &four) in groups.iter_mut().zip(registers.as_chunks::<4>().0) {
-        *group = pack(four);
+    let Some(groups) = body.as_chunks_mut().0.first_chunk_mut::<GROUPS>() else {
+        return;
+    };
+    for (group, [a, b, c]) in groups.iter_mut().enumerate() {
+        let at = |nth: usize| registers[nth * GROUPS + group];
+        // This is `pack`, in the form that the compiler vectorizes.
+        *a = at(0) | at(1) << 6;
+        *b = at(1) >> 2 | at(2) << 4;
+        *c = at(2) >> 4 | at(3) << 2;
     }
 }
 
@@ -104,8 +123,10 @@ mod tests {
             let mut rng = rand_pcg::Pcg32::seed_from_u64(seed);
             let body = Vec::from_iter((0..LEN).map(|_| rng.next_u32() as u8 & mask));
             let bit = |at: usize| body[at / 8] >> (at % 8) & 1;
-            let expected: [u8; REGISTERS] =
-                core::array::from_fn(|index| (0..6).map(|at| bit(index * 6 + at) << at).sum());
+            let mut expected = [0; REGISTERS];
+            for index in 0..REGISTERS {
+                expected[position(index)] = (0..6).map(|at| bit(index * 6 + at) << at).sum();
+            }
 
             let mut merged = [20; REGISTERS];
             merge_into(&body, &mut merged);

@@ -55,13 +55,24 @@ impl Registers {
         estimate::cardinality(&dense::histogram(&self.0))
     }
 
-    pub(crate) const fn as_slice(&self) -> &[u8] {
-        self.0.as_slice()
+    /// Returns the values of the registers, in the order of their indexes.
+    pub(crate) fn values(&self) -> impl ExactSizeIterator<Item = u8> {
+        (0..REGISTERS).map(|index| self.0[dense::position(index)])
+    }
+
+    fn merge_sparse(&mut self, body: &[u8]) -> Result<(), Corrupt> {
+        for (first, run) in sparse::checked_runs(body)?.filter(|(_, run)| run.value > 0) {
+            for index in first..first + run.len {
+                let register = &mut self.0[dense::position(index)];
+                *register = run.value.max(*register);
+            }
+        }
+        Ok(())
     }
 
     /// Returns the index and the value of each nonzero register.
     fn filled(&self) -> impl Iterator<Item = (usize, u8)> {
-        let all = self.0.iter().copied().enumerate();
+        let all = self.values().enumerate();
         all.filter(|&(_, register)| register != 0)
     }
 }
@@ -125,13 +136,7 @@ impl<'a> Hll<'a> {
     pub(crate) fn merge_into(&self, registers: &mut Registers) -> Result<(), Corrupt> {
         match self.encoding {
             Encoding::Dense => dense::merge_into(self.body, &mut registers.0),
-            Encoding::Sparse => {
-                for (first, run) in sparse::checked_runs(self.body)? {
-                    for register in &mut registers.0[first..first + run.len] {
-                        *register = run.value.max(*register);
-                    }
-                }
-            }
+            Encoding::Sparse => registers.merge_sparse(self.body)?,
         }
         Ok(())
     }
@@ -210,9 +215,7 @@ impl<'a> HllMut<'a> {
             return Ok(());
         }
         let mut registers = Registers::new();
-        for (first, run) in sparse::checked_runs(&self.text[HEADER..])? {
-            registers.0[first..first + run.len].fill(run.value);
-        }
+        registers.merge_sparse(&self.text[HEADER..])?;
         self.text.resize(HEADER + dense::LEN, 0);
         self.text[AT_ENCODING] = 0;
         dense::write(&mut self.text[HEADER..], &registers.0);

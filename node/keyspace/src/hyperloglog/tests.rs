@@ -17,7 +17,7 @@ fn add_all(elements: &[&str]) -> Vec<u8> {
 fn registers(text: &[u8]) -> Vec<u8> {
     let mut registers = Registers::new();
     Hll::new(text).unwrap().merge_into(&mut registers).unwrap();
-    registers.0.to_vec()
+    registers.values().collect()
 }
 
 fn format_runs(text: &[u8]) -> String {

@@ -1,6 +1,7 @@
 //! Bit counting and searching, one 64-bit word at a time.
 //!
-//! The compiler vectorizes the loops. `multiversion` adds a copy for AVX2, and selects it at run time.
+//! The compiler vectorizes the loops. `multiversion` adds a copy for AVX2, and selects it at run
+//! time.
 
 use multiversion::multiversion;
 
@@ -23,10 +24,23 @@ pub(super) fn count_ones(bytes: &[u8], first: u64, last: u64) -> u64 {
 
 #[multiversion(targets("x86_64+avx2+popcnt"))]
 fn popcount(bytes: &[u8]) -> u64 {
-    let (words, rest) = bytes.as_chunks::<8>();
-    let words = words.iter().map(|word| u64::from_ne_bytes(*word));
+    let third = bytes.len() / 24;
+    let (words, rest) = bytes.split_at(third * 24);
+    let (first, words) = words.as_chunks::<8>().0.split_at(third);
+    let (second, last) = words.split_at(third);
+    // Add three words bit by bit (a carry-save adder), so that only two words must be counted.
+    let (mut sums, mut carries) = (0, 0);
+    for ((a, b), c) in first.iter().zip(second).zip(last) {
+        let (a, b, c) = (
+            u64::from_ne_bytes(*a),
+            u64::from_ne_bytes(*b),
+            u64::from_ne_bytes(*c),
+        );
+        sums += u64::from((a ^ b ^ c).count_ones());
+        carries += u64::from((a & b | (a ^ b) & c).count_ones());
+    }
     let rest = rest.iter().map(|byte| u64::from(byte.count_ones()));
-    words.map(|word| u64::from(word.count_ones())).sum::<u64>() + rest.sum::<u64>()
+    sums + 2 * carries + rest.sum::<u64>()
 }
 
 /// Returns the offset of the first 1 bit (or 0 bit, if `set` is false) of `bytes` within the bit

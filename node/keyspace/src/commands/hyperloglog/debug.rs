@@ -53,8 +53,8 @@ fn getreg(ctx: &mut Ctx<'_>, location: Location) -> Outcome {
     if let Some(entry) = ctx.keyspace.entry(location) {
         hll_of(entry)?.merge_into(&mut registers)?;
     }
-    ctx.reply.array(registers.as_slice().len());
-    for &register in registers.as_slice() {
+    ctx.reply.array(registers.values().len());
+    for register in registers.values() {
         ctx.reply.integer(register.into());
     }
     Ok(())

@@ -37,7 +37,7 @@ fn check_registers(ctx: &mut Ctx<'_>) -> Outcome {
     }
     let mut found = Registers::new();
     Hll::new(&text).ok_or(Corrupt)?.merge_into(&mut found)?;
-    if found.as_slice() != expected {
+    if !found.values().eq(expected) {
         return Err(ErrorReply::Text("TESTFAILED a register lost its value"));
     }
     Ok(())
