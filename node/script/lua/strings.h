@@ -1,5 +1,6 @@
-/* Makes Lua 5.1 hash every character of a string. Every Lua source file includes this header as
- * LUA_USER_H, but only lstring.c is affected.
+/* Changes how Lua 5.1 creates strings. Every Lua source file includes this header as LUA_USER_H. */
+
+/* Makes Lua hash every character of a string.
  *
  * lstring.c interns strings in a hash table. It hashes at most 32 characters of a long string,
  * advancing by its local variable `step`. Documents or log lines that differ only in the skipped
@@ -11,4 +12,29 @@
 /* Assigned by `cast` in functions that have no local `step`. It is never read. */
 static size_t step;
 #define cast(type, value) (step = 1, (type)(value))
+#endif
+
+/* Converts small positive integers to strings without `sprintf`, which takes several times longer.
+ * Scripts do this whenever they build a key name from a counter.
+ */
+#ifdef lvm_c
+#include <stdio.h>
+
+static void number_to_string(char *text, double number) {
+    if (!(number >= 1 && number < 1e9 && number == (int)number)) {
+        sprintf(text, LUA_NUMBER_FMT, number);
+        return;
+    }
+    int rest = (int)number, len = 0;
+    for (int left = rest; left > 0; left /= 10) {
+        len++;
+    }
+    text[len] = '\0';
+    for (; rest > 0; rest /= 10) {
+        text[--len] = (char)('0' + rest % 10);
+    }
+}
+
+#undef lua_number2str
+#define lua_number2str(text, number) number_to_string(text, number)
 #endif

@@ -308,15 +308,17 @@ fn integer(lua: &Lua, args: &MultiValue, index: usize) -> Result<f64> {
 
 pub(crate) fn number_of(value: &Value) -> Option<f64> {
     match value {
-        Value::String(text) => {
-            let text = text.as_bytes();
-            let text = core::str::from_utf8(&text).ok()?.trim();
-            match text.strip_prefix("0x").or_else(|| text.strip_prefix("0X")) {
-                Some(digits) => u64::from_str_radix(digits, 16).ok().map(|n| n as f64),
-                None => text.parse().ok(),
-            }
-        }
+        Value::String(text) => parse_number(&text.as_bytes()),
         other => plain_number(other),
+    }
+}
+
+/// Converts a string to a number, as Lua does for the arguments of library functions.
+pub(crate) fn parse_number(text: &[u8]) -> Option<f64> {
+    let text = core::str::from_utf8(text).ok()?.trim();
+    match text.strip_prefix("0x").or_else(|| text.strip_prefix("0X")) {
+        Some(digits) => u64::from_str_radix(digits, 16).ok().map(|n| n as f64),
+        None => text.parse().ok(),
     }
 }
 

@@ -11,6 +11,9 @@ pub(crate) fn push_general(out: &mut Vec<u8>, number: f64, precision: usize) {
         return out.extend_from_slice(text.as_bytes());
     }
     let precision = precision.clamp(1, 17);
+    if push_if_short(out, number, precision) {
+        return;
+    }
     // Start from scientific notation, such as `1.2300e-5`, to get the rounded exponent.
     let text = format!("{number:.*e}", precision - 1);
     let (digits, exponent) = text.split_once('e').unwrap_or((&text, "0"));
@@ -24,6 +27,23 @@ pub(crate) fn push_general(out: &mut Vec<u8>, number: f64, precision: usize) {
     let decimals = usize::try_from(precision as i32 - 1 - exponent).unwrap_or(0);
     let text = format!("{number:.decimals$}");
     out.extend_from_slice(trimmed(&text).as_bytes());
+}
+
+/// Appends the shortest decimal form of `number` if `%g` prints the same text, which is the case
+/// for most numbers with few digits. Returns `false` and appends nothing otherwise.
+fn push_if_short(out: &mut Vec<u8>, number: f64, precision: usize) -> bool {
+    let start = out.len();
+    shoal_resp::push_double(out, number);
+    let text = &out[start..];
+    let digits = text.iter().filter(|byte| byte.is_ascii_digit()).count();
+    // Every decimal number of up to 15 digits is unchanged by a conversion to `f64` and back.
+    let is_same = (digits..=15).contains(&precision)
+        && !text.contains(&b'e')
+        && (number == 0.0 || number.abs() >= 1e-4);
+    if !is_same {
+        out.truncate(start);
+    }
+    is_same
 }
 
 /// Removes trailing zeros from the fraction, and the decimal point if no digits follow it.
@@ -56,6 +76,11 @@ mod tests {
             (1e300, 14, "1e+300"),
             (-1.5, 14, "-1.5"),
             (2.5, 1, "2"),
+            (0.000_099, 14, "9.9e-05"),
+            (100.0, 2, "1e+02"),
+            (0.125, 2, "0.12"),
+            (0.1 + 0.2, 14, "0.3"),
+            (0.1, 17, "0.10000000000000001"),
             (f64::INFINITY, 14, "inf"),
         ] {
             let mut out = Vec::new();

@@ -36,10 +36,6 @@ pub(crate) fn fail_bytes(lua: &Lua, text: &[u8]) -> Error {
     Error::external(Raised::Text(raised))
 }
 
-pub(crate) fn fail_without_location(text: &str) -> Error {
-    Error::external(Raised::Text(text.as_bytes().to_vec()))
-}
-
 /// Returns Lua's standard `bad argument` error for the running function.
 pub(crate) fn bad_argument(lua: &Lua, position: usize, text: &str) -> Error {
     let function = lua.inspect_stack(0, |frame| frame.names().name.map(|name| name.into_owned()));

@@ -7,9 +7,12 @@ use mlua::{Function, Result, Table, Value};
 use shoal_resp::{ReplyWriter, Version};
 
 use crate::api::plain_number;
+use crate::stack::{Item, Outcome, Stack};
 
 /// Maximum nesting depth of tables, close to the depth at which Redis runs out of Lua stack.
 const DEPTH_MAX: usize = 7_900;
+/// Maximum nesting depth for [`encode_plain_array`], which is recursive.
+const PLAIN_DEPTH_MAX: usize = 4;
 /// The length of the shortest aggregate header, such as `*0\r\n`.
 const HEADER_LEN_MIN: usize = 4;
 
@@ -206,6 +209,39 @@ impl<'a> ReplyEncoder<'a> {
         }
         out.extend_from_slice(self.body.get(from..).unwrap_or_default());
     }
+}
+
+/// Encodes the table on top of the Lua stack if it is an array of only strings, numbers and such
+/// arrays, which most scripts return. This is several times faster than [`ReplyEncoder`].
+///
+/// Returns `None` for any other table, and if the reply exceeds `limit` bytes.
+pub(crate) fn encode_plain_array(stack: &mut Stack, limit: usize) -> Option<Vec<u8>> {
+    let mut out = Vec::with_capacity(256);
+    push_plain_array(stack, limit, PLAIN_DEPTH_MAX, &mut out).then_some(out)
+}
+
+fn push_plain_array(stack: &mut Stack, limit: usize, depth_max: usize, out: &mut Vec<u8>) -> bool {
+    let (start, mut len, mut is_plain) = (out.len(), 0, depth_max > 0);
+    let _: Outcome = stack.for_each_pair(|key, stack| {
+        len += 1;
+        is_plain &= key == Item::Number(len as f64);
+        // These types have the same encoding in RESP2 and RESP3.
+        let mut reply = ReplyWriter::new(out, Version::Resp2);
+        match stack.last() {
+            Item::Text(text) => reply.bulk(text),
+            Item::Number(number) => reply.integer(truncate_to_i64(number)),
+            Item::Table if is_plain => {
+                is_plain = push_plain_array(stack, limit, depth_max - 1, out)
+            }
+            _ => is_plain = false,
+        }
+        is_plain &= out.len() <= limit;
+        Ok(is_plain)
+    });
+    let body_len = out.len() - start;
+    ReplyWriter::new(out, Version::Resp2).array(len);
+    out[start..].rotate_left(body_len);
+    is_plain
 }
 
 /// Truncates to an integer. NaN and out-of-range values give `i64::MIN`, as in Redis on x86-64.

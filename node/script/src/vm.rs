@@ -19,6 +19,7 @@ use crate::libs;
 use crate::memory::{Memory, Running, is_over_limit};
 use crate::raise::fail_reply;
 use crate::register::Registering;
+use crate::return_value::encode_plain_array;
 use crate::run::Run;
 use crate::script_args::ScriptArgs;
 use crate::stack::{Item, MainStack, Stack};
@@ -213,9 +214,9 @@ pub(crate) struct Vm {
 }
 
 pub(crate) enum Completion {
-    /// The script returned a string, which is already encoded as this reply.
+    /// The script returned a string or a plain array, which is already encoded as this reply.
     Replied(Vec<u8>),
-    /// The script returned a value other than a string.
+    /// The script returned any other value.
     Returned(Value),
     /// The script raised this error.
     Failed(Value),
@@ -388,6 +389,13 @@ impl Vm {
     /// Converts the script's result or error, which is on top of the Lua stack, to a
     /// [`Completion`]. `succeeded` is the result of [`Entry::call`].
     fn completion(&self, stack: &mut Stack, succeeded: Option<bool>) -> Result<Completion> {
+        if succeeded == Some(true)
+            && stack.items().next_back() == Some(Item::Table)
+            && let limit = self.shared.reply_limit.get().unwrap_or(usize::MAX)
+            && let Some(reply) = encode_plain_array(stack, limit)
+        {
+            return Ok(Completion::Replied(reply));
+        }
         let plain = match stack
             .items()
             .next_back()

@@ -3,6 +3,7 @@
 mod common;
 
 use common::{Host, fails, reply_of, run, run_as, run_in, run_with};
+use proptest::prelude::*;
 use shoal_resp::Version;
 use shoal_script::{Libraries, Run, Scripts, sha1_hex};
 
@@ -351,4 +352,117 @@ fn script_that_raises_a_table_with_no_error_message_fails_with_unknown_error() {
     for text in ["error({})", "error({1, 2})", "error({err = {}})"] {
         fails(text, "-ERR unknown error script: ");
     }
+}
+
+/// Returns Lua expressions for nested tables that JSON and MessagePack can both represent.
+fn lua_value() -> impl Strategy<Value = String> {
+    let scalar = prop_oneof![
+        any::<bool>().prop_map(|it| it.to_string()),
+        any::<i32>().prop_map(|it| format!("{it}/8")),
+        prop::collection::vec(any::<u8>(), 0..40).prop_map(|bytes| {
+            let escapes = String::from_iter(bytes.iter().map(|byte| format!("\\{byte:03}")));
+            format!("'{escapes}'")
+        }),
+    ];
+    scalar.prop_recursive(5, 60, 20, |inner| {
+        (prop::collection::vec(inner, 0..20), any::<bool>()).prop_map(|(values, is_array)| {
+            let entry = |(index, value)| match is_array {
+                true => format!("{value},"),
+                false => format!("k{index}={value},"),
+            };
+            format!(
+                "{{{}}}",
+                String::from_iter(values.iter().enumerate().map(entry))
+            )
+        })
+    })
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 100, ..ProptestConfig::default() })]
+    #[test]
+    fn json_and_messagepack_round_trip_nested_values(value in lua_value()) {
+        let script = format!(
+            "local function covers(a, b) \
+               if type(a) ~= 'table' or type(b) ~= 'table' then return a == b end \
+               for key, it in pairs(a) do if not covers(it, b[key]) then return false end end \
+               return true \
+             end \
+             local value = {value} \
+             local json = cjson.decode(cjson.encode(value)) \
+             local packed = cmsgpack.unpack(cmsgpack.pack(value)) \
+             return covers(value, json) and covers(json, packed) and covers(packed, value)"
+        );
+        prop_assert_eq!(run(&script), ":1|");
+    }
+}
+
+#[test]
+fn library_functions_survive_more_values_than_fit_on_the_lua_stack() {
+    let call = |function: &str, first: &str| {
+        format!(
+            "local function grow(n, ...) \
+               if n == 0 then return {function}({first}, ...) end \
+               return grow(n - 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, ...) \
+             end \
+             return type(grow(810))"
+        )
+    };
+    assert_eq!(run(&call("bit.bor", "2")), "$6|number|");
+    assert_eq!(run(&call("cmsgpack.pack", "2")), "$6|string|");
+    assert_eq!(run(&call("struct.pack", "'b'")), "$6|string|");
+    fails(&call("cmsgpack.pack", "{}"), "stack overflow");
+    fails(&call("bit.bor", "{}"), "number expected, got table");
+    fails(&call("cjson.encode", "{}"), "expected 1 argument");
+    fails("return cmsgpack.unpack(('a'):rep(9000))", "stack overflow");
+    fails(
+        "return struct.unpack(('b'):rep(9000), ('a'):rep(9000))",
+        "stack overflow",
+    );
+}
+
+#[test]
+fn library_functions_work_after_their_table_is_collected() {
+    let script = "local encode = cjson.new().encode collectgarbage() collectgarbage() \
+                  return coroutine.wrap(function() return encode({1}) end)()";
+    assert_eq!(run(script), "$3|[1]|");
+}
+
+#[test]
+fn decoding_beyond_the_memory_limit_fails() {
+    for decode in [
+        "cjson.decode('[' .. ('{},'):rep(300000) .. '1]')",
+        r"cmsgpack.unpack('\221\0\4\0\0' .. ('\144'):rep(262144))",
+    ] {
+        let mut scripts = Scripts::new("7.2.4");
+        scripts.limit_memory(8 << 20);
+        let reply = run_with(
+            &mut scripts,
+            &mut Host::default(),
+            &format!("return #{decode}"),
+        );
+        assert!(reply.ends_with("not enough memory|"), "{reply}");
+    }
+}
+
+#[test]
+fn returned_array_ends_at_the_first_nil_and_may_be_nested() {
+    for (table, reply) in [
+        ("{}", "*0 "),
+        ("{1.9, 'a', {2, {}}}", "*3 :1 $1 a *2 :2 *0 "),
+        ("{1, nil, 3}", "*1 :1 "),
+        ("{[2] = 2, [1] = 1}", "*2 :1 :2 "),
+        ("{1, {2, ok = 'fine'}, false}", "*3 :1 +fine $-1 "),
+        ("{{{{{{1}}}}}}", "*1 *1 *1 *1 *1 *1 :1 "),
+    ] {
+        assert_eq!(run(&format!("return {table}")).replace('|', " "), reply);
+    }
+}
+
+#[test]
+fn numbers_are_concatenated_as_printf_formats_them() {
+    let script = "for _, n in ipairs({0, 1, 9, 10, 999999999, 1e9, 1e15, -7, 1.5, 1/0}) do \
+                    assert('' .. n == string.format('%.14g', n), n) \
+                  end return 1";
+    assert_eq!(run(script), ":1|");
 }

@@ -1,31 +1,93 @@
-//! Argument checks for library functions, equivalent to Lua's `luaL_check*` helpers.
+//! Argument checks and results of library functions, like Lua's `luaL_check*` helpers.
 
-use mlua::{Lua, MultiValue, Result, Value};
-
-use crate::api::{number_of, text_of};
-use crate::raise::wrong_type;
+use crate::api::parse_number;
+use crate::memory::is_over_limit;
 use crate::return_value::truncate_to_i64;
+use crate::stack::{Failure, Item, Outcome, Stack, TABLE_LEN_MAX};
+
+pub(super) fn fail(text: &str) -> Failure {
+    Failure::Located(text.to_owned())
+}
+
+pub(super) fn bad_argument(position: usize, text: &str) -> Failure {
+    Failure::BadArgument(position, text.to_owned())
+}
+
+#[cold]
+pub(super) fn wrong_type(index: usize, wanted: &str, got: Option<Item<'_>>) -> Failure {
+    let got = got.map_or("no value", Item::type_name);
+    Failure::BadArgument(index + 1, format!("{wanted} expected, got {got}"))
+}
+
+/// Returns `number` as an integer if the conversion is exact. Negative zero is not an integer.
+pub(super) fn exact_integer(number: f64) -> Option<i64> {
+    let integer = number as i64;
+    (integer < i64::MAX && (integer as f64).to_bits() == number.to_bits()).then_some(integer)
+}
+
+pub(super) fn to_string(item: Item<'_>) -> Option<Vec<u8>> {
+    match item {
+        Item::Text(text) => Some(text.to_vec()),
+        Item::Number(number) => Some(match exact_integer(number) {
+            Some(integer) => integer.to_string().into_bytes(),
+            None => number.to_string().into_bytes(),
+        }),
+        _ => None,
+    }
+}
+
+#[inline]
+pub(super) fn to_number(item: Item<'_>) -> Option<f64> {
+    match item {
+        Item::Number(number) => Some(number),
+        Item::Text(text) => parse_number(text),
+        _ => None,
+    }
+}
 
 /// Returns the argument at the zero-based `index` as a string, coercing numbers.
-pub(crate) fn string(lua: &Lua, args: &MultiValue, index: usize) -> Result<Vec<u8>> {
+pub(super) fn string(args: &Stack, index: usize) -> Outcome<Vec<u8>> {
     let given = args.get(index);
     given
-        .and_then(text_of)
-        .ok_or_else(|| wrong_type(lua, index + 1, "string", given))
+        .and_then(to_string)
+        .ok_or_else(|| wrong_type(index, "string", given))
 }
 
 /// Returns the argument at `index` as a number, coercing numeric strings.
-pub(crate) fn number(lua: &Lua, args: &MultiValue, index: usize) -> Result<f64> {
+#[inline]
+pub(super) fn number(args: &Stack, index: usize) -> Outcome<f64> {
     let given = args.get(index);
     given
-        .and_then(number_of)
-        .ok_or_else(|| wrong_type(lua, index + 1, "number", given))
+        .and_then(to_number)
+        .ok_or_else(|| wrong_type(index, "number", given))
 }
 
 /// Returns the argument at `index` as an integer, or `default` if it is missing or nil.
-pub(crate) fn integer_or(lua: &Lua, args: &MultiValue, index: usize, default: i64) -> Result<i64> {
+pub(super) fn integer_or(args: &Stack, index: usize, default: i64) -> Outcome<i64> {
     match args.get(index) {
-        None | Some(Value::Nil) => Ok(default),
-        Some(_) => number(lua, args, index).map(truncate_to_i64),
+        None | Some(Item::Nil) => Ok(default),
+        Some(_) => number(args, index).map(truncate_to_i64),
     }
+}
+
+/// Replaces the arguments with a number as the only result.
+pub(super) fn return_number(stack: &mut Stack, number: f64) -> Outcome {
+    stack.clear();
+    stack.push_number(number);
+    Ok(())
+}
+
+/// Replaces the arguments with a string as the only result.
+pub(super) fn return_text(stack: &mut Stack, text: &[u8]) -> Outcome {
+    stack.clear();
+    stack.push_text(text);
+    Ok(())
+}
+
+/// Fails if Lua's memory limit is exceeded, or if a table cannot have `len` entries.
+pub(super) fn check_growth(len: usize) -> Outcome {
+    if len >= TABLE_LEN_MAX || is_over_limit() {
+        return Err(Failure::NO_MEMORY);
+    }
+    Ok(())
 }

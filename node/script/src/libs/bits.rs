@@ -1,10 +1,9 @@
 //! `bit`: operations on 32-bit integers.
 
-use mlua::{Lua, MultiValue, Result, Table};
+use mlua::{Lua, Result, Table};
 
-use super::arguments::number;
-
-use crate::memory::function;
+use super::arguments::{number, return_number, return_text};
+use crate::stack::{Outcome, Stack, library_function};
 
 pub(super) fn library(lua: &Lua) -> Result<Table> {
     let table = lua.create_table()?;
@@ -21,42 +20,43 @@ pub(super) fn library(lua: &Lua) -> Result<Table> {
     })?;
     add_shift(lua, &table, "rol", u32::rotate_left)?;
     add_shift(lua, &table, "ror", u32::rotate_right)?;
-    table.set("tohex", function(lua, |lua, args| to_hex(lua, &args))?)?;
+    table.set("tohex", library_function(lua, to_hex)?)?;
     Ok(table)
 }
 
 fn add_unary(lua: &Lua, table: &Table, name: &str, operate: fn(u32) -> u32) -> Result<()> {
-    let function = function(lua, move |lua, args: MultiValue| {
-        Ok(to_lua_number(operate(bits(lua, &args, 0)?)))
+    let function = library_function(lua, move |args| {
+        let result = operate(bits(args, 0)?);
+        return_bits(args, result)
     })?;
     table.set(name, function)
 }
 
 fn add_variadic(lua: &Lua, table: &Table, name: &str, operate: fn(u32, u32) -> u32) -> Result<()> {
-    let function = function(lua, move |lua, args: MultiValue| {
-        let mut result = bits(lua, &args, 0)?;
+    let function = library_function(lua, move |args| {
+        let mut result = bits(args, 0)?;
         for index in 1..args.len() {
-            result = operate(result, bits(lua, &args, index)?);
+            result = operate(result, bits(args, index)?);
         }
-        Ok(to_lua_number(result))
+        return_bits(args, result)
     })?;
     table.set(name, function)
 }
 
 fn add_shift(lua: &Lua, table: &Table, name: &str, operate: fn(u32, u32) -> u32) -> Result<()> {
-    let function = function(lua, move |lua, args: MultiValue| {
-        let (value, by) = (bits(lua, &args, 0)?, bits(lua, &args, 1)?);
-        Ok(to_lua_number(operate(value, by & 31)))
+    let function = library_function(lua, move |args| {
+        let (value, by) = (bits(args, 0)?, bits(args, 1)?);
+        return_bits(args, operate(value, by & 31))
     })?;
     table.set(name, function)
 }
 
 /// Implements `bit.tohex`. A negative digit count selects uppercase.
-fn to_hex(lua: &Lua, args: &MultiValue) -> Result<String> {
-    let value = bits(lua, args, 0)?;
+fn to_hex(args: &mut Stack) -> Outcome {
+    let value = bits(args, 0)?;
     let digits = match args.len() {
         0 | 1 => 8,
-        _ => bits(lua, args, 1)?.cast_signed(),
+        _ => bits(args, 1)?.cast_signed(),
     };
     let count = digits.unsigned_abs().min(8) as usize;
     let text = if digits < 0 {
@@ -64,17 +64,17 @@ fn to_hex(lua: &Lua, args: &MultiValue) -> Result<String> {
     } else {
         format!("{value:08x}")
     };
-    Ok(text.get(8 - count..).unwrap_or_default().to_owned())
+    return_text(args, &text.as_bytes()[8 - count..])
 }
 
 /// Returns the argument at `index`, rounded to an integer modulo 2^32.
-fn bits(lua: &Lua, args: &MultiValue, index: usize) -> Result<u32> {
+fn bits(args: &Stack, index: usize) -> Outcome<u32> {
     // Adding 2^52 + 2^51 moves the rounded integer into the low bits of the mantissa.
     const SHIFTER: f64 = 6_755_399_441_055_744.0;
-    let number = number(lua, args, index)?;
+    let number = number(args, index)?;
     Ok((number + SHIFTER).to_bits() as u32)
 }
 
-fn to_lua_number(bits: u32) -> f64 {
-    f64::from(bits.cast_signed())
+fn return_bits(stack: &mut Stack, bits: u32) -> Outcome {
+    return_number(stack, bits.cast_signed().into())
 }

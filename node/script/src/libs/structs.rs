@@ -1,11 +1,13 @@
 //! The Lua `struct` library, which packs and unpacks C binary layouts.
 
-use mlua::{Lua, MultiValue, Result, Table, Value};
+use mlua::{Lua, Result, Table};
 
-use super::arguments::{integer_or, number, string};
-use crate::memory::function;
-use crate::raise::{bad_argument, fail};
+use super::arguments::{
+    bad_argument, check_growth, fail, integer_or, return_number, return_text, string, to_number,
+    to_string, wrong_type,
+};
 use crate::return_value::truncate_to_i64;
+use crate::stack::{Failure, Item, Outcome, Stack, library_function};
 
 /// Maximum size of an integer in a format string, in bytes.
 const INTEGER_MAX: usize = 32;
@@ -14,32 +16,24 @@ const ALIGN_DEFAULT: usize = 8;
 
 pub(super) fn library(lua: &Lua) -> Result<Table> {
     let table = lua.create_table()?;
-    table.set(
-        "pack",
-        function(lua, |lua, args| {
-            let packed = pack(lua, &args)?;
-            lua.create_string(packed)
-        })?,
-    )?;
-    table.set("unpack", function(lua, |lua, args| unpack(lua, &args))?)?;
-    table.set("size", function(lua, |lua, args| size(lua, &args))?)?;
+    table.set("pack", library_function(lua, pack)?)?;
+    table.set("unpack", library_function(lua, unpack)?)?;
+    table.set("size", library_function(lua, size)?)?;
     Ok(table)
 }
 
 /// The unparsed rest of a format string, and the current byte order and alignment.
 struct Format<'a> {
-    lua: &'a Lua,
     text: &'a [u8],
     big_endian: bool,
     align: usize,
 }
 
 impl<'a> Format<'a> {
-    fn new(lua: &'a Lua, text: &'a [u8]) -> Self {
+    fn new(text: &'a [u8]) -> Self {
         // As in C, a NUL byte ends the format.
         let text = text.split(|&byte| byte == 0).next().unwrap_or_default();
         Self {
-            lua,
             text,
             big_endian: false,
             align: 1,
@@ -47,7 +41,7 @@ impl<'a> Format<'a> {
     }
 
     /// Returns the next format option and the size of its value in bytes.
-    fn next(&mut self) -> Result<Option<(u8, usize)>> {
+    fn next(&mut self) -> Outcome<Option<(u8, usize)>> {
         let Some((&option, rest)) = self.text.split_first() else {
             return Ok(None);
         };
@@ -63,7 +57,7 @@ impl<'a> Format<'a> {
                 if size > INTEGER_MAX {
                     let text =
                         format!("integral size {size} is larger than limit of {INTEGER_MAX}");
-                    return Err(fail(self.lua, &text));
+                    return Err(fail(&text));
                 }
                 size
             }
@@ -72,7 +66,7 @@ impl<'a> Format<'a> {
         Ok(Some((option, size)))
     }
 
-    fn number(&mut self, default: usize) -> Result<usize> {
+    fn number(&mut self, default: usize) -> Outcome<usize> {
         let digits = self
             .text
             .iter()
@@ -90,7 +84,7 @@ impl<'a> Format<'a> {
             .ok()
             .and_then(|text| text.parse::<i32>().ok());
         let number = number.and_then(|number| usize::try_from(number).ok());
-        number.ok_or_else(|| fail(self.lua, "integral size overflow"))
+        number.ok_or_else(|| fail("integral size overflow"))
     }
 
     /// Returns the number of padding bytes needed to align a value at offset `at`.
@@ -103,7 +97,7 @@ impl<'a> Format<'a> {
     }
 
     /// Applies an option that has no value: byte order, alignment or a space.
-    fn control(&mut self, option: u8) -> Result<()> {
+    fn control(&mut self, option: u8) -> Outcome {
         match option {
             b' ' => {}
             b'>' => self.big_endian = true,
@@ -112,13 +106,13 @@ impl<'a> Format<'a> {
                 let align = self.number(ALIGN_DEFAULT)?;
                 if !align.is_power_of_two() {
                     let text = format!("alignment {align} is not a power of 2");
-                    return Err(fail(self.lua, &text));
+                    return Err(fail(&text));
                 }
                 self.align = align;
             }
             _ => {
                 let text = format!("invalid format option '{}'", char::from(option));
-                return Err(bad_argument(self.lua, 1, &text));
+                return Err(bad_argument(1, &text));
             }
         }
         Ok(())
@@ -132,14 +126,14 @@ impl<'a> Format<'a> {
     }
 }
 
-fn pack(lua: &Lua, args: &MultiValue) -> Result<Vec<u8>> {
-    let text = string(lua, args, 0)?;
-    // Append a nil argument. If the script passed too few values, the error message then ends in
-    // "got nil" instead of "got no value".
-    let mut args = args.clone();
-    args.push_back(Value::Nil);
-    let args = &args;
-    let mut format = Format::new(lua, &text);
+fn pack(args: &mut Stack) -> Outcome {
+    let text = string(args, 0)?;
+    // If the script passed too few values, the error message ends in "got nil" instead of "got no
+    // value".
+    let value = |index| args.get(index).unwrap_or(Item::Nil);
+    let wrong = |index, wanted| wrong_type(index, wanted, Some(value(index)));
+    let number = |index| to_number(value(index)).ok_or_else(|| wrong(index, "number"));
+    let mut format = Format::new(&text);
     let mut out = Vec::new();
     let mut arg = 1;
     while let Some((option, size)) = format.next()? {
@@ -147,26 +141,26 @@ fn pack(lua: &Lua, args: &MultiValue) -> Result<Vec<u8>> {
         out.resize(out.len() + padding, 0);
         match option {
             b'b' | b'B' | b'h' | b'H' | b'l' | b'L' | b'T' | b'i' | b'I' => {
-                push_integer(&mut out, number(lua, args, arg)?, size, format.big_endian);
+                push_integer(&mut out, number(arg)?, size, format.big_endian);
                 arg += 1;
             }
             b'x' => out.push(0),
             b'f' => {
-                let value = number(lua, args, arg)? as f32;
+                let value = number(arg)? as f32;
                 out.extend_from_slice(&format.ordered(value.to_be_bytes()));
                 arg += 1;
             }
             b'd' => {
-                let value = number(lua, args, arg)?;
+                let value = number(arg)?;
                 out.extend_from_slice(&format.ordered(value.to_be_bytes()));
                 arg += 1;
             }
             b'c' | b's' => {
-                let text = string(lua, args, arg)?;
+                let text = to_string(value(arg)).ok_or_else(|| wrong(arg, "string"))?;
                 arg += 1;
                 let size = if size == 0 { text.len() } else { size };
                 let Some(part) = text.get(..size) else {
-                    return Err(bad_argument(lua, arg + 1, "string too short"));
+                    return Err(bad_argument(arg + 1, "string too short"));
                 };
                 out.extend_from_slice(part);
                 if option == b's' {
@@ -176,7 +170,7 @@ fn pack(lua: &Lua, args: &MultiValue) -> Result<Vec<u8>> {
             other => format.control(other)?,
         }
     }
-    Ok(out)
+    return_text(args, &out)
 }
 
 fn push_integer(out: &mut Vec<u8>, number: f64, size: usize, big_endian: bool) {
@@ -213,82 +207,84 @@ fn read_integer(bytes: &[u8], big_endian: bool, signed: bool) -> f64 {
     (widened.checked_shr(unused).unwrap_or(0)) as f64
 }
 
-fn unpack(lua: &Lua, args: &MultiValue) -> Result<MultiValue> {
-    let text = string(lua, args, 0)?;
-    let data = string(lua, args, 1)?;
-    let mut format = Format::new(lua, &text);
-    let first = integer_or(lua, args, 2, 1)?;
+fn unpack(args: &mut Stack) -> Outcome {
+    let text = string(args, 0)?;
+    let data = string(args, 1)?;
+    let mut format = Format::new(&text);
+    let first = integer_or(args, 2, 1)?;
     if first == 0 {
-        return Err(bad_argument(lua, 3, "offset must be 1 or greater"));
+        return Err(bad_argument(3, "offset must be 1 or greater"));
     }
-    let too_short = || bad_argument(lua, 2, "data string too short");
+    let too_short = || bad_argument(2, "data string too short");
     let mut at = usize::try_from(first).map_err(|_| too_short())? - 1;
-    let mut values: Vec<Value> = Vec::new();
+    let results = args;
+    results.clear();
     while let Some((option, mut size)) = format.next()? {
+        check_growth(0)?;
+        if !results.has_room(2) {
+            return Err(Failure::Plain("stack overflow"));
+        }
         at = at.saturating_add(format.padding(at, option, size));
         let range = |size: usize| data.get(at..at.checked_add(size)?);
         let mut bytes = range(size).ok_or_else(too_short)?;
         match option {
             b'b' | b'B' | b'h' | b'H' | b'l' | b'L' | b'T' | b'i' | b'I' => {
                 let signed = option.is_ascii_lowercase();
-                values.push(Value::Number(read_integer(
-                    bytes,
-                    format.big_endian,
-                    signed,
-                )));
+                results.push_number(read_integer(bytes, format.big_endian, signed));
             }
             b'x' => {}
             b'f' => {
                 let bytes = format.ordered(bytes.first_chunk().copied().unwrap_or_default());
-                values.push(Value::Number(f64::from(f32::from_be_bytes(bytes))));
+                results.push_number(f32::from_be_bytes(bytes).into());
             }
             b'd' => {
                 let bytes = format.ordered(bytes.first_chunk().copied().unwrap_or_default());
-                values.push(Value::Number(f64::from_be_bytes(bytes)));
+                results.push_number(f64::from_be_bytes(bytes));
             }
             b'c' => {
                 if size == 0 {
-                    let previous = values.pop().as_ref().and_then(crate::api::number_of);
+                    let previous = results.items().next_back().and_then(to_number);
                     let Some(previous) = previous else {
-                        return Err(fail(lua, "format 'c0' needs a previous size"));
+                        return Err(fail("format 'c0' needs a previous size"));
                     };
+                    results.pop();
                     size = usize::try_from(truncate_to_i64(previous)).unwrap_or(usize::MAX);
                     bytes = range(size).ok_or_else(too_short)?;
                 }
-                values.push(Value::String(lua.create_string(bytes)?));
+                results.push_text(bytes);
             }
             b's' => {
                 let rest = data.get(at..).unwrap_or_default();
                 let Some(end) = memchr::memchr(0, rest) else {
-                    return Err(fail(lua, "unfinished string in data"));
+                    return Err(fail("unfinished string in data"));
                 };
                 let text = rest.get(..end).unwrap_or_default();
-                values.push(Value::String(lua.create_string(text)?));
+                results.push_text(text);
                 size = end + 1;
             }
             other => format.control(other)?,
         }
         at += size;
     }
-    values.push(Value::Integer(i64::try_from(at + 1).unwrap_or(i64::MAX)));
-    Ok(MultiValue::from_vec(values))
+    results.push_number((at + 1) as f64);
+    Ok(())
 }
 
-fn size(lua: &Lua, args: &MultiValue) -> Result<i64> {
-    let text = string(lua, args, 0)?;
-    let mut format = Format::new(lua, &text);
+fn size(args: &mut Stack) -> Outcome {
+    let text = string(args, 0)?;
+    let mut format = Format::new(&text);
     let mut at = 0usize;
     while let Some((option, size)) = format.next()? {
         at = at.saturating_add(format.padding(at, option, size));
         match option {
-            b's' => return Err(bad_argument(lua, 1, "option 's' has no fixed size")),
+            b's' => return Err(bad_argument(1, "option 's' has no fixed size")),
             b'c' if size == 0 => {
-                return Err(bad_argument(lua, 1, "option 'c0' has no fixed size"));
+                return Err(bad_argument(1, "option 'c0' has no fixed size"));
             }
             other if !other.is_ascii_alphanumeric() => format.control(other)?,
             _ => {}
         }
         at = at.saturating_add(size);
     }
-    Ok(i64::try_from(at).unwrap_or(i64::MAX))
+    return_number(args, i64::try_from(at).unwrap_or(i64::MAX) as f64)
 }

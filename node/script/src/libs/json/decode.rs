@@ -1,67 +1,73 @@
 //! The JSON parser behind `cjson.decode`.
 
-use mlua::{Lua, Result, Table, Value};
-
 use super::settings::Settings;
 use super::token::{Token, Tokens};
-use crate::raise::fail;
+use crate::libs::arguments::{check_growth, fail};
+use crate::stack::{Failure, Outcome, Stack};
 
-/// Hard limit on nesting, regardless of `decode_max_depth`, because the parser is recursive.
+/// Hard limit on nesting, regardless of `decode_max_depth`, because the parser is recursive. Each
+/// level also takes two of the 8000 values that fit on the Lua stack.
 const DEPTH_MAX: i64 = 1_000;
 
-pub(super) fn decode(lua: &Lua, settings: Settings, text: &[u8]) -> Result<Value> {
+/// Pushes the decoded value onto the stack, which must be empty.
+pub(super) fn decode(stack: &mut Stack, settings: Settings, text: &[u8]) -> Outcome {
     if matches!(text, [0, _, ..] | [_, 0, ..]) {
-        return Err(fail(lua, "JSON parser does not support UTF-16 or UTF-32"));
+        return Err(fail("JSON parser does not support UTF-16 or UTF-32"));
     }
     let mut reader = Reader {
-        lua,
+        stack,
         depth_max: settings.decode_depth.min(DEPTH_MAX),
         depth: 0,
         tokens: Tokens::new(text, settings.decode_invalid),
     };
     let first = reader.tokens.next();
-    let value = reader.value(first)?;
+    reader.value(first)?;
     match reader.tokens.next() {
-        Token::End => Ok(value),
+        Token::End => Ok(()),
         other => Err(reader.unexpected("the end", &other)),
     }
 }
 
 struct Reader<'a> {
-    lua: &'a Lua,
+    stack: &'a mut Stack,
     depth_max: i64,
     depth: i64,
     tokens: Tokens<'a>,
 }
 
 impl Reader<'_> {
-    fn value(&mut self, token: Token) -> Result<Value> {
-        Ok(match token {
-            Token::String(text) => Value::String(self.lua.create_string(text)?),
-            Token::Number(number) => Value::Number(number),
-            Token::Boolean(value) => Value::Boolean(value),
-            Token::Null => Value::NULL,
-            Token::ObjectBegin => Value::Table(self.object()?),
-            Token::ArrayBegin => Value::Table(self.array()?),
+    fn value(&mut self, token: Token<'_>) -> Outcome {
+        match token {
+            Token::String(text) => self.stack.push_text(&text),
+            Token::Number(number) => self.stack.push_number(number),
+            Token::Boolean(value) => self.stack.push_boolean(value),
+            Token::Null => self.stack.push_null(),
+            Token::ObjectBegin => self.object()?,
+            Token::ArrayBegin => self.array()?,
             other => return Err(self.unexpected("value", &other)),
-        })
+        }
+        Ok(())
     }
 
-    fn object(&mut self) -> Result<Table> {
+    fn object(&mut self) -> Outcome {
         self.descend()?;
-        let table = self.lua.create_table()?;
+        self.stack.push_table(0, 0);
+        let mut len = 0;
         let mut token = self.tokens.next();
         while token != Token::ObjectEnd {
             let Token::String(key) = token else {
                 return Err(self.unexpected("object key string", &token));
             };
-            let key = self.lua.create_string(key)?;
+            len += 1;
+            check_growth(len)?;
+            self.stack.push_text(&key);
             match self.tokens.next() {
                 Token::Colon => {}
                 other => return Err(self.unexpected("colon", &other)),
             }
             let first = self.tokens.next();
-            table.raw_set(key, self.value(first)?)?;
+            self.value(first)?;
+            self.stack.set_pair();
             token = match self.tokens.next() {
                 Token::ObjectEnd => break,
                 Token::Comma => self.tokens.next(),
@@ -73,19 +79,21 @@ impl Reader<'_> {
             }
         }
         self.depth -= 1;
-        Ok(table)
+        Ok(())
     }
 
-    fn array(&mut self) -> Result<Table> {
+    fn array(&mut self) -> Outcome {
         self.descend()?;
-        let table = self.lua.create_table()?;
+        self.stack.push_table(0, 0);
         let mut token = self.tokens.next();
         if token == Token::ArrayEnd {
             self.depth -= 1;
-            return Ok(table);
+            return Ok(());
         }
         for index in 1.. {
-            table.raw_seti(index, self.value(token)?)?;
+            check_growth(index)?;
+            self.value(token)?;
+            self.stack.set_element(index);
             token = match self.tokens.next() {
                 Token::ArrayEnd => break,
                 Token::Comma => self.tokens.next(),
@@ -93,10 +101,10 @@ impl Reader<'_> {
             };
         }
         self.depth -= 1;
-        Ok(table)
+        Ok(())
     }
 
-    fn descend(&mut self) -> Result<()> {
+    fn descend(&mut self) -> Outcome {
         self.depth += 1;
         if self.depth <= self.depth_max {
             return Ok(());
@@ -105,15 +113,15 @@ impl Reader<'_> {
             "Found too many nested data structures ({}) at character {}",
             self.depth, self.tokens.at
         );
-        Err(fail(self.lua, &text))
+        Err(fail(&text))
     }
 
-    fn unexpected(&self, wanted: &str, found: &Token) -> mlua::Error {
+    fn unexpected(&self, wanted: &str, found: &Token<'_>) -> Failure {
         let text = format!(
             "Expected {wanted} but found {} at character {}",
             found.name(),
             self.tokens.token_at + 1
         );
-        fail(self.lua, &text)
+        fail(&text)
     }
 }

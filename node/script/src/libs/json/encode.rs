@@ -1,71 +1,69 @@
 //! The JSON serializer behind `cjson.encode`.
 
-use mlua::{Lua, Result, Table, Value};
-
 use super::settings::{Invalid, Settings};
-use crate::api::number_of;
+use crate::libs::arguments::fail;
 use crate::numbers::push_general;
-use crate::raise::{fail, type_name};
+use crate::stack::{Failure, Item, Outcome, Stack};
 
-/// Hard limit on nesting, regardless of `encode_max_depth`, because the encoder is recursive.
+/// Hard limit on nesting, regardless of `encode_max_depth`, because the encoder is recursive. Each
+/// level also takes two of the 8000 values that fit on the Lua stack.
 const DEPTH_MAX: i64 = 1_000;
 
-pub(super) fn encode(lua: &Lua, settings: Settings, value: &Value) -> Result<Vec<u8>> {
+/// Encodes the only value on the stack.
+pub(super) fn encode(stack: &mut Stack, settings: Settings) -> Outcome<Vec<u8>> {
     let mut writer = Writer {
-        lua,
         settings,
-        out: Vec::new(),
+        out: Vec::with_capacity(256),
     };
-    writer.value(value, 0)?;
+    writer.value(stack, 0)?;
     Ok(writer.out)
 }
 
-struct Writer<'a> {
-    lua: &'a Lua,
+/// An encoder whose methods read the value on top of the Lua stack.
+struct Writer {
     settings: Settings,
     out: Vec<u8>,
 }
 
-impl Writer<'_> {
-    fn value(&mut self, value: &Value, depth: i64) -> Result<()> {
-        match value {
-            Value::String(text) => self.string(&text.as_bytes()),
-            Value::Integer(number) => self.number(*number as f64)?,
-            Value::Number(number) => self.number(*number)?,
-            Value::Boolean(true) => self.out.extend_from_slice(b"true"),
-            Value::Boolean(false) => self.out.extend_from_slice(b"false"),
-            Value::Nil => self.out.extend_from_slice(b"null"),
-            value if value.is_null() => self.out.extend_from_slice(b"null"),
-            Value::Table(table) => self.table(table, depth + 1)?,
-            other => return Err(self.refuse(other, "type not supported")),
+impl Writer {
+    fn value(&mut self, stack: &mut Stack, depth: i64) -> Outcome {
+        match stack.last() {
+            Item::Text(text) => self.string(text),
+            Item::Number(number) => self.number(number)?,
+            Item::Boolean(true) => self.out.extend_from_slice(b"true"),
+            Item::Boolean(false) => self.out.extend_from_slice(b"false"),
+            Item::Nil | Item::LightUserData(0) => self.out.extend_from_slice(b"null"),
+            Item::Table => self.table(stack, depth + 1)?,
+            other => return Err(refuse(other.type_name(), "type not supported")),
         }
         Ok(())
     }
 
-    fn table(&mut self, table: &Table, depth: i64) -> Result<()> {
+    fn table(&mut self, stack: &mut Stack, depth: i64) -> Outcome {
         if depth > self.settings.encode_depth.min(DEPTH_MAX) {
-            let text = format!("Cannot serialise, excessive nesting ({depth})");
-            return Err(fail(self.lua, &text));
+            return Err(fail(&format!(
+                "Cannot serialise, excessive nesting ({depth})"
+            )));
         }
-        match self.array_len(table)? {
-            Some(len @ 1..) => self.array(table, len, depth),
-            _ => self.object(table, depth),
+        match self.array_len(stack)? {
+            Some(len @ 1..) => self.array(stack, len, depth),
+            _ => self.object(stack, depth),
         }
     }
 
     /// Returns the length of the table if it encodes as an array, or `None` for an object.
-    fn array_len(&self, table: &Table) -> Result<Option<i64>> {
-        let (mut max, mut items) = (0i64, 0i64);
-        for pair in table.pairs::<Value, Value>() {
-            let (key, value) = pair?;
-            let index = match key {
-                Value::Integer(index @ 1..) => index,
-                Value::Number(number) if number >= 1.0 && number.floor() == number => i64::MAX,
-                _ => return Ok(None),
-            };
-            max = max.max(index);
+    fn array_len(&self, stack: &mut Stack) -> Outcome<Option<i32>> {
+        let (mut max, mut items, mut is_array) = (0i64, 0i64, true);
+        stack.for_each_pair(|key, _| {
+            match key {
+                Item::Number(key) if key >= 1.0 && key.floor() == key => max = max.max(key as i64),
+                _ => is_array = false,
+            }
             items += 1;
-            drop(value);
+            Ok(is_array)
+        })?;
+        if !is_array {
+            return Ok(None);
         }
         let Settings {
             sparse_ratio,
@@ -75,50 +73,52 @@ impl Writer<'_> {
         } = self.settings;
         if sparse_ratio > 0 && max > items.saturating_mul(sparse_ratio) && max > sparse_safe {
             if !sparse_convert {
-                return Err(self.refuse_named("table", "excessively sparse array"));
+                return Err(refuse("table", "excessively sparse array"));
             }
             return Ok(None);
         }
         // The array length is the table's largest index, capped at `i32::MAX`. Only a sparse table
         // can have a larger index.
-        Ok(Some(max.min(i64::from(i32::MAX))))
+        Ok(Some(i32::try_from(max).unwrap_or(i32::MAX)))
     }
 
-    fn array(&mut self, table: &Table, len: i64, depth: i64) -> Result<()> {
+    fn array(&mut self, stack: &mut Stack, len: i32, depth: i64) -> Outcome {
         self.out.push(b'[');
         for index in 1..=len {
             if index > 1 {
                 self.out.push(b',');
             }
-            let value: Value = table.raw_get(index)?;
-            self.value(&value, depth)?;
+            stack.push_element(index);
+            self.value(stack, depth)?;
+            stack.pop();
         }
         self.out.push(b']');
         Ok(())
     }
 
-    fn object(&mut self, table: &Table, depth: i64) -> Result<()> {
+    fn object(&mut self, stack: &mut Stack, depth: i64) -> Outcome {
         self.out.push(b'{');
         let mut first = true;
-        for pair in table.pairs::<Value, Value>() {
-            let (key, value) = pair?;
+        stack.for_each_pair(|key, stack| {
             if !core::mem::take(&mut first) {
                 self.out.push(b',');
             }
-            match &key {
-                Value::String(text) => self.string(&text.as_bytes()),
-                Value::Integer(_) | Value::Number(_) => {
+            match key {
+                Item::Text(text) => self.string(text),
+                Item::Number(number) => {
                     self.out.push(b'"');
-                    self.number(number_of(&key).unwrap_or(0.0))?;
+                    self.number(number)?;
                     self.out.push(b'"');
                 }
                 other => {
-                    return Err(self.refuse(other, "table key must be a number or string"));
+                    let reason = "table key must be a number or string";
+                    return Err(refuse(other.type_name(), reason));
                 }
             }
             self.out.push(b':');
-            self.value(&value, depth)?;
-        }
+            self.value(stack, depth)?;
+            Ok(true)
+        })?;
         self.out.push(b'}');
         Ok(())
     }
@@ -146,11 +146,11 @@ impl Writer<'_> {
         self.out.push(b'"');
     }
 
-    fn number(&mut self, number: f64) -> Result<()> {
+    fn number(&mut self, number: f64) -> Outcome {
         if !number.is_finite() {
             match self.settings.encode_invalid {
                 Invalid::Refuse => {
-                    return Err(self.refuse_named("number", "must not be NaN or Inf"));
+                    return Err(refuse("number", "must not be NaN or Inf"));
                 }
                 Invalid::Null => {
                     self.out.extend_from_slice(b"null");
@@ -167,12 +167,8 @@ impl Writer<'_> {
         push_general(&mut self.out, number, precision);
         Ok(())
     }
+}
 
-    fn refuse(&self, value: &Value, reason: &str) -> mlua::Error {
-        self.refuse_named(type_name(value), reason)
-    }
-
-    fn refuse_named(&self, kind: &str, reason: &str) -> mlua::Error {
-        fail(self.lua, &format!("Cannot serialise {kind}: {reason}"))
-    }
+fn refuse(kind: &str, reason: &str) -> Failure {
+    fail(&format!("Cannot serialise {kind}: {reason}"))
 }

@@ -11,10 +11,11 @@ mod token;
 use core::cell::Cell;
 use std::rc::Rc;
 
-use mlua::{Lua, MultiValue, Result, Table, Value};
+use mlua::{Lua, Result, Table, Value};
 
+use super::arguments::{bad_argument, return_text, string};
 use crate::memory::function;
-use crate::raise::bad_argument;
+use crate::stack::{Outcome, Stack, library_function};
 use settings::Settings;
 
 /// Creates an instance of the library with independent settings.
@@ -24,19 +25,20 @@ pub(super) fn library(lua: &Lua) -> Result<Table> {
     let own = Rc::clone(&settings);
     table.set(
         "encode",
-        function(lua, move |lua, args: MultiValue| {
-            let value = only_argument(lua, &args)?;
-            let text = encode::encode(lua, own.get(), value)?;
-            lua.create_string(text)
+        library_function(lua, move |stack| {
+            check_one_argument(stack)?;
+            let text = encode::encode(stack, own.get())?;
+            return_text(stack, &text)
         })?,
     )?;
     let own = Rc::clone(&settings);
     table.set(
         "decode",
-        function(lua, move |lua, args: MultiValue| {
-            only_argument(lua, &args)?;
-            let text = super::arguments::string(lua, &args, 0)?;
-            decode::decode(lua, own.get(), &text)
+        library_function(lua, move |stack| {
+            check_one_argument(stack)?;
+            let text = string(stack, 0)?;
+            stack.clear();
+            decode::decode(stack, own.get(), &text)
         })?,
     )?;
     settings::add_functions(lua, &table, &settings)?;
@@ -47,9 +49,9 @@ pub(super) fn library(lua: &Lua) -> Result<Table> {
     Ok(table)
 }
 
-fn only_argument<'a>(lua: &Lua, args: &'a MultiValue) -> Result<&'a Value> {
-    match (args.len(), args.front()) {
-        (1, Some(value)) => Ok(value),
-        _ => Err(bad_argument(lua, 1, "expected 1 argument")),
+fn check_one_argument(args: &Stack) -> Outcome {
+    match args.len() {
+        1 => Ok(()),
+        _ => Err(bad_argument(1, "expected 1 argument")),
     }
 }

@@ -3,11 +3,10 @@
 use core::cell::Cell;
 use std::rc::Rc;
 
-use mlua::{Lua, MultiValue, Result, Table, Value};
+use mlua::{Lua, Result, Table};
 
-use super::super::arguments::{integer_or, string};
-use crate::memory::function;
-use crate::raise::bad_argument;
+use crate::libs::arguments::{bad_argument, integer_or, string};
+use crate::stack::{Item, Outcome, Stack, library_function};
 
 /// The policy for encoding NaN and infinity, which JSON cannot represent.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -55,73 +54,52 @@ pub(super) fn add_functions(lua: &Lua, table: &Table, settings: &Rc<Cell<Setting
         settings,
         "encode_sparse_array",
         3,
-        |lua, args, it| {
-            it.sparse_convert = switch(lua, args, it.sparse_convert)?;
-            it.sparse_ratio = integer(lua, args, 1, it.sparse_ratio, 0, INT_MAX)?;
-            it.sparse_safe = integer(lua, args, 2, it.sparse_safe, 0, INT_MAX)?;
+        |args, it| {
+            it.sparse_convert = switch(args, it.sparse_convert)?;
+            it.sparse_ratio = integer(args, 1, it.sparse_ratio, 0, INT_MAX)?;
+            it.sparse_safe = integer(args, 2, it.sparse_safe, 0, INT_MAX)?;
             Ok(vec![
-                Value::Boolean(it.sparse_convert),
-                Value::Integer(it.sparse_ratio),
-                Value::Integer(it.sparse_safe),
+                Item::Boolean(it.sparse_convert),
+                Item::Number(it.sparse_ratio as f64),
+                Item::Number(it.sparse_safe as f64),
             ])
         },
     )?;
-    add(
-        lua,
-        table,
-        settings,
-        "encode_max_depth",
-        1,
-        |lua, args, it| {
-            it.encode_depth = integer(lua, args, 0, it.encode_depth, 1, INT_MAX)?;
-            Ok(vec![Value::Integer(it.encode_depth)])
-        },
-    )?;
-    add(
-        lua,
-        table,
-        settings,
-        "decode_max_depth",
-        1,
-        |lua, args, it| {
-            it.decode_depth = integer(lua, args, 0, it.decode_depth, 1, INT_MAX)?;
-            Ok(vec![Value::Integer(it.decode_depth)])
-        },
-    )?;
+    add(lua, table, settings, "encode_max_depth", 1, |args, it| {
+        it.encode_depth = integer(args, 0, it.encode_depth, 1, INT_MAX)?;
+        Ok(vec![Item::Number(it.encode_depth as f64)])
+    })?;
+    add(lua, table, settings, "decode_max_depth", 1, |args, it| {
+        it.decode_depth = integer(args, 0, it.decode_depth, 1, INT_MAX)?;
+        Ok(vec![Item::Number(it.decode_depth as f64)])
+    })?;
     add(
         lua,
         table,
         settings,
         "encode_number_precision",
         1,
-        |lua, args, it| {
-            it.precision = integer(lua, args, 0, it.precision, 1, 14)?;
-            Ok(vec![Value::Integer(it.precision)])
+        |args, it| {
+            it.precision = integer(args, 0, it.precision, 1, 14)?;
+            Ok(vec![Item::Number(it.precision as f64)])
         },
     )?;
-    add(
-        lua,
-        table,
-        settings,
-        "encode_keep_buffer",
-        1,
-        |lua, args, it| {
-            it.keep_buffer = switch(lua, args, it.keep_buffer)?;
-            Ok(vec![Value::Boolean(it.keep_buffer)])
-        },
-    )?;
+    add(lua, table, settings, "encode_keep_buffer", 1, |args, it| {
+        it.keep_buffer = switch(args, it.keep_buffer)?;
+        Ok(vec![Item::Boolean(it.keep_buffer)])
+    })?;
     add(
         lua,
         table,
         settings,
         "encode_invalid_numbers",
         1,
-        |lua, args, it| {
-            it.encode_invalid = invalid(lua, args, it.encode_invalid)?;
+        |args, it| {
+            it.encode_invalid = invalid(args, it.encode_invalid)?;
             Ok(vec![match it.encode_invalid {
-                Invalid::Refuse => Value::Boolean(false),
-                Invalid::Write => Value::Boolean(true),
-                Invalid::Null => Value::String(lua.create_string("null")?),
+                Invalid::Refuse => Item::Boolean(false),
+                Invalid::Write => Item::Boolean(true),
+                Invalid::Null => Item::Text(b"null"),
             }])
         },
     )?;
@@ -131,14 +109,14 @@ pub(super) fn add_functions(lua: &Lua, table: &Table, settings: &Rc<Cell<Setting
         settings,
         "decode_invalid_numbers",
         1,
-        |lua, args, it| {
-            it.decode_invalid = switch(lua, args, it.decode_invalid)?;
-            Ok(vec![Value::Boolean(it.decode_invalid)])
+        |args, it| {
+            it.decode_invalid = switch(args, it.decode_invalid)?;
+            Ok(vec![Item::Boolean(it.decode_invalid)])
         },
     )
 }
 
-type Change = fn(&Lua, &MultiValue, &mut Settings) -> Result<Vec<Value>>;
+type Change = fn(&Stack, &mut Settings) -> Outcome<Vec<Item<'static>>>;
 
 fn add(
     lua: &Lua,
@@ -149,52 +127,54 @@ fn add(
     change: Change,
 ) -> Result<()> {
     let settings = Rc::clone(settings);
-    let function = function(lua, move |lua, args: MultiValue| {
+    let function = library_function(lua, move |args| {
         if args.len() > arguments {
-            return Err(bad_argument(lua, arguments + 1, "found too many arguments"));
+            return Err(bad_argument(arguments + 1, "found too many arguments"));
         }
         let mut changed = settings.get();
-        let shown = change(lua, &args, &mut changed);
+        let shown = change(args, &mut changed);
         settings.set(changed);
-        Ok(MultiValue::from_vec(shown?))
+        args.clear();
+        for item in shown? {
+            match item {
+                Item::Boolean(value) => args.push_boolean(value),
+                Item::Number(number) => args.push_number(number),
+                Item::Text(text) => args.push_text(text),
+                _ => args.push_nil(),
+            }
+        }
+        Ok(())
     })?;
     table.set(name, function)
 }
 
-fn integer(
-    lua: &Lua,
-    args: &MultiValue,
-    index: usize,
-    current: i64,
-    min: i64,
-    max: i64,
-) -> Result<i64> {
-    if matches!(args.get(index), None | Some(Value::Nil)) {
+fn integer(args: &Stack, index: usize, current: i64, min: i64, max: i64) -> Outcome<i64> {
+    if matches!(args.get(index), None | Some(Item::Nil)) {
         return Ok(current);
     }
     // Wrap like a cast to a C `int`.
-    let wanted = i64::from(integer_or(lua, args, index, current)? as i32);
+    let wanted = i64::from(integer_or(args, index, current)? as i32);
     if (min..=max).contains(&wanted) {
         return Ok(wanted);
     }
     let text = format!("expected integer between {min} and {max}");
-    Err(bad_argument(lua, 1, &text))
+    Err(bad_argument(1, &text))
 }
 
-fn switch(lua: &Lua, args: &MultiValue, current: bool) -> Result<bool> {
-    match args.front() {
-        None | Some(Value::Nil) => Ok(current),
-        Some(Value::Boolean(value)) => Ok(*value),
-        Some(_) => Ok(option_index(lua, args, &["off", "on"])? == 1),
+fn switch(args: &Stack, current: bool) -> Outcome<bool> {
+    match args.get(0) {
+        None | Some(Item::Nil) => Ok(current),
+        Some(Item::Boolean(value)) => Ok(value),
+        Some(_) => Ok(option_index(args, &["off", "on"])? == 1),
     }
 }
 
-fn invalid(lua: &Lua, args: &MultiValue, current: Invalid) -> Result<Invalid> {
-    match args.front() {
-        None | Some(Value::Nil) => Ok(current),
-        Some(Value::Boolean(true)) => Ok(Invalid::Write),
-        Some(Value::Boolean(false)) => Ok(Invalid::Refuse),
-        Some(_) => Ok(match option_index(lua, args, &["off", "on", "null"])? {
+fn invalid(args: &Stack, current: Invalid) -> Outcome<Invalid> {
+    match args.get(0) {
+        None | Some(Item::Nil) => Ok(current),
+        Some(Item::Boolean(true)) => Ok(Invalid::Write),
+        Some(Item::Boolean(false)) => Ok(Invalid::Refuse),
+        Some(_) => Ok(match option_index(args, &["off", "on", "null"])? {
             0 => Invalid::Refuse,
             1 => Invalid::Write,
             _ => Invalid::Null,
@@ -203,11 +183,11 @@ fn invalid(lua: &Lua, args: &MultiValue, current: Invalid) -> Result<Invalid> {
 }
 
 /// Returns the index of the first argument in `options`, like `luaL_checkoption`.
-fn option_index(lua: &Lua, args: &MultiValue, options: &[&str]) -> Result<usize> {
-    let given = string(lua, args, 0)?;
+fn option_index(args: &Stack, options: &[&str]) -> Outcome<usize> {
+    let given = string(args, 0)?;
     let known = options.iter().position(|word| word.as_bytes() == given);
     known.ok_or_else(|| {
         let text = format!("invalid option '{}'", String::from_utf8_lossy(&given));
-        bad_argument(lua, 1, &text)
+        bad_argument(1, &text)
     })
 }

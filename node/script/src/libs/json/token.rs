@@ -1,14 +1,16 @@
 //! A JSON tokenizer that is as lenient as cjson and uses its token names in errors.
 
+use std::borrow::Cow;
+
 use shoal_resp::parse_double_prefix;
 
 #[derive(Clone, Debug, PartialEq)]
-pub(super) enum Token {
+pub(super) enum Token<'a> {
     ObjectBegin,
     ObjectEnd,
     ArrayBegin,
     ArrayEnd,
-    String(Vec<u8>),
+    String(Cow<'a, [u8]>),
     Number(f64),
     Boolean(bool),
     Null,
@@ -18,7 +20,7 @@ pub(super) enum Token {
     Error(&'static str),
 }
 
-impl Token {
+impl Token<'_> {
     pub(super) const fn name(&self) -> &'static str {
         match self {
             Self::ObjectBegin => "T_OBJ_BEGIN",
@@ -66,7 +68,7 @@ impl<'a> Tokens<'a> {
         self.text.get(self.at..).unwrap_or_default()
     }
 
-    pub(super) fn next(&mut self) -> Token {
+    pub(super) fn next(&mut self) -> Token<'a> {
         while matches!(self.peek(0), b' ' | b'\t' | b'\n' | b'\r') {
             self.at += 1;
         }
@@ -88,12 +90,12 @@ impl<'a> Tokens<'a> {
         single
     }
 
-    fn error(&mut self, text: &'static str) -> Token {
+    fn error(&mut self, text: &'static str) -> Token<'a> {
         self.token_at = self.at;
         Token::Error(text)
     }
 
-    fn word(&mut self) -> Token {
+    fn word(&mut self) -> Token<'a> {
         for (word, token) in [
             ("true", Token::Boolean(true)),
             ("false", Token::Boolean(false)),
@@ -110,21 +112,15 @@ impl<'a> Tokens<'a> {
         self.error("invalid token")
     }
 
-    fn number(&mut self) -> Token {
+    fn number(&mut self) -> Token<'a> {
         if !self.lenient && self.is_invalid_number() {
             return self.error("invalid number");
         }
         self.any_number()
     }
 
-    fn any_number(&mut self) -> Token {
-        // As in C, a NUL byte ends the input.
-        let text = self
-            .rest()
-            .split(|&byte| byte == 0)
-            .next()
-            .unwrap_or_default();
-        match parse_double_prefix(text) {
+    fn any_number(&mut self) -> Token<'a> {
+        match parse_double_prefix(self.rest()) {
             Some(number) => {
                 self.at += number.len;
                 Token::Number(number.value)
@@ -149,20 +145,24 @@ impl<'a> Tokens<'a> {
         }
     }
 
-    fn string(&mut self) -> Token {
+    fn string(&mut self) -> Token<'a> {
         self.at += 1;
-        let mut out = Vec::new();
+        // The bytes before the first escape need no copy.
+        let rest = self.rest();
+        let len = memchr::memchr3(b'"', b'\\', 0, rest).unwrap_or(rest.len());
+        let mut out = Cow::Borrowed(&rest[..len]);
+        self.at += len;
         loop {
             match self.peek(0) {
                 b'"' => break,
                 0 => return self.error("unexpected end of string"),
                 b'\\' => {
-                    if let Err(text) = self.escape(&mut out) {
+                    if let Err(text) = self.escape(out.to_mut()) {
                         return self.error(text);
                     }
                 }
                 byte => {
-                    out.push(byte);
+                    out.to_mut().push(byte);
                     self.at += 1;
                 }
             }

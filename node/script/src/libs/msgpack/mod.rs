@@ -3,47 +3,34 @@
 mod pack;
 mod unpack;
 
-use mlua::{Lua, MultiValue, Result, Table, Value};
+use mlua::{Lua, Result, Table};
 
-use super::arguments::{integer_or, number, string};
-use crate::memory::function;
-use crate::raise::{bad_argument, fail};
+use super::arguments::{bad_argument, fail, integer_or, number, return_text, string};
 use crate::return_value::truncate_to_i64;
+use crate::stack::{Outcome, Stack, library_function};
 
 pub(super) fn library(lua: &Lua) -> Result<Table> {
     let table = lua.create_table()?;
-    table.set(
-        "pack",
-        function(lua, |lua, args: MultiValue| {
-            if args.is_empty() {
-                return Err(bad_argument(lua, 0, "MessagePack pack needs input."));
-            }
-            let mut out = Vec::new();
-            for value in &args {
-                pack::pack(&mut out, value)?;
-            }
-            lua.create_string(out)
-        })?,
-    )?;
-    table.set(
-        "unpack",
-        function(lua, |lua, args: MultiValue| unpack(lua, &args, 0, 0))?,
-    )?;
-    table.set(
-        "unpack_one",
-        function(lua, |lua, args: MultiValue| {
-            let offset = integer_or(lua, &args, 1, 0)?;
-            unpack(lua, &args, 1, offset)
-        })?,
-    )?;
-    table.set(
-        "unpack_limit",
-        function(lua, |lua, args: MultiValue| {
-            let limit = truncate_to_i64(number(lua, &args, 1)?);
-            let offset = integer_or(lua, &args, 2, 0)?;
-            unpack(lua, &args, limit, offset)
-        })?,
-    )?;
+    let add = |name, function: fn(&mut Stack) -> Outcome| {
+        table.set(name, library_function(lua, function)?)
+    };
+    add("pack", |args| {
+        if args.len() == 0 {
+            return Err(bad_argument(0, "MessagePack pack needs input."));
+        }
+        let text = pack::pack(args)?;
+        return_text(args, &text)
+    })?;
+    add("unpack", |args| unpack(args, 0, 0))?;
+    add("unpack_one", |args| {
+        let offset = integer_or(args, 1, 0)?;
+        unpack(args, 1, offset)
+    })?;
+    add("unpack_limit", |args| {
+        let limit = truncate_to_i64(number(args, 1)?);
+        let offset = integer_or(args, 2, 0)?;
+        unpack(args, limit, offset)
+    })?;
     table.set("_NAME", "cmsgpack")?;
     table.set("_VERSION", "lua-cmsgpack 0.4.0")?;
     table.set("_COPYRIGHT", "Copyright (C) 2012, Salvatore Sanfilippo")?;
@@ -57,8 +44,8 @@ pub(super) fn library(lua: &Lua) -> Result<Table> {
 /// values follow.
 ///
 /// As a special case, a `limit` and `offset` of 0 decode all values, and no offset is returned.
-fn unpack(lua: &Lua, args: &MultiValue, limit: i64, offset: i64) -> Result<MultiValue> {
-    let text = string(lua, args, 0)?;
+fn unpack(stack: &mut Stack, limit: i64, offset: i64) -> Outcome {
+    let text = string(stack, 0)?;
     let all = limit == 0 && offset == 0;
     if offset < 0 || limit < 0 {
         let message = format!(
@@ -66,7 +53,7 @@ fn unpack(lua: &Lua, args: &MultiValue, limit: i64, offset: i64) -> Result<Multi
             offset as i32,
             text.len()
         );
-        return Err(fail(lua, &message));
+        return Err(fail(&message));
     }
     let start = usize::try_from(offset).unwrap_or(usize::MAX);
     let Some(input) = text.get(start..) else {
@@ -75,23 +62,24 @@ fn unpack(lua: &Lua, args: &MultiValue, limit: i64, offset: i64) -> Result<Multi
             offset as i32,
             text.len()
         );
-        return Err(fail(lua, &message));
+        return Err(fail(&message));
     };
     let limit = if all { i64::from(i32::MAX) } else { limit };
-    let mut cursor = unpack::Cursor::new(lua, input);
-    let mut values = Vec::new();
+    stack.clear();
+    let mut cursor = unpack::Cursor::new(stack, input);
     let mut count = 0;
-    while !cursor.is_at_end() && count < limit {
-        values.push(cursor.value()?);
+    while cursor.left() > 0 && count < limit {
+        cursor.value()?;
         count += 1;
     }
+    let left = cursor.left();
     if !all {
-        let next = if cursor.is_at_end() {
-            -1
+        stack.push_number(if left == 0 {
+            -1.0
         } else {
-            i64::try_from(text.len() - cursor.left()).unwrap_or(-1)
-        };
-        values.insert(0, Value::Integer(next));
+            (text.len() - left) as f64
+        });
+        stack.move_to_bottom();
     }
-    Ok(MultiValue::from_vec(values))
+    Ok(())
 }

@@ -1,45 +1,79 @@
 //! The MessagePack encoder.
 
-use mlua::{Result, Table, Value};
+use crate::libs::arguments::exact_integer;
+use crate::stack::{Failure, Item, Outcome, Stack};
 
 /// Nesting depth beyond which tables are encoded as nil, so that cyclic tables terminate.
 const DEPTH_MAX: usize = 16;
 
-pub(super) fn pack(out: &mut Vec<u8>, value: &Value) -> Result<()> {
-    push(out, value, 0)
+/// Encodes all values on the stack.
+pub(super) fn pack(stack: &mut Stack) -> Outcome<Vec<u8>> {
+    let mut out = Vec::with_capacity(128);
+    for position in 0..stack.len() {
+        match stack.get(position) {
+            Some(Item::Table) => {
+                // Each level of nesting holds a key, a value and a copy of the key.
+                if !stack.has_room(3 * DEPTH_MAX as u8 + 1) {
+                    return Err(Failure::Plain("stack overflow"));
+                }
+                stack.push_copy(position);
+                push_last(&mut out, stack, 0)?;
+                stack.pop();
+            }
+            item => push_scalar(&mut out, item.unwrap_or(Item::Nil)),
+        }
+    }
+    Ok(out)
 }
 
-fn push(out: &mut Vec<u8>, value: &Value, depth: usize) -> Result<()> {
-    match value {
-        Value::String(text) => push_string(out, &text.as_bytes()),
-        Value::Boolean(false) => out.push(0xc2),
-        Value::Boolean(true) => out.push(0xc3),
-        Value::Integer(number) => push_integer(out, *number),
-        // mlua passes -0.0 as a float, but Redis encodes it as the integer 0.
-        Value::Number(0.0) => push_integer(out, 0),
-        Value::Number(number) => push_float(out, *number),
-        Value::Table(table) if depth < DEPTH_MAX => push_table(out, table, depth)?,
+/// Encodes the value on top of the stack.
+fn push_last(out: &mut Vec<u8>, stack: &mut Stack, depth: usize) -> Outcome {
+    match stack.last() {
+        Item::Table if depth < DEPTH_MAX => push_table(out, stack, depth),
+        item => {
+            push_scalar(out, item);
+            Ok(())
+        }
+    }
+}
+
+fn push_scalar(out: &mut Vec<u8>, item: Item<'_>) {
+    match item {
+        Item::Text(text) => push_string(out, text),
+        Item::Boolean(false) => out.push(0xc2),
+        Item::Boolean(true) => out.push(0xc3),
+        // Adding zero changes -0 to 0, which Redis encodes as an integer.
+        Item::Number(number) => match exact_integer(number + 0.0) {
+            Some(integer) => push_integer(out, integer),
+            None => push_float(out, number),
+        },
         _ => out.push(0xc0),
     }
-    Ok(())
 }
 
-fn push_table(out: &mut Vec<u8>, table: &Table, depth: usize) -> Result<()> {
-    let Shape { count, is_array } = shape(table)?;
+fn push_table(out: &mut Vec<u8>, stack: &mut Stack, depth: usize) -> Outcome {
+    let Shape { count, is_array } = shape(stack)?;
     if is_array {
         push_header(out, count, [0x90, 0xdc, 0xdd]);
-        for index in 1..=count {
-            push(out, &table.get(index)?, depth + 1)?;
+        for index in 1..=count as i32 {
+            stack.push_element(index);
+            push_last(out, stack, depth + 1)?;
+            stack.pop();
         }
         return Ok(());
     }
     push_header(out, count, [0x80, 0xde, 0xdf]);
-    for pair in table.pairs::<Value, Value>() {
-        let (key, value) = pair?;
-        push(out, &key, depth + 1)?;
-        push(out, &value, depth + 1)?;
-    }
-    Ok(())
+    stack.for_each_pair(|key, stack| {
+        if key == Item::Table {
+            stack.push_key();
+            push_last(out, stack, depth + 1)?;
+            stack.pop();
+        } else {
+            push_scalar(out, key);
+        }
+        push_last(out, stack, depth + 1)?;
+        Ok(true)
+    })
 }
 
 struct Shape {
@@ -47,19 +81,21 @@ struct Shape {
     is_array: bool,
 }
 
-/// Returns the number of entries in a table, and whether the table is an array. A table with `n`
-/// entries is an array if its keys are exactly 1 to `n`.
-fn shape(table: &Table) -> Result<Shape> {
-    let (mut count, mut max, mut is_array) = (0usize, 0i64, true);
-    for pair in table.pairs::<Value, Value>() {
-        let (key, _) = pair?;
+/// Returns the number of entries in the table on top of the stack, and whether the table is an
+/// array. A table with `n` entries is an array if its keys are exactly 1 to `n`.
+fn shape(stack: &mut Stack) -> Outcome<Shape> {
+    let (mut count, mut max, mut is_array) = (0usize, 0, true);
+    stack.for_each_pair(|key, _| {
         count += 1;
         match key {
-            Value::Integer(index @ 1..) if index <= i64::from(i32::MAX) => max = max.max(index),
+            Item::Number(key) if key >= 1.0 && f64::from(key as i32) == key => {
+                max = max.max(key as usize);
+            }
             _ => is_array = false,
         }
-    }
-    let is_array = is_array && usize::try_from(max) == Ok(count);
+        Ok(true)
+    })?;
+    let is_array = is_array && max == count;
     Ok(Shape { count, is_array })
 }
 

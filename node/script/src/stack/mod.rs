@@ -1,4 +1,4 @@
-//! Direct access to the Lua stack, for arguments, command replies and return values.
+//! Direct access to the Lua stack, for arguments, command replies, return values and libraries.
 //!
 //! mlua creates a handle for every value, which takes longer than running a short script. This
 //! module reads and creates values in place instead.
@@ -11,6 +11,8 @@
 //! - A callback's error is raised only after its Rust code has returned.
 #![allow(unsafe_code)]
 
+mod library;
+
 use core::cell::RefCell;
 use core::ffi::c_int;
 use core::{ptr, slice};
@@ -19,6 +21,7 @@ use mlua::ffi::{self, lua_State};
 use mlua::{Function, Lua, RegistryKey, Result};
 
 use crate::memory::Running;
+pub(crate) use library::{Failure, Outcome, library_function};
 
 /// Lua raises an error when a table has more entries than this.
 pub(crate) const TABLE_LEN_MAX: usize = 1 << 26;
@@ -32,7 +35,55 @@ pub(crate) enum Item<'a> {
     /// A Lua light userdata (a raw pointer), given as its address. Scripts cannot create such
     /// values.
     LightUserData(usize),
-    Other,
+    Table,
+    Function,
+    Thread,
+    UserData,
+}
+
+impl Item<'_> {
+    /// Returns the type name that Lua's `type` function would report.
+    pub(crate) const fn type_name(self) -> &'static str {
+        match self {
+            Self::Nil => "nil",
+            Self::Boolean(_) => "boolean",
+            Self::Number(_) => "number",
+            Self::Text(_) => "string",
+            Self::Table => "table",
+            Self::Function => "function",
+            Self::Thread => "thread",
+            Self::LightUserData(_) | Self::UserData => "userdata",
+        }
+    }
+}
+
+/// Reads the value at `index`.
+///
+/// # Safety
+/// The value must be on the stack of `state`, and stay there for `'a`.
+#[inline]
+unsafe fn read<'a>(state: *mut lua_State, index: c_int) -> Item<'a> {
+    // SAFETY: each accessor matches the type of the value. A string stays alive while it is on the
+    // stack.
+    unsafe {
+        match ffi::lua_type(state, index) {
+            ffi::LUA_TNIL => Item::Nil,
+            ffi::LUA_TBOOLEAN => Item::Boolean(ffi::lua_toboolean(state, index) != 0),
+            ffi::LUA_TNUMBER => Item::Number(ffi::lua_tonumber(state, index)),
+            ffi::LUA_TSTRING => {
+                let mut len = 0;
+                let text = ffi::lua_tolstring(state, index, &raw mut len);
+                Item::Text(slice::from_raw_parts(text.cast(), len))
+            }
+            ffi::LUA_TLIGHTUSERDATA => {
+                Item::LightUserData(ffi::lua_touserdata(state, index).addr())
+            }
+            ffi::LUA_TTABLE => Item::Table,
+            ffi::LUA_TFUNCTION => Item::Function,
+            ffi::LUA_TTHREAD => Item::Thread,
+            _ => Item::UserData,
+        }
+    }
 }
 
 /// A view of the top part of a Lua stack. The view covers either the values pushed after its
@@ -60,25 +111,16 @@ impl Stack {
 
     /// Iterates over the values in this `Stack`, from bottom to top.
     pub(crate) fn items(&self) -> impl ExactSizeIterator<Item = Item<'_>> + DoubleEndedIterator {
-        let state = self.state;
-        // SAFETY: every index is on the stack, and each accessor matches the type of its value. A
-        // string stays alive while it is on the stack, and removing it requires `&mut self`.
-        (self.base + 1..self.top() + 1).map(move |index| unsafe {
-            match ffi::lua_type(state, index) {
-                ffi::LUA_TNIL => Item::Nil,
-                ffi::LUA_TBOOLEAN => Item::Boolean(ffi::lua_toboolean(state, index) != 0),
-                ffi::LUA_TNUMBER => Item::Number(ffi::lua_tonumber(state, index)),
-                ffi::LUA_TSTRING => {
-                    let mut len = 0;
-                    let text = ffi::lua_tolstring(state, index, &raw mut len);
-                    Item::Text(slice::from_raw_parts(text.cast(), len))
-                }
-                ffi::LUA_TLIGHTUSERDATA => {
-                    Item::LightUserData(ffi::lua_touserdata(state, index).addr())
-                }
-                _ => Item::Other,
-            }
-        })
+        // SAFETY: every index is on the stack, and removing a value requires `&mut self`.
+        (self.base + 1..self.top() + 1).map(|index| unsafe { read(self.state, index) })
+    }
+
+    /// Returns the value at the zero-based `position` from the bottom of this `Stack`.
+    #[inline]
+    pub(crate) fn get(&self, position: usize) -> Option<Item<'_>> {
+        let index = || self.base + 1 + position as c_int;
+        // SAFETY: the index is on the stack, and removing a value requires `&mut self`.
+        (position < self.len()).then(|| unsafe { read(self.state, index()) })
     }
 
     fn truncate(&mut self, top: c_int) {
@@ -147,7 +189,7 @@ impl Stack {
     }
 
     /// Pops the top value and stores it at the 1-based index `position` of the table below it. The
-    /// table must have been created with capacity for that index.
+    /// index must be below [`TABLE_LEN_MAX`].
     pub(crate) fn set_element(&mut self, position: usize) {
         let position = c_int::try_from(position).unwrap_or(c_int::MAX);
         // SAFETY: a table is below the value, and every integer is a valid key.
