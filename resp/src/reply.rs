@@ -284,11 +284,22 @@ impl<'a> ReplyWriter<'a> {
             return self.double_text(&seventeen_digits(value));
         }
         match self.version {
-            Version::Resp2 => {
-                let mut text = Vec::with_capacity(32);
-                push_double(&mut text, value);
-                self.bulk(&text);
+            Version::Resp2 if (value as i32) != 0 && f64::from(value as i32) == value => {
+                self.bulk_integer(value as i64);
             }
+            Version::Resp2 => self.append(|out| {
+                // Format the number in place, and then fill in its length, which is below 100.
+                let start = out.len();
+                out.extend_from_slice(b"$00\r\n");
+                push_double(out, value);
+                let len = (out.len() - start - 5) as u8;
+                out[start + 1] += len / 10;
+                out[start + 2] += len % 10;
+                if len < 10 {
+                    out.remove(start + 1);
+                }
+                out.extend_from_slice(b"\r\n");
+            }),
             Version::Resp3 => self.append(|out| {
                 out.push(b',');
                 push_double(out, value);

@@ -11,7 +11,7 @@ use shoal_config::{Config, LINE_LEN_MAX};
 use shoal_core::{
     AllocatorRequest, ClientId, ClientInput, DataEventHandler, DataLinkId, DataPlane, DiskAnswer,
     DiskRequest, DriverOption, LazyFreeQueue, LogLevel, ProcessInfo, ShutdownRequest, Ticket,
-    ToData,
+    ToControl, ToData,
 };
 use shoal_platform::error_text;
 use shoal_platform::fs::replace;
@@ -110,6 +110,10 @@ impl Plane for DataPlane {
             event.dispatch(&mut handler);
         }
         while let Some(message) = self.poll_to_control() {
+            // Do not wake the control thread for a Pub/Sub message that has no node to go to.
+            if matches!(message, ToControl::Publish { .. }) && self.view().nodes().len() == 1 {
+                continue;
+            }
             if let Some(control) = &data.io.to_control {
                 control.send(message);
             }

@@ -9,13 +9,14 @@ use super::Request;
 #[derive(Debug)]
 pub(crate) struct OwnedRequest {
     pub(crate) spec: &'static CommandSpec,
-    bytes: Box<[u8]>,
+    bytes: Vec<u8>,
     args: Box<[ArgRange]>,
 }
 
 impl OwnedRequest {
     pub(crate) fn new(spec: &'static CommandSpec, args: Args<'_>) -> Self {
-        let mut bytes = Vec::with_capacity(encoded_len(args));
+        // `write_args` reserves 32 bytes more than the length of each argument.
+        let mut bytes = Vec::with_capacity(encoded_len(args) + 32);
         write_args(&mut bytes, args);
         let mut at = header_len(args.len());
         let range = |arg: &[u8]| {
@@ -25,11 +26,7 @@ impl OwnedRequest {
             ArgRange { start, end }
         };
         let args: Box<[ArgRange]> = args.iter().map(range).collect();
-        Self {
-            spec,
-            bytes: bytes.into(),
-            args,
-        }
+        Self { spec, bytes, args }
     }
 
     pub(crate) fn args(&self) -> Args<'_> {

@@ -268,7 +268,9 @@ impl Node {
         while let Some((element, size)) = self.memory.get(read..self.end).and_then(first_element) {
             let next = read + size;
             if keep(element) {
-                self.memory.copy_within(read..next, write);
+                if write < read {
+                    self.memory.copy_within(read..next, write);
+                }
                 write += size;
             } else {
                 self.count -= 1;
