@@ -1,8 +1,10 @@
 //! Compares the `io-threads` of all installed servers under redis-benchmark, on all cores.
 //!
-//! A machine with few cores cannot show scaling to many. This benchmark therefore measures each
-//! thread's CPU time per command and projects the maximum rate from the busiest thread. The
-//! projection ignores contention between cores, and is unreliable for threads that spin.
+//! A machine with few cores cannot show scaling to many. This benchmark therefore measures the
+//! *serial section* of a command, which no further thread can shorten, and projects a ceiling from
+//! it. For Shoal with I/O threads, that is the time under the data plane's lock. For all other
+//! servers, it is the CPU time of the main thread. The projection ignores contention between cores,
+//! and is unreliable for threads that spin.
 
 use std::error::Error;
 use std::process::{Command, Stdio};
@@ -17,8 +19,8 @@ use crate::server::Server;
 use crate::{Scale, chosen};
 
 const HEADER: &str =
-    "                                 CPU µs per command          1000 requests/s      latency, ms
-                                main  busiest      all   measured  projected     median    p99.9";
+    "                                     µs per command          1000 requests/s      latency, ms
+                              serial  busiest      all   measured    ceiling     median    p99.9";
 
 const SERVERS: [(Program, &[&str]); 9] = [
     (Program::Redis, &[]),
@@ -66,7 +68,8 @@ pub(crate) fn compare(scale: Scale) -> Result<(), Box<dyn Error>> {
             let options = options
                 .join(" ")
                 .replace(" --io-threads-always-active yes", ", all");
-            servers.push((format!("{program:?} {options}"), server));
+            let has_lock = matches!(program, Program::Shoal) && options.contains("io-threads");
+            servers.push((format!("{program:?} {options}"), server, has_lock));
         }
     }
     println!("\n{HEADER}");
@@ -74,16 +77,16 @@ pub(crate) fn compare(scale: Scale) -> Result<(), Box<dyn Error>> {
         println!("{}", case.name());
         let mut runs = vec![Vec::new(); servers.len()];
         for _ in 0..scale.scenarios {
-            for ((_, server), runs) in servers.iter().zip(&mut runs) {
-                runs.push(case.measure(server, scale)?);
+            for ((_, server, has_lock), runs) in servers.iter().zip(&mut runs) {
+                runs.push(case.measure(server, *has_lock, scale)?);
             }
         }
-        for ((name, _), runs) in servers.iter().zip(&runs) {
-            let [first, busiest, all, rate, p50, tail] =
+        for ((name, ..), runs) in servers.iter().zip(&runs) {
+            let [serial, busiest, all, rate, p50, tail] =
                 std::array::from_fn(|column| median(runs.iter().map(|run| run[column])));
-            let projected = 1000.0 / busiest;
+            let ceiling = 1000.0 / serial;
             println!(
-                "  {name:<25} {first:>8.2} {busiest:>8.2} {all:>8.2} {rate:>10.0} {projected:>10.0} {p50:>10.2} {tail:>8.2}"
+                "  {name:<25} {serial:>8.2} {busiest:>8.2} {all:>8.2} {rate:>10.0} {ceiling:>10.0} {p50:>10.2} {tail:>8.2}"
             );
         }
     }
@@ -100,8 +103,14 @@ impl Case {
         format!("threads: {command} by {connections} at pipeline {pipeline}")
     }
 
-    /// Returns all table columns except the projected rate.
-    fn measure(&self, server: &Server, scale: Scale) -> Result<[f64; 6], Box<dyn Error>> {
+    /// Returns all table columns except the ceiling. `has_lock` selects the time under the lock as
+    /// the serial section.
+    fn measure(
+        &self,
+        server: &Server,
+        has_lock: bool,
+        scale: Scale,
+    ) -> Result<[f64; 6], Box<dyn Error>> {
         let commands = scale.commands * self.pipeline.min(6);
         let args = format!(
             "-p {} -t {} -c {} -P {} -n {commands} -r {} -d 16",
@@ -111,6 +120,11 @@ impl Case {
             self.pipeline,
             scale.keys
         );
+        let lock_micros = || match has_lock {
+            true => server.connect()?.info_number("stats", "lock_held_usec"),
+            false => Ok(0),
+        };
+        let locked_before = lock_micros()?;
         let prober = Prober::start(server.port())?;
         let (before, began) = (process::cpu_nanos_by_thread(server.pid())?, Instant::now());
         let mut benchmark = Command::new("redis-benchmark");
@@ -120,6 +134,7 @@ impl Case {
             .status()?;
         let (after, took) = (process::cpu_nanos_by_thread(server.pid())?, began.elapsed());
         let latencies = prober.stop()?;
+        let locked = (lock_micros()? - locked_before) as f64 / commands as f64;
         if !ended.success() {
             return Err(format!("redis-benchmark {args}: {ended}").into());
         }
@@ -128,7 +143,11 @@ impl Case {
             after.saturating_sub(*before) as f64 / 1000.0 / commands as f64
         };
         Ok([
-            micros(&server.pid()),
+            if has_lock {
+                locked
+            } else {
+                micros(&server.pid())
+            },
             after.keys().map(micros).fold(0.0, f64::max),
             after.keys().map(micros).sum(),
             commands as f64 / 1000.0 / took.as_secs_f64(),

@@ -23,7 +23,7 @@ pub use control_plane::{
 pub use data_plane::{
     AllocatorAnswer, AllocatorRequest, CertificateInfo, ClientId, ClientInput, Concern, DataEvent,
     DataEventHandler, DataPlane, DriverOption, LogLevel, MemoryStats, NotApplied, PeerInfo,
-    PrimaryLinkInput, ProcessInfo, Rejected, ShutdownRequest, Stopwatch,
+    PreparedInputs, PrimaryLinkInput, ProcessInfo, Rejected, ShutdownRequest, Stopwatch,
 };
 pub use disk::{
     DiskAnswer, DiskDone, DiskError, DiskErrorKind, DiskOperation, DiskRequest, DiskTicket,

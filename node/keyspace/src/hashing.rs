@@ -7,17 +7,20 @@ use core::hash::{BuildHasher, Hasher};
 
 use foldhash::quality::FixedState;
 
-#[derive(Clone, Debug)]
-pub(crate) struct KeyHasher(FixedState);
+#[derive(Clone, Debug, Eq, PartialEq)]
+pub(crate) struct KeyHasher {
+    seed: u64,
+}
 
 impl KeyHasher {
-    pub(crate) fn new(seed: u64) -> Self {
-        Self(FixedState::with_seed(seed))
+    pub(crate) const fn new(seed: u64) -> Self {
+        Self { seed }
     }
 
     #[inline]
     pub(crate) fn hash(&self, key: &[u8]) -> u64 {
-        let mut hasher = self.0.build_hasher();
+        let state = FixedState::with_seed(self.seed);
+        let mut hasher = state.build_hasher();
         hasher.write(key);
         hasher.finish()
     }

@@ -66,7 +66,7 @@ pub use lazy_free::LazyFreeQueue;
 pub use migrate::DumpedValue;
 pub use migrate_chunks::{ChunkCursor, NextChunk};
 pub use options::Options;
-pub use prefetch::{HashedKey, PrefetchHint};
+pub use prefetch::{HashedKey, KeyHashing, PrefetchAddress, PrefetchHint};
 pub use rdb::{IncrementalDump, IncrementalRestore, Loaded};
 pub use reload::ReloadError;
 pub use signals::{Interest, KeyName};

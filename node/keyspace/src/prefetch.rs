@@ -15,6 +15,7 @@ use shoal_slots::Slot;
 use crate::command::{CommandSpec, Group};
 use crate::ctx::Ctx;
 use crate::entry::Entry;
+use crate::hashing::KeyHasher;
 use crate::keyspace::{Access, Keyspace};
 use crate::table::Table;
 
@@ -48,6 +49,51 @@ impl HashedKey {
     }
 }
 
+/// The parameters with which a keyspace hashes keys. A copy lets another thread hash keys without
+/// access to the keyspace.
+#[derive(Clone, Debug, Eq, PartialEq)]
+pub struct KeyHashing {
+    hasher: KeyHasher,
+    cluster: bool,
+}
+
+impl KeyHashing {
+    /// Computes the slot and the hash of `key`.
+    #[inline(always)]
+    #[must_use]
+    pub fn hash_key(&self, key: &[u8]) -> HashedKey {
+        HashedKey {
+            slot: self.cluster.then(|| Slot::of_key(key)),
+            hash: self.hasher.hash(key),
+        }
+    }
+}
+
+/// Memory that a key lookup is about to read.
+///
+/// Prefetching stalls while the CPU translates the address. The address does not borrow the
+/// keyspace, so a caller can release its lock first. A stale address only wastes the prefetch.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct PrefetchAddress(usize);
+
+impl PrefetchAddress {
+    #[inline]
+    pub(crate) fn of<T>(start: *const T) -> Self {
+        Self(start.addr())
+    }
+
+    /// Prefetches the memory into the CPU cache.
+    #[inline]
+    pub fn prefetch(self) {
+        /// Byte offset of a second prefetch, for entries that span two cache lines. A typical
+        /// entry, with a 16-byte key and a 16-byte value, extends past this offset.
+        const NEXT: usize = 32;
+        let start = core::ptr::without_provenance::<u8>(self.0);
+        prefetch(start);
+        prefetch(start.wrapping_add(NEXT));
+    }
+}
+
 /// The key of an upcoming command, as input for [`Keyspace::prefetch`].
 #[derive(Clone, Copy, Debug)]
 pub struct PrefetchHint {
@@ -62,10 +108,47 @@ impl Keyspace {
     #[inline(always)]
     #[must_use]
     pub fn hash_key(&self, key: &[u8]) -> HashedKey {
-        HashedKey {
-            slot: self.slot_of(key),
-            hash: self.hasher.hash(key),
+        self.key_hashing().hash_key(key)
+    }
+
+    /// Returns the parameters of [`Self::hash_key`].
+    #[inline(always)]
+    #[must_use]
+    pub fn key_hashing(&self) -> KeyHashing {
+        KeyHashing {
+            hasher: self.hasher.clone(),
+            cluster: self.cluster,
         }
+    }
+
+    /// Returns the address of the first memory that a lookup of `key` is likely to miss in the CPU
+    /// cache: the header of the slot's table in cluster mode, and otherwise that of a segment.
+    #[inline]
+    #[must_use]
+    pub fn table_address(&self, db: usize, key: HashedKey) -> Option<PrefetchAddress> {
+        let table = self.table_of(db, key)?;
+        if self.cluster {
+            Some(PrefetchAddress::of(table))
+        } else {
+            table.segment_address(key.hash)
+        }
+    }
+
+    /// Returns the address of the hash table cells (buckets) that may point to `key`. Reads the
+    /// memory at [`Self::table_address`], so prefetch that first.
+    #[inline]
+    #[must_use]
+    pub fn cells_address(&self, db: usize, key: HashedKey) -> Option<PrefetchAddress> {
+        self.table_of(db, key)?.cells_address(key.hash)
+    }
+
+    /// Returns the address of the entry that probably holds `key`. Reads the memory at
+    /// [`Self::cells_address`], so prefetch that first.
+    #[inline]
+    #[must_use]
+    pub fn entry_address(&self, db: usize, key: HashedKey) -> Option<PrefetchAddress> {
+        let entry = self.table_of(db, key)?.likely_entry(key.hash)?;
+        Some(entry.prefetch_address())
     }
 
     #[inline]
@@ -77,8 +160,8 @@ impl Keyspace {
     /// prefetching; [`Self::prefetch_cells`] is the second.
     #[inline]
     pub fn prefetch_table(&self, db: usize, key: HashedKey) {
-        if let Some(table) = self.table_of(db, key) {
-            prefetch(core::ptr::from_ref(table));
+        if let Some(address) = self.table_address(db, key) {
+            address.prefetch();
         }
     }
 
@@ -121,13 +204,27 @@ impl Keyspace {
             for hint in keys {
                 self.prefetch_table(hint.db, hint.key);
             }
-            for hint in keys {
-                self.prefetch_cells(hint.db, hint.key);
+            // Each round computes all addresses before it prefetches them. A prefetch stalls until
+            // its address is translated, and the CPU overlaps many translations only in a loop that
+            // has few instructions and no unpredictable branches.
+            let mut cells = [PrefetchAddress::default(); PIPELINE_BATCH];
+            for (address, hint) in cells.iter_mut().zip(keys) {
+                *address = self.cells_address(hint.db, hint.key).unwrap_or_default();
+            }
+            for address in cells.iter().take(keys.len()) {
+                address.prefetch();
+            }
+            let mut entries = [None; PIPELINE_BATCH];
+            for (entry, hint) in entries.iter_mut().zip(keys) {
+                let table = self.table_of(hint.db, hint.key);
+                *entry = table.and_then(|table| table.likely_entry(hint.key.hash));
+            }
+            for entry in entries.iter().take(keys.len()).flatten() {
+                entry.prefetch();
             }
             let mut collections = [None; PIPELINE_BATCH];
             let mut count = 0;
-            for hint in keys {
-                let entry = self.prefetch_entry(hint.db, hint.key);
+            for (entry, hint) in entries.iter().zip(keys) {
                 if let Some(collection) = entry.zip(hint.element)
                     && let Some(target) = collections.get_mut(count)
                 {

@@ -120,6 +120,10 @@ impl Plane for DataPlane {
         }
     }
 
+    fn before_unlock(&mut self, held: Duration) {
+        self.record_lock_time(held);
+    }
+
     fn handle_deadline(data: &Rc<Data>) {
         let now = data.clock.now();
         data.call_without_activity(|plane| plane.handle_timeout(now));
@@ -157,16 +161,17 @@ impl Data {
     /// Commands that an I/O thread executed may need follow-up work on the data thread. That work
     /// is done first.
     pub(crate) fn take_output<R>(self: &Rc<Self>, take: impl FnOnce(&mut DataPlane) -> R) -> R {
-        let mut plane = self.plane.lock();
-        if plane.needs_catch_up() {
-            plane.catch_up(self.clock.now());
-            self.drain(&mut plane);
-        }
-        let result = take(&mut plane);
-        if plane.take_timeout_changed() {
-            self.rearm_timer();
-        }
-        result
+        self.locked(|plane| {
+            if plane.needs_catch_up() {
+                plane.catch_up(self.clock.now());
+                self.drain(plane);
+            }
+            let result = take(plane);
+            if plane.take_timeout_changed() {
+                self.rearm_timer();
+            }
+            result
+        })
     }
 
     /// Reports a closed client connection to the data plane.

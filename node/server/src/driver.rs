@@ -43,6 +43,9 @@ pub(crate) trait Plane: Sized + 'static {
     /// other plane.
     fn drain(&mut self, driver: &Rc<Driver<Self>>);
 
+    /// A hook that receives the time for which a thread has held the state machine's mutex.
+    fn before_unlock(&mut self, _held: Duration) {}
+
     /// Handles an expired deadline.
     fn handle_deadline(driver: &Rc<Driver<Self>>);
 
@@ -75,6 +78,19 @@ impl<P> Shared<P> {
     pub(crate) fn try_lock(&self) -> Option<MutexGuard<'_, P>> {
         self.0.try_lock().ok()
     }
+}
+
+/// Calls `work` with a state machine that was just locked, reports the time that this took to the
+/// state machine, and unlocks it.
+pub(crate) fn hold<P: Plane, R>(
+    mut plane: MutexGuard<'_, P>,
+    clock: Clock,
+    work: impl FnOnce(&mut P) -> R,
+) -> R {
+    let began = clock.nanos();
+    let result = work(&mut plane);
+    plane.before_unlock(Duration::from_nanos(clock.nanos().saturating_sub(began)));
+    result
 }
 
 /// A state machine (the data plane or the control plane) with its clock, timer and I/O resources.
@@ -110,10 +126,16 @@ impl<P: Plane> Driver<P> {
     /// Like [`Self::call`], but skips [`Plane::before_call`], so that periodic work does not make
     /// an idle node count as active.
     pub(crate) fn call_without_activity<R>(self: &Rc<Self>, call: impl FnOnce(&mut P) -> R) -> R {
-        let mut plane = self.plane.lock();
-        let result = call(&mut plane);
-        self.drain(&mut plane);
-        result
+        self.locked(|plane| {
+            let result = call(plane);
+            self.drain(plane);
+            result
+        })
+    }
+
+    /// Calls `work` with the locked state machine, and measures the time under the lock.
+    pub(crate) fn locked<R>(&self, work: impl FnOnce(&mut P) -> R) -> R {
+        hold(self.plane.lock(), self.clock, work)
     }
 
     /// Executes the state machine's queued events, and re-arms the timer if the next deadline has

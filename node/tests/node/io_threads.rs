@@ -204,3 +204,16 @@ fn output_queued_in_io_thread_counts_toward_omem() {
     }
     other.wait_until(&list, |line| field(line, " omem=") == 0);
 }
+
+#[test]
+fn lock_time_includes_the_commands_that_io_threads_execute() {
+    let server = Server::start(THREADS);
+    let mut client = server.client();
+    client.ask(&["SETRANGE", "bits", "20000000", "x"]);
+    client.ok(&["CONFIG", "RESETSTAT"]);
+    for _ in 0..20 {
+        client.ask(&["BITCOUNT", "bits"]);
+    }
+    let in_commands = client.info_number("eventloop_duration_cmd_sum");
+    assert!(client.info_number("lock_held_usec") >= in_commands.max(1));
+}

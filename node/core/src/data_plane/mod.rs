@@ -45,6 +45,8 @@ mod sentinel;
 mod settings;
 mod stats;
 
+use core::cell::Cell;
+use core::time::Duration;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -71,6 +73,7 @@ pub use event::{
     AllocatorAnswer, AllocatorRequest, ClientInput, DataEvent, DataEventHandler, LogLevel,
     MemoryStats, PeerInfo, PrimaryLinkInput, ProcessInfo, Rejected, ShutdownRequest,
 };
+pub use execution::prepared::PreparedInputs;
 pub use stats::timing::Stopwatch;
 
 use clients::blocking::Unblocker;
@@ -85,6 +88,7 @@ use dataset::{evict, large_payloads, replica_ttl_keys, scripts};
 pub(crate) use execution::call::{is_word, parse_i64};
 use execution::names;
 use execution::prefetch::Batch;
+use execution::prepared::PreparedRequests;
 use execution::slow_path::SlowPath;
 use outbox::Outbox;
 use pending_work::PendingWork;
@@ -146,7 +150,7 @@ enum Inline {
 ///   [`set_memory_stats`](Self::set_memory_stats),
 ///   [`record_timeout_duration`](Self::record_timeout_duration),
 ///   [`set_stopwatch`](Self::set_stopwatch), [`set_io_threads`](Self::set_io_threads),
-///   [`set_defrag_hint`](Self::set_defrag_hint).
+///   [`set_defrag_hint`](Self::set_defrag_hint), [`record_lock_time`](Self::record_lock_time).
 /// - **Getters** have no side effects: [`config`](Self::config),
 ///   [`rewritten_config`](Self::rewritten_config), [`acl_path`](Self::acl_path),
 ///   [`keyspace`](Self::keyspace), [`view`](Self::view),
@@ -208,6 +212,8 @@ pub struct DataPlane {
     /// Scratch space for parsing a pipeline before executing it. It is taken out of this field
     /// while in use.
     batch: Batch,
+    /// The requests that an I/O thread has parsed. Empty outside of `with_prepared`.
+    prepared: PreparedRequests,
     pause: Pause,
     slot_changes: slot_changes::SlotChanges,
     /// The last replication status sent to the control plane, and when it was sent.
@@ -248,6 +254,8 @@ pub struct DataPlane {
     run_id: ReplId,
     started: Now,
     next_cron: Instant,
+    /// The last result of `poll_timeout`. The driver calls `handle_timeout` by that time.
+    polled_timeout: Cell<Option<Instant>>,
     /// The number of changes to the dataset since the last snapshot.
     dirty: u64,
     /// Set by `DEBUG PAUSE-CRON 1`.
@@ -329,6 +337,7 @@ impl DataPlane {
             config,
             parser: RequestParser::new(Limits::default()),
             batch: Batch::default(),
+            prepared: PreparedRequests::default(),
             pause: Pause::default(),
             slot_changes: slot_changes::SlotChanges::default(),
             reported: None,
@@ -358,6 +367,7 @@ impl DataPlane {
             run_id,
             started: now,
             next_cron: now.instant,
+            polled_timeout: Cell::new(Some(now.instant)),
             dirty: 0,
             cron_paused: false,
             lost_data: lost_data::LostData::default(),
@@ -482,9 +492,11 @@ impl DataPlane {
 
     fn process_inputs(&mut self, buffer: &[u8], inputs: &[ClientInput]) {
         for inputs in inputs.chunks(RequestBatch::CAPACITY) {
-            let (clients, names) = (&self.clients, &self.names);
-            self.batch
-                .prefetch(&self.parser, buffer, inputs, clients, names, &self.keyspace);
+            if !self.prepared.are_prefetched() {
+                let (clients, names) = (&self.clients, &self.names);
+                self.batch
+                    .prefetch(&self.parser, buffer, inputs, clients, names, &self.keyspace);
+            }
             for input in inputs {
                 let bytes = buffer.get(input.range.clone()).unwrap_or_default();
                 self.process_input(input.client, bytes);
@@ -519,7 +531,7 @@ impl DataPlane {
         buffer: &[u8],
         inputs: &[ClientInput],
     ) -> bool {
-        let due = self.next_timer();
+        let dirty = self.dirty;
         // Do not use `run_call` here. It would perform deferred work, which only the data thread
         // may do.
         self.outbox.now = now;
@@ -531,11 +543,11 @@ impl DataPlane {
         self.reconcile_clients();
         self.timing.end_iteration(now.instant, self.stats.commands);
         self.deferred = self.pending_work();
+        // Commands on keys can advance a timer, such as that of eviction, only by changing data.
+        let is_earlier = |next| self.polled_timeout.get().is_none_or(|polled| next < polled);
         self.needs_catch_up()
             || self.outbox.has_queued()
-            || self
-                .next_timer()
-                .is_some_and(|next| due.is_none_or(|due| next < due))
+            || self.dirty != dirty && self.next_timer().is_some_and(is_earlier)
     }
 
     /// Returns `true` if an I/O thread may send replies to clients now.
@@ -725,7 +737,8 @@ impl DataPlane {
     /// Returns the time at which to call [`Self::handle_timeout`] next.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Instant> {
-        self.next_timer()
+        self.polled_timeout.set(self.next_timer());
+        self.polled_timeout.get()
     }
 
     /// Returns whether the driver must call [`Self::poll_timeout`] again, and clears that flag.
@@ -753,6 +766,13 @@ impl DataPlane {
     /// Sets the clock that times commands. Without one, all durations are zero.
     pub fn set_stopwatch(&mut self, stopwatch: Stopwatch) {
         self.timing.set_stopwatch(stopwatch);
+    }
+
+    /// Adds `time` to the time for which the driver has held the data plane's lock, which `INFO`
+    /// reports as `lock_held_usec`.
+    #[inline]
+    pub fn record_lock_time(&mut self, time: Duration) {
+        self.stats.lock_held = self.stats.lock_held.saturating_add(time);
     }
 
     /// Sets the process information that `INFO` reports.

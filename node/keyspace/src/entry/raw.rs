@@ -15,9 +15,8 @@ use core::ptr::{self, NonNull};
 use core::slice;
 use std::alloc::{Layout, alloc, dealloc, handle_alloc_error};
 
-use shoal_prefetch::prefetch;
-
 use super::{PackKind, Payload, Repr, Shape, View};
+use crate::prefetch::PrefetchAddress;
 use crate::value::Value;
 
 const _: () = assert!(
@@ -156,11 +155,12 @@ impl Entry {
     /// Prefetches the start of the entry, which takes one or two cache lines.
     #[inline]
     pub(crate) fn prefetch(&self) {
-        /// Byte offset of a second prefetch, for entries that span two cache lines. A typical
-        /// entry, with a 16-byte key and a 16-byte value, extends past this offset.
-        const NEXT: usize = 32;
-        prefetch(self.base());
-        prefetch(self.at::<u8>(NEXT));
+        self.prefetch_address().prefetch();
+    }
+
+    #[inline]
+    pub(crate) fn prefetch_address(&self) -> PrefetchAddress {
+        PrefetchAddress::of(self.base())
     }
 
     #[inline]

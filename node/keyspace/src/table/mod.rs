@@ -26,6 +26,7 @@ pub(crate) use segment::Cells;
 use crate::entry::Entry;
 use crate::hashing::KeyHasher;
 use crate::key_counts::KeyFilter;
+use crate::prefetch::PrefetchAddress;
 use leaves::Leaves;
 use segment::{MAX_ENTRIES, Segment};
 use volatile::VolatileCounts;
@@ -133,17 +134,37 @@ impl Table {
     /// Prefetches the cells (buckets) in which a lookup of `hash` starts.
     #[inline]
     pub(crate) fn prefetch_cells(&self, hash: u64) {
-        if let Some((segment, tag)) = self.segment_of(hash) {
-            segment.prefetch_cells(tag);
+        if let Some(address) = self.cells_address(hash) {
+            address.prefetch();
         }
     }
 
-    /// Prefetches and returns the entry that probably has the given `hash`. Only the 16 stored hash
-    /// bits are compared, so the entry may belong to another key.
+    /// Returns the address of the header of the segment that `hash` belongs to, without reading it.
+    #[inline]
+    pub(crate) fn segment_address(&self, hash: u64) -> Option<PrefetchAddress> {
+        let leaf = self.leaves.as_ref()?.leaf_of(hash)?;
+        Some(PrefetchAddress::of(leaf))
+    }
+
+    /// Returns the address of the cells in which a lookup of `hash` starts.
+    #[inline]
+    pub(crate) fn cells_address(&self, hash: u64) -> Option<PrefetchAddress> {
+        let (segment, tag) = self.segment_of(hash)?;
+        Some(segment.cells_address(tag))
+    }
+
+    /// Prefetches and returns the [likely entry](Self::likely_entry) for `hash`.
     #[inline]
     pub(crate) fn prefetch_entry(&self, hash: u64) -> Option<&Entry> {
+        self.likely_entry(hash).inspect(|entry| entry.prefetch())
+    }
+
+    /// Returns the entry that probably has the given `hash`, without reading it. Only the 16 stored
+    /// hash bits are compared, so the entry may belong to another key.
+    #[inline]
+    pub(crate) fn likely_entry(&self, hash: u64) -> Option<&Entry> {
         let (segment, tag) = self.segment_of(hash)?;
-        segment.prefetch_entry(tag)
+        segment.likely_entry(tag)
     }
 
     /// Presizes an empty table for `entries` entries, to avoid splits while they are inserted. The

@@ -11,12 +11,11 @@
 //! If the home group is full, the entry overflows to the next group with a free cell. Removal
 //! shifts overflowed entries back, so there are no tombstones and lookups never degrade.
 
-use shoal_prefetch::prefetch;
-
 use super::volatile::VolatileCounts;
 use crate::defrag::Mover;
 use crate::entry::Entry;
 use crate::key_counts::KeyFilter;
+use crate::prefetch::PrefetchAddress;
 
 /// Number of cells (buckets) that are probed together as a group. Eight pointers fill a cache line.
 const GROUP: usize = 8;
@@ -154,16 +153,16 @@ impl Segment {
         None
     }
 
-    /// Prefetches the group of eight cells at which probing for `tag` starts.
+    /// Returns the address of the group of eight cells at which probing for `tag` starts.
     #[inline]
-    pub(super) fn prefetch_cells(&self, tag: u16) {
-        prefetch(self.group(self.home(tag)).as_ptr());
+    pub(super) fn cells_address(&self, tag: u16) -> PrefetchAddress {
+        PrefetchAddress::of(self.cells.as_ptr().wrapping_add(self.home(tag) * GROUP))
     }
 
-    /// Prefetches and returns the first entry whose stored hash bits equal `tag`. Keys are not
+    /// Returns the first entry whose stored hash bits equal `tag`, without reading it. Keys are not
     /// compared, so it may be the entry of another key.
     #[inline]
-    pub(super) fn prefetch_entry(&self, tag: u16) -> Option<&Entry> {
+    pub(super) fn likely_entry(&self, tag: u16) -> Option<&Entry> {
         let groups = self.groups();
         let mut group = self.home(tag);
         for _ in 0..groups {
@@ -173,7 +172,6 @@ impl Segment {
                 .get(matches.trailing_zeros() as usize)
                 .and_then(Option::as_ref)
             {
-                entry.prefetch();
                 return Some(entry);
             }
             if empty {

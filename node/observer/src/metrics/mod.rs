@@ -133,6 +133,10 @@ impl Page {
             let (metric, labels) = ("shoal_tls_cert_expires_in_seconds", [("cert", name)]);
             self.families.add(Gauge, metric, &labels, seconds);
         }
+        if let Some(micros) = info.get("lock_held_usec").and_then(number) {
+            let metric = "shoal_lock_held_seconds_total";
+            self.families.add(Counter, metric, &[], micros / 1e6);
+        }
         if let Some(uptime) = info.number("uptime_in_seconds") {
             self.gauge("start_time_seconds", &[], now.saturating_sub(uptime));
         }

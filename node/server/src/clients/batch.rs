@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use shoal_core::{ClientId, ClientInput};
+use shoal_core::{ClientId, ClientInput, PreparedInputs};
 
 /// A batch is full once it holds this many bytes of input. The limit is large enough for deep
 /// pipelines, and small enough that a batch fits in the CPU cache.
@@ -22,6 +22,8 @@ pub(crate) struct Batch {
     /// The client and the buffer range of each read. An empty range means that the client
     /// disconnected.
     inputs: Vec<ClientInput>,
+    /// The parsed input, if an I/O thread has read the batch.
+    prepared: Box<PreparedInputs>,
 }
 
 impl Batch {
@@ -33,6 +35,16 @@ impl Batch {
         &self.inputs
     }
 
+    /// Parses the input and hashes its keys, which needs no lock.
+    pub(crate) fn prepare(&mut self) {
+        self.prepared.prepare(&self.buffer, &self.inputs);
+    }
+
+    /// Returns the buffer, the inputs, and the result of [`Self::prepare`].
+    pub(crate) fn parts(&mut self) -> (&[u8], &[ClientInput], &mut PreparedInputs) {
+        (&self.buffer, &self.inputs, &mut self.prepared)
+    }
+
     pub(crate) const fn is_empty(&self) -> bool {
         self.inputs.is_empty()
     }
@@ -40,22 +52,6 @@ impl Batch {
     /// Returns whether the batch contains a disconnection.
     pub(crate) fn has_disconnect(&self) -> bool {
         self.inputs.iter().any(is_disconnect)
-    }
-
-    /// Splits the batch at each client disconnection. Each item is a group of inputs, and the
-    /// client that disconnected after them, if any.
-    ///
-    /// The caller must close that client before executing the next group, so that later commands
-    /// see the client as gone.
-    pub(crate) fn split_at_disconnects(
-        &self,
-    ) -> impl Iterator<Item = (&[ClientInput], Option<ClientId>)> {
-        self.inputs
-            .split_inclusive(is_disconnect)
-            .map(|run| match run {
-                [before @ .., last] if is_disconnect(last) => (before, Some(last.client)),
-                _ => (run, None),
-            })
     }
 
     pub(crate) fn clear(&mut self) {
@@ -98,6 +94,20 @@ impl Batch {
         self.received += range.len();
         self.inputs.push(ClientInput { client, range });
     }
+}
+
+/// Splits the inputs of a batch at each client disconnection. Each item is a group of inputs, and
+/// the client that disconnected after them, if any.
+///
+/// The caller must close that client before executing the next group, so that later commands see
+/// the client as gone.
+pub(crate) fn split_at_disconnects(
+    inputs: &[ClientInput],
+) -> impl Iterator<Item = (&[ClientInput], Option<ClientId>)> {
+    inputs.split_inclusive(is_disconnect).map(|run| match run {
+        [before @ .., last] if is_disconnect(last) => (before, Some(last.client)),
+        _ => (run, None),
+    })
 }
 
 fn is_disconnect(input: &ClientInput) -> bool {

@@ -7,7 +7,7 @@ use std::task::Poll;
 use shoal_core::{ClientId, DataPlane};
 use tokio::task::coop::unconstrained;
 
-use super::{Close, Outputs};
+use super::{Close, Outputs, split_at_disconnects};
 use crate::data::Data;
 
 /// Serves the data thread's clients until the node stops.
@@ -32,7 +32,7 @@ pub(crate) fn serve_ready(data: &Rc<Data>) {
     while connections.borrow().has_reads() {
         let missing = |client| data.plane.lock().missing_input_len(client);
         connections.borrow_mut().read(&mut batch, missing);
-        for (inputs, ended) in batch.split_at_disconnects() {
+        for (inputs, ended) in split_at_disconnects(batch.inputs()) {
             data.execute(batch.buffer(), inputs);
             for input in inputs {
                 connections.borrow_mut().schedule_write(input.client);

@@ -22,7 +22,7 @@ mod table;
 pub(crate) use accept::{
     accept_sentinel, accept_tcp, accept_tls, accept_unix, admit, peer_info, serve_internal,
 };
-pub(crate) use batch::Batch;
+pub(crate) use batch::{Batch, split_at_disconnects};
 pub(crate) use connections::{Close, Connections, Outputs};
 pub(crate) use data_thread::{serve, serve_ready, write};
 pub(crate) use stream::ClientStream;

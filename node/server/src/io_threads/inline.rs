@@ -3,22 +3,30 @@
 //! Waking the data thread and being woken for the reply takes longer than most commands. A batch is
 //! therefore sent to the data thread only if it cannot run inline, for example because another
 //! thread holds the lock. Follow-up work that only the data thread can do is deferred to it.
+//!
+//! Only one thread can hold the lock, so the time under the lock limits a node's throughput.
+//! Parsing, hashing, cache misses for keys, and allocating the replies all happen outside of it.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
-use shoal_core::DataPlane;
+use bytes::Bytes;
+use shoal_core::{ClientId, DataPlane};
 use shoal_platform::clock::Clock;
 use tokio::sync::Notify;
 
 use super::OUTPUT_WINDOW;
 use super::backlog::Backlogs;
 use crate::clients::{Batch, Outputs};
-use crate::driver::Shared;
+use crate::driver::{Shared, hold};
 
 /// Number of attempts to lock the data plane before the batch is sent to the data thread. Spinning
 /// pays off because the lock is usually held for less time than it takes to wake a thread.
 const LOCK_SPINS: u32 = 100;
+/// A client's output of up to this many bytes is copied to [`Replies`] under the lock, which is
+/// faster than allocating a buffer for it.
+const COPIED_LEN_MAX: usize = 4096;
 
 /// Wakes the data thread in two cases:
 ///
@@ -79,10 +87,55 @@ impl InlineExecutor {
     /// to this thread. The batch runs only if that count is zero, so that replies stay in order.
     pub(super) fn execute(
         &self,
-        batch: &Batch,
+        batch: &mut Batch,
+        replies: &mut Replies,
         backlogs: &mut Backlogs,
         pending_replies: &AtomicUsize,
     ) -> bool {
+        let may_execute = |plane: &DataPlane| {
+            pending_replies.load(Ordering::Relaxed) == 0 && plane.can_execute_inline()
+        };
+        let (buffer, inputs, prepared) = batch.parts();
+        while prepared.wants_addresses() {
+            if self
+                .try_locked(|plane| plane.find_addresses(prepared))
+                .is_none()
+            {
+                return false;
+            }
+            prepared.prefetch();
+        }
+        let now = self.clock.now();
+        let mut execute = |plane: &mut DataPlane| {
+            let mut has_deferred = plane.with_prepared(buffer, prepared, |plane| {
+                plane.handle_inputs_inline(now, buffer, inputs)
+            });
+            let may_reply = plane.may_reply_inline();
+            for client in inputs.iter().map(|input| input.client) {
+                // Move up to `OUTPUT_WINDOW` bytes of the client's replies to this thread, provided
+                // that the client's earlier output has been written. The data thread sends any
+                // remaining replies later, subject to flow control.
+                if may_reply && backlogs.output(client).is_empty() {
+                    replies.take(plane, client);
+                }
+                has_deferred |= plane.announce_output(client);
+            }
+            has_deferred | plane.take_timeout_changed()
+        };
+        let executed = self.try_locked(|plane| may_execute(plane).then(|| execute(plane)));
+        let Some(has_deferred) = executed.flatten() else {
+            return false;
+        };
+        self.notifier.mark_active();
+        if has_deferred {
+            self.notifier.deferred.notify_one();
+        }
+        replies.deliver(backlogs);
+        true
+    }
+
+    /// Calls `work` with the locked data plane. Returns `None` if another thread keeps the lock.
+    fn try_locked<R>(&self, work: impl FnOnce(&mut DataPlane) -> R) -> Option<R> {
         let try_lock = |_| {
             let plane = self.plane.try_lock();
             if plane.is_none() {
@@ -90,33 +143,46 @@ impl InlineExecutor {
             }
             plane
         };
-        let Some(mut plane) = (0..LOCK_SPINS).find_map(try_lock) else {
-            return false;
+        let plane = (0..LOCK_SPINS).find_map(try_lock)?;
+        Some(hold(plane, self.clock, work))
+    }
+}
+
+/// The replies of one batch, between taking them from the data plane and releasing its lock.
+#[derive(Debug, Default)]
+pub(super) struct Replies {
+    buffer: Vec<u8>,
+    outputs: Vec<(ClientId, Output)>,
+}
+
+#[derive(Debug)]
+enum Output {
+    /// A range of [`Replies::buffer`].
+    Copied(Range<usize>),
+    Taken(Bytes),
+}
+
+impl Replies {
+    fn take(&mut self, plane: &mut DataPlane, client: ClientId) {
+        let (output, start) = (plane.output(client), self.buffer.len());
+        let output = if (1..=COPIED_LEN_MAX).contains(&output.len()) {
+            self.buffer.extend_from_slice(output);
+            plane.output_written(client, self.buffer.len() - start);
+            Some(Output::Copied(start..self.buffer.len()))
+        } else {
+            plane.take_output(client, OUTPUT_WINDOW).map(Output::Taken)
         };
-        if pending_replies.load(Ordering::Relaxed) > 0 || !plane.can_execute_inline() {
-            return false;
+        self.outputs.extend(output.map(|output| (client, output)));
+    }
+
+    fn deliver(&mut self, backlogs: &mut Backlogs) {
+        for (client, output) in self.outputs.drain(..) {
+            let bytes = match output {
+                Output::Copied(range) => Bytes::copy_from_slice(&self.buffer[range]),
+                Output::Taken(bytes) => bytes,
+            };
+            backlogs.push(client, bytes);
         }
-        let now = self.clock.now();
-        let mut has_deferred = plane.handle_inputs_inline(now, batch.buffer(), batch.inputs());
-        let may_reply = plane.may_reply_inline();
-        for client in batch.inputs().iter().map(|input| input.client) {
-            // Move up to `OUTPUT_WINDOW` bytes of the client's replies to this thread, provided
-            // that the client's earlier output has been written. The data thread sends any
-            // remaining replies later, subject to flow control.
-            if may_reply
-                && backlogs.output(client).is_empty()
-                && let Some(bytes) = plane.take_output(client, OUTPUT_WINDOW)
-            {
-                backlogs.push(client, bytes);
-            }
-            has_deferred |= plane.announce_output(client);
-        }
-        has_deferred |= plane.take_timeout_changed();
-        drop(plane);
-        self.notifier.mark_active();
-        if has_deferred {
-            self.notifier.deferred.notify_one();
-        }
-        true
+        self.buffer.clear();
     }
 }

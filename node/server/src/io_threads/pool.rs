@@ -456,13 +456,27 @@ pub(crate) async fn serve(data: Rc<Data>) {
     .await
 }
 
-fn execute(data: &Rc<Data>, thread: usize, batch: Batch) {
+fn execute(data: &Rc<Data>, thread: usize, mut batch: Batch) {
     let pool = &data.io.io_threads;
-    for (inputs, closed) in batch.split_at_disconnects() {
+    let (buffer, inputs, prepared) = batch.parts();
+    prepared.restart_prefetch();
+    for (inputs, closed) in clients::split_at_disconnects(inputs) {
         for input in inputs {
             pool.borrow_mut().queue(input.client);
         }
-        data.execute(batch.buffer(), inputs);
+        if !inputs.is_empty() {
+            let now = data.clock.now();
+            let execute = |plane: &mut DataPlane| plane.handle_inputs(now, buffer, inputs);
+            data.call(|plane| {
+                // Keep the lock while prefetching, because this thread may have to sleep whenever
+                // it takes the lock again.
+                while prepared.wants_addresses() {
+                    plane.find_addresses(prepared);
+                    prepared.prefetch();
+                }
+                plane.with_prepared(buffer, prepared, execute);
+            });
+        }
         if let Some(client) = closed {
             pool.borrow_mut().handle_disconnect(client);
             collect(data);

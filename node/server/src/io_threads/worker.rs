@@ -14,6 +14,7 @@ use tokio::sync::oneshot;
 use tokio::task::coop::unconstrained;
 
 use super::backlog::{Backlog, Backlogs};
+use super::inline::Replies;
 use super::scaling::{LoadMeter, assigned_worker};
 use super::{ClientAction, FromWorker, InlineExecutor, MovedConnection, ToWorker};
 use crate::clients::{Batch, ClientStream, Connections, Outputs};
@@ -57,6 +58,7 @@ pub(super) fn start(
             executor,
             connections: Connections::default(),
             backlogs: Backlogs::default(),
+            replies: Replies::default(),
             spare: std::iter::repeat_with(Batch::default)
                 .take(BATCHES)
                 .collect(),
@@ -77,6 +79,7 @@ struct Worker {
     executor: InlineExecutor,
     connections: Connections,
     backlogs: Backlogs,
+    replies: Replies,
     /// The batch buffers that are free for reading. A buffer is absent while the data thread
     /// executes its batch.
     spare: Vec<Batch>,
@@ -113,6 +116,7 @@ impl Worker {
         // large argument. However, only the data plane can detect such a client, and locking it for
         // that check costs too much.
         self.connections.read(&mut batch, |_| 0);
+        batch.prepare();
         // Execute the batch on this thread if possible. The data thread must execute it in two
         // cases:
         // - The data thread still has an earlier batch, whose commands must run first.
@@ -121,9 +125,12 @@ impl Worker {
         let pending_replies = &self.queues.pending_replies;
         if batch.is_empty()
             || may_inline
-                && self
-                    .executor
-                    .execute(&batch, &mut self.backlogs, pending_replies)
+                && self.executor.execute(
+                    &mut batch,
+                    &mut self.replies,
+                    &mut self.backlogs,
+                    pending_replies,
+                )
         {
             for input in batch.inputs() {
                 self.schedule_write(input.client);

@@ -229,7 +229,11 @@ impl DataPlane {
         }
         let session = self.clients.get(client);
         let (db, mut start) = session.map_or((0, 0), |it| (it.db, it.unsent()));
-        batch.find(parser, input, db, &self.names, &self.keyspace);
+        if !self.prepared.take(input, parser, &self.keyspace, batch) {
+            batch.find(parser, input, db, &self.names, &self.keyspace);
+        } else if !self.prepared.are_prefetched() {
+            batch.prefetch_pipeline(input, db, &self.keyspace);
+        }
         if self.hot_keys.is_sample_due(executed + batch.len() as u64) {
             // `HOTKEYS` is due to sample one request of this batch. Cut the batch off before that
             // request, so that its cost can be measured separately.

@@ -14,6 +14,7 @@ pub(crate) mod internal_queries;
 pub(crate) mod names;
 pub(crate) mod owned_request;
 pub(crate) mod prefetch;
+pub(crate) mod prepared;
 pub(crate) mod recorder;
 pub(crate) mod reply;
 pub(crate) mod routing;
@@ -25,7 +26,7 @@ use shoal_keyspace::command::{
     Attributes, BeginSearch, CommandFlags, CommandSpec, FindKeys, Handler, KeyspaceHandler,
     attributes, lookup,
 };
-use shoal_keyspace::{HashedKey, Keyspace, PrefetchHint};
+use shoal_keyspace::{HashedKey, KeyHashing, Keyspace, PrefetchHint};
 use shoal_resp::Args;
 use shoal_slots::{ClusterView, Slot, fast_path_slot};
 
@@ -85,6 +86,12 @@ impl Resolved {
             // (`checks.rs`) resolves renamed commands.
             return None;
         }
+        Self::with_default_names(args, &keyspace.key_hashing())
+    }
+
+    /// Like [`Self::of`], for a node without `rename-command`.
+    #[inline(always)]
+    pub(crate) fn with_default_names(args: Args<'_>, hashing: &KeyHashing) -> Option<Self> {
         let spec = lookup(args.first()?)?;
         let Handler::Keyspace(run) = spec.handler else {
             return None;
@@ -100,7 +107,7 @@ impl Resolved {
         Some(Self {
             spec,
             run,
-            key: key.map(|key| keyspace.hash_key(key)),
+            key: key.map(|key| hashing.hash_key(key)),
         })
     }
 

@@ -5,7 +5,7 @@
 //! other checks are evaluated at execution, because earlier requests may change their outcome.
 
 use shoal_keyspace::command::{Group, lookup};
-use shoal_keyspace::{Keyspace, PrefetchHint};
+use shoal_keyspace::{KeyHashing, Keyspace, PrefetchHint};
 use shoal_resp::{Args, RequestBatch, RequestParser, WholeRequest};
 
 use super::Resolved;
@@ -64,11 +64,33 @@ impl Batch {
         names: &Names,
         keyspace: &Keyspace,
     ) {
+        self.parse(
+            parser,
+            input,
+            names.are_default().then(|| keyspace.key_hashing()).as_ref(),
+        );
+        self.prefetch_pipeline(input, db, keyspace);
+    }
+
+    /// Parses the complete requests at the start of `input`, and looks up their commands. `hashing`
+    /// is `None` if commands are renamed, in which case only the slow path can look them up.
+    #[inline]
+    pub(crate) fn parse(
+        &mut self,
+        parser: &RequestParser,
+        input: &[u8],
+        hashing: Option<&KeyHashing>,
+    ) {
         parser.parse_ahead(input, &mut self.requests);
         self.resolved.clear();
         let requests = self.requests.iter(input);
-        let resolved = requests.map(|request| Resolved::of(request.args, names, keyspace));
+        let resolved = requests.map(|request| Resolved::with_default_names(request.args, hashing?));
         self.resolved.extend(resolved);
+    }
+
+    /// Prefetches the keys of the parsed requests in `db`.
+    #[inline]
+    pub(crate) fn prefetch_pipeline(&mut self, input: &[u8], db: usize, keyspace: &Keyspace) {
         // Prefetching does not speed up a single request.
         if self.resolved.len() > 1 {
             let requests = self.requests.iter(input).zip(&self.resolved);

@@ -27,6 +27,8 @@ pub(crate) struct Stats {
     pub(crate) sync_partial_ok: u64,
     pub(crate) sync_partial_err: u64,
     pub(crate) evicted_scripts: u64,
+    /// The time for which any thread has held the data plane's lock.
+    pub(crate) lock_held: Duration,
     pub(crate) rates: Rates,
 }
 
@@ -39,6 +41,8 @@ impl Stats {
             .iteration_nanos
             .sample(iterations.nanos, iterations.count);
         rates.commands.sample(now, self.commands);
+        let micros = u64::try_from(self.lock_held.as_micros()).unwrap_or(u64::MAX);
+        rates.lock_micros.sample(now, micros);
         rates.input.sample(now, self.net_input);
         rates.output.sample(now, self.net_output);
         rates.repl_input.sample(now, self.repl_input);
@@ -65,6 +69,7 @@ pub(crate) struct Rates {
     pub(crate) repl_input: Rate,
     pub(crate) repl_output: Rate,
     pub(crate) iterations: Rate,
+    pub(crate) lock_micros: Rate,
     pub(crate) iteration_nanos: Quotient,
 }
 

@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 
 use proptest::prelude::*;
-use shoal_core::{ClientId, ClientInput};
+use shoal_core::{ClientId, ClientInput, DataPlane, PreparedInputs};
 
 use crate::support::{Rig, encode, whole_cluster};
 
@@ -115,18 +115,36 @@ fn run<'a>(mut rig: Rig, reads: impl IntoIterator<Item = &'a [u8]>) -> (String, 
     outcome(&mut rig, client)
 }
 
+/// Prepares the inputs as an I/O thread does, and then calls `execute`.
+fn with_prepared<R>(
+    plane: &mut DataPlane,
+    prepared: &mut PreparedInputs,
+    (buffer, inputs): (&[u8], &[ClientInput]),
+    execute: impl FnOnce(&mut DataPlane) -> R,
+) -> R {
+    prepared.prepare(buffer, inputs);
+    while prepared.wants_addresses() {
+        plane.find_addresses(prepared);
+        prepared.prefetch();
+    }
+    plane.with_prepared(buffer, prepared, execute)
+}
+
 /// Like `run`, but executes each read inline on another thread. The calling thread acts as the data
 /// thread and finishes any deferred work.
 fn run_inline<'a>(mut rig: Rig, reads: impl IntoIterator<Item = &'a [u8]>) -> (String, bool) {
     let client = rig.client();
+    let prepared = &mut PreparedInputs::default();
     for bytes in reads {
         let (now, range) = (rig.now, 0..bytes.len());
-        if !rig.plane.can_execute_inline() {
-            rig.plane.handle_input(now, client, bytes);
+        let inputs = &[ClientInput { client, range }];
+        let plane = &mut rig.plane;
+        if !plane.can_execute_inline() {
+            let execute = |plane: &mut DataPlane| plane.handle_inputs(now, bytes, inputs);
+            with_prepared(plane, prepared, (bytes, inputs), execute);
         } else {
-            let plane = &mut rig.plane;
-            let execute_inline =
-                || plane.handle_inputs_inline(now, bytes, &[ClientInput { client, range }]);
+            let execute = |plane: &mut DataPlane| plane.handle_inputs_inline(now, bytes, inputs);
+            let execute_inline = || with_prepared(plane, prepared, (bytes, inputs), execute);
             let has_deferred_work = std::thread::scope(|scope| {
                 scope
                     .spawn(execute_inline)
@@ -171,6 +189,7 @@ proptest! {
     #[test]
     fn multi_client_batch_replies_match_sequential_execution(
         requests in prop::collection::vec((0..5usize, prop::collection::vec(piece(), 1..4), 0..6usize), 1..90),
+        is_prepared in any::<bool>(),
         locked in any::<bool>(),
         clustered in any::<bool>(),
     ) {
@@ -196,7 +215,13 @@ proptest! {
             inputs.push(ClientInput { client: clients[sender].0, range: start..buffer.len() });
             apart.write(clients[sender].1, &bytes);
         }
-        together.plane.handle_inputs(together.now, &buffer, &inputs);
+        let (now, prepared) = (together.now, &mut PreparedInputs::default());
+        if is_prepared {
+            // The first use only learns the settings.
+            together.plane.with_prepared(&[], prepared, |_| ());
+        }
+        let execute = |plane: &mut DataPlane| plane.handle_inputs(now, &buffer, &inputs);
+        with_prepared(&mut together.plane, prepared, (&buffer, &inputs), execute);
         for rig in [&mut together, &mut apart] {
             rig.drain();
             rig.advance_ms(2000);
@@ -323,4 +348,29 @@ fn protocol_error_in_pipeline_executes_only_preceding_commands() {
     );
     let other = rig.client();
     assert_eq!(rig.ask(other, "GET a"), "$1\r\n1\r\n");
+}
+
+#[test]
+fn input_that_was_prepared_for_other_settings_is_parsed_again() {
+    let long = format!("SET long {}", "x".repeat(1_050_000));
+    let buffer = ["SET a 1", "GET a", &long].map(encode).concat();
+    let options = "commandlog-request-larger-than -1";
+    for (seed, limit, last) in [(2, "512mb", "+OK"), (1, "1mb", "-ERR Protocol error")] {
+        let mut prepared = PreparedInputs::default();
+        Rig::seeded(options, 1)
+            .plane
+            .with_prepared(&[], &mut prepared, |_| ());
+        let rig = Rig::seeded(&format!("{options}\nproto-max-bulk-len {limit}"), seed);
+        let (mut rig, [client, other]) = rig.with_clients();
+        let (now, range) = (rig.now, 0..buffer.len());
+        let inputs = &[ClientInput { client, range }];
+        let execute = |plane: &mut DataPlane| plane.handle_inputs(now, &buffer, inputs);
+        with_prepared(&mut rig.plane, &mut prepared, (&buffer, inputs), execute);
+        let replies = rig.read(client);
+        assert!(
+            replies.starts_with(&format!("+OK\r\n$1\r\n1\r\n{last}")),
+            "{replies}"
+        );
+        assert_eq!(rig.ask(other, "GET a"), "$1\r\n1\r\n");
+    }
 }

@@ -83,3 +83,26 @@ fn write_executed_on_io_thread_sends_invalidation_to_bcast_tracking_client() {
     catch_up(&mut rig);
     assert!(rig.read(cache).contains("invalidate"));
 }
+
+#[test]
+fn write_on_an_io_thread_that_starts_eviction_wakes_the_data_thread() {
+    let options = "maxmemory 1mb\nmaxmemory-policy allkeys-random";
+    let (mut rig, [client]) = Rig::standalone(options).with_clients();
+    rig.run_pending();
+    assert!(!execute_inline(&mut rig, client, "SET a 1"));
+    assert!(execute_inline(&mut rig, client, "SETRANGE b 2000000 x"));
+}
+
+#[test]
+fn lock_time_is_reported_as_a_total_and_as_a_share() {
+    let (mut rig, [client]) = Rig::standalone("").with_clients();
+    for _ in 0..20 {
+        rig.plane
+            .record_lock_time(core::time::Duration::from_millis(25));
+        rig.advance_ms(100);
+    }
+    assert_eq!(rig.stat(client, "lock_held_usec"), 500_000);
+    assert_eq!(rig.info(client, "instantaneous_lock_held_perc"), "25.00");
+    rig.ask(client, "CONFIG RESETSTAT");
+    assert_eq!(rig.stat(client, "lock_held_usec"), 0);
+}

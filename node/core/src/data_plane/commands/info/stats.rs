@@ -74,6 +74,8 @@ pub(super) fn stats(plane: &DataPlane) -> Lines {
         "eventloop_duration_cmd_sum": plane.timing.iterations().command_nanos / 1000,
         "instantaneous_eventloop_cycles_per_sec": stats.rates.iterations.per_second(),
         "instantaneous_eventloop_duration_usec": stats.rates.iteration_nanos.average() / 1000,
+        "lock_held_usec": stats.lock_held.as_micros(),
+        "instantaneous_lock_held_perc": format!("{:.2}", rates.lock_micros.per_second() as f64 / 1e4),
         "acl_access_denied_auth": plane.access.denials().auth,
         "acl_access_denied_cmd": plane.access.denials().commands,
         "acl_access_denied_key": plane.access.denials().keys,
