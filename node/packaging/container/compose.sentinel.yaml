@@ -1,8 +1,8 @@
 # A primary and two replicas in containers. The three nodes vote on failovers, and answer Sentinel
-# clients on ports 27001 to 27003.
+# clients on ports 27001 to 27003. From the root of the repository, with podman or docker:
 #
-#   podman build -t shoal .                             or docker build
-#   podman-compose -f compose.sentinel.yaml up -d       or docker compose
+#   podman build -t shoal .
+#   podman-compose -f node/packaging/container/compose.sentinel.yaml up -d
 #   redis-cli -p 27001 sentinel get-master-addr-by-name mymaster
 #
 # Clients in containers on this network use shoal-1:27001 and so on as their Sentinels, and clients
