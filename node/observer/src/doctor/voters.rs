@@ -30,9 +30,9 @@ pub(super) fn unavailable(cluster: &ClusterView, _: Instant, findings: &mut Find
                 plural(all.len(), "voter", "voters"),
                 names(cluster, &missing)
             ),
-            "No failover is possible. Restart the missing voters. If they can never return, run \
-             CLUSTER RESETVOTERS on every remaining node, and then CLUSTER FAILOVER TAKEOVER on \
-             one replica of each lost primary, which can lose data",
+            "No failover is possible. Restart the missing voters. If they are lost, first make sure \
+             that they cannot return. Then run CLUSTER RESETVOTERS on every remaining node, and \
+             CLUSTER FAILOVER TAKEOVER on one replica of each lost primary, which can lose data",
         ));
     } else if let Some(first) = unreachable.first() {
         findings.push(finding(
