@@ -1504,7 +1504,7 @@ macro_rules! full_table {
     cluster Reset "CLUSTER RESET hard_soft=[HARD | SOFT]" => cluster::forward(cluster_request::reset) {
         group: Cluster, since: "3.0.0", cost: "O(N) where N is the number of nodes", flags: "admin noscript stale",
     } with DENY_SCRIPT
-    /// Turns voter mode off on this node alone, to recover from the loss of most voters. Shoal only.
+    /// Turns voter mode off on this node alone, for disaster recovery. Shoal only.
     cluster Resetvoters "CLUSTER RESETVOTERS" => cluster::ask_voters(VoterRequest::Reset) {
         group: Cluster, since: "9.0.0", cost: "O(1)", flags: "admin stale no_async_loading",
     } with DENY_SCRIPT

@@ -309,8 +309,8 @@ fn help_lists_redis_subcommands_in_same_order() {
         let mut topics = help_topics(&reply);
         topics.retain(|topic| !topic.contains("SLOT") || help_topics(expected).contains(topic));
         topics.retain(|topic| !topic.ends_with("SLOTMIGRATIONS"));
-        // `CLUSTER EVENTS` is specific to Shoal.
-        topics.retain(|topic| topic != "+EVENTS");
+        // `CLUSTER EVENTS` and the subcommands for voters are specific to Shoal.
+        topics.retain(|topic| topic != "+EVENTS" && !topic.contains("VOTER"));
         // Shoal lists `REPLICATE` twice, because `REPLICATE NO ONE` has its own entry.
         topics.dedup();
         assert_eq!(topics, help_topics(expected));
