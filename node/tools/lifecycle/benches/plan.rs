@@ -19,7 +19,7 @@ fn replies(me: u16, shards: u16) -> Vec<Frame> {
         format!("{node:040x} 127.0.0.1:{port}@1{port} {flags} - 0 0 {node} connected{slots}\n")
     };
     let nodes = Frame::bulk((0..=shards).map(line).collect::<String>());
-    let rest = ["cluster_state:ok", "", "", "", ""].map(Frame::bulk);
+    let rest = ["cluster_state:ok", "", "", "", "", ""].map(Frame::bulk);
     [nodes].into_iter().chain(rest).collect()
 }
 
