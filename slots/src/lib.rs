@@ -21,6 +21,7 @@ mod route;
 mod set;
 mod set_text;
 mod slot;
+mod sync;
 #[cfg(feature = "std")]
 mod system_time;
 mod table;
@@ -48,6 +49,7 @@ pub use route::{
 pub use set::{SLOT_BYTES, SlotIter, SlotRanges, SlotSet};
 pub use set_text::{ParseSlotsError, parse_range};
 pub use slot::{SLOT_COUNT, Slot, hash_tag};
+pub use sync::{Incarnation, SyncMode, SyncOptions};
 pub use table::{NodeIndex, SlotTable};
 pub use time::{Instant, Now, UnixMillis};
 pub use unresolved::UnresolvedAddress;
