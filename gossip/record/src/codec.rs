@@ -6,15 +6,22 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
-use shoal_slots::{Epoch, NodeId, SLOT_COUNT, ShardId, Slot, SlotSet};
+use shoal_slots::{
+    Epoch, Incarnation, NodeId, SLOT_COUNT, ShardId, Slot, SlotSet, SyncMode, SyncOptions,
+};
 
 use crate::change::{Change, Key, Proposal};
 use crate::message::{Message, Position, Status};
 use crate::record::{InvalidRecord, Phase, Record, RecordId, Shard, Stamp, Token};
 use crate::state::{Binding, Replica, State};
+use crate::sync::SyncEntry;
 
-/// The first byte of every encoding.
+/// The first byte of an encoding that every release can decode.
 const FORMAT: u8 = 1;
+/// The first byte of an encoding that has options of synchronous replication, or sync sets.
+const SYNC_FORMAT: u8 = 2;
+/// Added to the tag of a record's phase if the record ends with its sync options and sync sets.
+const HAS_SYNC: u8 = 0x80;
 
 /// The reason why bytes cannot be decoded.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
@@ -48,7 +55,7 @@ macro_rules! public_codec {
             /// Returns the binary encoding.
             #[must_use]
             pub fn encode(&self) -> Bytes {
-                let mut out = Vec::from([FORMAT]);
+                let mut out = Vec::from([if self.uses_sync() { SYNC_FORMAT } else { FORMAT }]);
                 self.write(&mut out);
                 out.into()
             }
@@ -59,7 +66,7 @@ macro_rules! public_codec {
             /// Returns an error if the data is truncated or invalid, or has a later format.
             pub fn decode(mut input: &[u8]) -> core::result::Result<Self, DecodeError> {
                 match u8::read(&mut input)? {
-                    FORMAT => Self::read(&mut input),
+                    FORMAT | SYNC_FORMAT => Self::read(&mut input),
                     other => Err(DecodeError::Format(other)),
                 }
             }
@@ -68,6 +75,40 @@ macro_rules! public_codec {
 }
 
 public_codec!(Message, State, Status);
+
+impl Record {
+    fn uses_sync(&self) -> bool {
+        self.sync_options != SyncOptions::default()
+    }
+}
+
+impl Message {
+    fn uses_sync(&self) -> bool {
+        match self {
+            Self::Commit(record)
+            | Self::Store(record)
+            | Self::Vote {
+                newer: Some(record),
+                ..
+            } => record.uses_sync(),
+            Self::Propose(_, proposal) => proposal.change.is_about_sync(),
+            _ => false,
+        }
+    }
+}
+
+impl State {
+    fn uses_sync(&self) -> bool {
+        let replica = self.replica.as_ref();
+        replica.is_some_and(|it| it.committed.uses_sync() || it.latest().uses_sync())
+    }
+}
+
+impl Status {
+    const fn uses_sync(&self) -> bool {
+        false
+    }
+}
 
 fn take<const N: usize>(input: &mut &[u8]) -> Result<[u8; N]> {
     let (head, rest) = input.split_first_chunk().ok_or(DecodeError::Truncated)?;
@@ -149,6 +190,7 @@ macro_rules! enum_codec {
 
 struct_codec!(Epoch { 0 });
 struct_codec!(Token { 0 });
+struct_codec!(Incarnation { 0 });
 struct_codec!(RecordId { generation, nonce });
 struct_codec!(Stamp { term, version });
 struct_codec!(Position { id, version });
@@ -158,12 +200,11 @@ struct_codec!(Status {
     is_active,
     is_bound
 });
-struct_codec!(Shard {
-    id,
+struct_codec!(SyncEntry {
     epoch,
-    slots,
-    version,
-    fence
+    members,
+    is_vacant,
+    fenced_version
 });
 struct_codec!(Proposal {
     base,
@@ -171,21 +212,6 @@ struct_codec!(Proposal {
     change
 });
 struct_codec!(State { token, replica });
-struct_codec!(
-    Record {
-        id,
-        stamp,
-        phase,
-        leader,
-        epoch,
-        voters,
-        voters_version,
-        shards,
-        absent_version,
-        members
-    },
-    Record::validate
-);
 struct_codec!(
     Replica {
         binding,
@@ -196,12 +222,6 @@ struct_codec!(
     },
     validate_replica
 );
-
-enum_codec! { Phase,
-    0 => Enabling {},
-    1 => Enabled {},
-    2 => Disabled {},
-}
 
 enum_codec! { Binding,
     0 => Unbound {},
@@ -225,6 +245,12 @@ enum_codec! { Change,
     7 => Promote { from: from, to: to },
     8 => Fence { primary: primary, nonce: nonce },
     9 => Touch { 0: key },
+    10 => SetSyncOptions { 0: options },
+    11 => SetSyncSet { primary: primary, members: members },
+    12 => Resign { 0: primary },
+    13 => PromoteMember { from: from, to: to, incarnation: incarnation },
+    14 => PromoteUnclean { from: from, to: to, incarnation: incarnation },
+    15 => CreateShard { from: from, to: to, shard: shard, slots: slots, members: members },
 }
 
 enum_codec! { Message,
@@ -246,6 +272,94 @@ fn validate_replica(replica: &Replica) -> Result<()> {
         Ok(())
     } else {
         Err(DecodeError::Invalid("order of copies"))
+    }
+}
+
+/// The phases and the sync modes, in the order of their tags.
+const PHASES: [Phase; 3] = [Phase::Enabling, Phase::Enabled, Phase::Disabled];
+const SYNC_MODES: [SyncMode; 3] = [SyncMode::No, SyncMode::Yes, SyncMode::OptIn];
+
+fn tag_of<T: PartialEq>(values: [T; 3], value: &T) -> u8 {
+    let mut tagged = (0..).zip(values);
+    tagged.find(|(_, it)| it == value).map_or(0, |(tag, _)| tag)
+}
+
+fn value_of<T: Copy>(values: [T; 3], tag: u8, name: &'static str) -> Result<T> {
+    let value = values.get(usize::from(tag));
+    value.copied().ok_or(DecodeError::Invalid(name))
+}
+
+impl Codec for Record {
+    fn write(&self, out: &mut Vec<u8>) {
+        (self.id, self.stamp).write(out);
+        let flag = if self.uses_sync() { HAS_SYNC } else { 0 };
+        (tag_of(PHASES, &self.phase) | flag).write(out);
+        (self.leader, self.epoch).write(out);
+        self.voters.write(out);
+        self.voters_version.write(out);
+        self.shards.write(out);
+        self.absent_version.write(out);
+        self.members.write(out);
+        if self.uses_sync() {
+            self.sync_options.write(out);
+            self.shards.values().for_each(|shard| shard.sync.write(out));
+        }
+    }
+
+    fn read(input: &mut &[u8]) -> Result<Self> {
+        let (id, stamp) = Codec::read(input)?;
+        let tag = u8::read(input)?;
+        let mut record = Self {
+            id,
+            stamp,
+            phase: value_of(PHASES, tag & !HAS_SYNC, "Phase")?,
+            leader: Codec::read(input)?,
+            epoch: Codec::read(input)?,
+            voters: Codec::read(input)?,
+            voters_version: Codec::read(input)?,
+            shards: Codec::read(input)?,
+            absent_version: Codec::read(input)?,
+            members: Codec::read(input)?,
+            sync_options: SyncOptions::default(),
+        };
+        if tag & HAS_SYNC != 0 {
+            record.sync_options = Codec::read(input)?;
+            for shard in record.shards.values_mut() {
+                shard.sync = Codec::read(input)?;
+            }
+        }
+        record.validate()?;
+        Ok(record)
+    }
+}
+
+/// Omits the sync entry, which follows the other parts of the record.
+impl Codec for Shard {
+    fn write(&self, out: &mut Vec<u8>) {
+        (self.id, self.epoch).write(out);
+        self.slots.write(out);
+        (self.version, self.fence).write(out);
+    }
+
+    fn read(input: &mut &[u8]) -> Result<Self> {
+        let (id, epoch) = Codec::read(input)?;
+        let mut shard = Self::new(id, epoch, Codec::read(input)?);
+        (shard.version, shard.fence) = Codec::read(input)?;
+        Ok(shard)
+    }
+}
+
+impl Codec for SyncOptions {
+    fn write(&self, out: &mut Vec<u8>) {
+        (tag_of(SYNC_MODES, &self.mode), self.min_replicas).write(out);
+    }
+
+    fn read(input: &mut &[u8]) -> Result<Self> {
+        let (tag, min_replicas) = Codec::read(input)?;
+        Ok(Self::new(
+            value_of(SYNC_MODES, tag, "SyncMode")?,
+            min_replicas,
+        ))
     }
 }
 

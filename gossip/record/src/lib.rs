@@ -9,6 +9,7 @@ mod codec;
 mod message;
 mod record;
 mod state;
+mod sync;
 
 pub use agreement::{Agreement, Output};
 pub use change::{Change, Key, Proposal};
@@ -16,6 +17,7 @@ pub use codec::DecodeError;
 pub use message::{Message, Position, Status};
 pub use record::{InvalidRecord, Phase, Record, RecordId, Shard, Stamp, Token};
 pub use state::State;
+pub use sync::SyncEntry;
 
 // The crates that appear in the public API, and their most used types.
 pub use bytes::{self, Bytes};

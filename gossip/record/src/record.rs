@@ -2,7 +2,9 @@
 
 use alloc::collections::{BTreeMap, BTreeSet};
 
-use shoal_slots::{Epoch, NodeId, ShardId, Slot, SlotSet};
+use shoal_slots::{Epoch, NodeId, ShardId, Slot, SlotSet, SyncOptions};
+
+use crate::sync::SyncEntry;
 
 /// The identity that all versions of a record share. Enabling voter mode again creates a record
 /// with a greater ID.
@@ -54,6 +56,8 @@ pub struct Shard {
     pub version: u64,
     /// The nonce of the last [`Change::Fence`](crate::Change::Fence), or 0.
     pub fence: u64,
+    /// The sync set, while synchronous replication is on.
+    pub sync: Option<SyncEntry>,
 }
 
 impl Shard {
@@ -66,6 +70,7 @@ impl Shard {
             slots,
             version: 0,
             fence: 0,
+            sync: None,
         }
     }
 }
@@ -83,6 +88,9 @@ pub enum InvalidRecord {
     /// An entry has a greater version or epoch than the record.
     #[error("an entry is newer than its record")]
     NewerEntry,
+    /// A shard has a sync set although synchronous replication is off, or the reverse.
+    #[error("the sync set of primary {0} does not match the option sync-replication")]
+    SyncSet(NodeId),
 }
 
 /// One version of the cluster record.
@@ -103,6 +111,7 @@ pub struct Record {
     pub(crate) absent_version: u64,
     /// The nodes that must accept the record. Empty once the record is enabled.
     pub(crate) members: BTreeSet<NodeId>,
+    pub(crate) sync_options: SyncOptions,
 }
 
 impl Record {
@@ -134,6 +143,7 @@ impl Record {
             shards,
             absent_version: 0,
             members,
+            sync_options: SyncOptions::default(),
         };
         record.validate().map(|()| record)
     }
@@ -148,6 +158,9 @@ impl Record {
         for (primary, shard) in &self.shards {
             if shard.slots.is_empty() || shard.slots.intersects(&assigned) {
                 return Err(InvalidRecord::Slots(*primary));
+            }
+            if shard.sync.is_some() != self.has_sync_sets() {
+                return Err(InvalidRecord::SyncSet(*primary));
             }
             assigned.union_with(&shard.slots);
             version = version.max(shard.version);
