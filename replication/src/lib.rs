@@ -17,6 +17,7 @@ mod primary;
 mod psync;
 mod replconf;
 mod replica;
+mod sync;
 mod timing;
 mod voter;
 
@@ -45,6 +46,7 @@ pub use primary::{
 pub use psync::{EofMark, PayloadHeader, PsyncReply, PsyncRequest};
 pub use replconf::{ReplconfOption, SnapshotFilter};
 pub use replica::{LinkState, Received, Replica, StreamCommand};
+pub use sync::{ShardState, SyncIdentity, SyncMembers, SyncNode, SyncRequest, SyncSet};
 pub use timing::{EarlyStart, Timing};
 pub use voter::{Candidate, VoteError, VoteRequest, Voter, VoterAction, VoterContext};
 

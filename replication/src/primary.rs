@@ -29,6 +29,7 @@ use shoal_slots::{Instant, NodeId, Now, ReplId, ReplOffset};
 use crate::backlog::Backlog;
 use crate::config::PrimaryConfig;
 use crate::event::{CloseReason, History, PrimaryEvent, ReplicaKey};
+use crate::sync::SyncIdentity;
 use peer::Peer;
 pub use peer::{ReplicaInfo, ReplicaStage};
 use snapshot::Snapshot;
@@ -99,6 +100,8 @@ pub struct Primary {
     /// the caller starts the snapshot.
     snapshot_asked: Option<Instant>,
     paused: bool,
+    /// Whether the backlog outlives `repl-backlog-ttl`.
+    keeps_backlog: bool,
     /// Start of the current PING period, while replicas are attached.
     ping_base: Option<Instant>,
     next_tick: Option<Instant>,
@@ -126,6 +129,7 @@ impl Primary {
             has_field_ttls: false,
             snapshot_asked: None,
             paused: false,
+            keeps_backlog: false,
             ping_base: None,
             next_tick: None,
             no_replicas_since: None,
@@ -367,7 +371,29 @@ impl Primary {
         useful
     }
 
-    /// Suppresses or resumes the PING and GETACK commands in the replication stream. A manual
+    /// Appends the marker of synchronous replication, `REPLCONF COMMIT <committed>`. Does nothing and
+    /// returns `false` on a replica, without a backlog, or while the stream is paused.
+    pub fn append_commit(&mut self, committed: ReplOffset) -> bool {
+        let may_append = !self.following && !self.paused && self.has_backlog();
+        if may_append {
+            let (mut marker, mut digits) = (Vec::with_capacity(64), itoa::Buffer::new());
+            let offset = digits.format(committed.0).as_bytes();
+            write_command(&mut marker, &[b"REPLCONF", b"COMMIT", offset]);
+            self.append(&marker);
+        }
+        may_append
+    }
+
+    /// Sets whether a backlog must exist even without replicas. Synchronous replication needs one,
+    /// because the offset advances only with a backlog.
+    pub fn keep_backlog(&mut self, keep: bool) {
+        self.keeps_backlog = keep;
+        if keep && !self.has_backlog() && !self.following {
+            self.start_history();
+        }
+    }
+
+    /// Suppresses or resumes the PING, GETACK and COMMIT commands in the replication stream. A manual
     /// failover suppresses them, because the offset must not advance while writes are paused.
     pub fn set_paused(&mut self, paused: bool) {
         self.paused = paused;
@@ -409,6 +435,13 @@ impl Primary {
     pub fn announced_port_and_id(&self, key: ReplicaKey) -> (u16, Option<NodeId>) {
         let peer = self.peers.get(&key);
         peer.map_or((0, None), |peer| (peer.port, peer.node_id))
+    }
+
+    /// Returns the identity that a connection has announced for synchronous replication. This also
+    /// works before the connection has sent PSYNC.
+    #[must_use]
+    pub fn sync_identity(&self, key: ReplicaKey) -> Option<SyncIdentity> {
+        self.peers.get(&key)?.sync_identity()
     }
 
     /// Returns the number of online replicas that have acknowledged `offset`.
@@ -775,7 +808,7 @@ impl Primary {
     fn history_deadline(&self) -> Option<Instant> {
         let ttl = self.config.backlog_ttl;
         self.no_replicas_since
-            .filter(|_| !self.following && !ttl.is_zero())
+            .filter(|_| !self.following && !self.keeps_backlog && !ttl.is_zero())
             .map(|since| since + ttl)
     }
 

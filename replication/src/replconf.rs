@@ -1,13 +1,14 @@
 //! `REPLCONF`, with which a replica reports its identity, capabilities and offset.
 
-use alloc::string::String;
+use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 use shoal_resp::write_command;
-use shoal_slots::{NodeId, ReplOffset};
+use shoal_slots::{Epoch, Incarnation, NodeId, ReplOffset};
 
 use crate::error::PsyncError;
 use crate::psync::signed;
+use crate::sync::SyncIdentity;
 
 /// The data to include in a snapshot (`REPLCONF rdb-filter-only`).
 #[derive(Clone, Copy, Debug, Default, Eq, Ord, PartialEq, PartialOrd)]
@@ -51,6 +52,12 @@ pub enum ReplconfOption {
     Version(String),
     /// `set-cluster-node-id`: the replica's cluster node ID (Valkey 9).
     ClusterNodeId(NodeId),
+    /// `capa sync-replica`: the replica may join the sync set.
+    CapaSyncReplica,
+    /// `epoch`: the primary epoch that the replica expects, for synchronous replication.
+    Epoch(Epoch),
+    /// `incarnation`: the replica's incarnation, for synchronous replication.
+    Incarnation(Incarnation),
 }
 
 impl ReplconfOption {
@@ -76,6 +83,7 @@ impl ReplconfOption {
             b"ip-address" => Err(PsyncError::AddressTooLong(value.len())),
             b"capa" if value.eq_ignore_ascii_case(b"eof") => Ok(Self::CapaEof),
             b"capa" if value.eq_ignore_ascii_case(b"psync2") => Ok(Self::CapaPsync2),
+            b"capa" if value.eq_ignore_ascii_case(b"sync-replica") => Ok(Self::CapaSyncReplica),
             b"capa" => Ok(Self::CapaOther),
             b"ack" => number(value).map(position).map(Self::Ack),
             b"fack" => number(value).map(position).map(Self::FsyncedAck),
@@ -90,6 +98,14 @@ impl ReplconfOption {
             b"set-cluster-node-id" => NodeId::parse(value)
                 .map(Self::ClusterNodeId)
                 .map_err(|_| PsyncError::UnknownNode(lossy(value))),
+            b"epoch" => str::from_utf8(value)
+                .ok()
+                .and_then(|text| text.parse().ok())
+                .map(Self::Epoch)
+                .ok_or(PsyncError::NotANumber),
+            b"incarnation" => Incarnation::parse(value)
+                .map(Self::Incarnation)
+                .ok_or(PsyncError::NotANumber),
             _ => Err(PsyncError::UnknownOption(lossy(name))),
         }
     }
@@ -106,6 +122,19 @@ pub(crate) fn write_ack(out: &mut Vec<u8>, offset: ReplOffset, fsynced: Option<R
         }
         None => write_command(out, &[b"REPLCONF", b"ACK", offset]),
     }
+}
+
+/// Writes the `REPLCONF` command with which a replica announces `identity`.
+pub(crate) fn write_identity(out: &mut Vec<u8>, identity: &SyncIdentity) {
+    let (epoch, incarnation) = (identity.epoch.to_string(), identity.incarnation.to_string());
+    let mut args: Vec<&[u8]> = Vec::from([b"REPLCONF".as_slice()]);
+    args.extend([b"set-cluster-node-id", identity.node.as_bytes().as_slice()]);
+    args.extend([b"epoch", epoch.as_bytes()]);
+    args.extend([b"incarnation", incarnation.as_bytes()]);
+    if identity.is_eligible {
+        args.extend([b"capa".as_slice(), b"sync-replica"]);
+    }
+    write_command(out, &args);
 }
 
 /// Parses the value of `REPLCONF rdb-filter-only`, a space-separated list of the data to include in

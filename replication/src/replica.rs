@@ -13,6 +13,7 @@ mod backoff;
 mod handshake;
 mod payload;
 mod stream;
+mod sync;
 
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
@@ -32,6 +33,7 @@ use handshake::Reply;
 use payload::Payload;
 pub use stream::StreamCommand;
 use stream::{Advance, Scope, Stream};
+use sync::SyncLink;
 
 /// The state of the replication link, for INFO, ROLE and elections.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -145,6 +147,7 @@ pub struct Replica {
     /// moved the real one out. The placeholder is reused to avoid an allocation per call.
     spare: Option<Box<Stream>>,
     fsynced: Option<ReplOffset>,
+    sync: SyncLink,
     last_io: Instant,
     down_since: Option<Instant>,
     backoff: Backoff,
@@ -192,6 +195,7 @@ impl Replica {
             stream: Box::default(),
             spare: None,
             fsynced: None,
+            sync: SyncLink::default(),
             last_io: now.instant,
             down_since: None,
             backoff: Backoff::default(),
@@ -201,6 +205,7 @@ impl Replica {
             out: VecDeque::new(),
             events: VecDeque::new(),
         };
+        replica.stream.write_end = replica.offset();
         replica.events.push_back(ReplicaEvent::Connect);
         replica
     }
@@ -498,6 +503,8 @@ impl Replica {
         self.history = self.incoming.take();
         self.stream.restart(self.offset());
         self.stream.select(stream_db.unwrap_or(0));
+        (self.stream.write_end, self.stream.committed) = (self.offset(), None);
+        self.sync.ack_limit = self.sync.ack_limit.map(|_| ReplOffset(0));
         if !connected {
             self.reconnect(now);
             return;
@@ -523,6 +530,7 @@ impl Replica {
 
     fn start_streaming(&mut self, now: Now) {
         self.phase = Phase::Streaming;
+        self.sync.acked = None;
         self.down_since = None;
         self.backoff.link_up(now.instant);
         self.abort_backoff = Backoff::default();
@@ -725,7 +733,8 @@ impl Replica {
     fn acknowledge(&mut self) {
         let Some(history) = self.history else { return };
         let mut ack = Vec::new();
-        write_ack(&mut ack, history.offset, self.fsynced);
+        let offset = *self.sync.acked.insert(self.sync.limit(history.offset));
+        write_ack(&mut ack, offset, self.fsynced);
         self.send(ack);
     }
 

@@ -115,6 +115,12 @@ pub enum ElectionError {
     /// The current epoch has reached its maximum value.
     #[error("the current epoch is at its maximum value")]
     EpochExhausted,
+    /// Synchronous replication is on, and this node may lack committed data.
+    #[error(
+        "this node is not in the sync set, so it may lack acknowledged writes. Restart a member, or \
+         accept the loss with CLUSTER FAILOVER UNCLEAN"
+    )]
+    NotInSyncSet,
 }
 
 impl ElectionContext {

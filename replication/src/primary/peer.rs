@@ -4,10 +4,11 @@ use alloc::collections::VecDeque;
 use alloc::string::String;
 
 use bytes::Bytes;
-use shoal_slots::{Instant, NodeId, ReplOffset};
+use shoal_slots::{Epoch, Incarnation, Instant, NodeId, ReplOffset};
 
 use crate::event::ReplicaKey;
 use crate::replconf::SnapshotFilter;
+use crate::sync::SyncIdentity;
 
 use super::snapshot::RdbFlavor;
 
@@ -91,6 +92,9 @@ pub(super) struct Peer {
     pub(super) node_id: Option<NodeId>,
     pub(super) capa_eof: bool,
     pub(super) capa_psync2: bool,
+    pub(super) capa_sync_replica: bool,
+    pub(super) epoch: Option<Epoch>,
+    pub(super) incarnation: Option<Incarnation>,
     pub(super) snapshot_only: bool,
     pub(super) filter: SnapshotFilter,
     /// `None` until the client sends PSYNC or SYNC.
@@ -119,6 +123,16 @@ pub(super) struct Peer {
 impl Peer {
     pub(super) const fn is_attached(&self) -> bool {
         self.stage.is_some()
+    }
+
+    pub(super) fn sync_identity(&self) -> Option<SyncIdentity> {
+        let (node, incarnation, epoch) = (self.node_id?, self.incarnation?, self.epoch?);
+        Some(SyncIdentity::new(
+            node,
+            incarnation,
+            epoch,
+            self.capa_sync_replica,
+        ))
     }
 
     pub(super) fn is_online(&self) -> bool {

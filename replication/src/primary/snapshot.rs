@@ -259,8 +259,11 @@ impl Primary {
         let Some(peer) = self.peers.get(&key) else {
             return;
         };
+        // Rule S9: an earlier snapshot could roll back data that a member has acknowledged.
+        let may_join = peer.sync_identity().is_none();
         let joined = self.snapshot.as_ref().filter(|snapshot| {
-            !snapshot.announced
+            may_join
+                && !snapshot.announced
                 && self.is_compatible(snapshot.request, peer)
                 && self.stream.covers(snapshot.offset)
         });
@@ -309,7 +312,10 @@ impl Primary {
         let marked = group().all(|peer| peer.capa_eof)
             && (self.config.diskless_sync || first.filter != SnapshotFilter::Everything);
         let max_replicas = self.config.diskless_sync_max_replicas;
-        let immediate = !marked || (max_replicas > 0 && group().count() >= max_replicas);
+        // Commits may be waiting for a replica that can join the sync set.
+        let is_urgent = group().any(|peer| peer.capa_sync_replica);
+        let immediate =
+            !marked || is_urgent || (max_replicas > 0 && group().count() >= max_replicas);
         // A diskless snapshot starts `repl-diskless-sync-delay` after the first replica began to
         // wait. Replicas that arrive later do not extend the delay.
         let due = if immediate {

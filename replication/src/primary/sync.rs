@@ -171,7 +171,11 @@ impl Primary {
         peer.push(Bytes::from(line));
         peer.stage = Some(ReplicaStage::Online);
         peer.cursor = offset;
-        peer.acked = offset;
+        // A replica with `appendfsync always` acknowledges less than it has applied, so the offset
+        // in PSYNC proves nothing to a sync set.
+        if peer.sync_identity().is_none() {
+            peer.acked = offset;
+        }
         peer.last_activity = now.instant;
         self.start_timers(now);
         self.events.push_back(PrimaryEvent::Online(key));
@@ -240,6 +244,9 @@ impl Peer {
             ReplconfOption::Filter(filter) => self.filter = filter,
             ReplconfOption::Version(version) => self.version = Some(version),
             ReplconfOption::ClusterNodeId(id) => self.node_id = Some(id),
+            ReplconfOption::CapaSyncReplica => self.capa_sync_replica = true,
+            ReplconfOption::Epoch(epoch) => self.epoch = Some(epoch),
+            ReplconfOption::Incarnation(incarnation) => self.incarnation = Some(incarnation),
             ReplconfOption::CapaOther
             | ReplconfOption::Ack(_)
             | ReplconfOption::FsyncedAck(_)

@@ -19,6 +19,7 @@ use super::{Phase, Replica};
 use crate::error::LineError;
 use crate::event::{DisconnectReason, ReplicaEvent};
 use crate::psync::{PsyncReply, PsyncRequest};
+use crate::replconf::write_identity;
 
 /// The kind of reply that the handshake is waiting for. Each variant stands for the reply to one
 /// handshake command.
@@ -28,6 +29,9 @@ pub(super) enum Reply {
     Auth,
     /// The reply to a REPLCONF command. An error is ignored, and the handshake continues.
     Replconf,
+    /// The reply to the REPLCONF command with the [`SyncIdentity`](crate::SyncIdentity). An error
+    /// ends the handshake, because the server would not check the epoch.
+    Identity,
     /// The first line of the reply to `CLUSTER MYID`: a bulk header or an error.
     NodeIdHeader,
     /// The second line of the reply to `CLUSTER MYID`, which holds the node ID.
@@ -96,6 +100,9 @@ impl Replica {
             Some(Reply::Auth) if line.starts_with(b"-") => {
                 Some(DisconnectReason::AuthRefused(line))
             }
+            Some(Reply::Identity) if line.starts_with(b"-") => {
+                Some(DisconnectReason::Refused(line))
+            }
             Some(Reply::NodeIdHeader) if line.starts_with(CLUSTER_DISABLED) => {
                 Some(DisconnectReason::WrongPrimary { found: None })
             }
@@ -160,6 +167,10 @@ impl Replica {
             let args: [&[u8]; 3] = [b"REPLCONF", b"set-cluster-node-id", id.as_bytes()];
             write_command(&mut out, &args);
             awaited.push_back(Reply::Replconf);
+        }
+        if let Some(identity) = &self.sync.identity {
+            write_identity(&mut out, identity);
+            awaited.push_back(Reply::Identity);
         }
         let credentials = self.config.credentials.as_ref();
         if self.expected.is_some() && credentials.is_none_or(|it| it.user.is_none()) {

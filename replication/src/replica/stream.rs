@@ -67,6 +67,8 @@ enum CommandKind {
     Discard,
     Select(u32),
     GetAck,
+    /// The marker of synchronous replication, with the commit offset.
+    Commit(ReplOffset),
     /// Input that is not applied, such as a PING. It only advances the replication offset.
     Nothing,
     Command,
@@ -86,6 +88,10 @@ pub(super) struct Stream {
     db: u32,
     offset: ReplOffset,
     starved: bool,
+    /// The offset after the last applied command, or the offset of the initial data.
+    pub(super) write_end: ReplOffset,
+    /// The offset in the last `REPLCONF COMMIT`.
+    pub(super) committed: Option<ReplOffset>,
 }
 
 impl Default for Stream {
@@ -100,6 +106,8 @@ impl Default for Stream {
             db: 0,
             offset: ReplOffset(0),
             starved: true,
+            write_end: ReplOffset(0),
+            committed: None,
         }
     }
 }
@@ -257,6 +265,11 @@ impl Stream {
 
     pub(super) fn applied(&mut self) {
         if let Some(len) = self.current.take() {
+            let end = match self.transaction {
+                Transaction::Complete { end } => end,
+                _ => self.next + len,
+            };
+            self.write_end = self.offset.advance((end - self.processed) as u64);
             self.consume_to(self.next + len);
         }
     }
@@ -329,6 +342,7 @@ impl Stream {
                 });
             }
             CommandKind::Select(db) => self.db = db,
+            CommandKind::Commit(offset) => self.committed = Some(offset),
             // As in Redis, a misplaced EXEC, DISCARD or MULTI has no effect.
             CommandKind::Multi
             | CommandKind::Exec
@@ -370,11 +384,14 @@ fn kind(args: Args<'_>) -> Result<CommandKind, StreamError> {
     } else if is(b"PING") {
         CommandKind::Nothing
     } else if is(b"REPLCONF") {
-        let get_ack = args
-            .get(1)
-            .is_some_and(|option| option.eq_ignore_ascii_case(b"GETACK"));
-        if get_ack {
+        let option = args.get(1).unwrap_or_default();
+        if option.eq_ignore_ascii_case(b"GETACK") {
             CommandKind::GetAck
+        } else if option.eq_ignore_ascii_case(b"COMMIT")
+            && let Some(offset) = args.get(2).and_then(crate::psync::signed)
+            && let Ok(offset) = u64::try_from(offset)
+        {
+            CommandKind::Commit(ReplOffset(offset))
         } else {
             CommandKind::Nothing
         }
