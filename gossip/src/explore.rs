@@ -78,6 +78,7 @@ fn digest_peer(peer: &Peer, state: &mut impl Hasher) {
         migrate_to,
         nofailover,
         supports_voters: _,
+        supports_sync_replication: _,
         arbiter: _,
         replica_priority: _,
         extensions_supported,

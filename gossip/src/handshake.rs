@@ -144,7 +144,7 @@ pub(crate) enum Admission {
 /// voter mode which this cluster uses.
 pub(crate) fn admit(cluster: &mut Cluster, kind: u16, link: LinkId, header: &Header) -> Admission {
     let is_capable =
-        cluster.slots.follows_gossip() || header.abilities.contains(Capabilities::VOTERS);
+        cluster.slots.follows_gossip() || header.abilities.contains(cluster.record.required());
     let Cluster {
         cx, nodes, links, ..
     } = cluster;

@@ -106,6 +106,8 @@ pub struct Peer {
     pub nofailover: bool,
     /// Whether the node's last packet announced support for voter mode.
     pub supports_voters: bool,
+    /// Whether the node's last packet announced support for synchronous replication.
+    pub supports_sync_replication: bool,
     /// Whether the node's last packet announced that it is an arbiter.
     pub arbiter: bool,
     /// The announced `cluster-replica-priority`; 0 if none.
@@ -184,6 +186,7 @@ impl Peer {
             migrate_to: false,
             nofailover: false,
             supports_voters: false,
+            supports_sync_replication: false,
             arbiter: false,
             replica_priority: 0,
             extensions_supported: false,

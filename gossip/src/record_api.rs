@@ -18,6 +18,8 @@ use crate::wire::{Body, Capabilities, Extension, Header};
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RecordSupport {
     is_supported: bool,
+    /// Whether the record uses synchronous replication, or `None` if the driver does not support it.
+    uses_sync_replication: Option<bool>,
     /// The status to include in heartbeats.
     status: Option<Bytes>,
     /// The state to store in nodes.conf.
@@ -25,8 +27,21 @@ pub(crate) struct RecordSupport {
 }
 
 impl RecordSupport {
-    pub(crate) const fn is_supported(&self) -> bool {
-        self.is_supported
+    /// Returns the capabilities to announce.
+    pub(crate) fn supported(&self) -> Capabilities {
+        let mut supported = Capabilities::empty();
+        supported.set(Capabilities::VOTERS, self.is_supported);
+        let supports_sync = self.uses_sync_replication.is_some();
+        supported.set(Capabilities::SYNC_REPLICATION, supports_sync);
+        supported
+    }
+
+    /// Returns the capabilities that a node needs to join a cluster with this record.
+    pub(crate) fn required(&self) -> Capabilities {
+        let mut required = Capabilities::VOTERS;
+        let uses_sync = self.uses_sync_replication == Some(true);
+        required.set(Capabilities::SYNC_REPLICATION, uses_sync);
+        required
     }
 
     pub(crate) fn state(&self) -> Option<&[u8]> {
@@ -43,6 +58,12 @@ impl Gossip {
     pub fn support_record(&mut self, state: Option<Bytes>) {
         self.cluster.record.is_supported = true;
         self.cluster.record.state = state;
+    }
+
+    /// Announces that this node supports synchronous replication. While `is_used`, a node without
+    /// that support cannot join the cluster.
+    pub const fn support_sync_replication(&mut self, is_used: bool) {
+        self.cluster.record.uses_sync_replication = Some(is_used);
     }
 
     /// Replaces the record's state in nodes.conf, which is synced before any later packet is sent.
@@ -111,6 +132,7 @@ impl Gossip {
 pub(crate) fn apply_capabilities(nodes: &mut NodeTable, header: &Header) {
     if let Some(peer) = nodes.get_mut_transient(&header.sender) {
         peer.supports_voters = header.abilities.contains(Capabilities::VOTERS);
+        peer.supports_sync_replication = header.abilities.contains(Capabilities::SYNC_REPLICATION);
         peer.arbiter = header.abilities.contains(Capabilities::ARBITER);
     }
 }

@@ -282,7 +282,7 @@ fn header(cluster: &Cluster, mut mflags: MessageFlags) -> Header {
     abilities.set(Capabilities::EXTENSIONS, all);
     let has_macs = config.auth.mode != ClusterAuth::Off;
     abilities.set(Capabilities::RECEIVER_ID_IN_MAC, has_macs);
-    abilities.set(Capabilities::VOTERS, cluster.record.is_supported());
+    abilities.insert(cluster.record.supported());
     abilities.set(Capabilities::ARBITER, config.arbiter);
     let ip = config.announce.ip.as_deref().and_then(IpText::new);
     Header {

@@ -48,6 +48,12 @@ pub struct Coordinator {
     pub(crate) voters: Option<Box<Voters>>,
     /// Whether the cluster had voters when the outputs were last drained.
     had_voters: bool,
+    /// Whether the shard was vacant when the outputs were last drained.
+    was_vacant: bool,
+    /// Whether the sync set ruled out this node's promotion at the last check.
+    is_outside_sync_set: bool,
+    /// The last [`Input::DataLost`].
+    has_lost_data: bool,
     pub(crate) options: Options,
     data: DataStatus,
     /// When the data plane (the part of the node that executes client commands) last reported that
@@ -89,6 +95,9 @@ impl Coordinator {
             gossip,
             voters: None,
             had_voters: false,
+            was_vacant: false,
+            is_outside_sync_set: false,
+            has_lost_data: false,
             options,
             data: DataStatus {
                 primary: None,
@@ -128,6 +137,9 @@ impl Coordinator {
     /// Returns the most recent reason why this replica could not start or win an election.
     #[must_use]
     pub const fn last_refusal(&self) -> Option<ElectionError> {
+        if self.is_outside_sync_set {
+            return Some(ElectionError::NotInSyncSet);
+        }
         self.election.last_refusal()
     }
 
@@ -153,7 +165,10 @@ impl Coordinator {
                 self.mute_if_stuck();
             }
             Input::Loaded(slots) => self.handle_loaded(slots),
-            Input::DataLost(lost) => self.gossip.set_forced_down(lost),
+            Input::DataLost(lost) => {
+                self.has_lost_data = lost;
+                self.update_forced_down();
+            }
             Input::WritesPaused(offset) => {
                 self.gossip.set_offset(offset);
                 self.manual.paused_at(now, offset);
@@ -348,6 +363,13 @@ impl Coordinator {
         self.migrate_if_due();
     }
 
+    /// Reports `cluster_state:fail` on a primary that has no data to serve.
+    fn update_forced_down(&mut self) {
+        let has_resigned = self.is_shard_vacant() && self.gossip.my_role() == Role::Primary;
+        self.gossip
+            .set_forced_down(self.has_lost_data || has_resigned);
+    }
+
     fn mute_if_stuck(&mut self) {
         self.gossip.set_silent(self.is_stuck());
     }
@@ -495,6 +517,12 @@ impl Coordinator {
             self.poll_election();
             return true;
         }
+        let is_vacant = self.is_shard_vacant();
+        if core::mem::replace(&mut self.was_vacant, is_vacant) != is_vacant {
+            self.update_forced_down();
+            self.poll_election();
+            return true;
+        }
         self.gossip.has_output() || !self.outputs.is_empty()
     }
 
@@ -522,6 +550,7 @@ impl Coordinator {
     }
 
     pub(crate) fn poll_election(&mut self) {
+        self.is_outside_sync_set = self.sync().is_some_and(|it| it.excludes(&self.gossip));
         if self.gossip.my_primary().is_none() {
             return;
         }
@@ -547,7 +576,7 @@ impl Coordinator {
         let is_new =
             |now: &ElectionError| before.as_ref().map(discriminant) != Some(discriminant(now));
         if let Some(refusal) = refusal.filter(is_new) {
-            self.notify(Notice::CannotStand(refusal));
+            self.notify(Notice::CannotStand(self.last_refusal().unwrap_or(refusal)));
         }
     }
 
@@ -561,7 +590,12 @@ impl Coordinator {
 
     fn election_context(&self) -> shoal_replication::ElectionContext {
         let manual = self.manual.may_start();
-        failover_context::election(&self.gossip, self.data.link, self.offset(), manual)
+        let gossip = &self.gossip;
+        let mut context = failover_context::election(gossip, self.data.link, self.offset(), manual);
+        if let Some(sync) = self.sync() {
+            failover_context::restrict_to_sync_set(&mut context, self.now.instant, gossip, sync);
+        }
+        context
     }
 
     /// Runs replica migration, which may move this replica to an orphaned primary (one without
@@ -572,7 +606,9 @@ impl Coordinator {
         if self.gossip.my_role() == Role::Primary || !(changed || self.migration.has_orphans()) {
             return;
         }
-        if self.may_receive_slots() {
+        let members = self.sync().and_then(|sync| sync.members());
+        let is_member = members.is_some_and(|it| it.contains_key(&self.gossip.my_id()));
+        if is_member || self.may_receive_slots() {
             self.view_changed = true;
             return;
         }
@@ -800,7 +836,10 @@ impl ElectionHandler for Handler<'_> {
     }
 
     fn announce_failure(&mut self, primary: NodeId) {
-        self.0.gossip.announce_failure(self.0.now, primary);
+        // A resigned primary is still running.
+        if !self.0.is_shard_vacant() {
+            self.0.gossip.announce_failure(self.0.now, primary);
+        }
     }
 
     fn request_votes(&mut self, epoch: Epoch, force: bool) {

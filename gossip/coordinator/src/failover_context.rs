@@ -8,7 +8,9 @@ use shoal_replication::{
     Candidate, ElectionContext, ManualFailoverContext, MigrationContext, PauseContext, PrimaryLink,
     PrimaryState, ReplicaHealth, Sibling, VoterContext,
 };
-use shoal_slots::{ClusterState, NodeId, ReplOffset};
+use shoal_slots::{ClusterState, Instant, NodeId, ReplOffset};
+
+use crate::voters::SyncTracker;
 
 /// Collects the cluster state that a replica's election depends on. `manual` is whether a manual
 /// failover may start.
@@ -54,6 +56,31 @@ pub(crate) fn election(
         },
         siblings: siblings.collect(),
         failed_primaries: Vec::new(),
+    }
+}
+
+/// Adapts an election to the shard's sync set, if it has one.
+///
+/// Only members run, however old their data is (rule S3). A resigned primary counts as failed.
+pub(crate) fn restrict_to_sync_set(
+    context: &mut ElectionContext,
+    now: Instant,
+    gossip: &Gossip,
+    sync: &SyncTracker,
+) {
+    let Some(members) = sync.members() else {
+        return;
+    };
+    context.link = if sync.is_member(gossip) {
+        PrimaryLink::Up { last_io: now }
+    } else {
+        PrimaryLink::Never
+    };
+    for sibling in &mut context.siblings {
+        sibling.no_failover |= !members.contains_key(&sibling.id);
+    }
+    if let Some(since) = sync.vacant_since().filter(|_| !context.primary_failed) {
+        (context.primary_failed, context.failed_since) = (true, Some(since));
     }
 }
 

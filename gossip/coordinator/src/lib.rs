@@ -21,7 +21,10 @@ pub use coordinator::Coordinator;
 pub use input::{Command, CommandError, DataStatus, Input, Options, Reply};
 pub use member_event::MemberEvent;
 pub use output::{Notice, Output};
-pub use voters::{RequestError, RequestId, RestoreRecordError, Submitted, VoterEvent, Voters};
+pub use voters::{
+    ClusterOption, RequestError, RequestId, RestoreRecordError, Submitted, SyncView, VoterEvent,
+    Voters,
+};
 
 // The crates that appear in the public API, and their most used types.
 pub use bytes::{self, Bytes};

@@ -118,6 +118,8 @@ bitflags! {
         const VOTERS = 8;
         /// The sender is an arbiter: a member that takes no slots and replicates no primary.
         const ARBITER = 16;
+        /// The sender supports synchronous replication, and so can decode a record that uses it.
+        const SYNC_REPLICATION = 32;
         /// Bits defined by later Shoal versions.
         const _ = !0;
     }

@@ -154,11 +154,11 @@ impl Coordinator {
         *self.gossip.authority() != Authority::Gossip
     }
 
-    fn request(&mut self, now: Now, goal: Goal) -> Result<RequestId, RequestError> {
+    pub(super) fn request(&mut self, now: Now, goal: Goal) -> Result<RequestId, RequestError> {
         self.queue(now, goal, Some(now.instant + REQUEST_TIMEOUT))
     }
 
-    fn queue(
+    pub(super) fn queue(
         &mut self,
         now: Now,
         goal: Goal,
@@ -200,7 +200,20 @@ impl Coordinator {
     fn goal_of(&self, command: Command<'_>) -> Result<Option<Goal>, RequestError> {
         let gossip = &self.gossip;
         let invalid = |error: CommandError| Err(error.into());
+        let has_sync_sets = self.sync_view().is_some_and(|view| view.shard.is_some());
         Ok(Some(match command {
+            Command::Failover(_)
+                if gossip.myself().is_replica()
+                    && self.sync().is_some_and(|it| it.excludes(gossip)) =>
+            {
+                return Err(RequestError::NotInSyncSet);
+            }
+            Command::SetSlot {
+                action: SetSlot::Migrating(_) | SetSlot::Importing(_),
+                ..
+            } if has_sync_sets => {
+                return Err(RequestError::KeyByKeyMigration);
+            }
             Command::BumpEpoch | Command::SetConfigEpoch(_) => {
                 return Err(RequestError::EpochIsAssigned);
             }
@@ -239,7 +252,9 @@ impl Coordinator {
             Command::TakeImport { source, .. } if source == gossip.my_id() => {
                 return invalid(ImportError::UnknownSource(source).into());
             }
-            Command::TakeImport { slots, source } => Goal::Import(slots.clone().into(), source),
+            Command::TakeImport { slots, source } => {
+                Goal::Import(slots.clone().into(), source, None)
+            }
             _ => return Ok(None),
         }))
     }

@@ -26,8 +26,18 @@ pub(super) fn check_member(gossip: &Gossip, peer: &Peer) -> Result<(), RequestEr
     }
 }
 
+/// Checks that every member can decode a record with options of synchronous replication.
+pub(super) fn check_sync_support(gossip: &Gossip) -> Result<(), RequestError> {
+    let mut others = members(gossip).filter(|peer| peer.id != gossip.my_id());
+    match others.find(|peer| !peer.supports_sync_replication) {
+        Some(peer) if peer.repl_offset_at.is_none() => Err(RequestError::Unreachable(peer.id)),
+        Some(peer) => Err(RequestError::MemberLacksSyncSupport(peer.id)),
+        None => Ok(()),
+    }
+}
+
 /// Returns a slot that this primary is migrating or importing key by key.
-fn open_slot(gossip: &Gossip) -> Option<Slot> {
+pub(super) fn open_slot(gossip: &Gossip) -> Option<Slot> {
     let (slot, _) = gossip.migrating().chain(gossip.importing()).next()?;
     gossip.myself().is_primary().then_some(slot)
 }

@@ -8,9 +8,12 @@ use alloc::vec::Vec;
 
 use shoal_gossip::{Gossip, ImportError, SlotsError};
 use shoal_record::{Agreement, Change, Phase, Record};
-use shoal_slots::{NodeId, Slot, SlotSet};
+use shoal_slots::{NodeId, Slot, SlotSet, SyncOptions};
 
+use super::founding;
 use super::request::RequestError;
+use super::sync::SyncTracker;
+use super::sync_commands::ClusterOption;
 use super::voter_changes::{add_voter, enable, found, remove_voter};
 use crate::input::CommandError;
 
@@ -32,12 +35,19 @@ pub(super) enum Goal {
     Unassign(Box<SlotSet>),
     /// The primary owns the slot.
     SetOwner(Slot, NodeId),
-    /// This node owns the slots that it has imported from the primary.
-    Import(Box<SlotSet>, NodeId),
+    /// This node owns the slots that it has imported from the primary. The primary must not have been
+    /// fenced after the given version of the record, if any.
+    Import(Box<SlotSet>, NodeId, Option<u64>),
     /// This node's entry has this nonce, so no earlier proposal can take its slots.
     Fence(u64),
     /// This replica has replaced the primary.
     Promote(NodeId),
+    /// This node is the serving primary of its shard, whether or not it was in the sync set.
+    PromoteUnclean,
+    /// This node's entry no longer has this version, because of this change or another.
+    Sync { version: u64, change: Change },
+    /// The cluster-wide option has this value.
+    SetOption(ClusterOption),
 }
 
 #[derive(Clone, Debug, Eq, PartialEq)]
@@ -61,9 +71,13 @@ impl Goal {
     }
 
     /// Returns whether success must be confirmed by a commit. The committed record may satisfy the
-    /// goal while an earlier request, which has timed out, is about to change the voters.
+    /// goal while an earlier request, which has timed out, is about to change the voters or
+    /// the options.
     pub(super) const fn needs_commit(&self) -> bool {
-        matches!(self, Self::AddVoters { .. } | Self::RemoveVoter(_))
+        matches!(
+            self,
+            Self::AddVoters { .. } | Self::RemoveVoter(_) | Self::SetOption(_)
+        )
     }
 
     /// Returns the error for a request that has not reached this goal in time.
@@ -79,26 +93,41 @@ impl Goal {
         }
     }
 
-    pub(super) fn next_step(&self, gossip: &Gossip, agreement: &Agreement) -> StepResult {
+    pub(super) fn next_step(
+        &self,
+        gossip: &Gossip,
+        agreement: &Agreement,
+        sync: &SyncTracker,
+    ) -> StepResult {
         let record = agreement.record().map(|record| &**record);
         let is_enabling = record.is_some_and(|record| record.phase() == Phase::Enabling);
         match (self, record) {
             (Self::Abort, _) if is_enabling => Ok(Step::Propose(Change::Disable)),
             (Self::Abort, _) | (Self::RemoveVoter(_), None) => Ok(Step::Done),
-            (Self::AddVoters { nodes, nonce }, None) => found(gossip, agreement, nodes, *nonce),
+            (Self::AddVoters { nodes, nonce }, None) => {
+                found(gossip, agreement, nodes, *nonce, sync.seed)
+            }
             (Self::AddVoters { nonce, .. }, Some(record))
                 if is_enabling && record.id().nonce == *nonce =>
             {
                 Ok(enable(agreement, record))
             }
             _ if is_enabling => Ok(Step::Wait),
-            (_, Some(record)) if agreement.is_bound() => self.change(gossip, agreement, record),
+            (_, Some(record)) if agreement.is_bound() => {
+                self.change(gossip, agreement, record, sync)
+            }
             _ => Err(RequestError::ModeEnded),
         }
     }
 
     /// Returns the next step while `record` is enabled.
-    fn change(&self, gossip: &Gossip, agreement: &Agreement, record: &Record) -> StepResult {
+    fn change(
+        &self,
+        gossip: &Gossip,
+        agreement: &Agreement,
+        record: &Record,
+        sync: &SyncTracker,
+    ) -> StepResult {
         let (me, shard) = (gossip.my_id(), gossip.my_shard());
         let mine = record.shards().get(&me);
         let owns = |slots: &SlotSet| mine.is_some_and(|mine| slots.is_subset(&mine.slots));
@@ -106,7 +135,7 @@ impl Goal {
             Self::Abort => return Ok(Step::Done),
             Self::AddVoters { nodes, .. } => return add_voter(gossip, agreement, record, nodes),
             Self::RemoveVoter(node) => return remove_voter(gossip, agreement, record, *node),
-            Self::Assign(slots) | Self::Import(slots, _) if owns(slots) => return Ok(Step::Done),
+            Self::Assign(slots) | Self::Import(slots, ..) if owns(slots) => return Ok(Step::Done),
             Self::Assign(_) | Self::Import(..) if gossip.myself().is_replica() => {
                 return Err(CommandError::from(SlotsError::OnReplica).into());
             }
@@ -114,12 +143,7 @@ impl Goal {
                 if let Some(slot) = slots.iter().find(|slot| gossip.slot_owner(*slot).is_some()) {
                     return Err(CommandError::from(SlotsError::Busy(slot)).into());
                 }
-                let slots = slots.clone();
-                Change::Assign {
-                    to: me,
-                    shard,
-                    slots,
-                }
+                sync.receive(record, None, (me, shard), slots.clone())
             }
             Self::Unassign(slots) => {
                 let mut shards = record.shards().iter();
@@ -130,16 +154,15 @@ impl Goal {
                 Change::Unassign { from: *from, slots }
             }
             Self::SetOwner(slot, to) => return Ok(set_owner(gossip, record, *slot, *to)),
-            Self::Import(slots, from) => {
+            Self::Import(slots, from, since) => {
                 if let Some(slot) = slots.difference(&gossip.slots_of(from)).first() {
                     return Err(CommandError::from(ImportError::NotOfSource(slot)).into());
                 }
-                Change::Move {
-                    from: *from,
-                    to: me,
-                    shard,
-                    slots: slots.clone(),
+                let source = record.sync_entry(from).zip(*since);
+                if source.is_some_and(|(source, since)| source.fenced_version > since) {
+                    return Err(RequestError::SourceFenced);
                 }
+                sync.receive(record, Some(*from), (me, shard), slots.clone())
             }
             Self::Fence(nonce) if mine.is_none_or(|it| it.fence == *nonce) => {
                 return Ok(Step::Done);
@@ -152,13 +175,70 @@ impl Goal {
                 if gossip.myself().primary != Some(*from) || !record.shards().contains_key(from) {
                     return Ok(Step::Done);
                 }
-                Change::Promote {
-                    from: *from,
-                    to: me,
+                let (from, to) = (*from, me);
+                match sync.incarnation {
+                    _ if sync.members().is_none() => Change::Promote { from, to },
+                    Some(incarnation) if sync.is_member(gossip) => Change::PromoteMember {
+                        from,
+                        to,
+                        incarnation,
+                    },
+                    _ => return Ok(Step::Done),
                 }
             }
+            Self::PromoteUnclean => return promote_unclean(gossip, record, sync),
+            Self::Sync { version, change } if mine.is_some_and(|it| it.version == *version) => {
+                change.clone()
+            }
+            Self::Sync { .. } => return Ok(Step::Done),
+            Self::SetOption(option) => return set_option(gossip, record, *option),
         }))
     }
+}
+
+fn promote_unclean(gossip: &Gossip, record: &Record, sync: &SyncTracker) -> StepResult {
+    let me = gossip.myself();
+    let (from, to) = (me.primary.unwrap_or(me.id), me.id);
+    let entry = record.sync_entry(&from).ok_or(RequestError::SyncIsOff)?;
+    let incarnation = sync.incarnation.ok_or(RequestError::Loading)?;
+    Ok(
+        if from == to && !entry.is_vacant && !sync.excludes(gossip) {
+            Step::Done
+        } else if sync.is_member(gossip) {
+            // A member loses nothing, so the other members stay electable.
+            Step::Propose(Change::PromoteMember {
+                from,
+                to,
+                incarnation,
+            })
+        } else {
+            Step::Propose(Change::PromoteUnclean {
+                from,
+                to,
+                incarnation,
+            })
+        },
+    )
+}
+
+fn set_option(gossip: &Gossip, record: &Record, option: ClusterOption) -> StepResult {
+    let (old, new) = (
+        record.sync_options(),
+        option.applied_to(record.sync_options()),
+    );
+    if new == old {
+        return Ok(Step::Done);
+    }
+    if old == SyncOptions::default() {
+        founding::check_sync_support(gossip)?;
+    }
+    if new.mode.is_on()
+        && !old.mode.is_on()
+        && let Some(slot) = founding::open_slot(gossip)
+    {
+        return Err(RequestError::OpenSlot(slot));
+    }
+    Ok(Step::Propose(Change::SetSyncOptions(new)))
 }
 
 /// Returns whether this node may propose that `to` owns `slot`. If not, it waits for `to` to do so.

@@ -6,6 +6,8 @@ mod founding;
 mod goal;
 mod proposer;
 mod request;
+mod sync;
+mod sync_commands;
 mod voter_changes;
 
 use alloc::collections::VecDeque;
@@ -17,11 +19,14 @@ use rand_pcg::Pcg64Mcg;
 use shoal_gossip::nodes_conf::{RecordVarError, parse_record_state};
 use shoal_gossip::{Authority, Gossip, SlotOwner};
 use shoal_record::{Agreement, DecodeError, Message, Output, Phase, Record, State, Status, Token};
-use shoal_slots::{Instant, NodeId, Now};
+use shoal_slots::{Instant, NodeId, Now, SyncOptions};
 
 use goal::Goal;
 use proposer::{Context, Proposer};
 pub use request::{RequestError, RequestId, Submitted, VoterEvent};
+pub(crate) use sync::SyncTracker;
+pub use sync::SyncView;
+pub use sync_commands::ClusterOption;
 
 /// The time after which a command fails, and after which any member aborts the enabling of a record.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
@@ -43,6 +48,9 @@ pub enum RestoreRecordError {
 pub struct Voters {
     agreement: Agreement,
     proposer: Proposer,
+    sync: SyncTracker,
+    /// Whether the driver supports synchronous replication.
+    supports_sync: bool,
     rng: Pcg64Mcg,
     /// When to abort the record that is being enabled.
     abort_at: Option<Instant>,
@@ -78,8 +86,11 @@ impl Voters {
             None => State::new(Token(rng.next_u64())),
         };
         gossip.support_record(stored.map(Into::into));
+        let agreement = Agreement::new(gossip.my_id(), state);
         let mut voters = Self {
-            agreement: Agreement::new(gossip.my_id(), state),
+            sync: SyncTracker::new(&agreement),
+            supports_sync: false,
+            agreement,
             proposer: Proposer::default(),
             rng,
             abort_at: None,
@@ -87,6 +98,7 @@ impl Voters {
             events: VecDeque::new(),
         };
         voters.update_gossip(now, gossip);
+        voters.sync.update(now.instant, gossip, &voters.agreement);
         Ok(voters)
     }
 
@@ -141,7 +153,7 @@ impl Voters {
     /// Returns whether a proposal of this node may still give it slots. Until that is decided, the
     /// node must keep its data.
     pub(crate) fn may_receive_slots(&self) -> bool {
-        let is_promotion = |goal: &Goal| matches!(goal, Goal::Promote(_));
+        let is_promotion = |goal: &Goal| matches!(goal, Goal::Promote(_) | Goal::PromoteUnclean);
         self.agreement.undecided().is_some() || self.proposer.has_goal(is_promotion)
     }
 
@@ -158,6 +170,7 @@ impl Voters {
                 is_promoted |= self.perform(now, gossip, output);
                 has_advanced = false;
             }
+            self.sync.update(now.instant, gossip, &self.agreement);
             if core::mem::replace(&mut has_advanced, true) {
                 return is_promoted;
             }
@@ -168,6 +181,7 @@ impl Voters {
                 now: now.instant,
                 gossip,
                 agreement: &mut self.agreement,
+                sync: &self.sync,
                 rng: &mut self.rng,
                 events: &mut self.events,
             });
@@ -215,6 +229,10 @@ impl Voters {
         let status = self.agreement.status();
         gossip.set_record_status(status.is_active.then(|| status.encode()));
         let record = self.agreement.record();
+        if self.supports_sync {
+            let options = record.map(|record| record.sync_options());
+            gossip.support_sync_replication(options.is_some_and(|it| it != SyncOptions::default()));
+        }
         let is_enabling = record.is_some_and(|record| record.phase() == Phase::Enabling);
         self.abort_at = is_enabling.then(|| self.abort_at.unwrap_or(now.instant + REQUEST_TIMEOUT));
         let authority = match record.filter(|_| status.is_bound) {

@@ -13,6 +13,7 @@ use shoal_slots::{Instant, NodeId};
 
 use super::goal::{Goal, Step, StepResult};
 use super::request::{RequestId, VoterEvent};
+use super::sync::SyncTracker;
 use super::voter_changes::may_vote;
 
 /// The wait before the first retry. It covers two round trips and four fsyncs.
@@ -36,7 +37,7 @@ struct Request {
 impl Request {
     fn next_step(&self, cx: &Context<'_>) -> StepResult {
         let is_confirmed = self.has_ever_proposed && cx.agreement.undecided().is_none();
-        let step = self.goal.next_step(cx.gossip, cx.agreement)?;
+        let step = self.goal.next_step(cx.gossip, cx.agreement, cx.sync)?;
         if step == Step::Done
             && self.goal.needs_commit()
             && cx.agreement.is_bound()
@@ -69,6 +70,7 @@ pub(super) struct Context<'a> {
     pub(super) now: Instant,
     pub(super) gossip: &'a Gossip,
     pub(super) agreement: &'a mut Agreement,
+    pub(super) sync: &'a SyncTracker,
     pub(super) rng: &'a mut Pcg64Mcg,
     pub(super) events: &'a mut VecDeque<VoterEvent>,
 }
@@ -222,7 +224,18 @@ impl Proposer {
         };
         let mut voters: Vec<NodeId> = record.voters().keys().copied().filter(is_usable).collect();
         // The primary of a forced failover is probably down, even if it is not flagged yet.
-        let is_replaced = |node| matches!(change, Change::Promote { from, .. } if *from == node);
+        let is_replaced = |node| match change {
+            Change::Promote { from, to }
+            | Change::PromoteMember { from, to, .. }
+            | Change::PromoteUnclean { from, to, .. } => *from == node && from != to,
+            // So is a member that is leaving the sync set.
+            Change::SetSyncSet { primary, members } => {
+                let entry = record.sync_entry(primary);
+                entry.is_some_and(|it| it.members.contains_key(&node))
+                    && !members.contains_key(&node)
+            }
+            _ => false,
+        };
         voters.sort_by_key(|node| (is_replaced(*node), record.leader() != Some(*node)));
         let index = (self.attempts as usize).checked_rem(voters.len())?;
         voters.get(index).copied()

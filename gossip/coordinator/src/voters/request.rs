@@ -50,7 +50,7 @@ pub enum RequestError {
     /// A node whose reply is needed is flagged PFAIL or FAIL, or has not sent a packet yet.
     #[error("Node {0} is not reachable")]
     Unreachable(NodeId),
-    /// Voter mode cannot be enabled during a key-by-key migration.
+    /// Voter mode and synchronous replication cannot be enabled during a key-by-key migration.
     #[error("Slot {0} is being migrated. Finish the migration first")]
     OpenSlot(Slot),
     /// A member did not accept the new record.
@@ -91,6 +91,38 @@ pub enum RequestError {
         "Node {0} has run CLUSTER RESETVOTERS. Run CLUSTER RESET on it, and add it to the cluster again"
     )]
     WasReset(NodeId),
+    /// A cluster-wide option needs a cluster record.
+    #[error("Cluster-wide options need voters. Add them with CLUSTER ADDVOTER first")]
+    NoVoters,
+    /// A member runs a release without synchronous replication.
+    #[error("Node {0} does not support synchronous replication. Upgrade or remove that node first")]
+    MemberLacksSyncSupport(NodeId),
+    /// The last voter cannot be removed.
+    #[error(
+        "Synchronous replication needs voters. Run CLUSTER CONFIG-SET sync-replication no first"
+    )]
+    SyncNeedsVoters,
+    /// The command needs synchronous replication.
+    #[error("Synchronous replication is off")]
+    SyncIsOff,
+    /// A manual failover could lose committed data.
+    #[error(
+        "This node is not in the sync set, so it may lack acknowledged writes. Wait until it has \
+         joined, or accept the loss with CLUSTER FAILOVER UNCLEAN"
+    )]
+    NotInSyncSet,
+    /// The node has no dataset that it could serve.
+    #[error("This node has not finished loading a dataset")]
+    Loading,
+    /// The node's shard has no slots to take over.
+    #[error("The shard of this node owns no slots")]
+    NoSlots,
+    /// A failover during a key-by-key migration could bring back an old value.
+    #[error("Slots cannot move key by key with synchronous replication. Use CLUSTER MIGRATESLOTS")]
+    KeyByKeyMigration,
+    /// The source of an import may have resumed its writes.
+    #[error("The source has restarted or resumed writes since the import began")]
+    SourceFenced,
 }
 
 impl RequestError {

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 
 use shoal_gossip::{Gossip, Peer};
 use shoal_record::{Agreement, Change, InvalidRecord, Record};
-use shoal_slots::NodeId;
+use shoal_slots::{NodeId, SyncOptions};
 
 use super::founding;
 use super::goal::{Step, StepResult};
@@ -16,6 +16,7 @@ pub(super) fn found(
     agreement: &Agreement,
     voters: &[NodeId],
     nonce: u64,
+    sync_options: SyncOptions,
 ) -> StepResult {
     let position = agreement.status().position;
     if position.is_some_and(|position| position.id.nonce == nonce) {
@@ -29,7 +30,12 @@ pub(super) fn found(
         return Ok(Step::Probe(pending));
     }
     let record = founding::first_record(gossip, agreement, voters, nonce)?;
-    Ok(Step::Found(Box::new(record)))
+    if sync_options != SyncOptions::default() {
+        founding::check_sync_support(gossip)?;
+    }
+    Ok(Step::Found(Box::new(
+        record.with_sync_options(sync_options),
+    )))
 }
 
 pub(super) fn enable(agreement: &Agreement, record: &Record) -> Step {
@@ -87,6 +93,9 @@ pub(super) fn remove_voter(
         return Ok(Step::Done);
     }
     let others: Vec<&NodeId> = record.voters().keys().filter(|it| **it != node).collect();
+    if others.is_empty() && record.has_sync_sets() {
+        return Err(RequestError::SyncNeedsVoters);
+    }
     if others.is_empty() {
         return Ok(Step::Propose(Change::Disable));
     }
