@@ -1347,6 +1347,10 @@ macro_rules! full_table {
         group: Connection, since: "2.6.9", cost: "O(1)", flags: "noscript loading stale",
         tips: &["request_policy:all_nodes", "response_policy:all_succeeded"],
     }
+    /// Sets whether this connection's replies wait for the sync set. Shoal only.
+    client SyncReplication "CLIENT SYNC-REPLICATION enabled=(ON | OFF)" => client::sync_replication {
+        group: Connection, since: "9.0.0", cost: "O(1)", flags: "noscript loading stale",
+    }
     /// Turns invalidation messages for client-side caching on or off.
     client Tracking "CLIENT TRACKING status=(ON | OFF) [REDIRECT client-id] [PREFIX prefix]... [BCAST] [OPTIN] [OPTOUT] [NOLOOP]" => tracking::tracking {
         group: Connection, since: "6.0.0", cost: "O(1), or more with options such as PREFIX",
@@ -1395,6 +1399,11 @@ macro_rules! full_table {
         group: Cluster, since: "9.0.0", cost: "O(N) where N is the number of migrations",
         flags: "admin stale no_async_loading",
     } with DENY_SCRIPT | ALL_DATABASES
+    /// Sets a cluster-wide option through the voters. Shoal only.
+    cluster ConfigSet "CLUSTER CONFIG-SET parameter value" => cluster::config_set {
+        group: Cluster, since: "9.0.0", cost: "O(N) where N is the number of nodes",
+        flags: "admin stale no_async_loading",
+    } with DENY_SCRIPT
     /// Counts the failure reports that this node holds about the given node.
     cluster CountFailureReports "CLUSTER COUNT-FAILURE-REPORTS node-id" => cluster::forward(cluster_request::count_failure_reports) {
         group: Cluster, since: "3.0.0", cost: "O(N) where N is the number of reports", flags: "admin stale",
@@ -1425,7 +1434,7 @@ macro_rules! full_table {
         tips: &["nondeterministic_output"],
     } with DENY_REPLAYED_SCRIPT
     /// Starts a manual failover, in which this replica replaces its primary.
-    cluster Failover "CLUSTER FAILOVER options=[FORCE | TAKEOVER]" => cluster::forward(cluster_request::failover) {
+    cluster Failover "CLUSTER FAILOVER options=[FORCE | TAKEOVER | UNCLEAN]" => cluster::failover {
         group: Cluster, since: "3.0.0", cost: "O(1)", flags: "admin stale no_async_loading",
     } with DENY_SCRIPT | STARTS_FAILOVER
     /// Deletes all keys in a slot.

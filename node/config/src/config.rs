@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use shoal_slots::{SyncMode, SyncOptions};
+
 use crate::error::{FatalError, SetError};
 use crate::format::SHUTDOWN_SAFE;
 use crate::load::Host;
@@ -148,6 +150,26 @@ impl Config {
     /// Records the absolute path of the process's working directory in the `dir` option.
     pub fn set_working_dir(&mut self, dir: &[u8]) {
         self.put(Id::DIR, Value::Text(Some(dir.to_vec())));
+    }
+
+    /// Returns `sync-replication` and `min-sync-replicas`.
+    #[must_use]
+    pub fn sync_options(&self) -> SyncOptions {
+        let mode = self.read(crate::options::SYNC_REPLICATION);
+        let min_replicas = u8::try_from(self.read(crate::options::MIN_SYNC_REPLICAS));
+        SyncOptions::new(mode, min_replicas.unwrap_or(u8::MAX))
+    }
+
+    /// Records the options in the cluster record, for CONFIG GET and CONFIG REWRITE.
+    pub fn set_sync_options(&mut self, options: SyncOptions) {
+        let keyword = match options.mode {
+            SyncMode::Yes => 1,
+            SyncMode::OptIn => 2,
+            _ => 0,
+        };
+        self.put(Id::SYNC_REPLICATION, Value::Enum(keyword));
+        let min_replicas = Value::Number(options.min_replicas.into());
+        self.put(Id::MIN_SYNC_REPLICAS, min_replicas);
     }
 
     /// Records this node's primary, or that it has none, for CONFIG GET and CONFIG REWRITE.

@@ -10,7 +10,7 @@ use core::net::{Ipv4Addr, Ipv6Addr};
 use core::str::FromStr;
 use core::time::Duration;
 
-use shoal_slots::{ClusterAuth, EndpointType, UnresolvedAddress};
+use shoal_slots::{ClusterAuth, EndpointType, SyncMode, UnresolvedAddress};
 
 use crate::error::lossy;
 use crate::special::event_letters;
@@ -199,6 +199,11 @@ pub(crate) const AUTH_MODES: Format<ClusterAuth> = keywords! {
     "off" = 0 => ClusterAuth::Off,
     "prefer" = 1 => ClusterAuth::Prefer,
     "require" = 2 => ClusterAuth::Require,
+};
+pub(crate) const SYNC_MODES: Format<SyncMode> = keywords! {
+    "no" = 0 => SyncMode::No,
+    "yes" = 1 => SyncMode::Yes,
+    "optin" = 2 => SyncMode::OptIn,
 };
 pub(crate) const CHANNEL_DEFAULTS: Format<&str> = keywords!("allchannels" = 1, "resetchannels" = 0);
 pub(crate) const CLIENT_AUTH_MODES: Format<TlsAuthClients> = keywords! {

@@ -337,6 +337,11 @@ impl Loader<'_> {
                 reason: "cluster-auth is enabled, but cluster-auth-secret is not set".into(),
             });
         }
+        if !cluster && self.config.sync_options().mode.is_on() {
+            return Err(FatalError::Whole {
+                reason: "sync-replication needs cluster-enabled yes".into(),
+            });
+        }
         let databases = self.config.read(options::DATABASES);
         if self.config.sentinel_port() != 0 {
             if !cluster {

@@ -465,6 +465,10 @@ options! {
     /// Number of replicas that must be connected, and within `min-replicas-max-lag`, for a primary
     /// to accept writes. `0` disables the check.
     (MIN_REPLICAS_TO_WRITE: u32, "min-replicas-to-write", "min-slaves-to-write", int(0, INT_MAX), "0", MUTABLE) => min_replicas_to_write,
+    /// Number of replicas that must store a write before synchronous replication acknowledges it.
+    /// The configuration file only seeds this cluster-wide option; change it with
+    /// `CLUSTER CONFIG-SET`.
+    (MIN_SYNC_REPLICAS: u16, "min-sync-replicas", "", int(0, 15), "1", IMMUTABLE),
     /// Whether syncing of the AOF is suspended while a snapshot or an AOF rewrite is in progress.
     (NO_APPENDFSYNC_ON_REWRITE: bool, "no-appendfsync-on-rewrite", "", BOOL, "no", MUTABLE),
     /// Classes of keyspace notifications to publish, one letter per class. If empty, notifications
@@ -628,6 +632,15 @@ options! {
     /// Service manager that the process notifies when it is ready. `auto` detects the service
     /// manager from environment variables.
     (SUPERVISED: Supervised, "supervised", "", SUPERVISORS, "no", IMMUTABLE) => supervised,
+    /// Whether this replica may join the sync set of its shard.
+    (SYNC_ELIGIBLE: bool, "sync-eligible", "", BOOL, "yes", MUTABLE),
+    /// Milliseconds for which a member of the sync set may leave data unacknowledged before the
+    /// primary proposes its removal.
+    (SYNC_REPLICA_TIMEOUT: Duration, "sync-replica-timeout", "", millis(1, INT_MAX), "1000", MUTABLE),
+    /// Whether replies wait until the sync set has stored the data that they reflect. With `optin`,
+    /// only connections that send `CLIENT SYNC-REPLICATION ON` wait. Needs voters. The
+    /// configuration file only seeds this cluster-wide option; change it with `CLUSTER CONFIG-SET`.
+    (SYNC_REPLICATION: shoal_slots::SyncMode, "sync-replication", "", SYNC_MODES, "no", IMMUTABLE),
     /// Whether log messages are also sent to syslog.
     (SYSLOG_ENABLED: bool, "syslog-enabled", "", BOOL, "no", IMMUTABLE),
     /// Facility of the messages that are sent to syslog.

@@ -10,9 +10,11 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use shoal_coordinator::{ClusterOption, SyncView};
 use shoal_migration::{MigrationId, Plan};
+use shoal_replication::SyncRequest;
 use shoal_resp::Version;
-use shoal_slots::{ClusterView, Instant, NodeId, ReplOffset, Role, SlotSet};
+use shoal_slots::{ClusterView, Incarnation, Instant, NodeId, ReplOffset, Role, SlotSet};
 
 use crate::cluster_request::ClusterCall;
 #[doc(hidden)]
@@ -129,6 +131,9 @@ pub enum ToData {
     /// Whether the voters may still give this node slots that it requested before a restart. While
     /// `true`, the keys of an interrupted import must be kept.
     MayReceiveSlots(bool),
+    /// The state of synchronous replication, or `None` if the cluster has no voters. Precedes the
+    /// role change and the slot map that result from the same record.
+    Sync(Option<Box<SyncView>>),
 }
 
 /// A message from the data plane to the control plane.
@@ -254,6 +259,25 @@ pub enum ToControl {
         /// The subcommand.
         request: VoterRequest,
     },
+    /// The incarnation with which this node may be promoted, or `None` while it lacks its data.
+    Incarnation(Option<Incarnation>),
+    /// Asks the voters to change this primary's sync set or role.
+    SyncRequest {
+        /// The revision of the shard's state for which the request is valid.
+        revision: u64,
+        /// The change.
+        request: SyncRequest,
+    },
+    /// Like [`ToControl::TakeOverSlots`], with synchronous replication.
+    TakeOverSlotsSince {
+        /// The slots and their current owner.
+        plan: Box<Plan>,
+        /// The time at which to give up.
+        deadline: Instant,
+        /// The version of the cluster record when the import began. The takeover must fail if the
+        /// source has been fenced since.
+        record_version: u64,
+    },
 }
 
 /// A `CLUSTER` subcommand about voters, with its unvalidated node IDs.
@@ -268,6 +292,10 @@ pub enum VoterRequest {
     List,
     /// `RESETVOTERS`
     Reset,
+    /// `CONFIG-SET parameter value`
+    SetOption(ClusterOption),
+    /// `FAILOVER UNCLEAN`
+    FailoverUnclean,
 }
 
 /// The replication state that the control plane needs for bus packet headers and elections.

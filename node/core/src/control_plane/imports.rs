@@ -27,8 +27,10 @@ pub(super) enum TakeoverError {
 impl ControlPlane {
     /// Takes ownership of the slots of an import, unless `deadline` has passed. The change is saved
     /// to disk before any other node or the data plane learns of it.
-    pub(super) fn take_over_slots(&mut self, plan: &Plan, deadline: Instant) {
-        match self.claim(plan, deadline) {
+    ///
+    /// With synchronous replication, `since` is the version of the record when the import began.
+    pub(super) fn take_over_slots(&mut self, plan: &Plan, deadline: Instant, since: Option<u64>) {
+        match self.claim(plan, deadline, since) {
             Ok(Submitted::Pending(request)) => {
                 let waiter = Waiter::Import(Box::new(plan.clone()));
                 self.waiters.insert(request, waiter);
@@ -52,7 +54,12 @@ impl ControlPlane {
         });
     }
 
-    fn claim(&mut self, plan: &Plan, deadline: Instant) -> Result<Submitted, TakeoverError> {
+    fn claim(
+        &mut self,
+        plan: &Plan,
+        deadline: Instant,
+        since: Option<u64>,
+    ) -> Result<Submitted, TakeoverError> {
         let (slots, source) = (&plan.slots, plan.source);
         if deadline <= self.now.instant {
             return Err(TakeoverError::Late);
@@ -66,6 +73,11 @@ impl ControlPlane {
         if *self.gossip().authority() == Authority::Gossip {
             let begin = Command::BeginImport { slots, source };
             self.coordinator.submit(self.now, begin)?;
+        } else if let Some(since) = since {
+            let request =
+                self.coordinator
+                    .take_import_since(self.now, (slots, source), since, deadline)?;
+            return Ok(Submitted::Pending(request));
         }
         let take = Command::TakeImport { slots, source };
         Ok(self.coordinator.submit_until(self.now, take, deadline)?)

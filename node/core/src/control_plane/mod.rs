@@ -26,7 +26,9 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use shoal_config::Config;
-use shoal_coordinator::{Coordinator, DataStatus, Input, Notice, Output, RestoreRecordError};
+use shoal_coordinator::{
+    Coordinator, DataStatus, Input, Notice, Output, RestoreRecordError, SyncView,
+};
 use shoal_gossip::nodes_conf::{NodesConf, NodesConfError};
 use shoal_gossip::wire::PacketError;
 use shoal_gossip::{Gossip, LinkChange, LinkId, RestoreError, Transmit};
@@ -85,6 +87,8 @@ pub struct ControlPlane {
     views: views::ViewPacer,
     history: EventHistory,
     waiters: waiters::Waiters,
+    /// The state of synchronous replication last sent to the data plane.
+    reported_sync: Option<SyncView>,
     events: VecDeque<ControlEvent>,
     /// The time passed to the current call.
     now: Now,
@@ -124,6 +128,7 @@ impl ControlPlane {
         let options = options::coordinator(&config);
         let mut coordinator = Coordinator::new(gossip, options, seed.rotate_left(17), now);
         coordinator.support_voters(text, seed.rotate_left(41))?;
+        coordinator.support_sync_replication(config.sync_options());
         let mut plane = Self {
             coordinator,
             reported_buffers: 0,
@@ -134,6 +139,7 @@ impl ControlPlane {
             views: views::ViewPacer::default(),
             history: EventHistory::default(),
             waiters: waiters::Waiters::default(),
+            reported_sync: None,
             events: VecDeque::new(),
             now,
         };
@@ -148,6 +154,7 @@ impl ControlPlane {
         }
         plane.warn_about_short_secrets();
         plane.warn_about_invalid_zone();
+        plane.warn_about_unused_sync_option();
         if plane.gossip().migrating().next().is_some() {
             // The slots' migrating state may not be durable, because the previous process may have
             // written nodes.conf without an fsync. This message makes the data plane request an
@@ -236,7 +243,20 @@ impl ControlPlane {
                 self.barrier.request_save(true);
                 self.send_to_data(ToData::MovesSaved);
             }
-            ToControl::TakeOverSlots { plan, deadline } => self.take_over_slots(&plan, deadline),
+            ToControl::TakeOverSlots { plan, deadline } => {
+                self.take_over_slots(&plan, deadline, None)
+            }
+            ToControl::TakeOverSlotsSince {
+                plan,
+                deadline,
+                record_version,
+            } => self.take_over_slots(&plan, deadline, Some(record_version)),
+            ToControl::Incarnation(incarnation) => {
+                self.coordinator.set_incarnation(now, incarnation)
+            }
+            ToControl::SyncRequest { revision, request } => {
+                self.coordinator.handle_sync_request(now, revision, request)
+            }
             ToControl::ExportAccepted(plan) => {
                 self.coordinator.expect_claim(&plan.target, &plan.slots);
             }
@@ -459,6 +479,17 @@ impl ControlPlane {
         }
     }
 
+    fn warn_about_unused_sync_option(&mut self) {
+        let advice = match self.coordinator.sync_view() {
+            _ if !self.config.sync_options().mode.is_on() => return,
+            None => "until the cluster has voters. Run CLUSTER ADDVOTER on this node",
+            Some(view) if view.options.mode.is_on() => return,
+            Some(_) => "because the cluster record overrides it. Run CLUSTER CONFIG-SET",
+        };
+        let text = format!("The option sync-replication has no effect {advice}");
+        self.log(LogLevel::Warning, text);
+    }
+
     fn warn_about_invalid_zone(&mut self) {
         if !self.gossip().config().client_info.has_valid_zone() {
             let text = "The availability-zone is not announced to the cluster, because nodes.conf cannot store it. \
@@ -488,6 +519,7 @@ impl ControlPlane {
         // Forward the coordinator's output before checking the primary's address. If that address
         // has changed, the data plane must receive the change before `PrimaryConfirmed`.
         self.drain_coordinator();
+        self.send_sync_view();
         self.handle_voter_events();
         match self.primary_probe.advance(self.now, &mut self.coordinator) {
             Progress::Idle => {}
@@ -567,12 +599,31 @@ impl ControlPlane {
     /// Sends a new cluster view (a snapshot of the nodes and the slot map) to the data plane, if
     /// the cluster has changed since the last one.
     fn send_view(&mut self) {
+        self.send_sync_view();
         let gossip = self.coordinator.gossip();
         if self.views.take(self.now.instant, gossip) {
             self.history.record_suspects(self.now, gossip);
             self.barrier
                 .send_to_data(ToData::View(Arc::new(gossip.view())));
         }
+    }
+
+    /// Sends the state of synchronous replication to the data plane, if it has changed.
+    fn send_sync_view(&mut self) {
+        let (old, new) = (self.reported_sync.as_ref(), self.coordinator.sync_view());
+        let is_on = |view: Option<&SyncView>| view.is_some_and(|view| view.shard.is_some());
+        let options = |view: Option<&SyncView>| view.map(|view| view.options);
+        if old == new || !is_on(old) && !is_on(new) && options(old) == options(new) {
+            return;
+        }
+        // The data plane must not act on a record that a restart could forget. The coordinator
+        // requests the same save, but possibly after the output that has led here.
+        if is_on(new) && old.map(|it| it.record_version) != new.map(|it| it.record_version) {
+            self.barrier.request_save(true);
+        }
+        self.reported_sync = new.cloned();
+        let view = self.reported_sync.clone().map(Box::new);
+        self.barrier.send_to_data(ToData::Sync(view));
     }
 
     fn notice(&mut self, text: String) {

@@ -35,6 +35,9 @@ impl DataPlane {
                     self.reconcile_clients();
                     SentinelUpdater::of(self).update();
                 }
+                if let Some(sync) = &mut self.sync {
+                    sync.handle_view(&self.view);
+                }
                 Unblocker::of(self).redirect_blocked();
                 self.pubsub
                     .unsubscribe_lost_slots(&self.view, &mut self.clients, &mut self.outbox);
@@ -86,8 +89,12 @@ impl DataPlane {
                 self.primary.set_paused(true);
                 // Report the replication offset at once. It is already final, because writes are
                 // now paused and no command is in progress.
+                // With synchronous replication, first let the withheld replies leave.
                 let offset = offset(&self.primary, self.upstream.as_deref());
-                self.outbox.send_to_control(ToControl::PausedAt { offset });
+                match &mut self.sync {
+                    Some(sync) => sync.is_draining = true,
+                    None => self.outbox.send_to_control(ToControl::PausedAt { offset }),
+                }
             }
             ToData::ResumeWrites => {
                 self.slot_migrations.cancel_deferred_failover();
@@ -114,7 +121,9 @@ impl DataPlane {
                 self.slot_changes.note_saved(true);
                 self.pause.release(&mut self.clients, &self.outbox);
             }
+            ToData::Sync(view) => self.handle_sync_view(view.map(|view| *view)),
             ToData::FlushAll => {
+                self.renew_incarnation();
                 self.keyspace.flush(None);
                 self.dirty += 1;
                 Scheduler::of(self).save_flushed();
@@ -140,7 +149,10 @@ impl DataPlane {
                 shard,
             } => {
                 let topic = if shard { Topic::Shard } else { Topic::Channel };
+                // The publishing node has already waited for its own commit.
+                self.clients.set_pushes_exempt(true);
                 Publisher::of(self).deliver(topic, &channel, &message);
+                self.clients.set_pushes_exempt(false);
             }
         }
         self.poll_shutdown();

@@ -104,9 +104,10 @@ timers! { |plane, now|
         plane.handover.advance(synced_replicas(&plane.primary, &plane.clients), &mut plane.outbox);
         plane.follow_up();
     },
-    // The next two timers have empty actions, because they only need to wake the data plane. Every
-    // call into the data plane ends by flushing the AOF and resuming the writes that waited for
-    // replicas (`pending_work.rs`).
+    // The next three timers have empty actions, because they only need to wake the data plane. Every
+    // call into the data plane ends by advancing synchronous replication, flushing the AOF and
+    // resuming the writes that waited for replicas (`pending_work.rs`).
+    plane.sync.as_ref().and_then(|sync| sync.due(&plane.pause)) => {},
     plane.aof.deadline() => {},
     (plane.pause.for_replicas() && plane.primary.can_resume_writers(plane.outbox.now)).then_some(now) => {},
     Some(plane.next_cron) => if plane.next_cron <= now {
@@ -161,6 +162,9 @@ impl DataPlane {
         let timeout = self.settings.lost_data_timeout;
         let (primary, outbox) = (&mut self.primary, &mut self.outbox);
         self.lost_data.poll(&self.view, timeout, primary, outbox);
+        if let Some(sync) = &mut self.sync {
+            sync.discard_overdue(&mut self.clients, &mut self.outbox);
+        }
         Scheduler::of(self).begin_due_snapshots();
         if self.settings.cluster_enabled {
             SlotReplicator::of(self).poll();

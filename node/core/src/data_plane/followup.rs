@@ -1,6 +1,7 @@
 //! Handles the requests that components queue for each other in the [`Outbox`](super::Outbox).
 
 use super::DataPlane;
+use super::clients::blocked::Blocked;
 use super::outbox::Followup;
 use super::persistence::aof::AofLoader;
 use super::persistence::files::rdb_path;
@@ -8,6 +9,7 @@ use super::persistence::loading::{Accepted, Content, Duplicates, LoadFor, RdbLoa
 use super::persistence::shutdown::ShutdownStep;
 use super::persistence::snapshots::{Purpose, Scheduler};
 use super::replication::handover::Target;
+use super::replication::sync::LoadedData;
 use crate::messages::ToData;
 
 impl DataPlane {
@@ -29,9 +31,14 @@ impl DataPlane {
                     if self.scripts.awaits(ticket).is_some() {
                         self.resume_script(Some(&reply));
                     } else if let Some(client) = self.clients.waiting().client_for(ticket) {
-                        self.clients.unblock(client, self.outbox.now.instant);
+                        let blocked = self.clients.unblock(client, self.outbox.now.instant);
+                        let start = self.clients.get(client).map_or(0, |it| it.output.len());
                         self.clients
                             .reply_late(client, &mut self.outbox, |writer| writer.raw(&reply));
+                        // `MIGRATE` has deleted keys, unlike the other commands that wait here.
+                        if !matches!(blocked, Some(Blocked::Migrate(_))) {
+                            self.clients.exempt_output(client, start);
+                        }
                     }
                 }
                 Followup::CloseAfterReply(client) => self.clients.close_after_reply(client),
@@ -77,14 +84,15 @@ impl DataPlane {
                     Scheduler::of(self).begin_next_job();
                 }
                 Followup::OpenAof => {
+                    // Opening creates missing files, which must not pass for the complete data.
+                    let loaded = self.aof.loaded_size().map(LoadedData::Aof);
+                    self.restore_incarnation(loaded);
                     let empty = Scheduler::of(self).rdb_writer(Purpose::Rewrite).finish();
                     self.aof.open(empty, &mut self.outbox);
                 }
                 Followup::BeginService { empty } => {
                     if empty {
-                        let timeout = self.settings.lost_data_timeout;
-                        self.lost_data
-                            .note_empty_start(&self.view, timeout, &mut self.outbox);
+                        self.note_empty_start();
                     }
                     self.begin_service(None);
                     self.aof.remove_history(&mut self.outbox);

@@ -11,7 +11,7 @@
 //! | `clients` | sessions, the reply barrier, ACL, Pub/Sub, tracking, blocking, transactions |
 //! | `dataset` | expiry, eviction, memory accounting, scripts |
 //! | `persistence` | the AOF, snapshots, loading, shutdown |
-//! | `replication` | roles, the replication stream, both ends of a link, migrations |
+//! | `replication` | roles, the stream, both ends of a link, the sync set, migrations |
 //! | `sentinel` | the Sentinel interface |
 //! | `stats` | counters, latency, the slow log, hot keys |
 //! | `control`, `cron` | messages from the control plane; timers |
@@ -236,6 +236,8 @@ pub struct DataPlane {
     large_payloads: large_payloads::LargePayloads,
     /// Writes to propagate to the replicas and the AOF.
     stream: stream::Stream,
+    /// Present only while `sync-replication` is on.
+    sync: Option<Box<replication::sync::SyncReplication>>,
     /// The replication link to the primary. Present only while this node is a replica.
     upstream: Option<Box<PrimaryLink>>,
     /// The last command applied from the primary or the AOF.
@@ -354,6 +356,7 @@ impl DataPlane {
             slot_migrations: replication::slot_migration::SlotMigrations::default(),
             large_payloads: large_payloads::LargePayloads::default(),
             stream: stream::Stream::default(),
+            sync: None,
             upstream: None,
             last_applied: None,
             handover: handover::Handover::None,
@@ -511,6 +514,7 @@ impl DataPlane {
         self.pending_work() < PendingWork::Propagate
             && !self.slow_path.intersects(SlowPath::READS)
             && !self.aof.holds_output()
+            && self.sync.is_none()
     }
 
     /// Executes client input directly on an I/O thread, which is faster than waking the data

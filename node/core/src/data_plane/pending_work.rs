@@ -41,6 +41,9 @@ enum Step {
     /// Releases the replies that were waiting for an AOF fsync. This step runs before the `Aof`
     /// step, so that the released clients can send more writes in time for the next fsync.
     Barrier,
+    /// Advances synchronous replication. This step follows those that produce output, because it
+    /// decides which commit that output waits for.
+    Sync,
     /// Writes the AOF buffer.
     Aof,
     /// Passes deleted values to the lazy-free thread.
@@ -53,13 +56,14 @@ impl Step {
     /// Steps that may execute commands. They must run before any later client input is executed.
     const EXECUTE: [Self; 3] = [Self::Followups, Self::ReadyKeys, Self::ResumedClients];
     /// Steps that propagate the effects of commands. No reply may be sent before them.
-    const PROPAGATE: [Self; 7] = [
+    const PROPAGATE: [Self; 8] = [
         Self::AbandonedTransaction,
         Self::SlotMigrations,
         Self::Replicas,
         Self::Broadcasts,
         Self::ClientEviction,
         Self::Barrier,
+        Self::Sync,
         Self::Aof,
     ];
     /// Steps that only release memory.
@@ -82,6 +86,8 @@ impl Step {
             // An I/O thread never leaves this step to the data thread. The step releases replies
             // after an AOF fsync, and an I/O thread never handles an fsync.
             Self::Barrier => false,
+            // An I/O thread executes no commands with synchronous replication.
+            Self::Sync => false,
             Self::Aof => plane.aof.has_unwritten(),
             Self::LazyFree => !plane.keyspace.lazy_free_queue().is_empty(),
             Self::Buffers => plane.clients.sink.capacity() > SCRATCH_CAPACITY_MAX,
@@ -115,6 +121,11 @@ impl Step {
                 plane.clients.evict(&mut plane.outbox);
             }
             Self::Barrier => plane.clients.recheck_barrier(),
+            Self::Sync => {
+                if plane.sync.is_some() {
+                    plane.advance_sync();
+                }
+            }
             Self::Aof => plane.flush_aof(),
             Self::LazyFree => {
                 if self.is_pending(plane) {

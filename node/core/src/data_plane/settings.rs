@@ -80,6 +80,16 @@ impl Settings {
         self.min_replicas > 0 && !self.min_replicas_lag.is_zero()
     }
 
+    /// Overrides the options that let a replica's data differ from its primary's. Any replica may
+    /// become a member of a sync set.
+    pub(crate) fn keep_replicas_exact(&mut self) {
+        self.replica_read_only = true;
+        self.replica_ignore_maxmemory = true;
+        if self.on_error == OnError::Ignore {
+            self.on_error = OnError::Resync;
+        }
+    }
+
     /// Returns whether cluster mode is on and there is more than one database.
     pub(crate) const fn has_cluster_databases(&self) -> bool {
         self.cluster_enabled && self.databases > 1

@@ -27,6 +27,10 @@ const LINES: &[(&str, &str)] = &[
         "Cancel the migrations that MIGRATESLOTS started on this node.",
     ),
     (
+        "CONFIG-SET <parameter> <value>",
+        "Set sync-replication or min-sync-replicas for the whole cluster.",
+    ),
+    (
         "COUNT-FAILURE-REPORTS <node-id>",
         "Count the nodes that report a node as failing.",
     ),
@@ -51,8 +55,8 @@ const LINES: &[(&str, &str)] = &[
         "List recent failure and failover events, optionally only those after <id>.",
     ),
     (
-        "FAILOVER [FORCE|TAKEOVER]",
-        "Promote this replica to primary of its shard.",
+        "FAILOVER [FORCE|TAKEOVER|UNCLEAN]",
+        "Promote this replica to primary of its shard. UNCLEAN ignores the sync set.",
     ),
     (
         "FORGET <node-id>",

@@ -71,11 +71,14 @@ fn write_fields(coordinator: &Coordinator, text: &mut String) -> std::fmt::Resul
     )?;
     write_voter_fields(coordinator, text)?;
     // `cluster_failover_last_refusal` is not in Redis. It comes last, so that it does not disturb
-    // existing parsers, and appears only while this node's primary is flagged FAIL.
+    // existing parsers, and appears only while this node's primary is flagged FAIL or has resigned.
     let wanted = gossip
         .my_primary()
         .is_some_and(|primary| primary.is_failed());
-    match coordinator.last_refusal().filter(|_| wanted) {
+    match coordinator
+        .last_refusal()
+        .filter(|_| wanted || coordinator.is_shard_vacant())
+    {
         Some(refusal) => write!(text, "cluster_failover_last_refusal:{refusal}\r\n"),
         None => Ok(()),
     }

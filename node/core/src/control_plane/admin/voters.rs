@@ -1,4 +1,4 @@
-//! `CLUSTER ADDVOTER`, `DELVOTER`, `RESETVOTERS` and `VOTERS`.
+//! `CLUSTER ADDVOTER`, `DELVOTER`, `RESETVOTERS`, `VOTERS`, `CONFIG-SET` and `FAILOVER UNCLEAN`.
 
 use shoal_coordinator::Voters;
 use shoal_coordinator::shoal_record::Phase;
@@ -8,6 +8,7 @@ use shoal_slots::NodeId;
 
 use crate::control_plane::ControlPlane;
 use crate::control_plane::waiters::Waiter;
+use crate::data_plane::LogLevel;
 use crate::messages::{Ticket, ToData, VoterRequest};
 
 impl ControlPlane {
@@ -23,6 +24,17 @@ impl ControlPlane {
                 self.coordinator.add_voters(self.now, &nodes)
             }
             VoterRequest::Remove(node) => self.coordinator.remove_voter(self.now, node),
+            VoterRequest::SetOption(option) => {
+                self.coordinator.set_cluster_option(self.now, *option)
+            }
+            VoterRequest::FailoverUnclean => {
+                let request = self.coordinator.fail_over_unclean(self.now);
+                if request.is_ok() {
+                    let text = "Unclean failover requested. Acknowledged writes may be lost";
+                    self.log(LogLevel::Warning, text.into());
+                }
+                request
+            }
             VoterRequest::Reset => {
                 self.coordinator.abandon_voters(self.now);
                 self.finish_call();

@@ -387,6 +387,7 @@ impl Clients {
         let start = reply.len();
         write(&mut reply);
         let len = reply.len() - start;
+        self.classify_push(client, start);
         if !self.enforce_output_limit(client, outbox) {
             self.announce(client, outbox);
         }
@@ -460,6 +461,11 @@ impl Clients {
     /// Notifies the driver that the client has output.
     pub(crate) fn announce(&mut self, client: ClientId, outbox: &mut Outbox) {
         self.submit_output(client);
+        self.notify_driver(client, outbox);
+    }
+
+    #[inline]
+    fn notify_driver(&mut self, client: ClientId, outbox: &mut Outbox) {
         if let Some(session) = self.sessions.get_mut(client)
             && !session.flags.contains(Flags::ANNOUNCED)
         {
@@ -503,8 +509,8 @@ impl Clients {
     /// Converts a client's output buffer into an immutable, reference-counted chunk, so that later
     /// replies go to a new buffer. Call only between commands.
     ///
-    /// Returns `false` and does nothing if there is no unsent output, or while replies are being
-    /// withheld for `appendfsync always`.
+    /// Returns `false` and does nothing if there is no unsent output, or while the reply barrier
+    /// is active.
     pub(crate) fn freeze_output(&mut self, client: ClientId) -> bool {
         let session = self.sessions.get_mut(client);
         let Some(session) =
@@ -827,6 +833,11 @@ impl Clients {
     pub(crate) fn reset_stats(&mut self) {
         self.errors.reset();
         self.closes = Closes::default();
+    }
+
+    /// Returns the number of clients whose output the reply barrier withholds.
+    pub(crate) const fn held_clients(&self) -> usize {
+        self.barrier.holding()
     }
 
     pub(crate) fn close_after_reply(&mut self, client: ClientId) {

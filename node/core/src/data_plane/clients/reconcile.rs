@@ -77,12 +77,12 @@ impl DataPlane {
         // replies must wait for is not known yet.
         if self.stream.is_open() && !self.scripts.is_suspended() {
             self.clients.changed =
-                self.clients.barrier.is_active() || !self.clients.closing.is_empty();
+                self.clients.reconciles_barrier() || !self.clients.closing.is_empty();
         } else {
-            if self.clients.barrier.is_active() {
+            if self.clients.reconciles_barrier() {
                 let progress = self.aof.progress(self.snapshots.is_busy());
                 self.clients.advance_barrier(progress, &mut self.outbox);
-                self.aof.set_waiting_clients(self.clients.barrier.holding());
+                self.aof.set_waiting_clients(self.clients.held_clients());
             }
             self.clients.finish_closing(&mut self.outbox);
             self.clients.changed = false;

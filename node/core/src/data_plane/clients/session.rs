@@ -81,6 +81,12 @@ bitflags! {
         const IMPORT_SOURCE = 1 << 22;
         /// The client is the source of an atomic slot migration to this node.
         const SLOT_IMPORT = 1 << 23;
+        /// The client has sent `CLIENT SYNC-REPLICATION ON`.
+        const SYNC_ON = 1 << 24;
+        /// The client has sent `CLIENT SYNC-REPLICATION OFF`.
+        const SYNC_OFF = 1 << 25;
+        /// So much output waits for a commit that the client's further commands are postponed.
+        const THROTTLED = 1 << 26;
         /// The cluster is hidden from this client, because `sentinel-port` is set and the client
         /// has not sent `CLIENT CAPA cluster`.
         const STANDALONE = 1 << 29;
@@ -102,6 +108,7 @@ impl Flags {
         .union(Self::REPLY_SKIP)
         .union(Self::REPLICA)
         .union(Self::SLOT_IMPORT)
+        .union(Self::THROTTLED)
         .union(Self::SENTINEL)
         .union(Self::CLOSING)
         .union(Self::MULTI)
@@ -183,7 +190,7 @@ pub(crate) struct Session {
     /// The queued commands and watched keys.
     pub(crate) transaction: Option<Box<Transaction>>,
     pub(crate) subscriptions: Option<Box<Subscriptions>>,
-    /// Records which part of `output` is withheld until the AOF is synced (`appendfsync always`).
+    /// Records which part of `output` the reply barrier withholds.
     pub(super) held: Option<Box<HeldOutput>>,
     /// The `CLIENT TRACKING` settings.
     pub(crate) tracking: Option<Box<ClientTracking>>,

@@ -128,6 +128,20 @@ pub(crate) fn no_touch(clients: &mut Clients, call: &Call<'_>) -> Outcome {
     on_off(clients, call, Flags::NO_TOUCH)
 }
 
+/// `CLIENT SYNC-REPLICATION ON|OFF`.
+pub(crate) fn sync_replication(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
+    let on = call
+        .arg_choice(2, &[("ON", true), ("OFF", false)])
+        .ok_or(SYNTAX)?;
+    if on && plane.sync.is_none() {
+        return Err(
+            "ERR Synchronous replication is off. See CLUSTER CONFIG-SET sync-replication".into(),
+        );
+    }
+    plane.clients.set_waits_for_commit(call.client, Some(on));
+    Ok(Reply::Ok)
+}
+
 /// `CLIENT IMPORT-SOURCE ON|OFF`.
 pub(crate) fn import_source(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
     if !plane.settings.import_mode && !call.arg_is(2, "OFF") {

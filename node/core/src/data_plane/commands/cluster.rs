@@ -6,9 +6,10 @@
 
 use std::sync::Arc;
 
+use shoal_coordinator::ClusterOption;
 use shoal_keyspace::Keyspace;
 use shoal_resp::Args;
-use shoal_slots::{ClusterView, Slot};
+use shoal_slots::{ClusterView, Slot, SyncMode, SyncOptions};
 
 use crate::cluster_request::{self, ClusterCall, ClusterRequest, Parsed};
 use crate::data_plane::clients::Clients;
@@ -107,6 +108,32 @@ pub(crate) fn addvoter(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
 pub(crate) fn delvoter(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let node = String::from_utf8_lossy(call.args.get(2).unwrap_or_default());
     ask_voters(plane, call, VoterRequest::Remove(node.into()))
+}
+
+/// `CLUSTER CONFIG-SET parameter value`
+pub(crate) fn config_set(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
+    let option = if call.arg_is(2, "sync-replication") {
+        let mode = call.arg(3).and_then(SyncMode::parse);
+        ClusterOption::SyncReplication(mode.ok_or("ERR sync-replication must be no, yes or optin")?)
+    } else if call.arg_is(2, "min-sync-replicas") {
+        let max = SyncOptions::MIN_REPLICAS_MAX;
+        let count = call.arg_i64(3).and_then(|count| u8::try_from(count).ok());
+        let invalid = || format!("ERR min-sync-replicas must be between 0 and {max}");
+        ClusterOption::MinSyncReplicas(count.filter(|it| *it <= max).ok_or_else(invalid)?)
+    } else {
+        return Err(
+            "ERR The cluster-wide options are sync-replication and min-sync-replicas".into(),
+        );
+    };
+    ask_voters(plane, call, VoterRequest::SetOption(option)).into()
+}
+
+/// `CLUSTER FAILOVER [FORCE | TAKEOVER | UNCLEAN]`
+pub(crate) fn failover(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
+    if call.args.len() == 3 && call.arg_is(2, "UNCLEAN") {
+        return ask_voters(plane, call, VoterRequest::FailoverUnclean).into();
+    }
+    forward(plane, call, cluster_request::failover)
 }
 
 /// Sends a request about voters to the control plane and blocks the client until the reply.

@@ -85,6 +85,9 @@ pub(crate) fn resetstat(plane: &mut DataPlane, _: &Call<'_>) -> Outcome {
     plane.defrag.reset_stats();
     plane.slot_stats.reset();
     plane.slot_migrations.reset_stats();
+    if let Some(sync) = &mut plane.sync {
+        sync.reset_stats();
+    }
     if plane.settings.cluster_enabled {
         plane.outbox.send_to_control(ToControl::ResetStats);
     }
@@ -154,6 +157,15 @@ impl DataPlane {
         });
     }
 
+    /// Recomputes the cached options.
+    pub(crate) fn load_settings(&mut self) {
+        self.settings = Settings::of(&self.config);
+        if let Some(sync) = &mut self.sync {
+            self.settings.keep_replicas_exact();
+            sync.reconfigure(&self.config);
+        }
+    }
+
     /// Applies changed configuration options to the data plane, and forwards those that the control
     /// plane uses.
     pub(crate) fn options_changed(&mut self, changes: &[Update]) {
@@ -161,7 +173,7 @@ impl DataPlane {
             return;
         }
         resolve_dir(&mut self.config, changes);
-        self.settings = Settings::of(&self.config);
+        self.load_settings();
         self.defrag
             .reconfigure(&self.config, self.outbox.now.instant);
         self.timing.reconfigure(&self.settings);

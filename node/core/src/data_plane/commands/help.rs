@@ -123,6 +123,10 @@ pub(super) const CLIENT: Lines = &[
         "Assign the name <name> to the current connection.",
     ),
     (
+        "SYNC-REPLICATION (ON|OFF)",
+        "Control whether replies to this connection wait for the sync set.",
+    ),
+    (
         "TRACKING (ON|OFF) [REDIRECT <id>] [BCAST] [PREFIX <prefix> [...]]",
         "Turn invalidation messages for client-side caching on or off.",
     ),

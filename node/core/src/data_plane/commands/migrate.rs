@@ -129,6 +129,9 @@ pub(crate) fn syncslots(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
     if plane.config.read(shoal_config::options::CLUSTER_ARBITER) {
         return Err("ERR The target is an arbiter, which holds no data".into());
     }
+    if plane.sync.as_ref().is_some_and(|sync| !sync.can_commit()) {
+        return Err("ERR The target has fewer replicas in sync than min-sync-replicas".into());
+    }
     let importing = plane.slot_migrations.importing();
     check_import(&plan, &importing, &plane.view, &plane.keyspace)?;
     let mut records = plane.slot_migrations.journal().records().iter();

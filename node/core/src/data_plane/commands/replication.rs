@@ -16,6 +16,7 @@ use crate::data_plane::replication::handover::{
     FailoverTimeout, Handover, Target, synced_replicas,
 };
 use crate::data_plane::replication::slot_changes::SlotReplicator;
+use crate::data_plane::replication::sync::SyncReplication;
 use crate::data_plane::replication::{key_of, offset, replica_address, replica_name};
 use crate::data_plane::{
     Clients, DataEvent, DataPlane, Outbox, PrimaryLink, Settings, Stats, Unblocker,
@@ -31,7 +32,7 @@ context! {
         mut { primary: Primary, handover: Handover, clients: Clients, stats: Stats, outbox: Outbox }
         ref {
             upstream: Option<Box<PrimaryLink>>, lost_data: LostData, keyspace: Keyspace,
-            settings: Settings, config: Config,
+            settings: Settings, config: Config, sync: Option<Box<SyncReplication>>,
         }
     }
 }
@@ -165,6 +166,18 @@ pub(crate) fn psync(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     if has_pending_output(&plane.clients, call) {
         return plane.clients.error(call.client, PENDING_OUTPUT);
     }
+    // A replica can learn of a promotion before the new primary does, or later. Waiting until one of
+    // them has caught up is faster than a refusal, which the replica would retry after a second.
+    let identity = plane.primary.sync_identity(key_of(call.client));
+    let may_feed = |identity| {
+        plane
+            .sync
+            .as_ref()
+            .is_some_and(|sync| sync.node.may_feed(&identity))
+    };
+    if identity.is_some_and(|identity| !may_feed(identity)) && !plane.lost_data.is_lost() {
+        return Flow::Hold;
+    }
     let name = replica_name(&plane.primary, &plane.clients, call.client);
     plane.outbox.log(
         LogLevel::Notice,
@@ -202,6 +215,16 @@ pub(crate) fn psync(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
             .psync(call.now, key_of(call.client), request, source);
     }
     plane.stats.sync_partial_err += plane.primary.stats().partial_refused - refused;
+    if matches!(answer, PsyncOutcome::Continue | PsyncOutcome::FullSync)
+        && let Some((sync, identity)) = plane.sync.as_mut().zip(identity)
+    {
+        sync.add_link(
+            call.now.instant,
+            call.client,
+            identity,
+            plane.primary.offset(),
+        );
+    }
     let flow = register_replica(plane.into(), call, answer);
     if let Some(id) = successor {
         let (stream, primary) = (&mut plane.stream, &mut plane.primary);
@@ -229,6 +252,14 @@ fn upstream_state(cx: &ReplicationContext<'_>) -> Upstream {
         // Refuse `SYNC` and `PSYNC`, as a replica does while its link is down. This primary
         // restarted without its data, so a full resync would erase its replicas' data.
         None if cx.lost_data.is_lost() => Upstream::Down,
+        // The same danger exists until the voters have promoted a restarted primary again.
+        None if cx
+            .sync
+            .as_ref()
+            .is_some_and(|sync| sync.node.set().is_none()) =>
+        {
+            Upstream::Down
+        }
         None => Upstream::None,
         Some(link) if link.is_up() => Upstream::Up,
         Some(_) => Upstream::Down,

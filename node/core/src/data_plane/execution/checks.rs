@@ -25,6 +25,7 @@ use crate::data_plane::dataset::evict::OUT_OF_MEMORY;
 use crate::data_plane::dataset::scripts::Busy;
 use crate::data_plane::persistence::snapshots::CowLimiter;
 use crate::data_plane::replication::refuse_replica;
+use crate::data_plane::replication::sync::{SyncChecks, Verdict, accesses_data};
 use crate::data_plane::{ClientId, DataPlane, Notifier};
 
 /// The flags of commands that may read or write keys. A primary refuses such commands on a
@@ -61,9 +62,17 @@ impl DataPlane {
         let start = session.output.len();
         let asking = before.contains(Flags::ASKING);
         let attempt = Attempt::first(asking);
+        let data_commands = self.sync.as_ref().map(|sync| sync.data_commands);
         let flow = self.execute_for(client, |plane| {
             plane.check_and_run(client, attempt, request)
         });
+        if self
+            .sync
+            .as_ref()
+            .is_some_and(|sync| Some(sync.data_commands) == data_commands)
+        {
+            self.clients.exempt_output(client, start);
+        }
         let Some(session) = self.clients.get_mut(client) else {
             return Flow::Stop;
         };
@@ -187,6 +196,13 @@ impl DataPlane {
             let text = "ERR Replica can't interact with the keyspace";
             return Admission::of(self).reject(client, spec, text);
         }
+        if self.sync.is_some() {
+            match SyncChecks::of(self).check(client, spec, flags, args) {
+                Verdict::Run => {}
+                Verdict::Hold => return Flow::Hold,
+                Verdict::Refuse(text) => return Admission::of(self).reject(client, spec, text),
+            }
+        }
         self.throttle_for_snapshot();
         // `CLIENT UNPAUSE` must work during a pause, and replicas are never paused.
         let paused = self.slow_path.contains(SlowPath::PAUSED)
@@ -205,6 +221,9 @@ impl DataPlane {
         {
             self.slot_stats.count_queued(slot, request);
             return flow;
+        }
+        if let Some(sync) = &mut self.sync {
+            sync.data_commands += u64::from(accesses_data(spec, flags));
         }
         let first = attempt.again.is_none();
         if first {

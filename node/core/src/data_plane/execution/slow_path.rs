@@ -44,6 +44,8 @@ bitflags! {
         const SNAPSHOT = 1 << 11;
         /// Per-slot statistics are enabled.
         const SLOT_STATS = 1 << 12;
+        /// Synchronous replication may have to refuse or postpone commands.
+        const SYNC = 1 << 13;
     }
 }
 
@@ -57,7 +59,8 @@ impl SlowPath {
         .union(Self::MEMORY)
         .union(Self::MONITORED)
         .union(Self::SCRIPT)
-        .union(Self::SLOT_STATS);
+        .union(Self::SLOT_STATS)
+        .union(Self::SYNC);
 }
 
 impl DataPlane {
@@ -85,6 +88,12 @@ impl DataPlane {
         slow.set(SlowPath::SCRIPT, self.scripts.is_suspended());
         slow.set(SlowPath::SNAPSHOT, self.snapshots.is_writing());
         slow.set(SlowPath::SLOT_STATS, settings.slot_stats);
+        if let Some(sync) = &self.sync {
+            slow.set(
+                SlowPath::SYNC,
+                sync.refusal().is_some() || self.slot_migrations.pauses_writes(),
+            );
+        }
         self.slow_path = slow;
         self.effects.enabled = Propagator::of(self).is_recorded();
         // `set_replica(true)` stops the keyspace from deleting expired keys. Besides a replica,

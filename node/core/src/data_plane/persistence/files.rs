@@ -10,6 +10,7 @@ use super::loading::{FullResync, LoadStep};
 use super::snapshots::{Scheduler, SnapshotStep, TransferStep};
 use crate::data_plane::DataPlane;
 use crate::data_plane::clients::acl::{AclFile, AclStep};
+use crate::data_plane::replication::sync::FileStep;
 use crate::disk::{DiskAnswer, DiskDone, DiskError, FileKey};
 use crate::messages::Ticket;
 
@@ -34,6 +35,8 @@ pub(crate) enum DiskPurpose {
     Snapshot { file: FileKey, step: SnapshotStep },
     /// A step in sending an RDB file to replicas.
     Transfer { file: FileKey, step: TransferStep },
+    /// An operation on the incarnation file.
+    Incarnation(FileStep),
     /// A step in loading a file.
     Load { file: FileKey, step: LoadStep },
 }
@@ -78,6 +81,11 @@ impl DataPlane {
                     plane
                         .aof
                         .handle_result(purpose, result, took, context, &mut plane.outbox);
+                }
+                DiskPurpose::Incarnation(step) => {
+                    if let Some(sync) = &mut plane.sync {
+                        sync.file.handle_result(step, result, &mut plane.outbox);
+                    }
                 }
                 DiskPurpose::IgnoredFile(what) => {
                     let empty = plane.keyspace.total_keys() == 0 && !plane.is_replica();

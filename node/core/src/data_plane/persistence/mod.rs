@@ -25,6 +25,9 @@ impl DataPlane {
         if let Some(upstream) = &mut self.upstream {
             let synced = self.aof.synced_offset(upstream.offset());
             upstream.link.set_fsynced(synced);
+        } else if self.sync.is_some() {
+            // Record the offset that the next fsync will cover, because the commit waits for it.
+            self.aof.synced_offset(self.primary.offset());
         }
         if self.aof.take_sync_progress() {
             Unblocker::of(self).poll_waits();

@@ -215,6 +215,7 @@ impl ReplicaEventHandler for DataPlane {
             // This replica's dataset has diverged from its primary's, so it needs a full resync.
             // Take a new replication ID, which forces this node's own replicas to do one too.
             self.primary.adopt_without_replid();
+            self.renew_incarnation();
         }
         if let Some(upstream) = &mut self.upstream {
             upstream.disconnect(&reason, &mut self.outbox);

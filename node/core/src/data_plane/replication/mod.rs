@@ -15,6 +15,7 @@ pub(crate) mod slot_changes;
 pub(crate) mod slot_migration;
 mod status;
 pub(crate) mod stream;
+pub(crate) mod sync;
 pub(crate) mod unapplied;
 pub(crate) mod waits;
 

@@ -55,6 +55,7 @@ impl DataPlane {
             link.link.hand_over();
         }
         self.upstream = Some(Box::new(link));
+        self.update_sync_role();
         if self.pause.end_if_demoted(&self.view) {
             self.pause_changed();
         }
@@ -107,6 +108,7 @@ impl DataPlane {
             format!("Setting secondary replication ID to {second}, valid up to offset: {}. New replication ID is {id}", offset.0 + 1),
         );
         self.replica_ttl_keys.clear();
+        self.update_sync_role();
         SlotMigrator::of(self).handle_promotion();
         StatusReporter::of(self).report();
     }

@@ -119,6 +119,12 @@ impl Stream {
         self.is_open
     }
 
+    /// Returns whether an unfinished transaction or script has made writes that are not in the
+    /// replication stream yet.
+    pub(crate) const fn has_buffered_writes(&self) -> bool {
+        !self.commands.is_empty()
+    }
+
     /// Starts buffering commands that must be propagated atomically.
     pub(crate) const fn begin_unit(&mut self) {
         self.is_open = true;

@@ -13,7 +13,7 @@ use shoal_slots::Instant;
 
 use super::stream::Stream;
 use crate::data_plane::clients::blocked::Blocked;
-use crate::data_plane::clients::session::{Flags, Session};
+use crate::data_plane::clients::session::Flags;
 use crate::data_plane::dataset::scripts::Scripting;
 use crate::data_plane::execution::call::{Call, Flow};
 use crate::data_plane::persistence::aof::Aof;
@@ -29,7 +29,7 @@ pub(crate) const NO_AOF: &str =
 const NOT_AN_INTEGER: &str = "ERR value is not an integer or out of range";
 
 /// The condition for which a client is blocked in `WAIT` or `WAITAOF`. The offset of the write that
-/// it waits for is stored in the client's [`Session`].
+/// it waits for is stored in the client's session.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) struct Wait {
     /// The required number of replicas.
@@ -62,10 +62,20 @@ pub(crate) struct Count {
 impl Wait {
     /// Counts the replicas that have acknowledged the client's last write, and checks whether the
     /// local AOF has synced that write.
-    pub(crate) fn count(&self, session: Option<&Session>, primary: &Primary, aof: &Aof) -> Count {
+    ///
+    /// With synchronous replication, no replica counts until the write is committed.
+    pub(crate) fn count(
+        &self,
+        clients: &Clients,
+        client: ClientId,
+        primary: &Primary,
+        aof: &Aof,
+    ) -> Count {
+        let session = clients.get(client);
         let written = session.map(|session| (session.write_offset, session.write_position));
         let (offset, position) = written.unwrap_or_default();
         let replicas = match self.kind {
+            _ if !clients.is_committed(offset) => 0,
             AckKind::Applied => primary.count_acked(offset),
             AckKind::Synced { .. } => primary.count_fsynced(offset),
         };
@@ -169,7 +179,7 @@ fn deadline(call: &Call<'_>, index: usize) -> Result<Option<Instant>, &'static s
 
 impl WaitContext<'_> {
     fn wait_for(self, client: ClientId, wait: Wait) -> Flow {
-        let count = wait.count(self.clients.get(client), self.primary, self.aof);
+        let count = wait.count(self.clients, client, self.primary, self.aof);
         // Within a transaction or script, the command does not block. It replies with the current
         // count.
         let waits =

@@ -131,16 +131,18 @@ impl Unblocker<'_> {
             };
             if wait.needs_local_aof() && !self.config.appendonly() {
                 self.end_wait(client, Some(NO_AOF));
-            } else if wait.is_met(wait.count(session, self.primary, self.aof)) {
+            } else if wait.is_met(wait.count(self.clients, client, self.primary, self.aof)) {
                 self.end_wait(client, None);
             }
         }
     }
 
     fn answer_wait(&mut self, client: ClientId, wait: Wait) {
-        let count = wait.count(self.clients.get(client), self.primary, self.aof);
+        let count = wait.count(self.clients, client, self.primary, self.aof);
+        let start = self.clients.get(client).map_or(0, |it| it.output.len());
         self.clients
             .reply_late(client, self.outbox, |writer| wait.answer(count, writer));
+        self.clients.exempt_output(client, start);
     }
 
     /// Counts a command that completed after its client had blocked.

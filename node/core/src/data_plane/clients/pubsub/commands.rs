@@ -11,6 +11,7 @@ use crate::data_plane::execution::call::{Call, Flow};
 use crate::data_plane::execution::reply::{Outcome, Reply, ReplyWriterExt};
 use crate::data_plane::outbox::Outbox;
 use crate::data_plane::replication::stream::Stream;
+use crate::data_plane::replication::sync::SyncReplication;
 use crate::data_plane::settings::Settings;
 use crate::data_plane::stats::slot_stats::SlotStats;
 use crate::data_plane::{ClientId, DataPlane};
@@ -26,6 +27,7 @@ context! {
             slot_stats: SlotStats,
             stream: Stream,
             primary: Primary,
+            sync: Option<Box<SyncReplication>>,
         }
         ref { settings: Settings }
     }
@@ -54,11 +56,18 @@ pub(crate) fn publish(mut cx: Publisher<'_>, call: &Call<'_>, topic: Topic) -> O
     if cx.settings.cluster_enabled {
         // The cluster bus delivers the message to the replicas too, so it need not be added to the
         // replication stream.
-        cx.outbox.send_to_control(ToControl::Publish {
+        let publish = ToControl::Publish {
             channel: Bytes::copy_from_slice(channel),
             message: Bytes::copy_from_slice(message),
             shard,
-        });
+        };
+        match cx.sync {
+            Some(sync) if sync.is_leading() && cx.clients.waits_for_commit(call.client) => {
+                sync.publishes
+                    .push(call.now.instant, publish, channel.len() + message.len());
+            }
+            _ => cx.outbox.send_to_control(publish),
+        }
     } else {
         let name: &[u8] = if shard { b"SPUBLISH" } else { b"PUBLISH" };
         cx.stream

@@ -7,7 +7,7 @@ use shoal_slots::Now;
 use super::{Lines, lines, percent, seconds};
 use crate::data_plane::DataPlane;
 use crate::data_plane::replication::primary_link::PrimaryLink;
-use crate::data_plane::replication::{offset, replica_address};
+use crate::data_plane::replication::{offset, replica_address, sync};
 use crate::data_plane::settings::Settings;
 
 pub(super) fn replication(plane: &DataPlane) -> Lines {
@@ -47,6 +47,7 @@ pub(super) fn replication(plane: &DataPlane) -> Lines {
         "repl_backlog_first_byte_offset": backlog.map_or(0, |backlog| backlog.start().0 + 1),
         "repl_backlog_histlen": backlog.map_or(0, Backlog::len),
     });
+    lines.extend(sync::info_lines(plane));
     lines
 }
 

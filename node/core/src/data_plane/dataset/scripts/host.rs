@@ -264,6 +264,13 @@ impl<'a> Host<'a> {
                 writer,
             );
         }
+        if !(call.to_replicas && call.to_log)
+            && plane.sync.is_some()
+            && spec.flags.contains(CommandFlags::WRITE)
+        {
+            let text = "ERR Synchronous replication allows writes only with redis.REPL_ALL";
+            return ReplyWriter::new(reply, call.version).error(text);
+        }
         let estimate = plane.timing.estimate(spec);
         let began = estimate
             .is_none()

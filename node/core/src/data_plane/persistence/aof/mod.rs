@@ -195,6 +195,19 @@ impl Aof {
         self.appender.synced_offset(offset)
     }
 
+    /// Returns the total size of the files if they durably hold the whole dataset.
+    pub(crate) fn synced_size(&self) -> Option<u64> {
+        let (_, size) = self.appender.sizes();
+        self.has_synced(self.position()).then_some(size)
+    }
+
+    /// Returns the total size of the files that startup has just loaded, or `None` if there were none
+    /// or a command has failed.
+    pub(crate) fn loaded_size(&self) -> Option<u64> {
+        let start = self.start.as_ref().filter(|start| start.is_complete())?;
+        Some(start.sizes(&self.files).1)
+    }
+
     /// Returns the number of bytes that are not written yet.
     pub(crate) fn buffered(&self) -> usize {
         self.appender.buffered()

@@ -107,6 +107,11 @@ impl AofLoad {
         self.files.is_empty()
     }
 
+    /// Returns whether there were files, and all their commands could be replayed.
+    pub(super) const fn is_complete(&self) -> bool {
+        !self.is_empty() && self.unapplied == 0
+    }
+
     /// Returns the size of the base file and the total size, in bytes.
     pub(super) fn sizes(&self, files: &Files) -> (u64, u64) {
         let base = files.manifest().base().and(self.files.first());

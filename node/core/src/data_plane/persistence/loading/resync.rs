@@ -16,6 +16,7 @@ use crate::data_plane::persistence::aof::{Aof, AofContext};
 use crate::data_plane::persistence::files::{DiskResult, path_of, rdb_path};
 use crate::data_plane::persistence::snapshots::{Scheduler, SnapshotStep, Snapshots};
 use crate::data_plane::replication::slot_migration::SlotMigrations;
+use crate::data_plane::replication::sync::SyncReplication;
 use crate::data_plane::replication::{slot_changes::open_slots, stream::Stream};
 use crate::data_plane::settings::{self, Settings};
 use crate::data_plane::{Clients, DataPlane, LogLevel, PrimaryLink, ProcessInfo};
@@ -28,7 +29,7 @@ context! {
         mut {
             upstream: Option<Box<PrimaryLink>>, loading: Loading, scripts: Scripting,
             replica_ttl_keys: ReplicaTtlKeys, large_payloads: LargePayloads, rng: Pcg64Mcg,
-            slot_migrations: SlotMigrations,
+            slot_migrations: SlotMigrations, sync: Option<Box<SyncReplication>>,
             // The fields below are needed to build a snapshot `Scheduler`. A full resync uses the
             // `Scheduler` to cancel any background save of the old dataset.
             snapshots: Snapshots, keyspace: Keyspace, primary: Primary, aof: Aof, dirty: u64,
@@ -129,6 +130,9 @@ impl FullResync<'_> {
 
     /// Discards the dataset and its replication history before the primary's snapshot is loaded.
     fn discard_dataset(&mut self) {
+        if let Some(sync) = self.sync {
+            sync.node.begin_resync();
+        }
         self.primary.abandon_history();
         if let Some(upstream) = &mut self.upstream {
             upstream.link.discard_history();
@@ -253,6 +257,9 @@ impl FullResync<'_> {
             },
         };
         self.primary.adopt(history);
+        if let Some(sync) = self.sync {
+            sync.finish_resync(!link.has_skipped_keys, self.clients, self.outbox);
+        }
         if self.settings.cluster_enabled {
             // Notify the control plane that the full resync is complete, and send it the primary's
             // migrating and importing slots. Only Valkey lists those slots in its RDB file. Other

@@ -11,6 +11,7 @@ use super::{
 use crate::data_plane::persistence::files::rdb_path;
 use crate::data_plane::persistence::snapshots::ReloadOptions;
 use crate::data_plane::replication::slot_migration::SlotMigrator;
+use crate::data_plane::replication::sync::LoadedData;
 use crate::data_plane::replication::{Propagator, StatusReporter, link_config};
 use crate::data_plane::{DataPlane, LogLevel, PrimaryLink};
 use crate::messages::{Ticket, ToControl};
@@ -98,9 +99,7 @@ impl DataPlane {
         match (file.purpose, end) {
             (LoadFor::Aof, end) => self.aof.file_ended(end, file.took, &mut self.outbox),
             (LoadFor::Start, LoadOutcome::Missing) => {
-                let timeout = self.settings.lost_data_timeout;
-                self.lost_data
-                    .note_empty_start(&self.view, timeout, &mut self.outbox);
+                self.note_empty_start();
                 self.begin_service(None);
             }
             (LoadFor::Start, LoadOutcome::Done(loader)) => {
@@ -137,6 +136,17 @@ impl DataPlane {
         }
     }
 
+    /// Keeps a primary that has started without data from erasing its replicas. A registered sync set
+    /// already does that.
+    pub(crate) fn note_empty_start(&mut self) {
+        let sync = self.sync.as_ref();
+        if sync.is_none_or(|sync| sync.node.shard().members.is_empty()) {
+            let timeout = self.settings.lost_data_timeout;
+            self.lost_data
+                .note_empty_start(&self.view, timeout, &mut self.outbox);
+        }
+    }
+
     /// Completes startup. `loader` is present if the dataset came from an RDB file.
     pub(crate) fn begin_service(&mut self, loader: Option<Box<RdbLoader>>) {
         self.dirty = 0;
@@ -161,6 +171,8 @@ impl DataPlane {
                 self.upstream = Some(Box::new(fresh));
             }
         }
+        self.restore_incarnation(history.map(|(history, _)| LoadedData::Rdb(history)));
+        self.update_sync_role();
         if self.is_replica() {
             self.serve_link();
         } else if let Some(loader) = &loader {

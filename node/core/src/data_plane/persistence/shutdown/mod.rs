@@ -51,6 +51,8 @@ pub(crate) struct Shutdown {
     /// A shutdown request, for example from a signal, that is acted on at the next cron tick.
     wanted: Option<ShutdownOptions>,
     active: Option<ActiveShutdown>,
+    /// The sync set, whose members are the only candidates for the failover. Empty if there is none.
+    electable: Vec<NodeId>,
 }
 
 #[derive(Debug)]
@@ -137,7 +139,9 @@ impl Shutdown {
     ) {
         outbox.log(LogLevel::Notice, "User requested shutdown...");
         if request.failover
-            && failover_candidates(primary).next().is_none()
+            && failover_candidates(primary, &self.electable)
+                .next()
+                .is_none()
             && !expects_candidate(primary)
         {
             outbox.log(LogLevel::Warning, NO_CANDIDATE);
@@ -201,7 +205,7 @@ impl Shutdown {
         if !over && !may_fail_over {
             return ShutdownStep::Wait;
         }
-        match failover_candidates(primary).max_by_key(|(_, info)| info.acked) {
+        match failover_candidates(primary, &self.electable).max_by_key(|(_, info)| info.acked) {
             // The failover command commits this node to exiting, so `SAFE` allows it only for a
             // replica that has acknowledged every write.
             Some((_, info)) if over && info.acked < end && active.safe && !active.request.force => {
@@ -351,10 +355,14 @@ impl Shutdown {
 
 /// Returns the online replicas that support `CLUSTER FAILOVER FORCE REPLICAID`. They are recognized
 /// by the node ID that they announce in the replication handshake.
-fn failover_candidates(primary: &Primary) -> impl Iterator<Item = (NodeId, ReplicaInfo<'_>)> {
-    primary.replicas().filter_map(|info| {
+fn failover_candidates<'a>(
+    primary: &'a Primary,
+    electable: &[NodeId],
+) -> impl Iterator<Item = (NodeId, ReplicaInfo<'a>)> {
+    primary.replicas().filter_map(move |info| {
         let online = info.stage == ReplicaStage::Online && !info.snapshot_only;
-        info.node_id.filter(|_| online).map(|id| (id, info))
+        let is_electable = |id: &NodeId| online && (electable.is_empty() || electable.contains(id));
+        info.node_id.filter(is_electable).map(|id| (id, info))
     })
 }
 

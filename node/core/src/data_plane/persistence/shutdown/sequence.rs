@@ -29,6 +29,12 @@ impl DataPlane {
         // Do not pause writes for lagging replicas if `SAFE` is going to cancel the shutdown.
         request.now |= options.safe && !request.force && !request.failover && self.serves_slots();
         let timeout = self.settings.saving.shutdown_timeout;
+        let members = self.sync.as_ref().map(|sync| &sync.node.shard().members);
+        self.shutdown.electable = members
+            .into_iter()
+            .flatten()
+            .map(|(node, _)| *node)
+            .collect();
         self.shutdown
             .begin(options, timeout, &self.primary, &mut self.outbox);
         self.pause.by_shutdown();
@@ -112,6 +118,7 @@ impl DataPlane {
             }
             ShutdownStep::SaveSnapshot if !self.shutdown.has_begun() => {}
             ShutdownStep::SaveSnapshot => {
+                self.note_final_data();
                 if self.snapshots.background_since().is_some() {
                     let text = "There is a child saving an .rdb. Killing it!";
                     self.outbox.log(LogLevel::Warning, text);
@@ -127,9 +134,20 @@ impl DataPlane {
                     self.run_shutdown_step(step);
                 }
             }
-            ShutdownStep::Exit(request) => self.outbox.push(DataEvent::Shutdown(request)),
+            ShutdownStep::Exit(request) => {
+                if !self
+                    .sync
+                    .as_mut()
+                    .is_some_and(|sync| sync.file.delay_exit(request))
+                {
+                    self.outbox.push(DataEvent::Shutdown(request));
+                }
+            }
             ShutdownStep::Resume => {
                 self.aof.resume();
+                if let Some(sync) = &mut self.sync {
+                    sync.file.cancel_shutdown();
+                }
                 self.pause.end_by_shutdown();
                 self.pause.by_handover(false);
                 self.pause_changed();

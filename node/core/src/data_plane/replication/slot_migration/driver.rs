@@ -17,6 +17,7 @@ use crate::data_plane::persistence::aof::Aof;
 use crate::data_plane::persistence::loading::Loading;
 use crate::data_plane::replication::migration::Migrations;
 use crate::data_plane::replication::stream::Stream;
+use crate::data_plane::replication::sync::SyncReplication;
 use crate::data_plane::{
     ClientId, Clients, DataEvent, DataPlane, LogLevel, Outbox, Pause, PrimaryLink, Settings,
 };
@@ -34,6 +35,7 @@ context! {
         ref {
             view: ClusterView, pause: Pause, scripts: Scripting, loading: Loading,
             upstream: Option<Box<PrimaryLink>>, settings: Settings,
+            sync: Option<Box<SyncReplication>>,
         }
     }
 }
@@ -200,8 +202,9 @@ impl SlotMigrator<'_> {
         let text = format!("Slot import {id} from {source} started");
         self.outbox.log(LogLevel::Notice, text);
         self.journal(&Message::Establish { id, source, slots });
+        let record_version = self.sync.as_ref().map(|sync| sync.record_version);
         self.slot_migrations
-            .begin_import(self.outbox.now, client, plan);
+            .begin_import(self.outbox.now, client, plan, record_version);
         self.hide_copies();
     }
 
@@ -227,8 +230,14 @@ impl SlotMigrator<'_> {
                 }
                 Some(ImportEvent::TakeOver { deadline }) => {
                     let plan = Box::new(job.plan.clone());
-                    let message = ToControl::TakeOverSlots { plan, deadline };
-                    self.outbox.send_to_control(message);
+                    self.outbox.send_to_control(match job.record_version {
+                        Some(record_version) => ToControl::TakeOverSlotsSince {
+                            plan,
+                            deadline,
+                            record_version,
+                        },
+                        None => ToControl::TakeOverSlots { plan, deadline },
+                    });
                 }
                 Some(ImportEvent::Close) => is_open = false,
                 Some(_) => {}
@@ -271,8 +280,11 @@ impl SlotMigrator<'_> {
         let Replication::Waiting { offset, position } = job.replication else {
             return false;
         };
-        let done =
-            !self.aof.awaits_sync(position) && replicas_have(offset, self.primary, self.view);
+        let is_replicated = match self.sync {
+            Some(sync) => sync.has_committed(offset),
+            None => replicas_have(offset, self.primary, self.view),
+        };
+        let done = is_replicated && !self.aof.awaits_sync(position);
         if done {
             job.replication = Replication::Idle;
         }

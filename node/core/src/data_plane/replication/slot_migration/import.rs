@@ -32,6 +32,8 @@ pub(super) struct ImportJob {
     pub(super) client: ClientId,
     pub(super) replication: Replication,
     pub(super) entry: Entry,
+    /// With synchronous replication, the version of the cluster record when the import began.
+    pub(super) record_version: Option<u64>,
 }
 
 impl ImportJob {
@@ -41,6 +43,7 @@ impl ImportJob {
         plan: Plan,
         config: MigrationConfig,
         entry: Entry,
+        record_version: Option<u64>,
     ) -> Self {
         Self {
             machine: Import::new(now, config),
@@ -48,6 +51,7 @@ impl ImportJob {
             client,
             replication: Replication::Idle,
             entry,
+            record_version,
         }
     }
 

@@ -118,6 +118,11 @@ impl SlotMigrations {
         self.paused.is_some()
     }
 
+    /// Returns the slots to which writes are delayed, if any.
+    pub(crate) fn paused_slots(&self) -> Option<&SlotSet> {
+        self.paused.as_deref()
+    }
+
     /// Returns `true` while the keys of a finished migration are being deleted.
     #[inline]
     pub(crate) const fn is_deleting(&self) -> bool {
@@ -177,9 +182,15 @@ impl SlotMigrations {
     }
 
     /// Starts the import that `client` has requested with `ESTABLISH`.
-    pub(crate) fn begin_import(&mut self, now: Now, client: ClientId, plan: Plan) {
+    fn begin_import(
+        &mut self,
+        now: Now,
+        client: ClientId,
+        plan: Plan,
+        record_version: Option<u64>,
+    ) {
         let entry = self.history.new_entry(now, Direction::Import, &plan);
-        let job = ImportJob::new(now, client, plan, self.config, entry);
+        let job = ImportJob::new(now, client, plan, self.config, entry, record_version);
         self.imports.push(job);
     }
 

@@ -1,38 +1,34 @@
-//! The reply barrier for `appendfsync always`: withholds a client's output until the writes that it
-//! may reveal are durable.
+//! The reply barrier: withholds a client's output until the writes that it may reveal are durable.
 //!
-//! The barrier only compares [`Position`]s in the sequence of writes, which the AOF reports as
-//! [`Progress`]. New output is first *submitted* to the barrier. It then gets a [`Mark`] with the
-//! position of the latest write, and is *released* when that position is durable.
+//! Output can wait for two things: with `appendfsync always` for a [`Position`] in the AOF, and with
+//! synchronous replication for the commit of a replication offset (`commit.rs`). New output is first
+//! *submitted* to the barrier. It then gets a [`Mark`] with what it must wait for, and is *released*
+//! when that has happened.
 //!
 //! [`Clients::output`] is the only way for output to leave a session. While the barrier is active
 //! it returns released bytes only, so code that fails to submit its output cannot leak it.
 
+mod commit;
 #[cfg(test)]
 mod tests;
 
 use std::collections::VecDeque;
 
+use shoal_slots::{Instant, ReplOffset};
+
 use crate::data_plane::clients::Clients;
 use crate::data_plane::clients::session::{Flags, Session};
-use crate::data_plane::outbox::Outbox;
+use crate::data_plane::outbox::{Followup, Outbox};
 use crate::data_plane::{ClientId, DataEvent};
+use commit::Commits;
 
-/// The maximum number of ranges ([`Mark`]s) into which a client's withheld output is divided. Each
-/// range waits for its own AOF position. At this limit, new output joins the last range.
+/// The maximum number of ranges ([`Mark`]s) into which a client's withheld output is divided. At
+/// this limit, new output joins the last range.
 const MARKS_MAX: usize = 8;
 
 /// A position in the sequence of all writes, used to measure how much of the AOF is durable.
-#[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
+#[derive(Clone, Copy, Debug, Default, Eq, Ord, PartialEq, PartialOrd)]
 pub(crate) struct Position(pub(crate) u64);
-
-impl Position {
-    /// Returns `true` if `self` is at or after `other`, so that `other` is durable whenever `self`
-    /// is.
-    const fn covers(self, other: Self) -> bool {
-        self.0 >= other.0
-    }
-}
 
 /// How far the AOF has been written and synced, which determines the replies that may be sent.
 #[derive(Clone, Copy, Debug, Default)]
@@ -46,24 +42,41 @@ pub(crate) struct Progress {
     pub(crate) reached: Position,
 }
 
-/// The node-wide state of the reply barrier, which withholds replies until the AOF is synced.
+/// A point in both the AOF and the replication stream.
+#[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
+struct Point {
+    position: Position,
+    offset: ReplOffset,
+}
+
+impl Point {
+    fn covers(self, other: Self) -> bool {
+        self.position >= other.position && self.offset >= other.offset
+    }
+}
+
+/// The node-wide state of the reply barrier.
 #[derive(Debug, Default)]
 pub(crate) struct Barrier {
-    enabled: bool,
-    /// Whether replies are withheld until the AOF is synced. After `enabled` is cleared, this stays
-    /// `true` until all withheld output has been released.
+    /// Whether `appendfsync` is `always`.
+    waits_for_aof: bool,
+    /// Present while synchronous replication is on.
+    commits: Option<Commits>,
+    /// Whether replies are withheld. Once there is nothing to wait for, this stays `true` until all
+    /// withheld output has been released.
     active: bool,
-    /// The AOF position up to which writes are durable, as last reported in [`Progress::reached`].
-    reached: Position,
-    /// Clients that have produced output since the last `advance_barrier` call. That call records
-    /// the AOF position that their output must wait for.
+    /// The point up to which writes are durable and committed.
+    reached: Point,
+    /// The latest AOF position that any output has had to wait for.
+    awaited: Position,
+    /// Clients whose latest output has no [`Mark`] yet.
     submitted: Vec<ClientId>,
-    /// Clients with output that is waiting for the AOF to be synced.
+    /// Clients with withheld output.
     holding: Vec<ClientId>,
 }
 
 impl Barrier {
-    /// Returns `true` if client output is withheld until the AOF is synced.
+    /// Returns `true` if client output is withheld.
     ///
     /// While this is `true`, output must not move from a session's own buffer to `SharedOutput`,
     /// because the withheld ranges are offsets into the session's buffer.
@@ -72,7 +85,7 @@ impl Barrier {
         self.active
     }
 
-    /// Returns the number of clients with output that is waiting for the AOF to be synced.
+    /// Returns the number of clients with withheld output.
     pub(crate) const fn holding(&self) -> usize {
         self.holding.len()
     }
@@ -89,22 +102,26 @@ impl Barrier {
 }
 
 /// A range of withheld output: the bytes of the output buffer up to offset `end` may be sent once
-/// `position` is durable.
+/// the barrier has reached `point`.
 #[derive(Clone, Copy, Debug)]
 struct Mark {
     end: usize,
-    position: Position,
+    point: Point,
+    since: Instant,
 }
 
-/// Records which parts of one client's output buffer are waiting for the AOF to be synced.
+/// Records which parts of one client's output buffer are withheld.
 #[derive(Debug, Default)]
 pub(crate) struct HeldOutput {
-    /// The offset in the output buffer up to which bytes may be sent, because the writes that they
-    /// may reveal are durable.
+    /// The offset in the output buffer up to which bytes may be sent.
     released: usize,
     marks: VecDeque<Mark>,
-    /// Whether the client is already in [`Barrier::submitted`], the list of clients with new
-    /// output. This prevents duplicates in that list.
+    /// The offset up to which the output after the last mark is independent of the data, and so
+    /// needs no commit.
+    exempt: usize,
+    /// Whether the unmarked output needs a commit even though the client has since opted out.
+    has_waited: bool,
+    /// Whether the client is in [`Barrier::submitted`].
     submitted: bool,
     /// Whether the client is closing, and [`DataEvent::Close`] must be emitted once all its
     /// withheld output is released.
@@ -112,39 +129,42 @@ pub(crate) struct HeldOutput {
 }
 
 impl HeldOutput {
-    /// Withholds the output up to offset `end` until the AOF is synced up to `progress.required`.
-    /// The output may be sent at once if that sync is complete and no earlier output is waiting.
-    fn mark(&mut self, end: usize, progress: Progress) {
-        let (position, is_full) = (progress.required, self.marks.len() == MARKS_MAX);
+    /// Returns the offset up to which the output is released or has a mark.
+    fn marked(&self) -> usize {
+        self.marks.back().map_or(self.released, |last| last.end)
+    }
+
+    /// Withholds the output up to `mark.end`, unless `reached` covers it and no earlier output is
+    /// waiting. `in_flight` is [`Progress::in_flight`].
+    fn mark(&mut self, mark: Mark, reached: Point, in_flight: Position) {
+        let (Mark { end, point, .. }, is_full) = (mark, self.marks.len() == MARKS_MAX);
         match self.marks.back_mut() {
-            None if end <= self.released || progress.reached.covers(position) => {
-                self.released = end;
-            }
-            Some(last) if end <= last.end || last.position.covers(position) => last.end = end,
+            None if end <= self.released || reached.covers(point) => self.released = end,
+            Some(last) if end <= last.end || last.point.covers(point) => last.end = end,
             // Extend the last withheld range if it needs the same future fsync as the new output,
             // or if no more ranges are allowed. Extending a range that the running fsync covers
             // would delay its replies until the next fsync.
-            Some(last) if is_full || !progress.in_flight.covers(last.position) => {
-                *last = Mark { end, position };
+            Some(last) if is_full || last.point.position > in_flight => {
+                last.end = end;
+                last.point.position = last.point.position.max(point.position);
+                last.point.offset = last.point.offset.max(point.offset);
             }
-            _ => self.marks.push_back(Mark { end, position }),
+            _ => self.marks.push_back(mark),
         }
     }
 
-    /// Allows sending the output that waited for the AOF to be synced up to `reached` or less.
-    /// Returns `true` if there was any.
-    fn release(&mut self, reached: Position) -> bool {
+    /// Allows sending the output that waited for `reached` or less. Returns `true` if there was any.
+    fn release(&mut self, reached: Point) -> bool {
         let before = self.marks.len();
-        while let Some(mark) = self.marks.pop_front_if(|it| reached.covers(it.position)) {
+        while let Some(mark) = self.marks.pop_front_if(|it| reached.covers(it.point)) {
             self.released = mark.end;
         }
         self.marks.len() < before
     }
 
-    /// Resets the offset of sendable output to zero. Called when the whole output buffer has been
-    /// sent.
+    /// Resets the offsets to zero. Called when the whole output buffer has been sent.
     pub(crate) const fn restart(&mut self) {
-        self.released = 0;
+        (self.released, self.exempt) = (0, 0);
     }
 
     /// Returns `true` if the client is closing, and the request to close its connection is deferred
@@ -158,9 +178,14 @@ impl Clients {
     /// Enables or disables withholding replies until the AOF is synced. Output that is already
     /// withheld keeps waiting.
     pub(crate) fn enable_barrier(&mut self, enabled: bool) {
-        self.barrier.enabled = enabled;
-        if enabled && !self.barrier.active {
-            self.barrier.active = true;
+        self.barrier.waits_for_aof = enabled;
+        if enabled {
+            self.activate_barrier();
+        }
+    }
+
+    fn activate_barrier(&mut self) {
+        if !core::mem::replace(&mut self.barrier.active, true) {
             for client in self.ids() {
                 if let Some(session) = self.sessions.get_mut(client) {
                     session.held = None;
@@ -179,69 +204,151 @@ impl Clients {
             if !core::mem::replace(&mut held.submitted, true) {
                 self.barrier.submitted.push(client);
             }
-            self.changed = true;
+            self.recheck_barrier();
         }
+    }
+
+    /// Returns whether `reconcile_clients` advances the barrier. With synchronous replication, that
+    /// happens once at the end of each call instead, so that all output shares one marker.
+    #[inline]
+    pub(crate) const fn reconciles_barrier(&self) -> bool {
+        self.barrier.active && self.barrier.commits.is_none()
     }
 
     /// Makes the next `reconcile_clients` call check how far the AOF is synced, and release the
     /// replies that no longer have to wait for it.
     #[inline]
     pub(crate) const fn recheck_barrier(&mut self) {
-        self.changed |= self.barrier.active;
+        self.changed |= self.reconciles_barrier();
     }
 
     /// Releases the withheld output whose writes are now durable. Then records the AOF position
     /// that output produced since the last call must wait for.
     pub(crate) fn advance_barrier(&mut self, progress: Progress, outbox: &mut Outbox) {
-        if core::mem::replace(&mut self.barrier.reached, progress.reached) != progress.reached {
-            let mut holding = core::mem::take(&mut self.barrier.holding);
-            holding.retain(|client| self.release_output(*client, outbox));
-            self.barrier.holding = holding;
-        }
+        self.release_output(progress, ReplOffset(u64::MAX), outbox);
+        self.mark_output(progress, Some(ReplOffset(0)), outbox);
         let barrier = &mut self.barrier;
-        for client in barrier.submitted.drain(..) {
-            if let Some(session) = self.sessions.get_mut(client)
-                && !session.flags.contains(Flags::DISCARD_OUTPUT)
-                && let Some(held) = &mut session.held
-            {
-                let was_holding = !held.marks.is_empty();
-                held.submitted = false;
-                held.mark(session.output.len(), progress);
-                if !was_holding && !held.marks.is_empty() {
-                    barrier.holding.push(client);
-                }
-            }
-        }
-        barrier.active = barrier.enabled || !barrier.holding.is_empty();
+        barrier.active = barrier.waits_for_aof || !barrier.holding.is_empty();
     }
 
-    /// Releases the part of a client's output that no longer has to wait for an AOF sync. Returns
-    /// `true` if some output is still withheld.
-    fn release_output(&mut self, client: ClientId, outbox: &mut Outbox) -> bool {
-        let session = self.sessions.get_mut(client);
-        let Some(held) = session.and_then(|session| session.held.as_mut()) else {
+    /// Releases the output that has waited for `progress` and for the commit of `committed` or less.
+    pub(crate) fn release_output(
+        &mut self,
+        progress: Progress,
+        committed: ReplOffset,
+        outbox: &mut Outbox,
+    ) {
+        let reached = Point {
+            position: progress.reached,
+            offset: committed,
+        };
+        let before = core::mem::replace(&mut self.barrier.reached, reached);
+        let has_synced =
+            before.position != reached.position && before.position < self.barrier.awaited;
+        if has_synced || before.offset != reached.offset {
+            let mut holding = core::mem::take(&mut self.barrier.holding);
+            holding.retain(|client| self.release_output_of(*client, outbox));
+            self.barrier.holding = holding;
+        }
+    }
+
+    /// Records what the submitted output must wait for. Returns whether any of it waits for the commit
+    /// of `offset`. If `offset` is not known yet, such output stays submitted.
+    pub(crate) fn mark_output(
+        &mut self,
+        progress: Progress,
+        offset: Option<ReplOffset>,
+        outbox: &mut Outbox,
+    ) -> bool {
+        let mut submitted = core::mem::take(&mut self.barrier.submitted);
+        self.barrier.awaited = self.barrier.awaited.max(progress.required);
+        let mut needs_commit = false;
+        submitted.retain(|client| {
+            let (barrier, session) = (&mut self.barrier, self.sessions.get_mut(*client));
+            let Some(session) = session.filter(|it| !it.flags.contains(Flags::DISCARD_OUTPUT))
+            else {
+                return false;
+            };
+            let waits = barrier.has_unmarked_data(session);
+            let Some(held) = &mut session.held else {
+                return false;
+            };
+            let Some(offset) = (if waits { offset } else { Some(ReplOffset(0)) }) else {
+                return true;
+            };
+            let was_holding = !held.marks.is_empty();
+            let mark = |end, offset| Mark {
+                end,
+                point: Point {
+                    position: progress.required,
+                    offset,
+                },
+                since: outbox.now.instant,
+            };
+            if waits && held.exempt > held.marked() {
+                held.mark(
+                    mark(held.exempt, ReplOffset(0)),
+                    barrier.reached,
+                    progress.in_flight,
+                );
+            }
+            held.mark(
+                mark(session.output.len(), offset),
+                barrier.reached,
+                progress.in_flight,
+            );
+            (held.submitted, held.has_waited, held.exempt) = (false, false, 0);
+            if held.marks.is_empty() {
+                if core::mem::take(&mut held.defers_close) {
+                    outbox.push(DataEvent::Close(*client));
+                }
+                return false;
+            }
+            if !was_holding {
+                barrier.holding.push(*client);
+            }
+            if waits && session.output.len() - held.released > commit::HELD_MAX {
+                session.flags.insert(Flags::THROTTLED);
+            }
+            needs_commit |= waits;
+            false
+        });
+        self.barrier.submitted = submitted;
+        needs_commit
+    }
+
+    /// Releases the part of a client's output that no longer has to wait. Returns `true` if some
+    /// output is still withheld.
+    fn release_output_of(&mut self, client: ClientId, outbox: &mut Outbox) -> bool {
+        let Some(session) = self.sessions.get_mut(client) else {
+            return false;
+        };
+        let Some(held) = &mut session.held else {
             return false;
         };
         let released = held.release(self.barrier.reached);
         let holds = !held.marks.is_empty();
-        if !holds && core::mem::take(&mut held.defers_close) {
+        if !holds && session.flags.contains(Flags::THROTTLED) {
+            session.flags.remove(Flags::THROTTLED);
+            outbox.then(Followup::ReleaseHeld);
+        }
+        if !holds && !held.submitted && core::mem::take(&mut held.defers_close) {
             outbox.push(DataEvent::Close(client));
         } else if released {
-            self.announce(client, outbox);
+            self.notify_driver(client, outbox);
         }
         holds
     }
 
     /// Asks the driver to close the clients whose last reply has been produced. If a client's
-    /// output is still waiting for an AOF sync, the request is deferred until that output is
-    /// released.
+    /// output is withheld, the request is deferred until that output is released.
     pub(crate) fn finish_closing(&mut self, outbox: &mut Outbox) {
         while let Some(client) = self.closing.pop_front() {
             let Some(session) = self.sessions.get_mut(client) else {
                 continue;
             };
             match &mut session.held {
-                Some(held) if !held.marks.is_empty() => held.defers_close = true,
+                Some(held) if held.submitted || !held.marks.is_empty() => held.defers_close = true,
                 _ => outbox.push(DataEvent::Close(client)),
             }
         }

@@ -1,0 +1,195 @@
+//! The work of synchronous replication at the end of each call into the data plane.
+
+use shoal_slots::ReplOffset;
+
+use super::{SyncReplication, SyncRole};
+use crate::data_plane::replication::key_of;
+use crate::data_plane::replication::slot_migration::SlotMigrator;
+use crate::data_plane::{DataPlane, Unblocker};
+use crate::messages::ToControl;
+
+/// An offset that is never committed.
+const NEVER: ReplOffset = ReplOffset(u64::MAX);
+
+impl DataPlane {
+    /// Assigns the commit that this call's output waits for, and releases the output that no longer
+    /// has to wait.
+    #[inline(never)]
+    pub(crate) fn advance_sync(&mut self) {
+        self.update_sync_role();
+        self.update_sync_identity();
+        let Some(mut sync) = self.sync.take() else {
+            return;
+        };
+        let before = sync.node.set().map(|set| set.committed());
+        match sync.role {
+            SyncRole::Leader(..) => self.advance_leader(&mut sync),
+            SyncRole::Replica => self.advance_replica(&mut sync),
+            SyncRole::Undecided | SyncRole::Inactive => {
+                sync.file.advance(
+                    &sync.node,
+                    &mut self.aof,
+                    self.primary.offset(),
+                    &mut self.outbox,
+                );
+                self.advance_output(&sync, NEVER, ReplOffset(0));
+            }
+        }
+        self.aof.set_waiting_clients(self.clients.held_clients());
+        self.report_sync(&mut sync);
+        let has_committed = before != sync.node.set().map(|set| set.committed());
+        self.sync = Some(sync);
+        if has_committed {
+            Unblocker::of(self).poll_waits();
+            SlotMigrator::of(self).advance();
+        }
+        if self.stream.has_grown() {
+            self.serve_replicas();
+        }
+    }
+
+    /// Reconnects a replica whose epoch, incarnation or eligibility has changed (rule S4).
+    fn update_sync_identity(&mut self) {
+        if let Some((sync, upstream)) = self.sync.as_ref().zip(self.upstream.as_mut())
+            && let identity = Some(sync.node.identity(sync.is_eligible))
+            && identity != upstream.link.sync_identity()
+        {
+            upstream.link.set_sync_identity(self.outbox.now, identity);
+            if !self.loading.is_starting() {
+                self.serve_link();
+            }
+        }
+    }
+
+    fn advance_leader(&mut self, sync: &mut SyncReplication) {
+        let (now, start) = (self.outbox.now.instant, self.primary.offset());
+        let is_serving = sync.is_leading();
+        let required = if is_serving { start.advance(1) } else { NEVER };
+        let progress = self.aof.progress(self.snapshots.is_busy());
+        let offset = self.awaited_offset(sync, required);
+        let has_output = self.clients.mark_output(progress, offset, &mut self.outbox);
+        let has_publishes = offset.is_some_and(|offset| sync.publishes.mark(offset));
+        let Some(set) = sync.node.set_mut() else {
+            return;
+        };
+        if has_output || has_publishes {
+            let barrier = set.barrier(start);
+            debug_assert!(!is_serving || barrier == required);
+        }
+        sync.links.retain_mut(|link| {
+            let Some(replica) = self.primary.replica(key_of(link.client)) else {
+                set.disconnect(now, &link.identity);
+                return false;
+            };
+            if core::mem::replace(&mut link.acked, replica.acked) != replica.acked {
+                set.acknowledge(now, &link.identity, replica.acked, start);
+            }
+            true
+        });
+        // A marker after the final snapshot of a shutdown would put the replicas ahead of the file.
+        let may_announce = !self.pause.for_handover_or_shutdown();
+        let is_announcement_due = may_announce && set.announce_at().is_some_and(|at| at <= now);
+        if (set.needs_marker(start) || is_announcement_due)
+            && self.primary.append_commit(set.committed())
+        {
+            set.marker_appended(start..self.primary.offset());
+            self.stream.note_growth();
+        }
+        let end = self.primary.offset();
+        let stored = sync
+            .file
+            .advance(&sync.node, &mut self.aof, end, &mut self.outbox);
+        let Some(set) = sync.node.set_mut() else {
+            return;
+        };
+        set.advance(now, end, stored.unwrap_or(end), sync.timeout);
+        let committed = set.committed();
+        self.clients
+            .release_output(progress, committed, &mut self.outbox);
+        sync.publishes.release(committed, &mut self.outbox);
+    }
+
+    fn advance_replica(&mut self, sync: &mut SyncReplication) {
+        let Some(upstream) = &mut self.upstream else {
+            return;
+        };
+        let (now, has_data) = (self.outbox.now.instant, sync.node.electable().is_some());
+        let stored = sync.file.advance(
+            &sync.node,
+            &mut self.aof,
+            upstream.offset(),
+            &mut self.outbox,
+        );
+        let may_acknowledge = has_data && !sync.file.is_shutting_down();
+        upstream.link.set_ack_limit(if may_acknowledge {
+            stored
+        } else {
+            Some(ReplOffset(0))
+        });
+        upstream.link.acknowledge_progress();
+        upstream.send(&mut self.outbox);
+
+        let committed = upstream.link.committed();
+        let required = if has_data {
+            upstream.link.last_write().max(ReplOffset(1))
+        } else {
+            NEVER
+        };
+        sync.unconfirmed = match sync.unconfirmed {
+            _ if committed >= Some(required) => None,
+            Some((offset, since)) if offset == committed => Some((offset, since)),
+            _ => Some((committed, now)),
+        };
+        sync.is_stalled = sync
+            .unconfirmed
+            .is_some_and(|(_, since)| now.since(since) >= sync.timeout);
+        self.advance_output(sync, required, committed.unwrap_or_default());
+    }
+
+    /// Advances the reply barrier of a node that appends no markers.
+    fn advance_output(
+        &mut self,
+        sync: &SyncReplication,
+        required: ReplOffset,
+        committed: ReplOffset,
+    ) {
+        let progress = self.aof.progress(self.snapshots.is_busy());
+        self.clients
+            .release_output(progress, committed, &mut self.outbox);
+        let offset = self.awaited_offset(sync, required);
+        self.clients.mark_output(progress, offset, &mut self.outbox);
+    }
+
+    /// Returns the offset that new output waits for, which is usually `required`. Returns `None` while
+    /// a long-running script has made writes that have no offset yet.
+    fn awaited_offset(&self, sync: &SyncReplication, required: ReplOffset) -> Option<ReplOffset> {
+        if sync.is_empty_shard() {
+            return Some(ReplOffset(0));
+        }
+        (!self.stream.has_buffered_writes()).then_some(required)
+    }
+
+    /// Sends the incarnation, any request for the voters, and the end of a drain to the control plane.
+    fn report_sync(&mut self, sync: &mut SyncReplication) {
+        let electable = sync
+            .node
+            .electable()
+            .filter(|_| !self.loading.is_starting());
+        if sync.reported.replace(electable) != Some(electable) {
+            self.outbox
+                .send_to_control(ToControl::Incarnation(electable));
+        }
+        if let Some((revision, request)) = sync.node.poll_request() {
+            self.outbox
+                .send_to_control(ToControl::SyncRequest { revision, request });
+        }
+        sync.is_draining &= self.pause.for_failover();
+        let offset = self.primary.offset();
+        if sync.is_draining
+            && (sync.has_committed(offset) || self.clients.uncommitted().next().is_none())
+        {
+            sync.is_draining = false;
+            self.outbox.send_to_control(ToControl::PausedAt { offset });
+        }
+    }
+}

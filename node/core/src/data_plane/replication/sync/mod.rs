@@ -1,0 +1,201 @@
+//! Synchronous replication (`sync-replication`).
+//!
+//! [`shoal_replication::SyncNode`] implements the protocol, which
+//! `node/docs/internals/sync-replication.md` specifies. This module connects it to the replication
+//! links, the reply barrier, the disk and the control plane.
+//!
+//! | File | Job |
+//! | --- | --- |
+//! | `role.rs` | follows the cluster record and the node's role |
+//! | `commit.rs` | appends markers, acknowledges, and releases output at the end of each call |
+//! | `checks.rs` | refuses or postpones commands |
+//! | `incarnation_file.rs` | keeps the incarnation across a restart |
+//! | `publishes.rs` | withholds Pub/Sub messages for other nodes |
+//! | `status.rs` | the fields of `INFO` |
+
+mod checks;
+mod commit;
+mod incarnation_file;
+mod publishes;
+mod role;
+mod status;
+
+use core::time::Duration;
+
+use shoal_config::{Config, options};
+use shoal_replication::{ShardState, SyncIdentity, SyncNode};
+use shoal_slots::{ClusterView, Incarnation, Instant, NodeId, ReplOffset, SyncMode};
+
+use crate::data_plane::{ClientId, Clients, LogLevel, Outbox, Pause};
+pub(crate) use checks::{SyncChecks, Verdict, accesses_data};
+use incarnation_file::IncarnationFile;
+pub(crate) use incarnation_file::{FileStep, LoadedData};
+use publishes::HeldPublishes;
+use role::SyncRole;
+pub(crate) use status::info_lines;
+
+/// The data plane's state while synchronous replication is on.
+#[derive(Debug)]
+pub(crate) struct SyncReplication {
+    pub(crate) node: SyncNode,
+    pub(crate) file: IncarnationFile,
+    pub(crate) publishes: HeldPublishes,
+    pub(crate) record_version: u64,
+    /// The number of executed commands whose reply depends on the data.
+    pub(crate) data_commands: u64,
+    /// Whether a manual failover has paused this primary, and waits for the last commit.
+    pub(crate) is_draining: bool,
+    mode: SyncMode,
+    role: SyncRole,
+    /// Whether the cluster view routes any slot to this primary.
+    has_slots: bool,
+    links: Vec<Link>,
+    /// On a replica with uncommitted data: the commit offset, and the time since which it is unchanged.
+    unconfirmed: Option<(Option<ReplOffset>, Instant)>,
+    /// Whether `unconfirmed` is older than `timeout`.
+    is_stalled: bool,
+    /// The last [`ToControl::Incarnation`](crate::messages::ToControl::Incarnation), if any.
+    reported: Option<Option<Incarnation>>,
+    /// `sync-eligible`
+    is_eligible: bool,
+    /// `sync-replica-timeout`
+    timeout: Duration,
+    /// The longest time for which output is withheld: `cluster-node-timeout`.
+    hold_timeout: Duration,
+    refused_commands: u64,
+    closed_clients: u64,
+}
+
+/// The connection of a replica that the sync set knows.
+#[derive(Clone, Copy, Debug)]
+struct Link {
+    client: ClientId,
+    identity: SyncIdentity,
+    acked: ReplOffset,
+}
+
+impl SyncReplication {
+    fn new(node: SyncNode, file: IncarnationFile) -> Self {
+        Self {
+            node,
+            file,
+            publishes: HeldPublishes::default(),
+            record_version: 0,
+            data_commands: 0,
+            is_draining: false,
+            mode: SyncMode::No,
+            role: SyncRole::Undecided,
+            has_slots: false,
+            links: Vec::new(),
+            unconfirmed: None,
+            is_stalled: false,
+            reported: None,
+            is_eligible: true,
+            timeout: Duration::ZERO,
+            hold_timeout: Duration::ZERO,
+            refused_commands: 0,
+            closed_clients: 0,
+        }
+    }
+
+    pub(crate) fn reconfigure(&mut self, config: &Config) {
+        self.is_eligible = config.read(options::SYNC_ELIGIBLE);
+        self.timeout = config.read(options::SYNC_REPLICA_TIMEOUT);
+        self.hold_timeout = config.cluster_node_timeout();
+        self.file.reconfigure(config);
+    }
+
+    pub(crate) const fn reset_stats(&mut self) {
+        (self.refused_commands, self.closed_clients) = (0, 0);
+    }
+
+    pub(crate) fn handle_view(&mut self, view: &ClusterView) {
+        self.has_slots = !view.my_slots().is_empty();
+        let is_suspected = |id: &NodeId| {
+            let mut nodes = view.nodes().iter();
+            nodes.any(|node| node.id == *id && (node.failing || node.suspected))
+        };
+        if let Some(set) = self.node.set_mut() {
+            set.set_suspects(is_suspected);
+        }
+    }
+
+    /// Returns whether this shard has no slots, and so no data that clients could wait for. An arbiter
+    /// or a new node must answer commands such as `DBSIZE` without replicas.
+    fn is_empty_shard(&self) -> bool {
+        self.node.shard().epoch == ShardState::NO_SLOTS && !self.has_slots
+    }
+
+    /// Returns whether this node is the serving primary of a shard with slots.
+    pub(crate) fn is_leading(&self) -> bool {
+        self.node.set().is_some() && self.node.shard().epoch != ShardState::NO_SLOTS
+    }
+
+    /// Returns whether this node is a primary that can expect to commit new writes.
+    pub(crate) fn can_commit(&self) -> bool {
+        self.node.set().is_some_and(|set| !set.lacks_replicas())
+    }
+
+    /// Returns whether this primary has committed its stream up to `offset`.
+    pub(crate) fn has_committed(&self, offset: ReplOffset) -> bool {
+        self.node.set().is_some_and(|set| set.committed() >= offset)
+    }
+
+    /// Registers a replica that was granted a resync while the stream ended at `end`.
+    pub(crate) fn add_link(
+        &mut self,
+        now: Instant,
+        client: ClientId,
+        identity: SyncIdentity,
+        end: ReplOffset,
+    ) {
+        if let Some(set) = self.node.set_mut() {
+            set.connect(now, &identity, end);
+            let acked = ReplOffset(0);
+            self.links.push(Link {
+                client,
+                identity,
+                acked,
+            });
+        }
+    }
+
+    /// Handles the end of a full resync. `is_complete` is whether all keys could be loaded.
+    pub(crate) fn finish_resync(
+        &mut self,
+        is_complete: bool,
+        clients: &mut Clients,
+        outbox: &mut Outbox,
+    ) {
+        if is_complete {
+            self.node.finish_resync();
+        } else {
+            self.node.begin_resync();
+        }
+        self.closed_clients += clients.close_uncommitted(outbox);
+    }
+
+    /// Gives up the output that has waited for `cluster-node-timeout`.
+    pub(crate) fn discard_overdue(&mut self, clients: &mut Clients, outbox: &mut Outbox) {
+        let (now, timeout) = (outbox.now.instant, self.hold_timeout);
+        let is_overdue = |since: Instant| now.since(since) >= timeout;
+        self.publishes.discard(is_overdue);
+        let closed = clients.close_overdue(is_overdue, outbox);
+        self.closed_clients += closed;
+        if closed > 0 {
+            let text = format!(
+                "Closing {closed} clients whose replies were not committed within cluster-node-timeout"
+            );
+            outbox.log(LogLevel::Warning, text);
+        }
+    }
+
+    /// Returns the time at which [`DataPlane::advance_sync`](crate::DataPlane::advance_sync) has work.
+    pub(crate) fn due(&self, pause: &Pause) -> Option<Instant> {
+        let set = self.node.set()?;
+        let announce_at = set
+            .announce_at()
+            .filter(|_| !pause.for_handover_or_shutdown());
+        announce_at.into_iter().chain(set.poll_timeout()).min()
+    }
+}
