@@ -27,6 +27,9 @@ pub struct MigrationConfig {
     pub pause_backlog_max: Option<u64>,
     /// The export fails if more than this many bytes of changes are unsent. `None` means no limit.
     pub backlog_max: Option<u64>,
+    /// Whether the source fences a target that aborts after the grant, instead of resuming writes at
+    /// once. Such a target may have taken over, and been replaced by its replica since.
+    pub fence_after_abort: bool,
 }
 
 impl MigrationConfig {
@@ -45,6 +48,7 @@ impl Default for MigrationConfig {
             node_timeout: Duration::from_secs(15),
             pause_backlog_max: Some(0),
             backlog_max: Some(256 * 1024 * 1024),
+            fence_after_abort: false,
         }
     }
 }

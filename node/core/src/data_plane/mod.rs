@@ -387,7 +387,7 @@ impl DataPlane {
         plane.effects.wanted_events = plane.settings.notifications.classes();
         plane.timing.reconfigure(&plane.settings);
         plane.clients.reconfigure(&plane.settings);
-        plane.slot_migrations.reconfigure(&plane.config);
+        plane.slot_migrations.reconfigure(&plane.config, false);
         plane.defrag.reconfigure(&plane.config, now.instant);
         plane.slot_stats.set_enabled(plane.settings.slot_stats);
         let in_cluster = plane.settings.cluster_enabled;

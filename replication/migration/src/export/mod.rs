@@ -187,6 +187,16 @@ impl Export {
             (Message::Processed(len), _) => self.link.handle_processed(len),
             (Message::RequestPause, Stage::Streaming) => self.stage = Stage::WaitingToPause,
             (Message::RequestFailover, Stage::Paused { requested, .. }) => *requested = true,
+            (Message::Abort(reason), Stage::Granted { .. } | Stage::Fencing)
+                if self.config.fence_after_abort =>
+            {
+                self.close();
+                self.outcome
+                    .get_or_insert(Outcome::Failed(Failure::AbortedByTarget(reason)));
+                if core::mem::replace(&mut self.stage, Stage::Fencing) != Stage::Fencing {
+                    self.events.push_back(ExportEvent::Fence);
+                }
+            }
             (Message::Abort(reason), _) => {
                 self.close();
                 self.end_unsuccessfully(now, Failure::AbortedByTarget(reason));

@@ -164,6 +164,20 @@ fn abort_from_the_target_ends_the_export_with_its_reason() {
 }
 
 #[test]
+fn abort_after_the_grant_with_fence_after_abort_pauses_writes_until_fenced() {
+    let mut source = Source::at("failover-granted", Peer::Shoal);
+    let mut config = shoal_migration::MigrationConfig::default();
+    config.fence_after_abort = true;
+    source.export.set_config(config);
+    source.receive(&Message::Abort("demoted".into()));
+    assert_eq!(source.events(), [ExportEvent::Close, ExportEvent::Fence]);
+    assert!(source.export.pauses_writes());
+    source.export.handle_fenced(source.now);
+    let failure = Failure::AbortedByTarget("demoted".into());
+    assert_eq!(source.outcome(), Some(failed(failure)));
+}
+
+#[test]
 fn message_out_of_order_fails_the_export() {
     let cases = [
         ("snapshotting", Message::RequestPause),

@@ -164,6 +164,8 @@ impl DataPlane {
             self.settings.keep_replicas_exact();
             sync.reconfigure(&self.config);
         }
+        self.slot_migrations
+            .reconfigure(&self.config, self.sync.is_some());
     }
 
     /// Applies changed configuration options to the data plane, and forwards those that the control
@@ -189,7 +191,6 @@ impl DataPlane {
             upstream.set_config(config);
         }
         settings::tune_keyspace(&self.config, self.keyspace.options_mut());
-        self.slot_migrations.reconfigure(&self.config);
         self.slot_stats.set_enabled(self.settings.slot_stats);
         self.check_maxmemory();
         Notifier::of(self).limit_tracking_table();

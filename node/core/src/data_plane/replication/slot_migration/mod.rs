@@ -75,7 +75,9 @@ pub(crate) struct SlotMigrations {
 }
 
 impl SlotMigrations {
-    pub(crate) fn reconfigure(&mut self, config: &Config) {
+    /// Applies the options. `is_sync` is whether synchronous replication is on.
+    pub(crate) fn reconfigure(&mut self, config: &Config, is_sync: bool) {
+        self.config.fence_after_abort = is_sync;
         let [_, replica_limit, _] = config.output_buffer_limits();
         // As for replicas, a limit below the size of the replication backlog has no effect.
         let backlog_max = replica_limit.hard.max(config.repl_backlog_size());
