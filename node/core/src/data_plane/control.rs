@@ -36,6 +36,9 @@ impl DataPlane {
                     SentinelUpdater::of(self).update();
                 }
                 if let Some(sync) = &mut self.sync {
+                    if sync.has_outdated_view() {
+                        self.pause.release(&mut self.clients, &self.outbox);
+                    }
                     sync.handle_view(&self.view);
                 }
                 Unblocker::of(self).redirect_blocked();

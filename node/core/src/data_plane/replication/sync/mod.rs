@@ -45,6 +45,7 @@ pub(crate) struct SyncReplication {
     pub(crate) data_commands: u64,
     /// Whether a manual failover has paused this primary, and waits for the last commit.
     pub(crate) is_draining: bool,
+    me: NodeId,
     mode: SyncMode,
     role: SyncRole,
     /// Whether the cluster view routes any slot to this primary.
@@ -75,7 +76,7 @@ struct Link {
 }
 
 impl SyncReplication {
-    fn new(node: SyncNode, file: IncarnationFile) -> Self {
+    fn new(me: NodeId, node: SyncNode, file: IncarnationFile) -> Self {
         Self {
             node,
             file,
@@ -83,6 +84,7 @@ impl SyncReplication {
             record_version: 0,
             data_commands: 0,
             is_draining: false,
+            me,
             mode: SyncMode::No,
             role: SyncRole::Undecided,
             has_slots: false,
@@ -124,6 +126,12 @@ impl SyncReplication {
     /// or a new node must answer commands such as `DBSIZE` without replicas.
     fn is_empty_shard(&self) -> bool {
         self.node.shard().epoch == ShardState::NO_SLOTS && !self.has_slots
+    }
+
+    /// Returns whether the view still routes slots to this node, although the record has taken them.
+    pub(crate) fn has_outdated_view(&self) -> bool {
+        let shard = self.node.shard();
+        self.has_slots && (shard.primary != self.me || shard.epoch == ShardState::NO_SLOTS)
     }
 
     /// Returns whether this node is the serving primary of a shard with slots.

@@ -65,7 +65,7 @@ impl DataPlane {
             file.read(&mut self.outbox);
         }
         let node = SyncNode::new(me, Incarnation(self.rng.next_u64()), shard);
-        self.sync = Some(Box::new(SyncReplication::new(node, file)));
+        self.sync = Some(Box::new(SyncReplication::new(me, node, file)));
         self.load_settings();
         self.outbox
             .log(LogLevel::Notice, "Synchronous replication is on");
