@@ -51,6 +51,8 @@ impl DataPlane {
     /// Reconnects a replica whose epoch, incarnation or eligibility has changed (rule S4).
     fn update_sync_identity(&mut self) {
         if let Some((sync, upstream)) = self.sync.as_ref().zip(self.upstream.as_mut())
+            // A promoted replica is about to close its link.
+            && sync.node.shard().primary != sync.me
             && let identity = Some(sync.node.identity(sync.is_eligible))
             && identity != upstream.link.sync_identity()
         {

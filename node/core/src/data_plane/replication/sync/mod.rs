@@ -24,7 +24,7 @@ use core::time::Duration;
 
 use shoal_config::{Config, options};
 use shoal_replication::{ShardState, SyncIdentity, SyncNode};
-use shoal_slots::{ClusterView, Incarnation, Instant, NodeId, ReplOffset, SyncMode};
+use shoal_slots::{ClusterView, Incarnation, Instant, NodeId, ReplOffset, Role, SyncMode};
 
 use crate::data_plane::{ClientId, Clients, LogLevel, Outbox, Pause};
 pub(crate) use checks::{SyncChecks, Verdict, accesses_data};
@@ -48,8 +48,10 @@ pub(crate) struct SyncReplication {
     me: NodeId,
     mode: SyncMode,
     role: SyncRole,
-    /// Whether the cluster view routes any slot to this primary.
+    /// Whether the cluster view gives this node's shard any slot.
     has_slots: bool,
+    /// This node's role in the cluster view.
+    routed_role: Role,
     links: Vec<Link>,
     /// On a replica with uncommitted data: the commit offset, and the time since which it is unchanged.
     unconfirmed: Option<(Option<ReplOffset>, Instant)>,
@@ -88,6 +90,7 @@ impl SyncReplication {
             mode: SyncMode::No,
             role: SyncRole::Undecided,
             has_slots: false,
+            routed_role: Role::Primary,
             links: Vec::new(),
             unconfirmed: None,
             is_stalled: false,
@@ -112,7 +115,7 @@ impl SyncReplication {
     }
 
     pub(crate) fn handle_view(&mut self, view: &ClusterView) {
-        self.has_slots = !view.my_slots().is_empty();
+        (self.has_slots, self.routed_role) = (!view.my_slots().is_empty(), view.my_role());
         let is_suspected = |id: &NodeId| {
             let mut nodes = view.nodes().iter();
             nodes.any(|node| node.id == *id && (node.failing || node.suspected))
@@ -131,7 +134,8 @@ impl SyncReplication {
     /// Returns whether the view still routes slots to this node, although the record has taken them.
     pub(crate) fn has_outdated_view(&self) -> bool {
         let shard = self.node.shard();
-        self.has_slots && (shard.primary != self.me || shard.epoch == ShardState::NO_SLOTS)
+        let is_routed = self.has_slots && self.routed_role == Role::Primary;
+        is_routed && (shard.primary != self.me || shard.epoch == ShardState::NO_SLOTS)
     }
 
     /// Returns whether this node is the serving primary of a shard with slots.

@@ -47,6 +47,10 @@ impl DataPlane {
                             Waiting for a member of the sync set to take over";
                 self.outbox.log(LogLevel::Warning, text);
             }
+            if shard.epoch != old.epoch && shard.primary == myself && old.primary == myself {
+                let text = format!("This primary has started the primary epoch {}", shard.epoch);
+                self.outbox.log(LogLevel::Notice, text);
+            }
             if shard.members != old.members && !shard.members.is_empty() {
                 self.outbox.log(LogLevel::Notice, describe(&shard.members));
             }
