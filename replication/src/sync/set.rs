@@ -55,6 +55,9 @@ struct Follower {
     is_new: bool,
     /// The end of the stream when the primary began to wait for this candidate (S5).
     joining_at: Option<ReplOffset>,
+    /// The end of the stream when another incarnation of the node last connected. At most one of
+    /// them is running, and only that one can acknowledge a later offset.
+    superseded_at: Option<ReplOffset>,
 }
 
 impl Follower {
@@ -63,7 +66,8 @@ impl Follower {
     }
 
     fn is_available(&self) -> bool {
-        self.links > 0 && self.is_eligible && !self.is_timed_out
+        let is_superseded = self.superseded_at.is_some_and(|at| self.acked <= at);
+        self.links > 0 && self.is_eligible && !self.is_timed_out && !is_superseded
     }
 
     /// Returns whether waiting for this replica would hardly delay commits.
@@ -146,6 +150,12 @@ impl SyncSet {
     /// [`SyncNode::may_feed`](super::SyncNode::may_feed) must have allowed that.
     pub fn connect(&mut self, now: Instant, replica: &SyncIdentity, end: ReplOffset) {
         self.markers.barrier(end);
+        for follower in &mut self.replicas {
+            if follower.node == replica.node {
+                follower.superseded_at =
+                    (follower.incarnation != replica.incarnation).then_some(end);
+            }
+        }
         let follower = self.follower(now, replica.node, replica.incarnation);
         follower.links += 1;
         follower.is_eligible = replica.is_eligible;
@@ -286,7 +296,9 @@ impl SyncSet {
         let is_ready = |it: &&Follower| it.joining_at.is_some_and(|at| it.acked >= at);
         let is_unwanted = |it: &&Follower| it.is_in(&self.members) && self.should_remove(it);
         let is_change = |it: &Follower| is_ready(&it) || is_unwanted(&it);
-        if !self.members.is_empty() && !self.replicas.iter().any(is_change) {
+        // The first set can arrive with an incarnation that this primary has since replaced.
+        let is_listed = self.members.get(&self.me.0) == Some(&self.me.1);
+        if is_listed && !self.replicas.iter().any(is_change) {
             return None;
         }
         let mut members = self.members.clone();
@@ -328,6 +340,7 @@ impl SyncSet {
                 is_timed_out: false,
                 is_new: true,
                 joining_at: None,
+                superseded_at: None,
             });
         }
         &mut self.replicas[index]

@@ -13,4 +13,6 @@ mod identity;
 mod manual;
 mod pair;
 mod primary;
+mod sync_link;
+mod sync_set;
 mod wakeups;
