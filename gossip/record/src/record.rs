@@ -165,6 +165,10 @@ impl Record {
             assigned.union_with(&shard.slots);
             version = version.max(shard.version);
             epoch = epoch.max(shard.epoch);
+            if let Some(sync) = &shard.sync {
+                version = version.max(sync.fenced_version);
+                epoch = epoch.max(sync.epoch);
+            }
         }
         if version > self.stamp.version || epoch > self.epoch {
             return Err(InvalidRecord::NewerEntry);

@@ -13,3 +13,4 @@ mod model;
 mod network;
 mod scenarios;
 mod search;
+mod sync;
