@@ -162,6 +162,10 @@ impl Goal {
                 if source.is_some_and(|(source, since)| source.fenced_version > since) {
                     return Err(RequestError::SourceFenced);
                 }
+                // The set that committed the keys is gone if this node has since lost its last slot.
+                if sync.is_unregistered() {
+                    return Ok(Step::Wait);
+                }
                 sync.receive(record, Some(*from), (me, shard), slots.clone())
             }
             Self::Fence(nonce) if mine.is_none_or(|it| it.fence == *nonce) => {

@@ -64,6 +64,11 @@ impl SyncTracker {
         Some(&shard.members).filter(|members| !members.is_empty())
     }
 
+    /// Returns whether synchronous replication is on, and the sync set or staged set is empty.
+    pub(super) fn is_unregistered(&self) -> bool {
+        self.shard().is_some_and(|shard| shard.members.is_empty())
+    }
+
     /// Returns whether this node provably holds all committed data of its shard.
     pub(crate) fn is_member(&self, gossip: &Gossip) -> bool {
         let listed = self.members().and_then(|it| it.get(&gossip.my_id()));
