@@ -2,6 +2,8 @@
 #![forbid(unsafe_code)]
 #![no_std]
 extern crate alloc;
+#[cfg(test)]
+extern crate std;
 
 mod compat;
 mod coordinator;

@@ -6,6 +6,8 @@ mod founding;
 mod goal;
 mod proposer;
 mod request;
+#[cfg(test)]
+mod search;
 mod sync;
 mod sync_commands;
 mod voter_changes;

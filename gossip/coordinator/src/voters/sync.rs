@@ -8,7 +8,7 @@ use shoal_replication::{ShardState, SyncMembers, SyncRequest};
 use shoal_slots::{Incarnation, Instant, NodeId, ShardId, SlotSet, SyncOptions};
 
 /// The state of synchronous replication that a node's data plane acts on.
-#[derive(Clone, Debug, Eq, PartialEq)]
+#[derive(Clone, Debug, Eq, Hash, PartialEq)]
 #[non_exhaustive]
 pub struct SyncView {
     /// The cluster-wide options.
@@ -25,7 +25,7 @@ pub struct SyncView {
 ///
 /// A primary without slots has no entry in the record. No other node can be promoted in its shard, so
 /// it decides its sync set alone, and that *staged* set enters the record with its first slots.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
 pub(crate) struct SyncTracker {
     /// The options of a record that this node founds.
     pub(super) seed: SyncOptions,

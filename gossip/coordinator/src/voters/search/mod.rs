@@ -1,0 +1,244 @@
+//! An exhaustive search over synchronous replication and the cluster record together.
+//!
+//! The search runs the production `SyncNode`, `SyncSet`, `SyncTracker`, `Goal` and `Agreement` in
+//! every order of events within the bounds of a [`Scenario`]. Only the driver is modeled: streams,
+//! links and disks. `node/docs/internals/sync-replication.md` lists what is and is not covered.
+
+#![allow(clippy::print_stderr, reason = "prints the size of each search")]
+
+mod control;
+mod data;
+mod intern;
+mod scenarios;
+mod world;
+
+use std::hash::BuildHasher;
+use std::string::String;
+use std::vec::Vec;
+use std::{eprintln, format, vec};
+
+use foldhash::fast::FixedState;
+use hashbrown::HashTable;
+use shoal_record::Message;
+
+use data::Writes;
+use world::{Action, Model, World};
+
+const NODES_MAX: usize = 3;
+/// The first primary.
+const A: usize = 0;
+const B: usize = 1;
+const C: usize = 2;
+
+/// The slots with which the shard starts.
+#[derive(Clone, Copy, Default, Eq, PartialEq)]
+enum Start {
+    /// The slot that clients use.
+    #[default]
+    Owner,
+    /// None. The shard may import the slot that clients use.
+    NoSlots,
+    /// Another slot, which the shard may give up while it imports.
+    OtherSlot,
+}
+
+/// The maximum number of times that each kind of action occurs. Deliveries have no limit.
+#[derive(Clone, Copy, Default, Eq, Hash, PartialEq)]
+struct Budget {
+    writes: u8,
+    reads: u8,
+    /// Changes of the record.
+    changes: u8,
+    /// Proposals by replicas to replace the primary.
+    elections: u8,
+    /// Proposals that decide an earlier one.
+    cancels: u8,
+    timeouts: u8,
+    connects: u8,
+    closes: u8,
+    /// Restarts that keep the incarnation.
+    restarts: u8,
+    /// Other restarts, and deletions of the data.
+    losses: u8,
+}
+
+impl Budget {
+    const UNLIMITED: Self = Self {
+        writes: u8::MAX,
+        reads: u8::MAX,
+        changes: u8::MAX,
+        elections: u8::MAX,
+        cancels: u8::MAX,
+        timeouts: u8::MAX,
+        connects: u8::MAX,
+        closes: u8::MAX,
+        restarts: u8::MAX,
+        losses: u8::MAX,
+    };
+
+    /// Applies the changes in `SHOAL_SYNC_BUDGET`, such as `writes+1,losses+1`.
+    fn adjusted(mut self) -> Self {
+        let changes = std::env::var("SHOAL_SYNC_BUDGET").unwrap_or_default();
+        for change in changes.split_terminator(',') {
+            let (name, amount) = change.split_at(change.find(['+', '-']).unwrap());
+            let count = match name {
+                "writes" => &mut self.writes,
+                "reads" => &mut self.reads,
+                "changes" => &mut self.changes,
+                "elections" => &mut self.elections,
+                "cancels" => &mut self.cancels,
+                "timeouts" => &mut self.timeouts,
+                "connects" => &mut self.connects,
+                "closes" => &mut self.closes,
+                "restarts" => &mut self.restarts,
+                "losses" => &mut self.losses,
+                _ => panic!("SHOAL_SYNC_BUDGET has the unknown name {name}"),
+            };
+            *count = count.saturating_add_signed(amount.parse().unwrap());
+        }
+        self
+    }
+}
+
+#[derive(Clone, Copy, Default)]
+struct Scenario {
+    /// The number of data nodes.
+    nodes: usize,
+    min_replicas: u8,
+    start: Start,
+    /// The actions that lead to the first state. Everything in flight is delivered after each.
+    setup: &'static [Action],
+    budget: Budget,
+    /// Whether a full resync can occur where a partial one is possible.
+    short_backlog: bool,
+    /// Whether acknowledgments are delayed or lost.
+    slow_acks: bool,
+    /// Whether the messages between a node's control plane and data plane are delayed.
+    slow_planes: bool,
+    /// Whether a node syncs its data some time after applying it.
+    slow_disks: bool,
+}
+
+/// A situation that a scenario must reach, which shows that its bounds are not too tight.
+#[derive(Clone, Copy, Debug)]
+enum Witness {
+    /// Another node than A has committed a write that the first state lacks.
+    WriteAfterFailover,
+    /// Node A has committed such a write in a later epoch.
+    WriteAfterReelection,
+    /// A replaced primary withholds the reply to a stale read.
+    StaleRead,
+    /// The sync set is larger than in the first state.
+    Joined,
+    /// The sync set is smaller than in the first state.
+    Removed,
+    /// A member has a new incarnation in the record.
+    Rejoined,
+    Resigned,
+    /// A member has been promoted after a full resync discarded its data.
+    PromotedDuringResync,
+    /// The shard has imported writes, and another node than A leads.
+    FailoverAfterImport,
+}
+
+impl Witness {
+    fn holds(self, first: &World, world: &World) -> bool {
+        let Some(entry) = world.voter.entry else {
+            return false;
+        };
+        let (old, primary) = (first.voter.entry, &world.data[entry.primary]);
+        let leads = primary.leads.is_some_and(|(epoch, _)| epoch == entry.epoch);
+        let has_written = leads && !first.history.starts_with(primary.committed);
+        match self {
+            Self::WriteAfterFailover => has_written && entry.primary != A,
+            Self::WriteAfterReelection => {
+                has_written && entry.primary == A && old.is_some_and(|it| it.epoch < entry.epoch)
+            }
+            Self::StaleRead => world.data.iter().any(|it| it.stale_reply.is_some()),
+            Self::Joined => old.is_some_and(|it| it.size() < entry.size()),
+            Self::Removed => old.is_some_and(|it| it.size() > entry.size()),
+            Self::Rejoined => old.is_some_and(|old| {
+                let mut pairs = old.members.iter().zip(&entry.members);
+                pairs.any(|(old, new)| old.is_some() && new.is_some() && old != new)
+            }),
+            Self::Resigned => entry.is_vacant,
+            Self::PromotedDuringResync => entry.size() > 0 && primary.is_discarded(),
+            Self::FailoverAfterImport => {
+                leads && entry.primary != A && world.history != Writes::NONE
+            }
+        }
+    }
+}
+
+impl Scenario {
+    /// Explores all states, breadth first.
+    ///
+    /// # Panics
+    /// Panics with a shortest counterexample if an invariant is violated, or if no state satisfies
+    /// one of `witnesses`.
+    fn check(self, witnesses: &[Witness]) {
+        let (mut model, first) = self.set_up();
+        let (mut missing, mut actions) = (witnesses.to_vec(), Vec::new());
+        let hash = |world: &World| FixedState::default().hash_one(world);
+        // Each state, with the index of the state from which it was first reached.
+        let mut states = vec![(first, 0)];
+        let mut seen = HashTable::<u32>::new();
+        let mut index = 0;
+        while let Some(&(world, _)) = states.get(index as usize) {
+            if let Some(violation) = world.violation(self.min_replicas) {
+                panic!("{violation}:\n{}", trace(&mut model, &states, index));
+            }
+            missing.retain(|witness| !witness.holds(&first, &world));
+            model.actions(&world, &mut actions);
+            for next in actions.iter().filter_map(|it| model.after(&world, *it)) {
+                let (at, key) = (|index: &u32| &states[*index as usize].0, hash(&next));
+                if seen.find(key, |it| *at(it) == next).is_none() {
+                    seen.insert_unique(key, states.len() as u32, |it| hash(at(it)));
+                    states.push((next, index));
+                }
+            }
+            index += 1;
+        }
+        let name = std::thread::current().name().map(String::from);
+        eprintln!("{}: {index} states", name.unwrap_or_default());
+        assert!(missing.is_empty(), "the bounds exclude {missing:?}");
+    }
+
+    fn set_up(self) -> (Model, World) {
+        let (mut model, mut world) = Model::new(self);
+        let (mut setup, mut actions) = (self.setup.iter(), Vec::new());
+        loop {
+            model.actions(&world, &mut actions);
+            let mut deliveries = actions.iter().filter(|it| it.is_delivery());
+            if let Some(next) = deliveries.find_map(|it| model.after(&world, *it)) {
+                world = next;
+            } else if let Some(action) = setup.next() {
+                world = model.after(&world, *action).unwrap();
+            } else {
+                world.budget = self.budget.adjusted();
+                return (model, world);
+            }
+        }
+    }
+}
+
+/// Returns the actions that lead to the state at `index`, one per line.
+fn trace(model: &mut Model, states: &[(World, u32)], mut index: u32) -> String {
+    let (mut lines, mut actions) = (Vec::new(), Vec::new());
+    while index > 0 {
+        let (world, parent) = states[index as usize];
+        let before = &states[parent as usize].0;
+        model.actions(before, &mut actions);
+        actions.retain(|it| model.after(before, *it) == Some(world));
+        lines.push(match &actions[0] {
+            Action::Decide(message) => match &**message {
+                Message::Propose(_, proposal) => format!("Decide({:?})", proposal.change),
+                other => format!("Decide({other:?})"),
+            },
+            action => format!("{action:?}"),
+        });
+        index = parent;
+    }
+    lines.reverse();
+    lines.join("\n")
+}
