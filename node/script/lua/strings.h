@@ -1,4 +1,4 @@
-/* Changes how Lua 5.1 creates strings. Every Lua source file includes this header as LUA_USER_H. */
+/* Changes to Lua 5.1, mostly to strings. Every Lua source file includes them as LUA_USER_H. */
 
 /* Makes Lua hash every character of a string.
  *
@@ -37,4 +37,13 @@ static void number_to_string(char *text, double number) {
 
 #undef lua_number2str
 #define lua_number2str(text, number) number_to_string(text, number)
+#endif
+
+/* Keeps `pcall` and `xpcall` from failing Lua's API checks, which debug builds enable.
+ *
+ * Both push their status after any number of results, without reserving a slot for it. That is
+ * safe, because every Lua stack ends with spare slots, but the check aborts the process.
+ */
+#if defined(lbaselib_c) && defined(LUA_USE_APICHECK)
+#define lua_pushboolean(state, value) (lua_checkstack(state, 1), lua_pushboolean(state, value))
 #endif

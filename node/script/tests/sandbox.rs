@@ -466,3 +466,16 @@ fn numbers_are_concatenated_as_printf_formats_them() {
                   end return 1";
     assert_eq!(run(script), ":1|");
 }
+
+/// Regression test: Lua's API checks aborted a debug build, because `pcall` reserves no stack slot
+/// for its status.
+#[test]
+fn pcall_with_many_results_returns_all_of_them() {
+    for call in [
+        "pcall(unpack, {}, 1, 100)",
+        "xpcall(function() return unpack({}, 1, 100) end, tostring)",
+    ] {
+        let script = format!("return select('#', {call})");
+        assert_eq!(run(&script), ":101|");
+    }
+}
