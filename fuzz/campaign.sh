@@ -54,14 +54,6 @@ selected=$(awk 'NF && !seen[$2]++' <<<"${selected:-$table}")
 cargo fuzz --version >/dev/null 2>&1 ||
     usage_error "cargo-fuzz is not installed; run 'cargo install --locked cargo-fuzz'"
 
-# Scripts run on a separate stack, for which AddressSanitizer reports false positives.
-sanitizer_of() {
-    case $1 in
-        script_* | function_load | client_options) echo none ;;
-        *) echo "${SHOAL_FUZZ_SANITIZER:-address}" ;;
-    esac
-}
-
 # Prints the last value of the statistic $1 in the libFuzzer log $2.
 statistic() {
     grep -oE "$1 *[0-9]+" "$2" | tail -n 1 | grep -oE '[0-9]+$' || echo 0
@@ -79,7 +71,11 @@ fuzz() {
         coordinator) options+=(-len_control=0 -max_len=200) ;;
         cluster_auth) options+=(-len_control=0 -max_len=800) ;;
     esac
-    cargo fuzz run --sanitizer "$(sanitizer_of "$target")" \
+    # These targets keep a Lua state between inputs, so they can be checked for leaks only at exit.
+    case $target in
+        script_*) options+=(-detect_leaks=0) ;;
+    esac
+    cargo fuzz run --sanitizer "${SHOAL_FUZZ_SANITIZER:-address}" \
         --no-default-features --features "$features" "$target" \
         "fuzz/grown/$target" "fuzz/corpus/$target" -- "${options[@]}"
 }

@@ -9,11 +9,12 @@ fn main() {
     let target = env::var("TARGET").unwrap_or_default();
     let headers = Path::new(&env::var_os("CARGO_MANIFEST_DIR").unwrap_or_default()).join("lua");
     // `lua_src` accepts extra compiler flags only through the environment.
-    prepend_env(
-        &format!("CFLAGS_{target}"),
-        " ",
-        "-DLUA_USER_H=\"strings.h\"",
-    );
+    let cflags = format!("CFLAGS_{target}");
+    prepend_env(&cflags, " ", "-DLUA_USER_H=\"strings.h\"");
+    if env::var("CARGO_CFG_SANITIZE").is_ok_and(|sanitizers| sanitizers.contains("address")) {
+        // Rust code that misuses the Lua stack causes invalid accesses only within Lua's C code.
+        prepend_env(&cflags, " ", "-fsanitize=address -DLUA_USE_APICHECK");
+    }
     prepend_env("CPATH", ":", &headers.to_string_lossy());
     let mut build = lua_src::Build::new();
     if matches!(env::var("OPT_LEVEL").as_deref(), Ok("0" | "1")) {

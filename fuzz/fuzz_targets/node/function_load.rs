@@ -1,7 +1,5 @@
 //! Fuzzes loading, replacing, deleting and restoring function libraries. The registry must match a
 //! simple model, a rejected operation must change nothing, and every function must be callable.
-//!
-//! Run with `--sanitizer none`, because functions run on their own stacks.
 #![no_main]
 
 mod stub_host;

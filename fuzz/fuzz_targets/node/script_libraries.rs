@@ -1,8 +1,9 @@
 //! Fuzzes the Lua libraries `cjson`, `cmsgpack` and `struct`, and whole scripts. Every run must
 //! finish with a reply, and scalar JSON values must round-trip.
 //!
-//! The first byte selects the library. Run with `--sanitizer none`: scripts run on their own
-//! stacks, for which AddressSanitizer reports false positives.
+//! The first byte selects the library.
+//!
+//! Run with `-detect_leaks=0`, which limits the leak check to the exit. See `fuzz/README.md`.
 #![no_main]
 
 mod stub_host;

@@ -1,7 +1,7 @@
 //! Fuzzes conversions between Lua and RESP. Arguments of `redis.call` must reach the host intact,
 //! and a reply returned by a script must be unchanged except for the documented conversions.
 //!
-//! Run with `--sanitizer none`, because scripts run on their own stacks.
+//! Run with `-detect_leaks=0`, which limits the leak check to the exit. See `fuzz/README.md`.
 #![no_main]
 
 use std::cell::RefCell;

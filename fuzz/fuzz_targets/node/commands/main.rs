@@ -29,11 +29,22 @@ const DELAY: i64 = 5_000;
 /// Small enough that a defragmentation pass stops in the middle of a collection.
 const DEFRAG_BUDGET: usize = 40;
 
+/// Moves every allocation, and checks that jemalloc could be queried for it.
 struct MoveAll;
 
 impl DefragHint for MoveAll {
     fn should_move(&mut self, allocation: Allocation<'_>) -> bool {
         assert!(allocation.size() > 0);
+        #[cfg(target_os = "linux")]
+        {
+            unsafe extern "C" {
+                fn malloc_usable_size(start: *const std::ffi::c_void) -> usize;
+            }
+            // SAFETY: an `Allocation` is live, and the global allocator is `malloc`.
+            // AddressSanitizer intercepts the call, and reports any other address.
+            let usable = unsafe { malloc_usable_size(allocation.as_ptr().cast()) };
+            assert!(usable >= allocation.size());
+        }
         true
     }
 }

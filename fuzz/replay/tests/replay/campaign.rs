@@ -26,6 +26,7 @@ fn campaign(args: &str, failing: &str) -> Outcome {
     let mut command = Command::new("bash");
     let output = command
         .args(["-c", &script])
+        .env_remove("SHOAL_FUZZ_SANITIZER")
         .current_dir(&root)
         .output()
         .unwrap();
@@ -47,7 +48,7 @@ fn campaign_without_names_runs_every_target_with_only_its_features() {
     );
     for (run, target) in outcome.runs.iter().zip(targets) {
         let (features, name) = (target.features.join(","), target.name);
-        let expected = format!(" --no-default-features --features {features} {name} ");
+        let expected = format!(" address --no-default-features --features {features} {name} ");
         assert!(
             run.contains(&expected) && run.contains(" -max_total_time=60 "),
             "{run}"

@@ -77,7 +77,8 @@ fn every_target_is_in_readme_table_of_its_layer() {
 fn default_features_enable_every_target() {
     let required: BTreeSet<_> = targets().into_iter().flat_map(|it| it.features).collect();
     assert_eq!(BTreeSet::from_iter(strings(MANIFEST, "default")), required);
-    assert_eq!(required, dependencies().map(|(name, _)| name).collect());
+    let crates = dependencies().map(|(name, _)| name);
+    assert_eq!(required, crates.chain(["jemalloc"]).collect());
 }
 
 #[test]

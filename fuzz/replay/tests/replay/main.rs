@@ -194,6 +194,7 @@ targets! {
         config_set "../../../fuzz_targets/node/config_set.rs"
         function_load "../../../fuzz_targets/node/function_load.rs"
         hyperloglog "../../../fuzz_targets/node/hyperloglog.rs"
+        jemalloc_slabs "../../../fuzz_targets/node/jemalloc_slabs.rs"
         lifecycle "../../../fuzz_targets/node/lifecycle.rs"
         observer "../../../fuzz_targets/node/observer.rs"
         rdb_restore "../../../fuzz_targets/node/rdb_restore.rs"

@@ -1,21 +1,12 @@
-//! The hint for active defragmentation, from jemalloc's `experimental.utilization.query`.
-//!
-//! jemalloc serves small allocations from *slabs*: runs of pages that are divided into equally
-//! sized regions. A slab returns to the operating system only when all of its regions are free. New
-//! allocations fill one slab per size class, the *current* slab, and then the oldest slab that has
-//! room. Moving all allocations out of the other partly used slabs therefore packs them into the
-//! oldest slabs.
+//! The hint for active defragmentation, from the utilization of jemalloc's [slabs](super::slabs).
 
-use std::ffi::c_void;
 use std::hint::black_box;
 
 use shoal_keyspace::{Allocation, DefragHint};
-use tikv_jemalloc_ctl::{raw, thread};
+use tikv_jemalloc_ctl::thread;
 
 use super::jemalloc::use_thread_cache;
-
-/// A slab is worth emptying if at least one in this many of its regions is free.
-const SPARSE: usize = 16;
+use super::slabs::Query;
 
 /// Selects the allocations in partly used slabs. Exists only if jemalloc is the global allocator.
 pub(super) struct SparseSlabs(Query);
@@ -48,70 +39,16 @@ impl DefragHint for SparseSlabs {
     }
 }
 
-/// The resolved name (MIB) of `experimental.utilization.query`.
-struct Query([usize; 3]);
-
-impl Query {
-    fn new() -> Option<Self> {
-        let mut mib = [0; 3];
-        raw::name_to_mib(b"experimental.utilization.query\0", &mut mib).ok()?;
-        Some(Self(mib))
-    }
-
-    /// Returns the utilization of the slab that contains an allocation.
-    ///
-    /// # Safety
-    /// `start` must be the address of a live allocation of jemalloc.
-    unsafe fn slab_of(&self, mut start: *const c_void) -> Option<Slab> {
-        let (mut slab, mut len) = (Slab::default(), size_of::<Slab>());
-        // SAFETY: the MIB, the output and the input are valid for the lengths that are passed with
-        // them, and every bit pattern is a valid `Slab`. The caller guarantees that jemalloc can
-        // look up `start`.
-        let status = unsafe {
-            tikv_jemalloc_sys::mallctlbymib(
-                self.0.as_ptr(),
-                self.0.len(),
-                (&raw mut slab).cast(),
-                &raw mut len,
-                (&raw mut start).cast(),
-                size_of::<*const c_void>(),
-            )
-        };
-        (status == 0).then_some(slab)
-    }
-}
-
-/// The output of the query. A large allocation appears as a slab of one used region.
-#[derive(Clone, Copy, Debug, Default)]
-#[repr(C)]
-struct Slab {
-    /// The address of the current slab of the same arena and size class, or 0.
-    current: usize,
-    free: usize,
-    regions: usize,
-    /// The size of a slab in bytes.
-    size: usize,
-    /// The free and the total regions of all slabs of the size class.
-    _size_class: [usize; 2],
-}
-
-impl Slab {
-    const fn is_sparse(&self) -> bool {
-        self.free > 0 && self.free * SPARSE >= self.regions
-    }
-
-    fn is_current(&self, allocation: *const c_void) -> bool {
-        allocation.addr().wrapping_sub(self.current) < self.size
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use std::ffi::c_void;
+
     use proptest::prelude::*;
     use proptest::test_runner::RngSeed;
     use tikv_jemalloc_sys::{MALLOCX_TCACHE_NONE, dallocx, mallocx};
 
     use super::*;
+    use crate::allocator::slabs::Slab;
 
     /// An allocation of jemalloc, which is not the global allocator of this test binary.
     struct Block(*mut c_void);

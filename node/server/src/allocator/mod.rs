@@ -6,6 +6,8 @@
 
 #[cfg(feature = "jemalloc")]
 mod defrag;
+#[cfg(feature = "jemalloc")]
+mod slabs;
 
 use shoal_core::{AllocatorAnswer, AllocatorRequest, MemoryStats};
 use shoal_keyspace::DefragHint;
