@@ -100,6 +100,33 @@ fn large_pipeline_gets_replies_in_order() {
 }
 
 #[test]
+fn large_values_round_trip_and_an_unfinished_one_is_discarded() {
+    let server = Server::start(&[]);
+    let mut client = server.client();
+    let value: String = (0..500_000).map(|n| format!("{n:x} ")).collect();
+    let mut sent = Vec::new();
+    let bytes = value.as_bytes();
+    shoal_resp::write_command(&mut sent, &[b"MSET", b"a", bytes, b"b", bytes]);
+    shoal_resp::write_command(&mut sent, &[b"SET", b"c", bytes]);
+    client.send(&sent);
+    for _ in 0..2 {
+        assert_eq!(text_of(&client.receive()), "OK");
+    }
+    for key in ["a", "b", "c"] {
+        assert!(client.text(&["GET", key]) == value, "{key}");
+    }
+
+    sent.clear();
+    shoal_resp::write_command(&mut sent, &[b"SET", b"unfinished", bytes]);
+    let mut other = server.client();
+    other.ok(&["SET", "connected", "1"]);
+    other.send(&sent[..sent.len() / 2]);
+    drop(other);
+    client.wait_for_text(&["INFO", "clients"], "connected_clients:1\r");
+    assert_eq!(client.text(&["EXISTS", "unfinished"]), "0");
+}
+
+#[test]
 fn stalled_client_is_disconnected_without_blocking_others() {
     let server = Server::start(&["--client-output-buffer-limit", "normal", "4mb", "0", "0"]);
     let mut client = server.client();

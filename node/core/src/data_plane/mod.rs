@@ -131,7 +131,7 @@ enum Inline {
 /// - **Inputs** report an event and its time. Clients: [`connect`](Self::connect),
 ///   [`connect_sentinel`](Self::connect_sentinel),
 ///   [`handle_input`](Self::handle_input) or the batched [`handle_inputs`](Self::handle_inputs),
-///   [`output_written`](Self::output_written),
+///   [`receive_argument`](Self::receive_argument), [`output_written`](Self::output_written),
 ///   [`report_buffered_output`](Self::report_buffered_output),
 ///   [`handle_closed`](Self::handle_closed). Other connections:
 ///   [`handle_primary_link`](Self::handle_primary_link), [`handle_link`](Self::handle_link).

@@ -7,18 +7,20 @@
 use std::collections::VecDeque;
 use std::io::{self, IoSlice};
 use std::os::fd::{AsFd, BorrowedFd};
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::task::{Context, Poll, Waker, ready};
 
-use shoal_core::{ClientId, LogLevel};
+use bytes::BufMut;
+use shoal_core::{ClientId, DataPlane, LogLevel};
 use shoal_platform::error_text;
-use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, Interest, ReadBuf};
 use tokio::runtime::Handle;
 
 use super::batch::INPUTS_MAX;
 use super::ready::ReadyList;
 use super::ring::Ring;
 use super::{Batch, ClientStream, ClientTable};
+use crate::driver::Shared;
 use crate::fairness::continue_after_others;
 use crate::log;
 
@@ -198,26 +200,35 @@ impl Connections {
 
     /// Reads from the queued connections in order until the batch is full.
     ///
-    /// `missing` returns how many bytes of a client's current argument have not arrived yet. A
-    /// client that is sending a large argument gets larger reads.
-    pub(crate) fn read(&mut self, batch: &mut Batch, missing: impl Fn(ClientId) -> usize) {
+    /// If `plane` is given, a client that is sending a large argument gets larger reads. From
+    /// 1 MiB up, the argument is read directly into the client's query buffer. Such a read ends the
+    /// batch, and the method returns that client.
+    pub(crate) fn read(
+        &mut self,
+        batch: &mut Batch,
+        plane: Option<&Shared<DataPlane>>,
+    ) -> Option<ClientId> {
         while batch.reads_left() > 0 {
             if self.read_with_ring(batch) {
                 continue;
             }
-            let Some(client) = self.to_read.pop_front() else {
-                return;
+            let client = self.to_read.pop_front()?;
+            let Some(connection) = self.table.get_mut(client) else {
+                continue;
             };
-            if let Some(connection) = self.table.get_mut(client) {
-                connection.in_read_queue = false;
-                let limit = if connection.last_read_was_small {
-                    READ_PER_POLL
-                } else {
-                    missing(client).clamp(READ_PER_POLL, READ_PER_POLL_MAX)
-                };
-                connection.read(batch, 0, limit);
+            connection.in_read_queue = false;
+            let mut missing = 0;
+            if let Some(plane) = plane.filter(|_| !connection.last_read_was_small) {
+                let mut plane = plane.lock();
+                match plane.receive_argument(client, |room| connection.read_into(room, batch)) {
+                    Some(0) => continue,
+                    Some(_) => return Some(client),
+                    None => missing = plane.missing_input_len(client),
+                }
             }
+            connection.read(batch, 0, missing.clamp(READ_PER_POLL, READ_PER_POLL_MAX));
         }
+        None
     }
 
     /// Reads from several connections with one io_uring call.
@@ -418,6 +429,27 @@ impl Connection {
         if self.read_closed {
             batch.push_disconnect(self.client);
         }
+    }
+
+    /// Reads from the socket into `room`, until the socket has no more data, `room` is full or
+    /// [`READ_PER_POLL_MAX`] bytes have been read. Records a disconnection in `batch`.
+    fn read_into(&mut self, room: &mut dyn BufMut, batch: &mut Batch) {
+        if !self.accepts_input() {
+            return;
+        }
+        let cx = &mut Context::from_waker(&self.waker);
+        let mut room = room.limit(READ_PER_POLL_MAX);
+        while room.has_remaining_mut() {
+            match pin!(self.stream.read_buf(&mut room)).poll(cx) {
+                Poll::Ready(Ok(1..)) => {}
+                Poll::Ready(_) => {
+                    self.read_closed = true;
+                    return batch.push_disconnect(self.client);
+                }
+                Poll::Pending => return,
+            }
+        }
+        continue_after_others(cx);
     }
 
     /// Clears tokio's "readable" flag for the socket after an io_uring read has drained it. That

@@ -30,8 +30,7 @@ pub(crate) fn serve_ready(data: &Rc<Data>) {
     connections.borrow_mut().queue_ready();
     write(data);
     while connections.borrow().has_reads() {
-        let missing = |client| data.plane.lock().missing_input_len(client);
-        connections.borrow_mut().read(&mut batch, missing);
+        let read_directly = connections.borrow_mut().read(&mut batch, Some(&data.plane));
         for (inputs, ended) in split_at_disconnects(batch.inputs()) {
             data.execute(batch.buffer(), inputs);
             for input in inputs {
@@ -43,6 +42,12 @@ pub(crate) fn serve_ready(data: &Rc<Data>) {
             write(data);
         }
         batch.clear();
+        if let Some(client) = read_directly {
+            let now = data.clock.now();
+            data.call(|plane| plane.handle_input(now, client, &[]));
+            connections.borrow_mut().schedule_write(client);
+            write(data);
+        }
     }
 }
 

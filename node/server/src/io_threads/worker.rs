@@ -115,7 +115,7 @@ impl Worker {
         // Always use the default read size. A larger read would help a client that is sending a
         // large argument. However, only the data plane can detect such a client, and locking it for
         // that check costs too much.
-        self.connections.read(&mut batch, |_| 0);
+        self.connections.read(&mut batch, None);
         batch.prepare();
         // Execute the batch on this thread if possible. The data thread must execute it in two
         // cases:

@@ -5,7 +5,8 @@
 //! Each further one is *detached*: it gets its own allocation, and an empty bulk string takes its
 //! place in the buffer.
 
-use bytes::Bytes;
+use bytes::buf::Limit;
+use bytes::{BufMut, Bytes};
 use shoal_resp::RequestParser;
 
 /// Arguments of at least this many bytes are moved into the keyspace instead of being copied.
@@ -94,19 +95,41 @@ impl Pending {
         if let Some(whole) = self.arriving.take_if(|it| it.missing == 0) {
             self.detached.push((whole.index, whole.bytes.into()));
         }
-        let (len, missing) = (self.buffer.len(), self.missing());
-        if bytes.len() > self.buffer.capacity() - len {
-            let room = if missing >= len / 4 { missing } else { len };
-            let tail = if missing >= LARGE_ARGUMENT { TAIL } else { 0 };
-            if self
-                .buffer
-                .try_reserve_exact(room.max(bytes.len()) + tail)
-                .is_err()
-            {
-                self.buffer.reserve(bytes.len());
-            }
-        }
+        // If this fails, `extend_from_slice` reserves only the space that it needs.
+        self.try_reserve(bytes.len());
         self.buffer.extend_from_slice(bytes);
+    }
+
+    /// Makes room for at least `additional` bytes in the buffer. Returns `false` on failure.
+    fn try_reserve(&mut self, additional: usize) -> bool {
+        let (len, missing) = (self.buffer.len(), self.missing());
+        if additional <= self.buffer.capacity() - len {
+            return true;
+        }
+        let room = if missing >= len / 4 { missing } else { len };
+        let tail = if missing >= LARGE_ARGUMENT { TAIL } else { 0 };
+        let room = room.max(additional).saturating_add(tail);
+        self.buffer.try_reserve_exact(room).is_ok()
+    }
+
+    /// Lets `read` append at most the rest of the current argument, and returns the number of bytes
+    /// that it appended. Returns `None`, without a call, unless a large argument is incomplete.
+    pub(crate) fn receive_argument(&mut self, read: impl FnOnce(&mut dyn BufMut)) -> Option<usize> {
+        let append = |bytes: &mut Vec<u8>, missing| {
+            let mut room = bytes.limit(missing);
+            read(&mut room);
+            missing - Limit::limit(&room)
+        };
+        if let Some(arriving) = &mut self.arriving {
+            let len =
+                (arriving.missing > 0).then(|| append(&mut arriving.bytes, arriving.missing))?;
+            arriving.missing -= len;
+            return Some(len);
+        }
+        let missing = self.missing();
+        // For a shorter argument, the additional reads would cost as much as the copy.
+        let is_large = missing > 0 && self.unparsed().saturating_add(missing) >= LARGE_ARGUMENT;
+        (is_large && self.try_reserve(missing)).then(|| append(&mut self.buffer, missing))
     }
 
     /// Moves a large, partially received argument from the query buffer to its own allocation.

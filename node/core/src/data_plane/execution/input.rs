@@ -4,7 +4,7 @@
 //! request, or the requests after a blocked command. A partial request keeps its parser state, so
 //! parsing takes linear time however the input is fragmented.
 
-use bytes::Bytes;
+use bytes::{BufMut, Bytes};
 use shoal_resp::{Args, Limits, Progress, RequestParser};
 
 use super::call::Flow;
@@ -51,6 +51,28 @@ const OUTPUT_CHECK_INTERVAL: usize = 64 * 1024;
 const OUTPUT_FREEZE_LEN: usize = 512 * 1024;
 
 impl DataPlane {
+    /// Lets a driver read the rest of a large argument from a client's socket directly into the
+    /// query buffer, which saves the copy that [`Self::handle_input`] makes.
+    ///
+    /// Calls `read` with a buffer that accepts at most the missing bytes, and returns the number of
+    /// bytes that `read` appended. Returns `None` without calling `read` if the client is not in
+    /// the middle of an argument of 1 MiB or more.
+    ///
+    /// The driver must have passed in all earlier input of the client. After appending bytes, it
+    /// must call [`Self::handle_input`], if necessary with an empty slice, to enforce the limits
+    /// and to execute the request.
+    pub fn receive_argument(
+        &mut self,
+        client: ClientId,
+        read: impl FnOnce(&mut dyn BufMut),
+    ) -> Option<usize> {
+        let session = self.clients.get_mut(client).filter(|it| !it.is_closing())?;
+        let len = session.pending.as_mut()?.receive_argument(read)?;
+        session.traffic.input += len as u64;
+        self.stats.net_input += len as u64;
+        Some(len)
+    }
+
     /// Appends `bytes` to a client's input, and executes the complete requests.
     pub(crate) fn process_input(&mut self, client: ClientId, bytes: &[u8]) {
         let now = self.outbox.now;

@@ -26,6 +26,7 @@ mod hash_seed;
 mod hot_keys;
 mod import_mode;
 mod inline;
+mod large_arguments;
 mod large_replies;
 mod large_values;
 mod limits;
