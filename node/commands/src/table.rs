@@ -1550,7 +1550,7 @@ macro_rules! full_table {
         flags: "loading stale", tips: &["nondeterministic_output", "request_policy:all_shards"],
     } with DENY_REPLAYED_SCRIPT
     /// Lists the slot ranges, each with its primary and replicas.
-    cluster Slots "CLUSTER SLOTS" => cluster::ask_control(ClusterRequest::Slots) {
+    cluster Slots "CLUSTER SLOTS" => cluster_slots::slots {
         group: Cluster, since: "3.0.0", cost: "O(N) where N is the number of nodes", flags: "loading stale",
         tips: &["nondeterministic_output"],
         history: &[("4.0.0", "Reports node IDs."), ("7.0.0", "Reports additional endpoints of each node.")],

@@ -17,6 +17,7 @@ use crate::messages::{ReplicationStatus, ToControl, ToData};
 
 impl DataPlane {
     pub(crate) fn apply_control(&mut self, message: ToData) {
+        self.slots_cache.handle_control(&message);
         match message {
             ToData::View(view) => {
                 let previous = core::mem::replace(&mut self.view, view);

@@ -216,6 +216,7 @@ pub struct DataPlane {
     prepared: PreparedRequests,
     pause: Pause,
     slot_changes: slot_changes::SlotChanges,
+    slots_cache: commands::cluster_slots::SlotsCache,
     /// The last replication status sent to the control plane, and when it was sent.
     reported: Option<(crate::messages::ReplicationStatus, Instant)>,
     /// Bytes in the buffers of cluster bus links, as last reported by the control plane.
@@ -342,6 +343,7 @@ impl DataPlane {
             prepared: PreparedRequests::default(),
             pause: Pause::default(),
             slot_changes: slot_changes::SlotChanges::default(),
+            slots_cache: commands::cluster_slots::SlotsCache::default(),
             reported: None,
             bus_buffers: 0,
             voters: Vec::new(),

@@ -216,6 +216,7 @@ impl DataPlane {
                 self.outbox.log(LogLevel::Warning, text);
             }
             if concerns_control(change.id, spec.name) {
+                self.slots_cache.clear();
                 self.outbox.send_to_control(ToControl::Option {
                     name: spec.name,
                     value: String::from_utf8_lossy(&self.config.display(change.id)).into_owned(),

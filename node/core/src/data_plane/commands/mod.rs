@@ -8,6 +8,7 @@ mod client;
 mod client_control;
 pub(super) mod cluster;
 mod cluster_scan;
+pub(super) mod cluster_slots;
 mod command;
 mod config;
 pub(super) mod connection;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use core::time::Duration;
 use shoal_core::{
-    ClusterCall, ClusterRequest, PrimaryLinkStatus, ReplicationStatus, ToControl, ToData,
+    ClientId, ClusterCall, ClusterRequest, PrimaryLinkStatus, ReplicationStatus, ToControl, ToData,
 };
 use shoal_slots::{ClusterView, Role, Slot, SlotSet};
 
@@ -297,4 +297,63 @@ fn idle_data_plane_does_not_busy_loop() {
             "a timer deadline that does not advance causes a busy loop"
         );
     }
+}
+
+/// Sends `CLUSTER SLOTS`, expects it to reach the control plane, and answers it with `reply`.
+fn answer_slots(rig: &mut Rig, client: ClientId, reply: &str) {
+    rig.block(client, "CLUSTER SLOTS");
+    let call = only_call(rig);
+    answer(rig, &call, reply.as_bytes());
+    assert_eq!(rig.read(client), reply);
+}
+
+#[test]
+fn cluster_slots_reply_is_reused_for_100_ms_by_clients_of_the_same_kind() {
+    let (mut rig, [client, other, resp3]) = Rig::cluster(whole_cluster(), "").with_clients();
+    let ipv6 = rig.client_from("[::1]:50000");
+    rig.ask(resp3, "HELLO 3");
+    let kinds = [
+        (client, "*1\r\n:1\r\n"),
+        (resp3, "*1\r\n:2\r\n"),
+        (ipv6, "*1\r\n:3\r\n"),
+    ];
+    for (client, reply) in kinds {
+        answer_slots(&mut rig, client, reply);
+    }
+    rig.advance_ms(99);
+    for (client, reply) in kinds.into_iter().chain([(other, kinds[0].1)]) {
+        assert_eq!(rig.ask(client, "CLUSTER SLOTS"), reply);
+    }
+    rig.advance_ms(1);
+    answer_slots(&mut rig, client, "*0\r\n");
+    assert_eq!(rig.ask(other, "CLUSTER SLOTS"), "*0\r\n");
+}
+
+#[test]
+fn cluster_slots_reply_is_not_reused_after_a_view_an_option_or_another_reply() {
+    let changes: [fn(&mut Rig, ClientId); 3] = [
+        |rig, _| rig.control(ToData::View(Arc::new(whole_cluster()))),
+        |rig, client| drop(rig.ask(client, "CONFIG SET availability-zone a")),
+        |rig, client| {
+            rig.block(client, "CLUSTER SHARDS");
+            let call = only_call(rig);
+            answer(rig, &call, b"*0\r\n");
+        },
+    ];
+    for change in changes {
+        let (mut rig, [client, other]) = Rig::cluster(whole_cluster(), "").with_clients();
+        answer_slots(&mut rig, client, "*1\r\n:1\r\n");
+        change(&mut rig, other);
+        answer_slots(&mut rig, client, "*1\r\n:2\r\n");
+    }
+}
+
+#[test]
+fn cluster_slots_reply_requested_before_an_option_changed_is_not_reused() {
+    let (mut rig, [client, other]) = Rig::cluster(whole_cluster(), "").with_clients();
+    rig.block(client, "CLUSTER SLOTS");
+    let call = only_call(&mut rig);
+    rig.ask(other, "CONFIG SET cluster-preferred-endpoint-type hostname");
+    answer(&mut rig, &call, b"*1\r\n:1\r\n");
+    answer_slots(&mut rig, other, "*1\r\n:2\r\n");
 }
