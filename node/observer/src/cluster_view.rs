@@ -10,6 +10,7 @@ use shoal_gossip::wire::NodeFlags;
 use shoal_slots::{Instant, NodeId, SlotSet};
 
 use crate::member::{Contact, Member, is, micros, ranges};
+use crate::message::sync::SyncStatus;
 use crate::message::voters::Voters;
 use crate::message::{self, Health, Move, Role};
 use crate::migration::{self, Migration};
@@ -118,6 +119,19 @@ impl ClusterView {
         Some(offset(primary)?.saturating_sub(offset(id)?))
     }
 
+    /// Returns the state of synchronous replication on a reachable node that stores data.
+    pub(crate) fn sync(&self, id: NodeId) -> Option<&SyncStatus> {
+        let member = self.members.get(&id).filter(|it| !it.is_unreachable())?;
+        let status = member.info.as_ref()?.sync.as_ref();
+        status.filter(|_| !self.is_arbiter(id))
+    }
+
+    /// Returns each node for which [`Self::sync`] returns a status, and that status.
+    pub(crate) fn sync_nodes(&self) -> impl Iterator<Item = (NodeId, &SyncStatus)> + Clone {
+        let ids = self.lines.keys();
+        ids.filter_map(|id| Some((*id, self.sync(*id)?)))
+    }
+
     /// Returns the slots that are available to clients.
     ///
     /// A primary that has stopped responding to the observer does not count as serving its slots. A
@@ -134,7 +148,8 @@ impl ClusterView {
                     || member.is_loading()
             };
             let gone = self.members.get(id).is_some_and(gone);
-            if !gone && !is(line, NodeFlags::FAIL) {
+            let refuses = self.sync(*id).is_some_and(SyncStatus::refuses_commands);
+            if !gone && !refuses && !is(line, NodeFlags::FAIL) {
                 served.union_with(&line.slots);
             }
         }
@@ -147,7 +162,8 @@ impl ClusterView {
             let member = self.members.get(id);
             let info = member.and_then(|member| member.info.as_ref());
             let link_up = info.is_some_and(|info| info.link_up != Some(false));
-            self.health(*id) == Health::Well && link_up
+            let is_joining = self.sync(*id).is_some_and(SyncStatus::awaits_membership);
+            self.health(*id) == Health::Well && link_up && !is_joining
         };
         self.served().is_full() && self.lines.keys().all(healthy)
     }

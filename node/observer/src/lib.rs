@@ -27,6 +27,7 @@ mod timeline;
 pub use compat::{Answer, Question};
 pub use doctor::unexamined::Unexamined;
 pub use info::{Info, is_monitoring_command};
+pub use message::sync::{SyncReplication, SyncState, SyncStatus};
 pub use message::voters::{Voter, VoterHealth, VoterMode, Voters};
 pub use message::{
     Cluster, Command, Commands, Event, Finding, Findings, Health, Heat, HotKey, Kind, Level,

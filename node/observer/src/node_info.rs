@@ -1,6 +1,6 @@
 //! The fields of a node's `INFO` reply that the observer uses.
 
-use crate::Info;
+use crate::{Info, SyncStatus};
 
 /// The INFO sections to request, all of which are cheap to produce.
 pub(crate) const SECTIONS: [&str; 8] = [
@@ -48,6 +48,8 @@ pub(crate) struct NodeInfo {
     pub(crate) link_up: Option<bool>,
     /// The replication offset.
     pub(crate) offset: Option<u64>,
+    /// `None` if synchronous replication is off.
+    pub(crate) sync: Option<SyncStatus>,
 }
 
 impl NodeInfo {
@@ -82,6 +84,7 @@ impl NodeInfo {
             keys: keys.fold(0, u64::saturating_add),
             link_up: info.get("master_link_status").map(|link| link == "up"),
             offset: info.number("master_repl_offset"),
+            sync: SyncStatus::parse(info),
         }
     }
 }

@@ -9,7 +9,7 @@
 //! as soon as it is demoted to a replica. If `INFO` were sent first, its reply could predate the
 //! demotion and describe a primary. The node would then appear ready before it has synchronized.
 
-use crate::Info;
+use crate::{Info, SyncState, SyncStatus};
 
 /// Checks the replication, AOF and shutdown state in the reply to `INFO`.
 ///
@@ -19,10 +19,17 @@ pub fn check_node(info: &Info) -> Result<(), String> {
     if info.get("shutdown_in_milliseconds").is_some() {
         return Err("is shutting down".into());
     }
+    let sync = SyncStatus::parse(info);
+    if sync.as_ref().map(|it| it.state) == Some(SyncState::AwaitingPromotion) {
+        return Err("sync_state:awaiting-promotion (the shard has no primary yet)".into());
+    }
     let Some(link) = info.get("master_link_status") else {
         return Ok(());
     };
     if link == "up" {
+        if sync.is_some_and(|it| it.awaits_membership()) {
+            return Err("sync_state:not-member (not in the sync set yet)".into());
+        }
         // After a full resync, the replica's AOF holds older data until the first AOF rewrite
         // completes. The replica is not ready before then: if it were promoted and then crashed, it
         // would restart with the older data.

@@ -77,7 +77,8 @@ pub(crate) const SETTINGS: [&str; 6] = [
 ];
 
 /// The settings that the health checks read, but do not compare.
-const LOGIN_SETTINGS: &str = "masterauth masteruser tls-auth-clients-user tls-port";
+const OTHER_SETTINGS: &str =
+    "masterauth masteruser sync-replication tls-auth-clients-user tls-port";
 
 /// The queries whose replies the health checks need.
 pub(crate) const HEALTH_CHECKS: [Query; 8] = [
@@ -133,7 +134,7 @@ impl Query {
             Self::Info => format!("INFO {} cpu tls", SECTIONS.join(" ")),
             Self::Migrations => "CLUSTER GETSLOTMIGRATIONS".into(),
             Self::Voters => "CLUSTER VOTERS".into(),
-            Self::Settings => format!("CONFIG GET {} {LOGIN_SETTINGS}", SETTINGS.join(" ")),
+            Self::Settings => format!("CONFIG GET {} {OTHER_SETTINGS}", SETTINGS.join(" ")),
             Self::Users => "ACL LIST".into(),
             Self::Libraries => "FUNCTION LIST WITHCODE".into(),
             Self::Slow => "SLOWLOG GET 10".into(),

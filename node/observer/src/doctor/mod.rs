@@ -10,6 +10,7 @@ mod placement;
 mod settings;
 mod shards;
 mod slots;
+mod sync;
 pub(crate) mod unexamined;
 mod voters;
 
@@ -38,6 +39,13 @@ const CLUSTER_RULES: &[Rule] = &[
     voters::unavailable,
     voters::count,
     voters::enabling,
+    sync::no_provable_copy,
+    sync::too_few_replicas,
+    sync::excluded_replicas,
+    sync::no_spare_replica,
+    sync::eviction,
+    sync::same_zone,
+    sync::open_slots,
     placement::majority,
     placement::uneven_shards,
 ];
@@ -51,6 +59,7 @@ const COMMON_RULES: &[Rule] = &[
     nodes::memory,
     nodes::clients,
     shards::lagging_replicas,
+    sync::without_voters,
     access::certificates,
     access::primary_passwords,
     access::users,

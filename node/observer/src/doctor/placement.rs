@@ -215,7 +215,7 @@ impl Spread {
     }
 }
 
-fn zone(cluster: &ClusterView, node: NodeId) -> Option<&str> {
+pub(super) fn zone(cluster: &ClusterView, node: NodeId) -> Option<&str> {
     cluster.members.get(&node)?.inspection.zone.as_deref()
 }
 

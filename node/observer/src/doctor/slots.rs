@@ -7,10 +7,11 @@ use shoal_gossip::nodes_conf::OpenSlot;
 use shoal_gossip::wire::NodeFlags;
 use shoal_slots::{Instant, NodeId, SlotSet};
 
-use super::{Findings, cli, finding, member_address, names, plural};
+use super::{Findings, cli, finding, member_address, names, plural, sync};
 use crate::cluster_view::ClusterView;
 use crate::member::is;
 use crate::message::Level;
+use crate::message::sync::SyncStatus;
 
 /// Grace period after a slot changes its owner, during which nodes may disagree about the owner
 /// without causing a warning.
@@ -42,10 +43,14 @@ pub(super) fn of_failed_primaries(cluster: &ClusterView, _: Instant, findings: &
     for line in cluster.owners().filter(|line| is(line, NodeFlags::FAIL)) {
         let address = cluster.address(line.id);
         let replicas: Vec<NodeId> = cluster.replicas(line.id).collect();
-        let alive = replicas
-            .iter()
-            .find(|id| cluster.request_error(**id).is_none());
+        let alive = replicas.iter().find(|id| {
+            let is_excluded = cluster.sync(**id).is_some_and(SyncStatus::is_excluded);
+            cluster.request_error(**id).is_none() && !is_excluded
+        });
         let advice = match alive {
+            None if sync::lacks_successor(cluster, line.id) => {
+                "Restart the primary: no running replica is in its sync set".into()
+            }
             Some(replica) => {
                 let cli = cli(cluster, *replica);
                 format!(

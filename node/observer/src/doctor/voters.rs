@@ -14,14 +14,19 @@ fn with_health(cluster: &ClusterView, health: VoterHealth) -> Vec<NodeId> {
     voters.filter_map(|voter| voter.id.parse().ok()).collect()
 }
 
+/// Returns `true` if there are voters, but too few of them can vote.
+pub(super) fn lacks_majority(cluster: &ClusterView) -> bool {
+    let all = cluster.voter_ids().len();
+    all > 0 && with_health(cluster, VoterHealth::Online).len() * 2 <= all
+}
+
 pub(super) fn unavailable(cluster: &ClusterView, _: Instant, findings: &mut Findings) {
     let all = cluster.voter_ids();
     let unreachable = with_health(cluster, VoterHealth::Unreachable);
     let lost = with_health(cluster, VoterHealth::Lost);
     let missing = [&unreachable[..], &lost].concat();
     let available = all.len().saturating_sub(missing.len());
-    let has_majority = available * 2 > all.len();
-    if !has_majority && !all.is_empty() {
+    if lacks_majority(cluster) {
         findings.push(finding(
             Level::Error,
             &missing,

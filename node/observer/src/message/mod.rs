@@ -1,6 +1,7 @@
 //! The messages that describe a cluster. Timestamps are in milliseconds since the Unix epoch, or
 //! since the start of a simulation. Unknown values are omitted when serialized.
 
+pub(crate) mod sync;
 pub(crate) mod voters;
 
 use core::fmt;
@@ -9,6 +10,7 @@ use serde::Serialize;
 use shoal_slots::SLOT_COUNT;
 
 use crate::migration::Migrations;
+use sync::SyncReplication;
 use voters::Voters;
 
 /// A node ID as returned by `CLUSTER MYID`, or the node's address in a simulation.
@@ -43,6 +45,8 @@ pub enum Message {
     Standalone(Standalone),
     /// The voters and arbiters. Sent only for a cluster that has some, or has had some.
     Voters(Voters),
+    /// The sync sets and the commit lag. Sent only if synchronous replication is on, or has been.
+    SyncReplication(SyncReplication),
 }
 
 /// A notice that the nodes are a standalone server and its replicas.

@@ -3,6 +3,7 @@
 
 mod families;
 mod series;
+mod sync;
 
 use std::collections::BTreeMap;
 
@@ -57,6 +58,7 @@ pub fn page(now: u64, replies: &[Frame]) -> String {
     page.gauge("up", &[], u8::from(info != Info::default()));
     let config = reply(1).map(pairs).unwrap_or_default();
     page.add_info(now, &info);
+    sync::add(&mut page.families, &info);
     page.add_config(&config);
     for (field, value) in reply(2).map(Info::from).unwrap_or_default().fields() {
         page.add_field(field, value);

@@ -8,6 +8,7 @@
 //! If a seed is a standalone server, the topology comes from the `INFO` replies of all servers.
 
 mod standalone;
+mod sync;
 
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -32,6 +33,7 @@ use crate::request::{Query, Request, Response};
 use crate::schedule::{NEVER, Schedule};
 use crate::timeline::Timeline;
 use standalone::ReplicationGroup;
+use sync::SyncFeed;
 
 /// How long the observer polls at a higher rate after a cluster event. The period is long enough to
 /// cover a failover.
@@ -87,6 +89,7 @@ pub struct Observer {
     findings: Findings,
     /// The content of the last `Message::Migrations`.
     migrations: Vec<Migration>,
+    sync: SyncFeed,
     /// Nodes that changed since the last `Message::Nodes`.
     changed: BTreeSet<NodeId>,
     gone: Vec<NodeId>,
@@ -120,6 +123,7 @@ impl Observer {
             summary: None,
             findings: Findings::default(),
             migrations: Vec::new(),
+            sync: SyncFeed::default(),
             changed: BTreeSet::new(),
             gone: Vec::new(),
             next_batch: now,
@@ -275,6 +279,7 @@ impl Observer {
         if self.cluster.voters != Voters::default() {
             messages.push(self.voters_message(now));
         }
+        messages.extend(self.sync.message());
         messages.extend(self.heat.message(at).map(Message::Heat));
         messages
     }
@@ -786,6 +791,8 @@ impl Observer {
                 nodes: changed.filter_map(|id| self.cluster.node(id)).collect(),
                 gone: gone.map(|id| id.to_string()).collect(),
             }));
+            self.messages
+                .extend(self.sync.take_changed(at, &self.cluster));
             let migrations = self.cluster.migrations();
             if migrations != self.migrations {
                 self.migrations.clone_from(&migrations);

@@ -3,6 +3,7 @@
 mod doctor;
 pub(crate) mod replies;
 mod standalone;
+mod sync;
 mod voters;
 
 use core::time::Duration;

@@ -31,6 +31,7 @@ pub(crate) fn info_lines(plane: &DataPlane) -> Lines {
     lines! {
         "sync_replication": sync.mode.as_str(),
         "sync_state": state,
+        "sync_eligible": u8::from(sync.is_eligible),
         "sync_epoch": node.shard().epoch,
         "sync_incarnation": node.incarnation(),
         "sync_min_replicas": node.shard().min_replicas,
