@@ -21,6 +21,8 @@ class Cluster {
   isStandalone = false;
   /** The latest `voters` message. */
   voters = { voters: [], arbiters: [] };
+  /** The status of synchronous replication by node ID. Empty if the mode is off. */
+  sync = {};
   commands = null;
   heat = null;
   /** The acknowledged writes per second in a simulation. */
@@ -58,6 +60,11 @@ class Cluster {
       case "voters":
         this.voters = message;
         for (const node of this.nodes.values()) this.#addVote(node);
+        this.version.nodes += 1;
+        break;
+      case "sync-replication":
+        this.sync = message.nodes;
+        for (const node of this.nodes.values()) node.sync = this.sync[node.id];
         this.version.nodes += 1;
         break;
       case "event":
@@ -114,7 +121,7 @@ class Cluster {
     }
     // Who is new finds its place once, and keeps it: the primary first, then by address.
     const order = (one, other) => one.role.localeCompare(other.role) || one.address.localeCompare(other.address, "en", { numeric: true });
-    for (const node of nodes.toSorted(order)) this.nodes.set(node.id, this.#addVote({ slots: [], moving: [], ...node }));
+    for (const node of nodes.toSorted(order)) this.nodes.set(node.id, this.#addVote({ slots: [], moving: [], sync: this.sync[node.id], ...node }));
     this.#divide();
     this.version.nodes += 1;
   }

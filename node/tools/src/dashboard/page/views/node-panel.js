@@ -79,6 +79,7 @@ function nodeDetails(node, cluster) {
     Version: node.server ?? "",
     Slots: isSharded ? ranges(node.slots, 12) : "",
     "Replication lag": known(node.lag, bytes),
+    ...(node.sync && syncDetails(node.sync, cluster)),
     Memory: known(node.memory, (used) => bytes(used) + limit),
     Keys: known(node.keys, number.format),
     Clients: known(node.clients, number.format),
@@ -88,4 +89,22 @@ function nodeDetails(node, cluster) {
     "Round trip": known(node.latency, duration),
     "Node ID": isSharded && node.id !== node.address ? node.id : "",
   }).filter(([, text]) => text);
+}
+
+/**
+ * Returns the text for each property of synchronous replication, by label.
+ * @param {SyncStatus} sync
+ * @param {Cluster} cluster
+ * @returns {Record<string, string>}
+ */
+function syncDetails(sync, cluster) {
+  const members = sync.members.map((id) => cluster.nameOf(id)).toSorted();
+  const minimum = plural(sync.min_replicas, "replica", "replicas");
+  return {
+    "Sync replication": `${sync.is_optin ? "opt-in" : "on"}, at least ${minimum}`,
+    "Sync state": sync.is_eligible ? sync.state : `${sync.state} (sync-eligible no)`,
+    "Sync set": members.join(", ") || "none yet",
+    "Commit lag": `${bytes(sync.commit_lag_bytes)}, ${number.format(sync.commit_lag_ms)} ms`,
+    "Waiting clients": number.format(sync.held_clients),
+  };
 }

@@ -12,6 +12,16 @@ const HEALTH = {
   failed: ["✕", "failed"],
 };
 
+/**
+ * The symbol and the description of each state in which a primary commits no writes.
+ * @type {Record<string, [string, string] | undefined>}
+ */
+const SYNC_PROBLEMS = {
+  starting: ["…", "forming sync set"],
+  "too-few-replicas": ["!", "too few replicas"],
+  "awaiting-promotion": ["!", "awaiting promotion"],
+};
+
 /** The number of nodes above which the grid is the default layout. */
 const CARD_NODES_MAX = 18;
 /** The number of nodes above which the search field and the layout switch appear. */
@@ -88,13 +98,13 @@ class TopologyView {
    * @returns {Row<ClusterNode>}
    */
   #nodeRow(id) {
-    const names = ["role", "address", "vote", "health", "more"];
+    const names = ["role", "address", "vote", "sync", "health", "more"];
     const spans = names.map((name) => element("span", { class: name }));
-    const [role, address, vote, health, more] = spans;
+    const [role, address, vote, sync, health, more] = spans;
     const label = element("span", { class: "open" }, this.buttonLabel);
     const click = () => this.#panel.open(id, this.#cluster);
     const attributes = { type: "button", "aria-haspopup": "dialog", click };
-    const status = element("span", { class: "status" }, vote, health, more);
+    const status = element("span", { class: "status" }, vote, sync, health, more);
     const row = element("li", {}, element("button", attributes, role, address, status, label));
     /** @param {ClusterNode} node */
     const update = (node) => {
@@ -104,6 +114,8 @@ class TopologyView {
       say(address, node.address);
       say(vote, node.vote ?? "");
       show(vote, Boolean(node.vote));
+      say(sync, "sync");
+      show(sync, node.sync?.state === "ok" || node.sync?.state === "member");
       say(health, symbol && `${symbol} ${condition}`);
       say(more, loadOf(node));
     };
@@ -162,7 +174,10 @@ function shardName({ number, nodes }) {
 
 /** @param {Shard} shard */
 function isLost({ owner }) {
-  return owner !== null && !Cluster.answers(owner);
+  if (!owner) return false;
+  const { state, is_optin } = owner.sync ?? {};
+  const refuses = state === "awaiting-promotion" || (state === "too-few-replicas" && !is_optin);
+  return refuses || !Cluster.answers(owner);
 }
 
 /** @param {Shard} shard */
@@ -184,8 +199,14 @@ function roleOf(node) {
  * @param {ClusterNode} node
  * @returns {[string, string]}
  */
-function conditionOf({ health, connected, answers }) {
+function conditionOf({ health, connected, answers, slots, sync }) {
   if (health === "well" && connected === false) return ["!", "link down"];
+  if (health === "well" && sync) {
+    const problem = SYNC_PROBLEMS[sync.state];
+    if (problem && slots.length) return problem;
+    const isExcluded = sync.state === "not-member" && sync.members.length > 0;
+    if (isExcluded && sync.is_eligible) return ["!", "not in sync set"];
+  }
   // The node replies again, but its peers have not cleared the FAIL flag yet.
   if (health === "failed" && answers) return ["…", "recovering"];
   return HEALTH[health];
@@ -205,11 +226,14 @@ function nodeClasses(node) {
 
 /** @param {ClusterNode} node */
 function loadOf(node) {
-  const { rate, memory, lag } = node;
+  const { rate, memory, lag, sync } = node;
+  // With sync sets, "in sync" would suggest membership.
+  const noLag = sync ? "" : "in sync";
   const parts = [
+    sync?.commit_lag_ms && `commit lag ${duration(sync.commit_lag_ms * 1000)}`,
     rate !== undefined && `${short(rate)}/s`,
     memory !== undefined && bytes(memory),
-    lag !== undefined && node.connected !== false && (lag ? `lag ${bytes(lag)}` : "in sync"),
+    lag !== undefined && node.connected !== false && (lag ? `lag ${bytes(lag)}` : noLag),
   ];
   return Cluster.answers(node) ? parts.filter(Boolean).join(" · ") : "";
 }

@@ -4,7 +4,20 @@
 type SlotRange = [number, number];
 type Health = "well" | "loading" | "silent" | "suspected" | "failed";
 
-/** `shoal_observer::Node`, with `vote` and `isArbiter` from `shoal_observer::Voters`. */
+/** `shoal_observer::SyncStatus`. */
+interface SyncStatus {
+  is_optin: boolean;
+  state: string;
+  is_eligible: boolean;
+  members: string[];
+  min_replicas: number;
+  replicas: number;
+  commit_lag_bytes: number;
+  commit_lag_ms: number;
+  held_clients: number;
+}
+
+/** `shoal_observer::Node`, with the node's part of `Voters` and `SyncReplication`. */
 interface ClusterNode {
   id: string;
   address: string;
@@ -13,6 +26,7 @@ interface ClusterNode {
   slots: SlotRange[];
   vote?: "voter" | "leader";
   isArbiter: boolean;
+  sync?: SyncStatus;
   primary?: string;
   answers?: boolean;
   connected?: boolean;
