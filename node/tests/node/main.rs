@@ -46,6 +46,7 @@ mod io_threads_kill;
 mod kill;
 mod lifecycle;
 mod local;
+mod local_sync;
 mod manual;
 mod metrics;
 mod nodes_conf;

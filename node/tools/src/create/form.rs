@@ -276,7 +276,7 @@ pub(crate) fn has_shard_data(info: &Info) -> bool {
 
 /// Sends the command `args` to each node repeatedly until the reply satisfies `is_met`. `what`
 /// names the expected state in the timeout error.
-async fn all(
+pub(super) async fn all(
     members: &mut [Member],
     what: &str,
     args: &[&str],

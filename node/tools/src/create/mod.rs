@@ -6,6 +6,7 @@ mod domains;
 mod form;
 mod member;
 mod plan;
+mod sync;
 mod voters;
 mod warnings;
 
@@ -23,6 +24,7 @@ use crate::terminal::{options, plural, print, run};
 use domains::Domains;
 pub(crate) use form::{form_cluster, has_shard_data, wait_until_up};
 pub(crate) use member::Member;
+pub(crate) use sync::SyncOptions;
 pub(crate) use voters::appoint_voters;
 
 /// The minimum cluster size for which `--replicas` defaults to 1 instead of 0.
@@ -38,14 +40,17 @@ pub(crate) struct Options {
     /// The nodes, at addresses that are also reachable from the other nodes.
     #[arg(value_name = "HOST:PORT", required = true)]
     nodes: Vec<Endpoint>,
-    /// Replicas per primary in a new cluster [default: 1 with six or more nodes or with --voters,
-    /// otherwise 0. Nodes with sentinel-port form one shard].
+    /// Replicas per primary in a new cluster [default: 2 with --sync-replication, 1 with six or
+    /// more nodes or with --voters, otherwise 0. Nodes with sentinel-port form one shard].
     #[arg(long, value_name = "COUNT")]
     replicas: Option<u16>,
     /// Number of nodes that decide on failovers in place of the primaries, so that even one or two
     /// shards fail over automatically. Use 3 or 5. Existing voters are kept.
     #[arg(long, value_name = "COUNT", default_value_t = 0)]
+    #[arg(default_value_if("sync_replication", "true", "3"))]
     voters: u16,
+    #[command(flatten)]
+    sync: SyncOptions,
     /// Time to wait for the nodes to start.
     #[arg(long, value_name = "SECONDS", default_value_t = 0)]
     wait: u32,
@@ -71,6 +76,7 @@ async fn create(options: Options) -> Result<(), String> {
     }
     check_addresses(&members)?;
     let voters = usize::from(options.voters);
+    options.sync.check_voters(voters)?;
     if voters > members.len() {
         return Err(format!(
             "Too few nodes for --voters {voters} (got {}). A node with 'cluster-arbiter yes' can \
@@ -105,6 +111,7 @@ async fn create(options: Options) -> Result<(), String> {
     }
     wait_until_up(&mut members).await?;
     appoint_voters(&mut members, voters).await?;
+    options.sync.apply(&mut members).await?;
     show(&mut members).await
 }
 
@@ -119,6 +126,7 @@ async fn primaries(members: &mut [Member], options: &Options) -> Result<usize, S
     let replicas = match options.replicas {
         Some(replicas) => replicas.into(),
         None if has_sentinel_port => nodes.saturating_sub(1),
+        None if options.sync.sync_replication => nodes.saturating_sub(1).min(2),
         None => usize::from(nodes >= REPLICAS_FROM || (options.voters > 0 && nodes > 1)),
     };
     let primaries = nodes / (replicas + 1);
@@ -129,6 +137,7 @@ async fn primaries(members: &mut [Member], options: &Options) -> Result<usize, S
             replicas + 1
         ));
     }
+    options.sync.check_replicas(nodes / primaries - 1)?;
     if primaries > 1 && has_sentinel_port {
         return Err(format!(
             "Cannot create {primaries} shards, because sentinel-port supports only one. Omit \

@@ -41,21 +41,27 @@ pub(crate) async fn appoint_voters(members: &mut [Member], count: usize) -> Resu
     if new.is_empty() {
         return Ok(());
     }
+    if let Some(first) = members.first_mut() {
+        propose(first, &[&["CLUSTER", "ADDVOTER"], &new[..]].concat()).await?;
+    }
     let deadline = Instant::now() + AGREEMENT_MAX;
-    let command = [&["CLUSTER", "ADDVOTER"], &new[..]].concat();
-    for (index, member) in members.iter_mut().enumerate() {
-        while index == 0
-            && let Err(error) = member.query(&command).await
-        {
-            let is_final = error.contains(": ERR ") || error.contains(": NOPERM ");
-            if is_final || !may_retry(deadline, POLL).await {
-                return Err(error);
-            }
-        }
+    for member in members {
         while !member.has_voters(&new).await {
             if !may_retry(deadline, POLL).await {
                 return Err(format!("{} has not learned of the voters", member.address));
             }
+        }
+    }
+    Ok(())
+}
+
+/// Sends a command that changes the cluster record, and repeats it while the voters cannot decide.
+pub(super) async fn propose(member: &mut Member, command: &[&str]) -> Result<(), String> {
+    let deadline = Instant::now() + AGREEMENT_MAX;
+    while let Err(error) = member.query(command).await {
+        let is_final = error.contains(": ERR ") || error.contains(": NOPERM ");
+        if is_final || !may_retry(deadline, POLL).await {
+            return Err(error);
         }
     }
     Ok(())

@@ -43,7 +43,8 @@ async fn form_or_wait(options: &Options, nodes: &Nodes) -> Result<(), String> {
         print("Restarting the existing cluster; waiting for the nodes to reconnect ...");
     }
     wait_until_up(&mut members).await?;
-    appoint_voters(&mut members, options.voters.into()).await
+    appoint_voters(&mut members, options.voters.into()).await?;
+    options.sync.apply(&mut members).await
 }
 
 /// Waits until each node's child process answers on its port. Checks the process ID in `INFO`, so

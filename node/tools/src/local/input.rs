@@ -3,6 +3,7 @@
 pub(super) const HELP: &str = "  k [port]   kill a node to simulate a crash (default: a primary)
   e [port]   shut down a node gracefully, failing over to a replica first
   p [port]   pause a node, so that it stays alive but does not respond
+  c [port]   cut a primary off while a client writes to it, and count the lost writes
   r [port]   restart or resume a node (default: all stopped and paused nodes)
   Enter      show all nodes
   q          stop all nodes, like Ctrl-C";
@@ -16,6 +17,7 @@ pub(super) enum UserCommand {
     Kill(Option<u16>),
     Shutdown(Option<u16>),
     Pause(Option<u16>),
+    Cut(Option<u16>),
     Revive(Option<u16>),
 }
 
@@ -30,6 +32,7 @@ impl UserCommand {
             (Some("k" | "kill"), port) => Self::Kill(port),
             (Some("e" | "end"), port) => Self::Shutdown(port),
             (Some("p" | "pause"), port) => Self::Pause(port),
+            (Some("c" | "cut"), port) => Self::Cut(port),
             (Some("r" | "revive"), port) => Self::Revive(port),
             (Some("q" | "quit" | "exit"), None) => Self::Quit,
             (Some("h" | "help" | "?"), None) => Self::Help,
@@ -51,6 +54,7 @@ mod tests {
             (" kill 7000 ", Some(UserCommand::Kill(Some(7000)))),
             ("e 7001", Some(UserCommand::Shutdown(Some(7001)))),
             ("p", Some(UserCommand::Pause(None))),
+            ("cut 7002", Some(UserCommand::Cut(Some(7002)))),
             ("r 7000", Some(UserCommand::Revive(Some(7000)))),
             ("?", Some(UserCommand::Help)),
             ("q", Some(UserCommand::Quit)),

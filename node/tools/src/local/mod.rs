@@ -4,6 +4,7 @@
 //! ordinary commands. Every step polls for a condition with a deadline instead of sleeping.
 
 mod conf;
+mod cut;
 mod form;
 mod input;
 mod nodes;
@@ -20,6 +21,7 @@ use clap::builder::ArgPredicate::IsPresent;
 
 use nodes::Nodes;
 
+use crate::create::SyncOptions;
 use crate::dashboard;
 use crate::remote::{Access, Address};
 use crate::terminal::{self, print};
@@ -40,7 +42,8 @@ pub(crate) struct Options {
     #[arg(
         long,
         default_value_t = 1,
-        default_value_if("sentinel_port", IsPresent, "2")
+        default_value_if("sentinel_port", IsPresent, "2"),
+        default_value_if("sync_replication", "true", "2")
     )]
     #[arg(value_parser = clap::value_parser!(u16).range(0..=100))]
     replicas: u16,
@@ -48,9 +51,12 @@ pub(crate) struct Options {
     #[arg(
         long,
         default_value_t = 0,
-        default_value_if("sentinel_port", IsPresent, "3")
+        default_value_if("sentinel_port", IsPresent, "3"),
+        default_value_if("sync_replication", "true", "3")
     )]
     voters: u16,
+    #[command(flatten)]
+    sync: SyncOptions,
     /// Sentinel port of the first node; the others use consecutive ports. Changes the defaults to
     /// one primary, two replicas and three voters.
     #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..=65_000))]
@@ -78,6 +84,8 @@ impl Options {
                 self.voters
             ));
         }
+        self.sync.check_voters(self.voters.into())?;
+        self.sync.check_replicas(self.replicas.into())?;
         if self.sentinel_port.is_some() && self.primaries > 1 {
             return Err("--sentinel-port supports only one primary".into());
         }
@@ -95,7 +103,14 @@ impl Options {
     }
 
     fn directory(&self, first_port: u16) -> PathBuf {
-        let default = || std::env::temp_dir().join(format!("shoal-local-{first_port}"));
+        // The mode is stored in the nodes' files. Separate directories let a user compare clusters
+        // with and without it.
+        let suffix = if self.sync.sync_replication {
+            "-sync"
+        } else {
+            ""
+        };
+        let default = || std::env::temp_dir().join(format!("shoal-local-{first_port}{suffix}"));
         self.dir.clone().unwrap_or_else(default)
     }
 }

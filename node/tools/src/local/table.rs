@@ -37,8 +37,8 @@ pub(crate) async fn show(options: &Options, nodes: &mut Nodes, took: Duration, p
     }
     print(&format!("Dashboard:     {page}"));
     print(
-        "Ctrl-C stops all nodes. Type k to kill a node, r to restart it or h for help, then press \
-         Enter.",
+        "Ctrl-C stops all nodes. Type k to kill a node, r to restart it, c to cut the network \
+         or h for help, then press Enter.",
     );
 }
 

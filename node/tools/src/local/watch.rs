@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use shoal_gossip::nodes_conf::NodeLine;
-use shoal_observer::{Event, Kind, Snapshot, Status};
+use shoal_observer::{Event, Kind, Snapshot, Status, SyncStatus};
 use shoal_slots::Slot;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::{Instant, sleep};
 
+use super::cut::Cut;
 use super::input::{HELP, UserCommand};
 use super::nodes::{Node, Nodes, POLL, State};
 use super::{print, table};
@@ -28,6 +29,8 @@ struct Outage {
     at: Instant,
     /// The port of the promoted replica, and the time from the failure to the promotion.
     promoted: Option<(u16, Duration)>,
+    /// The writes to verify afterwards, if the user has cut the primary off.
+    cut: Option<Cut>,
 }
 
 struct Watch {
@@ -122,6 +125,7 @@ impl Watch {
                 slot,
                 at: Instant::now(),
                 promoted: None,
+                cut: None,
             });
         }
     }
@@ -133,8 +137,14 @@ impl Watch {
             let took = lost.at.elapsed();
             let owner = self.view.iter().find(|line| line.slots.contains(lost.slot));
             let owner = owner.map(|line| line.port);
-            if let Some(promoted) = owner.filter(|port| *port != lost.port) {
-                lost.promoted.get_or_insert((promoted, took));
+            if let Some(promoted) = owner.filter(|port| *port != lost.port)
+                && lost.promoted.is_none()
+            {
+                lost.promoted = Some((promoted, took));
+                // End the cut now, because the new primary may need the old one as its replica.
+                if lost.cut.is_some() {
+                    self.revive(Some(lost.port), nodes);
+                }
             }
             // Probe with `TYPE`, because it modifies nothing and does not update the key's LRU or
             // LFU data.
@@ -142,6 +152,9 @@ impl Watch {
                 && node.query(&["TYPE", &lost.key]).await.is_ok()
             {
                 self.report(&lost.recovery_message());
+                if let Some(cut) = &lost.cut {
+                    self.report(&cut.verdict(node).await.unwrap_or_else(|why| why));
+                }
             } else if took > TAKEOVER_MAX {
                 let Outage { port, slots, .. } = &lost;
                 self.report(&format!(
@@ -160,9 +173,10 @@ impl Watch {
             UserCommand::Help => return print(HELP),
             UserCommand::Show => return table::show_state(nodes).await,
             UserCommand::Revive(port) => return self.revive(port, nodes),
-            UserCommand::Kill(port) | UserCommand::Shutdown(port) | UserCommand::Pause(port) => {
-                port
-            }
+            UserCommand::Kill(port)
+            | UserCommand::Shutdown(port)
+            | UserCommand::Pause(port)
+            | UserCommand::Cut(port) => port,
         };
         let port = port.or_else(|| {
             let owners = self.view.iter().filter(|line| !line.slots.is_empty());
@@ -175,6 +189,11 @@ impl Watch {
         let port = node.port;
         match command {
             UserCommand::Kill(_) => node.kill(),
+            UserCommand::Cut(_) => {
+                if let Err(why) = self.cut(port, nodes).await {
+                    print(&why);
+                }
+            }
             UserCommand::Shutdown(_) => {
                 if let Err(why) = node.shut_down_with_failover().await {
                     print(&why);
@@ -186,6 +205,31 @@ impl Watch {
                 self.track_outage(port);
             }
         }
+    }
+
+    /// Cuts the primary at `port` off. [`Self::report_failovers`] ends the cut.
+    async fn cut(&mut self, port: u16, nodes: &mut Nodes) -> Result<(), String> {
+        if !self.lost.is_empty() || !is_healthy(nodes, &self.view).await {
+            return Err(
+                "Wait until the cluster is healthy. Type r to restart stopped nodes".into(),
+            );
+        }
+        let has_replica = |line: &&NodeLine| self.view.iter().any(|it| it.primary == Some(line.id));
+        let line = self.view.iter().find(|line| line.port == port);
+        let slot = line
+            .filter(has_replica)
+            .and_then(|it| it.slots.iter().next());
+        let slot = slot.ok_or(format!("{port} is not a primary with slots and a replica"))?;
+        self.report(&format!(
+            "cutting {port} off from the other nodes, by pausing the two sides in turn"
+        ));
+        let cut = Cut::perform(nodes, port, &key_in(slot)).await?;
+        self.report(&cut.summary(port));
+        self.track_outage(port);
+        if let Some(outage) = self.lost.last_mut() {
+            outage.cut = Some(cut);
+        }
+        Ok(())
     }
 
     fn revive(&mut self, port: Option<u16>, nodes: &mut Nodes) {
@@ -245,7 +289,9 @@ async fn is_healthy(nodes: &mut Nodes, view: &[NodeLine]) -> bool {
         return false;
     }
     for node in &mut nodes.0 {
-        if !has_shard_data(&node.info("replication").await) {
+        let info = node.info("replication").await;
+        let is_joining = SyncStatus::parse(&info).is_some_and(|it| it.awaits_membership());
+        if !has_shard_data(&info) || is_joining {
             return false;
         }
     }
