@@ -89,7 +89,8 @@ impl Node {
         self.state == State::Up
     }
 
-    /// Returns `true` if the node is a replica whose link to its primary is up.
+    /// Returns `true` if the node is a replica whose link to its primary is up. With synchronous
+    /// replication, it must also have joined the sync set, unless it has `sync-eligible no`.
     #[must_use]
     pub const fn is_synced(&self) -> bool {
         self.status.is_synced
@@ -123,6 +124,16 @@ impl Node {
     #[must_use]
     pub const fn has_open_slots(&self) -> bool {
         !self.status.open_slots.is_empty()
+    }
+
+    /// Returns `false` if the node reports that it never joins a sync set.
+    pub(crate) fn is_sync_eligible(&self) -> bool {
+        self.status.sync.as_ref().is_none_or(|it| it.is_eligible)
+    }
+
+    /// Returns `true` if the node is a replica that its shard's sync set excludes.
+    pub(crate) fn is_outside_sync_set(&self) -> bool {
+        self.status.sync.as_ref().is_some_and(|it| it.is_excluded())
     }
 
     /// Returns the IP address that other nodes use.

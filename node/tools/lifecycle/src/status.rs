@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use shoal_gossip::nodes_conf::{NodeLine, OpenSlot, parse_nodes};
 use shoal_gossip::wire::NodeFlags;
-use shoal_observer::{Info, Migration, Voters};
+use shoal_observer::{Info, Migration, SyncStatus, Voters};
 use shoal_resp::Frame;
 use shoal_slots::{Address, NodeId, Slot, SlotSet};
 
@@ -68,8 +68,10 @@ pub(crate) struct Status {
     pub(crate) function_libraries: u64,
     pub(crate) memory: Memory,
     pub(crate) is_valkey: bool,
-    /// Whether the node is a replica whose link to its primary is up.
+    /// The result of [`is_synced`].
     pub(crate) is_synced: bool,
+    /// `None` if synchronous replication is off.
+    pub(crate) sync: Option<SyncStatus>,
     pub(crate) offset: u64,
     pub(crate) is_cluster_ok: bool,
     pub(crate) current_epoch: u64,
@@ -131,6 +133,7 @@ impl Status {
             memory: Memory::from(&info),
             is_valkey: info.get("server_name") == Some("valkey"),
             is_synced: is_synced(&info),
+            sync: SyncStatus::parse(&info),
             offset: info.number("master_repl_offset").unwrap_or(0),
             is_cluster_ok: cluster.get("cluster_state") == Some("ok"),
             current_epoch: cluster.number("cluster_current_epoch").unwrap_or(0),
@@ -147,8 +150,10 @@ impl Status {
     }
 }
 
+/// Returns `true` if the node is a replica whose link is up, and that has no sync set left to join.
 pub(crate) fn is_synced(info: &Info) -> bool {
-    info.get("master_link_status") == Some("up")
+    let is_joining = SyncStatus::parse(info).is_some_and(|it| it.awaits_membership());
+    info.get("master_link_status") == Some("up") && !is_joining
 }
 
 fn text_of(reply: &Frame) -> String {

@@ -183,6 +183,9 @@ impl Executor<'_> {
             let bytes = fields.iter().filter_map(|it| info.number::<u64>(it)).max();
             let text = match bytes {
                 Some(bytes) => format!("{node} has read {} MB of the snapshot", bytes / 1_000_000),
+                None if info.get("master_link_status") == Some("up") => {
+                    format!("Waiting for {node} to join the sync set")
+                }
                 None => format!(
                     "Waiting for {node} to start a full resync. If it does not, check its log and \
                      its masterauth"

@@ -6,6 +6,7 @@ mod remove;
 mod replace;
 mod slots;
 mod spread;
+mod sync;
 mod votes;
 
 use std::collections::BTreeSet;
@@ -126,6 +127,13 @@ impl Planner {
     }
 
     pub(crate) fn next(&self, cluster: &Cluster) -> Result<Next, Error> {
+        match self.choose(cluster)? {
+            Next::Step(step) => sync::check(cluster, step),
+            next => Ok(next),
+        }
+    }
+
+    fn choose(&self, cluster: &Cluster) -> Result<Next, Error> {
         match self {
             Self::AddShard { primary, replicas } => join::add_shard(cluster, primary, replicas),
             Self::AddReplica { new, of } => join::add_replica(cluster, new, *of),
@@ -205,7 +213,8 @@ fn warning(cluster: &Cluster, step: &Step) -> Option<String> {
             "The data of {} slots is lost. The slots will be served without their keys",
             slots.len()
         )),
-        Step::TakeOver(node) => Some(format!("Writes that {node} has not received are lost")),
+        Step::TakeOver(node) => (!sync::has_acknowledged_writes(cluster.node(node.id)?))
+            .then(|| format!("Writes that {node} has not received are lost")),
         Step::Replicate { replica, primary } => {
             let domain = &cluster.node(replica.id)?.domain;
             let is_shared = cluster.node(primary.id)?.domain == *domain;

@@ -3,7 +3,7 @@
 use shoal_slots::{Address, NodeId};
 
 use super::join::{attach, copy_functions, join, neediest};
-use super::{Next, await_sync, check_stores_data, first, promote, remove, slots, votes};
+use super::{Next, await_sync, check_stores_data, first, promote, remove, slots, sync, votes};
 use crate::cluster::{Cluster, Node, State};
 use crate::error::{Error, refuse};
 use crate::goal::NodeRef;
@@ -82,9 +82,11 @@ fn replace_lost_primary(
     force: bool,
 ) -> Result<Next, Error> {
     let replicas = cluster.replicas_of(old.id).filter(|node| node.is_up());
-    let best = replicas.max_by_key(|node| (node.keys() > 0, node.status.offset));
+    let rank = |it: &&Node| (!it.is_outside_sync_set(), it.keys() > 0, it.status.offset);
+    let best = replicas.max_by_key(rank);
     let name = old.name();
     match (best, force) {
+        (Some(replica), _) if replica.is_outside_sync_set() => sync::refuse_take_over(replica),
         (Some(replica), true) => Ok(Next::Step(Step::TakeOver(replica.name()))),
         (Some(_), false) => Ok(Next::Wait(format!(
             "Waiting for a replica to replace the primary {name}. If no majority of the primaries \

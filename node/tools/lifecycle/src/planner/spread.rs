@@ -13,7 +13,8 @@ pub(super) fn next(cluster: &Cluster) -> Next {
     let (mut counts, mut edges) = (BTreeMap::new(), Vec::new());
     for primary in cluster.primaries().filter(has_slots) {
         *counts.entry(&*primary.domain).or_default() += 1;
-        let replicas = cluster.replicas_of(primary.id).filter(|it| it.is_synced());
+        let replicas = cluster.replicas_of(primary.id);
+        let replicas = replicas.filter(|it| it.is_synced() && it.is_sync_eligible());
         edges.extend(replicas.map(|replica| (&*primary.domain, &*replica.domain, replica)));
     }
     let replica = next_failover(&counts, &edges);

@@ -7,5 +7,6 @@ mod goals;
 mod harness;
 mod interruptions;
 mod refusals;
+mod sync;
 mod voters;
 mod writer;

@@ -9,7 +9,7 @@ use crate::harness::*;
 
 impl Harness {
     /// Returns a cluster in which `voters` decide.
-    fn with_voters(seed: u64, voters: [HostId; 3]) -> Self {
+    pub fn with_voters(seed: u64, voters: [HostId; 3]) -> Self {
         let mut harness = Self::new(seed);
         let ids = voters.map(|host| harness.world.id_of(host).unwrap().to_string());
         for _ in 0..100 {

@@ -1,5 +1,7 @@
 //! A client that increments counters, follows redirections, and remembers what was acknowledged.
 
+use core::time::Duration;
+
 use shoal_sim::{Connection, HostId, World};
 
 const KEYS: usize = 64;
@@ -69,7 +71,15 @@ impl Writer {
     pub fn verify(&self, world: &mut World) {
         for (index, expected) in self.values.iter().enumerate().filter(|it| *it.1 > 0) {
             let owner = world.owner_of(key(index).as_bytes()).unwrap();
-            let reply = world.command(owner, &["GET", &key(index)]).unwrap();
+            let connection = world.connect(owner).unwrap();
+            world.request(connection, &["GET", &key(index)]);
+            // With synchronous replication, the reply waits for the replicas.
+            let mut reply = world.receive(connection);
+            while reply.is_empty() && world.is_connected(connection) {
+                world.run_for(Duration::from_millis(1)).unwrap();
+                reply = world.receive(connection);
+            }
+            world.disconnect(connection);
             let reply = String::from_utf8(reply).unwrap();
             let value = reply.lines().nth(1).and_then(|it| it.parse::<u64>().ok());
             assert!(value >= Some(*expected), "{}: {reply}", key(index));
