@@ -248,6 +248,7 @@ fn commands_and_options_in_inline_code_exist() {
         "cluster-scale",
         "slave-priority",
         "replica-of",
+        "sync-takes",
     ];
     let parts = [
         "ACL", "CLIENT", "CLUSTER", "CONFIG", "FUNCTION", "LATENCY", "MEMORY", "SCRIPT",
