@@ -66,6 +66,7 @@ mod simulate;
 mod single;
 mod slot_migration;
 mod standalone;
+mod sync_replication;
 mod tls;
 mod use_cases;
 mod voters;

@@ -22,24 +22,6 @@ enum Fault {
     Readdress,
 }
 
-/// Forms one shard of `nodes`, the first of which is the primary, and makes all of them voters.
-fn form(nodes: Vec<Node>, replicas: usize) -> Cluster {
-    nodes[0].ok(&["CLUSTER", "ADDSLOTSRANGE", "0", "16383"]);
-    for node in &nodes[1..] {
-        nodes[0].ok(&["CLUSTER", "MEET", &node.host.ip(), &node.port.to_string()]);
-    }
-    let ids: Vec<String> = nodes.iter().map(Node::id).collect();
-    for replica in &nodes[1..=replicas] {
-        wait_long("a replica", || {
-            replica.text(&["CLUSTER", "REPLICATE", &ids[0]]) == "OK"
-        });
-    }
-    let mut command = vec!["CLUSTER", "ADDVOTER"];
-    command.extend(ids.iter().map(String::as_str));
-    wait_long("voter mode", || nodes[0].text(&command) == "OK");
-    Cluster { nodes }
-}
-
 /// Waits until all nodes are reachable and all replicas are in sync. Returns the primary's index.
 fn wait_until_healthy(cluster: &Cluster, replicas: usize) -> usize {
     wait_long("a healthy shard", || {
@@ -84,7 +66,7 @@ fn survives_every_fault(replicas: usize) {
         let lines = [&CONF[..], &[&arbiter]].concat();
         Node::start_at(shoal(), netns.host(index), 6379, &lines)
     };
-    let mut cluster = form((0..3).map(start).collect(), replicas);
+    let mut cluster = Cluster::form_with_voters((0..3).map(start).collect(), replicas);
     let faults = [
         Fault::Kill,
         Fault::Pause,

@@ -330,6 +330,25 @@ impl Cluster {
         cluster
     }
 
+    /// Forms one shard from the first node and the next `replicas` nodes, and makes all `nodes`
+    /// voters.
+    pub(crate) fn form_with_voters(nodes: Vec<Node>, replicas: usize) -> Self {
+        nodes[0].ok(&["CLUSTER", "ADDSLOTSRANGE", "0", "16383"]);
+        for node in &nodes[1..] {
+            nodes[0].ok(&["CLUSTER", "MEET", &node.host.ip(), &node.port.to_string()]);
+        }
+        let ids: Vec<String> = nodes.iter().map(Node::id).collect();
+        for replica in &nodes[1..=replicas] {
+            wait_long("a replica", || {
+                replica.text(&["CLUSTER", "REPLICATE", &ids[0]]) == "OK"
+            });
+        }
+        let mut command = vec!["CLUSTER", "ADDVOTER"];
+        command.extend(ids.iter().map(String::as_str));
+        wait_long("voter mode", || nodes[0].text(&command) == "OK");
+        Self { nodes }
+    }
+
     pub(crate) fn all(&self) -> Vec<&Node> {
         self.nodes.iter().collect()
     }

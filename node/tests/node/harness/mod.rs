@@ -374,6 +374,7 @@ impl Client {
         self.try_receive().expect("a reply")
     }
 
+    /// Sends a command and reads its reply. Returns `None` if the connection closes or times out.
     fn try_ask(&mut self, args: &[&str]) -> Option<Frame> {
         self.stream.write_all(&request(args)).ok()?;
         self.try_receive()
@@ -388,6 +389,11 @@ impl Client {
     /// Sends a command and returns its reply, formatted by [`text_of`].
     pub(crate) fn text(&mut self, args: &[&str]) -> String {
         text_of(&self.ask(args))
+    }
+
+    /// Like [`Self::text`], but returns `None` if the connection closes or times out.
+    pub(crate) fn try_text(&mut self, args: &[&str]) -> Option<String> {
+        self.try_ask(args).as_ref().map(text_of)
     }
 
     /// Sends a command that must be answered with `OK`.

@@ -10,11 +10,16 @@ use std::path::Path;
 use std::process::Command;
 use std::rc::Rc;
 use std::sync::atomic::{AtomicU32, Ordering};
+use std::thread::JoinHandle;
 use std::time::Duration;
 
 use super::{Client, WAIT_TIMEOUT};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
+/// An address on the bridge that no host has.
+const DEAD_GATEWAY: &str = "10.213.0.254";
+/// The number of a routing table that sends all packets to [`DEAD_GATEWAY`].
+const DEAD_TABLE: &str = "7";
 
 /// The network location of a node: the loopback interface or a namespace.
 #[derive(Clone)]
@@ -48,17 +53,26 @@ impl Host {
 
     /// Connects from inside this host's namespace, so that a partitioned node is still reachable.
     pub(crate) fn connect(&self, address: &str) -> Option<Client> {
-        let Some((namespaces, index)) = &self.namespace else {
+        if self.namespace.is_none() {
             return connect(address);
-        };
-        let (name, address) = (namespaces.name(*index), address.to_owned());
-        // Only this thread enters the namespace. The socket stays in it after the thread exits.
+        }
+        // The socket stays in the namespace after the thread exits.
+        let address = address.to_owned();
+        self.spawn(move || connect(&address)).join().unwrap()
+    }
+
+    /// Runs `job` on a new thread in this host's namespace.
+    pub(crate) fn spawn<T: Send + 'static>(
+        &self,
+        job: impl FnOnce() -> T + Send + 'static,
+    ) -> JoinHandle<T> {
+        let name = self.namespace.as_ref().map(|(all, index)| all.name(*index));
         std::thread::spawn(move || {
-            enter_namespace(&name)?;
-            connect(&address)
+            if let Some(name) = name {
+                enter_namespace(&name).expect("the namespace should exist");
+            }
+            job()
         })
-        .join()
-        .unwrap()
     }
 }
 
@@ -77,7 +91,8 @@ fn enter_namespace(_name: &str) -> Option<()> {
     None
 }
 
-fn connect(address: &str) -> Option<Client> {
+/// Connects from the namespace of the current thread.
+pub(crate) fn connect(address: &str) -> Option<Client> {
     let stream = TcpStream::connect_timeout(&address.parse().ok()?, CONNECT_TIMEOUT).ok()?;
     stream.set_read_timeout(Some(WAIT_TIMEOUT)).ok()?;
     stream.set_nodelay(true).ok()?;
@@ -156,6 +171,40 @@ impl Namespaces {
     pub(crate) fn heal(&self, index: usize) {
         let (switch, veth) = (self.switch(), veth(index));
         ip(&["-n", &switch, "link", "set", &veth, "master", "bridge"]).unwrap();
+    }
+
+    /// Drops the packets from one node to another, or only those to its TCP port `port`.
+    ///
+    /// The packets go to a gateway that does not exist. A blackhole route would instead report an
+    /// error to the sender.
+    pub(crate) fn block(&self, from: usize, to: usize, port: Option<u16>) {
+        let (name, to) = (self.name(from), self.ip(to));
+        let only_port = port.map_or_else(String::new, |port| format!("ipproto tcp dport {port}"));
+        for command in [
+            format!("neighbor replace {DEAD_GATEWAY} lladdr 02:00:00:00:00:fe dev net0"),
+            format!("route replace default via {DEAD_GATEWAY} table {DEAD_TABLE}"),
+            format!("rule add to {to} {only_port} table {DEAD_TABLE}"),
+        ] {
+            let args = ["-n", &name].into_iter().chain(command.split_whitespace());
+            ip(&args.collect::<Vec<_>>()).unwrap();
+        }
+    }
+
+    /// Drops all packets between two groups of nodes.
+    pub(crate) fn separate(&self, left: &[usize], right: &[usize]) {
+        for &one in left {
+            for &other in right {
+                self.block(one, other, None);
+                self.block(other, one, None);
+            }
+        }
+    }
+
+    /// Undoes all calls of [`Self::block`] and [`Self::separate`].
+    pub(crate) fn unblock_all(&self) {
+        for name in (0..self.count).map(|index| self.name(index)) {
+            ip(&["-n", &name, "rule", "flush", "table", DEAD_TABLE]).unwrap();
+        }
     }
 
     /// Replaces the address of a host with an unused one, which breaks all its connections.

@@ -1,0 +1,114 @@
+//! Synchronous replication, with each node in its own network namespace.
+
+#![allow(clippy::print_stdout, reason = "prints measurements")]
+
+mod faults;
+mod recipes;
+mod restarts;
+mod workload;
+
+use std::rc::Rc;
+
+use shoal_observer::Info;
+
+use crate::harness::cluster::{Cluster, Line, Node, wait_long};
+use crate::harness::netns::Namespaces;
+use crate::harness::{shoal, tool};
+use workload::{Outcome, Workload};
+
+const PORT: u16 = 6379;
+const CONF: [&str; 5] = [
+    "cluster-node-timeout 2000",
+    "sync-replication yes",
+    "repl-diskless-sync-delay 0",
+    "save \"\"",
+    "protected-mode no",
+];
+
+/// A single-shard cluster in which every node is a voter.
+struct Shard {
+    /// The data nodes, followed by the arbiters.
+    cluster: Cluster,
+    data_nodes: usize,
+    netns: Rc<Namespaces>,
+}
+
+impl Shard {
+    /// Starts the nodes with `lines` added to [`CONF`]. Returns `None` if network namespaces are not
+    /// available.
+    fn start(data_nodes: usize, arbiters: usize, lines: &[&str]) -> Option<Self> {
+        let netns = tool("ip").and_then(|_| Namespaces::new(data_nodes + arbiters))?;
+        let start = |index| {
+            let arbiter: &[&str] = match index < data_nodes {
+                true => &[],
+                false => &["cluster-arbiter yes"],
+            };
+            let lines = [&CONF, lines, arbiter].concat();
+            Node::start_at(shoal(), netns.host(index), PORT, &lines)
+        };
+        let nodes = (0..data_nodes + arbiters).map(start).collect();
+        Some(Self {
+            cluster: Cluster::form_with_voters(nodes, data_nodes - 1),
+            data_nodes,
+            netns,
+        })
+    }
+
+    fn data_nodes(&self) -> &[Node] {
+        &self.cluster.nodes[..self.data_nodes]
+    }
+
+    /// Waits until no node is suspected and all data nodes are in the sync set, if the mode is on.
+    /// Returns the primary's index.
+    fn wait_until_healthy(&self) -> usize {
+        let is_reachable = |line: &Line| line.is_steady() && !line.is_failed();
+        let sees_all = |node: &Node| {
+            let view = node.view();
+            view.is_some_and(|it| it.0.values().all(is_reachable))
+        };
+        let size = self.data_nodes.to_string();
+        let is_in_sync = |node: &Node| {
+            let info = Info::from(&node.client().ask(&["INFO", "replication"]));
+            let is_linked = info.get("master_link_status") != Some("down");
+            is_linked
+                && info.get("sync_state").is_none_or(|state| {
+                    matches!(state, "ok" | "member") && info.get("sync_set_size") == Some(&size)
+                })
+        };
+        wait_long("a healthy shard", || {
+            let nodes = self.data_nodes();
+            let is_healthy =
+                nodes.iter().all(is_in_sync) && self.cluster.nodes.iter().all(sees_all);
+            let is_serving = |node: &Node| {
+                let reply = node.client().try_text(&["SET", "probe", "1"]);
+                reply.as_deref() == Some("OK")
+            };
+            is_healthy.then(|| nodes.iter().position(is_serving))?
+        })
+    }
+
+    /// Waits until a data node other than `old` is a primary, and returns its index.
+    fn wait_for_successor(&self, old: usize) -> usize {
+        wait_long("a promotion", || {
+            let mut others = (0..self.data_nodes).filter(|index| *index != old);
+            others.find(|index| {
+                let role = self.cluster.nodes[*index].info_field(&["INFO", "replication"], "role");
+                role.as_deref() == Some("master")
+            })
+        })
+    }
+
+    /// Runs `disturb` under a workload on `key`, and waits for the shard to recover. `disturb`
+    /// receives the primary's index, and must repair the faults that it injects.
+    fn run(&mut self, key: &str, disturb: impl FnOnce(&mut Self, usize, &Workload)) -> Outcome {
+        self.wait_until_healthy();
+        let workload = Workload::start(self.data_nodes(), key);
+        let primary = workload.warm_up();
+        disturb(self, primary, &workload);
+        self.wait_until_healthy();
+        workload.wait_for_write(|_| true);
+        let outcome = workload.finish(self.data_nodes());
+        println!("{key}: {outcome}");
+        outcome
+    }
+}

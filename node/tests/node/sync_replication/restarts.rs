@@ -1,0 +1,92 @@
+//! Restarts of all nodes at once, under load.
+
+use super::Shard;
+use crate::harness::cluster::{Node, wait_long};
+
+fn restart_all(shard: &mut Shard) {
+    shard.cluster.nodes.iter_mut().for_each(Node::restart);
+}
+
+/// Kills all nodes. They are stopped first, so that none reacts to the loss of another.
+fn crash_all(shard: &mut Shard) {
+    for node in &shard.cluster.nodes {
+        node.signal("-STOP");
+    }
+    shard.cluster.nodes.iter_mut().for_each(Node::kill);
+}
+
+fn clean_restart(options: &[&str]) {
+    let Some(mut shard) = Shard::start(3, 0, options) else {
+        return;
+    };
+    let outcome = shard.run("Clean restart", |shard, _, workload| {
+        for node in &shard.cluster.nodes {
+            node.signal("-TERM");
+        }
+        workload.pace();
+        shard.cluster.nodes.iter_mut().for_each(Node::wait_for_exit);
+        restart_all(shard);
+    });
+    outcome.assert_linearizable();
+}
+
+#[test]
+fn clean_restart_of_all_nodes_with_rdb_files_loses_no_write() {
+    clean_restart(&["save 3600 1"]);
+}
+
+#[test]
+fn clean_restart_of_all_nodes_with_aofs_loses_no_write() {
+    clean_restart(&["appendonly yes", "appendfsync everysec"]);
+}
+
+#[test]
+fn crash_of_all_nodes_with_appendfsync_always_loses_no_write() {
+    let Some(mut shard) = Shard::start(3, 0, &["appendonly yes", "appendfsync always"]) else {
+        return;
+    };
+    shard.wait_until_healthy();
+    for node in shard.data_nodes() {
+        let mut client = node.client();
+        client.wait_for_text(&["INFO", "replication"], "sync_survives_crash:1");
+    }
+    let outcome = shard.run("Crash", |shard, _, workload| {
+        crash_all(shard);
+        workload.pace();
+        restart_all(shard);
+    });
+    outcome.assert_linearizable();
+}
+
+#[test]
+fn crash_of_all_nodes_with_appendfsync_everysec_needs_unclean_failover() {
+    let Some(mut shard) = Shard::start(3, 0, &["appendonly yes", "appendfsync everysec"]) else {
+        return;
+    };
+    let primary = shard.wait_until_healthy();
+    let mut client = shard.cluster.nodes[primary].client();
+    client.ok(&["SET", "key", "old"]);
+    assert_eq!(client.text(&["WAITAOF", "1", "2", "0"]), "1 2");
+    crash_all(&mut shard);
+    restart_all(&mut shard);
+
+    let nodes = shard.data_nodes();
+    for node in nodes {
+        wait_long("the refusal", || {
+            let refusal = node.info_field(&["CLUSTER", "INFO"], "cluster_failover_last_refusal");
+            refusal.is_some_and(|it| it.contains("sync set"))
+        });
+    }
+    for node in nodes {
+        let reply = node.text(&["GET", "key"]);
+        let is_refused = reply.starts_with("-CLUSTERDOWN") || reply.starts_with("-MOVED");
+        assert!(is_refused, "{reply}");
+    }
+    let chosen = (primary + 1) % 3;
+    let reply = nodes[chosen].text(&["CLUSTER", "FAILOVER", "TAKEOVER"]);
+    assert_contains!(reply, "sync set");
+
+    nodes[chosen].ok(&["CLUSTER", "FAILOVER", "UNCLEAN"]);
+    let primary = shard.wait_until_healthy();
+    assert_eq!(nodes[primary].text(&["GET", "key"]), "old");
+}
