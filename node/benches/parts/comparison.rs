@@ -59,6 +59,11 @@ impl Comparison {
         Self::new(&pairs.map(|(a, b)| vec![a / b]).collect::<Vec<_>>())
     }
 
+    /// Returns the median value of the subject at `index`.
+    pub(crate) fn median(&self, index: usize) -> f64 {
+        self.medians[index]
+    }
+
     /// Returns Shoal's ratio to the peer that has the lowest value.
     pub(crate) fn ratio_to_best(&self) -> f64 {
         self.ratios.iter().copied().fold(f64::NAN, f64::max)
@@ -66,8 +71,14 @@ impl Comparison {
 
     /// Formats the two header lines of a table whose first column is named `label`.
     pub(crate) fn header(label: &str) -> String {
-        let ratios = Program::peers().map(|peer| format!("vs. {}", peer.label()));
-        let names: Vec<String> = Program::all().map(Program::label).chain(ratios).collect();
+        let programs: Vec<String> = Program::all().map(Program::label).collect();
+        Self::header_of(label, &programs)
+    }
+
+    /// Like [`Self::header`], for subjects other than [`Program::all`].
+    pub(crate) fn header_of(label: &str, subjects: &[String]) -> String {
+        let ratios = subjects.iter().skip(1).map(|name| format!("vs. {name}"));
+        let names: Vec<String> = subjects.iter().cloned().chain(ratios).collect();
         let rules = names.iter().map(|_| "---:".to_owned());
         format!("{}\n{}", line(label, names.clone()), line("---", rules))
     }
