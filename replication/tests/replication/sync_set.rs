@@ -96,7 +96,7 @@ impl Driver {
     }
 
     fn wait(&mut self, millis: u64) {
-        self.now = self.now + Duration::from_millis(millis);
+        self.now += Duration::from_millis(millis);
         self.advance();
     }
 

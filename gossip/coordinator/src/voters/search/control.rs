@@ -23,7 +23,7 @@ use crate::voters::sync::SyncTracker;
 const VOTER: usize = NODES_MAX;
 /// The slot that clients read and write.
 const DATA_SLOT: u16 = 0;
-/// The slot that node A has at [`Start::OtherSlot`].
+/// A slot without data, which node A may take or give up during an import.
 const OTHER_SLOT: u16 = 1;
 
 pub(super) fn id(node: usize) -> NodeId {
@@ -205,6 +205,8 @@ pub(super) enum ControlInput {
     Promote(Incarnation),
     /// Takes [`DATA_SLOT`] from the other shard.
     Import,
+    /// Takes [`OTHER_SLOT`].
+    Assign,
     /// Gives up [`OTHER_SLOT`].
     Unassign,
     /// Forces a decision on the undecided proposal.
@@ -280,6 +282,7 @@ impl Machine for Control {
             ControlInput::Import => {
                 self.pursue(&Goal::Import(slots(&[DATA_SLOT]), id(VOTER), None))?;
             }
+            ControlInput::Assign => self.pursue(&Goal::Assign(slots(&[OTHER_SLOT])))?,
             ControlInput::Unassign => self.pursue(&Goal::Unassign(slots(&[OTHER_SLOT])))?,
             ControlInput::Cancel => self.propose(Change::Touch(self.agreement.undecided()?))?,
             ControlInput::Restart => {

@@ -36,7 +36,7 @@ enum Start {
     /// The slot that clients use.
     #[default]
     Owner,
-    /// None. The shard may import the slot that clients use.
+    /// None. The shard may import the slot that clients use, and take another one meanwhile.
     NoSlots,
     /// Another slot, which the shard may give up while it imports.
     OtherSlot,
@@ -208,6 +208,8 @@ impl Scenario {
         let (mut model, mut world) = Model::new(self);
         let (mut setup, mut actions) = (self.setup.iter(), Vec::new());
         loop {
+            // A spent budget drops the proposals, so that a mutant cannot apply one forever.
+            world.budget.changes = 1;
             model.actions(&world, &mut actions);
             let mut deliveries = actions.iter().filter(|it| it.is_delivery());
             if let Some(next) = deliveries.find_map(|it| model.after(&world, *it)) {

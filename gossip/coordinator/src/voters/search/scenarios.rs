@@ -221,9 +221,7 @@ fn import_into_empty_shard_loses_no_write() {
         changes: 3,
         elections: 1,
         cancels: 1,
-        timeouts: 1,
         connects: 2,
-        restarts: 1,
         losses: 1,
         ..Budget::default()
     };

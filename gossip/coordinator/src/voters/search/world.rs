@@ -43,6 +43,7 @@ pub(super) enum Action {
     /// Node A reports that it has committed the imported keys, and the source grants the slot.
     Grant,
     Import,
+    Assign,
     Unassign,
 }
 
@@ -117,8 +118,10 @@ impl Model {
         let (nodes, budget) = (0..self.scenario.nodes, world.budget);
         actions.clear();
         actions.extend(world.voter.proposals.iter().copied().map(Action::Decide));
-        if self.scenario.start != Start::Owner {
-            actions.extend([Action::Grant, Action::Import, Action::Unassign]);
+        match self.scenario.start {
+            Start::Owner => {}
+            Start::NoSlots => actions.extend([Action::Grant, Action::Import, Action::Assign]),
+            Start::OtherSlot => actions.extend([Action::Grant, Action::Import, Action::Unassign]),
         }
         for node in nodes.clone() {
             let (control, data) = (&world.controls[node], &world.data[node]);
@@ -270,6 +273,7 @@ impl Model {
             }
             Action::Import if !world.is_granted => None,
             Action::Import => self.control(world, A, ControlInput::Import),
+            Action::Assign => self.control(world, A, ControlInput::Assign),
             Action::Unassign => self.control(world, A, ControlInput::Unassign),
         }
     }
