@@ -1,8 +1,10 @@
 //! The agreement on the cluster record among five nodes, with proposals, message faults, restarts
 //! and lost state.
 //!
-//! Committed versions must never conflict, and no slot may have two primaries in one epoch. Once a
-//! corrupted message has been delivered, the nodes must only not panic and keep a readable state.
+//! Committed versions must never conflict, and no slot may have two primaries in one epoch. With
+//! synchronous replication, a primary epoch has one primary, which is in any registered sync set.
+//! Once a corrupted message has been delivered, the nodes must only not panic and keep a readable
+//! state.
 
 #![no_main]
 
@@ -11,6 +13,7 @@ use std::sync::Arc;
 
 use libfuzzer_sys::arbitrary::{self, Arbitrary};
 use libfuzzer_sys::fuzz_target;
+use shoal_record::shoal_slots::{Incarnation, SyncMode, SyncOptions};
 use shoal_record::{Agreement, Bytes, Change, Epoch, Message, NodeId, Output, Record, RecordId};
 use shoal_record::{Shard, ShardId, Slot, SlotSet, State, Token};
 
@@ -67,13 +70,15 @@ struct Cluster {
     in_flight: Vec<(NodeId, NodeId, Bytes)>,
     committed: BTreeMap<(RecordId, u64), Arc<Record>>,
     owners: BTreeMap<(Slot, Epoch), NodeId>,
+    primaries: BTreeMap<Epoch, NodeId>,
     next_token: u64,
     is_corrupted: bool,
 }
 
 impl Cluster {
-    /// Returns a cluster with three voters, in which node 0 owns all slots.
-    fn new() -> Self {
+    /// Returns a cluster with three voters, in which node 0 owns all slots. With
+    /// `has_sync_set`, nodes 0 and 1 form its sync set.
+    fn new(has_sync_set: bool) -> Self {
         let mut cluster = Self::default();
         (0..NODES).for_each(|node| cluster.restart(node, true));
         let voters = (0..3).map(|node| (id(node), cluster.node(node).status().token));
@@ -85,6 +90,15 @@ impl Cluster {
         cluster.execute(&Step::Run(u8::MAX));
         assert!(cluster.node(0).propose(id(0), Epoch(1), Change::Enable));
         cluster.execute(&Step::Run(u8::MAX));
+        if has_sync_set {
+            let (primary, options) = (id(0), SyncOptions::new(SyncMode::Yes, 1));
+            let members = [(primary, Incarnation(0)), (id(1), Incarnation(0))].into();
+            let register = Change::SetSyncSet { primary, members };
+            for change in [Change::SetSyncOptions(options), register] {
+                assert!(cluster.node(0).propose(primary, Epoch(1), change));
+                cluster.execute(&Step::Run(u8::MAX));
+            }
+        }
         cluster
     }
 
@@ -152,11 +166,24 @@ impl Cluster {
         let (to, shard) = (id(node), shard(node));
         let slots = Box::new(SlotSet::from_iter([slot(other)]));
         let owner = self.node(node).record()?.owner(slot(other));
-        Some(match (kind % 16, owner) {
+        let incarnation = Incarnation((other / SLOTS % 2).into());
+        let members = |primary| [(primary, incarnation), (id(other), incarnation)].into();
+        Some(match (kind % 28, owner) {
             (0..3, _) => Change::AddVoter(id(other), self.node(other).status().token),
             (3..5, _) => Change::RemoveVoter(id(other)),
             (5..7, _) => Change::Touch(self.node(node).undecided()?),
             (7, _) if other == 0 => Change::Disable,
+            (16..19, _) => {
+                let mode = [SyncMode::No, SyncMode::Yes, SyncMode::OptIn][usize::from(other % 3)];
+                Change::SetSyncOptions(SyncOptions::new(mode, other % 2))
+            }
+            (19, from) => Change::CreateShard {
+                from,
+                to,
+                shard,
+                slots,
+                members: members(to),
+            },
             (_, None) => Change::Assign { to, shard, slots },
             (7, Some(from)) => Change::Unassign { from, slots },
             (8, Some(primary)) => Change::Fence { primary, nonce: 1 },
@@ -165,6 +192,21 @@ impl Cluster {
                 to,
                 shard,
                 slots,
+            },
+            (20..23, Some(primary)) => Change::SetSyncSet {
+                primary,
+                members: members(primary),
+            },
+            (23, Some(primary)) => Change::Resign(primary),
+            (24..27, Some(from)) => Change::PromoteMember {
+                from,
+                to,
+                incarnation,
+            },
+            (27, Some(from)) => Change::PromoteUnclean {
+                from,
+                to,
+                incarnation,
             },
             (_, Some(from)) => Change::Promote { from, to },
         })
@@ -206,6 +248,11 @@ impl Cluster {
                 let owner = self.owners.entry((slot, shard.epoch)).or_insert(*primary);
                 assert_eq!(owner, primary, "slot {slot} has two primaries in one epoch");
             }
+            if let Some(sync) = &shard.sync {
+                let first = self.primaries.entry(sync.epoch).or_insert(*primary);
+                assert_eq!(first, primary, "a primary epoch has two primaries");
+                assert!(sync.members.is_empty() || sync.members.contains_key(primary));
+            }
         }
         let position = (record.id(), record.stamp().version);
         let first = self
@@ -216,8 +263,9 @@ impl Cluster {
     }
 }
 
-fuzz_target!(|steps: Vec<Step>| {
-    let mut cluster = Cluster::new();
+fuzz_target!(|input: (bool, Vec<Step>)| {
+    let (has_sync_set, steps) = input;
+    let mut cluster = Cluster::new(has_sync_set);
     steps.iter().for_each(|step| cluster.execute(step));
     cluster.drain();
     (0..NODES).for_each(|node| cluster.restart(node, false));

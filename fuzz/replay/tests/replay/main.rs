@@ -186,6 +186,7 @@ targets! {
         rdb_lzf "../../../fuzz_targets/replication/rdb_lzf.rs"
         rdb_stream "../../../fuzz_targets/replication/rdb_stream.rs"
         slot_migration "../../../fuzz_targets/replication/slot_migration.rs"
+        sync_set "../../../fuzz_targets/replication/sync_set.rs"
     }
     "node" {
         acl_rules "../../../fuzz_targets/node/acl_rules.rs"
