@@ -143,7 +143,8 @@ impl ScenarioEvent {
             | Self::Noted(..)
             | Self::Stands(_)
             | Self::Voted(_)
-            | Self::Served(_) => "",
+            | Self::Served(_)
+            | Self::WritesChecked { .. } => "",
         }
     }
 }

@@ -180,3 +180,15 @@ fn single_shard_with_voters_fails_over() {
         );
     }
 }
+
+#[test]
+fn split_brain_loses_writes_only_without_sync_replication() {
+    for (flag, loses) in [("--voters=3", true), ("--sync-replication", false)] {
+        let options = format!("simulate --nodes 3 --replicas 2 --scenario split-brain {flag}");
+        let output = run(&shoal(), &options.split(' ').collect::<Vec<_>>());
+        let text = String::from_utf8_lossy(&output.stdout);
+        assert!(output.status.success(), "{text}");
+        assert!(text.contains("acknowledged writes were lost"), "{text}");
+        assert_eq!(!text.contains("check: 0 of "), loses, "{text}");
+    }
+}

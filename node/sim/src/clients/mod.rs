@@ -1,7 +1,10 @@
 //! Simulated clients that write over the network and record the replies.
 
+mod appender;
+mod appenders;
 mod connection;
 mod history;
+mod list;
 mod record;
 mod write;
 mod writer;
@@ -14,10 +17,13 @@ use rand_pcg::Pcg64Mcg;
 use shoal_simnet::{Arrival, HostId};
 use shoal_slots::Instant;
 
+pub(crate) use appender::Workload;
 pub(crate) use history::{Group, WriteHistory};
+pub(crate) use list::List;
 pub(crate) use write::{Kind, slot_of};
 pub(crate) use writer::ClientContext;
 
+use appenders::Appenders;
 use writer::{Operation, Report, Writer};
 
 /// The host number of the first simulated client. Lower host numbers belong to cluster nodes.
@@ -40,6 +46,7 @@ pub(crate) struct Clients {
     rng: Pcg64Mcg,
     is_paused: bool,
     pub(crate) history: WriteHistory,
+    pub(crate) appenders: Appenders,
 }
 
 impl Clients {
@@ -66,20 +73,23 @@ impl Clients {
             rng,
             is_paused: false,
             history: WriteHistory::default(),
+            appenders: Appenders::default(),
         }
     }
 
-    /// Pauses or resumes the clients. Paused clients still receive replies.
+    /// Pauses or resumes the writers. Paused writers still receive replies.
     pub(crate) const fn set_paused(&mut self, is_paused: bool) {
         self.is_paused = is_paused;
     }
 
     pub(crate) fn next_timeout(&self) -> Option<Instant> {
         let running = (!self.is_paused).then_some(&self.writers);
-        running?.iter().map(Writer::next_timeout).min()
+        let writers = running.into_iter().flatten().map(Writer::next_timeout);
+        writers.chain(self.appenders.next_timeout()).min()
     }
 
     pub(crate) fn handle_timeout(&mut self, context: &mut ClientContext<'_>) {
+        self.appenders.handle_timeout(context);
         if self.is_paused {
             return;
         }
@@ -119,7 +129,10 @@ impl Clients {
         host: HostId,
         arrival: Arrival<Bytes>,
     ) -> Option<Report> {
-        let writer = self.writers.iter_mut().find(|it| it.host() == host)?;
+        let Some(writer) = self.writers.iter_mut().find(|it| it.host() == host) else {
+            self.appenders.handle(context, arrival);
+            return None;
+        };
         match arrival {
             Arrival::Connected { conn, .. } => writer.connected(conn, context.now),
             Arrival::Refused { conn, .. } | Arrival::Closed { conn, .. } => {

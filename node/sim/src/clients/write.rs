@@ -25,7 +25,7 @@ pub(crate) fn slot_of(writer: usize) -> Slot {
     Slot::of_key(format!("{{writer:{writer}}}").as_bytes())
 }
 
-fn command(words: &[&str]) -> Command {
+pub(super) fn command(words: &[&str]) -> Command {
     words.iter().map(ToString::to_string).collect()
 }
 
@@ -83,7 +83,7 @@ impl Kind {
     }
 }
 
-fn number(frame: &Frame) -> u64 {
+pub(super) fn number(frame: &Frame) -> u64 {
     let text = frame
         .as_bytes()
         .and_then(|bytes| core::str::from_utf8(bytes).ok());

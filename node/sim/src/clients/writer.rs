@@ -255,7 +255,7 @@ impl Writer {
 }
 
 /// Returns the first error in a reply, including nested ones.
-fn refusal(frame: &Frame) -> Option<String> {
+pub(super) fn refusal(frame: &Frame) -> Option<String> {
     let inner = || frame.as_items()?.iter().find_map(refusal);
     let text = |error: &[u8]| String::from_utf8_lossy(error).into_owned();
     frame.as_error().map(text).or_else(inner)

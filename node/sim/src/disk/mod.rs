@@ -254,6 +254,32 @@ impl Disk {
         self.visible.clone_from(&self.durable);
     }
 
+    /// Returns the path and length of each of the data plane's files.
+    pub(crate) fn files(&self) -> Vec<(String, usize)> {
+        let len = |path| self.files.file(path).map_or(0, <[u8]>::len);
+        let paths = self.files.names();
+        paths.map(|path| (path.to_owned(), len(path))).collect()
+    }
+
+    pub(crate) fn file(&self, path: &str) -> Option<&[u8]> {
+        self.files.file(path)
+    }
+
+    /// Deletes a file, and syncs the disk so that a power failure cannot bring the file back.
+    pub(crate) fn remove(&mut self, path: &str) {
+        let old = core::mem::take(&mut self.files);
+        for name in old.names().filter(|name| *name != path) {
+            self.files.put(name, old.file(name).unwrap_or_default());
+        }
+        self.inject_bug(self.bug);
+    }
+
+    /// Shortens a file durably. A missing file is ignored.
+    pub(crate) fn truncate(&mut self, path: &str, len: usize) {
+        let (path, len) = (path.to_owned(), len as u64);
+        let _ = self.files.execute(DiskOperation::Truncate { path, len });
+    }
+
     /// Installs a durable nodes.conf immediately.
     pub(crate) fn put(&mut self, nodes_conf: String) {
         self.durable = Some(Arc::new(nodes_conf.into()));

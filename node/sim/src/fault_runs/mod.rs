@@ -3,6 +3,7 @@
 mod disks;
 mod migration;
 mod operator;
+mod sync;
 mod voters;
 
 use core::time::Duration;
@@ -14,6 +15,7 @@ use shoal_simnet::{Faults, HostId};
 pub use disks::{DiskFaultRun, Fsync};
 pub use migration::{MigrationOutcome, MigrationRun};
 pub use operator::OperatorRun;
+pub use sync::{SyncOutcome, SyncRun};
 pub use voters::VoterRun;
 
 use crate::clients::Group;

@@ -156,7 +156,10 @@ impl Run {
         let victims = self.choose_victims();
         let others = self.world.hosts().into_iter();
         let others: Vec<HostId> = others.filter(|host| !victims.contains(host)).collect();
-        self.failovers += victims.iter().filter(|it| self.owns_slots(**it)).count() as u64;
+        self.failovers += victims
+            .iter()
+            .filter(|it| self.world.owns_slots(**it))
+            .count() as u64;
         let mut isolated = Vec::new();
         for victim in victims {
             self.world
@@ -200,7 +203,7 @@ impl Run {
     fn choose_victims(&mut self) -> Vec<HostId> {
         let mut hosts = self.shuffled_hosts();
         if self.draw.below(4) > 0 {
-            hosts.sort_by_key(|host| !self.owns_slots(*host));
+            hosts.sort_by_key(|host| !self.world.owns_slots(*host));
         }
         let (wanted, mut victims) = (1 + self.draw.below(3) as usize, Vec::new());
         for host in &hosts {
@@ -281,11 +284,6 @@ impl Run {
             self.world.replace_disk(host, Some(format!("{rest}\n")));
         }
         self.world.restart(host)
-    }
-
-    fn owns_slots(&self, host: HostId) -> bool {
-        let gossip = self.world.gossip(host);
-        gossip.is_some_and(|gossip| gossip.slot_count_of(&gossip.my_id()) > 0)
     }
 
     fn shuffled_hosts(&mut self) -> Vec<HostId> {

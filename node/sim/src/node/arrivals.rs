@@ -109,6 +109,7 @@ impl Node {
             Some(Wire::Primary) => {
                 if contains(payload, b"+FULLRESYNC ") {
                     self.changed = world.now.instant;
+                    self.full_resyncs += 1;
                     world.log.add(
                         world.now.instant,
                         self.host,

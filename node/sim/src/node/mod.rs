@@ -9,7 +9,7 @@ mod local;
 use core::time::Duration;
 
 use bytes::Bytes;
-use shoal_core::{ControlPlane, DataPlane, ToData};
+use shoal_core::{ControlPlane, DataPlane, ToControl, ToData};
 use shoal_simnet::{Arrival, HostId, Network};
 use shoal_slots::{Instant, Now};
 
@@ -65,6 +65,8 @@ pub(crate) struct Process {
     /// The time at which the simulated data thread next wakes up to finish the work that an I/O
     /// thread left to it after executing commands.
     catch_up_at: Option<Instant>,
+    /// Whether the process has finished loading its data at startup.
+    pub(crate) has_loaded: bool,
     /// The fatal error that the process exited with.
     pub(crate) died: Option<String>,
     /// When the node last sent a vote request.
@@ -114,6 +116,11 @@ pub(crate) struct Node {
     /// commands.
     pub(crate) wake_delay: Duration,
     pub(crate) starts: u64,
+    pub(crate) full_resyncs: u64,
+    /// Whether files were removed or truncated, which allows the node to refuse to start.
+    pub(crate) has_damaged_files: bool,
+    /// Whether the last process has refused to start because of damaged files.
+    pub(crate) has_failed_to_load: bool,
     pub(crate) trace: Trace,
     local: LocalClients,
     seed: u64,
@@ -130,6 +137,9 @@ impl Node {
             clock: 0,
             wake_delay: Duration::ZERO,
             starts: 0,
+            full_resyncs: 0,
+            has_damaged_files: false,
+            has_failed_to_load: false,
             trace: Trace::default(),
             local: LocalClients::default(),
             seed,
@@ -142,6 +152,7 @@ impl Node {
         node_timeout: Duration,
     ) -> Result<(), String> {
         self.starts += 1;
+        self.has_failed_to_load = false;
         self.trace.events.clear();
         self.trace.log.clear();
         self.changed = world.now.instant;
@@ -166,6 +177,7 @@ impl Node {
             data_due: None,
             has_io_threads: seed % 2 == 1,
             catch_up_at: None,
+            has_loaded: false,
             died: None,
             asked_votes: None,
             ended: false,
@@ -293,6 +305,7 @@ impl Node {
             let mut busy = false;
             while let Some(message) = driver.process.data.poll_to_control() {
                 let now = driver.world.now;
+                driver.process.has_loaded |= matches!(message, ToControl::Loaded { .. });
                 driver.process.control.handle_data(now, message);
                 busy = true;
             }

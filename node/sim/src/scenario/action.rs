@@ -4,10 +4,15 @@ use core::time::Duration;
 
 use shoal_resp::Frame;
 use shoal_simnet::{Faults, HostId};
+use shoal_slots::SyncMode;
 
 use super::Nodes;
+use crate::clients::Workload;
 use crate::disk::{DiskFault, Loss};
 use crate::world::{SimError, World};
+
+/// The maximum pause between two writes of a client that [`Action::Appenders`] starts.
+const APPENDER_THINK: Duration = Duration::from_millis(20);
 
 /// A fault, a repair or an operator command. Its `Display` form is a line of a scenario file.
 #[derive(Clone, Debug, Eq, PartialEq)]
@@ -37,6 +42,11 @@ pub enum Action {
     Tell(Nodes, Vec<String>),
     /// Makes the nodes voters, and waits until all running nodes have stored that.
     Voters(Nodes),
+    /// Sets `sync-replication`, and waits until it is in effect. The cluster must have voters.
+    SyncReplication(SyncMode),
+    /// Starts this many clients that append to lists. The scenario ends with
+    /// [`ScenarioEvent::WritesChecked`](crate::ScenarioEvent::WritesChecked).
+    Appenders(u16),
 }
 
 /// A sudden change of a node's wall clock.
@@ -90,6 +100,12 @@ impl Action {
                 }
             }
             Self::Voters(nodes) => world.add_voters(&Vec::from_iter(nodes.in_world(world)))?,
+            Self::SyncReplication(mode) => world.set_sync_replication(*mode)?,
+            Self::Appenders(count) => {
+                for list in 0..usize::from(*count) {
+                    world.add_appender(list, Workload::Appends, APPENDER_THINK);
+                }
+            }
             Self::Tell(nodes, words) => return Ok(send_command(world, nodes, words)),
         }
         Ok(Vec::new())

@@ -37,11 +37,14 @@ pub enum BuiltInScenario {
     Reshard,
     /// Random faults generated from the seed.
     BadDay,
+    /// One primary is partitioned from the other nodes, but not from its clients. The scenario
+    /// counts the acknowledged writes that are lost.
+    SplitBrain,
 }
 
 impl BuiltInScenario {
     /// All built-in scenarios, in display order.
-    pub const ALL: [Self; 10] = [
+    pub const ALL: [Self; 11] = [
         Self::KillOne,
         Self::KillHalf,
         Self::Partition,
@@ -52,6 +55,7 @@ impl BuiltInScenario {
         Self::ClockJump,
         Self::Reshard,
         Self::BadDay,
+        Self::SplitBrain,
     ];
 
     /// Returns the name used on the command line.
@@ -68,13 +72,15 @@ impl BuiltInScenario {
             Self::ClockJump => "clock-jump",
             Self::Reshard => "reshard",
             Self::BadDay => "bad-day",
+            Self::SplitBrain => "split-brain",
         }
     }
 }
 
 impl Scenario {
     /// Replaces the steps with those of a built-in scenario. A first step that adds voters is kept,
-    /// and the scenario then selects its victims by the voters instead of the primaries.
+    /// and the scenario then selects its victims by the voters instead of the primaries. A
+    /// second step that sets `sync-replication` is kept as well.
     #[must_use]
     pub fn with(mut self, built_in: BuiltInScenario) -> Self {
         let timeout = self.options.node_timeout;
@@ -82,6 +88,9 @@ impl Scenario {
             Some(Step::Act(Action::Voters(voters))) => Some(voters.clone()),
             _ => None,
         };
+        let mode = self.steps.get(1).filter(|_| voters.is_some());
+        let mode = mode.filter(|step| matches!(step, Step::Act(Action::SyncReplication(_))));
+        let mode = mode.cloned();
         let count = |voters: &Nodes| self.hosts().filter(|host| voters.names(*host)).count();
         let count = voters.as_ref().map_or(self.shards.into(), count);
         // Select just under half of the voters, so that a majority survives the fault.
@@ -105,9 +114,16 @@ impl Scenario {
             BuiltInScenario::ClockJump => self.clock_jump(),
             BuiltInScenario::Reshard => self.reshard(),
             BuiltInScenario::BadDay => self.draw_steps(),
+            BuiltInScenario::SplitBrain => vec![
+                Step::Act(Action::Appenders(4)),
+                Step::Wait(Duration::from_secs(1)),
+                Step::Act(Action::Isolate(Self::first(1))),
+                Step::Wait(timeout * 3),
+                Step::Act(Action::Heal),
+            ],
         };
         let setup = voters.map(|voters| Step::Act(Action::Voters(voters)));
-        self.steps.splice(..0, setup);
+        self.steps.splice(..0, setup.into_iter().chain(mode));
         self
     }
 

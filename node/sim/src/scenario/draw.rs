@@ -19,6 +19,11 @@ impl Draw {
         self.0.next_u32() % n
     }
 
+    /// Returns one of `choices`, which must not be empty.
+    pub(crate) fn pick<T: Copy>(&mut self, choices: &[T]) -> T {
+        choices[self.0.next_u32() as usize % choices.len()]
+    }
+
     pub(crate) fn percent(&mut self, below: u32) -> u8 {
         u8::try_from(self.below(below)).unwrap_or(0)
     }

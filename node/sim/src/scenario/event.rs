@@ -47,6 +47,13 @@ pub enum ScenarioEvent {
     Served(usize),
     /// All nodes agree about every slot, and every replica is connected to its primary.
     Well,
+    /// The lists of [`Action::Appenders`] were read back after the cluster had recovered.
+    WritesChecked {
+        /// The number of appends that were acknowledged to a client.
+        acknowledged: u64,
+        /// The number of acknowledged appends that the lists do not contain.
+        lost: u64,
+    },
 }
 
 impl fmt::Display for TimedEvent {
@@ -91,7 +98,7 @@ impl ScenarioEvent {
 
     pub(super) const fn kind(&self) -> Kind {
         match self {
-            Self::Done(_) => Kind::Done,
+            Self::Done(_) | Self::WritesChecked { .. } => Kind::Done,
             Self::Refused(..) => Kind::Refused,
             Self::Noted(..) => Kind::Noted,
             Self::Suspected(_) => Kind::Suspected,
@@ -107,7 +114,7 @@ impl ScenarioEvent {
         }
     }
 
-    /// Returns the name of the variant in lowercase.
+    /// Returns the name of the variant in lowercase, or `checked` for `WritesChecked`.
     #[must_use]
     pub const fn name(&self) -> &'static str {
         match self {
@@ -123,6 +130,7 @@ impl ScenarioEvent {
             Self::Replaced(_) => "replaced",
             Self::Served(_) => "served",
             Self::Well => "well",
+            Self::WritesChecked { .. } => "checked",
         }
     }
 
@@ -131,6 +139,7 @@ impl ScenarioEvent {
     /// - The action, for `Done`.
     /// - The message, for `Refused` and `Noted`.
     /// - The number of slots, for `Served`.
+    /// - A sentence with both numbers, for `WritesChecked`.
     /// - An empty string, for all other events.
     #[must_use]
     pub fn text(&self) -> String {
@@ -138,6 +147,9 @@ impl ScenarioEvent {
             Self::Done(action) => action.to_string(),
             Self::Refused(_, text) | Self::Noted(_, text) => text.clone(),
             Self::Served(slots) => slots.to_string(),
+            Self::WritesChecked { acknowledged, lost } => {
+                format!("check: {lost} of {acknowledged} acknowledged writes were lost")
+            }
             _ => String::new(),
         }
     }
@@ -155,7 +167,7 @@ impl ScenarioEvent {
             | Self::Recovered(hosts)
             | Self::Promoted(hosts)
             | Self::Replaced(hosts) => hosts.as_slice(),
-            Self::Done(_) | Self::Served(_) | Self::Well => &[],
+            Self::Done(_) | Self::Served(_) | Self::Well | Self::WritesChecked { .. } => &[],
         }
     }
 }

@@ -159,7 +159,7 @@ const SETTINGS: [&str; 11] = [
     "config",
 ];
 
-fn number<T: FromStr + PartialOrd + fmt::Display>(
+pub(super) fn number<T: FromStr + PartialOrd + fmt::Display>(
     text: &str,
     least: T,
     most: T,

@@ -195,6 +195,9 @@ impl Scenario {
         watch.until(world, RECOVERY_TIMEOUT, World::is_fully_healthy)?;
         watch.emit(world, ScenarioEvent::Well);
         report.busy = report::rate(world, begin, before);
+        if let Some(event) = check_lists(world)? {
+            watch.emit(world, event);
+        }
         if self.clients > 0 {
             check_replicas_converge(world)?;
             report.outcome.promoted = watch.check_confirmed_writes(world)?;
@@ -235,6 +238,18 @@ impl Scenario {
     fn first(count: usize) -> Nodes {
         (0..).map(HostId).take(count).collect()
     }
+}
+
+/// Stops the appenders, and counts their lost writes. Returns `None` if there are no appenders.
+fn check_lists(world: &mut World) -> Result<Option<ScenarioEvent>, SimError> {
+    world.stop_appenders();
+    let lists = world.clients.appenders.lists.len();
+    let (mut acknowledged, mut lost) = (0, 0);
+    for list in 0..lists {
+        lost += world.find_lost_entries(list)?.len() as u64;
+        acknowledged += world.clients.appenders.lists[list].acknowledged();
+    }
+    Ok((lists > 0).then_some(ScenarioEvent::WritesChecked { acknowledged, lost }))
 }
 
 impl Step {

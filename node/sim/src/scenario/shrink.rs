@@ -156,7 +156,11 @@ impl Step {
             | Action::Clock(nodes, _)
             | Action::Tell(nodes, _) => nodes.names(host),
             Action::Cut(from, to) | Action::Slow(from, to, _) => from.names(host) || to.names(host),
-            Action::Heal | Action::Network(_) | Action::Sync(_) => false,
+            Action::Heal
+            | Action::Network(_)
+            | Action::Sync(_)
+            | Action::SyncReplication(_)
+            | Action::Appenders(_) => false,
         }
     }
 }

@@ -3,12 +3,14 @@
 use core::fmt;
 
 use shoal_simnet::Faults;
+use shoal_slots::SyncMode;
 
+use super::file::number;
 use super::time::{self, Time};
 use super::{Action, Jump, Nodes, Step};
 use crate::disk::{DiskFault, Loss};
 
-const USAGE: [(&str, &str); 15] = [
+const USAGE: [(&str, &str); 17] = [
     ("wait", "wait TIME"),
     ("at", "at TIME"),
     ("until", "until served|well"),
@@ -27,6 +29,8 @@ const USAGE: [(&str, &str); 15] = [
     ("clock", "clock NODES +TIME|-TIME"),
     ("tell", "tell NODES COMMAND..."),
     ("voters", "voters NODES"),
+    ("sync-replication", "sync-replication no|yes|optin"),
+    ("appenders", "appenders COUNT"),
 ];
 
 /// Parses a step for a cluster of `count` nodes.
@@ -46,6 +50,11 @@ pub(super) fn parse(words: &[&str], count: u32) -> Result<Step, String> {
         ["slow", from, to, by] => Action::Slow(nodes(from)?, nodes(to)?, time::parse(by)?),
         ["heal"] => Action::Heal,
         ["voters", selector] => Action::Voters(nodes(selector)?),
+        ["sync-replication", mode] => {
+            let mode = SyncMode::parse(mode.as_bytes());
+            Action::SyncReplication(mode.ok_or_else(|| usage("sync-replication"))?)
+        }
+        ["appenders", count] => Action::Appenders(number(count, 1, 1000)?),
         ["network", ref settings @ ..] => Action::Network(network(settings)?),
         ["sync", time] => Action::Sync(time::parse(time)?),
         ["disk", selector, "repaired"] => Action::Disk(nodes(selector)?, None),
@@ -127,6 +136,8 @@ impl fmt::Display for Action {
             Self::Slow(from, to, by) => write!(f, "slow {from} {to} {}", Time(*by)),
             Self::Heal => f.write_str("heal"),
             Self::Voters(selector) => write!(f, "voters {selector}"),
+            Self::SyncReplication(mode) => write!(f, "sync-replication {}", mode.as_str()),
+            Self::Appenders(count) => write!(f, "appenders {count}"),
             Self::Network(faults) => write_network(f, faults),
             Self::Sync(time) => write!(f, "sync {}", Time(*time)),
             Self::Disk(selector, None) => write!(f, "disk {selector} repaired"),
@@ -189,6 +200,8 @@ mod tests {
             "clock 1 -30s",
             "tell 4 CLUSTER FAILOVER",
             "voters 1-3",
+            "sync-replication optin",
+            "appenders 4",
         ] {
             let words: Vec<&str> = text.split(' ').collect();
             let step = parse(&words, 6).map(|step| step.to_string());

@@ -40,6 +40,8 @@ pub(super) struct Watch<'a> {
     client_side: Option<HostId>,
     /// Whether a link may have been cut or restored since the last poll.
     links_changed: bool,
+    /// The primaries that refuse commands because of synchronous replication.
+    refusing: Vec<HostId>,
     outage: Option<Duration>,
     /// The duration of the current outage. It is reset to zero when all slots are served again.
     current_outage: Duration,
@@ -66,6 +68,7 @@ impl<'a> Watch<'a> {
             last_poll: world.elapsed(),
             client_side: None,
             links_changed: false,
+            refusing: Vec::new(),
             outage: None,
             current_outage: Duration::ZERO,
             confirmed_writes: None,
@@ -185,7 +188,7 @@ impl<'a> Watch<'a> {
         }
     }
 
-    fn poll(&mut self, world: &World) {
+    fn poll(&mut self, world: &mut World) {
         let all = usize::from(SLOT_COUNT);
         let since = world.elapsed() - core::mem::replace(&mut self.last_poll, world.elapsed());
         if self.seen.served < all {
@@ -193,7 +196,11 @@ impl<'a> Watch<'a> {
             self.current_outage += since;
         }
         let views = core::mem::replace(&mut self.views, world.views());
-        if core::mem::take(&mut self.links_changed) || views != self.views {
+        let refusing = core::mem::replace(&mut self.refusing, world.refusing_primaries());
+        if core::mem::take(&mut self.links_changed)
+            || views != self.views
+            || refusing != self.refusing
+        {
             let snapshot = self.snapshot(world);
             let before = core::mem::replace(&mut self.seen, snapshot);
             for (kind, hosts) in self.seen.changes_since(&before) {
@@ -252,7 +259,8 @@ impl<'a> Watch<'a> {
     /// Builds one snapshot of the cluster from the states of all running nodes.
     ///
     /// If several nodes claim a slot, the one with the greatest config epoch owns it. The slot
-    /// counts as served only if its owner has `cluster_state:ok` and is reachable by clients.
+    /// counts as served only if its owner has `cluster_state:ok`, accepts commands and is reachable
+    /// by clients.
     fn snapshot(&mut self, world: &World) -> Snapshot<HostId> {
         let mut snapshot = Snapshot::default();
         self.reporters.clear();
@@ -270,7 +278,10 @@ impl<'a> Watch<'a> {
             if gossip.myself().is_primary() && !slots.is_subset(&taken) {
                 statuses[host.0 as usize].owns_slots = true;
                 let reached = |client_side| world.network().can_communicate(client_side, host);
-                if gossip.state() == ClusterState::Ok && self.client_side.is_none_or(reached) {
+                if gossip.state() == ClusterState::Ok
+                    && !self.refusing.contains(&host)
+                    && self.client_side.is_none_or(reached)
+                {
                     snapshot.served += slots.difference(&taken).len();
                 }
                 taken.union_with(&slots);

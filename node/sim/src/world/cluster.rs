@@ -31,14 +31,24 @@ impl World {
 
     /// Gives each stopped node a nodes.conf that lists all nodes, and starts the nodes.
     pub(crate) fn start_preconfigured(&mut self, shards: u16) -> Result<(), SimError> {
+        self.start_with_spare_shards(shards, 0)
+    }
+
+    /// Like [`Self::start_preconfigured`], but the primaries are followed by `spares` primaries
+    /// without slots, which get replicas too.
+    pub(crate) fn start_with_spare_shards(
+        &mut self,
+        shards: u16,
+        spares: u16,
+    ) -> Result<(), SimError> {
         self.shards = shards.max(1);
-        let lines = lines(self, u32::from(shards.max(1)));
+        let lines = lines(self, u32::from(shards.max(1)), spares.into());
         let text_of =
             |line: &NodeLine| format!("{}\n", line.display(LineForm::File(Dialect::Valkey8)));
         let mut texts: Vec<String> = lines.iter().map(text_of).collect();
         let vars = NodesConf {
             nodes: Vec::new(),
-            current_epoch: Epoch(u64::from(shards)),
+            current_epoch: Epoch(u64::from(shards + spares)),
             last_vote_epoch: Epoch(0),
             has_foreign_data: false,
         };
@@ -177,12 +187,12 @@ fn expect_ok(world: &mut World, host: HostId, words: &[&str]) -> Result<(), SimE
 }
 
 /// Generates the nodes.conf line of each node, without the `myself` flag.
-fn lines(world: &mut World, shards: u32) -> Vec<NodeLine> {
-    let shard_ids: Vec<ShardId> = (0..shards)
+fn lines(world: &mut World, shards: u32, spares: u32) -> Vec<NodeLine> {
+    let shard_ids: Vec<ShardId> = (0..shards + spares)
         .map(|_| ShardId::random(&mut world.rng))
         .collect();
     let mut lines: Vec<NodeLine> = Vec::new();
-    for (host, shard) in world.hosts().into_iter().zip((0..shards).cycle()) {
+    for (host, shard) in world.hosts().into_iter().zip((0..shards + spares).cycle()) {
         let mut line = NodeLine::new(NodeId::random(&mut world.rng));
         line.ip = IpText::new(&world.addresses.ip(host).to_string()).unwrap_or_default();
         line.port = world.addresses.client_port(host);
@@ -194,7 +204,9 @@ fn lines(world: &mut World, shards: u32) -> Vec<NodeLine> {
             line.flags = NodeFlags::REPLICA;
         } else {
             line.flags = NodeFlags::PRIMARY;
-            line.slots = share(shard, shards);
+            if shard < shards {
+                line.slots = share(shard, shards);
+            }
         }
         lines.push(line);
     }

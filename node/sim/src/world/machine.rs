@@ -37,6 +37,45 @@ impl World {
         }
     }
 
+    /// Returns the path and length of each file on a node's disk, except nodes.conf.
+    #[must_use]
+    pub fn files(&self, host: HostId) -> Vec<(String, usize)> {
+        let node = self.node(host);
+        node.map(|node| node.disk.files()).unwrap_or_default()
+    }
+
+    pub(crate) fn file(&self, host: HostId, path: &str) -> Option<&[u8]> {
+        self.node(host)?.disk.file(path)
+    }
+
+    /// Deletes one of the [`Self::files`] of a stopped machine. Does nothing while the node is
+    /// running.
+    ///
+    /// From then on, the node may exit with a fatal error while it loads its data without failing
+    /// the simulation. The same holds after [`Self::truncate_file`].
+    pub fn remove_file(&mut self, host: HostId, path: &str) {
+        if let Some(node) = self.node_mut(host).filter(|node| node.process.is_none()) {
+            node.disk.remove(path);
+            node.has_damaged_files = true;
+            self.note(host, format_args!("file {path} removed"));
+        }
+    }
+
+    /// Shortens one of the [`Self::files`] of a stopped machine to `len` bytes. Does nothing while
+    /// the node is running.
+    pub fn truncate_file(&mut self, host: HostId, path: &str, len: usize) {
+        if let Some(node) = self.node_mut(host).filter(|node| node.process.is_none()) {
+            node.disk.truncate(path, len);
+            node.has_damaged_files = true;
+            self.note(host, format_args!("file {path} truncated to {len} bytes"));
+        }
+    }
+
+    /// Returns whether a node has exited because it could not load its damaged files.
+    pub(crate) fn has_failed_to_load(&self, host: HostId) -> bool {
+        self.node(host).is_some_and(|node| node.has_failed_to_load)
+    }
+
     /// Injects a disk fault, or repairs the disk if `fault` is `None`. While its disk is faulty, a
     /// node may exit with a fatal error without failing the simulation.
     pub fn set_disk_fault(&mut self, host: HostId, fault: Option<DiskFault>) {

@@ -1,5 +1,6 @@
 //! The event loop of the simulator, which always executes the earliest pending event.
 
+mod appenders;
 mod cluster;
 mod connection;
 mod error;
@@ -10,6 +11,7 @@ mod query;
 mod real_time;
 mod schedule;
 mod session;
+mod sync;
 
 use core::fmt;
 use core::time::Duration;
@@ -532,14 +534,21 @@ impl World {
         Ok(())
     }
 
-    /// Stops a node that reported a fatal error. This fails the run unless its disk is faulty.
+    /// Stops a node that reported a fatal error. This fails the run unless its disk is faulty, or
+    /// it has refused to load damaged files.
     fn handle_fatal_error(&mut self, host: HostId) -> Result<(), SimError> {
-        let node = self.node(host);
-        let process = node.and_then(|node| node.process.as_ref());
-        let Some(reason) = process.and_then(|process| process.died.as_ref()) else {
+        let Some(node) = self.nodes.get_mut(host.0 as usize) else {
             return Ok(());
         };
-        if !self.allows_fatal_errors && !self.has_faulty_disk(host) {
+        let Some((reason, process)) = node
+            .process
+            .as_ref()
+            .and_then(|it| Some((it.died.as_ref()?, it)))
+        else {
+            return Ok(());
+        };
+        node.has_failed_to_load = node.has_damaged_files && !process.has_loaded;
+        if !self.allows_fatal_errors && !node.disk.is_faulty() && !node.has_failed_to_load {
             return Err(SimError::Died(format!("{host}: {reason}")));
         }
         self.crash(host, Loss::Nothing);

@@ -51,6 +51,12 @@ impl World {
         owners.max().map(|(_, host)| host)
     }
 
+    /// Returns whether the node is running and claims any slots.
+    pub(crate) fn owns_slots(&self, host: HostId) -> bool {
+        let gossip = self.gossip(host);
+        gossip.is_some_and(|gossip| gossip.slot_count_of(&gossip.my_id()) > 0)
+    }
+
     /// Returns a node's data plane, or `None` if the node is down.
     #[must_use]
     pub fn data(&self, host: HostId) -> Option<&DataPlane> {

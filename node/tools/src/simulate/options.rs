@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use clap::Parser;
 use shoal_config::read_text;
+use shoal_sim::shoal_slots::SyncMode;
 use shoal_sim::{Action, BuiltInScenario, HostId, Scenario, Step};
 
 /// Simulate a failure scenario on a whole cluster in virtual time, and print the events.
@@ -22,6 +23,9 @@ pub(crate) struct Options {
     /// Make this many nodes voters, starting with the primaries.
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=15))]
     voters: Option<u32>,
+    /// Turn synchronous replication on. Implies --voters 3 unless the scenario has voters.
+    #[arg(long)]
+    sync_replication: bool,
     #[arg(long, value_name = "NAME|FILE", default_value = "kill-one", value_parser = read, help = help())]
     scenario: Source,
     /// Seed of the random number generator.
@@ -99,10 +103,18 @@ impl Options {
             }
         };
         self.adjust(&mut scenario);
-        if let Some(count) = self.voters {
+        let adds_voters = |step: &Step| matches!(step, Step::Act(Action::Voters(_)));
+        let needs_voters = self.sync_replication && !scenario.steps.iter().any(adds_voters);
+        if let Some(count) = self.voters.or(needs_voters.then_some(3)) {
             let voters = (0..count.min(scenario.options.nodes)).map(HostId);
             let step = Step::Act(Action::Voters(voters.collect()));
             scenario.steps.insert(0, step);
+        }
+        if self.sync_replication
+            && let Some(voters) = scenario.steps.iter().position(adds_voters)
+        {
+            let step = Step::Act(Action::SyncReplication(SyncMode::Yes));
+            scenario.steps.insert(voters + 1, step);
         }
         match self.scenario {
             Source::Named(fault) => scenario.with(fault),

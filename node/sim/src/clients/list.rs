@@ -1,0 +1,108 @@
+//! The history of one list that [`Appender`](super::appender::Appender)s share.
+
+use core::time::Duration;
+
+use shoal_resp::Frame;
+use shoal_slots::Slot;
+
+use super::write::number;
+use crate::linearizability::LogHistory;
+
+pub(crate) struct List {
+    pub(crate) key: String,
+    history: LogHistory,
+    last_entry: u64,
+    /// Each acknowledged entry, with the length of the list that its reply reported.
+    acknowledged: Vec<(u64, usize)>,
+    /// The number of reads that were allowed to be stale.
+    pub(crate) stale_reads: u64,
+    /// The first reply of an unexpected type.
+    malformed: Option<Frame>,
+}
+
+impl List {
+    pub(crate) fn new(key: String) -> Self {
+        Self {
+            key,
+            history: LogHistory::default(),
+            last_entry: 0,
+            acknowledged: Vec::new(),
+            stale_reads: 0,
+            malformed: None,
+        }
+    }
+
+    pub(crate) fn slot(&self) -> Slot {
+        Slot::of_key(self.key.as_bytes())
+    }
+
+    pub(crate) const fn acknowledged(&self) -> u64 {
+        self.acknowledged.len() as u64
+    }
+
+    pub(super) const fn next_entry(&mut self) -> u64 {
+        self.last_entry += 1;
+        self.last_entry
+    }
+
+    /// Records an append whose reply was `length`.
+    pub(super) fn append(
+        &mut self,
+        entry: u64,
+        length: &Frame,
+        sent: Duration,
+        answered: Duration,
+    ) {
+        match length.as_integer().and_then(|it| it.try_into().ok()) {
+            Some(length @ 1..) => self.acknowledged.push((entry, length)),
+            _ => self.reject(length),
+        }
+        self.history.append(entry, sent, Some(answered));
+    }
+
+    pub(super) fn append_unknown(&mut self, entry: u64, sent: Duration) {
+        self.history.append(entry, sent, None);
+    }
+
+    /// Records the reply to `LRANGE key 0 -1`.
+    pub(crate) fn read(&mut self, reply: &Frame, sent: Duration, answered: Duration) {
+        match reply.as_items() {
+            Some(items) => {
+                let entries = items.iter().map(number).collect();
+                self.history.read(entries, sent, answered);
+            }
+            None => self.reject(reply),
+        }
+    }
+
+    /// Records a read that may miss recent entries, but whose entries must never be lost. It is
+    /// equivalent to a linearizable read that was sent at the start of the run.
+    pub(super) fn read_stale(&mut self, reply: &Frame, answered: Duration) {
+        self.stale_reads += 1;
+        self.read(reply, Duration::ZERO, answered);
+    }
+
+    pub(super) fn reject(&mut self, reply: &Frame) {
+        self.malformed.get_or_insert_with(|| reply.clone());
+    }
+
+    /// Returns the acknowledged entries that `reply`, the complete list, does not have at the index
+    /// that their append reported.
+    pub(crate) fn lost(&self, reply: &Frame) -> impl Iterator<Item = u64> {
+        let items = reply.as_items().unwrap_or_default();
+        let is_lost =
+            |(entry, length): &&(u64, usize)| items.get(length - 1).map(number) != Some(*entry);
+        let lost = self.acknowledged.iter().filter(is_lost);
+        lost.map(|(entry, _)| *entry)
+    }
+
+    /// Checks that the history is linearizable.
+    pub(crate) fn check(&self) -> Result<(), String> {
+        let key = &self.key;
+        if let Some(reply) = &self.malformed {
+            return Err(format!("unexpected reply for {key}: {reply:?}"));
+        }
+        let result = self.history.check();
+        result.map_err(|anomaly| format!("the history of {key} is not linearizable: {anomaly}"))
+    }
+}
