@@ -41,7 +41,11 @@ impl DataPlane {
         self.sync = Some(sync);
         if has_committed {
             Unblocker::of(self).poll_waits();
-            SlotMigrator::of(self).advance();
+            if !self.slot_migrations.is_idle() {
+                // An import may now send its next message, which the reply barrier must release.
+                SlotMigrator::of(self).advance();
+                return self.advance_sync();
+            }
         }
         if self.stream.has_grown() {
             self.serve_replicas();
