@@ -16,6 +16,7 @@ use crate::data_plane::replication::slot_changes::SlotChanges;
 use crate::data_plane::replication::slot_migration::{
     ExportRequest, SlotMigrations, SlotMigrator, check_import,
 };
+use crate::data_plane::replication::sync::{NOT_PROMOTED, SyncReplication};
 use crate::data_plane::sentinel::{Sentinel, standalone::check_slot_move};
 use crate::data_plane::{Clients, DataPlane, Outbox};
 
@@ -77,7 +78,7 @@ context! {
         mut { slot_migrations: SlotMigrations, clients: Clients, outbox: Outbox, rng: Pcg64Mcg }
         ref {
             slot_changes: SlotChanges, view: ClusterView, config: Config,
-            sentinel: Option<Box<Sentinel>>,
+            sentinel: Option<Box<Sentinel>>, sync: Option<Box<SyncReplication>>,
         }
     }
 }
@@ -87,6 +88,10 @@ pub(crate) fn migrateslots(cx: SlotMigrationContext<'_>, call: &Call<'_>) -> Out
     check_slot_move(cx.sentinel.as_deref())?;
     let (exporting, tls) = (cx.slot_migrations.exporting(), cx.config.tls_cluster());
     let requests = ExportRequest::parse(call.args.slice(2..), cx.view, &exporting, tls, cx.rng)?;
+    // A primary without a promotion may have lost keys, which the target would then lack as well.
+    if cx.sync.as_ref().is_some_and(|sync| !sync.is_leading()) {
+        return Err(NOT_PROMOTED.into());
+    }
     let changing = |request: &ExportRequest| cx.slot_changes.is_changing(&request.plan.slots);
     if requests.iter().any(changing) {
         return Err("ERR Slots are being manually migrated.".into());

@@ -15,7 +15,8 @@ use crate::data_plane::{ClientId, Clients, DataPlane, Outbox, Pause};
 
 const NO_SYNC_REPLICAS: &str =
     "NOSYNCREPLICAS Not enough replicas in sync. The command was not executed.";
-const NOT_PROMOTED: &str = "CLUSTERDOWN This primary is waiting for a promotion by the voters";
+pub(crate) const NOT_PROMOTED: &str =
+    "CLUSTERDOWN This primary is waiting for a promotion by the voters";
 const NOT_COMMITTED: &str = "MASTERDOWN The data of this replica is not known to be committed.";
 
 const RUNS_SCRIPT: Attributes = Attributes::RUNS_SCRIPT

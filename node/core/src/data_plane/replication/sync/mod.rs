@@ -27,7 +27,7 @@ use shoal_replication::{ShardState, SyncIdentity, SyncNode};
 use shoal_slots::{ClusterView, Incarnation, Instant, NodeId, ReplOffset, Role, SyncMode};
 
 use crate::data_plane::{ClientId, Clients, LogLevel, Outbox, Pause};
-pub(crate) use checks::{SyncChecks, Verdict, accesses_data};
+pub(crate) use checks::{NOT_PROMOTED, SyncChecks, Verdict, accesses_data};
 use incarnation_file::IncarnationFile;
 pub(crate) use incarnation_file::{FileStep, LoadedData};
 use publishes::HeldPublishes;
