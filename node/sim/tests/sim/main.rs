@@ -27,6 +27,7 @@ mod regressions;
 mod shutdown_failover;
 mod slot_migration;
 mod slot_stats;
+mod sync;
 mod topology;
 mod traffic;
 mod voters;

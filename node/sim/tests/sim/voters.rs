@@ -32,12 +32,12 @@ fn cluster_with_voters(nodes: u32, shards: u16) -> World {
     world
 }
 
-fn id(world: &World, host: HostId) -> String {
+pub fn id(world: &World, host: HostId) -> String {
     world.id_of(host).unwrap().to_string()
 }
 
 /// Sends a command, and waits for its reply even if the voters time out.
-fn call(world: &mut World, host: HostId, command: &str) -> String {
+pub fn call(world: &mut World, host: HostId, command: &str) -> String {
     let client = world.client(host);
     let mut reply = world.ask(client, command);
     for _ in 0..2000 {
@@ -51,12 +51,12 @@ fn call(world: &mut World, host: HostId, command: &str) -> String {
 }
 
 #[track_caller]
-fn ok(world: &mut World, host: HostId, command: &str) {
+pub fn ok(world: &mut World, host: HostId, command: &str) {
     assert_eq!(call(world, host, command), "+OK\r\n", "{command}");
 }
 
 #[track_caller]
-fn fails(world: &mut World, host: HostId, command: &str, part: &str) {
+pub fn fails(world: &mut World, host: HostId, command: &str, part: &str) {
     let reply = call(world, host, command);
     assert!(
         reply.starts_with('-') && reply.contains(part),
@@ -72,12 +72,12 @@ fn voter_counts(world: &World) -> Vec<usize> {
 }
 
 /// Makes the replica `host` an empty primary.
-fn detach(world: &mut World, host: HostId) {
+pub fn detach(world: &mut World, host: HostId) {
     ok(world, host, "CLUSTER REPLICATE NO ONE");
     world.advance_ms(500);
 }
 
-fn make_arbiter(world: &mut World, host: HostId) {
+pub fn make_arbiter(world: &mut World, host: HostId) {
     detach(world, host);
     world.kill(host);
     world.append_conf(host, "cluster-arbiter yes\n");

@@ -1,0 +1,111 @@
+//! Clients of replicas see only committed data.
+
+use super::*;
+
+fn reader(world: &mut World, host: HostId) -> Connection {
+    let client = world.client(host);
+    assert_eq!(world.call(client, "READONLY"), OK);
+    client
+}
+
+#[test]
+fn replica_serves_committed_data_without_the_other_members() {
+    let mut world = shard("");
+    ok(&mut world, A, "SET key 1");
+    world.advance_ms(50);
+    world.suspend_data_plane(A);
+    let client = reader(&mut world, C);
+    assert_eq!(world.ask(client, "GET key"), bulk("1"));
+}
+
+#[test]
+fn replica_read_waits_for_the_commit() {
+    let mut world = shard("");
+    let client = reader(&mut world, C);
+    world.suspend_data_plane(B);
+    held(&mut world, A, "SET key 1");
+    assert_eq!(world.ask(client, "GET key"), "");
+    assert_silent(&mut world, client);
+    resume(&mut world, B);
+    assert_eq!(world.read(client), bulk("1"));
+}
+
+#[test]
+fn replica_notification_waits_for_the_commit() {
+    let mut world = shard("notify-keyspace-events KEA\n");
+    let subscriber = world.client(C);
+    world.call(subscriber, "SUBSCRIBE __keyevent@0__:set");
+    world.suspend_data_plane(B);
+    held(&mut world, A, "SET key 1");
+    assert_silent(&mut world, subscriber);
+    resume(&mut world, B);
+    assert!(world.read(subscriber).ends_with(&bulk("key")));
+}
+
+#[test]
+fn disconnected_replica_refuses_reads_of_uncommitted_data() {
+    let mut world = shard("");
+    let client = reader(&mut world, C);
+    world.suspend_data_plane(B);
+    held(&mut world, A, "SET key 1");
+    world.kill(A);
+    // The replica waits for `sync-replica-timeout` first.
+    world.advance_ms(1200);
+    assert!(world.ask(client, "GET key").starts_with("-MASTERDOWN "));
+}
+
+#[test]
+fn disconnected_replica_serves_committed_data() {
+    let mut world = shard("");
+    let client = reader(&mut world, C);
+    ok(&mut world, A, "SET key 1");
+    world.advance_ms(50);
+    world.kill(A);
+    until(&mut world, |world| !world.is_in_sync(C));
+    assert_eq!(world.ask(client, "GET key"), bulk("1"));
+}
+
+#[test]
+fn full_resync_discards_a_held_read() {
+    let mut world = shard("");
+    let client = reader(&mut world, C);
+    world.network_mut().cut(A, B);
+    held(&mut world, A, "SET key lost");
+    assert_eq!(world.ask(client, "GET key"), "");
+    world.kill(A);
+    ok(&mut world, B, "CLUSTER FAILOVER FORCE");
+    assert_eq!(await_primary(&mut world, &[B, C]), B);
+    assert_eq!(call(&mut world, B, "GET key"), NIL);
+    assert!(!world.is_connected(client));
+    assert_eq!(world.read(client), "");
+}
+
+#[test]
+fn replica_is_read_only_despite_its_options() {
+    let mut world = shard("replica-read-only no\n");
+    ok(&mut world, A, "SET key 1");
+    fails(&mut world, B, "FLUSHALL", "READONLY");
+    assert_eq!(world.digest_of(B), world.digest_of(A));
+}
+
+#[test]
+fn replica_does_not_evict_despite_its_options() {
+    let mut world = shard("replica-ignore-maxmemory no\nmaxmemory-policy allkeys-random\n");
+    ok(&mut world, A, "SET key 1");
+    ok(&mut world, B, "CONFIG SET maxmemory 1");
+    ok(&mut world, A, "SET other 1");
+    world.advance_ms(500);
+    assert_eq!(call(&mut world, B, "DBSIZE"), ":2\r\n");
+}
+
+#[test]
+fn eviction_on_the_primary_is_replicated() {
+    let mut world = shard("maxmemory-policy allkeys-random\n");
+    ok(&mut world, A, "SET key 1");
+    world.suspend_data_plane(B);
+    world.cmd(A, "CONFIG SET maxmemory 1");
+    let client = held(&mut world, A, "GET key");
+    resume(&mut world, B);
+    assert_eq!(world.read(client), NIL);
+    assert_eq!(call(&mut world, B, "DBSIZE"), ":0\r\n");
+}

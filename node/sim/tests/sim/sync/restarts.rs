@@ -1,0 +1,222 @@
+//! A restarted node is electable only if it can prove that it has kept its data.
+
+use shoal_sim::Loss;
+
+use super::failover::refusal;
+use super::*;
+
+const RDB: &str = "save 3600 1\n";
+const EVERYSEC: &str = "appendonly yes\nappendfsync everysec\n";
+
+fn shut_down(world: &mut World, host: HostId, command: &str) {
+    world.cmd(host, command);
+    until(world, |world| !world.is_running(host));
+}
+
+fn clean_shutdown(world: &mut World) {
+    shut_down(world, B, "SHUTDOWN");
+}
+
+fn power_loss(world: &mut World) {
+    world.crash(B, Loss::Unsynced);
+}
+
+/// Returns the path and length of the file of B whose name ends with `suffix`.
+fn file(world: &World, suffix: &str) -> (String, usize) {
+    let mut files = world.files(B).into_iter();
+    files
+        .rfind(|(path, _)| path.ends_with(suffix))
+        .expect(suffix)
+}
+
+/// Returns whether the replica B has the same incarnation after `stop` and a restart.
+fn keeps_incarnation(conf: &str, stop: impl FnOnce(&mut World)) -> bool {
+    let mut world = shard(conf);
+    ok(&mut world, A, "SET key 1");
+    let before = field(&mut world, B, "sync_incarnation");
+    stop(&mut world);
+    world.restart(B).unwrap();
+    until(&mut world, |world| {
+        world.is_in_sync(B) && field(world, B, "sync_state") == "member"
+    });
+    assert_eq!(world.digest_of(B), world.digest_of(A));
+    field(&mut world, B, "sync_incarnation") == before
+}
+
+#[test]
+fn clean_shutdown_keeps_the_incarnation_only_with_persistence() {
+    for conf in [RDB, EVERYSEC, ALWAYS] {
+        assert!(keeps_incarnation(conf, clean_shutdown), "{conf}");
+    }
+    assert!(!keeps_incarnation("", clean_shutdown));
+    assert!(!keeps_incarnation(RDB, |world| shut_down(
+        world,
+        B,
+        "SHUTDOWN NOSAVE"
+    )));
+}
+
+#[test]
+fn crash_keeps_the_incarnation_only_with_appendfsync_always() {
+    assert!(keeps_incarnation(ALWAYS, power_loss));
+    let unsynced_rewrite = format!("{ALWAYS}no-appendfsync-on-rewrite yes\n");
+    for conf in ["", RDB, EVERYSEC, &unsynced_rewrite] {
+        assert!(!keeps_incarnation(conf, power_loss), "{conf}");
+        assert!(!keeps_incarnation(conf, |world| world.kill(B)), "{conf}");
+    }
+}
+
+#[test]
+fn proof_of_a_clean_shutdown_is_valid_only_once() {
+    for conf in [RDB, EVERYSEC] {
+        let stop = |world: &mut World| {
+            clean_shutdown(world);
+            world.restart(B).unwrap();
+            world.wait_for(5000, |world| world.is_in_sync(B));
+            ok(world, A, "SET key 2");
+            power_loss(world);
+        };
+        assert!(!keeps_incarnation(conf, stop), "{conf}");
+    }
+}
+
+#[test]
+fn missing_file_loses_the_incarnation() {
+    for (conf, suffix) in [
+        (RDB, ".rdb"),
+        (RDB, ".incarnation"),
+        (EVERYSEC, ".manifest"),
+    ] {
+        let stop = |world: &mut World| {
+            clean_shutdown(world);
+            world.remove_file(B, &file(world, suffix).0);
+        };
+        assert!(!keeps_incarnation(conf, stop), "{suffix}");
+    }
+    let stop = |world: &mut World| {
+        power_loss(world);
+        world.remove_file(B, &file(world, ".manifest").0);
+    };
+    assert!(!keeps_incarnation(ALWAYS, stop));
+}
+
+#[test]
+fn truncation_after_a_clean_shutdown_loses_the_incarnation() {
+    for conf in [EVERYSEC, ALWAYS] {
+        for suffix in [".incr.aof", ".incarnation"] {
+            let stop = |world: &mut World| {
+                clean_shutdown(world);
+                let (path, len) = file(world, suffix);
+                world.truncate_file(B, &path, len - 3);
+            };
+            assert!(!keeps_incarnation(conf, stop), "{conf}{suffix}");
+        }
+    }
+}
+
+#[test]
+fn relaxing_the_fsync_policy_gives_up_the_proof() {
+    for option in [
+        "appendfsync everysec",
+        "appendonly no",
+        "no-appendfsync-on-rewrite yes",
+    ] {
+        let stop = |world: &mut World| {
+            assert_eq!(field(world, B, "sync_survives_crash"), "1");
+            ok(world, B, &format!("CONFIG SET {option}"));
+            ok(world, A, "SET key 2");
+            assert_eq!(field(world, B, "sync_survives_crash"), "0");
+            // The node starts with `appendfsync always` again.
+            power_loss(world);
+        };
+        assert!(!keeps_incarnation(ALWAYS, stop), "{option}");
+    }
+}
+
+#[test]
+fn restarted_primary_refuses_commands_until_it_is_promoted_again() {
+    let mut world = shard(ALWAYS);
+    ok(&mut world, A, "SET key 1");
+    let epoch = field(&mut world, A, "sync_epoch");
+    world.crash(A, Loss::Unsynced);
+    world.isolate(A);
+    world.restart(A).unwrap();
+    world.advance_ms(100);
+    assert_eq!(field(&mut world, A, "sync_state"), "awaiting-promotion");
+    for command in ["GET key", "SET key 2", "FLUSHALL"] {
+        assert!(
+            world.cmd(A, command).starts_with("-CLUSTERDOWN "),
+            "{command}"
+        );
+    }
+    world.network_mut().heal();
+    assert_eq!(await_primary(&mut world, &[A, B, C]), A);
+    assert_ne!(field(&mut world, A, "sync_epoch"), epoch);
+    assert_eq!(call(&mut world, A, "GET key"), bulk("1"));
+}
+
+#[test]
+fn primary_that_restarts_empty_is_replaced_before_the_node_timeout() {
+    let mut world = shard("");
+    ok(&mut world, A, "SET key 1");
+    world.kill(A);
+    world.restart(A).unwrap();
+    world.wait_for(1500, |world| !world.is_primary(A));
+    let successor = await_primary(&mut world, &[B, C]);
+    assert_eq!(call(&mut world, successor, "GET key"), bulk("1"));
+    until(&mut world, |world| members(world, successor) == [A, B, C]);
+}
+
+fn restart_all(world: &mut World) {
+    for host in [A, B, C] {
+        world.restart(host).unwrap();
+    }
+}
+
+#[test]
+fn power_loss_of_all_members_is_survived_with_appendfsync_always() {
+    let mut world = shard(ALWAYS);
+    ok(&mut world, A, "SET key 1");
+    for host in [A, B, C] {
+        world.crash(host, Loss::Unsynced);
+    }
+    // The replicas alone have enough proof.
+    world.restart(B).unwrap();
+    world.restart(C).unwrap();
+    let primary = await_primary(&mut world, &[B, C]);
+    assert_eq!(call(&mut world, primary, "GET key"), bulk("1"));
+}
+
+#[test]
+fn clean_restart_of_all_members_needs_no_operator() {
+    for conf in [RDB, EVERYSEC] {
+        let mut world = shard(conf);
+        ok(&mut world, A, "SET key 1");
+        for host in [A, B, C] {
+            shut_down(&mut world, host, "SHUTDOWN");
+        }
+        restart_all(&mut world);
+        let primary = await_primary(&mut world, &[A, B, C]);
+        assert_eq!(call(&mut world, primary, "GET key"), bulk("1"));
+    }
+}
+
+#[test]
+fn shard_without_a_provable_copy_stays_down_until_an_unclean_failover() {
+    for chosen in [A, B] {
+        let mut world = shard(EVERYSEC);
+        ok(&mut world, A, "SET key 1");
+        world.advance_ms(3000);
+        for host in [A, B, C] {
+            world.crash(host, Loss::Unsynced);
+        }
+        restart_all(&mut world);
+        world.advance_ms(15_000);
+        fails(&mut world, A, "GET key", "CLUSTERDOWN");
+        assert!(!world.is_primary(B) && !world.is_primary(C));
+        assert!(refusal(&mut world, chosen).contains("sync set"));
+        ok(&mut world, chosen, "CLUSTER FAILOVER UNCLEAN");
+        assert_eq!(await_primary(&mut world, &[A, B, C]), chosen);
+        assert_eq!(call(&mut world, chosen, "GET key"), bulk("1"));
+    }
+}
