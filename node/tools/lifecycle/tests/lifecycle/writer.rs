@@ -72,10 +72,10 @@ impl Writer {
         for (index, expected) in self.values.iter().enumerate().filter(|it| *it.1 > 0) {
             let owner = world.owner_of(key(index).as_bytes()).unwrap();
             let connection = world.connect(owner).unwrap();
-            world.request(connection, &["GET", &key(index)]);
+            let mut reply = world.request(connection, &["GET", &key(index)]);
             // With synchronous replication, the reply waits for the replicas.
-            let mut reply = world.receive(connection);
-            while reply.is_empty() && world.is_connected(connection) {
+            let deadline = world.elapsed() + Duration::from_secs(5);
+            while reply.is_empty() && world.elapsed() < deadline {
                 world.run_for(Duration::from_millis(1)).unwrap();
                 reply = world.receive(connection);
             }
