@@ -104,6 +104,16 @@ class Cluster {
     return answers ?? (health === "well" || health === "suspected");
   }
 
+  /** Returns whether synchronous replication makes a primary refuse commands. */
+  static lacksSyncSet({ sync }) {
+    return sync?.state === "awaiting-promotion" || (sync?.state === "too-few-replicas" && !sync.is_optin);
+  }
+
+  /** Returns whether a primary can serve its slots. */
+  static serves(owner) {
+    return Cluster.answers(owner) && !Cluster.lacksSyncSet(owner);
+  }
+
   /** Commands a second of all primaries. Their replicas repeat the writes, which are not to be counted twice. */
   get rate() {
     return [...this.nodes.values()].reduce((sum, node) => sum + (node.role === "primary" ? node.rate ?? 0 : 0), 0);
@@ -111,7 +121,7 @@ class Cluster {
 
   /** Whether primaries refuse what clients want of them, since other slots have none. */
   get refuses() {
-    return this.served === 0 && this.shards.some(({ owner }) => owner && Cluster.answers(owner));
+    return this.served === 0 && this.shards.some(({ owner }) => owner && Cluster.serves(owner));
   }
 
   #takeNodes({ nodes, gone = [] }) {

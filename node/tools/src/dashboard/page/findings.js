@@ -83,6 +83,10 @@ function stageOf(cluster, at) {
   const { begin } = cluster.outage;
   const steps = cluster.stepsBetween(begin, Infinity);
   const waiting = cluster.shards.filter(({ owner }) => owner && !Cluster.answers(owner)).length;
+  const elapsed = seconds(Math.max(0, at - begin));
+  if (!waiting && cluster.shards.some(({ owner }) => owner && Cluster.lacksSyncSet(owner))) {
+    return `for ${elapsed}: waiting for a member of the sync set`;
+  }
   const waits = steps.promoted
     ? waiting
       ? `${plural(waiting, "shard is", "shards are")} waiting for failover`
@@ -94,5 +98,5 @@ function stageOf(cluster, at) {
         : steps.suspected
           ? "suspected down, waiting for a majority to agree"
           : "failure not detected yet";
-  return `for ${seconds(Math.max(0, at - begin))}: ${waits}`;
+  return `for ${elapsed}: ${waits}`;
 }

@@ -52,7 +52,7 @@ class SlotsView {
     let free = SLOTS;
     for (const { owner, slots } of shards) {
       free -= slots;
-      if (owner && !Cluster.answers(owner)) lost.push(...owner.slots);
+      if (owner && !Cluster.serves(owner)) lost.push(...owner.slots);
     }
     const parts = [];
     if (lost.length) parts.push(`Slots with an unavailable primary: ${ranges(lost, 4)}.`);
@@ -100,7 +100,7 @@ class SlotsView {
         pen.clearRect(left, 0, right - left, height);
         pen.fillStyle = `oklch(${colour("shard-light")} ${values ? 0.02 : colour("shard-chroma")} ${hueOf(number)})`;
         pen.fillRect(left, 0, right - left, height);
-        const lost = !Cluster.answers(owner);
+        const lost = !Cluster.serves(owner);
         if (lost || refuses) {
           // Who only refuses is still there.
           const high = lost ? height : height / 4;

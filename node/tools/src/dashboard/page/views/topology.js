@@ -174,10 +174,7 @@ function shardName({ number, nodes }) {
 
 /** @param {Shard} shard */
 function isLost({ owner }) {
-  if (!owner) return false;
-  const { state, is_optin } = owner.sync ?? {};
-  const refuses = state === "awaiting-promotion" || (state === "too-few-replicas" && !is_optin);
-  return refuses || !Cluster.answers(owner);
+  return owner !== null && !Cluster.serves(owner);
 }
 
 /** @param {Shard} shard */

@@ -108,6 +108,7 @@ interface ChartData {
 
 declare class Cluster {
   static answers(node: ClusterNode): boolean;
+  static serves(owner: ClusterNode): boolean;
   nodes: Map<string, ClusterNode>;
   shards: Shard[];
   migrations: Migration[];
