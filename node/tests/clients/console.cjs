@@ -21,6 +21,17 @@ async function runPlan(page, step) {
 }
 
 const SCENARIOS = {
+  /** Needs a shard with synchronous replication, and the PID of its only replica to kill. */
+  async sync(page, pid) {
+    await page.locator(".sync:visible").nth(1).waitFor();
+    await page.locator("article button").first().click();
+    await waitForText(page, "#node dd", "on, at least 1 replica");
+    await press(page, "Close");
+    process.kill(Number(pid), "SIGKILL");
+    await waitForText(page, "article.lost", "too few replicas");
+    await page.getByText("waiting for a member of the sync set").waitFor();
+  },
+
   /** Needs three shards whose slot migrations never complete, and the address of an empty node. */
   async operations(page, spare) {
     await press(page, "Add shard…");

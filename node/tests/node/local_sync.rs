@@ -5,6 +5,8 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::mpsc::{self, Receiver};
 
+use crate::dashboard::Dashboard;
+use crate::dashboard_page::browse;
 use crate::harness::cluster::{Node, run_to_end};
 use crate::harness::{Client, WAIT_TIMEOUT, free_ports, shoal};
 use crate::local::Local;
@@ -90,7 +92,7 @@ fn cut_with_sync_replication_loses_nothing_and_the_cluster_restarts_with_its_dat
 }
 
 #[test]
-fn create_with_two_data_nodes_states_the_choice_and_doctor_reports_a_missing_replica() {
+fn create_with_two_data_nodes_states_the_choice_and_tools_report_a_missing_replica() {
     let start = |line| Node::start(shoal(), &["repl-diskless-sync-delay 0", line]);
     let nodes = ["no", "no", "yes"].map(|it| format!("cluster-arbiter {it}"));
     let mut nodes = Vec::from_iter(nodes.iter().map(String::as_str).map(start));
@@ -112,6 +114,12 @@ fn create_with_two_data_nodes_states_the_choice_and_doctor_reports_a_missing_rep
     let (ok, output) = run(&["ping", "--cluster", &addresses[1], &addresses[2]]);
     assert!(ok, "{output}");
 
+    let (dashboard, pid) = (
+        Dashboard::start(&[&addresses[0]]),
+        nodes[1].client().info("process_id"),
+    );
+    browse("sync", &dashboard.url(), &[&pid]);
+    // Without a browser, the replica is still running.
     nodes[1].kill();
     let mut client = nodes[0].client();
     client.wait_for_text(&["INFO", "replication"], "sync_state:too-few-replicas");
