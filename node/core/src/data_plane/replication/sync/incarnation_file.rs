@@ -175,6 +175,11 @@ impl IncarnationFile {
         );
     }
 
+    /// Removes any claim that a crash has left behind when the mode was last turned off.
+    pub(super) fn clear(&mut self, outbox: &mut Outbox) {
+        self.replace(None, outbox);
+    }
+
     pub(super) const fn is_unchecked(&self) -> bool {
         self.is_unchecked
     }
@@ -277,8 +282,7 @@ impl IncarnationFile {
         (self.at_exit, self.exit) = (None, None);
     }
 
-    /// Deletes the file, because synchronous replication is off. A claim that survives is harmless,
-    /// since no later sync set starts with its incarnation.
+    /// Deletes the file, because synchronous replication is off.
     pub(super) fn remove(self, outbox: &mut Outbox) {
         let remove = DiskOperation::Remove { path: self.path };
         outbox.submit_disk_op(Lane::Log, remove, DiskPurpose::Cleanup);

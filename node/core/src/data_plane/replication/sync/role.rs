@@ -67,6 +67,8 @@ impl DataPlane {
         let mut file = IncarnationFile::new(&self.config, me);
         if self.loading.is_starting() {
             file.read(&mut self.outbox);
+        } else {
+            file.clear(&mut self.outbox);
         }
         let node = SyncNode::new(me, Incarnation(self.rng.next_u64()), shard);
         self.sync = Some(Box::new(SyncReplication::new(me, node, file)));
