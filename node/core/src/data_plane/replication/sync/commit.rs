@@ -56,7 +56,7 @@ impl DataPlane {
     fn update_sync_identity(&mut self) {
         if let Some((sync, upstream)) = self.sync.as_ref().zip(self.upstream.as_mut())
             // A promoted replica is about to close its link.
-            && sync.node.shard().primary != sync.me
+            && (sync.node.shard().primary != sync.me || upstream.link.sync_identity().is_none())
             && let identity = Some(sync.node.identity(sync.is_eligible))
             && identity != upstream.link.sync_identity()
         {
