@@ -37,6 +37,8 @@ pub(crate) enum Verdict {
 pub(crate) fn accesses_data(spec: &CommandSpec, flags: CommandFlags) -> bool {
     flags.intersects(MAY_WRITE | CommandFlags::READONLY)
         || attributes(spec).intersects(RUNS_SCRIPT)
+        // Function libraries are replicated like keys, but these commands have no flag for that.
+        || matches!(spec.name, "function|list" | "function|dump")
         // The reply shows whether a watched key has changed.
         || Transaction::is_exec(spec)
 }
