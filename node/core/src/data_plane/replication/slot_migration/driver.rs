@@ -230,7 +230,9 @@ impl SlotMigrator<'_> {
                 }
                 Some(ImportEvent::TakeOver { deadline }) => {
                     let plan = Box::new(job.plan.clone());
-                    self.outbox.send_to_control(match job.record_version {
+                    // An import that began before the mode was turned on has no version, and fails.
+                    let version = self.sync.as_ref().map(|_| job.record_version.unwrap_or(0));
+                    self.outbox.send_to_control(match version {
                         Some(record_version) => ToControl::TakeOverSlotsSince {
                             plan,
                             deadline,
