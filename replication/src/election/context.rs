@@ -117,8 +117,8 @@ pub enum ElectionError {
     EpochExhausted,
     /// Synchronous replication is on, and this node may lack committed data.
     #[error(
-        "this node is not in the sync set, so it may lack acknowledged writes. Restart a member, or \
-         accept the loss with CLUSTER FAILOVER UNCLEAN"
+        "this node is not in the sync set, so it may lack acknowledged writes. Bring back a \
+         member that kept its data, or accept the loss with CLUSTER FAILOVER UNCLEAN"
     )]
     NotInSyncSet,
 }
