@@ -1,4 +1,4 @@
-//! Restarts of all nodes at once, under load.
+//! Clean restarts, and crashes of all nodes at once.
 
 use super::Shard;
 use crate::harness::cluster::{Node, wait_long};
@@ -38,6 +38,33 @@ fn clean_restart_of_all_nodes_with_rdb_files_loses_no_write() {
 #[test]
 fn clean_restart_of_all_nodes_with_aofs_loses_no_write() {
     clean_restart(&["appendonly yes", "appendfsync everysec"]);
+}
+
+/// Nothing commits while all replicas load a snapshot, so a full resync would be an outage.
+#[test]
+fn clean_restart_of_primary_under_reads_needs_no_full_resync() {
+    // The delay leaves time for reads during the final save. The long timeout rules out a failover.
+    let options = [
+        "save 3600 1",
+        "rdb-key-save-delay 100000",
+        "cluster-node-timeout 30000",
+    ];
+    let Some(mut shard) = Shard::start(3, 0, &options) else {
+        return;
+    };
+    let outcome = shard.run(
+        "Clean restart of the primary",
+        |shard, primary, workload| {
+            let node = &mut shard.cluster.nodes[primary];
+            node.signal("-TERM");
+            workload.pace();
+            node.wait_for_exit();
+            node.restart();
+            workload.wait_for_write(|_| true);
+            assert_eq!(node.client().info_number("sync_full"), 0);
+        },
+    );
+    outcome.assert_linearizable();
 }
 
 #[test]

@@ -96,8 +96,9 @@ impl SyncChecks<'_> {
         }
         let db = self.clients.db_of(client);
         let must_wait = match self.clients.transaction_to_execute(client, spec) {
-            // A paused stream admits no marker.
-            _ if self.pause.for_failover() => true,
+            // A paused stream admits no marker. During a shutdown, one would also put the replicas
+            // ahead of the final snapshot, and force a full resync after the restart.
+            _ if self.pause.for_handover_or_shutdown() => true,
             Some(transaction) => transaction
                 .commands_with_db()
                 .any(|(db, it)| self.may_misread(db, it.spec, it.args())),
