@@ -65,7 +65,7 @@ fn compare_on(cores: &str, scale: Scale) -> Result<(), Box<dyn Error>> {
     let label = format!("{cores}; peers send WAIT 1 0 after each SET");
     println!("\n{}", Comparison::header_of(&label, &names));
 
-    let runs = scale.runs.div_ceil(2);
+    let runs = scale.runs.div_ceil(3);
     for (operation, pipeline) in [(SET, 16), (SET, 1), (GET, 16), (GET, 1)] {
         let commands = scale.commands / if pipeline == 1 { 6 } else { 1 };
         let metrics = Comparison::measure(&mut pairs, runs, |pair| {
