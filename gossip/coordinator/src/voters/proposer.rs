@@ -63,6 +63,9 @@ pub(super) struct Proposer {
     retry_at: Option<Instant>,
     /// The number of retries since the last progress.
     attempts: u32,
+    /// The number of times since the last progress that this voter has retried or given up its own
+    /// work. Unlike `attempts`, it outlasts an election that was given up.
+    voter_retries: u32,
 }
 
 /// The state that a [`Proposer`] reads and changes.
@@ -121,6 +124,11 @@ impl Proposer {
 
     /// Restarts the backoff after a commit or a change in the reachable voters.
     pub(super) fn reset_backoff(&mut self) {
+        self.voter_retries = 0;
+        self.become_idle();
+    }
+
+    fn become_idle(&mut self) {
         (self.sent, self.retry_at, self.attempts) = (None, None, 0);
     }
 
@@ -146,15 +154,19 @@ impl Proposer {
                 nodes.iter().for_each(|node| cx.agreement.probe(*node));
             }
             Step::Propose(change) if is_new || is_due => self.propose(cx, change, is_due),
-            _ if is_due && needs_retry && cx.gossip.reaches_majority() => cx.agreement.retry(),
+            _ if is_due && needs_retry && cx.gossip.reaches_majority() => {
+                self.voter_retries = self.voter_retries.saturating_add(1);
+                cx.agreement.retry();
+            }
             _ => {}
         }
         if matches!(step, Step::Done | Step::Wait) && !cx.agreement.needs_retry() {
-            return self.reset_backoff();
+            return self.become_idle();
         }
         self.sent = Some(step);
         if self.retry_at.is_none() {
-            let doublings = (self.attempts / ATTEMPTS_PER_DOUBLING).min(MAX_DOUBLINGS);
+            let attempts = self.attempts.max(self.voter_retries);
+            let doublings = (attempts / ATTEMPTS_PER_DOUBLING).min(MAX_DOUBLINGS);
             let wait = FIRST_RETRY * (1 << doublings);
             // Jitter keeps two candidates from interrupting each other repeatedly.
             let jitter = wait * (cx.rng.next_u32() % 100) / 200;

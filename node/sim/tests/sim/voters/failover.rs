@@ -168,3 +168,16 @@ fn target_that_restarts_before_it_learns_of_its_takeover_keeps_the_imported_keys
     world.advance_ms(100);
     assert_eq!(call(&mut world, B, "GET b"), "$5\r\nvalue\r\n");
 }
+
+#[test]
+fn failover_completes_when_an_election_outlasts_the_first_retry() {
+    for millis in [200, 500] {
+        let text = format!(
+            "nodes 9\nprimaries 3\nquiet 1s\nvoters 1-3\nsync {millis}ms\nkill 1\nwait 40s"
+        );
+        let scenario: shoal_sim::Scenario = text.parse().unwrap();
+        let report = scenario.run(&mut |_| {});
+        assert_eq!(report.outcome.result, Ok(()));
+        assert!(report.outage < Some(Duration::from_secs(40)), "{millis} ms");
+    }
+}
