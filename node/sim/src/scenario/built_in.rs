@@ -122,6 +122,14 @@ impl Scenario {
                 Step::Act(Action::Heal),
             ],
         };
+        if mode.is_some() {
+            // A connected replica can be promoted only once it has joined the sync set.
+            let steps = self.steps.into_iter().flat_map(|step| {
+                let pause = (step == Step::UntilWell).then_some(Step::Wait(timeout / 4));
+                [Some(step), pause]
+            });
+            self.steps = steps.flatten().collect();
+        }
         let setup = voters.map(|voters| Step::Act(Action::Voters(voters)));
         self.steps.splice(..0, setup.into_iter().chain(mode));
         self

@@ -56,3 +56,13 @@ fn sync_replication_step_fails_without_voters_or_replicas() {
         assert!(error.to_string().contains(part), "{error}");
     }
 }
+
+#[test]
+fn reshard_with_the_mode_on_has_no_refused_command() {
+    let text = "nodes 9\nprimaries 3\nquiet 1s\nvoters 1-3\nsync-replication yes";
+    let scenario: Scenario = text.parse().unwrap();
+    let report = scenario.with(BuiltInScenario::Reshard).run(&mut |event| {
+        assert!(!matches!(event.what, ScenarioEvent::Refused(..)), "{event}");
+    });
+    assert_eq!(report.outcome.result, Ok(()));
+}
