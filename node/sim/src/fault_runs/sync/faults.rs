@@ -43,7 +43,7 @@ impl Run {
     fn inject_fault(&mut self) -> Result<(), SimError> {
         let mut hosts = self.shuffled_hosts();
         let list = self.draw.below(self.owners.len() as u32) as usize;
-        let primary = self.owners[list];
+        let primary = self.owners[list].host;
         if self.draw.below(3) == 0 {
             hosts.sort_by_key(|host| *host != primary);
         }
@@ -128,10 +128,11 @@ impl Run {
             self.send(host, "SHUTDOWN NOW");
             self.run_for(Duration::from_millis(200))?;
         }
-        // After a crash with `appendfsync always`, losing synced bytes would be a broken fsync.
-        let may_truncate =
-            !self.world.is_running(host) || self.setup.persistence != Persistence::AofAlways;
         self.kill(host);
+        // With this claim, losing synced bytes would amount to a broken fsync. A crash leaves it in
+        // place, and so does a shutdown before the data is loaded.
+        let claim = self.world.file(host, INCARNATION_FILE);
+        let may_truncate = !claim.is_some_and(|it| it.ends_with(b" always\n"));
         let files = self.world.files(host);
         let victim = self.draw.below(files.len() as u32 + 1) as usize;
         match files.get(victim) {
@@ -221,7 +222,7 @@ impl Run {
 
     fn disturb_node(&mut self, host: HostId) {
         let by = Duration::from_secs(self.draw.pick(&[1, 60, 86_400]));
-        match self.draw.below(7) {
+        match self.draw.below(8) {
             0 => self.world.set_clock(host, Jump::Forward(by)),
             1 => self.world.set_clock(host, Jump::Back(by)),
             2 => self.send(host, "CONFIG SET sync-eligible no"),
@@ -229,7 +230,14 @@ impl Run {
                 self.world.note(host, format_args!("data plane suspended"));
                 self.world.suspend_data_plane(host);
             }
-            4 if self.setup.persistence == Persistence::AofAlways => {
+            4 => {
+                let minimum = self.draw.below(3);
+                self.send(
+                    host,
+                    &format!("CLUSTER CONFIG-SET min-sync-replicas {minimum}"),
+                );
+            }
+            5 if self.setup.persistence == Persistence::AofAlways => {
                 let option = self
                     .draw
                     .pick(&["appendfsync no", "no-appendfsync-on-rewrite yes"]);
@@ -245,7 +253,7 @@ impl Run {
     /// Starts to migrate the slot of a list to another shard, and sometimes interrupts that.
     fn migrate(&mut self, list: usize) -> Result<(), SimError> {
         let (source, slot) = (
-            self.owners[list],
+            self.owners[list].host,
             self.world.clients.appenders.lists[list].slot(),
         );
         let target = self.shuffled_hosts().into_iter().find_map(|host| {

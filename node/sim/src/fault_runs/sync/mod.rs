@@ -7,7 +7,7 @@ mod setup;
 use core::time::Duration;
 
 use shoal_simnet::{Faults, HostId};
-use shoal_slots::{SlotSet, SyncMode};
+use shoal_slots::{ShardId, SlotSet, SyncMode};
 
 use super::{Outcome, check_replicas_converge};
 use crate::clients::{List, Workload};
@@ -121,13 +121,32 @@ impl SyncOutcome {
     }
 }
 
+#[derive(Clone, Copy)]
+struct Owner {
+    host: HostId,
+    shard: ShardId,
+}
+
+impl Owner {
+    /// Returns the primary of a list according to the newest record, unless that node is down.
+    fn of(world: &World, list: &List) -> Option<Self> {
+        let record = world.newest_record()?;
+        let id = record.owner(list.slot())?;
+        let mut hosts = world.hosts().into_iter();
+        Some(Self {
+            host: hosts.find(|host| world.id_of(*host) == Some(id))?,
+            shard: record.shards().get(&id)?.id,
+        })
+    }
+}
+
 struct Run {
     world: World,
     draw: Draw,
     setup: Setup,
     machines: Vec<Machine>,
     /// The last known primary of each list.
-    owners: Vec<HostId>,
+    owners: Vec<Owner>,
     totals: SyncOutcome,
 }
 
@@ -175,11 +194,12 @@ impl Run {
             for workload in [waiting, waiting, other, reader] {
                 self.world.add_appender(list.into(), workload, THINK);
             }
-            self.owners.push(HostId(list.into()));
         }
+        let lists = self.world.clients.appenders.lists.iter();
+        self.owners = lists.filter_map(|it| Owner::of(&self.world, it)).collect();
     }
 
-    /// Repairs all faults, and restores the options that the operator has changed.
+    /// Repairs all faults, and makes all replicas eligible again.
     fn repair(&mut self) -> Result<(), SimError> {
         self.world
             .note(HostId(0), format_args!("all faults are repaired"));
@@ -212,6 +232,11 @@ impl Run {
             for host in self.world.hosts() {
                 self.revive(host)?;
             }
+            if self.has_changed_minimum() {
+                let minimum = self.setup.min_replicas;
+                let command = format!("CLUSTER CONFIG-SET min-sync-replicas {minimum}");
+                self.send(HostId(0), &command);
+            }
             if self.world.elapsed() > start + UNCLEAN_DELAY
                 && let Some((slots, survivor)) = self.find_shard_without_proof()
             {
@@ -228,6 +253,9 @@ impl Run {
 
     /// Returns the reason why the cluster does not count as recovered.
     fn find_problem(&mut self) -> Option<String> {
+        if self.has_changed_minimum() {
+            return Some("min-sync-replicas is not restored".into());
+        }
         for host in self.world.hosts() {
             let state = self.world.replication_info(host, "sync_state");
             if let Some(state) = state.filter(|it| it != "ok" && self.world.owns_slots(host)) {
@@ -238,6 +266,11 @@ impl Run {
             }
         }
         (!self.world.is_healthy()).then(|| "the nodes disagree, or a slot is not served".into())
+    }
+
+    fn has_changed_minimum(&self) -> bool {
+        let options = self.world.newest_record().map(|it| it.sync_options());
+        options.is_some_and(|it| u32::from(it.min_replicas) != self.setup.min_replicas)
     }
 
     fn check_lists(&mut self, abandoned: &SlotSet) -> Result<(), SimError> {
@@ -267,27 +300,14 @@ impl Run {
     fn run_for(&mut self, time: Duration) -> Result<(), SimError> {
         self.world.run_for(time)?;
         self.observe_machines();
-        let (shards, spares) = self.setup.primaries();
-        let shard_of = |host: HostId| host.0 % u32::from(shards + spares);
-        for (list, known) in self
-            .world
-            .clients
-            .appenders
-            .lists
-            .iter()
-            .zip(&mut self.owners)
-        {
-            let newest = self.world.newest_owner(list.slot());
-            let is_owner = |host: &HostId| newest.is_some() && self.world.id_of(*host) == newest;
-            let owner = self
-                .world
-                .hosts()
-                .into_iter()
-                .find(is_owner)
-                .unwrap_or(*known);
-            if shard_of(owner) != shard_of(*known) {
+        let lists = &self.world.clients.appenders.lists;
+        for (list, known) in lists.iter().zip(&mut self.owners) {
+            let Some(owner) = Owner::of(&self.world, list) else {
+                continue;
+            };
+            if owner.shard != known.shard {
                 self.totals.outcome.moved += 1;
-            } else if owner != *known {
+            } else if owner.host != known.host {
                 self.totals.outcome.promoted += 1;
             }
             *known = owner;

@@ -79,16 +79,16 @@ impl Setup {
             Persistence::AofAlways => "save \"\"\nappendonly yes\nappendfsync always",
         };
         let mut conf = format!(
-            "{persistence}\nmin-sync-replicas {}\nrepl-backlog-size 16kb\nshutdown-timeout 1\n\
-             cluster-allow-replica-migration no\n",
+            "{persistence}\nmin-sync-replicas {}\nrepl-backlog-size 16kb\nshutdown-timeout 1\n",
             self.min_replicas
         );
-        let choices: [(&str, &[&str]); 7] = [
+        let choices: [(&str, &[&str]); 8] = [
             ("sync-replica-timeout", &["100", "300", "1000"]),
             ("repl-diskless-sync", &["yes", "no"]),
             ("repl-diskless-sync-delay", &["0", "0", "1"]),
             ("repl-diskless-load", &["disabled", "swapdb", "on-empty-db"]),
             ("aof-use-rdb-preamble", &["yes", "no"]),
+            ("cluster-allow-replica-migration", &["yes", "no", "no"]),
             ("cluster-allow-reads-when-down", &["yes", "no"]),
             ("cluster-require-full-coverage", &["yes", "no", "no"]),
         ];
