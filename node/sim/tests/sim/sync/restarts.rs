@@ -114,6 +114,24 @@ fn truncation_after_a_clean_shutdown_loses_the_incarnation() {
     }
 }
 
+/// Unlike a replica, a new primary still has the base file that it created at its first start.
+#[test]
+fn truncation_of_an_aof_that_was_never_rewritten_loses_the_incarnation() {
+    for (removed, is_kept) in [(0, true), (1, false)] {
+        let mut world = shard(ALWAYS);
+        ok(&mut world, A, "SET key 1");
+        let before = field(&mut world, A, "sync_incarnation");
+        shut_down(&mut world, A, "SHUTDOWN");
+        let mut files = world.files(A).into_iter();
+        let (path, len) = files.find(|(it, _)| it.ends_with(".1.incr.aof")).unwrap();
+        world.truncate_file(A, &path, len - removed);
+        world.restart(A).unwrap();
+        let primary = await_primary(&mut world, &[A, B, C]);
+        assert_eq!(call(&mut world, primary, "GET key"), bulk("1"));
+        assert_eq!(field(&mut world, A, "sync_incarnation") == before, is_kept);
+    }
+}
+
 #[test]
 fn relaxing_the_fsync_policy_gives_up_the_proof() {
     for option in [

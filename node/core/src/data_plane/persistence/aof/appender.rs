@@ -100,6 +100,8 @@ pub(super) struct Appender {
     /// The total size of the AOF in bytes right after the last rewrite (`aof_base_size` in `INFO`).
     base_size: u64,
     current_size: u64,
+    /// The size of the empty base file that startup has created, which the sizes above omit.
+    created_base_size: u64,
     /// The delay before each write that `DEBUG AOF-FLUSH-SLEEP` has set, in microseconds.
     flush_sleep: u64,
 }
@@ -589,6 +591,16 @@ impl Appender {
     pub(super) const fn set_sizes(&mut self, base: u64, current: u64) {
         self.base_size = base;
         self.current_size = current;
+        self.created_base_size = 0;
+    }
+
+    pub(super) const fn note_created_base(&mut self, size: u64) {
+        self.created_base_size = size;
+    }
+
+    /// Returns the total size of the files, in bytes.
+    pub(super) const fn size_on_disk(&self) -> u64 {
+        self.current_size + self.created_base_size
     }
 
     /// Returns two sizes of the whole AOF in bytes: right after the last rewrite, and now.

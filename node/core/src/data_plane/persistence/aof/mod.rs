@@ -197,7 +197,7 @@ impl Aof {
 
     /// Returns the total size of the files if they durably hold the whole dataset.
     pub(crate) fn synced_size(&self) -> Option<u64> {
-        let (_, size) = self.appender.sizes();
+        let size = self.appender.size_on_disk();
         self.has_synced(self.position()).then_some(size)
     }
 
@@ -718,6 +718,7 @@ impl Aof {
                     bytes
                 }
             };
+            self.appender.note_created_base(bytes.len() as u64);
             steps.extend(files.base_steps(&base, bytes, outbox));
         }
         let opened = manifest.increments().last().map(|last| last.name.clone());
