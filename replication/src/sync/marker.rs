@@ -8,8 +8,9 @@ use core::time::Duration;
 use shoal_slots::{Instant, ReplOffset};
 
 /// The wait before a marker whose only purpose is to announce a commit. A busy primary appends a
-/// marker for its clients sooner, and so saves a round trip per write.
-const ANNOUNCEMENT_DELAY: Duration = Duration::from_millis(1);
+/// marker for its clients sooner, and so saves a round trip per write. A much shorter wait would
+/// make a driver poll instead of sleeping.
+const ANNOUNCEMENT_DELAY: Duration = Duration::from_millis(3);
 
 #[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
 pub(super) struct Markers {

@@ -382,8 +382,8 @@ fn commit_is_announced_once_and_the_stream_then_stays_idle() {
     let mut primary = Driver::leading(1, &[A, B]);
     let written = primary.write(10);
     primary.ack(B, written);
-    assert_eq!(primary.set().announce_at(), Some(at(1).instant));
-    primary.wait(1);
+    assert_eq!(primary.set().announce_at(), Some(at(3).instant));
+    primary.wait(3);
     assert_eq!(primary.end, written + 1);
     primary.ack(B, primary.end);
     assert_eq!(primary.set().announce_at(), None);
@@ -396,7 +396,7 @@ fn commit_is_announced_once_and_the_stream_then_stays_idle() {
 #[test]
 fn commit_is_announced_again_to_a_replica_that_has_resynchronized() {
     let mut primary = Driver::leading(0, &[A]);
-    primary.wait(1);
+    primary.wait(3);
     primary.connect(B);
     assert_eq!(primary.set().announce_at(), None);
     primary.ack(B, primary.end);
