@@ -148,3 +148,20 @@ impl ScenarioEvent {
         }
     }
 }
+
+impl crate::BuiltInScenario {
+    #[doc(hidden)]
+    #[deprecated = "lacks the later scenarios; use `all`"]
+    pub const ALL: [Self; 10] = [
+        Self::KillOne,
+        Self::KillHalf,
+        Self::Partition,
+        Self::Flapping,
+        Self::RollingRestart,
+        Self::SlowDisk,
+        Self::SlowLink,
+        Self::ClockJump,
+        Self::Reshard,
+        Self::BadDay,
+    ];
+}

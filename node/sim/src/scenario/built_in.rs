@@ -43,20 +43,23 @@ pub enum BuiltInScenario {
 }
 
 impl BuiltInScenario {
-    /// All built-in scenarios, in display order.
-    pub const ALL: [Self; 11] = [
-        Self::KillOne,
-        Self::KillHalf,
-        Self::Partition,
-        Self::Flapping,
-        Self::RollingRestart,
-        Self::SlowDisk,
-        Self::SlowLink,
-        Self::ClockJump,
-        Self::Reshard,
-        Self::BadDay,
-        Self::SplitBrain,
-    ];
+    /// Returns all built-in scenarios, in display order.
+    pub fn all() -> impl Iterator<Item = Self> {
+        [
+            Self::KillOne,
+            Self::KillHalf,
+            Self::Partition,
+            Self::Flapping,
+            Self::RollingRestart,
+            Self::SlowDisk,
+            Self::SlowLink,
+            Self::ClockJump,
+            Self::Reshard,
+            Self::BadDay,
+            Self::SplitBrain,
+        ]
+        .into_iter()
+    }
 
     /// Returns the name used on the command line.
     #[must_use]
@@ -263,11 +266,9 @@ impl FromStr for BuiltInScenario {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let known = Self::ALL
-            .into_iter()
-            .find(|built_in| built_in.name() == text);
+        let known = Self::all().find(|built_in| built_in.name() == text);
         known.ok_or_else(|| {
-            let known = Self::ALL.map(Self::name).join(", ");
+            let known = Vec::from_iter(Self::all().map(Self::name)).join(", ");
             format!("unknown scenario; expected one of {known}")
         })
     }

@@ -229,7 +229,7 @@ mod tests {
     fn scenario_round_trips_through_text() {
         let mut scenarios: Vec<Scenario> = (0..20).map(Scenario::from_seed).collect();
         scenarios.extend((0..20).map(Scenario::failovers));
-        let named = BuiltInScenario::ALL.map(|built_in| Scenario::default().with(built_in));
+        let named = BuiltInScenario::all().map(|built_in| Scenario::default().with(built_in));
         scenarios.extend(named);
         for scenario in scenarios {
             let text = scenario.to_string();

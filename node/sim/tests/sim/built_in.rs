@@ -32,7 +32,7 @@ fn any_node_failed(events: &[TimedEvent]) -> bool {
 
 #[test]
 fn all_built_in_scenarios_pass() {
-    for built_in in BuiltInScenario::ALL {
+    for built_in in BuiltInScenario::all() {
         let (report, _) = run(1, 10, built_in);
         assert!(report.idle.packets > 0, "{built_in}: no bus traffic");
     }

@@ -46,7 +46,7 @@ pub(super) fn scenarios(nodes: &[Node], node_timeout: Option<Duration>) -> Vec<N
         name: fault.name(),
         text: cluster.clone().with(fault).to_string(),
     };
-    BuiltInScenario::ALL.map(named).into()
+    BuiltInScenario::all().map(named).collect()
 }
 
 /// Simulates the scenario in `text`, and returns the HTML replay.

@@ -70,7 +70,7 @@ enum Source {
 }
 
 fn help() -> String {
-    let names = BuiltInScenario::ALL.map(BuiltInScenario::name).join(", ");
+    let names = Vec::from_iter(BuiltInScenario::all().map(BuiltInScenario::name)).join(", ");
     format!("A built-in scenario ({names}) or the path of a scenario file")
 }
 
@@ -79,7 +79,7 @@ fn read(text: &str) -> Result<Source, String> {
         return Ok(Source::Named(fault));
     }
     let file = std::fs::read(text).map_err(|error| {
-        let names = BuiltInScenario::ALL.map(BuiltInScenario::name).join(", ");
+        let names = Vec::from_iter(BuiltInScenario::all().map(BuiltInScenario::name)).join(", ");
         format!("not a built-in scenario ({names}) or a readable file: {error}")
     })?;
     let file = read_text(&file).map_err(|error| format!("{text}: {error}"))?;
