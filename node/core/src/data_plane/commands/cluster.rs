@@ -18,6 +18,7 @@ use crate::data_plane::clients::session::Flags;
 use crate::data_plane::execution::call::{Call, Flow, NOT_AN_INTEGER};
 use crate::data_plane::execution::reply::{Outcome, Reply};
 use crate::data_plane::replication::slot_changes::{SlotReplicator, keys_in_named_slot};
+use crate::data_plane::replication::sync::NOT_PROMOTED;
 use crate::data_plane::sentinel::standalone::check_slot_move;
 use crate::data_plane::settings::Settings;
 use crate::data_plane::{ClientId, DataPlane};
@@ -160,6 +161,10 @@ pub(crate) fn forward(
     if let Some(slot) = slot_to_set(&request).filter(|_| !plane.is_replica()) {
         if call.arg_is(3, "MIGRATING") || call.arg_is(3, "IMPORTING") {
             check_slot_move(plane.sentinel.as_deref())?;
+        }
+        // Such a primary may have lost the slot's keys, and would take the slot for empty.
+        if plane.sync.as_ref().and_then(|sync| sync.refusal()) == Some(NOT_PROMOTED) {
+            return Err(NOT_PROMOTED.into());
         }
         if plane.slot_migrations.exporting().contains(slot) {
             return Err("ERR Slot export in progress.".into());

@@ -70,6 +70,8 @@ fn primary_that_awaits_a_promotion_exports_no_slots() {
     world.advance_ms(100);
     let command = migrate_to(&world, B);
     fails(&mut world, A, &command, "CLUSTERDOWN");
+    let command = format!("CLUSTER SETSLOT {SLOT} NODE {}", id(&world, B));
+    fails(&mut world, A, &command, "CLUSTERDOWN");
 }
 
 #[test]
