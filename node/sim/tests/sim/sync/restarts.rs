@@ -238,3 +238,26 @@ fn shard_without_a_provable_copy_stays_down_until_an_unclean_failover() {
         assert_eq!(call(&mut world, chosen, "GET key"), bulk("1"));
     }
 }
+
+#[test]
+fn crashed_primary_with_a_truncated_aof_yields_to_a_replica() {
+    let mut world = shard(ALWAYS);
+    ok(&mut world, A, "SET key 1");
+    world.kill(A);
+    let mut files = world.files(A).into_iter();
+    let (path, len) = files.rfind(|(it, _)| it.ends_with(".incr.aof")).unwrap();
+    world.truncate_file(A, &path, len - 3);
+    world.restart(A).unwrap();
+    let primary = await_primary(&mut world, &[B, C]);
+    assert_eq!(call(&mut world, primary, "GET key"), bulk("1"));
+}
+
+#[test]
+fn crashed_primary_returns_if_no_replica_takes_over() {
+    let mut world = shard(&format!("{ALWAYS}cluster-replica-no-failover yes\n"));
+    ok(&mut world, A, "SET key 1");
+    world.kill(A);
+    world.restart(A).unwrap();
+    await_field(&mut world, A, "sync_state", "ok");
+    until(&mut world, |world| call(world, A, "GET key") == bulk("1"));
+}

@@ -10,6 +10,8 @@ use crate::messages::ToControl;
 
 /// An offset that is never committed.
 const NEVER: ReplOffset = ReplOffset(u64::MAX);
+/// The time that a resigned primary leaves for an election, in units of `sync-replica-timeout`.
+const ELECTION_TIMEOUTS: u32 = 3;
 
 impl DataPlane {
     /// Assigns the commit that this call's output waits for, and releases the output that no longer
@@ -185,7 +187,13 @@ impl DataPlane {
             self.outbox
                 .send_to_control(ToControl::Incarnation(electable));
         }
-        if let Some((revision, request)) = sync.node.poll_request() {
+        let request = if sync.role == SyncRole::Inactive && electable.is_some() {
+            let (now, wait) = (self.outbox.now.instant, sync.timeout * ELECTION_TIMEOUTS);
+            sync.succession.poll_request(&mut sync.node, now, wait)
+        } else {
+            sync.node.poll_request()
+        };
+        if let Some((revision, request)) = request {
             self.outbox
                 .send_to_control(ToControl::SyncRequest { revision, request });
         }

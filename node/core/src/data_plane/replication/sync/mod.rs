@@ -10,6 +10,7 @@
 //! | `commit.rs` | appends markers, acknowledges, and releases output at the end of each call |
 //! | `checks.rs` | refuses or postpones commands |
 //! | `incarnation_file.rs` | keeps the incarnation across a restart |
+//! | `succession.rs` | prefers another member to a primary that has crashed |
 //! | `publishes.rs` | withholds Pub/Sub messages for other nodes |
 //! | `status.rs` | the fields of `INFO` |
 
@@ -19,6 +20,7 @@ mod incarnation_file;
 mod publishes;
 mod role;
 mod status;
+mod succession;
 
 use core::time::Duration;
 
@@ -33,6 +35,7 @@ pub(crate) use incarnation_file::{FileStep, LoadedData};
 use publishes::HeldPublishes;
 use role::SyncRole;
 pub(crate) use status::info_lines;
+use succession::Succession;
 
 /// The data plane's state while synchronous replication is on.
 #[derive(Debug)]
@@ -48,6 +51,7 @@ pub(crate) struct SyncReplication {
     me: NodeId,
     mode: SyncMode,
     role: SyncRole,
+    succession: Succession,
     /// Whether the cluster view gives this node's shard any slot.
     has_slots: bool,
     /// This node's role in the cluster view.
@@ -89,6 +93,7 @@ impl SyncReplication {
             me,
             mode: SyncMode::No,
             role: SyncRole::Undecided,
+            succession: Succession::default(),
             has_slots: false,
             routed_role: Role::Primary,
             links: Vec::new(),

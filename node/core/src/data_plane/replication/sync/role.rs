@@ -5,8 +5,8 @@ use shoal_coordinator::SyncView;
 use shoal_replication::{ShardState, SyncMembers, SyncNode};
 use shoal_slots::{Epoch, Incarnation, NodeId, ReplOffset, SyncMode, SyncOptions};
 
-use super::SyncReplication;
 use super::incarnation_file::{IncarnationFile, LoadedData};
+use super::{Succession, SyncReplication};
 use crate::data_plane::{DataPlane, LogLevel};
 
 /// The role that the withheld output belongs to. The awaited offsets mean nothing in another role.
@@ -43,8 +43,8 @@ impl DataPlane {
         if let Some(sync) = &mut self.sync {
             let old = sync.node.shard();
             if shard.is_vacant && !old.is_vacant {
-                let text = "The primary has restarted and cannot prove that it kept its data. \
-                            Waiting for a member of the sync set to take over";
+                let text = "The primary has restarted, and may have lost data. Waiting for a member \
+                            of the sync set to take over";
                 self.outbox.log(LogLevel::Warning, text);
             }
             if shard.epoch != old.epoch && shard.primary == myself && old.primary == myself {
@@ -125,6 +125,9 @@ impl DataPlane {
         if old != SyncRole::Undecided {
             sync.closed_clients += clients.close_uncommitted(outbox);
         }
+        if role != SyncRole::Inactive {
+            sync.succession = Succession::default();
+        }
         if matches!(old, SyncRole::Leader(..)) {
             clients.forget_uncommitted_writes(outbox);
         }
@@ -155,6 +158,7 @@ impl DataPlane {
         let text = match sync.file.check(loaded, &sync.node, &mut self.outbox) {
             Some(incarnation) => {
                 sync.node.restore(incarnation);
+                sync.succession.has_crashed = sync.file.survives_crash();
                 format!("The loaded data is complete. Keeping incarnation {incarnation}")
             }
             None => format!(
