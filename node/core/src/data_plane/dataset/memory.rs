@@ -35,6 +35,8 @@ pub(crate) struct MemoryUsage {
     pub(crate) clients: u64,
     /// Client output that consists of notifications about evicted keys. Also included in `clients`.
     pub(crate) eviction_output: u64,
+    /// Client output that has waited for the sync set. Also included in `clients`.
+    pub(crate) delayed_output: u64,
     /// AOF data that has not been written yet.
     pub(crate) aof: u64,
     /// Command latency statistics.
@@ -56,8 +58,14 @@ impl MemoryUsage {
     ///
     /// Evicting a key can increase these: its `DEL` is buffered for replicas and the AOF, and a
     /// running snapshot may retain its value. If they counted, eviction would cause more eviction.
+    /// Delayed output is exempt so that a stalled replica does not evict the dataset.
     pub(crate) const fn not_counted_for_evict(&self) -> u64 {
-        self.surplus + self.aof + self.snapshot + self.eviction_output + self.lazy_free
+        self.surplus
+            + self.aof
+            + self.snapshot
+            + self.eviction_output
+            + self.delayed_output
+            + self.lazy_free
     }
 }
 
@@ -142,6 +150,7 @@ impl MemoryUsers<'_> {
             },
             clients: self.clients.memory.held(),
             eviction_output: self.clients.eviction_output.memory(),
+            delayed_output: self.clients.delayed_memory(),
             aof: self.aof.memory(),
             timing: self.timing.commands().memory(),
         }

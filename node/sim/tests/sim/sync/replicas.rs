@@ -109,3 +109,20 @@ fn eviction_on_the_primary_is_replicated() {
     assert_eq!(world.read(client), NIL);
     assert_eq!(call(&mut world, B, "DBSIZE"), ":0\r\n");
 }
+
+#[test]
+fn replies_withheld_for_a_stalled_replica_evict_no_keys() {
+    let mut world = shard("maxmemory-policy allkeys-random\n");
+    assert_eq!(call(&mut world, A, "SETRANGE key 199999 x"), ":200000\r\n");
+    let info = call(&mut world, A, "INFO memory");
+    let used = info.lines().find_map(|it| it.strip_prefix("used_memory:"));
+    let limit = used.unwrap().parse::<u64>().unwrap() + 1_000_000;
+    ok(&mut world, A, &format!("CONFIG SET maxmemory {limit}"));
+    world.suspend_data_plane(B);
+    let clients: Vec<_> = (0..10).map(|_| held(&mut world, A, "GET key")).collect();
+    resume(&mut world, B);
+    for client in clients {
+        assert!(world.read(client).starts_with("$200000\r\n"));
+    }
+    assert_eq!(call(&mut world, A, "DBSIZE"), ":1\r\n");
+}

@@ -38,6 +38,9 @@ impl DataPlane {
             }
         }
         self.aof.set_waiting_clients(self.clients.held_clients());
+        if self.settings.maxmemory > 0 {
+            self.clients.measure_delayed_output();
+        }
         self.report_sync(&mut sync);
         let has_committed = before != sync.node.set().map(|set| set.committed());
         self.sync = Some(sync);

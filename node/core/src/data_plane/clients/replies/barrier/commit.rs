@@ -26,6 +26,10 @@ pub(super) struct Commits {
     waits_by_default: bool,
     /// Whether push messages are currently independent of this node's data.
     exempts_pushes: bool,
+    /// The clients whose output buffer has not been empty since it was withheld.
+    delayed: Vec<ClientId>,
+    /// The memory of those buffers in bytes.
+    delayed_memory: u64,
 }
 
 impl Barrier {
@@ -130,6 +134,40 @@ impl Clients {
         {
             self.exempt_output(client, start);
         }
+    }
+
+    /// Updates [`Self::delayed_memory`].
+    pub(crate) fn measure_delayed_output(&mut self) {
+        let Some(commits) = &mut self.barrier.commits else {
+            return;
+        };
+        for client in &self.barrier.holding {
+            let held = self
+                .sessions
+                .get_mut(*client)
+                .and_then(|it| it.held.as_mut());
+            if held.is_some_and(|held| !core::mem::replace(&mut held.is_listed_as_delayed, true)) {
+                commits.delayed.push(*client);
+            }
+        }
+        commits.delayed_memory = 0;
+        commits.delayed.retain(|client| {
+            let Some(session) = self.sessions.get_mut(*client) else {
+                return false;
+            };
+            commits.delayed_memory += session.output.capacity() as u64;
+            session.held.as_mut().is_some_and(|held| {
+                held.is_listed_as_delayed = !session.output.is_empty();
+                held.is_listed_as_delayed
+            })
+        });
+    }
+
+    /// Returns the memory of the output that has piled up behind a commit, in bytes. It includes
+    /// released output until the client has read it.
+    pub(crate) fn delayed_memory(&self) -> u64 {
+        let commits = self.barrier.commits.as_ref();
+        commits.map_or(0, |commits| commits.delayed_memory.min(self.memory.held()))
     }
 
     /// Returns the clients whose output waits for a commit, and the times since which they wait.

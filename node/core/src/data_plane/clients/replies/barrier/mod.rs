@@ -121,6 +121,8 @@ pub(crate) struct HeldOutput {
     exempt: usize,
     /// Whether the unmarked output needs a commit even though the client has since opted out.
     has_waited: bool,
+    /// Whether the output buffer is exempt from `maxmemory`, because it was withheld.
+    is_listed_as_delayed: bool,
     /// Whether the client is in [`Barrier::submitted`].
     submitted: bool,
     /// Whether the client is closing, and [`DataEvent::Close`] must be emitted once all its
