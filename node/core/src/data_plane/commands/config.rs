@@ -8,7 +8,7 @@ use crate::data_plane::clients::Clients;
 use crate::data_plane::clients::blocked::Blocked;
 use crate::data_plane::clients::session::Flags;
 use crate::data_plane::event::LogLevel;
-use crate::data_plane::execution::call::{Call, Flow};
+use crate::data_plane::execution::call::{Call, Flow, is_word};
 use crate::data_plane::execution::reply::{Outcome, Reply};
 use crate::data_plane::outbox::Outbox;
 use crate::data_plane::persistence::aof::AofContext;
@@ -50,6 +50,11 @@ pub(crate) fn set(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
         return Err(SetError::Syntax.to_string());
     };
     let pairs: Vec<_> = pairs.iter().map(|&[name, value]| (name, value)).collect();
+    let is_cluster_wide =
+        |name| is_word(name, "sync-replication") || is_word(name, "min-sync-replicas");
+    if pairs.iter().any(|(name, _)| is_cluster_wide(name)) {
+        return Err("ERR CONFIG SET failed - can't set immutable config. This option is cluster-wide: use CLUSTER CONFIG-SET".into());
+    }
     let protected = plane.config.enable_protected_configs();
     let context = SetContext {
         protected_allowed: is_allowed(protected, &plane.clients, call),
