@@ -63,13 +63,20 @@ impl SyncOptions {
         if self.min_sync_replicas.is_some() {
             propose(first, &set("min-sync-replicas", &min_text)).await?;
         }
-        if first.option("sync-replication").await.as_deref() != Some("optin") {
+        let is_opt_in = first.option("sync-replication").await.as_deref() == Some("optin");
+        if !is_opt_in {
             propose(first, &set("sync-replication", "yes")).await?;
         }
         await_sync_sets(members).await?;
         print(&format!(
             "Synchronous replication is on, with min-sync-replicas {min}."
         ));
+        if is_opt_in {
+            print(
+                "The mode is optin, so only connections that send CLIENT SYNC-REPLICATION ON are \
+                 protected. To protect all, run CLUSTER CONFIG-SET sync-replication yes.",
+            );
+        }
         if let Some(note) = trade_off(replicas, min) {
             print(note);
         }
