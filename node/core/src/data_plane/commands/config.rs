@@ -52,8 +52,12 @@ pub(crate) fn set(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
     let pairs: Vec<_> = pairs.iter().map(|&[name, value]| (name, value)).collect();
     let is_cluster_wide =
         |name| is_word(name, "sync-replication") || is_word(name, "min-sync-replicas");
-    if pairs.iter().any(|(name, _)| is_cluster_wide(name)) {
-        return Err("ERR CONFIG SET failed - can't set immutable config. This option is cluster-wide: use CLUSTER CONFIG-SET".into());
+    if let Some((name, _)) = pairs.iter().find(|(name, _)| is_cluster_wide(name)) {
+        return Err(format!(
+            "ERR CONFIG SET failed (possibly related to argument '{}') - can't set immutable config. \
+             This option is cluster-wide: use CLUSTER CONFIG-SET",
+            name.escape_ascii()
+        ));
     }
     let protected = plane.config.enable_protected_configs();
     let context = SetContext {
