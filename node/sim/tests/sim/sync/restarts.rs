@@ -156,7 +156,7 @@ fn restarted_primary_refuses_commands_until_it_is_promoted_again() {
     let mut world = shard(ALWAYS);
     ok(&mut world, A, "SET key 1");
     let epoch = field(&mut world, A, "sync_epoch");
-    world.crash(A, Loss::Unsynced);
+    shut_down(&mut world, A, "SHUTDOWN");
     world.isolate(A);
     world.restart(A).unwrap();
     world.advance_ms(100);
