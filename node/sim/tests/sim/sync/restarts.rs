@@ -1,5 +1,7 @@
 //! A restarted node is electable only if it can prove that it has kept its data.
 
+use core::time::Duration;
+
 use shoal_sim::Loss;
 
 use super::failover::refusal;
@@ -77,6 +79,27 @@ fn proof_of_a_clean_shutdown_is_valid_only_once() {
             power_loss(world);
         };
         assert!(!keeps_incarnation(conf, stop), "{conf}");
+    }
+}
+
+#[test]
+fn shutdown_at_any_moment_of_startup_keeps_the_incarnation() {
+    for conf in [RDB, EVERYSEC, ALWAYS] {
+        let stop = |world: &mut World| {
+            clean_shutdown(world);
+            for step in 0..100 {
+                world.restart(B).unwrap();
+                world.run_for(Duration::from_micros(100 * step)).unwrap();
+                until(world, |world| {
+                    // `World::command` would complete the pending disk operations first.
+                    if let Some(client) = world.connect(B) {
+                        world.send(client, b"SHUTDOWN\r\n");
+                    }
+                    !world.is_running(B)
+                });
+            }
+        };
+        assert!(keeps_incarnation(conf, stop), "{conf}");
     }
 }
 

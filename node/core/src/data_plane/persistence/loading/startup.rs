@@ -172,6 +172,9 @@ impl DataPlane {
             }
         }
         self.restore_incarnation(history.map(|(history, _)| LoadedData::Rdb(history)));
+        if let Some(sync) = &mut self.sync {
+            sync.file.finish_startup();
+        }
         self.update_sync_role();
         if self.is_replica() {
             self.serve_link();

@@ -116,6 +116,11 @@ pub(crate) struct IncarnationFile {
     unsynced_until: Option<u64>,
     /// Whether startup has yet to compare the stored claim with the loaded data.
     is_unchecked: bool,
+    /// Whether the node is loading its data or opening its AOF. It acknowledges nothing meanwhile, and
+    /// a shutdown writes no claim, so a proven claim must stay.
+    is_starting: bool,
+    /// Whether the process exits without a final claim. Startup can still complete meanwhile.
+    is_exiting: bool,
     /// The claim that may be on disk, besides `writing`.
     stored: Option<Claim>,
     /// The claim that the pending disk operations install.
@@ -142,6 +147,8 @@ impl IncarnationFile {
             syncs_always: false,
             unsynced_until: None,
             is_unchecked: false,
+            is_starting: false,
+            is_exiting: false,
             stored: None,
             writing: None,
             is_clearing: false,
@@ -162,7 +169,7 @@ impl IncarnationFile {
     /// Reads the file at startup. The result precedes that of the AOF manifest, which uses the same
     /// lane, and therefore the end of loading.
     pub(super) fn read(&mut self, outbox: &mut Outbox) {
-        self.is_unchecked = true;
+        (self.is_unchecked, self.is_starting) = (true, true);
         let (path, len) = (self.path.clone(), FILE_LEN_MAX);
         submit(
             DiskOperation::Read {
@@ -203,6 +210,11 @@ impl IncarnationFile {
         None
     }
 
+    /// Lets [`Self::advance`] replace the claim that startup has found.
+    pub(crate) const fn finish_startup(&mut self) {
+        self.is_starting = false;
+    }
+
     /// Returns whether the node would keep its incarnation if it crashed now.
     pub(super) fn survives_crash(&self) -> bool {
         !self.is_clearing && !self.has_failed && self.stored.is_some_and(|it| it.data.is_none())
@@ -218,7 +230,7 @@ impl IncarnationFile {
         outbox: &mut Outbox,
     ) -> Option<ReplOffset> {
         const NOTHING: Option<ReplOffset> = Some(ReplOffset(0));
-        if self.is_unchecked {
+        if self.is_starting || self.is_exiting {
             return NOTHING;
         }
         if !self.syncs_always
@@ -275,6 +287,7 @@ impl IncarnationFile {
     /// Returns `true` if the exit must wait for the file. [`Self::advance`] then requests it.
     pub(crate) fn delay_exit(&mut self, request: ShutdownRequest) -> bool {
         self.exit = self.at_exit.map(|_| request);
+        self.is_exiting = self.exit.is_none();
         self.exit.is_some()
     }
 
