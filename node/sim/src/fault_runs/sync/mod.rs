@@ -233,7 +233,7 @@ impl Run {
                 self.revive(host)?;
             }
             if self.has_changed_minimum() {
-                let minimum = self.setup.min_replicas;
+                let minimum = self.feasible_minimum();
                 let command = format!("CLUSTER CONFIG-SET min-sync-replicas {minimum}");
                 self.send(HostId(0), &command);
             }
@@ -270,7 +270,21 @@ impl Run {
 
     fn has_changed_minimum(&self) -> bool {
         let options = self.world.newest_record().map(|it| it.sync_options());
-        options.is_some_and(|it| u32::from(it.min_replicas) != self.setup.min_replicas)
+        options.is_some_and(|it| u32::from(it.min_replicas) != self.feasible_minimum())
+    }
+
+    /// Returns the run's `min-sync-replicas`, unless a shard with fewer replicas has received slots
+    /// while the option was lower.
+    fn feasible_minimum(&self) -> u32 {
+        let hosts = self.world.hosts();
+        let nodes = hosts.iter().filter_map(|host| self.world.gossip(*host));
+        let shards: Vec<ShardId> = nodes.map(|gossip| gossip.my_shard()).collect();
+        let size = |id: ShardId| shards.iter().filter(|it| **it == id).count() as u32;
+        let record = self.world.newest_record();
+        let entries = record.iter().flat_map(|it| it.shards().values());
+        entries
+            .map(|entry| size(entry.id).saturating_sub(1))
+            .fold(self.setup.min_replicas, u32::min)
     }
 
     fn check_lists(&mut self, abandoned: &SlotSet) -> Result<(), SimError> {

@@ -68,5 +68,7 @@ fn sync_run_is_deterministic() {
 
 #[test]
 fn sync_run_passes_with_seeds_that_previously_found_bugs() {
-    run_seeds([1606], |seed| SyncRun::from_seed(seed).run().outcome);
+    run_seeds([1606, 7052, 9732], |seed| {
+        SyncRun::from_seed(seed).run().outcome
+    });
 }
