@@ -114,8 +114,9 @@ class TopologyView {
       say(address, node.address);
       say(vote, node.vote ?? "");
       show(vote, Boolean(node.vote));
-      say(sync, "sync");
-      show(sync, node.sync?.state === "ok" || node.sync?.state === "member");
+      const isMember = node.sync?.state === "ok" || node.sync?.state === "member";
+      say(sync, isMember ? "sync" : "");
+      show(sync, isMember);
       say(health, symbol && `${symbol} ${condition}`);
       say(more, loadOf(node));
     };
