@@ -304,8 +304,9 @@ fn command_list_filters_by_category_and_pattern() {
     assert_eq!(text("COMMAND LIST FILTERBY ACLCAT foo"), "*0");
     assert_eq!(text("COMMAND LIST FILTERBY MODULE foo"), "*0");
     assert_eq!(text("COMMAND LIST FILTERBY PATTERN CONFIG"), "*1 $6 config");
-    let matching = "*8 $24 cluster|set-config-epoch $6 config $10 config|get $11 config|help \
-                    $16 config|resetstat $14 config|rewrite $10 config|set $18 cluster|saveconfig";
+    let matching = "*9 $24 cluster|set-config-epoch $6 config $10 config|get $11 config|help \
+                    $16 config|resetstat $14 config|rewrite $10 config|set $18 cluster|saveconfig \
+                    $18 cluster|config-set";
     let mut ours: Vec<String> = text("COMMAND LIST FILTERBY PATTERN *onfi*")
         .split(' ')
         .map(String::from)
