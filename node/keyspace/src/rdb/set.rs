@@ -1,5 +1,8 @@
 //! RDB loading and saving of sets, as an intset, a listpack or individual members.
 
+use bytes::Bytes;
+use hashbrown::HashTable;
+use hashbrown::hash_table::Entry;
 use shoal_rdb::listpack::{Element, ListpackRef, canonical_integer};
 use shoal_rdb::{Value as RdbValue, ValueWriter};
 
@@ -8,6 +11,7 @@ use crate::encodings::collection::Collection as _;
 use crate::encodings::context::EditContext;
 use crate::encodings::pack::Pack;
 use crate::encodings::set::{Ints, Set, SetRef, SetTable};
+use crate::hashing::KeyHasher;
 
 impl RdbCollection for Set {
     fn add(&mut self, part: RdbValue, context: EditContext<'_>) -> bool {
@@ -43,6 +47,15 @@ impl RdbCollection for Set {
                 {
                     *self = Self::Table(SetTable::with_capacity(len));
                 }
+                if self.is_empty()
+                    && len <= options.set_max_listpack_entries
+                    && has_distinct_hashes(&members, context.hasher)
+                {
+                    for member in &members {
+                        self.add_absent(Element::Str(member), context);
+                    }
+                    return true;
+                }
                 members.chunks(PREFETCHED).all(|members| {
                     if let Self::Table(set) = self {
                         for member in members {
@@ -72,4 +85,16 @@ fn add_all<'m>(
     context: EditContext<'_>,
 ) -> bool {
     members.all(|member| set.add(member, context))
+}
+
+/// Returns `true` only if `members` has no duplicate.
+fn has_distinct_hashes(members: &[Bytes], hasher: &KeyHasher) -> bool {
+    let mut seen = HashTable::with_capacity(members.len());
+    members.iter().all(|member| {
+        let hash = hasher.hash(member);
+        let entry = seen.entry(hash, |it| *it == hash, |it| *it);
+        let is_new = matches!(entry, Entry::Vacant(_));
+        entry.or_insert(hash);
+        is_new
+    })
 }

@@ -124,16 +124,16 @@ fn count_parts(file: &[u8]) -> usize {
 }
 
 #[test]
-fn loading_large_set_with_duplicate_member_in_later_chunk_fails() {
-    for version in [10, 11] {
+fn loading_set_with_duplicate_member_in_first_or_later_chunk_fails() {
+    for (version, len) in [(10, 20), (10, 3000), (11, 3000)] {
         let mut writer = Writer::new(WriterConfig {
             version,
             ..WriterConfig::default()
         });
         let attributes = Attributes::default();
-        let mut set = writer.entry(&attributes, b"set").set(3000);
-        for i in 0..3000 {
-            set.member(format!("{}", if i == 2999 { 5 } else { i }).as_bytes());
+        let mut set = writer.entry(&attributes, b"set").set(len);
+        for i in 0..len {
+            set.member(format!("m{}", if i == len - 1 { 5 } else { i }).as_bytes());
         }
         let file = writer.finish();
         let mut reader = Reader::new(Limits::default());

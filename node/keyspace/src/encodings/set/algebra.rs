@@ -60,7 +60,7 @@ impl<'k> Combined<'k> {
             return Self::Large(members);
         }
         for member in members {
-            empty.add(member, context);
+            empty.add_absent(member, context);
         }
         Self::Set(empty)
     }

@@ -167,6 +167,21 @@ impl Set {
         }
     }
 
+    /// Adds a member that the set does not contain. Unlike [`Self::add`], this does not search a
+    /// listpack, which would take quadratic time for a whole set.
+    pub(crate) fn add_absent(&mut self, member: Element<'_>, context: EditContext<'_>) {
+        let mut digits = itoa::Buffer::new();
+        if let Self::Pack(pack) = self
+            && let text = member.text(&mut digits)
+            && fits_pack(pack.len(), text.len(), context.options)
+            && pack.has_room_for(text.len())
+        {
+            pack.push(text);
+        } else {
+            self.add(member, context);
+        }
+    }
+
     /// Removes a member. Returns `true` if it was present.
     pub(crate) fn remove(&mut self, member: Element<'_>, hasher: &KeyHasher) -> bool {
         let mut digits = itoa::Buffer::new();
