@@ -41,6 +41,8 @@ pub struct Node {
     pub(crate) domain: String,
     pub(crate) status: Status,
     pub(crate) is_voter: bool,
+    /// The primary that has replaced this one, which is down and so has not become its replica.
+    pub(crate) successor: Option<NodeId>,
     is_arbiter: bool,
 }
 
@@ -78,6 +80,7 @@ impl Node {
             bus_port: peer.bus_port,
             domain: String::new(),
             is_voter: false,
+            successor: None,
             is_arbiter: status.voters.is_arbiter(id.as_str()),
             status,
         }
@@ -134,6 +137,11 @@ impl Node {
     /// Returns `true` if the node is a replica that its shard's sync set excludes.
     pub(crate) fn is_outside_sync_set(&self) -> bool {
         self.status.sync.as_ref().is_some_and(|it| it.is_excluded())
+    }
+
+    /// Returns `true` if the node is listed like a primary that was failed over while it was down.
+    pub(crate) fn may_be_replaced(&self) -> bool {
+        self.state == State::Down && self.primary.is_none() && self.slots.is_empty()
     }
 
     /// Returns the IP address that other nodes use.
@@ -220,6 +228,29 @@ impl Cluster {
     pub(crate) fn primary_of<'a>(&'a self, node: &'a Node) -> &'a Node {
         let chain = core::iter::successors(Some(node), |it| self.node(it.primary?));
         chain.take(self.nodes.len()).last().unwrap_or(node)
+    }
+
+    /// Like [`Self::primary_of`], but also follows a primary that is down to its successor.
+    pub(crate) fn current_primary_of<'a>(&'a self, node: &'a Node) -> &'a Node {
+        let primary = self.primary_of(node);
+        let successor = primary.successor.and_then(|id| self.node(id));
+        successor.unwrap_or(primary)
+    }
+
+    /// Determines the successors of the failed-over primaries among `shard`, the nodes that have one
+    /// shard ID.
+    pub(crate) fn note_shard(&mut self, shard: &[NodeId]) {
+        let nodes = shard.iter().filter_map(|id| self.node(*id));
+        let is_current = |it: &&Node| it.primary.is_none() && (it.is_up() || !it.slots.is_empty());
+        // Redis keeps the shard ID of a replica that is reset, so two primaries can share one.
+        let [successor] = Vec::from_iter(nodes.filter(is_current).map(|it| it.id))[..] else {
+            return;
+        };
+        for node in &mut self.nodes {
+            if node.may_be_replaced() && shard.contains(&node.id) {
+                node.successor = Some(successor);
+            }
+        }
     }
 
     /// Returns the node that replied at `address`, or the reason why none did.

@@ -2,11 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use shoal_resp::Frame;
 use shoal_slots::{Address, NodeId};
 
 use crate::cluster::{Cluster, Node, State};
 use crate::error::{Error, refuse};
-use crate::io::Io;
+use crate::io::{Io, Request};
 use crate::status::{Peer, Status};
 
 /// The maximum number of addresses that one survey queries.
@@ -58,11 +59,29 @@ impl Surveyor {
             }
             self.query(missing, &mut replies).await;
         };
-        let cluster = replies.into_cluster(root, listed, &self.named);
+        let mut cluster = replies.into_cluster(root, listed, &self.named);
+        if cluster.nodes.iter().any(Node::may_be_replaced) {
+            self.find_successors(&mut cluster).await?;
+        }
         self.members.truncate(1);
         self.members
             .extend(cluster.up().map(|it| it.address.clone()));
         Ok(cluster)
+    }
+
+    /// Finds the shards of the primaries that were failed over, which `CLUSTER NODES` omits.
+    async fn find_successors(&self, cluster: &mut Cluster) -> Result<(), Error> {
+        let root = cluster.node(cluster.root);
+        let requests = root.map(|root| Request::to(&root.address).with("CLUSTER SHARDS"));
+        for response in self.io.exchange(Vec::from_iter(requests)).await {
+            for reply in response?.iter().flatten() {
+                let shards = reply.as_items().unwrap_or_default();
+                for nodes in shards.iter().filter_map(node_ids) {
+                    cluster.note_shard(&nodes);
+                }
+            }
+        }
+        Ok(())
     }
 
     async fn query(&self, mut addresses: Vec<Address>, replies: &mut Replies) {
@@ -151,4 +170,17 @@ impl Replies {
         nodes.sort_by(|a, b| (&a.address, a.id).cmp(&(&b.address, b.id)));
         Cluster::new(root, nodes, self.ids)
     }
+}
+
+/// Returns the IDs of the nodes in one element of a `CLUSTER SHARDS` reply.
+fn node_ids(shard: &Frame) -> Option<Vec<NodeId>> {
+    let nodes = field(shard, b"nodes")?.as_items()?.iter();
+    let id = |node| NodeId::parse(field(node, b"id")?.as_bytes()?).ok();
+    nodes.map(id).collect()
+}
+
+fn field<'a>(map: &'a Frame, name: &[u8]) -> Option<&'a Frame> {
+    let mut pairs = map.as_pairs()?;
+    let (_, value) = pairs.find(|(key, _)| key.as_bytes() == Some(name))?;
+    Some(value)
 }

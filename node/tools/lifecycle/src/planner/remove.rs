@@ -19,12 +19,12 @@ pub(super) fn leaving(cluster: &Cluster, named: Option<&Node>) -> Result<BTreeSe
     let Some(named) = named else {
         return Ok(BTreeSet::new());
     };
-    let primary = cluster.primary_of(named).id;
+    let primary = cluster.current_primary_of(named).id;
     let is_reset = |node: &Node| {
         node.state == State::Detached && node.status.is_alone() && node.slots.is_empty()
     };
     let members = cluster.members();
-    let leaving = members.filter(|it| cluster.primary_of(it).id == primary || is_reset(it));
+    let leaving = members.filter(|it| cluster.current_primary_of(it).id == primary || is_reset(it));
     let leaving = leaving.map(|node| node.id).collect();
     check_root_stays(cluster, &leaving)?;
     Ok(leaving)
@@ -83,11 +83,12 @@ pub(super) fn next(
 
 /// Removes `nodes`, which own no slots, in the given order.
 pub(super) fn retire(nodes: &[&Node], last: Option<NodeId>) -> Next {
-    // A replica that is down belongs to the shard only while its primary is listed.
-    let is_dead_replica = |node: &&&Node| {
-        node.state == State::Down && node.primary.is_some() && Some(node.id) != last
+    // A node that is down belongs to the shard only while its primary or successor is listed.
+    let is_dead_follower = |node: &&&Node| {
+        let has_primary = node.primary.or(node.successor).is_some();
+        node.state == State::Down && has_primary && Some(node.id) != last
     };
-    if let Some(node) = nodes.iter().find(is_dead_replica) {
+    if let Some(node) = nodes.iter().find(is_dead_follower) {
         return Next::Step(Step::Forget(node.name()));
     }
     match (nodes.iter().find(|node| node.is_up()), nodes.first()) {

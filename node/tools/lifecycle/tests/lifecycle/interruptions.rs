@@ -80,6 +80,18 @@ fn remove_shard_with_a_dead_replica_completes_after_a_kill_at_any_step() {
 }
 
 #[test]
+fn remove_shard_after_a_failover_completes_after_a_kill_at_any_step() {
+    let fail_over = |harness: &mut Harness| {
+        harness.kill(B);
+        harness.wait_until(|it| it.world.gossip(E).unwrap().myself().is_primary());
+    };
+    for named in [B, E] {
+        let goal = Goal::RemoveShard(member(named));
+        kill_at_every_step(fail_over, &goal, "A:8192+D C:8192+F");
+    }
+}
+
+#[test]
 fn replacement_of_a_running_primary_completes_after_a_kill_at_any_step() {
     kill_at_every_step(|_| {}, &replace(B, false), "A:5461+D C:5462+F X:5461+E");
 }
