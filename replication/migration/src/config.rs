@@ -8,6 +8,10 @@ pub(crate) const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(1);
 /// The minimum time for which a Valkey source keeps writes paused after `FAILOVER-GRANTED`.
 pub(crate) const GRANT_PAUSE_MIN: Duration = Duration::from_secs(2);
 
+/// The longest wait for `CONFIRM` after a final takeover. The wait only keeps the source from serving
+/// stale reads until it learns of the takeover.
+const FINAL_CONFIRM_TIMEOUT: Duration = Duration::from_secs(1);
+
 /// The target sends `PROCESSED` each time it has applied this many more bytes.
 pub(crate) const REPORT_INTERVAL: u64 = 128 * 1024;
 
@@ -30,6 +34,9 @@ pub struct MigrationConfig {
     /// Whether the source fences a target that aborts after the grant, instead of resuming writes at
     /// once. Such a target may have taken over, and been replaced by its replica since.
     pub fence_after_abort: bool,
+    /// Whether no fence can undo a takeover, because both are decided by consensus. The target then
+    /// waits at most one second for `CONFIRM`.
+    pub takeover_is_final: bool,
 }
 
 impl MigrationConfig {
@@ -37,6 +44,15 @@ impl MigrationConfig {
     /// majority of the cluster.
     pub(crate) fn propagation_time(&self) -> Duration {
         self.node_timeout.saturating_mul(2)
+    }
+
+    /// Returns the time for which a target without `CONFIRM` delays writes.
+    pub(crate) fn confirm_timeout(&self) -> Duration {
+        if self.takeover_is_final {
+            self.propagation_time().min(FINAL_CONFIRM_TIMEOUT)
+        } else {
+            self.propagation_time()
+        }
     }
 }
 
@@ -49,6 +65,7 @@ impl Default for MigrationConfig {
             pause_backlog_max: Some(0),
             backlog_max: Some(256 * 1024 * 1024),
             fence_after_abort: false,
+            takeover_is_final: false,
         }
     }
 }

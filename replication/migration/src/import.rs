@@ -276,7 +276,7 @@ impl Import {
             Stage::Unconfirmed { ref mut timer } => {
                 // A partitioned node refuses writes anyway, so only a suspension must not count.
                 timer.sample(now.instant, true);
-                if timer.has_expired(&self.config) {
+                if timer.has_expired(self.config.confirm_timeout()) {
                     self.close();
                 }
             }

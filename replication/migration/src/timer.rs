@@ -4,8 +4,6 @@ use core::time::Duration;
 
 use shoal_slots::Instant;
 
-use crate::config::MigrationConfig;
-
 /// The interval at which the state of the cluster is sampled.
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -43,8 +41,8 @@ impl ContactTimer {
         self.last_sample + SAMPLE_INTERVAL
     }
 
-    /// Returns `true` if a claim that the majority knows of would have reached this node by now.
-    pub(crate) fn has_expired(&self, config: &MigrationConfig) -> bool {
-        self.in_contact >= config.propagation_time()
+    /// Returns `true` once the node has been in contact for `timeout`.
+    pub(crate) fn has_expired(&self, timeout: Duration) -> bool {
+        self.in_contact >= timeout
     }
 }

@@ -143,6 +143,7 @@ impl DataPlane {
             }
             ToData::OpenSlots(open) => SlotReplicator::of(self).replicate_open_slots(&open),
             ToData::Voters(voters) => {
+                self.slot_migrations.set_voter_mode(!voters.is_empty());
                 self.voters = voters;
                 SentinelUpdater::of(self).update();
             }

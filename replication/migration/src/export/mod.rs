@@ -350,7 +350,7 @@ impl Export {
             }
             Stage::Granted { revoke_at, timer } => {
                 timer.sample(at, status.cluster_ok);
-                let may_fence = timer.has_expired(&self.config);
+                let may_fence = timer.has_expired(self.config.propagation_time());
                 if may_fence || revoke_at.is_some_and(|revoke_at| revoke_at <= at) {
                     self.fail(now, Failure::NoTakeover);
                 }

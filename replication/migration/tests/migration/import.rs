@@ -246,6 +246,19 @@ fn writes_without_a_confirmation_resume_after_two_node_timeouts() {
 }
 
 #[test]
+fn writes_after_a_final_takeover_resume_after_one_second() {
+    let mut target = Target::at(Step::Unconfirmed, Peer::Shoal);
+    let mut config = MigrationConfig::default();
+    config.takeover_is_final = true;
+    target.import.set_config(config);
+    target.wait(SECOND - MILLISECOND);
+    assert!(target.import.pauses_writes());
+    target.wait(MILLISECOND);
+    assert_eq!(target.events(), [Close]);
+    assert_eq!(target.outcome(), Some(Outcome::Success));
+}
+
+#[test]
 fn writes_without_a_confirmation_stay_paused_after_a_suspension() {
     let mut target = Target::at(Step::Unconfirmed, Peer::Shoal);
     target.now.instant += 10 * NODE_TIMEOUT;

@@ -149,6 +149,18 @@ fn source_that_cannot_learn_the_outcome_stays_paused() {
 }
 
 #[test]
+fn target_accepts_writes_soon_after_a_takeover_that_the_source_misses() {
+    let mut world = two_shards();
+    pause_migration(&mut world);
+    world.isolate(A);
+    ok(&mut world, B, "DEBUG SLOTMIGRATION PREVENT-FAILOVER 0");
+    until(&mut world, |world| is_owner(world, B));
+    let writer = held(&mut world, B, "SET b 2");
+    world.advance_ms(1200);
+    assert_eq!(world.read(writer), OK);
+}
+
+#[test]
 fn failover_of_the_source_invalidates_the_move() {
     let mut world = two_shards();
     pause_migration(&mut world);

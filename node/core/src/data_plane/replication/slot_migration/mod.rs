@@ -96,6 +96,14 @@ impl SlotMigrations {
         self.history.reconfigure(config);
     }
 
+    /// Records whether voters decide the owners of slots.
+    pub(crate) fn set_voter_mode(&mut self, has_voters: bool) {
+        self.config.takeover_is_final = has_voters;
+        for job in &mut self.imports {
+            job.machine.set_config(self.config);
+        }
+    }
+
     /// Returns `true` if [`SlotMigrator::advance`] has nothing to do.
     #[inline]
     pub(crate) fn is_idle(&self) -> bool {
