@@ -63,7 +63,10 @@ pub enum RequestError {
     #[error("Voter mode was turned off before the change took effect")]
     ModeEnded,
     /// Too many requests are waiting, or an earlier proposal of this node may still apply.
-    #[error("The voters have not decided an earlier change by this node yet")]
+    #[error(
+        "The voters have not decided an earlier change by this node yet. \
+         If the cluster has removed this node, run CLUSTER RESET HARD"
+    )]
     Busy,
     /// The command would change an epoch without the voters.
     #[error("The voters assign all config epochs in this cluster")]
