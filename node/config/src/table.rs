@@ -557,7 +557,8 @@ options! {
     (REPLICA_ANNOUNCE_PORT: Option<u16>, "replica-announce-port", "slave-announce-port", int(0, 65535), "0", MUTABLE) => replica_announce_port,
     /// Whether Sentinel includes this replica in its replies to clients.
     (REPLICA_ANNOUNCED: bool, "replica-announced", "", BOOL, "yes", MUTABLE) => replica_announced,
-    /// Has no effect. A replica keeps running when its disk fails, as with `yes`.
+    /// Has no effect. As with `yes`, a replica keeps running when it cannot write its AOF, except
+    /// with `appendfsync always`.
     (REPLICA_IGNORE_DISK_WRITE_ERRORS: bool, "replica-ignore-disk-write-errors", "", BOOL, "no", UNIMPLEMENTED),
     /// Whether a replica ignores `maxmemory`, and leaves eviction to its primary.
     (REPLICA_IGNORE_MAXMEMORY: bool, "replica-ignore-maxmemory", "slave-ignore-maxmemory", BOOL, "yes", MUTABLE),
