@@ -1,5 +1,7 @@
 //! Only members are promoted, and a deposed primary answers nothing.
 
+use shoal_sim::DiskFault;
+
 use super::*;
 
 #[test]
@@ -197,4 +199,17 @@ fn shutdown_failover_chooses_a_member() {
         world.wait_for(1000, |world| !world.is_running(A));
         assert!(world.is_primary(member));
     }
+}
+
+#[test]
+fn primary_with_a_full_disk_refuses_writes_until_a_manual_failover() {
+    let mut world = shard("appendonly yes\nappendfsync everysec\n");
+    world.set_disk_fault(A, Some(DiskFault::Full { room: 0 }));
+    ok(&mut world, A, "SET key 1");
+    world.advance_ms(5000);
+    fails(&mut world, A, "SET key 2", "MISCONF");
+    ok(&mut world, B, "CLUSTER FAILOVER");
+    await_primary(&mut world, &[B]);
+    assert_eq!(call(&mut world, B, "GET key"), bulk("1"));
+    ok(&mut world, B, "SET key 3");
 }
