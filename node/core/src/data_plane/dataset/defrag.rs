@@ -105,7 +105,8 @@ impl Defragmenter {
         }
     }
 
-    /// Starts a pass or raises its effort, if an allocator sample shows enough waste.
+    /// Starts a pass or raises its effort, if an allocator sample shows enough waste. Ends the pass
+    /// if the waste is below half the thresholds.
     pub(crate) fn handle_sample(&mut self, stats: MemoryStats, now: Instant) {
         if !self.options.enabled || self.hint.is_none() {
             return;
@@ -117,6 +118,11 @@ impl Defragmenter {
         };
         let avoidable = waste - self.unavoidable;
         let Some(effort) = self.options.effort(avoidable, stats.allocated) else {
+            // The gap to the thresholds keeps passes from starting and ending with every sample.
+            let doubled = avoidable.saturating_mul(2);
+            if self.options.effort(doubled, stats.allocated).is_none() {
+                self.end_pass(now);
+            }
             return;
         };
         let pass = self.pass.get_or_insert_with(|| Pass {

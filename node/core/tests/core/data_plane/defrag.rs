@@ -84,7 +84,7 @@ fn pass_runs_in_steps_and_is_reported_in_info() {
     assert!(rig.stat(client, "active_defrag_key_hits") > per_step);
     assert_eq!(rig.stat(client, "current_active_defrag_time"), 2);
     assert_eq!(
-        sample(&mut rig, client, 100, 0),
+        sample(&mut rig, client, 100, 5),
         25,
         "a pass keeps its effort"
     );
@@ -96,6 +96,16 @@ fn pass_runs_in_steps_and_is_reported_in_info() {
     rig.ask(client, "CONFIG RESETSTAT");
     assert_eq!(rig.stat(client, "active_defrag_hits"), 0);
     assert_eq!(rig.stat(client, "total_active_defrag_time"), 0);
+}
+
+#[test]
+fn pass_ends_when_the_waste_falls_below_half_the_thresholds() {
+    let (mut rig, client) = populated("", true);
+    assert_eq!(sample(&mut rig, client, 100, 10), 1);
+    assert_eq!(sample(&mut rig, client, 100, 5), 1);
+    assert_eq!(sample(&mut rig, client, 100, 4), 0);
+    assert_eq!(sample(&mut rig, client, 100, 9), 0);
+    assert_eq!(sample(&mut rig, client, 100, 10), 1);
 }
 
 #[test]
