@@ -140,8 +140,12 @@ fn interrupted_restore_resumes_only_on_the_same_cluster() {
         run_to_end(command)
     };
     let interrupt = |target: &Node| {
-        let used = target.info_field(&["INFO"], "used_memory").unwrap();
-        let limit = used.parse::<u64>().unwrap() + 7_000_000;
+        // Keys that were flushed count as used memory until they are freed in the background.
+        let mut client = target.client();
+        wait_long("the lazy free to finish", || {
+            client.info_number("lazyfree_pending_objects") == 0
+        });
+        let limit = client.info_number("used_memory") + 7_000_000;
         target.ok(&["CONFIG", "SET", "maxmemory", &limit.to_string()]);
         assert!(!restore(target).0);
         target.ok(&["CONFIG", "SET", "maxmemory", "0"]);
