@@ -40,7 +40,6 @@ fuzz_target!(|data: &[u8]| {
     for _ in 0..ACTIONS_MAX {
         match operation.poll(now) {
             Action::Send(requests) => {
-                let is_survey = |it: &Request| contains(it, "NODES") || contains(it, "KEYSINSLOT");
                 assert!(is_confirmed || requests.iter().all(is_survey));
                 let responses = requests.iter().map(|it| respond(&nodes, it, fates.next()));
                 operation.handle_responses(responses.collect());
@@ -105,6 +104,12 @@ fn goal(line: &str) -> Option<Goal> {
 
 fn contains(request: &Request, word: &str) -> bool {
     String::from_utf8_lossy(request.bytes()).contains(word)
+}
+
+/// Returns `true` if `request` is one of those that read the state of the cluster.
+fn is_survey(request: &Request) -> bool {
+    let subcommands = ["NODES", "SHARDS", "KEYSINSLOT"];
+    subcommands.iter().any(|word| contains(request, word))
 }
 
 fn respond(nodes: &[&str], request: &Request, fate: Option<u8>) -> Response {
