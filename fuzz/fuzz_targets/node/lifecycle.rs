@@ -4,7 +4,8 @@
 //! further line describes a node, as `FLAGS PRIMARY SLOTS...`, where `PRIMARY` is a digit or `-`. The
 //! nodes are numbered from 0, and the operation reaches the cluster through node 0. Nodes 8 and 9 are
 //! new, unless the input has that many lines. In `SLOTS`, `@` stands for the ID of node 1. After a
-//! `#`, each byte decides the fate of one request.
+//! `#`, each byte decides the fate of one request. `CLUSTER SHARDS` lists the failed nodes in the shard
+//! of node 1.
 //!
 //! The cluster never changes, so most operations must give up.
 #![no_main]
@@ -119,6 +120,7 @@ fn respond(nodes: &[&str], request: &Request, fate: Option<u8>) -> Response {
         _ if is_down || me >= NODES_MAX => return Err("connection refused".into()),
         Some(b'x') => return Err("connection closed".into()),
         Some(b'e') => return Ok(vec![Frame::error("ERR no"); request.command_count()]),
+        _ if contains(request, "SHARDS") => vec![shards(nodes)],
         _ if !contains(request, "NODES") => Vec::new(),
         // The node looks as it does after a reset.
         Some(b'r') => vec![view(&[], me)],
@@ -130,6 +132,13 @@ fn respond(nodes: &[&str], request: &Request, fate: Option<u8>) -> Response {
     };
     replies.resize(request.command_count(), Frame::array([]));
     Ok(replies)
+}
+
+/// Returns a reply to `CLUSTER SHARDS` with one shard: node 1 and the failed nodes.
+fn shards(nodes: &[&str]) -> Frame {
+    let members = (0..nodes.len()).filter(|&node| node == 1 || nodes[node].contains("fail"));
+    let members = members.map(|node| Frame::array([Frame::bulk("id"), Frame::bulk(id(node))]));
+    Frame::array([Frame::array([Frame::bulk("nodes"), Frame::array(members)])])
 }
 
 /// Returns the reply of node `me` to `CLUSTER NODES`.
