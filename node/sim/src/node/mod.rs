@@ -53,6 +53,8 @@ pub(crate) struct Process {
     stalled_until: Instant,
     /// The data plane gets no input and no timeouts while this is set.
     is_data_suspended: bool,
+    /// Messages from the data plane to the control plane stay queued while this is set.
+    is_control_inbox_suspended: bool,
     /// The control plane is suspended as well as the data plane while this is set.
     pub(crate) is_suspended: bool,
     /// Network input for the suspended planes.
@@ -172,6 +174,7 @@ impl Node {
             wires: Wires::default(),
             stalled_until: Instant::ORIGIN,
             is_data_suspended: false,
+            is_control_inbox_suspended: false,
             is_suspended: false,
             deferred: Vec::new(),
             data_due: None,
@@ -215,6 +218,12 @@ impl Node {
         };
         process.is_data_suspended = suspended;
         process.deferred.extract_if(.., |_| !suspended).collect()
+    }
+
+    pub(crate) const fn set_control_inbox_suspended(&mut self, suspended: bool) {
+        if let Some(process) = &mut self.process {
+            process.is_control_inbox_suspended = suspended;
+        }
     }
 
     pub(crate) const fn set_suspended(&mut self, suspended: bool) {
@@ -303,7 +312,9 @@ impl Node {
         // A process does nothing after a fatal error.
         while driver.process.died.is_none() {
             let mut busy = false;
-            while let Some(message) = driver.process.data.poll_to_control() {
+            while !driver.process.is_control_inbox_suspended
+                && let Some(message) = driver.process.data.poll_to_control()
+            {
                 let now = driver.world.now;
                 driver.process.has_loaded |= matches!(message, ToControl::Loaded { .. });
                 driver.process.control.handle_data(now, message);

@@ -128,6 +128,24 @@ impl World {
         arrivals.try_for_each(|arrival| self.deliver(arrival))
     }
 
+    /// Delays the messages from a node's data plane to its control plane until
+    /// [`Self::resume_control_inbox`]. Both planes keep running.
+    ///
+    /// The planes of a real node run on different threads, so cluster bus packets can overtake
+    /// these messages.
+    pub fn suspend_control_inbox(&mut self, host: HostId) {
+        self.with(host, |node, _| node.set_control_inbox_suspended(true));
+    }
+
+    /// Delivers the messages that [`Self::suspend_control_inbox`] has delayed.
+    ///
+    /// # Errors
+    /// The same as [`Self::run_for`].
+    pub fn resume_control_inbox(&mut self, host: HostId) -> Result<(), SimError> {
+        self.with(host, |node, _| node.set_control_inbox_suspended(false));
+        self.run_and_check(host, |node, world| node.flush(world))
+    }
+
     /// Freezes a node's process, as `SIGSTOP` would, until [`Self::resume_process`].
     ///
     /// Meanwhile the node's connections stay open, its timers do not fire, and its input is queued.
