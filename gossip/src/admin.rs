@@ -446,8 +446,18 @@ impl Gossip {
                 }
             }
             SetSlot::Stable => slots.open.close(slot),
-            SetSlot::Node { .. } if !slots.follows_gossip() => {}
             SetSlot::Node { id, .. } => match find(id).map(|peer| (peer.id, peer.is_primary())) {
+                // The cluster bus can announce the new owner before the replication stream opens
+                // the slot. No later change of owner would close the slot in that case.
+                Some((owner, _)) if slots.owner(slot) == Some(owner) => {
+                    if owner == primary {
+                        slots.open.end_import(slot);
+                    } else {
+                        slots.open.close(slot);
+                    }
+                }
+                // In voter mode, only the cluster record assigns slots.
+                _ if !slots.follows_gossip() => {}
                 // The slot goes to this replica's primary, which has not announced it yet. Only
                 // remember the slot for now. If this replica is promoted before the announcement,
                 // it takes the slot itself.

@@ -17,6 +17,7 @@ mod imports;
 mod lookup;
 mod options;
 mod primary_probe;
+mod replicated_migrations;
 mod views;
 mod waiters;
 
@@ -42,6 +43,7 @@ pub use event::{ControlEvent, ControlEventHandler, Generation, Save};
 use history::EventHistory;
 pub use lookup::Lookup;
 use primary_probe::{PrimaryProbe, Progress};
+use replicated_migrations::ReplicatedMigrations;
 
 /// Initial capacity for a log line, in bytes. Few lines are longer.
 const USUAL_LINE_LEN: usize = 192;
@@ -82,6 +84,7 @@ pub struct ControlPlane {
     reported_buffers: u64,
     /// The number of online replicas that the data plane last reported.
     replicas_online: u32,
+    replicated_migrations: ReplicatedMigrations,
     primary_probe: PrimaryProbe,
     barrier: Barrier,
     views: views::ViewPacer,
@@ -134,6 +137,7 @@ impl ControlPlane {
             reported_buffers: 0,
             config,
             replicas_online: 0,
+            replicated_migrations: ReplicatedMigrations::default(),
             primary_probe: PrimaryProbe::default(),
             barrier: Barrier::default(),
             views: views::ViewPacer::default(),
@@ -563,7 +567,7 @@ impl ControlPlane {
                 }),
                 Output::StopReplicating => self.send_to_data(ToData::BecomePrimary),
                 Output::DropAll => self.send_to_data(ToData::FlushAll),
-                Output::DropSlots(slots) => self.send_to_data(ToData::DropSlots(slots)),
+                Output::DropSlots(slots) => self.handle_lost_slots(slots),
                 Output::NameSlots => self.send_to_data(ToData::NameSlots),
                 Output::PauseWrites { until } => self.send_to_data(ToData::PauseWrites { until }),
                 Output::ResumeWrites => self.send_to_data(ToData::ResumeWrites),
@@ -587,6 +591,17 @@ impl ControlPlane {
                 }
             }
         }
+    }
+
+    /// Deletes the keys of slots that other nodes have taken, and ends the migration of those slots
+    /// on the replicas.
+    fn handle_lost_slots(&mut self, slots: Box<SlotSet>) {
+        let gossip = self.coordinator.gossip();
+        let finished = self.replicated_migrations.finish(&slots, gossip);
+        if !finished.is_empty() {
+            self.send_to_data(ToData::OpenSlots(finished));
+        }
+        self.send_to_data(ToData::DropSlots(slots));
     }
 
     /// Sends a message to the data plane. If the cluster has changed, sends the new cluster view

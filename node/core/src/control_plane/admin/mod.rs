@@ -288,9 +288,9 @@ impl ControlPlane {
         let (slot, action) = parse_set_slot(args, &id, keys_here)?;
         let is_between_other_nodes = self.is_between_other_nodes(slot, &action);
         let owner = self.gossip().slot_owner(slot);
-        let is_migrating = self.gossip().migrating().any(|(other, _)| other == slot);
+        let was_migrating = self.is_migrating(slot);
         if is_between_other_nodes
-            && !is_migrating
+            && !was_migrating
             && owner.is_some_and(|owner| owner.as_str() == id)
         {
             self.execute(Command::SetSlot { slot, action })?;
@@ -306,12 +306,23 @@ impl ControlPlane {
             if starts_migrating {
                 self.send_to_data(ToData::MovesUnsaved);
             }
+            let is_migrating = self.is_migrating(slot);
+            self.replicated_migrations.set(slot, is_migrating);
+            // Assigning a slot to this node ends its migration only if the slot has no keys. The
+            // replicated command does not include that information.
+            if was_migrating && !is_migrating && id == self.my_id().as_str() {
+                self.resend_slot_state(args);
+            }
             return Ok(SetSlotOutcome::Applied);
         }
         self.gossip().may_set_slot(slot, action)?;
         let args = args.to_vec();
         self.send_to_data(ToData::TellSlotChange { ticket, args });
         Ok(SetSlotOutcome::Deferred)
+    }
+
+    fn is_migrating(&self, slot: Slot) -> bool {
+        self.gossip().migrating().any(|(other, _)| other == slot)
     }
 
     /// Returns whether this `CLUSTER SETSLOT` moves a slot between two other nodes. Tools send such
@@ -337,14 +348,17 @@ impl ControlPlane {
     /// Sends the migrating and importing state of all slots to the replicas. A full resync does not
     /// transfer that state.
     pub(super) fn send_open_slots(&mut self) {
+        for (slot, _) in self.coordinator.gossip().migrating() {
+            self.replicated_migrations.set(slot, true);
+        }
         let open = open_slots(self.gossip());
         if !open.is_empty() {
             self.send_to_data(ToData::OpenSlots(open));
         }
     }
 
-    /// Corrects the replicas after a rejected `CLUSTER SETSLOT`, by sending them the slot's actual
-    /// migrating or importing state.
+    /// Sends the replicas the actual migrating or importing state of the slot in a
+    /// `CLUSTER SETSLOT` that failed or had a different effect on this node.
     ///
     /// Replicas receive the command before this node executes it, so they may have applied it. A
     /// promoted replica would then keep the wrong state.

@@ -239,7 +239,7 @@ impl SlotReplicator<'_> {
     }
 
     /// Sends the replicas a `CLUSTER SETSLOT` for each argument list in `open`, so that they learn
-    /// which slots are migrating or importing. A replica needs this after a full resync.
+    /// which slots are migrating or importing, for example after a full resync.
     pub(crate) fn replicate_open_slots(&mut self, open: &[Vec<Bytes>]) {
         if self.can_replicate_setslot() {
             for args in open {

@@ -144,6 +144,54 @@ fn failed_setslot_is_reverted_on_replicas() {
     assert_eq!(world.ask(client, "SET {la2} here"), OK);
 }
 
+/// A replica acknowledges `SETSLOT` before its control plane applies the command, so the cluster
+/// bus can announce the slot's new owner first.
+#[test]
+fn replicas_close_slot_if_new_owner_is_announced_before_they_apply_setslot() {
+    for has_voters in [false, true] {
+        let mut world = cluster(&[A, B]);
+        if has_voters {
+            world.add_voters(&[A, B, C]).unwrap();
+        }
+        for replica in [D, E] {
+            world.suspend_control_inbox(replica);
+        }
+        for (n, action, node) in [
+            (TARGET, "IMPORTING", SOURCE),
+            (SOURCE, "MIGRATING", TARGET),
+            (TARGET, "NODE", TARGET),
+            (SOURCE, "NODE", TARGET),
+        ] {
+            let command = format!("CLUSTER SETSLOT 0 {action} {}", id(node));
+            run(&mut world, n, &command);
+        }
+        for replica in [D, E] {
+            assert_eq!(owner_of_slot_0(&world, replica), id(TARGET));
+            world.resume_control_inbox(replica).unwrap();
+        }
+        world.advance_ms(100);
+        let open = [D, E].map(|replica| open_slots(&mut world, replica));
+        assert_eq!(open, ["", ""], "voters: {has_voters}");
+    }
+}
+
+/// `SETSLOT NODE` that names the source ends the migration only if the slot is empty, and the
+/// replicated command does not include the number of keys.
+#[test]
+fn replica_has_migrating_state_of_its_primary_after_source_assigns_slot_to_itself() {
+    let migrating = format!("[0->-{}]", id(TARGET));
+    for (write, expected) in [("SET {la2} here", &migrating[..]), ("SET bar here", "")] {
+        let mut world = cluster(&[A]);
+        run(&mut world, SOURCE, write);
+        for (action, node) in [("MIGRATING", TARGET), ("NODE", SOURCE)] {
+            let command = format!("CLUSTER SETSLOT 0 {action} {}", id(node));
+            run(&mut world, SOURCE, &command);
+        }
+        let open = [SOURCE, D].map(|n| open_slots(&mut world, n));
+        assert_eq!(open, [expected; 2]);
+    }
+}
+
 #[test]
 fn promoted_replica_of_source_continues_migrating() {
     let mut world = cluster_with(&[A, B], "cluster-allow-replica-migration no\n");
