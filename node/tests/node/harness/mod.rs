@@ -86,9 +86,10 @@ pub(crate) fn free_ports(count: u16) -> u16 {
     let free = |port: u16| TcpStream::connect(("127.0.0.1", port)).is_err();
     wait_for("free ports", || {
         let offset = started_at.wrapping_add(NEXT_OFFSET.fetch_add(count, Ordering::Relaxed));
-        let first = 10_000 + offset % (PORTS - count);
+        // The modulus must not depend on `count`, or calls would overlap after the offset wraps.
+        let first = 10_000 + offset % PORTS;
         let mut row = first..first + count;
-        row.all(|port| free(port) && free(port + 10_000))
+        row.all(|port| port < 10_000 + PORTS && free(port) && free(port + 10_000))
             .then_some(first)
     })
 }
