@@ -175,6 +175,25 @@ fn replicas_close_slot_if_new_owner_is_announced_before_they_apply_setslot() {
     }
 }
 
+/// The source crashes before it learns of the new owner, so it never replicates `SETSLOT NODE`.
+#[test]
+fn promotion_closes_slot_if_source_crashes_before_it_ends_the_migration() {
+    let mut world = cluster(&[A]);
+    world.suspend_control_inbox(D);
+    begin(&mut world);
+    move_keys(&mut world, SOURCE, TARGET, KEYS / 2..KEYS);
+    world.kill(SOURCE);
+    let node = format!("CLUSTER SETSLOT 0 NODE {}", id(TARGET));
+    assert_eq!(world.cmd(TARGET, &node), OK);
+    world.wait_for(1000, |world| owner_of_slot_0(world, D) == id(TARGET));
+    world.resume_control_inbox(D).unwrap();
+    assert_eq!(open_slots(&mut world, D), format!("[0->-{}]", id(TARGET)));
+    world.advance_ms(8000);
+    assert!(world.is_primary(D));
+    assert_eq!(open_slots(&mut world, D), "");
+    assert_all_keys_reachable(&mut world, D);
+}
+
 /// `SETSLOT NODE` that names the source ends the migration only if the slot is empty, and the
 /// replicated command does not include the number of keys.
 #[test]
