@@ -88,8 +88,9 @@ pub(crate) fn free_ports(count: u16) -> u16 {
         let offset = started_at.wrapping_add(NEXT_OFFSET.fetch_add(count, Ordering::Relaxed));
         // The modulus must not depend on `count`, or calls would overlap after the offset wraps.
         let first = 10_000 + offset % PORTS;
-        let mut row = first..first + count;
-        row.all(|port| port < 10_000 + PORTS && free(port) && free(port + 10_000))
+        let mut ports = first..first + count;
+        ports
+            .all(|port| port < 10_000 + PORTS && free(port) && free(port + 10_000))
             .then_some(first)
     })
 }
