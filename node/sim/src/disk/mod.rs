@@ -47,6 +47,8 @@ pub(crate) struct Disk {
     /// The data plane's pending disk operations, with one FIFO queue per [`Lane`].
     requests: BTreeMap<Lane, VecDeque<PendingRequest>>,
     fault: Option<DiskFault>,
+    /// Saves of nodes.conf fail while this is set, even without a `fault`.
+    pub(crate) refuses_nodes_conf: bool,
     bug: InjectedBug,
     /// No queued operation completes while this is set.
     pub(crate) is_suspended: bool,
@@ -165,10 +167,11 @@ impl Disk {
 
     pub(crate) const fn set_fault(&mut self, fault: Option<DiskFault>) {
         self.fault = fault;
+        self.refuses_nodes_conf &= fault.is_some();
     }
 
     pub(crate) const fn is_faulty(&self) -> bool {
-        self.fault.is_some()
+        self.fault.is_some() || self.refuses_nodes_conf
     }
 
     /// Executes a disk operation immediately, without queuing it. `delay` is the simulated duration
@@ -244,7 +247,7 @@ impl Disk {
     /// Simulates the effect of a crash on nodes.conf.
     ///
     /// The latest unsynced version of the file survives if `arrives` is `true`, and is lost if it
-    /// is `false`. The file is never partially written, because each save replaces it atomically.
+    /// is `false`. Only [`Self::tear_nodes_conf`] leaves a partial file.
     fn crash_nodes_conf(&mut self, arrives: bool) {
         let last = self.writes.drain(..).next_back().map(|write| write.text);
         let unsynced = last.or_else(|| self.visible.take());
@@ -252,6 +255,31 @@ impl Disk {
             self.durable = unsynced;
         }
         self.visible.clone_from(&self.durable);
+    }
+
+    /// Simulates a power failure in which the rename of an unsynced nodes.conf can reach the disk
+    /// before its data. Returns the remaining length if the file was cut.
+    pub(crate) fn tear_nodes_conf(&mut self, rng: &mut impl Rng) -> Option<usize> {
+        let mut below = |n: usize| rng.next_u32() as usize % n.max(1);
+        self.writes.truncate(below(self.writes.len() + 1));
+        while let Some(write) = self.writes.front() {
+            self.poll_write(write.done);
+        }
+        if self.visible.as_ref().map(Arc::as_ptr) == self.durable.as_ref().map(Arc::as_ptr) {
+            return None;
+        }
+        let text = self.read()?;
+        let len = match below(3) {
+            0 => return None,
+            1 => 0,
+            _ => below(text.len()),
+        };
+        self.put(text.get(..len)?.to_owned());
+        Some(len)
+    }
+
+    pub(crate) fn remove_nodes_conf(&mut self) {
+        (self.durable, self.visible) = (None, None);
     }
 
     /// Returns the path and length of each of the data plane's files.
@@ -315,6 +343,33 @@ mod tests {
         assert_eq!(disk.read().as_deref(), Some("cached"));
         disk.crash(Loss::Unsynced, &mut Pcg64Mcg::new(1));
         assert_eq!(disk.read().as_deref(), Some("synced"));
+    }
+
+    #[test]
+    fn power_failure_tears_nodes_conf_only_if_it_was_saved_without_fsync() {
+        let outcomes = |fsync| {
+            let mut rng = Pcg64Mcg::new(1);
+            let outcome = |_| {
+                let mut disk = Disk::default();
+                disk.put("old".to_owned());
+                disk.write(
+                    Instant::ORIGIN,
+                    Generation(1),
+                    String::from("new").into(),
+                    fsync,
+                );
+                disk.tear_nodes_conf(&mut rng);
+                disk.crash(Loss::Torn, &mut rng);
+                disk.read().unwrap()
+            };
+            Vec::from_iter(
+                (0..200)
+                    .map(outcome)
+                    .collect::<std::collections::BTreeSet<_>>(),
+            )
+        };
+        assert_eq!(outcomes(true), ["new", "old"]);
+        assert_eq!(outcomes(false), ["", "n", "ne", "new", "old"]);
     }
 
     #[test]

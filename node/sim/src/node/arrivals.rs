@@ -10,14 +10,18 @@ use crate::packed::unpack;
 use crate::wires::{Wire, Wires};
 
 impl Node {
-    /// Returns the network event if it can be delivered now. An event for a suspended data plane is
-    /// queued instead, and `None` is returned. Cluster bus events are queued only if the whole
-    /// process is suspended.
+    /// Returns the network event if it can be delivered now. An event for a suspended data plane or
+    /// replication link is queued instead, and `None` is returned. Cluster bus events are queued
+    /// only if the whole process is suspended.
     pub(crate) fn admit(&mut self, arrival: Arrival<Bytes>) -> Option<Arrival<Bytes>> {
-        if let Some(process) = &mut self.process
-            && process.is_data_suspended
-            && (process.is_suspended || !is_for_bus(&arrival, &process.wires))
-        {
+        let Some(process) = &mut self.process else {
+            return Some(arrival);
+        };
+        let waits_for_plane = process.is_data_suspended
+            && (process.is_suspended || !is_for_bus(&arrival, &process.wires));
+        let waits_for_link =
+            process.held_for_primary.is_some() && process.wires.primary() == Some(arrival.conn());
+        if waits_for_plane || waits_for_link {
             process.deferred.push(arrival);
             return None;
         }

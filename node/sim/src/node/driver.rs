@@ -182,6 +182,9 @@ impl DataEventHandler for Driver<'_, '_> {
                 InjectedBug::ConfirmTooMuch => inflate_ack(bytes),
                 _ => bytes,
             };
+            if let Some(held) = &mut self.process.held_for_primary {
+                return held.push((conn, bytes));
+            }
             let now = self.world.now.instant;
             self.world.network.send(now, conn, self.host, bytes);
         }

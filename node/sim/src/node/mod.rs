@@ -7,10 +7,11 @@ mod driver;
 mod local;
 
 use core::time::Duration;
+use std::collections::VecDeque;
 
 use bytes::Bytes;
 use shoal_core::{ControlPlane, DataPlane, ToControl, ToData};
-use shoal_simnet::{Arrival, HostId, Network};
+use shoal_simnet::{Arrival, ConnId, HostId, Network};
 use shoal_slots::{Instant, Now};
 
 use crate::disk::{Disk, Done};
@@ -55,9 +56,14 @@ pub(crate) struct Process {
     is_data_suspended: bool,
     /// Messages from the data plane to the control plane stay queued while this is set.
     is_control_inbox_suspended: bool,
+    /// Messages from the control plane to the data plane collect in `data_inbox` while this is set.
+    is_data_inbox_suspended: bool,
+    data_inbox: VecDeque<ToData>,
+    /// The unsent output for the primary. `Some` while the replication link is suspended.
+    held_for_primary: Option<Vec<(ConnId, Bytes)>>,
     /// The control plane is suspended as well as the data plane while this is set.
     pub(crate) is_suspended: bool,
-    /// Network input for the suspended planes.
+    /// Network input for the suspended planes and the suspended replication link.
     deferred: Vec<Arrival<Bytes>>,
     /// The data plane's next timeout, cached after its last call.
     data_due: Option<Instant>,
@@ -85,6 +91,17 @@ impl Process {
     fn next_data_timeout(&self) -> Option<Instant> {
         let due = self.data_due.filter(|_| !self.is_data_suspended)?;
         Some(due.max(self.stalled_until))
+    }
+
+    fn poll_to_data(&mut self) -> Option<ToData> {
+        if self.is_data_inbox_suspended {
+            // The control plane sends as usual, so it cannot merge the delayed messages.
+            let sent = core::iter::from_fn(|| self.control.poll_to_data());
+            self.data_inbox.extend(sent);
+            return None;
+        }
+        let delayed = self.data_inbox.pop_front();
+        delayed.or_else(|| self.control.poll_to_data())
     }
 
     fn handle_disk_done(&mut self, now: Now, done: Done, trace: &mut Trace) {
@@ -175,6 +192,9 @@ impl Node {
             stalled_until: Instant::ORIGIN,
             is_data_suspended: false,
             is_control_inbox_suspended: false,
+            is_data_inbox_suspended: false,
+            data_inbox: VecDeque::new(),
+            held_for_primary: None,
             is_suspended: false,
             deferred: Vec::new(),
             data_due: None,
@@ -224,6 +244,34 @@ impl Node {
         if let Some(process) = &mut self.process {
             process.is_control_inbox_suspended = suspended;
         }
+    }
+
+    pub(crate) const fn set_data_inbox_suspended(&mut self, suspended: bool) {
+        if let Some(process) = &mut self.process {
+            process.is_data_inbox_suspended = suspended;
+        }
+    }
+
+    pub(crate) fn suspend_replication(&mut self) {
+        if let Some(process) = &mut self.process {
+            process.held_for_primary.get_or_insert_default();
+        }
+    }
+
+    /// Sends the output that was held for the primary, and returns the deferred network input.
+    pub(crate) fn resume_replication(
+        &mut self,
+        world: &mut NodeContext<'_>,
+    ) -> Vec<Arrival<Bytes>> {
+        let Some(process) = &mut self.process else {
+            return Vec::new();
+        };
+        for (conn, bytes) in process.held_for_primary.take().unwrap_or_default() {
+            world
+                .network
+                .send(world.now.instant, conn, self.host, bytes);
+        }
+        core::mem::take(&mut process.deferred)
     }
 
     pub(crate) const fn set_suspended(&mut self, suspended: bool) {
@@ -321,7 +369,7 @@ impl Node {
                 busy = true;
             }
             busy |= driver.serve_control();
-            while is_data_running && let Some(message) = driver.process.control.poll_to_data() {
+            while is_data_running && let Some(message) = driver.process.poll_to_data() {
                 driver.trace.record(|| TraceEvent::ToData(message.clone()));
                 *driver.world.views += u64::from(matches!(message, ToData::View(_)));
                 let now = driver.world.now;

@@ -135,6 +135,27 @@ impl World {
         }
         Err(SimError::TimedOut)
     }
+
+    /// Sends `CLUSTER FORGET` to every other running node that knows `id`, and advances time until
+    /// each has replied or timed out. Returns whether all of them have forgotten the node.
+    ///
+    /// # Errors
+    /// The same as [`Self::run_for`].
+    pub fn forget_node(&mut self, id: NodeId) -> Result<bool, SimError> {
+        let knows = |world: &Self, host| {
+            let gossip = world.gossip(host);
+            gossip.is_some_and(|gossip| gossip.my_id() != id && gossip.node(&id).is_some())
+        };
+        for host in self.hosts() {
+            if knows(self, host) {
+                match self.ask(host, &["CLUSTER", "FORGET", id.as_str()]) {
+                    Ok(_) | Err(SimError::Refused(_)) => {}
+                    Err(error) => return Err(error),
+                }
+            }
+        }
+        Ok(!self.hosts().into_iter().any(|host| knows(self, host)))
+    }
 }
 
 /// Makes every node meet the first one, and waits until all know each other.

@@ -4,11 +4,11 @@
 use core::time::Duration;
 
 use shoal_core::{ControlPlane, DataPlane};
-use shoal_simnet::HostId;
+use shoal_simnet::{Arrival, HostId};
 use shoal_slots::Now;
 
 use super::{SimError, World};
-use crate::disk::{Disk, DiskFault};
+use crate::disk::{Disk, DiskFault, Loss};
 use crate::trace::Trace;
 
 impl World {
@@ -71,6 +71,55 @@ impl World {
         }
     }
 
+    /// Deletes the nodes.conf of a stopped machine, like [`Self::remove_file`].
+    pub fn remove_nodes_conf(&mut self, host: HostId) {
+        if let Some(node) = self.node_mut(host).filter(|node| node.process.is_none()) {
+            node.disk.remove_nodes_conf();
+            node.has_damaged_files = true;
+            self.note(host, format_args!("file nodes.conf removed"));
+        }
+    }
+
+    /// Deletes each file of a stopped machine whose path `is_lost` accepts, including `nodes.conf`.
+    pub fn lose_files(&mut self, host: HostId, mut is_lost: impl FnMut(&str) -> bool) {
+        if is_lost("nodes.conf") {
+            self.remove_nodes_conf(host);
+        }
+        for (path, _) in self.files(host) {
+            if is_lost(&path) {
+                self.remove_file(host, &path);
+            }
+        }
+    }
+
+    /// Crashes a node with [`Loss::Torn`], on a file system that can store a rename before the
+    /// file's data. A nodes.conf that was saved without fsync may therefore be empty or partial
+    /// afterward. Does nothing if the node is down.
+    pub fn lose_power(&mut self, host: HostId) {
+        if let Some(node) = self.nodes.get_mut(host.0 as usize)
+            && node.process.is_some()
+            && let Some(len) = node.disk.tear_nodes_conf(&mut self.rng)
+        {
+            self.note(host, format_args!("unsynced nodes.conf cut to {len} bytes"));
+        }
+        self.crash(host, Loss::Torn);
+    }
+
+    /// Like [`Self::restart`], but the new process takes `per_key` to load each key or AOF command,
+    /// also in a full resync. Its cluster bus runs meanwhile.
+    ///
+    /// # Errors
+    /// The same as [`Self::restart`].
+    pub fn restart_slowly(&mut self, host: HostId, per_key: Duration) -> Result<(), SimError> {
+        let len = self.node(host).map_or(0, |node| node.conf.len());
+        self.append_conf(host, &format!("\nkey-load-delay {}\n", per_key.as_micros()));
+        let result = self.restart(host);
+        if let Some(node) = self.node_mut(host) {
+            node.conf.truncate(len);
+        }
+        result
+    }
+
     /// Returns whether a node has exited because it could not load its damaged files.
     pub(crate) fn has_failed_to_load(&self, host: HostId) -> bool {
         self.node(host).is_some_and(|node| node.has_failed_to_load)
@@ -89,6 +138,15 @@ impl World {
             Some(fault) => self.note(host, format_args!("disk fault injected: {fault:?}")),
             None => self.note(host, format_args!("disk repaired")),
         }
+    }
+
+    /// Sets whether saves of nodes.conf fail while the other files stay writable, as on a separate
+    /// volume. The disk counts as faulty, and [`Self::set_disk_fault`] also repairs it.
+    pub fn fail_nodes_conf_saves(&mut self, host: HostId, fail: bool) {
+        if let Some(node) = self.node_mut(host) {
+            node.disk.refuses_nodes_conf = fail;
+        }
+        self.note(host, format_args!("saves of nodes.conf fail: {fail}"));
     }
 
     /// Delays saves of nodes.conf and background file operations until [`Self::resume_disk`].
@@ -144,6 +202,50 @@ impl World {
     pub fn resume_control_inbox(&mut self, host: HostId) -> Result<(), SimError> {
         self.with(host, |node, _| node.set_control_inbox_suspended(false));
         self.run_and_check(host, |node, world| node.flush(world))
+    }
+
+    /// Delays the messages from a node's control plane to its data plane until
+    /// [`Self::resume_data_inbox`]. Both planes keep running.
+    pub fn suspend_data_inbox(&mut self, host: HostId) {
+        self.with(host, |node, _| node.set_data_inbox_suspended(true));
+    }
+
+    /// Delivers the messages that [`Self::suspend_data_inbox`] has delayed.
+    ///
+    /// # Errors
+    /// The same as [`Self::run_for`].
+    pub fn resume_data_inbox(&mut self, host: HostId) -> Result<(), SimError> {
+        self.with(host, |node, _| node.set_data_inbox_suspended(false));
+        self.run_and_check(host, |node, world| node.flush(world))
+    }
+
+    /// Stalls a replica's current and future links to its primary in both directions, until
+    /// [`Self::resume_replication`] or a restart. The cluster bus and clients are unaffected.
+    pub fn suspend_replication(&mut self, replica: HostId) {
+        self.with(replica, |node, _| node.suspend_replication());
+    }
+
+    /// Delivers the traffic that [`Self::suspend_replication`] has delayed.
+    ///
+    /// # Errors
+    /// The same as [`Self::run_for`].
+    pub fn resume_replication(&mut self, replica: HostId) -> Result<(), SimError> {
+        let arrivals = self.with(replica, |node, world| node.resume_replication(world));
+        let mut arrivals = arrivals.into_iter().flatten();
+        arrivals.try_for_each(|arrival| self.deliver(arrival))
+    }
+
+    /// Closes a node's link to its primary. Data on its way to the node is lost.
+    ///
+    /// # Errors
+    /// The same as [`Self::run_for`].
+    pub fn reset_replication_link(&mut self, host: HostId) -> Result<(), SimError> {
+        let process = self.node(host).and_then(|node| node.process.as_ref());
+        let Some(conn) = process.and_then(|process| process.wires.primary()) else {
+            return Ok(());
+        };
+        self.network.close(self.now, conn, host);
+        self.deliver(Arrival::Closed { host, conn })
     }
 
     /// Freezes a node's process, as `SIGSTOP` would, until [`Self::resume_process`].
