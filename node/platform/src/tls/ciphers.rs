@@ -63,7 +63,9 @@ const SUITES: [(&str, &str, SupportedCipherSuite); 9] = [
     ),
 ];
 /// OpenSSL group names that include every supported suite.
-const ALL: [&str; 6] = ["DEFAULT", "ALL", "HIGH", "ECDHE", "EECDH", "kEECDH"];
+const ALL: [&str; 9] = [
+    "DEFAULT", "ALL", "HIGH", "ECDHE", "EECDH", "kEECDH", "kECDHE", "ECDH", "TLSv1.2",
+];
 
 /// Parses `tls-protocols`. Returns all supported versions if the option is not set.
 ///
@@ -152,27 +154,37 @@ fn parse_ciphersuites(names: &str) -> Vec<SupportedCipherSuite> {
 
 /// Applies the TLS 1.2 rules of `tls-ciphers` in order. Ignores ciphers that rustls lacks.
 fn select_ciphers(rules: &str) -> Vec<SupportedCipherSuite> {
-    let mut selected: Vec<SupportedCipherSuite> = Vec::new();
-    for rule in rules.split([':', ',', ' ']).filter(|rule| !rule.is_empty()) {
-        let (excluded, name) = match rule.strip_prefix(['!', '-']) {
-            Some(name) => (true, name),
-            None => (false, rule.trim_start_matches('+')),
-        };
-        let matching = SUITES
-            .iter()
-            .filter(|(known, cipher, suite)| {
-                suite.tls13().is_none()
-                    && (*known == name || *cipher == name || ALL.contains(&name))
-            })
-            .map(|(.., suite)| *suite);
-        for suite in matching {
-            selected.retain(|known| *known != suite);
-            if !excluded {
-                selected.push(suite);
+    let (mut selected, mut banned) = (Vec::new(), Vec::new());
+    // OpenSSL needs no separator before `!`.
+    for rule in rules.replace('!', ":!").split([':', ',', ';', ' ']) {
+        let mut matching = matching_ciphers(rule.trim_start_matches(['!', '-', '+']));
+        match rule.chars().next() {
+            Some('!') => banned.extend(matching),
+            Some('-') => selected.retain(|suite| !matching.contains(suite)),
+            // Moves suites to the end, and adds none.
+            Some('+') => selected.sort_by_key(|suite| matching.contains(suite)),
+            _ => {
+                matching.retain(|suite| !selected.contains(suite));
+                selected.extend(matching);
             }
         }
     }
+    selected.retain(|suite| !banned.contains(suite));
     selected
+}
+
+/// Returns the TLS 1.2 suites that match every keyword of a selector such as `ECDHE+AESGCM`.
+fn matching_ciphers(selector: &str) -> Vec<SupportedCipherSuite> {
+    let matching = SUITES.iter().filter(|(name, cipher, suite)| {
+        let matches = |keyword| match keyword {
+            "AES" | "AESGCM" | "FIPS" => cipher.starts_with("AES"),
+            "aRSA" => name.contains("-RSA-"),
+            "aECDSA" | "ECDSA" => name.contains("-ECDSA-"),
+            _ => keyword == *name || keyword == *cipher || ALL.contains(&keyword),
+        };
+        suite.tls13().is_none() && selector.split('+').all(matches)
+    });
+    matching.map(|(.., suite)| *suite).collect()
 }
 
 #[cfg(test)]
@@ -189,6 +201,33 @@ mod tests {
             [cipher_suite::TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256]
         );
         assert!(select_ciphers("RC4-MD5").is_empty());
+    }
+
+    #[test]
+    fn cipher_rules_never_enable_a_suite_that_openssl_excludes() {
+        for (rules, expected) in [
+            ("!AES128:DEFAULT", "AES256:CHACHA20"),
+            ("ALL:!AES128:AES128", "AES256:CHACHA20"),
+            ("ALL:-AES128:AES128", "AES256:CHACHA20:AES128"),
+            ("AES256:+AES128", "AES256"),
+            ("ALL:!AESGCM", "CHACHA20"),
+            ("ALL!AES", "CHACHA20"),
+            ("CHACHA20;!aRSA", "ECDHE-ECDSA-CHACHA20-POLY1305"),
+            ("CHACHA20:!ECDHE+ECDSA", "ECDHE-RSA-CHACHA20-POLY1305"),
+        ] {
+            let [actual, expected] = [rules, expected].map(|rules| {
+                let selected = select_ciphers(rules);
+                SUITES.map(|(name, _, suite)| selected.contains(&suite).then_some(name))
+            });
+            assert_eq!(actual, expected, "{rules}");
+        }
+    }
+
+    #[test]
+    fn selected_cipher_moves_to_the_end_only_with_a_plus() {
+        let expected = ["AES256", "AES128"].map(select_ciphers).concat();
+        assert_eq!(select_ciphers("AES256:AES128:AES256"), expected);
+        assert_eq!(select_ciphers("AES128:AES256:+AES128"), expected);
     }
 
     #[test]
