@@ -10,7 +10,9 @@
 //! - `peer`: the state of each replica.
 //! - `sync`: the commands with which replicas attach.
 //! - `snapshot`: full resyncs.
+//! - `consumers`: the commit limit for replicas outside synchronous replication.
 
+mod consumers;
 mod peer;
 mod snapshot;
 mod stream;
@@ -102,6 +104,7 @@ pub struct Primary {
     paused: bool,
     /// Whether the backlog outlives `repl-backlog-ttl`.
     keeps_backlog: bool,
+    consumer_limit: Option<ReplOffset>,
     /// Start of the current PING period, while replicas are attached.
     ping_base: Option<Instant>,
     next_tick: Option<Instant>,
@@ -130,6 +133,7 @@ impl Primary {
             snapshot_asked: None,
             paused: false,
             keeps_backlog: false,
+            consumer_limit: None,
             ping_base: None,
             next_tick: None,
             no_replicas_since: None,
@@ -529,13 +533,16 @@ impl Primary {
         let Some(peer) = self.peers.get(&key) else {
             return &[];
         };
+        if self.is_snapshot_withheld(peer) {
+            return &[];
+        }
         if let Some(front) = peer.queue.front() {
             return front;
         }
         if !peer.is_online() {
             return &[];
         }
-        self.stream.read(peer.cursor)
+        self.released_stream(peer)
     }
 
     /// Records that `written` bytes of [`Primary::output`] were written to the socket.
@@ -725,6 +732,7 @@ impl Primary {
 
     fn tick(&mut self, now: Now) {
         self.close_timed_out(now);
+        self.close_blocking_consumers(now);
         self.close_over_soft_limit(now);
         self.send_newlines();
         // Let the `SnapshotWanted` event be emitted again. The caller may have been unable to start

@@ -116,6 +116,7 @@ pub(super) struct Peer {
     pub(super) fsynced: Option<ReplOffset>,
     /// The last time that the replica sent any input or its snapshot transfer made progress.
     pub(super) last_activity: Instant,
+    /// The start of the wait for a snapshot, and then of the wait for that snapshot's commit.
     pub(super) waiting_since: Instant,
     pub(super) soft_since: Option<Instant>,
 }

@@ -379,6 +379,7 @@ impl Primary {
         peer.payload_announced = false;
         peer.payload_done = false;
         peer.cursor = history.offset;
+        peer.waiting_since = now.instant;
         peer.last_activity = now.instant;
         self.events.push_back(PrimaryEvent::Output(key));
     }

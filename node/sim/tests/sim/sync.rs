@@ -1,6 +1,7 @@
 //! Synchronous replication.
 
 mod commands;
+mod consumers;
 mod failover;
 mod fault_runs;
 mod membership;

@@ -42,6 +42,10 @@ impl DataPlane {
             self.clients.measure_delayed_output();
         }
         self.report_sync(&mut sync);
+        let limit = sync.consumer_limit(self.upstream.as_ref().map(|upstream| &upstream.link));
+        if self.primary.set_consumer_limit(limit) {
+            self.stream.note_growth();
+        }
         let has_committed = before != sync.node.set().map(|set| set.committed());
         self.sync = Some(sync);
         if has_committed {

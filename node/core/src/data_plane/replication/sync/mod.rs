@@ -25,7 +25,7 @@ mod succession;
 use core::time::Duration;
 
 use shoal_config::{Config, options};
-use shoal_replication::{ShardState, SyncIdentity, SyncNode};
+use shoal_replication::{Replica, ShardState, SyncIdentity, SyncNode};
 use shoal_slots::{ClusterView, Incarnation, Instant, NodeId, ReplOffset, Role, SyncMode};
 
 use crate::data_plane::{ClientId, Clients, LogLevel, Outbox, Pause};
@@ -156,6 +156,19 @@ impl SyncReplication {
     /// Returns whether this primary has committed its stream up to `offset`.
     pub(crate) fn has_committed(&self, offset: ReplOffset) -> bool {
         self.node.set().is_some_and(|set| set.committed() >= offset)
+    }
+
+    /// Returns the offset up to which data may be sent to consumers, such as a change capture.
+    /// `link` is the link to this node's primary.
+    fn consumer_limit(&self, link: Option<&Replica>) -> Option<ReplOffset> {
+        let committed = match link {
+            _ if self.is_empty_shard() => return None,
+            // No marker announces the commit of the last marker.
+            Some(link) if link.committed() >= Some(link.last_write()) => Some(link.offset()),
+            Some(link) => link.committed(),
+            None => self.node.set().map(|set| set.committed()),
+        };
+        Some(committed.unwrap_or_default())
     }
 
     /// Registers a replica that was granted a resync while the stream ended at `end`.

@@ -89,6 +89,9 @@ impl DataPlane {
         sync.file.remove(&mut self.outbox);
         self.clients.set_sync_mode(SyncMode::No);
         self.primary.keep_backlog(false);
+        if self.primary.set_consumer_limit(None) {
+            self.stream.note_growth();
+        }
         self.load_settings();
         if sync.role == SyncRole::Inactive && !self.is_loading() && self.keyspace.total_keys() == 0
         {
