@@ -11,7 +11,7 @@ pub(crate) struct Buffers {
 /// The capacity of a new buffer in bytes, enough for a pipeline of small replies.
 const INITIAL_CAPACITY: usize = 16 * 1024;
 /// The largest capacity in bytes of a buffer that is returned to the pool.
-const KEPT_BYTES_MAX: usize = 64 * 1024;
+pub(super) const KEPT_BYTES_MAX: usize = 64 * 1024;
 /// The maximum number of buffers in the pool.
 const KEPT_COUNT_MAX: usize = 128;
 

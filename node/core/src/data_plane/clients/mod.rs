@@ -553,8 +553,26 @@ impl Clients {
             session.soft_limit_since = None;
             self.buffers.give_back(core::mem::take(&mut session.output));
             self.count_memory_of(client);
+        } else if session.sent > buffers::KEPT_BYTES_MAX.max(session.output.len() / 2) {
+            self.free_sent_output(client);
         }
         Some(Written::Replies)
+    }
+
+    /// Removes the sent bytes from an output buffer, which under steady load may never become
+    /// empty. They must outnumber the unsent bytes, so that the cost of moving those is amortized.
+    #[cold]
+    fn free_sent_output(&mut self, client: ClientId) {
+        if !self.freeze_output(client)
+            && let Some(session) = self.sessions.get_mut(client)
+        {
+            let sent = core::mem::take(&mut session.sent);
+            session.output = session.output.split_off(sent);
+            if let Some(held) = &mut session.held {
+                held.shift(sent);
+            }
+        }
+        self.count_memory_of(client);
     }
 
     /// Records that the driver is buffering `len` bytes of output, and enforces the limits.

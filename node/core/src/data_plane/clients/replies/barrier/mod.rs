@@ -169,6 +169,14 @@ impl HeldOutput {
         (self.released, self.exempt) = (0, 0);
     }
 
+    /// Adjusts the offsets after `len` sent bytes were removed from the front of the buffer.
+    pub(crate) fn shift(&mut self, len: usize) {
+        let ends = self.marks.iter_mut().map(|mark| &mut mark.end);
+        for offset in ends.chain([&mut self.released, &mut self.exempt]) {
+            *offset = offset.saturating_sub(len);
+        }
+    }
+
     /// Returns `true` if the client is closing, and the request to close its connection is deferred
     /// until its withheld output is released.
     pub(crate) const fn defers_close(&self) -> bool {

@@ -113,6 +113,32 @@ fn client_closed_while_its_reply_waits_for_fsync_is_closed_exactly_once() {
     }
 }
 
+#[test]
+fn sent_replies_are_freed_while_later_ones_wait() {
+    let mut it = Fixture::new();
+    let reply = |round: u64| vec![round as u8; 10_000];
+    it.step(&reply(1), [1, 1, 0]);
+    it.step(&reply(2), [2, 2, 0]);
+    for round in 3..200 {
+        it.step(&reply(round), [round, round, round - 2]);
+        assert!(it.read(usize::MAX) == reply(round - 2), "round {round}");
+        assert!(it.clients.get(it.client).unwrap().output_memory() < 300_000);
+    }
+}
+
+#[test]
+fn sent_output_is_freed_for_a_reader_that_never_catches_up() {
+    let mut it = Fixture::new();
+    it.clients.enable_barrier(false);
+    it.step(b"x", [0; 3]);
+    for _ in 0..200 {
+        it.step(&[b'x'; 10_000], [0; 3]);
+        let first = it.read(10_000).len();
+        assert_eq!(first + it.read(10_000 - first).len(), 10_000);
+        assert!(it.clients.get(it.client).unwrap().output_memory() < 300_000);
+    }
+}
+
 /// In each round, the AOF grows, is synced, and the client reads, each by a random amount.
 #[test]
 fn replies_are_sent_in_order_and_only_after_their_writes_are_fsynced() {
