@@ -441,6 +441,15 @@ impl Primary {
         peer.map_or((0, None), |peer| (peer.port, peer.node_id))
     }
 
+    /// Returns whether a connection has announced `capa coordinated-failover`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn supports_coordinated_failover(&self, key: ReplicaKey) -> bool {
+        self.peers
+            .get(&key)
+            .is_some_and(|peer| peer.capa_coordinated_failover)
+    }
+
     /// Returns the identity that a connection has announced for synchronous replication. This also
     /// works before the connection has sent PSYNC.
     #[must_use]

@@ -58,6 +58,9 @@ pub enum ReplconfOption {
     Epoch(Epoch),
     /// `incarnation`: the replica's incarnation, for synchronous replication.
     Incarnation(Incarnation),
+    /// `capa coordinated-failover`: the replica starts a manual failover when its primary sends
+    /// `CLUSTER FAILOVER REPLICAID <id>`.
+    CapaCoordinatedFailover,
 }
 
 impl ReplconfOption {
@@ -84,6 +87,9 @@ impl ReplconfOption {
             b"capa" if value.eq_ignore_ascii_case(b"eof") => Ok(Self::CapaEof),
             b"capa" if value.eq_ignore_ascii_case(b"psync2") => Ok(Self::CapaPsync2),
             b"capa" if value.eq_ignore_ascii_case(b"sync-replica") => Ok(Self::CapaSyncReplica),
+            b"capa" if value.eq_ignore_ascii_case(b"coordinated-failover") => {
+                Ok(Self::CapaCoordinatedFailover)
+            }
             b"capa" => Ok(Self::CapaOther),
             b"ack" => number(value).map(position).map(Self::Ack),
             b"fack" => number(value).map(position).map(Self::FsyncedAck),

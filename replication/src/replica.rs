@@ -155,6 +155,7 @@ pub struct Replica {
     abort_backoff: Backoff,
     /// Whether to report the version of Valkey 9 if the configuration has no version.
     announce_fallback: bool,
+    announce_coordinated_failover: bool,
     /// When the next ACK or keepalive newline is due.
     next_heartbeat: Instant,
     out: VecDeque<Bytes>,
@@ -201,6 +202,7 @@ impl Replica {
             backoff: Backoff::default(),
             abort_backoff: Backoff::default(),
             announce_fallback: false,
+            announce_coordinated_failover: false,
             next_heartbeat: now.instant,
             out: VecDeque::new(),
             events: VecDeque::new(),

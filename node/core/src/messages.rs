@@ -278,6 +278,9 @@ pub enum ToControl {
         /// source has been fenced since.
         record_version: u64,
     },
+    /// Start a manual failover, because the primary has chosen this replica as its successor. Unlike
+    /// with [`ToControl::Inherit`], the primary must confirm its final offset first.
+    StartManualFailover,
 }
 
 /// A `CLUSTER` subcommand about voters, with its unvalidated node IDs.

@@ -181,7 +181,7 @@ fn terminate_and_measure(cluster: &mut Cluster, load: &Load) -> Duration {
     let asked = Instant::now();
     let took = time_until_acknowledged(load, &cluster.nodes[replica], asked);
     let log = cluster.nodes[replica].log();
-    assert_contains!(log, "Forced failover primary request accepted");
+    assert_contains!(log, "Manual failover user request accepted");
     cluster.nodes[primary].wait_for_exit();
     cluster.nodes[primary].restart();
     cluster.nodes[primary].wait_until_synced();

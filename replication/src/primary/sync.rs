@@ -245,6 +245,7 @@ impl Peer {
             ReplconfOption::Version(version) => self.version = Some(version),
             ReplconfOption::ClusterNodeId(id) => self.node_id = Some(id),
             ReplconfOption::CapaSyncReplica => self.capa_sync_replica = true,
+            ReplconfOption::CapaCoordinatedFailover => self.capa_coordinated_failover = true,
             ReplconfOption::Epoch(epoch) => self.epoch = Some(epoch),
             ReplconfOption::Incarnation(incarnation) => self.incarnation = Some(incarnation),
             ReplconfOption::CapaOther

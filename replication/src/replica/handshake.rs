@@ -58,6 +58,12 @@ impl Replica {
         self.expected = node;
     }
 
+    /// Adds `capa coordinated-failover` to the node ID in subsequent handshakes.
+    #[doc(hidden)]
+    pub const fn announce_coordinated_failover(&mut self) {
+        self.announce_coordinated_failover = true;
+    }
+
     /// Returns the expected primary while the handshake waits for [`Replica::confirm_primary`].
     #[must_use]
     pub const fn unconfirmed_primary(&self) -> Option<NodeId> {
@@ -164,7 +170,14 @@ impl Replica {
             awaited.push_back(Reply::Replconf);
         }
         if let Some(id) = &self.config.node_id {
-            let args: [&[u8]; 3] = [b"REPLCONF", b"set-cluster-node-id", id.as_bytes()];
+            let mut args = Vec::from([
+                b"REPLCONF".as_slice(),
+                b"set-cluster-node-id",
+                id.as_bytes(),
+            ]);
+            if self.announce_coordinated_failover {
+                args.extend([b"capa".as_slice(), b"coordinated-failover"]);
+            }
             write_command(&mut out, &args);
             awaited.push_back(Reply::Replconf);
         }

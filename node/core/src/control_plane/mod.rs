@@ -28,12 +28,12 @@ use std::sync::Arc;
 
 use shoal_config::Config;
 use shoal_coordinator::{
-    Coordinator, DataStatus, Input, Notice, Output, RestoreRecordError, SyncView,
+    Command, Coordinator, DataStatus, Input, Notice, Output, RestoreRecordError, SyncView,
 };
 use shoal_gossip::nodes_conf::{NodesConf, NodesConfError};
 use shoal_gossip::wire::PacketError;
 use shoal_gossip::{Gossip, LinkChange, LinkId, RestoreError, Transmit};
-use shoal_replication::PrimaryLink;
+use shoal_replication::{ManualKind, PrimaryLink};
 use shoal_slots::{ClusterAuth, ClusterState, Instant, NodeId, Now, SlotSet};
 
 use crate::data_plane::LogLevel;
@@ -228,6 +228,14 @@ impl ControlPlane {
             ToControl::Admin(request) => self.handle_admin_request(request),
             ToControl::PausedAt { offset } => self.report(Input::WritesPaused(offset)),
             ToControl::Inherit => self.report(Input::PrimaryEnds),
+            ToControl::StartManualFailover => {
+                let command = Command::Failover(ManualKind::Plain);
+                if let Err(error) = self.coordinator.submit(now, command) {
+                    let text =
+                        format!("Cannot start the failover that the primary requested: {error}");
+                    self.log(LogLevel::Warning, text);
+                }
+            }
             ToControl::Option { name, value } => self.set_option(name, &value),
             ToControl::Publish {
                 channel,

@@ -161,7 +161,7 @@ fn safe_failover_never_resumes_writes_after_failover_command() {
     world.suspend_data_plane(D);
     let writer = world.client(A);
     world.cmd(A, "SHUTDOWN SAFE FAILOVER");
-    assert!(world.logged(A, "Sending CLUSTER FAILOVER FORCE"));
+    assert!(world.logged(A, "Sending CLUSTER FAILOVER to"));
     assert_eq!(world.ask(writer, "SET la2 2"), "");
     world.wait_for(6000, |world| !world.is_running(A));
     assert_ne!(world.read(writer), OK);
@@ -170,4 +170,22 @@ fn safe_failover_never_resumes_writes_after_failover_command() {
     world.wait_for(5000, |world| world.is_primary(D));
     world.advance_ms(1000);
     assert_eq!(world.cmd(D, "GET la2"), "$1\r\n1\r\n");
+}
+
+#[test]
+fn failover_request_that_arrives_after_an_abort_loses_no_write() {
+    let mut world = cluster(&[A]);
+    // A paused replica applies nothing, but stays active on the cluster bus.
+    assert_eq!(world.cmd(D, "CLIENT PAUSE 12000 WRITE"), OK);
+    world.cmd(A, "SHUTDOWN NOW FAILOVER");
+    assert_eq!(world.cmd(A, "SHUTDOWN ABORT"), OK);
+    world.advance_ms(11_900);
+    let writer = world.client(A);
+    let mut acknowledged = 0;
+    for _ in 0..1000 {
+        acknowledged += u32::from(world.call(writer, "INCR la2").starts_with(':'));
+        world.advance(Duration::from_micros(500));
+    }
+    assert!(acknowledged > 0 && world.is_primary(D));
+    assert_eq!(world.cmd(D, "INCRBY la2 0"), format!(":{acknowledged}\r\n"));
 }

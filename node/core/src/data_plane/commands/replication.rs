@@ -5,7 +5,8 @@ use core::time::Duration;
 use shoal_config::Config;
 use shoal_keyspace::Keyspace;
 use shoal_replication::{
-    Primary, PsyncError, PsyncOutcome, PsyncRequest, ReplconfReply, ReplicaStage, Upstream,
+    ManualKind, Primary, PsyncError, PsyncOutcome, PsyncRequest, ReplconfReply, ReplicaStage,
+    Upstream,
 };
 
 use crate::data_plane::clients::session::Flags;
@@ -228,7 +229,14 @@ pub(crate) fn psync(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let flow = register_replica(plane.into(), call, answer);
     if let Some(id) = successor {
         let (stream, primary) = (&mut plane.stream, &mut plane.primary);
-        send_failover_command(id, &name, stream, primary, &mut plane.outbox);
+        send_failover_command(
+            id,
+            ManualKind::Force,
+            &name,
+            stream,
+            primary,
+            &mut plane.outbox,
+        );
     }
     flow
 }

@@ -16,7 +16,7 @@ use crate::data_plane::commands::slot_deletion;
 use crate::data_plane::dataset::scripts;
 use crate::data_plane::execution::call::printable;
 use crate::data_plane::execution::routing::is_shard_pubsub;
-use crate::data_plane::persistence::shutdown::is_failover_command_for;
+use crate::data_plane::persistence::shutdown::requested_failover;
 use crate::data_plane::persistence::snapshots::Scheduler;
 use crate::messages::ToControl;
 
@@ -62,8 +62,8 @@ impl DataPlane {
             return Ok(());
         }
         if attributes.contains(Attributes::STARTS_FAILOVER) {
-            if is_failover_command_for(args, self.view.me().id) {
-                self.outbox.send_to_control(ToControl::Inherit);
+            if let Some(message) = requested_failover(args, self.view.me().id) {
+                self.outbox.send_to_control(message);
             }
             return Ok(());
         }

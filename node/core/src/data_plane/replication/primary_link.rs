@@ -145,6 +145,7 @@ impl PrimaryLink {
     /// Asks the I/O driver to connect to the primary. In a cluster, `expected` is the node ID that
     /// the server at that address must have.
     pub(crate) fn connect(&mut self, expected: Option<NodeId>, outbox: &mut Outbox) {
+        self.link.announce_coordinated_failover();
         self.link.expect_primary(expected);
         self.confirmation = None;
         self.paused = false;

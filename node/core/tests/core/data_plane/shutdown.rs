@@ -47,7 +47,7 @@ fn shutdown_failover_waits_for_a_replica_that_is_just_finishing_its_full_sync() 
     assert!(!rig.logged("Unable to find a replica"), "{:?}", rig.log);
     let mut stream = rig.ask(replica, "REPLCONF ACK 0");
     stream += &rig.read(replica);
-    assert!(stream.contains("REPLICAID"), "{stream}");
+    assert!(stream.contains("FORCE\r\n$9\r\nREPLICAID"), "{stream}");
 }
 
 #[test]

@@ -3,21 +3,22 @@
 //! Writes are paused from the request on, so that every acknowledged write reaches the final file
 //! and the replicas. If saving fails, the shutdown is canceled.
 //!
-//! `SHUTDOWN FAILOVER` instructs the first caught-up replica to start an election, with Valkey 9's
-//! `CLUSTER FAILOVER FORCE REPLICAID id`. That command is the last one in the replication stream,
-//! so no acknowledged write can be lost. Once this node has been demoted, paused clients are
+//! `SHUTDOWN FAILOVER` instructs the first caught-up replica to start a manual failover, with the
+//! last command in the replication stream. Once this node has been demoted, paused clients are
 //! redirected and the process exits.
 //!
+//! The command cannot be withdrawn, and a stalled replica may execute it after this node has
+//! resumed writes. The failover is therefore a coordinated one, in which this node confirms its
+//! final offset. A replica without that capability gets Valkey 9's `FORCE` instead.
+//!
 //! `SHUTDOWN SAFE` is canceled if this node is still a primary with slots when it would start to
-//! save, unless `FORCE` is given too or the failover command has been sent. That command cannot be
-//! withdrawn: a stalled replica executes it whenever it resumes, and its promotion would discard
-//! the writes that this node has accepted since.
+//! save, unless `FORCE` is given too or the failover command has been sent.
 
 mod sequence;
 
 use core::time::Duration;
 
-use shoal_replication::{Primary, ReplicaInfo, ReplicaKey, ReplicaStage};
+use shoal_replication::{ManualKind, Primary, ReplicaInfo, ReplicaKey, ReplicaStage};
 use shoal_resp::Args;
 use shoal_slots::{Instant, NodeId, ReplOffset};
 
@@ -25,6 +26,7 @@ use crate::data_plane::event::{LogLevel, ShutdownRequest};
 use crate::data_plane::execution::call::is_word;
 use crate::data_plane::outbox::Outbox;
 use crate::data_plane::replication::stream::Stream;
+use crate::messages::ToControl;
 
 /// How long to wait for the chosen replica's election. The replica uses the same timeout.
 const ELECTION_MAX: Duration = Duration::from_secs(5);
@@ -73,7 +75,7 @@ enum Stage {
     /// Waiting for replicas to catch up, until this deadline.
     Waiting(Instant),
     /// Waiting for the chosen replica's election, until this deadline.
-    FailingOver(Instant),
+    FailingOver(Instant, ManualKind),
     Saving,
 }
 
@@ -83,7 +85,7 @@ pub(crate) enum ShutdownStep {
     /// Wait for an event or a timeout.
     Wait,
     /// Instruct this replica to start an election.
-    OrderFailover(NodeId, ReplicaKey),
+    OrderFailover(NodeId, ReplicaKey, ManualKind),
     /// A replica has been promoted. Redirect the paused clients, and then continue with `Save`.
     TakenOver,
     /// Stop waiting for replicas, and start saving the dataset before the process exits.
@@ -118,12 +120,12 @@ impl Shutdown {
         self.active.is_some()
     }
 
-    /// Returns whether a replica has been instructed to start an election.
+    /// Returns whether a replica has been instructed to take over without this node's confirmation.
     pub(crate) const fn is_handing_over(&self) -> bool {
         matches!(
             self.active,
             Some(ActiveShutdown {
-                stage: Stage::FailingOver(_),
+                stage: Stage::FailingOver(_, ManualKind::Force),
                 ..
             })
         )
@@ -160,7 +162,7 @@ impl Shutdown {
     /// Returns the deadline of the current wait for replicas.
     pub(crate) fn due(&self) -> Option<Instant> {
         match self.active.as_ref()?.stage {
-            Stage::Waiting(until) | Stage::FailingOver(until) => Some(until),
+            Stage::Waiting(until) | Stage::FailingOver(until, _) => Some(until),
             Stage::Saving => None,
         }
     }
@@ -194,7 +196,7 @@ impl Shutdown {
             outbox.log(LogLevel::Notice, "A replica has taken over.");
             return ShutdownStep::TakenOver;
         }
-        if matches!(active.stage, Stage::FailingOver(_)) {
+        if matches!(active.stage, Stage::FailingOver(..)) {
             if !over {
                 return ShutdownStep::Wait;
             }
@@ -214,8 +216,13 @@ impl Shutdown {
             }
             Some((id, info)) if over || info.acked >= end => {
                 active.safe = false;
-                active.stage = Stage::FailingOver(now + ELECTION_MAX);
-                ShutdownStep::OrderFailover(id, info.key)
+                let kind = if primary.supports_coordinated_failover(info.key) {
+                    ManualKind::Plain
+                } else {
+                    ManualKind::Force
+                };
+                active.stage = Stage::FailingOver(now + ELECTION_MAX, kind);
+                ShutdownStep::OrderFailover(id, info.key, kind)
             }
             Some(_) => ShutdownStep::Wait,
             None if !over && expects_candidate(primary) => ShutdownStep::Wait,
@@ -336,7 +343,7 @@ impl Shutdown {
         // If a failover was already requested, keep writes paused until the chosen replica is
         // promoted or its election times out. The promotion would lose any write accepted here in
         // the meantime.
-        if let Stage::FailingOver(until) = &mut active.stage {
+        if let Stage::FailingOver(until, _) = &mut active.stage {
             if !core::mem::replace(&mut active.aborted, true) {
                 // Extend the deadline, because the replica could still win its election after the
                 // original one. The replica started its election timer later than this node did.
@@ -377,27 +384,33 @@ fn expects_candidate(primary: &Primary) -> bool {
     })
 }
 
-/// Returns whether `args` is `CLUSTER FAILOVER FORCE REPLICAID <id>` with the given node `id`.
-/// Every replica receives this command in the replication stream, but only the named replica acts
-/// on it.
-pub(crate) fn is_failover_command_for(args: Args<'_>, id: NodeId) -> bool {
+/// Returns the message that starts the failover if `args` is `CLUSTER FAILOVER [FORCE] REPLICAID id`.
+/// Every replica receives this command in the replication stream, but only the named one acts on it.
+pub(crate) fn requested_failover(args: Args<'_>, id: NodeId) -> Option<ToControl> {
     let is = |index, word| args.get(index).is_some_and(|arg| is_word(arg, word));
-    is(2, "force") && is(3, "replicaid") && args.get(4) == Some(id.as_bytes().as_slice())
+    let (at, message) = if is(2, "force") {
+        (3, ToControl::Inherit)
+    } else {
+        (2, ToControl::StartManualFailover)
+    };
+    (is(at, "replicaid") && args.get(at + 1) == Some(id.as_bytes().as_slice())).then_some(message)
 }
 
-/// Sends `CLUSTER FAILOVER FORCE REPLICAID id`, which makes that replica start an election. It is
-/// the last command in the replication stream, so the replica has every write by then.
+/// Sends `CLUSTER FAILOVER [FORCE] REPLICAID id`, which makes that replica start a manual failover.
 pub(crate) fn send_failover_command(
     id: NodeId,
+    kind: ManualKind,
     name: &str,
     stream: &mut Stream,
     primary: &mut Primary,
     outbox: &mut Outbox,
 ) {
-    let text = format!("Sending CLUSTER FAILOVER FORCE to replica {name}.");
+    let mut words = vec!["CLUSTER", "FAILOVER"];
+    words.extend((kind == ManualKind::Force).then_some("FORCE"));
+    let text = format!("Sending {} to replica {name}.", words.join(" "));
     outbox.log(LogLevel::Notice, text);
-    let id = id.as_bytes();
-    let command: [&[u8]; 5] = [b"CLUSTER", b"FAILOVER", b"FORCE", b"REPLICAID", id];
+    words.extend(["REPLICAID", id.as_str()]);
+    let command: Vec<&[u8]> = words.into_iter().map(str::as_bytes).collect();
     stream.feed_replicas(0, &command, primary);
 }
 

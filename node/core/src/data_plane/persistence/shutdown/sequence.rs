@@ -71,10 +71,11 @@ impl DataPlane {
     pub(crate) fn run_shutdown_step(&mut self, step: ShutdownStep) {
         match step {
             ShutdownStep::Wait => {}
-            ShutdownStep::OrderFailover(id, replica) => {
+            ShutdownStep::OrderFailover(id, replica, kind) => {
                 let name = replica_name(&self.primary, &self.clients, client_of(replica));
                 send_failover_command(
                     id,
+                    kind,
                     &name,
                     &mut self.stream,
                     &mut self.primary,
