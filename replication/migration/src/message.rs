@@ -75,6 +75,9 @@ pub enum Message {
     /// Extension, from the source to its replicas and its AOF: the export has ended, and the keys
     /// of the slots that moved have been deleted.
     ExportEnd(MigrationId),
+    /// Extension, from a primary to its replicas: the deletions that follow remove the keys of these
+    /// slots, which belong to another shard.
+    Departed(Box<SlotSet>),
 }
 
 /// An invalid `CLUSTER SYNCSLOTS` command.
@@ -140,6 +143,7 @@ impl Message {
                     .map(|(id, slots)| Self::ExportBegin { id, slots })
             }
             b"EXPORT-END" => Fields::parse(args)?.id.map(Self::ExportEnd),
+            b"DEPARTED" => Fields::parse(args)?.slots.map(Self::Departed),
             _ => None,
         };
         message.ok_or(MessageError::Syntax)
@@ -164,6 +168,7 @@ impl Message {
             Self::Complete(_) => "COMPLETE",
             Self::ExportBegin { .. } => "EXPORT-BEGIN",
             Self::ExportEnd(_) => "EXPORT-END",
+            Self::Departed(_) => "DEPARTED",
         }
     }
 
@@ -191,6 +196,7 @@ impl Message {
                 push_slot_ranges(slots, &mut args);
             }
             Self::Complete(id) | Self::ExportEnd(id) => args.extend(name(id)),
+            Self::Departed(slots) => push_slot_ranges(slots, &mut args),
             Self::Capa { extensions: true } => args.push(EXTENSIONS.into()),
             Self::Processed(bytes) => args.push(bytes.to_string().into()),
             Self::Abort(reason) => args.push(one_line(reason.as_bytes()).into()),

@@ -47,6 +47,7 @@ fn every_message_round_trips() {
         Message::Complete(id),
         Message::ExportBegin { id, slots },
         Message::ExportEnd(id),
+        Message::Departed(Box::new(shoal_migration::SlotSet::full())),
     ];
     for message in PLAIN.map(|(message, _)| message).into_iter().chain(others) {
         assert_eq!(decode(&encode(&message)), Ok(message));

@@ -13,6 +13,7 @@ use shoal_slots::{ClusterView, CommandKind, Route, RouteRequest, Slot, fast_path
 use super::owned_request::OwnedRequest;
 use crate::data_plane::clients::session::{Flags, Session};
 use crate::data_plane::clients::transactions::Transaction;
+use crate::data_plane::replication::slot_migration::SlotMigrations;
 use crate::data_plane::sentinel::standalone;
 use crate::data_plane::{ClientId, Clients, DataPlane, Outbox, Settings, Unblocker};
 
@@ -21,7 +22,7 @@ context! {
     pub(crate) struct Router from DataPlane, Unblocker<'_> {
         ref {
             view: ClusterView, keyspace: Keyspace, clients: Clients,
-            settings: Settings, config: Config, outbox: Outbox,
+            settings: Settings, config: Config, outbox: Outbox, slot_migrations: SlotMigrations,
         }
     }
 }
@@ -108,6 +109,15 @@ impl<'a> Router<'a> {
         keys: impl Iterator<Item = &'k [u8]> + Clone,
         present: impl Fn(&[u8]) -> bool + Copy,
     ) -> Route<'a> {
+        let departures = &self.slot_migrations.departures;
+        let has_left = |key: &&[u8]| departures.contains(Slot::of_key(key)) && !present(key);
+        if !departures.is_empty()
+            && request.kind == CommandKind::Read
+            && let Some(slot) = keys.clone().find(has_left).map(Slot::of_key)
+            && let Some(node) = self.view.my_primary()
+        {
+            return Route::Moved { slot, node };
+        }
         if self.settings.has_sentinel_port
             && keys
                 .clone()

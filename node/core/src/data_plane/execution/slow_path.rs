@@ -46,6 +46,8 @@ bitflags! {
         const SLOT_STATS = 1 << 12;
         /// Synchronous replication may have to refuse or postpone commands.
         const SYNC = 1 << 13;
+        /// Keys have left this replica's shard, and its cluster view does not show that yet.
+        const DEPARTED = 1 << 14;
     }
 }
 
@@ -56,6 +58,7 @@ impl SlowPath {
         .union(Self::LOADING)
         .union(Self::ASYNC_LOADING)
         .union(Self::STALE)
+        .union(Self::DEPARTED)
         .union(Self::MEMORY)
         .union(Self::MONITORED)
         .union(Self::SCRIPT)
@@ -78,6 +81,10 @@ impl DataPlane {
             LoadState::of(self).is_async_loading(),
         );
         slow.set(SlowPath::STALE, stale);
+        slow.set(
+            SlowPath::DEPARTED,
+            !self.slot_migrations.departures.is_empty(),
+        );
         slow.set(SlowPath::REPLICA, replica);
         let wants_replicas = settings.wants_replicas() && !replica;
         slow.set(SlowPath::MIN_REPLICAS, wants_replicas);

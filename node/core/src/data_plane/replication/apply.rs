@@ -32,7 +32,9 @@ impl DataPlane {
             // Ignore unknown messages, as Valkey does. A Valkey primary also forwards the
             // keepalives that it receives from the source.
             let message = Message::parse(args).ok().filter(|it| *it != Message::Ack);
-            if let Some(message) = message.filter(|_| self.settings.cluster_enabled) {
+            if let Some(Message::Departed(slots)) = &message {
+                self.slot_migrations.departures.add(slots, &self.view);
+            } else if let Some(message) = message.filter(|_| self.settings.cluster_enabled) {
                 self.slot_migrations.replay(self.outbox.now, &message);
                 SlotMigrator::of(self).hide_copies();
                 // Count a change, so that a replica appends the message to its AOF.
@@ -68,6 +70,9 @@ impl DataPlane {
             return Ok(());
         }
         if attributes.contains(Attributes::SETS_SLOT) {
+            self.slot_migrations
+                .departures
+                .handle_set_slot(args, &self.view);
             let args = args.iter().skip(2).map(Bytes::copy_from_slice).collect();
             self.outbox.send_to_control(ToControl::SlotChange { args });
             return Ok(());

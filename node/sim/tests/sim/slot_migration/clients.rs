@@ -1,5 +1,7 @@
 //! The effect of a migration on the source's clients, and the ACL rights of its connection.
 
+use shoal_sim::Connection;
+
 use super::*;
 
 #[test]
@@ -20,6 +22,73 @@ fn migration_invalidates_client_side_caches_on_source() {
     assert_succeeds(&mut world);
     let invalidation = ">2\r\n$10\r\ninvalidate\r\n*1\r\n$5\r\n{a}:0\r\n";
     assert_eq!(clients.map(|client| world.read(client)), [invalidation; 2]);
+}
+
+/// Returns a `READONLY` connection to the source's replica, which from now on gets no new slot map.
+fn reader_with_outdated_view(world: &mut World) -> Connection {
+    world.advance_ms(10);
+    let reader = world.client(D);
+    assert_eq!(world.ask(reader, "READONLY"), OK);
+    world.suspend_disk(D);
+    assert_eq!(world.cmd(D, "CLUSTER SAVECONFIG"), "");
+    reader
+}
+
+fn set_slot(world: &mut World, host: HostId, action: &str, node: HostId) {
+    let command = format!("CLUSTER SETSLOT {SLOT} {action} {}", id(node));
+    assert_eq!(world.run(host, &[&command]), OK);
+}
+
+fn migrate_back(world: &mut World) {
+    let source = id(SOURCE);
+    let command = format!("CLUSTER MIGRATESLOTS SLOTSRANGE {SLOT} {SLOT} NODE {source}");
+    assert_eq!(world.run(TARGET, &[&command]), OK);
+    world.advance_ms(200);
+    assert!(owner_is(world, SOURCE));
+}
+
+#[test]
+fn replica_with_outdated_view_redirects_reads_of_moved_keys() {
+    let moves: [fn(&mut World); 3] = [
+        |world| assert_eq!(begin(world), OK),
+        |world| {
+            set_slot(world, TARGET, "IMPORTING", SOURCE);
+            set_slot(world, TARGET, "NODE", TARGET);
+        },
+        |world| {
+            set_slot(world, TARGET, "IMPORTING", SOURCE);
+            set_slot(world, SOURCE, "MIGRATING", TARGET);
+            let command = format!("MIGRATE {TARGET} 7000 {{a}}:0 0 1000");
+            assert_eq!(world.run(SOURCE, &[&command]), OK);
+        },
+    ];
+    for move_key in moves {
+        let mut world = filled(&[SOURCE], "");
+        let reader = reader_with_outdated_view(&mut world);
+        move_key(&mut world);
+        world.advance_ms(200);
+        for read in ["GET {a}:0", "MGET {a}:1 {a}:0"] {
+            assert_eq!(
+                world.ask(reader, read),
+                format!("-MOVED {SLOT} {SOURCE}:7000\r\n")
+            );
+        }
+        assert_eq!(world.ask(reader, "EXISTS foo"), NONE, "another slot");
+        world.resume_disk(D).unwrap();
+        world.advance_ms(50);
+        let reply = world.ask(reader, "GET {a}:0");
+        assert!(reply.ends_with(&format!("{TARGET}:7000\r\n")), "{reply}");
+    }
+}
+
+#[test]
+fn replica_with_outdated_view_serves_a_slot_that_has_returned() {
+    let mut world = filled(&[SOURCE], "");
+    let reader = reader_with_outdated_view(&mut world);
+    assert_eq!(begin(&mut world), OK);
+    world.advance_ms(200);
+    migrate_back(&mut world);
+    assert_eq!(world.ask(reader, "EXISTS {a}:0 {a}:missing"), ":1\r\n");
 }
 
 #[test]

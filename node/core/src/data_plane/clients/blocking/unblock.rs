@@ -10,6 +10,7 @@ use super::BlockedClients;
 use crate::data_plane::clients::blocked::Blocked;
 use crate::data_plane::execution::routing::{Router, kind_of};
 use crate::data_plane::persistence::aof::Aof;
+use crate::data_plane::replication::slot_migration::SlotMigrations;
 use crate::data_plane::replication::waits::{NO_AOF, Wait};
 use crate::data_plane::stats::{Stats, timing::Timing};
 use crate::data_plane::{ClientId, Clients, DataPlane, Flags, Outbox, Settings};
@@ -27,7 +28,7 @@ context! {
         }
         ref {
             primary: Primary, aof: Aof, view: ClusterView,
-            settings: Settings, config: Config,
+            settings: Settings, config: Config, slot_migrations: SlotMigrations,
         }
     }
 }

@@ -35,6 +35,7 @@ impl DataPlane {
     pub(crate) fn drop_slots(&mut self, slots: &SlotSet) {
         let slots = SlotMigrator::of(self).delete_journaled(slots);
         if Propagator::of(self).is_recorded() {
+            SlotMigrator::of(self).announce_departure(&slots);
             // Propagate one `DEL` per key, as Redis does.
             for db in 0..self.keyspace.database_count() {
                 for slot in slots.iter() {

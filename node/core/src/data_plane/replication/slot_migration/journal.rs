@@ -34,12 +34,26 @@ impl SlotMigrator<'_> {
         // Redis replicas log an error for each message. Spare them those of an export, without
         // which a promoted replica merely reports leftover keys as an open slot.
         let is_optional = matches!(message, Message::ExportBegin { .. } | Message::ExportEnd(_));
-        let mut versions = self.primary.replicas().map(|it| it.major_version());
-        if is_optional && versions.any(|major| major < Some(SYNCSLOTS_MAJOR_MIN)) {
-            return;
+        if !is_optional || self.replicas_accept_syncslots() {
+            self.stream.feed_replicas_encoded(0, &command, self.primary);
         }
-        drop(versions);
-        self.stream.feed_replicas_encoded(0, &command, self.primary);
+    }
+
+    fn replicas_accept_syncslots(&self) -> bool {
+        let mut versions = self.primary.replicas().map(|it| it.major_version());
+        versions.all(|major| major >= Some(SYNCSLOTS_MAJOR_MIN))
+    }
+
+    /// Notifies the replicas that the keys of `slots` are about to be deleted because another shard
+    /// owns them.
+    pub(crate) fn announce_departure(&mut self, slots: &SlotSet) {
+        let slots = slots.difference(&self.view.my_slots());
+        let has_keys = |slot| self.keyspace.count_keys_in_slot(slot) > 0;
+        if self.is_primary() && self.replicas_accept_syncslots() && slots.iter().any(has_keys) {
+            let mut command = Vec::new();
+            Message::Departed(Box::new(slots)).encode(&mut command);
+            self.stream.feed_replicas_encoded(0, &command, self.primary);
+        }
     }
 
     /// Treats the imports in the journal as complete, because this replica has a new primary.
@@ -184,6 +198,8 @@ impl SlotMigrator<'_> {
             *self.dirty += self.keyspace.drop_slots(slots.iter()) as u64;
             return SlotSet::new();
         }
+        // Repeat this in each step, for the replicas that have attached since the last one.
+        self.announce_departure(&slots);
         for slot in slots.clone().iter() {
             for db in 0..self.keyspace.database_count() {
                 while self.keyspace.count_keys_of(db, slot) > 0 {

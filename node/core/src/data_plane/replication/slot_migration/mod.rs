@@ -10,6 +10,7 @@
 //! | `import.rs` | a migration to this node |
 //! | `apply.rs` | executes the commands that a source sends |
 //! | `copies.rs` | tracks which keys are only copies |
+//! | `departures.rs` | tracks the slots whose keys leave a replica before its view changes |
 //! | `journal.rs` | writes the journal, and deletes the copies |
 //! | `driver.rs` | advances the migrations at the end of each call into the data plane |
 //! | `request.rs` | validates `MIGRATESLOTS` and `SYNCSLOTS ESTABLISH` |
@@ -17,6 +18,7 @@
 
 mod apply;
 mod copies;
+mod departures;
 mod driver;
 mod export;
 mod import;
@@ -35,6 +37,7 @@ use crate::data_plane::ClientId;
 use crate::link::{DataLinkId, LinkInput};
 use crate::messages::Ticket;
 use copies::Copies;
+use departures::Departures;
 use export::ExportJob;
 use import::ImportJob;
 use status::History;
@@ -60,6 +63,7 @@ pub(crate) struct SlotMigrations {
     exports: Vec<ExportJob>,
     imports: Vec<ImportJob>,
     copies: Copies,
+    pub(crate) departures: Departures,
     history: History,
     config: MigrationConfig,
     /// The slots to which client writes are delayed, if any.
@@ -257,6 +261,7 @@ impl SlotMigrations {
             self.deferred_failover = None;
         }
         self.copies.handle_view();
+        self.departures.handle_view(view);
     }
 
     /// Handles the control plane's answer to a takeover. `failure` is `None` if it succeeded.
@@ -323,6 +328,9 @@ impl SlotMigrations {
     /// Applies a journal message from the primary, the AOF or an RDB file.
     pub(crate) fn replay(&mut self, now: Now, message: &Message) {
         let ended = self.copies.apply(message);
+        if let (Message::Finish { failure: None, .. }, Some(import)) = (message, &ended) {
+            self.departures.remove(&import.slots);
+        }
         self.history.replay(now, message, ended);
     }
 
