@@ -302,6 +302,13 @@ impl Keyspace {
             .remove_disconnected(budget, is_connected)
     }
 
+    /// Returns the tracked keys for whose database and name `filter` returns `true`, whether or not
+    /// they exist.
+    #[doc(hidden)]
+    pub fn tracked_keys(&self, filter: impl Fn(usize, &[u8]) -> bool) -> Vec<KeyName> {
+        self.signals.tracking.names(filter)
+    }
+
     /// Returns a tracked key. Successive calls cycle through all tracked keys.
     pub fn next_tracked_key(&mut self) -> Option<KeyName> {
         self.signals.tracking.next()

@@ -12,7 +12,7 @@ use super::replication::slot_changes::SlotReplicator;
 use super::replication::slot_migration::SlotMigrator;
 use super::replication::{Propagator, StatusReporter, has_lost_primary, offset, status};
 use super::sentinel::{SentinelUpdater, standalone};
-use crate::data_plane::Unblocker;
+use crate::data_plane::{Notifier, Unblocker};
 use crate::messages::{ReplicationStatus, ToControl, ToData};
 
 impl DataPlane {
@@ -42,6 +42,7 @@ impl DataPlane {
                     }
                     sync.handle_view(&self.view);
                 }
+                Notifier::of(self).leaving_keys(&previous);
                 Unblocker::of(self).redirect_blocked();
                 self.pubsub
                     .unsubscribe_lost_slots(&self.view, &mut self.clients, &mut self.outbox);

@@ -9,6 +9,7 @@ pub(crate) mod blocked;
 pub(crate) mod blocking;
 mod buffers;
 pub(crate) mod filter;
+mod leaving_keys;
 pub(crate) mod line;
 pub(crate) mod memory;
 pub(crate) mod monitor;

@@ -3,7 +3,9 @@
 use shoal_keyspace::command::CommandSpec;
 use shoal_keyspace::{KeyEvent, Keyspace};
 use shoal_resp::Args;
+use shoal_slots::ClusterView;
 
+use super::leaving_keys::LeavingKeys;
 use super::pubsub::PubSub;
 use super::tracking::{Tracking, limit_tracked_keys, track_keys};
 use super::transactions::WatchedKeys;
@@ -16,7 +18,7 @@ context! {
             clients: Clients, keyspace: Keyspace, tracking: Tracking, watched_keys: WatchedKeys,
             outbox: Outbox,
         }
-        ref { pubsub: PubSub, settings: Settings }
+        ref { pubsub: PubSub, settings: Settings, view: ClusterView }
     }
 }
 
@@ -39,6 +41,20 @@ impl Notifier<'_> {
             let now = self.outbox.now.unix();
             self.watched_keys
                 .touch(&name, self.clients, self.keyspace, now);
+        }
+    }
+
+    /// Reports the keys that this shard no longer serves as modified. `previous` is the view that
+    /// the current one has replaced.
+    pub(crate) fn leaving_keys(self, previous: &ClusterView) {
+        let now = self.outbox.now.unix();
+        if (self.watched_keys.keys() > 0 || self.tracking.clients() > 0)
+            && let Some(keys) = LeavingKeys::between(previous, self.view, self.keyspace, now)
+        {
+            self.watched_keys
+                .touch_leaving(&keys, self.clients, self.keyspace);
+            self.tracking
+                .invalidate_leaving(&keys, self.clients, self.keyspace, self.outbox);
         }
     }
 

@@ -76,9 +76,14 @@ impl Holds<'_> {
         }
         let moves = |spec, args| self.migrations.holds_back(spec, args);
         match self.clients.transaction_to_execute(client, spec) {
-            Some(transaction) => transaction
-                .commands()
-                .any(|kept| moves(kept.spec, kept.args())),
+            Some(transaction) => {
+                transaction
+                    .commands()
+                    .any(|kept| moves(kept.spec, kept.args()))
+                    || transaction
+                        .watched_keys()
+                        .any(|key| self.migrations.holds_key(key))
+            }
             // Inside `MULTI` the command is only queued, so it need not wait.
             None if self.clients.flags_of(client).contains(Flags::MULTI) => false,
             None => moves(spec, args),

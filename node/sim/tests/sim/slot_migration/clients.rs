@@ -91,6 +91,78 @@ fn replica_with_outdated_view_serves_a_slot_that_has_returned() {
     assert_eq!(world.ask(reader, "EXISTS {a}:0 {a}:missing"), ":1\r\n");
 }
 
+const ABORTED: &str = "*-1\r\n";
+const EXECUTED: &str = "*1\r\n+OK\r\n";
+
+/// Returns a connection to the source that watches `key`, and has queued a write to another slot.
+fn watcher(world: &mut World, key: &str) -> Connection {
+    let client = world.client(SOURCE);
+    assert_eq!(world.ask(client, &format!("WATCH {key}")), OK);
+    assert_eq!(world.ask(client, "MULTI"), OK);
+    assert_eq!(world.ask(client, "SET foo 1"), "+QUEUED\r\n");
+    client
+}
+
+#[test]
+fn watch_of_missing_key_aborts_once_its_slot_has_left() {
+    let mut world = filled(&[], "");
+    let [early, late, other] =
+        ["{a}:new", "{a}:new", "{foo}:new"].map(|key| watcher(&mut world, key));
+    assert_eq!(begin(&mut world), OK);
+    assert_succeeds(&mut world);
+    assert_eq!(world.cmd(TARGET, "SET {a}:new 1"), OK);
+    assert_eq!(world.ask(early, "EXEC"), ABORTED);
+    assert_eq!(world.cmd(TARGET, "DEL {a}:new"), ":1\r\n");
+    migrate_back(&mut world);
+    assert_eq!(world.ask(late, "EXEC"), ABORTED);
+    assert_eq!(world.ask(other, "EXEC"), EXECUTED);
+}
+
+#[test]
+fn exec_waits_while_the_target_may_own_a_watched_key() {
+    let mut world = filled(&[], "");
+    hold_after_grant(&mut world);
+    let client = watcher(&mut world, "{a}:0");
+    assert_eq!(world.ask(client, "EXEC"), "");
+    allow_takeover(&mut world);
+    assert_succeeds(&mut world);
+    assert_eq!(world.read(client), ABORTED);
+}
+
+#[test]
+fn migrating_state_aborts_only_watches_of_missing_keys() {
+    let mut world = filled(&[], "");
+    let clients = ["{a}:new", "{a}:0"].map(|key| watcher(&mut world, key));
+    set_slot(&mut world, SOURCE, "MIGRATING", TARGET);
+    assert_eq!(
+        clients.map(|it| world.call(it, "EXEC")),
+        [ABORTED, EXECUTED]
+    );
+}
+
+#[test]
+fn cached_misses_are_invalidated_when_their_slot_leaves() {
+    for is_atomic in [true, false] {
+        let mut world = filled(&[SOURCE], "");
+        let clients = [(SOURCE, "ON"), (D, "ON"), (SOURCE, "ON BCAST")].map(|(host, mode)| {
+            let (client, tracking) = (world.client(host), format!("CLIENT TRACKING {mode}"));
+            for command in ["HELLO 3", "READONLY", &tracking, "GET {a}:new", "GET foo"] {
+                world.ask(client, command);
+            }
+            client
+        });
+        if is_atomic {
+            assert_eq!(begin(&mut world), OK);
+        } else {
+            set_slot(&mut world, SOURCE, "MIGRATING", TARGET);
+        }
+        world.advance_ms(200);
+        let key = ">2\r\n$10\r\ninvalidate\r\n*1\r\n$7\r\n{a}:new\r\n";
+        let all = ">2\r\n$10\r\ninvalidate\r\n_\r\n";
+        assert_eq!(clients.map(|client| world.read(client)), [key, key, all]);
+    }
+}
+
 #[test]
 fn blocked_and_paused_clients_are_redirected_after_takeover() {
     let mut world = filled(&[], "");

@@ -14,6 +14,7 @@ use shoal_keyspace::{KeyName, Keyspace};
 use shoal_resp::{Args, ReplyWriter, Version};
 
 use super::Clients;
+use super::leaving_keys::LeavingKeys;
 use super::session::{Flags, Session};
 use crate::data_plane::ClientId;
 use crate::data_plane::outbox::Outbox;
@@ -235,6 +236,24 @@ impl Tracking {
     ) {
         keyspace.clear_tracking();
         for &client in &self.clients {
+            send(client, clients, outbox, |reply| reply.null());
+        }
+    }
+
+    /// Invalidates the keys that leave this shard. A client in broadcast mode may have cached any
+    /// of them, so its whole cache is invalidated.
+    pub(super) fn invalidate_leaving(
+        &self,
+        keys: &LeavingKeys,
+        clients: &mut Clients,
+        keyspace: &mut Keyspace,
+        outbox: &mut Outbox,
+    ) {
+        for name in keyspace.tracked_keys(|db, key| keys.contains(db, key, keyspace)) {
+            invalidate_readers(&name, None, clients, keyspace, outbox);
+        }
+        let listeners = self.prefixes.values().flat_map(|prefix| &prefix.clients);
+        for &client in listeners.collect::<BTreeSet<_>>() {
             send(client, clients, outbox, |reply| reply.null());
         }
     }

@@ -102,6 +102,10 @@ impl Transaction {
         self.watched.len()
     }
 
+    pub(crate) fn watched_keys(&self) -> impl Iterator<Item = &[u8]> {
+        self.watched.iter().map(|it| it.name.key.as_slice())
+    }
+
     pub(crate) const fn is_touched(&self) -> bool {
         self.touched
     }

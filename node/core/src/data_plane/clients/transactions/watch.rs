@@ -11,6 +11,7 @@ use shoal_slots::UnixMillis;
 
 use super::Transaction;
 use crate::data_plane::clients::Clients;
+use crate::data_plane::clients::leaving_keys::LeavingKeys;
 use crate::data_plane::clients::session::{Flags, Session};
 use crate::data_plane::execution::call::{Call, Flow};
 use crate::data_plane::{ClientId, DataPlane};
@@ -18,7 +19,7 @@ use crate::data_plane::{ClientId, DataPlane};
 /// A key that a session watches.
 #[derive(Debug)]
 pub(super) struct WatchedKey {
-    name: KeyName,
+    pub(super) name: KeyName,
     /// Whether the key was missing or expired when it was watched.
     missing: bool,
 }
@@ -90,6 +91,25 @@ impl WatchedKeys {
                 }
             }
             keyspace.unregister_interest(name.db, &name.key, Interest::Watched);
+        }
+    }
+
+    /// Aborts the transactions that watch a key that leaves this shard.
+    pub(in crate::data_plane::clients) fn touch_leaving(
+        &mut self,
+        keys: &LeavingKeys,
+        clients: &mut Clients,
+        keyspace: &mut Keyspace,
+    ) {
+        let watched = self.clients.iter();
+        let leaving = watched.filter(|(name, _)| keys.contains(name.db, &name.key, keyspace));
+        let watchers: BTreeSet<ClientId> = leaving.flat_map(|(_, it)| it).copied().collect();
+        for client in watchers {
+            let session = clients.get_mut(client);
+            if let Some(transaction) = session.and_then(|it| it.transaction.as_deref_mut()) {
+                transaction.touched = true;
+                self.forget(client, transaction, keyspace);
+            }
         }
     }
 

@@ -61,11 +61,12 @@ impl HeldKeys {
         if keys.peek().is_none() {
             return spec.flags.contains(CommandFlags::WRITE);
         }
-        let leaves = |key: &[u8]| {
-            let slots = self.slots.as_ref();
-            slots.is_some_and(|slots| slots.contains(Slot::of_key(key)))
-        };
-        keys.any(|key| self.keys.contains_key(key) || leaves(key))
+        keys.any(|key| self.contains(key))
+    }
+
+    pub(super) fn contains(&self, key: &[u8]) -> bool {
+        let slots = self.slots.as_ref();
+        self.keys.contains_key(key) || slots.is_some_and(|slots| slots.contains(Slot::of_key(key)))
     }
 
     pub(super) fn is_empty(&self) -> bool {

@@ -72,6 +72,11 @@ impl Migrations {
         !self.held.is_empty() && self.held.may_modify(spec, args)
     }
 
+    /// Returns whether writes to `key` are delayed. The target may already serve such a key.
+    pub(crate) fn holds_key(&self, key: &[u8]) -> bool {
+        self.held.contains(key)
+    }
+
     /// Replaces the set of slots to which atomic slot migrations delay writes.
     pub(crate) fn set_paused_slots(&mut self, slots: Option<Box<SlotSet>>) {
         self.held.set_slots(slots);
