@@ -251,8 +251,8 @@ options! {
     (CLUSTER_ENABLED: bool, "cluster-enabled", "", BOOL, "no", IMMUTABLE) => cluster_enabled,
     /// Maximum size of the unsent output of one cluster bus connection. `0` means no limit.
     (CLUSTER_LINK_SENDBUF_LIMIT: Option<u64>, "cluster-link-sendbuf-limit", "", memory(0, ULONG_MAX), "0", MUTABLE) => cluster_link_sendbuf_limit,
-    /// Seconds for which a primary that starts without its data waits for a replica that still has
-    /// the data. With `0`, the primary immediately serves an empty dataset.
+    /// Seconds for which a primary that restarts with missing or older data waits for a replica to
+    /// take over. With `0`, the primary immediately serves the data that it has.
     (CLUSTER_LOST_DATA_PATIENCE: Duration, "cluster-lost-data-patience", "", seconds(0, INT_MAX), "60", MUTABLE) => cluster_lost_data_patience,
     /// Time limit in milliseconds for `CLUSTER FAILOVER`, as in Valkey. Raise the limit for slow
     /// links.

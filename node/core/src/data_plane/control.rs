@@ -128,7 +128,7 @@ impl DataPlane {
             }
             ToData::Sync(view) => self.handle_sync_view(view.map(|view| *view)),
             ToData::FlushAll => {
-                self.renew_incarnation();
+                self.mark_diverged("the node was reset");
                 self.keyspace.flush(None);
                 self.dirty += 1;
                 Scheduler::of(self).save_flushed();

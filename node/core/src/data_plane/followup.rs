@@ -62,7 +62,8 @@ impl DataPlane {
                 Followup::DropRewriteSnapshot => Scheduler::of(self).drop_rewrite_snapshot(),
                 Followup::LoadAofFile { path, old, part } => {
                     let accepted = Accepted::new(&self.keyspace, &self.settings, &self.config);
-                    let loader = AofLoader::new(accepted, self.settings.databases, old);
+                    let loader =
+                        AofLoader::new(accepted, self.settings.databases, old, self.aof.loaded);
                     let content = Content::Aof(Box::new(loader));
                     self.loading
                         .open(path, LoadFor::Aof, content, part, &mut self.outbox);

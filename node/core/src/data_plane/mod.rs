@@ -265,6 +265,7 @@ pub struct DataPlane {
     cron_paused: bool,
     /// Recovery state for a node that owns slots but started without their keys.
     lost_data: lost_data::LostData,
+    lineage: replication::lineage::Lineage,
     shutdown: shutdown::Shutdown,
     snapshots: snapshots::Snapshots,
     loading: loading::Loading,
@@ -376,6 +377,7 @@ impl DataPlane {
             dirty: 0,
             cron_paused: false,
             lost_data: lost_data::LostData::default(),
+            lineage: replication::lineage::Lineage::default(),
             shutdown: shutdown::Shutdown::default(),
             snapshots: snapshots::Snapshots::new(now),
             loading: loading::Loading::default(),

@@ -2,6 +2,7 @@
 
 mod commands;
 mod consumers;
+mod copies;
 mod failover;
 mod fault_runs;
 mod membership;

@@ -10,6 +10,7 @@ use shoal_replication::Primary;
 
 use super::evict::Evictor;
 use crate::data_plane::persistence::loading::{LoadState, Loading};
+use crate::data_plane::persistence::lost_data::LostData;
 use crate::data_plane::persistence::{aof::Aof, snapshots::Snapshots};
 use crate::data_plane::replication::slot_migration::SlotMigrations;
 use crate::data_plane::stats::timing::Timing;
@@ -165,7 +166,7 @@ context! {
             memory: MemoryTracker, keyspace: Keyspace, clients: Clients, primary: Primary,
             snapshots: Snapshots, aof: Aof, timing: Timing, loading: Loading, pause: Pause,
             upstream: Option<Box<PrimaryLink>>, settings: Settings, outbox: Outbox,
-            slot_migrations: SlotMigrations,
+            slot_migrations: SlotMigrations, lost_data: LostData,
         }
     }
 }
@@ -182,9 +183,13 @@ impl MemoryLimit<'_> {
     }
 
     /// Returns whether keys may be evicted now. Eviction is disabled during a pause, during
-    /// loading, and on a replica with `replica-ignore-maxmemory yes`.
+    /// loading, on a restarted primary that waits for its replicas, and on a replica with
+    /// `replica-ignore-maxmemory yes`.
     pub(super) fn may_evict(&self) -> bool {
         let ignores = self.upstream.is_some() && self.settings.replica_ignore_maxmemory;
-        !ignores && !self.pause.is_active() && !LoadState::of(self).is_loading()
+        !ignores
+            && !self.lost_data.is_lost()
+            && !self.pause.is_active()
+            && !LoadState::of(self).is_loading()
     }
 }

@@ -106,13 +106,15 @@ impl DataPlane {
         self.slow_path = slow;
         self.effects.enabled = Propagator::of(self).is_recorded();
         // `set_replica(true)` stops the keyspace from deleting expired keys. Besides a replica,
-        // three other cases need this:
+        // these cases need this:
         //
         // - A paused node must not propagate deletions.
-        // - An AOF that is being loaded already contains the deletions.
+        // - A primary that is loading or does not serve yet may become a replica, whose primary has
+        //   extended the TTLs. An AOF also contains the deletions.
         // - In import mode, the import source sends the deletions.
+        let is_passive = !self.is_serving_primary() || slow.contains(SlowPath::LOADING);
         self.keyspace
-            .set_replica(replica || paused || self.aof.is_loading() || self.settings.import_mode);
+            .set_replica(is_passive || paused || self.settings.import_mode);
         self.keyspace.set_expired_keys(ExpiredKeys::ByRole);
     }
 }

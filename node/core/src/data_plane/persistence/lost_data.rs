@@ -1,7 +1,7 @@
-//! Protects the replicas of a primary that restarts without its data.
+//! Protects the replicas of a primary that restarts without its data, or with older data.
 //!
-//! If nodes.conf lists slots and replicas but there is no file to load, a full resync would erase
-//! the replicas too. The primary therefore refuses clients and full resyncs at first, and collects
+//! If nodes.conf lists slots and replicas, a full resync would erase the writes that only the
+//! replicas still have. The primary therefore refuses clients and resyncs at first, and collects
 //! the offsets from its replicas' `PSYNC` requests. The replica with the highest offset is granted
 //! a partial resync, and is then sent `CLUSTER FAILOVER FORCE REPLICAID`, as in
 //! `SHUTDOWN FAILOVER`. If that replica does not support the command, this node stops responding on
@@ -11,10 +11,10 @@ use core::time::Duration;
 use std::collections::BTreeMap;
 
 use shoal_replication::{History, Primary, PsyncRequest, ReplicaKey};
-use shoal_slots::{ClusterView, Instant, NodeId, Role};
+use shoal_slots::{ClusterView, Instant, NodeId, ReplId, ReplOffset, Role};
 
 use crate::data_plane::event::LogLevel;
-use crate::data_plane::outbox::Outbox;
+use crate::data_plane::outbox::{Followup, Outbox};
 use crate::messages::ToControl;
 
 /// How long a primary without data collects its replicas' offsets before it chooses one to promote.
@@ -32,8 +32,26 @@ pub(crate) struct LostData {
     recovery: Option<Recovery>,
 }
 
+/// The data with which a primary has restarted.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct LoadedCopy {
+    /// The primary's last replication ID, which only an AOF records. A replica with another ID has an
+    /// abandoned history, whatever its offset. An RDB file can be older than several IDs.
+    pub(crate) replid: Option<ReplId>,
+    pub(crate) offset: ReplOffset,
+    /// The longest wait for a replica that does not report its offset.
+    pub(crate) report_timeout: Duration,
+}
+
+impl LoadedCopy {
+    fn is_behind(&self, replica: History) -> bool {
+        replica.offset > self.offset && self.replid.is_none_or(|it| it == replica.replid)
+    }
+}
+
 #[derive(Debug)]
 struct Recovery {
+    loaded: Option<LoadedCopy>,
     /// When the node started.
     since: Instant,
     /// The replicas that have sent `PSYNC`, by address.
@@ -44,6 +62,7 @@ struct Recovery {
 /// The replication ID and offset that a replica has reported in its `PSYNC` request.
 #[derive(Clone, Copy, Debug)]
 struct ReplicaOffer {
+    /// `None` unless the replica is ahead of this node.
     history: Option<History>,
     /// The replica's node ID. Only replicas that support `CLUSTER FAILOVER FORCE REPLICAID`
     /// announce it.
@@ -65,10 +84,11 @@ enum Stage {
 }
 
 impl LostData {
-    /// Called when startup has found no data file. If this node is a primary with slots and
-    /// replicas, starts looking for a replica that has the data and can take over.
-    pub(crate) fn note_empty_start(
+    /// Starts looking for a replica that is ahead of `loaded` and can take over, if this node is a
+    /// primary with slots and replicas. `loaded` is `None` if startup has found no data file.
+    pub(crate) fn begin(
         &mut self,
+        loaded: Option<LoadedCopy>,
         view: &ClusterView,
         timeout: Duration,
         outbox: &mut Outbox,
@@ -79,11 +99,16 @@ impl LostData {
             return;
         }
         self.recovery = Some(Recovery {
+            loaded,
             since: outbox.now.instant,
             offers: BTreeMap::new(),
             stage: Stage::Collecting(outbox.now.instant),
         });
         outbox.send_to_control(ToControl::DataLost(true));
+        if let Some(LoadedCopy { offset, .. }) = loaded {
+            let text = format!("Checking whether a replica is ahead of the loaded offset {offset}");
+            return outbox.log(LogLevel::Notice, text);
+        }
         let text = format!(
             "This node owns slots and has no data. Waiting for one of its {replicas} replicas, \
              which may still have the data, to take over."
@@ -91,13 +116,13 @@ impl LostData {
         outbox.log(LogLevel::Warning, text);
     }
 
-    /// Returns whether this primary restarted without its data and is waiting for a replica to take
+    /// Returns whether this primary has restarted and is waiting for a replica to take
     /// over. Full resyncs must be refused meanwhile, because they would erase the replicas.
     pub(crate) const fn is_lost(&self) -> bool {
         self.recovery.is_some()
     }
 
-    /// Handles a `PSYNC` that arrives after this primary has restarted without its data, and
+    /// Handles a `PSYNC` that arrives after this primary has restarted, and
     /// records the replica's offset.
     ///
     /// Returns the replica's node ID if this replica is chosen for promotion. The caller must then
@@ -118,6 +143,7 @@ impl LostData {
         // Offset 0 means that the replica has no data either: a freshly started replica reports its
         // own new replication ID with that offset.
         let history = history.filter(|history| history.offset.0 > 0);
+        let history = history.filter(|it| recovery.loaded.is_none_or(|own| own.is_behind(*it)));
         let offer = ReplicaOffer {
             history,
             id,
@@ -138,7 +164,7 @@ impl LostData {
     }
 
     /// Advances the search for a replica that still has this primary's lost data and can take over.
-    /// If there is no such replica, the search ends and this node serves an empty dataset.
+    /// If there is no such replica, the search ends and this node serves the data that it has.
     pub(crate) fn poll(
         &mut self,
         view: &ClusterView,
@@ -156,15 +182,24 @@ impl LostData {
         let best = recovery.best().map(|(_, offer)| offer);
         let all_replicas_reported =
             || recovery.offers.len() >= view.replicas_of(view.myself()).count();
+        let (loaded, waited) = (recovery.loaded, now.since(recovery.since));
         let reason = match recovery.stage {
             _ if timeout.is_zero() => "cluster-lost-data-patience is 0",
             Stage::Electing(until) if until <= now => {
                 recovery.stage = Stage::Collecting(now);
                 recovery.offers.clear();
                 // The chosen replica did not win its election in time. This node still uses that
-                // replica's replication ID, but has no data. Take a new ID, so that the replica
+                // replica's replication ID, but lacks its data. Take a new ID, so that the replica
                 // cannot keep replicating from this node.
-                return primary.adopt_without_replid();
+                return recovery.start_history(primary);
+            }
+            Stage::Electing(_) => return,
+            _ if loaded.is_some() && waited >= timeout => {
+                "no replica took over before cluster-lost-data-patience expired"
+            }
+            _ if loaded.is_some() && best.is_none() && all_replicas_reported() => {
+                outbox.log(LogLevel::Notice, "No replica is ahead of the loaded data");
+                return self.end(primary, outbox);
             }
             Stage::Collecting(since) if now.since(since) >= COLLECTION_PERIOD => match best {
                 Some(ReplicaOffer { id: None, .. }) => {
@@ -179,14 +214,20 @@ impl LostData {
                     return outbox.log(LogLevel::Warning, text);
                 }
                 None if all_replicas_reported() => "the replicas have no data either",
-                None if now.since(recovery.since) >= timeout => {
+                None if loaded.is_some_and(|it| now.since(since) >= it.report_timeout) => {
+                    "not all replicas connected within cluster-node-timeout"
+                }
+                None if waited >= timeout => {
                     "no replica with the data connected before cluster-lost-data-patience expired"
                 }
                 _ => return,
             },
             _ => return,
         };
-        let text = format!("Starting without data: {reason}");
+        let text = match loaded {
+            Some(_) => format!("Starting with data that may be outdated: {reason}"),
+            None => format!("Starting without data: {reason}"),
+        };
         outbox.log(LogLevel::Warning, text);
         self.end(primary, outbox);
     }
@@ -197,8 +238,12 @@ impl LostData {
             return;
         };
         // Take a new replication ID. To grant a partial resync, this node may have copied a
-        // replica's ID. That ID describes the replica's data, not this node's empty dataset.
-        primary.adopt_without_replid();
+        // replica's ID. That ID describes the replica's data, not this node's dataset.
+        if recovery.loaded.is_none() || matches!(recovery.stage, Stage::Electing(_)) {
+            recovery.start_history(primary);
+        }
+        // Handling a followup also lets expiry resume.
+        outbox.then(Followup::ReleaseHeld);
         if recovery.stage == Stage::Silent {
             let slots = Box::default();
             outbox.send_to_control(ToControl::Loaded { slots });
@@ -208,6 +253,15 @@ impl LostData {
 }
 
 impl Recovery {
+    /// Gives `primary` a new replication ID, at the offset of the loaded data.
+    fn start_history(&self, primary: &mut Primary) {
+        primary.adopt_without_replid();
+        if let Some(LoadedCopy { offset, .. }) = self.loaded {
+            let replid = primary.replid();
+            primary.adopt(History { replid, offset });
+        }
+    }
+
     /// Returns the best replica to promote. Only replicas with data qualify. They are ranked first
     /// by their support for `CLUSTER FAILOVER FORCE REPLICAID`, and then by replication offset.
     fn best(&self) -> Option<(&str, ReplicaOffer)> {

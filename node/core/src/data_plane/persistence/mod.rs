@@ -4,6 +4,7 @@ pub(crate) mod aof;
 pub(crate) mod files;
 pub(crate) mod loading;
 pub(crate) mod lost_data;
+pub(crate) mod position;
 pub(crate) mod shutdown;
 pub(crate) mod snapshots;
 
@@ -15,6 +16,7 @@ impl DataPlane {
     /// every call that the I/O driver makes into the data plane.
     #[inline]
     pub(crate) fn flush_aof(&mut self) {
+        self.record_position(false);
         if self.aof.wants_flush() {
             let context = AofContext::new(&self.snapshots, self.is_replica());
             self.aof.flush(context, &mut self.outbox);

@@ -212,10 +212,7 @@ impl ReplicaEventHandler for DataPlane {
             reason,
             DisconnectReason::Stream(_) | DisconnectReason::NotApplicable
         ) {
-            // This replica's dataset has diverged from its primary's, so it needs a full resync.
-            // Take a new replication ID, which forces this node's own replicas to do one too.
-            self.primary.adopt_without_replid();
-            self.renew_incarnation();
+            self.mark_diverged("the replication stream cannot be applied");
         }
         if let Some(upstream) = &mut self.upstream {
             upstream.disconnect(&reason, &mut self.outbox);

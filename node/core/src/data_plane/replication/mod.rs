@@ -5,6 +5,7 @@
 
 pub(crate) mod apply;
 pub(crate) mod handover;
+pub(crate) mod lineage;
 mod link;
 pub(crate) mod migration;
 pub(crate) mod primary_link;

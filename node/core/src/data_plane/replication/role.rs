@@ -21,6 +21,7 @@ impl DataPlane {
         }
         let last_up_at = old.and_then(|old| old.last_up_at(self.outbox.now));
         self.lost_data.end(&mut self.primary, &mut self.outbox);
+        let loaded_db = self.lineage.rewind(&mut self.primary);
         let old = self.leave_primary();
         let history = match &old {
             // This node was a primary, so send its own replication ID and offset in `PSYNC`. If the
@@ -43,10 +44,10 @@ impl DataPlane {
             .set_primary(Some((host.as_bytes(), port)).filter(|_| !self.settings.cluster_enabled));
         let config = link_config(&self.config, &self.view);
         let mut link = PrimaryLink::new(host, port, config, history, self.outbox.now);
-        if let Some(old) = &old {
+        if let Some(db) = old.as_ref().map(|old| old.stream_db()).or(loaded_db) {
             // After a partial resync the stream continues without a new `SELECT`, so keep the
             // selected database.
-            link.link.select_db(old.stream_db());
+            link.link.select_db(db);
         }
         if let Some(until) = last_up_at {
             link.link.set_down_since(until);

@@ -4,6 +4,7 @@ mod acl;
 mod active_expiry;
 mod aof;
 mod aof_legacy;
+mod aof_position;
 mod aof_rewrite;
 mod aof_truncation;
 mod batches;

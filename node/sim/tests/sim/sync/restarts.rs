@@ -7,10 +7,10 @@ use shoal_sim::Loss;
 use super::failover::refusal;
 use super::*;
 
-const RDB: &str = "save 3600 1\n";
-const EVERYSEC: &str = "appendonly yes\nappendfsync everysec\n";
+pub(super) const RDB: &str = "save 3600 1\n";
+pub(super) const EVERYSEC: &str = "appendonly yes\nappendfsync everysec\n";
 
-fn shut_down(world: &mut World, host: HostId, command: &str) {
+pub(super) fn shut_down(world: &mut World, host: HostId, command: &str) {
     world.cmd(host, command);
     until(world, |world| !world.is_running(host));
 }

@@ -27,6 +27,7 @@ use shoal_aof::AofWriter;
 use shoal_config::{AppendFsync, AppendOnly};
 use shoal_slots::{Instant, Now, ReplOffset, UnixMillis};
 
+use super::annotations::PositionWriter;
 use super::group_commit::GroupCommit;
 use super::output::{Output, Retry};
 use super::unsynced::{SyncedOffsetTracker, UnsyncedAges};
@@ -37,6 +38,7 @@ use crate::data_plane::commands::info::{Lines, lines};
 use crate::data_plane::event::LogLevel;
 use crate::data_plane::outbox::{Followup, Outbox};
 use crate::data_plane::persistence::files::{DiskPurpose, DiskResult};
+use crate::data_plane::persistence::position::ReplPosition;
 use crate::disk::{DiskError, DiskOperation, FileKey, Lane};
 
 /// The buffer size in bytes above which client writes are paused.
@@ -71,6 +73,7 @@ pub(super) struct Appender {
     /// `no-appendfsync-on-rewrite`: skips fsync while a snapshot is running.
     no_fsync_on_rewrite: bool,
     writer: AofWriter,
+    positions: PositionWriter,
     output: Output,
     /// When the last sync was requested.
     synced_at: Instant,
@@ -147,9 +150,30 @@ impl Appender {
         }
     }
 
-    /// Forces a `SELECT` before the next command.
-    pub(super) const fn forget_db(&mut self) {
+    /// Stores the replication position after the commands appended so far.
+    pub(super) fn annotate(&mut self, position: ReplPosition, is_final: bool) {
+        let end = self.position();
+        if self
+            .positions
+            .write(position, is_final, self.output.buffer(), end)
+            && self.fsync != AppendFsync::No
+        {
+            // After a crash, a primary recognizes the replicas that are ahead of it by this ID.
+            self.request_sync();
+        }
+    }
+
+    pub(super) fn mark_diverged(&mut self) {
+        if self.is_appending() {
+            PositionWriter::write_diverged(self.output.buffer());
+            self.request_sync();
+        }
+    }
+
+    /// Makes the following commands and annotations independent of the earlier ones.
+    pub(super) fn begin_file(&mut self) {
         self.writer.forget_db();
+        self.positions = PositionWriter::default();
     }
 
     /// Returns the current AOF position: the number of bytes appended since the process started.

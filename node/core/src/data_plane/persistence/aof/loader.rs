@@ -8,6 +8,7 @@ use shoal_aof::{
 };
 use shoal_resp::{Args, Limits, Progress, RequestParser};
 
+use super::annotations::PositionReader;
 use crate::data_plane::event::LogLevel;
 use crate::data_plane::outbox::Outbox;
 use crate::data_plane::persistence::loading::{Accepted, Duplicates, LoadError, RdbLoader};
@@ -165,10 +166,17 @@ pub(crate) struct AofLoader {
     /// The number of commands and RDB keys loaded from this file. The count includes the RDB keys
     /// only after the whole RDB part has been read.
     done: u64,
+    /// The annotations of this file and the preceding ones.
+    pub(crate) positions: PositionReader,
 }
 
 impl AofLoader {
-    pub(crate) fn new(rdb: Accepted, databases: usize, old: bool) -> Self {
+    pub(crate) fn new(
+        rdb: Accepted,
+        databases: usize,
+        old: bool,
+        positions: PositionReader,
+    ) -> Self {
         Self {
             stage: Stage::Start(Vec::new()),
             rdb,
@@ -178,6 +186,7 @@ impl AofLoader {
             db: 0,
             transaction: Transaction::default(),
             done: 0,
+            positions,
         }
     }
 
@@ -251,7 +260,11 @@ impl AofLoader {
         let Some(rdb) = self.snapshot() else {
             return;
         };
-        let rest = rdb.rest();
+        let (rest, position) = (rdb.rest(), rdb.position());
+        if rdb.counts.left_out > 0 {
+            self.positions.handle_skipped_data();
+        }
+        self.positions.handle_base(position);
         if self.old {
             let text = "Reading the remaining AOF tail...";
             outbox.log(LogLevel::Notice, text);
@@ -280,7 +293,10 @@ impl AofLoader {
         } else {
             let (args, raw, offset, place) = match reader.next().map_err(AofLoadError::Corrupt)? {
                 None => return Ok(AofItem::End),
-                Some(AofEntry::Annotation { .. }) => return Ok(AofItem::Nothing),
+                Some(AofEntry::Annotation { text, .. }) => {
+                    self.positions.handle_annotation(text);
+                    return Ok(AofItem::Nothing);
+                }
                 Some(AofEntry::Command {
                     args,
                     raw,
@@ -289,6 +305,8 @@ impl AofLoader {
                 }) => (args, raw, offset, place),
             };
             self.done += 1;
+            self.positions
+                .handle_command(args.first().unwrap_or_default(), raw.len());
             match place {
                 TransactionPosition::Alone => {}
                 TransactionPosition::Within => transaction.commands.extend_from_slice(raw),
@@ -333,7 +351,10 @@ impl AofLoader {
             },
             Stage::Commands(reader) => match reader.finish() {
                 Ok(()) => AofOutcome::Whole,
-                Err(torn) => AofOutcome::Torn(torn),
+                Err(torn) => {
+                    self.positions.handle_torn_end();
+                    AofOutcome::Torn(torn)
+                }
             },
         }
     }

@@ -8,6 +8,7 @@
 //!
 //! An *AOF position* counts the bytes appended since the process started, across all files.
 
+mod annotations;
 mod appender;
 mod chain;
 mod files;
@@ -26,6 +27,7 @@ use shoal_config::AppendOnly;
 use shoal_resp::{ReplyWriter, Version};
 use shoal_slots::{Instant, ReplOffset, UnixMillis};
 
+use annotations::PositionReader;
 use appender::{Appender, State};
 use chain::{Continuation, Step};
 use files::Files;
@@ -36,6 +38,7 @@ pub(crate) use unread::IgnoredFile;
 
 use super::files::DiskResult;
 use super::loading::LoadOutcome;
+use super::position::ReplPosition;
 use super::snapshots::Snapshots;
 use crate::data_plane::clients::replies::barrier;
 use crate::data_plane::commands::info::{Lines, lines};
@@ -111,6 +114,8 @@ pub(crate) struct Aof {
     start: Option<Box<AofLoad>>,
     /// A `DEBUG LOADAOF` request that waits until the buffered commands are written to the file.
     reload: Option<Ticket>,
+    /// The annotations of the files that have been loaded.
+    pub(crate) loaded: PositionReader,
 }
 
 impl Aof {
@@ -123,6 +128,7 @@ impl Aof {
             rewrite: Rewrite::default(),
             start: None,
             reload: None,
+            loaded: PositionReader::default(),
         }
     }
 
@@ -135,6 +141,24 @@ impl Aof {
     /// Appends the `MULTI` or `EXEC` that frames a transaction.
     pub(crate) fn frame(&mut self, now: UnixMillis, command: &[u8]) {
         self.appender.frame(now, command);
+    }
+
+    /// Stores the replication position after the commands appended so far.
+    pub(crate) fn annotate(&mut self, position: ReplPosition, is_final: bool) {
+        self.appender.annotate(position, is_final);
+    }
+
+    /// Durably invalidates the positions in the current files, and any claim about them.
+    pub(crate) fn mark_diverged(&mut self) {
+        self.appender.mark_diverged();
+    }
+
+    /// Schedules a rewrite, if the AOF is enabled, because its files may differ from the dataset.
+    pub(crate) fn replace_diverged(&mut self) {
+        if self.appender.state() != State::Off {
+            self.mark_diverged();
+            self.schedule_rewrite();
+        }
     }
 
     /// Returns whether commands must be appended to the AOF.
@@ -202,10 +226,10 @@ impl Aof {
     }
 
     /// Returns the total size of the files that startup has just loaded, or `None` if there were none
-    /// or a command has failed.
+    /// or the data is not intact.
     pub(crate) fn loaded_size(&self) -> Option<u64> {
-        let start = self.start.as_ref().filter(|start| start.is_complete())?;
-        Some(start.sizes(&self.files).1)
+        let start = self.start.as_ref().filter(|start| !start.is_empty())?;
+        self.loaded.is_intact().then(|| start.sizes(&self.files).1)
     }
 
     /// Returns the number of bytes that are not written yet.
@@ -675,6 +699,9 @@ impl Aof {
                 let (base, current) = start.sizes(&self.files);
                 self.appender.set_sizes(base, current);
                 start.report(outbox);
+                if start.has_unapplied() {
+                    self.loaded.handle_skipped_data();
+                }
                 match start.reason() {
                     Reason::Start => outbox.then(Followup::OpenAof),
                     Reason::Reload(ticket) => {

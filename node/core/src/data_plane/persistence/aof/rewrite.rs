@@ -224,7 +224,7 @@ impl Rewrite {
         let pid = files.pid();
         let text = format!("Background append only file rewriting started by pid {pid}");
         outbox.log(LogLevel::Notice, text);
-        appender.forget_db();
+        appender.begin_file();
         match appender.state() {
             State::Off => self.phase = Phase::Writing,
             // The AOF has no usable files yet, so there is no old incremental file to sync first.

@@ -107,9 +107,9 @@ impl AofLoad {
         self.files.is_empty()
     }
 
-    /// Returns whether there were files, and all their commands could be replayed.
-    pub(super) const fn is_complete(&self) -> bool {
-        !self.is_empty() && self.unapplied == 0
+    /// Returns whether a command could not be replayed.
+    pub(super) const fn has_unapplied(&self) -> bool {
+        self.unapplied > 0
     }
 
     /// Returns the size of the base file and the total size, in bytes.

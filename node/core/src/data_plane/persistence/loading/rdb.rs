@@ -13,8 +13,13 @@ use shoal_slots::{NodeId, Now, ReplId, ReplOffset, Slot};
 use super::prefetch::{Prefetched, ReadItem};
 use crate::data_plane::dataset::scripts::Functions;
 use crate::data_plane::event::LogLevel;
+use crate::data_plane::persistence::position::{CopyVersion, ReplPosition, VERSION_AUX};
 use crate::data_plane::persistence::snapshots::JOURNAL_AUX;
 use crate::data_plane::{Outbox, Settings};
+
+/// The maximum number of expired keys that a primary deletes in one step at the end of a load. Active
+/// expiry deletes the others.
+const EXPIRED_MAX: usize = 100_000;
 
 /// The policy for a loaded key that already exists.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -172,6 +177,7 @@ pub(crate) struct Metadata {
     pub(crate) stream_db: Option<u32>,
     replid: Option<ReplId>,
     offset: Option<u64>,
+    version: Option<CopyVersion>,
     /// When the snapshot started, in Unix seconds on the writer's clock.
     pub(crate) created: Option<i64>,
     /// The name and version of the server that wrote the file.
@@ -236,9 +242,11 @@ pub(crate) struct RdbLoader {
     duplicates: Duplicates,
     pub(crate) metadata: Metadata,
     pub(crate) counts: LoadCounts,
-    /// The database and name of each key that was skipped because it had expired. The deletion of
-    /// these keys must be propagated, because a replica still has them after a partial resync.
+    /// The database and name of loaded keys that have expired. The load keeps them, because the node
+    /// may be a replica by its end, and its primary may have extended their TTLs.
     pub(crate) expired: Vec<(usize, Bytes)>,
+    /// The number of those keys, including any beyond [`EXPIRED_MAX`].
+    expired_count: u64,
     ended: bool,
 }
 
@@ -266,6 +274,7 @@ impl RdbLoader {
             metadata: Metadata::default(),
             counts: LoadCounts::default(),
             expired: Vec::new(),
+            expired_count: 0,
             ended: false,
         }
     }
@@ -314,6 +323,25 @@ impl RdbLoader {
     /// Returns the number of keys processed, for `key-load-delay`.
     pub(crate) const fn keys(&self) -> u64 {
         self.counts.loaded + self.counts.expired
+    }
+
+    /// Returns the replication position of the loaded data, which is unknown if keys were skipped.
+    pub(crate) fn position(&self) -> ReplPosition {
+        if self.counts.left_out > 0 {
+            return ReplPosition::default();
+        }
+        ReplPosition {
+            history: self.metadata.history(),
+            stream_db: self.metadata.stream_db.unwrap_or(0),
+            version: self.metadata.version,
+        }
+    }
+
+    /// Counts the expired keys as expired instead of loaded, as Redis does on a primary.
+    pub(super) fn count_expired(&mut self) {
+        let expired = core::mem::take(&mut self.expired_count);
+        self.counts.loaded -= expired;
+        self.counts.expired += expired;
     }
 
     /// Checks that the data is complete, and queues a summary for the server log.
@@ -368,6 +396,14 @@ impl RdbLoader {
             } => {
                 let (db, now) = (self.db, now.unix());
                 let loaded = keyspace.insert_hashed(db, &key, known, value, &attributes, now);
+                if attributes.expire_at.is_some_and(|when| now.0 > when)
+                    && loaded != Loaded::Expired
+                {
+                    self.expired_count += 1;
+                    if self.expired.len() < EXPIRED_MAX {
+                        self.expired.push((db, Bytes::copy_from_slice(&key)));
+                    }
+                }
                 self.record_insert(loaded, key, offset)?;
             }
             Item::Empty { key } => {
@@ -414,12 +450,7 @@ impl RdbLoader {
 
     fn record_insert(&mut self, loaded: Loaded, key: Bytes, offset: u64) -> Result<(), LoadError> {
         match loaded {
-            Loaded::Expired => {
-                self.counts.expired += 1;
-                if self.metadata.history().is_some() {
-                    self.expired.push((self.db, Bytes::copy_from_slice(&key)));
-                }
-            }
+            Loaded::Expired => self.counts.expired += 1,
             Loaded::Refused => return Err(self.bad_value(key, offset)),
             Loaded::Duplicate if self.duplicates == Duplicates::Refused => {
                 let db = self.db;
@@ -449,6 +480,7 @@ impl RdbLoader {
             b"repl-id" => self.metadata.replid = ReplId::parse(value).ok(),
             b"repl-offset" => self.metadata.offset = number(),
             b"cluster-slot-states" => self.metadata.open_slots = value.to_vec(),
+            VERSION_AUX => self.metadata.version = CopyVersion::parse(&text),
             JOURNAL_AUX => {
                 if let Err(error) = self.metadata.journal.decode(value) {
                     let text =

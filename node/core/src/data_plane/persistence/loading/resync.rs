@@ -5,7 +5,6 @@ use rand_pcg::Pcg64Mcg;
 use shoal_config::{Config, DisklessLoad};
 use shoal_keyspace::{Effects, Keyspace};
 use shoal_replication::{History, Primary};
-use shoal_slots::ReplId;
 
 use super::incoming::{IncomingSnapshot, ResyncPlan, ResyncStep, log_loading};
 use super::{Accepted, Duplicates, LoadError, LoadFor, Loading, RdbLoader};
@@ -15,6 +14,7 @@ use crate::data_plane::outbox::{Followup, Outbox};
 use crate::data_plane::persistence::aof::{Aof, AofContext};
 use crate::data_plane::persistence::files::{DiskResult, path_of, rdb_path};
 use crate::data_plane::persistence::snapshots::{Scheduler, SnapshotStep, Snapshots};
+use crate::data_plane::replication::lineage::Lineage;
 use crate::data_plane::replication::slot_migration::SlotMigrations;
 use crate::data_plane::replication::sync::SyncReplication;
 use crate::data_plane::replication::{slot_changes::open_slots, stream::Stream};
@@ -29,7 +29,7 @@ context! {
         mut {
             upstream: Option<Box<PrimaryLink>>, loading: Loading, scripts: Scripting,
             replica_ttl_keys: ReplicaTtlKeys, large_payloads: LargePayloads, rng: Pcg64Mcg,
-            slot_migrations: SlotMigrations, sync: Option<Box<SyncReplication>>,
+            slot_migrations: SlotMigrations, sync: Option<Box<SyncReplication>>, lineage: Lineage,
             // The fields below are needed to build a snapshot `Scheduler`. A full resync uses the
             // `Scheduler` to cancel any background save of the old dataset.
             snapshots: Snapshots, keyspace: Keyspace, primary: Primary, aof: Aof, dirty: u64,
@@ -133,6 +133,7 @@ impl FullResync<'_> {
         if let Some(sync) = self.sync {
             sync.node.begin_resync();
         }
+        self.lineage.begin_resync();
         self.primary.abandon_history();
         if let Some(upstream) = &mut self.upstream {
             upstream.link.discard_history();
@@ -242,21 +243,18 @@ impl FullResync<'_> {
         };
         link.link
             .snapshot_loaded(self.outbox.now, loader.metadata.stream_db);
-        // Adopt the primary's replication ID. Use a random ID instead in two cases:
-        //
-        // - The primary's ID is unknown (legacy `SYNC`).
-        // - Keys were skipped, so that this dataset differs from the primary's.
-        //
-        // The random ID rules out a partial resync with the primary's stream, both for this node
-        // after a restart and for this node's replicas.
-        let history = match link.link.history() {
-            Some(history) if !link.has_skipped_keys => history,
-            known => History {
-                replid: ReplId::random(self.rng),
-                offset: known.map_or_else(|| self.primary.offset(), |known| known.offset),
-            },
-        };
-        self.primary.adopt(history);
+        match link.link.history() {
+            Some(history) => self.primary.adopt(history),
+            // A legacy `SYNC` does not report the primary's replication ID.
+            None => self.primary.adopt_without_replid(),
+        }
+        self.lineage.finish_resync(loader.position().version);
+        if link.has_skipped_keys {
+            // The link stays up, because another full resync would skip the same keys.
+            let (reason, sync) = ("the full resync has skipped keys", self.sync.as_deref_mut());
+            self.lineage
+                .diverge(reason, self.primary, self.aof, sync, self.outbox);
+        }
         if let Some(sync) = self.sync {
             sync.finish_resync(!link.has_skipped_keys, self.clients, self.outbox);
         }

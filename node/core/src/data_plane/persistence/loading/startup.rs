@@ -2,6 +2,7 @@
 //! `DEBUG RELOAD`, or finishes a full resync.
 
 use shoal_keyspace::Keyspace;
+use shoal_replication::History;
 use shoal_slots::{Slot, SlotSet};
 
 use super::{
@@ -9,10 +10,12 @@ use super::{
     LoadedFile, RdbLoader,
 };
 use crate::data_plane::persistence::files::rdb_path;
+use crate::data_plane::persistence::lost_data::LoadedCopy;
+use crate::data_plane::persistence::position::ReplPosition;
 use crate::data_plane::persistence::snapshots::ReloadOptions;
 use crate::data_plane::replication::slot_migration::SlotMigrator;
 use crate::data_plane::replication::sync::LoadedData;
-use crate::data_plane::replication::{Propagator, StatusReporter, link_config};
+use crate::data_plane::replication::{StatusReporter, link_config};
 use crate::data_plane::{DataPlane, LogLevel, PrimaryLink};
 use crate::messages::{Ticket, ToControl};
 
@@ -78,6 +81,10 @@ impl DataPlane {
     pub(crate) fn file_loaded(&mut self, file: LoadedFile) {
         let end = match file.content {
             Ok(Content::Rdb(mut loader)) => {
+                if !self.is_replica() && !self.settings.import_mode {
+                    loader.count_expired();
+                    self.loading.note_loaded(loader.counts);
+                }
                 let finished = loader.finish();
                 loader.log_lines(&mut self.outbox);
                 match finished {
@@ -91,7 +98,9 @@ impl DataPlane {
             Ok(Content::Aof(mut loader)) => {
                 loader.begin_commands();
                 let replayed = self.replay_commands(&mut loader, usize::MAX);
-                LoadOutcome::Aof(replayed.map_or_else(Into::into, |_| loader.finish()))
+                let outcome = replayed.map_or_else(Into::into, |_| loader.finish());
+                self.aof.loaded = loader.positions;
+                LoadOutcome::Aof(outcome)
             }
             Err(end) => end,
         };
@@ -112,7 +121,8 @@ impl DataPlane {
                 end.log_failure(&file.path, &mut self.outbox);
                 self.outbox.fatal(end.fatal_message());
             }
-            (LoadFor::Reload(ticket), LoadOutcome::Done(_)) => {
+            (LoadFor::Reload(ticket), LoadOutcome::Done(loader)) => {
+                self.delete_expired(&loader);
                 let text = "DB reloaded by DEBUG RELOAD";
                 self.outbox.log(LogLevel::Notice, text);
                 self.outbox.answer(ticket, "+OK\r\n");
@@ -136,42 +146,83 @@ impl DataPlane {
         }
     }
 
-    /// Keeps a primary that has started without data from erasing its replicas. A registered sync set
-    /// already does that.
+    /// Keeps a primary that has started without data from erasing its replicas.
     pub(crate) fn note_empty_start(&mut self) {
+        self.protect_replicas(None);
+    }
+
+    /// Makes a restarted primary wait for replicas that are ahead of `loaded`, unless a registered
+    /// sync set already protects them.
+    fn protect_replicas(&mut self, loaded: Option<LoadedCopy>) {
         let sync = self.sync.as_ref();
-        if sync.is_none_or(|sync| sync.node.shard().members.is_empty()) {
+        if !self.is_replica() && sync.is_none_or(|sync| sync.node.shard().members.is_empty()) {
             let timeout = self.settings.lost_data_timeout;
             self.lost_data
-                .note_empty_start(&self.view, timeout, &mut self.outbox);
+                .begin(loaded, &self.view, timeout, &mut self.outbox);
         }
     }
 
-    /// Completes startup. `loader` is present if the dataset came from an RDB file.
-    pub(crate) fn begin_service(&mut self, loader: Option<Box<RdbLoader>>) {
-        self.dirty = 0;
-        self.loading.end_start();
-        self.check_maxmemory();
-        let history = loader
-            .as_ref()
-            .and_then(|loader| Some((loader.metadata.history()?, loader.metadata.stream_db?)));
-        if let Some((history, stream_db)) = history {
-            // Restore the replication ID and offset from the RDB file. This node can then request a
-            // partial resync from its primary, and grant one to its own replicas.
+    /// Restores the replication ID and offset from the data files. This node can then request a
+    /// partial resync from its primary, and grant one to its own replicas.
+    fn restore_position(&mut self, position: ReplPosition) {
+        if let Some(history) = position.history {
             let is_replica = self.is_replica();
             self.primary.restore(self.outbox.now, history, is_replica);
             if let Some(upstream) = self.upstream.take() {
                 let config = link_config(&self.config, &self.view);
                 let (host, port, now) = (&upstream.host, upstream.port, self.outbox.now);
                 let mut fresh = PrimaryLink::new(host, port, config, Some(history), now);
-                fresh.link.select_db(stream_db);
+                fresh.link.select_db(position.stream_db);
                 if let Some(node) = upstream.node() {
                     fresh.set_node(node);
                 }
                 self.upstream = Some(Box::new(fresh));
             }
+        } else if let Some(offset) = position
+            .offset()
+            .filter(|it| it.0 > 0 && !self.is_replica())
+        {
+            // Keep the offsets of the new history comparable with those of the old one.
+            let replid = self.primary.replid();
+            self.primary
+                .restore(self.outbox.now, History { replid, offset }, false);
         }
-        self.restore_incarnation(history.map(|(history, _)| LoadedData::Rdb(history)));
+        self.lineage.restore(position, &self.primary);
+    }
+
+    /// Deletes the expired keys that `loader` has kept, if this node expires keys now.
+    fn delete_expired(&mut self, loader: &RdbLoader) {
+        self.update_slow_path();
+        if !self.keyspace.is_replica() {
+            let now = self.outbox.now.unix();
+            for (db, key) in &loader.expired {
+                self.keyspace.expire_key(*db, key, now, &mut self.effects);
+            }
+            self.propagate_background_effects();
+        }
+    }
+
+    /// Completes startup. `loader` is present if the dataset came from an RDB file.
+    pub(crate) fn begin_service(&mut self, loader: Option<Box<RdbLoader>>) {
+        self.loading.end_start();
+        let aof = self.aof.loaded;
+        let position = loader
+            .as_ref()
+            .map_or_else(|| aof.position(), |it| it.position());
+        self.restore_position(position);
+        if aof.is_diverged() {
+            self.mark_diverged("the AOF is marked as diverged, or was edited");
+        }
+        if let Some(offset) = position.offset() {
+            let history = aof.estimated_history();
+            self.protect_replicas(Some(LoadedCopy {
+                replid: history.map(|it| it.replid),
+                offset: history.map_or(offset, |it| it.offset.max(offset)),
+                report_timeout: self.config.cluster_node_timeout(),
+            }));
+        }
+        self.check_maxmemory();
+        self.restore_incarnation(position.history.map(LoadedData::Rdb));
         if let Some(sync) = &mut self.sync {
             sync.file.finish_startup();
         }
@@ -179,13 +230,9 @@ impl DataPlane {
         if self.is_replica() {
             self.serve_link();
         } else if let Some(loader) = &loader {
-            // Keys that had expired were not loaded, but a replica that does a partial resync still
-            // has them. Propagate their deletion.
-            let lazy = self.settings.lazy_expire;
-            for (db, key) in &loader.expired {
-                Propagator::of(self).delete(*db, key, lazy);
-            }
+            self.delete_expired(loader);
         }
+        self.dirty = 0;
         if self.settings.cluster_enabled {
             let slots = Box::new(slots_with_keys(&self.keyspace));
             self.outbox.send_to_control(ToControl::Loaded { slots });

@@ -107,6 +107,9 @@ impl DataPlane {
                 self.run_shutdown_step(step);
             }
             ShutdownStep::FinishAof { force } => {
+                self.record_position(true);
+                // Without data, there is no first rewrite to wait for.
+                let force = force || self.lineage.is_discarded();
                 let context = AofContext::new(&self.snapshots, self.is_replica());
                 let end = self.aof.end(force, context, &mut self.outbox);
                 self.follow_up();

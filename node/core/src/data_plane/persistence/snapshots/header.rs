@@ -3,11 +3,12 @@
 use shoal_keyspace::CommandWriter;
 use shoal_migration::Journal;
 use shoal_rdb::{Family, VERSION_MAX, Writer, WriterConfig};
-use shoal_replication::{History, SnapshotFilter};
+use shoal_replication::SnapshotFilter;
 use shoal_slots::Now;
 
 use super::Purpose;
 use crate::data_plane::REDIS_VERSION;
+use crate::data_plane::persistence::position::{ReplPosition, VERSION_AUX};
 use crate::data_plane::settings::PersistenceSettings;
 
 /// The name of the AUX field that holds the journal of unfinished atomic slot migrations.
@@ -21,10 +22,7 @@ pub(crate) struct Header<'a> {
     /// The default RDB variant (Redis or Valkey) for writing hash field TTLs, or `None` if no hash
     /// field has a TTL. A replica that requires a specific variant overrides this default.
     pub(crate) timed_fields: Option<Family>,
-    /// The replication ID and offset of the data, if a partial resync could resume from there.
-    pub(crate) history: Option<History>,
-    /// The database selected in the replication stream, which a partial resync starts in.
-    pub(crate) stream_db: u32,
+    pub(crate) position: ReplPosition,
     /// The source code of the function libraries.
     pub(crate) functions: Vec<&'a [u8]>,
     /// The unfinished atomic slot migrations.
@@ -59,15 +57,18 @@ impl Header<'_> {
             // Store no replication offset in the save that follows `FLUSHALL`. The command is not
             // in the replication stream yet, so the current offset still describes the old dataset.
             Purpose::Flush => None,
-            _ => self.history,
+            _ => self.position.history,
         };
         if let Some(history) = history {
-            aux("repl-stream-db", &self.stream_db.to_string());
+            aux("repl-stream-db", &self.position.stream_db.to_string());
             aux("repl-id", &history.replid.to_string());
             aux("repl-offset", &history.offset.to_string());
         }
         let is_base = purpose == Purpose::Rewrite;
         aux("aof-base", if is_base { "1" } else { "0" });
+        if let Some(version) = self.position.version {
+            writer.aux(VERSION_AUX, version.to_string().as_bytes());
+        }
         if !self.journal.records().is_empty() {
             writer.aux(JOURNAL_AUX, &self.journal.encode());
         }

@@ -12,6 +12,7 @@ use crate::data_plane::outbox::{Followup, Outbox};
 use crate::data_plane::persistence::aof::Aof;
 use crate::data_plane::persistence::files::{DiskPurpose, path_of, rdb_path};
 use crate::data_plane::persistence::loading::{FullResync, LoadState, Loading};
+use crate::data_plane::replication::lineage::Lineage;
 use crate::data_plane::replication::slot_migration::SlotMigrations;
 use crate::data_plane::replication::stream::Stream;
 use crate::data_plane::{Clients, DataPlane, LogLevel, PrimaryLink, ProcessInfo, Settings};
@@ -28,7 +29,7 @@ context! {
         ref {
             loading: Loading, upstream: Option<Box<PrimaryLink>>, scripts: Scripting,
             stream: Stream, settings: Settings, config: Config, process: ProcessInfo,
-            slot_migrations: SlotMigrations,
+            slot_migrations: SlotMigrations, lineage: Lineage,
         }
     }
 }
@@ -83,21 +84,14 @@ impl Scheduler<'_> {
     }
 
     fn snapshot_header(&self) -> Header<'_> {
-        let (history, stream_db) = match self.upstream {
-            Some(upstream) => (upstream.history(), upstream.stream_db()),
-            None => {
-                let listening = self.primary.has_backlog();
-                let history = listening.then(|| self.primary.history());
-                (history, self.primary.stream_db().unwrap_or(0))
-            }
-        };
         Header {
             now: self.outbox.now,
             memory: self.keyspace.memory_used(),
             timed_fields: (self.keyspace.has_field_ttls())
                 .then_some(self.keyspace.options().family),
-            history,
-            stream_db,
+            position: self
+                .lineage
+                .position(self.primary, self.upstream.as_deref()),
             functions: self.scripts.functions.sources().collect(),
             journal: self.slot_migrations.journal(),
         }
@@ -279,8 +273,12 @@ impl Scheduler<'_> {
         }
     }
 
-    /// Starts the snapshot that an AOF rewrite waits for, unless another one is running.
+    /// Starts the snapshot that an AOF rewrite waits for, unless another one is running or a full
+    /// resync has discarded the data.
     pub(crate) fn begin_queued_rewrite(&mut self) {
+        if self.lineage.is_discarded() {
+            return;
+        }
         if self.aof.wants_snapshot() && !self.snapshots.is_busy() && !self.scripts.is_suspended() {
             self.want_snapshot(Purpose::Rewrite);
             self.aof.cut(self.outbox);

@@ -33,6 +33,11 @@ impl DataPlane {
 
     /// Deletes the keys of `slots` on this node and its replicas.
     pub(crate) fn drop_slots(&mut self, slots: &SlotSet) {
+        // A deletion during the load would be missing from the stream that the loaded offset refers
+        // to. The control plane repeats its request once it knows which slots have keys.
+        if self.loading.is_starting() {
+            return;
+        }
         let slots = SlotMigrator::of(self).delete_journaled(slots);
         if Propagator::of(self).is_recorded() {
             SlotMigrator::of(self).announce_departure(&slots);

@@ -146,13 +146,6 @@ impl DataPlane {
         self.update_slow_path();
     }
 
-    /// Takes a new incarnation, because the data was deleted or has diverged (rule S7).
-    pub(crate) fn renew_incarnation(&mut self) {
-        if let Some(sync) = &mut self.sync {
-            sync.node.renew();
-        }
-    }
-
     /// Keeps the previous process's incarnation if `loaded` provably is all of its data (rule S7).
     pub(crate) fn restore_incarnation(&mut self, loaded: Option<LoadedData>) {
         let Some(sync) = self.sync.as_mut().filter(|sync| sync.file.is_unchecked()) else {
@@ -177,8 +170,12 @@ impl DataPlane {
         let is_changing = self.is_loading() || self.scripts.is_suspended();
         if let Some(sync) = self.sync.as_mut().filter(|_| !is_changing) {
             let aof = self.aof.synced_size().map(LoadedData::Aof);
-            let data = aof.unwrap_or(LoadedData::Rdb(self.primary.history()));
-            sync.file.begin_shutdown(data, &sync.node);
+            let position = self
+                .lineage
+                .position(&self.primary, self.upstream.as_deref());
+            if let Some(data) = aof.or(position.history.map(LoadedData::Rdb)) {
+                sync.file.begin_shutdown(data, &sync.node);
+            }
         }
     }
 }

@@ -28,7 +28,7 @@ pub(crate) fn info_lines(plane: &DataPlane) -> Lines {
     let end = upstream.map_or_else(|| plane.primary.offset(), |it| it.link.last_write());
     let oldest = plane.clients.uncommitted().map(|(_, since)| since).min();
     let members: Vec<&str> = node.shard().members.keys().map(NodeId::as_str).collect();
-    lines! {
+    let mut lines = lines! {
         "sync_replication": sync.mode.as_str(),
         "sync_state": state,
         "sync_eligible": u8::from(sync.is_eligible),
@@ -45,5 +45,9 @@ pub(crate) fn info_lines(plane: &DataPlane) -> Lines {
         "sync_refused_commands": sync.refused_commands,
         "sync_closed_clients": sync.closed_clients,
         "sync_survives_crash": u8::from(sync.file.survives_crash()),
+    };
+    if let Some((epoch, offset)) = plane.copy_version() {
+        lines.extend(lines! { "copy_epoch": epoch, "copy_offset": offset });
     }
+    lines
 }

@@ -1,0 +1,145 @@
+//! The annotations that store the replication position in the AOF. Redis skips them.
+//!
+//! ```text
+//! #REPL:<distance> <position>   the position after the preceding commands
+//! #REPL:<distance> <offset>     the previous position, with another offset
+//! #DIVERGED                     no position in this AOF is valid, and it proves no claim
+//! ```
+//!
+//! A position follows each batch of commands. The distance is the number of bytes since the previous
+//! position, and reveals commands that were removed in an editor. It is `-` in the first position
+//! that a process appends to a file.
+
+use std::io::Write;
+
+use shoal_replication::History;
+
+use crate::data_plane::persistence::position::ReplPosition;
+
+const POSITION: &str = "#REPL:";
+const DIVERGED: &str = "#DIVERGED";
+
+/// Appends the annotations to one file.
+#[derive(Debug, Default)]
+pub(super) struct PositionWriter {
+    /// The last replication position, and the AOF position at which its annotation ends.
+    last: Option<(ReplPosition, u64)>,
+}
+
+impl PositionWriter {
+    /// Appends `position` to `out`, which ends at the AOF position `end`. Returns whether the
+    /// replication ID has changed.
+    ///
+    /// An offset that has advanced without a command is written only if it `is_final`. Otherwise each
+    /// `PING` and each commit marker in the stream would cost an fsync.
+    pub(super) fn write(
+        &mut self,
+        position: ReplPosition,
+        is_final: bool,
+        out: &mut Vec<u8>,
+        end: u64,
+    ) -> bool {
+        let (offset, start) = (position.offset().unwrap_or_default(), out.len());
+        let last = self.last.map(|(last, _)| last).unwrap_or_default();
+        if offset.0 == 0 && last.offset().is_none_or(|it| it.0 == 0) {
+            return false;
+        }
+        let is_same_stream = last.at(offset) == position;
+        // Writing to a `Vec` cannot fail.
+        let _ = match self.last.map(|(_, at)| end - at) {
+            Some(0) if last == position || is_same_stream && !is_final => return false,
+            Some(distance) if is_same_stream => write!(out, "{POSITION}{distance} {offset}\r\n"),
+            Some(distance) => write!(out, "{POSITION}{distance} {position}\r\n"),
+            None => write!(out, "{POSITION}- {position}\r\n"),
+        };
+        self.last = Some((position, end + (out.len() - start) as u64));
+        last.history.map(|it| it.replid) != position.history.map(|it| it.replid)
+    }
+
+    pub(super) fn write_diverged(out: &mut Vec<u8>) {
+        out.extend_from_slice(DIVERGED.as_bytes());
+        out.extend_from_slice(b"\r\n");
+    }
+}
+
+/// Follows the annotations through the files of an AOF.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct PositionReader {
+    last: ReplPosition,
+    /// The number of bytes after `last`.
+    tail_len: u64,
+    /// Whether a `SELECT` follows `last`. Every server appends one before its first command.
+    has_select: bool,
+    is_torn: bool,
+    is_diverged: bool,
+    has_skipped_data: bool,
+}
+
+impl PositionReader {
+    /// Handles the position in an RDB base file.
+    pub(super) const fn handle_base(&mut self, position: ReplPosition) {
+        self.last = position;
+    }
+
+    /// Handles an annotation without its line terminator.
+    pub(super) fn handle_annotation(&mut self, line: &[u8]) {
+        let text = str::from_utf8(line).unwrap_or_default();
+        let Some(fields) = text.strip_prefix(POSITION) else {
+            self.is_diverged |= text == DIVERGED;
+            self.tail_len += line.len() as u64 + 2;
+            return;
+        };
+        let (distance, position) = fields.split_once(' ').unwrap_or_default();
+        self.is_diverged |= distance != "-" && distance.parse() != Ok(self.tail_len);
+        self.last = match position.parse() {
+            Ok(offset) => self.last.at(offset),
+            Err(_) => ReplPosition::parse(position).unwrap_or_default(),
+        };
+        (self.tail_len, self.has_select) = (0, false);
+    }
+
+    pub(super) fn handle_command(&mut self, name: &[u8], len: usize) {
+        self.tail_len += len as u64;
+        self.has_select |= name.eq_ignore_ascii_case(b"select");
+    }
+
+    /// Records that the last file ends within a command, a transaction or an annotation.
+    pub(super) const fn handle_torn_end(&mut self) {
+        self.is_torn = true;
+    }
+
+    /// Records that a key or a command could not be loaded.
+    pub(super) const fn handle_skipped_data(&mut self) {
+        self.has_skipped_data = true;
+    }
+
+    /// Returns whether the AOF is marked as diverged, or was edited.
+    pub(crate) const fn is_diverged(&self) -> bool {
+        self.is_diverged
+    }
+
+    /// Returns whether the loaded data is the data that the node had when it wrote the AOF.
+    pub(super) const fn is_intact(&self) -> bool {
+        !self.is_diverged && !self.has_skipped_data
+    }
+
+    /// Returns the position of the loaded data.
+    pub(crate) fn position(&self) -> ReplPosition {
+        // A server that writes no annotations may have appended the writes of many later epochs.
+        if !self.is_intact() || self.has_select && !self.is_torn {
+            return ReplPosition::default();
+        }
+        ReplPosition {
+            history: self.last.history.filter(|_| self.tail_len == 0),
+            ..self.last
+        }
+    }
+
+    /// Returns the last replication ID, with an offset that includes the commands after its
+    /// annotation.
+    pub(crate) fn estimated_history(&self) -> Option<History> {
+        let History { replid, mut offset } = self.last.history?;
+        offset.0 = offset.0.saturating_add(self.tail_len);
+        Some(History { replid, offset })
+    }
+}

@@ -1,0 +1,189 @@
+//! Tracks whether the dataset equals its replication offset, and how new it is.
+//!
+//! Every change of the data outside the replication stream goes through this module: a full resync,
+//! or else [`DataPlane::mark_diverged`]. Data files take their position from here.
+
+use shoal_replication::{History, Primary, ShardState};
+use shoal_slots::{Epoch, ReplOffset};
+
+use super::offset;
+use super::sync::SyncReplication;
+use crate::data_plane::persistence::aof::Aof;
+use crate::data_plane::persistence::position::{CopyVersion, ReplPosition};
+use crate::data_plane::{DataPlane, LogLevel, Outbox, PrimaryLink};
+
+/// The relation between this node's dataset and its shard's replication stream.
+#[derive(Debug, Default)]
+pub(crate) struct Lineage {
+    state: State,
+    version: Option<CopyVersion>,
+    /// On a restarted primary that has not served yet: its new history, and the position in its files.
+    restored: Option<(History, ReplPosition)>,
+    /// Whether this primary waits for a replica to take over, and may use that replica's history.
+    is_yielding: bool,
+}
+
+#[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
+enum State {
+    #[default]
+    Intact,
+    /// A full resync has discarded the data. The AOF still holds it, with a valid position and claim.
+    Discarded,
+    Diverged,
+}
+
+impl Lineage {
+    /// Returns the position to store with the current dataset.
+    pub(crate) fn position(
+        &self,
+        primary: &Primary,
+        upstream: Option<&PrimaryLink>,
+    ) -> ReplPosition {
+        let (history, stream_db) = match (upstream, self.unchanged_position(primary)) {
+            (Some(upstream), _) => (upstream.history(), upstream.stream_db()),
+            (None, Some(loaded)) => (loaded.history, loaded.stream_db),
+            (None, None) => (
+                (primary.has_backlog() && !self.is_yielding).then(|| primary.history()),
+                primary.stream_db().unwrap_or(0),
+            ),
+        };
+        ReplPosition {
+            history: history.filter(|_| self.state == State::Intact),
+            stream_db,
+            version: self.version,
+        }
+    }
+
+    /// Returns the position in the files of a restarted primary that has appended nothing since.
+    fn unchanged_position(&self, primary: &Primary) -> Option<ReplPosition> {
+        let (history, loaded) = self.restored?;
+        (history == primary.history()).then_some(loaded)
+    }
+
+    /// Records the position that startup has loaded, after `primary` has been restored from it.
+    pub(crate) fn restore(&mut self, loaded: ReplPosition, primary: &Primary) {
+        self.version = loaded.version;
+        self.restored = (!primary.is_following()).then(|| (primary.history(), loaded));
+    }
+
+    /// Returns a primary that is demoted before it has served to the replication ID in its files,
+    /// which its successor knows. Returns the database that the stream had selected.
+    pub(super) fn rewind(&mut self, primary: &mut Primary) -> Option<u32> {
+        let loaded = self.unchanged_position(primary)?;
+        self.restored = None;
+        primary.adopt(loaded.history?);
+        Some(loaded.stream_db)
+    }
+
+    /// Records that a full resync is about to discard the data.
+    pub(crate) const fn begin_resync(&mut self) {
+        (self.state, self.version) = (State::Discarded, None);
+    }
+
+    /// Records that a full resync has loaded a snapshot of this `version`.
+    pub(crate) const fn finish_resync(&mut self, version: Option<CopyVersion>) {
+        (self.state, self.version) = (State::Intact, version);
+    }
+
+    /// Returns whether an unfinished full resync has discarded the data. An AOF rewrite would then
+    /// replace a complete copy with an empty one that passes for complete (rule S9).
+    pub(crate) fn is_discarded(&self) -> bool {
+        self.state == State::Discarded
+    }
+
+    /// Does the work of [`DataPlane::mark_diverged`], but lets a replica keep applying its stream.
+    pub(crate) fn diverge(
+        &mut self,
+        reason: &str,
+        primary: &mut Primary,
+        aof: &mut Aof,
+        sync: Option<&mut SyncReplication>,
+        outbox: &mut Outbox,
+    ) {
+        (self.version, self.restored) = (None, None);
+        // The new replication ID also forces this node's own replicas into a full resync.
+        primary.adopt_without_replid();
+        if let Some(sync) = sync {
+            sync.node.renew();
+        }
+        if core::mem::replace(&mut self.state, State::Diverged) != State::Diverged {
+            // Appended commands can reach the disk before the incarnation file is cleared.
+            aof.mark_diverged();
+            let text = format!("Discarding the replication history: {reason}");
+            outbox.log(LogLevel::Warning, text);
+        }
+    }
+}
+
+impl DataPlane {
+    /// Records that the dataset no longer equals its replication offset. Drops the replication
+    /// history, and takes a new incarnation, which clears the claim (rule S7).
+    ///
+    /// Call this before the change is appended to the AOF. A replica then needs a full resync. A
+    /// primary that keeps serving starts a new history, and rewrites its AOF.
+    pub(crate) fn mark_diverged(&mut self, reason: &str) {
+        let (sync, outbox) = (self.sync.as_deref_mut(), &mut self.outbox);
+        self.lineage
+            .diverge(reason, &mut self.primary, &mut self.aof, sync, outbox);
+        if let Some(upstream) = &mut self.upstream {
+            upstream.link.discard_history();
+            if upstream.is_up() {
+                upstream.refuse(format!("The data has diverged: {reason}"), self.outbox.now);
+                self.poll_link_events();
+            }
+        }
+    }
+
+    /// Returns `copy_epoch` and `copy_offset`: the data has all writes that this shard committed
+    /// before that primary epoch, and the stream at least up to that offset.
+    pub(crate) fn copy_version(&self) -> Option<(Epoch, ReplOffset)> {
+        let (version, sync) = (self.lineage.version?, self.sync.as_ref()?);
+        let (shard, epoch) = version.epoch?;
+        (shard == sync.node.shard().id).then_some((epoch, version.offset))
+    }
+
+    /// Returns whether this node is a primary that neither starts, nor waits for a promotion or a
+    /// successor.
+    pub(crate) fn is_serving_primary(&self) -> bool {
+        !self.is_replica()
+            && !self.loading.is_starting()
+            && !self.lost_data.is_lost()
+            && self.sync.as_ref().is_none_or(|it| it.node.set().is_some())
+    }
+
+    /// Updates the position of the data, and appends it to the AOF. `is_final` is set for a shutdown.
+    pub(crate) fn record_position(&mut self, is_final: bool) {
+        let is_serving = self.is_serving_primary();
+        let (lineage, upstream) = (&mut self.lineage, self.upstream.as_deref());
+        lineage.is_yielding = self.lost_data.is_lost();
+        if is_serving {
+            lineage.restored = None;
+            // This data now defines the shard's history, but the AOF may hold other data.
+            if core::mem::take(&mut lineage.state) != State::Intact {
+                self.aof.replace_diverged();
+            }
+        }
+        if lineage.state != State::Intact || self.stream.has_buffered_writes() {
+            return;
+        }
+        if self.settings.cluster_enabled && (is_serving || upstream.is_some_and(PrimaryLink::is_up))
+        {
+            let epoch = self.sync.as_ref().and_then(|sync| {
+                let shard = sync.node.shard();
+                // A replica outside the sync set may still be catching up with an earlier epoch.
+                let is_current = is_serving || sync.node.is_member() && !shard.is_vacant;
+                if is_current && shard.epoch != ShardState::NO_SLOTS {
+                    Some((shard.id, shard.epoch))
+                } else {
+                    lineage.version?.epoch
+                }
+            });
+            let offset = offset(&self.primary, upstream);
+            lineage.version = Some(CopyVersion { offset, epoch });
+        }
+        if self.aof.is_appending() && !self.aof.is_loading() {
+            let position = lineage.position(&self.primary, upstream);
+            self.aof.annotate(position, is_final);
+        }
+    }
+}

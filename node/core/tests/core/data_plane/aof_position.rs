@@ -1,0 +1,79 @@
+//! The replication position in the AOF is restored only if it describes the loaded data.
+
+use shoal_core::{MemoryDisk, ToData};
+
+use crate::support::files::{aof_path, ask, fatal, info};
+use crate::support::{Rig, encode};
+
+const AOF: &str = "appendonly yes\nsave \"\"\n";
+
+/// Returns a primary with a backlog, and its offsets after each of three `INCR n` commands.
+fn primary() -> (Rig, [String; 3]) {
+    let (mut rig, [client]) = Rig::boot(AOF, MemoryDisk::default()).with_clients();
+    rig.replica();
+    let offsets = [(); 3].map(|()| {
+        ask(&mut rig, client, "INCR n");
+        info(&mut rig, "master_repl_offset")
+    });
+    (rig, offsets)
+}
+
+fn increment(rig: &Rig) -> Vec<u8> {
+    rig.disk.file(&aof_path("1.incr.aof")).unwrap().to_vec()
+}
+
+/// Starts a node with the files of `rig` and this incremental file. Returns it if it has restored the
+/// replication offset.
+fn resumed(rig: &Rig, increment: &[u8]) -> Option<Rig> {
+    let mut disk = rig.disk.clone();
+    disk.put(&aof_path("1.incr.aof"), increment);
+    let mut rig = Rig::boot(AOF, disk);
+    assert!(!fatal(&rig));
+    (info(&mut rig, "master_repl_offset") != "0").then_some(rig)
+}
+
+#[test]
+fn aof_truncated_at_any_offset_restores_the_exact_position_or_none() {
+    let (rig, offsets) = primary();
+    let (file, mut seen) = (increment(&rig), [false; 3]);
+    for mut rig in (0..=file.len()).filter_map(|len| resumed(&rig, &file[..len])) {
+        let (client, offset) = (rig.client(), info(&mut rig, "master_repl_offset"));
+        let index = offsets.iter().position(|it| *it == offset);
+        let count = index.map_or(0, |index| index + 1);
+        assert_eq!(rig.ask(client, "INCRBY n 0"), format!(":{count}\r\n"));
+        index.into_iter().for_each(|index| seen[index] = true);
+    }
+    assert_eq!(seen, [true; 3]);
+}
+
+#[test]
+fn aof_extended_by_another_server_has_no_position() {
+    let (rig, _) = primary();
+    let file = [increment(&rig), encode("SELECT 0"), encode("INCR n")].concat();
+    assert!(resumed(&rig, &file).is_none());
+}
+
+#[test]
+fn aof_with_a_removed_command_has_no_position() {
+    let (rig, _) = primary();
+    let (mut file, command) = (increment(&rig), encode("INCR n"));
+    let at = file
+        .windows(command.len())
+        .rposition(|it| it == command)
+        .unwrap();
+    file.drain(at..at + command.len());
+    assert!(resumed(&rig, &file).is_none());
+}
+
+#[test]
+fn diverged_aof_has_no_position_until_it_is_rewritten() {
+    let (mut rig, _) = primary();
+    let before = info(&mut rig, "master_replid");
+    rig.control(ToData::FlushAll);
+    rig.run_pending();
+    let after = info(&mut rig, "master_replid");
+    assert_ne!(after, before);
+    assert!(resumed(&rig, &increment(&rig)).is_none());
+    rig.advance_ms(1000);
+    assert_eq!(info(&mut Rig::boot(AOF, rig.disk), "master_replid2"), after);
+}

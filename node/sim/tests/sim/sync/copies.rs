@@ -1,0 +1,196 @@
+//! Data files record which part of the replication stream they hold.
+
+use shoal_sim::Loss;
+
+use super::restarts::{EVERYSEC, RDB, shut_down};
+use super::*;
+
+fn version(world: &mut World, host: HostId) -> Option<(u64, u64)> {
+    let mut number = |name| field(world, host, name).parse().ok();
+    number("copy_epoch").zip(number("copy_offset"))
+}
+
+fn full_resyncs(world: &mut World, host: HostId) -> u64 {
+    let info = world.cmd(host, "INFO stats");
+    let count = info.lines().find_map(|it| it.strip_prefix("sync_full:"));
+    count.unwrap().parse().unwrap()
+}
+
+/// Waits until all nodes have the same data, and returns the primary.
+fn converge(world: &mut World) -> HostId {
+    world.advance_ms(100);
+    world.wait_for(30_000, World::is_fully_healthy);
+    world.advance_ms(100);
+    for host in [B, C] {
+        assert_eq!(world.digest_of(host), world.digest_of(A));
+    }
+    world.owner_of(b"key").unwrap()
+}
+
+fn restart_all(world: &mut World, loss: Loss) {
+    for host in [A, B, C] {
+        world.crash(host, loss);
+    }
+    for host in [A, B, C] {
+        world.restart(host).unwrap();
+    }
+    world.advance_ms(5000);
+}
+
+#[test]
+fn primary_that_is_demoted_while_loading_keeps_keys_with_extended_ttls() {
+    let mut world = shard(RDB);
+    for key in 0..50 {
+        ok(&mut world, A, &format!("SET {key} 1 EX 15"));
+    }
+    shut_down(&mut world, A, "SHUTDOWN");
+    let primary = await_primary(&mut world, &[B, C]);
+    for key in 0..50 {
+        assert_eq!(
+            call(&mut world, primary, &format!("PERSIST {key}")),
+            ":1\r\n"
+        );
+    }
+    world.advance_ms(15_000);
+    world.append_conf(A, "key-load-delay 50000\n");
+    world.restart(A).unwrap();
+    converge(&mut world);
+    assert_eq!(full_resyncs(&mut world, primary), 0);
+}
+
+#[test]
+fn rewrite_after_an_interrupted_resync_keeps_the_complete_aof() {
+    let mut world = pair(&format!(
+        "{ALWAYS}repl-diskless-load flush-before-load\nenable-debug-command yes\n"
+    ));
+    for key in 0..50 {
+        ok(&mut world, A, &format!("SET {key} {}", "x".repeat(10_000)));
+    }
+    let digest = world.digest_of(A);
+    ok(&mut world, B, "CONFIG SET key-load-delay 1000");
+    ok(
+        &mut world,
+        A,
+        "CONFIG SET rdb-key-save-delay 100000 rdbcompression no repl-diskless-sync yes",
+    );
+    ok(&mut world, A, "DEBUG CHANGE-REPL-ID");
+    world.cmd(A, "CLIENT KILL TYPE replica");
+    until(&mut world, |world| world.digest_of(B) != digest);
+    world.kill(A);
+    world.advance_ms(10_000);
+    assert_eq!(version(&mut world, B), None);
+    assert!(call(&mut world, B, "BGREWRITEAOF").starts_with('+'));
+    world.advance_ms(1000);
+    world.kill(B);
+    world.restart(B).unwrap();
+    world.restart(A).unwrap();
+    let primary = await_primary(&mut world, &[A, B]);
+    assert_eq!(world.digest_of(primary), digest);
+}
+
+#[test]
+fn clean_restart_from_an_aof_resyncs_partially() {
+    for is_sync in [false, true] {
+        for host in [A, B] {
+            let conf = format!("{EVERYSEC}repl-ping-replica-period 1\ncluster-databases 2\n");
+            let mut world = plain_cluster(3, 1, &conf);
+            if is_sync {
+                enable(&mut world, SyncMode::Yes);
+            }
+            world.run(A, &["SELECT 1", "INCR key"]);
+            world.advance_ms(2500);
+            ok(&mut world, A, "CONFIG RESETSTAT");
+            shut_down(&mut world, host, "SHUTDOWN");
+            world.restart(host).unwrap();
+            assert_eq!(converge(&mut world), A);
+            assert_eq!(world.run(A, &["SELECT 1", "INCR key"]), ":2\r\n");
+            converge(&mut world);
+            assert_eq!(full_resyncs(&mut world, A), 0, "{is_sync} {host:?}");
+        }
+    }
+}
+
+#[test]
+fn copy_version_after_a_power_loss_ranks_the_outdated_replica_last() {
+    for conf in [EVERYSEC, RDB] {
+        let mut world = shard(conf);
+        ok(&mut world, A, "SET key 1");
+        ok(&mut world, C, "SAVE");
+        world.advance_ms(2000);
+        world.kill(C);
+        world.advance_ms(5000);
+        ok(&mut world, A, "SET key 2");
+        ok(&mut world, A, "SAVE");
+        ok(&mut world, B, "SAVE");
+        world.advance_ms(2000);
+        restart_all(&mut world, Loss::Unsynced);
+        let [a, b, c] = [A, B, C].map(|host| version(&mut world, host));
+        assert!(c.is_some() && c < a && c < b, "{conf}{a:?} {b:?} {c:?}");
+
+        for host in [A, B, C] {
+            ok(&mut world, host, "SAVE");
+            call(&mut world, host, "BGREWRITEAOF");
+        }
+        world.advance_ms(1000);
+        restart_all(&mut world, Loss::Unsynced);
+        assert_eq!([A, B, C].map(|host| version(&mut world, host)), [a, b, c]);
+    }
+}
+
+#[test]
+fn copy_version_ranks_a_later_epoch_above_a_higher_offset() {
+    let mut world = shard(EVERYSEC);
+    world.isolate(A);
+    let client = opted_out(&mut world, A);
+    assert_eq!(
+        world.ask(client, &format!("SET key {}", "x".repeat(5000))),
+        OK
+    );
+    let primary = await_primary(&mut world, &[B, C]);
+    world.advance_ms(3000);
+    ok(&mut world, primary, "SET key 2");
+    world.advance_ms(2000);
+    restart_all(&mut world, Loss::Unsynced);
+    let [a, b, c] = [A, B, C].map(|host| version(&mut world, host).unwrap());
+    assert!(a.1 > b.1 && a < b && a < c, "{a:?} {b:?} {c:?}");
+}
+
+/// Returns a shard without synchronous replication, whose crashed primary A has lost `SET key new`.
+fn with_outdated_primary(conf: &str) -> World {
+    let mut world = plain_cluster(3, 1, conf);
+    ok(&mut world, A, "SET key old PX 3000");
+    ok(&mut world, A, "SAVE");
+    world.advance_ms(2000);
+    ok(&mut world, A, "CONFIG SET appendfsync no");
+    assert_eq!(world.run(A, &["SET key new", "WAIT 2 0"]), ":2\r\n");
+    world.crash(A, Loss::Unsynced);
+    world
+}
+
+#[test]
+fn primary_with_older_files_yields_to_a_replica() {
+    for conf in [RDB, EVERYSEC] {
+        let mut world = with_outdated_primary(conf);
+        world.restart(A).unwrap();
+        let primary = converge(&mut world);
+        assert_eq!(call(&mut world, primary, "GET key"), bulk("new"), "{conf}");
+    }
+}
+
+#[test]
+fn primary_with_older_files_stays_if_patience_is_zero() {
+    let mut world = with_outdated_primary("cluster-lost-data-patience 0\n");
+    world.restart(A).unwrap();
+    assert_eq!(converge(&mut world), A);
+}
+
+#[test]
+fn primary_with_files_waits_one_node_timeout_for_absent_replicas() {
+    let mut world = with_outdated_primary(RDB);
+    world.kill(B);
+    world.kill(C);
+    world.restart(A).unwrap();
+    world.advance_ms(3000);
+    assert!(world.logged(A, "not all replicas connected"));
+    ok(&mut world, A, "SET key 1");
+}
