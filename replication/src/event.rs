@@ -11,7 +11,7 @@ use crate::error::{LineError, StreamError};
 pub struct ReplicaKey(pub u64);
 
 /// A position in a replication history: a replication ID and an offset.
-#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+#[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 pub struct History {
     /// The replication ID.
     pub replid: ReplId,

@@ -46,6 +46,8 @@ pub use primary::{
 pub use psync::{EofMark, PayloadHeader, PsyncReply, PsyncRequest};
 pub use replconf::{ReplconfOption, SnapshotFilter};
 pub use replica::{LinkState, Received, Replica, StreamCommand};
+#[doc(hidden)]
+pub use sync::{ClaimKeeper, LoadedData};
 pub use sync::{ShardState, SyncIdentity, SyncMembers, SyncNode, SyncRequest, SyncSet};
 pub use timing::{EarlyStart, Timing};
 pub use voter::{Candidate, VoteError, VoteRequest, Voter, VoterAction, VoterContext};

@@ -4,6 +4,8 @@
 //! While it may, a [`SyncSet`] computes the commit offset and proposes changes of the members. The
 //! comments name the rules S1 to S9 of `node/docs/internals/sync-replication.md`.
 
+mod claim;
+mod keeper;
 mod marker;
 mod node;
 mod set;
@@ -12,6 +14,8 @@ use alloc::collections::BTreeMap;
 
 use shoal_slots::{Epoch, Incarnation, NodeId, ShardId};
 
+pub use claim::LoadedData;
+pub use keeper::ClaimKeeper;
 pub use node::SyncNode;
 pub use set::SyncSet;
 

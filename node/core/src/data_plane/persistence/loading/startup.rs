@@ -224,7 +224,7 @@ impl DataPlane {
         self.check_maxmemory();
         self.restore_incarnation(position.history.map(LoadedData::Rdb));
         if let Some(sync) = &mut self.sync {
-            sync.file.finish_startup();
+            sync.file.keeper.finish_startup();
         }
         self.update_sync_role();
         if self.is_replica() {

@@ -135,7 +135,7 @@ impl DataPlane {
             upstream.offset(),
             &mut self.outbox,
         );
-        let may_acknowledge = has_data && !sync.file.is_shutting_down();
+        let may_acknowledge = has_data && !sync.file.keeper.is_shutting_down();
         upstream.link.set_ack_limit(if may_acknowledge {
             stored
         } else {

@@ -148,7 +148,11 @@ impl DataPlane {
 
     /// Keeps the previous process's incarnation if `loaded` provably is all of its data (rule S7).
     pub(crate) fn restore_incarnation(&mut self, loaded: Option<LoadedData>) {
-        let Some(sync) = self.sync.as_mut().filter(|sync| sync.file.is_unchecked()) else {
+        let Some(sync) = self
+            .sync
+            .as_mut()
+            .filter(|sync| sync.file.keeper.is_unchecked())
+        else {
             return;
         };
         let text = match sync.file.check(loaded, &sync.node, &mut self.outbox) {
@@ -174,7 +178,7 @@ impl DataPlane {
                 .lineage
                 .position(&self.primary, self.upstream.as_deref());
             if let Some(data) = aof.or(position.history.map(LoadedData::Rdb)) {
-                sync.file.begin_shutdown(data, &sync.node);
+                sync.file.keeper.begin_shutdown(data, &sync.node);
             }
         }
     }
