@@ -6,6 +6,7 @@
 
 #![allow(clippy::print_stderr, reason = "prints the size of each search")]
 
+mod claims;
 mod control;
 mod data;
 mod intern;
