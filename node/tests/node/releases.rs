@@ -9,9 +9,10 @@ use std::path::Path;
 use crate::harness::{Server, shoal};
 
 /// Each release, and its reply to `DEBUG DIGEST`.
-const RELEASES: [(&str, &str); 2] = [
+const RELEASES: [(&str, &str); 3] = [
     ("76a73b5", "66c0ec44e94465789704607b1dbdca98f9b3d99a"),
     ("a8c3af3b", "03f6868d071f19382df90f97f879c86496bb9fc2"),
+    ("55b13e9a", "03f6868d071f19382df90f97f879c86496bb9fc2"),
 ];
 
 #[test]
