@@ -122,6 +122,8 @@ pub enum Event {
     /// [`Gossip::handle_dns_result`](crate::Gossip::handle_dns_result).
     LookUp(UnresolvedAddress),
     /// [`Cluster::nodes_conf`](crate::Cluster::nodes_conf) changed and must be saved.
+    ///
+    /// Always sync the new file before it replaces the old one, or a power loss can destroy both.
     ConfigChanged {
         /// Whether the file must be synced to disk before any later packet is sent.
         fsync: bool,

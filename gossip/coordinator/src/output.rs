@@ -31,7 +31,8 @@ pub enum Output {
     },
     /// Resolve a peer's host name, then report [`Input::LookedUp`](crate::Input::LookedUp).
     LookUp(UnresolvedAddress),
-    /// Save nodes.conf.
+    /// Save nodes.conf. Always sync the new file before it replaces the old one, or a power loss can
+    /// destroy both.
     Save {
         /// Whether the file must be synced to disk before any later output is executed.
         fsync: bool,

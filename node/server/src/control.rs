@@ -3,7 +3,6 @@
 //! It has its own runtime, so that the node keeps responding on the cluster bus while the data
 //! thread is busy.
 
-use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -21,7 +20,7 @@ use tokio::sync::mpsc;
 use crate::bus::Bus;
 use crate::context::{self, spawn_local};
 use crate::disk::NodesFile;
-use crate::driver::{Driver, MESSAGES_PER_POLL, Plane, Shared};
+use crate::driver::{Driver, Plane, Shared};
 use crate::log;
 use crate::resolver::Resolver;
 use crate::tls::Tls;
@@ -30,7 +29,6 @@ use crate::tls::Tls;
 struct Save {
     generation: Generation,
     text: String,
-    fsync: bool,
 }
 
 /// The control plane (the cluster state machine) together with its clock, timer and I/O resources.
@@ -44,11 +42,6 @@ pub(crate) struct ControlIo {
     heartbeat: Arc<AtomicU64>,
     to_data: mpsc::UnboundedSender<ToData>,
     saves: mpsc::UnboundedSender<Save>,
-    /// The open nodes.conf, or `None` while a task on tokio's blocking pool is writing it.
-    file: RefCell<Option<NodesFile>>,
-    /// Number of nodes.conf saves that are queued or running on tokio's blocking pool. While it is
-    /// nonzero, new saves must queue too, so that an older version cannot overwrite a newer one.
-    queued: Cell<usize>,
 }
 
 /// The handle through which the data thread sends messages to the control thread.
@@ -120,11 +113,9 @@ pub(crate) async fn run(
         heartbeat: queues.heartbeat,
         to_data: queues.to_data,
         saves,
-        file: RefCell::new(Some(file)),
-        queued: Cell::new(0),
     };
     let control = Control::new(Shared::new(plane), clock, io);
-    spawn_local(save_in_order(control.clone(), to_save));
+    spawn_local(save_in_order(control.clone(), file, to_save));
     for listener in listeners {
         spawn_local(crate::bus::accept(control.clone(), listener));
     }
@@ -152,11 +143,8 @@ impl Plane for ControlPlane {
     }
 
     fn drain(&mut self, control: &Rc<Control>) {
-        let mut handler = Handler {
-            control,
-            plane: self,
-        };
-        while let Some(event) = handler.plane.poll_event() {
+        let mut handler = Handler { control };
+        while let Some(event) = self.poll_event() {
             event.dispatch(&mut handler);
         }
         while let Some(transmit) = self.poll_transmit() {
@@ -178,7 +166,6 @@ impl Plane for ControlPlane {
 /// Executes the control plane's events while its mutex is held.
 struct Handler<'a> {
     control: &'a Rc<Control>,
-    plane: &'a mut ControlPlane,
 }
 
 impl ControlEventHandler for Handler<'_> {
@@ -196,30 +183,9 @@ impl ControlEventHandler for Handler<'_> {
         self.control.io.resolver.look_up(control, lookup);
     }
 
-    /// Saves nodes.conf.
-    ///
-    /// A save normally runs on tokio's blocking pool, so that it does not stall the cluster bus.
-    ///
-    /// A save without fsync is written immediately instead, provided that no other save is pending.
-    /// The change then survives even if the process is killed right after replying `OK`.
-    fn save(&mut self, generation: Generation, text: String, fsync: bool) {
-        let io = &self.control.io;
-        match io.file.borrow_mut().as_mut() {
-            Some(file) if !fsync && io.queued.get() == 0 => {
-                let result = file.save(&text, false).map(close_in_background);
-                let now = self.control.clock.now();
-                report_save_result(self.plane, now, generation, &result);
-            }
-            _ => {
-                io.queued.set(io.queued.get() + 1);
-                // Ignore a send error, which occurs only while the node is stopping.
-                let _ = io.saves.send(Save {
-                    generation,
-                    text,
-                    fsync,
-                });
-            }
-        }
+    fn save(&mut self, generation: Generation, text: String, _fsync: bool) {
+        // Ignore a send error, which occurs only while the node is stopping.
+        let _ = self.control.io.saves.send(Save { generation, text });
     }
 
     fn log(&mut self, level: LogLevel, text: String) {
@@ -256,31 +222,23 @@ fn report_save_result(
     }
 }
 
-/// Saves nodes.conf on the blocking pool, one save at a time. Only the newest of the queued saves
-/// is written, because it supersedes the others.
-async fn save_in_order(control: Rc<Control>, mut to_save: mpsc::UnboundedReceiver<Save>) {
-    let mut waiting = Vec::new();
-    while to_save.recv_many(&mut waiting, MESSAGES_PER_POLL).await > 0 {
-        let fsync = waiting.iter().any(|save: &Save| save.fsync);
-        let generations: Vec<Generation> = waiting.iter().map(|save| save.generation).collect();
-        let file = control.io.file.borrow_mut().take();
-        let Some((last, mut file)) = waiting.pop().zip(file) else {
-            return;
-        };
-        waiting.clear();
+/// Saves nodes.conf on the blocking pool, so that a slow disk does not stall the cluster bus. The
+/// control plane requests one save at a time.
+async fn save_in_order(
+    control: Rc<Control>,
+    mut file: NodesFile,
+    mut to_save: mpsc::UnboundedReceiver<Save>,
+) {
+    while let Some(Save { generation, text }) = to_save.recv().await {
         let written = tokio::task::spawn_blocking(move || {
-            let result = file.save(&last.text, fsync).map(close_in_background);
+            let result = file.save(&text).map(close_in_background);
             (file, result)
         });
-        let (file, result) = written
+        let result;
+        (file, result) = written
             .await
             .unwrap_or_else(|error| context::crash(error.to_string()));
-        *control.io.file.borrow_mut() = Some(file);
-        let queued = &control.io.queued;
-        queued.set(queued.get().saturating_sub(generations.len()));
         let now = control.clock.now();
-        for generation in generations {
-            control.call(|plane| report_save_result(plane, now, generation, &result));
-        }
+        control.call(|plane| report_save_result(plane, now, generation, &result));
     }
 }

@@ -1,10 +1,11 @@
 //! The save barrier: withholds the control plane's output until earlier changes to nodes.conf are
 //! durable. For example, a vote must not be sent before it is on disk.
 //!
-//! A *save* is one rewrite of nodes.conf, identified by its [`Generation`]. Bus packets and
-//! messages to the data plane are queued and leave in order. Each is tagged with the latest save
-//! that was requested with fsync, and waits until the driver has confirmed that save. Redis gets
-//! the same guarantee by blocking its event loop during the save.
+//! A *save* is one rewrite of nodes.conf, identified by its [`Generation`]. Every save is synced,
+//! because it replaces a file that holds the node's ID and votes. A save is *urgent* if output depends
+//! on it. Bus packets and messages to the data plane are queued and leave in order. Each is tagged
+//! with the latest urgent save, and waits until the driver has confirmed that save. Redis gets the
+//! same guarantee by blocking its event loop during the save.
 
 use core::time::Duration;
 use std::collections::VecDeque;
@@ -33,16 +34,15 @@ const NODES_PER_INTERVAL: usize = 100;
 pub(super) struct Barrier {
     /// The most recently requested save of nodes.conf.
     last: Generation,
-    /// The latest save of nodes.conf that was requested with fsync. Packets and messages queued
-    /// from now on wait until it completes.
+    /// The latest urgent save. Packets and messages queued from now on wait until it completes.
     durable: Generation,
     saved: Generation,
     /// The latest save of nodes.conf that was handed to the driver for writing.
     submitted: Generation,
-    /// `Some(fsync)` if a save of nodes.conf has been requested but not yet handed to the driver.
+    /// `Some(is_urgent)` if a save has been requested but not yet handed to the driver.
     request: Option<bool>,
-    /// Whether a client's reply depends on the pending save, which makes the save urgent.
-    urgent: bool,
+    /// The number of calls to [`Self::request_save`].
+    request_count: u64,
     /// The earliest time for the next non-urgent save.
     next: Instant,
     transmits: VecDeque<(Generation, Transmit)>,
@@ -55,41 +55,40 @@ pub(super) struct Barrier {
 impl Barrier {
     /// Requests a save of nodes.conf. All requests until the next [`Self::take_request`] are merged
     /// into one save.
-    pub(super) fn request_save(&mut self, fsync: bool) -> Generation {
+    pub(super) fn request_save(&mut self, is_urgent: bool) -> Generation {
+        self.request_count += 1;
         if self.request.is_none() {
             self.last = Generation(self.last.0 + 1);
         }
-        if fsync {
+        if is_urgent {
             self.durable = self.last;
         }
         // Make a failure of this save stop the node, because the save now includes a change of the
         // cluster state. The node survives only the failure of a save listed in `clients`.
         let last = self.last;
         self.clients.retain(|(asked, ..)| *asked != last);
-        self.request = Some(self.request == Some(true) || fsync);
+        self.request = Some(self.request == Some(true) || is_urgent);
         self.last
     }
 
-    /// Returns the next save of nodes.conf to perform, and whether it needs an fsync. Returns
-    /// `None` while the previous save is still running.
+    pub(super) const fn request_count(&self) -> u64 {
+        self.request_count
+    }
+
+    /// Returns the next save of nodes.conf to perform, or `None` while the previous one is running.
     ///
     /// Non-urgent saves are rate-limited, because joining a large cluster makes 1,000 changes per
     /// second.
-    pub(super) fn take_request(
-        &mut self,
-        now: Instant,
-        nodes: usize,
-    ) -> Option<(Generation, bool)> {
+    pub(super) fn take_request(&mut self, now: Instant, nodes: usize) -> Option<Generation> {
         if self.submitted > self.saved {
             return None;
         }
-        let due = self.urgent || self.next <= now;
-        let fsync = self.request.take_if(|fsync| *fsync || due)?;
+        let is_due = self.next <= now;
+        self.request.take_if(|is_urgent| *is_urgent || is_due)?;
         self.submitted = self.last;
         let intervals = u32::try_from(nodes.div_ceil(NODES_PER_INTERVAL)).unwrap_or(u32::MAX);
         self.next = now + SAVE_INTERVAL * intervals;
-        self.urgent = false;
-        Some((self.last, fsync))
+        Some(self.last)
     }
 
     /// Returns the time at which the next non-urgent save of nodes.conf may start. Returns `None`
@@ -150,19 +149,6 @@ impl Barrier {
     }
 
     pub(super) fn send_to_data(&mut self, message: ToData) {
-        // A reply to a client makes any pending save of nodes.conf start at once. The reply may
-        // acknowledge a change, which must survive even if the process is killed right afterward.
-        self.urgent |= self.request.is_some() && matches!(message, ToData::AdminReply { .. });
-        self.to_data.push_back((self.durable, message));
-    }
-
-    /// Queues `OK` for a `CLUSTER` command that changed nothing.
-    ///
-    /// Unlike other replies, this one does not make a pending save of nodes.conf start early. The
-    /// unsaved changes all came from gossip, so the node would learn them again after a restart.
-    pub(super) fn confirm(&mut self, ticket: Ticket) {
-        let reply = b"+OK\r\n".to_vec();
-        let message = ToData::AdminReply { ticket, reply };
         self.to_data.push_back((self.durable, message));
     }
 
@@ -196,7 +182,7 @@ mod tests {
     }
 
     /// `BecomePrimary` is only an example: every message to the data plane waits for a pending
-    /// fsync of nodes.conf. A save without fsync delays no message.
+    /// urgent save of nodes.conf. Any other save delays no message.
     #[test]
     fn role_change_takes_effect_only_after_a_pending_nodes_conf_fsync_completes() {
         let mut barrier = Barrier::default();
@@ -206,12 +192,9 @@ mod tests {
         assert_eq!(
             polled(&mut barrier),
             2,
-            "a save without fsync must not delay messages"
+            "a non-urgent save must not delay messages"
         );
-        assert_eq!(
-            barrier.take_request(Instant::ORIGIN, 6),
-            Some((lazy, false))
-        );
+        assert_eq!(barrier.take_request(Instant::ORIGIN, 6), Some(lazy));
 
         let durable = barrier.request_save(true);
         barrier.send_to_data(ToData::BecomePrimary);
@@ -222,23 +205,17 @@ mod tests {
             0,
             "completing an older save must not release the message"
         );
-        assert_eq!(
-            barrier.take_request(Instant::ORIGIN, 6),
-            Some((durable, true))
-        );
+        assert_eq!(barrier.take_request(Instant::ORIGIN, 6), Some(durable));
         assert_eq!(barrier.take_request(Instant::ORIGIN, 6), None);
         barrier.saved(durable);
         assert_eq!(polled(&mut barrier), 1);
     }
 
     #[test]
-    fn nodes_conf_saves_without_fsync_are_rate_limited_and_never_overlap() {
+    fn non_urgent_saves_are_rate_limited_and_never_overlap() {
         let mut barrier = Barrier::default();
         let first = barrier.request_save(false);
-        assert_eq!(
-            barrier.take_request(Instant::ORIGIN, 6),
-            Some((first, false))
-        );
+        assert_eq!(barrier.take_request(Instant::ORIGIN, 6), Some(first));
         let second = barrier.request_save(false);
         assert_eq!(barrier.take_request(Instant::ORIGIN, 6), None);
         assert_eq!(barrier.request_save(false), second);
@@ -246,12 +223,12 @@ mod tests {
         assert_eq!(barrier.take_request(Instant::ORIGIN, 6), None);
         let later = Instant::ORIGIN + SAVE_INTERVAL;
         assert_eq!(barrier.next_request(), Some(later));
-        assert_eq!(barrier.take_request(later, 6), Some((second, false)));
+        assert_eq!(barrier.take_request(later, 6), Some(second));
         assert_eq!(barrier.next_request(), None);
         let third = barrier.request_save(true);
         assert_eq!(barrier.take_request(later, 6), None);
         barrier.saved(second);
-        assert_eq!(barrier.take_request(later, 6), Some((third, true)));
+        assert_eq!(barrier.take_request(later, 6), Some(third));
     }
 
     #[test]
@@ -268,31 +245,8 @@ mod tests {
             );
             barrier.request_save(true);
             let durable = barrier.take_request(Instant::ORIGIN, nodes);
-            assert!(
-                durable.is_some(),
-                "a save with fsync must skip the rate limit"
-            );
+            assert!(durable.is_some(), "an urgent save must skip the rate limit");
         }
-    }
-
-    #[test]
-    fn nodes_conf_is_saved_without_delay_when_a_client_reply_is_waiting() {
-        let mut barrier = Barrier::default();
-        let first = barrier.request_save(false);
-        assert_eq!(
-            barrier.take_request(Instant::ORIGIN, 6),
-            Some((first, false))
-        );
-        barrier.saved(first);
-        let second = barrier.request_save(false);
-        barrier.send_to_data(ToData::AdminReply {
-            ticket: Ticket(1),
-            reply: b"+OK\r\n".to_vec(),
-        });
-        assert_eq!(
-            barrier.take_request(Instant::ORIGIN, 6),
-            Some((second, false))
-        );
     }
 
     #[test]
@@ -303,7 +257,7 @@ mod tests {
         }
         assert_eq!(
             barrier.take_request(Instant::ORIGIN, 6),
-            Some((Generation(1), true))
+            Some(Generation(1))
         );
         barrier.request_save(true);
         assert_eq!(barrier.take_clients(Generation(1)).len(), 2);
@@ -312,7 +266,7 @@ mod tests {
         barrier.saved(Generation(1));
         assert_eq!(
             barrier.take_request(Instant::ORIGIN, 6),
-            Some((Generation(2), true))
+            Some(Generation(2))
         );
         barrier.request_save_for_client(Ticket(4), Version::Resp2);
         barrier.request_save(false);
@@ -320,15 +274,12 @@ mod tests {
     }
 
     #[test]
-    fn pending_save_requests_merge_into_one_save_with_fsync() {
+    fn pending_save_requests_merge_into_one_urgent_save() {
         let mut barrier = Barrier::default();
         let first = barrier.request_save(true);
         assert_eq!(barrier.request_save(false), first);
-        assert_eq!(
-            barrier.take_request(Instant::ORIGIN, 6),
-            Some((first, true)),
-            "the merged save must keep the fsync flag"
-        );
+        assert_eq!(barrier.take_request(Instant::ORIGIN, 6), Some(first));
+        assert_eq!(barrier.durable, first);
         assert!(barrier.request_save(false) > first);
     }
 }

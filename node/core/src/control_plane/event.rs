@@ -34,15 +34,15 @@ pub enum ControlEvent {
     /// Resolve a hostname and call [`super::ControlPlane::handle_lookup_result`]. There is no time
     /// limit.
     LookUp(Lookup),
-    /// Replace nodes.conf by writing a temporary file and renaming it. If `fsync` is set, also sync
-    /// the file and its directory. Then call [`super::ControlPlane::saved`] or
+    /// Replace nodes.conf by writing a temporary file, syncing it, renaming it, and syncing the
+    /// directory. Then call [`super::ControlPlane::saved`] or
     /// [`super::ControlPlane::save_failed`].
     Save {
         /// The ID of this save, which the driver passes to `saved` or `save_failed`.
         generation: Generation,
         /// The complete contents of the file.
         text: String,
-        /// Whether the save must be durable before it is confirmed.
+        /// Always `true`: after a power loss, an unsynced replacement could be empty or partial.
         fsync: bool,
     },
     /// Write a line to the server log.
@@ -99,7 +99,7 @@ pub struct Save {
     pub generation: Generation,
     /// The complete contents of the file.
     pub text: NodesConfText,
-    /// Whether the save must be durable before it is confirmed.
+    /// Always `true`: after a power loss, an unsynced replacement could be empty or partial.
     pub fsync: bool,
 }
 

@@ -393,14 +393,14 @@ impl ControlPlane {
     #[must_use]
     pub fn poll_save(&mut self) -> Option<Save> {
         let nodes = self.gossip().nodes().len();
-        let (generation, fsync) = self.barrier.take_request(self.now.instant, nodes)?;
+        let generation = self.barrier.take_request(self.now.instant, nodes)?;
         // Generate the file's text only when the save starts, so that a burst of changes is
         // serialized once.
         let text = self.coordinator.parts_to_save(options::DIALECT);
         Some(Save {
             generation,
             text,
-            fsync,
+            fsync: true,
         })
     }
 

@@ -80,14 +80,14 @@ impl NodesFile {
         ))
     }
 
-    /// Replaces nodes.conf with `text`, and returns the replaced file if it is still open.
+    /// Durably replaces nodes.conf with `text`, and returns the replaced file if it is still open.
     ///
     /// The caller should close the returned file on another thread. Closing it frees its disk
-    /// blocks, which takes longer than an entire save without fsync.
-    pub(crate) fn save(&mut self, text: &str, sync: bool) -> io::Result<Option<File>> {
-        let old = match replace(&resolve(&self.path), text.as_bytes(), sync, true) {
+    /// blocks, which can be slow.
+    pub(crate) fn save(&mut self, text: &str) -> io::Result<Option<File>> {
+        let old = match replace(&resolve(&self.path), text.as_bytes(), true, true) {
             Err(error) if is_out_of_descriptors(&error) => {
-                self.save_from_reserve(text, sync)?;
+                self.save_from_reserve(text)?;
                 None
             }
             result => Some(std::mem::replace(&mut self.locked, result?)),
@@ -98,12 +98,12 @@ impl NodesFile {
         Ok(old)
     }
 
-    fn save_from_reserve(&mut self, text: &str, sync: bool) -> io::Result<()> {
+    fn save_from_reserve(&mut self, text: &str) -> io::Result<()> {
         self.reserve = None;
-        match replace(&resolve(&self.path), text.as_bytes(), sync, true) {
+        match replace(&resolve(&self.path), text.as_bytes(), true, true) {
             // Closing the spare descriptors did not help, because another thread took them first.
             // Overwrite the file in place, which needs no new descriptor.
-            Err(error) if is_out_of_descriptors(&error) => self.overwrite(text, sync),
+            Err(error) if is_out_of_descriptors(&error) => self.overwrite(text),
             // Replacing `self.locked` closes the old nodes.conf. That frees a descriptor, which
             // `save` needs to refill `self.reserve`.
             result => result.map(|new| self.locked = new),
@@ -115,16 +115,13 @@ impl NodesFile {
     ///
     /// If `text` is shorter than the file, it is padded with empty lines. The file is therefore
     /// also valid between the write and the truncation.
-    fn overwrite(&self, text: &str, sync: bool) -> io::Result<()> {
+    fn overwrite(&self, text: &str) -> io::Result<()> {
         let old_len = usize::try_from(self.locked.metadata()?.len()).map_err(io::Error::other)?;
         let mut padded = text.as_bytes().to_vec();
         padded.resize(old_len.max(text.len()), b'\n');
         self.locked.write_all_at(&padded, 0)?;
         self.locked.set_len(text.len() as u64)?;
-        if sync {
-            self.locked.sync_all()?;
-        }
-        Ok(())
+        self.locked.sync_all()
     }
 }
 
@@ -190,8 +187,7 @@ mod tests {
             .into_owned();
         let (mut file, text) = NodesFile::open(&path, Duration::ZERO).unwrap();
         assert_eq!(text, None);
-        file.save("vars currentEpoch 0 lastVoteEpoch 0\n", true)
-            .unwrap();
+        file.save("vars currentEpoch 0 lastVoteEpoch 0\n").unwrap();
         let error = NodesFile::open(&path, Duration::ZERO).unwrap_err();
         assert!(error.to_string().contains("is already used"), "{error}");
         drop(file);

@@ -134,10 +134,6 @@ impl ControlPlane {
                 match self.set_slot(call.ticket, args, *keys_here, *replicas_know)? {
                     SetSlotOutcome::Applied => out.ok(),
                     SetSlotOutcome::Deferred => {}
-                    SetSlotOutcome::AlreadyApplied => {
-                        self.send_view();
-                        self.barrier.confirm(call.ticket);
-                    }
                 }
                 return Ok(());
             }
@@ -251,7 +247,24 @@ impl ControlPlane {
 
     /// Executes a command, or returns the request that the voters must commit first.
     fn submit(&mut self, command: Command<'_>) -> Result<Option<RequestId>, CommandError> {
-        Ok(match self.coordinator.submit(self.now, command)? {
+        let saves = self.barrier.request_count();
+        let submitted = self.coordinator.submit(self.now, command)?;
+        // An acknowledged change must survive a crash. The migrating state matters only once a key
+        // has moved, so the data plane requests that save.
+        let is_saved_later = matches!(
+            command,
+            Command::SetSlot {
+                action: SetSlot::Migrating(_),
+                ..
+            }
+        );
+        if !is_saved_later {
+            self.drain_coordinator();
+            if self.barrier.request_count() != saves {
+                self.barrier.request_save(true);
+            }
+        }
+        Ok(match submitted {
             Submitted::Done(_) => None,
             Submitted::Pending(request) => Some(request),
         })
@@ -294,7 +307,7 @@ impl ControlPlane {
             && owner.is_some_and(|owner| owner.as_str() == id)
         {
             self.execute(Command::SetSlot { slot, action })?;
-            return Ok(SetSlotOutcome::AlreadyApplied);
+            return Ok(SetSlotOutcome::Applied);
         }
         if replicas_know || is_between_other_nodes {
             let starts_migrating = matches!(action, SetSlot::Migrating(_));
@@ -438,9 +451,6 @@ fn open_slots(gossip: &Gossip) -> Vec<Vec<Bytes>> {
 
 /// The outcome of a valid `CLUSTER SETSLOT`.
 enum SetSlotOutcome {
-    /// The slot already had the requested owner, because this node had learned of the change
-    /// through gossip.
-    AlreadyApplied,
     /// The command was executed.
     Applied,
     /// The `CLUSTER SETSLOT` was not executed yet. Either the voters must commit it, or the data

@@ -310,7 +310,7 @@ fn primary_that_loses_its_last_slot_and_its_replica_both_replicate_the_new_owner
     });
 }
 
-/// `SETSLOT MIGRATING` replies without an fsync of nodes.conf. The migrating state must be durable
+/// `SETSLOT MIGRATING` replies before nodes.conf is saved. The migrating state must be durable
 /// before the first `ASK`, however. Otherwise a key could be created on the target, and after a
 /// power failure the source would report that key as missing.
 #[test]
@@ -323,7 +323,8 @@ fn first_ask_redirect_waits_until_migrating_state_is_fsynced_to_nodes_conf() {
         let command = format!("CLUSTER SETSLOT {slot} MIGRATING {}", id(TARGET));
         assert_eq!(world.cmd(SOURCE, &command), OK);
     }
-    assert_eq!(world.count_steps(SOURCE, "save with fsync"), 0);
+    assert!(world.count_steps(SOURCE, "save with fsync") <= 1);
+    world.clear_steps(SOURCE);
 
     world.suspend_disk(SOURCE);
     assert_eq!(world.ask(client, "GET {la2}absent"), "");

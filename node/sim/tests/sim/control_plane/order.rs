@@ -34,16 +34,28 @@ fn delslots_updates_data_plane_slot_map_before_reply() {
     let steps = world.steps(A);
     let view = after(&steps, 0, "view");
     let reply = after(&steps, view, "reply");
-    // The save only has to start before the view is updated. The real server completes a save
-    // without fsync before it handles any other output.
-    let save = after(&steps, 0, "save");
-    assert!(save < view, "the save precedes the view update: {steps:?}");
+    assert!(after(&steps, 0, "saved") < reply, "{steps:?}");
     let conf = world.nodes_conf(A).unwrap();
     assert!(conf.contains("connected 1-5460"), "{conf}");
     assert!(!steps[reply + 1..].contains(&"view"), "{steps:?}");
     assert_eq!(
         world.cmd(A, "GET la2"),
         "-CLUSTERDOWN Hash slot not served\r\n"
+    );
+}
+
+#[test]
+fn nodes_conf_save_after_gossip_is_synced_but_delays_no_output() {
+    let mut world = cluster(&[A]);
+    world.suspend_disk(B);
+    world.kill(D);
+    world.wait_for(10_000, |world| world.view(B).failed_ids().count() == 1);
+    world.advance_ms(200);
+    assert_eq!(world.count_steps(B, "save with fsync"), 1);
+    assert!(
+        world
+            .cmd(B, "CLUSTER INFO")
+            .contains("cluster_nodes_fail:1")
     );
 }
 
