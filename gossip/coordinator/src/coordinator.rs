@@ -252,6 +252,12 @@ impl Coordinator {
         self.gossip.detach_from_primary(now)
     }
 
+    /// Declares that the keys of the next [`Input::Loaded`] may be an outdated copy of another node's
+    /// data. If this node owns no slots, it then neither takes nor imports any.
+    pub const fn distrust_loaded_keys(&mut self) {
+        self.slot_report.is_distrusted = true;
+    }
+
     /// Records that `target` has agreed to import `slots`: [`Gossip::expect_claim`].
     pub fn expect_claim(&mut self, target: &NodeId, slots: &SlotSet) {
         self.gossip.expect_claim(target, slots);
@@ -631,9 +637,12 @@ impl Coordinator {
         self.loading = false;
         self.mute_if_stuck();
         let owned = self.gossip.slots_of(&self.gossip.my_id());
+        let may_adopt = !(self.slot_report.is_distrusted && owned.is_empty());
         let lost = self.slot_report.finish().difference(&owned);
         let (outdated, current) = (loaded.intersection(&lost), loaded.difference(&lost));
-        self.gossip.adopt_loaded_slots(self.now, &current);
+        if may_adopt {
+            self.gossip.adopt_loaded_slots(self.now, &current);
+        }
         // The earlier `DropSlots` has missed the keys that were loaded after it.
         if !outdated.is_empty() && self.gossip.my_role() == Role::Primary {
             self.outputs

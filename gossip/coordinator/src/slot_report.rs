@@ -11,6 +11,8 @@ use shoal_slots::SlotSet;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SlotReport {
     is_outstanding: bool,
+    /// Whether the keys may be an outdated copy of another node's data.
+    pub(crate) is_distrusted: bool,
     lost: Option<Box<SlotSet>>,
 }
 

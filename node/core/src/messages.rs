@@ -281,6 +281,9 @@ pub enum ToControl {
     /// Start a manual failover, because the primary has chosen this replica as its successor. Unlike
     /// with [`ToControl::Inherit`], the primary must confirm its final offset first.
     StartManualFailover,
+    /// Precedes [`ToControl::Loaded`] if a member of a cluster may have written the loaded files. Their
+    /// keys then give this node no right to any slot.
+    LoadedMemberData,
 }
 
 /// A `CLUSTER` subcommand about voters, with its unvalidated node IDs.

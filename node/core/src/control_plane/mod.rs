@@ -248,6 +248,7 @@ impl ControlPlane {
             }),
             ToControl::Starting => self.report(Input::Loading),
             ToControl::DataLost(lost) => self.report(Input::DataLost(lost)),
+            ToControl::LoadedMemberData => self.coordinator.distrust_loaded_keys(),
             ToControl::Loaded { slots } => self.claim_loaded_slots(&slots),
             ToControl::SlotChange { args } => self.follow_set_slot(&args),
             ToControl::ToldInVain { args } => self.resend_slot_state(&args),
@@ -428,11 +429,24 @@ impl ControlPlane {
     ///
     /// An unassigned slot is claimed, and another node's slot is marked as importing. Both cases
     /// are logged, because an operator may have restored the wrong file.
+    ///
+    /// A node without slots does neither with the files of a cluster member. It has probably lost
+    /// nodes.conf, and would become a second primary.
     fn claim_loaded_slots(&mut self, loaded: &SlotSet) {
         let me = self.gossip().my_id();
         let before = self.gossip().slots_of(&me);
+        if self.config.sync_options().mode.is_on() {
+            self.coordinator.distrust_loaded_keys();
+        }
         self.report(Input::Loaded(loaded));
         let ours = self.gossip().slots_of(&me);
+        if ours.is_empty() && !loaded.is_empty() && self.gossip().nodes().len() == 1 {
+            let text = "Not serving the loaded keys: this node may have lost its nodes.conf, and another \
+                        node may own their slots. To rejoin the cluster, run FLUSHALL on this node, and \
+                        then `shoal replace`, or CLUSTER MEET and CLUSTER REPLICATE. To start a new \
+                        cluster with these keys, run CLUSTER ADDSLOTSRANGE 0 16383";
+            self.log(LogLevel::Warning, text.into());
+        }
         let taken = ours.difference(&before);
         if !taken.is_empty() {
             self.notice(format!(

@@ -5,6 +5,7 @@ mod consumers;
 mod copies;
 mod failover;
 mod fault_runs;
+mod lost_nodes_conf;
 mod membership;
 mod migration;
 mod replicas;

@@ -14,7 +14,7 @@ use super::prefetch::{Prefetched, ReadItem};
 use crate::data_plane::dataset::scripts::Functions;
 use crate::data_plane::event::LogLevel;
 use crate::data_plane::persistence::position::{CopyVersion, ReplPosition, VERSION_AUX};
-use crate::data_plane::persistence::snapshots::JOURNAL_AUX;
+use crate::data_plane::persistence::snapshots::{CLUSTER_AUX, JOURNAL_AUX};
 use crate::data_plane::{Outbox, Settings};
 
 /// The maximum number of expired keys that a primary deletes in one step at the end of a load. Active
@@ -190,6 +190,8 @@ pub(crate) struct Metadata {
     pub(crate) open_slots: Vec<u8>,
     /// The atomic slot migrations that were unfinished when the snapshot started.
     pub(crate) journal: Journal,
+    /// Whether a Shoal node in cluster mode wrote the file.
+    pub(crate) is_from_cluster: bool,
     /// Pending messages for the server log.
     lines: Vec<(LogLevel, String)>,
 }
@@ -481,6 +483,7 @@ impl RdbLoader {
             b"repl-offset" => self.metadata.offset = number(),
             b"cluster-slot-states" => self.metadata.open_slots = value.to_vec(),
             VERSION_AUX => self.metadata.version = CopyVersion::parse(&text),
+            CLUSTER_AUX => self.metadata.is_from_cluster = true,
             JOURNAL_AUX => {
                 if let Err(error) = self.metadata.journal.decode(value) {
                     let text =

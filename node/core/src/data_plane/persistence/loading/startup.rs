@@ -235,6 +235,9 @@ impl DataPlane {
         self.dirty = 0;
         if self.settings.cluster_enabled {
             let slots = Box::new(slots_with_keys(&self.keyspace));
+            if !slots.is_empty() && loader.is_none_or(|it| it.metadata.is_from_cluster) {
+                self.outbox.send_to_control(ToControl::LoadedMemberData);
+            }
             self.outbox.send_to_control(ToControl::Loaded { slots });
         }
         StatusReporter::of(self).report();

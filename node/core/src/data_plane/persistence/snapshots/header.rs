@@ -14,9 +14,13 @@ use crate::data_plane::settings::PersistenceSettings;
 /// The name of the AUX field that holds the journal of unfinished atomic slot migrations.
 pub(crate) const JOURNAL_AUX: &[u8] = b"shoal-slot-migrations";
 
+/// The name of the AUX field that marks the snapshots of a cluster node.
+pub(crate) const CLUSTER_AUX: &[u8] = b"shoal-cluster";
+
 /// The metadata of a snapshot.
 pub(crate) struct Header<'a> {
     pub(crate) now: Now,
+    pub(crate) is_from_cluster: bool,
     /// The memory used by the keyspace, in bytes.
     pub(crate) memory: usize,
     /// The default RDB variant (Redis or Valkey) for writing hash field TTLs, or `None` if no hash
@@ -68,6 +72,9 @@ impl Header<'_> {
         aux("aof-base", if is_base { "1" } else { "0" });
         if let Some(version) = self.position.version {
             writer.aux(VERSION_AUX, version.to_string().as_bytes());
+        }
+        if self.is_from_cluster {
+            writer.aux(CLUSTER_AUX, b"1");
         }
         if !self.journal.records().is_empty() {
             writer.aux(JOURNAL_AUX, &self.journal.encode());

@@ -24,7 +24,7 @@ use shoal_slots::{Instant, Now};
 
 pub(crate) use cow_buffer::{CowGauge, CowLimiter};
 pub(crate) use file::{SnapshotFile, SnapshotStep};
-pub(crate) use header::{Header, JOURNAL_AUX};
+pub(crate) use header::{CLUSTER_AUX, Header, JOURNAL_AUX};
 pub(crate) use pace::Pace;
 pub(crate) use scheduler::Scheduler;
 pub(crate) use transfer::TransferStep;

@@ -85,6 +85,7 @@ impl Scheduler<'_> {
 
     fn snapshot_header(&self) -> Header<'_> {
         Header {
+            is_from_cluster: self.settings.cluster_enabled,
             now: self.outbox.now,
             memory: self.keyspace.memory_used(),
             timed_fields: (self.keyspace.has_field_ttls())
