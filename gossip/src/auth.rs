@@ -81,6 +81,11 @@ impl LinkAuth {
         self.authenticated
     }
 
+    /// Returns the flag of [`Self::take_resend`] without clearing it.
+    pub(crate) const fn must_resend(&self) -> bool {
+        self.must_resend
+    }
+
     /// Adds a MAC to `packet` if authentication is on. `local_ip` is the link's local address.
     pub(crate) fn add_mac(
         &mut self,

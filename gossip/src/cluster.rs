@@ -124,6 +124,7 @@ impl Cluster {
         };
         self.links.close_all_of(&peer, &mut self.cx);
         self.roles.forget(id);
+        self.health.recognition.remove(id);
         if !peer.handshake {
             self.cx.out.event(Event::NodeRemoved(*id));
             self.cx.out.cluster_changed();
@@ -334,6 +335,13 @@ impl Cluster {
     #[must_use]
     pub fn reaches_majority(&self) -> bool {
         reaches_majority(&self.nodes, &self.slots)
+    }
+
+    /// Returns whether so many voters do not know this node that the others are no majority, as after
+    /// `CLUSTER FORGET`. The cluster state is then `fail`.
+    #[must_use]
+    pub fn is_forgotten(&self) -> bool {
+        self.health.recognition.is_forgotten(&self.slots)
     }
 
     /// Returns the number of votes that make a majority of the voters.
@@ -589,9 +597,12 @@ impl Cluster {
             importing.filter_map(with_index),
         );
         builder.state(self.state());
+        let (route, is_member) = (self.cx.config.route, !self.is_forgotten());
         builder.options(RouteOptions {
+            allow_reads_when_down: route.allow_reads_when_down && is_member,
+            allow_pubsubshard_when_down: route.allow_pubsubshard_when_down && is_member,
             require_full_coverage: self.cx.config.require_full_coverage,
-            ..self.cx.config.route
+            ..route
         });
         builder.build()
     }

@@ -33,6 +33,7 @@ use crate::nodes_conf::{self, NodesConf, NodesConfText};
 use crate::peer::Peer;
 use crate::persist;
 use crate::prefetch::Depth;
+use crate::recognition;
 use crate::record_api;
 use crate::redial::Refusals;
 use crate::roles;
@@ -605,6 +606,7 @@ impl Gossip {
             self.cluster.nodes.mark_dirty(&sender);
             self.cluster.cx.out.save();
         }
+        recognition::handle_heartbeat(&mut self.cluster, kind, link, header, &heartbeat.extensions);
         record_api::apply_extensions(&mut self.cluster, &sender, &heartbeat.extensions);
         if kind == kind::PING && !outbound {
             handshake::update_address(&mut self.cluster, link, header);

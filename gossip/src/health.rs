@@ -7,6 +7,7 @@ use crate::event::Event;
 use crate::node_status::Status;
 use crate::nodes::NodeTable;
 use crate::peer::Peer;
+use crate::recognition::{Recognition, is_recorded_owner};
 use crate::slot_table::SlotTable;
 
 /// The cluster state and the timestamps that delay its return to `ok`.
@@ -20,6 +21,7 @@ pub(crate) struct Health {
     /// Whether the driver has forced the cluster state to `fail`, because this node cannot serve
     /// its slots.
     forced_down: bool,
+    pub(crate) recognition: Recognition,
 }
 
 impl Health {
@@ -45,13 +47,16 @@ impl Health {
         if is_primary && self.is_failing() && is_new {
             return;
         }
-        let majority = reaches_majority(nodes, slots);
-        if !majority {
+        let alive = alive_voters(nodes, slots);
+        let majority = alive >= slots.quorum() + self.recognition.unaware_voters(nodes, slots);
+        let is_confirmed = self.recognition.check_confirmed(nodes, slots);
+        // A node that is only joining, and so is still unknown to some voters, needs no delay.
+        if alive < slots.quorum() || !majority && is_recorded_owner(nodes, slots) {
             self.minority = Some(now);
         }
         let covered = !cx.config.require_full_coverage
             || slots.is_covered() && nodes.statuses().voters(Status::Failed) == 0;
-        let state = if majority && covered && !self.forced_down {
+        let state = if majority && is_confirmed && covered && !self.forced_down {
             ClusterState::Ok
         } else {
             ClusterState::Fail
@@ -75,10 +80,13 @@ impl Health {
 /// Returns whether a majority of the voters are neither PFAIL nor FAIL. This node counts if it is a
 /// voter.
 pub(crate) fn reaches_majority(nodes: &NodeTable, slots: &SlotTable) -> bool {
+    alive_voters(nodes, slots) >= slots.quorum()
+}
+
+fn alive_voters(nodes: &NodeTable, slots: &SlotTable) -> usize {
     let is_alive = |id: &&NodeId| nodes.get(id).is_some_and(Peer::is_alive);
-    let alive = match slots.authority.voters() {
+    match slots.authority.voters() {
         Some(voters) => voters.iter().filter(is_alive).count(),
         None => nodes.statuses().voters(Status::Alive),
-    };
-    alive >= slots.quorum()
+    }
 }

@@ -41,6 +41,7 @@ mod ownership;
 mod peer;
 mod persist;
 mod prefetch;
+mod recognition;
 mod record_api;
 mod redial;
 mod roles;

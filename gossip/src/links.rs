@@ -128,6 +128,10 @@ impl Link {
         self.send_buffer
     }
 
+    pub(crate) const fn must_resend(&self) -> bool {
+        self.auth.must_resend()
+    }
+
     pub(crate) const fn is_authenticated(&self) -> bool {
         self.auth.is_authenticated()
     }

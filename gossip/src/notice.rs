@@ -113,6 +113,8 @@ pub enum Notice {
         /// The refused node.
         node: NodeId,
     },
+    /// Too few voters know this node for a majority, so it serves no clients.
+    Forgotten,
 }
 
 /// A node's ID and human-readable name, for log messages.
@@ -216,6 +218,9 @@ impl fmt::Display for Notice {
             Self::Unproven { ip } => write!(
                 f,
                 "A packet from {ip} failed cluster bus authentication; check cluster-auth and the secret on both nodes"
+            ),
+            Self::Forgotten => f.write_str(
+                "Not serving clients: too few voting nodes know this node. If it was removed with CLUSTER FORGET, stop it, or add it again by running CLUSTER MEET on a member",
             ),
             Self::TableFull => f.write_str(
                 "Cannot add a node: the limit on known nodes or concurrent handshakes is reached",

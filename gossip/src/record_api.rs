@@ -56,6 +56,9 @@ impl Gossip {
     /// The driver must then handle [`Event::RecordMessage`] and [`Event::RecordStatus`], and save
     /// nodes.conf as text, because [`NodesConf`](crate::nodes_conf::NodesConf) lacks the state.
     pub fn support_record(&mut self, state: Option<Bytes>) {
+        if state.is_some() {
+            self.cluster.health.recognition.require_confirmation();
+        }
         self.cluster.record.is_supported = true;
         self.cluster.record.state = state;
     }

@@ -691,6 +691,7 @@ fn level(notice: &Notice) -> LogLevel {
             | Membership::KeptOut { .. }
             | Membership::Unproven { .. }
             | Membership::LacksVoterMode { .. }
+            | Membership::Forgotten
             | Membership::TableFull
             | Membership::SendBufferExceeded { .. },
         )

@@ -3,6 +3,7 @@
 mod commands;
 mod failover;
 mod fault_runs;
+mod forgotten;
 
 use shoal_sim::{HostId, Options, World};
 
