@@ -130,6 +130,23 @@ impl Coordinator {
         Ok(Submitted::Done(self.execute(now, command)?))
     }
 
+    /// Checks a `CLUSTER SETSLOT` without executing it. Call this before sending the command to the
+    /// replicas, which apply it unchecked.
+    ///
+    /// # Errors
+    /// Returns the error that [`Self::submit`] would return for an invalid or forbidden command.
+    pub fn may_set_slot(&self, slot: Slot, action: SetSlot<'_>) -> Result<(), RequestError> {
+        self.gossip
+            .may_set_slot(slot, action)
+            .map_err(CommandError::from)?;
+        let command = Command::SetSlot { slot, action };
+        self.check_arbiters(command)?;
+        if self.has_voters() {
+            self.goal_of(command)?;
+        }
+        Ok(())
+    }
+
     /// Invalidates all proposals that would take slots from this node. Returns `None` without
     /// voters, in which case [`Self::outbid_unseen_claim`] serves the same purpose.
     ///

@@ -12,6 +12,7 @@ mod replicas;
 mod replies;
 mod restarts;
 mod scenarios;
+mod slot_states;
 
 use shoal_sim::{Connection, HostId, Options, World};
 use shoal_slots::SyncMode;

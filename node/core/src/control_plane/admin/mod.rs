@@ -328,7 +328,7 @@ impl ControlPlane {
             }
             return Ok(SetSlotOutcome::Applied);
         }
-        self.gossip().may_set_slot(slot, action)?;
+        self.coordinator.may_set_slot(slot, action)?;
         let args = args.to_vec();
         self.send_to_data(ToData::TellSlotChange { ticket, args });
         Ok(SetSlotOutcome::Deferred)
