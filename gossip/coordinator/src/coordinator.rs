@@ -638,7 +638,10 @@ impl Coordinator {
         self.mute_if_stuck();
         let owned = self.gossip.slots_of(&self.gossip.my_id());
         let may_adopt = !(self.slot_report.is_distrusted && owned.is_empty());
-        let lost = self.slot_report.finish().difference(&owned);
+        let mut lost = self.slot_report.finish().difference(&owned);
+        if let Some(voters) = self.voters().filter(|_| may_adopt) {
+            lost.union_with(&voters.moved_slots(&self.gossip, loaded));
+        }
         let (outdated, current) = (loaded.intersection(&lost), loaded.difference(&lost));
         if may_adopt {
             self.gossip.adopt_loaded_slots(self.now, &current);

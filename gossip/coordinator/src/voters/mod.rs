@@ -21,7 +21,7 @@ use rand_pcg::Pcg64Mcg;
 use shoal_gossip::nodes_conf::{RecordVarError, parse_record_state};
 use shoal_gossip::{Authority, Gossip, SlotOwner};
 use shoal_record::{Agreement, DecodeError, Message, Output, Phase, Record, State, Status, Token};
-use shoal_slots::{Instant, NodeId, Now, SyncOptions};
+use shoal_slots::{Instant, NodeId, Now, SlotSet, SyncOptions};
 
 use goal::Goal;
 use proposer::{Context, Proposer};
@@ -59,6 +59,8 @@ pub struct Voters {
     /// The result of [`Cluster::reaches_majority`](shoal_gossip::Cluster::reaches_majority) in the
     /// last call.
     had_majority: bool,
+    /// The slots that this node's shard has owned in earlier versions of the record, since startup.
+    former_slots: SlotSet,
     events: VecDeque<VoterEvent>,
 }
 
@@ -97,6 +99,7 @@ impl Voters {
             rng,
             abort_at: None,
             had_majority: true,
+            former_slots: SlotSet::new(),
             events: VecDeque::new(),
         };
         voters.update_gossip(now, gossip);
@@ -108,6 +111,7 @@ impl Voters {
     pub(crate) fn reset(&mut self, now: Now, gossip: &mut Gossip) {
         let state = State::new(Token(self.rng.next_u64()));
         self.agreement = Agreement::new(gossip.my_id(), state);
+        self.former_slots = SlotSet::new();
         gossip.set_record_state(None);
         self.update_gossip(now, gossip);
     }
@@ -157,6 +161,22 @@ impl Voters {
     pub(crate) fn may_receive_slots(&self) -> bool {
         let is_promotion = |goal: &Goal| matches!(goal, Goal::Promote(_) | Goal::PromoteUnclean);
         self.agreement.undecided().is_some() || self.proposer.has_goal(is_promotion)
+    }
+
+    /// Returns the slots among `loaded` whose keys are left over from a move to another shard.
+    ///
+    /// Without synchronous replication, keys in a slot that this shard never owned may come from an
+    /// abandoned key-by-key import, and be the only copy.
+    pub(crate) fn moved_slots(&self, gossip: &Gossip, loaded: &SlotSet) -> SlotSet {
+        let Some(view) = self.sync.view() else {
+            return SlotSet::new();
+        };
+        let has_moved = |slot: &_| {
+            gossip.slot_owner(*slot).is_some_and(|it| it != view.myself)
+                && (view.shard.is_some() || self.former_slots.contains(*slot))
+        };
+        let moved: SlotSet = loaded.iter().filter(has_moved).collect();
+        moved.difference(&gossip.importing().map(|(slot, _)| slot).collect())
     }
 
     /// Performs all pending work. Returns `true` if a committed record has promoted this node.
@@ -221,6 +241,8 @@ impl Voters {
             self.events.push_back(VoterEvent::RecordRefused);
         }
         self.update_gossip(now, gossip);
+        let primary = gossip.myself().primary.unwrap_or(gossip.my_id());
+        self.former_slots.union_with(&gossip.slots_of(&primary));
         let owners = record.shards().iter();
         let owners = owners.map(|(id, it)| SlotOwner::new(*id, it.id, it.epoch, &it.slots));
         has_owners && gossip.apply_owners(now, &owners.collect::<Vec<_>>())
