@@ -12,7 +12,7 @@ use shoal_record::{Agreement, Change, Key, Record};
 use shoal_slots::{Instant, NodeId};
 
 use super::goal::{Goal, Step, StepResult};
-use super::request::{RequestId, VoterEvent};
+use super::request::{RequestError, RequestId, VoterEvent};
 use super::sync::SyncTracker;
 use super::voter_changes::may_vote;
 
@@ -37,7 +37,15 @@ struct Request {
 impl Request {
     fn next_step(&self, cx: &Context<'_>) -> StepResult {
         let is_confirmed = self.has_ever_proposed && cx.agreement.undecided().is_none();
-        let step = self.goal.next_step(cx.gossip, cx.agreement, cx.sync)?;
+        let step = match self.goal.next_step(cx.gossip, cx.agreement, cx.sync) {
+            Err(RequestError::WouldLoseMajority(node))
+                if cx.agreement.undecided() == Some(Key::Voters)
+                    || cx.agreement.pending_removal() == Some(node) =>
+            {
+                return Err(RequestError::RemovalPending(node));
+            }
+            result => result?,
+        };
         if step == Step::Done
             && self.goal.needs_commit()
             && cx.agreement.is_bound()

@@ -126,6 +126,12 @@ pub enum RequestError {
     /// The source of an import may have resumed its writes.
     #[error("The source has restarted or resumed writes since the import began")]
     SourceFenced,
+    /// Another voter became unreachable after the removal was proposed.
+    #[error(
+        "The removal of voter {0} may still take effect, and may block failovers until a majority \
+         of the other voters are reachable"
+    )]
+    RemovalPending(NodeId),
 }
 
 impl RequestError {
@@ -138,6 +144,7 @@ impl RequestError {
                 | Self::Disagreement
                 | Self::MemberNotReady
                 | Self::WouldLoseMajority(_)
+                | Self::RemovalPending(_)
                 | Self::TimedOut
                 | Self::ModeEnded
                 | Self::Busy

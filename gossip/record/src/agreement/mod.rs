@@ -101,6 +101,15 @@ impl Agreement {
         self.replica()?.undecided.map(|(key, _)| key)
     }
 
+    /// Returns the voter that this node's uncommitted copy removes. Until that copy is committed, this
+    /// node needs a majority of the other voters for any change.
+    #[must_use]
+    pub fn pending_removal(&self) -> Option<NodeId> {
+        let replica = self.replica()?;
+        let mut voters = replica.committed.voters.keys().copied();
+        voters.find(|voter| !replica.latest().voters.contains_key(voter))
+    }
+
     /// Returns the members that are not known to have accepted a record in [`Phase::Enabling`].
     pub fn awaited_members(&self) -> impl Iterator<Item = &NodeId> {
         self.record().into_iter().flat_map(move |record| {

@@ -93,7 +93,9 @@ fn write_voter_fields(coordinator: &Coordinator, text: &mut String) -> std::fmt:
     let Some(stamp) = state.agreement().record().map(|record| record.stamp()) else {
         return Ok(());
     };
-    let is_online = |id: &&NodeId| voters::health(gossip, state, id) == "online";
+    let leaving = state.agreement().pending_removal();
+    let is_online =
+        |id: &&NodeId| Some(**id) != leaving && voters::health(gossip, state, id) == "online";
     write!(
         text,
         "cluster_voters:{}\r\n\
@@ -103,8 +105,11 @@ fn write_voter_fields(coordinator: &Coordinator, text: &mut String) -> std::fmt:
         ids.len(),
         ids.iter().filter(is_online).count(),
         stamp.term,
-        stamp.version,
-    )
+        stamp.version
+    )?;
+    leaving.map_or(Ok(()), |id| {
+        write!(text, "cluster_voter_removal_pending:{id}\r\n")
+    })
 }
 
 /// Writes a line for each packet type with a nonzero count, and one for the total.

@@ -360,3 +360,34 @@ fn migration_to_an_arbiter_is_refused_before_any_key_moves() {
     let command = format!("CLUSTER MIGRATESLOTS SLOTSRANGE 0 0 NODE {}", id(&world, C));
     fails(&mut world, A, &command, "arbiter");
 }
+
+#[test]
+fn delvoter_interrupted_by_a_failure_reports_the_pending_removal() {
+    let mut world = cluster_with_voters(3, 1);
+    world.advance_ms(500);
+    let record = world.with_planes(A, |control, _, _| {
+        control.voters()?.agreement().record().cloned()
+    });
+    let leader = record.flatten().unwrap().leader();
+    let mut hosts = [A, B, C];
+    hosts.sort_by_key(|host| world.id_of(*host) != leader);
+    let [leader, stalled, removed] = hosts;
+    let removed = id(&world, removed);
+    world.suspend_disk(stalled);
+    for _ in 0..2 {
+        fails(
+            &mut world,
+            leader,
+            &format!("CLUSTER DELVOTER {removed}"),
+            "may block failovers",
+        );
+    }
+    let info = call(&mut world, leader, "CLUSTER INFO");
+    assert!(
+        info.contains(&format!("cluster_voter_removal_pending:{removed}")),
+        "{info}"
+    );
+    assert!(info.contains("cluster_voters_reachable:1"), "{info}");
+    world.resume_disk(stalled).unwrap();
+    world.wait_for(20_000, |world| voter_counts(world) == [2; 3]);
+}
