@@ -173,7 +173,8 @@ impl Roles {
 
     /// Updates this node after `claimant` has taken slots from other nodes.
     ///
-    /// - If this shard lost its last slot, this node may become a replica of `claimant`.
+    /// - If this shard lost its last slot, this node follows the shard's new primary if there is one,
+    ///   and otherwise may become a replica of `claimant`.
     /// - If this node lost only some slots, emits `Event::SlotsLost` so that their keys are
     ///   deleted.
     pub(crate) fn react_to_claim(
@@ -196,6 +197,13 @@ impl Roles {
             cx.out.save_durably();
         }
         let emptied = outcome.from_my_shard > 0 && !slots.has_slots(&outcome.shard_primary);
+        // After a failover and a migration, the claim of the migration's target can arrive last.
+        if emptied
+            && let Some(successor) = earlier_successor(nodes, slots, claimant)
+            && self.follow(nodes, slots, cx, &successor)
+        {
+            return;
+        }
         let may_move =
             cx.config.allow_replica_migration || outcome.claimed == outcome.from_my_shard;
         let loses = emptied && may_move;
@@ -310,4 +318,13 @@ fn has_missed_failover(nodes: &NodeTable, slots: &SlotTable, claimant: &NodeId) 
     former.is_some_and(is_lost)
         && nodes.get(claimant).is_some_and(is_in_my_shard)
         && slots.has_slots(claimant)
+}
+
+/// Returns the node of this shard that owns slots, if `claimant` is in another shard.
+fn earlier_successor(nodes: &NodeTable, slots: &SlotTable, claimant: &NodeId) -> Option<NodeId> {
+    let is_in_my_shard = |id: &NodeId| nodes.get(id).is_some_and(|it| it.shard == nodes.me().shard);
+    let mut owners = slots.owners().map(|(id, _)| *id);
+    owners
+        .find(is_in_my_shard)
+        .filter(|_| !is_in_my_shard(claimant))
 }

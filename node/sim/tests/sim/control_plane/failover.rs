@@ -380,3 +380,20 @@ fn replica_with_an_outdated_config_epoch_is_elected_after_it_learns_the_current_
     assert!(took < Duration::from_secs(20), "{took:?}");
     assert!(world.count_steps(B, "update") + world.count_steps(C, "update") > 0);
 }
+
+#[test]
+fn former_primary_that_learns_of_a_moved_slot_last_rejoins_its_own_shard() {
+    let mut world = cluster(&[A]);
+    world.kill(A);
+    world.wait_for(10_000, |world| world.is_primary(D));
+    world.advance_ms(500);
+    assert_eq!(
+        world.cmd(B, &format!("CLUSTER SETSLOT 5460 NODE {}", id(B))),
+        OK
+    );
+    world.advance_ms(3000);
+    world.network_mut().isolate(A, [B]);
+    world.restart(A).unwrap();
+    world.wait_for(10_000, |world| !world.is_primary(A));
+    assert!(world.follows(A, D));
+}
