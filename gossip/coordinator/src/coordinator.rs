@@ -408,6 +408,7 @@ impl Coordinator {
         }
         self.gossip.set_offset(self.offset());
         self.report_progress();
+        self.watch_link(&status);
         self.poll_election();
     }
 
@@ -600,6 +601,9 @@ impl Coordinator {
         let mut context = failover_context::election(gossip, self.data.link, self.offset(), manual);
         if let Some(sync) = self.sync() {
             failover_context::restrict_to_sync_set(&mut context, self.now.instant, gossip, sync);
+        }
+        if let Some(since) = self.link_broken_since().filter(|_| !context.primary_failed) {
+            (context.primary_failed, context.failed_since) = (true, Some(since));
         }
         context
     }
@@ -848,8 +852,8 @@ impl ElectionHandler for Handler<'_> {
     }
 
     fn announce_failure(&mut self, primary: NodeId) {
-        // A resigned primary is still running.
-        if !self.0.is_shard_vacant() {
+        // A primary that has resigned, or has lost only its replication link, is still running.
+        if !self.0.is_shard_vacant() && self.0.link_broken_since().is_none() {
             self.0.gossip.announce_failure(self.0.now, primary);
         }
     }

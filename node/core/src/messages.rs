@@ -284,6 +284,9 @@ pub enum ToControl {
     /// Precedes [`ToControl::Loaded`] if a member of a cluster may have written the loaded files. Their
     /// keys then give this node no right to any slot.
     LoadedMemberData,
+    /// This synchronous replica is postponing its replication stream, for example during a script.
+    /// Repeated while that lasts, so that the link does not appear broken.
+    ReplicaBusy,
 }
 
 /// A `CLUSTER` subcommand about voters, with its unvalidated node IDs.

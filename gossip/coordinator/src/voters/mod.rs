@@ -4,6 +4,7 @@
 mod commands;
 mod founding;
 mod goal;
+mod link_watch;
 mod proposer;
 mod request;
 #[cfg(test)]
@@ -24,6 +25,7 @@ use shoal_record::{Agreement, DecodeError, Message, Output, Phase, Record, State
 use shoal_slots::{Instant, NodeId, Now, SlotSet, SyncOptions};
 
 use goal::Goal;
+use link_watch::LinkWatch;
 use proposer::{Context, Proposer};
 pub use request::{RequestError, RequestId, Submitted, VoterEvent};
 pub(crate) use sync::SyncTracker;
@@ -51,6 +53,7 @@ pub struct Voters {
     agreement: Agreement,
     proposer: Proposer,
     sync: SyncTracker,
+    link: LinkWatch,
     /// Whether the driver supports synchronous replication.
     supports_sync: bool,
     rng: Pcg64Mcg,
@@ -93,6 +96,7 @@ impl Voters {
         let agreement = Agreement::new(gossip.my_id(), state);
         let mut voters = Self {
             sync: SyncTracker::new(&agreement),
+            link: LinkWatch::default(),
             supports_sync: false,
             agreement,
             proposer: Proposer::default(),

@@ -29,6 +29,8 @@ pub enum VoterEvent {
     /// This node ignores the record of a cluster in voter mode, because it knows slot owners that
     /// the record lacks.
     RecordRefused,
+    /// This member of the sync set runs for election, because its replication link is broken.
+    ReplicationStalled,
 }
 
 /// The reason why a request was refused or has failed.

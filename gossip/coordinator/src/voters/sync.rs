@@ -54,7 +54,7 @@ impl SyncTracker {
         self.view.as_ref()
     }
 
-    fn shard(&self) -> Option<&ShardState> {
+    pub(super) fn shard(&self) -> Option<&ShardState> {
         self.view.as_ref()?.shard.as_ref()
     }
 

@@ -4,9 +4,10 @@ use shoal_replication::SyncRequest;
 use shoal_slots::{Incarnation, Instant, NodeId, Now, SlotSet, SyncMode, SyncOptions};
 
 use super::goal::Goal;
-use super::request::{RequestError, RequestId};
+use super::request::{RequestError, RequestId, VoterEvent};
 use super::sync::{SyncTracker, SyncView};
 use crate::coordinator::Coordinator;
+use crate::input::DataStatus;
 
 /// A new value for one of the cluster-wide options.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -121,6 +122,34 @@ impl Coordinator {
     ) -> Result<RequestId, RequestError> {
         let goal = Goal::Import(slots.clone().into(), source, Some(record_version));
         self.queue(now, goal, Some(deadline))
+    }
+
+    /// Reports that this replica is not applying its replication stream for a reason of its own, such
+    /// as a script or a full resync. Repeat the call while that lasts, or the replica may consider the
+    /// link broken and replace its primary.
+    pub fn note_replica_busy(&mut self) {
+        if let Some(voters) = &mut self.voters {
+            voters.link.restart();
+        }
+    }
+
+    pub(crate) fn watch_link(&mut self, status: &DataStatus) {
+        let was_broken = self.link_broken_since().is_some();
+        if let Some(voters) = &mut self.voters {
+            let (gossip, sync) = (&self.gossip, &voters.sync);
+            voters
+                .link
+                .handle_status(self.now.instant, status, gossip, sync);
+            if !was_broken && voters.link.broken_since(gossip, sync).is_some() {
+                voters.events.push_back(VoterEvent::ReplicationStalled);
+            }
+        }
+    }
+
+    /// Returns the time since which a broken replication link calls for a failover.
+    pub(crate) fn link_broken_since(&self) -> Option<Instant> {
+        let voters = self.voters()?;
+        voters.link.broken_since(&self.gossip, &voters.sync)
     }
 
     pub(crate) fn sync(&self) -> Option<&SyncTracker> {

@@ -276,6 +276,7 @@ impl ControlPlane {
             ToControl::FenceTarget(id) => self.fence_target(id),
             #[expect(deprecated, reason = "kept for compatibility")]
             ToControl::AbortImport { .. } => {}
+            ToControl::ReplicaBusy => self.coordinator.note_replica_busy(),
             ToControl::Copied => self.report(Input::Copied),
             ToControl::Heartbeat => self.report(Input::DataTurned(now.instant)),
             ToControl::ConfirmPrimary { ticket, primary } => {
@@ -407,6 +408,9 @@ impl ControlPlane {
 
     fn handle_status(&mut self, status: ReplicationStatus) {
         let before = core::mem::replace(&mut self.replicas_online, status.replicas_online);
+        if status.loading {
+            self.coordinator.note_replica_busy();
+        }
         self.report(Input::Data(DataStatus {
             primary: status.primary,
             offset: status.offset,

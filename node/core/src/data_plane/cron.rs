@@ -168,6 +168,12 @@ impl DataPlane {
         Scheduler::of(self).begin_due_snapshots();
         if self.settings.cluster_enabled {
             SlotReplicator::of(self).poll();
+            let is_busy = self.scripts.is_suspended()
+                || self.pause.for_client()
+                || self.pause.for_full_buffer();
+            if is_busy && self.sync.is_some() && self.is_replica() {
+                self.outbox.send_to_control(ToControl::ReplicaBusy);
+            }
             StatusReporter::of(self).report_if_changed();
             self.outbox.send_to_control(ToControl::Heartbeat);
         }

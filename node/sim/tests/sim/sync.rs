@@ -1,5 +1,6 @@
 //! Synchronous replication.
 
+mod broken_links;
 mod commands;
 mod consumers;
 mod copies;
