@@ -72,6 +72,8 @@ pub enum ToData {
     },
     /// The response to [`ToControl::FenceTarget`]: the new config epoch is saved.
     TargetFenced(MigrationId),
+    /// Whether the cluster has forgotten this node. Sent when that changes.
+    Forgotten(bool),
     /// Asks the data plane which slots contain keys. It replies with [`ToControl::Loaded`].
     ///
     /// Sent after this node is promoted, because the old primary may have replicated keys of slots

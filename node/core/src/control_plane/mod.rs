@@ -92,6 +92,7 @@ pub struct ControlPlane {
     waiters: waiters::Waiters,
     /// The state of synchronous replication last sent to the data plane.
     reported_sync: Option<SyncView>,
+    reported_forgotten: bool,
     events: VecDeque<ControlEvent>,
     /// The time passed to the current call.
     now: Now,
@@ -144,6 +145,7 @@ impl ControlPlane {
             history: EventHistory::default(),
             waiters: waiters::Waiters::default(),
             reported_sync: None,
+            reported_forgotten: false,
             events: VecDeque::new(),
             now,
         };
@@ -551,6 +553,12 @@ impl ControlPlane {
         self.drain_coordinator();
         self.send_sync_view();
         self.handle_voter_events();
+        if self.config.sentinel_port() != 0
+            && self.reported_forgotten != self.gossip().is_forgotten()
+        {
+            self.reported_forgotten = !self.reported_forgotten;
+            self.send_to_data(ToData::Forgotten(self.reported_forgotten));
+        }
         match self.primary_probe.advance(self.now, &mut self.coordinator) {
             Progress::Idle => {}
             Progress::Pinged => self.drain_coordinator(),

@@ -148,6 +148,11 @@ impl DataPlane {
                 self.voters = voters;
                 SentinelUpdater::of(self).update();
             }
+            ToData::Forgotten(is_forgotten) => {
+                if let Some(sentinel) = &mut self.sentinel {
+                    sentinel.is_forgotten = is_forgotten;
+                }
+            }
             ToData::BusBuffers(bytes) => self.bus_buffers = bytes,
             ToData::Published {
                 channel,

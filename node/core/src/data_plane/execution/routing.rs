@@ -14,7 +14,7 @@ use super::owned_request::OwnedRequest;
 use crate::data_plane::clients::session::{Flags, Session};
 use crate::data_plane::clients::transactions::Transaction;
 use crate::data_plane::replication::slot_migration::SlotMigrations;
-use crate::data_plane::sentinel::standalone;
+use crate::data_plane::sentinel::{Sentinel, standalone};
 use crate::data_plane::{ClientId, Clients, DataPlane, Outbox, Settings, Unblocker};
 
 context! {
@@ -23,6 +23,7 @@ context! {
         ref {
             view: ClusterView, keyspace: Keyspace, clients: Clients,
             settings: Settings, config: Config, outbox: Outbox, slot_migrations: SlotMigrations,
+            sentinel: Option<Box<Sentinel>>,
         }
     }
 }
@@ -156,7 +157,7 @@ impl<'a> Router<'a> {
     /// Returns whether this replica serves a read even if the cluster is down. With `sentinel-port`
     /// it does, like a standalone replica that has lost its primary.
     pub(crate) fn is_stale_read(self, request: &RouteRequest, slot: Slot) -> bool {
-        self.settings.has_sentinel_port
+        self.sentinel.as_ref().is_some_and(|it| !it.is_forgotten)
             && request.readonly_client
             && request.kind != CommandKind::Write
             && self.view.is_owned_by_my_primary(slot)

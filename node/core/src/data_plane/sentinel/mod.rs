@@ -44,6 +44,8 @@ pub(crate) struct Sentinel {
     topology: Topology,
     /// The most recent master, which is remembered while no node owns slots.
     last_master: Option<ViewNode>,
+    /// Whether the cluster has forgotten this node, which then serves no stale reads.
+    pub(crate) is_forgotten: bool,
 }
 
 impl Sentinel {
@@ -57,6 +59,7 @@ impl Sentinel {
                 pubsub: PubSub::default(),
                 topology: Topology::default(),
                 last_master: None,
+                is_forgotten: false,
             })
         })
     }

@@ -103,3 +103,19 @@ fn member_keeps_serving_while_its_links_authenticate_again() {
         ok(&mut world, A, "SET k v");
     }
 }
+
+#[test]
+fn forgotten_replica_refuses_the_reads_of_sentinel_clients() {
+    let mut world = cluster_with_voters(4, 1);
+    world.kill(D);
+    world.append_conf(D, "sentinel-port 26379\n");
+    world.restart(D).unwrap();
+    world.wait_for(20_000, World::is_fully_healthy);
+    assert_eq!(world.cmd(D, "GET k"), "$-1\r\n");
+    let forget = format!("CLUSTER FORGET {}", id(&world, D));
+    for host in [A, B, C] {
+        ok(&mut world, host, &forget);
+    }
+    world.advance_ms(2000);
+    assert!(world.cmd(D, "GET k").starts_with('-'));
+}

@@ -12,6 +12,7 @@ use crate::data_plane::execution::routing::{Router, kind_of};
 use crate::data_plane::persistence::aof::Aof;
 use crate::data_plane::replication::slot_migration::SlotMigrations;
 use crate::data_plane::replication::waits::{NO_AOF, Wait};
+use crate::data_plane::sentinel::Sentinel;
 use crate::data_plane::stats::{Stats, timing::Timing};
 use crate::data_plane::{ClientId, Clients, DataPlane, Flags, Outbox, Settings};
 
@@ -29,6 +30,7 @@ context! {
         ref {
             primary: Primary, aof: Aof, view: ClusterView,
             settings: Settings, config: Config, slot_migrations: SlotMigrations,
+            sentinel: Option<Box<Sentinel>>,
         }
     }
 }
