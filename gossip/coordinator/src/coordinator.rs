@@ -743,7 +743,7 @@ impl EventHandler for Handler<'_> {
 
     fn record_message(&mut self, from: NodeId, message: Bytes) {
         if let Some(voters) = &mut self.0.voters {
-            voters.handle_message(&self.0.gossip, from, &message);
+            voters.handle_message(self.0.now.instant, &self.0.gossip, from, &message);
         }
     }
 

@@ -24,8 +24,8 @@ pub use input::{Command, CommandError, DataStatus, Input, Options, Reply};
 pub use member_event::MemberEvent;
 pub use output::{Notice, Output};
 pub use voters::{
-    ClusterOption, RequestError, RequestId, RestoreRecordError, Submitted, SyncView, VoterEvent,
-    Voters,
+    ClusterOption, LocalCopy, RequestError, RequestId, RestoreRecordError, Submitted, SyncView,
+    VoterEvent, Voters,
 };
 
 // The crates that appear in the public API, and their most used types.

@@ -635,6 +635,9 @@ options! {
     (SUPERVISED: Supervised, "supervised", "", SUPERVISORS, "no", IMMUTABLE) => supervised,
     /// Whether this replica may join the sync set of its shard.
     (SYNC_ELIGIBLE: bool, "sync-eligible", "", BOOL, "yes", MUTABLE),
+    /// Whether a shard without a provably complete copy promotes its newest copy once every member
+    /// of its sync set has returned. This can lose acknowledged writes. Set it on all nodes.
+    (SYNC_PROMOTE_NEWEST_COPY: bool, "sync-promote-newest-copy", "", BOOL, "no", MUTABLE),
     /// Milliseconds for which a member of the sync set may leave data unacknowledged before the
     /// primary proposes its removal.
     (SYNC_REPLICA_TIMEOUT: Duration, "sync-replica-timeout", "", millis(1, INT_MAX), "1000", MUTABLE),

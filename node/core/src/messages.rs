@@ -10,7 +10,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use shoal_coordinator::{ClusterOption, SyncView};
+use shoal_coordinator::{ClusterOption, LocalCopy, SyncView};
 use shoal_migration::{MigrationId, Plan};
 use shoal_replication::SyncRequest;
 use shoal_resp::Version;
@@ -289,6 +289,9 @@ pub enum ToControl {
     /// This synchronous replica is postponing its replication stream, for example during a script.
     /// Repeated while that lasts, so that the link does not appear broken.
     ReplicaBusy,
+    /// This node's data while its shard is vacant and `sync-promote-newest-copy` is on.
+    #[doc(hidden)]
+    LocalCopy(Option<LocalCopy>),
 }
 
 /// A `CLUSTER` subcommand about voters, with its unvalidated node IDs.

@@ -44,6 +44,8 @@ pub(super) enum Goal {
     Promote(NodeId),
     /// This node is the serving primary of its shard, whether or not it was in the sync set.
     PromoteUnclean,
+    /// This change has promoted the newest copy. The goal is withdrawn when the vacancy ends.
+    PromoteNewest(Change),
     /// This node's entry no longer has this version, because of this change or another.
     Sync { version: u64, change: Change },
     /// The cluster-wide option has this value.
@@ -190,6 +192,7 @@ impl Goal {
                     _ => return Ok(Step::Done),
                 }
             }
+            Self::PromoteNewest(change) => change.clone(),
             Self::PromoteUnclean => return promote_unclean(gossip, record, sync),
             Self::Sync { version, change } if mine.is_some_and(|it| it.version == *version) => {
                 change.clone()

@@ -5,6 +5,7 @@ mod commands;
 mod founding;
 mod goal;
 mod link_watch;
+mod newest_copy;
 mod proposer;
 mod request;
 #[cfg(test)]
@@ -26,6 +27,8 @@ use shoal_slots::{Instant, NodeId, Now, SlotSet, SyncOptions};
 
 use goal::Goal;
 use link_watch::LinkWatch;
+pub use newest_copy::LocalCopy;
+use newest_copy::NewestCopy;
 use proposer::{Context, Proposer};
 pub use request::{RequestError, RequestId, Submitted, VoterEvent};
 pub(crate) use sync::SyncTracker;
@@ -54,6 +57,7 @@ pub struct Voters {
     proposer: Proposer,
     sync: SyncTracker,
     link: LinkWatch,
+    newest_copy: NewestCopy,
     /// Whether the driver supports synchronous replication.
     supports_sync: bool,
     rng: Pcg64Mcg,
@@ -98,6 +102,7 @@ impl Voters {
             sync: SyncTracker::new(&agreement),
             link: LinkWatch::default(),
             supports_sync: false,
+            newest_copy: NewestCopy::default(),
             agreement,
             proposer: Proposer::default(),
             rng,
@@ -130,11 +135,19 @@ impl Voters {
             .poll_timeout(now)
             .into_iter()
             .chain(abort_at)
+            .chain(self.newest_copy.poll_timeout())
             .min()
     }
 
     /// Handles a message from a member. A malformed message is ignored.
-    pub(crate) fn handle_message(&mut self, gossip: &Gossip, from: NodeId, message: &[u8]) {
+    pub(crate) fn handle_message(
+        &mut self,
+        now: Instant,
+        gossip: &Gossip,
+        from: NodeId,
+        message: &[u8],
+    ) {
+        self.newest_copy.handle_message(now, from, message);
         if let Ok(message) = Message::decode(message) {
             let accept = |record: &Record| founding::accepts(gossip, record);
             self.agreement.handle_message(from, message, accept);
@@ -163,7 +176,12 @@ impl Voters {
     /// Returns whether a proposal of this node may still give it slots. Until that is decided, the
     /// node must keep its data.
     pub(crate) fn may_receive_slots(&self) -> bool {
-        let is_promotion = |goal: &Goal| matches!(goal, Goal::Promote(_) | Goal::PromoteUnclean);
+        let is_promotion = |goal: &Goal| {
+            matches!(
+                goal,
+                Goal::Promote(_) | Goal::PromoteUnclean | Goal::PromoteNewest(_)
+            )
+        };
         self.agreement.undecided().is_some() || self.proposer.has_goal(is_promotion)
     }
 
@@ -202,6 +220,10 @@ impl Voters {
             }
             if self.abort_at.is_some_and(|at| at <= now.instant) {
                 self.proposer.push_front(Goal::Abort);
+            }
+            let promotion = self.newest_copy.advance(now.instant, gossip, &self.sync);
+            if self.proposer.set_newest_promotion(promotion) {
+                self.events.push_back(VoterEvent::NewestCopyChosen);
             }
             self.proposer.advance(&mut Context {
                 now: now.instant,

@@ -130,6 +130,15 @@ impl Proposer {
         self.requests.retain(|it| !is_promotion(it));
     }
 
+    /// Replaces or withdraws this node's promotion as the newest copy. Returns whether it is new.
+    pub(super) fn set_newest_promotion(&mut self, change: Option<Change>) -> bool {
+        self.requests.retain(|it| match &it.goal {
+            Goal::PromoteNewest(queued) => change.as_ref() == Some(queued),
+            _ => true,
+        });
+        change.is_some_and(|change| self.push_front(Goal::PromoteNewest(change)))
+    }
+
     /// Restarts the backoff after a commit or a change in the reachable voters.
     pub(super) fn reset_backoff(&mut self) {
         self.voter_retries = 0;

@@ -31,6 +31,8 @@ pub enum VoterEvent {
     RecordRefused,
     /// This member of the sync set runs for election, because its replication link is broken.
     ReplicationStalled,
+    /// This node proposes its own promotion, because no member is electable and its copy is the newest.
+    NewestCopyChosen,
 }
 
 /// The reason why a request was refused or has failed.

@@ -4,6 +4,7 @@ use shoal_replication::SyncRequest;
 use shoal_slots::{Incarnation, Instant, NodeId, Now, SlotSet, SyncMode, SyncOptions};
 
 use super::goal::Goal;
+use super::newest_copy::LocalCopy;
 use super::request::{RequestError, RequestId, VoterEvent};
 use super::sync::{SyncTracker, SyncView};
 use crate::coordinator::Coordinator;
@@ -62,6 +63,15 @@ impl Coordinator {
         if let Some(voters) = &mut self.voters {
             voters.sync.incarnation = incarnation;
             self.poll_election();
+        }
+    }
+
+    /// Lets this node take part in the promotion of the newest copy, or ends that for `None`.
+    #[doc(hidden)]
+    pub fn set_local_copy(&mut self, now: Now, copy: Option<LocalCopy>) {
+        self.now = now;
+        if let Some(voters) = &mut self.voters {
+            voters.newest_copy.local = copy;
         }
     }
 

@@ -269,6 +269,7 @@ impl ControlPlane {
             ToControl::Incarnation(incarnation) => {
                 self.coordinator.set_incarnation(now, incarnation)
             }
+            ToControl::LocalCopy(copy) => self.coordinator.set_local_copy(now, copy),
             ToControl::SyncRequest { revision, request } => {
                 self.coordinator.handle_sync_request(now, revision, request)
             }

@@ -49,6 +49,11 @@ impl ControlPlane {
             match event {
                 VoterEvent::Completed(request, result) => self.complete(request, result),
                 VoterEvent::AuthorityChanged => self.report_voters(),
+                VoterEvent::NewestCopyChosen => {
+                    let text = "No copy is provably complete. Promoting the newest copy, which is \
+                                on this node. Acknowledged writes may be lost";
+                    self.log(LogLevel::Warning, text.into());
+                }
                 VoterEvent::RecordRefused => {
                     let text = "Not joining a cluster with voters, because this node knows other slot owners. \
                                 If this persists, run CLUSTER RESET on this node, and then CLUSTER MEET";

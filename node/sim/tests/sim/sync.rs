@@ -9,6 +9,7 @@ mod fault_runs;
 mod lost_nodes_conf;
 mod membership;
 mod migration;
+mod newest_copy;
 mod replicas;
 mod replies;
 mod restarts;

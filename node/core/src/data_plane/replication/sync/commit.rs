@@ -2,7 +2,7 @@
 
 use shoal_slots::ReplOffset;
 
-use super::{SyncReplication, SyncRole};
+use super::{SyncReplication, SyncRole, local_copy};
 use crate::data_plane::replication::key_of;
 use crate::data_plane::replication::slot_migration::SlotMigrator;
 use crate::data_plane::{DataPlane, Unblocker};
@@ -48,6 +48,7 @@ impl DataPlane {
         }
         let has_committed = before != sync.node.set().map(|set| set.committed());
         self.sync = Some(sync);
+        local_copy::report(self);
         if has_committed {
             Unblocker::of(self).poll_waits();
             if !self.slot_migrations.is_idle() {

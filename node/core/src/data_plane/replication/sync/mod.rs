@@ -11,12 +11,14 @@
 //! | `checks.rs` | refuses or postpones commands |
 //! | `incarnation_file.rs` | keeps the incarnation across a restart |
 //! | `succession.rs` | prefers another member to a primary that has crashed |
+//! | `local_copy.rs` | describes the data for the promotion of the newest copy |
 //! | `publishes.rs` | withholds Pub/Sub messages for other nodes |
 //! | `status.rs` | the fields of `INFO` |
 
 mod checks;
 mod commit;
 mod incarnation_file;
+mod local_copy;
 mod publishes;
 mod role;
 mod status;
@@ -25,6 +27,7 @@ mod succession;
 use core::time::Duration;
 
 use shoal_config::{Config, options};
+use shoal_coordinator::LocalCopy;
 use shoal_replication::{Replica, ShardState, SyncIdentity, SyncNode};
 use shoal_slots::{ClusterView, Incarnation, Instant, NodeId, ReplOffset, Role, SyncMode};
 
@@ -63,6 +66,7 @@ pub(crate) struct SyncReplication {
     is_stalled: bool,
     /// The last [`ToControl::Incarnation`](crate::messages::ToControl::Incarnation), if any.
     reported: Option<Option<Incarnation>>,
+    reported_copy: Option<LocalCopy>,
     /// `sync-eligible`
     is_eligible: bool,
     /// `sync-replica-timeout`
@@ -100,6 +104,7 @@ impl SyncReplication {
             unconfirmed: None,
             is_stalled: false,
             reported: None,
+            reported_copy: None,
             is_eligible: true,
             timeout: Duration::ZERO,
             hold_timeout: Duration::ZERO,
