@@ -1,7 +1,7 @@
 //! `CLUSTER ADDVOTER`, `DELVOTER`, `RESETVOTERS`, `VOTERS`, `CONFIG-SET` and `FAILOVER UNCLEAN`.
 
-use shoal_coordinator::Voters;
 use shoal_coordinator::shoal_record::Phase;
+use shoal_coordinator::{SyncView, Voters};
 use shoal_gossip::Gossip;
 use shoal_resp::{ReplyWriter, Version};
 use shoal_slots::NodeId;
@@ -32,6 +32,15 @@ impl ControlPlane {
                 if request.is_ok() {
                     let text = "Unclean failover requested. Acknowledged writes may be lost";
                     self.log(LogLevel::Warning, text.into());
+                    if self
+                        .coordinator
+                        .sync_view()
+                        .is_some_and(is_outside_sync_set)
+                    {
+                        let text = "This node is not in the last sync set, so its data may be much \
+                                    older than that of the members, which it will replace";
+                        self.log(LogLevel::Warning, text.into());
+                    }
                 }
                 request
             }
@@ -52,6 +61,12 @@ impl ControlPlane {
             Err(error) => self.reply(ticket, Err(error.into())),
         }
     }
+}
+
+/// Returns whether a registered sync set lacks this node, in any incarnation.
+fn is_outside_sync_set(view: &SyncView) -> bool {
+    let members = view.shard.as_ref().map(|shard| &shard.members);
+    members.is_some_and(|it| !it.is_empty() && !it.contains_key(&view.myself))
 }
 
 /// Returns the `health` field of a voter.

@@ -194,3 +194,20 @@ fn interrupted_promotion_still_ends_with_the_newest_copy() {
         }
     }
 }
+
+#[test]
+fn unclean_failover_warns_only_on_a_node_that_had_left_the_set() {
+    for chosen in [B, C] {
+        let mut world = shard("");
+        crash(&mut world, &[C]);
+        until(&mut world, |world| members(world, B) == [A, B]);
+        crash(&mut world, &[A, B]);
+        start(&mut world, &ALL);
+        assert_stays_down(&mut world);
+        ok(&mut world, chosen, "CLUSTER FAILOVER UNCLEAN");
+        assert_eq!(
+            world.logged(chosen, "not in the last sync set"),
+            chosen == C
+        );
+    }
+}
