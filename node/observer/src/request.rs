@@ -77,8 +77,8 @@ pub(crate) const SETTINGS: [&str; 6] = [
 ];
 
 /// The settings that the health checks read, but do not compare.
-const OTHER_SETTINGS: &str =
-    "masterauth masteruser sync-replication tls-auth-clients-user tls-port";
+const OTHER_SETTINGS: &str = "masterauth masteruser save sync-promote-newest-copy sync-replication \
+    tls-auth-clients-user tls-port";
 
 /// The queries whose replies the health checks need.
 pub(crate) const HEALTH_CHECKS: [Query; 8] = [

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use sha2::{Digest, Sha256};
 use shoal_resp::Frame;
 
+use super::recovery::CopyStatus;
 use crate::Info;
 use crate::request::{HEALTH_CHECKS, Query};
 
@@ -22,6 +23,7 @@ pub(crate) struct Inspection {
     pub(super) zone: Option<String>,
     /// Whether the node has a key that its `maxmemory-policy` allows it to evict.
     pub(super) can_evict: bool,
+    pub(super) copy: CopyStatus,
     /// The seconds until each loaded certificate expires, or `None` if the node does not report it.
     pub(super) certificates: Option<Vec<(&'static str, u64)>>,
     pub(super) users: Option<BTreeMap<String, User>>,
@@ -91,6 +93,7 @@ impl Inspection {
     fn record_info(&mut self, info: &Info) {
         let zone = info.get("availability_zone").filter(|it| !it.is_empty());
         self.zone = zone.map(Into::into);
+        self.copy = CopyStatus::parse(info);
         let has_any = |name| {
             let databases = info.fields().filter(|(field, _)| field.starts_with("db"));
             let mut counts = databases.filter_map(|(_, value)| Info::subfield(value, name));

@@ -7,6 +7,7 @@ mod access;
 mod inspection;
 mod nodes;
 mod placement;
+mod recovery;
 mod settings;
 mod shards;
 mod slots;
@@ -39,7 +40,8 @@ const CLUSTER_RULES: &[Rule] = &[
     voters::unavailable,
     voters::count,
     voters::enabling,
-    sync::no_provable_copy,
+    recovery::no_provable_copy,
+    recovery::needs_operator,
     sync::too_few_replicas,
     sync::excluded_replicas,
     sync::no_spare_replica,

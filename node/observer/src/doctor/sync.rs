@@ -1,26 +1,24 @@
 //! Checks of synchronous replication: whether each shard commits writes, and would keep them in a
 //! failure.
 
-use std::collections::BTreeSet;
-
 use shoal_gossip::wire::NodeFlags;
 use shoal_slots::{Instant, NodeId};
 
 use super::placement::zone;
 use super::voters::lacks_majority;
-use super::{Findings, cli, finding, member_address, names, on_all_nodes, responsive};
+use super::{Findings, finding, member_address, names, on_all_nodes, responsive};
 use crate::cluster_view::ClusterView;
 use crate::member::{Member, is};
 use crate::message::Level;
 use crate::message::sync::{SyncState, SyncStatus};
 
 /// Returns each reachable primary that owns slots, with its status.
-fn owners(cluster: &ClusterView) -> impl Iterator<Item = (NodeId, &SyncStatus)> {
+pub(super) fn owners(cluster: &ClusterView) -> impl Iterator<Item = (NodeId, &SyncStatus)> {
     let owners = cluster.owners();
     owners.filter_map(|line| Some((line.id, cluster.sync(line.id)?)))
 }
 
-fn members(status: &SyncStatus) -> impl Iterator<Item = NodeId> {
+pub(super) fn members(status: &SyncStatus) -> impl Iterator<Item = NodeId> {
     status.members.iter().filter_map(|id| id.parse().ok())
 }
 
@@ -93,41 +91,6 @@ pub(super) fn lacks_successor(cluster: &ClusterView, primary: NodeId) -> bool {
         }
     };
     is_stopped && replicas.iter().all(|status| status.is_excluded())
-}
-
-pub(super) fn no_provable_copy(cluster: &ClusterView, _: Instant, findings: &mut Findings) {
-    let owners = cluster.owners().map(|line| line.id);
-    for primary in owners.filter(|id| lacks_successor(cluster, *id)) {
-        let running = cluster.sync_nodes();
-        let running = running.filter(|(id, _)| cluster.shard(*id) == primary);
-        let offset = |id: &NodeId| cluster.members.get(id)?.info.as_ref()?.offset;
-        let Some(best) = running.clone().map(|(id, _)| id).max_by_key(offset) else {
-            continue;
-        };
-        let listed = running.flat_map(|(_, status)| members(status));
-        let absent = BTreeSet::from_iter(listed.filter(|id| cluster.sync(*id).is_none()));
-        let first_choice = match Vec::from_iter(absent).as_slice() {
-            [] => "First wait a few seconds, in case the primary has just restarted".into(),
-            absent => format!(
-                "First restart {}, which may have all writes",
-                names(cluster, absent)
-            ),
-        };
-        findings.push(finding(
-            Level::Error,
-            &[primary],
-            format!(
-                "The shard of {} is stopped: no running node has a provably complete copy",
-                cluster.address(primary)
-            ),
-            format!(
-                "{first_choice}. If the shard stays down, promote the node with the newest data, \
-                 which can lose acknowledged writes. By replication offset, that is: {} cluster \
-                 failover unclean",
-                cli(cluster, best)
-            ),
-        ));
-    }
 }
 
 pub(super) fn excluded_replicas(cluster: &ClusterView, _: Instant, findings: &mut Findings) {

@@ -107,7 +107,7 @@ fn too_few_replicas_is_an_error_and_an_outage_unless_the_mode_is_optin() {
 fn restarted_shard_without_a_member_gets_advice_to_promote_the_newest_copy() {
     let mut servers = shard(&["awaiting-promotion", "not-member", "member"], 3);
     servers.expect_none("provably complete");
-    servers.change(NODES[1], "master_repl_offset", "99999999");
+    servers.add_info(NODES[1], &copy(1, 5));
     servers.unreachable.push(NODES[2].into());
     servers.run(Duration::from_secs(2));
     let advice = servers.expect(Level::Error, "no running node has a provably complete copy");
@@ -117,6 +117,84 @@ fn restarted_shard_without_a_member_gets_advice_to_promote_the_newest_copy() {
     );
     let command = "-h 10.0.0.2 -p 7000 cluster failover unclean";
     assert!(advice.ends_with(command), "{advice}");
+}
+
+const KEYS: &str = "db0:keys=7,expires=0\r\n";
+
+fn copy(epoch: u64, offset: u64) -> String {
+    format!("{KEYS}copy_epoch:{epoch}\r\ncopy_offset:{offset}\r\n")
+}
+
+/// Returns the advice for a restarted shard whose last node had left the sync set.
+fn recovery_advice(copies: [&str; 3]) -> String {
+    let mut servers = shard(&["awaiting-promotion", "not-member", "not-member"], 2);
+    for (node, fields) in NODES.into_iter().zip(copies) {
+        servers.add_info(node, fields);
+    }
+    servers.change(NODES[2], "master_repl_offset", "99999999");
+    servers.expect(Level::Error, "provably complete")
+}
+
+#[test]
+fn newest_copy_is_named_by_epoch_then_offset_then_membership() {
+    for (copies, host) in [
+        ([&*copy(2, 9), &copy(2, 8), &copy(1, 900)], 1),
+        ([&copy(2, 8), &copy(2, 9), &copy(2, 9)], 2),
+        ([&copy(2, 8), "", KEYS], 1),
+        ([&copy(2, 8), &copy(2, 8), &copy(2, 9)], 3),
+    ] {
+        let advice = recovery_advice(copies);
+        let command = format!("-h 10.0.0.{host} -p 7000 cluster failover unclean");
+        assert!(advice.ends_with(&command), "{advice}");
+    }
+}
+
+#[test]
+fn no_copy_is_named_without_evidence() {
+    let known = &*copy(2, 9);
+    for copies in [
+        [KEYS; 3],
+        [""; 3],
+        [known, KEYS, known],
+        [known, "loading:1\r\n", known],
+    ] {
+        let advice = recovery_advice(copies);
+        assert!(
+            advice.contains("no evidence") && !advice.contains("redis-cli"),
+            "{advice}"
+        );
+    }
+    let listed = "10.0.0.2:7000 (7 keys, position unknown, in the last sync set); \
+                  10.0.0.3:7000 (7 keys, epoch 2, offset 9, outside the last sync set)";
+    assert!(recovery_advice([known, KEYS, known]).contains(listed));
+}
+
+#[test]
+fn shard_that_would_not_recover_from_a_power_loss_gets_a_note() {
+    for (durable, promoting, save, is_noted) in [
+        (0, 0, "60 1", true),
+        (1, 0, "", false),
+        (0, 2, "60 1", true),
+        (0, 3, "60 1", false),
+        (0, 3, "", true),
+    ] {
+        let mut servers = healthy();
+        for (n, node) in NODES.into_iter().enumerate() {
+            let survives = u8::from(n < durable);
+            servers.add_info(
+                node,
+                &format!("aof_enabled:0\r\nsync_survives_crash:{survives}\r\n"),
+            );
+            let option = if n < promoting { "yes" } else { "no" };
+            let settings = vec![("save", save), ("sync-promote-newest-copy", option)];
+            servers.settings.insert(node.into(), settings);
+        }
+        if is_noted {
+            servers.expect(Level::Note, "need an operator: 10.0.0.1:7000");
+        } else {
+            servers.expect_none("need an operator");
+        }
+    }
 }
 
 #[test]
