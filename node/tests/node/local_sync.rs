@@ -108,9 +108,24 @@ fn create_with_two_data_nodes_states_the_choice_and_tools_report_a_missing_repli
     assert!(ok && output.contains("continues on a single"), "{output}");
     let (ok, output) = create(&["--min-sync-replicas", "1"]);
     assert!(ok && output.contains("stops serving if one"), "{output}");
+    assert_contains!(output, "lose power");
     assert_eq!(nodes[0].client().info("sync_state"), "ok");
     let (ok, output) = run(&["doctor", &addresses[0]]);
     assert!(ok && output.contains("stop serving if one"), "{output}");
+    assert_contains!(output, "need an operator");
+    for node in &nodes[..2] {
+        node.client().ok(&[
+            "CONFIG",
+            "SET",
+            "save",
+            "3600 1",
+            "sync-promote-newest-copy",
+            "yes",
+        ]);
+    }
+    for (ok, output) in [create(&[]), run(&["doctor", &addresses[0]])] {
+        assert!(ok && !output.contains("an operator"), "{output}");
+    }
     let (ok, output) = run(&["ping", "--cluster", &addresses[1], &addresses[2]]);
     assert!(ok, "{output}");
 

@@ -6,6 +6,7 @@ mod domains;
 mod form;
 mod member;
 mod plan;
+mod power_loss;
 mod sync;
 mod voters;
 mod warnings;
@@ -209,6 +210,7 @@ fn expect_one_cluster(members: &[Member]) -> Result<(), String> {
 /// Prints the nodes with their roles and slots, warnings about their placement, and a command for
 /// connecting.
 async fn show(members: &mut [Member]) -> Result<(), String> {
+    let power_loss = power_loss::warning(members).await;
     let domains = Domains::query(members).await;
     let Some(first) = members.first_mut() else {
         return Ok(());
@@ -246,6 +248,9 @@ async fn show(members: &mut [Member]) -> Result<(), String> {
     }
     for warning in warnings::placement(&first.nodes, &voters, &domains, address) {
         print(&warning);
+    }
+    if let Some(warning) = power_loss {
+        print(warning);
     }
     let Address { host, port } = &first.address;
     match sentinel_port {
