@@ -243,6 +243,19 @@ fn write_increments_the_dirty_counter_even_if_it_is_not_sent_to_replicas_or_the_
 }
 
 #[test]
+fn pfcount_on_a_replica_caches_the_count_only_for_the_primary() {
+    let mut node = Node::new(Keyspace::new(KeyspaceConfig::cluster(), 1));
+    node.send("PFADD visitors a b", NOW);
+    node.keyspace.set_replica(true);
+    let digest = node.keyspace.digest();
+    assert_eq!(node.send("PFCOUNT visitors", NOW), ":2\r\n");
+    assert_eq!(node.keyspace.digest(), digest);
+    node.from_primary = true;
+    node.send("PFCOUNT visitors", NOW);
+    assert_ne!(node.keyspace.digest(), digest);
+}
+
+#[test]
 fn replica_hides_expired_keys_until_primary_deletes_them() {
     let mut node = Node::new(Keyspace::new(KeyspaceConfig::cluster(), 1));
     node.keyspace.set_replica(true);

@@ -38,7 +38,8 @@ fn count_one(ctx: &mut Ctx<'_>) -> Outcome {
     let cardinality = cached.map_or_else(|| hll.count(), Ok);
     make_raw(ctx, location);
     let cardinality = cardinality?;
-    if cached.is_none() {
+    // A client's read must not make a replica's bytes differ from its primary's.
+    if cached.is_none() && (ctx.from_primary || !ctx.keyspace.is_replica()) {
         ctx.keyspace.edit(location, |entry| {
             entry.edit_string(len, AT_CARDINALITY, &cardinality.to_le_bytes());
         });
