@@ -141,7 +141,7 @@ pub enum PsyncReply {
         /// The primary's replication ID, if sent.
         replid: Option<ReplId>,
     },
-    /// `-NOMASTERLINK …` or `-LOADING …`: a temporary error.
+    /// `-NOMASTERLINK …`, `-LOADING …` or `-BUSY …`: a temporary error.
     TryLater,
     /// An error other than `-NOMASTERLINK` or `-LOADING`. The primary may be too old to support
     /// `PSYNC`, so the replica can fall back to `SYNC`.
@@ -250,7 +250,9 @@ pub(crate) fn signed(text: &[u8]) -> Option<i64> {
 }
 
 fn is_temporary(line: &[u8]) -> bool {
-    line.starts_with(b"-NOMASTERLINK") || line.starts_with(b"-LOADING")
+    line.starts_with(b"-NOMASTERLINK")
+        || line.starts_with(b"-LOADING")
+        || line.starts_with(b"-BUSY ")
 }
 
 fn full_resync(line: &[u8]) -> Result<History, LineError> {

@@ -287,6 +287,12 @@ fn replica_disconnects_if_it_asks_for_a_full_resync_and_is_offered_a_partial_one
 }
 
 #[test]
+fn busy_reply_to_psync_is_temporary() {
+    let reply = PsyncReply::parse(b"-BUSY Redis is busy running a script.");
+    assert_eq!(reply, Ok(PsyncReply::TryLater));
+}
+
+#[test]
 fn psync_replies_and_payload_headers_round_trip() {
     let replies = [
         PsyncReply::KeepWaiting,
