@@ -54,6 +54,8 @@ pub struct Coordinator {
     is_outside_sync_set: bool,
     /// The last [`Input::DataLost`].
     has_lost_data: bool,
+    /// Whether the last manual failover was requested with `TAKEOVER`.
+    is_takeover: bool,
     pub(crate) options: Options,
     data: DataStatus,
     /// When the data plane (the part of the node that executes client commands) last reported that
@@ -98,6 +100,7 @@ impl Coordinator {
             was_vacant: false,
             is_outside_sync_set: false,
             has_lost_data: false,
+            is_takeover: false,
             options,
             data: DataStatus {
                 primary: None,
@@ -217,11 +220,13 @@ impl Coordinator {
                 }
             }
             Command::Failover(mut kind) => {
-                if kind == ManualKind::Takeover && self.has_voters() {
+                let is_takeover = kind == ManualKind::Takeover;
+                if is_takeover && self.has_voters() {
                     kind = ManualKind::Force;
                 }
                 let context = failover_context::manual(&self.gossip);
                 self.manual.request(now, kind, &context)?;
+                self.is_takeover = is_takeover;
                 self.notify(Notice::ManualAccepted(kind));
             }
             Command::SetConfigEpoch(epoch) => self.gossip.set_config_epoch(now, epoch)?,
@@ -599,6 +604,12 @@ impl Coordinator {
         let manual = self.manual.may_start();
         let gossip = &self.gossip;
         let mut context = failover_context::election(gossip, self.data.link, self.offset(), manual);
+        // As without voters, `TAKEOVER` can replace a lost primary with a replica that never synced.
+        if manual && self.is_takeover && context.primary_failed {
+            context.link = PrimaryLink::Up {
+                last_io: self.now.instant,
+            };
+        }
         if let Some(sync) = self.sync() {
             failover_context::restrict_to_sync_set(&mut context, self.now.instant, gossip, sync);
         }

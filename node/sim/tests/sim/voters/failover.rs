@@ -36,6 +36,22 @@ fn single_shard_fails_over_and_the_old_primary_rejoins_as_a_replica() {
 }
 
 #[test]
+fn replica_that_never_synced_is_promoted_only_by_takeover() {
+    let mut world = cluster(3, 1);
+    make_arbiter(&mut world, C);
+    world.add_voters(&[A, B, C]).unwrap();
+    world.kill(A);
+    world.kill(B);
+    world.restart(B).unwrap();
+    world.wait_for(10_000, |world| world.view(B).failed_ids().count() == 1);
+    ok(&mut world, B, "CLUSTER FAILOVER FORCE");
+    world.advance_ms(6000);
+    assert!(!world.is_primary(B));
+    ok(&mut world, B, "CLUSTER FAILOVER TAKEOVER");
+    world.wait_for(10_000, |world| serves(world, B));
+}
+
+#[test]
 fn failed_arbiter_does_not_stop_the_cluster() {
     let mut world = cluster(3, 1);
     make_arbiter(&mut world, C);
