@@ -59,6 +59,24 @@ fn clean_shutdown_keeps_the_incarnation_only_with_persistence() {
 }
 
 #[test]
+fn clean_shutdown_at_any_step_of_a_rewrite_keeps_the_incarnation() {
+    for millis in (0..40).step_by(2) {
+        let stop = |world: &mut World| {
+            // The rewritten AOF is smaller than the old one.
+            ok(world, A, &format!("SET key {}", "x".repeat(2000)));
+            ok(world, A, "SET key 2");
+            let client = world.client(B);
+            world.send(client, b"BGREWRITEAOF\r\n");
+            world.advance_ms(millis);
+            let client = world.client(B);
+            world.send(client, b"SHUTDOWN\r\n");
+            until(world, |world| !world.is_running(B));
+        };
+        assert!(keeps_incarnation(ALWAYS, stop), "after {millis} ms");
+    }
+}
+
+#[test]
 fn crash_keeps_the_incarnation_only_with_appendfsync_always() {
     assert!(keeps_incarnation(ALWAYS, power_loss));
     let unsynced_rewrite = format!("{ALWAYS}no-appendfsync-on-rewrite yes\n");

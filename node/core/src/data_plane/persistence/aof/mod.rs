@@ -386,7 +386,10 @@ impl Aof {
         } = self;
         let succeeded = match purpose {
             AofPurpose::Truncate(file) => return appender.truncated(file, result, outbox),
-            AofPurpose::Step(chain) => return self.step_done(chain, result, outbox),
+            AofPurpose::Step(chain) => {
+                self.step_done(chain, result, outbox);
+                return self.poll_shutdown(context, outbox);
+            }
             AofPurpose::Start(step) => {
                 return self.advance_start(outbox, |start, files, outbox| {
                     start.handle_result(step, result, files, outbox)
@@ -404,7 +407,15 @@ impl Aof {
             rewrite.fail_if_old_file_incomplete(appender, files, outbox)
         }
         self.poll_reload(outbox);
-        if self.appender.is_shutting_down() && self.appender.finish(context, outbox) {
+        self.poll_shutdown(context, outbox);
+    }
+
+    /// Continues a shutdown that has waited for the AOF, once the files are final.
+    fn poll_shutdown(&mut self, context: AofContext, outbox: &mut Outbox) {
+        if self.appender.is_shutting_down()
+            && self.appender.finish(context, outbox)
+            && !self.rewrite.is_installing()
+        {
             self.appender.set_shutting_down(false);
             outbox.then(Followup::ContinueShutdown);
         }
@@ -509,7 +520,7 @@ impl Aof {
         }
     }
 
-    /// Cancels any rewrite and syncs the AOF before a shutdown.
+    /// Ends any rewrite and syncs the AOF before a shutdown.
     pub(crate) fn end(
         &mut self,
         force: bool,
@@ -544,14 +555,18 @@ impl Aof {
                     return AofShutdown::Unfinished;
                 }
             }
-            let text = "There is a child saving an .aof. Killing it!";
-            outbox.log(LogLevel::Warning, text);
-            self.cancel_rewrite(outbox);
+            // After a canceled installation, either manifest could be on disk. The size of the
+            // files, which proves a complete copy after the restart, would then be unknown.
+            if force || !self.rewrite.is_installing() {
+                let text = "There is a child saving an .aof. Killing it!";
+                outbox.log(LogLevel::Warning, text);
+                self.cancel_rewrite(outbox);
+            }
         }
         let text = "Calling fsync() on the AOF file.";
         outbox.log(LogLevel::Notice, text);
         self.appender.set_shutting_down(true);
-        if self.appender.finish(context, outbox) {
+        if self.appender.finish(context, outbox) && !self.rewrite.is_installing() {
             self.appender.set_shutting_down(false);
             return AofShutdown::Safe;
         }

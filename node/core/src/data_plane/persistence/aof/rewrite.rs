@@ -83,6 +83,11 @@ impl Rewrite {
         self.phase != Phase::Idle
     }
 
+    /// Returns whether the finished snapshot is replacing the base file.
+    pub(super) fn is_installing(&self) -> bool {
+        self.phase == Phase::Finishing
+    }
+
     /// Returns whether the rewrite is waiting to start its snapshot.
     pub(super) fn wants_snapshot(&self) -> bool {
         self.phase == Phase::Queued
