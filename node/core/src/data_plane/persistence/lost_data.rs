@@ -98,13 +98,7 @@ impl LostData {
         if !owner || replicas == 0 || timeout.is_zero() {
             return;
         }
-        self.recovery = Some(Recovery {
-            loaded,
-            since: outbox.now.instant,
-            offers: BTreeMap::new(),
-            stage: Stage::Collecting(outbox.now.instant),
-        });
-        outbox.send_to_control(ToControl::DataLost(true));
+        self.collect_offers(loaded, outbox);
         if let Some(LoadedCopy { offset, .. }) = loaded {
             let text = format!("Checking whether a replica is ahead of the loaded offset {offset}");
             return outbox.log(LogLevel::Notice, text);
@@ -114,6 +108,27 @@ impl LostData {
              which may still have the data, to take over."
         );
         outbox.log(LogLevel::Warning, text);
+    }
+
+    /// Like [`Self::begin`], for a replica that was promoted without its data. The other nodes of the
+    /// shard may not be known as its replicas yet.
+    pub(crate) fn begin_after_promotion(&mut self, timeout: Duration, outbox: &mut Outbox) {
+        if !timeout.is_zero() {
+            self.collect_offers(None, outbox);
+            let text =
+                "This node was promoted without its data. Waiting for a replica to take over.";
+            outbox.log(LogLevel::Warning, text);
+        }
+    }
+
+    fn collect_offers(&mut self, loaded: Option<LoadedCopy>, outbox: &mut Outbox) {
+        self.recovery = Some(Recovery {
+            loaded,
+            since: outbox.now.instant,
+            offers: BTreeMap::new(),
+            stage: Stage::Collecting(outbox.now.instant),
+        });
+        outbox.send_to_control(ToControl::DataLost(true));
     }
 
     /// Returns whether this primary has restarted and is waiting for a replica to take

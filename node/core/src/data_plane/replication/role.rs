@@ -109,6 +109,13 @@ impl DataPlane {
             format!("Setting secondary replication ID to {second}, valid up to offset: {}. New replication ID is {id}", offset.0 + 1),
         );
         self.replica_ttl_keys.clear();
+        // A full resync can discard the data while the election is under way.
+        if self.lineage.is_discarded() && self.settings.cluster_enabled && self.sync.is_none() {
+            self.mark_diverged("this node was promoted during a full resync");
+            let timeout = self.settings.lost_data_timeout;
+            self.lost_data
+                .begin_after_promotion(timeout, &mut self.outbox);
+        }
         self.update_sync_role();
         SlotMigrator::of(self).handle_promotion();
         StatusReporter::of(self).report();

@@ -52,6 +52,40 @@ fn replica_that_never_synced_is_promoted_only_by_takeover() {
 }
 
 #[test]
+fn replica_emptied_during_its_election_yields_to_a_node_with_the_data() {
+    let mut world = cluster_with_voters(3, 1);
+    for number in 0..10 {
+        ok(&mut world, A, &format!("SET key{number} value"));
+    }
+    world.wait_for(1000, World::replicas_caught_up);
+    let digest = world.digest_of(A);
+    ok(
+        &mut world,
+        B,
+        "CONFIG SET repl-diskless-load flush-before-load key-load-delay 1000000",
+    );
+    ok(&mut world, A, "CONFIG SET repl-diskless-sync-delay 2");
+    ok(&mut world, A, "DEBUG CHANGE-REPL-ID");
+    world.reset_replication_link(B).unwrap();
+    world.advance_ms(1200);
+    ok(&mut world, B, "CLUSTER FAILOVER FORCE");
+    // The control plane wins the election before it learns of the resync.
+    world.suspend_control_inbox(B);
+    world.suspend_data_inbox(B);
+    world.suspend_data_inbox(A);
+
+    world.wait_for(3000, |world| {
+        world.digest_of(B) != digest && world.is_primary(B)
+    });
+    world.resume_data_inbox(A).unwrap();
+    world.resume_data_inbox(B).unwrap();
+    world.resume_control_inbox(B).unwrap();
+    world.wait_for(60_000, World::is_fully_healthy);
+    world.advance_ms(30_000);
+    assert_eq!([A, B, C].map(|host| world.digest_of(host)), [digest; 3]);
+}
+
+#[test]
 fn failed_arbiter_does_not_stop_the_cluster() {
     let mut world = cluster(3, 1);
     make_arbiter(&mut world, C);
