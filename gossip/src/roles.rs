@@ -204,8 +204,13 @@ impl Roles {
         {
             return;
         }
-        let may_move =
-            cx.config.allow_replica_migration || outcome.claimed == outcome.from_my_shard;
+        // A successor within the shard may have gained further slots since its promotion.
+        let is_successor = nodes
+            .get(claimant)
+            .is_some_and(|it| it.shard == nodes.me().shard);
+        let may_move = is_successor
+            || cx.config.allow_replica_migration
+            || outcome.claimed == outcome.from_my_shard;
         let loses = emptied && may_move;
         if (loses || has_missed_failover(nodes, slots, claimant))
             && self.follow(nodes, slots, cx, claimant)

@@ -397,3 +397,19 @@ fn former_primary_that_learns_of_a_moved_slot_last_rejoins_its_own_shard() {
     world.wait_for(10_000, |world| !world.is_primary(A));
     assert!(world.follows(A, D));
 }
+
+#[test]
+fn former_primary_follows_a_successor_that_has_gained_a_slot() {
+    let mut world = cluster(&[A]);
+    world.kill(A);
+    world.wait_for(10_000, |world| world.is_primary(D));
+    world.advance_ms(500);
+    assert_eq!(
+        world.cmd(D, &format!("CLUSTER SETSLOT 6000 NODE {}", id(D))),
+        OK
+    );
+    world.advance_ms(3000);
+    world.append_conf(A, "\ncluster-allow-replica-migration no\n");
+    world.restart(A).unwrap();
+    world.wait_for(10_000, |world| world.follows(A, D));
+}
