@@ -12,6 +12,7 @@ pub mod disk;
 pub mod link;
 pub mod messages;
 mod slot_migration;
+mod topology;
 
 pub use cluster_request::{ClusterCall, ClusterRequest};
 #[doc(hidden)]

@@ -20,6 +20,7 @@ use crate::cluster_request::ClusterCall;
 #[doc(hidden)]
 #[expect(deprecated, reason = "kept for compatibility")]
 pub use crate::compat::AdminRequest;
+pub use crate::topology::Topology;
 
 /// An ID that matches a request to its response. The data plane allocates it.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
@@ -46,8 +47,7 @@ pub enum ToData {
         port: u16,
     },
     /// Pause client writes for a manual failover, so that the replication offset stops. The data
-    /// plane replies immediately with [`ToControl::PausedAt`], because no write is in progress
-    /// while it handles a message.
+    /// plane replies with [`ToControl::PausedAt`] once no write is in progress.
     PauseWrites {
         /// The time at which to resume if no [`ToData::ResumeWrites`] arrives.
         until: Instant,
@@ -133,9 +133,11 @@ pub enum ToData {
     /// Whether the voters may still give this node slots that it requested before a restart. While
     /// `true`, the keys of an interrupted import must be kept.
     MayReceiveSlots(bool),
-    /// The state of synchronous replication, or `None` if the cluster has no voters. Precedes the
-    /// role change and the slot map that result from the same record.
+    /// The state of synchronous replication, or `None` if the cluster has no voters.
     Sync(Option<Box<SyncView>>),
+    /// A role change, [`ToData::View`] and [`ToData::Sync`] that result from the same event, and
+    /// must take effect together.
+    Topology(Box<Topology>),
 }
 
 /// A message from the data plane to the control plane.

@@ -15,7 +15,7 @@ use shoal_resp::Version;
 use shoal_slots::Instant;
 
 use super::event::Generation;
-use crate::messages::{Ticket, ToData};
+use crate::messages::{Ticket, ToData, Topology};
 
 /// A client that waits in `CLUSTER SAVECONFIG`. The fields are the save of nodes.conf that it waits
 /// for, the ID of its request, and its RESP version.
@@ -47,6 +47,8 @@ pub(super) struct Barrier {
     next: Instant,
     transmits: VecDeque<(Generation, Transmit)>,
     to_data: VecDeque<(Generation, ToData)>,
+    /// Whether the last message in `to_data` results from the current call into the control plane.
+    may_merge: bool,
     /// Clients whose `CLUSTER SAVECONFIG` is the only reason for a save. If that save fails, they
     /// get an error and the node keeps running.
     clients: Vec<SaveClient>,
@@ -149,7 +151,19 @@ impl Barrier {
     }
 
     pub(super) fn send_to_data(&mut self, message: ToData) {
-        self.to_data.push_back((self.durable, message));
+        if core::mem::replace(&mut self.may_merge, true)
+            && let Some(last) = self.to_data.back_mut()
+            && let Some(merged) = Topology::merge(&last.1, &message)
+        {
+            *last = (self.durable, merged);
+        } else {
+            self.to_data.push_back((self.durable, message));
+        }
+    }
+
+    /// Keeps the queued messages from being merged with later ones, whose saves would delay them.
+    pub(super) const fn finish_call(&mut self) {
+        self.may_merge = false;
     }
 
     pub(super) fn poll_transmit(&mut self) -> Option<Transmit> {

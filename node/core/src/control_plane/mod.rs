@@ -331,6 +331,7 @@ impl ControlPlane {
         self.finish_call();
         if self.views.deadline().is_some_and(|due| due <= now.instant) {
             self.send_view();
+            self.barrier.finish_call();
         }
     }
 
@@ -552,7 +553,9 @@ impl ControlPlane {
         // Forward the coordinator's output before checking the primary's address. If that address
         // has changed, the data plane must receive the change before `PrimaryConfirmed`.
         self.drain_coordinator();
-        self.send_sync_view();
+        if self.send_sync_view() {
+            self.send_view();
+        }
         self.handle_voter_events();
         if self.config.sentinel_port() != 0
             && self.reported_forgotten != self.gossip().is_forgotten()
@@ -565,6 +568,7 @@ impl ControlPlane {
             Progress::Pinged => self.drain_coordinator(),
             Progress::Confirmed(ticket) => self.send_to_data(ToData::PrimaryConfirmed(ticket)),
         }
+        self.barrier.finish_call();
     }
 
     fn drain_coordinator(&mut self) {
@@ -658,13 +662,21 @@ impl ControlPlane {
         }
     }
 
-    /// Sends the state of synchronous replication to the data plane, if it has changed.
-    fn send_sync_view(&mut self) {
+    /// Sends the state of synchronous replication to the data plane, if it has changed. Returns
+    /// `true` if the shard has a new primary or epoch, so that the slot map must follow at once.
+    fn send_sync_view(&mut self) -> bool {
         let (old, new) = (self.reported_sync.as_ref(), self.coordinator.sync_view());
         let is_on = |view: Option<&SyncView>| view.is_some_and(|view| view.shard.is_some());
         let options = |view: Option<&SyncView>| view.map(|view| view.options);
         if old == new || !is_on(old) && !is_on(new) && options(old) == options(new) {
-            return;
+            return false;
+        }
+        let leader =
+            |view: Option<&SyncView>| view?.shard.as_ref().map(|it| (it.primary, it.epoch));
+        let has_new_leader = leader(old) != leader(new);
+        if has_new_leader {
+            self.views
+                .changed(self.now.instant, self.coordinator.gossip());
         }
         // The data plane must not act on a record that a restart could forget. The coordinator
         // requests the same save, but possibly after the output that has led here.
@@ -674,6 +686,7 @@ impl ControlPlane {
         self.reported_sync = new.cloned();
         let view = self.reported_sync.clone().map(Box::new);
         self.barrier.send_to_data(ToData::Sync(view));
+        has_new_leader
     }
 
     fn notice(&mut self, text: String) {

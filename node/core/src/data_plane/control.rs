@@ -17,8 +17,20 @@ use crate::messages::{ReplicationStatus, ToControl, ToData};
 
 impl DataPlane {
     pub(crate) fn apply_control(&mut self, message: ToData) {
+        self.dispatch_control(message);
+        self.poll_shutdown();
+    }
+
+    fn dispatch_control(&mut self, message: ToData) {
         self.slots_cache.handle_control(&message);
         match message {
+            ToData::Topology(topology) => {
+                for message in topology.into_messages() {
+                    self.dispatch_control(message);
+                    self.reconcile_clients();
+                    self.update_slow_path();
+                }
+            }
             ToData::View(view) => {
                 let previous = core::mem::replace(&mut self.view, view);
                 if has_lost_primary(&self.view) && !has_lost_primary(&previous) {
@@ -37,9 +49,6 @@ impl DataPlane {
                     SentinelUpdater::of(self).update();
                 }
                 if let Some(sync) = &mut self.sync {
-                    if sync.has_outdated_view() {
-                        self.pause.release(&mut self.clients, &self.outbox);
-                    }
                     sync.handle_view(&self.view);
                 }
                 Notifier::of(self).leaving_keys(&previous);
@@ -166,7 +175,6 @@ impl DataPlane {
                 self.clients.set_pushes_exempt(false);
             }
         }
-        self.poll_shutdown();
     }
 
     /// Returns the replication status that is reported to the control plane.

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use shoal_core::{
     AllocatorRequest, ClientId, ControlEventHandler, DataEventHandler, DataLinkId, DiskRequest,
     DriverOption, Generation, Lane, LazyFreeQueue, LinkInput, LogLevel, Lookup, PrimaryLinkInput,
-    ShutdownRequest, Ticket,
+    ShutdownRequest, Ticket, ToData,
 };
 use shoal_gossip::nodes_conf::NodesConfText;
 use shoal_gossip::{LinkChange, LinkId, Transmit};
@@ -52,6 +52,16 @@ impl Driver<'_, '_> {
             }
             busy = true;
         }
+    }
+
+    /// Traces and counts a message to the data plane. A combined message appears as its parts.
+    pub(super) fn record_to_data(&mut self, message: &ToData) {
+        if let ToData::Topology(topology) = message {
+            let parts = topology.clone().into_messages();
+            return parts.for_each(|part| self.record_to_data(&part));
+        }
+        self.trace.record(|| TraceEvent::ToData(message.clone()));
+        *self.world.views += u64::from(matches!(message, ToData::View(_)));
     }
 
     fn write_nodes_conf(&mut self, generation: Generation, text: NodesConfText, fsync: bool) {

@@ -370,8 +370,7 @@ impl Node {
             }
             busy |= driver.serve_control();
             while is_data_running && let Some(message) = driver.process.poll_to_data() {
-                driver.trace.record(|| TraceEvent::ToData(message.clone()));
-                *driver.world.views += u64::from(matches!(message, ToData::View(_)));
+                driver.record_to_data(&message);
                 let now = driver.world.now;
                 driver.process.data.handle_control(now, message);
                 busy = true;

@@ -98,9 +98,7 @@ impl DataPlane {
         if let Some(sync) = &self.sync {
             slow.set(
                 SlowPath::SYNC,
-                sync.refusal().is_some()
-                    || sync.has_outdated_view()
-                    || self.slot_migrations.pauses_writes(),
+                sync.refusal().is_some() || self.slot_migrations.pauses_writes(),
             );
         }
         self.slow_path = slow;

@@ -78,10 +78,6 @@ impl SyncChecks<'_> {
         let Some(sync) = self.sync.as_mut().filter(|_| accesses_data(spec, flags)) else {
             return Verdict::Run;
         };
-        // The next view redirects the client, which is better than an error during a manual failover.
-        if sync.has_outdated_view() {
-            return Verdict::Hold;
-        }
         let waits = self.clients.waits_for_commit(client);
         // A primary without a promotion may have lost data, so it serves no client at all.
         if let Some(text) = sync.refusal().filter(|text| waits || *text == NOT_PROMOTED) {

@@ -29,7 +29,7 @@ use core::time::Duration;
 use shoal_config::{Config, options};
 use shoal_coordinator::LocalCopy;
 use shoal_replication::{Replica, ShardState, SyncIdentity, SyncNode};
-use shoal_slots::{ClusterView, Incarnation, Instant, NodeId, ReplOffset, Role, SyncMode};
+use shoal_slots::{ClusterView, Incarnation, Instant, NodeId, ReplOffset, SyncMode};
 
 use crate::data_plane::{ClientId, Clients, LogLevel, Outbox, Pause};
 pub(crate) use checks::{NOT_PROMOTED, SyncChecks, Verdict, accesses_data};
@@ -57,8 +57,6 @@ pub(crate) struct SyncReplication {
     succession: Succession,
     /// Whether the cluster view gives this node's shard any slot.
     has_slots: bool,
-    /// This node's role in the cluster view.
-    routed_role: Role,
     links: Vec<Link>,
     /// On a replica with uncommitted data: the commit offset, and the time since which it is unchanged.
     unconfirmed: Option<(Option<ReplOffset>, Instant)>,
@@ -99,7 +97,6 @@ impl SyncReplication {
             role: SyncRole::Undecided,
             succession: Succession::default(),
             has_slots: false,
-            routed_role: Role::Primary,
             links: Vec::new(),
             unconfirmed: None,
             is_stalled: false,
@@ -125,7 +122,7 @@ impl SyncReplication {
     }
 
     pub(crate) fn handle_view(&mut self, view: &ClusterView) {
-        (self.has_slots, self.routed_role) = (!view.my_slots().is_empty(), view.my_role());
+        self.has_slots = !view.my_slots().is_empty();
         let is_suspected = |id: &NodeId| {
             let mut nodes = view.nodes().iter();
             nodes.any(|node| node.id == *id && (node.failing || node.suspected))
@@ -139,13 +136,6 @@ impl SyncReplication {
     /// or a new node must answer commands such as `DBSIZE` without replicas.
     fn is_empty_shard(&self) -> bool {
         self.node.shard().epoch == ShardState::NO_SLOTS && !self.has_slots
-    }
-
-    /// Returns whether the view still routes slots to this node, although the record has taken them.
-    pub(crate) fn has_outdated_view(&self) -> bool {
-        let shard = self.node.shard();
-        let is_routed = self.has_slots && self.routed_role == Role::Primary;
-        is_routed && (shard.primary != self.me || shard.epoch == ShardState::NO_SLOTS)
     }
 
     /// Returns whether this node is the serving primary of a shard with slots.
