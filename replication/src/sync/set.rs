@@ -264,6 +264,18 @@ impl SyncSet {
         self.timeout_at = deadlines.filter(|at| *at > now).min();
     }
 
+    /// Excludes `stall` from the time that replicas take to acknowledge, because the primary neither
+    /// sent nor received anything during it.
+    pub fn excuse(&mut self, stall: core::ops::Range<Instant>) {
+        for (_, since) in self
+            .replicas
+            .iter_mut()
+            .filter_map(|it| it.expected.as_mut())
+        {
+            *since += stall.end.since(stall.start.max(*since));
+        }
+    }
+
     /// Returns whether commits wait for `follower`. They do from before it is proposed (S5) until its
     /// removal is committed (S6).
     fn is_awaited(&self, follower: &Follower) -> bool {

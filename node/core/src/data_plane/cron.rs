@@ -12,21 +12,43 @@ use super::persistence::{aof::AofContext, loading::FullResync};
 use super::replication::slot_migration::SlotMigrator;
 use super::replication::{StatusReporter, handover::synced_replicas, slot_changes::SlotReplicator};
 use super::stats::hot_keys::Totals;
-use super::{DataPlane, Notifier, PrimaryLink, Settings, Unblocker};
+use super::{DataPlane, Gate, Notifier, PrimaryLink, Settings, Unblocker};
 use crate::messages::ToControl;
 
 /// Bytes per second that hash table compaction may move. This costs about 0.1% of a CPU core.
 const COMPACTION_BYTES_PER_SECOND: usize = 2 << 20;
 
-/// Generates `next_timer` and `fire_timers` from one list of `deadline => action` pairs, so that no
-/// timer can be missing from either. `now` is the current instant.
+/// The states of the gate in which a timer runs.
+#[derive(Clone, Copy)]
+enum Runs {
+    /// The timer changes neither the data, the role nor the routing.
+    Always,
+    /// The timer waits for scripts and transactions, but a reload needs it.
+    ForLoads,
+    /// The timer waits while the gate is closed.
+    Gated,
+}
+
+impl Runs {
+    #[inline]
+    const fn at(self, gate: &Gate) -> bool {
+        match self {
+            Self::Always => true,
+            Self::ForLoads => !gate.holds_loads(),
+            Self::Gated => !gate.is_closed(),
+        }
+    }
+}
+
+/// Generates `next_timer` and `fire_timers` from one list of `Runs: deadline => action` entries, so
+/// that no timer can be missing from either. `now` is the current instant.
 macro_rules! timers {
-    (|$plane:ident, $now:ident| $($due:expr => $fire:expr,)*) => {
+    (|$plane:ident, $now:ident| $($runs:ident: $due:expr => $fire:expr,)*) => {
         impl DataPlane {
             /// Returns the earliest deadline of all timers.
             pub(super) fn next_timer(&self) -> Option<Instant> {
                 let ($plane, $now) = (self, self.outbox.now.instant);
-                [$($due),*].into_iter().flatten().min()
+                [$($due.filter(|_| Runs::$runs.at(&$plane.gate))),*].into_iter().flatten().min()
             }
 
             /// Runs the actions of all timers in order. Each action checks its own deadline, and
@@ -34,7 +56,7 @@ macro_rules! timers {
             #[allow(clippy::no_effect, reason = "some timers only end a wait")]
             pub(super) fn fire_timers(&mut self) {
                 let $plane = self;
-                $({
+                $(if Runs::$runs.at(&$plane.gate) {
                     #[allow(unused_variables, reason = "most actions read the time themselves")]
                     let $now = $plane.outbox.now.instant;
                     $fire;
@@ -45,72 +67,70 @@ macro_rules! timers {
 }
 
 timers! { |plane, now|
-    plane.pause.deadline() => if plane.pause.expire(now) { plane.pause_changed() },
-    plane.clients.waiting().next_deadline() => while let Some(client) = plane.clients.waiting().expired(now) {
+    Always: plane.pause.deadline() => if plane.pause.expire(now) { plane.pause_changed() },
+    Always: plane.clients.waiting().next_deadline() => while let Some(client) = plane.clients.waiting().expired(now) {
         Unblocker::of(plane).end_wait(client, None);
     },
-    plane.migrations.due() => {
+    Gated: plane.migrations.due() => {
         plane.migrations.handle_timeout(plane.outbox.now);
         plane.advance_migrations();
     },
-    plane.slot_migrations.due(plane.settings.saving.key_delay) => SlotMigrator::of(plane).step(),
+    Gated: plane.slot_migrations.due(plane.settings.saving.key_delay) => SlotMigrator::of(plane).step(),
     // This timer ends the write pause that a snapshot causes when it has too much unwritten data.
     // It precedes the replication timers, so that they can resume applying the primary's stream at
     // once.
-    CowGauge::of(plane).due(now) => plane.check_cow_buffer(),
-    (CowGauge::of(plane).is_aborted_and_idle() && !plane.scripts.is_suspended() && !plane.is_loading())
+    Always: CowGauge::of(plane).due(now) => plane.check_cow_buffer(),
+    ForLoads: (CowGauge::of(plane).is_aborted_and_idle() && !plane.is_loading())
         .then_some(now) => Scheduler::of(plane).end_aborted_snapshot(),
-    plane.primary.poll_timeout() => {
+    Always: plane.primary.poll_timeout() => {
         plane.primary.handle_timeout(plane.outbox.now);
         plane.stream.note_growth();
     },
-    plane.upstream.as_ref().filter(|_| !plane.loading.is_starting()).and_then(|it| it.poll_timeout()) => {
+    Gated: plane.upstream.as_ref().filter(|_| !plane.loading.is_starting()).and_then(|it| it.poll_timeout()) => {
         if let Some(upstream) = plane.upstream.as_mut().filter(|_| !plane.loading.is_starting()) {
             upstream.link.handle_timeout(plane.outbox.now);
             plane.serve_link();
         }
     },
-    plane.scripts.due() => plane.advance_script(),
-    plane.large_payloads.due() => if plane.large_payloads.advance(&mut plane.keyspace, now) {
+    Always: plane.scripts.due() => plane.advance_script(),
+    Gated: plane.large_payloads.due() => if plane.large_payloads.advance(&mut plane.keyspace, now) {
         plane.pause.release(&mut plane.clients, &plane.outbox);
     },
-    // Skip active expiry and eviction while a long-running script is unfinished, because they would
-    // change the dataset in the middle of that script.
-    plane.expiry.due().filter(|_| !plane.scripts.is_suspended()) => {
-        if is_due(plane.expiry.due(), now) && !plane.scripts.is_suspended() {
+    Gated: plane.expiry.due() => {
+        if is_due(plane.expiry.due(), now) {
             plane.expire_keys(ExpireCycle::Fast);
         }
     },
-    plane.evictor.due().filter(|_| !plane.scripts.is_suspended()) => {
-        if is_due(plane.evictor.due(), now) && !plane.scripts.is_suspended() {
+    Gated: plane.evictor.due() => {
+        if is_due(plane.evictor.due(), now) {
             plane.evictor.cancel_step();
             plane.evict_keys();
         }
     },
-    plane.defrag.due() => plane.defrag.advance(&mut plane.keyspace, &mut plane.timing, plane.outbox.now),
-    plane.snapshots.due(&plane.primary, &plane.settings.saving) => Scheduler::of(plane).advance_snapshot(),
-    plane.snapshots.transfer.due(&plane.primary, now) => {
+    Gated: plane.defrag.due() => plane.defrag.advance(&mut plane.keyspace, &mut plane.timing, plane.outbox.now),
+    Always: plane.snapshots.due(&plane.primary, &plane.settings.saving) => Scheduler::of(plane).advance_snapshot(),
+    Always: plane.snapshots.transfer.due(&plane.primary, now) => {
         plane.snapshots.transfer.advance(&mut plane.primary, &mut plane.outbox);
     },
-    plane.loading.due(&plane.settings.saving).filter(|_| !plane.scripts.is_suspended()) => plane.advance_load(),
-    resync_due(plane.upstream.as_deref(), &plane.settings) => {
+    ForLoads: plane.loading.due(&plane.settings.saving) => plane.advance_load(),
+    Gated: resync_due(plane.upstream.as_deref(), &plane.settings) => {
         if is_due(resync_due(plane.upstream.as_deref(), &plane.settings), now) {
             FullResync::of(plane).advance();
             plane.serve_link();
         }
     },
-    plane.shutdown.due() => plane.poll_shutdown(),
-    plane.handover.due() => if plane.handover.is_waiting() {
+    Always: plane.shutdown.due() => plane.poll_shutdown(),
+    Gated: plane.handover.due() => if plane.handover.is_waiting() {
         plane.handover.advance(synced_replicas(&plane.primary, &plane.clients), &mut plane.outbox);
         plane.follow_up();
     },
     // The next three timers have empty actions, because they only need to wake the data plane. Every
     // call into the data plane ends by advancing synchronous replication, flushing the AOF and
     // resuming the writes that waited for replicas (`pending_work.rs`).
-    plane.sync.as_ref().and_then(|sync| sync.due(&plane.pause)) => {},
-    plane.aof.deadline() => {},
-    (plane.pause.for_replicas() && plane.primary.can_resume_writers(plane.outbox.now)).then_some(now) => {},
-    Some(plane.next_cron) => if plane.next_cron <= now {
+    Always: plane.sync.as_ref().and_then(|sync| sync.due(&plane.pause)) => {},
+    Always: plane.aof.deadline() => {},
+    Always: (plane.pause.for_replicas() && plane.primary.can_resume_writers(plane.outbox.now)).then_some(now) => {},
+    Always: Some(plane.next_cron) => if plane.next_cron <= now {
         plane.next_cron = now + plane.settings.cron_period;
         if !plane.cron_paused {
             let began = plane.timing.read();
@@ -144,7 +164,7 @@ impl DataPlane {
         let timeout = self.settings.timeout;
         self.clients
             .check_timeouts_and_limits(ticks_per_second, timeout, &mut self.outbox);
-        if !self.scripts.is_suspended() {
+        if !self.gate.is_closed() {
             self.expire_keys(ExpireCycle::Slow);
         }
         self.keyspace
@@ -168,9 +188,8 @@ impl DataPlane {
         Scheduler::of(self).begin_due_snapshots();
         if self.settings.cluster_enabled {
             SlotReplicator::of(self).poll();
-            let is_busy = self.scripts.is_suspended()
-                || self.pause.for_client()
-                || self.pause.for_full_buffer();
+            let is_busy =
+                self.gate.is_closed() || self.pause.for_client() || self.pause.for_full_buffer();
             if is_busy && self.sync.is_some() && self.is_replica() {
                 self.outbox.send_to_control(ToControl::ReplicaBusy);
             }

@@ -14,6 +14,7 @@
 //! | `replication` | roles, the stream, both ends of a link, the sync set, migrations |
 //! | `sentinel` | the Sentinel interface |
 //! | `stats` | counters, latency, the slow log, hot keys |
+//! | `gate` | the inputs that wait for a long script, a transaction or a reload |
 //! | `control`, `cron` | messages from the control plane; timers |
 //!
 //! Each field of [`DataPlane`] is a *component* that owns its state and borrows the other
@@ -37,6 +38,7 @@ mod driver_options;
 mod event;
 mod execution;
 mod followup;
+mod gate;
 mod outbox;
 mod pending_work;
 mod persistence;
@@ -90,6 +92,7 @@ use execution::names;
 use execution::prefetch::Batch;
 use execution::prepared::PreparedRequests;
 use execution::slow_path::SlowPath;
+use gate::{Gate, Input};
 use outbox::Outbox;
 use pending_work::PendingWork;
 use persistence::{aof, loading, lost_data, shutdown, snapshots};
@@ -215,6 +218,7 @@ pub struct DataPlane {
     /// The requests that an I/O thread has parsed. Empty outside of `with_prepared`.
     prepared: PreparedRequests,
     pause: Pause,
+    gate: Gate,
     slot_changes: slot_changes::SlotChanges,
     slots_cache: commands::cluster_slots::SlotsCache,
     /// The last replication status sent to the control plane, and when it was sent.
@@ -343,6 +347,7 @@ impl DataPlane {
             batch: Batch::default(),
             prepared: PreparedRequests::default(),
             pause: Pause::default(),
+            gate: Gate::default(),
             slot_changes: slot_changes::SlotChanges::default(),
             slots_cache: commands::cluster_slots::SlotsCache::default(),
             reported: None,
@@ -680,39 +685,38 @@ impl DataPlane {
 
     /// Reports that a client connection has closed for any reason, including [`DataEvent::Close`].
     pub fn handle_closed(&mut self, now: Now, client: ClientId) {
-        self.run_call(now, |plane| {
-            if let Some(session) = plane.clients.disconnect(client) {
-                plane.tracking.schedule_cleanup(client);
-                if plane
-                    .large_payloads
-                    .forget(Some(client), &mut plane.keyspace)
-                {
-                    plane.pause.release(&mut plane.clients, &plane.outbox);
-                }
-                if session.is_replica() {
-                    plane.primary.detach(now, key_of(client));
-                    let text = format!(
-                        "Connection with replica client id #{} lost.",
-                        session.number
-                    );
-                    plane.outbox.log(LogLevel::Notice, text);
-                    StatusReporter::of(plane).report();
-                }
-            }
-        });
+        self.run_call(now, |plane| plane.submit(Input::Closed(client)));
+    }
+
+    fn remove_client(&mut self, client: ClientId) {
+        let Some(session) = self.clients.disconnect(client) else {
+            return;
+        };
+        self.tracking.schedule_cleanup(client);
+        if self.large_payloads.forget(Some(client), &mut self.keyspace) {
+            self.pause.release(&mut self.clients, &self.outbox);
+        }
+        if session.is_replica() {
+            self.primary.detach(self.outbox.now, key_of(client));
+            let text = format!(
+                "Connection with replica client id #{} lost.",
+                session.number
+            );
+            self.outbox.log(LogLevel::Notice, text);
+            StatusReporter::of(self).report();
+        }
     }
 
     /// Handles an event on the link to the primary.
     pub fn handle_primary_link(&mut self, now: Now, input: PrimaryLinkInput<'_>) {
         self.run_timed_call(now, |plane| {
-            let Some(upstream) = &mut plane.upstream else {
-                return;
-            };
-            if let PrimaryLinkInput::Bytes(bytes) = input {
-                plane.stats.repl_input += bytes.len() as u64;
+            // Copy the bytes only if they have to wait.
+            if plane.gate.is_closed() {
+                let (generation, event) = (plane.outbox.primary_link_generation(), input.into());
+                plane.submit(Input::PrimaryLink { generation, event });
+            } else {
+                plane.apply_link_input(input);
             }
-            upstream.handle_input(input, &mut plane.outbox);
-            plane.serve_link();
         });
     }
 
@@ -728,7 +732,7 @@ impl DataPlane {
 
     /// Handles a message from the control plane.
     pub fn handle_control(&mut self, now: Now, message: ToData) {
-        self.run_call(now, |plane| plane.apply_control(message));
+        self.run_call(now, |plane| plane.submit(Input::Control(message)));
     }
 
     /// Returns the next message for the control plane.

@@ -89,6 +89,7 @@ pub(crate) struct Outbox {
     next_disk_ticket: u64,
     next_file: u64,
     next_ticket: u64,
+    primary_link_generation: u64,
 }
 
 impl Outbox {
@@ -102,6 +103,7 @@ impl Outbox {
             next_disk_ticket: 0,
             next_file: 0,
             next_ticket: 1,
+            primary_link_generation: 0,
         }
     }
 
@@ -114,7 +116,18 @@ impl Outbox {
     }
 
     pub(crate) fn push(&mut self, event: DataEvent) {
+        if matches!(
+            event,
+            DataEvent::ConnectPrimary { .. } | DataEvent::ClosePrimaryLink
+        ) {
+            self.primary_link_generation += 1;
+        }
         self.events.push_back(event);
+    }
+
+    /// Returns a number that changes whenever the connection to the primary is closed or replaced.
+    pub(crate) const fn primary_link_generation(&self) -> u64 {
+        self.primary_link_generation
     }
 
     pub(crate) fn log(&mut self, level: LogLevel, text: impl Into<String>) {

@@ -10,7 +10,6 @@
 
 use shoal_slots::Now;
 
-use super::replication::Propagator;
 use super::replication::slot_migration::SlotMigrator;
 use super::{DataEvent, DataPlane};
 
@@ -23,13 +22,12 @@ enum Step {
     /// Handles the queued `Followup` requests, with which one part of the data plane asks another
     /// to do some work.
     Followups,
+    /// Applies the inputs that have waited for a script, a transaction or a reload to end.
+    Gate,
     /// Serves clients that are blocked on keys which became ready.
     ReadyKeys,
     /// Executes the buffered input of clients that are no longer blocked.
     ResumedClients,
-    /// Propagates the writes of a transaction that will never finish. This happens when a client is
-    /// closed while its `EXEC` is waiting for a long-running script.
-    AbandonedTransaction,
     /// Advances atomic slot migrations, which includes sending them the writes of this call.
     SlotMigrations,
     /// Notifies the driver that replicas have new replication stream data to be sent.
@@ -54,10 +52,14 @@ enum Step {
 
 impl Step {
     /// Steps that may execute commands. They must run before any later client input is executed.
-    const EXECUTE: [Self; 3] = [Self::Followups, Self::ReadyKeys, Self::ResumedClients];
+    const EXECUTE: [Self; 4] = [
+        Self::Followups,
+        Self::Gate,
+        Self::ReadyKeys,
+        Self::ResumedClients,
+    ];
     /// Steps that propagate the effects of commands. No reply may be sent before them.
-    const PROPAGATE: [Self; 8] = [
-        Self::AbandonedTransaction,
+    const PROPAGATE: [Self; 7] = [
         Self::SlotMigrations,
         Self::Replicas,
         Self::Broadcasts,
@@ -76,7 +78,7 @@ impl Step {
             Self::Followups => plane.outbox.has_followups(),
             Self::ReadyKeys => plane.keyspace.has_ready(),
             Self::ResumedClients => plane.clients.has_resumed(),
-            Self::AbandonedTransaction => plane.stream.is_open() && !plane.scripts.is_suspended(),
+            Self::Gate => plane.gate.is_opening(),
             Self::SlotMigrations => plane.slot_migrations.is_running() && plane.stream.has_grown(),
             Self::Replicas => plane.stream.has_grown(),
             Self::Broadcasts => plane.tracking.has_broadcasts(),
@@ -106,9 +108,9 @@ impl Step {
             }
             Self::ReadyKeys => plane.serve_ready(),
             Self::ResumedClients => plane.run_resumed_clients(),
-            Self::AbandonedTransaction => {
+            Self::Gate => {
                 if self.is_pending(plane) {
-                    Propagator::of(plane).end_unit();
+                    plane.open_gate();
                 }
             }
             Self::SlotMigrations => SlotMigrator::of(plane).advance(),
@@ -197,11 +199,12 @@ impl DataPlane {
     fn finish_call(&mut self) {
         self.deferred = PendingWork::None;
         self.reconcile_clients();
-        // This loop condition deliberately omits `Step::ReadyKeys`. While a long-running script is
-        // unfinished, clients blocked on keys cannot be served. Their keys would stay ready, and
-        // the loop would never end.
-        let has_commands_to_resume =
-            |plane: &Self| plane.outbox.has_followups() || plane.clients.has_resumed();
+        // This loop condition deliberately omits `Step::ReadyKeys`. While the gate is closed,
+        // clients blocked on keys cannot be served. Their keys would stay ready, and the loop would
+        // never end.
+        let has_commands_to_resume = |plane: &Self| {
+            plane.outbox.has_followups() || plane.clients.has_resumed() || plane.gate.is_opening()
+        };
         loop {
             for step in Step::EXECUTE {
                 step.run(self);
@@ -223,6 +226,16 @@ impl DataPlane {
         }
         let now = self.outbox.now.instant;
         self.timing.end_iteration(now, self.stats.commands);
+    }
+
+    /// Performs the steps that end a call, except those that execute the commands of clients.
+    pub(crate) fn propagate(&mut self) {
+        self.follow_up();
+        self.reconcile_clients();
+        for step in Step::PROPAGATE {
+            step.run(self);
+        }
+        self.update_slow_path();
     }
 
     fn run_resumed_clients(&mut self) {

@@ -14,6 +14,7 @@ mod replicas;
 mod replies;
 mod restarts;
 mod scenarios;
+mod scripts;
 mod slot_states;
 
 use shoal_sim::{Connection, HostId, Options, World};

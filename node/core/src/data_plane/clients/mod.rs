@@ -884,6 +884,12 @@ impl Clients {
         self.count_memory_of(client);
     }
 
+    /// Stops all output and events for a session that outlives its connection.
+    pub(crate) fn note_disconnected(&mut self, client: ClientId) {
+        self.set_flag(client, Flags::DISCARD_OUTPUT | Flags::ANNOUNCED, true);
+        self.begin_closing(client);
+    }
+
     fn begin_closing(&mut self, client: ClientId) -> bool {
         let session = self.sessions.get_mut(client);
         let Some(session) = session.filter(|session| !session.is_closing()) else {

@@ -75,7 +75,7 @@ impl DataPlane {
         // Do not release replies that wait for an AOF sync while a transaction or script is
         // executing. Its writes enter the AOF only when it ends, so the AOF position that new
         // replies must wait for is not known yet.
-        if self.stream.is_open() && !self.scripts.is_suspended() {
+        if self.stream.is_open() && !self.gate.has_waiting_operation() {
             self.clients.changed =
                 self.clients.reconciles_barrier() || !self.clients.closing.is_empty();
         } else {

@@ -4,6 +4,8 @@
 //! The checks run in the same order as in Redis. Clients can observe the order, because a request
 //! that would fail several checks gets the error of the first.
 
+use std::borrow::Cow;
+
 use shoal_keyspace::command::{
     Attributes, CommandError, CommandFlags, CommandSpec, Handler, attributes, find_by_full_name,
 };
@@ -11,6 +13,7 @@ use shoal_resp::is_cross_protocol;
 
 use super::call::Flow;
 use super::holds::Holds;
+use super::owned_request::OwnedRequest;
 use super::routing::Router;
 use super::slow_path::SlowPath;
 use super::state_checks::StateChecks;
@@ -22,7 +25,7 @@ use crate::data_plane::clients::monitor::CommandSource;
 use crate::data_plane::clients::session::{Flags, Session};
 use crate::data_plane::clients::transactions::{Admission, Transaction};
 use crate::data_plane::dataset::evict::OUT_OF_MEMORY;
-use crate::data_plane::dataset::scripts::Busy;
+use crate::data_plane::gate::Busy;
 use crate::data_plane::persistence::snapshots::CowLimiter;
 use crate::data_plane::replication::refuse_replica;
 use crate::data_plane::replication::sync::{SyncChecks, Verdict, accesses_data};
@@ -141,8 +144,12 @@ impl DataPlane {
         if let Some(text) = Permissions::of(self).denial_reply(client, spec, args) {
             return Admission::of(self).reject(client, spec, &text);
         }
-        if self.slow_path.contains(SlowPath::SCRIPT) {
-            match self.scripts.is_busy_for(spec, self.is_loading()) {
+        let is_gated = self.gate.is_closed();
+        if is_gated {
+            match self
+                .gate
+                .check_command(spec, caller, &self.scripts, self.is_loading())
+            {
                 Some(Busy::Hold) => return Flow::Hold,
                 Some(Busy::Refuse(text)) => return Admission::of(self).reject(client, spec, text),
                 None => {}
@@ -174,7 +181,8 @@ impl DataPlane {
             }
             return Admission::of(self).redirect(client, spec, &text);
         }
-        if self.is_out_of_memory(client, spec, flags) {
+        // A command that passes the closed gate must not evict keys.
+        if !is_gated && self.is_out_of_memory(client, spec, flags) {
             return Admission::of(self).reject(client, spec, OUT_OF_MEMORY);
         }
         if self
@@ -264,6 +272,47 @@ impl DataPlane {
             self.feed_monitors(CommandSource::Client(client), true, spec, args);
         }
         flow
+    }
+
+    /// Checks a queued command of a transaction again, because the gate has been open since `EXEC`.
+    /// Returns `Ok(false)` if the command must wait.
+    ///
+    /// # Errors
+    /// Returns the command's error reply if this node can no longer execute it.
+    pub(crate) fn recheck_queued(
+        &mut self,
+        client: ClientId,
+        request: &OwnedRequest,
+        asking: bool,
+    ) -> Result<bool, Cow<'static, str>> {
+        let (spec, args) = (request.spec, request.args());
+        let flags = self
+            .scripts
+            .declared_flags(spec, args)
+            .unwrap_or(spec.flags);
+        if !accesses_data(spec, flags) {
+            return Ok(true);
+        }
+        if Holds::of(self).awaits_slot_state(client, spec, args) {
+            return Ok(false);
+        }
+        if let Some(text) = Router::of(self).reroute(client, request, asking) {
+            return Err(text.into());
+        }
+        let caller = self.clients.flags_of(client);
+        if let Some(text) = StateChecks::of(self).of_command(caller, spec, flags) {
+            return Err(text);
+        }
+        // Without the flag, the check treats the command as one that runs now.
+        self.clients.set_flag(client, Flags::MULTI, false);
+        let verdict = SyncChecks::of(self).check(client, spec, flags, args);
+        self.clients.set_flag(client, Flags::MULTI, true);
+        match verdict {
+            Verdict::Refuse(text) => Err(text.into()),
+            Verdict::Hold => Ok(false),
+            Verdict::Run => Ok(!self.pause.holds(flags.intersects(MAY_WRITE))
+                && !self.migrations.holds_back(spec, args)),
+        }
     }
 
     /// Completes a command that took the slow path: updates statistics, applies `CLIENT REPLY` and

@@ -146,11 +146,11 @@ impl DataPlane {
         // kinds:
         //
         // - A blocking command whose retry was postponed, for example by a pause.
-        // - An `EXEC` that had to wait for one of its queued commands, such as a long script.
+        // - An `EXEC` that was split by one of its queued commands, such as `MIGRATE`.
         if let Some(waiter) = session.waiter.take() {
             self.retry(client, waiter);
         } else if session.flags.contains(Flags::EXECUTING) {
-            self.resume_transaction(client);
+            self.resume_split_transaction(client);
         }
         let Some(session) = self.clients.get_mut(client).filter(can_run) else {
             return;

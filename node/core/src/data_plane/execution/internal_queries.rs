@@ -10,7 +10,6 @@ use shoal_resp::Args;
 use super::call::{Call, Flow};
 use super::state_checks::StateChecks;
 use crate::data_plane::clients::session::Flags;
-use crate::data_plane::dataset::scripts::Busy;
 use crate::data_plane::{ClientId, DataPlane, commands};
 
 impl DataPlane {
@@ -31,8 +30,8 @@ impl DataPlane {
         // The readiness probe sends `PING`, and must get the same `BUSY`, `LOADING` or other error
         // that a client would.
         if attributes(spec).contains(Attributes::HEALTH_CHECK) {
-            if let Some(Busy::Refuse(text)) = self.scripts.is_busy_for(spec, self.is_loading()) {
-                return Some(self.clients.error(client, text));
+            if let Some(script) = self.scripts.slow_script().filter(|_| !self.is_loading()) {
+                return Some(self.clients.error(client, script.busy_text()));
             }
             if let Some(text) = StateChecks::of(self).of_command(caller, spec, spec.flags) {
                 return Some(self.clients.error(client, &text));

@@ -36,8 +36,8 @@ bitflags! {
         const DISK = 1 << 7;
         /// A client is in `MONITOR` mode.
         const MONITORED = 1 << 8;
-        /// A long-running script is suspended between two time slices.
-        const SCRIPT = 1 << 9;
+        /// The gate is closed for a script, a transaction or a reload.
+        const GATE = 1 << 9;
         /// A new dataset is being loaded while the old one is still served.
         const ASYNC_LOADING = 1 << 10;
         /// A snapshot is running: writes may have to wait for it.
@@ -61,7 +61,7 @@ impl SlowPath {
         .union(Self::DEPARTED)
         .union(Self::MEMORY)
         .union(Self::MONITORED)
-        .union(Self::SCRIPT)
+        .union(Self::GATE)
         .union(Self::SLOT_STATS)
         .union(Self::SYNC);
 }
@@ -92,7 +92,7 @@ impl DataPlane {
         slow.set(SlowPath::MOVING, self.migrations.holds_keys());
         slow.set(SlowPath::DISK, StateChecks::of(self).disk_error().is_some());
         slow.set(SlowPath::MONITORED, !self.monitors.is_empty());
-        slow.set(SlowPath::SCRIPT, self.scripts.is_suspended());
+        slow.set(SlowPath::GATE, self.gate.is_closed());
         slow.set(SlowPath::SNAPSHOT, self.snapshots.is_writing());
         slow.set(SlowPath::SLOT_STATS, settings.slot_stats);
         if let Some(sync) = &self.sync {
@@ -110,6 +110,13 @@ impl DataPlane {
         // - A primary that is loading or does not serve yet may become a replica, whose primary has
         //   extended the TTLs. An AOF also contains the deletions.
         // - In import mode, the import source sends the deletions.
+        //
+        // A pause that begins or ends while an operation is suspended must not affect its commands.
+        let paused = self
+            .gate
+            .conditions()
+            .unwrap_or(slow)
+            .contains(SlowPath::PAUSED);
         let is_passive = !self.is_serving_primary() || slow.contains(SlowPath::LOADING);
         self.keyspace
             .set_replica(is_passive || paused || self.settings.import_mode);

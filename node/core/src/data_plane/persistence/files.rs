@@ -8,9 +8,9 @@ use shoal_slots::Now;
 use super::aof::{AofContext, AofPurpose, IgnoredFile};
 use super::loading::{FullResync, LoadStep};
 use super::snapshots::{Scheduler, SnapshotStep, TransferStep};
-use crate::data_plane::DataPlane;
 use crate::data_plane::clients::acl::{AclFile, AclStep};
 use crate::data_plane::replication::sync::FileStep;
+use crate::data_plane::{DataPlane, Input};
 use crate::disk::{DiskAnswer, DiskDone, DiskError, FileKey};
 use crate::messages::Ticket;
 
@@ -64,63 +64,59 @@ impl DataPlane {
     /// Handles the result of a disk operation that the data plane requested.
     pub fn handle_disk_result(&mut self, now: Now, answer: DiskAnswer) {
         self.run_call(now, |plane| {
-            let Some(purpose) = plane.outbox.purpose_of(answer.ticket) else {
-                return;
-            };
-            let (result, took) = (answer.result, answer.took);
-            match purpose {
-                DiskPurpose::Cleanup => {}
-                DiskPurpose::Acl { step, ticket } => {
-                    let path = plane.acl_path().unwrap_or_default();
-                    let file = AclFile::new(path, plane.process.pid, ticket);
-                    let (clients, outbox) = (&mut plane.clients, &mut plane.outbox);
-                    file.step_done(step, result, &mut plane.access, clients, outbox);
-                }
-                DiskPurpose::Aof(purpose) => {
-                    let context = AofContext::new(&plane.snapshots, plane.is_replica());
-                    plane
-                        .aof
-                        .handle_result(purpose, result, took, context, &mut plane.outbox);
-                }
-                DiskPurpose::Incarnation(step) => {
-                    if let Some(sync) = &mut plane.sync {
-                        sync.file.handle_result(step, result, &mut plane.outbox);
-                    }
-                }
-                DiskPurpose::IgnoredFile(what) => {
-                    let empty = plane.keyspace.total_keys() == 0 && !plane.is_replica();
-                    let (path, outbox) = (rdb_path(&plane.config), &mut plane.outbox);
-                    plane
-                        .aof
-                        .report_ignored_file(what, &result, &path, empty, outbox);
-                }
-                DiskPurpose::Snapshot { file, step } => {
-                    if FullResync::of(plane).file_step_done(file, step, &result) {
-                        return plane.serve_link();
-                    }
-                    let (config, outbox) = (&plane.config, &mut plane.outbox);
-                    if let Some(ended) = plane
-                        .snapshots
-                        .step_done(file, step, result, config, outbox)
-                    {
-                        Scheduler::of(plane).snapshot_ended(ended);
-                    }
-                }
-                DiskPurpose::Transfer { file, step } => {
-                    let (primary, outbox) = (&mut plane.primary, &mut plane.outbox);
-                    plane
-                        .snapshots
-                        .transfer
-                        .step_done(file, step, result, primary, outbox);
-                }
-                DiskPurpose::Load { file, step } => {
-                    let (saving, outbox) = (&plane.settings.saving, &mut plane.outbox);
-                    if let Some(file) = plane.loading.step_done(file, step, result, saving, outbox)
-                    {
-                        plane.file_loaded(file);
-                    }
-                }
+            if let Some(purpose) = plane.outbox.purpose_of(answer.ticket) {
+                plane.submit(Input::Disk(purpose, answer));
             }
         });
+    }
+
+    pub(crate) fn apply_disk_result(&mut self, purpose: DiskPurpose, answer: DiskAnswer) {
+        let (result, took) = (answer.result, answer.took);
+        match purpose {
+            DiskPurpose::Cleanup => {}
+            DiskPurpose::Acl { step, ticket } => {
+                let path = self.acl_path().unwrap_or_default();
+                let file = AclFile::new(path, self.process.pid, ticket);
+                let (clients, outbox) = (&mut self.clients, &mut self.outbox);
+                file.step_done(step, result, &mut self.access, clients, outbox);
+            }
+            DiskPurpose::Aof(purpose) => {
+                let context = AofContext::new(&self.snapshots, self.is_replica());
+                self.aof
+                    .handle_result(purpose, result, took, context, &mut self.outbox);
+            }
+            DiskPurpose::Incarnation(step) => {
+                if let Some(sync) = &mut self.sync {
+                    sync.file.handle_result(step, result, &mut self.outbox);
+                }
+            }
+            DiskPurpose::IgnoredFile(what) => {
+                let empty = self.keyspace.total_keys() == 0 && !self.is_replica();
+                let (path, outbox) = (rdb_path(&self.config), &mut self.outbox);
+                self.aof
+                    .report_ignored_file(what, &result, &path, empty, outbox);
+            }
+            DiskPurpose::Snapshot { file, step } => {
+                if FullResync::of(self).file_step_done(file, step, &result) {
+                    return self.serve_link();
+                }
+                let (config, outbox) = (&self.config, &mut self.outbox);
+                if let Some(ended) = self.snapshots.step_done(file, step, result, config, outbox) {
+                    Scheduler::of(self).snapshot_ended(ended);
+                }
+            }
+            DiskPurpose::Transfer { file, step } => {
+                let (primary, outbox) = (&mut self.primary, &mut self.outbox);
+                self.snapshots
+                    .transfer
+                    .step_done(file, step, result, primary, outbox);
+            }
+            DiskPurpose::Load { file, step } => {
+                let (saving, outbox) = (&self.settings.saving, &mut self.outbox);
+                if let Some(file) = self.loading.step_done(file, step, result, saving, outbox) {
+                    self.file_loaded(file);
+                }
+            }
+        }
     }
 }

@@ -16,6 +16,17 @@ use crate::data_plane::{DataEvent, DataPlane, LogLevel, PrimaryLinkInput};
 pub(super) const CONNECTION_ENDED: &str = "the connection to the primary was closed";
 
 impl DataPlane {
+    pub(crate) fn apply_link_input(&mut self, input: PrimaryLinkInput<'_>) {
+        let Some(upstream) = &mut self.upstream else {
+            return;
+        };
+        if let PrimaryLinkInput::Bytes(bytes) = input {
+            self.stats.repl_input += bytes.len() as u64;
+        }
+        upstream.handle_input(input, &mut self.outbox);
+        self.serve_link();
+    }
+
     /// Closes the connection to the primary, if there is one. The link then reconnects.
     pub(crate) fn close_primary_link(&mut self) {
         // While the dataset is being loaded at startup, there is no connection to close yet.
@@ -64,6 +75,9 @@ impl DataPlane {
 
     /// Applies received commands and forwards them to sub-replicas. Returns `true` if any ran.
     fn apply_stream(&mut self) -> bool {
+        if self.gate.is_closed() {
+            return false;
+        }
         let mut any = false;
         let lent = self.upstream.as_mut().and_then(|link| link.lend_received());
         if let Some(mut received) = lent {

@@ -203,6 +203,13 @@ impl PrimaryLink {
         }
     }
 
+    /// Pauses reading from the primary until the next [`Self::pace`].
+    pub(crate) fn pause(&mut self, outbox: &mut Outbox) {
+        if !core::mem::replace(&mut self.paused, true) {
+            outbox.push(DataEvent::PausePrimaryLink(true));
+        }
+    }
+
     /// Returns whether the primary must now be assigned a client ID for `CLIENT LIST`. The ID is
     /// assigned when the link first comes up.
     pub(crate) fn needs_client_id(&self) -> bool {

@@ -159,6 +159,13 @@ impl Stream {
         self.bytes.clear();
     }
 
+    /// Drops the buffered commands, after which the dataset no longer matches the stream.
+    pub(crate) fn discard_unit(&mut self) {
+        self.is_open = false;
+        self.commands.clear();
+        self.bytes.clear();
+    }
+
     /// Sets whether a script's subsequent writes go to the replicas, the AOF or both
     /// (`redis.set_repl`).
     pub(crate) const fn set_destinations(&mut self, destinations: Destinations) {

@@ -23,6 +23,7 @@ mod driver;
 mod dump_restore;
 mod extreme_arguments;
 mod failover;
+mod gate;
 mod hash_seed;
 mod hot_keys;
 mod import_mode;

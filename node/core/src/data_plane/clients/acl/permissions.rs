@@ -9,7 +9,6 @@ use shoal_resp::Args;
 use super::{Access, context_of};
 use crate::data_plane::clients::Clients;
 use crate::data_plane::clients::session::Flags;
-use crate::data_plane::dataset::scripts::Scripting;
 use crate::data_plane::execution::owned_request::encoded_len;
 use crate::data_plane::outbox::Outbox;
 use crate::data_plane::settings::Settings;
@@ -19,21 +18,16 @@ context! {
     /// The state needed to check a command's permissions and to log a denial.
     pub(crate) struct Permissions from DataPlane {
         mut { access: Access }
-        ref { clients: Clients, scripts: Scripting, settings: Settings, outbox: Outbox }
+        ref { clients: Clients, settings: Settings, outbox: Outbox }
     }
 }
 
 impl<'a> Permissions<'a> {
     /// Returns the ACL user whose permissions apply to a client's commands.
     ///
-    /// If the client disconnected while its script was running, this is the user that started the
-    /// script. Returns `None` for commands from the primary or the AOF, which are not checked.
+    /// Returns `None` for commands from the primary or the AOF, which are not checked.
     pub(crate) fn user_of(&self, client: ClientId) -> Option<&'a Arc<User>> {
-        if client.is_replay() {
-            return None;
-        }
-        let user = self.clients.get(client).map(|session| &session.user);
-        user.or_else(|| self.scripts.user())
+        self.clients.get(client).map(|session| &session.user)
     }
 
     pub(crate) const fn databases_from(&self, selected: usize) -> Databases {

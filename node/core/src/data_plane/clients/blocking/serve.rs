@@ -29,7 +29,7 @@ impl DataPlane {
 
     #[inline]
     pub(crate) fn serve_ready(&mut self) {
-        if self.keyspace.has_interests() && !self.scripts.is_suspended() {
+        if self.keyspace.has_interests() && !self.gate.is_closed() {
             self.serve_ready_keys();
         }
     }

@@ -3,19 +3,22 @@
 //! A transaction runs atomically. Its writes reach the replicas and the AOF as one block, called a
 //! *unit*.
 //!
-//! There is one exception. If a queued command has to wait for the control plane (as
-//! `CLUSTER RESET` does) or the driver, the transaction is *suspended*: it stops until the result
-//! arrives, and other clients run meanwhile.
+//! A queued command may be unable to complete at once. There are two cases:
+//!
+//! - A long script, or a command that only waits for a reply (such as `CLUSTER INFO`), *suspends* the
+//!   transaction. The gate stays closed meanwhile, so the transaction is still atomic.
+//! - A command that needs the gate to be open (such as `CLUSTER RESET` or `MIGRATE`) *splits* the
+//!   transaction. Other clients run meanwhile, so each later command is checked again.
 
 use shoal_acl::Context;
-use shoal_keyspace::command::Handler;
+use shoal_keyspace::command::{Attributes, Handler, attributes};
 use shoal_slots::ReplOffset;
 
 use super::{Queued, Transaction};
 use crate::data_plane::clients::acl::Permissions;
 use crate::data_plane::clients::blocked::Blocked;
 use crate::data_plane::clients::monitor::CommandSource;
-use crate::data_plane::clients::session::{Flags, Session};
+use crate::data_plane::clients::session::Flags;
 use crate::data_plane::execution::KnownKeys;
 use crate::data_plane::execution::call::{Call, Flow};
 use crate::data_plane::execution::recorder::Recorder;
@@ -24,6 +27,30 @@ use crate::data_plane::persistence::snapshots::CowLimiter;
 use crate::data_plane::replication::Propagator;
 use crate::data_plane::replication::note_offset;
 use crate::data_plane::{ClientId, DataPlane, Notifier};
+
+/// A transaction after `EXEC`, or the part of one since it was last split.
+#[derive(Debug)]
+pub(crate) struct RunningTransaction {
+    transaction: Box<Transaction>,
+    /// The replication offset before the first command.
+    offset: ReplOffset,
+    /// The time that all commands see, so that no key expires between two of them.
+    unix_micros: u64,
+    began_as_primary: bool,
+    is_split: bool,
+}
+
+impl RunningTransaction {
+    fn new(plane: &DataPlane, transaction: Box<Transaction>, is_split: bool) -> Self {
+        Self {
+            transaction,
+            offset: plane.primary.offset(),
+            unix_micros: plane.outbox.now.unix_micros,
+            began_as_primary: !plane.is_replica(),
+            is_split,
+        }
+    }
+}
 
 /// Handles `EXEC`.
 pub(crate) fn exec(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
@@ -52,42 +79,56 @@ pub(crate) fn exec(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         return Flow::Next;
     }
     plane.clients.reply(client).array(transaction.queue.len());
-    plane.execute_queued(client, transaction)
+    plane.execute_queued(client, RunningTransaction::new(plane, transaction, false))
 }
 
 impl DataPlane {
-    /// Executes the remaining commands of a transaction, and suspends it if one of them blocks.
-    fn execute_queued(&mut self, client: ClientId, mut transaction: Box<Transaction>) -> Flow {
-        let offset = self.primary.offset();
+    /// Executes the remaining commands of a transaction, until one of them has to wait.
+    fn execute_queued(&mut self, client: ClientId, mut running: RunningTransaction) -> Flow {
         self.stream.begin_unit();
-        while let Some(queued) = transaction.queue.pop_front() {
-            let request = &queued.request;
-            if self.migrations.holds_back(request.spec, request.args()) {
-                // Wait, because one of this command's keys is being migrated. The migration began
-                // while an earlier command of the transaction was blocked.
-                transaction.queue.push_front(queued);
-                self.clients.block(client, Blocked::Paused);
-                self.pause.hold(client);
-            } else {
-                self.execute_one(client, &queued, transaction.asking);
-            }
-            let Some(session) = self.clients.get_mut(client) else {
-                break;
+        let asking = running.transaction.asking;
+        while let Some(queued) = running.transaction.queue.pop_front() {
+            let spec = queued.request.spec;
+            let may_run = match running.is_split {
+                true => self.recheck_queued(client, &queued.request, asking),
+                false => Ok(true),
             };
-            if session.blocked.is_some() {
-                session.transaction = Some(transaction);
-                let in_script = session.blocked == Some(Blocked::Script);
-                session.flags.insert(Flags::EXECUTING);
-                // Other clients run while this command is blocked, so propagate the transaction's
-                // earlier writes now. A long-running script is the exception: no other client runs
-                // during it, so all writes can stay in one `MULTI`/`EXEC` block.
-                if !in_script {
-                    self.end_unit_of(client, offset);
+            match may_run {
+                Ok(true) => self.execute_one(client, &queued, asking),
+                Ok(false) => {
+                    running.transaction.queue.push_front(queued);
+                    self.clients.block(client, Blocked::Paused);
+                    self.pause.hold(client);
                 }
-                return Flow::Stop;
+                Err(text) => {
+                    self.clients.errors.count(text.as_bytes());
+                    self.clients.error(client, &text);
+                }
             }
+            // A closed client is no longer blocked, but its script goes on.
+            let script = self.scripts.is_running().then_some(Blocked::Script);
+            let Some(blocked) = script.or_else(|| self.clients.get(client)?.blocked) else {
+                continue;
+            };
+            self.clients.set_flag(client, Flags::EXECUTING, true);
+            // The commands that change the cluster are those that a script may not call.
+            let changes_cluster = attributes(spec).contains(Attributes::DENY_SCRIPT);
+            match blocked {
+                Blocked::Script => self.gate.keep(running),
+                Blocked::Admin(ticket) | Blocked::Driver(ticket) if !changes_cluster => {
+                    self.suspend_operation(client, Some(ticket));
+                    self.gate.keep(running);
+                }
+                _ => {
+                    self.end_writes(client, &running);
+                    if let Some(session) = self.clients.get_mut(client) {
+                        session.transaction = Some(running.transaction);
+                    }
+                }
+            }
+            return Flow::Stop;
         }
-        self.end_unit_of(client, offset);
+        self.end_writes(client, &running);
         self.clients.end_transaction(client);
         if self.clients.flags_of(client).contains(Flags::CLOSING) {
             Flow::Stop
@@ -96,12 +137,25 @@ impl DataPlane {
         }
     }
 
+    fn end_writes(&mut self, client: ClientId, running: &RunningTransaction) {
+        // A replica produces no stream, so these writes never get an offset.
+        if running.began_as_primary && self.is_replica() && self.stream.has_buffered_writes() {
+            self.mark_diverged("a transaction has both written and made this node a replica");
+        }
+        self.end_unit_of(client, running.offset);
+    }
+
     /// Propagates the buffered writes of a transaction or script to the replicas and the AOF as one
     /// atomic block.
     ///
     /// `offset` is the replication offset before the writes. If the offset has grown since then,
     /// the client's next `WAIT` waits for the new offset.
     pub(crate) fn end_unit_of(&mut self, client: ClientId, offset: ReplOffset) {
+        if self.gate.holds_demotion() && self.stream.has_buffered_writes() {
+            // The new primary lacks these writes, so they must not be acknowledged. They put this
+            // node's offset beyond the shared history, which forces a full resync.
+            self.clients.close_now(client, &mut self.outbox);
+        }
         Propagator::of(self).end_unit();
         if self.primary.offset() > offset {
             note_offset(&mut self.clients, client, &self.primary, &self.aof);
@@ -152,22 +206,35 @@ impl DataPlane {
             .limit_output_in_transaction(client, start, &mut self.outbox);
     }
 
-    /// Executes the rest of a transaction after one of its commands blocked and has now completed.
-    pub(crate) fn resume_transaction(&mut self, client: ClientId) {
-        let Some(session) = self.clients.get_mut(client) else {
-            return;
-        };
-        session.flags.remove(Flags::EXECUTING);
-        let start = session.output.len();
-        let Some(transaction) = session.transaction.take() else {
-            return;
-        };
-        self.execute_for(client, |plane| plane.execute_queued(client, transaction));
-        let waits = |session: &Session| session.blocked.is_some();
-        if !self.clients.get(client).is_some_and(waits) {
-            self.finish_command(client, start);
+    /// Continues a transaction after the command that split it has completed.
+    pub(crate) fn resume_split_transaction(&mut self, client: ClientId) {
+        if self.gate.is_closed() {
+            self.clients.block(client, Blocked::Paused);
+            return self.pause.hold(client);
+        }
+        let session = self.clients.get_mut(client);
+        if let Some(transaction) = session.and_then(|it| it.transaction.take()) {
+            self.resume_transaction(client, RunningTransaction::new(self, transaction, true));
+            self.serve_ready();
+        }
+    }
+
+    /// Executes the remaining commands of a transaction that has waited.
+    pub(crate) fn resume_transaction(&mut self, client: ClientId, running: RunningTransaction) {
+        self.clients.set_flag(client, Flags::EXECUTING, false);
+        let start = self.clients.get(client).map_or(0, |it| it.output.len());
+        let now = core::mem::replace(&mut self.outbox.now.unix_micros, running.unix_micros);
+        self.execute_for(client, |plane| plane.execute_queued(client, running));
+        self.outbox.now.unix_micros = now;
+        match self
+            .clients
+            .get_mut(client)
+            .filter(|it| it.blocked.is_some())
+        {
+            Some(session) if session.flags.suppresses_reply() => session.output.truncate(start),
+            Some(_) => {}
+            None => _ = self.finish_command(client, start),
         }
         self.clients.announce(client, &mut self.outbox);
-        self.serve_ready();
     }
 }

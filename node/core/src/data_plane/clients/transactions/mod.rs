@@ -20,7 +20,7 @@ use crate::data_plane::execution::call::{Call, Flow};
 use crate::data_plane::execution::owned_request::OwnedRequest;
 
 pub(crate) use admission::Admission;
-pub(crate) use exec::exec;
+pub(crate) use exec::{RunningTransaction, exec};
 use watch::WatchedKey;
 pub(crate) use watch::{WatchedKeys, unwatch, watch};
 

@@ -11,7 +11,9 @@ use crate::data_plane::execution::call::{Call, Flow};
 use crate::data_plane::execution::reply::{Outcome, Reply};
 use crate::data_plane::outbox::Outbox;
 use crate::data_plane::persistence::snapshots::{Purpose, ReloadOptions, Scheduler};
+use crate::data_plane::replication::Propagator;
 use crate::data_plane::replication::stream::Stream;
+use crate::messages::Ticket;
 
 const NOT_POSITIVE: &str = "ERR value is out of range, must be positive";
 
@@ -30,10 +32,10 @@ pub(super) fn reload(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
             return Err(text.into());
         }
     }
-    plane.slot_migrations.fail_for_reload(call.now);
-    let ticket = plane.outbox.new_ticket();
+    let Some(ticket) = begin_reload(plane, call) else {
+        return Flow::Hold.into();
+    };
     let options = ReloadOptions { flush, merge };
-    plane.clients.block(call.client, Blocked::Job(ticket));
     if save {
         Scheduler::of(plane).want_snapshot(Purpose::Reload(ticket, options));
     } else {
@@ -44,12 +46,27 @@ pub(super) fn reload(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
 
 /// `DEBUG LOADAOF`: replaces the dataset with the contents of the AOF.
 pub(super) fn loadaof(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
-    plane.slot_migrations.fail_for_reload(call.now);
-    let ticket = plane.outbox.new_ticket();
-    plane.clients.block(call.client, Blocked::Job(ticket));
+    let Some(ticket) = begin_reload(plane, call) else {
+        return Flow::Hold.into();
+    };
     plane.aof.reload(ticket, &mut plane.outbox);
     plane.follow_up();
     Flow::Stop.into()
+}
+
+/// Blocks the client and closes the gate, so that no write falls between the file and its load.
+/// Returns `None` while another reload is running.
+fn begin_reload(plane: &mut DataPlane, call: &Call<'_>) -> Option<Ticket> {
+    if plane.gate.is_reloading() {
+        return None;
+    }
+    // The command splits a transaction, whose earlier writes must reach the AOF first.
+    Propagator::of(plane).end_unit();
+    plane.slot_migrations.fail_for_reload(call.now);
+    let ticket = plane.outbox.new_ticket();
+    plane.clients.block(call.client, Blocked::Job(ticket));
+    plane.gate.begin_reload(ticket);
+    Some(ticket)
 }
 
 /// Handles `DEBUG DIGEST`: returns a digest of the whole dataset.

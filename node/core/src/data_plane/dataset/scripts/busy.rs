@@ -1,17 +1,15 @@
 //! Long-running scripts.
 //!
 //! A script runs in time slices, and is *suspended* between them. The event loop runs meanwhile, so
-//! timers fire and a client can kill the script, but no command may observe its partial effects.
-//! Other commands wait, and fail with `BUSY` once the script has run for longer than
-//! `busy-reply-threshold`.
+//! a client can kill the script, but the gate is closed. Other commands wait, and fail with `BUSY`
+//! once the script has run for longer than `busy-reply-threshold`.
 
 use core::time::Duration;
 
-use shoal_keyspace::command::{CommandFlags, CommandSpec};
 use shoal_script::{Execution, Finished, Outcome};
 use shoal_slots::{Instant, Now, ReplOffset};
 
-use super::host::{Host, Restart, State};
+use super::host::{Host, KILLED, Restart, State};
 use super::replay::log_replay_error;
 use super::{BUSY_FUNCTION, BUSY_SCRIPT, Running, Scripting};
 use crate::data_plane::DataPlane;
@@ -20,7 +18,6 @@ use crate::data_plane::clients::session::Flags;
 use crate::data_plane::event::LogLevel;
 use crate::data_plane::execution::call::{Flow, printable};
 use crate::data_plane::outbox::Outbox;
-use crate::data_plane::persistence::snapshots::Scheduler;
 use crate::data_plane::settings::Settings;
 
 /// The delay between two time slices of a long-running script, during which the event loop runs. It
@@ -84,6 +81,7 @@ impl DataPlane {
             None => {
                 self.scripts.suspended = Some((execution.park(), script));
                 self.clients.block(client, Blocked::Script);
+                self.suspend_operation(client, self.scripts.awaited.map(|it| it.0));
                 Flow::Stop
             }
         }
@@ -98,12 +96,22 @@ impl DataPlane {
         if self.scripts.awaited.is_none() {
             self.resume_script(None);
         } else if self.scripts.running.as_ref().is_some_and(|it| it.killed) {
-            self.resume_script(Some(b"-ERR Script killed by user with SCRIPT KILL...\r\n"));
+            self.kill_script();
         } else if self
             .scripts
             .update_running_time(&self.settings, &mut self.outbox)
         {
             self.pause.release(&mut self.clients, &self.outbox);
+        }
+        self.abort_obstructing_script();
+    }
+
+    /// Ends the suspended script with an error. It cannot call any further command.
+    pub(crate) fn kill_script(&mut self) {
+        if let Some(running) = &mut self.scripts.running {
+            running.killed = true;
+            let answer = format!("-ERR {KILLED}\r\n");
+            self.resume_script(self.scripts.awaited.map(|_| answer.as_bytes()));
         }
     }
 
@@ -117,9 +125,11 @@ impl DataPlane {
         let Some((parked, mut script)) = self.scripts.suspended.take() else {
             return;
         };
+        self.gate.resume();
+        let client = script.state.client;
         let mut execution = parked.unpark();
         let now = core::mem::replace(&mut self.outbox.now, script.now);
-        let finished = self.execute_for(script.state.client, |plane| {
+        let finished = self.execute_for(client, |plane| {
             let Some(execution) = &mut execution else {
                 let (reply, outcome) = (MOVED_THREADS.to_vec(), Outcome::default());
                 return Some(Finished { reply, outcome });
@@ -132,6 +142,7 @@ impl DataPlane {
         self.outbox.now = now;
         let Some(finished) = finished else {
             self.scripts.suspended = execution.map(|execution| (execution.park(), script));
+            self.suspend_operation(client, self.scripts.awaited.map(|it| it.0));
             if self
                 .scripts
                 .update_running_time(&self.settings, &mut self.outbox)
@@ -140,7 +151,6 @@ impl DataPlane {
             }
             return;
         };
-        let client = script.state.client;
         self.end_script(execution, script, finished.outcome.error_counted);
         self.stats.commands += 1;
         if client.is_replay() {
@@ -152,17 +162,8 @@ impl DataPlane {
             self.clients
                 .enforce_reply_limit(client, start, &self.settings, &mut self.outbox);
             self.clients.unblock(client, self.outbox.now.instant);
-            // Shutdowns and snapshots cannot start while a script runs. Start any pending one now,
-            // before the next script could delay it again.
-            if !self.cron_paused
-                && let Some(request) = self.shutdown.take_wanted()
-            {
-                self.begin_shutdown(request);
-            }
-            Scheduler::of(self).begin_due_snapshots();
         }
-        self.pause.release(&mut self.clients, &self.outbox);
-        self.serve_ready();
+        self.continue_operation();
     }
 
     /// Propagates the writes of a finished script, and restores its caller's session.
@@ -190,15 +191,6 @@ impl DataPlane {
         }
         self.clients.errors.set_counted(error_counted);
     }
-}
-
-/// The handling of a command that arrives while a long-running script is unfinished.
-#[derive(Clone, Copy, Debug)]
-pub(crate) enum Busy {
-    /// Postpone the command.
-    Hold,
-    /// Reject the command with this error.
-    Refuse(&'static str),
 }
 
 impl Scripting {
@@ -237,20 +229,9 @@ impl Scripting {
         true
     }
 
-    /// Returns whether a command must be postponed or rejected because a script is running. Returns
-    /// `None` if the command may proceed.
-    pub(crate) fn is_busy_for(&self, spec: &CommandSpec, loading: bool) -> Option<Busy> {
-        let running = self.running.as_ref()?;
-        if loading && !spec.flags.contains(CommandFlags::LOADING) {
-            // Let the command continue to the loading check, because `LOADING` takes precedence
-            // over `BUSY`.
-            return None;
-        }
-        if !running.is_slow {
-            return Some(Busy::Hold);
-        }
-        let allowed = spec.flags.contains(CommandFlags::ALLOW_BUSY);
-        (!allowed).then(|| Busy::Refuse(running.busy_text()))
+    /// Returns the running script if it has exceeded `busy-reply-threshold`.
+    pub(crate) fn slow_script(&self) -> Option<&Running> {
+        self.running.as_ref().filter(|running| running.is_slow)
     }
 
     /// Kills the running script. `is_eval` is set for `SCRIPT KILL` and clear for `FUNCTION KILL`.

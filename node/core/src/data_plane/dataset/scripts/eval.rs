@@ -10,7 +10,6 @@ use super::busy::Suspended;
 use super::host::{Restrictions, State};
 use super::{Running, Sha, sha_of};
 use crate::data_plane::DataPlane;
-use crate::data_plane::clients::acl::Permissions;
 use crate::data_plane::clients::session::Flags;
 use crate::data_plane::dataset::evict::EvictResult;
 use crate::data_plane::execution::call::{Call, Flow, parse_i64};
@@ -157,11 +156,8 @@ fn execute(plane: &mut DataPlane, call: &Call<'_>, code: Code<'_>, keys: usize) 
             now: call.now,
         },
     );
-    if plane.scripts.is_suspended() {
-        let user = Permissions::of(plane).user_of(call.client).cloned();
-        if let Some(running) = &mut plane.scripts.running {
-            running.describe(call, name, user);
-        }
+    if let Some(running) = &mut plane.scripts.running {
+        running.describe(call, name);
     }
     flow
 }

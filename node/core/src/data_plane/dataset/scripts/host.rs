@@ -35,6 +35,7 @@ use crate::data_plane::{ClientId, DataPlane, Notifier};
 const TICKS_PER_SLICE: u32 = 10;
 /// The error that ends an abandoned run of a script. No client receives it.
 const RESTARTING: &str = "The script will be restarted";
+pub(super) const KILLED: &str = "Script killed by user with SCRIPT KILL...";
 
 /// The restrictions under which a script runs.
 #[derive(Clone, Copy, Debug)]
@@ -408,6 +409,16 @@ impl ScriptHost for Host<'_> {
         if self.state.restart == Restart::Required {
             return Err(Refused::new(RESTARTING));
         }
+        // A killed script runs until its next tick, and must not begin to write in that time.
+        if self
+            .plane
+            .scripts
+            .running
+            .as_ref()
+            .is_some_and(|it| it.killed)
+        {
+            return Err(self.refuse(None, KILLED));
+        }
         let spec = match self.plane.names.resolve(call.args) {
             Ok(spec) => spec,
             Err(error) => {
@@ -482,7 +493,7 @@ impl ScriptHost for Host<'_> {
         if running.killed {
             let text = "Lua script killed by user with SCRIPT KILL.";
             self.plane.outbox.log(LogLevel::Notice, text);
-            return Tick::Kill("Script killed by user with SCRIPT KILL...");
+            return Tick::Kill(KILLED);
         }
         let never_yields = self.plane.settings.busy_reply_threshold.is_zero()
             || self.state.client.is_replay() && !self.plane.is_loading();

@@ -11,9 +11,6 @@ mod host;
 pub(crate) mod manage;
 mod replay;
 
-use std::sync::Arc;
-
-use shoal_acl::User;
 use shoal_keyspace::command::{Attributes, CommandFlags, CommandSpec, attributes};
 use shoal_resp::{Args, Version};
 use shoal_script::{ParkedExecution, ScriptFlags, Scripts, sha1_hex};
@@ -24,7 +21,6 @@ use crate::data_plane::execution::call::Call;
 use crate::data_plane::{Clients, DataPlane, REDIS_VERSION};
 use crate::messages::Ticket;
 
-pub(crate) use busy::Busy;
 pub(crate) use functions::Functions;
 pub(crate) use replay::replay;
 
@@ -105,9 +101,6 @@ pub(crate) struct Running {
     pub(crate) wrote: bool,
     /// Whether the script came from the AOF or a replication link, which makes it unkillable.
     pub(crate) from_replication: bool,
-    /// The ACL user that started the script, kept in case the client disconnects. `None` during the
-    /// script's first time slice, and for a script from the primary or the AOF.
-    user: Option<Arc<User>>,
 }
 
 /// Scripting statistics for `INFO`.
@@ -134,14 +127,12 @@ impl Running {
             killed: false,
             wrote: false,
             from_replication: call.client.is_replay() || caller.contains(Flags::REPLICA),
-            user: None,
         }
     }
 
-    /// Copies the script's name, command and user. Called only if the script does not finish in its
+    /// Copies the script's name and command. Called only if the script does not finish in its
     /// first time slice, because shorter scripts never need the copies.
-    fn describe(&mut self, call: &Call<'_>, name: &[u8], user: Option<Arc<User>>) {
-        self.user = user;
+    fn describe(&mut self, call: &Call<'_>, name: &[u8]) {
         self.name = name.to_vec();
         self.command = call.args.iter().map(<[u8]>::to_vec).collect();
     }
@@ -158,23 +149,13 @@ impl Scripting {
     /// `busy-reply-threshold`, the result is the script's running time, because the script may be
     /// looping until the time changes.
     pub(crate) fn waited_micros(&self) -> u64 {
-        let slow = self.running.as_ref().filter(|running| running.is_slow);
+        let slow = self.slow_script();
         let waited = slow.map(|running| running.last_checked.since(running.started).as_micros());
         waited.map_or(0, |micros| u64::try_from(micros).unwrap_or(u64::MAX))
     }
 
-    /// Returns the ACL user that started the running script.
-    pub(crate) fn user(&self) -> Option<&Arc<User>> {
-        self.running.as_ref()?.user.as_ref()
-    }
-
     pub(crate) const fn is_running(&self) -> bool {
         self.running.is_some()
-    }
-
-    /// Returns whether a script has yielded and not finished yet.
-    pub(crate) const fn is_suspended(&self) -> bool {
-        self.suspended.is_some()
     }
 
     /// Checks whether the running script is waiting for the control plane or the driver to answer

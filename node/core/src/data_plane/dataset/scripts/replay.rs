@@ -16,8 +16,8 @@ use crate::data_plane::outbox::Outbox;
 use crate::data_plane::{ClientId, DataPlane, commands};
 
 /// Executes a scripting command from the primary or the AOF. If the command finishes in its first
-/// time slice, its reply is left in the scratch buffer `Clients::sink`. See
-/// [`is_suspended`](super::Scripting::is_suspended) for the other case.
+/// time slice, its reply is left in the scratch buffer `Clients::sink`. Otherwise it closes the
+/// gate.
 pub(crate) fn replay(plane: &mut DataPlane, db: usize, spec: &'static CommandSpec, args: Args<'_>) {
     plane.clients.sink.clear();
     plane.scripts.replay_db = db;

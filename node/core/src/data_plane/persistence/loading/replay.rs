@@ -47,7 +47,7 @@ impl DataPlane {
         budget: usize,
     ) -> Result<bool, AofLoadError> {
         for _ in 0..budget {
-            if self.scripts.is_suspended() {
+            if self.gate.holds_loads() {
                 return Ok(true);
             }
             match loader.next()? {

@@ -129,7 +129,7 @@ impl FullResync<'_> {
     }
 
     /// Discards the dataset and its replication history before the primary's snapshot is loaded.
-    fn discard_dataset(&mut self) {
+    pub(crate) fn discard_dataset(&mut self) {
         if let Some(sync) = self.sync {
             sync.node.begin_resync();
         }

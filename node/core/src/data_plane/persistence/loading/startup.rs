@@ -44,12 +44,8 @@ impl DataPlane {
             .open_rdb(path, LoadFor::Reload(ticket), loader, &mut self.outbox);
     }
 
-    /// Loads the next chunk of the file, if a step is due. Loading waits while a long-running
-    /// script is suspended partway.
+    /// Loads the next chunk of the file, if a step is due.
     pub(crate) fn advance_load(&mut self) {
-        if self.scripts.is_suspended() {
-            return;
-        }
         let now = self.outbox.now;
         let Some(piece) = self.loading.next_chunk(now.instant, &self.settings.saving) else {
             return;

@@ -20,9 +20,10 @@ impl DataPlane {
             request.save = Some(false);
         }
         let saves = (request.save).unwrap_or(!self.settings.saving.points.is_empty());
-        if saves && (self.scripts.is_suspended() || self.stream.is_open()) {
-            // Postpone the shutdown, because the final snapshot must not contain half of a script
-            // or transaction.
+        let may_end_soon = self.scripts.is_running() && self.scripts.slow_script().is_none();
+        if self.stream.is_open() && (saves || may_end_soon) {
+            // Postpone the shutdown, because the final files must not contain half of a script or
+            // transaction.
             return self.shutdown.want(options);
         }
         request.failover &= self.settings.cluster_enabled && !self.is_replica();
@@ -57,9 +58,9 @@ impl DataPlane {
         // Postpone the shutdown's failover in two cases:
         //
         // - A manual failover is already running.
-        // - A long-running script is unfinished. Its writes would follow the failover command,
+        // - A script or transaction is unfinished. Its writes would follow the failover command,
         //   which must be the last command in the replication stream.
-        let may_fail_over = !self.pause.for_failover() && !self.scripts.is_suspended();
+        let may_fail_over = !self.pause.for_failover() && !self.gate.is_closed();
         let (is_replica, outbox) = (self.is_replica(), &mut self.outbox);
         let step = self
             .shutdown

@@ -140,7 +140,6 @@ impl DataPlane {
         if self.slow_path.contains(SlowPath::SNAPSHOT)
             && CowLimiter::of(self).exceeds_limit()
             && !self.snapshots.throttle.is_pausing_writes()
-            && !self.scripts.is_suspended()
         {
             CowLimiter::of(self).restart_stall_timer();
             self.pause.by_snapshot(true);
@@ -397,13 +396,10 @@ fn unsaved_large_key<'a>(
 impl Scheduler<'_> {
     /// Cleans up an aborted snapshot, and then either reports its failure or retries it.
     ///
-    /// Does nothing while a long-running script is unfinished or a dataset is loading. The cleanup
-    /// may start another snapshot, which would then capture incomplete data.
+    /// Does nothing while a dataset is loading. The cleanup may start another snapshot, which would
+    /// then capture incomplete data.
     pub(crate) fn end_aborted_snapshot(&mut self) {
-        if !CowGauge::of(self).is_aborted_and_idle()
-            || self.scripts.is_suspended()
-            || LoadState::of(self).is_loading()
-        {
+        if !CowGauge::of(self).is_aborted_and_idle() || LoadState::of(self).is_loading() {
             return;
         }
         match self.cancel_job() {

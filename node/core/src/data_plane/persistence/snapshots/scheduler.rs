@@ -174,7 +174,7 @@ impl Scheduler<'_> {
     /// Starts the next waiting snapshot. Queued saves come first, then an AOF rewrite, and then a
     /// full resync.
     pub(crate) fn begin_next_job(&mut self) {
-        if self.scripts.is_suspended() {
+        if self.stream.is_open() {
             return;
         }
         if let Some(purpose) = self.snapshots.dequeue() {
@@ -189,11 +189,10 @@ impl Scheduler<'_> {
     /// Starts the next queued snapshot, or a background save that is due because of a save point or
     /// `BGSAVE SCHEDULE`.
     ///
-    /// Does nothing while a long-running script is unfinished. A snapshot taken then would contain
-    /// some of the script's writes. The AOF and the replicas would receive the same writes again
-    /// when the script ends, and apply them twice.
+    /// Does nothing during a script or transaction. A snapshot taken then would contain some of its
+    /// writes. The AOF and the replicas would receive them again at its end, and apply them twice.
     pub(crate) fn begin_due_snapshots(&mut self) {
-        if self.scripts.is_suspended() || self.stream.is_open() {
+        if self.stream.is_open() {
             return;
         }
         self.begin_next_job();
@@ -210,10 +209,7 @@ impl Scheduler<'_> {
     /// Starts a snapshot for replicas that wait for a full resync, unless one is running.
     pub(crate) fn begin_sync_if_wanted(&mut self) {
         let now = self.outbox.now;
-        if self.snapshots.is_busy()
-            || LoadState::of(self).is_loading()
-            || self.scripts.is_suspended()
-        {
+        if self.snapshots.is_busy() || LoadState::of(self).is_loading() || self.stream.is_open() {
             return;
         }
         let timed_fields = self.keyspace.has_field_ttls();
@@ -280,7 +276,7 @@ impl Scheduler<'_> {
         if self.lineage.is_discarded() {
             return;
         }
-        if self.aof.wants_snapshot() && !self.snapshots.is_busy() && !self.scripts.is_suspended() {
+        if self.aof.wants_snapshot() && !self.snapshots.is_busy() && !self.stream.is_open() {
             self.want_snapshot(Purpose::Rewrite);
             self.aof.cut(self.outbox);
             // After `appendonly yes`, the AOF starts to accept commands here, when its first

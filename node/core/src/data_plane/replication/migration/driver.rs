@@ -12,6 +12,9 @@ use crate::data_plane::{DataPlane, LogLevel};
 impl DataPlane {
     /// Advances all migrations, and deletes migrated keys unless writes are paused.
     pub(crate) fn advance_migrations(&mut self) {
+        if self.gate.is_closed() {
+            return;
+        }
         while !self.pause.is_active()
             && let Some(migrated) = self.migrations.next_migrated()
         {

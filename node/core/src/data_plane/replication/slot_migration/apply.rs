@@ -126,7 +126,7 @@ fn write(
     }
     if !plane.slow_path.is_empty() {
         plane.throttle_for_snapshot();
-        if plane.scripts.is_suspended()
+        if plane.gate.is_closed()
             || plane.pause.is_active()
             || CowLimiter::of(plane).waits_for_snapshot(client, spec, args)
         {

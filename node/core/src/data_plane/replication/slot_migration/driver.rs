@@ -11,7 +11,7 @@ use shoal_slots::{ClusterState, ClusterView, Role, SlotSet};
 use super::SlotMigrations;
 use super::export::ExportJob;
 use super::import::{ImportJob, Replication, replicas_have};
-use crate::data_plane::dataset::scripts::Scripting;
+use crate::data_plane::gate::Gate;
 use crate::data_plane::outbox::Followup;
 use crate::data_plane::persistence::aof::Aof;
 use crate::data_plane::persistence::loading::Loading;
@@ -33,7 +33,7 @@ context! {
             outbox: Outbox,
         }
         ref {
-            view: ClusterView, pause: Pause, scripts: Scripting, loading: Loading,
+            view: ClusterView, pause: Pause, gate: Gate, loading: Loading,
             upstream: Option<Box<PrimaryLink>>, settings: Settings,
             sync: Option<Box<SyncReplication>>,
         }
@@ -44,7 +44,7 @@ impl SlotMigrator<'_> {
     /// Acts on the inputs since the previous call, and on timeouts.
     #[inline]
     pub(crate) fn advance(&mut self) {
-        if !self.slot_migrations.is_idle() {
+        if !self.slot_migrations.is_idle() && !self.gate.is_closed() {
             self.advance_all();
         }
     }
@@ -91,8 +91,7 @@ impl SlotMigrator<'_> {
 
     /// Returns `true` if commands may be appended to the replication stream and the AOF now.
     pub(crate) fn may_propagate(&self) -> bool {
-        let is_busy = self.is_loading() || self.scripts.is_suspended();
-        self.is_primary() && !is_busy && !self.pause.for_handover_or_shutdown()
+        self.is_primary() && !self.is_loading() && !self.pause.for_handover_or_shutdown()
     }
 
     /// Advances an export that is not in the list. Returns `false` if it can be dropped.

@@ -88,6 +88,13 @@ impl DataPlane {
         let Some(set) = sync.node.set_mut() else {
             return;
         };
+        // The cron tick bounds the time between two calls, unless this node itself has stalled.
+        if let Some(last) = sync.last_advance.replace(now)
+            && let due = last + self.settings.cron_period
+            && due < now
+        {
+            set.excuse(due..now);
+        }
         if has_output || has_publishes {
             let barrier = set.barrier(start);
             debug_assert!(!is_serving || barrier == required);

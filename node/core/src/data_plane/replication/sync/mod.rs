@@ -71,6 +71,8 @@ pub(crate) struct SyncReplication {
     timeout: Duration,
     /// The longest time for which output is withheld: `cluster-node-timeout`.
     hold_timeout: Duration,
+    /// The time of the last call in which this node led.
+    last_advance: Option<Instant>,
     refused_commands: u64,
     closed_clients: u64,
 }
@@ -105,6 +107,7 @@ impl SyncReplication {
             is_eligible: true,
             timeout: Duration::ZERO,
             hold_timeout: Duration::ZERO,
+            last_advance: None,
             refused_commands: 0,
             closed_clients: 0,
         }

@@ -71,6 +71,8 @@ pub(crate) struct Barrier {
     awaited: Position,
     /// Clients whose latest output has no [`Mark`] yet.
     submitted: Vec<ClientId>,
+    /// Submitted clients whose output may reveal the writes of a suspended script or transaction.
+    parked: Vec<ClientId>,
     /// Clients with withheld output.
     holding: Vec<ClientId>,
 }
@@ -218,6 +220,20 @@ impl Clients {
         }
     }
 
+    /// Leaves the submitted output without a mark until [`Self::unpark_submitted`], because the writes
+    /// that it may reveal have no position in the AOF yet.
+    pub(crate) fn park_submitted(&mut self) {
+        self.barrier.parked.append(&mut self.barrier.submitted);
+    }
+
+    pub(crate) fn unpark_submitted(&mut self, outbox: &mut Outbox) {
+        for client in core::mem::take(&mut self.barrier.parked) {
+            self.barrier.submitted.push(client);
+            self.notify_driver(client, outbox);
+        }
+        self.recheck_barrier();
+    }
+
     /// Returns whether `reconcile_clients` advances the barrier. With synchronous replication, that
     /// happens once at the end of each call instead, so that all output shares one marker.
     #[inline]
@@ -238,7 +254,8 @@ impl Clients {
         self.release_output(progress, ReplOffset(u64::MAX), outbox);
         self.mark_output(progress, Some(ReplOffset(0)), outbox);
         let barrier = &mut self.barrier;
-        barrier.active = barrier.waits_for_aof || !barrier.holding.is_empty();
+        barrier.active =
+            barrier.waits_for_aof || !barrier.holding.is_empty() || !barrier.parked.is_empty();
     }
 
     /// Releases the output that has waited for `progress` and for the commit of `committed` or less.

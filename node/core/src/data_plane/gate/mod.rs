@@ -1,0 +1,244 @@
+//! The gate: keeps the data, the role and the routing fixed during work that spans several calls.
+//!
+//! An *operation* is a script or a transaction. Most run within one call into the data plane. One
+//! that needs another time slice, or a reply from the control plane or the driver, is *suspended*,
+//! and closes the gate until it ends. A reload (`DEBUG RELOAD`, `DEBUG LOADAOF`) closes it too.
+//!
+//! | Source of changes | While the gate is closed |
+//! | --- | --- |
+//! | Control messages, the link to the primary, disk results, follow-ups | Queued here, unless [`Gate::admits`] lists them |
+//! | Client commands | Postponed or refused by [`Gate::check_command`] |
+//! | Timers | Only those that `cron.rs` marks as `Always` run |
+//! | Blocked clients and migrations | Not advanced |
+//!
+//! To the rest of the cluster, a closed gate therefore looks like a slow data thread, which every
+//! protocol tolerates. `driver.rs` suspends and ends operations, and applies the queued inputs.
+
+mod driver;
+mod input;
+
+use std::collections::VecDeque;
+
+use shoal_keyspace::command::{CommandFlags, CommandSpec};
+
+use super::clients::transactions::{RunningTransaction, Transaction};
+use super::dataset::scripts::Scripting;
+use super::outbox::Followup;
+use super::persistence::files::DiskPurpose;
+use super::{ClientId, Clients, Flags, SlowPath};
+use crate::messages::{Ticket, ToData};
+use crate::topology::{NewRole, Topology};
+pub(crate) use input::Input;
+use input::LinkEvent;
+
+/// The queued bytes from the primary at which the driver is asked to stop reading.
+const LINK_BYTES_MAX: usize = 16 << 20;
+/// The number of queued inputs at which a slow script is given up. Slot maps and bytes from the
+/// primary are merged in the queue, so ordinary traffic does not reach this.
+const QUEUE_LEN_MAX: usize = 100_000;
+
+/// The work that holds the gate closed, and the inputs that wait for it.
+#[derive(Debug, Default)]
+pub(crate) struct Gate {
+    operation: Option<Operation>,
+    /// The request that is answered when the running reload ends.
+    reload: Option<Ticket>,
+    /// Whether an operation or a reload has just ended. The gate stays closed until the queued inputs
+    /// are applied, so that nothing overtakes them.
+    is_opening: bool,
+    queue: VecDeque<Input>,
+    link_bytes: usize,
+    /// The last role change in `queue`.
+    next_role: Option<NewRole>,
+}
+
+/// A script or transaction that has been suspended at least once.
+#[derive(Debug)]
+struct Operation {
+    /// The client's session lasts until the operation ends, even if its connection does not.
+    client: ClientId,
+    /// The state of the node when the operation was first suspended.
+    conditions: SlowPath,
+    /// Whether a part of the operation is running now.
+    is_running: bool,
+    /// The request whose answer resumes the operation.
+    awaited: Option<Ticket>,
+    transaction: Option<RunningTransaction>,
+}
+
+/// The handling of a command that cannot pass the gate.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Busy {
+    /// Postpone the command.
+    Hold,
+    /// Reject the command with this error.
+    Refuse(&'static str),
+}
+
+impl Gate {
+    #[inline]
+    pub(crate) const fn is_closed(&self) -> bool {
+        self.holds_loads() || self.reload.is_some()
+    }
+
+    /// Returns whether loading must wait too, which is the case unless only a reload holds the gate.
+    #[inline]
+    pub(crate) const fn holds_loads(&self) -> bool {
+        self.operation.is_some() || self.is_opening
+    }
+
+    pub(crate) const fn is_opening(&self) -> bool {
+        self.is_opening
+    }
+
+    /// Returns whether an operation is waiting for a later call.
+    pub(crate) fn has_waiting_operation(&self) -> bool {
+        self.operation.as_ref().is_some_and(|it| !it.is_running)
+    }
+
+    /// Returns the state of the node that the open operation must keep seeing.
+    pub(crate) fn conditions(&self) -> Option<SlowPath> {
+        self.operation.as_ref().map(|it| it.conditions)
+    }
+
+    /// Returns whether the cluster has made this node a replica while the gate was closed.
+    pub(crate) const fn holds_demotion(&self) -> bool {
+        matches!(self.next_role, Some(NewRole::ReplicaOf { .. }))
+    }
+
+    pub(crate) fn awaits(&self, ticket: Ticket) -> bool {
+        self.operation
+            .as_ref()
+            .is_some_and(|it| it.awaited == Some(ticket))
+    }
+
+    /// Records that the next part of the suspended operation is running.
+    pub(crate) const fn resume(&mut self) {
+        if let Some(operation) = &mut self.operation {
+            (operation.is_running, operation.awaited) = (true, None);
+        }
+    }
+
+    /// Stores the rest of the transaction whose current command is suspended.
+    pub(crate) fn keep(&mut self, transaction: RunningTransaction) {
+        if let Some(operation) = &mut self.operation {
+            operation.transaction = Some(transaction);
+        }
+    }
+
+    pub(crate) const fn is_reloading(&self) -> bool {
+        self.reload.is_some()
+    }
+
+    /// Closes the gate until the request `ticket` is answered.
+    pub(crate) const fn begin_reload(&mut self, ticket: Ticket) {
+        self.reload = Some(ticket);
+    }
+
+    /// Ends the reload if it was requested with `ticket`.
+    pub(crate) fn note_answered(&mut self, ticket: Ticket) {
+        self.is_opening |= self.reload.take_if(|it| *it == ticket).is_some();
+    }
+
+    /// Returns the handling of a client's command while the gate is closed, or `None` if it may
+    /// proceed to the other checks.
+    pub(crate) fn check_command(
+        &self,
+        spec: &CommandSpec,
+        caller: Flags,
+        scripts: &Scripting,
+        is_loading: bool,
+    ) -> Option<Busy> {
+        let needs_data = !spec.flags.contains(CommandFlags::LOADING);
+        if is_loading && needs_data {
+            // The command gets a `LOADING` error, which takes precedence over `BUSY`.
+            return None;
+        }
+        if !self.holds_loads() {
+            return (needs_data || Transaction::is_exec(spec)).then_some(Busy::Hold);
+        }
+        let is_harmless = spec.flags.contains(CommandFlags::ALLOW_BUSY);
+        match scripts.slow_script() {
+            // A postponed acknowledgment would make a healthy replica time out.
+            _ if is_harmless && caller.contains(Flags::REPLICA) => None,
+            Some(_) if is_harmless => None,
+            Some(script) => Some(Busy::Refuse(script.busy_text())),
+            None => Some(Busy::Hold),
+        }
+    }
+
+    /// Returns whether `input` may be applied although the gate is closed. Any input that is not
+    /// listed here waits, so a new kind is safe by default.
+    fn admits(&self, input: &Input, clients: &Clients, is_resyncing: bool) -> bool {
+        match input {
+            Input::Control(ToData::Published { .. } | ToData::BusBuffers(_)) => true,
+            // A reply must not overtake the change that it reports. Operations and monitoring send
+            // only queries.
+            Input::Control(ToData::AdminReply { ticket, .. }) => {
+                let client = clients.waiting().client_for(*ticket);
+                let monitoring = Flags::INTERNAL | Flags::SENTINEL;
+                self.awaits(*ticket)
+                    || client.is_some_and(|it| clients.flags_of(it).intersects(monitoring))
+                    || !self.queue.iter().any(|it| matches!(it, Input::Control(_)))
+            }
+            Input::Control(_) | Input::PrimaryLink { .. } => false,
+            Input::Closed(client) => self
+                .operation
+                .as_ref()
+                .is_none_or(|it| it.client != *client),
+            Input::Disk(purpose, _) => match purpose {
+                DiskPurpose::Cleanup
+                | DiskPurpose::Aof(_)
+                | DiskPurpose::Incarnation(_)
+                | DiskPurpose::Transfer { .. } => true,
+                // The file of a full resync replaces the dataset once it is written.
+                DiskPurpose::Snapshot { .. } if !is_resyncing => true,
+                DiskPurpose::Acl { ticket, .. } if self.awaits(*ticket) => true,
+                _ => !self.holds_loads(),
+            },
+            Input::Followup(followup) => match followup {
+                Followup::Answer { .. }
+                | Followup::CloseAfterReply(_)
+                | Followup::ReleaseHeld
+                | Followup::HoldWrites(_)
+                | Followup::PauseForDisk(_)
+                | Followup::BeginRewriteSnapshot
+                | Followup::DropRewriteSnapshot
+                | Followup::FinalSnapshotEnded { .. }
+                | Followup::ContinueShutdown => true,
+                Followup::ReloadSnapshot(..)
+                | Followup::ReloadAof
+                | Followup::LoadAofFile { .. }
+                | Followup::AofReloaded { .. } => !self.holds_loads(),
+                _ => false,
+            },
+        }
+    }
+
+    fn enqueue(&mut self, input: Input) {
+        match &input {
+            Input::Control(message) => {
+                let role = Topology::of(message).and_then(|it| it.role);
+                self.next_role = role.or(self.next_role.take());
+            }
+            Input::PrimaryLink {
+                event: LinkEvent::Bytes(bytes),
+                ..
+            } => self.link_bytes += bytes.len(),
+            _ => {}
+        }
+        if !self
+            .queue
+            .back_mut()
+            .is_some_and(|last| last.absorb(&input))
+        {
+            self.queue.push_back(input);
+        }
+    }
+
+    /// Completes the opening, and returns the inputs that have waited.
+    fn open(&mut self) -> VecDeque<Input> {
+        (self.is_opening, self.link_bytes, self.next_role) = (false, 0, None);
+        core::mem::take(&mut self.queue)
+    }
+}
