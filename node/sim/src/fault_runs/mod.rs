@@ -1,5 +1,6 @@
 //! Randomized fault-injection runs. Each injects faults, repairs them, and checks for recovery.
 
+mod commands;
 mod disks;
 mod migration;
 mod operator;

@@ -8,20 +8,50 @@ use shoal_simnet::{Faults, HostId};
 
 use super::Nodes;
 
-pub(crate) struct Draw(Pcg64Mcg);
+/// A source of choices: a seeded generator, or the input of a fuzzer.
+pub(crate) struct Draw {
+    rng: Pcg64Mcg,
+    input: Option<std::vec::IntoIter<u8>>,
+}
 
 impl Draw {
     pub(crate) fn new(seed: u64) -> Self {
-        Self(Pcg64Mcg::seed_from_u64(seed))
+        Self {
+            rng: Pcg64Mcg::seed_from_u64(seed),
+            input: None,
+        }
+    }
+
+    /// Takes the choices from `input`, and then from a generator with a fixed seed.
+    pub(crate) fn from_bytes(input: &[u8]) -> Self {
+        Self {
+            input: Some(Vec::from(input).into_iter()),
+            ..Self::new(0)
+        }
+    }
+
+    /// Returns whether the input of [`Self::from_bytes`] is used up.
+    pub(crate) fn is_exhausted(&self) -> bool {
+        self.input.as_ref().is_some_and(|input| input.len() == 0)
     }
 
     pub(crate) fn below(&mut self, n: u32) -> u32 {
-        self.0.next_u32() % n
+        let Some(input) = self.input.as_mut().filter(|input| input.len() > 0) else {
+            return self.rng.next_u32() % n;
+        };
+        // A choice takes as few bytes as possible, so that most mutations of the input matter.
+        let width = (u32::BITS - (n - 1).leading_zeros()).div_ceil(8);
+        let bytes = input.take(width as usize);
+        bytes.fold(0, |number, byte| number << 8 | u32::from(byte)) % n
+    }
+
+    pub(crate) fn one_in(&mut self, n: u32) -> bool {
+        self.below(n) == 0
     }
 
     /// Returns one of `choices`, which must not be empty.
     pub(crate) fn pick<T: Copy>(&mut self, choices: &[T]) -> T {
-        choices[self.0.next_u32() as usize % choices.len()]
+        choices[self.below(choices.len() as u32) as usize]
     }
 
     pub(crate) fn percent(&mut self, below: u32) -> u8 {

@@ -1,0 +1,21 @@
+//! The commands that the generator never draws.
+
+/// Returns the reason why the command with the full name `name` is not drawn, if it is not.
+pub(crate) fn exclusion(name: &str) -> Option<&'static str> {
+    Some(match name.split_once('|').unwrap_or((name, "")) {
+        (
+            "cluster",
+            "addslots" | "addslotsrange" | "delslots" | "delslotsrange" | "flushslots" | "setslot"
+            | "migrateslots" | "meet" | "forget" | "replicate" | "reset" | "bumpepoch"
+            | "set-config-epoch" | "addvoter" | "delvoter" | "resetvoters" | "config-set",
+        )
+        | ("migrate", _) => "a step of an operator's procedure, which needs the cluster's topology",
+        ("psync" | "sync" | "replconf" | "trimslots", _)
+        | ("cluster", "syncslots" | "slotimport") => "part of a protocol between nodes",
+        ("replicaof" | "slaveof" | "failover" | "swapdb", _) => "refused in cluster mode",
+        ("module", "load" | "loadex" | "unload") => "modules are not supported",
+        ("config", "rewrite") | ("acl", "load" | "save") => "a simulated node has no such file",
+        ("pfselftest", _) => "slower than a whole run, and accesses no key",
+        _ => return None,
+    })
+}

@@ -1,0 +1,3 @@
+//! Clients that use every command.
+
+mod generator;
