@@ -15,6 +15,8 @@ pub(crate) fn exclusion(name: &str) -> Option<&'static str> {
         ("replicaof" | "slaveof" | "failover" | "swapdb", _) => "refused in cluster mode",
         ("module", "load" | "loadex" | "unload") => "modules are not supported",
         ("config", "rewrite") | ("acl", "load" | "save") => "a simulated node has no such file",
+        ("memory", "malloc-stats" | "purge") => "a simulated node has no allocator",
+        ("latency", "graph") => "needs a slow command, but commands take no virtual time",
         ("pfselftest", _) => "slower than a whole run, and accesses no key",
         _ => return None,
     })

@@ -143,6 +143,10 @@ fn nodes_with_different_seeds_behave_as_the_class_predicts() {
         let request = generator.draw_where(&mut draw, &target(&worlds[0]), is_predictable);
         let Request { spec, args, class } = request.unwrap();
         let offset = |world: &World| world.data(PRIMARY).unwrap().replication_status().offset;
+        // Even a read deletes the expired keys that it finds.
+        for world in &mut worlds {
+            world.command(PRIMARY, &["SCAN", "0", "COUNT", "1000"]);
+        }
         let before = offset(&worlds[0]);
         let [one, other] = worlds
             .each_mut()
