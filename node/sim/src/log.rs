@@ -18,6 +18,8 @@ pub struct EventLog {
     events: u64,
     fingerprint: u64,
     tail: VecDeque<Entry>,
+    /// The number of entries that are kept in addition to [`KEPT`].
+    pub(crate) extra_entries: usize,
     /// The events since the last [`Self::take_recorded`]. `None` unless recording is enabled.
     recorded: Option<Vec<TimedEvent>>,
 }
@@ -46,7 +48,7 @@ impl EventLog {
         };
         self.fingerprint = mix(mix(self.fingerprint, now.as_micros()), host.0.into());
         self.digest(entry.text.as_bytes());
-        if self.tail.len() == KEPT {
+        if self.tail.len() == KEPT + self.extra_entries {
             self.tail.pop_front();
         }
         self.emit(now, || ScenarioEvent::Noted(host, entry.text.clone()));

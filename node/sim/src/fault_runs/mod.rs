@@ -13,6 +13,7 @@ use rand_core::Rng;
 use shoal_resp::Frame;
 use shoal_simnet::{Faults, HostId};
 
+pub use commands::{CommandOutcome, CommandRun};
 pub use disks::{DiskFaultRun, Fsync};
 pub use migration::{MigrationOutcome, MigrationRun};
 pub use operator::OperatorRun;

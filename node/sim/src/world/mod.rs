@@ -182,6 +182,11 @@ impl World {
         self.now
     }
 
+    /// Returns the wall clock time of the nodes whose clock has not jumped.
+    pub(crate) const fn unix_millis(&self) -> u64 {
+        (self.origin_unix_micros + self.now.as_micros()) / 1000
+    }
+
     pub(crate) const fn disk_delay(&self) -> Duration {
         self.options.disk_delay
     }

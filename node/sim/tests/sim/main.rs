@@ -14,6 +14,7 @@ mod built_in;
 mod client_info;
 mod cluster_databases;
 mod cluster_info;
+mod command_runs;
 mod confirmed;
 mod control_plane;
 mod detach_replica;

@@ -20,7 +20,7 @@ fn number(name: &str) -> Option<u64> {
 
 /// Returns `0..count`, unless `SHOAL_SEEDS=<n>`, `SHOAL_SEEDS=<from>..<to>` or `SHOAL_SEED=<n>` is
 /// set.
-fn seeds(count: u64) -> std::ops::Range<u64> {
+pub fn seeds(count: u64) -> std::ops::Range<u64> {
     if let Some(seed) = number("SHOAL_SEED") {
         return seed..seed + 1;
     }

@@ -1,0 +1,109 @@
+//! Randomized commands, options and faults.
+
+#![allow(clippy::print_stdout, reason = "a test prints its totals")]
+
+use std::collections::BTreeSet;
+
+use shoal_sim::{CommandOutcome, CommandRun};
+
+use crate::seeds::seeds;
+
+/// The default number of seeds in each mode.
+const SEEDS: u64 = 100;
+
+/// Runs all seeds, and then fails with a list of those that failed. A single seed prints its log.
+fn run_all(create: fn(u64) -> CommandRun) {
+    let is_replay = seeds(SEEDS).count() == 1;
+    let (mut passed, mut failed) = (Vec::new(), Vec::new());
+    let mut unexecuted: Option<BTreeSet<&str>> = None;
+    for seed in seeds(SEEDS) {
+        let Ok(mut report) = std::panic::catch_unwind(|| create(seed).run()) else {
+            println!("seed {seed}: panicked");
+            failed.push(seed);
+            continue;
+        };
+        let log = std::mem::take(&mut report.outcome.log);
+        if is_replay {
+            println!("{log}");
+        }
+        if let Err(error) = &report.outcome.result {
+            println!("seed {seed}: {error}");
+            failed.push(seed);
+            continue;
+        }
+        let names = std::mem::take(&mut report.unexecuted);
+        unexecuted = Some(unexecuted.as_ref().unwrap_or(&names) & &names);
+        passed.push(report);
+    }
+    let sum = |count: fn(&CommandOutcome) -> u64| passed.iter().map(count).sum::<u64>();
+    let (runs, lossless) = (sum(|_| 1), sum(|it| it.is_lossless.into()));
+    let (compared, reads) = (
+        sum(|it| it.outcome.acknowledged),
+        sum(|it| it.replica_reads),
+    );
+    let (promoted, moved) = (sum(|it| it.outcome.promoted), sum(|it| it.outcome.moved));
+    let unexecuted = unexecuted.unwrap_or_default();
+    println!(
+        "{runs} runs passed, {lossless} lossless: {compared} results compared, {reads} replica \
+         reads, {promoted} promotions, {moved} slots moved\nnever executed: {unexecuted:?}"
+    );
+    assert!(
+        failed.is_empty(),
+        "failed seeds: {failed:?}\nreplay: SHOAL_SEED=<n> cargo test -p shoal-sim {}",
+        std::thread::current().name().unwrap_or_default()
+    );
+    if runs >= SEEDS {
+        assert!(lossless > runs / 20);
+        assert!(compared > 20 * runs);
+        assert!(reads > 5 * runs);
+        assert!(promoted > runs / 2);
+        assert!(moved > runs / 10);
+        assert!(unexecuted.len() < 60);
+    }
+}
+
+#[test]
+fn random_commands_pass_with_sync_replication() {
+    run_all(CommandRun::from_seed);
+}
+
+#[test]
+fn random_commands_pass_without_sync_replication() {
+    run_all(|seed| CommandRun::from_seed(seed).with_mode_off());
+}
+
+#[test]
+fn command_run_is_deterministic() {
+    let fingerprint = |seed| CommandRun::from_seed(seed).run().outcome.log.fingerprint();
+    for seed in 0..4 {
+        assert_eq!(fingerprint(seed), fingerprint(seed));
+    }
+    assert_ne!(fingerprint(1), fingerprint(2));
+}
+
+/// Defines one test for each seed that has found a bug, with synchronous replication.
+macro_rules! regressions {
+    ($($name:ident: $seed:literal,)*) => {$(
+        #[test]
+        fn $name() {
+            let outcome = CommandRun::from_seed($seed).run().outcome;
+            assert_eq!(outcome.result, Ok(()), "\n{}", outcome.log);
+        }
+    )*};
+}
+
+regressions! {
+    script_during_a_planned_failover_is_not_lost: 351,
+    primary_demoted_while_loading_keeps_renewed_keys: 8916,
+    key_that_expires_during_a_load_is_deleted_on_replicas: 7788,
+    script_on_a_replica_is_atomic: 14,
+    waiting_transaction_during_a_failover_is_not_lost: 93,
+    member_emptied_by_a_resync_is_not_promoted_after_a_restart: 147_530,
+    busy_connection_frees_its_sent_replies: 5,
+    transaction_completes_after_its_client_disconnects: 238,
+    blocked_client_is_not_served_during_a_transaction: 11,
+    script_on_a_replica_keeps_the_keys_of_a_leaving_slot: 210,
+    pfcount_on_a_replica_keeps_its_digest: 465,
+    node_without_nodes_conf_is_not_a_second_primary: 344,
+    power_loss_does_not_empty_nodes_conf: 176,
+}
