@@ -9,6 +9,7 @@ use shoal_slots::{NodeId, SLOT_COUNT, Slot, SyncMode};
 use super::lag::Lag;
 use super::setup::Setup;
 use super::{CommandOutcome, ensure};
+use crate::scenario::ScenarioEvent;
 use crate::world::{SimError, World};
 
 /// The hash tags of all keys. Their slots are in different shards at the start.
@@ -66,6 +67,7 @@ impl Cluster {
         let (world, topology) = (&mut self.world, self.setup.topology);
         // The cause of a wrong state can be anywhere in the run.
         world.log_mut().extra_entries = 4000;
+        world.log_mut().record();
         if let Some(arbiter) = topology.arbiter() {
             world.append_conf(arbiter, "cluster-arbiter yes\n");
         }
@@ -101,6 +103,18 @@ impl Cluster {
 
     pub(super) fn run_for(&mut self, time: Duration) -> Result<(), SimError> {
         self.world.run_for(time)?;
+        for event in self.world.log_mut().take_recorded() {
+            if let ScenarioEvent::Noted(host, text) = event.what
+                && text.contains("Promoting the newest copy")
+            {
+                let proven = self.proven_members(host);
+                ensure!(
+                    proven.is_empty(),
+                    "{host} starts an unclean failover despite {proven:?}"
+                );
+                self.is_lossless = false;
+            }
+        }
         for (host, machine) in (0..).map(HostId).zip(&mut self.machines) {
             machine.lag.poll(&mut self.world, host, self.setup.lag)?;
             let resyncs = self.world.full_resyncs(host);

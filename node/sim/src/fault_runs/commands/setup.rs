@@ -27,7 +27,7 @@ pub(super) const TOPOLOGIES: [Topology; 14] = [
     Topology::new(3, 2),
 ];
 
-/// The options that no check depends on, with their values. Add new rows at the end, so that each
+/// The options that are drawn independently, with their values. Add new rows at the end, so that each
 /// seed keeps its other values.
 const OPTIONS: &[(&str, &[&str])] = &[
     ("sync-replica-timeout", &["100", "300", "1000"]),
@@ -61,6 +61,7 @@ const OPTIONS: &[(&str, &[&str])] = &[
     ("set-max-listpack-entries", &["2", "128"]),
     ("zset-max-listpack-entries", &["2", "128"]),
     ("list-max-listpack-size", &["2", "-2"]),
+    ("sync-promote-newest-copy", &["no", "no", "no", "yes"]),
 ];
 
 #[derive(Clone, Copy, Debug)]

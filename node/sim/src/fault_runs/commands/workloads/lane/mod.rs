@@ -257,7 +257,7 @@ impl Lane {
                 let floor = self.reader_floor;
                 let oldest = matching.iter().find(|it| **it >= floor);
                 ensure!(
-                    oldest.is_some() || !cluster.setup.is_synchronous,
+                    oldest.is_some() || !(cluster.setup.is_synchronous && cluster.is_lossless),
                     "lane {tag}: replica {host} has gone back from operation {floor} to {matching:?}"
                 );
                 self.reader_floor = oldest.copied().unwrap_or(0);
