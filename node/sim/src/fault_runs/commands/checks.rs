@@ -32,6 +32,8 @@ pub(super) fn check_digests(cluster: &mut Cluster) -> Result<(), SimError> {
     let mut positions = BTreeMap::new();
     for host in cluster.world.hosts() {
         let world = &mut cluster.world;
+        // Any input can end a pause. The commands that then run must precede `INFO`.
+        world.send_commands(host, &[&["PING"]]);
         let names = ["master_replid", "master_repl_offset", "sync_state"];
         let [Some(id), Some(offset), state] = world.peek_replication_info(host, names) else {
             continue;

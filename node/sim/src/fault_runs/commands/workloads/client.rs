@@ -167,10 +167,13 @@ impl Client {
             return;
         }
         self.host = draw.pick(&hosts);
+        // `MONITOR` shows a whole command in one line.
+        let mut limits = Limits::default();
+        limits.line_len_max = 8 << 20;
         self.link = world.connect(self.host).map(|connection| Link {
             connection,
             input: BytesMut::new(),
-            decoder: Decoder::new(Limits::default()),
+            decoder: Decoder::new(limits),
             replies: Vec::new(),
             awaited: 0,
             calls: 0,
