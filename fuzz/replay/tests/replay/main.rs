@@ -191,6 +191,7 @@ targets! {
     "node" {
         acl_rules "../../../fuzz_targets/node/acl_rules.rs"
         client_options "../../../fuzz_targets/node/client_options/main.rs"
+        cluster_commands "../../../fuzz_targets/node/cluster_commands.rs"
         commands "../../../fuzz_targets/node/commands/main.rs"
         config_set "../../../fuzz_targets/node/config_set.rs"
         function_load "../../../fuzz_targets/node/function_load.rs"
