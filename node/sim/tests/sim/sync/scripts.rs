@@ -21,7 +21,7 @@ fn both_modes(conf: &str) -> [World; 2] {
 
 #[track_caller]
 fn assert_all_have(world: &mut World, value: &str) {
-    world.wait_for(20_000, |it| it.follows(A, B) && it.is_fully_healthy());
+    world.wait_for(20_000, |it| it.is_primary(B) && it.is_fully_healthy());
     world.advance_ms(3000);
     for host in [A, B, C] {
         assert_eq!(world.run(host, &["READONLY", "GET k"]), bulk(value));
@@ -55,7 +55,8 @@ fn endless_script_is_aborted_when_its_primary_is_replaced() {
         let client = start_write(&mut world, "while true do end");
         ok(&mut world, B, "CLUSTER FAILOVER FORCE");
         world.wait_for(200, |world| !world.is_connected(client));
-        assert_ne!(world.run(A, &["READONLY", "GET k"]), bulk("new"));
+        assert!(world.logged(A, "a slow script was aborted"));
+        assert!(world.logged(A, "Flushing old data"));
         assert_all_have(&mut world, "old");
     }
 }

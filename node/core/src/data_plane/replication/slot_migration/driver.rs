@@ -61,7 +61,7 @@ impl SlotMigrator<'_> {
     }
 
     #[inline(never)]
-    fn advance_all(&mut self) {
+    pub(super) fn advance_all(&mut self) {
         if !self.is_primary() || self.is_loading() {
             self.slot_migrations.copies.stop();
         }

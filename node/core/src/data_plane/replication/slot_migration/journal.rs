@@ -110,7 +110,10 @@ impl SlotMigrator<'_> {
     /// dataset. The file may lack the copies, in which case the replicas would keep theirs.
     pub(crate) fn end_for_reload(&mut self) {
         self.slot_migrations.fail_for_reload(self.outbox.now);
-        self.advance();
+        // The reload itself has closed the gate.
+        if !self.slot_migrations.is_idle() {
+            self.advance_all();
+        }
         if self.slot_migrations.is_deleting() && self.may_propagate() {
             let rest = self.delete_keys(self.slot_migrations.copies.deleting(), usize::MAX);
             self.slot_migrations.copies.set_deleting(rest);
