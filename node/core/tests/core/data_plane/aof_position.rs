@@ -19,7 +19,8 @@ fn primary() -> (Rig, [String; 3]) {
 }
 
 fn increment(rig: &Rig) -> Vec<u8> {
-    rig.disk.file(&aof_path("1.incr.aof")).unwrap().to_vec()
+    let file = rig.disk.file(&aof_path("1.incr.aof"));
+    file.expect("the incremental file exists").to_vec()
 }
 
 /// Starts a node with the files of `rig` and this incremental file. Returns it if it has restored the
