@@ -247,6 +247,9 @@ fn commands_and_options_in_inline_code_exist() {
         "client-side",
         "cluster-scale",
         "slave-priority",
+        "repl-id",
+        "repl-offset",
+        "repl-stream-db",
         "replica-of",
         "sync-takes",
     ];

@@ -80,5 +80,8 @@ fn empty_nodes_conf_starts_new_node_and_keeps_data() {
     let log = server.log();
     assert_contains!(log, "nodes.conf is empty: starting as a new node");
     let mut client = server.client();
+    client.wait_for_text(&["DBSIZE"], "1");
+    client.wait_for_text(&["GET", "key"], "CLUSTERDOWN");
+    client.wait_for_reply(&["CLUSTER", "ADDSLOTSRANGE", "0", "16383"], "OK");
     client.wait_for_reply(&["GET", "key"], "value");
 }
