@@ -138,7 +138,6 @@ impl Fixture {
                     .is_some_and(|view| view.0.contains_key(&primary))
             })
         });
-        self.command(&[&["add-node", &addresses[1], &first][..], &slave].concat());
         assert_eq!(self.slots_of(6), 0);
         let (weight, none) = (format!("{primary}=0.05"), format!("{primary}=0"));
         let rebalance = ["rebalance", &first, "--cluster-threshold", "1"];
@@ -146,8 +145,12 @@ impl Fixture {
         self.command(&[&rebalance[..], &empty, &[&weight]].concat());
         let share = self.slots_of(6);
         assert!((260..=275).contains(&share), "{share}");
-        let follows = |node: &Node| node.is_synced_replica();
-        assert!(follows(&self.cluster.nodes[7]));
+        // redis-cli waits only until the new node knows the owners of all slots, so it can fail to
+        // add a replica to a primary without slots.
+        self.command(&[&["add-node", &addresses[1], &first][..], &slave].concat());
+        wait_long("the new replica to sync", || {
+            self.cluster.nodes[7].is_synced_replica()
+        });
         self.command(&[&rebalance[..], &["--cluster-weight", &none]].concat());
         self.verify();
         // The primary has lost all its slots, so it and its replica now replicate the new owner of
