@@ -101,6 +101,13 @@ impl Gate {
         self.operation.as_ref().map(|it| it.conditions)
     }
 
+    /// Returns whether the work that holds the gate may write. An operation that began during a write
+    /// pause cannot.
+    pub(crate) fn may_change_data(&self) -> bool {
+        let may_write = |it: SlowPath| !it.contains(SlowPath::PAUSED);
+        self.is_reloading() || self.conditions().is_some_and(may_write)
+    }
+
     /// Returns whether the cluster has made this node a replica while the gate was closed.
     pub(crate) const fn holds_demotion(&self) -> bool {
         matches!(self.next_role, Some(NewRole::ReplicaOf { .. }))

@@ -59,6 +59,20 @@ fn clean_shutdown_keeps_the_incarnation_only_with_persistence() {
 }
 
 #[test]
+fn shutdown_between_long_read_only_scripts_keeps_the_incarnation() {
+    let stop = |world: &mut World| {
+        let client = world.client(B);
+        world.send(client, b"CLIENT SYNC-REPLICATION OFF\r\n");
+        let script = "EVAL_RO \"for _ = 1, 2e7 do end\" 0\r\n";
+        world.send(client, script.repeat(5).as_bytes());
+        let operator = world.client(B);
+        world.send(operator, b"SHUTDOWN\r\n");
+        until(world, |world| !world.is_running(B));
+    };
+    assert!(keeps_incarnation(EVERYSEC, stop));
+}
+
+#[test]
 fn clean_shutdown_at_any_step_of_a_rewrite_keeps_the_incarnation() {
     for millis in (0..40).step_by(2) {
         let stop = |world: &mut World| {

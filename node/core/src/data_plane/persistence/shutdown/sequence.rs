@@ -20,7 +20,7 @@ impl DataPlane {
             request.save = Some(false);
         }
         let saves = (request.save).unwrap_or(!self.settings.saving.points.is_empty());
-        let may_end_soon = self.scripts.is_running() && self.scripts.slow_script().is_none();
+        let may_end_soon = self.scripts.slow_script().is_none();
         if self.stream.is_open() && (saves || may_end_soon) {
             // Postpone the shutdown, because the final files must not contain half of a script or
             // transaction.

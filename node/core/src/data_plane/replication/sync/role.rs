@@ -171,7 +171,7 @@ impl DataPlane {
 
     /// Records what the data files will hold after the shutdown in progress.
     pub(crate) fn note_final_data(&mut self) {
-        let is_changing = self.is_loading() || self.gate.is_closed();
+        let is_changing = self.is_loading() || self.gate.may_change_data();
         if let Some(sync) = self.sync.as_mut().filter(|_| !is_changing) {
             let aof = self.aof.synced_size().map(LoadedData::Aof);
             let position = self
