@@ -10,12 +10,7 @@ use crate::topology::NewRole;
 impl DataPlane {
     /// Applies `input`, or queues it until the gate opens.
     pub(crate) fn submit(&mut self, input: Input) {
-        let is_resyncing = || {
-            self.upstream
-                .as_ref()
-                .is_some_and(|it| it.incoming.is_some())
-        };
-        if self.gate.is_closed() && !self.gate.admits(&input, &self.clients, is_resyncing()) {
+        if self.gate.is_closed() && !self.gate.admits(&input, &self.clients, self.is_resyncing()) {
             if let Input::Closed(client) = input {
                 self.clients.note_disconnected(client);
             }

@@ -246,3 +246,59 @@ fn write_during_the_save_of_debug_reload_is_not_lost() {
     assert_eq!(early + &rig.read(other), "+OK\r\n");
     assert_eq!(rig.ask(other, "GET k"), ONE);
 }
+
+/// Returns a node with 50 keys that take 50 ms to load, and its client.
+fn slowly_loading(conf: &str) -> (Rig, ClientId) {
+    let conf = format!("enable-debug-command yes\nkey-load-delay 1000\n{conf}");
+    let (mut rig, [client]) = Rig::boot(&conf, MemoryDisk::default()).with_clients();
+    for key in 0..50 {
+        rig.ask(client, &format!("SET {key} 1"));
+    }
+    rig.advance_ms(200);
+    (rig, client)
+}
+
+fn keys_after_restart(rig: Rig, conf: &str) -> usize {
+    let mut rig = Rig::boot(conf, rig.disk);
+    rig.advance_ms(200);
+    rig.plane.keyspace().total_keys()
+}
+
+#[test]
+fn shutdown_during_debug_reload_saves_the_whole_dataset() {
+    let (mut rig, client) = slowly_loading("save 3600 1");
+    let other = rig.client();
+    rig.disk_stalls = true;
+    rig.ask(client, "DEBUG RELOAD");
+    rig.ask(other, "SHUTDOWN");
+    rig.resume_disk();
+    rig.advance_ms(500);
+    assert!(rig.has_event(|it| matches!(it, DataEvent::Shutdown(_))));
+    assert_eq!(keys_after_restart(rig, ""), 50);
+}
+
+#[test]
+fn rewrite_that_is_queued_behind_debug_reload_has_the_whole_dataset() {
+    let (mut rig, client) = slowly_loading("appendonly yes");
+    let saver = rig.client();
+    rig.disk_stalls = true;
+    rig.ask(saver, "SAVE");
+    assert!(rig.ask(client, "BGREWRITEAOF").starts_with('+'));
+    rig.ask(client, "DEBUG RELOAD");
+    rig.resume_disk();
+    rig.advance_ms(500);
+    assert_eq!(rig.read(client), "+OK\r\n");
+    assert_eq!(keys_after_restart(rig, "appendonly yes"), 50);
+}
+
+#[test]
+fn debug_reload_is_refused_during_the_load_at_startup() {
+    let (mut rig, client) = slowly_loading("");
+    rig.ask(client, "SAVE");
+    rig.advance_ms(50);
+    let conf = "enable-debug-command yes\nkey-load-delay 1000000";
+    let (mut rig, [client]) = Rig::boot(conf, rig.disk).with_clients();
+    for command in ["DEBUG RELOAD", "DEBUG LOADAOF"] {
+        assert!(rig.ask(client, command).starts_with("-ERR Cannot reload"));
+    }
+}

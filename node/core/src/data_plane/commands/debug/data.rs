@@ -11,7 +11,6 @@ use crate::data_plane::execution::call::{Call, Flow};
 use crate::data_plane::execution::reply::{Outcome, Reply};
 use crate::data_plane::outbox::Outbox;
 use crate::data_plane::persistence::snapshots::{Purpose, ReloadOptions, Scheduler};
-use crate::data_plane::replication::Propagator;
 use crate::data_plane::replication::stream::Stream;
 use crate::messages::Ticket;
 
@@ -32,7 +31,7 @@ pub(super) fn reload(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
             return Err(text.into());
         }
     }
-    let Some(ticket) = begin_reload(plane, call) else {
+    let Some(ticket) = begin_reload(plane, call)? else {
         return Flow::Hold.into();
     };
     let options = ReloadOptions { flush, merge };
@@ -46,7 +45,7 @@ pub(super) fn reload(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
 
 /// `DEBUG LOADAOF`: replaces the dataset with the contents of the AOF.
 pub(super) fn loadaof(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
-    let Some(ticket) = begin_reload(plane, call) else {
+    let Some(ticket) = begin_reload(plane, call)? else {
         return Flow::Hold.into();
     };
     plane.aof.reload(ticket, &mut plane.outbox);
@@ -56,17 +55,20 @@ pub(super) fn loadaof(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
 
 /// Blocks the client and closes the gate, so that no write falls between the file and its load.
 /// Returns `None` while another reload is running.
-fn begin_reload(plane: &mut DataPlane, call: &Call<'_>) -> Option<Ticket> {
+fn begin_reload(plane: &mut DataPlane, call: &Call<'_>) -> Result<Option<Ticket>, &'static str> {
     if plane.gate.is_reloading() {
-        return None;
+        return Ok(None);
+    }
+    if plane.is_loading() || plane.is_resyncing() {
+        return Err("ERR Cannot reload the dataset during a load or a full resync");
     }
     // The command splits a transaction, whose earlier writes must reach the AOF first.
-    Propagator::of(plane).end_unit();
+    plane.end_unit_of(call.client, plane.primary.offset());
     plane.slot_migrations.fail_for_reload(call.now);
     let ticket = plane.outbox.new_ticket();
     plane.clients.block(call.client, Blocked::Job(ticket));
     plane.gate.begin_reload(ticket);
-    Some(ticket)
+    Ok(Some(ticket))
 }
 
 /// Handles `DEBUG DIGEST`: returns a digest of the whole dataset.

@@ -25,6 +25,12 @@ impl DataPlane {
         LoadState::of(self).is_loading()
     }
 
+    /// Returns whether this replica is receiving or loading the snapshot of a full resync.
+    pub(crate) fn is_resyncing(&self) -> bool {
+        let upstream = self.upstream.as_ref();
+        upstream.is_some_and(|it| it.incoming.is_some())
+    }
+
     /// Starts loading the RDB file for `DEBUG RELOAD`.
     pub(crate) fn reload_snapshot(&mut self, ticket: Ticket, options: ReloadOptions) {
         // A slot migration may have started while the file was being saved.

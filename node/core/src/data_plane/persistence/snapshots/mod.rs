@@ -389,14 +389,9 @@ impl Snapshots {
         self.unschedule()
     }
 
-    /// Queues a snapshot for `purpose` if another snapshot is running or queued. Returns whether it
-    /// was queued. If not, the caller can start the snapshot now.
-    pub(crate) fn enqueue_if_busy(&mut self, purpose: Purpose) -> bool {
-        let busy = self.is_busy();
-        if busy {
-            self.queue.push_back(purpose);
-        }
-        busy
+    /// Queues a snapshot that cannot start yet.
+    pub(crate) fn enqueue(&mut self, purpose: Purpose) {
+        self.queue.push_back(purpose);
     }
 
     /// Dequeues the next snapshot, unless one is running.

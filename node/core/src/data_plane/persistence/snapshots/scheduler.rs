@@ -35,11 +35,19 @@ context! {
 }
 
 impl Scheduler<'_> {
-    /// Starts a snapshot, or queues it if another one is running.
+    /// Starts a snapshot, or queues it if another one is running or the dataset is being loaded.
     pub(crate) fn want_snapshot(&mut self, purpose: Purpose) {
-        if !self.snapshots.enqueue_if_busy(purpose) {
+        if self.snapshots.is_busy() || LoadState::of(self).is_loading() {
+            self.snapshots.enqueue(purpose);
+        } else {
             self.begin_snapshot(purpose);
         }
+    }
+
+    /// Returns whether a snapshot would contain only a part of a load, a script or a transaction.
+    /// The AOF and the replicas would also apply the writes of the latter two a second time.
+    fn must_wait(&self) -> bool {
+        self.stream.is_open() || LoadState::of(self).is_loading()
     }
 
     fn begin_snapshot(&mut self, purpose: Purpose) {
@@ -174,7 +182,7 @@ impl Scheduler<'_> {
     /// Starts the next waiting snapshot. Queued saves come first, then an AOF rewrite, and then a
     /// full resync.
     pub(crate) fn begin_next_job(&mut self) {
-        if self.stream.is_open() {
+        if self.must_wait() {
             return;
         }
         if let Some(purpose) = self.snapshots.dequeue() {
@@ -188,16 +196,12 @@ impl Scheduler<'_> {
 
     /// Starts the next queued snapshot, or a background save that is due because of a save point or
     /// `BGSAVE SCHEDULE`.
-    ///
-    /// Does nothing during a script or transaction. A snapshot taken then would contain some of its
-    /// writes. The AOF and the replicas would receive them again at its end, and apply them twice.
     pub(crate) fn begin_due_snapshots(&mut self) {
-        if self.stream.is_open() {
+        if self.must_wait() {
             return;
         }
         self.begin_next_job();
-        let is_free = !LoadState::of(self).is_loading() && !self.aof.is_rewriting();
-        if is_free
+        if !self.aof.is_rewriting()
             && self
                 .snapshots
                 .is_save_due(*self.dirty, &self.settings.saving, self.outbox)
@@ -209,7 +213,7 @@ impl Scheduler<'_> {
     /// Starts a snapshot for replicas that wait for a full resync, unless one is running.
     pub(crate) fn begin_sync_if_wanted(&mut self) {
         let now = self.outbox.now;
-        if self.snapshots.is_busy() || LoadState::of(self).is_loading() || self.stream.is_open() {
+        if self.snapshots.is_busy() || self.must_wait() {
             return;
         }
         let timed_fields = self.keyspace.has_field_ttls();
@@ -276,7 +280,7 @@ impl Scheduler<'_> {
         if self.lineage.is_discarded() {
             return;
         }
-        if self.aof.wants_snapshot() && !self.snapshots.is_busy() && !self.stream.is_open() {
+        if self.aof.wants_snapshot() && !self.snapshots.is_busy() && !self.must_wait() {
             self.want_snapshot(Purpose::Rewrite);
             self.aof.cut(self.outbox);
             // After `appendonly yes`, the AOF starts to accept commands here, when its first
