@@ -150,6 +150,13 @@ fn resync_due(upstream: Option<&PrimaryLink>, settings: &Settings) -> Option<Ins
 }
 
 impl DataPlane {
+    /// Runs the slow expiry cycle, if a cron tick has requested one since the last.
+    pub(super) fn run_slow_expiry(&mut self) {
+        if self.expiry.take_slow_cycle() {
+            self.expire_keys(ExpireCycle::Slow);
+        }
+    }
+
     fn cron(&mut self) {
         let now = self.outbox.now;
         if let Some(request) = self.shutdown.take_wanted() {
@@ -164,8 +171,9 @@ impl DataPlane {
         let timeout = self.settings.timeout;
         self.clients
             .check_timeouts_and_limits(ticks_per_second, timeout, &mut self.outbox);
+        self.expiry.request_slow_cycle();
         if !self.gate.is_closed() {
-            self.expire_keys(ExpireCycle::Slow);
+            self.run_slow_expiry();
         }
         self.keyspace
             .compact(COMPACTION_BYTES_PER_SECOND / ticks_per_second);

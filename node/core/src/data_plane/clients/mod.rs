@@ -641,6 +641,14 @@ impl Clients {
         }
     }
 
+    /// Moves `client` behind all other clients that are scheduled by [`Self::resume_later`].
+    pub(crate) fn resume_last(&mut self, client: ClientId) {
+        if let Some(index) = self.resumed.iter().position(|it| *it == client) {
+            self.resumed.remove(index);
+            self.resumed.push_back(client);
+        }
+    }
+
     /// Dequeues the next client scheduled by [`Self::resume_later`].
     pub(crate) fn next_resumed(&mut self) -> Option<ClientId> {
         let client = self.resumed.pop_front()?;

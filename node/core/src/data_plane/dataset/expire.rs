@@ -46,6 +46,8 @@ pub(crate) struct Expiry {
     disabled: bool,
     /// The time of the next fast cycle.
     fast_cycle_at: Option<Instant>,
+    /// Whether the slow cycle of a cron tick has yet to run.
+    wants_slow_cycle: bool,
     /// The number of keys checked since the last cron tick.
     checked: usize,
     expired: usize,
@@ -80,6 +82,15 @@ impl Expiry {
     /// Returns the time of the next fast cycle.
     pub(crate) const fn due(&self) -> Option<Instant> {
         self.fast_cycle_at
+    }
+
+    pub(crate) const fn request_slow_cycle(&mut self) {
+        self.wants_slow_cycle = true;
+    }
+
+    /// Returns whether a slow cycle was requested since the previous call.
+    pub(crate) const fn take_slow_cycle(&mut self) -> bool {
+        core::mem::replace(&mut self.wants_slow_cycle, false)
     }
 
     pub(crate) const fn cancel_fast_cycle(&mut self) {

@@ -38,6 +38,7 @@ impl DataPlane {
     /// Suspends the running script or transaction of `client`, and closes the gate. `awaited` is the
     /// request that the operation waits for, if any.
     pub(crate) fn suspend_operation(&mut self, client: ClientId, awaited: Option<Ticket>) {
+        self.gate.closed_at.get_or_insert(self.outbox.now.instant);
         let operation = self.gate.operation.get_or_insert(Operation {
             client,
             conditions: self.slow_path,
@@ -62,7 +63,9 @@ impl DataPlane {
             let client = operation.client;
             self.resume_transaction(client, transaction);
         }
-        self.gate.is_opening |= self.gate.operation.take_if(|it| it.is_running).is_some();
+        if let Some(ended) = self.gate.operation.take_if(|it| it.is_running) {
+            (self.gate.is_opening, self.gate.last_client) = (true, Some(ended.client));
+        }
     }
 
     /// Does everything that has waited for the gate. This precedes the next command, so that a
@@ -70,6 +73,10 @@ impl DataPlane {
     #[cold]
     pub(crate) fn open_gate(&mut self) {
         let inputs = self.gate.open();
+        if let Some(since) = self.gate.closed_at.take() {
+            let stall = self.outbox.now.instant.since(since);
+            self.migrations.extend_deadlines(stall);
+        }
         self.clients.unpark_submitted(&mut self.outbox);
         self.update_slow_path();
         for input in inputs {
@@ -85,9 +92,14 @@ impl DataPlane {
         // Blocked clients come first, as they do after any command.
         self.update_slow_path();
         self.serve_ready();
+        self.run_slow_expiry();
         self.fire_timers();
         self.propagate();
         self.pause.release(&mut self.clients, &self.outbox);
+        // Otherwise a client that pipelines long scripts would always close the gate first.
+        if let Some(client) = self.gate.last_client.take() {
+            self.clients.resume_last(client);
+        }
     }
 
     /// Gives up a script that has exceeded `busy-reply-threshold` if it delays a role change, or too

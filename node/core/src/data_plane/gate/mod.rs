@@ -20,6 +20,7 @@ mod input;
 use std::collections::VecDeque;
 
 use shoal_keyspace::command::{CommandFlags, CommandSpec};
+use shoal_slots::Instant;
 
 use super::clients::transactions::{RunningTransaction, Transaction};
 use super::dataset::scripts::Scripting;
@@ -46,6 +47,10 @@ pub(crate) struct Gate {
     /// Whether an operation or a reload has just ended. The gate stays closed until the queued inputs
     /// are applied, so that nothing overtakes them.
     is_opening: bool,
+    /// The time at which the gate closed.
+    closed_at: Option<Instant>,
+    /// The client whose operation has just ended.
+    last_client: Option<ClientId>,
     queue: VecDeque<Input>,
     link_bytes: usize,
     /// The last role change in `queue`.
@@ -138,7 +143,8 @@ impl Gate {
     }
 
     /// Closes the gate until the request `ticket` is answered.
-    pub(crate) const fn begin_reload(&mut self, ticket: Ticket) {
+    pub(crate) fn begin_reload(&mut self, ticket: Ticket, now: Instant) {
+        self.closed_at.get_or_insert(now);
         self.reload = Some(ticket);
     }
 

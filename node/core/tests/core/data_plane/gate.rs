@@ -302,3 +302,42 @@ fn debug_reload_is_refused_during_the_load_at_startup() {
         assert!(rig.ask(client, command).starts_with("-ERR Cannot reload"));
     }
 }
+
+/// Pipelines long scripts that take about 300 ms in all.
+fn pipeline_long_scripts(rig: &mut Rig, client: ClientId) {
+    for _ in 0..60 {
+        long_script(rig, client, "", "return 0");
+    }
+}
+
+#[test]
+fn pipelined_long_scripts_let_other_clients_run_between_them() {
+    let (mut rig, [client, other]) = Rig::standalone("").with_clients();
+    pipeline_long_scripts(&mut rig, client);
+    assert_eq!(rig.ask(other, "PING"), "");
+    rig.advance_ms(10);
+    assert_eq!(rig.read(other), "+PONG\r\n");
+}
+
+#[test]
+fn keys_expire_between_pipelined_long_scripts() {
+    let (mut rig, [client]) = Rig::standalone("").with_clients();
+    rig.ask(client, "SET k 1 PX 1");
+    pipeline_long_scripts(&mut rig, client);
+    rig.advance_ms(150);
+    assert!(rig.read(client).matches(":0").count() < 60);
+    assert_eq!(rig.plane.keyspace().total_keys(), 0);
+}
+
+#[test]
+fn migrate_does_not_time_out_during_a_transaction_of_another_client() {
+    let (mut rig, [client, other]) = Rig::cluster(whole_cluster(), "").with_clients();
+    rig.ask(client, "SET k 1");
+    assert_eq!(rig.ask(client, "MIGRATE 127.0.0.1 7001 k 0 100"), "");
+    transaction(&mut rig, other, &["CLUSTER INFO"]);
+    rig.advance_ms(500);
+    answer_cluster(&mut rig);
+    assert_eq!(rig.read(client), "");
+    rig.advance_ms(110);
+    assert!(rig.read(client).starts_with("-IOERR"));
+}

@@ -67,7 +67,7 @@ fn begin_reload(plane: &mut DataPlane, call: &Call<'_>) -> Result<Option<Ticket>
     plane.slot_migrations.fail_for_reload(call.now);
     let ticket = plane.outbox.new_ticket();
     plane.clients.block(call.client, Blocked::Job(ticket));
-    plane.gate.begin_reload(ticket);
+    plane.gate.begin_reload(ticket, call.now.instant);
     Ok(Some(ticket))
 }
 

@@ -6,6 +6,8 @@
 //! Redis does not wait for the handshake. If the target refuses its `SELECT`, the keys end up in
 //! the wrong database.
 
+use core::time::Duration;
+
 use bytes::Bytes;
 use shoal_keyspace::Keyspace;
 use shoal_slots::{Instant, UnixMillis};
@@ -256,6 +258,10 @@ impl KeyMigration {
 
     fn progress(&mut self, now: Instant) {
         self.deadline = now + self.spec.request.timeout;
+    }
+
+    pub(super) fn extend_deadline(&mut self, time: Duration) {
+        self.deadline = self.deadline + time;
     }
 
     /// Returns the time at which the migration times out, or `None` if it has ended.

@@ -25,6 +25,7 @@ mod links;
 mod request;
 mod sender;
 
+use core::time::Duration;
 use std::collections::BTreeMap;
 
 use shoal_keyspace::Keyspace;
@@ -151,6 +152,13 @@ impl Migrations {
         {
             // Unsolicited data makes an idle connection unusable.
             outbox.push(DataEvent::LinkClose { link });
+        }
+    }
+
+    /// Extends all timeouts by a time during which this node has sent nothing.
+    pub(crate) fn extend_deadlines(&mut self, stall: Duration) {
+        for migration in self.keys.values_mut() {
+            migration.extend_deadline(stall);
         }
     }
 
