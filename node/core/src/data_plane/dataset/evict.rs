@@ -41,6 +41,8 @@ pub(crate) enum EvictResult {
 pub(crate) struct Evictor {
     /// Whether memory usage was over `maxmemory` at the last check.
     is_over: bool,
+    /// Whether the eviction before the last command has failed, and usage is still over the limit.
+    pub(super) has_failed: bool,
     /// The time of the next eviction step.
     at: Option<Instant>,
     /// The time at which eviction first failed to bring memory usage below `maxmemory`. Cleared
@@ -71,7 +73,7 @@ impl Evictor {
         if !over {
             self.at = None;
             self.over_for += self.time_over_limit(now);
-            self.over_since = None;
+            (self.over_since, self.has_failed) = (None, false);
         } else if self.at.is_none() && may_evict {
             self.at = Some(now + STEP_INTERVAL);
         }

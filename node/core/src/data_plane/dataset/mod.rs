@@ -115,6 +115,7 @@ impl DataPlane {
             return false;
         }
         let result = self.evict_keys();
+        self.evictor.has_failed = result == EvictResult::Failed;
         // Send the tracking invalidations for evicted keys before this command's reply begins.
         self.clients.eviction_output.set_share(Some((1, 1)));
         self.clients.send_pending(client, &mut self.outbox);

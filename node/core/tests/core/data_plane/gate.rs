@@ -341,3 +341,16 @@ fn migrate_does_not_time_out_during_a_transaction_of_another_client() {
     rig.advance_ms(110);
     assert!(rig.read(client).starts_with("-IOERR"));
 }
+
+#[test]
+fn script_in_a_transaction_evicts_nothing() {
+    let rig = Rig::standalone("maxmemory 4mb\nmaxmemory-policy allkeys-random");
+    let (mut rig, [client]) = rig.with_clients();
+    transaction(
+        &mut rig,
+        client,
+        &["SETRANGE k 8000000 1", "LONG", "EXISTS k"],
+    );
+    rig.advance_ms(50);
+    assert_eq!(rig.read(client), ":0\r\n:1\r\n");
+}

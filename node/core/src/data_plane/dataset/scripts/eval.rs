@@ -102,7 +102,11 @@ fn execute(plane: &mut DataPlane, call: &Call<'_>, code: Code<'_>, keys: usize) 
     let read_only = call.spec.flags.contains(CommandFlags::READONLY);
     let mut out_of_memory = false;
     if !call.client.is_replay() {
-        out_of_memory = plane.evictor.is_over() && plane.evict_keys() == EvictResult::Failed;
+        // No key may be evicted in the middle of a transaction.
+        out_of_memory = match plane.stream.is_open() {
+            true => plane.evictor.has_failed,
+            false => plane.evictor.is_over() && plane.evict_keys() == EvictResult::Failed,
+        };
         let caller = plane.clients.flags_of(call.client);
         if let Some(text) =
             StateChecks::of(plane).of_script(caller, flags, read_only, out_of_memory)
