@@ -7,6 +7,7 @@
 //! The submodules are:
 //!
 //! - `stream`: the replication IDs and the backlog.
+//! - `replid`: the generation of replication IDs.
 //! - `peer`: the state of each replica.
 //! - `sync`: the commands with which replicas attach.
 //! - `snapshot`: full resyncs.
@@ -14,6 +15,7 @@
 
 mod consumers;
 mod peer;
+mod replid;
 mod snapshot;
 mod stream;
 mod sync;
@@ -90,6 +92,8 @@ pub struct SyncStats {
 pub struct Primary {
     config: PrimaryConfig,
     rng: Pcg64Mcg,
+    /// The cluster node that generates the replication IDs.
+    origin: Option<NodeId>,
     stream: Stream,
     following: bool,
     stream_db: Option<u32>,
@@ -125,6 +129,7 @@ impl Primary {
             config,
             stream: Stream::new(ReplId::random(&mut rng)),
             rng,
+            origin: None,
             following: false,
             stream_db: None,
             peers: BTreeMap::new(),
@@ -234,7 +239,7 @@ impl Primary {
     /// Promotes this node and generates a new replication ID; the old ID stays valid up to the
     /// current offset. Disconnects all replicas, which can then resume with a partial resync.
     pub fn become_primary(&mut self, now: Now) {
-        let new_replid = ReplId::random(&mut self.rng);
+        let new_replid = self.next_replid();
         self.switch_replid(new_replid);
         self.following = false;
         self.restart_backlog_ttl(now);
@@ -270,7 +275,7 @@ impl Primary {
     /// [`Primary::adopt`] after a full resync by plain `SYNC`, which does not report the primary's
     /// ID or offset.
     pub fn adopt_without_replid(&mut self) {
-        let replid = ReplId::random(&mut self.rng);
+        let replid = self.next_replid();
         let offset = ReplOffset(0);
         self.adopt(History { replid, offset });
     }
@@ -284,7 +289,7 @@ impl Primary {
         self.adopt(history);
         self.following = as_replica;
         if !as_replica {
-            let new_replid = ReplId::random(&mut self.rng);
+            let new_replid = self.next_replid();
             self.switch_replid(new_replid);
             self.restart_backlog_ttl(now);
         }
@@ -293,7 +298,8 @@ impl Primary {
     /// Starts a new replication history: generates a replication ID, clears `master_replid2` and
     /// allocates the backlog. Used when the first replica attaches and for `DEBUG CHANGE-REPL-ID`.
     pub fn start_history(&mut self) {
-        self.stream.reset_replid(ReplId::random(&mut self.rng));
+        let replid = self.next_replid();
+        self.stream.reset_replid(replid);
         self.stream_db = None;
         self.stream.open(self.config.backlog_size);
     }
@@ -302,7 +308,8 @@ impl Primary {
     /// replicas for `repl-backlog-ttl`.
     fn drop_history(&mut self) {
         self.stream.close();
-        self.stream.reset_replid(ReplId::random(&mut self.rng));
+        let replid = self.next_replid();
+        self.stream.reset_replid(replid);
         self.no_replicas_since = None;
     }
 
@@ -448,6 +455,13 @@ impl Primary {
         self.peers
             .get(&key)
             .is_some_and(|peer| peer.capa_coordinated_failover)
+    }
+
+    /// Returns whether a connection has announced `capa no-failover`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn declines_failover(&self, key: ReplicaKey) -> bool {
+        self.peers.get(&key).is_some_and(|it| it.capa_no_failover)
     }
 
     /// Returns the identity that a connection has announced for synchronous replication. This also

@@ -61,6 +61,8 @@ pub enum ReplconfOption {
     /// `capa coordinated-failover`: the replica starts a manual failover when its primary sends
     /// `CLUSTER FAILOVER REPLICAID <id>`.
     CapaCoordinatedFailover,
+    /// `capa no-failover`: the replica has `cluster-replica-no-failover yes`.
+    CapaNoFailover,
 }
 
 impl ReplconfOption {
@@ -90,6 +92,7 @@ impl ReplconfOption {
             b"capa" if value.eq_ignore_ascii_case(b"coordinated-failover") => {
                 Ok(Self::CapaCoordinatedFailover)
             }
+            b"capa" if value.eq_ignore_ascii_case(b"no-failover") => Ok(Self::CapaNoFailover),
             b"capa" => Ok(Self::CapaOther),
             b"ack" => number(value).map(position).map(Self::Ack),
             b"fack" => number(value).map(position).map(Self::FsyncedAck),

@@ -156,6 +156,7 @@ pub struct Replica {
     /// Whether to report the version of Valkey 9 if the configuration has no version.
     announce_fallback: bool,
     announce_coordinated_failover: bool,
+    announce_no_failover: bool,
     /// When the next ACK or keepalive newline is due.
     next_heartbeat: Instant,
     out: VecDeque<Bytes>,
@@ -203,6 +204,7 @@ impl Replica {
             abort_backoff: Backoff::default(),
             announce_fallback: false,
             announce_coordinated_failover: false,
+            announce_no_failover: false,
             next_heartbeat: now.instant,
             out: VecDeque::new(),
             events: VecDeque::new(),

@@ -94,6 +94,7 @@ pub(super) struct Peer {
     pub(super) capa_psync2: bool,
     pub(super) capa_sync_replica: bool,
     pub(super) capa_coordinated_failover: bool,
+    pub(super) capa_no_failover: bool,
     pub(super) epoch: Option<Epoch>,
     pub(super) incarnation: Option<Incarnation>,
     pub(super) snapshot_only: bool,

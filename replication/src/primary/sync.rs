@@ -246,6 +246,7 @@ impl Peer {
             ReplconfOption::ClusterNodeId(id) => self.node_id = Some(id),
             ReplconfOption::CapaSyncReplica => self.capa_sync_replica = true,
             ReplconfOption::CapaCoordinatedFailover => self.capa_coordinated_failover = true,
+            ReplconfOption::CapaNoFailover => self.capa_no_failover = true,
             ReplconfOption::Epoch(epoch) => self.epoch = Some(epoch),
             ReplconfOption::Incarnation(incarnation) => self.incarnation = Some(incarnation),
             ReplconfOption::CapaOther

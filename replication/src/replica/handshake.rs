@@ -64,6 +64,12 @@ impl Replica {
         self.announce_coordinated_failover = true;
     }
 
+    /// Sets whether subsequent handshakes add `capa no-failover` to the node ID.
+    #[doc(hidden)]
+    pub const fn announce_no_failover(&mut self, is_on: bool) {
+        self.announce_no_failover = is_on;
+    }
+
     /// Returns the expected primary while the handshake waits for [`Replica::confirm_primary`].
     #[must_use]
     pub const fn unconfirmed_primary(&self) -> Option<NodeId> {
@@ -177,6 +183,9 @@ impl Replica {
             ]);
             if self.announce_coordinated_failover {
                 args.extend([b"capa".as_slice(), b"coordinated-failover"]);
+            }
+            if self.announce_no_failover {
+                args.extend([b"capa".as_slice(), b"no-failover"]);
             }
             write_command(&mut out, &args);
             awaited.push_back(Reply::Replconf);

@@ -184,10 +184,11 @@ pub(crate) fn psync(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         LogLevel::Notice,
         format!("Replica {name} asks for synchronization"),
     );
-    let (primary, now) = (&mut plane.primary, call.now.instant);
-    let successor = plane
-        .lost_data
-        .handle_psync(key_of(call.client), &name, request, primary, now);
+    let (view, primary) = (&plane.view, &mut plane.primary);
+    let successor =
+        plane
+            .lost_data
+            .handle_psync(key_of(call.client), &name, request, view, primary, call.now);
     let source = match successor {
         Some(_) => Upstream::None,
         None => upstream_state(&plane.into()),

@@ -11,7 +11,7 @@ use core::time::Duration;
 use std::collections::BTreeMap;
 
 use shoal_replication::{History, Primary, PsyncRequest, ReplicaKey};
-use shoal_slots::{ClusterView, Instant, NodeId, ReplId, ReplOffset, Role};
+use shoal_slots::{ClusterView, Instant, NodeId, Now, ReplId, ReplOffset, Role};
 
 use crate::data_plane::event::LogLevel;
 use crate::data_plane::outbox::{Followup, Outbox};
@@ -35,8 +35,7 @@ pub(crate) struct LostData {
 /// The data with which a primary has restarted.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct LoadedCopy {
-    /// The primary's last replication ID, which only an AOF records. A replica with another ID has an
-    /// abandoned history, whatever its offset. An RDB file can be older than several IDs.
+    /// The replication ID in the files. They have none if the node had no backlog.
     pub(crate) replid: Option<ReplId>,
     pub(crate) offset: ReplOffset,
     /// The longest wait for a replica that does not report its offset.
@@ -44,14 +43,19 @@ pub(crate) struct LoadedCopy {
 }
 
 impl LoadedCopy {
-    fn is_behind(&self, replica: History) -> bool {
-        replica.offset > self.offset && self.replid.is_none_or(|it| it == replica.replid)
+    /// Returns whether `replica` continues this copy. Any ID other than the stored one and those that
+    /// this node has generated since is abandoned or from another shard, whatever its offset.
+    fn is_behind(&self, replica: History, primary: &Primary) -> bool {
+        let is_later = primary.generations_after(replica.replid, self.replid);
+        replica.offset > self.offset && (self.replid == Some(replica.replid) || is_later.is_some())
     }
 }
 
 #[derive(Debug)]
 struct Recovery {
     loaded: Option<LoadedCopy>,
+    /// Whether the node has restarted, instead of being promoted without its data.
+    is_restart: bool,
     /// When the node started.
     since: Instant,
     /// The replicas that have sent `PSYNC`, by address.
@@ -64,6 +68,10 @@ struct Recovery {
 struct ReplicaOffer {
     /// `None` unless the replica is ahead of this node.
     history: Option<History>,
+    /// The generation of the replication ID, if this node has generated it.
+    generation: Option<u32>,
+    /// The cluster node that has sent the request, if it can be identified.
+    node: Option<NodeId>,
     /// The replica's node ID. Only replicas that support `CLUSTER FAILOVER FORCE REPLICAID`
     /// announce it.
     id: Option<NodeId>,
@@ -98,7 +106,7 @@ impl LostData {
         if !owner || replicas == 0 || timeout.is_zero() {
             return;
         }
-        self.collect_offers(loaded, outbox);
+        self.collect_offers(loaded, true, outbox);
         if let Some(LoadedCopy { offset, .. }) = loaded {
             let text = format!("Checking whether a replica is ahead of the loaded offset {offset}");
             return outbox.log(LogLevel::Notice, text);
@@ -114,16 +122,22 @@ impl LostData {
     /// shard may not be known as its replicas yet.
     pub(crate) fn begin_after_promotion(&mut self, timeout: Duration, outbox: &mut Outbox) {
         if !timeout.is_zero() {
-            self.collect_offers(None, outbox);
+            self.collect_offers(None, false, outbox);
             let text =
                 "This node was promoted without its data. Waiting for a replica to take over.";
             outbox.log(LogLevel::Warning, text);
         }
     }
 
-    fn collect_offers(&mut self, loaded: Option<LoadedCopy>, outbox: &mut Outbox) {
+    fn collect_offers(
+        &mut self,
+        loaded: Option<LoadedCopy>,
+        is_restart: bool,
+        outbox: &mut Outbox,
+    ) {
         self.recovery = Some(Recovery {
             loaded,
+            is_restart,
             since: outbox.now.instant,
             offers: BTreeMap::new(),
             stage: Stage::Collecting(outbox.now.instant),
@@ -147,34 +161,58 @@ impl LostData {
         replica: ReplicaKey,
         host: &str,
         request: PsyncRequest,
+        view: &ClusterView,
         primary: &mut Primary,
-        now: Instant,
+        now: Now,
     ) -> Option<NodeId> {
         let recovery = self.recovery.as_mut()?;
         let (port, id) = primary.announced_port_and_id(replica);
+        let node = identify(view, host, port, id);
+        // Change captures and backups send `PSYNC` too. Without data, there is nothing to lose by
+        // waiting for a Redis replica whose announced port is not in the view.
+        if node.is_none() && (port == 0 || recovery.loaded.is_some()) {
+            return None;
+        }
         let name = format!("{host}:{port}");
         let history = request.replid.zip(request.offset());
         let history = history.map(|(replid, offset)| History { replid, offset });
         // Offset 0 means that the replica has no data either: a freshly started replica reports its
         // own new replication ID with that offset.
         let history = history.filter(|history| history.offset.0 > 0);
-        let history = history.filter(|it| recovery.loaded.is_none_or(|own| own.is_behind(*it)));
+        let history = history.filter(|it| {
+            let may_take_over = !primary.declines_failover(replica);
+            let is_ahead = |own: LoadedCopy| may_take_over && own.is_behind(*it, primary);
+            recovery.loaded.is_none_or(is_ahead)
+        });
+        let ancestor = recovery.loaded.and_then(|it| it.replid);
         let offer = ReplicaOffer {
             history,
+            generation: history
+                .filter(|_| recovery.is_restart)
+                .and_then(|it| primary.generations_after(it.replid, ancestor)),
+            node,
             id,
-            at: now,
+            at: now.instant,
         };
         recovery.offers.insert(name.clone(), offer);
         let collected = matches!(
             recovery.stage,
-            Stage::Collecting(since) if now.since(since) >= COLLECTION_PERIOD
+            Stage::Collecting(since) if now.instant.since(since) >= COLLECTION_PERIOD
         );
         let (best, offer) = recovery.best()?;
         if !collected || best != name || offer.id.is_none() {
             return None;
         }
-        recovery.stage = Stage::Electing(now + ELECTION_MAX);
-        primary.adopt(offer.history?);
+        recovery.stage = Stage::Electing(now.instant + ELECTION_MAX);
+        let history = offer.history?;
+        let mut known = recovery.offers.values().filter_map(|it| it.history);
+        if recovery.have_all_reported(view) && known.all(|it| it.offset <= history.offset) {
+            primary.adopt(history);
+        } else {
+            // Another replica may have different bytes at the offsets of the failover command, so
+            // that command needs a new ID.
+            primary.restore(now, history, false);
+        }
         offer.id
     }
 
@@ -195,8 +233,7 @@ impl LostData {
             .offers
             .retain(|_, offer| now.since(offer.at) <= OFFER_AGE_MAX);
         let best = recovery.best().map(|(_, offer)| offer);
-        let all_replicas_reported =
-            || recovery.offers.len() >= view.replicas_of(view.myself()).count();
+        let have_all_reported = recovery.have_all_reported(view);
         let (loaded, waited) = (recovery.loaded, now.since(recovery.since));
         let reason = match recovery.stage {
             _ if timeout.is_zero() => "cluster-lost-data-patience is 0",
@@ -212,7 +249,7 @@ impl LostData {
             _ if loaded.is_some() && waited >= timeout => {
                 "no replica took over before cluster-lost-data-patience expired"
             }
-            _ if loaded.is_some() && best.is_none() && all_replicas_reported() => {
+            _ if loaded.is_some() && best.is_none() && have_all_reported => {
                 outbox.log(LogLevel::Notice, "No replica is ahead of the loaded data");
                 return self.end(primary, outbox);
             }
@@ -228,7 +265,7 @@ impl LostData {
                         replica is promoted, run CLUSTER FAILOVER TAKEOVER on one.";
                     return outbox.log(LogLevel::Warning, text);
                 }
-                None if all_replicas_reported() => "the replicas have no data either",
+                None if have_all_reported => "the replicas have no data either",
                 None if loaded.is_some_and(|it| now.since(since) >= it.report_timeout) => {
                     "not all replicas connected within cluster-node-timeout"
                 }
@@ -277,14 +314,33 @@ impl Recovery {
         }
     }
 
-    /// Returns the best replica to promote. Only replicas with data qualify. They are ranked first
-    /// by their support for `CLUSTER FAILOVER FORCE REPLICAID`, and then by replication offset.
+    fn have_all_reported(&self, view: &ClusterView) -> bool {
+        let mut replicas = view.replicas_of(view.myself());
+        replicas.all(|replica| self.offers.values().any(|it| it.node == Some(replica.id)))
+    }
+
+    /// Returns the best replica to promote. Only replicas with data qualify. They are ranked by their
+    /// support for `CLUSTER FAILOVER FORCE REPLICAID`, their generation, and their offset.
     fn best(&self) -> Option<(&str, ReplicaOffer)> {
         let with_data = self.offers.iter().filter_map(|(name, offer)| {
             let offset = offer.history?.offset;
-            Some(((offer.id.is_some(), offset), name.as_str(), *offer))
+            let rank = (offer.id.is_some(), offer.generation, offset);
+            Some((rank, name.as_str(), *offer))
         });
         let (_, name, offer) = with_data.max_by_key(|(rank, ..)| *rank)?;
         Some((name, offer))
     }
+}
+
+/// Returns the cluster node that has announced this node ID, or else the replica at this address.
+fn identify(view: &ClusterView, address: &str, port: u16, id: Option<NodeId>) -> Option<NodeId> {
+    if let Some(id) = id {
+        return view.find(&id).map(|_| id);
+    }
+    let replica = view
+        .replicas_of(view.myself())
+        .filter(|it| port != 0 && [it.port, it.tls_port].contains(&port))
+        // A connection's source IP address need not be the one that the node announces.
+        .max_by_key(|it| address.rsplit_once(':').is_some_and(|(ip, _)| ip == it.ip))?;
+    Some(replica.id)
 }

@@ -194,3 +194,112 @@ fn primary_with_files_waits_one_node_timeout_for_absent_replicas() {
     assert!(world.logged(A, "not all replicas connected"));
     ok(&mut world, A, "SET key 1");
 }
+
+/// Keeps `replica` from reconnecting to its primary, so that it keeps its data and its history.
+fn block_resync(world: &mut World, replica: HostId) {
+    ok(
+        world,
+        replica,
+        "CONFIG SET masterauth wrong masteruser nobody",
+    );
+}
+
+fn allow_resync(world: &mut World, replica: HostId) {
+    let reply = world.command(
+        replica,
+        &["CONFIG", "SET", "masterauth", "", "masteruser", ""],
+    );
+    assert_eq!(reply.unwrap(), OK.as_bytes());
+}
+
+#[test]
+fn primary_whose_file_is_several_histories_old_yields_to_a_replica() {
+    let mut world = plain_cluster(3, 1, &format!("{RDB}enable-debug-command yes\n"));
+    ok(&mut world, A, "SET key old");
+    shut_down(&mut world, A, "SHUTDOWN");
+    world.restart(A).unwrap();
+    assert_eq!(converge(&mut world), A);
+    assert_eq!(world.run(A, &["SET key new", "WAIT 2 0"]), ":2\r\n");
+    world.kill(A);
+    world.restart(A).unwrap();
+    let primary = converge(&mut world);
+    assert_eq!(call(&mut world, primary, "GET key"), bulk("new"));
+}
+
+#[test]
+fn restarted_primary_does_not_yield_to_the_data_of_another_shard() {
+    // A has the key `b` and the replica C. B has the key `a` and the replica D.
+    let mut world = plain_cluster(4, 2, &format!("{RDB}cluster-allow-replica-migration no\n"));
+    ok(&mut world, A, "SET b 1");
+    ok(&mut world, B, &format!("SET a {}", "x".repeat(5000)));
+    world.advance_ms(100);
+    block_resync(&mut world, D);
+    let primary = id(&world, A);
+    ok(&mut world, D, &format!("CLUSTER REPLICATE {primary}"));
+    world.advance_ms(3000);
+    shut_down(&mut world, A, "SHUTDOWN NOW");
+    world.restart(A).unwrap();
+    allow_resync(&mut world, D);
+    world.advance_ms(5000);
+    assert_eq!(call(&mut world, A, "GET b"), bulk("1"));
+}
+
+#[test]
+fn restarted_primary_does_not_yield_to_an_abandoned_history() {
+    let mut world = plain_cluster(3, 1, RDB);
+    world.add_voters(&[A, B, C]).unwrap();
+    block_resync(&mut world, A);
+    world.isolate(A);
+    ok(&mut world, A, &format!("SET key {}", "x".repeat(5000)));
+    world.wait_for(20_000, |it| it.is_primary(B) || it.is_primary(C));
+    let primary = if world.is_primary(B) { B } else { C };
+    world.network_mut().heal();
+    world.advance_ms(3000);
+    ok(&mut world, primary, "SET key new");
+    shut_down(&mut world, primary, "SHUTDOWN NOW");
+    world.restart(primary).unwrap();
+    allow_resync(&mut world, A);
+    assert_eq!(converge(&mut world), primary);
+    assert_eq!(call(&mut world, primary, "GET key"), bulk("new"));
+}
+
+#[test]
+fn primary_that_restarts_twice_without_data_still_yields() {
+    for conf in [RDB, EVERYSEC] {
+        let mut world = with_outdated_primary(conf);
+        world.lose_files(A, |path| path != "nodes.conf");
+        world.restart(A).unwrap();
+        world.advance_ms(100);
+        shut_down(&mut world, A, "SHUTDOWN");
+        world.restart(A).unwrap();
+        let primary = converge(&mut world);
+        assert_eq!(call(&mut world, primary, "GET key"), bulk("new"), "{conf}");
+    }
+}
+
+#[test]
+fn consumers_do_not_count_as_replicas_of_a_restarted_primary() {
+    let mut world = with_outdated_primary(RDB);
+    for replica in [B, C] {
+        block_resync(&mut world, replica);
+    }
+    world.restart(A).unwrap();
+    world.advance_ms(100);
+    for port in [1, 2] {
+        let port = format!("REPLCONF listening-port {port}");
+        assert!(world.run(A, &[&port, "PSYNC ? -1"]).starts_with('-'));
+    }
+    world.advance_ms(300);
+    for replica in [B, C] {
+        allow_resync(&mut world, replica);
+    }
+    let primary = converge(&mut world);
+    assert_eq!(call(&mut world, primary, "GET key"), bulk("new"));
+}
+
+#[test]
+fn restarted_primary_does_not_yield_to_a_replica_without_failover() {
+    let mut world = with_outdated_primary("cluster-replica-no-failover yes\n");
+    world.restart(A).unwrap();
+    assert_eq!(converge(&mut world), A);
+}

@@ -216,12 +216,15 @@ impl DataPlane {
             self.mark_diverged("the AOF is marked as diverged, or was edited");
         }
         if let Some(offset) = position.offset() {
-            let history = aof.estimated_history();
+            let history = aof.estimated_history().or(position.history);
             self.protect_replicas(Some(LoadedCopy {
                 replid: history.map(|it| it.replid),
                 offset: history.map_or(offset, |it| it.offset.max(offset)),
                 report_timeout: self.config.cluster_node_timeout(),
             }));
+        } else if self.keyspace.total_keys() == 0 && !self.lost_data.is_lost() {
+            // A previous start without data may have created these files.
+            self.note_empty_start();
         }
         self.check_maxmemory();
         self.restore_incarnation(position.history.map(LoadedData::Rdb));
