@@ -16,7 +16,9 @@ impl DataPlane {
     /// Handles the start or end of a client pause: updates the replication state, and retries the
     /// migrations and commands that were waiting.
     pub(crate) fn pause_changed(&mut self) {
-        self.primary.set_paused(self.pause.for_failover());
+        // A `PING` during the final save would put the replicas ahead of the files.
+        let is_frozen = self.pause.for_failover() || self.shutdown.is_saving();
+        self.primary.set_paused(is_frozen);
         self.advance_migrations();
         self.pause.release(&mut self.clients, &self.outbox);
     }

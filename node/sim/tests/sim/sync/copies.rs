@@ -303,3 +303,16 @@ fn restarted_primary_does_not_yield_to_a_replica_without_failover() {
     world.restart(A).unwrap();
     assert_eq!(converge(&mut world), A);
 }
+
+#[test]
+fn slow_final_save_does_not_put_the_replicas_ahead() {
+    let mut world = plain_cluster(3, 1, &format!("{RDB}repl-ping-replica-period 1\n"));
+    ok(&mut world, A, "SET key 1");
+    world.suspend_disk(A);
+    world.cmd(A, "SHUTDOWN");
+    world.advance_ms(1500);
+    world.resume_disk(A).unwrap();
+    until(&mut world, |world| !world.is_running(A));
+    world.restart(A).unwrap();
+    assert_eq!(converge(&mut world), A);
+}

@@ -120,6 +120,11 @@ impl Shutdown {
         self.active.is_some()
     }
 
+    pub(crate) fn is_saving(&self) -> bool {
+        let active = self.active.as_ref();
+        active.is_some_and(|it| matches!(it.stage, Stage::Saving))
+    }
+
     /// Returns whether a replica has been instructed to take over without this node's confirmation.
     pub(crate) const fn is_handing_over(&self) -> bool {
         matches!(

@@ -108,6 +108,7 @@ impl DataPlane {
                 self.run_shutdown_step(step);
             }
             ShutdownStep::FinishAof { force } => {
+                self.primary.set_paused(true);
                 self.record_position(true);
                 // Without data, there is no first rewrite to wait for.
                 let force = force || self.lineage.is_discarded();
