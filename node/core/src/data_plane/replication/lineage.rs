@@ -91,6 +91,10 @@ impl Lineage {
         self.state == State::Discarded
     }
 
+    pub(crate) fn is_diverged(&self) -> bool {
+        self.state == State::Diverged
+    }
+
     /// Does the work of [`DataPlane::mark_diverged`], but lets a replica keep applying its stream.
     pub(crate) fn diverge(
         &mut self,
@@ -131,6 +135,21 @@ impl DataPlane {
                 upstream.refuse(format!("The data has diverged: {reason}"), self.outbox.now);
                 self.poll_link_events();
             }
+        }
+    }
+
+    /// Records that this replica lacks a write, but keeps applying its stream. With synchronous
+    /// replication, it is not electable until its next full resync.
+    pub(super) fn note_skipped_command(&mut self) {
+        if self.lineage.is_diverged() {
+            return;
+        }
+        let (sync, outbox) = (self.sync.as_deref_mut(), &mut self.outbox);
+        let reason = "a replicated command has failed";
+        self.lineage
+            .diverge(reason, &mut self.primary, &mut self.aof, sync, outbox);
+        if let Some(sync) = &mut self.sync {
+            sync.finish_resync(false, &mut self.clients, outbox);
         }
     }
 

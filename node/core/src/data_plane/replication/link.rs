@@ -171,6 +171,9 @@ impl DataPlane {
                 let has_local_changes = !settings.replica_read_only
                     || (settings.maxmemory > 0 && !settings.replica_ignore_maxmemory);
                 match settings.on_error.on_replica(&error, has_local_changes) {
+                    ErrorAction::Resume if error.implies_replica_divergence(has_local_changes) => {
+                        self.note_skipped_command();
+                    }
                     ErrorAction::Resume => {}
                     ErrorAction::Panic => {
                         let reason = format!(
@@ -280,7 +283,10 @@ impl ReplicaEventHandler for DataPlane {
         if let Some(renamed) = renamed {
             let text = format!("Master replication ID changed to {renamed}");
             self.outbox.log(LogLevel::Notice, text);
-            self.primary.switch_replid(renamed);
+            // After a divergence, the forwarded stream has other offsets than the primary's.
+            if !self.lineage.is_diverged() {
+                self.primary.switch_replid(renamed);
+            }
             SlotMigrator::of(self).handle_new_primary();
         }
         for text in [

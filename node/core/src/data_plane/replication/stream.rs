@@ -134,6 +134,10 @@ impl Stream {
     pub(crate) fn end_unit(&mut self, to: &mut Listeners<'_>) {
         self.is_open = false;
         self.has_grown |= !self.commands.is_empty();
+        let skips_aof = |to: &Destinations| to.replicas && !to.log;
+        if self.commands.iter().any(|(.., it)| skips_aof(it)) {
+            to.aof.mark_diverged();
+        }
         let framed = self.commands.len() > 1;
         if let Some(&(db, ..)) = self.commands.first().filter(|_| framed) {
             // Redis 7.0 sends `SELECT` before `MULTI`, and later versions send it after.

@@ -93,7 +93,7 @@ impl ApplyError {
     /// `has_local_changes` means that the replica is writable or evicts keys. Such a replica is
     /// expected to hold different data, so data-dependent errors such as `WRONGTYPE` return
     /// `false`.
-    fn implies_replica_divergence(&self, has_local_changes: bool) -> bool {
+    pub(crate) fn implies_replica_divergence(&self, has_local_changes: bool) -> bool {
         match self.cause {
             Cause::Unknown => true,
             Cause::Data => !has_local_changes,

@@ -67,6 +67,27 @@ fn aof_with_a_removed_command_has_no_position() {
 }
 
 #[test]
+fn aof_with_a_command_and_its_annotation_removed_has_no_position() {
+    let (rig, _) = primary();
+    let (mut file, command) = (increment(&rig), encode("INCR n"));
+    let starts: Vec<usize> = (0..file.len())
+        .filter(|at| file[*at..].starts_with(&command))
+        .collect();
+    file.drain(starts[1]..starts[2]);
+    assert!(resumed(&rig, &file).is_none());
+}
+
+#[test]
+fn aof_that_lacks_a_replicated_write_of_a_script_has_no_position() {
+    let (mut rig, _) = primary();
+    let client = rig.client();
+    let script = b"redis.set_repl(redis.REPL_REPLICA) redis.call('INCR', 'n')";
+    rig.call(client, &[b"EVAL", script, b"0"]);
+    ask(&mut rig, client, "INCR n");
+    assert!(resumed(&rig, &increment(&rig)).is_none());
+}
+
+#[test]
 fn diverged_aof_has_no_position_until_it_is_rewritten() {
     let (mut rig, _) = primary();
     let before = info(&mut rig, "master_replid");

@@ -316,3 +316,18 @@ fn slow_final_save_does_not_put_the_replicas_ahead() {
     world.restart(A).unwrap();
     assert_eq!(converge(&mut world), A);
 }
+
+#[test]
+fn replica_that_ignored_a_failed_command_is_repaired_by_a_restart() {
+    let conf = format!("{EVERYSEC}propagation-error-behavior ignore\nenable-debug-command yes\n");
+    let mut world = plain_cluster(3, 1, &conf);
+    ok(&mut world, A, "SET key text");
+    world.cmd(A, "DEBUG REPLICATE INCR key");
+    world.advance_ms(2000);
+    ok(&mut world, A, "CONFIG RESETSTAT");
+    assert!(world.is_in_sync(B));
+    shut_down(&mut world, B, "SHUTDOWN");
+    world.restart(B).unwrap();
+    converge(&mut world);
+    assert_eq!(full_resyncs(&mut world, A), 1);
+}

@@ -6,9 +6,9 @@
 //! #DIVERGED                     no position in this AOF is valid, and it proves no claim
 //! ```
 //!
-//! A position follows each batch of commands. The distance is the number of bytes since the previous
-//! position, and reveals commands that were removed in an editor. It is `-` in the first position
-//! that a process appends to a file.
+//! A position follows each batch of commands. The distance is `-` in the first position that a
+//! process appends to a file. Otherwise it is the number of bytes since the end of that first one,
+//! and reveals commands that were removed in an editor.
 
 use std::io::Write;
 
@@ -24,6 +24,9 @@ const DIVERGED: &str = "#DIVERGED";
 pub(super) struct PositionWriter {
     /// The last replication position, and the AOF position at which its annotation ends.
     last: Option<(ReplPosition, u64)>,
+    /// The AOF position at which the first annotation ends.
+    origin: u64,
+    is_diverged: bool,
 }
 
 impl PositionWriter {
@@ -45,20 +48,29 @@ impl PositionWriter {
             return false;
         }
         let is_same_stream = last.at(offset) == position;
+        let distance = end - self.origin;
         // Writing to a `Vec` cannot fail.
         let _ = match self.last.map(|(_, at)| end - at) {
             Some(0) if last == position || is_same_stream && !is_final => return false,
-            Some(distance) if is_same_stream => write!(out, "{POSITION}{distance} {offset}\r\n"),
-            Some(distance) => write!(out, "{POSITION}{distance} {position}\r\n"),
+            Some(_) if is_same_stream => write!(out, "{POSITION}{distance} {offset}\r\n"),
+            Some(_) => write!(out, "{POSITION}{distance} {position}\r\n"),
             None => write!(out, "{POSITION}- {position}\r\n"),
         };
-        self.last = Some((position, end + (out.len() - start) as u64));
+        let end = end + (out.len() - start) as u64;
+        if self.last.replace((position, end)).is_none() {
+            self.origin = end;
+        }
         last.history.map(|it| it.replid) != position.history.map(|it| it.replid)
     }
 
-    pub(super) fn write_diverged(out: &mut Vec<u8>) {
-        out.extend_from_slice(DIVERGED.as_bytes());
-        out.extend_from_slice(b"\r\n");
+    /// Appends the mark of divergence. Returns `false` if the file already has it.
+    pub(super) fn write_diverged(&mut self, out: &mut Vec<u8>) -> bool {
+        let is_new = !core::mem::replace(&mut self.is_diverged, true);
+        if is_new {
+            out.extend_from_slice(DIVERGED.as_bytes());
+            out.extend_from_slice(b"\r\n");
+        }
+        is_new
     }
 }
 
@@ -68,6 +80,8 @@ pub(crate) struct PositionReader {
     last: ReplPosition,
     /// The number of bytes after `last`.
     tail_len: u64,
+    /// The number of bytes from the last position without a distance to the end of `last`.
+    distance: u64,
     /// Whether a `SELECT` follows `last`. Every server appends one before its first command.
     has_select: bool,
     is_torn: bool,
@@ -90,7 +104,13 @@ impl PositionReader {
             return;
         };
         let (distance, position) = fields.split_once(' ').unwrap_or_default();
-        self.is_diverged |= distance != "-" && distance.parse() != Ok(self.tail_len);
+        if distance == "-" {
+            self.distance = 0;
+        } else {
+            self.distance += self.tail_len;
+            self.is_diverged |= distance.parse() != Ok(self.distance);
+            self.distance += line.len() as u64 + 2;
+        }
         self.last = match position.parse() {
             Ok(offset) => self.last.at(offset),
             Err(_) => ReplPosition::parse(position).unwrap_or_default(),
