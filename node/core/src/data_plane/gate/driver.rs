@@ -79,6 +79,8 @@ impl DataPlane {
         }
         self.clients.unpark_submitted(&mut self.outbox);
         self.update_slow_path();
+        // The operation's reply needs its commit marker before a failover can pause the stream.
+        self.propagate();
         for input in inputs {
             self.submit(input);
             self.propagate();
