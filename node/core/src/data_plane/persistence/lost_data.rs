@@ -68,6 +68,7 @@ struct Recovery {
 struct ReplicaOffer {
     /// `None` unless the replica is ahead of this node.
     history: Option<History>,
+    offset: Option<ReplOffset>,
     /// The generation of the replication ID, if this node has generated it.
     generation: Option<u32>,
     /// The cluster node that has sent the request, if it can be identified.
@@ -187,6 +188,7 @@ impl LostData {
         let ancestor = recovery.loaded.and_then(|it| it.replid);
         let offer = ReplicaOffer {
             history,
+            offset: request.offset(),
             generation: history
                 .filter(|_| recovery.is_restart)
                 .and_then(|it| primary.generations_after(it.replid, ancestor)),
@@ -205,8 +207,8 @@ impl LostData {
         }
         recovery.stage = Stage::Electing(now.instant + ELECTION_MAX);
         let history = offer.history?;
-        let mut known = recovery.offers.values().filter_map(|it| it.history);
-        if recovery.have_all_reported(view) && known.all(|it| it.offset <= history.offset) {
+        let mut offers = recovery.offers.values();
+        if recovery.have_all_reported(view) && offers.all(|it| it.offset <= offer.offset) {
             primary.adopt(history);
         } else {
             // Another replica may have different bytes at the offsets of the failover command, so
@@ -250,7 +252,8 @@ impl LostData {
                 "no replica took over before cluster-lost-data-patience expired"
             }
             _ if loaded.is_some() && best.is_none() && have_all_reported => {
-                outbox.log(LogLevel::Notice, "No replica is ahead of the loaded data");
+                let text = "No replica that may take over is ahead of the loaded data";
+                outbox.log(LogLevel::Notice, text);
                 return self.end(primary, outbox);
             }
             Stage::Collecting(since) if now.since(since) >= COLLECTION_PERIOD => match best {

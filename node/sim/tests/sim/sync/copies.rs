@@ -331,3 +331,22 @@ fn replica_that_ignored_a_failed_command_is_repaired_by_a_restart() {
     converge(&mut world);
     assert_eq!(full_resyncs(&mut world, A), 1);
 }
+
+#[test]
+fn absent_replica_does_not_resume_within_the_failover_command() {
+    let mut world = plain_cluster(3, 1, RDB);
+    world.add_voters(&[A, B, C]).unwrap();
+    ok(&mut world, A, "SAVE");
+    assert_eq!(world.run(A, &["SET key 1", "WAIT 2 0"]), ":2\r\n");
+    block_resync(&mut world, B);
+    world.reset_replication_link(B).unwrap();
+    assert_eq!(world.run(A, &["SET key 2", "WAIT 1 0"]), ":1\r\n");
+    block_resync(&mut world, C);
+    world.kill(A);
+    allow_resync(&mut world, B);
+    world.restart(A).unwrap();
+    world.wait_for(20_000, |it| it.is_primary(B));
+    allow_resync(&mut world, C);
+    assert_eq!(converge(&mut world), B);
+    assert!(!world.logged(C, "Successful partial resynchronization"));
+}
