@@ -11,7 +11,7 @@ use core::time::Duration;
 use std::collections::BTreeMap;
 
 use shoal_replication::{History, Primary, PsyncRequest, ReplicaKey};
-use shoal_slots::{ClusterView, Instant, NodeId, Now, ReplId, ReplOffset, Role};
+use shoal_slots::{ClusterView, Instant, NodeId, Now, ReplId, ReplOffset, Role, ViewNode};
 
 use crate::data_plane::event::LogLevel;
 use crate::data_plane::outbox::{Followup, Outbox};
@@ -38,7 +38,7 @@ pub(crate) struct LoadedCopy {
     /// The replication ID in the files. They have none if the node had no backlog.
     pub(crate) replid: Option<ReplId>,
     pub(crate) offset: ReplOffset,
-    /// The longest wait for a replica that does not report its offset.
+    /// The wait for a replica that does not report its offset, while a majority is reachable.
     pub(crate) report_timeout: Duration,
 }
 
@@ -58,6 +58,9 @@ struct Recovery {
     is_restart: bool,
     /// When the node started.
     since: Instant,
+    /// When a replica without an offer was last flagged `PFAIL`, but not `FAIL`. That state lasts
+    /// while this node cannot reach a majority, and so could not serve anyway.
+    suspected_at: Instant,
     /// The replicas that have sent `PSYNC`, by address.
     offers: BTreeMap<String, ReplicaOffer>,
     stage: Stage,
@@ -140,6 +143,7 @@ impl LostData {
             loaded,
             is_restart,
             since: outbox.now.instant,
+            suspected_at: outbox.now.instant,
             offers: BTreeMap::new(),
             stage: Stage::Collecting(outbox.now.instant),
         });
@@ -234,6 +238,9 @@ impl LostData {
         recovery
             .offers
             .retain(|_, offer| now.since(offer.at) <= OFFER_AGE_MAX);
+        if recovery.absent(view).any(|it| it.suspected && !it.failing) {
+            recovery.suspected_at = now;
+        }
         let best = recovery.best().map(|(_, offer)| offer);
         let have_all_reported = recovery.have_all_reported(view);
         let (loaded, waited) = (recovery.loaded, now.since(recovery.since));
@@ -269,7 +276,7 @@ impl LostData {
                     return outbox.log(LogLevel::Warning, text);
                 }
                 None if have_all_reported => "the replicas have no data either",
-                None if loaded.is_some_and(|it| now.since(since) >= it.report_timeout) => {
+                None if recovery.has_waited_for_absent(view, since, now) => {
                     "not all replicas connected within cluster-node-timeout"
                 }
                 None if waited >= timeout => {
@@ -317,9 +324,26 @@ impl Recovery {
         }
     }
 
+    /// Returns the replicas that have not reported their offsets.
+    fn absent<'a>(&self, view: &'a ClusterView) -> impl Iterator<Item = &'a ViewNode> {
+        let replicas = view.replicas_of(view.myself());
+        replicas.filter(|replica| self.offers.values().all(|it| it.node != Some(replica.id)))
+    }
+
     fn have_all_reported(&self, view: &ClusterView) -> bool {
-        let mut replicas = view.replicas_of(view.myself());
-        replicas.all(|replica| self.offers.values().any(|it| it.node == Some(replica.id)))
+        self.absent(view).next().is_none()
+    }
+
+    /// Returns whether a node with data, which has collected offsets `since` then, may stop waiting.
+    fn has_waited_for_absent(&self, view: &ClusterView, since: Instant, now: Instant) -> bool {
+        let Some(LoadedCopy { report_timeout, .. }) = self.loaded else {
+            return false;
+        };
+        if self.absent(view).all(|it| it.failing) {
+            return now.since(since) >= report_timeout;
+        }
+        // The extra period lets the failure detector flag a replica first.
+        now.since(since.max(self.suspected_at)) >= report_timeout + COLLECTION_PERIOD
     }
 
     /// Returns the best replica to promote. Only replicas with data qualify. They are ranked by their

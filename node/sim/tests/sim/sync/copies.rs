@@ -350,3 +350,22 @@ fn absent_replica_does_not_resume_within_the_failover_command() {
     assert_eq!(converge(&mut world), B);
     assert!(!world.logged(C, "Successful partial resynchronization"));
 }
+
+#[test]
+fn primary_without_a_majority_keeps_waiting_for_its_replicas() {
+    let mut world = plain_cluster(3, 1, RDB);
+    world.add_voters(&[A, B, C]).unwrap();
+    ok(&mut world, A, "SAVE");
+    assert_eq!(world.run(A, &["SET key new", "WAIT 2 0"]), ":2\r\n");
+    world.kill(A);
+    for replica in [B, C] {
+        shut_down(&mut world, replica, "SHUTDOWN");
+    }
+    world.restart(A).unwrap();
+    world.advance_ms(15_000);
+    for replica in [B, C] {
+        world.restart(replica).unwrap();
+    }
+    let primary = converge(&mut world);
+    assert_eq!(call(&mut world, primary, "GET key"), bulk("new"));
+}
