@@ -450,8 +450,9 @@ impl ControlPlane {
         let ours = self.gossip().slots_of(&me);
         if ours.is_empty() && !loaded.is_empty() && self.gossip().nodes().len() == 1 {
             let text = "Not serving the loaded keys: this node may have lost its nodes.conf, and another \
-                        node may own their slots. To rejoin the cluster, run FLUSHALL on this node, and \
-                        then `shoal replace`, or CLUSTER MEET and CLUSTER REPLICATE. To start a new \
+                        node may own their slots. If that node serves the current data, run \
+                        FLUSHALL on this one, and then `shoal replace`. Otherwise this may be the \
+                        newest copy: run SAVE, and keep the file for `shoal import`. To start a new \
                         cluster with these keys, run CLUSTER ADDSLOTSRANGE 0 16383";
             self.log(LogLevel::Warning, text.into());
         }

@@ -72,6 +72,10 @@ fn copy_of(cluster: &ClusterView, id: NodeId) -> CopyStatus {
     member.map(|it| it.inspection.copy).unwrap_or_default()
 }
 
+pub(super) fn has_keys(cluster: &ClusterView, id: NodeId) -> bool {
+    copy_of(cluster, id).keys > 0
+}
+
 /// Returns the node with the newest copy, or `None` if the stored positions do not identify it.
 fn newest(candidates: &[Candidate]) -> Option<NodeId> {
     let best = candidates
@@ -97,7 +101,8 @@ pub(super) fn no_provable_copy(cluster: &ClusterView, _: Instant, findings: &mut
         let first_choice = match absent.as_slice() {
             [] => "First wait a few seconds, in case the primary has just restarted".into(),
             absent => format!(
-                "First restart {}, which may have all writes",
+                "First restart {}, which may have all writes. If such a node has lost its \
+                 nodes.conf, run SAVE on it, and keep the file for shoal import",
                 names(cluster, absent)
             ),
         };
@@ -155,8 +160,8 @@ pub(super) fn needs_operator(cluster: &ClusterView, _: Instant, findings: &mut F
                 names(cluster, &primaries)
             ),
             format!(
-                "To recover without losing writes, run: {}. To recover with the loss of the last \
-                 writes instead, run: {}",
+                "To recover from future power losses automatically, run: {}. If such a recovery \
+                 may lose the last writes, run instead: {}",
                 on_all_nodes(cluster, durable),
                 on_all_nodes(cluster, lossy)
             ),

@@ -7,7 +7,7 @@ use shoal_gossip::nodes_conf::OpenSlot;
 use shoal_gossip::wire::NodeFlags;
 use shoal_slots::{Instant, NodeId, SlotSet};
 
-use super::{Findings, cli, finding, member_address, names, plural, sync};
+use super::{Findings, cli, finding, member_address, names, plural, recovery, sync};
 use crate::cluster_view::ClusterView;
 use crate::member::is;
 use crate::message::Level;
@@ -26,6 +26,15 @@ pub(super) fn without_owner(cluster: &ClusterView, _: Instant, findings: &mut Fi
         let missing = SlotSet::full().difference(&owned);
         let (count, any) = (missing.len(), cluster.lines.keys().next());
         let address = any.map(|id| cluster.address(*id)).unwrap_or_default();
+        let is_lone = cluster.lines.len() == 1 && owned.is_empty();
+        let advice = if is_lone && any.is_some_and(|id| recovery::has_keys(cluster, *id)) {
+            "This node has keys but no peers, so it may have lost its nodes.conf. Assigning it slots \
+             would create a second primary. If its cluster serves the current data, run FLUSHALL on \
+             this node, and then shoal replace. Otherwise run SAVE, and keep the file for shoal import"
+                .into()
+        } else {
+            format!("To assign the slots to primaries, run: redis-cli --cluster fix {address}")
+        };
         findings.push(finding(
             Level::Error,
             &[],
@@ -34,7 +43,7 @@ pub(super) fn without_owner(cluster: &ClusterView, _: Instant, findings: &mut Fi
                 plural(count, "slot has", "slots have"),
                 format_slots(&missing)
             ),
-            format!("To assign the slots to primaries, run: redis-cli --cluster fix {address}"),
+            advice,
         ));
     }
 }

@@ -430,6 +430,18 @@ fn unassigned_slots_are_reported() {
 }
 
 #[test]
+fn lone_node_with_keys_is_not_advised_to_take_slots() {
+    let mut servers = MockCluster::new(&REDIS_7);
+    let mut lines = servers.nodes.lines();
+    let own = lines.find(|line| line.contains("myself")).unwrap();
+    let fields = own.split(' ').take(8);
+    servers.nodes = fields.collect::<Vec<_>>().join(" ") + "\n";
+    servers.add_info(&address(&servers.nodes), "db0:keys=7,expires=0\r\n");
+    let advice = servers.expect(Level::Error, "16384 slots have no owner");
+    assert!(advice.contains("lost its nodes.conf"), "{advice}");
+}
+
+#[test]
 fn slots_of_failed_primary_are_reported() {
     let mut servers = MockCluster::new(&REDIS_7);
     let other = servers.at(" 5461-10922");
