@@ -78,8 +78,13 @@ fn describe(reason: &DisconnectReason) -> String {
             let line = line.strip_prefix(b"-").unwrap_or(line);
             format!(
                 "the node refused to send a snapshot: {}",
-                line.escape_ascii()
+                String::from_utf8_lossy(line).replace(char::is_control, "?")
             )
+        }
+        DisconnectReason::HandshakeTimeout => {
+            "the node sent no snapshot in time. With synchronous \
+            replication, it withholds one while its shard cannot commit writes; run shoal doctor"
+                .to_owned()
         }
         other => format!("the transfer of the snapshot failed ({other:?})"),
     }
