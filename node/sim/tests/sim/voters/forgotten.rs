@@ -72,6 +72,8 @@ fn forgotten_primary_serves_nothing_before_the_voters_answer() {
     let mut world = shard("");
     replace_and_forget(&mut world, World::kill);
     world.isolate(A);
+    // Otherwise the wait for its replicas would keep A down as well.
+    world.append_conf(A, "cluster-lost-data-patience 0\n");
     world.append_conf(A, "cluster-node-timeout 15000\n");
     world.restart(A).unwrap();
     assert_refuses_writes(&mut world);
