@@ -92,8 +92,8 @@ pub struct SyncStats {
 pub struct Primary {
     config: PrimaryConfig,
     rng: Pcg64Mcg,
-    /// The cluster node that generates the replication IDs.
-    origin: Option<NodeId>,
+    /// `None` outside a cluster.
+    stamp: Option<replid::Stamp>,
     stream: Stream,
     following: bool,
     stream_db: Option<u32>,
@@ -129,7 +129,7 @@ impl Primary {
             config,
             stream: Stream::new(ReplId::random(&mut rng)),
             rng,
-            origin: None,
+            stamp: None,
             following: false,
             stream_db: None,
             peers: BTreeMap::new(),

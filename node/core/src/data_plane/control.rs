@@ -33,7 +33,7 @@ impl DataPlane {
             }
             ToData::View(view) => {
                 let previous = core::mem::replace(&mut self.view, view);
-                self.primary.set_origin(self.view.me().id);
+                self.primary.set_origin(self.view.me().id, self.outbox.now);
                 if has_lost_primary(&self.view) && !has_lost_primary(&previous) {
                     // Reconnect to the primary, so that the handshake checks its node ID again. The
                     // node table has just lost the primary's address, which can mean that the

@@ -185,10 +185,14 @@ pub(crate) fn psync(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         format!("Replica {name} asks for synchronization"),
     );
     let (view, primary) = (&plane.view, &mut plane.primary);
-    let successor =
-        plane
-            .lost_data
-            .handle_psync(key_of(call.client), &name, request, view, primary, call.now);
+    let successor = plane.lost_data.handle_psync(
+        key_of(call.client),
+        &name,
+        request,
+        view,
+        primary,
+        call.now.instant,
+    );
     let source = match successor {
         Some(_) => Upstream::None,
         None => upstream_state(&plane.into()),

@@ -11,7 +11,7 @@ use core::time::Duration;
 use std::collections::BTreeMap;
 
 use shoal_replication::{History, Primary, PsyncRequest, ReplicaKey};
-use shoal_slots::{ClusterView, Instant, NodeId, Now, ReplId, ReplOffset, Role, ViewNode};
+use shoal_slots::{ClusterView, Instant, NodeId, ReplId, ReplOffset, Role, ViewNode};
 
 use crate::data_plane::event::LogLevel;
 use crate::data_plane::outbox::{Followup, Outbox};
@@ -46,8 +46,7 @@ impl LoadedCopy {
     /// Returns whether `replica` continues this copy. Any ID other than the stored one and those that
     /// this node has generated since is abandoned or from another shard, whatever its offset.
     fn is_behind(&self, replica: History, primary: &Primary) -> bool {
-        let is_later = primary.generations_after(replica.replid, self.replid);
-        replica.offset > self.offset && (self.replid == Some(replica.replid) || is_later.is_some())
+        replica.offset > self.offset && primary.descends_from(replica.replid, self.replid)
     }
 }
 
@@ -72,8 +71,8 @@ struct ReplicaOffer {
     /// `None` unless the replica is ahead of this node.
     history: Option<History>,
     offset: Option<ReplOffset>,
-    /// The generation of the replication ID, if this node has generated it.
-    generation: Option<u32>,
+    /// The time in the replication ID, if this node has generated it.
+    generated_at: Option<u64>,
     /// The cluster node that has sent the request, if it can be identified.
     node: Option<NodeId>,
     /// The replica's node ID. Only replicas that support `CLUSTER FAILOVER FORCE REPLICAID`
@@ -168,7 +167,7 @@ impl LostData {
         request: PsyncRequest,
         view: &ClusterView,
         primary: &mut Primary,
-        now: Now,
+        now: Instant,
     ) -> Option<NodeId> {
         let recovery = self.recovery.as_mut()?;
         let (port, id) = primary.announced_port_and_id(replica);
@@ -189,27 +188,26 @@ impl LostData {
             let is_ahead = |own: LoadedCopy| may_take_over && own.is_behind(*it, primary);
             recovery.loaded.is_none_or(is_ahead)
         });
-        let ancestor = recovery.loaded.and_then(|it| it.replid);
         let offer = ReplicaOffer {
             history,
             offset: request.offset(),
-            generation: history
+            generated_at: history
                 .filter(|_| recovery.is_restart)
-                .and_then(|it| primary.generations_after(it.replid, ancestor)),
+                .and_then(|it| primary.generated_at(it.replid)),
             node,
             id,
-            at: now.instant,
+            at: now,
         };
         recovery.offers.insert(name.clone(), offer);
         let collected = matches!(
             recovery.stage,
-            Stage::Collecting(since) if now.instant.since(since) >= COLLECTION_PERIOD
+            Stage::Collecting(since) if now.since(since) >= COLLECTION_PERIOD
         );
         let (best, offer) = recovery.best()?;
         if !collected || best != name || offer.id.is_none() {
             return None;
         }
-        recovery.stage = Stage::Electing(now.instant + ELECTION_MAX);
+        recovery.stage = Stage::Electing(now + ELECTION_MAX);
         let history = offer.history?;
         let mut offers = recovery.offers.values();
         if recovery.have_all_reported(view) && offers.all(|it| it.offset <= offer.offset) {
@@ -217,7 +215,7 @@ impl LostData {
         } else {
             // Another replica may have different bytes at the offsets of the failover command, so
             // that command needs a new ID.
-            primary.restore(now, history, false);
+            primary.adopt_renamed(history);
         }
         offer.id
     }
@@ -347,11 +345,12 @@ impl Recovery {
     }
 
     /// Returns the best replica to promote. Only replicas with data qualify. They are ranked by their
-    /// support for `CLUSTER FAILOVER FORCE REPLICAID`, their generation, and their offset.
+    /// support for `CLUSTER FAILOVER FORCE REPLICAID`, then by the latest ID of this node, and then by
+    /// offset.
     fn best(&self) -> Option<(&str, ReplicaOffer)> {
         let with_data = self.offers.iter().filter_map(|(name, offer)| {
             let offset = offer.history?.offset;
-            let rank = (offer.id.is_some(), offer.generation, offset);
+            let rank = (offer.id.is_some(), offer.generated_at, offset);
             Some((rank, name.as_str(), *offer))
         });
         let (_, name, offer) = with_data.max_by_key(|(rank, ..)| *rank)?;
