@@ -172,9 +172,9 @@ impl LostData {
         let recovery = self.recovery.as_mut()?;
         let (port, id) = primary.announced_port_and_id(replica);
         let node = identify(view, host, port, id);
-        // Change captures and backups send `PSYNC` too. Without data, there is nothing to lose by
-        // waiting for a Redis replica whose announced port is not in the view.
-        if node.is_none() && (port == 0 || recovery.loaded.is_some()) {
+        // Change captures and backups announce no port. Any other unknown sender may be a Redis replica
+        // behind NAT, so its offer counts until all replicas have been identified.
+        if node.is_none() && port == 0 {
             return None;
         }
         let name = format!("{host}:{port}");
@@ -236,11 +236,18 @@ impl LostData {
         recovery
             .offers
             .retain(|_, offer| now.since(offer.at) <= OFFER_AGE_MAX);
+        if recovery.have_all_reported(view) {
+            recovery.offers.retain(|_, offer| offer.node.is_some());
+        }
         if recovery.absent(view).any(|it| it.suspected && !it.failing) {
             recovery.suspected_at = now;
         }
         let best = recovery.best().map(|(_, offer)| offer);
-        let have_all_reported = recovery.have_all_reported(view);
+        let absent = recovery.absent(view).count();
+        let unknown = recovery.offers.values().filter(|it| it.node.is_none());
+        // Without data, the only other limit of the wait is the whole `timeout`.
+        let have_all_reported =
+            absent == 0 || recovery.loaded.is_none() && absent <= unknown.count();
         let (loaded, waited) = (recovery.loaded, now.since(recovery.since));
         let reason = match recovery.stage {
             _ if timeout.is_zero() => "cluster-lost-data-patience is 0",
@@ -359,14 +366,11 @@ impl Recovery {
 }
 
 /// Returns the cluster node that has announced this node ID, or else the replica at this address.
-fn identify(view: &ClusterView, address: &str, port: u16, id: Option<NodeId>) -> Option<NodeId> {
+fn identify(view: &ClusterView, ip: &str, port: u16, id: Option<NodeId>) -> Option<NodeId> {
     if let Some(id) = id {
         return view.find(&id).map(|_| id);
     }
-    let replica = view
-        .replicas_of(view.myself())
-        .filter(|it| port != 0 && [it.port, it.tls_port].contains(&port))
-        // A connection's source IP address need not be the one that the node announces.
-        .max_by_key(|it| address.rsplit_once(':').is_some_and(|(ip, _)| ip == it.ip))?;
-    Some(replica.id)
+    let mut replicas = view.replicas_of(view.myself());
+    let has_port = |it: &ViewNode| port != 0 && [it.port, it.tls_port].contains(&port);
+    Some(replicas.find(|it| it.ip == ip && has_port(it))?.id)
 }

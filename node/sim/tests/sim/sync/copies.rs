@@ -285,7 +285,7 @@ fn consumers_do_not_count_as_replicas_of_a_restarted_primary() {
     }
     world.restart(A).unwrap();
     world.advance_ms(100);
-    for port in [1, 2] {
+    for port in [0, 1, 7000] {
         let port = format!("REPLCONF listening-port {port}");
         assert!(world.run(A, &[&port, "PSYNC ? -1"]).starts_with('-'));
     }
