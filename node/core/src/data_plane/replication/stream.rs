@@ -136,7 +136,7 @@ impl Stream {
         self.has_grown |= !self.commands.is_empty();
         let skips_aof = |to: &Destinations| to.replicas && !to.log;
         if self.commands.iter().any(|(.., it)| skips_aof(it)) {
-            to.aof.mark_diverged();
+            to.aof.mark_skipped();
         }
         let framed = self.commands.len() > 1;
         if let Some(&(db, ..)) = self.commands.first().filter(|_| framed) {

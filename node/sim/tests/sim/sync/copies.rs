@@ -369,3 +369,17 @@ fn primary_without_a_majority_keeps_waiting_for_its_replicas() {
     let primary = converge(&mut world);
     assert_eq!(call(&mut world, primary, "GET key"), bulk("new"));
 }
+
+#[test]
+fn primary_whose_aof_skips_a_write_still_yields_to_a_replica() {
+    let mut world = plain_cluster(3, 1, EVERYSEC);
+    let script = "redis.set_repl(redis.REPL_REPLICA) redis.call('SET', KEYS[1], 1)";
+    world.command(A, &["EVAL", script, "1", "skipped"]);
+    world.advance_ms(2000);
+    ok(&mut world, A, "CONFIG SET appendfsync no");
+    assert_eq!(world.run(A, &["SET key new", "WAIT 2 0"]), ":2\r\n");
+    world.crash(A, Loss::Unsynced);
+    world.restart(A).unwrap();
+    let primary = converge(&mut world);
+    assert_eq!(call(&mut world, primary, "GET key"), bulk("new"));
+}

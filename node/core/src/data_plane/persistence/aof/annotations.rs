@@ -4,6 +4,7 @@
 //! #REPL:<distance> <position>   the position after the preceding commands
 //! #REPL:<distance> <offset>     the previous position, with another offset
 //! #DIVERGED                     no position in this AOF is valid, and it proves no claim
+//! #SKIPPED                      the AOF lacks a write, so its positions only show how new it is
 //! ```
 //!
 //! A position follows each batch of commands. The distance is `-` in the first position that a
@@ -13,11 +14,13 @@
 use std::io::Write;
 
 use shoal_replication::History;
+use shoal_slots::ReplOffset;
 
 use crate::data_plane::persistence::position::ReplPosition;
 
 const POSITION: &str = "#REPL:";
 const DIVERGED: &str = "#DIVERGED";
+const SKIPPED: &str = "#SKIPPED";
 
 /// Appends the annotations to one file.
 #[derive(Debug, Default)]
@@ -26,7 +29,7 @@ pub(super) struct PositionWriter {
     last: Option<(ReplPosition, u64)>,
     /// The AOF position at which the first annotation ends.
     origin: u64,
-    is_diverged: bool,
+    has_skipped: bool,
 }
 
 impl PositionWriter {
@@ -63,14 +66,17 @@ impl PositionWriter {
         last.history.map(|it| it.replid) != position.history.map(|it| it.replid)
     }
 
-    /// Appends the mark of divergence. Returns `false` if the file already has it.
-    pub(super) fn write_diverged(&mut self, out: &mut Vec<u8>) -> bool {
-        let is_new = !core::mem::replace(&mut self.is_diverged, true);
-        if is_new {
-            out.extend_from_slice(DIVERGED.as_bytes());
+    pub(super) fn write_diverged(out: &mut Vec<u8>) {
+        out.extend_from_slice(DIVERGED.as_bytes());
+        out.extend_from_slice(b"\r\n");
+    }
+
+    /// Marks the file as lacking a write, unless it already has that mark.
+    pub(super) fn write_skipped(&mut self, out: &mut Vec<u8>) {
+        if !core::mem::replace(&mut self.has_skipped, true) {
+            out.extend_from_slice(SKIPPED.as_bytes());
             out.extend_from_slice(b"\r\n");
         }
-        is_new
     }
 }
 
@@ -100,6 +106,7 @@ impl PositionReader {
         let text = str::from_utf8(line).unwrap_or_default();
         let Some(fields) = text.strip_prefix(POSITION) else {
             self.is_diverged |= text == DIVERGED;
+            self.has_skipped_data |= text == SKIPPED;
             self.tail_len += line.len() as u64 + 2;
             return;
         };
@@ -153,6 +160,15 @@ impl PositionReader {
             history: self.last.history.filter(|_| self.tail_len == 0),
             ..self.last
         }
+    }
+
+    /// Returns the offset that the loaded data has reached, even if it lacks some earlier writes.
+    pub(crate) fn reached_offset(&self) -> Option<ReplOffset> {
+        let complete = Self {
+            has_skipped_data: false,
+            ..*self
+        };
+        complete.position().offset()
     }
 
     /// Returns the last replication ID, with an offset that includes the commands after its

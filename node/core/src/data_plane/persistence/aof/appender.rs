@@ -164,8 +164,15 @@ impl Appender {
     }
 
     pub(super) fn mark_diverged(&mut self) {
-        if self.is_appending() && self.positions.write_diverged(self.output.buffer()) {
+        if self.is_appending() {
+            PositionWriter::write_diverged(self.output.buffer());
             self.request_sync();
+        }
+    }
+
+    pub(super) fn mark_skipped(&mut self) {
+        if self.is_appending() {
+            self.positions.write_skipped(self.output.buffer());
         }
     }
 

@@ -153,6 +153,11 @@ impl Aof {
         self.appender.mark_diverged();
     }
 
+    /// Records that the current files will lack a write that the replication stream has.
+    pub(crate) fn mark_skipped(&mut self) {
+        self.appender.mark_skipped();
+    }
+
     /// Schedules a rewrite, if the AOF is enabled, because its files may differ from the dataset.
     pub(crate) fn replace_diverged(&mut self) {
         if self.appender.state() != State::Off {

@@ -215,7 +215,7 @@ impl DataPlane {
         if aof.is_diverged() {
             self.mark_diverged("the AOF is marked as diverged, or was edited");
         }
-        if let Some(offset) = position.offset() {
+        if let Some(offset) = position.offset().or(aof.reached_offset()) {
             let history = aof.estimated_history().or(position.history);
             self.protect_replicas(Some(LoadedCopy {
                 replid: history.map(|it| it.replid),
