@@ -70,8 +70,7 @@ fuzz() {
     case $target in
         coordinator) options+=(-len_control=0 -max_len=200) ;;
         cluster_auth) options+=(-len_control=0 -max_len=800) ;;
-        # AddressSanitizer needs well over 1 GiB for four simulated nodes.
-        cluster_commands) options+=(-len_control=0 -max_len=4096 -timeout=120 -rss_limit_mb=4096) ;;
+        cluster_commands) options+=(-len_control=0 -max_len=4096 -timeout=120) ;;
     esac
     # These targets keep a Lua state between inputs, so they can be checked for leaks only at exit.
     case $target in
