@@ -3,10 +3,13 @@
 //! Each directory in `tests/data/releases` was written by the commit in its name. It has keys of
 //! every type in both the base and the incremental AOF, the same keys in an RDB file, a function
 //! library, an ACL file, `nodes.conf` and a rewritten `redis.conf`.
+//!
+//! `55b13e9a` also has a node with synchronous replication after a clean shutdown (`sync`), a backup of
+//! that node (`backup`), and a snapshot from the middle of a slot import (`importing.rdb`).
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
-use crate::harness::{Server, shoal};
+use crate::harness::{Server, output_text, run, shoal};
 
 /// Each release, and its reply to `DEBUG DIGEST`.
 const RELEASES: [(&str, &str); 3] = [
@@ -15,11 +18,15 @@ const RELEASES: [(&str, &str); 3] = [
     ("55b13e9a", "03f6868d071f19382df90f97f879c86496bb9fc2"),
 ];
 
+fn files_of(release: &str) -> PathBuf {
+    let releases = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/releases");
+    releases.join(release)
+}
+
 #[test]
 fn data_and_config_files_written_by_earlier_releases_load_completely() {
-    let releases = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/releases");
     for (release, digest) in RELEASES {
-        let files = releases.join(release);
+        let files = files_of(release);
         let nodes_conf = std::fs::read_to_string(files.join("nodes.conf")).unwrap();
         for appendonly in ["yes", "no"] {
             let args = ["redis.conf", "--appendonly", appendonly];
@@ -49,4 +56,32 @@ fn data_and_config_files_written_by_earlier_releases_load_completely() {
             expect("GET {incr}string", "-NOPERM No permissions to access a key");
         }
     }
+}
+
+#[test]
+fn cluster_record_incarnation_and_backup_of_an_earlier_release_load() {
+    let files = files_of("55b13e9a");
+    let server = Server::start_on(&shoal(), &["redis.conf"], &files.join("sync"));
+    let mut client = server.client();
+    client.wait_for_reply(&["GET", "key"], "value");
+    assert_eq!(client.info("sync_state"), "ok");
+    assert_eq!(client.info("sync_incarnation"), "1fabb2319e9080b3");
+
+    client.ok(&["FLUSHALL"]);
+    let (backup, address) = (files.join("backup"), format!("127.0.0.1:{}", server.port));
+    let args = ["restore", backup.to_str().unwrap(), &address, "--yes"];
+    let output = run(&shoal(), &args);
+    assert!(output.status.success(), "{}", output_text(&output));
+    assert_eq!(client.text(&["GET", "key"]), "value");
+    assert_eq!(client.text(&["LRANGE", "list", "0", "-1"]), "a b c");
+}
+
+#[test]
+fn unfinished_import_of_an_earlier_release_loses_only_its_copies() {
+    let options = "redis.conf --appendonly no --dbfilename importing.rdb";
+    let args: Vec<_> = options.split(' ').collect();
+    let server = Server::start_on(&shoal(), &args, &files_of("55b13e9a"));
+    let mut client = server.client();
+    client.wait_for_reply(&["GET", "b"], "own");
+    client.wait_for_reply(&["KEYS", "*"], "b");
 }
