@@ -261,7 +261,7 @@ impl KeyMigration {
     }
 
     pub(super) fn extend_deadline(&mut self, time: Duration) {
-        self.deadline = self.deadline + time;
+        self.deadline += time;
     }
 
     /// Returns the time at which the migration times out, or `None` if it has ended.
