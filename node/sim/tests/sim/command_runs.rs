@@ -107,3 +107,9 @@ regressions! {
     node_without_nodes_conf_is_not_a_second_primary: 344,
     power_loss_does_not_empty_nodes_conf: 176,
 }
+
+#[test]
+fn replica_promoted_without_its_data_serves_no_reads() {
+    let outcome = CommandRun::from_seed(7635).with_mode_off().run().outcome;
+    assert_eq!(outcome.result, Ok(()), "\n{}", outcome.log);
+}

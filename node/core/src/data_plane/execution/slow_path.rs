@@ -48,6 +48,8 @@ bitflags! {
         const SYNC = 1 << 13;
         /// Keys have left this replica's shard, and its cluster view does not show that yet.
         const DEPARTED = 1 << 14;
+        /// This primary may lack data, and waits for a replica to take over.
+        const YIELDING = 1 << 15;
     }
 }
 
@@ -59,6 +61,7 @@ impl SlowPath {
         .union(Self::ASYNC_LOADING)
         .union(Self::STALE)
         .union(Self::DEPARTED)
+        .union(Self::YIELDING)
         .union(Self::MEMORY)
         .union(Self::MONITORED)
         .union(Self::GATE)
@@ -85,6 +88,7 @@ impl DataPlane {
             SlowPath::DEPARTED,
             !self.slot_migrations.departures.is_empty(),
         );
+        slow.set(SlowPath::YIELDING, self.lost_data.is_lost());
         slow.set(SlowPath::REPLICA, replica);
         let wants_replicas = settings.wants_replicas() && !replica;
         slow.set(SlowPath::MIN_REPLICAS, wants_replicas);

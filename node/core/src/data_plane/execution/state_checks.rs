@@ -19,6 +19,7 @@ const MASTER_DOWN: &str =
 pub(crate) const READ_ONLY: &str = "READONLY You can't write against a read only replica.";
 const NO_REPLICAS: &str = "NOREPLICAS Not enough good replicas to write.";
 const LOADING: &str = "LOADING Redis is loading the dataset in memory";
+const CLUSTER_DOWN: &str = "CLUSTERDOWN The cluster is down";
 const NOT_SAVED: &str = "MISCONF Redis is configured to save RDB snapshots, but it's currently unable to persist to \
      disk. Commands that may modify the data set are disabled, because this instance is configured to report errors \
      during writes if RDB snapshotting fails (stop-writes-on-bgsave-error option). Please check the Redis logs for \
@@ -68,6 +69,12 @@ impl StateChecks<'_> {
             MASTER_DOWN
         } else if is_loading {
             LOADING
+        } else if self.slow_path.contains(SlowPath::YIELDING)
+            && !spec.key_specs.is_empty()
+            && !flags.contains(CommandFlags::PUBSUB)
+        {
+            // The cluster state changes only later, and `cluster-allow-reads-when-down` overrides it.
+            CLUSTER_DOWN
         } else {
             return None;
         };

@@ -383,3 +383,11 @@ fn primary_whose_aof_skips_a_write_still_yields_to_a_replica() {
     let primary = converge(&mut world);
     assert_eq!(call(&mut world, primary, "GET key"), bulk("new"));
 }
+
+#[test]
+fn yielding_primary_refuses_reads_even_if_they_are_allowed_when_down() {
+    let mut world = with_outdated_primary("cluster-allow-reads-when-down yes\n");
+    world.restart(A).unwrap();
+    world.advance_ms(100);
+    fails(&mut world, A, "GET key", "CLUSTERDOWN");
+}
