@@ -106,6 +106,7 @@ regressions! {
     pfcount_on_a_replica_keeps_its_digest: 465,
     node_without_nodes_conf_is_not_a_second_primary: 344,
     power_loss_does_not_empty_nodes_conf: 176,
+    shard_with_an_emptied_replica_recovers_by_an_unclean_failover: 7046,
 }
 
 #[test]

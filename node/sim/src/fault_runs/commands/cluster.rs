@@ -212,6 +212,11 @@ impl Cluster {
 
     /// Sends an operator's command without waiting for the reply.
     pub(super) fn send(&mut self, host: HostId, command: &str) {
+        self.try_send(host, command);
+    }
+
+    /// Like [`Self::send`]. Returns `false` if the node has refused the command at once.
+    pub(super) fn try_send(&mut self, host: HostId, command: &str) -> bool {
         self.world
             .note(host, format_args!("operator sends {command}"));
         let words: Vec<&str> = command.split(' ').collect();
@@ -219,7 +224,9 @@ impl Cluster {
         if let Some(error) = replies.first().and_then(Frame::as_error) {
             self.world
                 .note(host, format_args!("reply: {}", error.escape_ascii()));
+            return false;
         }
+        true
     }
 
     /// Calls [`Self::ask_owner`] for each shard.

@@ -124,7 +124,12 @@ fn promote_if_lost(cluster: &mut Cluster, host: HostId) {
     shard.retain(|host| cluster.removed.is_none_or(|it| it.host != *host));
     if cluster.setup.is_synchronous {
         cluster.is_lossless = false;
-        cluster.send(shard[0], "CLUSTER FAILOVER UNCLEAN");
+        // A node that a full resync has emptied refuses.
+        for host in shard {
+            if cluster.try_send(host, "CLUSTER FAILOVER UNCLEAN") {
+                break;
+            }
+        }
     } else if shard.len() < size {
         // The primary is gone for good, and a replica without recent data starts no election.
         cluster.send(shard[0], "CLUSTER FAILOVER TAKEOVER");
