@@ -124,12 +124,11 @@ impl Fixture {
 
     fn add_and_delete_nodes(&mut self, program: &Path) {
         let first = self.first();
-        for _ in 0..2 {
-            let node = Node::start(program.to_owned(), &CONF);
-            self.cluster.nodes.push(node);
-        }
-        let (primary, replica) = (self.cluster.nodes[6].id(), self.cluster.nodes[7].id());
-        let addresses = [6, 7].map(|n: usize| self.cluster.nodes[n].address());
+        let nodes = [(); 2].map(|()| Node::start(program.to_owned(), &CONF));
+        let [primary, replica] = nodes.each_ref().map(Node::id);
+        let addresses = nodes.each_ref().map(Node::address);
+        let [new_primary, new_replica] = nodes;
+        self.cluster.nodes.push(new_primary);
         self.command(&["add-node", &addresses[0], &first]);
         let slave = ["--cluster-slave", "--cluster-master-id", &primary];
         wait_long("the new node to be known everywhere", || {
@@ -148,9 +147,11 @@ impl Fixture {
         // redis-cli waits only until the new node knows the owners of all slots, so it can fail to
         // add a replica to a primary without slots.
         self.command(&[&["add-node", &addresses[1], &first][..], &slave].concat());
+        self.cluster.nodes.push(new_replica);
         wait_long("the new replica to sync", || {
             self.cluster.nodes[7].is_synced_replica()
         });
+        self.verify();
         self.command(&[&rebalance[..], &["--cluster-weight", &none]].concat());
         self.verify();
         // The primary has lost all its slots, so it and its replica now replicate the new owner of
