@@ -37,7 +37,7 @@ use shoal_replication::{ManualKind, PrimaryLink};
 use shoal_slots::{ClusterAuth, ClusterState, Instant, NodeId, Now, SlotSet};
 
 use crate::data_plane::LogLevel;
-use crate::messages::{PrimaryLinkStatus, ReplicationStatus, ToControl, ToData};
+use crate::messages::{PrimaryLinkStatus, ReplicationStatus, Ticket, ToControl, ToData};
 use barrier::Barrier;
 pub use event::{ControlEvent, ControlEventHandler, Generation, Save};
 use history::EventHistory;
@@ -85,7 +85,10 @@ pub struct ControlPlane {
     /// The number of online replicas that the data plane last reported.
     replicas_online: u32,
     replicated_migrations: ReplicatedMigrations,
-    primary_probe: PrimaryProbe,
+    primary_probe: PrimaryProbe<Ticket>,
+    /// Delays the failover that the primary has requested in the replication stream. After a restart,
+    /// that request can arrive before the cluster bus has connected, and MFSTART would be lost.
+    failover_probe: PrimaryProbe<()>,
     barrier: Barrier,
     views: views::ViewPacer,
     history: EventHistory,
@@ -139,7 +142,8 @@ impl ControlPlane {
             config,
             replicas_online: 0,
             replicated_migrations: ReplicatedMigrations::default(),
-            primary_probe: PrimaryProbe::default(),
+            primary_probe: PrimaryProbe::new(),
+            failover_probe: PrimaryProbe::new(),
             barrier: Barrier::default(),
             views: views::ViewPacer::default(),
             history: EventHistory::default(),
@@ -231,11 +235,8 @@ impl ControlPlane {
             ToControl::PausedAt { offset } => self.report(Input::WritesPaused(offset)),
             ToControl::Inherit => self.report(Input::PrimaryEnds),
             ToControl::StartManualFailover => {
-                let command = Command::Failover(ManualKind::Plain);
-                if let Err(error) = self.coordinator.submit(now, command) {
-                    let text =
-                        format!("Cannot start the failover that the primary requested: {error}");
-                    self.log(LogLevel::Warning, text);
+                if let Some(primary) = self.gossip().my_primary().map(|it| it.id) {
+                    self.failover_probe.start((), primary);
                 }
             }
             ToControl::Option { name, value } => self.set_option(name, &value),
@@ -551,6 +552,14 @@ impl ControlPlane {
     /// Processes the coordinator's output after an input. Also advances the [`PrimaryProbe`], with
     /// which a replica checks that its primary is still at the known address.
     fn finish_call(&mut self) {
+        if let Progress::Confirmed(()) =
+            self.failover_probe.advance(self.now, &mut self.coordinator)
+            && let command = Command::Failover(ManualKind::Plain)
+            && let Err(error) = self.coordinator.submit(self.now, command)
+        {
+            let text = format!("Cannot start the failover that the primary requested: {error}");
+            self.log(LogLevel::Warning, text);
+        }
         // Forward the coordinator's output before checking the primary's address. If that address
         // has changed, the data plane must receive the change before `PrimaryConfirmed`.
         self.drain_coordinator();

@@ -7,39 +7,43 @@
 //!
 //! Only a PING sent after the link was opened counts. The PONG to an earlier PING may be the last
 //! packet of a process that has since been replaced.
+//!
+//! The same check shows that the bus is ready for a failover that the primary has requested.
 
 use shoal_coordinator::Coordinator;
 use shoal_slots::{NodeId, Now};
 
-use crate::messages::Ticket;
-
 /// The pending request, if any, to confirm that the primary is still at its known address
 /// ([`ToControl::ConfirmPrimary`](crate::ToControl::ConfirmPrimary)).
-#[derive(Debug, Default)]
-pub(super) struct PrimaryProbe(Option<Request>);
+#[derive(Debug)]
+pub(super) struct PrimaryProbe<T>(Option<Request<T>>);
 
 #[derive(Debug)]
-struct Request {
-    ticket: Ticket,
+struct Request<T> {
+    ticket: T,
     primary: NodeId,
     /// Whether the primary has been sent a PING since the data plane asked for this check.
     is_pinged: bool,
 }
 
 /// The result of [`PrimaryProbe::advance`].
-pub(super) enum Progress {
+pub(super) enum Progress<T> {
     /// There is nothing to send or report: no check is running, or it is still waiting.
     Idle,
     /// A PING to the primary was just queued in the coordinator.
     Pinged,
     /// The primary has answered a new PING, so it is still at its known address. The ticket
     /// identifies the data plane's request for this check.
-    Confirmed(Ticket),
+    Confirmed(T),
 }
 
-impl PrimaryProbe {
+impl<T: Copy> PrimaryProbe<T> {
+    pub(super) const fn new() -> Self {
+        Self(None)
+    }
+
     /// Starts checking that `primary` is still at its known address. Replaces any unfinished check.
-    pub(super) const fn start(&mut self, ticket: Ticket, primary: NodeId) {
+    pub(super) const fn start(&mut self, ticket: T, primary: NodeId) {
         self.0 = Some(Request {
             ticket,
             primary,
@@ -48,7 +52,7 @@ impl PrimaryProbe {
     }
 
     /// Pings the primary as soon as no earlier PING is outstanding, and then checks for its PONG.
-    pub(super) fn advance(&mut self, now: Now, coordinator: &mut Coordinator) -> Progress {
+    pub(super) fn advance(&mut self, now: Now, coordinator: &mut Coordinator) -> Progress<T> {
         let Some(request) = &mut self.0 else {
             return Progress::Idle;
         };

@@ -189,3 +189,15 @@ fn failover_request_that_arrives_after_an_abort_loses_no_write() {
     assert!(acknowledged > 0 && world.is_primary(D));
     assert_eq!(world.cmd(D, "INCRBY la2 0"), format!(":{acknowledged}\r\n"));
 }
+
+#[test]
+fn replica_whose_cluster_bus_connects_after_the_request_takes_over() {
+    let mut world = cluster_with(&[A], "appendonly yes\n");
+    world.cmd(A, "SET la2 1");
+    world.cmd(D, "SHUTDOWN");
+    world.wait_for(5000, |world| !world.is_running(D));
+    world.restart(D).unwrap();
+    world.wait_for(5000, |world| world.is_in_sync(D));
+    world.cmd(A, "SHUTDOWN FAILOVER");
+    world.wait_for(1000, |world| world.is_primary(D));
+}
