@@ -375,6 +375,7 @@ fn primary_whose_aof_skips_a_write_still_yields_to_a_replica() {
     let mut world = plain_cluster(3, 1, EVERYSEC);
     let script = "redis.set_repl(redis.REPL_REPLICA) redis.call('SET', KEYS[1], 1)";
     world.command(A, &["EVAL", script, "1", "skipped"]);
+    ok(&mut world, A, "SET key old");
     world.advance_ms(2000);
     ok(&mut world, A, "CONFIG SET appendfsync no");
     assert_eq!(world.run(A, &["SET key new", "WAIT 2 0"]), ":2\r\n");
