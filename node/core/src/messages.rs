@@ -294,6 +294,14 @@ pub enum ToControl {
     /// This node's data while its shard is vacant and `sync-promote-newest-copy` is on.
     #[doc(hidden)]
     LocalCopy(Option<LocalCopy>),
+    /// Asks for `reply` to be returned in a [`ToData::AdminReply`], which then follows the effects of
+    /// all earlier [`ToControl::Option`] messages.
+    ConfirmOptions {
+        /// The ticket of the client that is blocked in `CONFIG SET`.
+        ticket: Ticket,
+        /// The encoded reply to that command.
+        reply: Vec<u8>,
+    },
 }
 
 /// A `CLUSTER` subcommand about voters, with its unvalidated node IDs.

@@ -15,7 +15,7 @@ mod event;
 mod history;
 mod imports;
 mod lookup;
-mod options;
+pub(crate) mod options;
 mod primary_probe;
 mod replicated_migrations;
 mod views;
@@ -240,6 +240,9 @@ impl ControlPlane {
                 }
             }
             ToControl::Option { name, value } => self.set_option(name, &value),
+            ToControl::ConfirmOptions { ticket, reply } => {
+                self.send_to_data(ToData::AdminReply { ticket, reply });
+            }
             ToControl::Publish {
                 channel,
                 message,

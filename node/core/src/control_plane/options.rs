@@ -13,7 +13,7 @@ use shoal_slots::RouteOptions;
 pub(super) const DIALECT: Dialect = Dialect::Redis72;
 
 /// Returns the gossip settings.
-pub(super) fn membership(config: &Config) -> shoal_gossip::Config {
+pub(crate) fn membership(config: &Config) -> shoal_gossip::Config {
     let port = config
         .cluster_announce_port()
         .unwrap_or_else(|| config.port());
@@ -71,7 +71,7 @@ pub(super) fn membership(config: &Config) -> shoal_gossip::Config {
 }
 
 /// Returns the settings for failover and replica migration.
-pub(super) fn coordinator(config: &Config) -> Options {
+pub(crate) fn coordinator(config: &Config) -> Options {
     let mut options = Options::new(timing(config));
     options.migration_barrier = config.cluster_migration_barrier() as usize;
     options.tls_replication = config.tls_replication();

@@ -11,6 +11,7 @@ use shoal_resp::{ReplyWriter, Version};
 use shoal_slots::Now;
 
 use super::DataPlane;
+use super::commands::config::answer_set;
 use crate::messages::Ticket;
 
 /// `CONFIG SET` changes that the driver has not applied yet, by the ticket of the blocked client.
@@ -128,7 +129,7 @@ impl DataPlane {
                     writer.error(&refused.to_string());
                 }
             }
-            plane.outbox.answer(ticket, reply);
+            answer_set(ticket, reply, &changes, &plane.settings, &mut plane.outbox);
         });
     }
 }

@@ -18,7 +18,7 @@ pub(crate) enum Blocked {
     /// Waits for the control plane's reply to a `CLUSTER` subcommand.
     Admin(Ticket),
     /// Waits for a result from the driver, such as the completion of `CONFIG REWRITE` or allocator
-    /// statistics.
+    /// statistics. `CONFIG SET` may also wait for the control plane.
     Driver(Ticket),
     /// Waits for the target server's reply to `MIGRATE`.
     Migrate(Ticket),

@@ -68,18 +68,44 @@ pub(crate) fn set(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
     let changes = changes.map_err(|error| error.to_string())?;
     plane.options_changed(&changes);
     let names = driver_options::names(&changes);
-    if names.is_empty() {
+    if names.is_empty() && !awaits_control(&changes, &plane.settings) {
         return Ok(Reply::Ok);
     }
-    // Some options can only be applied by the I/O driver. Block the client until the I/O driver
-    // reports the result through `DataPlane::options_applied`.
+    // The reply must follow the effect, so block the client until the I/O driver and the control
+    // plane have applied their options.
     let ticket = plane.outbox.new_ticket();
     plane.clients.block(call.client, Blocked::Driver(ticket));
-    plane.pending_options.insert(ticket, changes);
-    plane
-        .outbox
-        .push(DataEvent::OptionsChanged { ticket, names });
+    if names.is_empty() {
+        let reply = b"+OK\r\n".to_vec();
+        answer_set(ticket, reply, &changes, &plane.settings, &mut plane.outbox);
+    } else {
+        plane.pending_options.insert(ticket, changes);
+        plane
+            .outbox
+            .push(DataEvent::OptionsChanged { ticket, names });
+    }
     Flow::Stop.into()
+}
+
+/// Sends `reply` to the client that is blocked in `CONFIG SET`, as soon as the control plane has
+/// applied its part of `changes`.
+pub(crate) fn answer_set(
+    ticket: Ticket,
+    reply: Vec<u8>,
+    changes: &[Update],
+    settings: &Settings,
+    outbox: &mut Outbox,
+) {
+    if awaits_control(changes, settings) {
+        outbox.send_to_control(ToControl::ConfirmOptions { ticket, reply });
+    } else {
+        outbox.answer(ticket, reply);
+    }
+}
+
+fn awaits_control(changes: &[Update], settings: &Settings) -> bool {
+    let is_forwarded = |change: &Update| concerns_control(change.id, change.id.definition().name);
+    settings.cluster_enabled && changes.iter().any(is_forwarded)
 }
 
 /// Handles `CONFIG RESETSTAT`.
@@ -253,4 +279,39 @@ fn resolve_dir(config: &mut Config, changes: &[Update]) {
 fn concerns_control(id: Id, name: &str) -> bool {
     name.starts_with("cluster-")
         || matches!(id, Id::PORT | Id::TLS_PORT | Id::HZ | Id::AVAILABILITY_ZONE)
+        || matches!(id, Id::TLS_CLUSTER | Id::TLS_REPLICATION)
+        || id == Id::REPL_PING_REPLICA_PERIOD
+}
+
+#[cfg(test)]
+mod tests {
+    use shoal_config::{Kind, options};
+
+    use super::*;
+    use crate::control_plane::options::{coordinator, membership};
+
+    #[test]
+    fn every_mutable_option_that_the_control_plane_reads_is_forwarded() {
+        let read = |config: &Config| format!("{:?}", (membership(config), coordinator(config)));
+        let context = SetContext {
+            protected_allowed: true,
+            loading: false,
+        };
+        let (default, mut forwarded) = (read(&Config::new()), 0);
+        for spec in options::all() {
+            let values = match spec.kind {
+                Kind::Enum(words) => words.iter().map(|(word, _)| *word).collect(),
+                _ => vec!["yes", "no", "7", "7000"],
+            };
+            for value in values {
+                let mut config = Config::new();
+                let changed = config.update(&[(spec.name.as_bytes(), value.as_bytes())], context);
+                if changed.is_ok() && read(&config) != default {
+                    assert!(concerns_control(spec.id, spec.name), "{}", spec.name);
+                    forwarded += 1;
+                }
+            }
+        }
+        assert!(forwarded > 20, "{forwarded}");
+    }
 }

@@ -10,7 +10,7 @@ pub(super) mod cluster;
 mod cluster_scan;
 pub(super) mod cluster_slots;
 mod command;
-mod config;
+pub(super) mod config;
 pub(super) mod connection;
 mod debug;
 pub(crate) mod help;

@@ -269,15 +269,19 @@ fn idle_data_plane_keeps_reporting_to_the_control_plane() {
 fn config_set_forwards_an_option_to_the_control_plane_only_if_it_is_a_cluster_option() {
     let (mut rig, [client]) = Rig::cluster(whole_cluster(), "").with_clients();
     rig.messages();
-    assert_eq!(
-        rig.ask(client, "CONFIG SET cluster-node-timeout 2000 maxclients 50"),
-        "+OK\r\n"
-    );
+    rig.block(client, "CONFIG SET cluster-node-timeout 2000 maxclients 50");
     let messages = rig.messages();
-    assert!(
-        matches!(&messages[..], [ToControl::Option { name: "cluster-node-timeout", value }] if value == "2000"),
-        "{messages:?}"
-    );
+    let [
+        ToControl::Option { name, value },
+        ToControl::ConfirmOptions { ticket, reply },
+    ] = &messages[..]
+    else {
+        panic!("{messages:?}");
+    };
+    assert_eq!((*name, value.as_str()), ("cluster-node-timeout", "2000"));
+    let (ticket, reply) = (*ticket, reply.clone());
+    rig.control(ToData::AdminReply { ticket, reply });
+    assert_eq!(rig.read(client), "+OK\r\n");
 }
 
 #[test]
@@ -353,7 +357,7 @@ fn cluster_slots_reply_requested_before_an_option_changed_is_not_reused() {
     let (mut rig, [client, other]) = Rig::cluster(whole_cluster(), "").with_clients();
     rig.block(client, "CLUSTER SLOTS");
     let call = only_call(&mut rig);
-    rig.ask(other, "CONFIG SET cluster-preferred-endpoint-type hostname");
+    rig.set_cluster_option(other, "cluster-preferred-endpoint-type hostname");
     answer(&mut rig, &call, b"*1\r\n:1\r\n");
     answer_slots(&mut rig, other, "*1\r\n:2\r\n");
 }

@@ -337,8 +337,7 @@ fn clients_on_other_networks_are_redirected_to_the_configured_external_hostname(
     assert!(moved.starts_with("-MOVED 12182 127.0.0.1:"), "{moved}");
     assert_eq!(rig.ask(far, "GET foo"), moved);
 
-    let set = rig.ask(near, "CONFIG SET cluster-outside-host db.example");
-    assert_eq!(set, "+OK\r\n");
+    rig.set_cluster_option(near, "cluster-outside-host db.example");
     assert_eq!(rig.ask(near, "GET foo"), moved);
     let elsewhere = moved.replace("127.0.0.1", "db.example");
     assert_eq!(rig.ask(far, "GET foo"), elsewhere);

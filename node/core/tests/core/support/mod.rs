@@ -311,6 +311,19 @@ impl Rig {
         self.log.iter().any(|line| line.contains(part))
     }
 
+    /// Runs a `CONFIG SET` that waits for the control plane, which confirms it. Discards the other
+    /// messages for the control plane.
+    #[track_caller]
+    pub fn set_cluster_option(&mut self, client: ClientId, name_and_value: &str) {
+        self.block(client, &format!("CONFIG SET {name_and_value}"));
+        for message in self.messages() {
+            if let ToControl::ConfirmOptions { ticket, reply } = message {
+                self.control(ToData::AdminReply { ticket, reply });
+            }
+        }
+        assert_eq!(self.read(client), "+OK\r\n");
+    }
+
     pub fn messages(&mut self) -> Vec<ToControl> {
         core::iter::from_fn(|| self.plane.poll_to_control()).collect()
     }

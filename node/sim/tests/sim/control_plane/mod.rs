@@ -2,5 +2,6 @@
 
 mod failover;
 mod open_slots;
+mod options;
 mod order;
 mod replies;
