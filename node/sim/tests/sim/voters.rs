@@ -4,6 +4,7 @@ mod commands;
 mod failover;
 mod fault_runs;
 mod forgotten;
+mod standalone;
 
 use shoal_sim::{HostId, Options, World};
 

@@ -52,6 +52,9 @@ impl<'a> Router<'a> {
             return self.route_keys(session, transaction.keys(), decide);
         }
         if spec.key_specs.is_empty() {
+            if session.flags.contains(Flags::STANDALONE) {
+                standalone::check_keyless(spec, self.sentinel.as_deref(), self.view)?;
+            }
             return Ok(None);
         }
         let keys = spec.keys(args).map(|position| position.key);

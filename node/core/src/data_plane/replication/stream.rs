@@ -106,6 +106,8 @@ pub(crate) struct Stream {
     /// For each buffered command: its database, the offset in `bytes` at which it ends, and whether
     /// it goes to the replicas and the AOF.
     commands: Vec<(u32, usize, Destinations)>,
+    /// The number of `commands` that are Pub/Sub messages instead of writes.
+    messages: usize,
     /// The destinations of newly buffered commands: the replicas, the AOF or both. Scripts change
     /// this with `redis.set_repl`.
     destinations: Destinations,
@@ -122,7 +124,7 @@ impl Stream {
     /// Returns whether an unfinished transaction or script has made writes that are not in the
     /// replication stream yet.
     pub(crate) const fn has_buffered_writes(&self) -> bool {
-        !self.commands.is_empty()
+        self.commands.len() > self.messages
     }
 
     /// Starts buffering commands that must be propagated atomically.
@@ -134,11 +136,11 @@ impl Stream {
     pub(crate) fn end_unit(&mut self, to: &mut Listeners<'_>) {
         self.is_open = false;
         self.has_grown |= !self.commands.is_empty();
-        let skips_aof = |to: &Destinations| to.replicas && !to.log;
-        if self.commands.iter().any(|(.., it)| skips_aof(it)) {
+        let skips_aof = |(.., to): &&(_, _, Destinations)| to.replicas && !to.log;
+        if self.commands.iter().filter(skips_aof).count() > self.messages {
             to.aof.mark_skipped();
         }
-        let framed = self.commands.len() > 1;
+        let framed = self.commands.len() > 1 && self.has_buffered_writes();
         if let Some(&(db, ..)) = self.commands.first().filter(|_| framed) {
             // Redis 7.0 sends `SELECT` before `MULTI`, and later versions send it after.
             if to.keyspace.options().encodings_of_7_0 {
@@ -159,13 +161,14 @@ impl Stream {
         if framed {
             to.feed_frame(EXEC);
         }
-        self.commands.clear();
-        self.bytes.clear();
+        self.discard_unit();
     }
 
-    /// Drops the buffered commands, after which the dataset no longer matches the stream.
+    /// Drops the buffered commands. Unless they have been propagated, the dataset then no longer
+    /// matches the stream.
     pub(crate) fn discard_unit(&mut self) {
         self.is_open = false;
+        self.messages = 0;
         self.commands.clear();
         self.bytes.clear();
     }
@@ -275,6 +278,22 @@ impl Stream {
             to.send(db, command, Destinations::default());
             self.bytes.truncate(start);
         }
+    }
+
+    /// Sends a Pub/Sub message to the replicas. Within a transaction or script, buffers it with the
+    /// writes, so that a subscriber on a replica can read them when the message arrives.
+    pub(crate) fn feed_message(&mut self, db: usize, args: &[&[u8]], primary: &mut Primary) {
+        if !self.is_open || !primary.has_backlog() {
+            return self.feed_replicas(db, args, primary);
+        }
+        write_command(&mut self.bytes, args);
+        let destinations = Destinations {
+            replicas: true,
+            log: false,
+        };
+        self.commands
+            .push((db_number(db), self.bytes.len(), destinations));
+        self.messages += 1;
     }
 
     /// Sends a command to the replicas immediately, even within a transaction, and does not append

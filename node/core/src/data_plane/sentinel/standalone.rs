@@ -4,6 +4,7 @@
 //! supports `CLUSTER`. New connections therefore get [`Flags::STANDALONE`], which hides the cluster
 //! until the client sends `CLIENT CAPA cluster`.
 
+use shoal_keyspace::command::{CommandFlags, CommandSpec};
 use shoal_slots::{ClusterState, ClusterView, Role, Route};
 
 use super::{SEVERAL_SHARDS, Sentinel};
@@ -15,6 +16,8 @@ use crate::data_plane::execution::state_checks::READ_ONLY;
 pub(crate) const CLUSTER_HIDDEN: &str = "ERR This instance has cluster support disabled. Because \
     sentinel-port is set, send CLIENT CAPA cluster first";
 
+const NO_DATA: &str = "MASTERDOWN This node has no data. Ask a Sentinel for the primary.";
+
 /// Returns the error that replaces the redirection or `CLUSTERDOWN` error `route` for a client with
 /// [`Flags::STANDALONE`], or `None` to keep that error.
 pub(crate) fn route_error(view: &ClusterView, route: &Route<'_>) -> Option<String> {
@@ -22,12 +25,44 @@ pub(crate) fn route_error(view: &ClusterView, route: &Route<'_>) -> Option<Strin
     match *route {
         Route::Moved { slot, .. } if view.is_owned_by_my_primary(slot) => Some(READ_ONLY.into()),
         Route::Down(_) if view.my_role() == Role::Replica && has_data() => Some(READ_ONLY.into()),
-        Route::Moved { .. } if !has_data() => {
-            Some("MASTERDOWN This node has no data. Ask a Sentinel for the primary.".into())
-        }
+        Route::Moved { .. } if !has_data() => Some(NO_DATA.into()),
         Route::Moved { .. } | Route::Ask { .. } => Some(format!("ERR {SEVERAL_SHARDS}")),
         _ => None,
     }
+}
+
+/// Returns an error reply if this node is outside of the shard, and would answer a command without
+/// keys as if the shard had no data or messages. Examples are `DBSIZE` and `SUBSCRIBE`.
+pub(crate) fn check_keyless(
+    spec: &CommandSpec,
+    sentinel: Option<&Sentinel>,
+    view: &ClusterView,
+) -> Result<(), &'static str> {
+    let needs_shard = spec.flags.contains(CommandFlags::READONLY)
+        || spec.flags.contains(CommandFlags::PUBSUB)
+            && spec.name.ends_with("subscribe")
+            && !spec.name.ends_with("unsubscribe");
+    match needs_shard && sentinel.is_some_and(|it| it.shards() == 1) && view.my_slots().is_empty() {
+        true => Err(NO_DATA),
+        false => Ok(()),
+    }
+}
+
+/// Returns whether the Pub/Sub messages of a client with the flags `caller` go into the replication
+/// stream. On the cluster bus, a message could overtake the writes that precede it.
+pub(crate) fn replicates_messages(
+    caller: Flags,
+    sentinel: Option<&Sentinel>,
+    view: &ClusterView,
+) -> bool {
+    caller.contains(Flags::STANDALONE)
+        && sentinel.is_some_and(|it| it.shards() == 1)
+        && owns_slots(view)
+}
+
+/// Returns whether this node is a primary with slots.
+pub(crate) fn owns_slots(view: &ClusterView) -> bool {
+    view.my_role() == Role::Primary && !view.my_slots().is_empty()
 }
 
 /// Returns an error reply if moving slots would add a second shard behind the Sentinel interface.

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use shoal_keyspace::glob_matches;
 use shoal_replication::Primary;
-use shoal_slots::Slot;
+use shoal_slots::{ClusterView, Slot};
 
 use super::{PubSub, Topic, write_confirmation};
 use crate::data_plane::clients::Clients;
@@ -12,6 +12,7 @@ use crate::data_plane::execution::reply::{Outcome, Reply, ReplyWriterExt};
 use crate::data_plane::outbox::Outbox;
 use crate::data_plane::replication::stream::Stream;
 use crate::data_plane::replication::sync::SyncReplication;
+use crate::data_plane::sentinel::{Sentinel, standalone};
 use crate::data_plane::settings::Settings;
 use crate::data_plane::stats::slot_stats::SlotStats;
 use crate::data_plane::{ClientId, DataPlane};
@@ -29,7 +30,7 @@ context! {
             primary: Primary,
             sync: Option<Box<SyncReplication>>,
         }
-        ref { settings: Settings }
+        ref { settings: Settings, view: ClusterView, sentinel: Option<Box<Sentinel>> }
     }
 }
 
@@ -53,7 +54,10 @@ pub(crate) fn publish(mut cx: Publisher<'_>, call: &Call<'_>, topic: Topic) -> O
     let message = call.arg(2).unwrap_or_default();
     let receivers = cx.deliver(topic, channel, message);
     let shard = topic == Topic::Shard;
-    if cx.settings.cluster_enabled {
+    let caller = cx.clients.flags_of(call.client);
+    if cx.settings.cluster_enabled
+        && !standalone::replicates_messages(caller, cx.sentinel.as_deref(), cx.view)
+    {
         // The cluster bus delivers the message to the replicas too, so it need not be added to the
         // replication stream.
         let publish = ToControl::Publish {
@@ -70,8 +74,9 @@ pub(crate) fn publish(mut cx: Publisher<'_>, call: &Call<'_>, topic: Topic) -> O
         }
     } else {
         let name: &[u8] = if shard { b"SPUBLISH" } else { b"PUBLISH" };
+        let db = cx.clients.db_of(call.client);
         cx.stream
-            .feed_replicas(0, &[name, channel, message], cx.primary);
+            .feed_message(db, &[name, channel, message], cx.primary);
     }
     Ok(Reply::Integer(receivers))
 }

@@ -1,0 +1,76 @@
+//! The data port of nodes with `sentinel-port`, which behaves like that of a standalone server.
+
+use shoal_sim::Connection;
+
+use super::*;
+
+/// Returns a shard with the primary A, the replica B and the arbiter C.
+fn shard(conf: &str) -> World {
+    let options = Options {
+        nodes: 3,
+        conf: format!("sentinel-port 26379\nappendonly yes\n{conf}"),
+        ..Options::default()
+    };
+    let mut world = World::preconfigured(1, options, 1).unwrap();
+    world.enable_traces();
+    world.wait_for(20_000, World::is_fully_healthy);
+    let ids = [A, B, C].map(|host| id(&world, host)).join(" ");
+    administer(&mut world, C, "CLUSTER REPLICATE NO ONE");
+    world.kill(C);
+    world.append_conf(C, "cluster-arbiter yes\n");
+    world.restart(C).unwrap();
+    world.advance_ms(3000);
+    administer(&mut world, A, &format!("CLUSTER ADDVOTER {ids}"));
+    world
+}
+
+#[track_caller]
+fn administer(world: &mut World, host: HostId, command: &str) {
+    let client = world.client(host);
+    world.ask(client, "CLIENT CAPA cluster");
+    let mut reply = world.ask(client, command);
+    world.advance_ms(2000);
+    reply += &world.read(client);
+    assert_eq!(reply, "+OK\r\n", "{command}");
+}
+
+fn subscriber(world: &mut World, host: HostId) -> Connection {
+    let client = world.client(host);
+    assert!(world.ask(client, "SUBSCRIBE news").ends_with(":1\r\n"));
+    client
+}
+
+#[test]
+fn message_reaches_a_replica_once_and_only_after_the_preceding_writes() {
+    for conf in ["", "sync-replication yes\nmin-sync-replicas 1\n"] {
+        let mut world = shard(conf);
+        let (subscriber, writer) = (subscriber(&mut world, B), world.client(A));
+        world.suspend_replication(B);
+        world.send(writer, b"SET k new\r\nPUBLISH news hello\r\n");
+        world.advance_ms(50);
+        assert_eq!(world.read(subscriber), "");
+        world.resume_replication(B).unwrap();
+        world.advance_ms(500);
+        assert_eq!(world.read(subscriber).matches("hello").count(), 1);
+        assert_eq!(world.read(writer), "+OK\r\n:0\r\n");
+        assert_eq!(call(&mut world, B, "GET k"), "$3\r\nnew\r\n");
+    }
+}
+
+#[test]
+fn message_published_on_a_replica_reaches_the_primary() {
+    let mut world = shard("");
+    let subscriber = subscriber(&mut world, A);
+    assert_eq!(call(&mut world, B, "PUBLISH news hello"), ":0\r\n");
+    world.advance_ms(50);
+    assert_eq!(world.read(subscriber).matches("hello").count(), 1);
+}
+
+#[test]
+fn arbiter_refuses_the_commands_without_keys_that_need_the_shard() {
+    let mut world = shard("");
+    for command in ["DBSIZE", "KEYS *", "SCAN 0", "SUBSCRIBE a", "PSUBSCRIBE *"] {
+        fails(&mut world, C, command, "MASTERDOWN");
+    }
+    assert_eq!(call(&mut world, C, "PING"), "+PONG\r\n");
+}
