@@ -12,7 +12,7 @@ use crate::harness::javascript::javascript;
 use crate::harness::python;
 
 /// A client process that is killed on drop.
-struct Script(Child);
+pub(super) struct Script(pub(super) Child);
 
 impl Drop for Script {
     fn drop(&mut self) {

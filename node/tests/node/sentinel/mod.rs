@@ -1,6 +1,7 @@
 //! The Sentinel interface of a cluster with one shard, with real clients and a real Sentinel.
 
 mod clients;
+mod haproxy;
 mod replies;
 mod tools;
 

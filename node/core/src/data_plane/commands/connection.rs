@@ -3,15 +3,19 @@
 use shoal_acl::UserFlags;
 use shoal_config::{Config, options};
 use shoal_resp::Version;
+use shoal_slots::ClusterView;
 
 use super::client::set_name;
 use super::mode::Mode;
+use super::role::{ReportedRole, Roles};
 use crate::data_plane::clients::Clients;
 use crate::data_plane::clients::acl::Access;
 use crate::data_plane::clients::session::Flags;
 use crate::data_plane::execution::call::{Call, Flow, SYNTAX, is_word, parse_database, parse_i64};
 use crate::data_plane::execution::reply::{Outcome, Reply, ReplyWriterExt};
+use crate::data_plane::execution::slow_path::SlowPath;
 use crate::data_plane::replication::primary_link::PrimaryLink;
+use crate::data_plane::replication::sync::SyncReplication;
 use crate::data_plane::settings::Settings;
 use crate::data_plane::{DataPlane, REDIS_VERSION};
 
@@ -19,7 +23,10 @@ context! {
     /// The parts of the data plane that `AUTH`, `HELLO`, `RESET` and `SELECT` use.
     pub(crate) struct ConnectionContext from DataPlane {
         mut { clients: Clients, access: Access }
-        ref { config: Config, settings: Settings, upstream: Option<Box<PrimaryLink>> }
+        ref {
+            config: Config, settings: Settings, upstream: Option<Box<PrimaryLink>>,
+            view: ClusterView, slow_path: SlowPath, sync: Option<Box<SyncReplication>>,
+        }
     }
 }
 
@@ -125,7 +132,11 @@ pub(crate) fn hello(cx: ConnectionContext<'_>, call: &Call<'_>) -> Outcome {
     session.version = version.unwrap_or(session.version);
     let (id, resp3) = (session.number, session.version == Version::Resp3);
     let mode = Mode::of(flags, cx.settings);
-    let role = cx.upstream.as_ref().map_or("master", |_| "replica");
+    let role = match Roles::of(&cx).seen_by(flags) {
+        ReportedRole::Primary => "master",
+        ReportedRole::Replica(_) => "replica",
+        ReportedRole::Sentinel => "sentinel",
+    };
     let role = Some(role).filter(|_| mode != Mode::Sentinel);
     let zone = cx.config.read_bytes(options::AVAILABILITY_ZONE);
     let mut reply = cx.clients.reply(call.client);

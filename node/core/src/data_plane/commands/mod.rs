@@ -21,6 +21,7 @@ mod mode;
 mod module;
 mod persistence;
 mod replication;
+mod role;
 mod server;
 pub(super) mod slot_deletion;
 

@@ -2,16 +2,20 @@
 
 use core::time::Duration;
 
-use shoal_config::Config;
+use shoal_config::{Config, options};
 use shoal_keyspace::Keyspace;
 use shoal_replication::{
     ManualKind, Primary, PsyncError, PsyncOutcome, PsyncRequest, ReplconfReply, ReplicaStage,
     Upstream,
 };
+use shoal_slots::ClusterView;
 
+use super::role::{ReportedRole, Roles};
 use crate::data_plane::clients::session::Flags;
 use crate::data_plane::event::LogLevel;
 use crate::data_plane::execution::call::{Call, Flow, SYNTAX, is_word, parse_i64};
+use crate::data_plane::execution::reply::ReplyWriterExt;
+use crate::data_plane::execution::slow_path::SlowPath;
 use crate::data_plane::persistence::{lost_data::LostData, shutdown::send_failover_command};
 use crate::data_plane::replication::handover::{
     FailoverTimeout, Handover, Target, synced_replicas,
@@ -34,6 +38,7 @@ context! {
         ref {
             upstream: Option<Box<PrimaryLink>>, lost_data: LostData, keyspace: Keyspace,
             settings: Settings, config: Config, sync: Option<Box<SyncReplication>>,
+            view: ClusterView, slow_path: SlowPath,
         }
     }
 }
@@ -89,6 +94,13 @@ pub(crate) fn replicaof(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
 
 /// Handles `ROLE`.
 pub(crate) fn role(cx: ReplicationContext<'_>, call: &Call<'_>) -> Flow {
+    if let ReportedRole::Sentinel = Roles::of(&cx).seen_by(cx.clients.flags_of(call.client)) {
+        let mut reply = cx.clients.reply(call.client);
+        reply.array(2);
+        reply.bulk(b"sentinel");
+        reply.bulks(&[cx.config.read(options::SENTINEL_MASTER_NAME)]);
+        return Flow::Next;
+    }
     let offset = i64::try_from(offset(cx.primary, cx.upstream.as_deref()).0).unwrap_or(i64::MAX);
     if let Some(upstream) = &cx.upstream {
         let (host, port, state) = (upstream.host.clone(), upstream.port, upstream.state_name());

@@ -112,6 +112,9 @@ fn execute(plane: &mut DataPlane, client: ClientId, args: Args<'_>) -> Outcome {
         Handler::Shared => commands::run(plane, &call).into(),
         Handler::Login(login) => {
             let cx = ConnectionContext {
+                view: &plane.view,
+                slow_path: &plane.slow_path,
+                sync: &plane.sync,
                 clients,
                 access: &mut sentinel.access,
                 config: &plane.config,

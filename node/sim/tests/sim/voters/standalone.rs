@@ -74,3 +74,48 @@ fn arbiter_refuses_the_commands_without_keys_that_need_the_shard() {
     }
     assert_eq!(call(&mut world, C, "PING"), "+PONG\r\n");
 }
+
+/// Returns the role in `INFO`, after checking that `ROLE` and `HELLO` agree.
+fn role(world: &mut World, host: HostId) -> String {
+    let info = call(world, host, "INFO replication");
+    let role = info.lines().find_map(|line| line.strip_prefix("role:"));
+    let role = role.expect("a role");
+    assert_eq!(call(world, host, "ROLE").lines().nth(2), Some(role));
+    let hello = call(world, host, "HELLO");
+    let mut fields = hello.lines().skip_while(|line| *line != "role");
+    assert_eq!(
+        fields.nth(2),
+        Some(role.replace("slave", "replica").as_str())
+    );
+    role.to_owned()
+}
+
+#[test]
+fn only_the_node_that_accepts_writes_reports_the_role_master() {
+    for conf in ["", "sync-replication yes\nmin-sync-replicas 0\n"] {
+        let mut world = shard(conf);
+        let roles = |world: &mut World| [A, B, C].map(|host| role(world, host));
+        assert_eq!(roles(&mut world), ["master", "slave", "sentinel"]);
+        world.isolate(A);
+        world.wait_for(20_000, |world| world.is_primary(B));
+        world.advance_ms(2000);
+        assert_eq!(roles(&mut world), ["sentinel", "master", "sentinel"]);
+        world.kill(A);
+        world.replace_disk(A, None);
+        world.restart(A).unwrap();
+        world.advance_ms(3000);
+        assert_eq!(role(&mut world, A), "sentinel");
+    }
+}
+
+#[test]
+fn arbiter_is_a_primary_for_a_cluster_client() {
+    let mut world = shard("");
+    let client = world.client(C);
+    world.ask(client, "CLIENT CAPA cluster");
+    assert!(
+        world
+            .ask(client, "INFO replication")
+            .contains("role:master")
+    );
+}

@@ -15,6 +15,7 @@ use core::time::Duration;
 use std::borrow::Cow;
 
 use super::mode::Mode;
+use crate::data_plane::clients::session::Flags;
 use crate::data_plane::execution::call::{Call, is_word};
 use crate::data_plane::execution::reply::{Outcome, Reply};
 use crate::data_plane::{DataPlane, PeerInfo, sentinel};
@@ -46,6 +47,7 @@ type Section = (&'static str, Group, fn(&DataPlane, &Caller<'_>) -> Lines);
 
 /// The properties of the calling client that affect the reply.
 struct Caller<'a> {
+    flags: Flags,
     mode: Mode,
     peer: &'a PeerInfo,
 }
@@ -58,7 +60,7 @@ static SECTIONS: &[Section] = &[
     ("Memory", Group::Default, |plane, _| memory::memory(plane)),
     ("Persistence", Group::Default, |plane, _| persistence::persistence(plane)),
     ("Stats", Group::Default, |plane, _| stats::stats(plane)),
-    ("Replication", Group::Default, |plane, _| replication::replication(plane)),
+    ("Replication", Group::Default, |plane, caller| replication::replication(plane, caller.flags)),
     ("CPU", Group::Default, |plane, _| server::cpu(&plane.process, &plane.timing)),
     ("Modules", Group::Default, |_, _| Lines::new()),
     ("Commandstats", Group::All, |plane, _| stats::commandstats(&plane.timing)),
@@ -86,8 +88,10 @@ pub(crate) fn info(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
     let mut text = String::with_capacity(4096);
     // A script can call `INFO` after its client has disconnected.
     let (session, unknown) = (plane.clients.get(call.client), PeerInfo::default());
+    let flags = plane.clients.flags_of(call.client);
     let caller = Caller {
-        mode: Mode::of(plane.clients.flags_of(call.client), &plane.settings),
+        flags,
+        mode: Mode::of(flags, &plane.settings),
         peer: session.map_or(&unknown, |session| &session.info.peer),
     };
     let sections = match caller.mode {

@@ -6,15 +6,18 @@ use shoal_slots::Now;
 
 use super::{Lines, lines, percent, seconds};
 use crate::data_plane::DataPlane;
+use crate::data_plane::clients::session::Flags;
+use crate::data_plane::commands::role::{ReportedRole, Roles};
 use crate::data_plane::replication::primary_link::PrimaryLink;
 use crate::data_plane::replication::{offset, replica_address, sync};
 use crate::data_plane::settings::Settings;
 
-pub(super) fn replication(plane: &DataPlane) -> Lines {
+pub(super) fn replication(plane: &DataPlane, caller: Flags) -> Lines {
     let (primary, now) = (&plane.primary, plane.outbox.now);
-    let mut lines = match &plane.upstream {
-        None => lines! { "role": "master" },
-        Some(upstream) => replica(upstream, &plane.config, &plane.settings, now),
+    let mut lines = match Roles::of(plane).seen_by(caller) {
+        ReportedRole::Primary => lines! { "role": "master" },
+        ReportedRole::Replica(upstream) => replica(upstream, &plane.config, &plane.settings, now),
+        ReportedRole::Sentinel => lines! { "role": "sentinel" },
     };
     lines.extend(lines! { "connected_slaves": primary.replicas().count() });
     if plane.settings.wants_replicas() {
