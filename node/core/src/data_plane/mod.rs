@@ -399,6 +399,7 @@ impl DataPlane {
         plane.slot_migrations.reconfigure(&plane.config, false);
         plane.defrag.reconfigure(&plane.config, now.instant);
         plane.slot_stats.set_enabled(plane.settings.slot_stats);
+        sentinel::standalone::warn_about_writable_replica(&plane.settings, &mut plane.outbox);
         let in_cluster = plane.settings.cluster_enabled;
         if from_disk {
             plane.loading.begin_start(in_cluster);

@@ -14,6 +14,7 @@ use crate::data_plane::outbox::Outbox;
 use crate::data_plane::persistence::aof::AofContext;
 use crate::data_plane::persistence::loading::LoadState;
 use crate::data_plane::replication::link_config;
+use crate::data_plane::sentinel::standalone::warn_about_writable_replica;
 use crate::data_plane::settings::{self, Settings};
 use crate::data_plane::{DataEvent, DataPlane, Notifier, PeerInfo, ProcessInfo, driver_options};
 use crate::messages::{Ticket, ToControl};
@@ -29,7 +30,14 @@ context! {
 /// `CONFIG GET pattern ...`.
 pub(crate) fn get(cx: ConfigContext<'_>, call: &Call<'_>) -> Flow {
     let patterns: Vec<&[u8]> = call.args.slice(2..).iter().collect();
-    let found = cx.config.get(&patterns);
+    let mut found = cx.config.get(&patterns);
+    if cx.clients.flags_of(call.client).contains(Flags::STANDALONE)
+        && let Some((_, value)) = found
+            .iter_mut()
+            .find(|(name, _)| name == b"cluster-enabled")
+    {
+        *value = b"no".to_vec();
+    }
     if found.iter().any(|(name, _)| name == b"cluster-databases") {
         cx.clients
             .set_flag(call.client, Flags::MULTI_DB_AWARE, true);
@@ -241,6 +249,9 @@ impl DataPlane {
                 let (clients, outbox) = (&mut self.clients, &mut self.outbox);
                 self.access
                     .set_default_password(password.as_deref(), clients, outbox);
+            }
+            if change.id == Id::REPLICA_READ_ONLY {
+                warn_about_writable_replica(&self.settings, &mut self.outbox);
             }
             let spec = change.id.definition();
             if !spec.is_implemented() {

@@ -168,10 +168,6 @@ impl DataPlane {
         {
             return Flow::Hold;
         }
-        let slot = match Router::of(self).route_request(client, spec, flags, attempt.asking, args) {
-            Ok(slot) => slot,
-            Err(text) => return Admission::of(self).redirect(client, spec, &text),
-        };
         if let Some(text) = StateChecks::of(self).redirection(caller, flags) {
             if self.handover.is_offered() {
                 // `FAILOVER` is in progress. Postpone the command instead of redirecting it,
@@ -181,6 +177,10 @@ impl DataPlane {
             }
             return Admission::of(self).redirect(client, spec, &text);
         }
+        let slot = match Router::of(self).route_request(client, spec, flags, attempt.asking, args) {
+            Ok(slot) => slot,
+            Err(text) => return Admission::of(self).redirect(client, spec, &text),
+        };
         // A command that passes the closed gate must not evict keys.
         if !is_gated && self.is_out_of_memory(client, spec, flags) {
             return Admission::of(self).reject(client, spec, OUT_OF_MEMORY);

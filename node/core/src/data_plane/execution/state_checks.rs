@@ -128,12 +128,12 @@ impl StateChecks<'_> {
     }
 
     /// Returns whether commands of this client may get a `REDIRECT` to the primary: this node is a
-    /// replica outside of a cluster, and the client has sent `CLIENT CAPA redirect`.
+    /// replica, and the client sees no cluster and has sent `CLIENT CAPA redirect`.
     #[inline]
     pub(super) const fn may_redirect(self, caller: Flags) -> bool {
         caller.contains(Flags::CAPA_REDIRECT)
             && self.upstream.is_some()
-            && !self.settings.cluster_enabled
+            && (!self.settings.cluster_enabled || caller.contains(Flags::STANDALONE))
     }
 
     /// Returns the `REDIRECT` error if the command has to go to this node's primary.

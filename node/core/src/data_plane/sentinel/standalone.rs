@@ -8,9 +8,9 @@ use shoal_keyspace::command::{CommandFlags, CommandSpec};
 use shoal_slots::{ClusterState, ClusterView, Role, Route};
 
 use super::{SEVERAL_SHARDS, Sentinel};
-use crate::data_plane::Clients;
 use crate::data_plane::clients::session::Flags;
 use crate::data_plane::execution::state_checks::READ_ONLY;
+use crate::data_plane::{Clients, LogLevel, Outbox, Settings};
 
 /// The error reply to `CLUSTER`. Clients recognize a standalone server by the first sentence.
 pub(crate) const CLUSTER_HIDDEN: &str = "ERR This instance has cluster support disabled. Because \
@@ -58,6 +58,15 @@ pub(crate) fn replicates_messages(
     caller.contains(Flags::STANDALONE)
         && sentinel.is_some_and(|it| it.shards() == 1)
         && owns_slots(view)
+}
+
+/// Logs a warning if `replica-read-only no` is set together with `sentinel-port`.
+pub(crate) fn warn_about_writable_replica(settings: &Settings, outbox: &mut Outbox) {
+    if settings.has_sentinel_port && !settings.replica_read_only {
+        let text = "With sentinel-port, a replica refuses writes to keys despite \
+                    'replica-read-only no', because it would lose them";
+        outbox.log(LogLevel::Warning, text);
+    }
 }
 
 /// Returns whether this node is a primary with slots.

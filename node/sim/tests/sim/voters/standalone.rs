@@ -119,3 +119,40 @@ fn arbiter_is_a_primary_for_a_cluster_client() {
             .contains("role:master")
     );
 }
+
+#[test]
+fn replica_redirects_a_client_that_has_declared_the_capability() {
+    let mut world = shard("");
+    let (client, redirect) = (world.client(B), format!("-REDIRECT {A}:7000\r\n"));
+    world.ask(client, "CLIENT CAPA redirect");
+    for command in ["SET k v", "GET k", "DBSIZE"] {
+        assert_eq!(world.ask(client, command), redirect);
+    }
+    world.ask(client, "READONLY");
+    assert_eq!(world.ask(client, "GET k"), "$-1\r\n");
+    assert_eq!(world.ask(client, "SET k v"), redirect);
+}
+
+#[test]
+fn config_get_shows_cluster_mode_only_to_a_cluster_client() {
+    let mut world = shard("");
+    let (client, get) = (world.client(A), "CONFIG GET cluster-enabled");
+    assert!(world.ask(client, get).ends_with("\nno\r\n"));
+    world.ask(client, "CLIENT CAPA cluster");
+    assert!(world.ask(client, get).ends_with("\nyes\r\n"));
+}
+
+#[test]
+fn writable_replica_option_causes_a_warning_and_no_writes() {
+    const WARNING: &str = "despite 'replica-read-only no'";
+    let mut world = shard("");
+    assert!(!world.logged(B, WARNING));
+    ok(&mut world, B, "CONFIG SET replica-read-only no");
+    assert!(world.logged(B, WARNING));
+    fails(&mut world, B, "SET k v", "READONLY");
+    world.kill(A);
+    world.append_conf(A, "replica-read-only no\n");
+    world.restart(A).unwrap();
+    world.advance_ms(100);
+    assert!(world.logged(A, WARNING));
+}
