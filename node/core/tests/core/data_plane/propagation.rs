@@ -313,3 +313,28 @@ fn replication_offset_stays_zero_without_replicas() {
             .contains("master_repl_offset:0\r\n")
     );
 }
+
+#[test]
+fn message_in_a_transaction_or_script_is_replicated_with_its_writes() {
+    let script = "EVAL redis.call('publish','c','m')redis.call('set','k','v') 0";
+    for (sent, expected) in [
+        (
+            &["MULTI", "SET k v", "PUBLISH c m", "EXEC"][..],
+            "multi, set k v, publish c m, exec",
+        ),
+        (&[script], "multi, publish c m, set k v, exec"),
+        (
+            &["MULTI", "PUBLISH c 1", "PUBLISH c 2", "EXEC"],
+            "publish c 1, publish c 2",
+        ),
+    ] {
+        let (mut rig, client, replica) = server();
+        for command in sent {
+            rig.ask(client, command);
+        }
+        let received = commands(&rig.read_bytes(replica));
+        let received = received.iter().map(|words| words.join(" ").to_lowercase());
+        let received: Vec<_> = received.filter(|it| it != "select 0").collect();
+        assert_eq!(received.join(", "), expected);
+    }
+}
