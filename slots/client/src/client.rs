@@ -263,7 +263,11 @@ impl ClusterClient {
         let network = &mut self.network;
         if let Some(node) = network.discovery.poll_query(now) {
             let (_, connection) = network.pool.connect(now, node, &network.config);
-            connection.send_command(now, Origin::Refresh, &[b"CLUSTER", b"SLOTS"]);
+            let query: &[&[u8]] = match network.config.standalone {
+                true => &[b"PING"],
+                false => &[b"CLUSTER", b"SLOTS"],
+            };
+            connection.send_command(now, Origin::Refresh, query);
         }
     }
 }

@@ -25,6 +25,9 @@ pub struct Config {
     pub seed_node: Address,
     /// Further nodes to query if `seed_node` fails. Default: none.
     pub extra_seed_nodes: Vec<Address>,
+    /// Whether `seed_node` is a server without cluster mode. The slot map then assigns every slot to
+    /// it, and a refresh sends `PING` instead of `CLUSTER SLOTS`. Default: `false`.
+    pub standalone: bool,
     /// The arguments of the AUTH command that starts each connection. Default: none.
     pub credentials: Option<Credentials>,
     /// The protocol version. RESP3 needs Redis 6 or later. Default: RESP2.
@@ -78,6 +81,7 @@ impl Config {
         Self {
             seed_node,
             extra_seed_nodes: Vec::new(),
+            standalone: false,
             credentials: None,
             protocol: Version::Resp2,
             database: 0,

@@ -130,6 +130,12 @@ impl Discovery {
         if reply.as_error().is_some() {
             return Err(Cause::Rejected(node.clone(), error_text(reply)));
         }
+        if config.standalone {
+            for slot in Slot::all() {
+                self.map.patch(slot, config.seed_node.clone());
+            }
+            return Ok(());
+        }
         let topology = parse_slots(reply);
         let topology =
             topology.map_err(|error| Cause::BadReply(node.clone(), error.to_string()))?;

@@ -311,3 +311,15 @@ fn unreachable_seed_node_is_replaced_by_the_next_one() {
     h.exchange(2, &["PING"], ":1\r\n");
     assert_eq!(h.results(), integers([1]));
 }
+
+#[test]
+fn standalone_server_gets_every_slot_without_cluster_slots() {
+    let mut h = Harness::unconnected(|config| config.standalone = true);
+    h.exchange(1, &["PING"], "+PONG\r\n");
+    assert_eq!(h.client.slot_map().covered(), 16384);
+    for line in ["INCR a", "INCR b"] {
+        h.submit(request(line));
+    }
+    h.exchange(1, &["INCR a", "INCR b"], ":1\r\n:2\r\n");
+    assert_eq!(h.results(), integers([1, 2]));
+}
