@@ -2,6 +2,7 @@
 
 mod backup;
 mod command_line;
+mod logins;
 mod memory;
 
 use std::path::Path;
@@ -41,6 +42,12 @@ fn execute(args: &[&str]) -> String {
 fn assert_fails(args: &[&str], reason: &str) {
     let (ok, output) = run(args);
     assert!(!ok && output.contains(reason), "{args:?}: {output}");
+}
+
+/// Parses the JSON objects in the output of a subcommand.
+fn events(output: &str) -> Vec<Value> {
+    let lines = output.lines().filter(|line| line.starts_with('{'));
+    lines.map(|line| line.parse().unwrap()).collect()
 }
 
 /// Runs the manual's example that contains `part`. Port 7000 + n stands for `nodes[n]`.

@@ -48,9 +48,8 @@ impl Member {
                 Err(failure) => failure,
             };
             if failure.is("NOAUTH") {
-                return Err(with_address(
-                    &"authentication required: set REDISCLI_AUTH to the password",
-                ));
+                let advice = access.missing_password_advice();
+                return Err(format!("{address}: authentication required: {advice}"));
             }
             let starting = matches!(failure, Failure::Unreachable(_)) || failure.is("LOADING");
             if !starting || !may_retry(deadline, POLL).await {

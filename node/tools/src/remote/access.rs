@@ -6,10 +6,13 @@ use shoal_platform::tls::Contexts;
 use tokio_rustls::TlsConnector;
 
 use super::Endpoint;
+use super::advice::Advice;
 
 /// The environment variable that holds the password, as in redis-cli. It is safer than `-a`,
 /// because other users can read a process's command line.
-const PASSWORD: &str = "REDISCLI_AUTH";
+pub(crate) const PASSWORD: &str = "REDISCLI_AUTH";
+/// The environment variable that holds the password to try if a node refuses the first.
+pub(crate) const OTHER_PASSWORD: &str = "SHOAL_OTHER_PASS";
 /// The environment variable that holds the password for the source of an import.
 const SOURCE_PASSWORD: &str = "SHOAL_FROM_PASS";
 /// The places where Debian, Fedora, and Alpine or macOS keep the system's CA certificates.
@@ -119,9 +122,12 @@ impl SourceLogin {
             key: self.from_key.clone().or(login.key.clone()),
             ..Login::default()
         };
+        let user = user.or_else(|| inherited(login.user.clone()));
         Ok(Access {
-            user: user.or_else(|| inherited(login.user.clone())),
+            advice: Advice::for_source(source, user.clone(), tls, certificates.cert.is_some()),
+            user,
             password: password.filter(|password| !password.is_empty()),
+            other_passwords: Vec::new(),
             connector: tls.then(|| certificates.connector()).transpose()?,
             setup: None,
             is_source: true,
@@ -129,7 +135,8 @@ impl SourceLogin {
     }
 }
 
-fn environment(name: &str) -> Option<String> {
+/// Returns the value of an environment variable, unless it is empty.
+pub(crate) fn environment(name: &str) -> Option<String> {
     std::env::var(name).ok().filter(|text| !text.is_empty())
 }
 
@@ -139,7 +146,10 @@ fn environment(name: &str) -> Option<String> {
 pub(crate) struct Access {
     pub(super) user: Option<String>,
     pub(super) password: Option<String>,
+    /// The passwords to try, in order, on a node that refuses `password`.
+    other_passwords: Vec<String>,
     pub(super) connector: Option<TlsConnector>,
+    pub(super) advice: Advice,
     /// A command that is sent on each new connection. An error reply to it is ignored.
     pub(super) setup: Option<&'static [&'static str]>,
     /// Whether the server is the source of an import, which needs no `CLIENT CAPA cluster`.
@@ -153,6 +163,31 @@ impl Access {
             setup: Some(command),
             ..self.clone()
         }
+    }
+
+    /// Adds a password to try on a node that refuses the earlier ones.
+    pub(crate) fn with_other_password(mut self, password: Option<String>) -> Self {
+        let is_new = |new: &String| self.passwords().all(|known| known != new);
+        let password = password.filter(is_new);
+        self.other_passwords.extend(password);
+        self
+    }
+
+    /// Returns the passwords in the order in which they are tried.
+    pub(crate) fn passwords(&self) -> impl Iterator<Item = &str> {
+        let all = self.password.iter().chain(&self.other_passwords);
+        all.map(String::as_str)
+    }
+
+    /// Returns the ACL user that connections run as. Without a password, they do not log in.
+    pub(crate) fn user(&self) -> &str {
+        let user = self.passwords().next().and(self.user.as_deref());
+        user.unwrap_or("default")
+    }
+
+    /// Returns the remedy for a `NOAUTH` error.
+    pub(crate) fn missing_password_advice(&self) -> String {
+        self.advice.missing_password()
     }
 
     /// Returns `true` if a password or TLS is configured, which indicates that the cluster
@@ -181,18 +216,41 @@ impl Login {
     /// Loads the credentials for `endpoint`, whose URL overrides the options. Fails if a
     /// certificate or key file is unreadable or invalid.
     pub(crate) fn prepare(&self, endpoint: &Endpoint) -> Result<Access, String> {
-        let password = endpoint.password.as_ref().or(self.password.as_ref());
+        let password = self.explicit_password(endpoint);
         let tls = self.tls || endpoint.tls;
         if self.cacert.is_some() && !tls {
             return Err("A CA certificate needs TLS. Add --tls, or use a rediss:// URL".into());
         }
+        let user = endpoint.user.clone().or_else(|| self.user.clone());
         Ok(Access {
-            user: endpoint.user.clone().or_else(|| self.user.clone()),
-            password: password.cloned().or_else(|| environment(PASSWORD)),
+            advice: Advice::for_target(endpoint, user.clone(), tls, self.cert.is_some()),
+            user,
+            password: password.map(Into::into).or_else(|| environment(PASSWORD)),
+            other_passwords: Vec::new(),
             connector: tls.then(|| self.connector()).transpose()?,
             setup: None,
             is_source: false,
         })
+    }
+
+    /// Returns the options that repeat this login without a URL, except for the password.
+    pub(crate) fn to_args<'a>(&'a self, endpoint: &'a Endpoint) -> Vec<&'a str> {
+        let values = [
+            ("--user", endpoint.user.as_ref().or(self.user.as_ref())),
+            ("--cacert", self.cacert.as_ref()),
+            ("--cert", self.cert.as_ref()),
+            ("--key", self.key.as_ref()),
+        ];
+        let given = values
+            .into_iter()
+            .filter_map(|(name, value)| Some([name, value?.as_str()]));
+        let tls = (self.tls || endpoint.tls).then_some("--tls");
+        tls.into_iter().chain(given.flatten()).collect()
+    }
+
+    /// Returns the password from the URL or the options, which override the environment.
+    pub(crate) fn explicit_password<'a>(&'a self, endpoint: &'a Endpoint) -> Option<&'a str> {
+        endpoint.password.as_deref().or(self.password.as_deref())
     }
 
     fn connector(&self) -> Result<TlsConnector, String> {

@@ -14,6 +14,7 @@ use tokio::net::TcpStream;
 use tokio::time::error::Elapsed;
 use tokio::time::timeout;
 
+use super::advice::Advice;
 use super::{Access, Address};
 
 /// The timeout for connecting and for a single command. Callers retry if the node is starting.
@@ -65,6 +66,8 @@ pub(crate) struct Client {
     stream: Stream,
     decoder: Decoder,
     input: BytesMut,
+    advice: Advice,
+    has_replied: bool,
 }
 
 impl Client {
@@ -81,18 +84,10 @@ impl Client {
             stream,
             decoder: Decoder::new(limits),
             input: BytesMut::new(),
+            advice: access.advice.clone(),
+            has_replied: false,
         };
-        if let Some(password) = &access.password {
-            let args = match &access.user {
-                Some(user) => vec!["AUTH", user, password],
-                None => vec!["AUTH", password],
-            };
-            match client.query(&args).await {
-                // Ignore the error from a server that requires no password.
-                Err(Failure::Refused(text)) if text.contains("without any password") => {}
-                answer => drop(answer?),
-            }
-        }
+        client.log_in(access).await?;
         if !access.is_source {
             client.reveal_cluster().await?;
         }
@@ -102,6 +97,29 @@ impl Client {
             return Err(failure);
         }
         Ok(client)
+    }
+
+    /// Sends `AUTH` with each password in turn, until the node accepts one.
+    async fn log_in(&mut self, access: &Access) -> Result<(), Failure> {
+        let mut result = Ok(());
+        for password in access.passwords() {
+            let args = match &access.user {
+                Some(user) => vec!["AUTH", user, password],
+                None => vec!["AUTH", password],
+            };
+            match self.query(&args).await {
+                // Ignore the error from a server that requires no password.
+                Err(Failure::Refused(text)) if text.contains("without any password") => {
+                    return Ok(());
+                }
+                Err(failure) if failure.is("WRONGPASS") => {
+                    let text = append(&failure.to_string(), &self.advice.refused_login());
+                    result = Err(Failure::Refused(text));
+                }
+                answer => return answer.map(drop),
+            }
+        }
+        result
     }
 
     /// Sends `CLIENT CAPA cluster` if the node hides its cluster because of `sentinel-port`. Other
@@ -151,6 +169,23 @@ impl Client {
         requests: &[u8],
         count: usize,
     ) -> Result<Vec<Frame>, Failure> {
+        let mut frames = match self.transfer(requests, count).await {
+            // A mismatch in the use of TLS appears only when the first reply is due.
+            Err(Failure::Unreachable(reason)) if !self.has_replied => {
+                return Err(Failure::Unreachable(self.advice.explain_hang_up(&reason)));
+            }
+            result => result?,
+        };
+        for frame in &mut frames {
+            if let Some(error) = frame.as_error().filter(|it| it.starts_with(b"NOAUTH ")) {
+                let error = String::from_utf8_lossy(error);
+                *frame = Frame::error(&append(&error, &self.advice.missing_password()));
+            }
+        }
+        Ok(frames)
+    }
+
+    async fn transfer(&mut self, requests: &[u8], count: usize) -> Result<Vec<Frame>, Failure> {
         for part in requests.chunks(CHUNK_LEN) {
             timeout(CHUNK_TIMEOUT, self.stream.write_all(part)).await??;
         }
@@ -159,6 +194,7 @@ impl Client {
         while frames.len() < count {
             let frame = self.decoder.decode(&mut self.input);
             if let Some(frame) = frame.map_err(io::Error::other)? {
+                self.has_replied = true;
                 frames.push(frame);
             } else if timeout(CHUNK_TIMEOUT, self.stream.read_buf(&mut self.input)).await?? == 0 {
                 return Err(Failure::Unreachable(
@@ -173,6 +209,11 @@ impl Client {
     pub(crate) async fn closed(&mut self) {
         let _ = self.stream.read_buf(&mut self.input).await;
     }
+}
+
+/// Appends `advice` to an error reply, whose code stays the first word.
+fn append(error: &str, advice: &str) -> String {
+    format!("{}: {advice}", error.trim_end_matches('.'))
 }
 
 pub(crate) fn encode(args: &[impl AsRef<[u8]>]) -> Vec<u8> {
@@ -206,6 +247,8 @@ async fn dial(access: &Access, address: &Address) -> io::Result<Stream> {
     stream.set_nodelay(true)?;
     match &access.connector {
         None => Ok(Stream::Plain(stream)),
-        Some(connector) => tls::connect(connector, host, stream).await,
+        Some(connector) => (tls::connect(connector, host, stream).await).map_err(|error| {
+            io::Error::other(access.advice.explain_handshake(&error_text(&error)))
+        }),
     }
 }

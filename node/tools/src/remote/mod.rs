@@ -2,6 +2,7 @@
 
 mod access;
 mod address;
+mod advice;
 mod client;
 mod cluster;
 mod endpoint;
@@ -12,7 +13,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-pub(crate) use access::{Access, Login, SourceLogin};
+pub(crate) use access::{Access, Login, OTHER_PASSWORD, PASSWORD, SourceLogin, environment};
 pub(crate) use address::Address;
 pub(crate) use client::{Client, Failure, encode, field, text_of};
 pub(crate) use cluster::Cluster;

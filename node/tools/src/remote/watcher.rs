@@ -125,7 +125,7 @@ impl Watcher {
         let (mut watcher, deadline) = (Self::new(access, nodes), Instant::now() + limit);
         while !watcher.observer.is_discovery_complete() {
             if let Some(why) = watcher.observer.discovery_error() {
-                return Err(explain(why));
+                return Err(why.to_owned());
             }
             watcher.send_requests();
             if timeout_at(deadline, watcher.wait()).await.is_err() {
@@ -179,14 +179,6 @@ impl Watcher {
         self.connections.insert(address, sender);
         let (access, reporter) = (self.access.clone(), self.reporter.clone());
         tokio::spawn(serve(access, self.clock, requests, reporter));
-    }
-}
-
-/// Appends advice to an error message if its cause is recognized.
-fn explain(why: &str) -> String {
-    match why.contains("NOAUTH") {
-        true => format!("{why}: set REDISCLI_AUTH to the password"),
-        false => why.to_owned(),
     }
 }
 
