@@ -186,3 +186,41 @@ fn ping_exit_status_reflects_node_availability() {
     node.ok(&["CLUSTER", "ADDSLOTSRANGE", "0", "16383"]);
     assert!(waiting.wait().unwrap().success());
 }
+
+#[test]
+fn create_and_ping_with_json_print_one_object_per_line() {
+    let nodes = start(2, &["repl-diskless-sync-delay 0"]);
+    let (addresses, unbound) = (addresses(&nodes), free_port().to_string());
+    let events = |args: &[&str]| {
+        let output = String::from_utf8(crate::harness::run(&shoal(), args).stdout).unwrap();
+        Vec::from_iter(
+            output
+                .lines()
+                .map(|line| line.parse::<serde_json::Value>().unwrap()),
+        )
+    };
+    let created = events(&[
+        "create",
+        &addresses[0],
+        &addresses[1],
+        "--replicas",
+        "1",
+        "--json",
+    ]);
+    let event = |index: usize| {
+        created
+            .iter()
+            .find(|it| it["node"] == addresses[index])
+            .unwrap()
+    };
+    assert_eq!(event(0)["slots"], "0-16383");
+    assert_eq!(event(1)["primary_id"], nodes[0].id());
+    assert_eq!(created.last().unwrap()["event"], "done");
+
+    let pinged = events(&["ping", &addresses[0], &unbound, "--json"]);
+    assert!(
+        pinged[0]["ok"] == true && pinged[1]["ok"] == false,
+        "{pinged:?}"
+    );
+    assert_eq!(pinged[2]["event"], "error");
+}

@@ -62,8 +62,9 @@ pub(crate) struct Console {
     options: ConsoleOptions,
     /// The line that shows the progress on a terminal.
     status_line: ProgressBar,
-    /// The progress that has not been printed yet, if there is no status line.
-    pending: RefCell<Option<String>>,
+    /// The progress that has not been printed yet, if there is no status line: its text, and its
+    /// further JSON fields.
+    pending: RefCell<Option<(String, Value)>>,
     steps_begun: Cell<usize>,
 }
 
@@ -121,17 +122,26 @@ impl Console {
         steps: &[PlanStep],
         warnings: &[String],
     ) -> Result<Option<String>, String> {
+        match self.announce(steps, warnings) {
+            None => self.ask().map(|()| None),
+            ending => Ok(ending),
+        }
+    }
+
+    /// Shows a plan that needs no confirmation. Returns the closing message for a dry run.
+    pub(crate) fn announce(&self, steps: &[PlanStep], warnings: &[String]) -> Option<String> {
         let numbered = steps.iter().zip(1..);
         let lines = numbered.map(|(step, number)| format!("\n{number:>3}. {}", step.text));
         let lines = lines.chain(warnings.iter().map(|it| format!("\nWarning: {it}")));
         let plan = json!({"event": "plan", "steps": steps, "warnings": warnings});
         self.emit(plan, &format!("Plan:{}", lines.collect::<String>()));
-        let ConsoleOptions { yes, dry_run, json } = self.options;
-        if dry_run {
-            return Ok(Some("Dry run: nothing was changed".into()));
-        }
+        (self.options.dry_run).then(|| "Dry run: nothing was changed".into())
+    }
+
+    fn ask(&self) -> Result<(), String> {
+        let ConsoleOptions { yes, json, .. } = self.options;
         if yes {
-            return Ok(None);
+            return Ok(());
         }
         if json || !stdin().is_terminal() {
             return Err("Nothing was changed. To execute this plan, add --yes".into());
@@ -143,7 +153,7 @@ impl Console {
         });
         read.map_err(|error| format!("Cannot read the answer: {error}"))?;
         match answer.trim().to_ascii_lowercase().as_str() {
-            "y" | "yes" => Ok(None),
+            "y" | "yes" => Ok(()),
             _ => Err("Nothing was changed".into()),
         }
     }
@@ -158,10 +168,28 @@ impl Console {
 
     /// Replaces the description of the current step's progress.
     pub(crate) fn progress(&self, text: String) {
+        self.progress_with(text, json!({}));
+    }
+
+    /// Like [`Self::progress`], with an object of further fields for `--json`.
+    pub(crate) fn progress_with(&self, text: String, fields: Value) {
         match self.status_line.is_hidden() {
-            true => drop(self.pending.replace(Some(text))),
+            true => drop(self.pending.replace(Some((text, fields)))),
             false => self.status_line.set_message(text),
         }
+    }
+
+    /// Prints the latest progress now, if it is waiting for its interval.
+    pub(crate) fn flush_progress(&self) {
+        if let Some((text, mut event)) = self.pending.take() {
+            event["event"] = "progress".into();
+            event["text"] = text.as_str().into();
+            self.emit(event, &format!("     {text}"));
+        }
+    }
+
+    pub(crate) const fn is_json(&self) -> bool {
+        self.options.json
     }
 
     pub(crate) fn warn(&self, text: &str) {
@@ -192,10 +220,7 @@ impl Console {
         let mut ticks = interval_at(Instant::now() + PROGRESS_INTERVAL, PROGRESS_INTERVAL);
         loop {
             ticks.tick().await;
-            if let Some(text) = self.pending.take() {
-                let event = json!({"event": "progress", "text": text});
-                self.emit(event, &format!("     {text}"));
-            }
+            self.flush_progress();
         }
     }
 }

@@ -4,9 +4,11 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Parser;
+use serde_json::json;
 use shoal_observer::{Info, readiness};
 use tokio::time::Instant;
 
+use crate::console::ConsoleOptions;
 use crate::remote::{Access, Address, Client, Endpoint, Failure, Login, may_retry};
 use crate::terminal::{options, print, print_error, run};
 
@@ -36,25 +38,41 @@ pub(crate) struct Options {
     /// Keep retrying for up to this many seconds.
     #[arg(long, value_name = "SECONDS", default_value_t = 0)]
     wait: u32,
+    /// Print one JSON object per line instead of text.
+    #[arg(long)]
+    json: bool,
     #[command(flatten)]
     login: Login,
 }
 
 /// Runs `shoal ping` with the arguments of the process.
 pub fn main() -> ExitCode {
-    run(ping(options()))
+    let options: Options = options();
+    match options.json {
+        true => ConsoleOptions::without_plan(true).run(async |_| {
+            ping(&options).await?;
+            Ok("All nodes have passed the check".into())
+        }),
+        false => run(ping(&options)),
+    }
 }
 
-async fn ping(options: Options) -> Result<(), String> {
+async fn ping(options: &Options) -> Result<(), String> {
     let deadline = Instant::now() + Duration::from_secs(options.wait.into());
     let mut errors = Vec::new();
     for endpoint in &options.nodes {
         let (access, node) = (options.login.prepare(endpoint)?, &endpoint.address);
-        let mut result = query(&options, &access, node).await;
+        let mut result = query(options, &access, node).await;
         while result.is_err() && may_retry(deadline, POLL).await {
-            result = query(&options, &access, node).await;
+            result = query(options, &access, node).await;
+        }
+        if options.json {
+            let (Ok(text) | Err(text)) = &result;
+            let (node, ok) = (node.to_string(), result.is_ok());
+            print(&json!({"event": "node", "node": node, "ok": ok, "text": text}).to_string());
         }
         match result {
+            Ok(_) if options.json => {}
             Ok(answer) => print(&format!("{node} {answer}")),
             Err(why) => errors.push(format!("{node} {why}")),
         }
@@ -72,7 +90,8 @@ async fn query(options: &Options, access: &Access, node: &Address) -> Result<Str
         Ok(result) => result,
         Err(Failure::Refused(text)) if options.alive => Ok(text),
         Err(failure) if failure.is("NOAUTH") => {
-            Err("requires authentication: set REDISCLI_AUTH to the password".into())
+            let advice = access.missing_password_advice();
+            Err(format!("requires authentication: {advice}"))
         }
         Err(failure) => Err(failure.to_string()),
     }

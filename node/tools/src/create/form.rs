@@ -18,7 +18,6 @@ use super::domains::Domains;
 use super::member::{Member, POLL};
 use super::plan::{Plan, assign_replicas, plan};
 use crate::remote::may_retry;
-use crate::terminal::print;
 
 const STEP_MAX: Duration = Duration::from_secs(30);
 /// A diagnosis is printed if no further pair of nodes has connected for this long. Nodes that can
@@ -30,7 +29,11 @@ const FULL_MESH_MAX: usize = 16;
 
 /// Creates a new cluster in which `primaries` of the members are primaries. Arbiters get no role,
 /// and are moved to the end of `members`.
-pub(crate) async fn form_cluster(members: &mut [Member], primaries: usize) -> Result<(), String> {
+pub(crate) async fn form_cluster(
+    members: &mut [Member],
+    primaries: usize,
+    print: fn(&str),
+) -> Result<(), String> {
     members.sort_by_key(|member| member.is_arbiter);
     for (index, member) in members.iter_mut().enumerate() {
         if member.nodes.len() == 1 {
@@ -41,7 +44,7 @@ pub(crate) async fn form_cluster(members: &mut [Member], primaries: usize) -> Re
                 .await;
         }
     }
-    connect_all(members).await?;
+    connect_all(members, print).await?;
     let domains = Domains::query(members).await;
     let with_data = members.iter().filter(|member| !member.is_arbiter);
     let domains = Vec::from_iter(with_data.map(|member| domains.of(member.id)));
@@ -68,7 +71,7 @@ pub(crate) async fn form_cluster(members: &mut [Member], primaries: usize) -> Re
 
 /// Adds new nodes to an existing cluster. Each node in `members` that is not in a cluster yet
 /// becomes a replica in the shard with the fewest nodes, unless it is an arbiter.
-pub(super) async fn join(members: &mut [Member]) -> Result<(), String> {
+pub(super) async fn join(members: &mut [Member], print: fn(&str)) -> Result<(), String> {
     let new: Vec<usize> = (0..members.len())
         .filter(|index| {
             members
@@ -76,7 +79,7 @@ pub(super) async fn join(members: &mut [Member]) -> Result<(), String> {
                 .is_some_and(|it| it.is_alone() && !it.is_arbiter)
         })
         .collect();
-    connect_all(members).await?;
+    connect_all(members, print).await?;
     let domains = Domains::query(members).await;
     let domain = |index: &usize| Some(domains.of(members.get(*index)?.id));
     let (primaries, mut shards) = shards(members, &domains);
@@ -115,7 +118,7 @@ fn shards<'a>(members: &[Member], domains: &'a Domains) -> (Vec<NodeId>, Vec<Vec
 
 /// Sends `CLUSTER MEET` and waits until all nodes are connected to each other. Prints a diagnosis
 /// as soon as progress stalls, so that the operator can fix the cause before the timeout.
-async fn connect_all(members: &mut [Member]) -> Result<(), String> {
+async fn connect_all(members: &mut [Member], print: fn(&str)) -> Result<(), String> {
     let deadline = Instant::now() + STEP_MAX;
     let (mut best, mut since, mut explained) = (usize::MAX, Instant::now(), false);
     send_meets(members).await?;

@@ -15,13 +15,15 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Parser;
+use serde_json::json;
 use shoal_gossip::nodes_conf::NodeLine;
 use shoal_gossip::wire::NodeFlags;
 use shoal_observer::Voters;
 use tokio::time::Instant;
 
+use crate::console::{Console, ConsoleOptions};
 use crate::remote::{Address, Endpoint, Login};
-use crate::terminal::{options, plural, print, run};
+use crate::terminal::{options, plural};
 use domains::Domains;
 pub(crate) use form::{form_cluster, has_shard_data, wait_until_up};
 pub(crate) use member::Member;
@@ -55,16 +57,21 @@ pub(crate) struct Options {
     /// Time to wait for the nodes to start.
     #[arg(long, value_name = "SECONDS", default_value_t = 0)]
     wait: u32,
+    /// Print one JSON object per line instead of text.
+    #[arg(long)]
+    json: bool,
     #[command(flatten)]
     login: Login,
 }
 
 /// Runs `shoal create` with the arguments of the process.
 pub fn main() -> ExitCode {
-    run(create(options()))
+    let options: Options = options();
+    ConsoleOptions::without_plan(options.json).run(async |console| create(&options, console).await)
 }
 
-async fn create(options: Options) -> Result<(), String> {
+async fn create(options: &Options, console: &Console) -> Result<String, String> {
+    let print = console.printer();
     let access = options.login.prepare(&options.nodes[0])?;
     let deadline = Instant::now() + Duration::from_secs(options.wait.into());
     let mut members: Vec<Member> = Vec::new();
@@ -100,24 +107,28 @@ async fn create(options: Options) -> Result<(), String> {
                 plural(new as u64, "node", "nodes")
             )),
         }
-        form::join(&mut members).await?;
+        form::join(&mut members, print).await?;
     } else {
-        let primaries = primaries(&mut members, &options).await?;
+        let primaries = primaries(&mut members, options, print).await?;
         print(&format!(
             "Creating a cluster of {} with {} ...",
             plural(members.len() as u64, "node", "nodes"),
             plural(primaries as u64, "primary", "primaries")
         ));
-        form_cluster(&mut members, primaries).await?;
+        form_cluster(&mut members, primaries, print).await?;
     }
     wait_until_up(&mut members).await?;
     appoint_voters(&mut members, voters).await?;
-    options.sync.apply(&mut members).await?;
-    show(&mut members).await
+    options.sync.apply(&mut members, print).await?;
+    show(&mut members, console).await
 }
 
 /// Returns the number of primaries for a new cluster of `members`.
-async fn primaries(members: &mut [Member], options: &Options) -> Result<usize, String> {
+async fn primaries(
+    members: &mut [Member],
+    options: &Options,
+    print: fn(&str),
+) -> Result<usize, String> {
     let nodes = members.iter().filter(|member| !member.is_arbiter).count();
     let mut has_sentinel_port = false;
     for member in members {
@@ -207,13 +218,13 @@ fn expect_one_cluster(members: &[Member]) -> Result<(), String> {
     }
 }
 
-/// Prints the nodes with their roles and slots, warnings about their placement, and a command for
-/// connecting.
-async fn show(members: &mut [Member]) -> Result<(), String> {
+/// Prints the nodes with their roles and slots, and warnings about their placement. Returns
+/// instructions for connecting.
+async fn show(members: &mut [Member], console: &Console) -> Result<String, String> {
     let power_loss = power_loss::warning(members).await;
     let domains = Domains::query(members).await;
     let Some(first) = members.first_mut() else {
-        return Ok(());
+        return Ok(String::new());
     };
     first.refresh_view().await?;
     let voters = first.voters().await;
@@ -225,7 +236,7 @@ async fn show(members: &mut [Member]) -> Result<(), String> {
             format!("{}:{}", line.ip.as_str(), line.port)
         }
     };
-    let mut rows: Vec<[String; 3]> = Vec::new();
+    let mut rows = Vec::new();
     for line in &first.nodes {
         let (role, about) = role_columns(line, &first.nodes, &voters, address);
         let remark = match line {
@@ -234,32 +245,41 @@ async fn show(members: &mut [Member]) -> Result<(), String> {
             _ if voters.is_voter(line.id.as_str()) => " (voter)",
             _ => "",
         };
-        rows.push([address(line), role.into(), about + remark]);
+        let event = json!({
+            "event": "node",
+            "node": address(line),
+            "id": line.id.as_str(),
+            "role": role,
+            "primary_id": line.primary.as_ref().map(|id| id.as_str()),
+            "slots": line.slots.to_string(),
+            "voter": voters.is_voter(line.id.as_str()),
+            "down": form::is_down(line),
+        });
+        rows.push(([address(line), role.into(), about + remark], event));
     }
-    rows.sort();
+    rows.sort_by(|a, b| a.0.cmp(&b.0));
     let width = rows
         .iter()
-        .map(|[address, ..]| address.len())
+        .map(|([address, ..], _)| address.len())
         .max()
         .unwrap_or(0);
-    print("The cluster is ready:");
-    for [address, role, about] in rows {
-        print(&format!("  {address:<width$}  {role}  {about}"));
+    console.printer()("The cluster is ready:");
+    for ([address, role, about], event) in rows {
+        console.emit(event, &format!("  {address:<width$}  {role}  {about}"));
     }
     for warning in warnings::placement(&first.nodes, &voters, &domains, address) {
-        print(&warning);
+        console.warn(&warning);
     }
     if let Some(warning) = power_loss {
-        print(warning);
+        console.warn(warning);
     }
     let Address { host, port } = &first.address;
-    match sentinel_port {
-        Some(port) => print(&format!(
-            "Sentinel clients connect to {host}:{port}, and likewise to the other nodes."
-        )),
-        None => print(&format!("Connect with:  redis-cli -c -h {host} -p {port}")),
-    }
-    Ok(())
+    Ok(match sentinel_port {
+        Some(port) => {
+            format!("Sentinel clients connect to {host}:{port}, and likewise to the other nodes.")
+        }
+        None => format!("Connect with:  redis-cli -c -h {host} -p {port}"),
+    })
 }
 
 /// Returns the two table cells that describe the role of the node in `line`:

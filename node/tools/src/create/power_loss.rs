@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::member::Member;
 
-const WARNING: &str = "Warning: if all nodes of a shard lose power, the shard stays down until an \
+const WARNING: &str = "if all nodes of a shard lose power, the shard stays down until an \
     operator promotes one. To recover automatically, set 'appendonly yes' on all nodes, with either \
     'appendfsync always' or 'sync-promote-newest-copy yes'. The latter can lose the last writes.";
 

@@ -7,7 +7,7 @@ use shoal_observer::{Info, SyncState, SyncStatus};
 use super::form::{all, is_down};
 use super::member::Member;
 use super::voters::propose;
-use crate::terminal::{plural, print};
+use crate::terminal::plural;
 
 /// The default of `min-sync-replicas`.
 const MIN_REPLICAS_DEFAULT: u8 = 1;
@@ -46,7 +46,11 @@ impl SyncOptions {
 
     /// Turns the mode on if the options request it, and waits until every primary commits writes
     /// and every replica has joined its sync set. The mode `optin` is kept.
-    pub(crate) async fn apply(&self, members: &mut [Member]) -> Result<(), String> {
+    pub(crate) async fn apply(
+        &self,
+        members: &mut [Member],
+        print: fn(&str),
+    ) -> Result<(), String> {
         let Some(first) = members.first_mut().filter(|_| self.sync_replication) else {
             return Ok(());
         };

@@ -24,7 +24,7 @@ pub(super) fn placement(
         let shard = locations(&|line| line.primary.unwrap_or(line.id) == primary.id);
         warnings.extend(shared(&shard, shard.len()).map(|location| {
             format!(
-                "Warning: primary {} and all its replicas are {location}. A failure there takes \
+                "primary {} and all its replicas are {location}. A failure there takes \
                  down the shard.",
                 name(primary)
             )
@@ -32,9 +32,7 @@ pub(super) fn placement(
     }
     let voters = locations(&|line| voters.is_voter(line.id.as_str()));
     warnings.extend(shared(&voters, voters.len() / 2 + 1).map(|location| {
-        format!(
-            "Warning: a majority of the voters is {location}. A failure there stops the cluster."
-        )
+        format!("a majority of the voters is {location}. A failure there stops the cluster.")
     }));
     warnings
 }

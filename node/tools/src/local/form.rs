@@ -30,7 +30,7 @@ async fn form_or_wait(options: &Options, nodes: &Nodes) -> Result<(), String> {
     let known: Vec<usize> = members.iter().map(|member| member.nodes.len()).collect();
     if known.iter().all(|known| *known == 1) {
         print("Connecting the nodes and assigning slots ...");
-        form_cluster(&mut members, usize::from(options.primaries)).await?;
+        form_cluster(&mut members, usize::from(options.primaries), print).await?;
     } else if known.iter().any(|known| *known != members.len()) {
         let first_port = nodes.0.iter().map(|node| node.port).min();
         return Err(format!(
@@ -44,7 +44,7 @@ async fn form_or_wait(options: &Options, nodes: &Nodes) -> Result<(), String> {
     }
     wait_until_up(&mut members).await?;
     appoint_voters(&mut members, options.voters.into()).await?;
-    options.sync.apply(&mut members).await
+    options.sync.apply(&mut members, print).await
 }
 
 /// Waits until each node's child process answers on its port. Checks the process ID in `INFO`, so
