@@ -1,5 +1,8 @@
 //! `shoal call`: runs a command on the nodes of a cluster, and groups equal replies.
 
+mod command;
+mod rerun;
+
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStrExt;
 use std::process::ExitCode;
@@ -7,18 +10,21 @@ use std::process::ExitCode;
 use clap::Parser;
 use futures_util::future::join_all;
 use serde_json::{Value, json};
-use shoal_lifecycle::{Node, State};
 use shoal_resp::Frame;
 
 use crate::console::{Console, ConsoleOptions, PlanStep};
-use crate::remote::{Access, Client, Endpoint, Failure, Login, encode, field, survey};
+use crate::remote::{
+    Access, Address, Client, Deployment, Endpoint, Failure, Login, OTHER_PASSWORD, Role, Server,
+    encode, environment, field,
+};
 use crate::terminal::{interruptible, options, plural};
+use command::Command;
 
-/// Run a command on all nodes of a cluster, and report the differences between their replies.
-#[derive(Clone, Debug, Parser)]
+/// Run a command on all nodes, and report the differences between their replies.
+#[derive(Clone, Parser)]
 #[command(name = "shoal call", bin_name = "shoal call", version)]
 pub(crate) struct Options {
-    /// Any member of the cluster.
+    /// Any member of a cluster, or a standalone server, whose replicas are included.
     node: Endpoint,
     /// The command and its arguments. Put '--' before them if one begins with a hyphen.
     #[arg(required = true, allow_negative_numbers = true)]
@@ -29,6 +35,14 @@ pub(crate) struct Options {
     /// Run the command only on the replicas.
     #[arg(long)]
     replicas: bool,
+    /// Run the command only on this node: an address, a node ID, or a unique prefix of one. Can be
+    /// repeated.
+    #[arg(long = "node", value_name = "NODE", conflicts_with_all = ["primaries", "replicas"])]
+    selected: Vec<String>,
+    /// Password for nodes that refuse the first one, during a change of passwords. Prefer the
+    /// SHOAL_OTHER_PASS environment variable.
+    #[arg(long, value_name = "PASSWORD")]
+    other_pass: Option<String>,
     /// Afterwards, write each node's configuration file, and its ACL file if it has one.
     #[arg(long)]
     save: bool,
@@ -44,24 +58,33 @@ pub(crate) fn main() -> ExitCode {
 }
 
 async fn call(options: &Options, console: &Console) -> Result<String, String> {
-    let access = options.login.prepare(&options.node)?;
-    let cluster = survey(&access, &options.node.address).await?;
-    let is_chosen = |node: &&Node| match node.primary {
-        None if options.primaries && node.is_arbiter() => false,
-        // A dead primary stays listed as one after a replica has replaced it.
-        None if options.primaries => node.is_up() || !node.slots.is_empty(),
-        None => !options.replicas,
-        Some(_) => !options.primaries,
-    };
-    let nodes = Vec::from_iter(cluster.nodes().iter().filter(is_chosen));
+    let other = (options.other_pass.clone()).or_else(|| environment(OTHER_PASSWORD));
+    let access = options
+        .login
+        .prepare(&options.node)?
+        .with_other_password(other);
+    let deployment = Deployment::find(&access, &options.node.address).await?;
+    let nodes = choose(options, &access, deployment.servers(&access).await).await?;
     let args = Vec::from_iter(options.command.iter().map(|arg| arg.as_bytes()));
-    let name = command_name(&args);
+    let command = Command::new(&args);
     let count = plural(nodes.len() as u64, "node", "nodes");
-    let mut steps = vec![PlanStep::new("call", format!("Run {name} on {count}"))];
+    let mut steps = vec![PlanStep::new("call", format!("Run {command} on {count}"))];
     steps.extend((options.save).then(|| PlanStep::new("save", "Save their configuration")));
-    let silent = nodes.iter().filter(|node| !node.is_up());
-    let warnings = silent.map(|node| format!("{} does not reply", node.address));
-    if let Some(ending) = console.confirm(&steps, &Vec::from_iter(warnings))? {
+    let skipped = Vec::from_iter(nodes.iter().filter(|node| node.problem.is_some()));
+    let warning = |node: &&Server| {
+        let problem = escape(node.problem.as_deref().unwrap_or_default());
+        format!(
+            "{} does not reply, and is skipped ({problem})",
+            node.address
+        )
+    };
+    let warnings = Vec::from_iter(skipped.iter().map(warning));
+    let is_read_only = command.is_read_only() && !options.save;
+    let ending = match is_read_only {
+        true => console.announce(&steps, &warnings),
+        false => console.confirm(&steps, &warnings)?,
+    };
+    if let Some(ending) = ending {
         return Ok(ending);
     }
 
@@ -72,7 +95,12 @@ async fn call(options: &Options, console: &Console) -> Result<String, String> {
     let mut groups: Vec<(Result<Value, String>, Vec<String>)> = Vec::new();
     let stopped = "Stopped. Some nodes may have executed the command";
     let results = interruptible(stopped, async { Ok(join_all(calls).await) }).await?;
+    let mut unreached = Vec::new();
     for (node, result) in nodes.iter().zip(results) {
+        let result = result.unwrap_or_else(|failure| {
+            unreached.push(node);
+            Err(failure)
+        });
         let result = result.map(|reply| to_json(&reply));
         let (result, address) = (
             result.map_err(|it| it.to_string()),
@@ -97,6 +125,9 @@ async fn call(options: &Options, console: &Console) -> Result<String, String> {
             &text,
         );
     }
+    if !is_read_only && !unreached.is_empty() {
+        rerun::report(options, &access, &command, &unreached, console);
+    }
     match (failed, groups.len()) {
         (0, 0 | 1) => Ok(format!("The same reply from {count}")),
         (0, groups) => Ok(format!("{groups} different replies from {count}")),
@@ -104,41 +135,93 @@ async fn call(options: &Options, console: &Console) -> Result<String, String> {
     }
 }
 
-/// Returns the command and its subcommand. The arguments are omitted, because they can contain a
-/// password.
-fn command_name(args: &[&[u8]]) -> String {
-    const WITH_SUBCOMMANDS: [&str; 8] = [
-        "ACL", "CLIENT", "CLUSTER", "CONFIG", "FUNCTION", "MEMORY", "SCRIPT", "SLOWLOG",
-    ];
-    let upper = |arg: &&[u8]| arg.escape_ascii().to_string().to_uppercase();
-    let len = 1 + usize::from(WITH_SUBCOMMANDS.contains(&upper(&args[0]).as_str()));
-    Vec::from_iter(args.iter().take(len).map(upper)).join(" ")
+/// Returns those of `nodes` that the options select.
+async fn choose(
+    options: &Options,
+    access: &Access,
+    mut nodes: Vec<Server>,
+) -> Result<Vec<Server>, String> {
+    let mut selected = Vec::new();
+    for word in &options.selected {
+        let node = match find(&nodes, word)? {
+            Some(node) => Some(node),
+            None => find_by_alias(&nodes, word, access).await,
+        };
+        let word = word.escape_debug();
+        let node = node.ok_or_else(|| {
+            format!("--node {word} matches neither the address nor the ID of a node. Nothing was changed")
+        })?;
+        selected.push((node.id, node.address.clone()));
+    }
+    nodes.retain(|node| match node.role {
+        _ if !selected.is_empty() => selected.contains(&(node.id, node.address.clone())),
+        role if options.primaries => role == Role::Primary,
+        role => role == Role::Replica || !options.replicas,
+    });
+    Ok(nodes)
 }
 
+/// Returns the node with the address or the ID prefix `word`. Fails if there are several.
+fn find<'a>(nodes: &'a [Server], word: &str) -> Result<Option<&'a Server>, String> {
+    let (address, prefix) = (word.parse::<Address>().ok(), word.to_ascii_lowercase());
+    // A mistyped port must not select the node whose ID begins with these digits.
+    let is_prefix = !word.is_empty() && word.parse::<u16>().is_err();
+    let mut found = nodes.iter().filter(|node| {
+        let has_prefix = node.id.is_some_and(|id| id.as_str().starts_with(&prefix));
+        address.as_ref() == Some(&node.address) || (is_prefix && has_prefix)
+    });
+    match (found.next(), found.next()) {
+        (Some(_), Some(_)) => Err(format!(
+            "--node {word} matches several nodes. Use a full ID"
+        )),
+        (node, _) => Ok(node),
+    }
+}
+
+/// Returns the node that replies at the address `word`, under which it is not listed.
+async fn find_by_alias<'a>(nodes: &'a [Server], word: &str, access: &Access) -> Option<&'a Server> {
+    let identify = async |address: &Address| {
+        let mut client = Client::connect(access, address).await.ok()?;
+        let info = client.info(&["INFO", "server"]).await.ok()?;
+        info.get("run_id").map(str::to_owned)
+    };
+    // An unknown ID prefix is also a valid host name, which must not receive the password.
+    let is_address = word.contains(':') || word.parse::<u16>().is_ok();
+    let address: Address = word.parse().ok().filter(|_| is_address)?;
+    let wanted = Some(identify(&address).await?);
+    let running = nodes.iter().filter(|node| node.problem.is_none());
+    let found = join_all(running.clone().map(|node| identify(&node.address))).await;
+    running
+        .zip(found)
+        .find_map(|(node, id)| (id == wanted).then_some(node))
+}
+
+/// Returns the result of the command on `node`. Fails if the command could not be sent.
 async fn call_node(
     access: &Access,
-    node: &Node,
+    node: &Server,
     request: &[u8],
     save: bool,
-) -> Result<Frame, Failure> {
-    // Another node may have taken over the address of a member that did not reply.
-    match &node.state {
-        State::Up => {}
-        State::Unreachable(error) => return Err(Failure::Unreachable(error.to_string())),
-        State::Down => return Err(Failure::Unreachable("the node is down".into())),
-        _ => return Err(Failure::Unreachable("the node has left the cluster".into())),
+) -> Result<Result<Frame, Failure>, Failure> {
+    if let Some(problem) = &node.problem {
+        return Err(Failure::Unreachable(problem.clone()));
     }
-    let mut client = Client::connect(access, &(&node.address).into()).await?;
+    let mut client = Client::connect(access, &node.address).await?;
+    Ok(execute(&mut client, request, save).await)
+}
+
+async fn execute(client: &mut Client, request: &[u8], save: bool) -> Result<Frame, Failure> {
     let reply = client.exchange(request, 1).await?.remove(0);
     Failure::check(&reply)?;
     if save {
-        let saved = save_configuration(&mut client).await;
+        let saved = save_configuration(client).await;
         saved.map_err(|it| Failure::Refused(format!("executed, but not saved: {it}")))?;
     }
     Ok(reply)
 }
 
-async fn save_configuration(client: &mut Client) -> Result<(), Failure> {
+/// Writes the node's configuration file, and its ACL file if it has one.
+pub(crate) async fn save_configuration(client: &mut Client) -> Result<(), Failure> {
     let option = client.query_frame(&["CONFIG", "GET", "aclfile"]).await?;
     let acl_file = field(&option, "aclfile").and_then(Frame::as_bytes);
     if acl_file.is_some_and(|path| !path.is_empty()) {
@@ -187,6 +270,25 @@ fn escape(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn node_is_found_by_address_or_unique_id_prefix_but_a_port_is_never_a_prefix() {
+        let nodes = [("7001", 7000), ("ab12", 7002), ("ab34", 7003)].map(|(id, port)| Server {
+            address: Address::local(port),
+            id: shoal_slots::NodeId::parse(id.repeat(10).as_bytes()).ok(),
+            role: Role::Primary,
+            problem: None,
+        });
+        let port = |word: &str| find(&nodes, word).map(|node| node.map(|it| it.address.port));
+        for word in ["7002", "127.0.0.1:7002", "AB1", &"ab12".repeat(10)] {
+            assert_eq!(port(word), Ok(Some(7002)), "{word}");
+        }
+        assert_eq!(port("70017001"), Ok(Some(7000)));
+        for word in ["7001", "", "ff", "db1:7002"] {
+            assert_eq!(port(word), Ok(None), "{word}");
+        }
+        assert!(port("ab").is_err());
+    }
 
     #[test]
     fn nested_reply_is_indented_and_cannot_control_the_terminal() {

@@ -5,6 +5,7 @@ mod address;
 mod advice;
 mod client;
 mod cluster;
+mod deployment;
 mod endpoint;
 mod operation;
 mod watcher;
@@ -17,6 +18,7 @@ pub(crate) use access::{Access, Login, OTHER_PASSWORD, PASSWORD, SourceLogin, en
 pub(crate) use address::Address;
 pub(crate) use client::{Client, Failure, encode, field, text_of};
 pub(crate) use cluster::Cluster;
+pub(crate) use deployment::{Deployment, Role, Server};
 pub(crate) use endpoint::Endpoint;
 pub(crate) use operation::{OperationDriver, survey};
 pub(crate) use watcher::{Seeds, Watcher};

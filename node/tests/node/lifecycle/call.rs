@@ -1,0 +1,116 @@
+//! `shoal call`: the selection of nodes, confirmation, and a password change with a node down.
+
+use super::*;
+use crate::harness::Server;
+
+/// Runs a shell script in which `shoal` is the binary under test.
+fn shell(script: &str, variables: &[(&str, &str)]) -> (bool, String) {
+    let (mut command, directory) = (Command::new("sh"), shoal().parent().unwrap().to_owned());
+    let path = format!("{}:{}", directory.display(), std::env::var("PATH").unwrap());
+    command.args(["-c", script]).env("PATH", path);
+    command.envs(variables.iter().copied());
+    run_to_end(command)
+}
+
+#[test]
+fn password_change_of_the_manual_completes_after_nodes_were_down() {
+    let mut nodes = Cluster::form(start(&shoal(), 4)).nodes;
+    let (member, old) = (nodes[0].address(), "old-secret");
+    execute(&[
+        "call",
+        &member,
+        "CONFIG",
+        "SET",
+        "masterauth",
+        old,
+        "requirepass",
+        old,
+        "--save",
+    ]);
+    let page = include_str!("../../../docs/security.md").replace("127.0.0.1:7000", &member);
+    let page = page.replace("127.0.0.1:7003", &nodes[3].address());
+    let example = |start| {
+        page.lines()
+            .find(|it| it.starts_with(start) && it.contains("masterauth"))
+    };
+    let login = ("REDISCLI_AUTH", old);
+
+    nodes[2].kill();
+    nodes[3].kill();
+    let (ok, output) = shell(
+        &format!("{} --yes", example("shoal call").unwrap()),
+        &[login],
+    );
+    assert!(!ok && output.contains("failed on 2 of 4 nodes"), "{output}");
+    assert!(!output.contains("-secret"), "{output}");
+    let printed = output
+        .lines()
+        .find(|line| line.contains("shoal call"))
+        .unwrap();
+    nodes[2].restart();
+    nodes[3].restart();
+
+    let by_hand = format!("{} --yes", example("SHOAL_OTHER_PASS=").unwrap());
+    let (ok, output) = shell(&by_hand, &[login]);
+    assert!(ok && output.contains("from 1 node"), "{output}");
+    assert!(!shell(printed, &[login]).0, "the variable is unset");
+    assert_eq!(nodes[2].text(&["AUTH", old]), "OK");
+    let (ok, output) = shell(printed, &[login, ("SECRET", "new-secret")]);
+    assert!(ok && output.contains("from 2 nodes"), "{output}");
+    for node in &nodes {
+        let conf = std::fs::read_to_string(node.file("redis.conf")).unwrap();
+        assert!(conf.contains("new-secret") && !conf.contains(old), "{conf}");
+    }
+    for replica in &nodes[2..] {
+        let mut client = replica.client();
+        client.ok(&["AUTH", "new-secret"]);
+        client.wait_for_text(&["INFO", "replication"], "master_link_status:up");
+    }
+    assert!(
+        run(&[
+            "call",
+            &member,
+            "PING",
+            "-a",
+            old,
+            "--other-pass",
+            "new-secret"
+        ])
+        .0
+    );
+}
+
+#[test]
+fn call_selects_nodes_by_address_or_id_and_fails_for_an_unknown_word() {
+    let nodes = Cluster::form(start(&shoal(), 4)).nodes;
+    let (member, id) = (nodes[0].address(), nodes[1].id());
+    let call = ["call", &member, "CONFIG", "SET", "hz", "20", "--node"];
+    let alias = format!("localhost:{}", nodes[2].port);
+    assert_fails(
+        &[&call[..], &[&member, "--node", "xyz", "--yes"]].concat(),
+        "matches neither",
+    );
+    let output = execute(&[&call[..], &[&id[..12], "--node", &alias, "--node", &id]].concat());
+    assert_contains!(output, "Run CONFIG SET hz 20 on 2 nodes");
+    let values = Vec::from_iter(nodes.iter().map(|it| it.text(&["CONFIG", "GET", "hz"])));
+    assert_eq!(values, ["hz 10", "hz 20", "hz 20", "hz 10"]);
+}
+
+#[test]
+fn call_on_a_standalone_server_includes_its_replicas_and_asks_only_before_changes() {
+    let primary = Server::start(&["--repl-diskless-sync-delay", "0"]);
+    let port = primary.port.to_string();
+    let replica = Server::start(&["--replicaof", "127.0.0.1", &port]);
+    replica
+        .client()
+        .wait_for_text(&["INFO"], "master_link_status:up");
+    for query in [&["INFO"][..], &["CONFIG", "GET", "hz"]] {
+        let (ok, output) = run(&[&["call", &port], query].concat());
+        assert!(ok && output.contains("from 2 nodes"), "{output}");
+    }
+    assert_fails(&["call", &port, "CONFIG", "SET", "hz", "20"], "add --yes");
+    assert_fails(&["call", &port, "INFO", "--save"], "add --yes");
+    execute(&["call", &port, "CONFIG", "SET", "hz", "20", "--replicas"]);
+    let values = [primary, replica].map(|it| it.client().text(&["CONFIG", "GET", "hz"]));
+    assert_eq!(values, ["hz 10", "hz 20"]);
+}
