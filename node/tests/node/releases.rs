@@ -6,6 +6,8 @@
 //!
 //! `55b13e9a` also has a node with synchronous replication after a clean shutdown (`sync`), a backup of
 //! that node (`backup`), and a snapshot from the middle of a slot import (`importing.rdb`).
+//!
+//! `backup-with-settings` is a backup of a standalone server with ACL users and options.
 
 use std::path::{Path, PathBuf};
 
@@ -74,6 +76,24 @@ fn cluster_record_incarnation_and_backup_of_an_earlier_release_load() {
     assert!(output.status.success(), "{}", output_text(&output));
     assert_eq!(client.text(&["GET", "key"]), "value");
     assert_eq!(client.text(&["LRANGE", "list", "0", "-1"]), "a b c");
+}
+
+#[test]
+fn backup_with_users_and_options_loads() {
+    let (server, backup) = (Server::start(&[]), files_of("backup-with-settings"));
+    let (backup, port) = (backup.to_str().unwrap(), server.port.to_string());
+    let output = run(
+        &shoal(),
+        &["restore", backup, &port, "--users", "--options", "--yes"],
+    );
+    assert!(output.status.success(), "{}", output_text(&output));
+    let mut client = server.client();
+    assert_eq!(
+        client.text(&["CONFIG", "GET", "maxmemory"]),
+        "maxmemory 104857600"
+    );
+    client.ok(&["AUTH", "app", "secret"]);
+    assert_eq!(client.text(&["GET", "key"]), "value");
 }
 
 #[test]

@@ -1,8 +1,10 @@
 //! `shoal backup` and `shoal restore`.
 
 use std::os::unix::fs::PermissionsExt;
+use std::path::PathBuf;
 
 use super::*;
+use crate::harness::Server;
 
 const LIBRARY: &str = "#!lua name=lib\nredis.register_function('one', function() return 1 end)";
 
@@ -174,5 +176,128 @@ fn backup_needs_only_the_documented_rights() {
     let node = single_shard(&[&format!("user backup on >secret {rights}")]);
     let dir = tempfile::tempdir().unwrap();
     let url = format!("redis://backup:secret@{}", node.address());
-    execute(&["backup", &url, dir.path().to_str().unwrap()]);
+    let dir = dir.path().to_str().unwrap();
+    let output = execute(&["backup", &url, dir]);
+    assert_contains!(output, "Warning: The backup has no ACL users");
+    assert_contains!(output, "Warning: The backup has no options");
+    assert_fails(
+        &["restore", dir, &node.address(), "--users"],
+        "has no users",
+    );
+
+    let more = "+acl|list +config|get";
+    assert_contains!(MANUAL, more);
+    execute(&[
+        "call",
+        &node.address(),
+        "ACL",
+        "SETUSER",
+        "backup",
+        "+acl|list",
+        "+config|get",
+    ]);
+    let output = execute(&["backup", &url, &format!("{dir}/full")]);
+    assert!(!output.contains("Warning"), "{output}");
+}
+
+#[test]
+fn standalone_shoal_redis_or_valkey_is_backed_up_restored_and_called() {
+    let programs = peers().iter().map(|peer| peer.program.clone());
+    for program in programs.chain([shoal()]) {
+        let start = || Server::start_program(&program, &["--repl-diskless-sync-delay", "0"]);
+        let (source, target, dir) = (start(), start(), tempfile::tempdir().unwrap());
+        let [from, to] = [source.port, target.port].map(|port| port.to_string());
+        let (mut client, dir) = (source.client(), dir.path().to_str().unwrap());
+        client.ok(&["MSET", "a", "1", "b", "2"]);
+        client.ok(&["SELECT", "9"]);
+        client.ok(&["SET", "a", "nine"]);
+        client.ok(&[
+            "ACL",
+            "SETUSER",
+            "app",
+            "on",
+            ">pw",
+            "~a*",
+            "+get",
+            "(~b +set)",
+        ]);
+        client.ok(&["CONFIG", "SET", "maxmemory-policy", "allkeys-lfu"]);
+        execute(&["call", &from, "FUNCTION", "LOAD", LIBRARY]);
+        let saved = events(&execute(&["backup", &from, dir, "--json"]));
+        assert!(
+            saved
+                .iter()
+                .any(|it| it["received_bytes"].as_u64() > Some(0))
+        );
+
+        let restored = events(&execute(&[
+            "restore",
+            dir,
+            &to,
+            "--users",
+            "--options",
+            "--json",
+        ]));
+        assert!(
+            restored
+                .iter()
+                .any(|it| it["keys"] == 3 && it["total_keys"] == 3)
+        );
+        let mut copy = target.client();
+        assert_eq!(copy.text(&["MGET", "a", "b"]), "1 2");
+        assert_eq!(copy.text(&["FCALL", "one", "0"]), "1");
+        copy.ok(&["SELECT", "9"]);
+        for query in [
+            &["GET", "a"][..],
+            &["ACL", "LIST"],
+            &["CONFIG", "GET", "maxmemory-policy"],
+        ] {
+            // Redis 7.0 lists this default rule only for a user that has been reset.
+            let [restored, saved] =
+                [&mut copy, &mut client].map(|it| it.text(query).replace(" sanitize-payload", ""));
+            assert_eq!(restored, saved);
+        }
+    }
+}
+
+#[test]
+fn backup_with_keep_deletes_only_the_old_backups_of_its_source() {
+    let (node, other) = (single_shard(&CONF), single_shard(&CONF));
+    let home = tempfile::tempdir().unwrap();
+    let back_up = |node: &Node| {
+        let args = [
+            "backup",
+            &node.address(),
+            home.path().to_str().unwrap(),
+            "--keep",
+            "2",
+        ];
+        let output = execute(&args);
+        PathBuf::from(output.trim_end().rsplit(" to ").next().unwrap())
+    };
+    let dirs = [&other, &node, &node, &node].map(back_up);
+    assert_eq!(
+        dirs.each_ref().map(|dir| dir.exists()),
+        [true, false, true, true]
+    );
+    execute(&["restore", dirs[3].to_str().unwrap(), &other.address()]);
+}
+
+#[test]
+fn backup_that_cannot_be_written_names_the_file_and_prunes_nothing() {
+    let (node, home) = (single_shard(&CONF), tempfile::tempdir().unwrap());
+    let path = home.path().to_str().unwrap();
+    let args = ["backup", &node.address(), path, "--keep", "1", "--yes"];
+    assert!(run(&args).0);
+    let mut command = Command::new("sh");
+    command.args(["-c", "trap '' XFSZ; ulimit -f 0; exec \"$@\"", "sh"]);
+    command.arg(shoal()).args(args);
+    let (ok, output) = run_to_end(command);
+    let error = output.lines().last().unwrap();
+    assert!(
+        !ok && error.starts_with(&format!("Cannot write {path}/")),
+        "{output}"
+    );
+    let left = Vec::from_iter(home.path().read_dir().unwrap().map(|it| it.unwrap().path()));
+    assert!(matches!(&left[..], [dir] if dir.join("manifest.json").exists()));
 }

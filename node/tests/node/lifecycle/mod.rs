@@ -1,6 +1,7 @@
 //! The subcommands that operate a cluster, with real processes.
 
 mod backup;
+mod backup_settings;
 mod call;
 mod command_line;
 mod logins;

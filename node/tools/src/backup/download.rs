@@ -19,13 +19,27 @@ use crate::remote::Client;
 const ANNOUNCED_VERSION: &str = "9.0.0";
 const READ_LEN: usize = 1 << 18;
 
+/// The reason why a download has failed.
+pub(super) enum Error {
+    /// The node or the connection has failed.
+    Node(String),
+    /// The local file cannot be written.
+    File(io::Error),
+}
+
+impl From<String> for Error {
+    fn from(reason: String) -> Self {
+        Self::Node(reason)
+    }
+}
+
 /// Writes the snapshot of the node behind `client` to `file`, and checks its structure and its CRC.
 /// Calls `progress` with the number of bytes so far. Returns the size and the SHA-256 of the file.
 pub(super) async fn download(
     client: Client,
     file: &mut File,
     progress: impl Fn(u64),
-) -> Result<(u64, String), String> {
+) -> Result<(u64, String), Error> {
     let (mut stream, clock) = (client.into_stream(), Clock::start());
     let mut config = ReplicaConfig::new(0);
     config.announce_version = Some(ANNOUNCED_VERSION.into());
@@ -35,13 +49,12 @@ pub(super) async fn download(
     reader.skip_unsupported();
     let (mut hasher, mut len, mut input) = (Sha256::new(), 0, BytesMut::new());
     let socket_error = |error: io::Error| error_text(&error);
-    let file_error = |error: io::Error| format!("cannot write the file: {}", error_text(&error));
     loop {
         while let Some(event) = replica.poll_event() {
             match event {
-                ReplicaEvent::Disconnect(reason) => return Err(describe(&reason)),
+                ReplicaEvent::Disconnect(reason) => return Err(describe(&reason).into()),
                 ReplicaEvent::SnapshotBytes(bytes) => {
-                    file.write_all(&bytes).map_err(file_error)?;
+                    file.write_all(&bytes).map_err(Error::File)?;
                     hasher.update(&bytes);
                     reader.feed(&bytes);
                     while reader.next().map_err(|it| it.to_string())?.is_some() {}
@@ -50,7 +63,7 @@ pub(super) async fn download(
                 }
                 ReplicaEvent::SnapshotDone => {
                     reader.finish().map_err(|error| error.to_string())?;
-                    file.sync_all().map_err(file_error)?;
+                    file.sync_all().map_err(Error::File)?;
                     return Ok((len, hex(hasher)));
                 }
                 _ => {}
@@ -63,9 +76,9 @@ pub(super) async fn download(
         input.reserve(READ_LEN);
         let deadline = clock.deadline(replica.poll_timeout());
         match timeout_at(deadline, stream.read_buf(&mut input)).await {
-            Ok(Ok(0)) => return Err("connection closed by the server".into()),
+            Ok(Ok(0)) => return Err(Error::Node("connection closed by the server".into())),
             Ok(Ok(_)) => replica.handle_bytes(clock.now(), &mut input),
-            Ok(Err(error)) => return Err(socket_error(error)),
+            Ok(Err(error)) => return Err(socket_error(error).into()),
             Err(_) => {}
         }
         replica.handle_timeout(clock.now());

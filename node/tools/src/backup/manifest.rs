@@ -1,5 +1,6 @@
-//! The manifest of a backup, which lists each shard's file with its slots and its checksum.
+//! The manifest of a backup, which lists its files with their checksums.
 
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
@@ -10,9 +11,12 @@ use shoal_platform::error_text;
 use shoal_slots::SlotSet;
 
 pub(crate) const FILE_NAME: &str = "manifest.json";
+pub(super) const PARTIAL_FILE_NAME: &str = "manifest.json.partial";
+/// Changes only if earlier releases must not read the backup. They ignore unknown fields.
 const FORMAT: u32 = 1;
 /// The size above which a file cannot be a manifest: 16,384 shards need about 5 MB.
 const LEN_MAX: u64 = 16 << 20;
+const DAMAGED: &str = "the file is damaged: its checksum differs from the manifest";
 
 #[derive(Debug, Deserialize, Serialize)]
 pub(crate) struct Manifest {
@@ -20,6 +24,60 @@ pub(crate) struct Manifest {
     /// The time at which the backup began, in RFC 3339 form.
     pub(crate) created: String,
     pub(crate) shards: Vec<Shard>,
+    /// Missing in backups of earlier releases.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) origin: Option<Origin>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) users: Option<Attachment>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) options: Option<Attachment>,
+}
+
+/// The identity of the cluster or the server that was saved.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Origin {
+    /// The IDs of all members.
+    Cluster(BTreeSet<String>),
+    /// The address of a standalone server.
+    Server(String),
+}
+
+impl Origin {
+    /// Returns `true` for the same server, or for clusters that share most members of the smaller
+    /// one. A single node that has moved between two clusters does not make them the same.
+    pub(super) fn is_same(&self, other: &Self) -> bool {
+        match (self, other) {
+            (Self::Server(one), Self::Server(other)) => one == other,
+            (Self::Cluster(one), Self::Cluster(other)) => {
+                one.intersection(other).count() * 2 > one.len().min(other.len())
+            }
+            _ => false,
+        }
+    }
+}
+
+/// A file with ACL users or options.
+#[derive(Debug, Deserialize, Serialize)]
+pub(super) struct Attachment {
+    pub(super) file: String,
+    /// The address of the node that they were read from.
+    pub(super) node: String,
+    pub(super) bytes: u64,
+    pub(super) sha256: String,
+}
+
+impl Attachment {
+    /// Returns the content of the file in `dir`, after checking it against its checksum.
+    pub(super) fn read(&self, dir: &Path) -> Result<Vec<u8>, String> {
+        let (path, mut bytes) = (locate(dir, &self.file)?, Vec::new());
+        let read = File::open(&path).and_then(|it| it.take(self.bytes).read_to_end(&mut bytes));
+        read.map_err(|error| format!("{}: {}", path.display(), error_text(&error)))?;
+        match hex(Sha256::new_with_prefix(&bytes)) == self.sha256 {
+            true => Ok(bytes),
+            false => Err(format!("{}: {DAMAGED}", path.display())),
+        }
+    }
 }
 
 #[derive(Debug, Deserialize, Serialize)]
@@ -35,12 +93,22 @@ pub(crate) struct Shard {
 }
 
 impl Manifest {
-    pub(crate) const fn new(created: String, shards: Vec<Shard>) -> Self {
+    pub(super) const fn new(created: String, origin: Origin, shards: Vec<Shard>) -> Self {
         Self {
             format: FORMAT,
             created,
             shards,
+            origin: Some(origin),
+            users: None,
+            options: None,
         }
+    }
+
+    /// Returns the name and the size of each file other than the manifest.
+    pub(super) fn files(&self) -> impl Iterator<Item = (&str, u64)> {
+        let shards = self.shards.iter().map(|it| (it.file.as_str(), it.bytes));
+        let attachments = self.users.iter().chain(&self.options);
+        shards.chain(attachments.map(|it| (it.file.as_str(), it.bytes)))
     }
 
     /// Returns a short name that differs between backups.
@@ -51,7 +119,7 @@ impl Manifest {
 
     /// Writes the manifest atomically. Its presence marks the backup as complete.
     pub(crate) fn write(&self, dir: &Path) -> io::Result<()> {
-        let temporary = dir.join(format!("{FILE_NAME}.partial"));
+        let temporary = dir.join(PARTIAL_FILE_NAME);
         let mut file = File::create(&temporary)?;
         writeln!(file, "{}", serde_json::to_string_pretty(self)?)?;
         file.sync_all()?;
@@ -77,22 +145,23 @@ impl Manifest {
         }
     }
 
-    /// Checks each file against its checksum. Returns the path and the slots of each.
+    /// Parses an open manifest. Returns `None` unless it is valid and has a known format.
+    pub(super) fn parse(file: File) -> Option<Self> {
+        let manifest = serde_json::from_reader::<_, Self>(io::BufReader::new(file.take(LEN_MAX)));
+        manifest.ok().filter(|manifest| manifest.format == FORMAT)
+    }
+
+    /// Checks each shard's file against its checksum. Returns the path and the slots of each.
     pub(crate) fn verify(&self, dir: &Path) -> Result<Vec<(PathBuf, SlotSet)>, String> {
         let (mut files, mut covered) = (Vec::new(), SlotSet::new());
         for shard in &self.shards {
-            let path = dir.join(&shard.file);
+            let path = locate(dir, &shard.file)?;
             let invalid = |reason: &str| format!("{}: {reason}", path.display());
-            if Path::new(&shard.file).file_name() != Some(shard.file.as_ref()) {
-                return Err(invalid("the manifest names a file outside the backup"));
-            }
             let slots = shard.slots.parse::<SlotSet>().ok();
             let slots = slots.filter(|slots| !slots.intersects(&covered));
             let slots = slots.ok_or_else(|| invalid("its slots in the manifest are invalid"))?;
             if checksum(&path).map_err(|error| invalid(&error_text(&error)))? != shard.sha256 {
-                return Err(invalid(
-                    "the file is damaged: its checksum differs from the manifest",
-                ));
+                return Err(invalid(DAMAGED));
             }
             covered.union_with(&slots);
             files.push((path, slots));
@@ -104,6 +173,22 @@ impl Manifest {
             )),
         }
     }
+}
+
+/// Returns the path of a file that the manifest in `dir` names.
+fn locate(dir: &Path, name: &str) -> Result<PathBuf, String> {
+    let path = dir.join(name);
+    match is_plain_name(name) {
+        true => Ok(path),
+        false => Err(format!(
+            "{}: the manifest names a file outside the backup",
+            path.display()
+        )),
+    }
+}
+
+pub(super) fn is_plain_name(name: &str) -> bool {
+    Path::new(name).file_name() == Some(name.as_ref())
 }
 
 fn checksum(path: &Path) -> io::Result<String> {

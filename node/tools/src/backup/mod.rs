@@ -1,11 +1,15 @@
-//! `shoal backup`: saves one RDB file per shard, and a manifest.
+//! `shoal backup`: saves one RDB file per shard, the ACL users and options, and a manifest.
 
+pub(crate) mod apply;
+mod destination;
 mod download;
 pub(crate) mod manifest;
+mod retention;
+mod settings;
 
 use std::cell::Cell;
-use std::fs::{DirBuilder, File, TryLockError};
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::net::IpAddr;
+use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
@@ -13,28 +17,34 @@ use std::time::Duration;
 use clap::Parser;
 use futures_util::future::try_join_all;
 use indicatif::HumanBytes;
-use shoal_lifecycle::{Cluster, Node};
-use shoal_platform::error_text;
+use jiff::Timestamp;
+use serde_json::json;
+use shoal_lifecycle::Cluster;
 use shoal_slots::SlotSet;
 use tokio::time::Instant;
 
 use crate::console::{Console, ConsoleOptions, PlanStep};
-use crate::remote::{Access, Client, Endpoint, Login, may_retry, survey};
+use crate::remote::{Access, Address, Client, Deployment, Endpoint, Login, may_retry};
 use crate::terminal::{interruptible, options, plural};
-use manifest::{Manifest, Shard};
+use destination::{Destination, check_unused};
+use manifest::{Manifest, Origin, Shard};
 
 /// The longest wait for a replica to receive the writes from before the backup.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL: Duration = Duration::from_millis(50);
 
-/// Save the keys and functions of all shards to a directory, from replicas where possible.
+/// Save the keys, functions, ACL users and options to a directory, from replicas where possible.
 #[derive(Clone, Debug, Parser)]
 #[command(name = "shoal backup", bin_name = "shoal backup", version)]
 pub(crate) struct Options {
-    /// Any member of the cluster.
+    /// Any member of a cluster, or a standalone server.
     node: Endpoint,
     /// The directory to create. It must not hold a complete backup.
     dir: PathBuf,
+    /// Write the backup to a new subdirectory of DIR. Then delete the earlier backups of the same
+    /// source there, so that this many remain.
+    #[arg(long, value_name = "COUNT")]
+    keep: Option<NonZeroUsize>,
     #[command(flatten)]
     console: ConsoleOptions,
     #[command(flatten)]
@@ -42,9 +52,15 @@ pub(crate) struct Options {
 }
 
 /// A shard, and the node whose snapshot is saved.
-struct Part<'a> {
-    primary: &'a Node,
-    source: &'a Node,
+struct Part {
+    /// The shard's primary, or the standalone server.
+    primary: Address,
+    source: Address,
+    is_from_replica: bool,
+    /// The replication offset that `source` must reach first, if it is not `primary`.
+    offset: Option<u64>,
+    slots: SlotSet,
+    keys: u64,
     file: String,
     received: Cell<u64>,
 }
@@ -55,66 +71,130 @@ pub(crate) fn main() -> ExitCode {
 }
 
 async fn back_up(options: &Options, console: &Console) -> Result<String, String> {
-    let (access, dir) = (options.login.prepare(&options.node)?, &options.dir);
-    check_unused(dir)?;
-    let planned = survey(&access, &options.node.address).await?;
-    if let Some(ending) = console.confirm(&steps(&parts(&planned)?, dir), &[])? {
+    let access = options.login.prepare(&options.node)?;
+    check_unused(&options.dir)?;
+    let dir = match options.keep {
+        Some(_) => options.dir.join(retention::name(Timestamp::now())),
+        None => options.dir.clone(),
+    };
+    let planned = Deployment::find(&access, &options.node.address).await?;
+    let mut steps = steps(&parts(&planned)?, &dir);
+    let pruning = options.keep.map(|keep| {
+        let parent = options.dir.display();
+        let text = format!("Delete all but the newest {keep} of this source's backups in {parent}");
+        (keep, PlanStep::new("prune", text))
+    });
+    steps.extend(pruning.iter().map(|(_, step)| step.clone()));
+    if let Some(ending) = console.confirm(&steps, &[])? {
         return Ok(ending);
     }
     let stopped = "Stopped. The backup is incomplete; run the same command again";
-    interruptible(stopped, save_all(&access, options, console)).await
+    let (summary, origin) =
+        interruptible(stopped, save_all(&access, options, &dir, console)).await?;
+    if let Some((keep, step)) = pruning {
+        console.begin(&step);
+        let report = |path: &Path| {
+            let path = path.display().to_string();
+            console.emit(
+                json!({"event": "deleted", "dir": path}),
+                &format!("     Deleted {path}"),
+            );
+        };
+        retention::prune(&dir, &origin, keep, report).map_err(|reason| {
+            format!("{summary}, but cannot delete an earlier backup: {reason}")
+        })?;
+    }
+    Ok(summary)
 }
 
-async fn save_all(access: &Access, options: &Options, console: &Console) -> Result<String, String> {
-    let dir = &options.dir;
-    let _lock = lock(dir)?;
-    let created = jiff::Timestamp::now().strftime("%FT%TZ").to_string();
-    let before = survey(access, &options.node.address).await?;
+/// Writes a complete backup to `dir`. Returns a summary, and the identity of the source.
+async fn save_all(
+    access: &Access,
+    options: &Options,
+    dir: &Path,
+    console: &Console,
+) -> Result<(String, Origin), String> {
+    let destination = Destination::open(dir, options.keep.is_some())?;
+    let created = Timestamp::now().strftime("%FT%TZ").to_string();
+    let before = Deployment::find(access, &options.node.address).await?;
     let parts = parts(&before)?;
-    steps(&parts, dir)
+    let mut steps = steps(&parts, dir);
+    let settings_step = steps.pop();
+    steps.iter().for_each(|step| console.begin(step));
+    let total = || parts.iter().map(|part| part.received.get()).sum::<u64>();
+    let report = || {
+        let text = format!("{} received", HumanBytes(total()));
+        console.progress_with(text, json!({"received_bytes": total()}));
+    };
+    let saves = parts
         .iter()
-        .for_each(|step| console.begin(step));
-    let total = || HumanBytes(parts.iter().map(|part| part.received.get()).sum());
-    let report = || console.progress(format!("{} received", total()));
-    let shards = try_join_all(parts.iter().map(|part| save(access, part, dir, report))).await?;
+        .map(|part| save(access, part, &destination, report));
+    let shards = try_join_all(saves).await?;
+    report();
+    console.flush_progress();
 
     // The snapshots are from different moments, so a key that moved in between could be in none.
-    let after = survey(access, &options.node.address).await?;
-    let layout =
-        |parts: &[Part<'_>]| Vec::from_iter(parts.iter().map(|it| it.primary.slots.clone()));
-    if layout(&self::parts(&after)?) != layout(&parts) {
+    let after = Deployment::find(access, &options.node.address).await?;
+    let after = self::parts(&after)?;
+    if !after
+        .iter()
+        .map(|it| &it.slots)
+        .eq(parts.iter().map(|it| &it.slots))
+    {
         return Err("Slots have moved during the backup. Run the command again".into());
     }
-    let written = Manifest::new(created, shards).write(dir);
-    written.map_err(|error| format!("{}: {}", dir.display(), error_text(&error)))?;
-    let count = plural(parts.len() as u64, "shard", "shards");
-    Ok(format!("Saved {count} ({}) to {}", total(), dir.display()))
+    let origin = origin(&before);
+    let mut manifest = Manifest::new(created, origin.clone(), shards);
+    settings_step.inspect(|step| console.begin(step));
+    let primaries = Vec::from_iter(after.into_iter().map(|part| part.primary));
+    settings::save(access, &primaries, &destination, &mut manifest, console).await?;
+    destination.complete(&manifest)?;
+    let (count, size) = (
+        plural(parts.len() as u64, "shard", "shards"),
+        HumanBytes(total()),
+    );
+    Ok((
+        format!("Saved {count} ({size}) to {}", dir.display()),
+        origin,
+    ))
 }
 
-fn check_unused(dir: &Path) -> Result<(), String> {
-    match dir.join(manifest::FILE_NAME).exists() {
-        true => Err(format!(
-            "{} already holds a backup. Choose another directory",
-            dir.display()
-        )),
-        false => Ok(()),
+fn origin(deployment: &Deployment) -> Origin {
+    match deployment {
+        Deployment::Cluster(cluster) => {
+            Origin::Cluster(cluster.nodes().iter().map(|it| it.id.to_string()).collect())
+        }
+        Deployment::Standalone(address, _) => {
+            // Several machines may write to one directory, each from its own loopback address.
+            let (mut address, system) = (address.clone(), rustix::system::uname());
+            let ip = address.host.parse::<IpAddr>();
+            if address.host == "localhost" || ip.is_ok_and(|ip| ip.is_loopback()) {
+                let machine = system.nodename().to_string_lossy();
+                address.host = format!("{}@{machine}", address.host);
+            }
+            Origin::Server(address.to_string())
+        }
     }
 }
 
-/// Creates the directory, and locks it against a concurrent backup until the result is dropped.
-fn lock(dir: &Path) -> Result<File, String> {
-    let with_path = |error| format!("{}: {}", dir.display(), error_text(&error));
-    let created = DirBuilder::new().recursive(true).mode(0o700).create(dir);
-    let handle = created.and_then(|()| File::open(dir)).map_err(with_path)?;
-    // Proceed on a file system without locks.
-    if let Err(TryLockError::WouldBlock) = handle.try_lock() {
-        return Err(format!("Another backup is writing to {}", dir.display()));
+/// Returns the shards in the order of their slots. A standalone server is one shard.
+fn parts(deployment: &Deployment) -> Result<Vec<Part>, String> {
+    match deployment {
+        Deployment::Cluster(cluster) => cluster_parts(cluster),
+        Deployment::Standalone(address, info) => Ok(vec![Part {
+            primary: address.clone(),
+            source: address.clone(),
+            is_from_replica: deployment.is_replica(),
+            offset: None,
+            slots: SlotSet::full(),
+            keys: (info.databases()).fold(0, |sum, (_, keys)| keys.saturating_add(sum)),
+            file: "shard-1.rdb".into(),
+            received: Cell::new(0),
+        }]),
     }
-    check_unused(dir).map(|()| handle)
 }
 
-/// Returns the shards in the order of their slots.
-fn parts(cluster: &Cluster) -> Result<Vec<Part<'_>>, String> {
+fn cluster_parts(cluster: &Cluster) -> Result<Vec<Part>, String> {
     let owners = cluster.nodes().iter().filter(|node| !node.slots.is_empty());
     let mut owners = Vec::from_iter(owners);
     owners.sort_by_key(|node| node.slots.first());
@@ -133,9 +213,14 @@ fn parts(cluster: &Cluster) -> Result<Vec<Part<'_>>, String> {
         }
         covered.union_with(&primary.slots);
         let replicas = cluster.replicas_of(primary.id).filter(|it| it.is_synced());
+        let replica = replicas.max_by_key(|it| it.offset());
         parts.push(Part {
-            primary,
-            source: replicas.max_by_key(|it| it.offset()).unwrap_or(primary),
+            primary: address.into(),
+            source: (&replica.unwrap_or(primary).address).into(),
+            is_from_replica: replica.is_some(),
+            offset: replica.map(|_| primary.offset()),
+            slots: primary.slots.clone(),
+            keys: primary.keys(),
             file: format!("shard-{number}.rdb"),
             received: Cell::new(0),
         });
@@ -148,57 +233,54 @@ fn parts(cluster: &Cluster) -> Result<Vec<Part<'_>>, String> {
     }
 }
 
-fn steps(parts: &[Part<'_>], dir: &Path) -> Vec<PlanStep> {
-    let step = |part: &Part<'_>| {
-        let role = part.source.primary.map_or("primary", |_| "replica");
-        let (keys, path) = (
-            plural(part.primary.keys(), "key", "keys"),
-            dir.join(&part.file),
-        );
+/// Returns one step per shard, and a last one for the users and the options.
+fn steps(parts: &[Part], dir: &Path) -> Vec<PlanStep> {
+    let step = |part: &Part| {
+        let role = if part.is_from_replica {
+            "replica"
+        } else {
+            "primary"
+        };
+        let (keys, path) = (plural(part.keys, "key", "keys"), dir.join(&part.file));
         let text = format!(
             "Save {keys} from the {role} {} to {}",
-            part.source.address,
+            part.source,
             path.display()
         );
         PlanStep::new("save-shard", text)
-            .with("node", &part.source.address)
-            .with("slots", &part.primary.slots)
+            .with("node", &part.source)
+            .with("slots", &part.slots)
     };
-    parts.iter().map(step).collect()
+    let settings = PlanStep::new("save-settings", "Save the ACL users and the options");
+    parts.iter().map(step).chain([settings]).collect()
 }
 
 async fn save(
     access: &Access,
-    part: &Part<'_>,
-    dir: &Path,
+    part: &Part,
+    destination: &Destination,
     report: impl Fn(),
 ) -> Result<Shard, String> {
-    let (address, path) = (&part.source.address, dir.join(&part.file));
+    let address = &part.source;
     let failed = |reason: String| format!("{address}: {reason}. The backup is incomplete");
-    let client = Client::connect(access, &address.into()).await;
+    let client = Client::connect(access, address).await;
     let mut client = client.map_err(|failure| failed(failure.to_string()))?;
-    if part.source.id != part.primary.id {
-        catch_up(&mut client, part.primary.offset())
-            .await
-            .map_err(failed)?;
+    if let Some(offset) = part.offset {
+        catch_up(&mut client, offset).await.map_err(failed)?;
     }
-    let mut file = File::options();
-    let file = file
-        .write(true)
-        .create(true)
-        .truncate(true)
-        .mode(0o600)
-        .open(&path);
-    let mut file = file.map_err(|error| format!("{}: {}", path.display(), error_text(&error)))?;
+    let mut file = destination.create(&part.file)?;
     let progress = |bytes| {
         part.received.set(bytes);
         report();
     };
-    let (bytes, sha256) =
-        (download::download(client, &mut file, progress).await).map_err(failed)?;
+    let downloaded = download::download(client, &mut file, progress).await;
+    let (bytes, sha256) = downloaded.map_err(|error| match error {
+        download::Error::Node(reason) => failed(reason),
+        download::Error::File(error) => destination.describe(&part.file, &error),
+    })?;
     Ok(Shard {
         file: part.file.clone(),
-        slots: part.primary.slots.to_string(),
+        slots: part.slots.to_string(),
         node: address.to_string(),
         bytes,
         sha256,

@@ -83,7 +83,7 @@ impl Import {
         if self.databases == Databases::Merge && databases.len() > 1 {
             self.names.get_or_insert_default();
         }
-        Ok(bar(what, source.key_count()))
+        Ok(self.pass.watch(bar(what, source.key_count())))
     }
 
     pub(super) fn record_names(&mut self, entries: &[Entry]) {

@@ -189,6 +189,7 @@ impl Import {
             copies: None,
             refused: CopyErrors::default(),
             print,
+            pass: report::CurrentPass::default(),
         })
     }
 
@@ -263,4 +264,5 @@ struct Import {
     refused: CopyErrors,
     /// Prints a line about the progress.
     print: fn(&str),
+    pass: report::CurrentPass,
 }

@@ -88,7 +88,8 @@ pub(super) fn check_fit(
     {
         Some((database, _)) if chosen == Databases::Same => Err(format!(
             "The cluster has {}, but the source has keys in database {database}. Restart the nodes \
-             with a higher cluster-databases, or choose another --databases mode",
+             with a higher cluster-databases (without cluster mode: databases), or choose another \
+             --databases mode",
             plural(available.into(), "database", "databases")
         )),
         _ => Ok(()),

@@ -1,9 +1,13 @@
 //! Progress bars and summaries.
 
+use std::cell::RefCell;
+use std::rc::Rc;
 use std::time::Duration;
 
 use indicatif::{HumanCount, ProgressBar, ProgressState, ProgressStyle};
+use serde_json::json;
 
+use crate::console::Console;
 use crate::terminal::plural;
 
 /// The maximum number of rejected keys that the summary lists.
@@ -49,6 +53,29 @@ impl CopyErrors {
         }
         let items = plural(count as u64, "item", "items");
         (count > 0).then(|| format!("{items} cannot be copied:\n  {listed}"))
+    }
+}
+
+/// A shared handle to the progress bar of the latest pass over the source.
+#[derive(Clone, Default)]
+pub(super) struct CurrentPass(Rc<RefCell<Option<ProgressBar>>>);
+
+impl CurrentPass {
+    /// Records `bar` as that of the latest pass, and returns it.
+    pub(super) fn watch(&self, bar: ProgressBar) -> ProgressBar {
+        self.0.replace(Some(bar.clone()));
+        bar
+    }
+
+    /// Passes the bar's counters to `console` if it prints JSON.
+    pub(super) fn report(&self, console: &Console) {
+        if let Some(bar) = self.0.borrow().as_ref().filter(|_| console.is_json()) {
+            let (phase, keys, total) = (bar.message(), bar.position(), bar.length().unwrap_or(0));
+            console.progress_with(
+                format!("{phase}: {keys} of {total} keys"),
+                json!({"phase": phase, "keys": keys, "total_keys": total}),
+            );
+        }
     }
 }
 

@@ -1,7 +1,9 @@
 //! `shoal restore`: imports the files of a backup.
 
+use std::fs::File;
 use std::path::PathBuf;
 use std::process::ExitCode;
+use std::time::Duration;
 
 use clap::Parser;
 
@@ -10,21 +12,30 @@ use super::snapshot::Snapshot;
 use super::source::Source;
 use super::target::{Target, connect};
 use super::{Conflicts, Import, STOPPED};
+use crate::backup::apply::{Changes, Selection};
 use crate::backup::manifest::Manifest;
 use crate::console::{Console, ConsoleOptions, PlanStep};
-use crate::remote::{Endpoint, Login};
+use crate::remote::{Access, Deployment, Endpoint, Login};
 use crate::terminal::{interruptible, options, plural};
 
-/// Load a backup into a cluster with any number of shards, and verify the result.
+/// The interval at which the progress is passed to the console.
+const PROGRESS_POLL: Duration = Duration::from_millis(500);
+
+/// Load a backup into a standalone server or a cluster of any size, and verify the result.
 #[derive(Clone, Debug, Parser)]
 #[command(name = "shoal restore", bin_name = "shoal restore", version)]
 pub(crate) struct Options {
     /// A directory that 'shoal backup' has written.
     dir: PathBuf,
-    /// Any member of the cluster.
+    /// Any member of a cluster, or a standalone server.
     node: Endpoint,
     #[command(flatten)]
     conflicts: Conflicts,
+    #[command(flatten)]
+    selection: Selection,
+    /// Apply only --users or --options, and copy no keys or functions.
+    #[arg(long, requires = "settings")]
+    skip_data: bool,
     #[command(flatten)]
     console: ConsoleOptions,
     #[command(flatten)]
@@ -38,29 +49,98 @@ pub(crate) fn main() -> ExitCode {
 
 async fn restore(options: &Options, console: &Console) -> Result<String, String> {
     let (dir, address) = (&options.dir, &options.node.address);
+    // `shoal backup --keep` does not delete a locked backup.
+    let _lock = File::open(dir).inspect(|handle| drop(handle.try_lock_shared()));
     let manifest = Manifest::read(dir)?;
-    let target = Target::open(options.login.prepare(&options.node)?, address.clone()).await?;
-    console.progress("Verifying the backup".into());
-    let files = manifest.verify(dir)?;
-    let source = Source::File(Box::new(Snapshot::of_shards(files)?));
-    // The saved progress must apply neither to another backup in the same directory, nor to another
-    // cluster at the same address.
-    let mut node = connect(target.access(), address).await?;
-    let id = node.query(&["CLUSTER", "MYID"]).await;
-    let id = id.map_err(|failure| format!("{address}: {failure}"))?;
-    let state = Journal::default_path(&manifest.id(), &id);
-    let (keys, created) = (plural(source.key_count(), "key", "keys"), &manifest.created);
-    let created = created.escape_debug();
-    let step = format!("Copy {keys} and the functions from the backup of {created} to the cluster");
-    let step = PlanStep::new("restore", step);
-    let mut import = Import::prepare(&options.conflicts, state, &source, target).await?;
-    import.print = console.printer();
-    let warning = "Keys that are in the cluster and in the backup are overwritten";
-    let warnings = Vec::from_iter(options.conflicts.replace.then(|| warning.to_owned()));
-    if let Some(ending) = console.confirm(std::slice::from_ref(&step), &warnings)? {
+    let settings = options.selection.read(&manifest, dir)?;
+    let access =
+        (options.selection).extend_access(options.login.prepare(&options.node)?, &settings);
+    let deployment = Deployment::find(&access, address).await?;
+    if deployment.is_replica() {
+        return Err(format!("{address} is a replica. Specify its primary"));
+    }
+    let (mut steps, mut warnings, mut copy) = (Vec::new(), Vec::new(), None);
+    if !options.skip_data {
+        let (import, source) = prepare(options, &manifest, &access, &deployment, console).await?;
+        let (keys, created) = (plural(source.key_count(), "key", "keys"), &manifest.created);
+        let target = match deployment {
+            Deployment::Cluster(_) => "cluster",
+            Deployment::Standalone(..) => "server",
+        };
+        let created = created.escape_debug();
+        let text =
+            format!("Copy {keys} and the functions from the backup of {created} to the {target}");
+        steps.push(PlanStep::new("restore", text));
+        let warning = format!("Keys that are in the {target} and in the backup are overwritten");
+        warnings.extend(options.conflicts.replace.then_some(warning));
+        copy = Some((import, source));
+    }
+    let changes = Changes::plan(&options.selection, &settings, &access, &deployment).await?;
+    steps.extend(changes.steps());
+    warnings.extend(changes.warnings.iter().cloned());
+    if steps.is_empty() {
+        warnings.iter().for_each(|warning| console.warn(warning));
+        return Ok("Nothing to do".into());
+    }
+    if let Some(ending) = console.confirm(&steps, &warnings)? {
         return Ok(ending);
     }
-    console.begin(&step);
-    interruptible(STOPPED, import.run(source)).await?;
+    // The data comes first, because the backup's users and options may not permit the copy.
+    if let Some((import, source)) = copy {
+        console.begin(&steps[0]);
+        interruptible(STOPPED, run(import, source, console)).await?;
+    }
+    let applied = interruptible("Stopped", changes.apply(&access, console)).await;
+    applied.map_err(|why| format!("{why}\nTo continue, run the command again with --skip-data"))?;
     Ok("The backup is restored".into())
+}
+
+/// Verifies the backup's data, and checks that it can be copied. Changes nothing.
+async fn prepare(
+    options: &Options,
+    manifest: &Manifest,
+    access: &Access,
+    deployment: &Deployment,
+    console: &Console,
+) -> Result<(Import, Source), String> {
+    let address = &options.node.address;
+    // The saved progress must apply neither to another backup in the same directory, nor to another
+    // cluster at the same address.
+    let (target, id) = match deployment {
+        Deployment::Cluster(_) => {
+            let target = Target::open(access.clone(), address.clone()).await?;
+            let id = connect(access, address)
+                .await?
+                .query(&["CLUSTER", "MYID"])
+                .await;
+            (
+                target,
+                id.map_err(|failure| format!("{address}: {failure}"))?,
+            )
+        }
+        Deployment::Standalone(_, info) => (
+            Target::open_as(access.clone(), address.clone(), true).await?,
+            info.get("run_id").unwrap_or_default().to_owned(),
+        ),
+    };
+    console.progress("Verifying the backup".into());
+    let files = manifest.verify(&options.dir)?;
+    let source = Source::File(Box::new(Snapshot::of_shards(files)?));
+    let state = Journal::default_path(&manifest.id(), &id);
+    let mut import = Import::prepare(&options.conflicts, state, &source, target).await?;
+    import.print = console.printer();
+    Ok((import, source))
+}
+
+/// Runs `import`, and reports its progress in JSON.
+async fn run(import: Import, source: Source, console: &Console) -> Result<(), String> {
+    let pass = import.pass.clone();
+    let mut copy = std::pin::pin!(import.run(source));
+    loop {
+        let result = tokio::time::timeout(PROGRESS_POLL, &mut copy).await;
+        pass.report(console);
+        if let Ok(result) = result {
+            return result.inspect(|()| console.flush_progress());
+        }
+    }
 }

@@ -39,7 +39,17 @@ impl Target {
                  use REPLICAOF instead"
             ));
         }
+        Self::open_as(access, seed, false).await
+    }
+
+    /// Like [`Self::open`], for a caller that knows whether `seed` is a standalone server.
+    pub(super) async fn open_as(
+        access: Access,
+        seed: Address,
+        is_standalone: bool,
+    ) -> Result<Self, String> {
         let mut config = Config::new(NodeAddress::new(&seed.host, seed.port));
+        config.standalone = is_standalone;
         config.response_timeout = RETRY_TIMEOUT;
         config.retry_timeout = RETRY_TIMEOUT;
         config.max_attempts = u32::MAX;
@@ -216,11 +226,15 @@ impl Target {
     }
 
     /// Returns the lowest `cluster-databases` value among the primaries. A server that lacks this
-    /// option, such as Redis, counts as 1.
+    /// option, such as Redis, counts as 1. For a standalone server, returns `databases`.
     pub(super) async fn databases(&mut self) -> Result<u32, String> {
-        let option: [&[u8]; 3] = [b"CONFIG", b"GET", b"cluster-databases"];
+        let name = match self.config.standalone {
+            true => "databases",
+            false => "cluster-databases",
+        };
+        let option: [&[u8]; 3] = [b"CONFIG", b"GET", name.as_bytes()];
         let replies = self.broadcast(&option).await?;
-        let count = |reply| text_of(field(reply, "cluster-databases")?).parse().ok();
+        let count = |reply| text_of(field(reply, name)?).parse().ok();
         let counts = replies.iter().map(|reply| count(reply).unwrap_or(1));
         Ok(counts.min().unwrap_or(1))
     }

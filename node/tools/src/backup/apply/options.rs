@@ -1,0 +1,164 @@
+//! Chooses the options of a backup that can be applied to other nodes.
+
+use std::collections::BTreeMap;
+
+use shoal_config::{Flags, options};
+
+use super::{Command, Stage};
+use crate::backup::settings::Settings;
+use crate::remote::Client;
+
+/// Returns `true` for an option that describes one node or its machine. The patterns also cover
+/// options that only Redis or Valkey has.
+fn is_node_local(name: &str) -> bool {
+    const NAMES: &str = "aclfile availability-zone cluster-arbiter cluster-enabled \
+        cluster-outside-host cluster-replica-no-failover cluster-replica-priority cluster-seeds \
+        daemonize hash-seed io-threads io-uring logfile pidfile proc-title-template \
+        replica-priority replicaof req-res-logfile socket-mark-id supervised sync-eligible";
+    const WORDS: [&str; 14] = [
+        "announce",
+        "announced",
+        "appenddirname",
+        "appendfilename",
+        "bind",
+        "cpulist",
+        "dbfilename",
+        "dir",
+        "file",
+        "oom",
+        "path",
+        "port",
+        "rdma",
+        "syslog",
+    ];
+    NAMES.split(' ').any(|local| local == name)
+        || name.split(['-', '_']).any(|word| WORDS.contains(&word))
+        || name.starts_with("unixsocket")
+}
+
+/// Returns `true` for an option that could disconnect clients or nodes, that the cluster changes as
+/// a whole, or that describes a temporary state.
+fn is_excluded(name: &str) -> bool {
+    const NAMES: &str =
+        "cluster-name import-mode min-sync-replicas protected-mode sync-replication";
+    const PREFIXES: [&str; 3] = ["cluster-auth", "sentinel-", "tls-"];
+    shoal_config::is_sensitive(name.as_bytes())
+        || NAMES.split(' ').any(|excluded| excluded == name)
+        || PREFIXES.iter().any(|prefix| name.starts_with(prefix))
+}
+
+/// Returns the stage that gives `nodes` the options of `backup`, unless they have them.
+pub(super) fn plan(
+    backup: &Settings,
+    nodes: &[Settings],
+    warnings: &mut Vec<String>,
+) -> Option<Stage> {
+    let is_cluster = backup.option("cluster-enabled") == Some(b"yes");
+    let (mut commands, mut changed) = (Vec::new(), Vec::new());
+    let mut skipped = BTreeMap::<&str, Vec<&str>>::new();
+    for (name, value) in &backup.options {
+        let differing = (0..nodes.len()).filter(|it| nodes[*it].options.get(name) != Some(value));
+        let is_meaningless = !is_cluster && name.starts_with("cluster-");
+        // `--users` applies the passwords.
+        let is_login = ["masterauth", "masteruser", "requirepass"].contains(&name.as_str());
+        if is_node_local(name) || is_meaningless || is_login || differing.clone().count() == 0 {
+            continue;
+        }
+        let definition = options::find(name.as_bytes()).map(|(definition, _)| definition);
+        let reason = match definition {
+            _ if nodes.iter().any(|it| !it.options.contains_key(name)) => "the target lacks them",
+            _ if is_excluded(name) => "they need steps of their own",
+            Some(it) if it.flags.contains(Flags::IMMUTABLE) => "they need a restart",
+            _ => {
+                // An option that Shoal lacks could be a secret.
+                changed.push(match definition {
+                    Some(_) => format!("{name} \"{}\"", value.escape_ascii()),
+                    None => name.clone(),
+                });
+                let args: [&[u8]; 4] = [b"CONFIG", b"SET", name.as_bytes(), value];
+                commands.extend(differing.map(|node| Command::new(node, label(name), &args)));
+                continue;
+            }
+        };
+        skipped.entry(reason).or_default().push(name);
+    }
+    warnings.extend(skipped.iter().map(|(reason, names)| {
+        format!(
+            "These options are not restored, because {reason}: {}",
+            names.join(", ")
+        )
+    }));
+    let text = format!("Set {}", changed.join(", "));
+    (!commands.is_empty()).then_some(Stage { text, commands })
+}
+
+fn label(name: &str) -> String {
+    format!("CONFIG SET {name}")
+}
+
+/// Removes `maxmemory` from `stage` if a node uses more, because it could evict the restored keys.
+/// Returns a message in that case.
+pub(super) async fn drop_low_memory_limit(
+    stage: &mut Stage,
+    clients: &mut [Client],
+) -> Option<String> {
+    let is_limit = |command: &Command| command.label == label("maxmemory");
+    let value = stage.commands.iter().find(|it| is_limit(it))?.args.last()?;
+    let limit: u64 = str::from_utf8(value)
+        .ok()?
+        .parse()
+        .ok()
+        .filter(|limit| *limit > 0)?;
+    for client in clients {
+        let info = client.info(&["INFO", "memory"]).await.unwrap_or_default();
+        if info
+            .number::<u64>("used_memory")
+            .is_none_or(|used| used > limit)
+        {
+            stage.commands.retain(|command| !is_limit(command));
+            return Some(format!(
+                "maxmemory is not set to {limit}, because a node uses more memory and could evict keys"
+            ));
+        }
+    }
+    None
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::backup::settings::parse_options;
+
+    fn settings(text: &str) -> Settings {
+        Settings {
+            options: parse_options(text.replace(", ", "\n").as_bytes()),
+            ..Settings::default()
+        }
+    }
+
+    #[test]
+    fn only_options_that_are_shared_safe_and_different_are_applied() {
+        let same = "cluster-enabled yes, hz 10";
+        let names = "port dir bind replicaof cluster-announce-ip server_cpulist tls-cert-file \
+                     masterauth tls-cluster cluster-auth-secret databases slave-lazy-flush";
+        let with = |value: &str| {
+            let lines = names.split(' ').map(|name| format!("{name} {value}, "));
+            lines.collect::<String>() + same
+        };
+        let backup = settings(&(with("saved") + ", newer 1"));
+        let mut warnings = Vec::new();
+        let stage = plan(&backup, &[settings(&with("own"))], &mut warnings).unwrap();
+        assert_eq!(stage.text, "Set replica-lazy-flush \"saved\"");
+        assert_eq!(stage.commands.len(), 1);
+        let names = warnings.iter().filter_map(|it| it.split(": ").nth(1));
+        let expected = ["newer", "databases", "cluster-auth-secret, tls-cluster"];
+        assert_eq!(Vec::from_iter(names), expected);
+    }
+
+    #[test]
+    fn cluster_options_of_a_standalone_server_are_not_applied() {
+        let backup = settings("cluster-enabled no, cluster-node-timeout 15000");
+        let node = settings("cluster-enabled yes, cluster-node-timeout 2000");
+        assert!(plan(&backup, &[node], &mut Vec::new()).is_none());
+    }
+}

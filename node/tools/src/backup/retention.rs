@@ -1,0 +1,247 @@
+//! `shoal backup --keep`: the names of the backups in a directory, and the deletion of old ones.
+//!
+//! A run deletes only backups whose names sort before its own, so the newest backup survives any
+//! number of concurrent runs, even without locks. Every file is accessed relative to an open
+//! directory, and links are not followed.
+
+use std::fs::{File, TryLockError};
+use std::io;
+use std::num::NonZeroUsize;
+use std::path::Path;
+
+use jiff::Timestamp;
+use jiff::civil::DateTime;
+use rustix::fs::{AtFlags, FileType, Mode, OFlags, openat, renameat, statat, unlinkat};
+use rustix::io::Errno;
+use shoal_platform::error_text;
+
+use super::manifest::{FILE_NAME, Manifest, Origin, is_plain_name};
+
+/// The format of a backup's name, which sorts by time.
+const NAME_FORMAT: &str = "%Y-%m-%dT%H-%M-%S%.6fZ";
+/// The name of the manifest while its backup is being deleted. The backup is then no longer complete,
+/// and a later run can finish the deletion.
+const DELETING: &str = "manifest.json.deleting";
+
+/// Returns the name of a backup that begins at `time`.
+pub(super) fn name(time: Timestamp) -> String {
+    time.strftime(NAME_FORMAT).to_string()
+}
+
+fn is_name(text: &str) -> bool {
+    let time = DateTime::strptime(NAME_FORMAT, text);
+    time.is_ok_and(|time| time.strftime(NAME_FORMAT).to_string() == text)
+}
+
+/// Deletes backups of `origin` beside the complete backup `newest`, so that it and `keep - 1` earlier
+/// ones remain. Calls `report` for each deleted backup.
+pub(super) fn prune(
+    newest: &Path,
+    origin: &Origin,
+    keep: NonZeroUsize,
+    report: impl Fn(&Path),
+) -> Result<(), String> {
+    let (Some(path), Some(own)) = (newest.parent(), newest.file_name()) else {
+        return Ok(());
+    };
+    let describe = |path: &Path, error| format!("{}: {}", path.display(), error_text(&error));
+    let list = || {
+        let parent = File::open(path)?;
+        // The new directory must survive a power loss before an old one is deleted.
+        parent.sync_all()?;
+        let names = path.read_dir()?.map(|entry| Ok(entry?.file_name()));
+        Ok((parent, names.collect::<io::Result<Vec<_>>>()?))
+    };
+    let (parent, mut names) = list().map_err(|error| describe(path, error))?;
+    names.retain(|name| name.as_os_str() < own);
+    names.sort_unstable();
+    let names = names.iter().rev().filter_map(|name| name.to_str());
+    let (mut kept, mut result) = (1, Ok(()));
+    for name in names.filter(|name| is_name(name)) {
+        let Some(backup) = Backup::open(&parent, name, origin) else {
+            continue;
+        };
+        if !backup.is_being_deleted && kept < keep.get() {
+            kept += 1;
+            continue;
+        }
+        match backup.delete(&parent, name) {
+            Ok(true) => report(&path.join(name)),
+            Ok(false) => {}
+            Err(error) => result = Err(describe(&path.join(name), error)),
+        }
+    }
+    result
+}
+
+/// A backup that is complete, or whose deletion has begun.
+struct Backup {
+    dir: File,
+    manifest: Manifest,
+    is_being_deleted: bool,
+}
+
+impl Backup {
+    /// Returns `None` unless the entry `name` of `parent` is such a backup of `origin`.
+    fn open(parent: &File, name: &str, origin: &Origin) -> Option<Self> {
+        let open = |dir: &File, name: &str, flags| {
+            // Opening a FIFO would otherwise block.
+            let flags = flags | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
+            openat(dir, name, flags, Mode::empty()).map(File::from)
+        };
+        let dir = open(parent, name, OFlags::DIRECTORY).ok()?;
+        let (file, is_being_deleted) = match open(&dir, FILE_NAME, OFlags::RDONLY) {
+            Err(Errno::NOENT) => (open(&dir, DELETING, OFlags::RDONLY).ok()?, true),
+            file => (file.ok()?, false),
+        };
+        let manifest = Manifest::parse(file)?;
+        let is_intact = |(name, len): (&str, u64)| {
+            is_plain_name(name)
+                && match statat(&dir, name, AtFlags::SYMLINK_NOFOLLOW) {
+                    Ok(stat) => {
+                        FileType::from_raw_mode(stat.st_mode) == FileType::RegularFile
+                            && u64::try_from(stat.st_size) == Ok(len)
+                    }
+                    Err(error) => error == Errno::NOENT && is_being_deleted,
+                }
+        };
+        let is_own = manifest.origin.as_ref()?.is_same(origin) && manifest.files().all(is_intact);
+        is_own.then_some(Self {
+            dir,
+            manifest,
+            is_being_deleted,
+        })
+    }
+
+    /// Deletes the backup's files, and its directory if that is then empty. Returns `false` if
+    /// another process is using the backup, or has deleted it.
+    fn delete(self, parent: &File, name: &str) -> io::Result<bool> {
+        if let Err(TryLockError::WouldBlock) = self.dir.try_lock() {
+            return Ok(false);
+        }
+        if !self.is_being_deleted {
+            match renameat(&self.dir, FILE_NAME, &self.dir, DELETING) {
+                Err(Errno::NOENT) => return Ok(false),
+                renamed => renamed?,
+            }
+            self.dir.sync_all()?;
+        }
+        for file in self
+            .manifest
+            .files()
+            .map(|(file, _)| file)
+            .chain([DELETING])
+        {
+            match unlinkat(&self.dir, file, AtFlags::empty()) {
+                Err(Errno::NOENT) => {}
+                deleted => deleted?,
+            }
+        }
+        match unlinkat(parent, name, AtFlags::REMOVEDIR) {
+            Ok(()) | Err(Errno::NOENT | Errno::NOTEMPTY | Errno::EXIST) => Ok(true),
+            Err(error) => Err(error.into()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+    use std::os::unix::fs::symlink;
+    use std::path::PathBuf;
+
+    use super::super::manifest::Shard;
+    use super::*;
+
+    fn cluster(ids: &str) -> Origin {
+        Origin::Cluster(ids.chars().map(String::from).collect())
+    }
+
+    fn path(parent: &Path, second: i64) -> PathBuf {
+        parent.join(name(Timestamp::from_second(second).unwrap()))
+    }
+
+    /// Writes a complete backup of the cluster with the one-letter node IDs `ids`.
+    fn write(parent: &Path, second: i64, ids: &str) -> PathBuf {
+        let dir = path(parent, second);
+        fs::create_dir(&dir).unwrap();
+        fs::write(dir.join("shard-1.rdb"), "data").unwrap();
+        let shard = Shard {
+            file: "shard-1.rdb".into(),
+            slots: "0-16383".into(),
+            node: String::new(),
+            bytes: 4,
+            sha256: String::new(),
+        };
+        let manifest = Manifest::new(String::new(), cluster(ids), vec![shard]);
+        manifest.write(&dir).unwrap();
+        dir
+    }
+
+    /// Prunes as the run of `second` would, and returns the seconds of the remaining directories.
+    fn remaining(parent: &Path, second: i64, keep: usize) -> Vec<i64> {
+        let keep = keep.try_into().unwrap();
+        prune(&path(parent, second), &cluster("abc"), keep, |_| {}).unwrap();
+        (0..20).filter(|it| path(parent, *it).exists()).collect()
+    }
+
+    #[test]
+    fn pruning_keeps_the_newest_backups_and_those_of_other_sources() {
+        let parent = tempfile::tempdir().unwrap();
+        for (second, ids) in (0..).zip(["abc", "xyz", "axy", "abx", "abcdef", "abc"]) {
+            write(parent.path(), second, ids);
+        }
+        assert_eq!(remaining(parent.path(), 5, 2), [1, 2, 4, 5]);
+    }
+
+    #[test]
+    fn pruning_by_concurrent_runs_keeps_the_newest_backup_and_one_that_is_in_use() {
+        let parent = tempfile::tempdir().unwrap();
+        let [used, ..] = [0, 1, 2, 3].map(|second| write(parent.path(), second, "abc"));
+        let lock = File::open(used).unwrap();
+        lock.lock_shared().unwrap();
+        assert_eq!(remaining(parent.path(), 2, 1), [0, 2, 3]);
+        assert_eq!(remaining(parent.path(), 3, 1), [0, 3]);
+    }
+
+    #[test]
+    fn pruning_neither_counts_nor_touches_links_incomplete_backups_or_other_files() {
+        let (home, elsewhere) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let parent = home.path();
+        let [annotated, _, incomplete, truncated, linked, renamed] =
+            [0, 1, 2, 3, 4, 5].map(|second| write(parent, second, "abc"));
+        let outside = write(elsewhere.path(), 0, "abc");
+        fs::write(annotated.join("notes"), "").unwrap();
+        fs::remove_file(incomplete.join(FILE_NAME)).unwrap();
+        fs::write(truncated.join("shard-1.rdb"), "").unwrap();
+        fs::remove_file(linked.join("shard-1.rdb")).unwrap();
+        symlink(outside.join("shard-1.rdb"), linked.join("shard-1.rdb")).unwrap();
+        fs::rename(renamed, parent.join("0-renamed")).unwrap();
+        symlink(&outside, path(parent, 6)).unwrap();
+        write(parent, 7, "abc");
+
+        assert_eq!(remaining(parent, 7, 2), [0, 1, 2, 3, 4, 6, 7]);
+        assert_eq!(remaining(parent, 7, 1), [0, 2, 3, 4, 6, 7]);
+        assert!(annotated.join("notes").exists() && !annotated.join("shard-1.rdb").exists());
+        for dir in [
+            incomplete,
+            truncated,
+            linked,
+            outside,
+            parent.join("0-renamed"),
+        ] {
+            assert!(dir.join("shard-1.rdb").exists(), "{dir:?}");
+        }
+    }
+
+    #[test]
+    fn interrupted_deletion_is_finished_by_the_next_run() {
+        let parent = tempfile::tempdir().unwrap();
+        let [_, begun, almost, _] = [0, 1, 2, 3].map(|it| write(parent.path(), it, "abc"));
+        for dir in [&begun, &almost] {
+            fs::rename(dir.join(FILE_NAME), dir.join(DELETING)).unwrap();
+        }
+        fs::remove_file(almost.join("shard-1.rdb")).unwrap();
+        assert_eq!(remaining(parent.path(), 3, 2), [0, 3]);
+    }
+}

@@ -1,0 +1,182 @@
+//! The ACL users and the options of a node, and their files in a backup.
+//!
+//! The file of users has the lines of `ACL LIST`. The file of options has one name and one quoted
+//! value per line.
+
+use std::collections::BTreeMap;
+use std::io::Write;
+use std::path::Path;
+
+use futures_util::future::join_all;
+use sha2::{Digest, Sha256};
+use shoal_config::{quote, split_args};
+use shoal_resp::Frame;
+
+use super::destination::Destination;
+use super::manifest::{Attachment, Manifest, hex};
+use crate::console::Console;
+use crate::remote::{Access, Address, Client, Failure, text_of};
+
+/// The names differ from those that a server's own files would have.
+const USERS_FILE: &str = "backup-users.acl";
+const OPTIONS_FILE: &str = "backup-options.conf";
+
+/// ACL users by name.
+pub(super) type Users = BTreeMap<Vec<u8>, User>;
+/// The values of options by name.
+pub(super) type Values = BTreeMap<String, Vec<u8>>;
+
+/// The users and the options of a node or a backup. A part that is unknown is empty.
+#[derive(Default)]
+pub(crate) struct Settings {
+    pub(super) users: Users,
+    pub(super) options: Values,
+}
+
+impl Settings {
+    pub(super) fn read(manifest: &Manifest, dir: &Path) -> Result<Self, String> {
+        let read =
+            |file: &Option<Attachment>| file.as_ref().map_or(Ok(Vec::new()), |it| it.read(dir));
+        Ok(Self {
+            users: parse_users(&read(&manifest.users)?),
+            options: parse_options(&read(&manifest.options)?),
+        })
+    }
+
+    /// Returns the value of an option, unless it is unknown or empty.
+    pub(super) fn option(&self, name: &str) -> Option<&[u8]> {
+        let value = self.options.get(name).filter(|value| !value.is_empty());
+        value.map(Vec::as_slice)
+    }
+}
+
+/// The rules of an ACL user, as `ACL LIST` prints them.
+#[derive(Clone, Eq, PartialEq)]
+pub(super) struct User {
+    pub(super) rules: Vec<Vec<u8>>,
+}
+
+impl User {
+    pub(super) fn has(&self, rule: &[u8]) -> bool {
+        self.rules.iter().any(|own| own == rule)
+    }
+
+    /// Returns `true` if the user accepts any password.
+    pub(super) fn is_open(&self) -> bool {
+        self.has(b"on") && self.has(b"nopass")
+    }
+
+    /// Returns `true` if `password` is one of the user's own.
+    pub(super) fn has_password(&self, password: &[u8]) -> bool {
+        self.has(format!("#{}", hex(Sha256::new_with_prefix(password))).as_bytes())
+    }
+
+    /// Returns the rules that add the hashes of the passwords.
+    pub(super) fn hashes(&self) -> impl Iterator<Item = &Vec<u8>> {
+        self.rules.iter().filter(|rule| rule.starts_with(b"#"))
+    }
+}
+
+/// Saves the users and the options of the first of `primaries`, and lists their files in `manifest`.
+/// A command that the node refuses causes only a warning.
+pub(super) async fn save(
+    access: &Access,
+    primaries: &[Address],
+    destination: &Destination,
+    manifest: &mut Manifest,
+    console: &Console,
+) -> Result<(), String> {
+    let Some((node, others)) = primaries.split_first() else {
+        return Ok(());
+    };
+    let failed = |failure| format!("{node}: {failure}. The backup is incomplete");
+    let mut client = Client::connect(access, node).await.map_err(failed)?;
+    let write = |name: &str, what, rights, content: &Result<Vec<u8>, Failure>| match content {
+        Ok(bytes) => {
+            let mut file = destination.create(name)?;
+            let written = file.write_all(bytes).and_then(|()| file.sync_all());
+            written.map_err(|error| destination.describe(name, &error))?;
+            Ok(Some(Attachment {
+                file: name.into(),
+                node: node.to_string(),
+                bytes: bytes.len() as u64,
+                sha256: hex(Sha256::new_with_prefix(bytes)),
+            }))
+        }
+        Err(Failure::Refused(error)) => {
+            let error = error.replace(char::is_control, "?");
+            console.warn(&format!(
+                "The backup has no {what}, which need {rights} ({node}: {error})"
+            ));
+            Ok(None)
+        }
+        Err(failure) => Err(failed(failure.clone())),
+    };
+    let users = query_users(&mut client).await;
+    manifest.users = write(USERS_FILE, "ACL users", "+acl|list", &users)?;
+    let options = query_options(&mut client).await;
+    manifest.options = write(OPTIONS_FILE, "options", "+config|get", &options)?;
+
+    let Ok(saved) = users.map(|text| parse_users(&text)) else {
+        return Ok(());
+    };
+    let query = async |other| query_users(&mut Client::connect(access, other).await?).await;
+    for (other, text) in others.iter().zip(join_all(others.iter().map(query)).await) {
+        if text.is_ok_and(|text| !parse_users(&text).keys().eq(saved.keys())) {
+            console.warn(&format!(
+                "{other} has other ACL users than {node}, whose users are saved. Run 'shoal doctor'"
+            ));
+        }
+    }
+    Ok(())
+}
+
+/// Returns the node's users in the format of their file.
+pub(super) async fn query_users(client: &mut Client) -> Result<Vec<u8>, Failure> {
+    let reply = client.query_frame(&["ACL", "LIST"]).await?;
+    let lines = reply.as_items().unwrap_or_default().iter();
+    let lines = lines.filter_map(Frame::as_bytes);
+    Ok(lines.flat_map(|line| [line, b"\n"].concat()).collect())
+}
+
+/// Returns the node's options in the format of their file.
+pub(super) async fn query_options(client: &mut Client) -> Result<Vec<u8>, Failure> {
+    let reply = client.query_frame(&["CONFIG", "GET", "*"]).await?;
+    let line = |(name, value): (&Frame, &Frame)| {
+        let mut line = format!("{} ", text_of(name)).into_bytes();
+        quote(value.as_bytes().unwrap_or_default(), &mut line);
+        line.push(b'\n');
+        line
+    };
+    let mut lines = Vec::from_iter(reply.as_pairs().into_iter().flatten().map(line));
+    lines.sort_unstable();
+    Ok(lines.concat())
+}
+
+/// Parses the lines of `ACL LIST`, without the rules that only some servers print and that a new
+/// user has anyway.
+pub(super) fn parse_users(text: &[u8]) -> Users {
+    let user = |line: &[u8]| {
+        let mut words = line.strip_prefix(b"user ")?.split(|byte| *byte == b' ');
+        let name = words.next()?.to_vec();
+        let rules = words.filter(|rule| !matches!(*rule, b"" | b"alldbs" | b"sanitize-payload"));
+        let rules = rules.map(<[u8]>::to_vec).collect();
+        Some((name, User { rules }))
+    };
+    text.split(|byte| *byte == b'\n').filter_map(user).collect()
+}
+
+/// Parses a file of options. An option that has an alias is listed under its main name only.
+pub(super) fn parse_options(text: &[u8]) -> Values {
+    let option = |line: &[u8]| {
+        let [name, value] = <[Vec<u8>; 2]>::try_from(split_args(line)?).ok()?;
+        let name = match shoal_config::options::find(&name) {
+            Some((option, _)) => option.name.to_owned(),
+            None => name.escape_ascii().to_string(),
+        };
+        Some((name, value))
+    };
+    text.split(|byte| *byte == b'\n')
+        .filter_map(option)
+        .collect()
+}
