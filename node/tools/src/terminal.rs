@@ -22,6 +22,19 @@ pub(crate) fn options<T: Parser>() -> T {
     T::parse_from(std::env::args_os().skip(1))
 }
 
+/// Parses a number of milliseconds, or a duration with a unit such as `4s`. Returns milliseconds.
+pub(crate) fn milliseconds(text: &str) -> Result<u32, String> {
+    let with_unit = || {
+        let duration = text.parse::<jiff::SignedDuration>().ok()?;
+        let is_whole = duration.subsec_nanos() % 1_000_000 == 0;
+        u32::try_from(duration.as_millis())
+            .ok()
+            .filter(|_| is_whole)
+    };
+    let parsed = text.parse().ok().or_else(with_unit);
+    parsed.ok_or_else(|| "expected milliseconds, or a duration such as 500ms, 4s or 1m".into())
+}
+
 /// Writes a line to standard output.
 pub(crate) fn print(text: &str) {
     // Unlike `println!`, keep running if the reader has closed the pipe.
@@ -127,6 +140,21 @@ pub(crate) fn run_with_exit_code(
         Err(reason) => {
             print_error(&reason);
             failure
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn duration_with_or_without_a_unit_parses_as_milliseconds() {
+        for (text, millis) in [("4000", 4000), ("4s", 4000), ("1.5s", 1500), ("1m", 60_000)] {
+            assert_eq!(milliseconds(text), Ok(millis));
+        }
+        for text in ["", "s", "-4s", "1.5", "10us", "4 cats", "9999h"] {
+            assert!(milliseconds(text).is_err(), "{text}");
         }
     }
 }

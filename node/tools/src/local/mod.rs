@@ -5,6 +5,7 @@
 
 mod conf;
 mod cut;
+mod directory;
 mod form;
 mod input;
 mod nodes;
@@ -19,6 +20,7 @@ use std::time::{Duration, Instant};
 use clap::Parser;
 use clap::builder::ArgPredicate::IsPresent;
 
+use directory::Shape;
 use nodes::Nodes;
 
 use crate::create::SyncOptions;
@@ -65,9 +67,9 @@ pub(crate) struct Options {
     /// [default: the first free of 7000, 7100, ...].
     #[arg(long)]
     base_port: Option<u16>,
-    /// Node timeout in milliseconds, after which an unreachable node is suspected down [default:
-    /// 2000, or the value saved by CONFIG REWRITE].
-    #[arg(long)]
+    /// Node timeout, in milliseconds or with a unit (4s), after which an unreachable node is
+    /// suspected down [default: 2000, or the value saved by CONFIG REWRITE].
+    #[arg(long, value_parser = terminal::milliseconds)]
     node_timeout: Option<u32>,
     /// Directory for the nodes' files. An existing cluster in it is restarted.
     #[arg(long)]
@@ -103,14 +105,12 @@ impl Options {
     }
 
     fn directory(&self, first_port: u16) -> PathBuf {
-        // The mode is stored in the nodes' files. Separate directories let a user compare clusters
-        // with and without it.
-        let suffix = if self.sync.sync_replication {
-            "-sync"
-        } else {
-            ""
+        let shape = Shape {
+            primaries: self.primaries,
+            replicas: self.replicas,
+            is_sync: self.sync.sync_replication,
         };
-        let default = || std::env::temp_dir().join(format!("shoal-local-{first_port}{suffix}"));
+        let default = || shape.directory(&std::env::temp_dir(), first_port);
         self.dir.clone().unwrap_or_else(default)
     }
 }

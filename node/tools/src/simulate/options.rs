@@ -8,6 +8,8 @@ use shoal_config::read_text;
 use shoal_sim::shoal_slots::SyncMode;
 use shoal_sim::{Action, BuiltInScenario, HostId, Scenario, Step};
 
+use crate::terminal::milliseconds;
+
 /// Simulate a failure scenario on a whole cluster in virtual time, and print the events.
 ///
 /// A scenario file also sets the size of the cluster. Command-line options override the file.
@@ -31,9 +33,9 @@ pub(crate) struct Options {
     /// Seed of the random number generator.
     #[arg(long)]
     seed: Option<u64>,
-    /// Node timeout in milliseconds, after which an unreachable node is suspected down [default:
-    /// 2000].
-    #[arg(long, value_parser = clap::value_parser!(u64).range(100..))]
+    /// Node timeout, in milliseconds or with a unit (4s), after which an unreachable node is
+    /// suspected down [default: 2000].
+    #[arg(long, value_parser = node_timeout)]
     node_timeout: Option<u64>,
     /// Packet loss, in percent.
     #[arg(long, value_parser = clap::value_parser!(u8).range(0..100))]
@@ -143,5 +145,12 @@ impl Options {
         if self.without_rosters {
             options.conf.push_str("cluster-rosters no\n");
         }
+    }
+}
+
+fn node_timeout(text: &str) -> Result<u64, String> {
+    match milliseconds(text)? {
+        ..100 => Err("the minimum is 100ms".into()),
+        millis => Ok(millis.into()),
     }
 }
