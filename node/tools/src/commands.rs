@@ -59,7 +59,7 @@ const SUBCOMMANDS: &[Subcommand] = subcommands! {
         call::Options::command, call::main;
     "backup" "NODE DIR", "Save all shards to a directory",
         backup::Options::command, backup::main;
-    "restore" "DIR NODE", "Load a backup into a cluster",
+    "restore" "DIR NODE", "Load a backup into a cluster or a server",
         import::restore::Options::command, import::restore::main;
     "import" "SOURCE NODE", "Copy a server or an RDB file into a cluster",
         import::Options::command, import::main;
@@ -169,7 +169,7 @@ fn check_rdb_definition() -> Command {
 }
 
 /// Returns the definition of the whole command line.
-fn root() -> Command {
+pub(crate) fn root() -> Command {
     let config = Arg::new("CONFIG").value_hint(clap::ValueHint::FilePath);
     let subcommand = |it: &Subcommand| (it.definition)().name(it.name).about(it.summary);
     Command::new("shoal")
@@ -206,7 +206,7 @@ fn man() -> ExitCode {
         Some(Ok(it)) => (it.definition)().display_name(format!("shoal-{}", it.name)),
         Some(Err(unknown)) => return usage_error(&unknown),
     };
-    match clap_mangen::Man::new(command).render(&mut page) {
+    match crate::man::render(command, subcommand.as_deref(), &mut page) {
         Ok(()) => write_output(&page),
         Err(error) => print_error(&error.to_string()),
     }

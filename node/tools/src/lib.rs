@@ -13,6 +13,7 @@ mod doctor;
 mod import;
 mod lifecycle;
 mod local;
+mod man;
 mod ping;
 mod remote;
 mod simulate;

@@ -43,3 +43,34 @@ fn exit_code_distinguishes_invalid_arguments_from_failures() {
     assert_eq!(exit_code(&["rebalance"]), Some(2));
     assert_eq!(exit_code(&["rebalance", &free_port().to_string()]), Some(1));
 }
+
+#[test]
+fn manual_page_has_exit_status_environment_and_examples() {
+    for args in [&["man"][..], &["man", "call"]] {
+        let page = run(args).1;
+        for part in [
+            "EXIT STATUS",
+            "ENVIRONMENT",
+            "SHOAL_OTHER_PASS",
+            "EXAMPLES",
+            "shoal call db1",
+        ] {
+            assert_contains!(page, part);
+        }
+    }
+    assert!(!run(&["man", "check-rdb"]).1.contains("ENVIRONMENT"));
+}
+
+#[test]
+fn node_timeout_with_a_unit_is_accepted() {
+    let (ok, output) = run(&["simulate", "--node-timeout", "4s"]);
+    assert!(
+        ok && output.contains("cluster-node-timeout 4000"),
+        "{output}"
+    );
+    // The voters are checked after the arguments are parsed, and before a node starts.
+    assert_eq!(
+        exit_code(&["local", "--node-timeout", "4s", "--voters", "99"]),
+        Some(1)
+    );
+}
