@@ -1,4 +1,4 @@
-//! The container entrypoint and the Grafana dashboard.
+//! The container entrypoint, the Debian package and the Grafana dashboard.
 
 use std::fs::{Permissions, set_permissions, write};
 use std::os::unix::fs::PermissionsExt;
@@ -7,7 +7,7 @@ use std::process::Command;
 use serde_json::{Value, json};
 
 use crate::harness::cluster::run_to_end;
-use crate::harness::tool;
+use crate::harness::{shoal, tool};
 
 #[test]
 fn entrypoint_runs_shoal_without_protected_mode_unless_a_file_sets_it() {
@@ -40,6 +40,29 @@ fn entrypoint_runs_shoal_without_protected_mode_unless_a_file_sets_it() {
         command.args(args.split_whitespace()).current_dir(&dir);
         assert_eq!(run_to_end(command).1.trim(), expected);
     }
+}
+
+#[test]
+fn debian_package_has_its_generated_files_and_a_changelog_of_this_version() {
+    let (dir, root) = (tempfile::tempdir().unwrap(), env!("CARGO_MANIFEST_DIR"));
+    std::os::unix::fs::symlink(shoal(), dir.path().join("shoal")).unwrap();
+    let mut command = Command::new(format!("{root}/packaging/debian/generate"));
+    command.arg(dir.path());
+    let (ok, output) = run_to_end(command);
+    assert!(ok, "{output}");
+    let assets = include_str!("../../Cargo.toml")
+        .split("[\"target/release/")
+        .skip(1);
+    let assets = Vec::from_iter(assets.filter_map(|rest| rest.split('"').next()));
+    assert_eq!(assets.len(), 5);
+    for asset in assets {
+        for name in ["shoal", "shoal-backup"] {
+            let path = dir.path().join(asset.replace('*', name));
+            assert!(path.metadata().unwrap().len() > 0, "{asset}");
+        }
+    }
+    let first = format!("shoal ({}-1)", env!("CARGO_PKG_VERSION"));
+    assert!(include_str!("../../packaging/debian/changelog").starts_with(&first));
 }
 
 /// Nodes export only the histogram buckets that they have used, so their buckets cannot be added.
