@@ -1,7 +1,7 @@
 # The Shoal container image. It uses the same port, volume, user ID and way of passing options as
 # the official redis image.
 #
-#   podman build --format docker -t shoal .
+#   podman build --format docker --build-arg SHOAL_COMMIT=$(git rev-parse HEAD) -t shoal .
 #   podman run -d --name shoal -p 6379:6379 -v shoal:/data shoal --appendonly yes
 #
 # docker accepts the same arguments, except `--format`, without which podman drops the health check.
@@ -11,6 +11,8 @@ ARG BINARY=compiled
 FROM docker.io/library/rust:1-bookworm AS compiled
 WORKDIR /source
 COPY . .
+# The build context has no .git directory.
+ARG SHOAL_COMMIT
 RUN cargo build --release --locked && strip -o /shoal target/release/shoal
 
 FROM docker.io/library/debian:bookworm-slim AS ready

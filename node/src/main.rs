@@ -11,7 +11,13 @@ use std::os::unix::ffi::OsStringExt;
 use std::path::Path;
 use std::process::ExitCode;
 
-use shoal_config::REDIS_VERSION;
+use shoal_config::{Commit, REDIS_VERSION};
+
+/// The commit that `build.rs` has found.
+const COMMIT: Commit = Commit::new(
+    env!("SHOAL_BUILD_COMMIT"),
+    matches!(env!("SHOAL_BUILD_DIRTY").as_bytes(), b"true"),
+);
 
 const USAGE: &str = "\
 Usage: shoal [/path/to/redis.conf] [-] [--option value ...]
@@ -60,7 +66,9 @@ fn main() -> ExitCode {
         Some(b"-h" | b"--help" | b"help") => {
             print(&[USAGE, &shoal_tools::summary(), EXAMPLES].concat())
         }
-        _ => shoal_tools::dispatch().unwrap_or_else(|| shoal_server::main(&args)),
+        _ => {
+            shoal_tools::dispatch().unwrap_or_else(|| shoal_server::main_with_commit(&args, COMMIT))
+        }
     }
 }
 
@@ -78,7 +86,8 @@ fn to_strings(args: &[Vec<u8>]) -> Vec<String> {
     args.iter().map(text).collect()
 }
 
-/// Prints the output of `--version`. External tools expect `v=` followed by a Redis version.
+/// Prints the output of `--version`. External tools expect `v=` followed by a Redis version. Add
+/// new fields at the end, because scripts select fields by position.
 fn print_version() -> ExitCode {
     let malloc = if cfg!(feature = "jemalloc") {
         "jemalloc"
@@ -87,7 +96,7 @@ fn print_version() -> ExitCode {
     };
     let version = env!("CARGO_PKG_VERSION");
     print(&format!(
-        "Redis server v={REDIS_VERSION} shoal={version} malloc={malloc} bits={}\n",
+        "Redis server v={REDIS_VERSION} shoal={version} malloc={malloc} bits={} sha={COMMIT}\n",
         usize::BITS
     ))
 }

@@ -5,6 +5,7 @@ mod append_only;
 mod args;
 mod check;
 mod comment;
+mod commit;
 mod compat;
 mod config;
 mod error;
@@ -31,6 +32,7 @@ mod value;
 
 pub use append_only::{AppendFsync, AppendOnly};
 pub use args::CommandLine;
+pub use commit::Commit;
 #[expect(deprecated, reason = "existing programs use them")]
 pub use compat::{
     Change, NamedPlace, OptionId, OptionSpec, Seed, TABLE, lookup, processors, split_words,

@@ -22,6 +22,8 @@ const VERSION_MAX: usize = 32;
 pub(crate) struct NodeInfo {
     /// `redis`, `valkey` or `shoal`, followed by the version.
     pub(crate) server: Option<String>,
+    /// A description of the commit that a Shoal server was built from.
+    pub(crate) build: Option<String>,
     /// The server's clock, as Unix time in microseconds.
     pub(crate) clock: Option<u64>,
     pub(crate) clients: Option<u64>,
@@ -67,6 +69,7 @@ impl NodeInfo {
             .zip(info.number("used_cpu_user"));
         Self {
             server,
+            build: info.get("shoal_version").map(|_| describe_commit(info)),
             clock: info.number("server_time_usec"),
             clients: info.number("connected_clients"),
             clients_max: info.number("maxclients"),
@@ -86,6 +89,14 @@ impl NodeInfo {
             offset: info.number("master_repl_offset"),
             sync: SyncStatus::parse(info),
         }
+    }
+}
+
+fn describe_commit(info: &Info) -> String {
+    match (info.get("redis_git_sha1"), info.get("redis_git_dirty")) {
+        (None | Some("00000000"), _) => "an unknown commit".into(),
+        (Some(id), Some("1")) => format!("commit {id:.VERSION_MAX$} with changes"),
+        (Some(id), _) => format!("commit {id:.VERSION_MAX$}"),
     }
 }
 

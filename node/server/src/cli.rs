@@ -2,12 +2,26 @@
 
 use std::io::Read;
 use std::process::ExitCode;
+use std::sync::OnceLock;
 
-use shoal_config::{CommandLine, FatalError};
+use shoal_config::{CommandLine, Commit, FatalError};
 
 use crate::process::{Supervisor, daemon};
 use crate::working_dir::WorkingDir;
 use crate::{Builder, Exit, ProcessControl, log};
+
+static COMMIT: OnceLock<Commit> = OnceLock::new();
+
+/// Like [`main`], but reports `commit` as the source of the binary, in the log and in `INFO`.
+pub fn main_with_commit(args: &[Vec<u8>], commit: Commit) -> ExitCode {
+    COMMIT.get_or_init(|| commit);
+    main(args)
+}
+
+/// Returns the commit of this binary, which is unknown unless [`main_with_commit`] was called.
+pub(crate) fn commit() -> Commit {
+    COMMIT.get().copied().unwrap_or_default()
+}
 
 /// Runs a node as redis-server does. `args` are the command-line arguments after the program name.
 ///

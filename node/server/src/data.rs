@@ -219,6 +219,7 @@ impl Data {
     ) {
         stats::refresh_cpu_time(&mut info);
         self.plane.lock().set_process_info(info.clone());
+        self.plane.lock().set_commit(crate::cli::commit());
         self.plane
             .lock()
             .set_memory_stats(stats::memory(&Probe::default()));

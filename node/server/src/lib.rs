@@ -53,7 +53,7 @@ mod tls;
 mod working_dir;
 
 pub use builder::Builder;
-pub use cli::main;
+pub use cli::{main, main_with_commit};
 pub use error::{Exit, ShutdownError, StartError, StartErrorKind};
 pub use process::ProcessControl;
 pub use server::{Addresses, Server};

@@ -15,9 +15,12 @@ use crate::{ProcessControl, descriptors, log};
 pub(crate) fn log_banner(warnings: Option<&[String]>) {
     let (version, pid) = (env!("CARGO_PKG_VERSION"), std::process::id());
     log::notice("oO0OoO0OoO0Oo Shoal is starting oO0OoO0OoO0Oo");
-    let bits = usize::BITS;
+    let (bits, commit) = (usize::BITS, crate::cli::commit());
     log::notice(&format!(
-        "Redis version={REDIS_VERSION}, shoal={version}, bits={bits}, pid={pid}, just started"
+        "Redis version={REDIS_VERSION}, shoal={version}, bits={bits}, commit={}, modified={}, \
+         pid={pid}, just started",
+        commit.id,
+        u8::from(commit.is_dirty)
     ));
     if warnings.is_none() {
         log::warning(

@@ -13,6 +13,7 @@ mod harness;
 
 mod append_only;
 mod bad_input;
+mod build_identity;
 mod capture;
 mod check_aof;
 mod cluster;

@@ -55,7 +55,7 @@ use bytes::Bytes;
 use rand_core::{Rng, SeedableRng};
 use rand_pcg::Pcg64Mcg;
 use shoal_acl::{Policy, User};
-use shoal_config::Config;
+use shoal_config::{Commit, Config};
 use shoal_keyspace::command::CommandSpec;
 use shoal_keyspace::{Effects, Keyspace};
 use shoal_replication::Primary;
@@ -252,6 +252,7 @@ pub struct DataPlane {
     outbox: Outbox,
     aof: aof::Aof,
     process: ProcessInfo,
+    commit: Commit,
     /// The server, client and CA certificates, for `INFO tls`.
     certificates: [Option<CertificateInfo>; 3],
     io_threads: usize,
@@ -371,6 +372,7 @@ impl DataPlane {
             outbox: Outbox::new(now),
             aof,
             process: ProcessInfo::default(),
+            commit: Commit::default(),
             certificates: Default::default(),
             io_threads: 1,
             pending_options: driver_options::PendingChanges::new(),
@@ -792,6 +794,11 @@ impl DataPlane {
     pub fn set_process_info(&mut self, info: ProcessInfo) {
         self.aof.set_pid(info.pid);
         self.process = info;
+    }
+
+    /// Sets the commit that `INFO` reports as `redis_git_sha1` and `redis_git_dirty`.
+    pub const fn set_commit(&mut self, commit: Commit) {
+        self.commit = commit;
     }
 
     /// Sets the certificates that `INFO tls` reports. `ca` is the CA certificate that expires

@@ -4,6 +4,7 @@
 //! each problem. A finding's advice names only commands that the manual documents.
 
 mod access;
+mod builds;
 mod inspection;
 mod nodes;
 mod placement;
@@ -68,6 +69,7 @@ const COMMON_RULES: &[Rule] = &[
     access::libraries,
     placement::same_host,
     placement::same_zone,
+    builds::differ,
     nodes::clocks,
     settings::differ,
 ];

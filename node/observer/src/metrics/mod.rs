@@ -175,8 +175,12 @@ impl Page {
             self.gauge("instance_info", &about.map(|field| (field, of(field))), 1);
         }
         if let Some(version) = info.get("shoal_version") {
-            self.families
-                .add(Gauge, "shoal_build_info", &[("version", version)], 1);
+            let labels = [
+                ("version", version),
+                ("commit", of("redis_git_sha1")),
+                ("dirty", of("redis_git_dirty")),
+            ];
+            self.families.add(Gauge, "shoal_build_info", &labels, 1);
         }
     }
 

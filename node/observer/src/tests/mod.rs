@@ -1,5 +1,6 @@
 //! Tests of the observer against mock servers that replay captured replies.
 
+mod builds;
 mod doctor;
 pub(crate) mod replies;
 mod standalone;
