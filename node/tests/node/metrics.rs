@@ -10,6 +10,30 @@ use shoal_observer::metrics::{COMMANDS, page};
 use crate::harness::cluster::{Cluster, wait_long};
 use crate::harness::{Client, Server, WAIT_TIMEOUT, free_port, skip, tool, wait_for};
 
+/// The names that `promtool` objects to, and that are kept because redis_exporter uses them.
+const UNCONVENTIONAL_NAMES: [&str; 20] = [
+    "redis_aof_current_rewrite_duration_sec",
+    "redis_aof_last_rewrite_duration_sec",
+    "redis_cluster_messages_received_total",
+    "redis_cluster_messages_sent_total",
+    "redis_current_eviction_exceeded_time_ms",
+    "redis_dump_payload_sanitizations",
+    "redis_eviction_exceeded_time_ms_total",
+    "redis_expire_cycle_cpu_time_ms_total",
+    "redis_instantaneous_eventloop_cycles_per_sec",
+    "redis_io_threaded_reads_processed",
+    "redis_io_threaded_writes_processed",
+    "redis_memory_used_vm_total",
+    "redis_migrate_cached_sockets_total",
+    "redis_rdb_current_bgsave_duration_sec",
+    "redis_rdb_last_bgsave_duration_sec",
+    "redis_rdb_saves_total",
+    "redis_total_error_replies",
+    "redis_total_reads_processed",
+    "redis_total_writes_processed",
+    "redis_unexpected_error_replies",
+];
+
 /// Sends an HTTP GET request, and returns the status code and body.
 pub(crate) fn get(port: u16, path: &str) -> (u16, String) {
     let mut stream = TcpStream::connect(("127.0.0.1", port)).unwrap();
@@ -191,10 +215,19 @@ fn assert_valid_labels(mut labels: &str) {
 /// Checks a page against Prometheus' text format, and with `promtool` if it is installed.
 fn assert_valid(page: &str) {
     let (mut families, mut seen) = (BTreeSet::new(), BTreeSet::new());
+    let mut described = None;
     for line in page.lines() {
+        if let Some(help) = line.strip_prefix("# HELP ") {
+            let (name, text) = help.split_once(' ').unwrap();
+            let is_placeholder = text.starts_with("The server's field");
+            assert!(!is_placeholder, "add {name} to metrics/help.rs");
+            described = Some(name);
+            continue;
+        }
         if let Some(declaration) = line.strip_prefix("# TYPE ") {
             let (name, _) = declaration.split_once(' ').unwrap();
             assert!(is_name(name) && families.insert(name), "{line}");
+            assert_eq!(described, Some(name));
             continue;
         }
         let (series, value) = line.rsplit_once(' ').unwrap();
@@ -216,10 +249,13 @@ fn assert_valid(page: &str) {
     let stdin = check.stdin.as_mut().unwrap();
     stdin.write_all(page.as_bytes()).unwrap();
     let output = check.wait_with_output().unwrap();
-    // Accept exit status 3, with which `promtool` reports only advice on metric names. Shoal uses
-    // the names of redis_exporter, which do not follow that advice.
+    // Exit status 3 means that the page parses, and that each line of the output is advice.
     let errors = String::from_utf8_lossy(&output.stderr);
     assert!(matches!(output.status.code(), Some(0 | 3)), "{errors}");
+    for advice in errors.lines() {
+        let (name, _) = advice.split_once(' ').unwrap();
+        assert!(UNCONVENTIONAL_NAMES.contains(&name), "{advice}");
+    }
 }
 
 #[test]
@@ -253,6 +289,25 @@ fn metrics_page_stays_valid_after_a_failover_a_slot_migration_and_script_errors(
         pages += &page;
     }
     assert!(pages.contains("\nredis_cluster_stats_messages_auth_req_sent "));
+}
+
+#[test]
+fn every_metric_has_help_and_promtool_objects_only_to_names_of_redis_exporter() {
+    let port = free_port();
+    let options = ["--appendonly", "yes", "--enable-debug-command", "yes"];
+    let port_text = port.to_string();
+    let options = [&options[..], &["--metrics-port", &port_text]].concat();
+    let (mut pages, starters) = (String::new(), [Server::start, Server::start_node]);
+    for start in starters {
+        let server = start(&options);
+        generate_activity(&mut server.client());
+        let (_, page) = get(port, "/metrics");
+        assert_valid(&page);
+        pages += &page;
+    }
+    for name in UNCONVENTIONAL_NAMES {
+        assert_contains!(pages, &format!("\n# TYPE {name} "));
+    }
 }
 
 #[test]

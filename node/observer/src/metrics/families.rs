@@ -1,7 +1,9 @@
-//! The Prometheus text format, which groups samples by metric name under a `# TYPE` line.
+//! The Prometheus text format, which groups samples by metric name under `# HELP` and `# TYPE`.
 
 use core::fmt::{Display, Write};
 use std::collections::{BTreeMap, BTreeSet};
+
+use super::help::help;
 
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) enum Kind {
@@ -93,6 +95,7 @@ impl Families {
     pub(super) fn text(&self) -> String {
         let mut text = String::new();
         for (name, family) in &self.0 {
+            let _ = writeln!(text, "# HELP {name} {}", help(name));
             let _ = writeln!(text, "# TYPE {name} {}", family.kind.name());
             text.push_str(&family.samples);
         }
@@ -122,7 +125,9 @@ mod tests {
         families.add(Kind::Gauge, "keys", &[("db", "db0")], 3);
         families.add(Kind::Counter, "hits", &[], 7);
         families.add(Kind::Gauge, "keys", &[("db", "a\"\n\\"), ("of", "b")], 0.5);
-        let expected = "# TYPE hits counter\nhits 7\n# TYPE keys gauge\nkeys{db=\"db0\"} 3\n\
+        let expected = "# HELP hits The server's field hits.\n# TYPE hits counter\nhits 7\n\
+                        # HELP keys The server's field keys.\n\
+                        # TYPE keys gauge\nkeys{db=\"db0\"} 3\n\
                         keys{db=\"a\\\"\\n\\\\\",of=\"b\"} 0.5\n";
         assert_eq!(families.text(), expected);
     }
@@ -134,7 +139,8 @@ mod tests {
         families.add(Kind::Gauge, "auth_req___", &[], 2);
         families.add(Kind::Gauge, "empty", &[], "");
         families.add(Kind::Gauge, "text", &[], "1 x");
-        let expected = "# TYPE auth_req___ gauge\nauth_req___ 1\n";
+        let expected = "# HELP auth_req___ The server's field auth_req___.\n\
+                        # TYPE auth_req___ gauge\nauth_req___ 1\n";
         assert_eq!(families.text(), expected);
     }
 }

@@ -2,6 +2,9 @@
 //! replies, so that existing dashboards and alerts keep working.
 
 mod families;
+mod help;
+#[cfg(test)]
+mod reference;
 mod series;
 mod sync;
 
@@ -409,6 +412,8 @@ mod tests {
 
     #[test]
     fn metrics_page_reports_only_that_the_server_is_down_if_the_server_did_not_reply() {
-        assert_eq!(page(0, &[]), "# TYPE redis_up gauge\nredis_up 0\n");
+        let expected = "# HELP redis_up 1 if the server replied to `INFO`, otherwise 0.\n\
+                        # TYPE redis_up gauge\nredis_up 0\n";
+        assert_eq!(page(0, &[]), expected);
     }
 }

@@ -172,6 +172,7 @@ pub(super) fn series(field: &str) -> Option<(Kind, &str)> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::metrics::help::HELP;
 
     #[test]
     fn series_table_is_sorted_with_unique_names() {
@@ -180,5 +181,13 @@ mod tests {
         names.sort_unstable();
         names.dedup();
         assert_eq!(names.len(), SERIES.len());
+    }
+
+    #[test]
+    fn every_series_has_a_description() {
+        for (.., name) in SERIES {
+            let name = format!("redis_{name}");
+            assert!(HELP.iter().any(|(known, _)| *known == name), "{name}");
+        }
     }
 }

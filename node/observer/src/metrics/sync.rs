@@ -47,3 +47,19 @@ pub(super) fn add(families: &mut Families, info: &Info) {
         families.add(Gauge, "shoal_sync_commit_lag_seconds", &[], millis / 1e3);
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_sync_metric_has_a_description() {
+        let fields = String::from_iter(SERIES.map(|(field, ..)| format!("{field}:1\n")));
+        let info = Info::new(fields + "sync_replication:yes\nsync_commit_lag_ms:1");
+        let mut families = Families::default();
+        add(&mut families, &info);
+        let page = families.text();
+        assert_eq!(page.matches("# HELP ").count(), SERIES.len() + 3);
+        assert!(!page.contains("The server's field"), "{page}");
+    }
+}
