@@ -14,6 +14,7 @@ use crate::message::sync::SyncStatus;
 use crate::message::voters::Voters;
 use crate::message::{self, Health, Move, Role};
 use crate::migration::{self, Migration};
+use crate::when::When;
 
 /// The current state of the observed cluster.
 #[derive(Clone, Debug, Default)]
@@ -143,10 +144,7 @@ impl ClusterView {
             return served;
         }
         for (id, line) in &self.lines {
-            let gone = |member: &Member| {
-                (member.is_unreachable() && member.reached && !member.rejects_login())
-                    || member.is_loading()
-            };
+            let gone = |member: &Member| member.has_stopped() || member.is_loading();
             let gone = self.members.get(id).is_some_and(gone);
             let refuses = self.sync(*id).is_some_and(SyncStatus::refuses_commands);
             if !gone && !refuses && !is(line, NodeFlags::FAIL) {
@@ -154,6 +152,34 @@ impl ClusterView {
             }
         }
         served
+    }
+
+    /// Returns when the outage began that was `detected`. `reference` is the node that has reported
+    /// the topology.
+    ///
+    /// A primary that is down worked at its last response. If it is flagged, it was down when the
+    /// reference node sent the ping that is still unanswered.
+    pub(crate) fn outage_onset(&self, detected: When, reference: Option<NodeId>) -> When {
+        let ahead = reference.and_then(|id| self.members.get(&id)?.clock_ahead);
+        let When {
+            mut earliest,
+            mut latest,
+        } = detected;
+        for line in self.owners() {
+            let Some(member) = self.members.get(&line.id) else {
+                continue;
+            };
+            let is_flagged = is(line, NodeFlags::FAIL)
+                || (is(line, NodeFlags::PFAIL) && member.is_unreachable());
+            if is_flagged || member.has_stopped() {
+                earliest = earliest.min(member.responded_at);
+            }
+            if is_flagged && line.ping_sent.0 > 0 {
+                let sent = line.ping_sent.0.saturating_sub(ahead.unwrap_or(0) / 1000);
+                latest = latest.min(sent.try_into().unwrap_or(latest));
+            }
+        }
+        When::between(earliest, latest.max(earliest.unwrap_or(0)))
     }
 
     /// Returns `true` if all slots are served and all nodes are healthy and replicating.

@@ -4,7 +4,7 @@ use shoal_resp::Frame;
 use shoal_slots::NodeId;
 
 use crate::message::Kind;
-use crate::timeline::Timeline;
+use crate::timeline::{Flag, Report, Timeline};
 
 /// The maximum age of a `CLUSTER EVENTS` entry, in milliseconds. Older entries are not reported.
 const AGE_MAX: u64 = 3_600_000;
@@ -40,11 +40,17 @@ pub(crate) fn record(
         let nodes = nodes.filter_map(|node| NodeId::parse(node.as_bytes()?).ok());
         let nodes: Vec<NodeId> = nodes.collect();
         let text = String::from_utf8_lossy(text.as_bytes().unwrap_or_default()).into_owned();
+        let report = |flag, node: &NodeId| Report {
+            at,
+            flag,
+            node: *node,
+            by,
+        };
         match (name.as_bytes().unwrap_or_default(), nodes.as_slice()) {
-            (b"suspected", [node]) => timeline.suspected(at, *node, by),
-            (b"trusted", [node]) => timeline.trusted(at, *node, by),
-            (b"failed", [node]) => timeline.failed(at, *node),
-            (b"recovered", [node]) => timeline.recovered(at, *node),
+            (b"suspected", [node]) => timeline.report(report(Flag::Suspected, node)),
+            (b"trusted", [node]) => timeline.report(report(Flag::Trusted, node)),
+            (b"failed", [node]) => timeline.report(report(Flag::Failed, node)),
+            (b"recovered", [node]) => timeline.report(report(Flag::Recovered, node)),
             (b"stands", _) => timeline.emit(at, Kind::Stands, &[by], String::new()),
             (b"voted", [candidate]) => {
                 timeline.emit(at, Kind::Voted, &[by, *candidate], String::new());

@@ -21,12 +21,14 @@ mod status;
 #[cfg(test)]
 mod tests;
 mod timeline;
+mod when;
 
 #[doc(hidden)]
 #[allow(deprecated, reason = "re-exports the old names")]
 pub use compat::{Answer, Question};
 pub use doctor::unexamined::Unexamined;
 pub use info::{Info, is_monitoring_command};
+pub use message::inferred::Inferred;
 pub use message::sync::{SyncReplication, SyncState, SyncStatus};
 pub use message::voters::{Voter, VoterHealth, VoterMode, Voters};
 pub use message::{

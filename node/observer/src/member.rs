@@ -25,8 +25,8 @@ pub(crate) struct Member {
     /// Whether `address` was supplied by the user as a seed, rather than learned from
     /// `CLUSTER NODES`.
     pub(crate) is_seed: bool,
-    /// Whether the node has ever responded.
-    pub(crate) reached: bool,
+    /// The Unix time in milliseconds of the node's last response, if it has ever responded.
+    pub(crate) responded_at: Option<u64>,
     /// Whether the topology reflects the outcome of a request to this standalone server.
     pub(crate) has_confirmed_role: bool,
     /// Whether `CLUSTER INFO` shows that voter mode is on.
@@ -159,6 +159,11 @@ impl Member {
     pub(crate) fn rejects_login(&self) -> bool {
         let is_about_login = |why| matches!(error_code(why), Some("NOAUTH" | "WRONGPASS"));
         matches!(&self.contact, Contact::Failed(why) if is_about_login(why))
+    }
+
+    /// Returns `true` if the node has responded before, and has stopped since.
+    pub(crate) fn has_stopped(&self) -> bool {
+        self.is_unreachable() && self.responded_at.is_some() && !self.rejects_login()
     }
 
     pub(crate) fn is_loading(&self) -> bool {

@@ -26,7 +26,7 @@ async function aFailoverCanBeRead(page) {
   await says(events, `${address} marked as failed`);
   await says(events, /started an election\s*\d votes? received/);
   await says(events, "promoted to primary");
-  await says(events, /All slots are served again after an outage of \d+\.\d\d s/);
+  await says(events, /All slots are served again after an outage of (at least )?\d+\.\d\d s/);
   await says(state, "All slots are served");
   // Another node has its place, and what is wrong now is said with what to do about it.
   await shard.locator("li.owner:not(.gone)").waitFor();

@@ -173,7 +173,7 @@ fn unreachable(cluster: &ClusterView, id: NodeId, member: &Member, why: &str) ->
         info.is_some_and(|info| info.link_up == Some(false))
     };
     // A crash closes the node's links at once, long before the node timeout.
-    let seems_down = member.reached
+    let seems_down = member.responded_at.is_some()
         || line.is_some_and(|line| !line.connected)
         || cluster.replicas(id).any(has_lost_link);
     if !seems_down {

@@ -1,6 +1,7 @@
 //! The messages that describe a cluster. Timestamps are in milliseconds since the Unix epoch, or
 //! since the start of a simulation. Unknown values are omitted when serialized.
 
+pub(crate) mod inferred;
 pub(crate) mod sync;
 pub(crate) mod voters;
 
@@ -10,6 +11,7 @@ use serde::Serialize;
 use shoal_slots::SLOT_COUNT;
 
 use crate::migration::Migrations;
+use inferred::Inferred;
 use sync::SyncReplication;
 use voters::Voters;
 
@@ -21,7 +23,7 @@ pub type NodeId = String;
 /// To reconstruct the state of the cluster, a consumer keeps:
 ///
 /// - the latest state of each node, from `Nodes` messages;
-/// - every `Event`;
+/// - every `Event`, with the `Inferred` message that may precede it;
 /// - the latest message of each other variant.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(tag = "what", rename_all = "kebab-case")]
@@ -47,6 +49,8 @@ pub enum Message {
     Voters(Voters),
     /// The sync sets and the commit lag. Sent only if synchronous replication is on, or has been.
     SyncReplication(SyncReplication),
+    /// The time or the duration of the next `Event` is not exact.
+    Inferred(Inferred),
 }
 
 /// A notice that the nodes are a standalone server and its replicas.
@@ -213,7 +217,7 @@ pub enum Health {
 /// An event in the cluster.
 #[derive(Clone, Debug, Eq, PartialEq, Serialize)]
 pub struct Event {
-    /// The timestamp in milliseconds.
+    /// The timestamp in milliseconds. See [`Inferred`] for events whose time is not exact.
     pub at: u64,
     /// The kind of event.
     pub kind: Kind,

@@ -438,7 +438,7 @@ impl Observer {
                 if let Some(member) = self.cluster.members.get_mut(&id) {
                     let changed = member.is_unreachable();
                     member.contact = Contact::Responded;
-                    member.reached = true;
+                    member.responded_at = Some(millis(now));
                     if request.queries.iter().all(|query| query.is_cheap()) {
                         member.latency = Some(took);
                     }
@@ -646,7 +646,7 @@ impl Observer {
         let at = millis(now);
         let before = core::mem::take(&mut self.cluster.lines);
         if is_initial {
-            self.timeline.begin(at, &lines);
+            self.timeline.begin(at, by, &lines);
         } else {
             self.timeline.compare(at, by, &before, &lines);
         }
@@ -754,7 +754,8 @@ impl Observer {
             return;
         }
         let served = self.cluster.served();
-        self.timeline.served(millis(now), &served);
+        let onset = |detected| self.cluster.outage_onset(detected, self.reference);
+        self.timeline.served(millis(now), &served, onset);
         let summary = Cluster {
             at: millis(now),
             name: self.seeds.first().cloned().unwrap_or_default(),
@@ -774,12 +775,20 @@ impl Observer {
 
     fn collect_messages(&mut self, now: Now) {
         let at = millis(now);
+        // The request that completes a node's discovery also contains `CLUSTER EVENTS`.
+        if self
+            .timeline
+            .can_catch_up(at, || self.is_discovery_complete())
+        {
+            self.timeline.catch_up();
+            self.count_served(now);
+        }
         if self.timeline.is_disrupted() {
             self.timeline
                 .report_if_healthy(at, self.cluster.is_healthy());
         }
-        while let Some(event) = self.timeline.poll() {
-            self.messages.push_back(Message::Event(event));
+        while let Some(message) = self.timeline.poll() {
+            self.messages.push_back(message);
             self.boost_polling(now);
             self.next_batch = now.instant;
         }

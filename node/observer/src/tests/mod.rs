@@ -5,6 +5,7 @@ mod doctor;
 pub(crate) mod replies;
 mod standalone;
 mod sync;
+mod times;
 mod voters;
 
 use core::time::Duration;

@@ -185,7 +185,7 @@ impl FeedTask {
         };
         // Add only events and cluster summaries to the history that new subscribers receive. For all
         // other messages, a new subscriber needs only the latest one.
-        if let Message::Event(_) | Message::Cluster(_) = message {
+        if let Message::Event(_) | Message::Inferred(_) | Message::Cluster(_) = message {
             let now = unix_micros() / 1000;
             self.history.push(now, entry.clone());
         }

@@ -6,11 +6,12 @@ use indicatif::{BinaryBytes, HumanCount};
 use jiff::{Timestamp, tz::TimeZone};
 use serde_json::{Value, json};
 use shoal_observer::{
-    Cluster, Event, Finding, Health, Kind, Message, Migration, Node, NodeId, Observer, Role, Voters,
+    Cluster, Finding, Health, Inferred, Kind, Message, Migration, Node, NodeId, Observer, Role,
+    Voters,
 };
 use shoal_slots::SLOT_COUNT;
 
-use super::history::History;
+use super::history::{Entry, History};
 use crate::doctor::count_problems;
 use crate::terminal::plural;
 
@@ -30,6 +31,8 @@ pub(super) struct Board {
     /// The error code, such as `NOAUTH`, of each node that rejects all commands or `INFO`.
     error_codes: BTreeMap<NodeId, String>,
     history: History,
+    /// The notice that applies to the next event.
+    inferred: Option<Inferred>,
     findings: Vec<Finding>,
     migrations: Vec<Migration>,
     voters: Voters,
@@ -60,7 +63,10 @@ impl Board {
                 }
             }
             // Skip server log lines, because the screen has no room for them.
-            Message::Event(event) if event.kind != Kind::Noted => self.history.insert(event),
+            Message::Event(event) if event.kind != Kind::Noted => {
+                self.history.insert(event, self.inferred.take());
+            }
+            Message::Inferred(inferred) => self.inferred = Some(inferred),
             Message::Findings(findings) => self.findings = findings.findings,
             Message::Voters(voters) => self.voters = voters,
             Message::Migrations(list) => self.migrations = list.migrations,
@@ -88,7 +94,7 @@ impl Board {
         lines.extend(table(&rows));
         let events = self.history.latest(height.saturating_sub(lines.len() + 1));
         lines.push(String::new());
-        lines.extend(events.map(|(after, event)| self.event(after, event)));
+        lines.extend(events.map(|(after, entry)| self.event(after, entry)));
         lines.join("\n").trim_end().into()
     }
 
@@ -115,8 +121,17 @@ impl Board {
             let text = self.migration(it);
             json!({"event": "migration", "source": source, "target": target, "text": text})
         });
-        let events = self.history.latest(usize::MAX).map(|(_, event)| {
-            json!({"event": "history", "unix_millis": event.at, "text": self.describe_event(event)})
+        let events = self.history.latest(usize::MAX).map(|(_, entry)| {
+            let at = entry.event.at;
+            let (earliest, latest) =
+                (entry.inferred).map_or((Some(at), at), |it| (it.earliest, it.latest));
+            json!({
+                "event": "history",
+                "unix_millis": at,
+                "earliest_unix_millis": earliest,
+                "latest_unix_millis": latest,
+                "text": self.describe_event(entry),
+            })
         });
         let done = json!({"event": "done", "text": self.summary()});
         nodes
@@ -225,20 +240,24 @@ impl Board {
     }
 
     /// Formats an event as `12:03:07.512  +2.014 s  promoted to primary: 127.0.0.1:7003`.
-    fn event(&self, after: u64, event: &Event) -> String {
-        let at = i64::try_from(event.at).unwrap_or(i64::MAX);
+    fn event(&self, after: u64, entry: &Entry) -> String {
+        let at = i64::try_from(entry.event.at).unwrap_or(i64::MAX);
         let time = Timestamp::from_millisecond(at).unwrap_or_default();
         let time = time
             .to_zoned(TimeZone::system())
             .strftime("%H:%M:%S%.3f")
             .to_string();
-        let after = after as f64 / 1000.0;
-        format!("  {time} {after:>+9.3} s  {}", self.describe_event(event))
+        let offset = match entry.inferred.map(|it| (it.earliest, it.latest)) {
+            Some((None, _)) => "or earlier".into(),
+            Some((Some(earliest), latest)) if earliest < latest => "or later".into(),
+            _ => format!("{:+.3} s", after as f64 / 1000.0),
+        };
+        format!("  {time} {offset:>11}  {}", self.describe_event(entry))
     }
 
     /// Describes an event, with addresses instead of node IDs.
-    fn describe_event(&self, event: &Event) -> String {
-        let mut event = event.clone();
+    fn describe_event(&self, entry: &Entry) -> String {
+        let mut event = entry.event.clone();
         for id in event.nodes.iter_mut().chain(&mut event.by) {
             if let Some(node) = self.nodes.get(id) {
                 id.clone_from(&node.address);
@@ -249,6 +268,12 @@ impl Board {
             (Kind::Served, true) => "the primary is available".into(),
             (Kind::Replaced, true) => format!("no longer the primary: {}", event.nodes.join(", ")),
             (Kind::Well, true) => "all replicas are connected".into(),
+            (Kind::Served, false) if entry.inferred.is_some() => {
+                // Round down, because the length is a lower bound.
+                let tenths = event.text.parse::<u64>().unwrap_or(0) / 100;
+                let seconds = tenths as f64 / 10.0;
+                format!("all slots are served again after an outage of at least {seconds:.1} s")
+            }
             _ => event.to_string(),
         }
     }
@@ -280,7 +305,7 @@ fn table(rows: &[Vec<String>]) -> impl Iterator<Item = String> {
 
 #[cfg(test)]
 mod tests {
-    use shoal_observer::{Nodes, Now};
+    use shoal_observer::{Event, Nodes, Now};
 
     use super::*;
 
@@ -341,5 +366,35 @@ mod tests {
             lines[7].ends_with("+2.250 s  all slots are served again after an outage of 2.2 s"),
             "{text}"
         );
+    }
+
+    #[test]
+    fn inferred_events_are_shown_with_the_bounds_of_their_time() {
+        let (mut board, observer) = (Board::default(), Observer::new(vec![], Now::default()));
+        for (earliest, latest, kind, text) in [
+            (None, 1_000, Kind::Unserved, "0"),
+            (Some(2_000), 9_000, Kind::Recovered, ""),
+            (Some(5_190), 5_190, Kind::Served, "4190"),
+        ] {
+            let mut inferred = Inferred::default();
+            (inferred.earliest, inferred.latest) = (earliest, latest);
+            board.take(Message::Inferred(inferred), &observer);
+            let event = Event::new(earliest.unwrap_or(latest), kind, ["a"], text);
+            board.take(Message::Event(event), &observer);
+        }
+        let exact = Event::new(6_000, Kind::Failed, ["a"], "");
+        board.take(Message::Event(exact), &observer);
+        let text = board.text(24);
+        for line in [
+            "  or earlier  0 of 16384 slots are served",
+            "    or later  reachable again: a",
+            "+4.190 s  all slots are served again after an outage of at least 4.1 s",
+            "+5.000 s  marked as failed: a",
+        ] {
+            assert!(text.contains(line), "{line}\n{text}");
+        }
+        let json = board.json();
+        assert_eq!(json[0]["earliest_unix_millis"], Value::Null);
+        assert_eq!(json[1]["latest_unix_millis"], 9_000);
     }
 }

@@ -42,6 +42,8 @@ class Cluster {
   #shardOf = new Map();
   #shardCount = 0;
   #eventCount = 0;
+  /** The `inferred` message that applies to the next event. */
+  #inferred = null;
 
   apply(message) {
     this.at = Math.max(this.at, message.at ?? 0);
@@ -67,8 +69,12 @@ class Cluster {
         for (const node of this.nodes.values()) node.sync = this.sync[node.id];
         this.version.nodes += 1;
         break;
+      case "inferred":
+        this.#inferred = message;
+        break;
       case "event":
-        this.#takeEvent(message);
+        this.#takeEvent(message, this.#inferred?.at === message.at ? this.#inferred : null);
+        this.#inferred = null;
         break;
       case "heat":
         this.heat = message;
@@ -177,16 +183,16 @@ class Cluster {
   }
 
   /** Nodes tell what they remember when they are asked: an event may come later than what followed it. */
-  #takeEvent({ at, kind, nodes = [], by = [], text = "" }) {
+  #takeEvent({ at, kind, nodes = [], by = [], text = "" }, inferred) {
     // Skip the result of an action that the observer also reports, as a promotion or a migration.
     if (kind === "done" && nodes.length && !this.simulated) return;
     this.version.events += 1;
     if (this.#addToKnown(at, kind, nodes, by)) return;
-    const event = { key: (this.#eventCount += 1), at, kind, nodes, by: [...by], text, votes: [] };
+    const event = { key: (this.#eventCount += 1), at, kind, nodes, by: [...by], text, votes: [], inferred };
     if (kind === "voted") Object.assign(event, { nodes: [nodes[1]], votes: [nodes[0]] });
-    if (kind === "unserved") this.outage ??= { begin: at };
+    if (kind === "unserved") this.outage ??= { begin: inferred?.latest ?? at, isLonger: Boolean(inferred) };
     if (kind === "served" && this.outage) {
-      event.outage = Number(text) || at - this.outage.begin;
+      event.outage = Number(text) || Math.max(0, at - this.outage.begin);
       this.outage = null;
     }
     const list = kind === "noted" ? this.logs : this.events;
@@ -233,7 +239,9 @@ class Cluster {
   }
 
   /** What was waited for while some slot was not served, one after the other. */
-  partsOf({ at, outage }) {
+  partsOf({ at, outage, inferred }) {
+    // The steps cannot be timed if the end of the outage was not observed.
+    if (inferred && inferred.latest !== at) return [];
     const steps = this.stepsBetween(at - outage, at);
     const parts = [];
     let since = at - outage;
@@ -246,7 +254,7 @@ class Cluster {
     ]) {
       const until = kind === "served" ? at : steps[kind];
       if (until > since) {
-        parts.push({ kind, name, time: until - since });
+        parts.push({ kind, name, time: until - since, isLonger: Boolean(inferred) && !parts.length });
         since = until;
       }
     }

@@ -19,7 +19,7 @@ const EVENTS = {
   promoted: ["▲", ({ nodes }, names) => `${names(nodes)} promoted to primary`],
   replaced: ["▽", ({ nodes }, names) => `${names(nodes)} ${are(nodes)} no longer serving slots`],
   unserved: ["✕", ({ text }, _, { isStandalone }) => (isStandalone ? "The primary is unavailable" : `${number.format(text)} of ${number.format(SLOTS)} slots are served`)],
-  served: ["✓", ({ outage }, _, cluster) => servedText(cluster) + (outage ? ` again after an outage of ${seconds(outage)}` : "")],
+  served: ["✓", ({ outage, inferred }, _, cluster) => servedText(cluster) + (outage ? ` again after an outage of ${elapsed(outage, inferred)}` : "")],
   moved: ["→", ({ nodes, text }, names) => `Slots ${text} moved from ${names(nodes.slice(0, 1))} to ${names(nodes.slice(1))}`],
   well: ["✓", () => "Cluster is healthy: all nodes agree, and all replicas are connected"],
 };
@@ -52,7 +52,7 @@ class EventsView {
     let parts = "[]";
     const update = (event) => {
       mark(row, "class", event.kind);
-      say(time, clock(event.at, this.#cluster.simulated));
+      say(time, boundOf(event) + clock(event.at, this.#cluster.simulated));
       say(sign, (EVENTS[event.kind] ?? ["·"])[0]);
       say(text, this.#sentence(event));
       votes.update(event.votes.map((id) => this.#cluster.nameOf(id)));
@@ -96,6 +96,12 @@ class Votes {
   }
 }
 
+/** Returns the word that precedes an event's time if that time is only a bound. */
+function boundOf({ inferred }) {
+  if (!inferred || inferred.earliest === inferred.latest) return "";
+  return inferred.earliest === undefined ? "before " : "after ";
+}
+
 /** 22.050 as the simulator prints it, or the time of day. */
 function clock(at, simulated) {
   return simulated ? (at / 1000).toFixed(3) : new Date(at).toLocaleTimeString("en-GB");
@@ -105,11 +111,11 @@ function clock(at, simulated) {
 function outageBar(parts) {
   const bar = element("div", { class: "bar", "aria-hidden": "true" });
   const legend = element("ul", { class: "parts" });
-  for (const { kind, name, time } of parts) {
+  for (const { kind, name, time, isLonger } of parts) {
     const piece = element("span", { class: kind });
     piece.style.flexGrow = time;
     bar.append(piece);
-    legend.append(element("li", { class: kind }, element("b", {}, seconds(time)), ` ${name}`));
+    legend.append(element("li", { class: kind }, element("b", {}, elapsed(time, isLonger)), ` ${name}`));
   }
   return element("div", { class: "outage" }, bar, legend);
 }

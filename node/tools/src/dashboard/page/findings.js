@@ -80,12 +80,12 @@ class StateView {
 
 /** For how long clients have missed slots, and what is waited for. */
 function stageOf(cluster, at) {
-  const { begin } = cluster.outage;
+  const { begin, isLonger } = cluster.outage;
   const steps = cluster.stepsBetween(begin, Infinity);
   const waiting = cluster.shards.filter(({ owner }) => owner && !Cluster.answers(owner)).length;
-  const elapsed = seconds(Math.max(0, at - begin));
+  const time = elapsed(Math.max(0, at - begin), isLonger);
   if (!waiting && cluster.shards.some(({ owner }) => owner && Cluster.lacksSyncSet(owner))) {
-    return `for ${elapsed}: waiting for a member of the sync set`;
+    return `for ${time}: waiting for a member of the sync set`;
   }
   const waits = steps.promoted
     ? waiting
@@ -98,5 +98,5 @@ function stageOf(cluster, at) {
         : steps.suspected
           ? "suspected down, waiting for a majority to agree"
           : "failure not detected yet";
-  return `for ${elapsed}: ${waits}`;
+  return `for ${time}: ${waits}`;
 }

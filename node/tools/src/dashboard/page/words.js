@@ -29,6 +29,9 @@ function duration(micros) {
 /** From milliseconds. */
 const seconds = (millis) => `${(millis / 1000).toFixed(2)} s`;
 
+/** Formats milliseconds, which are a lower bound if `isLonger` is true. */
+const elapsed = (millis, isLonger) => (isLonger ? "at least " : "") + seconds(millis);
+
 const plural = (count, one, many) => `${number.format(count)} ${count === 1 ? one : many}`;
 
 /** Slots as ranges: 0–5460, 5462. */
