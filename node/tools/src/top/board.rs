@@ -12,13 +12,15 @@ use shoal_observer::{
 use shoal_slots::SLOT_COUNT;
 
 use super::history::{Entry, History};
+use super::table::Table;
 use crate::doctor::count_problems;
 use crate::terminal::plural;
 
 const HEADINGS: [&str; 9] = [
     "node", "role", "slots", "ops/sec", "cpu", "latency", "memory", "keys", "lag",
 ];
-const SLOTS_COLUMN: usize = 2;
+/// The columns that are omitted if the table is too wide, least important first.
+const OPTIONAL_COLUMNS: [&str; 6] = ["latency", "cpu", "memory", "keys", "slots", "ops/sec"];
 
 /// The cluster state accumulated from the observer's messages.
 #[derive(Default)]
@@ -75,13 +77,13 @@ impl Board {
     }
 
     /// Renders the summary, the table of nodes, the slot migrations, and as many of the latest
-    /// events as fit into `height` lines.
-    pub(super) fn text(&self, height: usize) -> String {
+    /// events as fit into `height` lines. The table is fitted to `width` characters.
+    pub(super) fn text(&self, height: usize, width: usize) -> String {
         let mut rows = vec![Vec::from(HEADINGS.map(str::to_owned))];
         rows.extend(self.by_shard().map(|(indent, node)| self.row(node, indent)));
+        let mut table = Table(rows);
         if self.is_standalone {
-            rows.iter_mut()
-                .for_each(|row| drop(row.remove(SLOTS_COLUMN)));
+            table.remove("slots");
         }
         let mut lines = vec![self.summary()];
         // Migrations precede the table, because a large cluster's table is clipped.
@@ -91,7 +93,7 @@ impl Board {
                 .map(|it| format!("  {}", self.migration(it))),
         );
         lines.push(String::new());
-        lines.extend(table(&rows));
+        lines.extend(table.fit(width, &OPTIONAL_COLUMNS));
         let events = self.history.latest(height.saturating_sub(lines.len() + 1));
         lines.push(String::new());
         lines.extend(events.map(|(after, entry)| self.event(after, entry)));
@@ -286,23 +288,6 @@ fn slot_count(node: &Node) -> u32 {
         .sum()
 }
 
-/// Formats rows as columns of minimal width, with names left-aligned and numbers right-aligned.
-fn table(rows: &[Vec<String>]) -> impl Iterator<Item = String> {
-    let width = |column: usize| {
-        let cells = rows.iter().filter_map(|row| row.get(column));
-        cells.map(|cell| cell.chars().count()).max().unwrap_or(0)
-    };
-    let widths: [usize; HEADINGS.len()] = core::array::from_fn(width);
-    rows.iter().map(move |row| {
-        let cells = row.iter().zip(widths).enumerate();
-        let cells = cells.map(|(column, (text, width))| match column {
-            0 | 1 => format!("{text:<width$}"),
-            _ => format!("{text:>width$}"),
-        });
-        cells.collect::<Vec<_>>().join("  ").trim_end().to_owned()
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use shoal_observer::{Event, Nodes, Now};
@@ -343,12 +328,12 @@ mod tests {
         let event = |at, kind, text: &str| Message::Event(Event::new(at, kind, ["1"], text));
         board.take(event(7_250, Kind::Served, "2250"), &observer);
         board.take(event(5_000, Kind::Failed, ""), &observer);
-        let clipped = board.text(7);
+        let clipped = board.text(7, 100);
         assert!(
             clipped.lines().count() == 7 && clipped.ends_with("2.2 s"),
             "{clipped}"
         );
-        let text = board.text(24);
+        let text = board.text(24, 100);
         let lines: Vec<&str> = text.lines().collect();
         assert_eq!(
             lines[2..5],
@@ -384,7 +369,7 @@ mod tests {
         }
         let exact = Event::new(6_000, Kind::Failed, ["a"], "");
         board.take(Message::Event(exact), &observer);
-        let text = board.text(24);
+        let text = board.text(24, 100);
         for line in [
             "  or earlier  0 of 16384 slots are served",
             "    or later  reachable again: a",
@@ -396,5 +381,27 @@ mod tests {
         let json = board.json();
         assert_eq!(json[0]["earliest_unix_millis"], Value::Null);
         assert_eq!(json[1]["latest_unix_millis"], 9_000);
+    }
+
+    #[test]
+    fn table_keeps_the_state_and_the_lag_at_80_columns_after_a_failure() {
+        let (mut board, observer) = (Board::default(), Observer::new(vec![], Now::default()));
+        let primary = Node {
+            health: Health::Suspected,
+            ..node("1", Role::Primary, None)
+        };
+        let nodes = Nodes {
+            nodes: vec![primary, node("2", Role::Replica, Some("1"))],
+            ..Nodes::default()
+        };
+        board.take(Message::Nodes(nodes), &observer);
+        assert_eq!(
+            Vec::from_iter(board.text(24, 80).lines().skip(2)),
+            [
+                "node            role                    slots ops/sec   memory   keys      lag",
+                "10.0.0.1:7000   primary, suspected down 16384      17 3.00 MiB 12,000",
+                "  10.0.0.2:7000 replica                            17 3.00 MiB 12,000 2.00 KiB",
+            ]
+        );
     }
 }

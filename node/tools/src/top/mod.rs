@@ -3,6 +3,7 @@
 mod board;
 mod history;
 mod screen;
+mod table;
 
 use std::io::{IsTerminal, stdout};
 use std::pin::pin;
@@ -59,7 +60,7 @@ async fn show(options: Options) -> Result<(), String> {
         }
         match options.json {
             true => board.json().iter().for_each(|it| print(&it.to_string())),
-            false => print(&board.text(usize::MAX)),
+            false => print(&board.text(usize::MAX, usize::MAX)),
         }
         return Ok(());
     }
@@ -70,7 +71,7 @@ async fn show(options: Options) -> Result<(), String> {
     loop {
         tokio::select! {
             message = watcher.next() => board.take(message, watcher.observer()),
-            _ = redraw.tick() => screen.draw(|height| board.text(height)),
+            _ = redraw.tick() => screen.draw(|height, width| board.text(height, width)),
             () = &mut stopped => return Ok(()),
             () = &mut quit => return Ok(()),
         }

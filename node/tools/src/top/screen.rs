@@ -40,16 +40,16 @@ impl Screen {
         }
     }
 
-    /// Overwrites the screen with the text that `render` returns for the given number of lines.
+    /// Overwrites the screen with the text that `render` returns for its height and width.
     /// Text that does not fit is clipped.
-    pub(super) fn draw(&self, render: impl FnOnce(usize) -> String) {
+    pub(super) fn draw(&self, render: impl FnOnce(usize, usize) -> String) {
         let size = tcgetwinsize(stdout()).ok();
         let size = size.filter(|size| size.ws_row > 1 && size.ws_col > 0);
         let (rows, columns) = size.map_or((24, 80), |size| (size.ws_row, size.ws_col));
         // A line ending in the last row would scroll the screen.
         let height = usize::from(rows) - 1;
         let mut page = String::from("\x1b[H");
-        for line in render(height).lines().take(height) {
+        for line in render(height, columns.into()).lines().take(height) {
             page.extend(line.chars().take(usize::from(columns)));
             page.push_str("\x1b[K\n");
         }
