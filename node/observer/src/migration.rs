@@ -15,6 +15,11 @@ const FAILURE_AGE_MAX: u64 = 600;
 const SHORT_LOG_LEN: usize = 32;
 /// The maximum number of characters that are kept of a text field.
 const TEXT_LEN_MAX: usize = 600;
+/// The number of seconds without progress after which a migration counts as stalled. Both nodes send
+/// a keepalive every second.
+const STALL_SECONDS: u64 = 5;
+/// The growth of `bytes_done` between two replies that keepalives alone can cause.
+const KEEPALIVE_BYTES_MAX: u64 = 512;
 /// The beginning of the reason that a node reports if its peer has ended the migration.
 const PEER_ENDED: &str = "Connection lost to";
 
@@ -60,6 +65,22 @@ pub struct Migration {
     /// The number of bytes that remain to be sent.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub bytes_remaining: Option<u64>,
+    /// The number of keys that the target has. `keys_done` also counts keys that are in transit.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub keys_received: Option<u64>,
+    /// The seconds since a running migration began. Only an [`Observer`](crate::Observer) sets it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub elapsed: Option<u64>,
+    /// A lower bound of the seconds without progress, if a running migration has stalled. Only an
+    /// [`Observer`](crate::Observer) sets it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub stalled: Option<u64>,
+    /// The time of creation, in Unix seconds on the reporting node's clock.
+    #[serde(skip)]
+    created: Option<u64>,
+    /// The time of the first reply that showed the current state and counts, on the same clock.
+    #[serde(skip)]
+    progressed: u64,
     /// Whether the source reported this row.
     #[serde(skip)]
     is_export: bool,
@@ -104,7 +125,12 @@ impl Migration {
             amount(self.keys_done, self.keys_remaining, "keys", keys),
             amount(self.bytes_done, self.bytes_remaining, "MB", megabytes),
         ];
-        let amounts = amounts.into_iter().flatten();
+        let received = self.keys_received.filter(|it| Some(*it) < self.keys_done);
+        let notes = [
+            received.map(|keys| format!("the target has {keys} keys")),
+            (self.stalled).map(|seconds| format!("stalled for at least {seconds} s")),
+        ];
+        let amounts = amounts.into_iter().chain(notes).flatten();
         amounts.fold(self.state.clone(), |text, amount| text + ", " + &amount)
     }
 
@@ -112,12 +138,32 @@ impl Migration {
     pub fn merge_import(&mut self, import: &Self) {
         self.keys_done = self.keys_done.or(import.keys_done);
         self.bytes_done = self.bytes_done.or(import.bytes_done);
+        self.keys_received = import.keys_received;
+        // A source that only fills its buffers makes no progress, so the target's counts decide.
+        if self.is_running() && import.is_running() && import.keys_done.is_some() {
+            self.stalled = import.stalled;
+        }
         if let (Some(own), Some(other)) = (&mut self.failure, &import.failure)
             && own.starts_with(PEER_ENDED)
             && !other.starts_with(PEER_ENDED)
         {
             own.clone_from(other);
         }
+    }
+
+    /// Sets the durations of a running migration. `before` is its row in the previous reply, and
+    /// `now` is the node's clock in Unix seconds.
+    fn measure(&mut self, before: Option<&Self>, now: u64) {
+        let is_unchanged = |before: &&Self| {
+            let bytes = self.bytes_done.zip(before.bytes_done);
+            (&self.state, self.keys_done) == (&before.state, before.keys_done)
+                && bytes.is_some_and(|(new, old)| new.saturating_sub(old) <= KEEPALIVE_BYTES_MAX)
+        };
+        self.progressed = before.filter(is_unchanged).map_or(now, |it| it.progressed);
+        let last_ack = Some(self.last_ack).filter(|time| *time > 0);
+        let idle = now.saturating_sub(self.progressed.min(last_ack.unwrap_or(now)));
+        self.stalled = (idle >= STALL_SECONDS).then_some(idle);
+        self.elapsed = self.created.map(|created| now.saturating_sub(created));
     }
 
     fn parse(row: &Frame) -> Option<Self> {
@@ -139,6 +185,11 @@ impl Migration {
             keys_remaining: number("keys_remaining").filter(|_| is_export),
             bytes_done: number("bytes_done"),
             bytes_remaining: number("bytes_remaining").filter(|_| is_export),
+            keys_received: number("keys_done").filter(|_| !is_export),
+            elapsed: None,
+            stalled: None,
+            created: number("create_time"),
+            progressed: 0,
             is_export,
             updated: number("last_update_time").unwrap_or(0),
             last_ack: number("last_ack_time").unwrap_or(0),
@@ -158,10 +209,15 @@ pub(crate) struct MigrationLog {
 }
 
 impl MigrationLog {
-    /// Reads a reply that the node sent at `now`, in Unix seconds on its own clock.
-    pub(crate) fn read(reply: &Frame, now: u64) -> Self {
+    /// Reads a reply that the node sent at `now`, in Unix seconds on its own clock. `previous` is
+    /// the node's reply before that.
+    pub(crate) fn read(reply: &Frame, now: u64, previous: Option<&Self>) -> Self {
         let (mut rows, mut repeated, mut later) = (Vec::new(), Vec::new(), SlotSet::new());
-        for row in Migration::parse_all(reply) {
+        for mut row in Migration::parse_all(reply) {
+            if row.is_running() {
+                let mut before = previous.into_iter().flat_map(|log| &log.rows);
+                row.measure(before.find(|it| it.name == row.name), now);
+            }
             if !row.is_running() && now.saturating_sub(row.updated) > FAILURE_AGE_MAX {
                 continue;
             }
@@ -266,7 +322,7 @@ pub(crate) mod tests {
     }
 
     fn merged(now: u64, source: &[Frame], target: &[Frame]) -> Vec<Migration> {
-        let read = |rows: &[Frame]| MigrationLog::read(&Frame::array(rows.to_vec()), now);
+        let read = |rows: &[Frame]| MigrationLog::read(&Frame::array(rows.to_vec()), now, None);
         merge([read(source), read(target)].iter())
     }
 
@@ -283,6 +339,47 @@ pub(crate) mod tests {
         let both = merged(1000, &export, &import);
         assert_eq!(both.len(), 1);
         assert_eq!(both[0].progress(), "snapshotting, 7 keys, 1.5 MB");
+    }
+
+    #[test]
+    fn migration_stalls_if_the_target_makes_no_progress_although_the_source_sends() {
+        let after_six_seconds = |target_bytes_per_second: i64| {
+            let (mut source, mut target) = (None, None);
+            for second in 0..=6 {
+                let read = |operation, keys, bytes: i64, log: Option<MigrationLog>| {
+                    let counts = [
+                        ("create_time", 990),
+                        ("last_ack_time", 1000 + second),
+                        ("keys_done", keys),
+                        ("bytes_done", bytes * second),
+                    ];
+                    let reply = Frame::array([row("a", operation, "replicating", &counts)]);
+                    MigrationLog::read(&reply, 1000 + second.unsigned_abs(), log.as_ref())
+                };
+                source = Some(read("EXPORT", 12, 100_000, source));
+                target = Some(read("IMPORT", 0, target_bytes_per_second, target));
+            }
+            merge(source.iter().chain(&target)).remove(0)
+        };
+        let stalled = after_six_seconds(50);
+        assert_eq!(stalled.elapsed, Some(16));
+        assert_eq!(
+            stalled.progress(),
+            "replicating, 12 keys, 0.6 MB, the target has 0 keys, stalled for at least 6 s"
+        );
+        assert_eq!(after_six_seconds(100_000).stalled, None);
+    }
+
+    #[test]
+    fn migration_to_a_silent_target_is_stalled_in_the_first_reply() {
+        let export = [row(
+            "a",
+            "EXPORT",
+            "replicating",
+            &[("last_ack_time", 1000)],
+        )];
+        assert_eq!(merged(1004, &export, &[])[0].stalled, None);
+        assert_eq!(merged(1030, &export, &[])[0].stalled, Some(30));
     }
 
     #[test]

@@ -534,7 +534,7 @@ impl Observer {
         let member = self.cluster.members.get_mut(&node);
         if let Some((member, schedule)) = member.zip(self.schedules.get_mut(&node)) {
             let clock = (now.unix_micros).saturating_add_signed(member.clock_ahead.unwrap_or(0));
-            let log = MigrationLog::read(frame, clock / 1_000_000);
+            let log = MigrationLog::read(frame, clock / 1_000_000, member.migrations.as_ref());
             schedule.has_long_migration_log = log.is_long_and_idle;
             member.migrations = Some(log);
         }

@@ -78,20 +78,26 @@ class ActivityView {
    * @returns {Activity}
    */
   #ofMigration(migration, cluster) {
-    const { bytes_done: done, bytes_remaining: remaining } = migration;
+    const { keys_received: received, elapsed, stalled } = migration;
     const keys = formatAmount(migration.keys_done, migration.keys_remaining, number.format);
-    const size = formatAmount(done, remaining, bytes);
-    const progress = [migration.state, keys && `${keys} keys`, size];
+    const progress = [
+      migration.state,
+      keys && `${keys} keys sent`,
+      received !== undefined && `${number.format(received)} received`,
+      formatAmount(migration.bytes_done, migration.bytes_remaining, bytes),
+    ];
     const route = `From ${cluster.nameOf(migration.source)} to ${cluster.nameOf(migration.target)}`;
     const start = () => this.#operations?.cancelMigration(migration, cluster);
-    // A Valkey source reports no amounts.
-    const total = done === undefined || remaining === undefined ? 0 : done + remaining;
     return {
       key: `migration ${migration.name}`,
-      kind: "migration",
+      kind: stalled ? "migration stalled" : "migration",
       title: `Migrating slots ${ranges(migration.slots, 4)}`,
-      lines: [route, progress.filter(Boolean).join(", ")],
-      fraction: total ? (done ?? 0) / total : undefined,
+      lines: [
+        route + (elapsed === undefined ? "" : `, running for ${formatSeconds(elapsed)}`),
+        progress.filter(Boolean).join(", "),
+        stalled ? `Stalled: no progress for at least ${formatSeconds(stalled)}` : "",
+      ],
+      fraction: fractionOf(migration),
       button: this.#operations && { name: "Cancel…", start },
     };
   }
@@ -103,7 +109,7 @@ function activityRow() {
   let action;
   const button = element("button", { type: "button", click: () => action?.start() });
   const [title, bar] = [element("strong"), element("progress")];
-  const lines = [element("p"), element("p")];
+  const lines = [element("p"), element("p"), element("p")];
   const row = element("li", {}, element("div", {}, title, button), bar, ...lines);
   return {
     element: row,
@@ -129,4 +135,25 @@ function activityRow() {
 function formatAmount(done, remaining, format) {
   if (done === undefined) return "";
   return format(done) + (remaining === undefined ? "" : ` of ${format(done + remaining)}`);
+}
+
+/**
+ * Returns the share of a migration that is done, or `undefined` if it is unknown.
+ * @param {Migration} migration
+ */
+function fractionOf(migration) {
+  const { keys_done: keys = 0, keys_remaining: keysLeft = 0, keys_received: received } = migration;
+  const { bytes_done: sent, bytes_remaining: unsent } = migration;
+  // A Valkey source reports no amounts.
+  if (sent === undefined || unsent === undefined || sent + unsent === 0) return undefined;
+  const share = sent / (sent + unsent);
+  // Data that the source has sent may still be in a socket buffer, so only the target can confirm
+  // that the transfer is complete.
+  if (received === undefined) return unsent > 0 ? share : undefined;
+  return keys + keysLeft > 0 ? Math.min(share, received / (keys + keysLeft)) : share;
+}
+
+/** @param {number} time A duration in whole seconds. */
+function formatSeconds(time) {
+  return time < 60 ? `${time} s` : `${Math.floor(time / 60)} min ${time % 60} s`;
 }

@@ -61,6 +61,9 @@ interface Migration {
   keys_remaining?: number;
   bytes_done?: number;
   bytes_remaining?: number;
+  keys_received?: number;
+  elapsed?: number;
+  stalled?: number;
 }
 
 /** `shoal_observer::Command`. */
