@@ -36,6 +36,8 @@ pub(super) struct Window<'a> {
     pub(super) step: u64,
     pub(super) len: usize,
     pub(super) nodes: Vec<(&'a str, Vec<Option<&'a Sample>>)>,
+    /// The nodes that have left the cluster, each with the last point at which it was a member.
+    pub(super) removed: BTreeMap<&'a str, usize>,
 }
 
 impl Store {
@@ -71,7 +73,8 @@ impl Store {
         let step = RANGES[range].1;
         let len = seconds / step;
         let first = (point_index(self.latest, step) + 1).saturating_sub(len);
-        let mut nodes = Vec::new();
+        let newest = self.nodes.values().map(|it| it.listed_at).max();
+        let (mut nodes, mut removed) = (Vec::new(), BTreeMap::new());
         for (address, history) in &self.nodes {
             let mut points = vec![None; len as usize];
             for (index, sample) in &history.ranges[range] {
@@ -80,8 +83,11 @@ impl Store {
                     *point = Some(sample);
                 }
             }
-            if point_index(history.listed_at, step) >= first {
+            if let Some(last) = point_index(history.listed_at, step).checked_sub(first) {
                 nodes.push((address.as_str(), points));
+                if Some(history.listed_at) != newest {
+                    removed.insert(address.as_str(), last as usize);
+                }
             }
         }
         Some(Window {
@@ -89,6 +95,7 @@ impl Store {
             step: step * 1000,
             len: len as usize,
             nodes,
+            removed,
         })
     }
 }
@@ -144,6 +151,15 @@ mod tests {
         assert_eq!(last_points(300), [Some(2.0), None, Some(2.0)]);
         assert_eq!(last_points(3600), [Some(4.0), None, None]);
         assert!(store.window(7).is_none());
+    }
+
+    #[test]
+    fn node_is_removed_if_a_later_round_lacks_it_but_not_if_polling_pauses() {
+        let mut store = Store::default();
+        record(&mut store, 0, "a", true);
+        record(&mut store, 1, "b", false);
+        store.record(START + 2 * SAMPLE_INTERVAL_MS, [].into_iter());
+        assert_eq!(store.window(300).unwrap().removed, [("a", 147)].into());
     }
 
     #[test]

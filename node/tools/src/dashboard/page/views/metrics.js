@@ -79,7 +79,7 @@ class MetricsView {
   }
 
   /** @param {ChartData} data */
-  #display({ start, step, len, nodes, charts }) {
+  #display({ start, step, len, nodes, removed, charts }) {
     const isPerNode = this.#scope.value === "";
     const times = Array.from({ length: len }, (_, index) => start + index * step);
     const hosts = new Set(nodes.map((address) => address.replace(/:\d+$/, "")));
@@ -94,16 +94,17 @@ class MetricsView {
     const hasFixedColors = isPerNode && nodes.length <= COLOR_COUNT;
     for (const { name, chart } of this.#charts) {
       const series = charts[name].map((line, index) => ({
-        name: abbreviate(line.name),
+        name: abbreviate(line.name) + (removed.includes(line.name) ? " (removed)" : ""),
         color: hasFixedColors ? nodes.indexOf(line.name) : index,
         values: line.values,
       }));
       const unit = name === "latency" && isPerNode ? "p99 execution time" : undefined;
       chart.update({ span: [start, start + (len - 1) * step], times, series }, unit);
     }
-    const note = `Each chart shows the ${COLOR_COUNT} of ${nodes.length} nodes with the highest
-      peaks, or the lowest hit rates.`;
-    say(query("#chart-note", HTMLElement), isPerNode && !hasFixedColors ? note : "");
+    const members = nodes.length - removed.length;
+    const note = `Each chart shows the ${COLOR_COUNT} of ${members} nodes with the highest peaks, or
+      the lowest hit rates. Nodes that are down come last.`;
+    say(query("#chart-note", HTMLElement), isPerNode && members > COLOR_COUNT ? note : "");
     this.#nodeOptions.update(nodes);
   }
 }

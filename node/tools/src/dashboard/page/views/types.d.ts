@@ -106,6 +106,7 @@ interface ChartData {
   step: number;
   len: number;
   nodes: string[];
+  removed: string[];
   charts: Record<string, { name: string; values: (number | null)[] }[]>;
 }
 
