@@ -20,7 +20,105 @@ async function runPlan(page, step) {
   await press(page, "Run plan");
 }
 
+/** Replaces the messages of a replay, and shows its end. */
+async function replay(page, messages) {
+  const file = new URL(url);
+  const html = fs.readFileSync(file, "utf8");
+  const recording = JSON.stringify({ scenario: "", messages });
+  fs.writeFileSync(file, html.replace(/(?<=id="recording">)[^<]*/, recording));
+  await page.reload();
+  await page.keyboard.press("End");
+}
+
+/** Returns a message with three shards of 1,000 keys. `down` maps node numbers to their health. */
+function sixNodes(down) {
+  const nodes = [0, 1, 2, 3, 4, 5].map((index) => ({
+    id: `n${index}`,
+    address: `10.0.0.${index}:6379`,
+    ...(down[index] ? { health: down[index], answers: false } : { health: "well", keys: 1000 }),
+    ...(index < 3
+      ? { role: "primary", slots: [[index * 5000, index * 5000 + 4999]] }
+      : { role: "replica", primary: `n${index - 3}` }),
+  }));
+  return { what: "nodes", at: 9000, nodes };
+}
+
 const SCENARIOS = {
+  /** Needs any replay. Its recording is replaced with outages of a live cluster. */
+  async outage(page) {
+    const findings = Array.from({ length: 11 }, (_, index) => ({
+      level: "error",
+      title: `Problem ${index}`,
+      advice: `${"A long explanation. ".repeat(12)}Remedy ${index}`,
+    }));
+    const migration = {
+      name: "m",
+      source: "n2",
+      target: "n1",
+      slots: [[0, 9]],
+      state: "replicating",
+      keys_done: 12719,
+      keys_remaining: 0,
+      keys_received: 0,
+      bytes_done: 900,
+      bytes_remaining: 0,
+      elapsed: 75,
+      stalled: 70,
+    };
+    const outage = [
+      { what: "cluster", at: 0, name: "shop", served: 0 },
+      { what: "inferred", at: 0, earliest: 0, latest: 900 },
+      { what: "event", at: 0, kind: "recovered", nodes: ["n2"] },
+      { what: "inferred", at: 1000, latest: 1000 },
+      { what: "event", at: 1000, kind: "unserved", text: "0" },
+      { what: "findings", at: 1000, findings },
+      { what: "migrations", at: 1000, migrations: [migration] },
+    ];
+    await replay(page, [...outage, sixNodes({ 0: "suspected", 1: "suspected" })]);
+    await waitForText(page, "#since", /for at least 8.00 s: no election .*2 of 3 primaries down/);
+    await waitForText(page, "#totals .inexact", /keys \(estimated\)≈ 3.0k/);
+    await waitForText(page, "#events .recovered", /^after \d/);
+    await waitForText(page, "#events .unserved", /^before \d/);
+    const stalled = page.locator("#activity .stalled");
+    assert.match(await stalled.innerText(), /1 min 15 s[^]*, 0 received[^]*Stalled.* 1 min 10 s/);
+    assert.strictEqual(await stalled.locator("progress").getAttribute("value"), "0.000");
+
+    const isClipped = (it) => it.scrollHeight > it.clientHeight || it.scrollWidth > it.clientWidth;
+    const top = async (selector) => (await page.locator(selector).boundingBox()).y;
+    await page.getByText("Problem 10").click();
+    for (const width of [1280, 390]) {
+      await page.setViewportSize({ width, height: 800 });
+      assert.strictEqual(await page.locator("#findings summary:visible").count(), 11);
+      assert.strictEqual(await page.locator("#findings p:visible").count(), 4);
+      for (const selector of ["#findings ul", "#since"]) {
+        assert.ok(!(await page.locator(selector).evaluate(isClipped)), `${selector} at ${width}`);
+      }
+      assert.strictEqual(await page.evaluate("document.documentElement.scrollWidth"), width);
+    }
+    assert.ok((await top("#activity")) < (await top("#findings")));
+    assert.ok((await top("#findings")) < (await top("#shards")));
+
+    await replay(page, [...outage, sixNodes({ 0: "failed", 3: "failed" })]);
+    await waitForText(page, "#since", "no election is possible without a running replica");
+    await waitForText(page, "#totals .inexact", /keys \(1 shard unknown\)≥ 2.0k/);
+
+    // Voters that are running can replace any number of primaries.
+    const voters = ["n2", "n3", "n4"].map((id) => ({ id, health: "online" }));
+    const electorate = { what: "voters", at: 1000, mode: "on", voters, arbiters: [] };
+    const failed = { what: "event", at: 2000, kind: "failed", nodes: ["n0", "n1"] };
+    await replay(page, [...outage, electorate, failed, sixNodes({ 0: "failed", 1: "failed" })]);
+    await waitForText(page, "#since", "waiting for an election");
+
+    await replay(page, [
+      ...outage,
+      sixNodes({}),
+      { what: "inferred", at: 9000, earliest: 9000, latest: 9000 },
+      { what: "event", at: 9000, kind: "served", text: "8000" },
+    ]);
+    await waitForText(page, "#events .served", "after an outage of at least 8.00 s");
+    await waitForText(page, "#totals div:not(.inexact)", /^keys3.0k/);
+  },
+
   /** Needs a shard with synchronous replication, and the PID of its only replica to kill. */
   async sync(page, pid) {
     await page.locator(".sync:visible").nth(1).waitFor();
@@ -88,7 +186,7 @@ const SCENARIOS = {
     );
 
     const positions = () =>
-      page.locator("#shards, #charts, #events").evaluateAll((sections) =>
+      page.locator("#shards, #charts").evaluateAll((sections) =>
         sections.map((it) => it.offsetTop),
       );
     const before = await positions();
@@ -128,11 +226,7 @@ const SCENARIOS = {
         ? { role: "primary", slots: [[index * 327, index * 327 + 326]] }
         : { role: "replica", primary: id(index - 50) }),
     }));
-    const recording = JSON.stringify({ scenario: "", messages: [{ what: "nodes", at: 0, nodes }] });
-    const file = new URL(url);
-    const html = fs.readFileSync(file, "utf8");
-    fs.writeFileSync(file, html.replace(/(?<=id="recording">)[^<]*/, recording));
-    await page.reload();
+    await replay(page, [{ what: "nodes", at: 0, nodes }]);
     await page.locator(".tile.lost").waitFor();
     assert.strictEqual(await page.locator(".tile.lost").count(), 1);
     assert.strictEqual(await page.locator(".tile button").count(), 100);

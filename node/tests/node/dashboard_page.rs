@@ -61,6 +61,16 @@ fn standalone_server_has_charts_but_no_cluster_actions() {
 
 #[test]
 fn grid_of_a_hundred_nodes_fits_on_one_screen() {
+    browse_replay("grid");
+}
+
+#[test]
+fn outage_page_shows_all_problems_stalls_inexact_totals_and_the_lost_majority() {
+    browse_replay("outage");
+}
+
+/// Runs a scenario of `console.cjs` on the page of a short simulation.
+fn browse_replay(name: &str) {
     let home = tempfile::tempdir().unwrap();
     let [scenario, page] = ["scenario", "run.html"].map(|name| home.path().join(name));
     let text = "nodes 6\nprimaries 3\nquiet 1s\nwait 1s\n";
@@ -70,7 +80,7 @@ fn grid_of_a_hundred_nodes_fits_on_one_screen() {
         &shoal(),
         &["simulate", "--scenario", scenario, "--view", page],
     );
-    browse("grid", &format!("file://{page}"), &[]);
+    browse(name, &format!("file://{page}"), &[]);
 }
 
 #[test]

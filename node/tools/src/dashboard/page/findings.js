@@ -4,6 +4,9 @@ const LEVELS = { error: ["✕", "Error"], warning: ["!", "Warning"], note: ["i",
 
 const servedText = ({ isStandalone }) => (isStandalone ? "The primary is available" : "All slots are served");
 
+/** The number of problems whose remedy is expanded until the user chooses otherwise. */
+const REMEDIES_SHOWN = 3;
+
 class FindingsView {
   constructor() {
     this.section = byId("findings");
@@ -14,7 +17,10 @@ class FindingsView {
         const sign = element("span", { class: "sign", "aria-hidden": "true" });
         const level = element("span", { class: "unseen" });
         const [title, advice] = [element("strong"), element("p")];
-        const row = element("li", {}, sign, element("div", {}, level, title, advice));
+        let isChosen = false;
+        const summary = element("summary", { click: () => (isChosen = true) }, level, title);
+        const details = element("details", {}, summary, advice);
+        const row = element("li", {}, sign, details);
         const update = (finding) => {
           const [shape, word] = LEVELS[finding.level] ?? LEVELS.note;
           mark(row, "class", finding.level);
@@ -22,6 +28,7 @@ class FindingsView {
           say(level, `${word}: `);
           say(title, finding.title);
           say(advice, finding.advice);
+          if (!isChosen) details.open = finding.rank < REMEDIES_SHOWN;
         };
         return { element: row, update };
       },
@@ -31,7 +38,7 @@ class FindingsView {
   update(cluster) {
     const count = cluster.findings.filter(({ level }) => level !== "note").length;
     say(byId("findings-title"), count ? `Problems (${count})` : cluster.findings.length ? "Notes" : "Problems");
-    this.rows.update(cluster.findings);
+    this.rows.update(cluster.findings.map((finding, rank) => ({ ...finding, rank })));
   }
 }
 
@@ -52,7 +59,10 @@ class StateView {
     const missing = cluster.isStandalone ? "The primary is unavailable" : `${number.format(SLOTS - served)} of ${number.format(SLOTS)} slots are not served`;
     if (known) say(byId("state-text"), whole ? servedText(cluster) : missing);
     else if (!connected) say(byId("state-text"), "Disconnected from the dashboard server: showing the last known state");
-    say(byId("since"), known && !whole && cluster.outage && !cluster.isStandalone ? stageOf(cluster, at) : "");
+    const isDown = known && !whole && !cluster.isStandalone;
+    const obstacle = isDown ? electionObstacle(cluster) : "";
+    say(byId("since"), isDown && cluster.outage ? stageOf(cluster, at, obstacle) : obstacle);
+    mark(byId("since"), "class", obstacle ? "blocked" : undefined);
 
     const all = [...nodes.values()];
     const sum = (field) => all.reduce((sum, node) => sum + (node[field] ?? 0), 0);
@@ -61,29 +71,68 @@ class StateView {
     this.#total("nodes", all.length ? String(all.length) : "");
     this.#total("unhealthy", unwell ? String(unwell) : "");
     this.#total("ops/sec", told("rate") ? short(cluster.rate) : "");
-    this.#total("keys", told("keys") ? short(all.reduce((sum, node) => sum + (node.role === "primary" ? node.keys ?? 0 : 0), 0)) : "");
+    this.#total("keys", ...(told("keys") ? keyTotal(cluster) : [""]));
     this.#total("memory", told("memory") ? bytes(sum("memory")) : "");
   }
 
-  #total(name, value) {
+  #total(name, value, remark) {
     let entry = this.#totals.get(name);
     if (!entry) {
-      const text = element("dd");
-      entry = { text, element: element("div", {}, element("dt", {}, name), text) };
+      const [label, text] = [element("dt"), element("dd")];
+      entry = { label, text, element: element("div", {}, label, text) };
       this.#totals.set(name, entry);
       byId("totals").append(entry.element);
     }
+    say(entry.label, remark ? `${name} (${remark})` : name);
+    mark(entry.element, "class", remark && "inexact");
     say(entry.text, value);
     show(entry.element, value !== "");
   }
 }
 
+/**
+ * Returns the number of keys in the cluster as text, and a remark if it is not exact. A shard whose
+ * primary reports no keys is counted from a replica, so that an outage does not look like data loss.
+ */
+function keyTotal({ shards }) {
+  const reports = ({ keys, health }) => keys !== undefined && health !== "loading";
+  let [total, estimated, unknown] = [0, 0, 0];
+  for (const { owner, nodes } of shards) {
+    if (!owner) continue;
+    const sources = reports(owner) ? [owner] : nodes.filter(reports);
+    total += Math.max(0, ...sources.map(({ keys }) => keys));
+    if (!sources.length) unknown += 1;
+    else if (!reports(owner)) estimated += 1;
+  }
+  if (unknown) return [`≥ ${short(total)}`, `${plural(unknown, "shard", "shards")} unknown`];
+  return estimated ? [`≈ ${short(total)}`, "estimated"] : [short(total)];
+}
+
+/** Returns the reason why no replica can be elected, or an empty string if one can. */
+function electionObstacle({ nodes, shards, voters }) {
+  // A node that only the dashboard cannot reach may still vote.
+  const isDown = (node) => ["suspected", "failed"].includes(node?.health) && node.answers !== true;
+  const owners = shards.map(({ owner }) => owner).filter(Boolean);
+  const [electorate, lost] =
+    voters.mode === "on"
+      ? ["voters", voters.voters.map(({ id, health }) => health !== "online" || isDown(nodes.get(id)))]
+      : ["primaries", owners.map(isDown)];
+  const count = lost.filter(Boolean).length;
+  if (count && 2 * count >= lost.length) {
+    return `no election is possible without a majority (${count} of ${lost.length} ${electorate} down)`;
+  }
+  const waiting = shards.filter(({ owner }) => isDown(owner));
+  const hasCandidate = (shard) => shard.nodes.some((node) => node.role === "replica" && !isDown(node));
+  return waiting.length && !waiting.some(hasCandidate) ? "no election is possible without a running replica" : "";
+}
+
 /** For how long clients have missed slots, and what is waited for. */
-function stageOf(cluster, at) {
+function stageOf(cluster, at, obstacle) {
   const { begin, isLonger } = cluster.outage;
   const steps = cluster.stepsBetween(begin, Infinity);
   const waiting = cluster.shards.filter(({ owner }) => owner && !Cluster.answers(owner)).length;
   const time = elapsed(Math.max(0, at - begin), isLonger);
+  if (obstacle) return `for ${time}: ${obstacle}`;
   if (!waiting && cluster.shards.some(({ owner }) => owner && Cluster.lacksSyncSet(owner))) {
     return `for ${time}: waiting for a member of the sync set`;
   }

@@ -198,7 +198,7 @@ function planQuestion({ id, title, steps, warnings }, isDangerous) {
   ];
   const go = async () => {
     await post("/start", { id });
-    query("#problems-and-activity", HTMLElement).scrollIntoView({ block: "nearest" });
+    query("#activity-anchor", HTMLElement).scrollIntoView({ block: "nearest" });
   };
   return { title, body, verb: "Run plan", go, wide: true, isDangerous };
 }
