@@ -67,6 +67,7 @@ const COMMANDS: &[&str] = &[
     "XPENDING k g - + 10",
     "XREADGROUP GROUP g alice STREAMS k >",
     "XREADGROUP GROUP g bob STREAMS k 0",
+    "XREADGROUP GROUP g bob CLAIM 0 COUNT 2 STREAMS k >",
     "XAUTOCLAIM k g carl 0 0",
     "XCLAIM k g dave 0 5-0 10-0 1-1 FORCE",
     "XNACK k g SILENT IDS 2 5-0 1-1 FORCE",

@@ -269,6 +269,7 @@ pub(crate) fn keys_of_read(args: Args<'_>) -> Option<(usize, usize)> {
             _ if option.eq_ignore_ascii_case(b"GROUP") => 3,
             _ if option.eq_ignore_ascii_case(b"COUNT") => 2,
             _ if option.eq_ignore_ascii_case(b"BLOCK") => 2,
+            _ if option.eq_ignore_ascii_case(b"CLAIM") => 2,
             _ => 1,
         };
     }
@@ -469,6 +470,7 @@ mod tests {
             ("georadius a 0 0 1 m count 1 store storedist asc", &[1, 9]),
             ("georadiusbymember store b 1 m storedist store", &[1, 6]),
             ("xreadgroup count 1 group streams x streams k >", &[7]),
+            ("xreadgroup group g c claim streams streams k >", &[7]),
             ("xreadgroup group g streams streams k l > >", &[5, 6]),
             ("xread block 0 streams streams $", &[4]),
         ] {

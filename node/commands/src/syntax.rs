@@ -484,7 +484,7 @@ mod tests {
     fn syntax_keyword_followed_by_value_parses_as_one_argument() {
         let expected = "group-block:block GROUP (group:string, consumer:string), \
                         count:integer COUNT optional, milliseconds:integer BLOCK optional, \
-                        noack:pure-token NOACK optional, \
+                        min-idle-time:integer CLAIM optional, noack:pure-token NOACK optional, \
                         streams:block STREAMS (key:key rule=0 multiple, ID:string multiple)";
         assert_eq!(describe_arguments_of("xreadgroup"), expected);
         let expected = "args:oneof (host-port:block (host:string, port:integer), \

@@ -990,7 +990,7 @@ macro_rules! full_table {
         finder: Some(keys_of_read),
     } with OPTIONAL_BLOCKING
     /// Reads new or pending stream entries as a consumer in a group. Can block.
-    fn xreadgroup "XREADGROUP GROUP group-block=(group consumer) [COUNT count] [BLOCK milliseconds] [NOACK] STREAMS (key... ID:string...)" {
+    fn xreadgroup "XREADGROUP GROUP group-block=(group consumer) [COUNT count] [BLOCK milliseconds] [CLAIM min-idle-time:integer] [NOACK] STREAMS (key... ID:string...)" {
         group: Stream, since: "5.0.0",
         cost: "O(N) for each stream, for N returned entries; each blocked client also adds O(1) to XADD",
         flags: "write blocking movablekeys", rules: &[streams_after(4)], finder: Some(keys_of_read),

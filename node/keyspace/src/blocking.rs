@@ -4,6 +4,10 @@
 //! caller keeps the request and executes it again when one of those keys may have data. To the
 //! handler, a retry looks the same as the first attempt.
 //!
+//! A key can also become ready without a command, when a pending stream entry becomes idle enough
+//! for `XREADGROUP CLAIM`. The caller therefore keeps a timer for
+//! [`Keyspace::next_ready_time`](crate::Keyspace::next_ready_time).
+//!
 //! Blocking is not allowed in a transaction or in a command from the primary. Such a command times
 //! out immediately.
 

@@ -25,6 +25,7 @@ mod field_expiry;
 mod hashing;
 mod hidden;
 mod hyperloglog;
+mod idle_timers;
 mod inspect;
 mod interest;
 mod key_counts;

@@ -11,6 +11,7 @@ use shoal_slots::UnixMillis;
 use crate::blocking::Awaited;
 use crate::entry::Entry;
 use crate::hidden::ExcludedSlots;
+use crate::idle_timers::IdleTimers;
 use crate::interest::{InterestTable, KeyInterest};
 use crate::keyspace::{Access, Keyspace, Location};
 use crate::tracking::TrackingTable;
@@ -38,6 +39,7 @@ pub enum Interest {
 #[derive(Debug, Default)]
 pub(crate) struct Signals {
     pub(crate) interests: InterestTable,
+    pub(crate) idle_timers: IdleTimers,
     pub(crate) tracking: TrackingTable,
     /// Whether changes of all keys are recorded, as `CLIENT TRACKING` with `BCAST` requires.
     tracks_all: bool,
@@ -180,6 +182,29 @@ impl Keyspace {
     pub fn unregister_interest(&mut self, db: usize, key: &[u8], interest: Interest) {
         let hash = self.hasher.hash(key);
         self.signals.interests.unregister(hash, db, key, interest);
+        if interest == Interest::Blocked {
+            let record = self.signals.interests.find(hash, db, key);
+            if !record.is_some_and(KeyInterest::has_blocked_clients) {
+                self.signals.idle_timers.cancel(db, key);
+            }
+        }
+    }
+
+    /// Returns the time at which to call [`Keyspace::mark_due_keys_ready`] next. The time may be in
+    /// the past, and any command can change it.
+    #[inline]
+    #[must_use]
+    pub fn next_ready_time(&self) -> Option<UnixMillis> {
+        self.signals.idle_timers.next_due()
+    }
+
+    /// Queues the keys that have become ready through the passage of time, for
+    /// [`Keyspace::next_ready`]. These are the streams in which a client that is blocked in
+    /// `XREADGROUP CLAIM` may now find an idle entry.
+    pub fn mark_due_keys_ready(&mut self, now: UnixMillis) {
+        while let Some(KeyName { db, key }) = self.signals.idle_timers.pop_due(now) {
+            self.signal(self.hasher.hash(&key), db, &key);
+        }
     }
 
     /// Sets whether changes of all keys are reported, as `CLIENT TRACKING` with `BCAST` requires.

@@ -6,6 +6,7 @@
 
 use shoal_slots::Instant;
 
+use super::clients::blocking::next_ready_key;
 use super::dataset::{MemoryUsers, expire::ExpireCycle, large_payloads::LargePayloads};
 use super::persistence::snapshots::{CowGauge, Scheduler};
 use super::persistence::{aof::AofContext, loading::FullResync};
@@ -70,6 +71,9 @@ timers! { |plane, now|
     Always: plane.pause.deadline() => if plane.pause.expire(now) { plane.pause_changed() },
     Always: plane.clients.waiting().next_deadline() => while let Some(client) = plane.clients.waiting().expired(now) {
         Unblocker::of(plane).end_wait(client, None);
+    },
+    Gated: next_ready_key(&plane.keyspace, plane.outbox.now) => {
+        plane.keyspace.mark_due_keys_ready(plane.outbox.now.unix());
     },
     Gated: plane.migrations.due() => {
         plane.migrations.handle_timeout(plane.outbox.now);

@@ -1,4 +1,4 @@
-//! Compares `XADD IDMP`, `XNACK` and `AGGREGATE COUNT` with Redis 8.8.
+//! Compares `XADD IDMP`, `XNACK`, `XREADGROUP CLAIM` and `AGGREGATE COUNT` with Redis 8.8.
 
 use std::process::Command;
 
@@ -60,6 +60,33 @@ const NEGATIVE_ACKS: &[&str] = &[
     "XPENDING k g - + 100",
     "XPENDING k g IDLE t - + 100",
     "XPENDING k g - + 100 c",
+    "XINFO STREAM k FULL",
+    "OTHER",
+];
+
+const CLAIMING_READS: &[&str] = &[
+    "XADD k a-* f V",
+    "XADD k a-* f V",
+    "XGROUP CREATE k g 0",
+    "XGROUP SETID k g j",
+    "XGROUP DELCONSUMER k g c",
+    "XREADGROUP GROUP g c CLAIM t STREAMS k >",
+    "XREADGROUP GROUP g c CLAIM t COUNT n STREAMS k >",
+    "XREADGROUP GROUP g c COUNT 2 NOACK CLAIM t STREAMS k >",
+    "XREADGROUP GROUP g c CLAIM t COUNT 1 STREAMS k k > >",
+    "XREADGROUP GROUP g c CLAIM t COUNT n STREAMS k k k > j >",
+    "XREADGROUP GROUP g c CLAIM V CLAIM t STREAMS k >",
+    "XREADGROUP GROUP g c COUNT n STREAMS k >",
+    "XREADGROUP GROUP g c COUNT 2 STREAMS k j",
+    "XREAD CLAIM t STREAMS k j",
+    "XNACK k g MODE IDS 3 j j j FORCE",
+    "XCLAIM k g c 0 j j j FORCE",
+    "XCLAIM k g c 0 j j j FORCE TIME 1000",
+    "XAUTOCLAIM k g c t j COUNT 2",
+    "XACK k g j j",
+    "XDEL k j",
+    "XTRIM k MAXLEN 10",
+    "XPENDING k g - + 100",
     "XINFO STREAM k FULL",
     "OTHER",
 ];
@@ -149,6 +176,11 @@ fn xnack_replies_match_redis_8_8() {
         mangled: true,
         ..stream_family(NEGATIVE_ACKS)
     });
+}
+
+#[test]
+fn xreadgroup_claim_replies_match_redis_8_8() {
+    compare(stream_family(CLAIMING_READS));
 }
 
 #[test]

@@ -340,6 +340,9 @@ pub(crate) fn show(frame: &Frame, name: &str, old: bool) -> String {
         ("XPENDING", _, Some([id, consumer, idle, count])) if idle.as_integer().is_some() => {
             format!("{id:?} {consumer:?} {} {count:?}", show(idle, "idle", old))
         }
+        ("XREADGROUP", _, Some([id, fields, idle, count])) if idle.as_integer().is_some() => {
+            format!("{id:?} {fields:?} {} {count:?}", show(idle, "idle", old))
+        }
         (_, _, Some([Frame::Bulk(first), ..])) if matches!(&first[..], b"name" | b"length") => {
             let items = frame.as_items().unwrap().chunks_exact(2);
             items.map(|item| pair((&item[0], &item[1]))).collect()
@@ -349,6 +352,10 @@ pub(crate) fn show(frame: &Frame, name: &str, old: bool) -> String {
             format!("{items:?}")
         }
         _ => match frame.as_pairs() {
+            // The keys of this map are streams, not field names.
+            Some(pairs) if name == "XREADGROUP" => pairs
+                .map(|(key, entries)| format!("{key:?}: {}, ", show(entries, name, old)))
+                .collect(),
             Some(pairs) => pairs.map(pair).collect(),
             None => format!("{frame:?}"),
         },

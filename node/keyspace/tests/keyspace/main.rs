@@ -23,5 +23,6 @@ mod signals;
 mod slot_deletion;
 mod sparse_ttls;
 mod store;
+mod stream_claims;
 mod stream_extensions;
 mod streams;

@@ -165,3 +165,113 @@ fn deleting_stream_fails_blocked_xreadgroup_with_old_error_when_emulating_redis_
         assert_eq!(rig.read(a), expected, "{gone}");
     }
 }
+
+/// Returns the `XREADGROUP CLAIM` reply for a single entry `f v` that was delivered once.
+fn claimed(key: &str, id: &str, idle: u64) -> String {
+    entry(key, id).replacen("*2\r\n$3", "*4\r\n$3", 1) + &format!(":{idle}\r\n:1\r\n")
+}
+
+#[test]
+fn blocked_claim_wakes_when_an_entry_reaches_its_min_idle_time() {
+    let (mut rig, [patient, eager, other]) = Rig::standalone("").with_clients();
+    rig.ask(other, "XGROUP CREATE t g 0 MKSTREAM");
+    rig.ask(other, "XGROUP CREATE s g 0 MKSTREAM");
+    rig.ask(other, "XADD s 1-1 f v");
+    rig.ask(other, "XREADGROUP GROUP g c STREAMS s >");
+    rig.block(
+        patient,
+        "XREADGROUP GROUP g p CLAIM 555 BLOCK 0 STREAMS s >",
+    );
+    rig.block(
+        eager,
+        "XREADGROUP GROUP g e CLAIM 333 BLOCK 0 STREAMS t s > >",
+    );
+    rig.advance_ms(332);
+    assert_eq!(rig.read(eager), "");
+    rig.advance_ms(1);
+    assert_eq!(rig.read(eager), claimed("s", "1-1", 333));
+    rig.advance_ms(554);
+    assert_eq!(rig.read(patient), "");
+    rig.advance_ms(1);
+    assert_eq!(
+        rig.read(patient),
+        claimed("s", "1-1", 555).replace(":1\r\n", ":2\r\n")
+    );
+}
+
+#[test]
+fn blocked_claim_wakes_for_an_entry_that_becomes_pending_later() {
+    for (commands, wait) in [
+        (
+            &["XGROUP SETID s g 0", "XREADGROUP GROUP g c STREAMS s >"][..],
+            500,
+        ),
+        (&["XCLAIM s g c 0 1-1 FORCE JUSTID IDLE 450"], 50),
+        (&["XNACK s g FAIL IDS 1 1-1 FORCE"], 1),
+    ] {
+        let (mut rig, [reader, other]) = Rig::standalone("").with_clients();
+        rig.ask(other, "XADD s 1-1 f v");
+        rig.ask(other, "XGROUP CREATE s g $");
+        rig.block(reader, "XREADGROUP GROUP g r CLAIM 500 BLOCK 0 STREAMS s >");
+        rig.advance_ms(77);
+        for command in commands {
+            rig.ask(other, command);
+        }
+        if wait > 1 {
+            rig.advance_ms(wait - 1);
+            assert_eq!(rig.read(reader), "", "{commands:?}");
+        }
+        rig.advance_ms(1);
+        assert!(rig.read(reader).contains("1-1"), "{commands:?}");
+    }
+}
+
+#[test]
+fn blocked_claim_keeps_its_timeout_if_the_entry_is_acknowledged_or_deleted() {
+    for command in ["XACK s g 1-1", "XDEL s 1-1"] {
+        let (mut rig, [reader, other]) = Rig::standalone("").with_clients();
+        rig.ask(other, "XGROUP CREATE s g 0 MKSTREAM");
+        rig.ask(other, "XADD s 1-1 f v");
+        rig.ask(other, "XREADGROUP GROUP g c STREAMS s >");
+        rig.block(
+            reader,
+            "XREADGROUP GROUP g r CLAIM 100 BLOCK 300 STREAMS s >",
+        );
+        rig.ask(other, command);
+        rig.advance_ms(100);
+        rig.advance_ms(199);
+        assert_eq!(rig.read(reader), "", "{command}");
+        rig.advance_ms(1);
+        assert_eq!(rig.read(reader), "*-1\r\n", "{command}");
+    }
+}
+
+#[test]
+fn blocked_claim_waits_for_the_end_of_a_write_pause() {
+    let (mut rig, [reader, other]) = Rig::standalone("").with_clients();
+    rig.ask(other, "XGROUP CREATE s g 0 MKSTREAM");
+    rig.ask(other, "XADD s 1-1 f v");
+    rig.ask(other, "XREADGROUP GROUP g c STREAMS s >");
+    rig.block(reader, "XREADGROUP GROUP g r CLAIM 100 BLOCK 0 STREAMS s >");
+    rig.ask(other, "CLIENT PAUSE 10000 WRITE");
+    rig.advance_ms(200);
+    assert_eq!(rig.read(reader), "");
+    rig.ask(other, "CLIENT UNPAUSE");
+    assert_eq!(rig.read(reader), claimed("s", "1-1", 200));
+}
+
+#[test]
+fn claim_in_a_transaction_or_script_does_not_block() {
+    let (mut rig, [client]) = Rig::standalone("").with_clients();
+    rig.ask(client, "XGROUP CREATE s g 0 MKSTREAM");
+    rig.ask(client, "XADD s 1-1 f v");
+    rig.ask(client, "XREADGROUP GROUP g c STREAMS s >");
+    rig.ask(client, "MULTI");
+    rig.ask(client, "XREADGROUP GROUP g r CLAIM 100 BLOCK 0 STREAMS s >");
+    assert_eq!(rig.ask(client, "EXEC"), "*1\r\n*-1\r\n");
+    let script = "EVAL return(redis.call(unpack(ARGV))) 0 \
+                  XREADGROUP GROUP g r CLAIM 100 BLOCK 0 STREAMS s >";
+    assert_eq!(rig.ask(client, script), "$-1\r\n");
+    rig.advance_ms(100);
+    assert_eq!(rig.ask(client, script), claimed("s", "1-1", 100));
+}

@@ -1,7 +1,7 @@
 //! The XACK and XNACK commands.
 
 use super::args::{ids_from, strict_id};
-use super::{group_location, stream_location};
+use super::{group_location, note_pending, stream_location};
 use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
 use crate::encodings::stream::id::until_nul;
@@ -58,6 +58,9 @@ fn try_xnack(ctx: &mut Ctx<'_>) -> Outcome {
             })
         });
     let released = released.unwrap_or(0) as u64;
+    if released > 0 {
+        note_pending(ctx, key, Pending::unowned(0).time);
+    }
     ctx.effects.changed(released);
     ctx.reply.integer(released.cast_signed());
     Ok(())

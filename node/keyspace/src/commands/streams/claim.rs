@@ -5,7 +5,7 @@ use super::propagate::{
     GroupName, propagate_claim, propagate_consumer, propagate_position, suppress_verbatim,
 };
 use super::reply::{write_entry, write_id};
-use super::{group_location, touch_consumer};
+use super::{group_location, note_pending, touch_consumer};
 use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
 use crate::encodings::stream::id::{self, until_nul};
@@ -80,6 +80,9 @@ fn try_xclaim(ctx: &mut Ctx<'_>) -> Outcome {
             })
         });
     let (moved, changes) = changed.unwrap_or_default();
+    if changes.iter().flatten().any(PelChange::is_claim) {
+        note_pending(ctx, key, claim.time);
+    }
     write_reply(ctx, &claim, &changes);
     propagate(ctx, &changes, moved, owner.new);
     Ok(())

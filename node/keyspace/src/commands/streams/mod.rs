@@ -115,6 +115,13 @@ fn touch_consumer(
     Some(consumer)
 }
 
+/// Wakes the clients that are blocked in `XREADGROUP CLAIM` on `key` once an entry with the
+/// delivery time `time` is idle enough for them.
+fn note_pending(ctx: &mut Ctx<'_>, key: &[u8], time: i64) {
+    let timers = &mut ctx.keyspace.signals.idle_timers;
+    timers.note_pending(ctx.db, key, time);
+}
+
 fn stream_in(entry: &Entry) -> Option<&Stream> {
     Stream::view(entry)
 }

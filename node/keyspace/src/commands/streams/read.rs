@@ -15,6 +15,7 @@ use crate::ctx::Ctx;
 use crate::encodings::stream::id::{self, IdText, until_nul};
 use crate::encodings::stream::{Stream, StreamId};
 use crate::error_reply::ErrorReply;
+use crate::numbers::parse_int;
 
 /// Implements `XREAD [COUNT count] [BLOCK milliseconds] STREAMS key [key ...] id [id ...]`.
 pub(crate) fn xread(ctx: &mut Ctx<'_>) {
@@ -22,8 +23,8 @@ pub(crate) fn xread(ctx: &mut Ctx<'_>) {
     ctx.reply_if_error(outcome);
 }
 
-/// Implements `XREADGROUP GROUP group consumer [COUNT count] [BLOCK milliseconds] [NOACK] STREAMS
-/// key [key ...] id [id ...]`.
+/// Implements `XREADGROUP GROUP group consumer [COUNT count] [BLOCK milliseconds]
+/// [CLAIM min-idle-time] [NOACK] STREAMS key [key ...] id [id ...]`.
 pub(crate) fn xreadgroup(ctx: &mut Ctx<'_>) {
     suppress_verbatim(ctx);
     let outcome = Options::parse(ctx, true).and_then(|options| read(ctx, &options));
@@ -40,6 +41,8 @@ pub(super) struct Options<'a> {
     /// The group and the consumer, for XREADGROUP.
     pub(super) group: Option<(&'a [u8], &'a [u8])>,
     pub(super) no_ack: bool,
+    /// The `min-idle-time` of CLAIM, in milliseconds.
+    claim: Option<i64>,
     first_key: usize,
     streams: usize,
 }
@@ -61,8 +64,11 @@ fn read<'a>(ctx: &mut Ctx<'a>, options: &Options<'a>) -> Outcome {
         .map(|nth| options.start_of(ctx, nth))
         .collect::<Result<Vec<_>, _>>()?;
     let (mark, mut served) = (ctx.reply.mark(), 0);
+    let mut claim = options.claim;
     for (nth, start) in starts.iter().enumerate() {
-        served += usize::from(options.serve(ctx, nth, *start));
+        // As in Redis, an explicit ID disables CLAIM for its stream and for all later ones.
+        claim = claim.filter(|_| *start == Start::New);
+        served += usize::from(options.serve(ctx, nth, *start, claim));
     }
     if served == 0 {
         return options.block_or_reply_null(ctx, &starts);
@@ -81,6 +87,7 @@ impl<'a> Options<'a> {
             block: None,
             group: None,
             no_ack: false,
+            claim: None,
             first_key: 0,
             streams: 0,
         };
@@ -133,6 +140,23 @@ impl<'a> Options<'a> {
             return grouped.then_some(3).ok_or(ErrorReply::Text(
                 "ERR The GROUP option is only supported by XREADGROUP. You called XREAD instead.",
             ));
+        }
+        if more > 0 && is_word(option, "CLAIM") {
+            if !grouped {
+                return Err(ErrorReply::Text(
+                    "ERR The CLAIM option is only supported by XREADGROUP. You called XREAD instead.",
+                ));
+            }
+            let min_idle = parse_int(ctx.arg(at + 1)).ok_or(ErrorReply::Text(
+                "ERR min-idle-time is not an integer or out of range",
+            ))?;
+            if min_idle < 0 {
+                return Err(ErrorReply::Text(
+                    "ERR min-idle-time must be a positive integer",
+                ));
+            }
+            self.claim = Some(min_idle);
+            return Ok(2);
         }
         if is_word(option, "NOACK") {
             self.no_ack = true;
@@ -196,18 +220,23 @@ impl<'a> Options<'a> {
         }
     }
 
+    /// Returns the arguments for the `nth` stream, if the command is XREADGROUP.
+    fn read_group(&self, ctx: &Ctx<'a>, nth: usize, claim: Option<i64>) -> Option<ReadGroup<'a>> {
+        self.group.map(|(group, consumer)| ReadGroup {
+            key: self.key(ctx, nth),
+            group,
+            consumer,
+            count: self.count,
+            no_ack: self.no_ack,
+            claim,
+        })
+    }
+
     /// Writes the reply for the `nth` stream. Returns whether anything was written.
-    fn serve(&self, ctx: &mut Ctx<'a>, nth: usize, start: Start) -> bool {
+    fn serve(&self, ctx: &mut Ctx<'a>, nth: usize, start: Start, claim: Option<i64>) -> bool {
         let key = self.key(ctx, nth);
-        match (self.group, start) {
-            (Some((group, consumer)), start) => ReadGroup {
-                key,
-                group,
-                consumer,
-                count: self.count,
-                no_ack: self.no_ack,
-            }
-            .serve(ctx, start),
+        match (self.read_group(ctx, nth, claim), start) {
+            (Some(read), start) => read.serve(ctx, start),
             (None, Start::After(after)) => self.serve_after(ctx, key, after),
             (None, Start::New) => false,
         }
@@ -238,6 +267,13 @@ impl<'a> Options<'a> {
             ctx.reply.null_array();
             return Ok(());
         };
+        if ctx.may_block() {
+            for nth in 0..self.streams {
+                if let Some(read) = self.read_group(ctx, nth, self.claim) {
+                    read.wake_when_idle(ctx);
+                }
+            }
+        }
         let keys = (0..self.streams).map(|nth| self.key(ctx, nth));
         let on = BlockOn {
             even_if_deleted: self.group.is_some(),

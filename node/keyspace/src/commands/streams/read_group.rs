@@ -1,13 +1,13 @@
-//! XREADGROUP on a single stream: delivery of new entries and redelivery of pending ones.
+//! XREADGROUP on a single stream: delivery of new, idle and pending entries.
 
 use shoal_resp::Version;
 
 use super::propagate::{GroupName, propagate_claim, propagate_consumer, propagate_position};
-use super::reply::{write_entry, write_id};
-use super::{ConsumerRef, read::Start, stream_in, touch_consumer};
+use super::reply::{write_entry, write_entry_with_history, write_id};
+use super::{ConsumerRef, note_pending, read::Start, stream_in, touch_consumer};
 use crate::ctx::Ctx;
 use crate::encodings::stream::id;
-use crate::encodings::stream::{Pending, Stream, StreamId};
+use crate::encodings::stream::{Entries, Group, Pending, Stream, StreamId};
 
 /// The arguments of XREADGROUP that apply to one of its streams.
 #[derive(Clone, Copy, Debug)]
@@ -17,6 +17,8 @@ pub(super) struct ReadGroup<'a> {
     pub(super) consumer: &'a [u8],
     pub(super) count: usize,
     pub(super) no_ack: bool,
+    /// The `min-idle-time` of CLAIM, in milliseconds.
+    pub(super) claim: Option<i64>,
 }
 
 impl<'a> ReadGroup<'a> {
@@ -32,7 +34,8 @@ impl<'a> ReadGroup<'a> {
         let access = ctx.access();
         let location = ctx.keyspace.read_location(access, self.key, ctx.effects);
         let delivers = start == Start::New && self.last_delivered(ctx).is_some();
-        if start == Start::New && !delivers && ctx.keyspace.options.encodings_of_7_0 {
+        let only_new = start == Start::New && self.claim.is_none();
+        if only_new && !delivers && ctx.keyspace.options.encodings_of_7_0 {
             // Emulate Redis 7.0, which does not create the consumer when there are no new entries.
             return false;
         }
@@ -51,15 +54,101 @@ impl<'a> ReadGroup<'a> {
                 self.redeliver_pending(ctx, reader, after);
             }
             Start::New => {
-                let Some(after) = self.last_delivered(ctx) else {
+                let claimed = self.claim_idle(ctx, reader);
+                let room = self.count - claimed.len();
+                let after = self.last_delivered(ctx).filter(|_| room > 0);
+                if claimed.is_empty() && after.is_none() {
                     return false;
-                };
+                }
                 self.begin(ctx);
-                self.deliver(ctx, reader, after);
+                let mark = ctx.reply.mark();
+                self.write_claimed(ctx, &claimed);
+                let new = after.map_or(0, |after| self.deliver(ctx, reader, after, room));
+                ctx.reply.array_since(mark, claimed.len() + new);
             }
         }
         ctx.effects.changed(1);
         true
+    }
+
+    /// With CLAIM, sets a timer that retries the blocked command when an entry is idle enough.
+    pub(super) fn wake_when_idle(&self, ctx: &mut Ctx<'_>) {
+        let Some(min_idle) = self.claim else {
+            return;
+        };
+        let oldest = self.edit_group(ctx, |group, entries| {
+            group.longest_idle(entries, i64::MAX, 1).pop()
+        });
+        let time = oldest.flatten().map(|(_, pending)| pending.time);
+        let timers = &mut ctx.keyspace.signals.idle_timers;
+        timers.wait(ctx.db, self.key, min_idle, time);
+    }
+
+    fn edit_group<R>(
+        &self,
+        ctx: &mut Ctx<'_>,
+        change: impl FnOnce(&mut Group, Entries<'_>) -> R,
+    ) -> Option<R> {
+        let location = ctx.keyspace.locate(ctx.access(), self.key);
+        ctx.keyspace
+            .update_metadata(location, |stream: &mut Stream| {
+                stream.edit_group(self.group, |group, entries, _| change(group, entries))
+            })
+    }
+
+    /// With CLAIM, assigns up to COUNT idle entries to the consumer, longest idle first, and
+    /// propagates the changes. Returns the entries with their previous delivery state.
+    fn claim_idle(&self, ctx: &mut Ctx<'_>, reader: ConsumerRef) -> Vec<(StreamId, Pending)> {
+        let Some(min_idle) = self.claim else {
+            return Vec::new();
+        };
+        let now = ctx.now.0;
+        let claim = |before: Pending| Pending {
+            owner: Some(reader.key),
+            time: now,
+            count: before.next_count(),
+        };
+        let result = self.edit_group(ctx, |group, entries| {
+            let claimed = group.longest_idle(entries, now.saturating_sub(min_idle), self.count);
+            for (id, before) in &claimed {
+                group.assign(*id, claim(*before));
+            }
+            if let Some(consumer) = group
+                .consumer_mut(reader.key)
+                .filter(|_| !claimed.is_empty())
+            {
+                consumer.active = Some(now);
+            }
+            (claimed, group.last_id)
+        });
+        let (claimed, last_id) = result.unwrap_or_default();
+        let target = self.target();
+        for (id, before) in &claimed {
+            let text = id::IdText::new(*id);
+            propagate_claim(
+                ctx,
+                target,
+                self.consumer,
+                text.as_bytes(),
+                claim(*before),
+                last_id,
+            );
+        }
+        claimed
+    }
+
+    fn write_claimed(&self, ctx: &mut Ctx<'_>, claimed: &[(StreamId, Pending)]) {
+        if claimed.is_empty() {
+            return;
+        }
+        let location = ctx.keyspace.locate(ctx.access(), self.key);
+        let stream = ctx.keyspace.entry(location).and_then(stream_in);
+        for (id, before) in claimed {
+            if let Some(entry) = stream.and_then(|stream| stream.entries().get(*id)) {
+                let idle = ctx.now.0.saturating_sub(before.time);
+                write_entry_with_history(&mut ctx.reply, &entry, idle, before.count);
+            }
+        }
     }
 
     fn begin(&self, ctx: &mut Ctx<'_>) {
@@ -78,19 +167,28 @@ impl<'a> ReadGroup<'a> {
         stream.has_entries_after(last).then_some(last)
     }
 
-    /// Writes the entries after `after` and, unless NOACK was given, marks them as pending.
-    fn deliver(&self, ctx: &mut Ctx<'_>, reader: ConsumerRef, after: StreamId) {
+    /// Writes up to `limit` entries after `after` and, unless NOACK was given, marks them as
+    /// pending. Returns their number.
+    fn deliver(
+        &self,
+        ctx: &mut Ctx<'_>,
+        reader: ConsumerRef,
+        after: StreamId,
+        limit: usize,
+    ) -> usize {
         let location = ctx.keyspace.locate(ctx.access(), self.key);
         let stream = ctx.keyspace.entry(location).and_then(stream_in);
-        let (mark, mut ids) = (ctx.reply.mark(), Vec::new());
+        let mut ids = Vec::new();
         if let (Some(stream), Some(first)) = (stream, id::next(after)) {
             let entries = stream.entries().range(first, id::MAX);
-            for entry in entries.take(self.count) {
-                write_entry(&mut ctx.reply, &entry);
+            for entry in entries.take(limit) {
+                match self.claim {
+                    Some(_) => write_entry_with_history(&mut ctx.reply, &entry, 0, 0),
+                    None => write_entry(&mut ctx.reply, &entry),
+                }
                 ids.push(entry.id);
             }
         }
-        ctx.reply.array_since(mark, ids.len());
         let delivery = Pending {
             owner: Some(reader.key),
             time: ctx.now.0,
@@ -114,10 +212,11 @@ impl<'a> ReadGroup<'a> {
                 })
             });
         let Some((last_id, entries_read)) = position else {
-            return;
+            return ids.len();
         };
         if !no_ack {
-            for id in ids {
+            note_pending(ctx, self.key, delivery.time);
+            for &id in &ids {
                 let text = id::IdText::new(id);
                 let (target, consumer) = (self.target(), self.consumer);
                 propagate_claim(ctx, target, consumer, text.as_bytes(), delivery, id);
@@ -126,6 +225,7 @@ impl<'a> ReadGroup<'a> {
         // Also propagate an XGROUP SETID, because the XCLAIM commands do not update the group's
         // `entries-read` counter on replicas.
         propagate_position(ctx, self.target(), last_id, entries_read);
+        ids.len()
     }
 
     /// Writes the consumer's pending entries after `after`, and records their redelivery.
@@ -153,13 +253,10 @@ impl<'a> ReadGroup<'a> {
         }
         ctx.reply.array_since(mark, count);
         let now = ctx.now.0;
-        ctx.keyspace
-            .update_metadata(location, |stream: &mut Stream| {
-                stream.edit_group(self.group, |group, _, _| {
-                    redelivered
-                        .into_iter()
-                        .for_each(|id| group.redeliver(id, now));
-                })
-            });
+        self.edit_group(ctx, |group, _| {
+            for id in redelivered {
+                group.redeliver(id, now);
+            }
+        });
     }
 }

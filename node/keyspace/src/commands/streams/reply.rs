@@ -13,6 +13,24 @@ pub(super) fn write_id(reply: &mut ReplyWriter<'_>, id: StreamId) {
 /// Writes an entry as its ID and a flat array of fields and values.
 pub(super) fn write_entry(reply: &mut ReplyWriter<'_>, entry: &Entry<'_>) {
     reply.array(2);
+    write_id_and_fields(reply, entry);
+}
+
+/// Writes an entry as `XREADGROUP CLAIM` does, with its idle time in milliseconds and the number of
+/// its earlier deliveries.
+pub(super) fn write_entry_with_history(
+    reply: &mut ReplyWriter<'_>,
+    entry: &Entry<'_>,
+    idle: i64,
+    deliveries: u64,
+) {
+    reply.array(4);
+    write_id_and_fields(reply, entry);
+    reply.integer(idle);
+    reply.integer(deliveries.cast_signed());
+}
+
+fn write_id_and_fields(reply: &mut ReplyWriter<'_>, entry: &Entry<'_>) {
     write_id(reply, entry.id);
     let fields = entry.fields.clone();
     reply.array(2 * fields.len());

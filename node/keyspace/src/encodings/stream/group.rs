@@ -4,16 +4,25 @@
 //! Each consumer also keeps the IDs of its own pending entries, as an index into the group's PEL.
 //! The functions here update both together, so two consumers never own the same entry.
 
+use core::num::NonZeroU32;
 use core::ops::Bound;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::id::StreamId;
+use super::idle_index::{IdleIndex, Position};
 use super::metadata::Metadata;
+use super::range::Entries;
 
-/// The index of a consumer in its group. Indexes of deleted consumers are reused.
+/// The index of a consumer in its group, plus one. Indexes of deleted consumers are reused.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub(crate) struct ConsumerKey(u32);
+pub(crate) struct ConsumerKey(NonZeroU32);
+
+impl ConsumerKey {
+    const fn index(self) -> usize {
+        self.0.get() as usize - 1
+    }
+}
 
 /// The delivery state of an unacknowledged entry.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -54,6 +63,35 @@ impl Pending {
     }
 }
 
+/// A [`Pending`] with its sequence number. The fields are not nested, which saves 8 bytes of
+/// padding.
+#[derive(Clone, Copy, Debug)]
+struct Stored {
+    owner: Option<ConsumerKey>,
+    sequence: u32,
+    time: i64,
+    count: u64,
+}
+
+impl Stored {
+    const fn pending(self) -> Pending {
+        Pending {
+            owner: self.owner,
+            time: self.time,
+            count: self.count,
+        }
+    }
+
+    const fn position(self, id: StreamId) -> Position {
+        Position {
+            time: self.time,
+            is_owned: self.owner.is_some(),
+            sequence: self.sequence,
+            id,
+        }
+    }
+}
+
 #[derive(Clone, Debug)]
 pub(crate) struct Consumer {
     pub(crate) name: Arc<[u8]>,
@@ -72,7 +110,11 @@ pub(crate) struct Group {
     /// The `entries-read` counter of `XINFO GROUPS`: the number of entries ever added to the stream
     /// up to the group's last delivered ID. `None` if that number is unknown.
     pub(crate) entries_read: Option<u64>,
-    pending: BTreeMap<StreamId, Pending>,
+    pending: BTreeMap<StreamId, Stored>,
+    idle: IdleIndex,
+    /// The sequence number of the last delivery or release. A wraparound only changes the order in
+    /// which the deliveries of one millisecond are claimed.
+    sequence: u32,
     /// Number of pending entries without an owner.
     unowned: usize,
     names: BTreeMap<Arc<[u8]>, ConsumerKey>,
@@ -126,7 +168,7 @@ impl Group {
 
     /// Returns the delivery state of an entry, or `None` if the entry is not pending.
     pub(crate) fn pending(&self, id: StreamId) -> Option<Pending> {
-        self.pending.get(&id).copied()
+        self.pending.get(&id).map(|stored| stored.pending())
     }
 
     /// Returns the pending entries, starting at `start`.
@@ -136,13 +178,47 @@ impl Group {
     ) -> impl Iterator<Item = (StreamId, Pending)> {
         self.pending
             .range(start..)
-            .map(|(id, pending)| (*id, *pending))
+            .map(|(id, stored)| (*id, stored.pending()))
+    }
+
+    /// Returns up to `limit` pending entries that were last delivered at or before `latest`,
+    /// longest idle first. Omits those that `entries` no longer contains.
+    pub(crate) fn longest_idle(
+        &mut self,
+        entries: Entries<'_>,
+        latest: i64,
+        limit: usize,
+    ) -> Vec<(StreamId, Pending)> {
+        let all = self.pending.iter().map(|(id, stored)| stored.position(*id));
+        let ids = self
+            .idle
+            .oldest(all, latest, limit, |id| entries.get(id).is_some());
+        ids.into_iter()
+            .filter_map(|id| Some((id, self.pending(id)?)))
+            .collect()
+    }
+
+    /// Discards the index of [`Self::longest_idle`], because deleted IDs may be used again.
+    pub(super) fn discard_idle_index(&mut self) {
+        self.idle = IdleIndex::default();
     }
 
     /// Makes entry `id` pending for the consumer `delivery.owner`, if any. If the entry was pending
     /// for another consumer, that consumer loses it.
     pub(crate) fn assign(&mut self, id: StreamId, delivery: Pending) {
-        let before = self.pending.insert(id, delivery).map(|before| before.owner);
+        self.sequence = self.sequence.wrapping_add(1);
+        let stored = Stored {
+            owner: delivery.owner,
+            sequence: self.sequence,
+            time: delivery.time,
+            count: delivery.count,
+        };
+        let before = self.pending.insert(id, stored);
+        if let Some(before) = before {
+            self.idle.remove(before.position(id));
+        }
+        self.idle.insert(stored.position(id));
+        let before = before.map(|before| before.owner);
         if before == Some(delivery.owner) {
             return;
         }
@@ -157,9 +233,16 @@ impl Group {
 
     /// Records another delivery of a pending entry to the same consumer.
     pub(crate) fn redeliver(&mut self, id: StreamId, time: i64) {
-        if let Some(pending) = self.pending.get_mut(&id) {
-            pending.time = time;
-            pending.count = pending.next_count();
+        if let Some(pending) = self.pending(id) {
+            let count = pending.next_count();
+            self.assign(
+                id,
+                Pending {
+                    time,
+                    count,
+                    ..pending
+                },
+            );
         }
     }
 
@@ -179,6 +262,7 @@ impl Group {
         let Some(pending) = self.pending.remove(&id) else {
             return false;
         };
+        self.idle.remove(pending.position(id));
         self.disown(id, pending.owner);
         true
     }
@@ -213,11 +297,11 @@ impl Group {
     }
 
     pub(crate) fn consumer(&self, key: ConsumerKey) -> Option<&Consumer> {
-        self.consumers.get(key.0 as usize)?.as_ref()
+        self.consumers.get(key.index())?.as_ref()
     }
 
     pub(crate) fn consumer_mut(&mut self, key: ConsumerKey) -> Option<&mut Consumer> {
-        self.consumers.get_mut(key.0 as usize)?.as_mut()
+        self.consumers.get_mut(key.index())?.as_mut()
     }
 
     /// Adds a consumer. Returns `None` if the name is taken.
@@ -235,12 +319,13 @@ impl Group {
         let key = match self.vacant.pop() {
             Some(key) => key,
             None => {
-                let key = ConsumerKey(u32::try_from(self.consumers.len()).ok()?);
+                let number = u32::try_from(self.consumers.len() + 1).ok()?;
+                let key = ConsumerKey(NonZeroU32::new(number)?);
                 self.consumers.push(None);
                 key
             }
         };
-        if let Some(slot) = self.consumers.get_mut(key.0 as usize) {
+        if let Some(slot) = self.consumers.get_mut(key.index()) {
             *slot = Some(consumer);
         }
         self.name_bytes += name.len();
@@ -251,11 +336,13 @@ impl Group {
     /// Removes a consumer and its pending entries, and returns the number of those entries.
     pub(crate) fn remove_consumer(&mut self, name: &[u8]) -> Option<usize> {
         let key = self.names.remove(name)?;
-        let consumer = self.consumers.get_mut(key.0 as usize)?.take()?;
+        let consumer = self.consumers.get_mut(key.index())?.take()?;
         self.vacant.push(key);
         self.name_bytes = self.name_bytes.saturating_sub(name.len());
         for id in &consumer.pending {
-            self.pending.remove(id);
+            if let Some(stored) = self.pending.remove(id) {
+                self.idle.remove(stored.position(*id));
+            }
         }
         Some(consumer.pending.len())
     }
@@ -264,27 +351,28 @@ impl Group {
     pub(crate) fn heap_bytes(&self) -> usize {
         // The estimated bytes per pending entry and per consumer. The factor 3/2 assumes that
         // B-tree nodes are two thirds full.
-        const PENDING: usize = (size_of::<(StreamId, Pending)>() + size_of::<StreamId>()) * 3 / 2;
+        const PENDING: usize = (size_of::<(StreamId, Stored)>() + size_of::<StreamId>()) * 3 / 2;
         const CONSUMER: usize = size_of::<(Arc<[u8]>, ConsumerKey)>() * 3 / 2 + 16;
         size_of::<Self>()
             + self.pending.len() * PENDING
+            + self.idle.len() * (size_of::<Position>() * 3 / 2)
             + self.consumers.len() * size_of::<Option<Consumer>>()
             + self.names.len() * CONSUMER
             + self.name_bytes
     }
 
     /// Estimates the work of freeing the group, for incremental freeing. Each consumer counts as
-    /// one unit, and each pending entry as two, because both the group and its owner list it.
+    /// one unit, and each pending entry as one for every index that lists it.
     pub(crate) fn free_cost(&self) -> usize {
         let indexed = self.consumers.iter().flatten().map(Consumer::pending_len);
-        self.pending.len() + indexed.sum::<usize>() + self.consumers.len() + 1
+        self.pending.len() + self.idle.len() + indexed.sum::<usize>() + self.consumers.len() + 1
     }
 
     /// Frees up to `budget` pending entries and consumers. Returns the unused budget, which is
     /// nonzero only if the group is completely freed.
     pub(crate) fn free_some(&mut self, budget: usize) -> usize {
         let mut left = budget;
-        while left > 0 && self.pending.pop_first().is_some() {
+        while left > 0 && (self.pending.pop_first().is_some() || self.idle.free_one()) {
             left -= 1;
         }
         while left > 0

@@ -8,6 +8,7 @@ mod entry;
 mod group;
 pub(crate) mod id;
 mod idempotency;
+mod idle_index;
 mod metadata;
 mod node;
 mod node_entries;
@@ -182,7 +183,14 @@ impl Stream {
 
     /// Replaces the stream's metadata, for `XSETID` and for loading from RDB. `metadata.last_id`
     /// must be at least the highest ID in the stream.
-    pub(crate) const fn set_metadata(&mut self, metadata: Metadata) {
+    pub(crate) fn set_metadata(&mut self, metadata: Metadata) {
+        if metadata.last_id < self.metadata.last_id {
+            for group in self.groups.values_mut() {
+                let before = group.heap_bytes();
+                group.discard_idle_index();
+                self.group_bytes = (self.group_bytes + group.heap_bytes()).saturating_sub(before);
+            }
+        }
         self.metadata = metadata;
     }
 

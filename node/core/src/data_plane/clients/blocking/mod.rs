@@ -11,6 +11,7 @@ mod serve;
 mod unblock;
 
 use core::ops::Range;
+use core::time::Duration;
 use std::collections::BTreeMap;
 
 use shoal_keyspace::{Awaited, BlockOn, Interest, KeyName, Keyspace};
@@ -22,6 +23,16 @@ use crate::data_plane::ClientId;
 use crate::data_plane::execution::owned_request::OwnedRequest;
 
 pub(crate) use unblock::{ROLE_CHANGED, Unblocker};
+
+/// Returns the instant at which a key next becomes ready without a command, as a stream does for
+/// `XREADGROUP CLAIM`.
+#[inline]
+pub(crate) fn next_ready_key(keyspace: &Keyspace, now: Now) -> Option<Instant> {
+    // The limit keeps the sum from overflowing. A timer that fires early has no effect.
+    const WAIT_MAX_MILLIS: i64 = 3_600_000;
+    let left = keyspace.next_ready_time()?.0.saturating_sub(now.unix().0);
+    Some(now.instant + Duration::from_millis(left.clamp(0, WAIT_MAX_MILLIS).unsigned_abs()))
+}
 
 /// A blocked command and its position in the wait queues.
 #[derive(Debug)]
