@@ -110,15 +110,12 @@ fn makes_consumer(command: &Command) -> bool {
 }
 
 /// Blanks out the arguments that may differ between the servers: a `TIME` that is the current time,
-/// and the `ENTRIESREAD` of a group, which Redis 7 miscounts.
+/// and the `ENTRIESREAD` of a group, which Redis 7 miscounts and does not cap.
 fn normalized(mut command: Command) -> Command {
-    if let [_, subcommand, .., option, count] = &mut command[..]
-        && subcommand == b"SETID"
-        && option == b"ENTRIESREAD"
-    {
-        count.clear();
-    }
     for at in 1..command.len() {
+        if command[at - 1] == b"ENTRIESREAD" {
+            command[at].clear();
+        }
         let recent = command[at].len() == 13 && command[at].starts_with(b"1");
         if recent && command[at - 1] == b"TIME" {
             command[at] = b"now".to_vec();

@@ -184,6 +184,33 @@ fn xreadgroup_claim_replies_match_redis_8_8() {
 }
 
 #[test]
+fn entriesread_is_capped_as_in_redis_8_8() {
+    let templates = &[
+        "XADD k a-* f V",
+        "XGROUP CREATE k g j ENTRIESREAD n MKSTREAM",
+        "XGROUP SETID k g j ENTRIESREAD n",
+        "XSETID k a-100 ENTRIESADDED n",
+        "XINFO GROUPS k",
+        "XINFO GROUPS k",
+        "OTHER",
+    ];
+    compare(Family {
+        same: |args, want, got| {
+            // `lag` is left out, because these counters contradict the contents of the stream.
+            let counters = |reply| {
+                let text = String::from_utf8_lossy(reply);
+                let values = text.split("entries-read\r\n").skip(1);
+                values
+                    .map(|rest| rest.lines().next().map(String::from))
+                    .collect::<Vec<_>>()
+            };
+            (args[0] == b"XINFO").then(|| counters(want) == counters(got))
+        },
+        ..stream_family(templates)
+    });
+}
+
+#[test]
 fn aggregate_count_replies_match_redis_8_8() {
     let templates = &[
         "ZADD K s m s m s m",

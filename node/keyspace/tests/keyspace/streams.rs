@@ -1,7 +1,7 @@
 //! Stream edge cases that random commands rarely reach: ID generation, ID exhaustion and group lag.
 
 use crate::common::Node;
-use shoal_keyspace::{Keyspace, KeyspaceConfig};
+use shoal_keyspace::{Keyspace, KeyspaceConfig, Propagation};
 
 const NOW: i64 = 1_000_000;
 
@@ -132,9 +132,58 @@ fn entries_read_counter_of_a_consumer_group_becomes_null_when_it_overflows() {
     let mut node = node();
     node.send("XADD s 1 f v", NOW);
     node.send("XADD s 2 f v", NOW);
+    node.from_primary = true;
     node.send("XGROUP CREATE s g 1 ENTRIESREAD 9223372036854775807", NOW);
     node.send("XREADGROUP GROUP g c STREAMS s >", NOW);
     assert_eq!(read_lag(&mut node), ("$-1".into(), ":0".into()));
+}
+
+#[test]
+fn entriesread_above_entries_added_is_capped_and_propagated_as_stored() {
+    let mut node = node();
+    let mut assert_propagates = |command: &str, expected: Option<&str>, counter: &str| {
+        assert_eq!(node.send(command, NOW), "+OK\r\n");
+        let expected = expected.map_or(Propagation::Verbatim, |text| {
+            Propagation::Instead(vec![text.split(' ').map(Vec::from).collect()])
+        });
+        assert_eq!(node.effects.propagation, expected);
+        assert_eq!(read_lag(&mut node).0, counter, "{command}");
+    };
+    assert_propagates(
+        "XGROUP CREATE s g 0 ENTRIESREAD 50 MKSTREAM",
+        Some("XGROUP CREATE s g 0 ENTRIESREAD 0 MKSTREAM"),
+        ":0",
+    );
+    assert_propagates("XSETID s 3 ENTRIESADDED 3", None, ":0");
+    assert_propagates(
+        "XGROUP SETID s g 1 ENTRIESREAD 9",
+        Some("XGROUP SETID s g 1 ENTRIESREAD 3"),
+        ":3",
+    );
+    assert_propagates("XGROUP SETID s g 1 ENTRIESREAD 3", None, ":3");
+    // As in Redis 8.8, XSETID does not lower the counter.
+    assert_propagates("XSETID s 3 ENTRIESADDED 1", None, ":3");
+}
+
+#[test]
+fn entriesread_from_the_primary_or_a_payload_is_stored_unchanged() {
+    let mut node = node();
+    node.send("XADD s 1 f v", NOW);
+    node.from_primary = true;
+    node.send("XGROUP CREATE s g 0 ENTRIESREAD 50", NOW);
+    assert_eq!(read_lag(&mut node).0, ":50");
+    node.from_primary = false;
+    let reply = node.run(&[b"DUMP", b"s"], NOW);
+    let start = reply.iter().position(|byte| *byte == b'\n').unwrap() + 1;
+    let restore: [&[u8]; 5] = [
+        b"RESTORE",
+        b"s",
+        b"0",
+        &reply[start..reply.len() - 2],
+        b"REPLACE",
+    ];
+    assert_eq!(node.run(&restore, NOW), b"+OK\r\n");
+    assert_eq!(read_lag(&mut node).0, ":50");
 }
 
 #[test]

@@ -54,7 +54,8 @@ fn try_create(ctx: &mut Ctx<'_>) -> Outcome {
         return Err(usage_error(ctx));
     }
     let id = id_arg(ctx, location, strict_id)?;
-    let group = Group::new(id, options.entries_read);
+    let entries_read = options.capped_entries_read(ctx, location);
+    let group = Group::new(id, entries_read);
     let added = if location.exists() {
         ctx.keyspace
             .update_metadata(location, |stream: &mut Stream| {
@@ -70,6 +71,7 @@ fn try_create(ctx: &mut Ctx<'_>) -> Outcome {
             "BUSYGROUP Consumer Group name already exists",
         ));
     }
+    options.propagate_if_capped(ctx, entries_read);
     ctx.reply.ok();
     ctx.effects.changed(1);
     ctx.notify(EventClass::STREAM, "xgroup-create", key);
@@ -90,13 +92,15 @@ fn try_setid(ctx: &mut Ctx<'_>) -> Outcome {
         return Err(usage_error(ctx));
     }
     let id = id_arg(ctx, location, |text| any_id(text, 0))?;
+    let entries_read = options.capped_entries_read(ctx, location);
     ctx.keyspace
         .update_metadata(location, |stream: &mut Stream| {
             stream.edit_group(name, |group, _, _| {
                 group.last_id = id;
-                group.entries_read = options.entries_read;
+                group.entries_read = entries_read;
             })
         });
+    options.propagate_if_capped(ctx, entries_read);
     ctx.reply.ok();
     ctx.effects.changed(1);
     ctx.notify(EventClass::STREAM, "xgroup-setid", key);
@@ -210,6 +214,8 @@ fn id_arg(
 struct Options {
     make_stream: bool,
     entries_read: Option<u64>,
+    /// The index of the argument that set `entries_read`.
+    entries_read_at: usize,
 }
 
 impl Options {
@@ -227,11 +233,39 @@ impl Options {
                         ErrorReply::Text("ERR value for ENTRIESREAD must be positive or -1")
                     })?),
                 };
+                options.entries_read_at = at + 1;
                 at += 2;
             } else {
                 return Err(usage_error(ctx));
             }
         }
         Ok(options)
+    }
+
+    /// Returns ENTRIESREAD, limited to the number of entries ever added to the stream.
+    ///
+    /// A value from the primary or the AOF is not limited, because it is the counter of another
+    /// copy of the group. That counter can be higher, for example after `XSETID ENTRIESADDED`.
+    fn capped_entries_read(&self, ctx: &Ctx<'_>, location: Location) -> Option<u64> {
+        if ctx.from_primary {
+            return self.entries_read;
+        }
+        let stream = ctx.view_at::<Stream>(location);
+        let added = stream.map_or(0, |stream| stream.metadata().entries_added);
+        self.entries_read.map(|read| read.min(added))
+    }
+
+    /// Propagates the command with the counter that was `stored`, if that differs from the
+    /// argument. Redis 7 and Valkey would store the argument unchanged.
+    fn propagate_if_capped(&self, ctx: &mut Ctx<'_>, stored: Option<u64>) {
+        let Some(read) = stored.filter(|_| stored != self.entries_read) else {
+            return;
+        };
+        let mut digits = itoa::Buffer::new();
+        let mut command: Vec<&[u8]> = ctx.args.iter().collect();
+        if let Some(argument) = command.get_mut(self.entries_read_at) {
+            *argument = digits.format(read).as_bytes();
+        }
+        ctx.effects.instead(&command);
     }
 }

@@ -130,11 +130,15 @@ impl Cursor {
     }
 }
 
-/// Creates an empty stream that accepts any entry ID. `entries-added` is set in advance, because
-/// some servers limit the `entries-read` counter of a new group to it.
+/// Creates an empty stream that accepts any entry ID.
+///
+/// Redis 8 and Shoal limit the `entries-read` counter of a group to `entries-added`, and the groups
+/// can advance during the transfer. `entries-added` is therefore far too high until the last piece
+/// corrects it.
 fn create(stream: &Stream, key: &[u8], out: &mut Output<'_>) {
     let mut digits = itoa::Buffer::new();
-    let added = digits.format(stream.metadata().entries_added).as_bytes();
+    let added = stream.metadata().entries_added.max(1 << 62);
+    let added = digits.format(added).as_bytes();
     commands::empty(key, out.bytes);
     out.command(&[b"XSETID", key, b"0-0", b"ENTRIESADDED", added]);
     commands::retention(stream, key, out.bytes);
