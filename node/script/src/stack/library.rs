@@ -63,6 +63,37 @@ impl Stack {
         unsafe { ffi::lua_rawgeti_(self.with_table_below(0), -1, index) }
     }
 
+    /// Returns the length of the table on top of the stack, as the operator `#` does.
+    pub(crate) fn table_len(&mut self) -> i32 {
+        // SAFETY: the top value is a table, for which Lua 5.1 calls no metamethod.
+        let len = unsafe { ffi::lua_objlen(self.with_table_below(0), -1) };
+        i32::try_from(len).unwrap_or(i32::MAX)
+    }
+
+    /// Returns whether the table on top of the stack has a metatable whose own field `name` is
+    /// neither nil nor `false`.
+    pub(crate) fn has_metafield(&mut self, name: &str) -> bool {
+        let table = self.top();
+        self.with_room();
+        // SAFETY: the top value is a table, and there is room for its metatable.
+        if unsafe { ffi::lua_getmetatable(self.with_table_below(0), -1) } == 0 {
+            return false;
+        }
+        self.push_text(name.as_bytes());
+        // SAFETY: the metatable is below the key, which the value replaces.
+        unsafe { ffi::lua_rawget_(self.with_table_below(1), -2) };
+        let is_set = !matches!(self.last(), Item::Nil | Item::Boolean(false));
+        self.truncate(table);
+        is_set
+    }
+
+    /// Pops a table and makes it the metatable of the table below it.
+    pub(crate) fn set_metatable(&mut self) {
+        self.with_table_below(0);
+        // SAFETY: the two top values are tables.
+        unsafe { ffi::lua_setmetatable(self.with_table_below(1), -2) };
+    }
+
     /// Moves the top value to the bottom of this `Stack`.
     pub(crate) fn move_to_bottom(&mut self) {
         assert!(self.len() > 0);

@@ -52,6 +52,11 @@ fn script_replies_match_replies_recorded_from_redis() {
                 (XREAD_BLOCK, _) => Some("_\r\n"),
                 _ => entry[field].as_str(),
             };
+            // Leave out the function that `cjson` has gained since the capture.
+            let reply = match reply.split_once("$26\r\ndecode_array_with_array_mt\r\n") {
+                Some((before, after)) => before.replacen("*14", "*13", 1) + after,
+                None => reply,
+            };
             assert_eq!(Some(&*reply), expected, "RESP{version}: {script}");
         }
     }

@@ -1,5 +1,6 @@
 //! The JSON parser behind `cjson.decode`.
 
+use super::ARRAY_MARK;
 use super::settings::Settings;
 use super::token::{Token, Tokens};
 use crate::libs::arguments::{check_growth, fail};
@@ -18,6 +19,7 @@ pub(super) fn decode(stack: &mut Stack, settings: Settings, text: &[u8]) -> Outc
         stack,
         depth_max: settings.decode_depth.min(DEPTH_MAX),
         depth: 0,
+        marks_arrays: settings.mark_arrays,
         tokens: Tokens::new(text, settings.decode_invalid),
     };
     let first = reader.tokens.next();
@@ -32,6 +34,7 @@ struct Reader<'a> {
     stack: &'a mut Stack,
     depth_max: i64,
     depth: i64,
+    marks_arrays: bool,
     tokens: Tokens<'a>,
 }
 
@@ -85,6 +88,13 @@ impl Reader<'_> {
     fn array(&mut self) -> Outcome {
         self.descend()?;
         self.stack.push_table(0, 0);
+        if self.marks_arrays {
+            // Each array has its own metatable, so a script that changes one affects no other.
+            self.stack.push_table(0, 1);
+            self.stack.push_boolean(true);
+            self.stack.set_field(ARRAY_MARK);
+            self.stack.set_metatable();
+        }
         let mut token = self.tokens.next();
         if token == Token::ArrayEnd {
             self.depth -= 1;

@@ -1,5 +1,6 @@
 //! The JSON serializer behind `cjson.encode`.
 
+use super::ARRAY_MARK;
 use super::settings::{Invalid, Settings};
 use crate::libs::arguments::fail;
 use crate::numbers::push_general;
@@ -45,6 +46,10 @@ impl Writer {
                 "Cannot serialise, excessive nesting ({depth})"
             )));
         }
+        if stack.has_metafield(ARRAY_MARK) {
+            let len = stack.table_len();
+            return self.array(stack, len, depth);
+        }
         match self.array_len(stack)? {
             Some(len @ 1..) => self.array(stack, len, depth),
             _ => self.object(stack, depth),
@@ -56,7 +61,10 @@ impl Writer {
         let (mut max, mut items, mut is_array) = (0i64, 0i64, true);
         stack.for_each_pair(|key, _| {
             match key {
-                Item::Number(key) if key >= 1.0 && key.floor() == key => max = max.max(key as i64),
+                // As in Redis, a key beyond 32 bits makes the table an object.
+                Item::Number(key) if key >= 1.0 && f64::from(key as i32) == key => {
+                    max = max.max(key as i64);
+                }
                 _ => is_array = false,
             }
             items += 1;
@@ -77,9 +85,7 @@ impl Writer {
             }
             return Ok(None);
         }
-        // The array length is the table's largest index, capped at `i32::MAX`. Only a sparse table
-        // can have a larger index.
-        Ok(Some(i32::try_from(max).unwrap_or(i32::MAX)))
+        Ok(i32::try_from(max).ok())
     }
 
     fn array(&mut self, stack: &mut Stack, len: i32, depth: i64) -> Outcome {

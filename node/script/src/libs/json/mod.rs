@@ -18,6 +18,9 @@ use crate::memory::function;
 use crate::stack::{Outcome, Stack, library_function};
 use settings::Settings;
 
+/// The metatable field that makes `cjson.encode` write a table as an array, even if it is empty.
+const ARRAY_MARK: &str = "__is_cjson_array";
+
 /// Creates an instance of the library with independent settings.
 pub(super) fn library(lua: &Lua) -> Result<Table> {
     let settings = Rc::new(Cell::new(Settings::default()));

@@ -27,6 +27,8 @@ pub(super) struct Settings {
     pub(super) keep_buffer: bool,
     pub(super) encode_invalid: Invalid,
     pub(super) decode_invalid: bool,
+    /// `decode_array_with_array_mt`.
+    pub(super) mark_arrays: bool,
 }
 
 impl Default for Settings {
@@ -41,6 +43,7 @@ impl Default for Settings {
             keep_buffer: true,
             encode_invalid: Invalid::Refuse,
             decode_invalid: true,
+            mark_arrays: false,
         }
     }
 }
@@ -82,6 +85,17 @@ pub(super) fn add_functions(lua: &Lua, table: &Table, settings: &Rc<Cell<Setting
         |args, it| {
             it.precision = integer(args, 0, it.precision, 1, 14)?;
             Ok(vec![Item::Number(it.precision as f64)])
+        },
+    )?;
+    add(
+        lua,
+        table,
+        settings,
+        "decode_array_with_array_mt",
+        1,
+        |args, it| {
+            it.mark_arrays = switch(args, it.mark_arrays)?;
+            Ok(vec![Item::Boolean(it.mark_arrays)])
         },
     )?;
     add(lua, table, settings, "encode_keep_buffer", 1, |args, it| {

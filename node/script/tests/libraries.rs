@@ -1,0 +1,71 @@
+//! `cjson`, `cmsgpack`, `struct` and `bit`. The expected values are those of Redis 8.8.
+
+mod common;
+
+use common::{Host, fails, run, run_with};
+use shoal_script::Scripts;
+
+#[track_caller]
+fn assert_returns(script: &str, expected: &str) {
+    assert_eq!(
+        run(script),
+        format!("${}|{expected}|", expected.len()),
+        "{script}"
+    );
+}
+
+#[test]
+fn cjson_encodes_a_table_with_a_key_beyond_32_bits_as_an_object() {
+    for (table, json) in [
+        ("{[2^31] = 1}", r#"{"2147483648":1}"#),
+        ("{'a', [2^32 + 2] = 1}", r#"{"1":"a","4294967298":1}"#),
+        ("{[1700000000000] = 1}", r#"{"1700000000000":1}"#),
+        ("{[1e15] = 1}", r#"{"1e+15":1}"#),
+    ] {
+        assert_returns(&format!("return cjson.encode({table})"), json);
+    }
+    fails(
+        "return cjson.encode({[2^31 - 1] = 1})",
+        "excessively sparse array",
+    );
+    fails("return cjson.encode({[1/0] = 1})", "must not be NaN or Inf");
+}
+
+#[test]
+fn cjson_with_array_metatables_keeps_empty_arrays() {
+    for (json, change, expected) in [
+        (r#"[[],{},{"a":[]},[1]]"#, "", r#"[[],{},{"a":[]},[1]]"#),
+        ("[1,2]", "t.x = 1 t[400] = 1", "[1,2]"),
+        ("[]", "setmetatable(t, nil)", "{}"),
+        ("[]", "t = setmetatable({}, getmetatable(t))", "[]"),
+        (
+            "[]",
+            "t = setmetatable({}, {__is_cjson_array = false})",
+            "{}",
+        ),
+        // Redis refuses the next change, which in Shoal affects only one array.
+        (
+            "[[],[]]",
+            "getmetatable(t[1]).__is_cjson_array = nil",
+            "[{},[]]",
+        ),
+    ] {
+        let decode = format!("local t = cjson.decode('{json}')");
+        let script = format!(
+            "cjson.decode_array_with_array_mt(true) {decode} {change} return cjson.encode(t)"
+        );
+        assert_returns(&script, expected);
+    }
+}
+
+#[test]
+fn cjson_array_setting_lasts_until_script_flush_and_spares_new_instances() {
+    let (mut scripts, mut host) = (Scripts::new("7.2.4"), Host::default());
+    let both = "return cjson.encode(cjson.decode('[]')) .. cjson.encode(cjson.new().decode('[]'))";
+    assert_eq!(run_with(&mut scripts, &mut host, both), "$4|{}{}|");
+    let enable = "return cjson.decode_array_with_array_mt('on')";
+    assert_eq!(run_with(&mut scripts, &mut host, enable), ":1|");
+    assert_eq!(run_with(&mut scripts, &mut host, both), "$4|[]{}|");
+    scripts.flush();
+    assert_eq!(run_with(&mut scripts, &mut host, both), "$4|{}{}|");
+}
