@@ -166,6 +166,15 @@ mod tests {
     }
 
     #[test]
+    fn glob_range_compares_unsigned_bytes() {
+        // The range ends at 0xc3, the first byte of `é`.
+        let pattern = "[a-é]".as_bytes();
+        for (byte, expected) in [(b'A', false), (b'b', true), (0xc3, true), (0xff, false)] {
+            assert_eq!(glob_matches(pattern, &[byte]), expected, "{byte}");
+        }
+    }
+
+    #[test]
     fn glob_with_many_stars_terminates_without_matching() {
         let pattern: Vec<u8> = b"a*".repeat(1000).into_iter().chain(*b"b").collect();
         assert!(!matches(&pattern, &[b'a'; 10_000]));

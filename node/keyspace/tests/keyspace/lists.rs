@@ -129,3 +129,11 @@ fn long_list_is_freed_incrementally() {
     }
     assert!(steps > 40, "{steps}");
 }
+
+#[test]
+fn sort_reads_an_empty_string_as_zero_and_skips_leading_spaces() {
+    let mut node = Node::new(Keyspace::new(KeyspaceConfig::standalone(16), 1));
+    node.run(&[b"RPUSH", b"l", b" 2", b"1", b"", b"-1"], 0);
+    let sorted = node.send("SORT l", 0).replace("\r\n", "|");
+    assert_eq!(sorted, "*4|$2|-1|$0||$1|1|$2| 2|");
+}
