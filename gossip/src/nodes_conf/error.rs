@@ -32,8 +32,12 @@ pub enum NodesConfErrorKind {
     /// The file is empty. The caller decides whether that indicates a new node.
     #[error("the file is empty")]
     Empty,
-    /// The last line has no newline, so the file is truncated.
-    #[error("the file is truncated: the last line has no newline")]
+    /// The last line has no newline, so the file may be truncated. A `vars` line that is cut within
+    /// a number or between two variables looks complete otherwise.
+    #[error(
+        "the last line has no newline, so the file may be truncated. If an editor or a template \
+         removed only the newline, append one; otherwise restore the file or replace the node"
+    )]
     Unfinished,
     /// The `vars` line with the epochs is missing or incomplete, so the file is truncated.
     #[error("the line `vars currentEpoch … lastVoteEpoch …` is missing")]

@@ -145,6 +145,21 @@ fn file_truncated_at_any_byte_is_rejected() {
 }
 
 #[test]
+fn file_without_final_newline_is_rejected_with_cause_and_remedy() {
+    let node = format!("{A} :0@0 myself,master - 0 0 0 connected");
+    for record in ["", " clusterRecord 01ab"] {
+        let text = format!("{node}\n{}{record}", VARS.trim_end());
+        let message = NodesConf::parse(&text).unwrap_err().to_string();
+        assert!(
+            message.starts_with("line 2: the last line has no newline"),
+            "{message}"
+        );
+        assert!(message.contains("append one"), "{message}");
+        NodesConf::parse(&(text + "\n")).unwrap();
+    }
+}
+
+#[test]
 fn empty_file_is_rejected() {
     assert_eq!(error_of(""), (1, None, Kind::Empty));
     assert_eq!(error_of("\n\n \r\n").2, Kind::Empty);
