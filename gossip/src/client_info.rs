@@ -17,7 +17,7 @@ use crate::wire::{Capabilities, Dialect, Extension, Header, Name, NodeFlags};
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 #[non_exhaustive]
 pub struct ClientInfo {
-    /// `availability-zone`; empty for none.
+    /// `availability-zone` in the form of [`raw_text`](crate::raw_text); empty for none.
     pub availability_zone: String,
     /// `cluster-announce-client-ipv4`, for clients that connect over IPv4; empty for none.
     pub ipv4: String,

@@ -85,7 +85,8 @@ pub struct Announce {
     pub bus_port: u16,
     /// `cluster-announce-hostname`; empty for none.
     pub hostname: String,
-    /// `cluster-announce-human-nodename`; empty for none.
+    /// `cluster-announce-human-nodename` in the form of [`raw_text`](crate::raw_text); empty for
+    /// none.
     pub human_name: String,
 }
 

@@ -41,6 +41,7 @@ mod ownership;
 mod peer;
 mod persist;
 mod prefetch;
+pub mod raw_text;
 mod recognition;
 mod record_api;
 mod redial;

@@ -137,7 +137,14 @@ impl From<&Peer> for NodeLabel {
 
 impl fmt::Display for NodeLabel {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} ({})", self.id, self.name)
+        write!(f, "{} (", self.id)?;
+        for char in self.name.chars() {
+            match crate::raw_text::escaped_byte(char) {
+                Some(byte) => write!(f, "\\x{byte:02x}")?,
+                None => write!(f, "{char}")?,
+            }
+        }
+        f.write_str(")")
     }
 }
 

@@ -5,6 +5,9 @@
 //! node can switch implementations and keep its file. Parsing is stricter than in Redis: a
 //! truncated file, a slot assigned twice or a second `myself` is rejected with its line and column,
 //! because a wrong guess could cause a double vote or serve another node's slots.
+//!
+//! Names in the file need not be UTF-8. Convert between the file's bytes and its text with
+//! [`raw_text`](crate::raw_text).
 
 mod client_fields;
 mod error;

@@ -172,8 +172,8 @@ impl Extension {
 
     /// Parses the data of a known extension type. Returns `None` if the data is invalid.
     fn read(kind: ExtensionKind, data: &[u8], shared: impl Fn() -> Bytes) -> Option<Self> {
-        let host = || Name::host(Name::zero_terminated(data)?);
-        let human = || Name::human(Name::zero_terminated(data)?);
+        let host = || Name::host(&Name::zero_terminated(data)?);
+        let human = || Name::human(&Name::zero_terminated(data)?);
         let port = || data.first_chunk().copied().map(u16::from_be_bytes);
         Some(match kind {
             ExtensionKind::Hostname => Self::Hostname(host()?),
@@ -231,7 +231,7 @@ impl Extension {
                 | Self::HumanNodename(name)
                 | Self::AvailabilityZone(name)
                 | Self::ClientIpv4(name)
-                | Self::ClientIpv6(name) => (name.as_str().len() + 1).next_multiple_of(8),
+                | Self::ClientIpv6(name) => (name.to_bytes().len() + 1).next_multiple_of(8),
                 Self::ClientPort(_) | Self::ClientTlsPort(_) | Self::ReplicaPriority(_) => 8,
                 Self::ForgottenNode { .. } => 48,
                 Self::ShardId(_) | Self::InternalSecret(_) => 40,
@@ -253,7 +253,7 @@ impl Extension {
             | Self::HumanNodename(name)
             | Self::AvailabilityZone(name)
             | Self::ClientIpv4(name)
-            | Self::ClientIpv6(name) => out.extend_from_slice(name.as_str().as_bytes()),
+            | Self::ClientIpv6(name) => out.extend_from_slice(&name.to_bytes()),
             Self::ClientPort(port) | Self::ClientTlsPort(port) => out.put_u16(*port),
             Self::ForgottenNode { node, ttl_secs } => {
                 out.extend_from_slice(node.as_bytes());

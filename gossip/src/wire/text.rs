@@ -1,9 +1,12 @@
 //! Validated addresses and names in packets. These values reach logs, client replies and
 //! nodes.conf, so bytes that could split a line or a field are rejected.
 
+use alloc::borrow::Cow;
 use alloc::boxed::Box;
 use core::fmt;
 use core::net::IpAddr;
+
+use crate::raw_text;
 
 /// The size of an address field in bytes.
 const IP_LEN: usize = 46;
@@ -95,7 +98,8 @@ impl fmt::Debug for IpText {
     }
 }
 
-/// A hostname or human-readable node name in an extension.
+/// A hostname or human-readable node name in an extension. A name that is not UTF-8 has the form of
+/// [`raw_text`].
 #[derive(Clone, Debug, Default, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub struct Name(Box<str>);
 
@@ -111,7 +115,8 @@ impl Name {
     /// Creates a human-readable name. Returns `None` for control characters or over 1024 bytes.
     #[must_use]
     pub fn human(text: &str) -> Option<Self> {
-        let valid = text.len() <= NAME_MAX && !text.chars().any(char::is_control);
+        let len = raw_text::to_bytes(text).len();
+        let valid = len <= NAME_MAX && !text.chars().any(char::is_control);
         valid.then(|| Self(text.into()))
     }
 
@@ -121,10 +126,15 @@ impl Name {
         &self.0
     }
 
-    /// Returns the text before the first NUL, or `None` if there is no NUL or it is not UTF-8.
-    pub(crate) fn zero_terminated(data: &[u8]) -> Option<&str> {
+    /// Returns the name as it is sent in a packet, without the NUL.
+    pub(crate) fn to_bytes(&self) -> Cow<'_, [u8]> {
+        raw_text::to_bytes(&self.0)
+    }
+
+    /// Returns the text before the first NUL, or `None` if there is no NUL.
+    pub(crate) fn zero_terminated(data: &[u8]) -> Option<Cow<'_, str>> {
         let end = data.iter().position(|&byte| byte == 0)?;
-        core::str::from_utf8(data.get(..end)?).ok()
+        data.get(..end).map(raw_text::from_bytes)
     }
 }
 

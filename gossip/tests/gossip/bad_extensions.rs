@@ -57,10 +57,10 @@ fn invalid_extension_length_is_rejected() {
     );
 }
 
-/// A node whose name is in Latin-1 or contains a tab must still be able to join.
+/// A node whose name contains a control character must still be able to join.
 #[test]
 fn extension_with_invalid_data_parses_as_unknown_and_packet_is_accepted() {
-    let (shard, human) = (extension(3, &[b'5'; 40]), b"Z\xfcrich\0\0");
+    let (shard, human) = (extension(3, &[b'5'; 40]), b"Z\x1brich\0\0");
     let long = [&[b'a'; 65519][..], b"\0"].concat();
     let bad: [(u16, &[u8]); 14] = [
         (1, human),
@@ -92,6 +92,16 @@ fn extension_with_invalid_data_parses_as_unknown_and_packet_is_accepted() {
         assert_eq!(*extensions, [unknown, shard], "type {kind}");
         assert_eq!(packet.encode(), bytes, "type {kind}");
     }
+}
+
+#[test]
+fn nodename_in_latin_1_is_parsed_and_encoded_unchanged() {
+    let bytes = ping_with_raw_extension(&extension(1, b"Z\xfcrich\0\0"));
+    let packet = Packet::parse(&bytes, Dialect::Valkey8).unwrap();
+    let name = Name::human(&shoal_gossip::raw_text::from_bytes(b"Z\xfcrich")).unwrap();
+    let extensions = &packet.body.heartbeat().unwrap().extensions;
+    assert_eq!(*extensions, [Extension::HumanNodename(name)]);
+    assert_eq!(packet.encode(), bytes);
 }
 
 #[test]

@@ -8,6 +8,7 @@ use shoal_gossip::nodes_conf::{
     LineForm, NodesConf, NodesConfErrorKind as Kind, OpenSlot, parse_nodes,
 };
 use shoal_gossip::wire::{Dialect, Name, NodeFlags};
+use shoal_gossip::{NodeLabel, raw_text};
 use shoal_slots::Epoch;
 
 const A: &str = "96e23388bba3ffbf5e34c64479003bfc1f900772";
@@ -378,4 +379,35 @@ proptest! {
             }
         }
     }
+}
+
+#[test]
+fn raw_text_restores_any_bytes() {
+    let pieces: [&[u8]; 8] = [
+        b"",
+        b"a",
+        b"\x80",
+        b"\xc3",
+        b"\xa9",
+        b"\xf4\x8f",
+        b"\xff",
+        "\u{10fee8}".as_bytes(),
+    ];
+    for first in pieces {
+        for second in pieces {
+            for third in pieces {
+                let bytes = [first, second, third].concat();
+                assert_eq!(raw_text::to_bytes(&raw_text::from_bytes(&bytes)), bytes);
+            }
+        }
+    }
+}
+
+#[test]
+fn node_name_that_is_not_utf_8_is_logged_with_escapes() {
+    let label = NodeLabel {
+        id: A.parse().unwrap(),
+        name: raw_text::from_bytes(b"Gen\xe8ve").into(),
+    };
+    assert_eq!(label.to_string(), format!("{A} (Gen\\xe8ve)"));
 }

@@ -167,7 +167,8 @@ pub enum ToControl {
     Option {
         /// The option's canonical name, in lowercase.
         name: &'static str,
-        /// The value as `CONFIG GET` would show it.
+        /// The value as `CONFIG GET` would show it, in the form of
+        /// [`raw_text`](shoal_gossip::raw_text).
         value: String,
     },
     /// Broadcast a Pub/Sub message to the cluster, or only to the shard for `SPUBLISH`.

@@ -1,4 +1,5 @@
-//! A truncated nodes.conf fails startup with the file name and line number, and no data is lost.
+//! Loading and saving nodes.conf. A truncated file fails startup with the file name and line
+//! number, and no data is lost.
 //!
 //! The file is truncated at every seventh byte and at line ends, or everywhere with
 //! `SHOAL_EVERY_BYTE=1`.
@@ -6,7 +7,7 @@
 use std::fs;
 use std::path::Path;
 
-use crate::harness::{Server, free_port, run, shoal};
+use crate::harness::{Server, free_port, request, run, shoal, text_of, wait_for};
 
 const OPTIONS: [&str; 6] = [
     "--appendonly",
@@ -84,4 +85,59 @@ fn empty_nodes_conf_starts_new_node_and_keeps_data() {
     client.wait_for_text(&["GET", "key"], "CLUSTERDOWN");
     client.wait_for_reply(&["CLUSTER", "ADDSLOTSRANGE", "0", "16383"], "OK");
     client.wait_for_reply(&["GET", "key"], "value");
+}
+
+fn contains(bytes: &[u8], part: &[u8]) -> bool {
+    bytes.windows(part.len()).any(|window| window == part)
+}
+
+fn contains_bulk(frame: &shoal_resp::Frame, bulk: &[u8]) -> bool {
+    let mut items = frame.as_items().into_iter().flatten();
+    frame.as_bytes() == Some(bulk) || items.any(|item| contains_bulk(item, bulk))
+}
+
+#[test]
+fn name_and_zone_that_are_not_utf_8_survive_gossip_save_and_load() {
+    let (mut named, mut other) = (Server::start_node(&[]), Server::start_node(&[]));
+    let (name, zone): (&[u8], &[u8]) = (b"Gen\xe8ve", b"Z\xfcrich");
+    let mut client = named.client();
+    for (option, value) in [
+        ("cluster-announce-human-nodename", name),
+        ("availability-zone", zone),
+    ] {
+        client.send(&request(&[
+            &b"CONFIG"[..],
+            b"SET",
+            option.as_bytes(),
+            value,
+        ]));
+        assert_eq!(text_of(&client.receive()), "OK");
+    }
+    client.ok(&["CLUSTER", "ADDSLOTS", "0"]);
+    client.ok(&["CLUSTER", "MEET", "127.0.0.1", &other.port.to_string()]);
+    let is_saved = |server: &Server| {
+        let file = fs::read(server.file("nodes.conf")).unwrap();
+        contains(&file, &[b"=", name, b","].concat()) && contains(&file, zone)
+    };
+    wait_for("both nodes to save the names", || {
+        is_saved(&named) && is_saved(&other)
+    });
+    other
+        .client()
+        .wait_for_text(&["CLUSTER", "INFO"], "cluster_slots_assigned:1");
+    other.client().ok(&["CLUSTER", "SAVECONFIG"]);
+
+    // After the restart, nodes.conf is the only source of the names.
+    named.kill();
+    other.kill();
+    other.restart();
+    let mut client = other.client();
+    client.ok(&["CLUSTER", "SAVECONFIG"]);
+    assert!(is_saved(&other));
+    for command in ["SHARDS", "SLOTS"] {
+        assert!(
+            contains_bulk(&client.ask(&["CLUSTER", command]), zone),
+            "{command}"
+        );
+    }
 }

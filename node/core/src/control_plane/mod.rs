@@ -105,6 +105,9 @@ impl ControlPlane {
     /// Creates the control plane from the contents of nodes.conf, or as a new node if there is no
     /// file.
     ///
+    /// The file's bytes become text, and the text of a save becomes bytes, through
+    /// [`raw_text`](shoal_gossip::raw_text).
+    ///
     /// An empty file, as left by an interrupted first start, counts as missing. The same seed and
     /// inputs always produce the same outputs.
     ///
@@ -478,13 +481,14 @@ impl ControlPlane {
     }
 
     fn set_option(&mut self, name: &str, value: &str) {
+        let value = shoal_gossip::raw_text::to_bytes(value);
         let context = shoal_config::SetContext {
             protected_allowed: true,
             loading: false,
         };
         if self
             .config
-            .update(&[(name.as_bytes(), value.as_bytes())], context)
+            .update(&[(name.as_bytes(), &*value)], context)
             .is_err()
         {
             return;

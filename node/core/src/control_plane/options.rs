@@ -5,6 +5,7 @@ use core::time::Duration;
 use shoal_config::{Config, options};
 use shoal_coordinator::Options;
 use shoal_gossip::Announce;
+use shoal_gossip::raw_text;
 use shoal_gossip::wire::{ClusterTag, Dialect};
 use shoal_replication::Timing;
 use shoal_slots::RouteOptions;
@@ -32,6 +33,7 @@ pub(crate) fn membership(config: &Config) -> shoal_gossip::Config {
     gossip.auth.mode = config.cluster_auth();
     gossip.auth.secrets = config.cluster_auth_secrets();
     gossip.dialect = DIALECT;
+    let name = |key| raw_text::from_bytes(config.read_bytes(key).unwrap_or_default()).into_owned();
     gossip.announce = Announce {
         ip: config.cluster_announce_ip(),
         port,
@@ -40,10 +42,10 @@ pub(crate) fn membership(config: &Config) -> shoal_gossip::Config {
             .unwrap_or_else(|| config.tls_port()),
         bus_port,
         hostname: config.cluster_announce_hostname().unwrap_or_default(),
-        human_name: config.cluster_announce_human_nodename().unwrap_or_default(),
+        human_name: name(options::CLUSTER_ANNOUNCE_HUMAN_NODENAME),
     };
     let client = &mut gossip.client_info;
-    client.availability_zone = config.read(options::AVAILABILITY_ZONE).unwrap_or_default();
+    client.availability_zone = name(options::AVAILABILITY_ZONE);
     client.ipv4 = config
         .read(options::CLUSTER_ANNOUNCE_CLIENT_IPV4)
         .unwrap_or_default();

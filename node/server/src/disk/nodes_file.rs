@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use rustix::io::Errno;
 use shoal_config::read_text;
+use shoal_gossip::raw_text;
 use shoal_platform::fs::{FILE_MODE, lock, replace};
 
 use crate::working_dir::resolve;
@@ -69,7 +70,7 @@ impl NodesFile {
             .and_then(|_| read_text(&bytes).map_err(io::Error::other));
         let action = format!("Loading the cluster node config from {path}");
         let text = text.map_err(|error| failed(action, error))?;
-        let text = String::from_utf8_lossy(&text).into_owned();
+        let text = raw_text::from_bytes(&text).into_owned();
         Ok((
             Self {
                 path: path.into(),
@@ -85,7 +86,8 @@ impl NodesFile {
     /// The caller should close the returned file on another thread. Closing it frees its disk
     /// blocks, which can be slow.
     pub(crate) fn save(&mut self, text: &str) -> io::Result<Option<File>> {
-        let old = match replace(&resolve(&self.path), text.as_bytes(), true, true) {
+        let text = &*raw_text::to_bytes(text);
+        let old = match replace(&resolve(&self.path), text, true, true) {
             Err(error) if is_out_of_descriptors(&error) => {
                 self.save_from_reserve(text)?;
                 None
@@ -98,9 +100,9 @@ impl NodesFile {
         Ok(old)
     }
 
-    fn save_from_reserve(&mut self, text: &str) -> io::Result<()> {
+    fn save_from_reserve(&mut self, text: &[u8]) -> io::Result<()> {
         self.reserve = None;
-        match replace(&resolve(&self.path), text.as_bytes(), true, true) {
+        match replace(&resolve(&self.path), text, true, true) {
             // Closing the spare descriptors did not help, because another thread took them first.
             // Overwrite the file in place, which needs no new descriptor.
             Err(error) if is_out_of_descriptors(&error) => self.overwrite(text),
@@ -115,9 +117,9 @@ impl NodesFile {
     ///
     /// If `text` is shorter than the file, it is padded with empty lines. The file is therefore
     /// also valid between the write and the truncation.
-    fn overwrite(&self, text: &str) -> io::Result<()> {
+    fn overwrite(&self, text: &[u8]) -> io::Result<()> {
         let old_len = usize::try_from(self.locked.metadata()?.len()).map_err(io::Error::other)?;
-        let mut padded = text.as_bytes().to_vec();
+        let mut padded = text.to_vec();
         padded.resize(old_len.max(text.len()), b'\n');
         self.locked.write_all_at(&padded, 0)?;
         self.locked.set_len(text.len() as u64)?;

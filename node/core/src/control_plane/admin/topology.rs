@@ -6,7 +6,7 @@ use std::ops::RangeInclusive;
 use shoal_config::{Config, options};
 use shoal_gossip::nodes_conf::LineForm;
 use shoal_gossip::wire::IpText;
-use shoal_gossip::{Gossip, Peer};
+use shoal_gossip::{Gossip, Peer, raw_text};
 use shoal_resp::ReplyWriter;
 use shoal_slots::{EndpointType, NodeId, ReplOffset, ShardId, Slot};
 
@@ -214,7 +214,7 @@ fn write_slots_node(out: &mut ReplyWriter<'_>, node: &Peer, options: AddressOpti
     }
     if with_zone {
         out.bulk(b"availability-zone");
-        out.bulk(node.availability_zone.as_bytes());
+        out.bulk(&raw_text::to_bytes(&node.availability_zone));
     }
 }
 
@@ -261,7 +261,11 @@ fn write_shards_node(out: &mut ReplyWriter<'_>, node: &Peer, options: AddressOpt
     out.integer(i64::try_from(node.repl_offset.0).unwrap_or(i64::MAX));
     text(out, "health", health(node).as_bytes());
     if with_zone {
-        text(out, "availability-zone", node.availability_zone.as_bytes());
+        text(
+            out,
+            "availability-zone",
+            &raw_text::to_bytes(&node.availability_zone),
+        );
     }
 }
 

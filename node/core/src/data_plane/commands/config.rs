@@ -2,6 +2,7 @@
 
 use shoal_config::options::Id;
 use shoal_config::{Allowed, Config, SetContext, SetError, Update, Value};
+use shoal_gossip::raw_text;
 use shoal_resp::{ReplyWriter, Version};
 
 use crate::data_plane::clients::Clients;
@@ -265,7 +266,7 @@ impl DataPlane {
                 self.slots_cache.clear();
                 self.outbox.send_to_control(ToControl::Option {
                     name: spec.name,
-                    value: String::from_utf8_lossy(&self.config.display(change.id)).into_owned(),
+                    value: raw_text::from_bytes(&self.config.display(change.id)).into_owned(),
                 });
             }
         }
