@@ -30,6 +30,7 @@ mod cluster_reshard;
 mod cluster_secret;
 mod config;
 mod connections;
+mod crash;
 mod create;
 mod dashboard;
 mod dashboard_console;

@@ -4,7 +4,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use shoal_config::Config;
 
+use super::fatal_signals;
 use crate::{Exit, ProcessControl, context, log};
+
+pub(super) const REPORT_START: &str =
+    "=== SHOAL BUG REPORT START: Cut & paste starting from here ===";
+pub(super) const REPORT_END: &str = "=== SHOAL BUG REPORT END ===";
 
 static WITH_CORE: AtomicBool = AtomicBool::new(true);
 
@@ -18,6 +23,7 @@ pub(crate) fn install_panic_hook(config: &Config) {
     }
     let node = context::current();
     let full_report = config.crash_log_enabled();
+    fatal_signals::set_full_report(full_report);
     WITH_CORE.store(!config.use_exit_on_panic(), Ordering::Relaxed);
     std::panic::set_hook(Box::new(move |panic| {
         // Switch to the node's context, so that the report goes to the node's log even if the
@@ -25,10 +31,8 @@ pub(crate) fn install_panic_hook(config: &Config) {
         context::enter(node.clone());
         if full_report {
             let trace = std::backtrace::Backtrace::force_capture();
-            log::warning_lines(&format!(
-                "=== SHOAL BUG REPORT START: Cut & paste starting from here ===\n{panic}\n{trace}"
-            ));
-            log::warning("=== SHOAL BUG REPORT END ===");
+            log::warning_lines(&format!("{REPORT_START}\n{panic}\n{trace}"));
+            log::warning(REPORT_END);
         } else {
             log::warning_lines(&panic.to_string());
         }
@@ -49,6 +53,7 @@ pub(crate) fn exit(exit: &Exit) -> ! {
 /// Aborts, which may dump core, or exits with status 1 under `use-exit-on-panic`.
 fn abort() -> ! {
     if WITH_CORE.load(Ordering::Relaxed) {
+        fatal_signals::expect_abort();
         std::process::abort()
     } else {
         std::process::exit(1)

@@ -3,6 +3,7 @@
 mod affinity;
 mod crash;
 pub(crate) mod daemon;
+mod fatal_signals;
 mod oom;
 mod restart;
 mod supervisor;
@@ -32,7 +33,8 @@ bitflags::bitflags! {
     #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
     pub struct ProcessControl: u32 {
         /// Shut down on SIGTERM and SIGINT (`shutdown-on-sigterm`, `shutdown-on-sigint`), and
-        /// ignore SIGHUP. The handlers stay installed after the node exits.
+        /// ignore SIGHUP. Together with [`Self::EXIT`], also log a crash report on SIGSEGV, SIGBUS,
+        /// SIGFPE, SIGILL and SIGABRT. The handlers stay installed after the node exits.
         const SIGNALS = 1;
         /// Count all memory of the process for `used_memory` and `maxmemory`, and control the
         /// allocator (`jemalloc-bg-thread`, `MEMORY PURGE`).
@@ -66,6 +68,10 @@ pub(crate) fn configure(config: &Config, file: Option<&Path>) {
     }
     title::init(config);
     show_title(config, file);
+    // This starts a thread, so it must follow `title::init`.
+    if controls(ProcessControl::SIGNALS | ProcessControl::EXIT) {
+        fatal_signals::install();
+    }
     allocator::work_in_background(config.jemalloc_bg_thread());
     // A failure is logged and does not prevent the start.
     let _ = change_role(config, config.replicaof().is_some());
