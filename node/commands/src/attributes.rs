@@ -15,7 +15,8 @@ bitflags! {
     pub struct Attributes: u64 {
         /// Allowed on a RESP2 connection in subscriber mode.
         const ALLOW_SUBSCRIBED = 1;
-        /// Allowed while the dataset loads, although the command lacks the flag `loading`.
+        /// Allowed while the dataset loads, although the command lacks the flag `loading`. No
+        /// command has this attribute: all that are allowed have the flag.
         const ALLOW_LOADING = 1 << 1;
         /// Allowed during `CLIENT PAUSE ALL`.
         const ALLOW_PAUSED = 1 << 2;

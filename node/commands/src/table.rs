@@ -1466,8 +1466,8 @@ macro_rules! full_table {
     } with DENY_REPLAYED_SCRIPT
     /// Returns the state and statistics of the cluster, as seen by this node.
     cluster Info "CLUSTER INFO" => cluster::ask_control(ClusterRequest::Info) {
-        group: Cluster, since: "3.0.0", cost: "O(1)", flags: "stale", tips: &["nondeterministic_output"],
-    } with ALLOW_LOADING | INTERNAL_QUERY | DENY_REPLAYED_SCRIPT
+        group: Cluster, since: "3.0.0", cost: "O(1)", flags: "loading stale", tips: &["nondeterministic_output"],
+    } with INTERNAL_QUERY | DENY_REPLAYED_SCRIPT
     /// Computes the hash slot of a key.
     cluster Keyslot "CLUSTER KEYSLOT key:string" => cluster::keyslot {
         group: Cluster, since: "3.0.0", cost: "O(N) where N is the length of the key", flags: "stale",
@@ -1489,17 +1489,17 @@ macro_rules! full_table {
     } with DENY_SCRIPT | ALL_DATABASES
     /// Returns the ID of this node.
     cluster Myid "CLUSTER MYID" => cluster::ask_control(ClusterRequest::MyId) {
-        group: Cluster, since: "3.0.0", cost: "O(1)", flags: "stale",
-    } with ALLOW_LOADING | DENY_REPLAYED_SCRIPT
+        group: Cluster, since: "3.0.0", cost: "O(1)", flags: "loading stale",
+    } with DENY_REPLAYED_SCRIPT
     /// Returns the ID of this node's shard.
     cluster Myshardid "CLUSTER MYSHARDID" => cluster::ask_control(ClusterRequest::MyShardId) {
-        group: Cluster, since: "7.2.0", cost: "O(1)", flags: "stale", tips: &["nondeterministic_output"],
-    } with ALLOW_LOADING | DENY_REPLAYED_SCRIPT
+        group: Cluster, since: "7.2.0", cost: "O(1)", flags: "loading stale", tips: &["nondeterministic_output"],
+    } with DENY_REPLAYED_SCRIPT
     /// Lists the known nodes with their addresses, flags and slots.
     cluster Nodes "CLUSTER NODES" => cluster::ask_control(ClusterRequest::Nodes) {
-        group: Cluster, since: "3.0.0", cost: "O(N) where N is the number of nodes", flags: "stale",
+        group: Cluster, since: "3.0.0", cost: "O(N) where N is the number of nodes", flags: "loading stale",
         tips: &["nondeterministic_output"],
-    } with ALLOW_LOADING | DENY_REPLAYED_SCRIPT
+    } with DENY_REPLAYED_SCRIPT
     /// Lists the replicas of a primary.
     cluster Replicas "CLUSTER REPLICAS node-id" => cluster::forward(cluster_request::replicas) {
         group: Cluster, since: "5.0.0", cost: "O(N) where N is the number of nodes", flags: "admin stale",
@@ -1563,9 +1563,9 @@ macro_rules! full_table {
     } with DENY_SCRIPT
     /// Lists the voters and the arbiters. Shoal only.
     cluster Voters "CLUSTER VOTERS" => cluster::ask_voters(VoterRequest::List) {
-        group: Cluster, since: "9.0.0", cost: "O(N) where N is the number of nodes", flags: "stale",
+        group: Cluster, since: "9.0.0", cost: "O(N) where N is the number of nodes", flags: "loading stale",
         tips: &["nondeterministic_output"],
-    } with ALLOW_LOADING | DENY_REPLAYED_SCRIPT
+    } with DENY_REPLAYED_SCRIPT
     /// Deletes all keys in slots that this node does not own.
     node Trimslots "TRIMSLOTS RANGES (numranges:integer slots=(startslot:integer endslot:integer)...)" => slot_deletion::trimslots {
         group: Server, since: "8.4.0", cost: "O(N) where N is the number of keys in the slots", flags: "write",
@@ -1853,14 +1853,14 @@ macro_rules! full_table {
     }
     /// Returns the internal statistics of the memory allocator.
     memory MallocStats "MEMORY MALLOC-STATS" => memory::ask_allocator(AllocatorRequest::Stats) {
-        group: Server, since: "4.0.0", cost: "Depends on how much memory is allocated",
+        group: Server, since: "4.0.0", cost: "Depends on how much memory is allocated", flags: "loading",
         tips: &["nondeterministic_output", "request_policy:all_shards", "response_policy:special"],
-    } with ALLOW_LOADING | DENY_REPLAYED_SCRIPT
+    } with DENY_REPLAYED_SCRIPT
     /// Makes the allocator return unused pages to the operating system.
     memory Purge "MEMORY PURGE" => memory::ask_allocator(AllocatorRequest::Purge) {
-        group: Server, since: "4.0.0", cost: "Depends on how much memory is allocated",
+        group: Server, since: "4.0.0", cost: "Depends on how much memory is allocated", flags: "loading",
         tips: &["request_policy:all_shards", "response_policy:all_succeeded"],
-    } with ALLOW_LOADING | DENY_REPLAYED_SCRIPT
+    } with DENY_REPLAYED_SCRIPT
     /// Returns a breakdown of the server's memory usage.
     memory Stats "MEMORY STATS" => memory::stats {
         group: Server, since: "4.0.0", cost: "O(1)",

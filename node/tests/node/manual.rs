@@ -265,7 +265,9 @@ fn commands_and_options_in_inline_code_exist() {
             let part = rest
                 .first()
                 .filter(|part| part.chars().all(|char| char.is_ascii_uppercase()));
-            if parts.contains(first) && part.is_some() {
+            // The manual lists this command of Redis 8 as missing.
+            let is_missing = args == ["CLUSTER", "MIGRATION"];
+            if parts.contains(first) && part.is_some() && !is_missing {
                 check_command(&mut client, &page, first, rest);
             }
             let is_name =

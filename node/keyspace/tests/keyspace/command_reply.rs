@@ -153,10 +153,10 @@ fn command_info_matches_redis_for_every_command() {
         let Some(spec) = find_by_full_name(name.as_bytes()) else {
             continue;
         };
-        // Shoal has subcommands of these commands that Redis 7.2 lacks, so the whole replies
-        // differ. Compare each subcommand that Redis 7.2 has instead.
+        // Shoal has subcommands of these commands that Redis 7.2 lacks or flags differently, so the
+        // whole replies differ. Compare each subcommand that Redis 7.2 has instead.
         match name {
-            "client" | "cluster" | "script" => command["subcommands"]
+            "client" | "cluster" | "memory" | "script" => command["subcommands"]
                 .as_array()
                 .unwrap()
                 .iter()
@@ -182,6 +182,12 @@ fn assert_info_matches(command: &Value) {
     // Redis 7.2.
     match name {
         "client|reply" => flags.push("no_multi".into()),
+        "cluster|info"
+        | "cluster|myid"
+        | "cluster|myshardid"
+        | "cluster|nodes"
+        | "memory|malloc-stats"
+        | "memory|purge" => flags.insert(0, "loading".into()),
         "waitaof" => flags.retain(|flag| flag != "noscript"),
         // The arity is variable, because `CLUSTER REPLICATE NO ONE` has one more argument.
         "cluster|replicate" => command["arity"] = (-3).into(),
@@ -200,6 +206,15 @@ fn assert_info_matches(command: &Value) {
             "{name}"
         );
     }
+}
+
+#[test]
+fn wait_and_waitaof_are_not_in_the_blocking_category() {
+    let blocking = text("COMMAND LIST FILTERBY ACLCAT blocking");
+    assert!(
+        blocking.contains("blpop") && !blocking.contains("wait"),
+        "{blocking}"
+    );
 }
 
 #[test]

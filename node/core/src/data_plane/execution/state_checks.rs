@@ -42,7 +42,7 @@ impl StateChecks<'_> {
         self,
         caller: Flags,
         spec: &CommandSpec,
-        mut flags: CommandFlags,
+        flags: CommandFlags,
     ) -> Option<Cow<'static, str>> {
         let writes = flags.contains(CommandFlags::WRITE);
         if (writes || attributes(spec).contains(Attributes::HEALTH_CHECK))
@@ -50,9 +50,6 @@ impl StateChecks<'_> {
             && let Some(text) = self.disk_error()
         {
             return Some(text.into());
-        }
-        if attributes(spec).contains(Attributes::ALLOW_LOADING) {
-            flags |= CommandFlags::LOADING;
         }
         let is_loading = self.slow_path.contains(SlowPath::LOADING)
             && !flags.contains(CommandFlags::LOADING)
