@@ -1,4 +1,4 @@
-//! `cjson`, `cmsgpack`, `struct` and `bit`. The expected values are those of Redis 8.8.
+//! `cjson` and `struct`. Unless noted, the expected values are those of Redis 8.8.
 
 mod common;
 
@@ -68,4 +68,26 @@ fn cjson_array_setting_lasts_until_script_flush_and_spares_new_instances() {
     assert_eq!(run_with(&mut scripts, &mut host, both), "$4|[]{}|");
     scripts.flush();
     assert_eq!(run_with(&mut scripts, &mut host, both), "$4|{}{}|");
+}
+
+#[test]
+fn number_given_as_a_string_argument_is_formatted_like_tostring() {
+    for number in ["7", "-0.5", "1e14", "2^53", "-2^63", "1/3", "1e-7", "1e300"] {
+        let packed = format!("struct.pack('c0', {number}) == tostring({number})");
+        assert_eq!(run(&format!("return {packed}")), ":1|", "{number}");
+    }
+    assert_eq!(run("return cjson.decode(2^53)"), ":9007199254741000|");
+}
+
+/// The results of Redis come from C operations whose behavior is undefined.
+#[test]
+fn struct_unpack_keeps_wide_integers_and_refuses_huge_lengths() {
+    assert_eq!(
+        run("return (struct.unpack('i9', struct.pack('i9', 128)))"),
+        ":128|"
+    );
+    fails(
+        "return struct.unpack('dc0', struct.pack('d', 2^64))",
+        "data string too short",
+    );
 }

@@ -2,6 +2,7 @@
 
 use crate::api::parse_number;
 use crate::memory::is_over_limit;
+use crate::numbers::push_general;
 use crate::return_value::truncate_to_i64;
 use crate::stack::{Failure, Item, Outcome, Stack, TABLE_LEN_MAX};
 
@@ -28,10 +29,12 @@ pub(super) fn exact_integer(number: f64) -> Option<i64> {
 pub(super) fn to_string(item: Item<'_>) -> Option<Vec<u8>> {
     match item {
         Item::Text(text) => Some(text.to_vec()),
-        Item::Number(number) => Some(match exact_integer(number) {
-            Some(integer) => integer.to_string().into_bytes(),
-            None => number.to_string().into_bytes(),
-        }),
+        Item::Number(number) => {
+            // Lua converts a number with `%.14g`.
+            let mut text = Vec::new();
+            push_general(&mut text, number, 14);
+            Some(text)
+        }
         _ => None,
     }
 }
