@@ -229,7 +229,7 @@ fn check_rdb_reports_keys_of_unsupported_types() {
     let text = String::from_utf8_lossy(&output.stdout);
     assert!(output.status.success(), "{text}");
     for part in [
-        "The key 'arr' cannot be loaded: unknown opcode or value type 28",
+        "The key 'arr' cannot be loaded: unsupported value type: Redis 8 array",
         "RDB looks OK!",
         "[info] 1 keys read",
         "set 'rdb-skip-unknown yes' to skip them",

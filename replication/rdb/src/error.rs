@@ -180,6 +180,9 @@ pub enum RdbErrorKind {
     /// The slot imports have more ranges than there are slots.
     #[error("slot imports have more than 16384 slot ranges")]
     TooManyImportRanges,
+    /// A value has a type of a newer server, with this name, that this crate can only skip.
+    #[error("unsupported value type: {0}")]
+    UnsupportedType(&'static str),
 }
 
 impl RdbErrorKind {
@@ -188,7 +191,10 @@ impl RdbErrorKind {
     pub const fn is_unsupported(&self) -> bool {
         matches!(
             self,
-            Self::UnknownOpcode(_) | Self::FieldExpires | Self::Module(_)
+            Self::UnknownOpcode(_)
+                | Self::UnsupportedType(_)
+                | Self::FieldExpires
+                | Self::Module(_)
         )
     }
 }

@@ -11,6 +11,7 @@ use crate::header::{Header, VersionCheck};
 use crate::input::Input;
 use crate::item::Limits;
 use crate::record::{Millis, Record};
+use crate::skip::unsupported;
 use crate::template::{named_hash, read_names};
 use crate::types::ValueType;
 use crate::value::Value;
@@ -151,7 +152,7 @@ impl Next {
     fn of(header: Header, input: &mut Input) -> Result<Self, Stop> {
         let Kind(id) = input.record()?;
         let kind = ValueType::for_header(header, id);
-        let kind = kind.ok_or(Stop::bad(RdbErrorKind::UnknownOpcode(id), 0))?;
+        let kind = kind.ok_or_else(|| Stop::bad(unsupported(header, id), 0))?;
         match kind {
             ValueType::HashNamed => {
                 return Ok(Self::First(Assembly::named_hash(read_names(input)?)));

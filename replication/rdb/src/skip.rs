@@ -37,20 +37,38 @@ use Field::{Array, Bytes, Element, Module, Number, Repeated, Text};
 const METADATA: &[Field] = &[Repeated(&[Bytes(4), Module])];
 const MODULE: &[Field] = &[Number, Module];
 
+/// Returns the error for a type byte that cannot be decoded. Names the type if it is known.
+pub(crate) fn unsupported(header: Header, kind: u8) -> RdbErrorKind {
+    match known_type(header, kind) {
+        Some((name, _)) => RdbErrorKind::UnsupportedType(name),
+        None => RdbErrorKind::UnknownOpcode(kind),
+    }
+}
+
 /// Returns the layout of an unsupported value type, if it is known.
 fn layout(header: Header, kind: u8) -> Option<&'static [Field]> {
+    match kind {
+        7 => Some(MODULE),
+        _ => known_type(header, kind).map(|(_, layout)| layout),
+    }
+}
+
+/// Returns the name and the layout of an unsupported value type of a newer server.
+fn known_type(header: Header, kind: u8) -> Option<(&'static str, &'static [Field])> {
+    const EARLY_HASH: &str = "hash with field TTLs of a Redis 7.4 release candidate";
+    const TIMED_SET: &str = "Redis set with member TTLs";
     let newer = header.version > VERSION_MAX;
     Some(match (header.family, kind) {
-        (_, 7) => MODULE,
-        // Hashes with field TTLs, in the format of the Redis 7.4 release candidates.
-        (Family::Redis, 22) if newer => &[Repeated(&[Number, Text, Text])],
-        (Family::Redis, 23) if newer => &[Text],
-        (Family::Redis, 28) if newer => &[Array],
-        // Sets with member TTLs.
-        (Family::Redis, 34) if newer => &[Bytes(8), Text],
-        (Family::Redis, 35) if newer => &[Bytes(8), Repeated(&[Number, Text])],
-        // Valkey's path hash type: a list of paths, each with its own field-value pairs.
-        (Family::Valkey, 23) => &[Repeated(&[Text, Repeated(&[Text, Text])])],
+        (Family::Redis, 22) if newer => (EARLY_HASH, &[Repeated(&[Number, Text, Text])]),
+        (Family::Redis, 23) if newer => (EARLY_HASH, &[Text]),
+        (Family::Redis, 28) if newer => ("Redis 8 array", &[Array]),
+        (Family::Redis, 34) if newer => (TIMED_SET, &[Bytes(8), Text]),
+        (Family::Redis, 35) if newer => (TIMED_SET, &[Bytes(8), Repeated(&[Number, Text])]),
+        // A list of paths, each with its own field-value pairs.
+        (Family::Valkey, 23) => (
+            "Valkey path hash",
+            &[Repeated(&[Text, Repeated(&[Text, Text])])],
+        ),
         _ => return None,
     })
 }

@@ -145,3 +145,23 @@ fn import_from_a_port_ignores_a_directory_of_the_same_name() {
     succeeded(&shoal_in(&home, &["import", &port, &cluster.address()]));
     assert_stream_is_intact(&cluster, "s");
 }
+
+#[test]
+fn array_of_redis_8_is_reported_with_its_type_and_key() {
+    let Some(program) = tool("redis-server-8.8") else {
+        return;
+    };
+    let source = Server::start_program(&program, &["--save", ""]);
+    let (cluster, home) = (Cluster::start(), tempdir().unwrap());
+    assert_eq!(source.client().text(&["ARSET", "arr", "0", "x"]), "1");
+    source.client().ok(&["SAVE"]);
+    for from in [
+        source.port.to_string(),
+        source.file("dump.rdb").display().to_string(),
+    ] {
+        assert_contains!(
+            output_text(&super::import(&from, &cluster, home.path(), &[])),
+            "key 'arr' in database 0: unsupported value type: Redis 8 array"
+        );
+    }
+}

@@ -16,7 +16,7 @@ use crate::error::{ModuleName, RdbErrorKind};
 use crate::header::Family;
 use crate::item::{Attributes, Item};
 use crate::record::text;
-use crate::skip::Skipper;
+use crate::skip::{Skipper, unsupported};
 use crate::types::{VERSION_MAX, ValueType, opcode};
 use crate::value::Value;
 use crate::writer::VERSION_VALKEY;
@@ -86,7 +86,7 @@ impl Reader {
                 }
                 Some(kind) => self.entry(kind),
                 None if self.skips_unsupported => {
-                    self.skip_key(code, RdbErrorKind::UnknownOpcode(code))
+                    self.skip_key(code, unsupported(self.header, code))
                 }
                 None => Err(self.unknown(code)),
             },
@@ -186,7 +186,7 @@ impl Reader {
                 Err(Stop::Bad(..)) => {}
             }
         }
-        Stop::bad(RdbErrorKind::UnknownOpcode(code), 0)
+        Stop::bad(unsupported(self.header, code), 0)
     }
 
     /// Returns the error for a key that holds module data. Reads the key and the module ID after

@@ -216,18 +216,20 @@ fn invalid_field_expiry_times_are_rejected() {
 }
 
 #[test]
-fn unsupported_type_error_names_its_key() {
-    for (magic, kind) in [
-        ("REDIS0014", 28),
-        ("REDIS0012", 22),
-        ("VALKEY081", 23),
-        ("VALKEY080", 25),
+fn unsupported_type_error_names_the_type_and_its_key() {
+    let unknown = "unknown opcode or value type 25";
+    for (magic, kind, text) in [
+        ("REDIS0014", 28, "Redis 8 array"),
+        ("REDIS0012", 22, "Redis 7.4 release candidate"),
+        ("VALKEY081", 23, "Valkey path hash"),
+        ("VALKEY080", 25, unknown),
     ] {
         let file = [magic.as_bytes(), b"\xfe\0", &[kind], b"\x03key\x01x"].concat();
         for chunk_len in [1, usize::MAX] {
             let (_, error) = read(&file, chunk_len);
-            let refused = (RdbErrorKind::UnknownOpcode(kind), "key".to_owned());
-            assert_eq!(error, Some(refused), "{magic}");
+            let (error, key) = error.unwrap();
+            assert!(error.to_string().ends_with(text), "{error}");
+            assert!(error.is_unsupported() && key == "key", "{magic}");
         }
     }
 }

@@ -326,7 +326,7 @@ const RDB_WITH_UNKNOWN_TYPE: &[u8] = b"REDIS0014\xfa\x09redis-ver\x058.8.0\xfe\0
 
 #[test]
 fn unknown_rdb_type_fails_resync_unless_rdb_skip_unknown_is_set() {
-    let what = "unknown opcode or value type 28 (written by Redis 8.8.0)";
+    let what = "unsupported value type: Redis 8 array (written by Redis 8.8.0)";
     let (mut rig, _) = replica("");
     full_resync(&mut rig, RDB_WITH_UNKNOWN_TYPE);
     let reason = info(&mut rig, "master_link_down_reason");
