@@ -3,6 +3,7 @@
 mod connecting;
 mod follow;
 pub(crate) mod follower;
+mod partial_info;
 mod safety;
 mod streams;
 

@@ -129,6 +129,7 @@ pub(super) async fn obstacles(
     let databases = options.conflicts.databases.unwrap_or(Databases::Same);
     let fit = check_fit(databases, &source.databases(), target.databases().await?);
     let mut obstacles = Vec::from_iter(fit.err());
+    obstacles.extend(source.check_databases_known(databases).err());
     let keys = target.count().await?;
     if !options.follow.enabled {
         if keys > 0 && !options.conflicts.replace && !options.conflicts.keep {
@@ -149,13 +150,24 @@ pub(super) async fn obstacles(
                 .into(),
         );
     }
-    let targets = target.info("server").await?;
+    if let Some(node) = servers.node_without_key_counts() {
+        obstacles.push(missing_info_error(node, "Keyspace section"));
+    }
+    let mut targets = target.info("server").await?;
+    targets.extend(target.info("replication").await?);
     for (node, info) in servers.nodes() {
-        let run_id = info.get("run_id");
-        if run_id.is_some() && targets.iter().any(|(_, it)| it.get("run_id") == run_id) {
+        let is_shared = |name| {
+            let value = info.get(name);
+            value.is_some() && targets.iter().any(|(_, it)| it.get(name) == value)
+        };
+        // Either side may omit its `run_id`.
+        if is_shared("run_id") || is_shared("master_replid") {
             return Ok(vec![format!("The source {node} is a node of the target")]);
         }
-        if info.get("role") != Some("master") {
+        let needed = ["role", "master_replid", "master_repl_offset"];
+        if let Some(name) = needed.into_iter().find(|name| info.get(name).is_none()) {
+            obstacles.push(missing_info_error(node, name));
+        } else if info.get("role") != Some("master") {
             obstacles.push(replica_error(node));
         }
         let denial = psync_denial(&mut connect(access, node).await?).await;
@@ -174,6 +186,13 @@ pub(super) async fn obstacles(
     let lists = target
         .broadcast(&functions::LIST.map(str::as_bytes))
         .await?;
+    if lists.iter().any(|it| functions::parse_list(it).is_none()) && !options.follow.flush {
+        obstacles.push(
+            "Cannot check that the cluster has no function libraries, which --follow would delete. \
+             Permit FUNCTION LIST on the cluster"
+                .into(),
+        );
+    }
     let libraries = lists.iter().filter_map(functions::parse_list);
     let libraries = libraries.map(|list| list.len() as u64).max().unwrap_or(0);
     if keys + libraries > 0 && !options.follow.flush {
@@ -185,6 +204,13 @@ pub(super) async fn obstacles(
         ));
     }
     Ok(obstacles)
+}
+
+fn missing_info_error(node: &Address, what: &str) -> String {
+    format!(
+        "--follow cannot verify the copy, because the INFO of the source {node} has no {what}. \
+         Import without --follow"
+    )
 }
 
 pub(super) fn psync_error(node: &Address, why: &str) -> String {

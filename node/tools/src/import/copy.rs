@@ -78,6 +78,7 @@ impl Import {
         what: &'static str,
         source: &Source,
     ) -> Result<ProgressBar, String> {
+        source.check_databases_known(self.databases)?;
         let databases = source.databases();
         check_fit(self.databases, &databases, self.target_databases)?;
         if self.databases == Databases::Merge && databases.len() > 1 {

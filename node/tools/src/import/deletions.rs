@@ -127,8 +127,7 @@ impl Import {
         let path = list.path.clone();
         let file_error = |error: io::Error| format!("{}: {error}", path.display());
         let mut listed = list.read().map_err(file_error)?.peekable();
-        let is_empty = (servers.nodes().iter()).all(|(_, info)| info.databases().next().is_none());
-        if is_empty && listed.peek().is_some() {
+        if !servers.has_keys() && listed.peek().is_some() {
             return Err(format!(
                 "The source is empty, so the import would delete every key that it has copied. If \
                  that is intended, flush the cluster; otherwise remove {}",

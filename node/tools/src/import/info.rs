@@ -2,14 +2,23 @@
 
 use shoal_observer::Info;
 
+pub(super) const NOT_IN_SYNC: &str = "is a replica that is not in sync with its primary. Wait for \
+    master_link_status:up, import from the primary, or accept the replica's data with REPLICAOF NO \
+    ONE";
+/// The free memory, in bytes, that is assumed for a server that does not report `maxmemory`.
+const ASSUMED_FREE_MEMORY: u64 = 1 << 20;
+
 pub(super) fn evicted_keys(info: &Info) -> u64 {
     info.number("evicted_keys").unwrap_or(0)
 }
 
 /// Returns the bytes left below `maxmemory`, or `None` if there is no limit.
 pub(super) fn free_memory(info: &Info) -> Option<u64> {
-    let limit: u64 = info.number("maxmemory").filter(|limit| *limit > 0)?;
-    Some(limit.saturating_sub(info.number("used_memory").unwrap_or(limit)))
+    match info.number::<u64>("maxmemory") {
+        None => Some(ASSUMED_FREE_MEMORY),
+        Some(0) => None,
+        Some(limit) => Some(limit.saturating_sub(info.number("used_memory").unwrap_or(limit))),
+    }
 }
 
 /// Returns whether the server is older than Redis 7, which introduced functions.
@@ -26,10 +35,8 @@ pub(super) fn incomplete_data_error(info: &Info) -> Option<&'static str> {
         return Some("is still loading its data. Run the command again when it has finished");
     }
     let link = info.get("master_link_status");
-    link.is_some_and(|link| link != "up").then_some(
-        "is a replica that is not in sync with its primary. Wait for master_link_status:up, import \
-         from the primary, or accept the replica's data with REPLICAOF NO ONE",
-    )
+    let is_replica = link.is_some() || info.get("role") == Some("slave");
+    (is_replica && link != Some("up")).then_some(NOT_IN_SYNC)
 }
 
 #[cfg(test)]
@@ -46,12 +53,14 @@ mod tests {
         assert_eq!(free("maxmemory:1000"), Some(300));
         assert_eq!(free("maxmemory:600"), Some(0));
         assert_eq!(free("maxmemory:0"), None);
+        assert_eq!(free(""), Some(ASSUMED_FREE_MEMORY));
     }
 
     #[test]
     fn loading_server_or_unsynced_replica_is_reported_as_having_incomplete_data() {
         let incomplete = |line| incomplete_data_error(&info(&[line])).is_some();
         assert!(incomplete("loading:1") && incomplete("master_link_status:down"));
+        assert!(incomplete("role:slave"));
         assert!(!incomplete("loading:0") && !incomplete("master_link_status:up"));
     }
 

@@ -14,6 +14,7 @@ mod follow;
 mod functions;
 mod info;
 mod journal;
+mod keyspace;
 mod names;
 mod plan;
 mod rdb_items;
@@ -147,6 +148,9 @@ async fn import(
         };
         (Source::open_servers(endpoint.address, access).await?, name)
     };
+    if let Source::Servers(servers, ..) = &source {
+        servers.warnings.iter().for_each(|it| console.warn(it));
+    }
     if options.check {
         return check::run(options, source, target, console).await;
     }

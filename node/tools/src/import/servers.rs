@@ -11,16 +11,25 @@ use shoal_slots::{Slot, SlotMap};
 
 use super::entry::Entry;
 use super::functions;
-use super::info::{evicted_keys, incomplete_data_error, predates_functions};
+use super::info::{NOT_IN_SYNC, evicted_keys, incomplete_data_error, predates_functions};
+use super::keyspace::{self, Keyspace};
 use super::scan::Scan;
 use super::source::{Batch, KeyError, Position, VERSION, convert_payload};
 use super::target::{connect, connect_seed};
-use crate::remote::{Access, Address, Client, Failure};
+use crate::remote::{Access, Address, Client, Failure, text_of};
 
 /// The source servers of an import. Their databases are scanned one at a time.
 pub(super) struct Servers {
     access: Access,
     nodes: Vec<(Address, Info)>,
+    /// The databases that each of `nodes` lists in `INFO`, if it has a Keyspace section.
+    reported: Vec<Option<Vec<(u32, u64)>>>,
+    /// One message for each check that a server's replies did not allow.
+    pub(super) warnings: Vec<String>,
+    /// The reason why databases other than 0 may have keys that were not found.
+    gap: Option<String>,
+    /// Whether [`Self::find_databases`] has found any key.
+    has_keys: bool,
     /// The slot map of a cluster; empty for a standalone server.
     slots: SlotMap,
     /// The databases that are still to be read, lowest first. The first one is being read.
@@ -41,7 +50,7 @@ struct SourceDatabase {
 }
 
 impl Servers {
-    /// Finds the primaries and their databases.
+    /// Finds the primaries. Call [`Self::find_databases`] before reading keys.
     ///
     /// # Errors
     /// Fails if a server cannot be reached, or if a scan could miss part of the data.
@@ -56,35 +65,88 @@ impl Servers {
                 return Err(format!("The source cluster at {seed} serves no slots"));
             }
         }
-        let (mut nodes, mut source_dbs) = (Vec::new(), Vec::new());
+        let (mut nodes, mut reported, mut warnings) = (Vec::new(), Vec::new(), Vec::new());
         for node in addresses {
             let mut client = connect(&access, &node).await?;
             let with_context = |failure: Failure| format!("{node}: {failure}");
-            let info = client.info(&["INFO"]).await.map_err(with_context)?;
+            let text = client.query(&["INFO"]).await.map_err(with_context)?;
+            reported.push(keyspace::reported(&text));
+            let info = Info::new(text);
+            let mut unchecked = Vec::new();
             let mut reason = incomplete_data_error(&info);
+            if reason.is_none() && info.get("role").is_none() {
+                reason = role_error(&mut client, &mut unchecked).await;
+            }
             if is_cluster && reason.is_none() {
-                reason = incomplete_cluster_error(&mut client).await;
+                reason = incomplete_cluster_error(&mut client, &mut unchecked).await;
             }
             if let Some(reason) = reason {
                 return Err(format!("The source {node} {reason}"));
             }
-            source_dbs.extend(info.databases().map(|(database, keys)| SourceDatabase {
-                node: node.clone(),
-                run_id: info.get("run_id").unwrap_or_default().to_owned(),
-                database,
-                keys,
-            }));
+            if info.get("evicted_keys").is_none() {
+                unchecked.push("evicts keys (INFO has no evicted_keys)".into());
+            }
+            let warning = |what| format!("Cannot check whether the source {node} {what}");
+            warnings.extend(unchecked.into_iter().map(warning));
             nodes.push((node, info));
         }
-        source_dbs.sort_by_key(|source_db| (source_db.database, source_db.node.to_string()));
         Ok(Self {
             access,
             nodes,
+            reported,
+            warnings,
+            gap: None,
+            has_keys: false,
             slots,
-            source_dbs: source_dbs.into(),
+            source_dbs: VecDeque::new(),
             client: None,
             scan: Scan::new(),
         })
+    }
+
+    /// Searches the primaries for databases with keys, which [`Self::next`] then reads.
+    pub(super) async fn find_databases(mut self) -> Result<Self, String> {
+        let mut source_dbs = Vec::new();
+        for ((node, info), reported) in self.nodes.iter().zip(&self.reported) {
+            let client = connect(&self.access, node).await?;
+            let found = Keyspace::search(client, reported.as_deref()).await;
+            let found = found.map_err(|failure| format!("{node}: {failure}"))?;
+            if let Some(gap) = found.gap {
+                self.gap = Some(format!(
+                    "Cannot list the databases of the source {node}: {gap}. Permit SELECT, or copy \
+                     only database 0 with --databases skip"
+                ));
+            }
+            source_dbs.extend(
+                found
+                    .counts
+                    .into_iter()
+                    .map(|(database, keys)| SourceDatabase {
+                        node: node.clone(),
+                        run_id: info.get("run_id").unwrap_or_default().to_owned(),
+                        database,
+                        keys,
+                    }),
+            );
+        }
+        source_dbs.sort_by_key(|source_db| (source_db.database, source_db.node.to_string()));
+        (self.has_keys, self.source_dbs) = (!source_dbs.is_empty(), source_dbs.into());
+        Ok(self)
+    }
+
+    /// Returns the reason why databases other than 0 may have keys that were not found.
+    pub(super) fn gap(&self) -> Option<&str> {
+        self.gap.as_deref()
+    }
+
+    pub(super) const fn has_keys(&self) -> bool {
+        self.has_keys
+    }
+
+    /// Returns a primary whose `INFO` has no Keyspace section.
+    pub(super) fn node_without_key_counts(&self) -> Option<&Address> {
+        let index = self.reported.iter().position(Option::is_none)?;
+        Some(&self.nodes[index].0)
     }
 
     /// Returns each primary with its reply to `INFO`.
@@ -126,10 +188,9 @@ impl Servers {
         let Position::Scan { server, cursor } = position else {
             return false;
         };
-        let found = self
-            .source_dbs
-            .iter()
-            .position(|source_db| source_db.text() == *server);
+        // Without a `run_id`, a restart cannot be ruled out.
+        let is_same = |it: &SourceDatabase| !it.run_id.is_empty() && it.text() == *server;
+        let found = self.source_dbs.iter().position(is_same);
         if let Some(found) = found {
             self.source_dbs.drain(..found);
             (self.client, self.scan) = (None, Scan::at(cursor.clone().into()));
@@ -219,21 +280,36 @@ pub(super) async fn slot_map(
     Ok(SlotMap::from_topology(&topology, &node.host, tls))
 }
 
+/// Returns an error message if `ROLE` shows a replica that is not in sync. Adds the check to
+/// `unchecked` if the server denies the command.
+async fn role_error(client: &mut Client, unchecked: &mut Vec<String>) -> Option<&'static str> {
+    let reply = client.query_frame(&["ROLE"]).await;
+    let what = |failure: &Failure| format!("is a replica that is not in sync ({failure})");
+    let reply = reply.inspect_err(|it| unchecked.push(what(it))).ok()?;
+    let [role, _, _, state, ..] = reply.as_items()? else {
+        return None;
+    };
+    (text_of(role) == "slave" && text_of(state) != "connected").then_some(NOT_IN_SYNC)
+}
+
 /// Returns an error message if scanning the cluster's primaries could miss keys, because the
-/// cluster is down or a slot is migrating.
-///
-/// The check is skipped if the server denies `CLUSTER INFO` or `CLUSTER NODES`.
-async fn incomplete_cluster_error(client: &mut Client) -> Option<&'static str> {
-    let state = client.info(&["CLUSTER", "INFO"]).await.unwrap_or_default();
-    if state.get("cluster_state") == Some("fail") {
-        return Some("reports that its cluster is down. Run the command again when it is up");
+/// cluster is down or a slot is migrating. Adds the checks that the server denies to `unchecked`.
+async fn incomplete_cluster_error(
+    client: &mut Client,
+    unchecked: &mut Vec<String>,
+) -> Option<&'static str> {
+    match client.info(&["CLUSTER", "INFO"]).await {
+        Ok(state) if state.get("cluster_state") == Some("fail") => {
+            return Some("reports that its cluster is down. Run the command again when it is up");
+        }
+        Ok(_) => {}
+        Err(failure) => unchecked.push(format!("is in a cluster that is down ({failure})")),
     }
     // Search the raw reply for the marker of a migrating slot, so that the check also works on
     // lines that the `CLUSTER NODES` parser would reject.
-    let nodes = client
-        .query(&["CLUSTER", "NODES"])
-        .await
-        .unwrap_or_default();
+    let nodes = client.query(&["CLUSTER", "NODES"]).await;
+    let what = |failure: &Failure| format!("is migrating a slot ({failure})");
+    let nodes = nodes.inspect_err(|it| unchecked.push(what(it))).ok()?;
     nodes
         .contains("->-")
         .then_some("is migrating a slot. Finish the migration, then run the command again")

@@ -8,7 +8,7 @@ use std::str::FromStr;
 use bytes::Bytes;
 use shoal_rdb::dump::{self, DumpError};
 
-use super::entry::{Entry, is_extended_stream, read_payload, write_payload};
+use super::entry::{Databases, Entry, is_extended_stream, read_payload, write_payload};
 use super::servers::Servers;
 use super::snapshot::Snapshot;
 use crate::remote::{Access, Address, Endpoint};
@@ -166,6 +166,7 @@ impl Source {
 
     pub(super) async fn open_servers(seed: Address, access: Access) -> Result<Self, String> {
         let servers = Servers::open(access.clone(), &seed).await?;
+        let servers = servers.find_databases().await?;
         Ok(Self::Servers(Box::new(servers), access, seed))
     }
 
@@ -180,6 +181,16 @@ impl Source {
             *databases.entry(database).or_default() += keys;
         }
         databases.into_iter().collect()
+    }
+
+    /// Fails if `mode` copies all databases, and the source may have some that were not found.
+    pub(super) fn check_databases_known(&self, mode: Databases) -> Result<(), String> {
+        match self {
+            Self::Servers(servers, ..) if mode != Databases::Skip => {
+                servers.gap().map_or(Ok(()), |gap| Err(gap.into()))
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Returns the number of keys that are still to be read.
@@ -205,7 +216,7 @@ impl Source {
     }
 
     /// Starts a new pass over the source, from the first key. If the source is a live server or
-    /// cluster, reconnects and repeats the checks of [`Self::open`].
+    /// cluster, reconnects, repeats the checks of [`Servers::open`], and searches all databases.
     ///
     /// Returns `false` if a slot has moved to a different primary since the previous pass began.
     /// That pass may have missed the keys of the slot.
@@ -214,6 +225,7 @@ impl Source {
         match self {
             Self::Servers(servers, access, seed) => {
                 let reopened = Servers::open(access.clone(), seed).await?;
+                let reopened = reopened.find_databases().await?;
                 stable = reopened.has_layout_of(servers);
                 **servers = reopened;
             }

@@ -11,6 +11,7 @@ use shoal_slots::{Address as NodeAddress, SLOT_COUNT, SlotMap};
 use tokio::time::Instant;
 
 use super::info::{evicted_keys, free_memory};
+use super::keyspace::{self, Keyspace};
 use super::scan::Budget;
 use crate::remote::{Access, Address, Client, Cluster, Failure, field, may_retry, text_of};
 
@@ -181,6 +182,11 @@ impl Target {
 
     /// Returns one section of `INFO` from each primary, ordered by address.
     pub(super) async fn info(&mut self, section: &str) -> Result<Vec<(NodeAddress, Info)>, String> {
+        let texts = self.info_texts(section).await?.into_iter();
+        Ok(texts.map(|(node, text)| (node, Info::new(text))).collect())
+    }
+
+    async fn info_texts(&mut self, section: &str) -> Result<Vec<(NodeAddress, String)>, String> {
         let args = [b"INFO", section.as_bytes()];
         let replies = match self.query_primaries(&args).await {
             Ok(replies) => replies,
@@ -195,15 +201,30 @@ impl Target {
         };
         let infos = replies.into_iter().map(|(address, reply)| {
             Failure::check(&reply).map_err(|failure| format!("{address}: {failure}"))?;
-            Ok((address, Info::from(&reply)))
+            Ok((address, text_of(&reply)))
         });
         infos.collect()
     }
 
     pub(super) async fn count(&mut self) -> Result<u64, String> {
-        let infos = self.info("keyspace").await?;
-        let databases = infos.iter().flat_map(|(_, info)| info.databases());
-        Ok(databases.map(|(_, keys)| keys).sum())
+        Ok(self.counts().await?.iter().map(|(_, keys)| keys).sum())
+    }
+
+    /// Returns a database index and a key count for each database of each primary.
+    pub(super) async fn counts(&mut self) -> Result<Vec<(u32, u64)>, String> {
+        let mut counts = Vec::new();
+        for (node, text) in self.info_texts("keyspace").await? {
+            if let Some(reported) = keyspace::reported(&text) {
+                counts.extend(reported);
+                continue;
+            }
+            let with_context = |why: String| format!("Cannot count the keys of {node}: {why}");
+            let found = Keyspace::search(connect(&self.access, &(&node).into()).await?, None).await;
+            let found = found.map_err(|failure| with_context(failure.to_string()))?;
+            found.gap.map_or(Ok(()), |gap| Err(with_context(gap)))?;
+            counts.extend(found.counts);
+        }
+        Ok(counts)
     }
 
     /// Returns a limit on the reply size of a pipeline that is safe for every primary, based on the
@@ -253,5 +274,20 @@ pub(super) async fn connect_seed(
     let mut client = connect(access, seed).await?;
     let info = client.info(&["INFO", "cluster"]).await;
     let info = info.map_err(|failure| format!("{seed}: {failure}"))?;
-    Ok((client, is_cluster_node(&info)))
+    if info.get("cluster_enabled").is_some() {
+        return Ok((client, is_cluster_node(&info)));
+    }
+    // Taking a cluster node for a standalone server would omit the other shards.
+    let is_standalone = |why: &str| {
+        let texts = ["cluster support disabled", "unknown command"];
+        texts.iter().any(|text| why.contains(text))
+    };
+    match client.query_frame(&["CLUSTER", "SLOTS"]).await {
+        Ok(_) => Ok((client, true)),
+        Err(Failure::Refused(why)) if is_standalone(&why) => Ok((client, false)),
+        Err(failure) => Err(format!(
+            "Cannot determine whether {seed} is in a cluster, because its INFO has no \
+             cluster_enabled. Permit CLUSTER SLOTS: {failure}"
+        )),
+    }
 }

@@ -35,7 +35,7 @@ pub(super) struct Mirror {
     /// The slot map and the primaries' replication IDs at the start. A failover or restart changes
     /// them, and may have lost writes that were already acknowledged.
     map: SlotMap,
-    replids: Vec<Option<String>>,
+    replids: Vec<String>,
 }
 
 impl Mirror {
@@ -150,8 +150,7 @@ impl Mirror {
 
     /// Returns a database index and a key count for each database of each primary.
     pub(super) async fn counts(&mut self) -> Result<Vec<(u32, u64)>, Stop> {
-        let infos = self.target.info("keyspace").await.map_err(lost)?;
-        Ok(infos.iter().flat_map(|(_, it)| it.databases()).collect())
+        self.target.counts().await.map_err(lost)
     }
 
     /// Fails if the cluster may have lost a write since [`Self::open`].
@@ -170,7 +169,8 @@ impl Mirror {
         let offsets = infos
             .iter()
             .map(|(_, info)| info.number("master_repl_offset"));
-        let offsets = Vec::from_iter(offsets.map(Option::unwrap_or_default));
+        let offsets = offsets.collect::<Option<Vec<u64>>>();
+        let offsets = offsets.ok_or_else(|| lost("a primary reports no replication offset"))?;
         loop {
             let mut primaries = infos.iter().zip(&offsets);
             let lagging = primaries.find_map(|((_, info), offset)| lagging_replica(info, *offset));
@@ -219,14 +219,16 @@ impl Mirror {
         self.target.select(db).await.map_err(lost)
     }
 
-    /// Returns the replication ID of each primary, or `None` for a node that has become a replica.
-    async fn read_replids(&mut self) -> Result<Vec<Option<String>>, Stop> {
+    /// Returns the replication ID of each primary. Fails if one has become a replica.
+    async fn read_replids(&mut self) -> Result<Vec<String>, Stop> {
         let infos = self.target.info("replication").await.map_err(lost)?;
-        let replids = infos.iter().map(|(_, info)| {
-            info.get("role").filter(|role| *role == "master")?;
-            info.get("master_replid").map(str::to_owned)
+        let replids = infos.iter().map(|(node, info)| {
+            let is_primary = info.get("role") == Some("master");
+            let replid = info.get("master_replid").filter(|_| is_primary);
+            let missing = || lost(format!("{node} does not report a primary's replication ID"));
+            replid.map(str::to_owned).ok_or_else(missing)
         });
-        Ok(replids.collect())
+        replids.collect()
     }
 
     async fn broadcast(&mut self, args: &[&str]) -> Result<(), Stop> {

@@ -12,6 +12,7 @@ use super::cut_over::Checkpoint;
 use super::replay::{Content, Replay, Sample, Scope};
 use crate::import::entry::{Entry, write_payload};
 use crate::import::info::{free_memory, predates_functions};
+use crate::import::keyspace::{self, Keyspace};
 use crate::import::scan::{Budget, Scan};
 use crate::import::source::{PAYLOAD_MAX, TOO_LONG, convert_payload};
 use crate::remote::{Access, Address, Client, Failure, encode};
@@ -75,9 +76,10 @@ impl Sampler {
         let replies = client.exchange(&encode(&request), 1).await?;
         self.connection = Some((client, db));
         replies.iter().try_for_each(Failure::check)?;
-        let names = replies.iter().filter_map(Frame::as_items).flatten();
-        let names = names.filter_map(Frame::as_bytes);
-        Ok(names.map(Bytes::copy_from_slice).collect())
+        let name = |frame: &Frame| frame.as_bytes().map(Bytes::copy_from_slice);
+        let names = replies.first().and_then(Frame::as_items);
+        let names = names.and_then(|names| names.iter().map(name).collect());
+        names.ok_or_else(|| Failure::Refused("unexpected reply to COMMAND GETKEYS".into()))
     }
 
     /// Reads samples of `names`, or of as many of them as fit into about `bytes_max` bytes.
@@ -108,8 +110,10 @@ impl Sampler {
         replay: &Replay,
     ) -> Result<Vec<Sample>, Failure> {
         if self.unverified.is_none() {
-            let info = self.info().await?;
-            let databases = info.databases().map(|(db, _)| db);
+            let mut client = Client::connect(&self.access, &self.address).await?;
+            let reported = keyspace::reported(&client.query(&["INFO", "keyspace"]).await?);
+            let found = Keyspace::search(client, reported.as_deref()).await?;
+            let databases = found.counts.into_keys();
             self.unverified = Some(databases.filter(|db| scope.includes(*db)).collect());
         }
         let Some(&db) = self.unverified.iter().flatten().next() else {
@@ -197,7 +201,8 @@ impl Sampler {
                 Ok(payload) => Content::Value(payload, expires),
                 Err(why) => Content::Unsupported(why),
             },
-            _ => Content::Missing,
+            Frame::Null => Content::Missing,
+            _ => return None,
         };
         Some(Sample {
             key,
