@@ -7,6 +7,7 @@
 use shoal_slots::Instant;
 
 use super::clients::blocking::next_ready_key;
+use super::dataset::import_lease::{self, ImportLease};
 use super::dataset::{MemoryUsers, expire::ExpireCycle, large_payloads::LargePayloads};
 use super::persistence::snapshots::{CowGauge, Scheduler};
 use super::persistence::{aof::AofContext, loading::FullResync};
@@ -100,6 +101,7 @@ timers! { |plane, now|
     Gated: plane.large_payloads.due() => if plane.large_payloads.advance(&mut plane.keyspace, now) {
         plane.pause.release(&mut plane.clients, &plane.outbox);
     },
+    Gated: plane.import_lease.as_ref().map(ImportLease::deadline) => import_lease::expire(plane, now),
     Gated: plane.expiry.due() => {
         if is_due(plane.expiry.due(), now) {
             plane.expire_keys(ExpireCycle::Fast);

@@ -86,7 +86,7 @@ use clients::{acl, blocking, monitor, pubsub, tracking, transactions};
 use dataset::defrag::Defragmenter;
 use dataset::expire::Expiry;
 use dataset::memory::MemoryTracker;
-use dataset::{evict, large_payloads, replica_ttl_keys, scripts};
+use dataset::{evict, import_lease, large_payloads, replica_ttl_keys, scripts};
 pub(crate) use execution::call::{is_word, parse_i64};
 use execution::names;
 use execution::prefetch::Batch;
@@ -239,6 +239,7 @@ pub struct DataPlane {
     migrations: migration::Migrations,
     slot_migrations: replication::slot_migration::SlotMigrations,
     large_payloads: large_payloads::LargePayloads,
+    import_lease: Option<import_lease::ImportLease>,
     /// Writes to propagate to the replicas and the AOF.
     stream: stream::Stream,
     /// Present only while `sync-replication` is on.
@@ -364,6 +365,7 @@ impl DataPlane {
             migrations: migration::Migrations::default(),
             slot_migrations: replication::slot_migration::SlotMigrations::default(),
             large_payloads: large_payloads::LargePayloads::default(),
+            import_lease: None,
             stream: stream::Stream::default(),
             sync: None,
             upstream: None,
@@ -696,6 +698,9 @@ impl DataPlane {
             return;
         };
         self.tracking.schedule_cleanup(client);
+        if let Some(lease) = &mut self.import_lease {
+            lease.handle_closed(client, self.outbox.now.instant);
+        }
         if self.large_payloads.forget(Some(client), &mut self.keyspace) {
             self.pause.release(&mut self.clients, &self.outbox);
         }

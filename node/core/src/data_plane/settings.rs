@@ -46,6 +46,7 @@ pub(crate) struct Settings {
     pub(crate) debug_command: Allowed,
     /// Whether `encoding-version` is `9.0`.
     pub(crate) imitates_valkey: bool,
+    /// Whether `import-mode` is set, or a client holds an import lease.
     pub(crate) import_mode: bool,
     pub(crate) expire_effort: u32,
     /// The `maxmemory` limit in bytes, or zero for no limit.

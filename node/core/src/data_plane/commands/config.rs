@@ -204,6 +204,7 @@ impl DataPlane {
     /// Recomputes the cached options.
     pub(crate) fn load_settings(&mut self) {
         self.settings = Settings::of(&self.config);
+        super::import_lease::update_import_mode(self);
         if let Some(sync) = &mut self.sync {
             self.settings.keep_replicas_exact();
             sync.reconfigure(&self.config);

@@ -80,6 +80,10 @@ pub(super) const CLIENT: Lines = &[
     ),
     ("ID", "Return the ID of the current connection."),
     (
+        "IMPORT-LEASE (ACQUIRE|RENEW) <name> <milliseconds>",
+        "Keep import mode on for that time, or until shortly after this connection closes.",
+    ),
+    (
         "IMPORT-SOURCE (ON|OFF)",
         "Let this connection access expired keys while import-mode is on.",
     ),

@@ -32,6 +32,7 @@ use super::clients::acl::{AclFile, commands as acl};
 use super::clients::pubsub::{Topic, commands as pubsub};
 use super::clients::session::Flags;
 use super::clients::{monitor, tracking, transactions};
+use super::dataset::import_lease;
 use super::dataset::scripts::{eval, functions, manage};
 use super::execution::call::{Call, Flow};
 use super::replication::waits;

@@ -6,6 +6,7 @@
 pub(crate) mod defrag;
 pub(crate) mod evict;
 pub(crate) mod expire;
+pub(crate) mod import_lease;
 mod import_mode;
 pub(crate) mod large_payloads;
 pub(crate) mod memory;

@@ -1,4 +1,4 @@
-//! `import-mode` and `CLIENT IMPORT-SOURCE`.
+//! `import-mode`, `CLIENT IMPORT-SOURCE` and `CLIENT IMPORT-LEASE`.
 
 use shoal_core::ClientId;
 
@@ -124,4 +124,91 @@ fn writes_that_use_expired_keys_leave_replica_identical() {
     net.advance_ms(100);
     assert_eq!(net.ask(1, "DBSIZE"), ":3\r\n");
     assert_eq!(net.ask(1, "DEBUG DIGEST"), net.ask(0, "DEBUG DIGEST"));
+}
+
+const RENEW: &str = "CLIENT IMPORT-LEASE RENEW tool 60000";
+
+/// Returns a server with an import lease and an expired key, the holder and another client.
+fn with_lease() -> (Rig, ClientId, ClientId) {
+    let (mut rig, [holder, other]) = Rig::standalone("").with_clients();
+    assert_eq!(
+        rig.ask(holder, "CLIENT IMPORT-LEASE ACQUIRE tool 60000"),
+        OK
+    );
+    assert_eq!(rig.ask(holder, "CLIENT IMPORT-SOURCE ON"), OK);
+    rig.ask(holder, "SET k 1 PX 10");
+    rig.advance_ms(1000);
+    assert_eq!(rig.ask(holder, "GET k"), "$1\r\n1\r\n");
+    (rig, holder, other)
+}
+
+#[test]
+fn import_lease_ends_after_its_connection_closes() {
+    let (mut rig, holder, other) = with_lease();
+    assert_eq!(rig.stat(other, "import_lease"), 1);
+    rig.disconnect(holder);
+    rig.advance_ms(4000);
+    assert_eq!(rig.ask(other, "DBSIZE"), ":1\r\n");
+    rig.advance_ms(2000);
+    assert_eq!(rig.ask(other, "DBSIZE"), ":0\r\n");
+    assert!(!rig.ask(other, "INFO").contains("import_lease"));
+    assert!(rig.ask(other, RENEW).starts_with("-NOLEASE"));
+}
+
+#[test]
+fn import_lease_renewed_by_a_new_connection_continues() {
+    let (mut rig, holder, other) = with_lease();
+    rig.disconnect(holder);
+    rig.advance_ms(4000);
+    assert_eq!(rig.ask(other, RENEW), OK);
+    rig.advance_ms(10_000);
+    assert_eq!(rig.ask(other, "DBSIZE"), ":1\r\n");
+}
+
+#[test]
+fn import_lease_of_a_silent_connection_ends_and_eviction_resumes() {
+    let (mut rig, holder, other) = with_lease();
+    rig.ask(holder, "PERSIST k");
+    rig.ask(other, "CONFIG SET maxmemory-policy allkeys-lru maxmemory 1");
+    rig.advance_ms(58_000);
+    assert_eq!(rig.stat(other, "evicted_keys"), 0);
+    rig.advance_ms(2000);
+    assert!(rig.ask(holder, RENEW).starts_with("-NOLEASE"));
+    assert_eq!(rig.stat(other, "evicted_keys"), 1);
+}
+
+#[test]
+fn import_lease_and_import_mode_option_are_independent() {
+    let (mut rig, holder, other) = with_lease();
+    assert!(rig.ask(other, "CONFIG GET import-mode").ends_with("no\r\n"));
+    for value in ["yes", "no", "yes"] {
+        rig.ask(other, &format!("CONFIG SET import-mode {value}"));
+        rig.advance_ms(1000);
+        assert_eq!(rig.ask(other, "DBSIZE"), ":1\r\n");
+    }
+    assert_eq!(rig.ask(holder, "CLIENT IMPORT-LEASE RENEW tool 0"), OK);
+    rig.advance_ms(1000);
+    assert_eq!(rig.ask(other, "DBSIZE"), ":1\r\n");
+    rig.ask(other, "CONFIG SET import-mode no");
+    rig.advance_ms(1000);
+    assert_eq!(rig.ask(other, "DBSIZE"), ":0\r\n");
+}
+
+#[test]
+fn import_lease_rejects_invalid_arguments_and_a_replaced_name() {
+    let (mut rig, holder, other) = with_lease();
+    let long = format!("ACQUIRE {} 1", "x".repeat(129));
+    for args in [
+        "KEEP a 1",
+        "ACQUIRE a -1",
+        "ACQUIRE a 3600001",
+        "ACQUIRE a x",
+        &long,
+    ] {
+        let reply = rig.ask(other, &format!("CLIENT IMPORT-LEASE {args}"));
+        assert!(reply.starts_with("-ERR"), "{args}: {reply}");
+    }
+    assert_eq!(rig.ask(holder, RENEW), OK);
+    assert_eq!(rig.ask(other, "CLIENT IMPORT-LEASE ACQUIRE next 1000"), OK);
+    assert!(rig.ask(holder, RENEW).starts_with("-NOLEASE"));
 }

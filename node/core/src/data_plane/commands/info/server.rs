@@ -99,6 +99,9 @@ pub(super) fn clients(plane: &DataPlane) -> Lines {
         "total_watched_keys": plane.watched_keys.keys(),
     };
     lines.extend(pause(plane));
+    if plane.import_lease.is_some() {
+        lines.extend(lines! { "import_lease": 1 });
+    }
     lines
 }
 

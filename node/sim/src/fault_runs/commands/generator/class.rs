@@ -121,7 +121,7 @@ impl Scope {
         match spec.name.split_once('|').unwrap_or((spec.name, "")) {
             ("shutdown", _)
             | (_, "kill")
-            | ("client", "pause" | "unpause" | "unblock")
+            | ("client", "pause" | "unpause" | "unblock" | "import-lease")
             | ("cluster", "failover" | "cancelslotmigrations") => Self::Disruptive,
             _ if spec.group == Group::PubSub => Self::Node,
             _ if !spec.key_specs.is_empty() && spec.name != "clusterscan" => Self::Keys,

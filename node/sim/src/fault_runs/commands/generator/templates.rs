@@ -53,6 +53,7 @@ pub(super) fn of(name: &str) -> &'static [&'static str] {
         "select" => &["<db>"],
         "auth" => &["default password"],
         "hello" => &["", "2", "3", "3 AUTH default password SETNAME generated"],
+        "client|import-lease" => &["ACQUIRE generated 1500", "RENEW generated <timeout>"],
         "client|kill" => &["TYPE normal", "TYPE pubsub", "TYPE replica", "TYPE master"],
         "client|list" => &["", "TYPE normal", "TYPE replica"],
         // TAKEOVER and UNCLEAN are allowed to lose acknowledged writes.
