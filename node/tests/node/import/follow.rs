@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::Cluster;
 use super::follower::{ACROSS_SLOTS, Follower, WITHIN_SLOTS, Writer, assert_identical};
-use crate::harness::cluster::{self, Node};
+use crate::harness::cluster::{self, Node, wait_long};
 use crate::harness::dataset::{change, change_field_ttls, fill, fill_field_ttls};
 use crate::harness::peers::{peers, valkey};
 use crate::harness::{Server, shoal, wait_for};
@@ -79,6 +79,7 @@ impl Cluster {
         for node in &self.0 {
             let mode = node.client().text(&["CONFIG", "GET", "import-mode"]);
             assert_eq!(mode, "import-mode no");
+            assert!(!node.client().text(&["INFO"]).contains("import_lease"));
         }
     }
 }
@@ -295,6 +296,44 @@ fn follow_starts_over_after_a_failover_of_the_target_and_applies_each_write_once
 }
 
 #[test]
+fn keys_expire_again_after_follow_is_killed() {
+    let setup = Setup::new(&shoal());
+    setup.run(&["DEBUG SET-ACTIVE-EXPIRE 0"]);
+    let mut follower = setup.follow(&[]);
+    follower.wait_until_ready();
+    setup.run(&["SET brief 1 PX 1", "SET kept 1"]);
+    wait_for("both keys", || setup.cluster.size() == 2);
+    drop(follower);
+    wait_long("the key to expire", || setup.cluster.size() == 1);
+    for node in &setup.cluster.0 {
+        node.client()
+            .wait_until(&["INFO"], |it| !it.contains("import_lease"));
+    }
+    setup.cluster.assert_import_mode_is_off();
+}
+
+/// Denying the lease makes the import set the option, as it does on Valkey.
+#[test]
+fn follow_starts_over_if_import_mode_is_interrupted() {
+    for (permission, interruption) in [
+        ("+client", "CLIENT IMPORT-LEASE ACQUIRE other 0"),
+        ("-client|import-lease", "CONFIG SET import-mode no"),
+    ] {
+        let setup = Setup::new(&shoal());
+        for node in &setup.cluster.0 {
+            node.client().ok(&["ACL", "SETUSER", "default", permission]);
+        }
+        setup.run(&["MSET a 1 b 2"]);
+        let mut follower = setup.follow(&[]);
+        follower.wait_until_ready();
+        (setup.cluster.0[1].client()).ok(&Vec::from_iter(interruption.split(' ')));
+        follower.press_enter();
+        assert_contains!(follower.expect_exit(0), "Import mode was interrupted");
+        setup.assert_identical(2);
+    }
+}
+
+#[test]
 fn killed_follow_starts_over_only_with_flush() {
     let setup = Setup::new(&shoal());
     setup.run(&["MSET kept 1 revoked 1"]);
@@ -353,8 +392,7 @@ fn second_follow_into_the_same_cluster_is_refused_and_leaves_the_first_intact() 
     let mut first = setup.follow(&["--quiet-period", "50"]);
     first.wait_until_ready();
     assert_contains!(setup.follow(&["--flush"]).expect_exit(1), "Another import");
-    let mode = setup.cluster.text(&["CONFIG", "GET", "import-mode"]);
-    assert_eq!(mode, "import-mode yes");
+    assert_contains!(setup.cluster.text(&["INFO"]), "import_lease:1");
     first.cut_over();
     setup.assert_identical(1);
 }

@@ -165,7 +165,7 @@ impl Target {
     }
 
     /// Returns the reply of each primary to a command, ordered by address.
-    async fn query_primaries(
+    pub(super) async fn query_primaries(
         &mut self,
         args: &[&[u8]],
     ) -> Result<Vec<(NodeAddress, Frame)>, String> {

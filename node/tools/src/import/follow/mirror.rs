@@ -1,7 +1,4 @@
 //! The target cluster while it follows the source.
-//!
-//! The primaries run in `import-mode`, so that a key expires only when the source's stream deletes
-//! it. Otherwise, a key could expire before a delayed `PERSIST` or `INCR` reaches it.
 
 use std::time::Duration;
 
@@ -14,11 +11,12 @@ use tokio::time::Instant;
 use super::batch::{Batch, Defect};
 use super::command::Key;
 use super::cut_over::lagging_replica;
+use super::import_mode::{IMPORT_SOURCE, ImportMode};
 use super::{Stop, topology};
 use crate::import::functions;
 use crate::import::scan::parse_scan_reply;
 use crate::import::target::Target;
-use crate::remote::{Access, Address, Client, Failure, text_of};
+use crate::remote::{Access, Address, Failure, text_of};
 
 /// The start of the client name of every import that follows a source.
 pub(super) const NAME_PREFIX: &str = "shoal-import-";
@@ -26,12 +24,10 @@ pub(super) const NAME_PREFIX: &str = "shoal-import-";
 const REPLICA_TIMEOUT: Duration = Duration::from_millis(500);
 /// The TTL above which a deletion is not taken for an expiry. Allows for clocks that differ.
 const EXPIRY_TOLERANCE_MS: i64 = 2000;
-const IMPORT_SOURCE: &[&str] = &["CLIENT", "IMPORT-SOURCE", "ON"];
-const IMPORT_MODE_ON: &[&str] = &["CONFIG", "SET", "import-mode", "yes"];
-const IMPORT_MODE_OFF: &[&str] = &["CONFIG", "SET", "import-mode", "no"];
 
 pub(super) struct Mirror {
     target: Target,
+    import_mode: ImportMode,
     /// The slot map and the primaries' replication IDs at the start. A failover or restart changes
     /// them, and may have lost writes that were already acknowledged.
     map: SlotMap,
@@ -48,21 +44,20 @@ impl Mirror {
         configured: &mut Vec<Address>,
     ) -> Result<Self, Stop> {
         let target = Target::open(access.with_setup(IMPORT_SOURCE), seed).await;
-        let target = target.map_err(Stop::Restart)?;
+        let mut target = target.map_err(Stop::Restart)?;
         let map = target.map().clone();
-        let mut mirror = Self {
-            target,
-            map,
-            replids: Vec::new(),
-        };
-        mirror.claim(name).await?;
-        for primary in mirror.map.primaries().map(Address::from) {
+        Self::claim(&mut target, name).await?;
+        for primary in map.primaries().map(Address::from) {
             if !configured.contains(&primary) {
                 configured.push(primary);
             }
         }
-        mirror.broadcast(IMPORT_MODE_ON).await?;
-        mirror.broadcast(IMPORT_SOURCE).await?;
+        let mut mirror = Self {
+            import_mode: ImportMode::start(&mut target, name).await?,
+            target,
+            map,
+            replids: Vec::new(),
+        };
         mirror.replids = mirror.read_replids().await?;
         mirror.flush(None, &SlotSet::full()).await?;
         mirror.replace_functions(Vec::new()).await?;
@@ -71,9 +66,14 @@ impl Mirror {
 
     /// Fails if another import follows a source into this cluster. Each import sets its name before
     /// it checks for others, so two imports cannot both succeed.
-    async fn claim(&mut self, name: &str) -> Result<(), Stop> {
-        self.broadcast(&["CLIENT", "SETNAME", name]).await?;
-        let lists = self.target.broadcast(&[b"CLIENT", b"LIST"]).await;
+    async fn claim(target: &mut Target, name: &str) -> Result<(), Stop> {
+        let replies = target
+            .broadcast(&[b"CLIENT", b"SETNAME", name.as_bytes()])
+            .await;
+        for reply in replies.map_err(lost)? {
+            check(&reply, "CLIENT SETNAME")?;
+        }
+        let lists = target.broadcast(&[b"CLIENT", b"LIST"]).await;
         for list in lists.map_err(lost)? {
             check(&list, "CLIENT LIST")?;
             let list = text_of(&list);
@@ -153,13 +153,13 @@ impl Mirror {
         self.target.counts().await.map_err(lost)
     }
 
-    /// Fails if the cluster may have lost a write since [`Self::open`].
+    /// Fails if the cluster may have lost a write or a key since [`Self::open`].
     pub(super) async fn check_unchanged(&mut self) -> Result<(), Stop> {
         let replids = self.read_replids().await?;
         if replids != self.replids || !self.map.ranges().eq(self.target.map().ranges()) {
             return Err(lost("a primary was replaced, or slots have moved"));
         }
-        Ok(())
+        self.import_mode.renew(&mut self.target).await
     }
 
     /// Waits briefly until all connected replicas have the data. Returns one that does not.
@@ -210,7 +210,7 @@ impl Mirror {
 
     /// Turns `import-mode` off, and removes the primaries from `configured`.
     pub(super) async fn release(&mut self, configured: &mut Vec<Address>) -> Result<(), Stop> {
-        self.broadcast(IMPORT_MODE_OFF).await?;
+        self.import_mode.end(&mut self.target).await?;
         configured.retain(|node| !self.map.primaries().any(|it| Address::from(it) == *node));
         Ok(())
     }
@@ -241,6 +241,7 @@ impl Mirror {
     async fn delete_slots(&mut self, primary: &Address, slots: &SlotSet) -> Result<(), Stop> {
         let mut cursor = Bytes::from("0");
         loop {
+            self.import_mode.keep_alive(&mut self.target).await?;
             let args: [&[u8]; 4] = [b"SCAN", &cursor, b"COUNT", b"2000"];
             let scan = Request::new(Destination::node(primary.clone().into()), &args);
             let reply = self.execute([scan], "SCAN").await?.pop();
@@ -270,19 +271,13 @@ impl Mirror {
     }
 }
 
-/// Turns `import-mode` off on one node.
-pub(super) async fn release_node(access: &Access, node: &Address) -> Result<(), Failure> {
-    let mut client = Client::connect(access, node).await?;
-    client.query(IMPORT_MODE_OFF).await.map(drop)
-}
-
-fn lost(cause: impl ToString) -> Stop {
+pub(super) fn lost(cause: impl ToString) -> Stop {
     let cause = cause.to_string();
     Stop::Restart(format!("The cluster may have lost writes ({cause})"))
 }
 
 /// Fails if `reply`, the reply to `command`, is an error.
-fn check(reply: &Frame, command: &str) -> Result<(), Stop> {
+pub(super) fn check(reply: &Frame, command: &str) -> Result<(), Stop> {
     let temporary = ["READONLY", "LOADING", "CLUSTERDOWN", "MASTERDOWN", "BUSY"];
     Failure::check(reply).map_err(|failure| match temporary.iter().any(|it| failure.is(it)) {
         true => lost(failure),

@@ -6,6 +6,7 @@
 mod batch;
 mod command;
 mod cut_over;
+mod import_mode;
 mod link;
 mod mirror;
 mod replay;
@@ -104,7 +105,8 @@ pub(super) async fn run(
         () = hangup() => Err(stop_message(has_switched.get())),
     };
     for node in &follower.configured {
-        if let Err(failure) = mirror::release_node(&follower.target, node).await {
+        if let Err(failure) = import_mode::end_on_node(&follower.target, node, &follower.name).await
+        {
             console.warn(&format!(
                 "Cannot turn import-mode off on {node}: {failure}. If that node still runs, send \
                  it CONFIG SET import-mode no"

@@ -1,0 +1,117 @@
+//! Keeps the target's primaries in import mode, and detects any interruption.
+//!
+//! In import mode, a key expires only when the source's stream deletes it. Otherwise, a key could
+//! expire before a delayed `PERSIST` or `INCR` reaches it. A Shoal primary grants a lease, which
+//! ends with this process. On other primaries, the option `import-mode` is set.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use shoal_client::{Destination, Request};
+use shoal_slots::Address as NodeAddress;
+use tokio::time::Instant;
+
+use super::Stop;
+use super::mirror::{check, lost};
+use crate::import::target::Target;
+use crate::remote::{Access, Address, Client, Failure};
+
+/// The duration of a lease. It exceeds the timeout of a request to a source that has stopped.
+const LEASE_MILLIS: &str = "120000";
+const RENEWAL_INTERVAL: Duration = Duration::from_secs(1);
+pub(super) const IMPORT_SOURCE: &[&str] = &["CLIENT", "IMPORT-SOURCE", "ON"];
+const OPTION_ON: &[&str] = &["CONFIG", "SET", "import-mode", "yes"];
+const OPTION_OFF: &[&str] = &["CONFIG", "SET", "import-mode", "no"];
+
+pub(super) struct ImportMode {
+    name: String,
+    /// The primaries that have granted a lease.
+    leased: BTreeSet<NodeAddress>,
+    /// The primaries on which the option is set instead.
+    configured: BTreeSet<NodeAddress>,
+    renewed: Instant,
+}
+
+impl ImportMode {
+    /// Turns import mode on for all primaries. `name` identifies this import.
+    pub(super) async fn start(target: &mut Target, name: &str) -> Result<Self, Stop> {
+        let mut mode = Self {
+            name: name.into(),
+            leased: BTreeSet::new(),
+            configured: BTreeSet::new(),
+            renewed: Instant::now(),
+        };
+        let acquire = lease("ACQUIRE", name, LEASE_MILLIS).map(str::as_bytes);
+        for (primary, reply) in target.query_primaries(&acquire).await.map_err(lost)? {
+            match check(&reply, "CLIENT IMPORT-LEASE") {
+                Ok(()) => mode.leased.insert(primary),
+                // The server lacks the command, or the user lacks the permission.
+                Err(Stop::Fail(_)) => mode.configured.insert(primary),
+                Err(temporary) => return Err(temporary),
+            };
+        }
+        send(target, &mode.configured, OPTION_ON).await?;
+        send(target, mode.leased.union(&mode.configured), IMPORT_SOURCE).await?;
+        Ok(mode)
+    }
+
+    /// Renews the leases. Fails if a primary has left import mode, and may have deleted keys.
+    pub(super) async fn renew(&mut self, target: &mut Target) -> Result<(), Stop> {
+        self.renewed = Instant::now();
+        let ended = |(Stop::Fail(why) | Stop::Restart(why))| {
+            Stop::Restart(format!("Import mode was interrupted ({why})"))
+        };
+        let renew = lease("RENEW", &self.name, LEASE_MILLIS);
+        send(target, &self.leased, &renew).await.map_err(ended)?;
+        // This command fails unless the option is on.
+        send(target, &self.configured, IMPORT_SOURCE)
+            .await
+            .map_err(ended)
+    }
+
+    /// Calls [`Self::renew`] if a renewal is due, for use during long operations.
+    pub(super) async fn keep_alive(&mut self, target: &mut Target) -> Result<(), Stop> {
+        match self.renewed.elapsed() >= RENEWAL_INTERVAL {
+            true => self.renew(target).await,
+            false => Ok(()),
+        }
+    }
+
+    /// Turns import mode off, including an option that an earlier import has left on.
+    pub(super) async fn end(&self, target: &mut Target) -> Result<(), Stop> {
+        let release = lease("RENEW", &self.name, "0");
+        send(target, &self.leased, &release).await?;
+        send(target, self.leased.union(&self.configured), OPTION_OFF).await
+    }
+}
+
+/// Turns import mode off on one node, after the import `name` has failed.
+pub(super) async fn end_on_node(
+    access: &Access,
+    node: &Address,
+    name: &str,
+) -> Result<(), Failure> {
+    let mut client = Client::connect(access, node).await?;
+    // A lease that this command does not end, ends with its connection.
+    let _ = client.query(&lease("RENEW", name, "0")).await;
+    client.query(OPTION_OFF).await.map(drop)
+}
+
+const fn lease<'a>(action: &'a str, name: &'a str, millis: &'a str) -> [&'a str; 5] {
+    ["CLIENT", "IMPORT-LEASE", action, name, millis]
+}
+
+/// Sends a command to `nodes`, and checks the replies.
+async fn send(
+    target: &mut Target,
+    nodes: impl IntoIterator<Item = &NodeAddress>,
+    args: &[&str],
+) -> Result<(), Stop> {
+    let bytes = Vec::from_iter(args.iter().map(|arg| arg.as_bytes()));
+    let request = |node: &NodeAddress| Request::new(Destination::node(node.clone()), &bytes);
+    for result in target.pipeline(nodes.into_iter().map(request)).await {
+        let reply = result.map_err(|error| lost(error.cause()))?;
+        check(&reply, &args[..3].join(" "))?;
+    }
+    Ok(())
+}
