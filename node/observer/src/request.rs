@@ -78,7 +78,7 @@ pub(crate) const SETTINGS: [&str; 6] = [
 
 /// The settings that the health checks read, but do not compare.
 const OTHER_SETTINGS: &str = "masterauth masteruser save sync-promote-newest-copy sync-replication \
-    tls-auth-clients-user tls-port";
+    tls-auth-clients-user tls-port import-mode";
 
 /// The queries whose replies the health checks need.
 pub(crate) const HEALTH_CHECKS: [Query; 8] = [

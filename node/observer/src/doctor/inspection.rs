@@ -24,6 +24,7 @@ pub(crate) struct Inspection {
     /// Whether the node has a key that its `maxmemory-policy` allows it to evict.
     pub(super) can_evict: bool,
     pub(super) copy: CopyStatus,
+    pub(super) has_import_lease: bool,
     /// The seconds until each loaded certificate expires, or `None` if the node does not report it.
     pub(super) certificates: Option<Vec<(&'static str, u64)>>,
     pub(super) users: Option<BTreeMap<String, User>>,
@@ -94,6 +95,7 @@ impl Inspection {
         let zone = info.get("availability_zone").filter(|it| !it.is_empty());
         self.zone = zone.map(Into::into);
         self.copy = CopyStatus::parse(info);
+        self.has_import_lease = info.get("import_lease") == Some("1");
         let has_any = |name| {
             let databases = info.fields().filter(|(field, _)| field.starts_with("db"));
             let mut counts = databases.filter_map(|(_, value)| Info::subfield(value, name));

@@ -5,6 +5,7 @@
 
 mod access;
 mod builds;
+mod import_mode;
 mod inspection;
 mod nodes;
 mod placement;
@@ -60,6 +61,7 @@ const COMMON_RULES: &[Rule] = &[
     nodes::loading,
     nodes::disks,
     nodes::memory,
+    import_mode::is_on,
     nodes::clients,
     shards::lagging_replicas,
     sync::without_voters,

@@ -9,7 +9,7 @@ use super::follower::{ACROSS_SLOTS, Follower, WITHIN_SLOTS, Writer, assert_ident
 use crate::harness::cluster::{self, Node, wait_long};
 use crate::harness::dataset::{change, change_field_ttls, fill, fill_field_ttls};
 use crate::harness::peers::{peers, valkey};
-use crate::harness::{Server, shoal, wait_for};
+use crate::harness::{Server, output_text, run, shoal, wait_for};
 
 const SOURCE_OPTIONS: [&str; 6] = [
     "--save",
@@ -310,6 +310,20 @@ fn keys_expire_again_after_follow_is_killed() {
             .wait_until(&["INFO"], |it| !it.contains("import_lease"));
     }
     setup.cluster.assert_import_mode_is_off();
+}
+
+#[test]
+fn doctor_reports_import_mode() {
+    let cluster = Cluster::start();
+    let doctor = || output_text(&run(&shoal(), &["doctor", &cluster.address()]));
+    assert!(!doctor().contains("import-mode"));
+    let mut client = cluster.0[0].client();
+    client.ok(&["CLIENT", "IMPORT-LEASE", "ACQUIRE", "tool", "600000"]);
+    assert_contains!(doctor(), "An import is running");
+    client.ok(&["CONFIG", "SET", "import-mode", "yes"]);
+    let output = doctor();
+    assert_contains!(output, "import-mode is on");
+    assert_contains!(output, "CONFIG SET import-mode no");
 }
 
 /// Denying the lease makes the import set the option, as it does on Valkey.
