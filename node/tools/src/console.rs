@@ -78,6 +78,12 @@ impl ConsoleOptions {
         }
     }
 
+    /// Sets whether [`Console::confirm`] asks.
+    pub(crate) const fn asking(mut self, asks: bool) -> Self {
+        self.yes = !asks;
+        self
+    }
+
     /// Runs a command. It returns its closing message, or the reason why it has failed.
     pub(crate) fn run(
         &self,

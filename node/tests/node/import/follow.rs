@@ -9,7 +9,7 @@ use super::follower::{ACROSS_SLOTS, Follower, WITHIN_SLOTS, Writer, assert_ident
 use crate::harness::cluster::{self, Node, wait_long};
 use crate::harness::dataset::{change, change_field_ttls, fill, fill_field_ttls};
 use crate::harness::peers::{peers, valkey};
-use crate::harness::{Server, output_text, run, shoal, wait_for};
+use crate::harness::{Server, output_text, python, run, shoal, wait_for};
 
 const SOURCE_OPTIONS: [&str; 6] = [
     "--save",
@@ -365,6 +365,58 @@ fn killed_follow_starts_over_only_with_flush() {
     setup.cluster.assert_import_mode_is_off();
     setup.follow(&["--flush", "--auto-cut-over"]).expect_exit(0);
     setup.assert_identical(1);
+}
+
+#[test]
+fn follow_repeated_after_a_cut_over_warns_and_does_not_advise_flush() {
+    let setup = Setup::new(&shoal());
+    setup.run(&["SET old 1"]);
+    setup.follow(&["--auto-cut-over"]).expect_exit(0);
+    assert_eq!(setup.cluster.text(&["SET", "newer", "1"]), "OK");
+    let output = setup.follow(&["--auto-cut-over"]).expect_exit(1);
+    assert_contains!(output, "completed its cut-over");
+    assert!(!output.contains("--flush"), "{output}");
+    assert_eq!(setup.cluster.size(), 2);
+
+    let output = setup.follow(&["--auto-cut-over", "--flush"]).expect_exit(0);
+    assert_contains!(output, "Delete 2 keys and 0 function libraries");
+    assert_contains!(output, "completed its cut-over");
+}
+
+#[test]
+fn flush_on_a_terminal_asks_unless_yes_is_given() {
+    const SCRIPT: &str = "
+import os, pty, subprocess, sys
+controller, terminal = pty.openpty()
+os.write(controller, sys.argv[2].encode() + b'\\n')
+os.environ['XDG_STATE_HOME'] = sys.argv[1]
+subprocess.run(sys.argv[3:], stdin=terminal, timeout=120)
+";
+    let Some(python) = python("pty") else { return };
+    let (setup, program) = (Setup::new(&shoal()), shoal());
+    let (source, target) = (setup.source.port.to_string(), setup.cluster.address());
+    for (answer, options, keys_left) in [("n", &[][..], 1), ("y", &[], 0), ("n", &["--yes"], 0)] {
+        assert_eq!(setup.cluster.text(&["SET", "key", "1"]), "OK");
+        let script = [
+            "-c",
+            SCRIPT,
+            env!("CARGO_TARGET_TMPDIR"),
+            answer,
+            program.to_str().unwrap(),
+        ];
+        let import = [
+            "import",
+            &source,
+            &target,
+            "--follow",
+            "--auto-cut-over",
+            "--flush",
+        ];
+        let output = output_text(&run(&python, &[&script[..], &import, options].concat()));
+        assert_contains!(output, "Delete 1 key");
+        assert_eq!(output.contains("Proceed?"), options.is_empty(), "{output}");
+        assert_eq!(setup.cluster.size(), keys_left, "{output}");
+    }
 }
 
 #[test]

@@ -42,6 +42,7 @@ impl Follower {
         let file = || output.as_file().try_clone().unwrap();
         let mut command = Command::new(shoal());
         command.args(args).env_remove("REDISCLI_AUTH");
+        command.env("XDG_STATE_HOME", env!("CARGO_TARGET_TMPDIR"));
         command.stdin(Stdio::piped()).stdout(file()).stderr(file());
         let child = command.spawn().unwrap();
         Self { child, output }

@@ -1,9 +1,12 @@
 //! `shoal import --check`, and the conditions under which `--follow` can start.
 
+use std::fmt;
+
 use serde_json::json;
 use shoal_resp::Frame;
 
 use super::Options;
+use super::cut_over_record::CutOverRecord;
 use super::entry::{Databases, EXTENDED_STREAM_UNSUPPORTED, is_extended_stream, read_payload};
 use super::functions;
 use super::plan::check_fit;
@@ -130,8 +133,8 @@ pub(super) async fn obstacles(
     let fit = check_fit(databases, &source.databases(), target.databases().await?);
     let mut obstacles = Vec::from_iter(fit.err());
     obstacles.extend(source.check_databases_known(databases).err());
-    let keys = target.count().await?;
     if !options.follow.enabled {
+        let keys = target.count().await?;
         if keys > 0 && !options.conflicts.replace && !options.conflicts.keep {
             let keys = plural(keys, "key", "keys");
             obstacles.push(format!(
@@ -183,27 +186,63 @@ pub(super) async fn obstacles(
                 .into(),
         );
     }
-    let lists = target
-        .broadcast(&functions::LIST.map(str::as_bytes))
-        .await?;
-    if lists.iter().any(|it| functions::parse_list(it).is_none()) && !options.follow.flush {
+    if options.follow.flush {
+        return Ok(obstacles);
+    }
+    let contents = Contents::of(target).await?;
+    if contents.libraries.is_none() {
         obstacles.push(
             "Cannot check that the cluster has no function libraries, which --follow would delete. \
              Permit FUNCTION LIST on the cluster"
                 .into(),
         );
-    }
-    let libraries = lists.iter().filter_map(functions::parse_list);
-    let libraries = libraries.map(|list| list.len() as u64).max().unwrap_or(0);
-    if keys + libraries > 0 && !options.follow.flush {
+    } else if !contents.is_empty() {
+        let advice = CutOverRecord::of(target).await?.warning().unwrap_or_else(|| {
+            "If clients already use the cluster, do not import again. Otherwise, add --flush to \
+             delete its data"
+                .into()
+        });
         obstacles.push(format!(
-            "The cluster already has {} and {}, but --follow needs an empty cluster. To delete \
-             them, add --flush",
-            plural(keys, "key", "keys"),
-            plural(libraries, "function library", "function libraries")
+            "The cluster already has {contents}, but --follow needs an empty cluster. {advice}"
         ));
     }
     Ok(obstacles)
+}
+
+/// The amount of data in the target.
+pub(super) struct Contents {
+    keys: u64,
+    /// `None` if a primary denies `FUNCTION LIST`.
+    libraries: Option<u64>,
+}
+
+impl Contents {
+    pub(super) async fn of(target: &mut Target) -> Result<Self, String> {
+        let lists = target
+            .broadcast(&functions::LIST.map(str::as_bytes))
+            .await?;
+        let mut counts = lists
+            .iter()
+            .map(|it| Some(functions::parse_list(it)?.len() as u64));
+        Ok(Self {
+            libraries: counts.try_fold(0, |most: u64, count| Some(most.max(count?))),
+            keys: target.count().await?,
+        })
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.keys == 0 && self.libraries == Some(0)
+    }
+}
+
+impl fmt::Display for Contents {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let libraries = match self.libraries {
+            Some(count) => plural(count, "function library", "function libraries"),
+            None => "an unknown number of function libraries".into(),
+        };
+        write!(f, "{} and {libraries}", plural(self.keys, "key", "keys"))
+    }
 }
 
 fn missing_info_error(node: &Address, what: &str) -> String {

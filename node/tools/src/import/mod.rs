@@ -8,6 +8,7 @@
 mod check;
 mod compare;
 mod copy;
+mod cut_over_record;
 mod deletions;
 mod entry;
 mod follow;
@@ -27,6 +28,7 @@ mod source;
 mod target;
 
 use std::cell::Cell;
+use std::io::{IsTerminal, stdin};
 use std::path::PathBuf;
 use std::process::ExitCode;
 
@@ -35,6 +37,7 @@ use clap::{Args, Parser};
 use crate::console::{Console, ConsoleOptions};
 use crate::remote::{Endpoint, Login, SourceLogin};
 use crate::terminal::{self, plural, print};
+use cut_over_record::CutOverRecord;
 use deletions::CopiedKeys;
 use entry::Databases;
 use journal::Journal;
@@ -111,15 +114,23 @@ struct FollowOptions {
         default_value_t = 200
     )]
     quiet_period: u32,
-    /// Delete all keys and function libraries in the cluster first.
+    /// Delete all keys and function libraries in the cluster first. Asks on a terminal.
     #[arg(long, requires = "enabled")]
     flush: bool,
+    /// Do not ask before --flush deletes data.
+    #[arg(short, long)]
+    yes: bool,
 }
 
 /// Runs `shoal import` with the arguments of the process.
 pub fn main() -> ExitCode {
     let options: Options = terminal::options();
-    let (console, has_switched) = (ConsoleOptions::without_plan(options.json), Cell::new(false));
+    // Without a terminal, --flush itself is the confirmation.
+    let asks = !options.follow.yes && !options.json && stdin().is_terminal();
+    let (console, has_switched) = (
+        ConsoleOptions::without_plan(options.json).asking(asks),
+        Cell::new(false),
+    );
     match console.run(async |console| import(&options, console, &has_switched).await) {
         code if code != ExitCode::SUCCESS && has_switched.get() => FAILED_AFTER_CUT_OVER.into(),
         code => code,
@@ -132,7 +143,7 @@ async fn import(
     has_switched: &Cell<bool>,
 ) -> Result<String, String> {
     let address = &options.target.address;
-    let target = Target::open(options.login.prepare(&options.target)?, address.clone()).await?;
+    let mut target = Target::open(options.login.prepare(&options.target)?, address.clone()).await?;
     let text = &options.source;
     let (source, name) = if Source::is_file(text) {
         // Canonicalize the path, so that the state file gets the same name from any directory.
@@ -157,6 +168,9 @@ async fn import(
     if options.follow.enabled {
         return follow::run(options, &source, target, console, has_switched).await;
     }
+    if let Some(warning) = CutOverRecord::of(&mut target).await?.warning() {
+        console.warn(&warning);
+    }
     let default_state = || Journal::default_path(&name, &address.to_string());
     let state = options.state.clone().unwrap_or_else(default_state);
     let mut import = Import::prepare(&options.conflicts, state.clone(), &source, target).await?;
@@ -168,7 +182,11 @@ async fn import(
     let is_first = import.journal.position.is_none() || import.target.count().await? == 0;
     import.copies = Some(CopiedKeys::open(&state, &name, address, is_first)?);
     terminal::interruptible(STOPPED, import.run(source)).await?;
-    Ok("To copy later writes to the source, run the same command with --replace".into())
+    Ok(
+        "To copy later writes to the source, run the same command with --replace before clients \
+        switch to the cluster"
+            .into(),
+    )
 }
 
 impl Import {

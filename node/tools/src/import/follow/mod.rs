@@ -23,15 +23,16 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use shoal_platform::clock::unix_micros;
-use tokio::signal::unix::{SignalKind, signal};
+use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::time::Instant;
 
+use super::cut_over_record::CutOverRecord;
 use super::entry::Databases;
 use super::servers::Servers;
 use super::source::Source;
 use super::target::Target;
 use super::{Options, check};
-use crate::console::Console;
+use crate::console::{Console, PlanStep};
 use crate::remote::{Access, Address, may_retry};
 use crate::terminal;
 use mirror::Mirror;
@@ -74,17 +75,24 @@ pub(super) async fn run(
     console: &Console,
     has_switched: &Cell<bool>,
 ) -> Result<String, String> {
-    let trigger = Trigger::listen(options.follow.auto_cut_over)?;
-    let stopped = terminal::stop_signal()?;
+    let request = signal(SignalKind::user_defined1()).map_err(|error| error.to_string())?;
     let obstacles = check::obstacles(options, source, &mut target).await?;
     let (Source::Servers(servers, access, seed), []) = (source, &obstacles[..]) else {
         return Err(obstacles.join("\n"));
     };
+    let record = CutOverRecord::of(&mut target).await?;
+    if options.follow.flush {
+        confirm_flush(&mut target, &record, console).await?;
+    }
+    // These take over standard input and SIGINT, so they must follow the question.
+    let trigger = Trigger::listen(options.follow.auto_cut_over, request);
+    let stopped = terminal::stop_signal()?;
     let mut follower = Follower {
         options,
         console,
         trigger,
         has_switched,
+        record,
         name: format!("{}{}", mirror::NAME_PREFIX, unix_micros()),
         scope: match options.conflicts.databases {
             Some(Databases::Skip) => Scope::OnlyDb0,
@@ -116,6 +124,25 @@ pub(super) async fn run(
     result
 }
 
+/// Shows the data that `--flush` deletes, if there is any. Fails if the user declines.
+async fn confirm_flush(
+    target: &mut Target,
+    record: &CutOverRecord,
+    console: &Console,
+) -> Result<(), String> {
+    let contents = check::Contents::of(target).await?;
+    if contents.is_empty() {
+        return Ok(());
+    }
+    let steps = [
+        PlanStep::new("flush", format!("Delete {contents} from the cluster")),
+        PlanStep::new("follow", "Copy the source, and follow its writes"),
+    ];
+    console
+        .confirm(&steps, record.warning().as_slice())
+        .map(drop)
+}
+
 fn stop_message(has_switched: bool) -> String {
     String::from(match has_switched {
         true => "Stopped after the cut-over. The cluster is complete; do not import again",
@@ -138,6 +165,7 @@ struct Follower<'a> {
     console: &'a Console,
     trigger: Trigger,
     has_switched: &'a Cell<bool>,
+    record: CutOverRecord,
     /// The client name with which this import claims the target.
     name: String,
     scope: Scope,
@@ -189,6 +217,7 @@ impl Follower<'_> {
         let source = self.survey().await.map_err(Stop::Restart)?;
         let seed = self.target_nodes[0].clone();
         let mirror = Mirror::open(&self.target, seed, &self.name, &mut self.configured).await?;
+        self.record.remove();
         self.target_nodes = mirror.members();
         Ok((source, mirror))
     }
@@ -204,9 +233,8 @@ impl Follower<'_> {
 struct Trigger(Arc<AtomicBool>);
 
 impl Trigger {
-    fn listen(is_set: bool) -> Result<Self, String> {
+    fn listen(is_set: bool, mut signal: Signal) -> Self {
         let flag = Arc::new(AtomicBool::new(is_set));
-        let mut signal = signal(SignalKind::user_defined1()).map_err(|error| error.to_string())?;
         let (mut lines, shared) = (terminal::lines(), flag.clone());
         tokio::spawn(async move {
             tokio::select! {
@@ -215,7 +243,7 @@ impl Trigger {
             }
             shared.store(true, Ordering::Relaxed);
         });
-        Ok(Self(flag))
+        Self(flag)
     }
 
     fn is_set(&self) -> bool {

@@ -357,6 +357,10 @@ impl<'a, 'b> Session<'a, 'b> {
     async fn finish(mut self, keys: u64) -> Result<String, Stop> {
         self.mirror.release(&mut self.follower.configured).await?;
         self.follower.has_switched.set(true);
+        if let Err(error) = self.follower.record.save() {
+            let text = format!("Cannot record the cut-over in the state directory: {error}");
+            self.follower.console.warn(&text);
+        }
         let errors = self.errors();
         let text = format!(
             "The lag is zero, and the cluster has {}. Clients may switch to the cluster now",
