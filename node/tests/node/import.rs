@@ -5,6 +5,7 @@ mod follow;
 pub(crate) mod follower;
 mod partial_info;
 mod safety;
+mod sentinels;
 mod streams;
 
 use std::path::Path;

@@ -33,6 +33,7 @@ impl Follower {
         let example = section.lines().find(|line| line.starts_with("shoal "));
         let example = (example.unwrap())
             .replace("10.0.0.1:6379", &format!("127.0.0.1:{source}"))
+            .replace("10.0.0.1:26379", &format!("127.0.0.1:{source}"))
             .replace("10.0.1.1:7000", &format!("127.0.0.1:{target}"));
         Self::spawn(&Vec::from_iter(example.split(' ').skip(1)))
     }
@@ -54,7 +55,7 @@ impl Follower {
 
     /// Waits until `text` appears in the output.
     #[track_caller]
-    pub(super) fn wait_for(&mut self, text: &str) {
+    pub(crate) fn wait_for(&mut self, text: &str) {
         wait_long(text, || {
             let has_exited = self.child.try_wait().unwrap().is_some();
             let is_found = self.output().contains(text);

@@ -139,6 +139,25 @@ fn import_follow_copies_all_databases_and_the_tools_see_the_cluster() {
 }
 
 #[test]
+fn import_follows_a_failover_behind_a_sentinel_port_and_refuses_one_as_the_target() {
+    let (mut deployment, target) = (Deployment::start(), Server::start_node(&[]));
+    let (mut client, sentinel_port) = (target.client(), deployment.nodes[0].port + 1);
+    client.ok(&["CLUSTER", "ADDSLOTSRANGE", "0", "16383"]);
+    client.wait_for_text(&["CLUSTER", "INFO"], "cluster_state:ok");
+    let mut refused = Follower::start(target.port, sentinel_port, &[]);
+    refused.wait_for(&format!(
+        "data port of a node instead, such as {}",
+        deployment.nodes[0].address()
+    ));
+
+    let mut follower = Follower::start(sentinel_port, target.port, &[]);
+    follower.wait_until_ready();
+    deployment.fail_over().ok(&["SET", "later", "2"]);
+    assert_contains!(follower.cut_over(), "has failed over to");
+    assert_eq!(client.text(&["GET", "later"]), "2");
+}
+
+#[test]
 fn sentinel_port_uses_tls_and_reports_tls_ports_with_tls_replication() {
     let (authority, port) = (Authority::new(), free_port());
     let (server, tls_port) = authority.start(

@@ -36,8 +36,8 @@ pub(super) async fn run(
         source.keep_only_db0();
     }
     let mut users = None;
-    if let Source::Servers(_, access, seed) = &source {
-        let listed = acl_users(&mut connect(access, seed).await?).await;
+    if let Source::Servers(servers, access, _) = &source {
+        let listed = acl_users(&mut connect(access, servers.first_node()).await?).await;
         console.warn(&match &listed {
             Ok(names) if names.is_empty() => "The configuration is not copied".into(),
             Ok(names) => format!(

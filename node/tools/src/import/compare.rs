@@ -53,8 +53,8 @@ impl Import {
         }
         if last.resharded {
             failures.push(
-                "Slots of the source moved during the last comparison. Run the same command with \
-                 --replace"
+                "The source moved slots or failed over during the last comparison. Run the same \
+                 command with --replace"
                     .into(),
             );
         }

@@ -119,7 +119,7 @@ impl Import {
 
     /// Deletes the listed keys that the source no longer has, if existing keys may be overwritten.
     pub(super) async fn remove_deleted(&mut self, source: &Source) -> Result<(), String> {
-        let (Source::Servers(servers, access, seed), Some(list), Existing::Replace) =
+        let (Source::Servers(servers, access, _), Some(list), Existing::Replace) =
             (source, &self.copies, self.existing)
         else {
             return Ok(());
@@ -138,7 +138,7 @@ impl Import {
         let mut kept = kept.map_err(file_error)?;
         let mut lookup = Lookup {
             access,
-            seed,
+            seed: servers.first_node(),
             slots: servers.slots(),
             clients: BTreeMap::new(),
         };

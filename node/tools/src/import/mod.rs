@@ -22,6 +22,7 @@ mod rdb_items;
 mod report;
 pub(crate) mod restore;
 mod scan;
+mod sentinels;
 mod servers;
 mod snapshot;
 mod source;
@@ -44,7 +45,8 @@ use journal::Journal;
 use names::MergedNames;
 use plan::{Existing, plan};
 use report::CopyErrors;
-use source::{Position, Source};
+use sentinels::{SentinelOptions, Sentinels};
+use source::{Position, Seed, Source};
 use target::Target;
 
 /// The exit code for a failure after which the cluster is in use, and must not be flushed.
@@ -59,7 +61,8 @@ const STOPPED: &str = "Stopped. To resume, run the same command again";
 #[derive(Clone, Parser)]
 #[command(name = "shoal import", bin_name = "shoal import", version)]
 pub(crate) struct Options {
-    /// A server or any node of a cluster (HOST:PORT, a local PORT or a URL), or an RDB file.
+    /// A server, a Sentinel or any node of a cluster (HOST:PORT, a local PORT or a URL), or an RDB
+    /// file.
     source: String,
     /// Any node of the target cluster.
     target: Endpoint,
@@ -80,6 +83,8 @@ pub(crate) struct Options {
     login: Login,
     #[command(flatten)]
     source_login: SourceLogin,
+    #[command(flatten)]
+    sentinel: SentinelOptions,
 }
 
 /// The options for data that does not fit into the target as it is.
@@ -157,7 +162,21 @@ async fn import(
             true => endpoint.address.to_string(),
             false => text.clone(),
         };
-        (Source::open_servers(endpoint.address, access).await?, name)
+        let (name, seed) = match Sentinels::discover(options, &endpoint, &access).await? {
+            Some(found) => (
+                format!("{name}/{}", found.name),
+                Seed::Sentinels(Box::new(found)),
+            ),
+            None => (name, Seed::Node(endpoint.address)),
+        };
+        let is_unidentified = matches!(seed, Seed::Node(_));
+        let source = Source::open_servers(seed, access).await.map_err(|why| {
+            match is_unidentified && (why.contains("NOAUTH") || why.contains("WRONGPASS")) {
+                true => format!("{why}\nFor a Sentinel with its own login, add --sentinel-pass"),
+                false => why,
+            }
+        });
+        (source?, name)
     };
     if let Source::Servers(servers, ..) = &source {
         servers.warnings.iter().for_each(|it| console.warn(it));
@@ -266,8 +285,7 @@ struct PassStats {
     /// The number of keys that were skipped under `--databases merge`, because a lower-numbered
     /// source database has a key of the same name.
     shadowed: u64,
-    /// Whether any slot in the source cluster moved to a different primary during this pass over
-    /// the keys.
+    /// Whether any keys of the source moved to a different primary during this pass.
     resharded: bool,
 }
 

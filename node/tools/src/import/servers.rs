@@ -159,8 +159,16 @@ impl Servers {
         &self.slots
     }
 
-    /// Returns whether every slot has the same primary as in `earlier`.
+    /// Returns the standalone server, or one primary of the cluster.
+    pub(super) fn first_node(&self) -> &Address {
+        &self.nodes[0].0
+    }
+
+    /// Returns whether every key has the same primary as in `earlier`.
     pub(super) fn has_layout_of(&self, earlier: &Self) -> bool {
+        if self.slots.covered() == 0 {
+            return self.first_node() == earlier.first_node();
+        }
         Slot::all().all(|slot| self.slots.primary(slot) == earlier.slots.primary(slot))
     }
 

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use shoal_rdb::dump::{self, DumpError};
 
 use super::entry::{Databases, Entry, is_extended_stream, read_payload, write_payload};
+use super::sentinels::Sentinels;
 use super::servers::Servers;
 use super::snapshot::Snapshot;
 use crate::remote::{Access, Address, Endpoint};
@@ -139,8 +140,34 @@ impl fmt::Display for KeyError {
     }
 }
 
+/// The way to find the current primaries of a live source.
+pub(super) enum Seed {
+    /// A standalone server, or any node of a cluster.
+    Node(Address),
+    Sentinels(Box<Sentinels>),
+}
+
+impl Seed {
+    /// Finds the primaries and their databases.
+    async fn open(&mut self, access: &Access) -> Result<Servers, String> {
+        let servers = match self {
+            Self::Node(address) => Servers::open(access.clone(), address).await?,
+            Self::Sentinels(sentinels) => {
+                let servers = sentinels.open_primary(access).await;
+                servers.map_err(|why| {
+                    format!(
+                        "{why}. Run the command again when the primary and a majority of the \
+                     Sentinels are available"
+                    )
+                })?
+            }
+        };
+        servers.find_databases().await
+    }
+}
+
 pub(super) enum Source {
-    Servers(Box<Servers>, Access, Address),
+    Servers(Box<Servers>, Access, Seed),
     File(Box<Snapshot>),
 }
 
@@ -164,9 +191,8 @@ impl Source {
         Ok(Self::File(Box::new(Snapshot::of_file(path)?)))
     }
 
-    pub(super) async fn open_servers(seed: Address, access: Access) -> Result<Self, String> {
-        let servers = Servers::open(access.clone(), &seed).await?;
-        let servers = servers.find_databases().await?;
+    pub(super) async fn open_servers(mut seed: Seed, access: Access) -> Result<Self, String> {
+        let servers = seed.open(&access).await?;
         Ok(Self::Servers(Box::new(servers), access, seed))
     }
 
@@ -218,14 +244,13 @@ impl Source {
     /// Starts a new pass over the source, from the first key. If the source is a live server or
     /// cluster, reconnects, repeats the checks of [`Servers::open`], and searches all databases.
     ///
-    /// Returns `false` if a slot has moved to a different primary since the previous pass began.
-    /// That pass may have missed the keys of the slot.
+    /// Returns `false` if keys have moved to a different primary since the previous pass began.
+    /// That pass may have missed them.
     pub(super) async fn rewind(&mut self, only_db0: bool) -> Result<bool, String> {
         let mut stable = true;
         match self {
             Self::Servers(servers, access, seed) => {
-                let reopened = Servers::open(access.clone(), seed).await?;
-                let reopened = reopened.find_databases().await?;
+                let reopened = seed.open(access).await?;
                 stable = reopened.has_layout_of(servers);
                 **servers = reopened;
             }

@@ -13,6 +13,7 @@ use tokio::time::Instant;
 use super::info::{evicted_keys, free_memory};
 use super::keyspace::{self, Keyspace};
 use super::scan::Budget;
+use super::sentinels::{master_names, primary_of};
 use crate::remote::{Access, Address, Client, Cluster, Failure, field, may_retry, text_of};
 
 /// The import fails if retried commands make no progress for this long. The timeout is long enough
@@ -34,7 +35,17 @@ pub(super) struct Target {
 impl Target {
     /// Connects to `seed` and loads the slot map. Fails unless every slot has an owner.
     pub(super) async fn open(access: Access, seed: Address) -> Result<Self, String> {
-        if !connect_seed(&access, &seed).await?.1 {
+        let (mut client, is_cluster) = connect_seed(&access, &seed).await?;
+        if !is_cluster && let Ok(Some(names)) = master_names(&mut client).await {
+            let name = names.first().map_or("", String::as_str);
+            let primary = primary_of(&mut client, name).await.ok().flatten();
+            let example = primary.map(|it| format!(", such as {it}"));
+            return Err(format!(
+                "The target {seed} is a Sentinel. Name the data port of a node instead{}",
+                example.unwrap_or_default()
+            ));
+        }
+        if !is_cluster {
             return Err(format!(
                 "The target {seed} is not in cluster mode. To copy data to a standalone server, \
                  use REPLICAOF instead"

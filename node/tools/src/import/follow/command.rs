@@ -5,6 +5,9 @@ use shoal_commands::{Args, KeyFlags, TABLE};
 use shoal_keyspace::idmpauto_id;
 use shoal_slots::Slot;
 
+/// The channel over which Sentinels announce themselves on the servers that they monitor.
+pub(super) const SENTINEL_CHANNEL: &str = "__sentinel__:hello";
+
 /// A key name in one database.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub(super) struct Key {
@@ -74,6 +77,9 @@ impl Effect {
             ("flushdb", _) => return Self::Flush(Some(db)),
             ("swapdb", _) => return Self::SwapDb,
             ("function", _) => return Self::Functions,
+            ("publish", _) if args.get(1).is_some_and(|it| it == SENTINEL_CHANNEL) => {
+                return Self::None;
+            }
             ("publish" | "spublish", _) => return Self::Publish,
             ("cluster" | "restore-asking" | "trimslots", _) => return Self::Migration,
             ("eval" | "evalsha" | "fcall", _) => return Self::Script,

@@ -28,8 +28,9 @@ use tokio::time::Instant;
 
 use super::cut_over_record::CutOverRecord;
 use super::entry::Databases;
+use super::sentinels::Sentinels;
 use super::servers::Servers;
-use super::source::Source;
+use super::source::{Seed, Source};
 use super::target::Target;
 use super::{Options, check};
 use crate::console::{Console, PlanStep};
@@ -87,6 +88,10 @@ pub(super) async fn run(
     // These take over standard input and SIGINT, so they must follow the question.
     let trigger = Trigger::listen(options.follow.auto_cut_over, request);
     let stopped = terminal::stop_signal()?;
+    let (seed, sentinels) = match seed {
+        Seed::Node(address) => (address, None),
+        Seed::Sentinels(sentinels) => (servers.first_node(), Some(Sentinels::clone(sentinels))),
+    };
     let mut follower = Follower {
         options,
         console,
@@ -100,6 +105,7 @@ pub(super) async fn run(
         },
         source: access.clone(),
         slot_maps: SlotMapReader::new(access.clone(), seed.clone()),
+        sentinels,
         target: target.access().clone(),
         target_nodes: vec![options.target.address.clone()],
         configured: Vec::new(),
@@ -171,6 +177,8 @@ struct Follower<'a> {
     scope: Scope,
     source: Access,
     slot_maps: SlotMapReader,
+    /// Present if the source was named by a Sentinel.
+    sentinels: Option<Sentinels>,
     target: Access,
     /// The known nodes of the target, starting with the one to connect to. Never empty.
     target_nodes: Vec<Address>,
@@ -224,6 +232,9 @@ impl Follower<'_> {
 
     /// Queries all primaries of the source.
     async fn survey(&mut self) -> Result<Servers, String> {
+        if let Some(sentinels) = &mut self.sentinels {
+            return sentinels.open_primary(&self.source).await;
+        }
         let servers = Servers::open(self.source.clone(), self.slot_maps.node()).await;
         servers.inspect_err(|_| self.slot_maps.try_another_node())
     }

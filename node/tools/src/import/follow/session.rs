@@ -22,6 +22,7 @@ use super::status::Status;
 use super::{Follower, Stop, topology};
 use crate::import::report::CopyErrors;
 use crate::import::servers::Servers;
+use crate::remote::Address;
 use crate::terminal::plural;
 
 /// The [size](Batch::size) that one shard may add to a batch.
@@ -58,7 +59,7 @@ impl<'a, 'b> Session<'a, 'b> {
         let mut shards = topology::shards(source.slots());
         let is_cluster = !shards.is_empty();
         if !is_cluster {
-            shards.push((follower.slot_maps.node().clone(), SlotSet::full()));
+            shards.push((source.first_node().clone(), SlotSet::full()));
         }
         let (access, scope, clock) = (&follower.source, follower.scope, Clock::start());
         let start = |(primary, slots)| Shard::start(access, primary, slots, scope);
@@ -257,8 +258,14 @@ impl<'a, 'b> Session<'a, 'b> {
         {
             self.follow_failovers(&map)?;
         }
+        if let Some(sentinels) = &mut self.follower.sentinels
+            && let Some(primary) = sentinels.newest_primary().await
+        {
+            self.set_primary(0, primary);
+        }
+        let can_fail_over = self.is_cluster || self.follower.sentinels.is_some();
         for shard in &mut self.shards {
-            shard.poll(self.is_cluster).await?;
+            shard.poll(can_fail_over).await?;
         }
         Status::of(&self.shards).print(self.follower, self.obstacle.take());
         Ok(())
@@ -267,27 +274,44 @@ impl<'a, 'b> Session<'a, 'b> {
     fn follow_failovers(&mut self, map: &SlotMap) -> Result<(), Stop> {
         let known = Vec::from_iter(self.shards.iter().map(|shard| shard.replay.slots()));
         for (index, primary) in topology::primaries(&known, map)? {
-            let old = self.shards[index].address();
-            if *old != primary {
-                self.follower
-                    .console
-                    .warn(&format!("The source {old} has failed over to {primary}"));
-                self.shards[index].set_primary(primary);
-            }
+            self.set_primary(index, primary);
         }
         Ok(())
     }
 
+    fn set_primary(&mut self, index: usize, primary: Address) {
+        let old = self.shards[index].address();
+        if *old != primary {
+            let text = format!("The source {old} has failed over to {primary}");
+            self.follower.console.warn(&text);
+            self.shards[index].set_primary(primary);
+        }
+    }
+
     /// Queries all primaries of the source. Returns `None` if the source is not healthy.
     async fn survey(&mut self) -> Result<Option<Servers>, Stop> {
-        match self.follower.survey().await {
-            Ok(servers) => self
-                .follow_failovers(servers.slots())
-                .map(|()| Some(servers)),
+        let servers = match self.follower.survey().await {
+            Ok(servers) => servers,
             Err(obstacle) => {
                 self.obstacle = Some(obstacle);
-                Ok(None)
+                return Ok(None);
             }
+        };
+        self.follow_failovers(servers.slots())?;
+        if self.follower.sentinels.is_some() {
+            self.set_primary(0, servers.first_node().clone());
+        }
+        Ok(Some(servers))
+    }
+
+    /// Fails if the source's Sentinels do not confirm the primary that is being replicated.
+    async fn confirm_primary(&mut self) -> Result<(), String> {
+        let Some(sentinels) = &mut self.follower.sentinels else {
+            return Ok(());
+        };
+        match sentinels.confirmed_primary().await? {
+            primary if primary == *self.shards[0].address() => Ok(()),
+            primary => Err(format!("The source has failed over to {primary}")),
         }
     }
 
@@ -346,6 +370,11 @@ impl<'a, 'b> Session<'a, 'b> {
             self.obstacle = Some(format!("waiting for the cluster's replica {replica}"));
             return Ok(None);
         }
+        // A primary that was deposed meanwhile is quiet, because clients write to its successor.
+        if let Err(obstacle) = self.confirm_primary().await {
+            self.obstacle = Some(obstacle);
+            return Ok(None);
+        }
         let counts = self.mirror.counts().await?;
         self.mirror.check_unchanged().await?;
         let replays = self.shards.iter().map(|shard| &shard.replay);
@@ -401,6 +430,12 @@ impl<'a, 'b> Session<'a, 'b> {
                     late += u64::from(is_write);
                 }
             }
+        }
+        if let Some(sentinels) = &mut self.follower.sentinels
+            && let Some(primary) = sentinels.newest_primary().await
+            && primary != *self.shards[0].address()
+        {
+            return Err(format!("The source has failed over to {primary}").into());
         }
         Ok(late)
     }

@@ -85,15 +85,16 @@ impl Shard {
         self.is_verified = false;
     }
 
-    /// Reads the primary's replication offset. Fails if a standalone source has become a replica.
-    pub(super) async fn poll(&mut self, is_cluster: bool) -> Result<(), Stop> {
+    /// Reads the primary's replication offset. Fails if the primary has become a replica, and no
+    /// cluster or Sentinel can name its successor.
+    pub(super) async fn poll(&mut self, can_fail_over: bool) -> Result<(), Stop> {
         // The link reports a source that is unreachable.
         let Ok(info) = self.sampler.info().await else {
             return Ok(());
         };
         match Checkpoint::of(&info) {
             Some(checkpoint) => self.source_offset = checkpoint.offset,
-            None if is_cluster => {}
+            None if can_fail_over => {}
             None => return Err(replica_error(self.address()).into()),
         }
         Ok(())

@@ -1,0 +1,176 @@
+//! `shoal import` from a primary that real Sentinels monitor.
+
+use std::path::Path;
+
+use super::follower::{Follower, WITHIN_SLOTS, Writer, assert_identical};
+use super::{Cluster, import, succeeded};
+use crate::harness::cluster::wait_long;
+use crate::harness::peers::valkey;
+use crate::harness::{Server, output_text};
+
+const OPTIONS: [&str; 4] = ["--save", "", "--repl-diskless-sync-delay", "0"];
+const MASTER: [&str; 3] = ["SENTINEL", "MASTER", "mymaster"];
+
+/// Starts a Sentinel that monitors `primary`, with `more` in its configuration.
+fn start_sentinel(program: &Path, primary: &Server, more: &str) -> Server {
+    let files = tempfile::tempdir().unwrap();
+    let conf = format!(
+        "sentinel monitor mymaster 127.0.0.1 {} 2\n{more}\n",
+        primary.port
+    );
+    std::fs::write(files.path().join("sentinel.conf"), conf).unwrap();
+    Server::start_on(program, &["sentinel.conf", "--sentinel"], files.path())
+}
+
+struct Deployment {
+    primary: Server,
+    replica: Server,
+    sentinels: [Server; 3],
+}
+
+impl Deployment {
+    fn start(program: &Path) -> Self {
+        let primary = Server::start_program(program, &OPTIONS);
+        let port = primary.port.to_string();
+        let options = [&OPTIONS[..], &["--replicaof", "127.0.0.1", &port]].concat();
+        let replica = Server::start_program(program, &options);
+        replica
+            .client()
+            .wait_for_text(&["INFO"], "master_link_status:up");
+        let timeouts = "sentinel down-after-milliseconds mymaster 3000\n\
+                        sentinel failover-timeout mymaster 5000";
+        let sentinels = [(); 3].map(|()| start_sentinel(program, &primary, timeouts));
+        for sentinel in &sentinels {
+            wait_long("the Sentinels to meet", || {
+                sentinel
+                    .client()
+                    .text(&MASTER)
+                    .contains("num-slaves 1 num-other-sentinels 2")
+            });
+        }
+        Self {
+            primary,
+            replica,
+            sentinels,
+        }
+    }
+}
+
+/// Increments a counter `count` times, and returns its last acknowledged value.
+fn increment(server: &Server, count: usize) -> String {
+    let mut client = server.client();
+    (0..count).fold(String::new(), |_, _| client.text(&["INCR", "checked"]))
+}
+
+#[test]
+fn follow_survives_the_loss_of_its_sentinel_and_of_the_primary_with_a_partial_resync() {
+    let Some(valkey) = valkey() else { return };
+    let (mut source, target) = (Deployment::start(valkey), Cluster::start());
+    let writer = Writer::start(vec![source.primary.port], WITHIN_SLOTS.into());
+    let mut follower = Follower::start_example(
+        "Move in from Sentinel",
+        source.sentinels[0].port,
+        target.0[0].port,
+    );
+    follower.wait_until_ready();
+    source.sentinels[0].kill();
+    writer.wait_for_more_writes();
+    assert_eq!(increment(&source.primary, 100), "100");
+    // Stop the import first, so that it is not ahead of the replica.
+    follower.signal("-STOP");
+    let mut client = source.primary.client();
+    client.text(&["CLIENT", "KILL", "TYPE", "replica"]);
+    assert_eq!(client.text(&["INCR", "checked"]), "101");
+    (source.replica.client()).wait_for_reply(&["GET", "checked"], "101");
+    source.primary.kill();
+    follower.signal("-CONT");
+    drop(writer);
+
+    follower.wait_for("has failed over to");
+    let writer = Writer::start(vec![source.replica.port], WITHIN_SLOTS.into());
+    assert_eq!(increment(&source.replica, 100), "201");
+    writer.wait_for_more_writes();
+    drop(writer);
+    let output = follower.cut_over();
+    assert!(!output.contains("Pub/Sub"), "{output}");
+    assert_eq!(
+        source.replica.client().info_number("sync_full"),
+        0,
+        "{output}"
+    );
+    assert_eq!(target.text(&["GET", "checked"]), "201");
+    assert_identical(
+        &[source.replica.port],
+        &target.0.each_ref().map(|it| it.port),
+        300,
+    );
+}
+
+#[test]
+fn cut_over_during_a_failover_takes_the_data_of_the_successor_of_a_running_primary() {
+    let Some(valkey) = valkey() else { return };
+    let (source, target) = (Deployment::start(valkey), Cluster::start());
+    let mut follower = Follower::start(source.sentinels[0].port, target.0[0].port, &[]);
+    follower.wait_until_ready();
+    let mut old = source.primary.client();
+    // The Sentinels cannot demote the old primary, so it keeps accepting writes.
+    old.ok(&["ACL", "SETUSER", "default", "-replicaof", "-slaveof"]);
+    follower.signal("-STOP");
+    let mut leader = source.sentinels[1].client();
+    wait_long("the failover", || {
+        leader.text(&["SENTINEL", "FAILOVER", "mymaster"]) == "OK"
+    });
+    wait_long("the promotion", || {
+        source.replica.client().info("role") == "master"
+    });
+    old.ok(&["SET", "discarded", "1"]);
+    source.replica.client().ok(&["SET", "kept", "1"]);
+    follower.signal("-USR1");
+    follower.signal("-CONT");
+    assert_contains!(follower.expect_exit(0), "has failed over to");
+    assert_eq!(old.info("role"), "master");
+    assert_eq!((target.size(), &*target.text(&["GET", "kept"])), (1, "1"));
+}
+
+#[test]
+fn import_and_check_take_a_master_name_and_a_separate_login_for_the_sentinel() {
+    let Some(valkey) = valkey() else { return };
+    let [primary, other] = [(); 2].map(|()| Server::start_program(valkey, &OPTIONS));
+    let mut client = primary.client();
+    client.ok(&["SET", "key", "1"]);
+    client.ok(&["ACL", "SETUSER", "app", "on", ">data-secret", "~*", "+@all"]);
+    let second = format!("sentinel monitor other 127.0.0.1 {} 2", other.port);
+    let sentinel = start_sentinel(valkey, &primary, &second);
+    let (cluster, home) = (Cluster::start(), tempfile::tempdir().unwrap());
+    let url = format!("redis://app:data-secret@127.0.0.1:{}", sentinel.port);
+    let run = |args: &str| {
+        import(
+            &url,
+            &cluster,
+            home.path(),
+            &Vec::from_iter(args.split(' ')),
+        )
+    };
+    assert_contains!(output_text(&run("--check")), "with --master-name: ");
+    let check = "--check --master-name mymaster";
+    assert_contains!(succeeded(&run(check)), "1 key and 0 function libraries");
+
+    let user = "ACL SETUSER watcher on >p@ss/word -@all +role +sentinel|master +sentinel|myid \
+                +sentinel|replicas +sentinel|sentinels +sentinel|get-master-addr-by-name";
+    let mut admin = sentinel.client();
+    admin.ok(&Vec::from_iter(user.split(' ')));
+    admin.ok(&["ACL", "SETUSER", "default", "resetpass", ">admin"]);
+    assert_contains!(output_text(&run(check)), "--sentinel-pass");
+    succeeded(&run(
+        "--master-name mymaster --sentinel-user watcher --sentinel-pass p@ss/word",
+    ));
+    assert_eq!(cluster.text(&["GET", "key"]), "1");
+
+    let output = import(
+        &other.port.to_string(),
+        &cluster,
+        home.path(),
+        &["--master-name", "other"],
+    );
+    assert_contains!(output_text(&output), "is not a Sentinel");
+}

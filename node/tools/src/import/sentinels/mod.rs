@@ -1,0 +1,224 @@
+//! A source that is named by one of its Sentinels, which may be the Sentinel port of a Shoal node.
+
+mod login;
+mod tally;
+
+use std::time::Duration;
+
+use shoal_resp::Frame;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, timeout_at};
+
+use super::Options;
+use super::servers::Servers;
+use crate::remote::{Access, Address, Client, Endpoint, Failure, field, text_of};
+pub(super) use login::SentinelOptions;
+use tally::{Report, Tally};
+
+/// The maximum number of Sentinel addresses that are queried.
+const SENTINELS_MAX: usize = 32;
+/// The time for which the other Sentinels are awaited after a majority has replied. The leader of a
+/// failover may be the only one that reports it.
+const STRAGGLER_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The Sentinels that monitor one primary.
+#[derive(Clone)]
+pub(super) struct Sentinels {
+    access: Access,
+    /// The master name.
+    pub(super) name: String,
+    addresses: Vec<Address>,
+    tally: Tally,
+    /// The error of a Sentinel that did not reply to the last poll.
+    last_failure: Option<String>,
+}
+
+impl Sentinels {
+    /// Returns the Sentinels if `source` is one, and `None` for any other server. `access` is for
+    /// the data servers.
+    pub(super) async fn discover(
+        options: &Options,
+        source: &Endpoint,
+        access: &Access,
+    ) -> Result<Option<Self>, String> {
+        let (seed, mut failure) = (&source.address, None);
+        for endpoint in options.sentinel.endpoints(source, access.has_tls())? {
+            let access =
+                (options.source_login).prepare(&endpoint, &options.login, &options.target)?;
+            let names = async { master_names(&mut Client::connect(&access, seed).await?).await };
+            match names.await {
+                Ok(Some(names)) => {
+                    let mut sentinels = Self {
+                        access,
+                        name: choose_name(seed, options.sentinel.master_name.as_ref(), &names)?,
+                        addresses: vec![seed.clone()],
+                        tally: Tally::default(),
+                        last_failure: None,
+                    };
+                    sentinels.poll(Duration::ZERO).await;
+                    return Ok(Some(sentinels));
+                }
+                Ok(None) => failure = None,
+                Err(error) if error.is("WRONGPASS") => {
+                    failure = Some(error);
+                    continue;
+                }
+                Err(error) => failure = Some(error),
+            }
+            break;
+        }
+        match failure {
+            _ if !options.sentinel.is_given() => Ok(None),
+            Some(failure) => Err(format!(
+                "Cannot query the Sentinel {seed}: {failure}. Check the address, --sentinel-user \
+                 and --sentinel-pass"
+            )),
+            None => Err(format!(
+                "The source {seed} is not a Sentinel. Name a Sentinel, or omit the Sentinel options"
+            )),
+        }
+    }
+
+    /// Returns the newest primary that any Sentinel has reported, even during a failover.
+    pub(super) async fn newest_primary(&mut self) -> Option<Address> {
+        self.poll(Duration::ZERO).await;
+        self.tally.primary.clone()
+    }
+
+    /// Returns the primary. Fails unless a majority reports it and no failover is in progress.
+    pub(super) async fn confirmed_primary(&mut self) -> Result<Address, String> {
+        let reports = self.poll(STRAGGLER_TIMEOUT).await;
+        self.tally.confirm(&reports).map_err(|why| {
+            let failure = self.last_failure.as_ref().map(|it| format!(" ({it})"));
+            let (name, failure) = (self.name.escape_debug(), failure.unwrap_or_default());
+            format!("Cannot confirm the primary of '{name}': {why}{failure}")
+        })
+    }
+
+    /// Connects to the confirmed primary with `access`.
+    pub(super) async fn open_primary(&mut self, access: &Access) -> Result<Servers, String> {
+        let primary = self.confirmed_primary().await?;
+        let servers = Servers::open(access.clone(), &primary).await?;
+        if (servers.nodes().iter()).any(|(_, info)| info.get("role") == Some("slave")) {
+            return Err(format!(
+                "The Sentinels report {primary} as the primary, but it is a replica"
+            ));
+        }
+        Ok(servers)
+    }
+
+    /// Queries all Sentinels at once. Returns `patience` after a majority has replied.
+    async fn poll(&mut self, patience: Duration) -> Vec<Report> {
+        let mut queries = JoinSet::new();
+        for address in self.addresses.clone() {
+            let (access, name) = (self.access.clone(), self.name.clone());
+            queries.spawn(async move { (read_report(&access, &address, &name).await, address) });
+        }
+        let (mut reports, mut addresses) = (Vec::<Report>::new(), Vec::new());
+        let mut deadline = None;
+        self.last_failure = None;
+        while let Some(Ok((result, address))) = match deadline {
+            Some(deadline) => timeout_at(deadline, queries.join_next())
+                .await
+                .unwrap_or(None),
+            None => queries.join_next().await,
+        } {
+            match result {
+                Ok(report) if reports.iter().any(|it| it.id == report.id) => {}
+                Ok(report) => {
+                    addresses.push(address);
+                    reports.push(report);
+                }
+                Err(failure) => self.last_failure = Some(format!("{address}: {failure}")),
+            }
+            if reports.len() >= self.tally.majority() {
+                deadline.get_or_insert(Instant::now() + patience);
+            }
+        }
+        // Keep the earlier addresses too, because a Sentinel that was reset lists no others.
+        let peers = reports.iter().flat_map(|report| &report.peers);
+        for address in peers.chain(&self.addresses) {
+            if addresses.len() < SENTINELS_MAX && !addresses.contains(address) {
+                addresses.push(address.clone());
+            }
+        }
+        self.addresses = addresses;
+        self.tally.update(&reports);
+        reports
+    }
+}
+
+/// Returns the names of the monitored primaries, or `None` if the server is not a Sentinel.
+pub(super) async fn master_names(client: &mut Client) -> Result<Option<Vec<String>>, Failure> {
+    Ok(match client.query_frame(&["ROLE"]).await?.as_items() {
+        Some([role, names]) if text_of(role) == "sentinel" => names
+            .as_items()
+            .map(|names| names.iter().map(text_of).collect()),
+        _ => None,
+    })
+}
+
+/// Returns the address that a Sentinel gives to its clients.
+pub(super) async fn primary_of(
+    client: &mut Client,
+    name: &str,
+) -> Result<Option<Address>, Failure> {
+    let reply = client
+        .query_frame(&["SENTINEL", "GET-MASTER-ADDR-BY-NAME", name])
+        .await?;
+    Ok(match reply.as_items() {
+        Some([host, port]) => parse_address(host, port),
+        _ => None,
+    })
+}
+
+fn choose_name(
+    seed: &Address,
+    requested: Option<&String>,
+    names: &[String],
+) -> Result<String, String> {
+    match (requested, names) {
+        (_, []) => Err(format!("The Sentinel {seed} monitors no primary")),
+        (None, [name]) => Ok(name.clone()),
+        (Some(name), _) if names.contains(name) => Ok(name.clone()),
+        _ => Err(format!(
+            "Choose one of the primaries of the Sentinel {seed} with --master-name: {}",
+            names.join(", ").escape_debug()
+        )),
+    }
+}
+
+async fn read_report(access: &Access, address: &Address, name: &str) -> Result<Report, Failure> {
+    let mut client = Client::connect(access, address).await?;
+    let id = match client.query(&["SENTINEL", "MYID"]).await {
+        // Sentinels before Redis 6.2 lack the command.
+        Err(Failure::Refused(_)) => address.to_string(),
+        id => id?,
+    };
+    // Read the epoch first, so that a new epoch is never combined with the old primary.
+    let master = client.query_frame(&["SENTINEL", "MASTER", name]).await?;
+    let primary = primary_of(&mut client, name).await?;
+    let peers = client.query_frame(&["SENTINEL", "SENTINELS", name]).await?;
+    let unexpected = || Failure::Refused("unexpected reply to SENTINEL".into());
+    let peers = peers.as_items().ok_or_else(unexpected)?.iter();
+    let flags = text_of(field(&master, "flags").ok_or_else(unexpected)?);
+    let has_flag = |flag| flags.split(',').any(|it| it == flag);
+    // The Sentinel port of some Shoal releases reports no epoch.
+    let epoch = field(&master, "config-epoch").and_then(|it| text_of(it).parse().ok());
+    Ok(Report {
+        id,
+        primary,
+        epoch: epoch.unwrap_or(0),
+        is_down: has_flag("s_down") || has_flag("o_down"),
+        is_failing_over: has_flag("failover_in_progress"),
+        peers: peers
+            .filter_map(|it| parse_address(field(it, "ip")?, field(it, "port")?))
+            .collect(),
+    })
+}
+
+fn parse_address(host: &Frame, port: &Frame) -> Option<Address> {
+    let (host, port) = (text_of(host), text_of(port).parse().ok()?);
+    let is_valid = port != 0 && !host.is_empty() && !host.contains(char::is_control);
+    is_valid.then_some(Address { host, port })
+}
