@@ -23,6 +23,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use shoal_platform::clock::unix_micros;
+use shoal_resp::Frame;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::time::Instant;
 
@@ -34,7 +35,7 @@ use super::source::{Seed, Source};
 use super::target::Target;
 use super::{Options, check};
 use crate::console::{Console, PlanStep};
-use crate::remote::{Access, Address, may_retry};
+use crate::remote::{Access, Address, Client, may_retry};
 use crate::terminal;
 use mirror::Mirror;
 use replay::{ReplayError, Scope};
@@ -92,6 +93,13 @@ pub(super) async fn run(
         Seed::Node(address) => (address, None),
         Seed::Sentinels(sentinels) => (servers.first_node(), Some(Sentinels::clone(sentinels))),
     };
+    let has_sentinels = sentinels.is_some() || is_monitored(access, seed).await;
+    if has_sentinels && sentinels.is_none() {
+        console.warn(&format!(
+            "Sentinels monitor the source {seed}. To follow their failovers, name a Sentinel as \
+             the source"
+        ));
+    }
     let mut follower = Follower {
         options,
         console,
@@ -106,6 +114,7 @@ pub(super) async fn run(
         source: access.clone(),
         slot_maps: SlotMapReader::new(access.clone(), seed.clone()),
         sentinels,
+        has_sentinels,
         target: target.access().clone(),
         target_nodes: vec![options.target.address.clone()],
         configured: Vec::new(),
@@ -127,7 +136,23 @@ pub(super) async fn run(
             ));
         }
     }
+    if let Some(sentinels) = &follower.sentinels
+        && let Some(advice) = sentinels.reset_advice().await
+    {
+        console.warn(&advice);
+    }
     result
+}
+
+/// Returns whether a Sentinel has subscribed to its channel on `server`.
+async fn is_monitored(access: &Access, server: &Address) -> bool {
+    let Ok(mut client) = Client::connect(access, server).await else {
+        return false;
+    };
+    let reply = client
+        .query_frame(&["PUBSUB", "NUMSUB", command::SENTINEL_CHANNEL])
+        .await;
+    reply.is_ok_and(|reply| matches!(reply.as_items(), Some([_, Frame::Integer(1..)])))
 }
 
 /// Shows the data that `--flush` deletes, if there is any. Fails if the user declines.
@@ -179,6 +204,8 @@ struct Follower<'a> {
     slot_maps: SlotMapReader,
     /// Present if the source was named by a Sentinel.
     sentinels: Option<Sentinels>,
+    /// Whether Sentinels monitor the source, even if it was named directly.
+    has_sentinels: bool,
     target: Access,
     /// The known nodes of the target, starting with the one to connect to. Never empty.
     target_nodes: Vec<Address>,

@@ -43,9 +43,15 @@ pub(super) struct Shard {
 }
 
 impl Shard {
-    pub(super) fn start(access: &Access, primary: Address, slots: SlotSet, scope: Scope) -> Self {
+    pub(super) fn start(
+        access: &Access,
+        primary: Address,
+        slots: SlotSet,
+        scope: Scope,
+        has_sentinels: bool,
+    ) -> Self {
         Self {
-            link: Link::start(access.clone(), primary.clone()),
+            link: Link::start(access.clone(), primary.clone(), has_sentinels),
             replay: Replay::new(slots, scope),
             sampler: Sampler::new(access.clone(), primary),
             source_offset: 0,

@@ -107,6 +107,40 @@ impl Sentinels {
         Ok(servers)
     }
 
+    /// Returns the commands that remove an import from the Sentinels that list it as a replica, if
+    /// there are any. A Shoal primary and earlier releases of this tool show it with port 0.
+    pub(super) async fn reset_advice(&self) -> Option<String> {
+        let (mut commands, name) = (String::new(), shell_word(&self.name));
+        let tls = if self.access.has_tls() { " --tls" } else { "" };
+        for address @ Address { host, port } in &self.addresses {
+            let replicas = async {
+                let mut client = Client::connect(&self.access, address).await?;
+                client
+                    .query_frame(&["SENTINEL", "REPLICAS", &self.name])
+                    .await
+            };
+            let Ok(replicas) = replicas.await else {
+                continue;
+            };
+            let mut ports = replicas
+                .as_items()
+                .into_iter()
+                .flatten()
+                .filter_map(|it| field(it, "port"));
+            if ports.any(|port| text_of(port) == "0") {
+                let host = shell_word(host);
+                commands +=
+                    &format!("\n  redis-cli{tls} -h {host} -p {port} SENTINEL RESET {name}");
+            }
+        }
+        (!commands.is_empty()).then(|| {
+            format!(
+                "Sentinels list an import as a replica with port 0. If they stay in use, run these \
+                 commands 30 seconds apart:{commands}"
+            )
+        })
+    }
+
     /// Queries all Sentinels at once. Returns `patience` after a majority has replied.
     async fn poll(&mut self, patience: Duration) -> Vec<Report> {
         let mut queries = JoinSet::new();
@@ -221,4 +255,18 @@ fn parse_address(host: &Frame, port: &Frame) -> Option<Address> {
     let (host, port) = (text_of(host), text_of(port).parse().ok()?);
     let is_valid = port != 0 && !host.is_empty() && !host.contains(char::is_control);
     is_valid.then_some(Address { host, port })
+}
+
+/// Quotes `text` for a shell, unless it has only plain characters.
+fn shell_word(text: &str) -> String {
+    match text
+        .chars()
+        .all(|it| it.is_ascii_alphanumeric() || "._-:".contains(it))
+    {
+        true => text.into(),
+        false => format!(
+            "'{}'",
+            text.replace(char::is_control, "?").replace('\'', "'\\''")
+        ),
+    }
 }
