@@ -501,6 +501,25 @@ fn follow_reports_keys_of_an_unsupported_type_and_copies_the_others() {
 }
 
 #[test]
+fn cached_scripts_are_not_copied_and_the_closing_message_says_so() {
+    let (setup, home) = (Setup::new(&shoal()), tempfile::tempdir().unwrap());
+    let hash = setup.source.client().text(&["SCRIPT", "LOAD", "return 1"]);
+    let plain = super::import(
+        &setup.source.port.to_string(),
+        &setup.cluster,
+        home.path(),
+        &[],
+    );
+    for output in [output_text(&plain), setup.follow(&[]).cut_over()] {
+        assert_contains!(
+            output.lines().last().unwrap(),
+            "Cached scripts are not copied"
+        );
+    }
+    assert_contains!(setup.cluster.text(&["EVALSHA", &hash, "0"]), "NOSCRIPT");
+}
+
+#[test]
 fn follow_explains_that_the_source_forbids_psync() {
     let cluster = Cluster::start();
     for peer in peers() {

@@ -51,6 +51,8 @@ use target::Target;
 
 /// The exit code for a failure after which the cluster is in use, and must not be flushed.
 const FAILED_AFTER_CUT_OVER: u8 = 3;
+const SCRIPTS_NOT_COPIED: &str =
+    "Cached scripts are not copied, so EVALSHA fails with NOSCRIPT until clients load them again";
 const STOPPED: &str = "Stopped. To resume, run the same command again";
 
 /// Copy a server, a cluster or an RDB file into a cluster, and verify the copy.
@@ -201,11 +203,10 @@ async fn import(
     let is_first = import.journal.position.is_none() || import.target.count().await? == 0;
     import.copies = Some(CopiedKeys::open(&state, &name, address, is_first)?);
     terminal::interruptible(STOPPED, import.run(source)).await?;
-    Ok(
-        "To copy later writes to the source, run the same command with --replace before clients \
-        switch to the cluster"
-            .into(),
-    )
+    Ok(format!(
+        "{SCRIPTS_NOT_COPIED}. To copy later writes to the source, run the same command with \
+         --replace before clients switch to the cluster"
+    ))
 }
 
 impl Import {

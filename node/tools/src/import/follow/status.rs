@@ -6,6 +6,7 @@ use serde_json::json;
 use super::Follower;
 use super::replay::Counters;
 use super::shard::Shard;
+use crate::import::SCRIPTS_NOT_COPIED;
 use crate::terminal::plural;
 
 pub(super) struct Status {
@@ -114,9 +115,9 @@ impl Status {
             return Err(failures.join("\n"));
         }
         Ok(match self.counters.messages {
-            0 => "The import is complete".into(),
+            0 => format!("The import is complete. {SCRIPTS_NOT_COPIED}"),
             messages => format!(
-                "The import is complete. It did not forward {}",
+                "The import is complete. It did not forward {}. {SCRIPTS_NOT_COPIED}",
                 plural(messages, "Pub/Sub message", "Pub/Sub messages")
             ),
         })
