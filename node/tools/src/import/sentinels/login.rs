@@ -29,6 +29,10 @@ impl SentinelOptions {
         self.master_name.is_some() || self.sentinel_pass.is_some() || self.sentinel_user.is_some()
     }
 
+    pub(super) fn user(&self) -> &str {
+        self.sentinel_user.as_deref().unwrap_or("default")
+    }
+
     /// Returns the endpoints with which to try to log in to a Sentinel at `source`, in order.
     pub(super) fn endpoints(&self, source: &Endpoint, tls: bool) -> Result<Vec<Endpoint>, String> {
         let password = self
@@ -37,10 +41,7 @@ impl SentinelOptions {
             .or_else(|| std::env::var(PASSWORD).ok());
         let password = password.filter(|password| !password.is_empty());
         // A user without a password accepts any.
-        let login = [
-            self.sentinel_user.as_deref().unwrap_or("default"),
-            password.as_deref().unwrap_or("none"),
-        ];
+        let login = [self.user(), password.as_deref().unwrap_or("none")];
         let [user, secret] = login.map(|text| utf8_percent_encode(text, NON_ALPHANUMERIC));
         let scheme = if tls { "rediss" } else { "redis" };
         let own = format!("{scheme}://{user}:{secret}@{}", source.address).parse()?;

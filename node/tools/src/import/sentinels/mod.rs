@@ -69,10 +69,13 @@ impl Sentinels {
         }
         match failure {
             _ if !options.sentinel.is_given() => Ok(None),
-            Some(failure) => Err(format!(
-                "Cannot query the Sentinel {seed}: {failure}. Check the address, --sentinel-user \
-                 and --sentinel-pass"
+            // The advice in such a failure names the options of the data servers.
+            Some(failure) if failure.is("WRONGPASS") || failure.is("NOAUTH") => Err(format!(
+                "The Sentinel {seed} refused the login of user '{}'. Check --sentinel-user, and \
+                 --sentinel-pass or SHOAL_SENTINEL_PASS",
+                options.sentinel.user().escape_debug()
             )),
+            Some(failure) => Err(format!("Cannot query the Sentinel {seed}: {failure}")),
             None => Err(format!(
                 "The source {seed} is not a Sentinel. Name a Sentinel, or omit the Sentinel options"
             )),
