@@ -481,6 +481,12 @@ impl Cluster {
         links.filter_map(|link| self.links.info(link))
     }
 
+    /// Returns whether the outbound link to `peer` is established.
+    #[must_use]
+    pub fn is_connected_to(&self, peer: &Peer) -> bool {
+        self.links.connected_to(peer).is_some()
+    }
+
     /// Returns the total bytes queued on all connections, as last reported by the driver.
     #[must_use]
     pub const fn send_buffers(&self) -> u64 {

@@ -81,6 +81,8 @@ fn digest_peer(peer: &Peer, state: &mut impl Hasher) {
         supports_sync_replication: _,
         arbiter: _,
         replica_priority: _,
+        sentinel: _,
+        accepts_sentinel: _,
         extensions_supported,
         light_supported,
         accepts_all_extensions: _,

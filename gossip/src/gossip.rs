@@ -601,6 +601,7 @@ impl Gossip {
         peer.light_supported = header.flags.contains(NodeFlags::LIGHT_HEADER);
         peer.extensions_supported |= header.mflags.contains(MessageFlags::EXT_DATA);
         handshake::note_progress(peer, link, heartbeat);
+        crate::sentinel_api::apply(peer, header, &heartbeat.extensions);
         let outbound = peer.outbound == Some(link);
         if is_changed {
             self.cluster.nodes.mark_dirty(&sender);

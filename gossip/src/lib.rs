@@ -50,6 +50,7 @@ mod rosters;
 mod runs;
 mod saved_lines;
 mod sender;
+mod sentinel_api;
 mod slot_table;
 mod stats;
 mod tick;

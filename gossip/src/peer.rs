@@ -1,5 +1,6 @@
 //! An entry of the node table: the state of one node, which may be the local node.
 
+use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -10,7 +11,7 @@ use shoal_slots::{ClientAddress, Epoch, Instant, NodeId, ReplOffset, Role, Shard
 use crate::dns_discovery::LookupSchedule;
 use crate::event::LinkId;
 use crate::redial::{Redial, Refusals};
-use crate::wire::NodeFlags;
+use crate::wire::{NodeFlags, SentinelStatus};
 
 /// The network address of a node.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
@@ -112,6 +113,10 @@ pub struct Peer {
     pub arbiter: bool,
     /// The announced `cluster-replica-priority`; 0 if none.
     pub replica_priority: u32,
+    /// The node's last announced state for Sentinel clients, if both it and this node serve them.
+    pub sentinel: Option<Box<SentinelStatus>>,
+    /// Whether the node's last packet asked for this node's [`SentinelStatus`].
+    pub(crate) accepts_sentinel: bool,
     /// Whether the node has sent packets with the EXT_DATA flag.
     pub extensions_supported: bool,
     /// Whether the node supports light messages (Valkey 8).
@@ -189,6 +194,8 @@ impl Peer {
             supports_sync_replication: false,
             arbiter: false,
             replica_priority: 0,
+            sentinel: None,
+            accepts_sentinel: false,
             extensions_supported: false,
             light_supported: false,
             accepts_all_extensions: false,

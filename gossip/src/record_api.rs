@@ -137,6 +137,7 @@ pub(crate) fn apply_capabilities(nodes: &mut NodeTable, header: &Header) {
         peer.supports_voters = header.abilities.contains(Capabilities::VOTERS);
         peer.supports_sync_replication = header.abilities.contains(Capabilities::SYNC_REPLICATION);
         peer.arbiter = header.abilities.contains(Capabilities::ARBITER);
+        peer.accepts_sentinel = header.abilities.contains(Capabilities::SENTINEL);
     }
 }
 

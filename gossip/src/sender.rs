@@ -17,6 +17,7 @@ use crate::cluster::Cluster;
 use crate::event::LinkId;
 use crate::gossip_section;
 use crate::record_api;
+use crate::sentinel_api;
 use crate::wire::{
     Body, Capabilities, Extension, Header, Heartbeat, IpText, MessageFlags, Name, NodeFlags,
     Packet, kind,
@@ -102,6 +103,7 @@ impl Sender {
         if peer.is_some_and(|peer| peer.supports_voters) {
             record_api::add_extensions(cluster, &mut extensions);
         }
+        extensions.extend(peer.and_then(|it| sentinel_api::extension_for(cluster.myself(), it)));
         if cluster.cx.config.rosters && supports_rosters {
             let (nodes, slots) = (&mut cluster.nodes, &cluster.slots);
             let rosters = &mut cluster.rosters;
@@ -284,6 +286,7 @@ fn header(cluster: &Cluster, mut mflags: MessageFlags) -> Header {
     abilities.set(Capabilities::RECEIVER_ID_IN_MAC, has_macs);
     abilities.insert(cluster.record.supported());
     abilities.set(Capabilities::ARBITER, config.arbiter);
+    abilities.set(Capabilities::SENTINEL, me.sentinel.is_some());
     let ip = config.announce.ip.as_deref().and_then(IpText::new);
     Header {
         port: me.address.port,

@@ -7,7 +7,7 @@ use core::mem::discriminant;
 
 use bytes::Bytes;
 use shoal_gossip::nodes_conf::NodesConfText;
-use shoal_gossip::wire::{Dialect, PacketError};
+use shoal_gossip::wire::{Dialect, PacketError, SentinelStatus};
 use shoal_gossip::{Bump, EventHandler, Gossip, LinkId, Peer, UnresolvedAddress, VoteRequest};
 use shoal_replication::{
     Election, ElectionError, ElectionHandler, ElectionStatus, ManualEnd, ManualFailover,
@@ -291,6 +291,12 @@ impl Coordinator {
     pub fn ping(&mut self, now: Now, node: NodeId) {
         self.now = now;
         self.gossip.ping(now, node);
+    }
+
+    /// Announces this node's state for Sentinel clients: [`Gossip::set_sentinel_status`].
+    pub fn set_sentinel_status(&mut self, now: Now, status: SentinelStatus) {
+        self.now = now;
+        self.gossip.set_sentinel_status(now, status);
     }
 
     /// Returns the next action for the driver. The order matters; see [`Output::Save`].

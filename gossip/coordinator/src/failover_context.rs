@@ -30,7 +30,7 @@ pub(crate) fn election(
     let has_voters = gossip.authority().voters().is_some();
     let siblings = gossip.siblings().map(|sibling| Sibling {
         id: sibling.id,
-        offset: relative_offset(sibling, offset, gossip.config().replica_priority),
+        offset: relative_offset(gossip, sibling, offset),
         heard: sibling.repl_offset_at,
         failed: sibling.is_failed() || has_voters && sibling.is_suspected(),
         no_failover: sibling.nofailover,
@@ -87,11 +87,17 @@ pub(crate) fn restrict_to_sync_set(
 /// Returns the offset by which a sibling is ranked against this replica, whose own is 1.
 ///
 /// Elections rank by offset and then by node ID. This inserts `cluster-replica-priority` between
-/// the two.
-fn relative_offset(sibling: &Peer, offset: ReplOffset, priority: u32) -> ReplOffset {
+/// the two, followed by `replica-priority` if both replicas serve Sentinel clients.
+fn relative_offset(gossip: &Gossip, sibling: &Peer, offset: ReplOffset) -> ReplOffset {
     let by_offset = sibling.repl_offset.cmp(&offset);
+    let priority = gossip.config().replica_priority;
+    let by_priority = priority.cmp(&sibling.replica_priority);
+    let by_sentinel_priority = match (&gossip.myself().sentinel, &sibling.sentinel) {
+        (Some(own), Some(other)) => own.priority.cmp(&other.priority),
+        _ => Ordering::Equal,
+    };
     ReplOffset(
-        match by_offset.then(priority.cmp(&sibling.replica_priority)) {
+        match by_offset.then(by_priority).then(by_sentinel_priority) {
             Ordering::Less => 0,
             Ordering::Equal => 1,
             Ordering::Greater => 2,

@@ -11,6 +11,7 @@ use super::error::PacketError;
 use super::field::Field;
 use super::input::Input;
 use super::roster::Roster;
+use super::sentinel::SentinelStatus;
 use super::text::Name;
 
 /// The size of an extension header, which the length field includes.
@@ -38,6 +39,7 @@ const _: () = {
 pub(crate) const ROSTER: u16 = 0x5348;
 pub(crate) const RECORD_STATUS: u16 = ROSTER + 1;
 pub(crate) const REPLICA_PRIORITY: u16 = ROSTER + 2;
+pub(crate) const SENTINEL_STATUS: u16 = ROSTER + 3;
 
 /// The type of an extension, independent of its number in a dialect.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
@@ -69,6 +71,8 @@ pub enum ExtensionKind {
     RecordStatus,
     /// [`Extension::ReplicaPriority`]
     ReplicaPriority,
+    /// [`Extension::SentinelStatus`]
+    SentinelStatus,
 }
 
 /// An extension of a PING, PONG or MEET.
@@ -118,6 +122,9 @@ pub enum Extension {
     RecordStatus(Bytes),
     /// The sender's `cluster-replica-priority`. Only Shoal sends it, and only if it is not 0.
     ReplicaPriority(u32),
+    /// The sender's state for Sentinel clients. Only Shoal sends it, and only to a node with
+    /// [`Capabilities::SENTINEL`](super::Capabilities::SENTINEL).
+    SentinelStatus(SentinelStatus),
 }
 
 /// Parses `count` extensions starting at offset `at`. Also returns the offset after the last one.
@@ -190,6 +197,7 @@ impl Extension {
             ExtensionKind::ReplicaPriority => {
                 Self::ReplicaPriority(u32::from_be_bytes(*data.first_chunk()?))
             }
+            ExtensionKind::SentinelStatus => Self::SentinelStatus(SentinelStatus::parse(data)?),
             ExtensionKind::InternalSecret => Self::InternalSecret(data.try_into().ok()?),
         })
     }
@@ -219,6 +227,7 @@ impl Extension {
             Self::Roster(_) => ROSTER,
             Self::RecordStatus(_) => RECORD_STATUS,
             Self::ReplicaPriority(_) => REPLICA_PRIORITY,
+            Self::SentinelStatus(_) => SENTINEL_STATUS,
             Self::Unknown { kind, .. } => *kind,
         }
     }
@@ -236,6 +245,7 @@ impl Extension {
                 Self::ForgottenNode { .. } => 48,
                 Self::ShardId(_) | Self::InternalSecret(_) => 40,
                 Self::Roster(roster) => roster.len(),
+                Self::SentinelStatus(status) => status.len(),
                 Self::Unknown { data, .. } | Self::RecordStatus(data) => {
                     unknown_data(data).len().next_multiple_of(8)
                 }
@@ -262,6 +272,7 @@ impl Extension {
             Self::ShardId(shard) => out.extend_from_slice(shard.as_bytes()),
             Self::InternalSecret(secret) => out.extend_from_slice(secret),
             Self::Roster(roster) => roster.write(out),
+            Self::SentinelStatus(status) => status.write(out),
             Self::ReplicaPriority(priority) => out.put_u32(*priority),
             Self::Unknown { data, .. } | Self::RecordStatus(data) => {
                 out.extend_from_slice(unknown_data(data))

@@ -120,6 +120,9 @@ bitflags! {
         const ARBITER = 16;
         /// The sender supports synchronous replication, and so can decode a record that uses it.
         const SYNC_REPLICATION = 32;
+        /// The sender serves Sentinel clients, and so needs the
+        /// [`SentinelStatus`](super::SentinelStatus) of other nodes.
+        const SENTINEL = 64;
         /// Bits defined by later Shoal versions.
         const _ = !0;
     }
