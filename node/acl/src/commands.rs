@@ -9,6 +9,10 @@ use crate::error::RuleError;
 use crate::parse::is_name;
 use crate::user::Policy;
 
+/// The names of commands and subcommands that rules may refer to although the command table lacks
+/// them. See [`Users::with_extra_commands`](crate::Users::with_extra_commands).
+pub(crate) type ExtraCommands = &'static [&'static str];
+
 /// The commands that a selector allows, and the rules that produced that set.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub(crate) struct AllowedCommands {
@@ -98,13 +102,34 @@ impl AllowedCommands {
         allowed.iter().any(|known| known.eq_ignore_ascii_case(arg))
     }
 
+    /// Returns whether a command outside the command table is allowed. The last rule that names
+    /// the command, its container or one of its categories decides.
+    pub(crate) fn allows_extra(&self, spec: &Command<impl Sized>) -> bool {
+        let container = spec.name.split('|').next().unwrap_or_default();
+        let covers = |rule: &&CommandRule| match rule.name.as_slice() {
+            [b'@', category @ ..] => AclCategories::from_text(category)
+                .is_some_and(|it| spec.categories().intersects(it)),
+            name => name == spec.name.as_bytes() || name == container.as_bytes(),
+        };
+        let last = self.rules.iter().rfind(covers);
+        last.map_or(self.starts_with_all, |rule| rule.allow)
+    }
+
     /// Applies `+name` or `-name`, where `name` is a command, a subcommand, a command with its
     /// first argument, or a category.
     ///
     /// # Errors
     /// Fails if the name is unknown or malformed.
-    pub(crate) fn apply(&mut self, name: &[u8], allow: bool) -> Result<(), RuleError> {
+    pub(crate) fn apply(
+        &mut self,
+        name: &[u8],
+        allow: bool,
+        extra: ExtraCommands,
+    ) -> Result<(), RuleError> {
         match name {
+            name if extra
+                .iter()
+                .any(|it| it.as_bytes().eq_ignore_ascii_case(name)) => {}
             [b'@', category @ ..] => self.set_category(category, allow)?,
             name if allow => self.add(name)?,
             name => self.set(command(name)?, false),
@@ -199,9 +224,8 @@ impl AllowedCommands {
         let mut replay = Self::new(self.starts_with_all);
         let has_effect = |rule: &&CommandRule| {
             let before = (replay.allowed_commands, replay.first_args.clone());
-            let applied = replay.apply(&rule.name, rule.allow);
-            debug_assert!(applied.is_ok());
-            before != (replay.allowed_commands, replay.first_args.clone())
+            let is_extra = replay.apply(&rule.name, rule.allow, &[]).is_err();
+            is_extra || before != (replay.allowed_commands, replay.first_args.clone())
         };
         self.rules.iter().filter(has_effect).collect()
     }

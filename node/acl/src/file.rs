@@ -36,13 +36,13 @@ impl Users {
             text: String::new(),
         };
         for (index, line) in text.split(|&byte| byte == b'\n').enumerate() {
-            read_line(line, index + 1, self.policy, &mut loaded, &mut errors);
+            read_line(line, index + 1, self, &mut loaded, &mut errors);
         }
         if !errors.text.is_empty() {
             let end = "WARNING: ACL errors detected, no change to the previously active ACL rules was performed";
             return Err(errors.text + end);
         }
-        *self = Self::new(self.policy);
+        *self = Self::with_extra_commands(self.policy, self.extra_commands());
         for user in loaded.into_values() {
             self.put(user);
         }
@@ -89,7 +89,7 @@ impl Users {
 
     fn configured(&self, name: &[u8], args: &[Vec<u8>]) -> Result<User, String> {
         let args: Vec<&[u8]> = args.iter().map(Vec::as_slice).collect();
-        let mut user = User::new(name, self.policy);
+        let mut user = self.new_user(name);
         if name == b"default" {
             // Apply `reset` to the `default` user, because that user already exists before the
             // configuration is loaded. A reset user can differ from a new one: `reset` always sets
@@ -111,7 +111,7 @@ impl Users {
 fn read_line(
     line: &[u8],
     number: usize,
-    policy: Policy,
+    users: &Users,
     loaded: &mut BTreeMap<Vec<u8>, User>,
     errors: &mut LoadErrors<'_>,
 ) {
@@ -141,9 +141,9 @@ fn read_line(
         return;
     }
     let args: Vec<&[u8]> = args.collect();
-    let mut user = User::new(name, policy);
+    let mut user = users.new_user(name);
     match merge(&args) {
-        Ok(rules) => apply_all(&mut user, &rules, number, policy, errors),
+        Ok(rules) => apply_all(&mut user, &rules, number, users.policy, errors),
         Err(_) => errors.add(number, ": Unmatched parenthesis in selector definition."),
     }
     loaded.insert(name.to_vec(), user);

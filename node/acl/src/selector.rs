@@ -7,7 +7,7 @@ use bitflags::bitflags;
 use shoal_commands::{Attributes, Command, KeyFlags, glob_matches};
 use shoal_resp::Args;
 
-use crate::commands::AllowedCommands;
+use crate::commands::{AllowedCommands, ExtraCommands};
 use crate::databases::Databases;
 use crate::denied::{Denied, Reason};
 use crate::error::RuleError;
@@ -117,7 +117,11 @@ impl Selector {
     }
 
     /// Parses the rules between the parentheses of a selector.
-    pub(crate) fn parse(rules: &[u8], policy: Policy) -> Result<Self, RuleError> {
+    pub(crate) fn parse(
+        rules: &[u8],
+        policy: Policy,
+        extra: ExtraCommands,
+    ) -> Result<Self, RuleError> {
         let mut selector = Self::new(policy.open_channels);
         let rules = rules.split(|byte| matches!(byte, b' ' | b'\t'..=b'\r'));
         for rule in rules.filter(|rule| !rule.is_empty()) {
@@ -126,12 +130,12 @@ impl Selector {
             if rule.ends_with(b")") {
                 return Err(RuleError::Syntax);
             }
-            selector.apply(rule)?;
+            selector.apply(rule, extra)?;
         }
         Ok(selector)
     }
 
-    pub(crate) fn apply(&mut self, rule: &[u8]) -> Result<(), RuleError> {
+    pub(crate) fn apply(&mut self, rule: &[u8], extra: ExtraCommands) -> Result<(), RuleError> {
         match rule.to_ascii_lowercase().as_slice() {
             b"allkeys" | b"~*" => self.set_allow_all(AllowAll::KEYS, true),
             b"resetkeys" => self.set_allow_all(AllowAll::KEYS, false),
@@ -141,12 +145,12 @@ impl Selector {
             b"resetdbs" => self.set_allow_all(AllowAll::DATABASES, false),
             b"allcommands" | b"+@all" => self.commands = AllowedCommands::new(true),
             b"nocommands" | b"-@all" => self.commands = AllowedCommands::new(false),
-            _ => return self.apply_item(rule),
+            _ => return self.apply_item(rule, extra),
         }
         Ok(())
     }
 
-    fn apply_item(&mut self, rule: &[u8]) -> Result<(), RuleError> {
+    fn apply_item(&mut self, rule: &[u8], extra: ExtraCommands) -> Result<(), RuleError> {
         match rule {
             [b'd' | b'D', b'b' | b'B', b'=', numbers @ ..] => self.set_databases(numbers),
             [b'~', pattern @ ..] => self.add_keys(pattern, Permissions::all()),
@@ -155,8 +159,8 @@ impl Selector {
                 self.add_keys(pattern, allowed)
             }
             [b'&', pattern @ ..] => self.add_channels(pattern),
-            [b'+', name @ ..] => self.commands.apply(name, true),
-            [b'-', name @ ..] => self.commands.apply(name, false),
+            [b'+', name @ ..] => self.commands.apply(name, true, extra),
+            [b'-', name @ ..] => self.commands.apply(name, false, extra),
             _ => Err(RuleError::Syntax),
         }
     }
@@ -246,6 +250,10 @@ impl Selector {
             self.check_channels(attributes, args)?;
         }
         Ok(())
+    }
+
+    pub(crate) fn allows_extra_command(&self, spec: &Command<impl Sized>) -> bool {
+        self.commands.allows_extra(spec)
     }
 
     fn check_keys(&self, spec: &Command<impl Sized>, args: Args<'_>) -> Result<(), Denied> {

@@ -5,6 +5,7 @@ use bitflags::bitflags;
 use shoal_commands::Command;
 use shoal_resp::Args;
 
+use crate::commands::ExtraCommands;
 use crate::databases::Databases;
 use crate::denied::Denied;
 use crate::error::RuleError;
@@ -78,6 +79,7 @@ pub struct User {
     /// The additional selectors, each defined by ACL rules in parentheses, such as `(+get ~a)`.
     selectors: Vec<Selector>,
     unrestricted: bool,
+    pub(crate) extra_commands: ExtraCommands,
 }
 
 impl User {
@@ -93,6 +95,15 @@ impl User {
             root: Selector::new(policy.open_channels),
             selectors: Vec::new(),
             unrestricted: false,
+            extra_commands: &[],
+        }
+    }
+
+    /// Lets later rules name `extra_commands`.
+    pub(crate) fn knowing(self, extra_commands: ExtraCommands) -> Self {
+        Self {
+            extra_commands,
+            ..self
         }
     }
 
@@ -185,7 +196,8 @@ impl User {
             [b'<', password @ ..] => self.remove_password(&PasswordHash::of(password)),
             [b'!', digits @ ..] => self.remove_password(&hash(digits)?),
             [b'(', rules @ .., b')'] => {
-                self.selectors.push(Selector::parse(rules, policy)?);
+                self.selectors
+                    .push(Selector::parse(rules, policy, self.extra_commands)?);
                 Ok(())
             }
             _ => self.apply_keyword(&rule.to_ascii_lowercase(), rule, policy),
@@ -217,7 +229,7 @@ impl User {
             }
             b"clearselectors" => self.selectors.clear(),
             b"reset" => self.reset(policy),
-            _ => return self.root.apply(rule),
+            _ => return self.root.apply(rule, self.extra_commands),
         }
         Ok(())
     }
@@ -232,7 +244,7 @@ impl User {
     /// where a new user lacks that flag.
     fn reset(&mut self, policy: Policy) {
         let name = core::mem::take(&mut self.name);
-        *self = Self::new(&name, policy);
+        *self = Self::new(&name, policy).knowing(self.extra_commands);
         self.flags.insert(UserFlags::SANITIZE);
     }
 
@@ -297,6 +309,13 @@ impl User {
             }
         }
         Err(reported)
+    }
+
+    /// Returns whether this user may execute a command that is not in the command table, and takes
+    /// no keys or channels. See [`Users::with_extra_commands`](crate::Users::with_extra_commands).
+    #[must_use]
+    pub fn allows_extra_command(&self, spec: &Command<impl Sized>) -> bool {
+        self.all_selectors().any(|it| it.allows_extra_command(spec))
     }
 
     /// Returns whether a single selector both allows the request and may read every key. `SORT`

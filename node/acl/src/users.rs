@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use crate::commands::ExtraCommands;
 use crate::error::{RuleError, SetUserError};
 use crate::parse::{lossy, merge};
 use crate::user::{Policy, User};
@@ -37,7 +38,16 @@ impl Users {
     /// Creates a set that contains only the unrestricted `default` user.
     #[must_use]
     pub fn new(policy: Policy) -> Self {
-        let default = Arc::new(User::default_user(policy));
+        Self::with_extra_commands(policy, &[])
+    }
+
+    /// Like [`Self::new`], for a server with commands that the command table lacks. Rules may
+    /// refer to `names`, which are in lowercase, such as `sentinel` and `sentinel|masters`.
+    ///
+    /// Check these commands with [`User::allows_extra_command`], even for an unrestricted user.
+    #[must_use]
+    pub fn with_extra_commands(policy: Policy, names: &'static [&'static str]) -> Self {
+        let default = Arc::new(User::default_user(policy).knowing(names));
         let all = BTreeMap::from([(default.name().to_vec(), Arc::clone(&default))]);
         Self {
             all,
@@ -97,7 +107,7 @@ impl Users {
         let before = self.all.get(name).cloned();
         let mut user = match &before {
             Some(user) => User::clone(user),
-            None => User::new(name, self.policy),
+            None => self.new_user(name),
         };
         for rule in &rules {
             user.apply(rule, self.policy)
@@ -149,6 +159,15 @@ impl Users {
         }
         let after = self.put(user);
         Changed { before, after }
+    }
+
+    pub(crate) fn extra_commands(&self) -> ExtraCommands {
+        self.default.extra_commands
+    }
+
+    /// Returns a user without permissions, which is not yet in this set.
+    pub(crate) fn new_user(&self, name: &[u8]) -> User {
+        User::new(name, self.policy).knowing(self.extra_commands())
     }
 
     pub(crate) fn put(&mut self, mut user: User) -> Arc<User> {
