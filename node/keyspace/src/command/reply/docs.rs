@@ -2,17 +2,21 @@
 
 use shoal_resp::{Args, ReplyWriter};
 
-use super::write_names;
-use crate::command::{ArgKind, ArgSpec, CommandSpec, commands, find_by_full_name};
+use super::{Scope, write_names};
+use crate::command::{ArgKind, ArgSpec, CommandSpec};
 
 /// Writes the reply to `COMMAND DOCS` for the named commands, or for all. Omits unknown names.
 pub fn docs(args: Args<'_>, reply: &mut ReplyWriter<'_>) {
+    write(Scope::Table, args, reply);
+}
+
+pub(super) fn write(scope: Scope, args: Args<'_>, reply: &mut ReplyWriter<'_>) {
     let names = args.slice(2..);
     if names.is_empty() {
-        reply.map(commands().count());
-        return commands().for_each(|spec| write_entry(spec, reply));
+        reply.map(scope.commands().count());
+        return scope.commands().for_each(|spec| write_entry(spec, reply));
     }
-    let known = || names.iter().filter_map(find_by_full_name);
+    let known = || names.iter().filter_map(|name| scope.find(name));
     reply.map(known().count());
     known().for_each(|spec| write_entry(spec, reply));
 }

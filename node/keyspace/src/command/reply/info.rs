@@ -2,24 +2,32 @@
 
 use shoal_resp::{Args, ReplyWriter};
 
-use super::write_names;
-use crate::command::{BeginSearch, CommandSpec, FindKeys, KeySpec, commands, find_by_full_name};
+use super::{Scope, write_names};
+use crate::command::{BeginSearch, CommandSpec, FindKeys, KeySpec};
 
 /// Writes the reply to `COMMAND`, which describes all commands.
 pub fn all(reply: &mut ReplyWriter<'_>) {
-    reply.array(commands().count());
-    commands().for_each(|spec| write_spec(spec, reply));
+    write_all(Scope::Table, reply);
+}
+
+pub(super) fn write_all(scope: Scope, reply: &mut ReplyWriter<'_>) {
+    reply.array(scope.commands().count());
+    scope.commands().for_each(|spec| write_spec(spec, reply));
 }
 
 /// Writes the reply to `COMMAND INFO` for the named commands, or for all. Unknown names yield null.
 pub fn info(args: Args<'_>, reply: &mut ReplyWriter<'_>) {
+    write(Scope::Table, args, reply);
+}
+
+pub(super) fn write(scope: Scope, args: Args<'_>, reply: &mut ReplyWriter<'_>) {
     let names = args.slice(2..);
     if names.is_empty() {
-        return all(reply);
+        return write_all(scope, reply);
     }
     reply.array(names.len());
     for name in names.iter() {
-        match find_by_full_name(name) {
+        match scope.find(name) {
             Some(spec) => write_spec(spec, reply),
             None => reply.null(),
         }

@@ -2,7 +2,8 @@
 
 use shoal_resp::{Args, ReplyWriter};
 
-use crate::command::{AclCategories, CommandSpec, commands};
+use super::Scope;
+use crate::command::{AclCategories, CommandSpec};
 use shoal_commands::Glob;
 
 /// The `FILTERBY` option.
@@ -18,17 +19,16 @@ enum Filter {
 
 /// Writes the reply to `COMMAND LIST`, given the whole request.
 pub fn list(args: Args<'_>, reply: &mut ReplyWriter<'_>) {
+    write(Scope::Table, args, reply);
+}
+
+pub(super) fn write(scope: Scope, args: Args<'_>, reply: &mut ReplyWriter<'_>) {
     let Some(filter) = parse(args) else {
         return reply.error("ERR syntax error");
     };
-    let listed = || every_name().filter(|spec| filter.passes(spec));
+    let listed = || scope.with_subcommands().filter(|spec| filter.passes(spec));
     reply.array(listed().count());
     listed().for_each(|spec| reply.bulk(spec.name.as_bytes()));
-}
-
-/// Returns all commands, each followed by its subcommands.
-fn every_name() -> impl Iterator<Item = &'static CommandSpec> {
-    commands().flat_map(|spec| core::iter::once(spec).chain(spec.subcommands))
 }
 
 fn parse(args: Args<'_>) -> Option<Filter> {

@@ -4,10 +4,12 @@ mod docs;
 mod info;
 mod keys;
 mod list;
+mod scope;
 
-use shoal_resp::ReplyWriter;
+use shoal_resp::{Args, ReplyWriter};
 
-use super::commands;
+use super::CommandSpec;
+use scope::Scope;
 
 #[expect(deprecated, reason = "re-exported for compatibility")]
 pub use super::compat::command;
@@ -36,9 +38,31 @@ const HELP: [&str; 17] = [
     "    List the subcommands.",
 ];
 
+/// Writes the reply to `COMMAND`, `COMMAND COUNT`, `DOCS`, `INFO` or `LIST` for a server that has
+/// only `commands`, given the whole request.
+pub fn describe_only(
+    commands: &'static [CommandSpec],
+    args: Args<'_>,
+    reply: &mut ReplyWriter<'_>,
+) {
+    let scope = Scope::Only(commands);
+    match args.get(1).map(<[u8]>::to_ascii_lowercase).as_deref() {
+        None => info::write_all(scope, reply),
+        Some(b"count") => write_count(scope, reply),
+        Some(b"docs") => docs::write(scope, args, reply),
+        Some(b"info") => info::write(scope, args, reply),
+        Some(b"list") => list::write(scope, args, reply),
+        Some(_) => reply.error("ERR syntax error"),
+    }
+}
+
 /// Writes the reply to `COMMAND COUNT`.
 pub fn count(reply: &mut ReplyWriter<'_>) {
-    reply.integer(i64::try_from(commands().count()).unwrap_or(i64::MAX));
+    write_count(Scope::Table, reply);
+}
+
+fn write_count(scope: Scope, reply: &mut ReplyWriter<'_>) {
+    reply.integer(i64::try_from(scope.commands().count()).unwrap_or(i64::MAX));
 }
 
 /// Writes the reply to `COMMAND HELP`.
