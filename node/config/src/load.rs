@@ -349,6 +349,17 @@ impl Loader<'_> {
                     reason: "sentinel-port needs cluster-enabled yes".into(),
                 });
             }
+            // An ACL file replaces the `default` user, which would silently lose its password.
+            if self.config.read(options::SENTINEL_ACLFILE).is_some()
+                && self.config.read(options::SENTINEL_REQUIREPASS).is_some()
+            {
+                return Err(FatalError::Whole {
+                    reason:
+                        "sentinel-requirepass cannot be combined with sentinel-aclfile. Set the \
+                             password of the default user in that file"
+                            .into(),
+                });
+            }
             // Empty databases would take most of an arbiter's memory.
             let is_arbiter = self.config.read(options::CLUSTER_ARBITER);
             let count = if is_arbiter { 1 } else { databases.into() };

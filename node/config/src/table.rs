@@ -555,7 +555,7 @@ options! {
     /// Port that a replica advertises to its primary. `0` advertises the port that the replica
     /// listens on.
     (REPLICA_ANNOUNCE_PORT: Option<u16>, "replica-announce-port", "slave-announce-port", int(0, 65535), "0", MUTABLE) => replica_announce_port,
-    /// Whether Sentinel includes this replica in its replies to clients.
+    /// Whether Sentinel and `sentinel-port` include this replica in `SENTINEL REPLICAS`.
     (REPLICA_ANNOUNCED: bool, "replica-announced", "", BOOL, "yes", MUTABLE) => replica_announced,
     /// Has no effect. As with `yes`, a replica keeps running when it cannot write its AOF, except
     /// with `appendfsync always`.
@@ -565,8 +565,8 @@ options! {
     /// In Redis, makes a full resync free the replica's old data in the background. Shoal ignores
     /// the setting, and always frees large values in the background.
     (REPLICA_LAZY_FLUSH: bool, "replica-lazy-flush", "slave-lazy-flush", BOOL, "no", MUTABLE),
-    /// Priority of this replica when Sentinel chooses a replica to promote. Lower values are
-    /// preferred, and `0` prevents promotion.
+    /// Priority of this replica when Sentinel, or a cluster with `sentinel-port`, chooses a replica
+    /// to promote. Lower values are preferred, and `0` prevents promotion.
     (REPLICA_PRIORITY: u32, "replica-priority", "slave-priority", int(0, INT_MAX), "100", MUTABLE) => replica_priority,
     /// Whether a replica rejects writes from clients.
     (REPLICA_READ_ONLY: bool, "replica-read-only", "slave-read-only", BOOL, "yes", MUTABLE) => replica_read_only,
@@ -587,6 +587,9 @@ options! {
     /// have passed and that many changes were made since the last snapshot. An empty value disables
     /// automatic snapshots.
     (SAVE: Vec<(u64, u64)>, "save", "", SAVE_POINTS, "3600 1 300 100 60 10000", MULTI) => save_points,
+    /// Path of the file that defines the ACL users of the Sentinel port, in the format of `aclfile`.
+    /// Cannot be combined with `sentinel-requirepass`.
+    (SENTINEL_ACLFILE: Option<String>, "sentinel-aclfile", "", TEXT_OR_NONE, "", IMMUTABLE),
     /// Name under which the Sentinel port reports the primary. Use the same name on every node.
     (SENTINEL_MASTER_NAME: String, "sentinel-master-name", "", MASTER_NAME, "mymaster", IMMUTABLE),
     /// Port on which a node of a cluster with one shard answers Sentinel clients, on the `bind`

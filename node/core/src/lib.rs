@@ -11,6 +11,7 @@ pub mod data_plane;
 pub mod disk;
 pub mod link;
 pub mod messages;
+mod sentinel;
 mod slot_migration;
 mod topology;
 
@@ -32,6 +33,7 @@ pub use disk::{
 };
 pub use link::{DataLinkId, LinkInput};
 pub use messages::{PrimaryLinkStatus, ReplicationStatus, Ticket, ToControl, ToData, VoterRequest};
+pub use sentinel::SentinelReport;
 /// The values that [`DataEvent::Free`] passes to the driver for lazy freeing.
 pub use shoal_keyspace::LazyFreeQueue;
 pub use slot_migration::SlotMigration;

@@ -20,6 +20,7 @@ use crate::cluster_request::ClusterCall;
 #[doc(hidden)]
 #[expect(deprecated, reason = "kept for compatibility")]
 pub use crate::compat::AdminRequest;
+use crate::sentinel::SentinelReport;
 pub use crate::topology::Topology;
 
 /// An ID that matches a request to its response. The data plane allocates it.
@@ -138,6 +139,8 @@ pub enum ToData {
     /// A role change, [`ToData::View`] and [`ToData::Sync`] that result from the same event, and
     /// must take effect together.
     Topology(Box<Topology>),
+    /// The state of the nodes for `sentinel-port`. Sent when it changes, and once per second.
+    Sentinel(Box<SentinelReport>),
 }
 
 /// A message from the data plane to the control plane.
@@ -302,6 +305,13 @@ pub enum ToControl {
         ticket: Ticket,
         /// The encoded reply to that command.
         reply: Vec<u8>,
+    },
+    /// `SENTINEL FAILOVER`. The client is blocked until the [`ToData::AdminReply`] with this ticket.
+    SentinelFailover {
+        /// Identifies the request in the reply.
+        ticket: Ticket,
+        /// Whether the client has sent `COORDINATED`, which rules out a forced failover.
+        is_coordinated: bool,
     },
 }
 

@@ -293,10 +293,10 @@ fn data_plane(config: &Config, clock: Clock) -> Result<DataPlane, String> {
     if getrandom::fill(&mut secret).is_ok() {
         plane.set_secret(secret);
     }
-    let file = plane
-        .acl_path()
-        .map(|path| std::fs::read(path).map_err(|error| error_text(&error)));
+    let read = |path: &str| std::fs::read(path).map_err(|error| error_text(&error));
+    let file = plane.acl_path().as_deref().map(read);
     plane.load_acl_users(file)?;
+    plane.load_sentinel_acl_users(read)?;
     Ok(plane)
 }
 

@@ -18,6 +18,7 @@ mod lookup;
 pub(crate) mod options;
 mod primary_probe;
 mod replicated_migrations;
+mod sentinel;
 mod views;
 mod waiters;
 
@@ -33,7 +34,7 @@ use shoal_coordinator::{
 use shoal_gossip::nodes_conf::{NodesConf, NodesConfError};
 use shoal_gossip::wire::PacketError;
 use shoal_gossip::{Gossip, LinkChange, LinkId, RestoreError, Transmit};
-use shoal_replication::{ManualKind, PrimaryLink};
+use shoal_replication::{ElectionError, ManualKind, PrimaryLink};
 use shoal_slots::{ClusterAuth, ClusterState, Instant, NodeId, Now, SlotSet};
 
 use crate::data_plane::LogLevel;
@@ -44,6 +45,7 @@ use history::EventHistory;
 pub use lookup::Lookup;
 use primary_probe::{PrimaryProbe, Progress};
 use replicated_migrations::ReplicatedMigrations;
+use sentinel::SentinelAgent;
 
 /// Initial capacity for a log line, in bytes. Few lines are longer.
 const USUAL_LINE_LEN: usize = 192;
@@ -96,6 +98,8 @@ pub struct ControlPlane {
     /// The state of synchronous replication last sent to the data plane.
     reported_sync: Option<SyncView>,
     reported_forgotten: bool,
+    /// Present only if `sentinel-port` is set.
+    sentinel: Option<Box<SentinelAgent>>,
     events: VecDeque<ControlEvent>,
     /// The time passed to the current call.
     now: Now,
@@ -142,6 +146,7 @@ impl ControlPlane {
         let mut plane = Self {
             coordinator,
             reported_buffers: 0,
+            sentinel: SentinelAgent::new(&config, now),
             config,
             replicas_online: 0,
             replicated_migrations: ReplicatedMigrations::default(),
@@ -299,6 +304,10 @@ impl ControlPlane {
                 version,
                 request,
             } => self.handle_voter_request(ticket, version, &request),
+            ToControl::SentinelFailover {
+                ticket,
+                is_coordinated,
+            } => self.request_sentinel_failover(ticket, is_coordinated),
         }
         self.finish_call();
     }
@@ -417,7 +426,26 @@ impl ControlPlane {
         })
     }
 
+    fn request_sentinel_failover(&mut self, ticket: Ticket, is_coordinated: bool) {
+        let (config, coordinator) = (&self.config, &mut self.coordinator);
+        let selected = match &mut self.sentinel {
+            Some(agent) => agent.request_failover(self.now, config, coordinator, is_coordinated),
+            None => Err("ERR sentinel-port is not set".into()),
+        };
+        if let Ok(replica) = selected {
+            self.notice(format!(
+                "SENTINEL FAILOVER has selected the replica {replica}"
+            ));
+        }
+        // Queue the command's effects before its reply.
+        self.finish_call();
+        self.reply(ticket, selected.map(drop).map_err(admin::CommandError));
+    }
+
     fn handle_status(&mut self, status: ReplicationStatus) {
+        if let Some(agent) = &mut self.sentinel {
+            agent.replication = Some(status);
+        }
         let before = core::mem::replace(&mut self.replicas_online, status.replicas_online);
         if status.loading {
             self.coordinator.note_replica_busy();
@@ -570,6 +598,12 @@ impl ControlPlane {
         // Forward the coordinator's output before checking the primary's address. If that address
         // has changed, the data plane must receive the change before `PrimaryConfirmed`.
         self.drain_coordinator();
+        if let Some(agent) = &mut self.sentinel {
+            if let Some(text) = agent.advance(self.now, &self.config, &mut self.coordinator) {
+                self.notice(text);
+            }
+            self.drain_coordinator();
+        }
         if self.send_sync_view() {
             self.send_view();
         }
@@ -579,6 +613,11 @@ impl ControlPlane {
         {
             self.reported_forgotten = !self.reported_forgotten;
             self.send_to_data(ToData::Forgotten(self.reported_forgotten));
+        }
+        if let Some(agent) = &mut self.sentinel
+            && let Some(report) = agent.poll_report(self.now.instant, self.coordinator.gossip())
+        {
+            self.send_to_data(ToData::Sentinel(Box::new(report)));
         }
         match self.primary_probe.advance(self.now, &mut self.coordinator) {
             Progress::Idle => {}
@@ -643,6 +682,11 @@ impl ControlPlane {
                     // would otherwise be reallocated several times while it is formatted.
                     let mut text = String::with_capacity(USUAL_LINE_LEN);
                     let _ = write!(text, "{notice}");
+                    if matches!(notice, Notice::CannotStand(ElectionError::NoFailover))
+                        && crate::sentinel::has_priority_zero(&self.config)
+                    {
+                        text.push_str(" (implied by replica-priority 0)");
+                    }
                     self.log(level(&notice), text);
                 }
             }

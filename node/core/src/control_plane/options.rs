@@ -56,7 +56,7 @@ pub(crate) fn membership(config: &Config) -> shoal_gossip::Config {
     client.tls_port = config.read(options::CLUSTER_ANNOUNCE_CLIENT_TLS_PORT);
     gossip.require_full_coverage = config.cluster_require_full_coverage();
     gossip.allow_replica_migration = config.cluster_allow_replica_migration();
-    gossip.replica_no_failover = config.cluster_replica_no_failover();
+    gossip.replica_no_failover = crate::sentinel::declines_failover(config);
     gossip.replica_priority = config.read(options::CLUSTER_REPLICA_PRIORITY);
     gossip.arbiter = config.read(options::CLUSTER_ARBITER);
     gossip.link_sendbuf_limit = config.cluster_link_sendbuf_limit().unwrap_or(0);

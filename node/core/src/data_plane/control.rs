@@ -158,6 +158,7 @@ impl DataPlane {
                 self.voters = voters;
                 SentinelUpdater::of(self).update();
             }
+            ToData::Sentinel(report) => SentinelUpdater::of(self).handle_report(*report),
             ToData::Forgotten(is_forgotten) => {
                 if let Some(sentinel) = &mut self.sentinel {
                     sentinel.is_forgotten = is_forgotten;

@@ -430,7 +430,7 @@ impl DataPlane {
     /// Returns the path of the ACL file, if one is configured.
     #[must_use]
     pub fn acl_path(&self) -> Option<String> {
-        acl::file_path(&self.config)
+        self.access.file_path(&self.config)
     }
 
     /// Seeds `ACL GENPASS`. `secret` must come from the operating system's random number generator.

@@ -30,7 +30,7 @@ use topology::Topology;
 
 /// The error reply of a rejected command.
 #[derive(Debug)]
-pub(super) struct CommandError(String);
+pub(super) struct CommandError(pub(super) String);
 
 impl CommandError {
     fn new(text: impl Display) -> Self {

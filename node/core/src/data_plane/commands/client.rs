@@ -12,6 +12,7 @@ use crate::data_plane::execution::call::{Call, Flow, SYNTAX, is_word};
 use crate::data_plane::execution::owned_request::encoded_len;
 use crate::data_plane::execution::reply::{Outcome, Reply};
 use crate::data_plane::replication::primary_link::PrimaryLink;
+use crate::data_plane::sentinel::{Sentinel, access_of};
 use crate::data_plane::settings::Settings;
 
 /// Handles `CLIENT ID`.
@@ -32,6 +33,7 @@ context! {
         ref {
             clients: Clients,
             access: Access,
+            sentinel: Option<Box<Sentinel>>,
             settings: Settings,
             upstream: Option<Box<PrimaryLink>>,
             last_applied: Option<&'static CommandSpec>,
@@ -41,7 +43,9 @@ context! {
 
 /// `CLIENT LIST [filter value]...`.
 pub(crate) fn list(cx: ListContext<'_>, call: &Call<'_>) -> Outcome {
-    let filter = ClientFilter::parse(call, cx.access.users(), cx.settings.databases)?;
+    let caller = cx.clients.flags_of(call.client);
+    let access = access_of(caller, cx.sentinel.as_deref(), cx.access);
+    let filter = ClientFilter::parse(call, access.users(), cx.settings.databases)?;
     // On a replica, the connection to the primary is listed as a client while it is up.
     let link = cx.upstream.as_deref().filter(|link| link.is_up());
     let mut primary = link.and_then(PrimaryLink::session);
@@ -49,7 +53,8 @@ pub(crate) fn list(cx: ListContext<'_>, call: &Call<'_>) -> Outcome {
         session.last_command = *cx.last_applied;
     }
     let mut text = String::new();
-    for session in primary.iter().chain(cx.clients.iter()) {
+    let sessions = primary.iter().chain(cx.clients.iter());
+    for session in sessions.filter(|it| access.may_manage(it)) {
         let is_caller = session.id == call.client;
         if filter.includes(session, call.now.instant) && !(is_caller && filter.skips_me(false)) {
             let running = if is_caller { encoded_len(call.args) } else { 0 };

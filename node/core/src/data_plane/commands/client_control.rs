@@ -8,22 +8,27 @@ use crate::data_plane::DataPlane;
 use crate::data_plane::Unblocker;
 use crate::data_plane::clients::filter::ClientFilter;
 use crate::data_plane::clients::pause::{Pause, PauseKind};
+use crate::data_plane::clients::session::Flags;
 use crate::data_plane::execution::call::{Call, NOT_AN_INTEGER};
 use crate::data_plane::execution::reply::{Outcome, Reply};
 use crate::data_plane::replication::primary_link::PrimaryLink;
+use crate::data_plane::sentinel::access_of;
 
 /// `CLIENT KILL addr` and `CLIENT KILL filter value ...`.
 pub(crate) fn kill(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
     let (old_form, now) = (call.args.len() == 3, call.now.instant);
+    let caller = plane.clients.flags_of(call.client);
+    let access = access_of(caller, plane.sentinel.as_deref(), &plane.access);
     let filter = if old_form {
         ClientFilter::of_address(call.arg(2).unwrap_or_default())
     } else {
-        ClientFilter::parse(call, plane.access.users(), plane.settings.databases)?
+        ClientFilter::parse(call, access.users(), plane.settings.databases)?
     };
     let spare_me = filter.skips_me(!old_form);
     let victims: Vec<_> = plane
         .clients
         .iter()
+        .filter(|session| access.may_manage(session))
         .filter(|session| filter.includes(session, now) && !session.is_closing())
         .map(|session| session.id)
         .filter(|id| !(spare_me && *id == call.client))
@@ -32,7 +37,8 @@ pub(crate) fn kill(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
         plane.clients.close_now(*id, &mut plane.outbox);
     }
     let upstream = plane.upstream.as_deref();
-    let primary = upstream.is_some_and(|upstream| includes_primary(&filter, upstream, now));
+    let primary = !caller.contains(Flags::SENTINEL)
+        && upstream.is_some_and(|upstream| includes_primary(&filter, upstream, now));
     if primary {
         plane.close_primary_link();
     }
@@ -90,8 +96,11 @@ pub(crate) fn unblock(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
         return Err("ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR".into());
     }
     let number = call.arg_i64(2).ok_or(NOT_AN_INTEGER)?;
+    let caller = plane.clients.flags_of(call.client);
+    let access = access_of(caller, plane.sentinel.as_deref(), &plane.access);
     let target = plane.clients.iter().find(|session| {
         i64::try_from(session.number) == Ok(number)
+            && access.may_manage(session)
             && session.blocked.is_some_and(|it| it.is_blocking_command())
     });
     let target = target.map(|session| session.id);

@@ -8,7 +8,7 @@ use crate::data_plane::execution::call::{Call, Flow};
 
 /// Replies to a `COMMAND` subcommand with the output of `write`, and enforces the client's output
 /// buffer limit on that reply.
-pub(super) fn describe(
+pub(crate) fn describe(
     plane: &mut DataPlane,
     call: &Call<'_>,
     write: fn(Args<'_>, &mut ReplyWriter<'_>),

@@ -292,6 +292,7 @@ fn resolve_dir(config: &mut Config, changes: &[Update]) {
 fn concerns_control(id: Id, name: &str) -> bool {
     name.starts_with("cluster-")
         || matches!(id, Id::PORT | Id::TLS_PORT | Id::HZ | Id::AVAILABILITY_ZONE)
+        || matches!(id, Id::REPLICA_PRIORITY | Id::REPLICA_ANNOUNCED)
         || matches!(id, Id::TLS_CLUSTER | Id::TLS_REPLICATION)
         || id == Id::REPL_PING_REPLICA_PERIOD
 }

@@ -9,7 +9,7 @@ mod client_control;
 pub(super) mod cluster;
 mod cluster_scan;
 pub(super) mod cluster_slots;
-mod command;
+pub(super) mod command;
 pub(super) mod config;
 pub(super) mod connection;
 mod debug;

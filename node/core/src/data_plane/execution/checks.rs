@@ -52,9 +52,6 @@ impl DataPlane {
         if before.contains(Flags::SLOT_IMPORT) {
             return self.execute_import(client, request);
         }
-        if before.contains(Flags::SENTINEL) {
-            return self.execute_sentinel(client, request.args);
-        }
         // `ASKING` and `CLIENT REPLY SKIP` apply to this command only.
         session
             .flags
@@ -62,6 +59,9 @@ impl DataPlane {
         session
             .flags
             .set(Flags::REPLY_SKIP, before.contains(Flags::REPLY_SKIP_NEXT));
+        if before.contains(Flags::SENTINEL) {
+            return self.execute_sentinel(client, request.args);
+        }
         let start = session.output.len();
         let asking = before.contains(Flags::ASKING);
         let attempt = Attempt::first(asking);

@@ -184,7 +184,9 @@ impl Gate {
     /// listed here waits, so a new kind is safe by default.
     fn admits(&self, input: &Input, clients: &Clients, is_resyncing: bool) -> bool {
         match input {
-            Input::Control(ToData::Published { .. } | ToData::BusBuffers(_)) => true,
+            Input::Control(
+                ToData::Published { .. } | ToData::BusBuffers(_) | ToData::Sentinel(_),
+            ) => true,
             // A reply must not overtake the change that it reports. Operations and monitoring send
             // only queries.
             Input::Control(ToData::AdminReply { ticket, .. }) => {

@@ -30,6 +30,8 @@ pub(crate) enum DiskPurpose {
         step: AclStep,
         /// Identifies the client request to answer when the operation completes.
         ticket: Ticket,
+        /// Whether the file is `sentinel-aclfile`.
+        is_sentinel_port: bool,
     },
     /// A step in writing a snapshot file.
     Snapshot { file: FileKey, step: SnapshotStep },
@@ -74,11 +76,17 @@ impl DataPlane {
         let (result, took) = (answer.result, answer.took);
         match purpose {
             DiskPurpose::Cleanup => {}
-            DiskPurpose::Acl { step, ticket } => {
-                let path = self.acl_path().unwrap_or_default();
-                let file = AclFile::new(path, self.process.pid, ticket);
+            DiskPurpose::Acl {
+                step,
+                ticket,
+                is_sentinel_port,
+            } => {
+                let sentinel = self.sentinel.as_mut().filter(|_| is_sentinel_port);
+                let access = sentinel.map_or(&mut self.access, |it| &mut it.access);
+                let path = access.file_path(&self.config).unwrap_or_default();
+                let file = AclFile::new(access, path, self.process.pid, ticket);
                 let (clients, outbox) = (&mut self.clients, &mut self.outbox);
-                file.step_done(step, result, &mut self.access, clients, outbox);
+                file.step_done(step, result, access, clients, outbox);
             }
             DiskPurpose::Aof(purpose) => {
                 let context = AofContext::new(&self.snapshots, self.is_replica());

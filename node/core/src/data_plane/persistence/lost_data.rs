@@ -78,6 +78,8 @@ struct ReplicaOffer {
     /// The replica's node ID. Only replicas that support `CLUSTER FAILOVER FORCE REPLICAID`
     /// announce it.
     id: Option<NodeId>,
+    /// Whether the replica's options allow its automatic promotion.
+    may_take_over: bool,
     /// When the replica last sent `PSYNC`.
     at: Instant,
 }
@@ -183,8 +185,8 @@ impl LostData {
         // Offset 0 means that the replica has no data either: a freshly started replica reports its
         // own new replication ID with that offset.
         let history = history.filter(|history| history.offset.0 > 0);
+        let may_take_over = !primary.declines_failover(replica);
         let history = history.filter(|it| {
-            let may_take_over = !primary.declines_failover(replica);
             let is_ahead = |own: LoadedCopy| may_take_over && own.is_behind(*it, primary);
             recovery.loaded.is_none_or(is_ahead)
         });
@@ -196,6 +198,7 @@ impl LostData {
                 .and_then(|it| primary.generated_at(it.replid)),
             node,
             id,
+            may_take_over,
             at: now,
         };
         recovery.offers.insert(name.clone(), offer);
@@ -352,12 +355,17 @@ impl Recovery {
     }
 
     /// Returns the best replica to promote. Only replicas with data qualify. They are ranked by their
-    /// support for `CLUSTER FAILOVER FORCE REPLICAID`, then by the latest ID of this node, and then by
-    /// offset.
+    /// support for `CLUSTER FAILOVER FORCE REPLICAID`, then by the latest ID of this node, then by
+    /// offset, and last by whether they accept automatic promotion.
     fn best(&self) -> Option<(&str, ReplicaOffer)> {
         let with_data = self.offers.iter().filter_map(|(name, offer)| {
             let offset = offer.history?.offset;
-            let rank = (offer.id.is_some(), offer.generated_at, offset);
+            let rank = (
+                offer.id.is_some(),
+                offer.generated_at,
+                offset,
+                offer.may_take_over,
+            );
             Some((rank, name.as_str(), *offer))
         });
         let (_, name, offer) = with_data.max_by_key(|(rank, ..)| *rank)?;

@@ -219,7 +219,7 @@ impl ReplicaEventHandler for DataPlane {
     fn connect(&mut self) {
         if let Some(upstream) = &mut self.upstream {
             let expected = self.view.my_primary().map(|primary| primary.id);
-            let declines = self.config.cluster_replica_no_failover();
+            let declines = crate::sentinel::declines_failover(&self.config);
             upstream.link.announce_no_failover(declines);
             upstream.connect(expected, &mut self.outbox);
         }

@@ -4,10 +4,11 @@ use shoal_config::Config;
 use shoal_slots::{ClusterView, ViewNode};
 
 use super::Sentinel;
-use super::topology::{Addresses, Kind, Topology, is_down};
+use super::topology::{Addresses, Instance, Kind, Topology};
 use crate::data_plane::{Clients, Outbox};
 
 const SWITCH_MASTER: &str = "+switch-master";
+const OBJECTIVELY_DOWN: &str = "+odown";
 
 /// An event about one node.
 pub(super) struct Event<'a> {
@@ -18,27 +19,48 @@ pub(super) struct Event<'a> {
     master: &'a ViewNode,
 }
 
+/// Returns the event of `SENTINEL RESET`.
+pub(super) const fn reset(master: &Instance) -> Event<'_> {
+    Event {
+        channel: "+reset-master",
+        kind: Kind::Master,
+        node: &master.node,
+        master: &master.node,
+    }
+}
+
 /// Returns the events that lead from `old` to `new`. `last_master` is the most recent master before
 /// `new`, even if `old` has none.
 pub(super) fn between<'a>(
     old: &Topology,
-    last_master: Option<&'a ViewNode>,
+    last_master: Option<&'a Instance>,
     new: &'a Topology,
 ) -> Vec<Event<'a>> {
     let Some(master) = &new.master else {
         return Vec::new();
     };
     let mut events = Vec::new();
-    let mut add = |channel, kind, node| {
+    let mut add = |channel, kind, instance: &'a Instance| {
         events.push(Event {
             channel,
             kind,
-            node,
-            master,
+            node: &instance.node,
+            master: &master.node,
         });
     };
+    if new.failover_timeouts != old.failover_timeouts {
+        add("-failover-abort-slave-timeout", Kind::Master, master);
+    }
+    let started = new.promoting.filter(|_| new.promoting != old.promoting);
+    if let Some(replica) = new.replicas.iter().find(|it| Some(it.node.id) == started) {
+        add("+try-failover", Kind::Master, master);
+        add("+selected-slave", Kind::Replica, replica);
+    }
     let replaced = last_master.filter(|last| !is_same_instance(last, master));
     if let Some(replaced) = replaced {
+        if old.promoting == Some(master.node.id) {
+            add("+failover-end", Kind::Master, replaced);
+        }
         add(SWITCH_MASTER, Kind::Master, replaced);
     }
     // As in Sentinel, the replicas are announced again after a switch.
@@ -57,16 +79,27 @@ pub(super) fn between<'a>(
             &new.sentinels,
         ),
     ] {
-        for node in after {
-            let known = before.iter().find(|known| is_same_instance(known, node));
+        for instance in after {
+            let known = before.iter().find(|it| is_same_instance(it, instance));
             if let Some(channel) = added.filter(|_| known.is_none()) {
-                add(channel, kind, node);
+                add(channel, kind, instance);
             }
-            if is_down(node) != known.is_some_and(is_down) {
-                add(if is_down(node) { "+sdown" } else { "-sdown" }, kind, node);
+            let starts = known.and_then(|it| it.started).zip(instance.started);
+            if kind != Kind::Sentinel && starts.is_some_and(|(old, new)| old != new) {
+                add("+reboot", kind, instance);
             }
-            if kind == Kind::Master && node.failing != known.is_some_and(|it| it.failing) {
-                add(if node.failing { "+odown" } else { "-odown" }, kind, node);
+            let is_down = instance.is_down();
+            if is_down != known.is_some_and(Instance::is_down) {
+                add(if is_down { "+sdown" } else { "-sdown" }, kind, instance);
+            }
+            let is_failed = instance.failed_since.is_some();
+            if is_failed != known.is_some_and(|it| it.failed_since.is_some()) {
+                let channel = if is_failed {
+                    OBJECTIVELY_DOWN
+                } else {
+                    "-odown"
+                };
+                add(channel, kind, instance);
             }
         }
     }
@@ -75,7 +108,8 @@ pub(super) fn between<'a>(
 
 /// Returns whether `new` is the node `old` at the same address. Clients identify a node by its
 /// address, so a node that has moved counts as a new one.
-fn is_same_instance(old: &ViewNode, new: &ViewNode) -> bool {
+fn is_same_instance(old: &Instance, new: &Instance) -> bool {
+    let (old, new) = (&old.node, &new.node);
     let same_ip = old.ip == new.ip || old.ip.is_empty();
     old.id == new.id && same_ip && (old.port, old.tls_port) == (new.port, new.tls_port)
 }
@@ -91,18 +125,22 @@ impl Event<'_> {
         outbox: &mut Outbox,
     ) {
         let channel = self.channel.as_bytes();
-        let message = |peer: &_| self.message(&sentinel.name, Addresses { view, config, peer });
+        let message = |peer: &_| self.message(sentinel, Addresses { view, config, peer });
         sentinel
             .pubsub
             .deliver_per_client(channel, message, clients, outbox);
     }
 
-    fn message(&self, name: &str, addresses: Addresses<'_>) -> String {
+    fn message(&self, sentinel: &Sentinel, addresses: Addresses<'_>) -> String {
+        let (name, quorum) = (&sentinel.name, sentinel.topology.quorum);
         let (host, port) = addresses.of(self.node, self.kind);
         let (master_host, master_port) = addresses.of(self.master, Kind::Master);
         match self.kind {
             Kind::Master if self.channel == SWITCH_MASTER => {
                 format!("{name} {host} {port} {master_host} {master_port}")
+            }
+            Kind::Master if self.channel == OBJECTIVELY_DOWN => {
+                format!("master {name} {host} {port} #quorum {quorum}/{quorum}")
             }
             Kind::Master => format!("master {name} {host} {port}"),
             kind => format!(

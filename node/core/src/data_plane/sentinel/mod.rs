@@ -8,42 +8,54 @@
 //! | --- | --- |
 //! | `topology` | the master, replicas and Sentinels of a cluster view, and their addresses |
 //! | `events` | Pub/Sub events, such as `+switch-master`, derived from two topologies |
-//! | `dispatch` | the commands that a connection to the Sentinel port may send |
-//! | `command` | `SENTINEL`, `ROLE` and `INFO sentinel` |
+//! | `table` | the commands of the Sentinel port |
+//! | `dispatch` | authentication, permissions and execution of those commands |
+//! | `command` | `SENTINEL` and `ROLE` |
+//! | `fields` | the description of a master, replica or Sentinel |
+//! | `info` | the sections of `INFO` |
 //! | `standalone` | the data port, which behaves like that of a standalone server |
 
 mod command;
 mod dispatch;
 mod events;
+mod fields;
+pub(crate) mod info;
 pub(crate) mod standalone;
+mod table;
 mod topology;
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use shoal_config::{Config, options};
-use shoal_slots::{ClusterView, NodeId, Now, ViewNode};
+use shoal_slots::{ClusterView, NodeId, Now};
 
 use super::clients::acl::Access;
 use super::clients::pubsub::PubSub;
 use super::clients::session::Flags;
 use super::{ClientId, Clients, DataPlane, LogLevel, Outbox, PeerInfo, Rejected};
-use topology::Topology;
+use crate::sentinel::SentinelReport;
+use topology::{Instance, Topology, is_down};
 
-pub(crate) use command::info_section;
+pub(crate) use table::is_extra;
 
 /// The state of the Sentinel port.
 ///
-/// The port has its own password and channels. A Sentinel client therefore gains no access to the
+/// The port has its own users and channels. A Sentinel client therefore gains no access to the
 /// data, and a client of the data port cannot publish a forged `+switch-master`.
 #[derive(Debug)]
 pub(crate) struct Sentinel {
     /// `sentinel-master-name`.
     name: String,
-    access: Access,
+    pub(crate) access: Access,
     pub(crate) pubsub: PubSub,
+    stats: info::Stats,
+    report: SentinelReport,
     topology: Topology,
     /// The most recent master, which is remembered while no node owns slots.
-    last_master: Option<ViewNode>,
+    last_master: Option<Instance>,
+    /// The replicas that have been down since a `SENTINEL RESET`.
+    hidden: BTreeSet<NodeId>,
     /// Whether the cluster has forgotten this node, which then serves no stale reads.
     pub(crate) is_forgotten: bool,
 }
@@ -51,14 +63,16 @@ pub(crate) struct Sentinel {
 impl Sentinel {
     /// Returns `None` if `sentinel-port` is not set.
     pub(crate) fn new(config: &Config, seed: u64) -> Option<Box<Self>> {
-        let password = config.read(options::SENTINEL_REQUIREPASS);
         (config.sentinel_port() != 0).then(|| {
             Box::new(Self {
                 name: config.read(options::SENTINEL_MASTER_NAME),
-                access: Access::with_password(config, password.as_deref(), seed),
+                access: Access::for_sentinel_port(config, &table::EXTRA_NAMES, seed),
                 pubsub: PubSub::default(),
+                stats: info::Stats::default(),
+                report: SentinelReport::default(),
                 topology: Topology::default(),
                 last_master: None,
+                hidden: BTreeSet::new(),
                 is_forgotten: false,
             })
         })
@@ -68,6 +82,26 @@ impl Sentinel {
     pub(crate) const fn shards(&self) -> usize {
         self.topology.shards
     }
+
+    /// Returns the `replica-priority` of each replica. A replica that is down comes last.
+    pub(crate) fn replica_priorities(&self) -> BTreeMap<NodeId, u32> {
+        let priority = |replica: &Instance| match self.report.priority_of(&replica.node.id) {
+            1.. if replica.is_down() => u32::MAX,
+            priority => priority,
+        };
+        let replicas = self.topology.replicas.iter();
+        replicas.map(|it| (it.node.id, priority(it))).collect()
+    }
+}
+
+/// Returns the users of the port that a client with the flags `caller` is connected to.
+pub(crate) fn access_of<'a>(
+    caller: Flags,
+    sentinel: Option<&'a Sentinel>,
+    data_port: &'a Access,
+) -> &'a Access {
+    let sentinel = sentinel.filter(|_| caller.contains(Flags::SENTINEL));
+    sentinel.map_or(data_port, |it| &it.access)
 }
 
 context! {
@@ -79,21 +113,48 @@ context! {
 }
 
 impl SentinelUpdater<'_> {
+    pub(crate) fn handle_report(self, report: SentinelReport) {
+        if let Some(sentinel) = self.sentinel {
+            sentinel.report = report;
+        }
+        self.update();
+    }
+
     /// Rebuilds the topology from the cluster view and the voters, and publishes the changes.
     pub(crate) fn update(self) {
         let Some(sentinel) = self.sentinel else {
             return;
         };
-        let new = Topology::of(self.view, self.voters);
-        if new.shards > 1 && sentinel.topology.shards <= 1 {
+        let (now, view, config) = (self.outbox.now.instant, self.view, self.config);
+        let is_still_down = |id: &NodeId| view.find(id).is_some_and(|(_, node)| is_down(node));
+        sentinel.hidden.retain(is_still_down);
+        let (report, hidden) = (&sentinel.report, &sentinel.hidden);
+        let new = sentinel
+            .topology
+            .next(now, view, self.voters, report, hidden);
+        let old = core::mem::replace(&mut sentinel.topology, new);
+        let new = &sentinel.topology;
+        if new.shards > 1 && old.shards <= 1 {
             self.outbox.log(LogLevel::Warning, SEVERAL_SHARDS);
         }
-        for event in events::between(&sentinel.topology, sentinel.last_master.as_ref(), &new) {
-            let (view, config) = (self.view, self.config);
+        for event in events::between(&old, sentinel.last_master.as_ref(), new) {
             event.publish(sentinel, view, config, self.clients, self.outbox);
         }
         sentinel.last_master = new.master.clone().or(sentinel.last_master.take());
-        sentinel.topology = new;
+    }
+
+    /// Executes `SENTINEL RESET`. As in Sentinel, the replicas that are up are announced again.
+    fn reset(self) {
+        let Some(sentinel) = self.sentinel else {
+            return;
+        };
+        if let Some(master) = &sentinel.topology.master {
+            let (view, config) = (self.view, self.config);
+            events::reset(master).publish(sentinel, view, config, self.clients, self.outbox);
+        }
+        let replicas = sentinel.topology.replicas.drain(..);
+        sentinel.hidden.extend(replicas.map(|it| it.node.id));
+        self.update();
     }
 }
 
@@ -118,6 +179,28 @@ impl DataPlane {
         let users = sentinel.access.users();
         let has_password = users.must_authenticate() || self.access.users().must_authenticate();
         let user = Arc::clone(users.default_user());
-        self.admit(now, peer, &user, has_password, Flags::SENTINEL)
+        let admitted = self.admit(now, peer, &user, has_password, Flags::SENTINEL);
+        if let Some(sentinel) = &mut self.sentinel {
+            sentinel.stats.connections += u64::from(admitted.is_ok());
+            sentinel.stats.rejected_connections += u64::from(admitted.is_err());
+        }
+        admitted
+    }
+
+    /// Creates the users of the Sentinel port from `sentinel-aclfile`, which `read` reads given its
+    /// path. Does nothing without that option. With it, the port accepts no login before this call.
+    ///
+    /// # Errors
+    /// Returns the message to log before exiting if the users cannot be loaded.
+    pub fn load_sentinel_acl_users(
+        &mut self,
+        read: impl FnOnce(&str) -> Result<Vec<u8>, String>,
+    ) -> Result<(), String> {
+        let Some(sentinel) = &mut self.sentinel else {
+            return Ok(());
+        };
+        let path = sentinel.access.file_path(&self.config);
+        let file = path.as_deref().map(read);
+        sentinel.access.start(&[], path, file, &mut self.outbox)
     }
 }

@@ -3,9 +3,10 @@
 use std::collections::BTreeSet;
 
 use shoal_config::{Config, options};
-use shoal_slots::{ClusterView, EndpointType, NodeId, ViewNode};
+use shoal_slots::{ClusterState, ClusterView, EndpointType, Instant, NodeId, ViewNode};
 
 use crate::data_plane::PeerInfo;
+use crate::sentinel::SentinelReport;
 
 /// The nodes that the Sentinel interface reports. Nodes without a known address are omitted.
 #[derive(Debug, Default)]
@@ -13,27 +14,90 @@ pub(super) struct Topology {
     /// The number of primaries that own slots.
     pub(super) shards: usize,
     /// The only primary that owns slots. An arbiter owns none, so it is never the master.
-    pub(super) master: Option<ViewNode>,
-    pub(super) replicas: Vec<ViewNode>,
+    pub(super) master: Option<Instance>,
+    /// The other nodes of the master's shard. They include a former primary that is down, and so
+    /// has not become a replica yet.
+    pub(super) replicas: Vec<Instance>,
     /// The voters other than this node.
-    pub(super) sentinels: Vec<ViewNode>,
+    pub(super) sentinels: Vec<Instance>,
+    /// The majority of the voters.
+    pub(super) quorum: usize,
+    /// The replica that is being promoted because this node has received `SENTINEL FAILOVER`.
+    pub(super) promoting: Option<NodeId>,
+    pub(super) failover_timeouts: u64,
+}
+
+/// A node in one of its roles.
+#[derive(Clone, Debug)]
+pub(super) struct Instance {
+    pub(super) node: ViewNode,
+    /// The time since which the node has this role.
+    pub(super) listed_since: Instant,
+    /// The time since which the node is subjectively down (`s_down`).
+    pub(super) down_since: Option<Instant>,
+    /// The time since which the master is objectively down (`o_down`), that is, flagged FAIL.
+    pub(super) failed_since: Option<Instant>,
+    /// A value that changes when the node restarts.
+    pub(super) started: Option<u64>,
+}
+
+impl Instance {
+    pub(super) const fn is_down(&self) -> bool {
+        self.down_since.is_some()
+    }
 }
 
 impl Topology {
-    pub(super) fn of(view: &ClusterView, voters: &[NodeId]) -> Self {
+    /// Returns the topology that follows this one. `hidden` are replicas to omit.
+    pub(super) fn next(
+        &self,
+        now: Instant,
+        view: &ClusterView,
+        voters: &[NodeId],
+        report: &SentinelReport,
+        hidden: &BTreeSet<NodeId>,
+    ) -> Self {
         let owners: BTreeSet<_> = view.table().ranges().map(|(_, owner)| owner).collect();
         let owner = owners.first().copied().filter(|_| owners.len() == 1);
         let master = owner.and_then(|owner| view.node(owner));
-        let replicas = owner.into_iter().flat_map(|owner| view.replicas_of(owner));
+        let shard_of = |node: &ViewNode| report.state.nodes.get(&node.id).map(|it| it.shard);
+        let is_replica = |node: &&ViewNode| {
+            master.is_some_and(|master| {
+                let is_in_shard = shard_of(master).is_some() && shard_of(node) == shard_of(master);
+                node.id != master.id && (is_in_shard || node.primary == owner)
+            }) && !hidden.contains(&node.id)
+        };
         let is_other_voter =
             |node: &&ViewNode| node.id != view.me().id && voters.contains(&node.id);
+        let instance = |node: &ViewNode, kind, known: &[Instance]| {
+            let known = known.iter().find(|it| it.node.id == node.id);
+            // While the cluster is down, the master refuses writes or may have been replaced.
+            let is_master = kind == Kind::Master;
+            let is_down = is_down(node) || is_master && view.state() != ClusterState::Ok;
+            node.has_address().then(|| Instance {
+                node: node.clone(),
+                listed_since: known.map_or(now, |it| it.listed_since),
+                down_since: is_down.then(|| known.and_then(|it| it.down_since).unwrap_or(now)),
+                failed_since: (is_master && node.failing)
+                    .then(|| known.and_then(|it| it.failed_since).unwrap_or(now)),
+                started: report.status_of(&node.id).map(|it| it.started),
+            })
+        };
+        let replicas = view.nodes().iter().filter(is_replica);
         let sentinels = view.nodes().iter().filter(is_other_voter);
-        let has_address = |node: &&ViewNode| node.has_address();
+        let is_master = |id: &NodeId| master.is_some_and(|it| it.id == *id);
         Self {
             shards: owners.len(),
-            master: master.filter(has_address).cloned(),
-            replicas: replicas.filter(has_address).cloned().collect(),
-            sentinels: sentinels.filter(has_address).cloned().collect(),
+            master: master.and_then(|it| instance(it, Kind::Master, self.master.as_slice())),
+            replicas: replicas
+                .filter_map(|it| instance(it, Kind::Replica, &self.replicas))
+                .collect(),
+            sentinels: sentinels
+                .filter_map(|it| instance(it, Kind::Sentinel, &self.sentinels))
+                .collect(),
+            quorum: voters.len() / 2 + 1,
+            promoting: report.state.promoting.filter(|id| !is_master(id)),
+            failover_timeouts: report.state.failover_timeouts,
         }
     }
 }

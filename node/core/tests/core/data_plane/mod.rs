@@ -50,6 +50,7 @@ mod saving;
 mod script_snapshots;
 mod scripts;
 mod sentinel;
+mod sentinel_access;
 mod shutdown;
 mod slow_replica;
 mod threads;

@@ -90,13 +90,30 @@ fn master_name_is_configurable() {
 }
 
 #[test]
-fn master_has_no_address_and_is_flagged_down_while_the_cluster_is_down() {
-    let mut rig = Rig::cluster(view(1, 0, Some(0)), CONF);
-    let client = sentinel(&mut rig);
-    let reply = rig.ask(client, "SENTINEL GET-MASTER-ADDR-BY-NAME mymaster");
-    assert_eq!(reply, "*-1\r\n");
-    let masters = strings(&rig.ask(client, "SENTINEL MASTERS"));
-    assert!(masters.contains("flags s_down,o_down,master "), "{masters}");
+fn last_known_master_is_named_and_flagged_down_while_the_cluster_is_down() {
+    let mut isolated = ClusterView::builder(node(1));
+    let primary = isolated.add(node(0)).expect("room");
+    isolated.table_mut().assign(&SlotSet::full(), primary);
+    isolated.state(ClusterState::Fail);
+    for (view, flags, status) in [
+        (view(1, 0, Some(0)), "s_down,o_down,master", "odown"),
+        (isolated.build(), "s_down,master", "sdown"),
+    ] {
+        let mut rig = Rig::cluster(view, CONF);
+        let client = sentinel(&mut rig);
+        rig.advance_ms(250);
+        assert_eq!(master(&mut rig, client), "127.0.0.1 21300");
+        let masters = strings(&rig.ask(client, "SENTINEL MASTERS"));
+        assert!(masters.contains(&format!("flags {flags} ")), "{masters}");
+        assert!(masters.contains(" s-down-time 250 "), "{masters}");
+        assert_eq!(masters.contains(" o-down-time 250 "), status == "odown");
+        assert!(
+            rig.info(client, "master0")
+                .contains(&format!("status={status},"))
+        );
+        let question = "SENTINEL IS-MASTER-DOWN-BY-ADDR 127.0.0.1 21300 0 *";
+        assert_eq!(rig.ask(client, question), "*3\r\n:1\r\n$1\r\n*\r\n:0\r\n");
+    }
 }
 
 #[test]
@@ -126,7 +143,7 @@ fn failover_publishes_down_events_then_the_switch_then_the_replicas() {
     let replica = "slave 127.0.0.1:21300 127.0.0.1 21300 @ mymaster 127.0.0.1 21301";
     let old = "master mymaster 127.0.0.1 21300";
     for (primary, failed, expected) in [
-        (0, Some(0), format!("+sdown {old} +odown {old}")),
+        (0, Some(0), format!("+sdown {old} +odown {old} #quorum 1/1")),
         (
             1,
             Some(0),
@@ -170,7 +187,7 @@ fn channels_of_the_two_ports_are_separate() {
 }
 
 #[test]
-fn sentinel_port_refuses_commands_for_data_and_for_other_clients() {
+fn sentinel_port_refuses_the_commands_that_sentinel_lacks() {
     let mut rig = Rig::cluster(view(0, 0, None), CONF);
     let client = sentinel(&mut rig);
     for command in [
@@ -178,8 +195,7 @@ fn sentinel_port_refuses_commands_for_data_and_for_other_clients() {
         "SET a 1",
         "RESET",
         "CONFIG GET *",
-        "CLIENT LIST",
-        "SENTINEL SET",
+        "CLIENT CAPA cluster",
     ] {
         let reply = rig.ask(client, command);
         assert!(reply.starts_with("-ERR unknown "), "{command}: {reply}");
@@ -230,19 +246,6 @@ fn protected_mode_rejects_remote_sentinel_clients_unless_a_port_has_a_password()
         let mut rig = Rig::cluster(view(0, 0, None), &format!("{CONF}{line}"));
         let connected = rig.plane.connect_sentinel(rig.now, peer("192.0.2.1:5"));
         assert_eq!(connected.is_ok(), accepted, "{line}");
-    }
-}
-
-#[test]
-fn sentinel_failover_is_refused_on_the_primary_and_without_a_needed_password() {
-    for (line, error) in [
-        ("", "-ERR This node is not a replica"),
-        ("requirepass a", "-NOPERM"),
-    ] {
-        let mut rig = Rig::cluster(view(0, 0, None), &format!("{CONF}{line}"));
-        let client = sentinel(&mut rig);
-        let reply = rig.ask(client, "SENTINEL FAILOVER mymaster");
-        assert!(reply.starts_with(error), "{reply}");
     }
 }
 

@@ -2,9 +2,10 @@
 
 use shoal_acl::{Databases, PasswordGenerator, is_name};
 use shoal_config::Config;
-use shoal_keyspace::command::{AclCategories, commands, find};
+use shoal_keyspace::command::{AclCategories, CommandSpec, commands, find};
 
-use super::{Access, AclFile, file_path, reply, users_removed};
+use super::permissions::check;
+use super::{Access, AclFile, reply, users_removed};
 use crate::data_plane::clients::Clients;
 use crate::data_plane::clients::blocked::Blocked;
 use crate::data_plane::execution::call::{Call, Flow};
@@ -22,6 +23,8 @@ const NO_FILE: &str = "ERR This Redis instance is not configured to use an ACL f
      the ACL SETUSER command and then issue a CONFIG REWRITE (assuming you have a Redis configuration file set) in \
      order to store users in the Redis configuration.";
 
+const NO_SENTINEL_FILE: &str = "ERR The Sentinel port has no ACL file. Set sentinel-aclfile";
+
 context! {
     /// The state needed to inspect ACL users, and to update users and their connections.
     pub(crate) struct AclContext from DataPlane {
@@ -37,10 +40,18 @@ pub(crate) fn wait_for_file(
     call: &Call<'_>,
     begin: impl FnOnce(&AclFile, &mut Outbox),
 ) -> Outcome {
-    let path = file_path(cx.config).ok_or(NO_FILE)?;
+    let no_file = if cx.access.is_sentinel_port {
+        NO_SENTINEL_FILE
+    } else {
+        NO_FILE
+    };
+    let path = cx.access.file_path(cx.config).ok_or(no_file)?;
     let ticket = cx.outbox.new_ticket();
     cx.clients.block(call.client, Blocked::Driver(ticket));
-    begin(&AclFile::new(path, cx.process.pid, ticket), cx.outbox);
+    begin(
+        &AclFile::new(cx.access, path, cx.process.pid, ticket),
+        cx.outbox,
+    );
     Flow::Stop.into()
 }
 
@@ -74,7 +85,7 @@ pub(crate) fn deluser(cx: AclContext<'_>, call: &Call<'_>) -> Outcome {
         .map(<[u8]>::to_vec)
         .collect();
     let reply = Reply::count(removed.len());
-    if users_removed(&removed, call.client, cx.clients, cx.outbox) {
+    if users_removed(cx.access, &removed, call.client, cx.clients, cx.outbox) {
         return cx.clients.respond_and_close(call.client, reply).into();
     }
     Ok(reply)
@@ -112,6 +123,15 @@ pub(crate) fn whoami(clients: &mut Clients, call: &Call<'_>) -> Outcome {
 
 /// Handles `ACL CAT [category]`.
 pub(crate) fn cat(clients: &mut Clients, call: &Call<'_>) -> Outcome {
+    cat_among(clients, call, commands())
+}
+
+/// Handles `ACL CAT [category]` for a port with these top-level commands.
+pub(crate) fn cat_among(
+    clients: &mut Clients,
+    call: &Call<'_>,
+    commands: impl Iterator<Item = &'static CommandSpec>,
+) -> Outcome {
     let names: Vec<&str> = match call.arg(2) {
         _ if call.args.len() > 3 => return Err(call.usage_error()),
         None => {
@@ -122,7 +142,7 @@ pub(crate) fn cat(clients: &mut Clients, call: &Call<'_>) -> Outcome {
             let shown = String::from_utf8_lossy(name.get(..128).unwrap_or(name));
             let category = AclCategories::from_text(name);
             let category = category.ok_or_else(|| format!("ERR Unknown category '{shown}'"))?;
-            let all = commands().flat_map(|spec| core::iter::once(spec).chain(spec.subcommands));
+            let all = commands.flat_map(|spec| core::iter::once(spec).chain(spec.subcommands));
             let members = all.filter(|spec| spec.categories().intersects(category));
             members.map(|spec| spec.name).collect()
         }
@@ -167,11 +187,19 @@ pub(crate) fn log(cx: AclContext<'_>, call: &Call<'_>) -> Outcome {
 
 /// Handles `ACL DRYRUN user command [arg …]`.
 pub(crate) fn dryrun(cx: AclContext<'_>, call: &Call<'_>) -> Outcome {
+    dryrun_of(cx, call, find(call.args.slice(3..)))
+}
+
+/// Handles `ACL DRYRUN`, given the command that the request names.
+pub(crate) fn dryrun_of(
+    cx: AclContext<'_>,
+    call: &Call<'_>,
+    spec: Option<&CommandSpec>,
+) -> Outcome {
     let (users, args) = (&cx.access.users, call.args.slice(3..));
     let user = users.get(call.arg(2).unwrap_or_default());
     let user = user.ok_or_else(|| format!("ERR User '{}' not found", call.arg_lossy(2)))?;
-    let spec =
-        find(args).ok_or_else(|| format!("ERR Command '{}' not found", call.arg_lossy(3)))?;
+    let spec = spec.ok_or_else(|| format!("ERR Command '{}' not found", call.arg_lossy(3)))?;
     if !spec.accepts_arg_count(args.len()) {
         let name = spec.name;
         return Err(format!(
@@ -179,7 +207,7 @@ pub(crate) fn dryrun(cx: AclContext<'_>, call: &Call<'_>) -> Outcome {
         ));
     }
     let (selected, count) = (cx.clients.db_of(call.client), cx.settings.databases);
-    let Err(denied) = user.check_in(Databases { selected, count }, spec, args) else {
+    let Err(denied) = check(user, Databases { selected, count }, spec, args) else {
         return Ok(Reply::Ok);
     };
     let object = args.get(denied.index).unwrap_or_default();

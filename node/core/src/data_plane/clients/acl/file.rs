@@ -55,15 +55,17 @@ pub(crate) struct AclFile {
     /// The temporary file that `ACL SAVE` renames to `path`.
     new_path: String,
     ticket: Ticket,
+    is_sentinel_port: bool,
 }
 
 impl AclFile {
-    pub(crate) fn new(path: String, process: u32, ticket: Ticket) -> Self {
+    pub(crate) fn new(access: &Access, path: String, process: u32, ticket: Ticket) -> Self {
         let new_path = format!("{path}.tmp-{process}-{}", ticket.0);
         Self {
             path,
             new_path,
             ticket,
+            is_sentinel_port: access.is_sentinel_port,
         }
     }
 
@@ -83,8 +85,12 @@ impl AclFile {
     }
 
     fn submit(&self, operation: DiskOperation, step: AclStep, outbox: &mut Outbox) {
-        let ticket = self.ticket;
-        outbox.submit_disk_op(Lane::Load, operation, DiskPurpose::Acl { step, ticket });
+        let purpose = DiskPurpose::Acl {
+            step,
+            ticket: self.ticket,
+            is_sentinel_port: self.is_sentinel_port,
+        };
+        outbox.submit_disk_op(Lane::Load, operation, purpose);
     }
 
     /// Handles the result of a disk operation, and starts the next one or replies to the client.
@@ -141,7 +147,7 @@ impl AclFile {
         let lost_channel = access.update_sessions(replacement, issuer, clients, outbox);
         let is_removed = |name: &Vec<u8>| access.users.get(name).is_none();
         let removed: Vec<_> = old.into_keys().filter(is_removed).collect();
-        let lost_user = users_removed(&removed, issuer, clients, outbox);
+        let lost_user = users_removed(access, &removed, issuer, clients, outbox);
         self.answer(Ok(()), outbox);
         if lost_channel || lost_user {
             outbox.then(Followup::CloseAfterReply(issuer));

@@ -40,6 +40,9 @@ pub(crate) struct Access {
     log_len_max: usize,
     tokens: PasswordGenerator,
     denials: Denials,
+    /// Whether these are the users of the Sentinel port. They are unrelated to the data port's users,
+    /// even if they have the same names.
+    is_sentinel_port: bool,
 }
 
 /// Counts of ACL denials by reason.
@@ -56,12 +59,30 @@ impl Access {
     /// Creates the `default` user with the configured password. `seed` initializes `ACL GENPASS`
     /// predictably, which is suitable only for tests.
     pub(crate) fn new(config: &Config, seed: u64) -> Self {
-        Self::with_password(config, config.requirepass().as_deref(), seed)
+        let users = Users::new(policy(config));
+        Self::with_users(config, users, config.requirepass().as_deref(), seed)
     }
 
-    /// Like [`Self::new`], but uses `password` instead of `requirepass`.
-    pub(crate) fn with_password(config: &Config, password: Option<&[u8]>, seed: u64) -> Self {
-        let mut users = Users::new(policy(config));
+    /// Like [`Self::new`], for the Sentinel port. `commands` are the names of its own commands.
+    pub(crate) fn for_sentinel_port(
+        config: &Config,
+        commands: &'static [&'static str],
+        seed: u64,
+    ) -> Self {
+        let mut users = Users::with_extra_commands(policy(config), commands);
+        if config.read(options::SENTINEL_ACLFILE).is_some() {
+            // Keep the port closed until the driver has loaded the file.
+            let disabled = users.set(b"default", &[b"off"]);
+            debug_assert!(disabled.is_ok());
+        }
+        let password = config.read(options::SENTINEL_REQUIREPASS);
+        Self {
+            is_sentinel_port: true,
+            ..Self::with_users(config, users, password.as_deref(), seed)
+        }
+    }
+
+    fn with_users(config: &Config, mut users: Users, password: Option<&[u8]>, seed: u64) -> Self {
         if password.is_some() {
             users.set_default_password(password);
         }
@@ -75,7 +96,31 @@ impl Access {
             log_len_max: config.read(options::ACLLOG_MAX_LEN),
             tokens: PasswordGenerator::new(secret),
             denials: Denials::default(),
+            is_sentinel_port: false,
         }
+    }
+
+    /// Returns whether a session is authenticated against these users.
+    const fn governs(&self, session: &Session) -> bool {
+        session.flags.contains(Flags::SENTINEL) == self.is_sentinel_port
+    }
+
+    /// Returns whether these users may list and close a session. Those of the data port manage the
+    /// whole node, whereas those of the Sentinel port see only that port.
+    pub(crate) const fn may_manage(&self, session: &Session) -> bool {
+        !self.is_sentinel_port || self.governs(session)
+    }
+
+    /// Returns the path of the file with these users, if one is configured.
+    pub(crate) fn file_path(&self, config: &Config) -> Option<String> {
+        let name = match self.is_sentinel_port {
+            true => config.read(options::SENTINEL_ACLFILE)?,
+            false => config.aclfile()?,
+        };
+        if name.starts_with('/') {
+            return Some(name);
+        }
+        Some(path_of(config, &name))
     }
 
     /// Applies a changed configuration.
@@ -188,9 +233,7 @@ impl Access {
         // No client has to authenticate while the `default` user needs no password.
         let open = !self.users.must_authenticate();
         for id in clients.ids() {
-            // The Sentinel port has a `default` user of its own.
-            let session = clients.get_mut(id);
-            let Some(session) = session.filter(|it| !it.flags.contains(Flags::SENTINEL)) else {
+            let Some(session) = clients.get_mut(id).filter(|it| self.governs(it)) else {
                 continue;
             };
             if let Some(user) = replacement(session) {
@@ -261,13 +304,16 @@ fn policy(config: &Config) -> Policy {
 /// `issuer` is the client that deleted the users. If its own user is among them, this function
 /// returns `true` instead of closing it, and the caller closes it after its reply.
 fn users_removed(
+    access: &Access,
     names: &[Vec<u8>],
     issuer: ClientId,
     clients: &mut Clients,
     outbox: &mut Outbox,
 ) -> bool {
     let is_removed = |session: &&Session| {
-        !session.is_closing() && names.iter().any(|name| name == session.user.name())
+        access.governs(session)
+            && !session.is_closing()
+            && names.iter().any(|name| name == session.user.name())
     };
     let to_close: Vec<ClientId> = clients.iter().filter(is_removed).map(|it| it.id).collect();
     for id in &to_close {
@@ -328,13 +374,4 @@ const fn context_of(flags: Flags) -> Context {
     } else {
         Context::Toplevel
     }
-}
-
-/// Returns the path of the ACL file, if one is configured.
-pub(crate) fn file_path(config: &Config) -> Option<String> {
-    let name = config.aclfile()?;
-    if name.starts_with('/') {
-        return Some(name);
-    }
-    Some(path_of(config, &name))
 }

@@ -11,6 +11,7 @@ use crate::data_plane::clients::Clients;
 use crate::data_plane::clients::session::Flags;
 use crate::data_plane::execution::owned_request::encoded_len;
 use crate::data_plane::outbox::Outbox;
+use crate::data_plane::sentinel;
 use crate::data_plane::settings::Settings;
 use crate::data_plane::{ClientId, DataPlane};
 
@@ -77,7 +78,7 @@ impl<'a> Permissions<'a> {
         context: Context,
     ) -> Option<(Arc<User>, Denied)> {
         let user = self.user_of(client)?;
-        let denied = user.check_in(self.databases_from(db), spec, args).err()?;
+        let denied = check(user, self.databases_from(db), spec, args).err()?;
         let object = match denied.reason {
             Reason::Command | Reason::Auth => spec.name.as_bytes(),
             Reason::Database if denied.index == 0 => spec.name.as_bytes(),
@@ -93,4 +94,20 @@ impl<'a> Permissions<'a> {
         self.access.record_denial(entry);
         Some((Arc::clone(user), denied))
     }
+}
+
+/// Checks a command of either port against the permissions of `user`.
+pub(super) fn check(
+    user: &User,
+    databases: Databases,
+    spec: &CommandSpec,
+    args: Args<'_>,
+) -> Result<(), Denied> {
+    if !sentinel::is_extra(spec) {
+        return user.check_in(databases, spec, args);
+    }
+    user.allows_extra_command(spec).then_some(()).ok_or(Denied {
+        reason: Reason::Command,
+        index: 0,
+    })
 }

@@ -68,7 +68,11 @@ fn parse(clients: &Clients, call: &Call<'_>) -> Result<Options, String> {
             }
             let number = parse_i64(number).ok_or(NOT_AN_INTEGER)?;
             let number = u64::try_from(number).unwrap_or_default();
-            let target = clients.iter().find(|it| it.number == number);
+            let port = clients.flags_of(call.client) & Flags::SENTINEL;
+            let mut on_port = clients
+                .iter()
+                .filter(|it| it.flags & Flags::SENTINEL == port);
+            let target = on_port.find(|it| it.number == number);
             let target = target.ok_or("ERR The client ID you want redirect to does not exist")?;
             options.redirect = Some((number, target.id));
         } else if is_word(word, "PREFIX") {

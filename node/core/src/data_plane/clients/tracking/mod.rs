@@ -152,6 +152,11 @@ impl Tracking {
         let client = session.id;
         let remembered = matches!(settings.mode, Mode::Read);
         session.flags.insert(Flags::TRACKING);
+        if session.flags.contains(Flags::SENTINEL) {
+            // The Sentinel port has no keys, and invalidations would reveal those of the data port.
+            session.tracking = Some(Box::new(settings));
+            return;
+        }
         session.flags.set(Flags::TRACKS_READS, remembered);
         if !settings.broadcasts() {
             self.readers.insert(client);

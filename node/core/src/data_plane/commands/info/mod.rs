@@ -75,9 +75,10 @@ static SECTIONS: &[Section] = &[
 #[rustfmt::skip]
 static SENTINEL_SECTIONS: &[Section] = &[
     ("Server", Group::Default, |plane, caller| server::server(plane, caller.mode)),
-    ("Clients", Group::Default, |plane, _| server::clients(plane)),
+    ("Clients", Group::Default, |plane, _| sentinel::info::clients(plane)),
+    ("Stats", Group::Default, |plane, _| sentinel::info::stats(plane)),
     ("CPU", Group::Default, |plane, _| server::cpu(&plane.process, &plane.timing)),
-    ("Sentinel", Group::Default, |plane, caller| sentinel::info_section(plane, caller.peer)),
+    ("Sentinel", Group::Default, |plane, caller| sentinel::info::sentinel(plane, caller.peer)),
 ];
 
 /// `INFO [section ...]`.

@@ -16,7 +16,9 @@
 
 mod sequence;
 
+use core::cmp::Reverse;
 use core::time::Duration;
+use std::collections::BTreeMap;
 
 use shoal_replication::{ManualKind, Primary, ReplicaInfo, ReplicaKey, ReplicaStage};
 use shoal_resp::Args;
@@ -27,6 +29,7 @@ use crate::data_plane::execution::call::is_word;
 use crate::data_plane::outbox::Outbox;
 use crate::data_plane::replication::stream::Stream;
 use crate::messages::ToControl;
+use crate::sentinel::DEFAULT_PRIORITY;
 
 /// How long to wait for the chosen replica's election. The replica uses the same timeout.
 const ELECTION_MAX: Duration = Duration::from_secs(5);
@@ -55,6 +58,8 @@ pub(crate) struct Shutdown {
     active: Option<ActiveShutdown>,
     /// The sync set, whose members are the only candidates for the failover. Empty if there is none.
     electable: Vec<NodeId>,
+    /// The `replica-priority` of each replica. Empty without `sentinel-port`.
+    priorities: BTreeMap<NodeId, u32>,
 }
 
 #[derive(Debug)]
@@ -146,7 +151,7 @@ impl Shutdown {
     ) {
         outbox.log(LogLevel::Notice, "User requested shutdown...");
         if request.failover
-            && failover_candidates(primary, &self.electable)
+            && failover_candidates(primary, &self.electable, &self.priorities)
                 .next()
                 .is_none()
             && !expects_candidate(primary)
@@ -212,7 +217,13 @@ impl Shutdown {
         if !over && !may_fail_over {
             return ShutdownStep::Wait;
         }
-        match failover_candidates(primary, &self.electable).max_by_key(|(_, info)| info.acked) {
+        // Until the deadline, wait for a replica with the best priority. After it, save most writes.
+        let candidates = failover_candidates(primary, &self.electable, &self.priorities);
+        let best = candidates.max_by_key(|(id, info)| {
+            let priority = Reverse(priority_of(&self.priorities, id));
+            (Some(info.acked).filter(|_| over), priority, info.acked)
+        });
+        match best {
             // The failover command commits this node to exiting, so `SAFE` allows it only for a
             // replica that has acknowledged every write.
             Some((_, info)) if over && info.acked < end && active.safe && !active.request.force => {
@@ -370,12 +381,18 @@ impl Shutdown {
 fn failover_candidates<'a>(
     primary: &'a Primary,
     electable: &[NodeId],
+    priorities: &BTreeMap<NodeId, u32>,
 ) -> impl Iterator<Item = (NodeId, ReplicaInfo<'a>)> {
     primary.replicas().filter_map(move |info| {
         let online = info.stage == ReplicaStage::Online && !info.snapshot_only;
         let is_electable = |id: &NodeId| online && (electable.is_empty() || electable.contains(id));
-        info.node_id.filter(is_electable).map(|id| (id, info))
+        let id = info.node_id.filter(is_electable)?;
+        (priority_of(priorities, &id) != 0).then_some((id, info))
     })
+}
+
+fn priority_of(priorities: &BTreeMap<NodeId, u32>, replica: &NodeId) -> u32 {
+    priorities.get(replica).copied().unwrap_or(DEFAULT_PRIORITY)
 }
 
 /// Returns whether a replica will soon be eligible for the failover. Such a replica has been sent

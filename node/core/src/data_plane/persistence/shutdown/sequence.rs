@@ -36,6 +36,8 @@ impl DataPlane {
             .flatten()
             .map(|(node, _)| *node)
             .collect();
+        let priorities = self.sentinel.as_ref().map(|it| it.replica_priorities());
+        self.shutdown.priorities = priorities.unwrap_or_default();
         self.shutdown
             .begin(options, timeout, &self.primary, &mut self.outbox);
         self.pause.by_shutdown();

@@ -1,0 +1,210 @@
+//! The users of the Sentinel port, and its separation from the data port.
+
+use shoal_core::{ClientId, PeerInfo};
+
+use crate::support::{Rig, whole_cluster};
+
+const CONF: &str = "sentinel-port 26300\nprotected-mode no\n";
+const USERS: &str = "user default off\n\
+    user admin on >root +@all &*\n\
+    user app on >secret &+switch-master +subscribe +acl|whoami +sentinel|masters\n";
+
+fn connect(rig: &mut Rig) -> ClientId {
+    let connected = rig.plane.connect_sentinel(rig.now, PeerInfo::default());
+    connected.expect("accepted")
+}
+
+fn log_in(rig: &mut Rig, credentials: &str) -> ClientId {
+    let client = connect(rig);
+    assert_eq!(rig.ask(client, &format!("AUTH {credentials}")), "+OK\r\n");
+    client
+}
+
+fn without_users() -> Rig {
+    Rig::cluster(whole_cluster(), CONF)
+}
+
+fn with_users() -> Rig {
+    let mut rig = Rig::cluster(whole_cluster(), &format!("{CONF}sentinel-aclfile /s.acl\n"));
+    let loaded = rig.plane.load_sentinel_acl_users(|_| Ok(USERS.into()));
+    assert_eq!(loaded, Ok(()));
+    rig
+}
+
+#[test]
+fn sentinel_user_is_limited_to_its_commands_and_channels() {
+    let mut rig = with_users();
+    let (anonymous, app) = (connect(&mut rig), log_in(&mut rig, "app secret"));
+    assert!(
+        rig.ask(anonymous, "SENTINEL MASTERS")
+            .starts_with("-NOAUTH")
+    );
+    assert_eq!(rig.ask(app, "ACL WHOAMI"), "$3\r\napp\r\n");
+    assert!(rig.ask(app, "SENTINEL MASTERS").contains("mymaster"));
+    assert_eq!(
+        rig.ask(app, "SENTINEL FAILOVER mymaster"),
+        "-NOPERM User app has no permissions to run the 'sentinel|failover' command\r\n"
+    );
+    for command in ["INFO", "ACL LIST", "SUBSCRIBE +sdown"] {
+        assert!(rig.ask(app, command).starts_with("-NOPERM"), "{command}");
+    }
+    assert!(rig.ask(app, "SUBSCRIBE +switch-master").ends_with(":1\r\n"));
+    let (admin, data) = (log_in(&mut rig, "admin root"), rig.client());
+    assert!(rig.ask(admin, "ACL LOG").contains("sentinel|failover"));
+    assert_eq!(rig.info(admin, "acl_access_denied_cmd"), "3");
+    assert_eq!(rig.ask(data, "ACL LOG"), "*0\r\n");
+}
+
+#[test]
+fn last_rule_that_covers_a_sentinel_subcommand_decides() {
+    let mut rig = without_users();
+    let admin = connect(&mut rig);
+    for (rules, is_allowed) in [
+        ("+@all", true),
+        ("+get", false),
+        ("+SENTINEL", true),
+        ("+@admin", true),
+        ("+@all ~* &* -sentinel", false),
+        ("+@all ~* &* -sentinel|myid -get +get", false),
+        ("+@all -@dangerous", false),
+        ("+@all -@dangerous +sentinel|myid", true),
+        ("+sentinel|myid -sentinel", false),
+        ("+sentinel -sentinel|masters", true),
+        ("+sentinel -@all", false),
+        ("(+sentinel|myid)", true),
+    ] {
+        let set = format!("ACL SETUSER u reset on nopass {rules}");
+        assert_eq!(rig.ask(admin, &set), "+OK\r\n", "{rules}");
+        let client = log_in(&mut rig, "u x");
+        let reply = rig.ask(client, "SENTINEL MYID");
+        assert_eq!(!reply.starts_with("-NOPERM"), is_allowed, "{rules}");
+        let dry_run = rig.ask(admin, "ACL DRYRUN u SENTINEL MYID");
+        assert_eq!(dry_run == "+OK\r\n", is_allowed, "{rules}");
+    }
+    assert!(
+        rig.ask(admin, "ACL SETUSER u +sentinel|foo")
+            .starts_with("-ERR")
+    );
+    let data = rig.client();
+    assert!(rig.ask(data, "ACL SETUSER u +sentinel").starts_with("-ERR"));
+}
+
+#[test]
+fn users_with_the_same_name_on_both_ports_are_unrelated() {
+    let mut rig = with_users();
+    let (admin, app) = (
+        log_in(&mut rig, "admin root"),
+        log_in(&mut rig, "app secret"),
+    );
+    let (data_admin, data_app) = (rig.client(), rig.client());
+    assert!(
+        rig.ask(data_app, "AUTH app secret")
+            .starts_with("-WRONGPASS")
+    );
+    for (deleter, survivor) in [(data_admin, app), (admin, data_app)] {
+        rig.ask(data_admin, "ACL SETUSER app on >other +@all");
+        if survivor == data_app {
+            assert_eq!(rig.ask(data_app, "AUTH app other"), "+OK\r\n");
+        }
+        assert_eq!(rig.ask(deleter, "ACL DELUSER app"), ":1\r\n");
+        assert!(!rig.closed.contains(&survivor));
+    }
+    assert!(rig.closed.contains(&app));
+}
+
+#[test]
+fn sentinel_port_is_closed_until_a_valid_acl_file_is_loaded() {
+    let mut rig = Rig::cluster(whole_cluster(), &format!("{CONF}sentinel-aclfile /s.acl\n"));
+    let invalid = rig
+        .plane
+        .load_sentinel_acl_users(|_| Ok("user a +foo".into()));
+    assert!(invalid.is_err_and(|it| it.contains("/s.acl:1")));
+    let client = connect(&mut rig);
+    assert!(rig.ask(client, "PING").starts_with("-NOAUTH"));
+}
+
+#[test]
+fn anonymous_sentinel_client_cannot_administer_a_node_whose_data_has_a_password() {
+    let mut rig = Rig::cluster(whole_cluster(), &format!("{CONF}requirepass data\n"));
+    let client = connect(&mut rig);
+    for command in [
+        "SENTINEL FAILOVER mymaster",
+        "ACL SETUSER u on >p +@all",
+        "ACL LIST",
+        "CLIENT LIST",
+        "CLIENT KILL TYPE normal",
+    ] {
+        assert!(rig.ask(client, command).starts_with("-NOPERM"), "{command}");
+    }
+    assert_eq!(rig.ask(client, "CLIENT NO-EVICT ON"), "+OK\r\n");
+}
+
+#[test]
+fn sentinel_client_neither_sees_nor_affects_the_clients_of_the_data_port() {
+    let mut rig = without_users();
+    let (client, other, data) = (connect(&mut rig), connect(&mut rig), rig.client());
+    rig.ask(data, "CLIENT SETNAME worker");
+    let id = rig.ask(data, "CLIENT ID");
+    let id = id.trim_matches([':', '\r', '\n']);
+    rig.block(data, "BLPOP list 0");
+    let list = rig.ask(client, "CLIENT LIST");
+    assert!(
+        list.matches("addr=").count() == 4 && !list.contains("worker"),
+        "{list}"
+    );
+    assert_eq!(rig.info(client, "connected_clients"), "2");
+    assert_eq!(rig.info(client, "blocked_clients"), "0");
+    assert_eq!(rig.info(client, "total_connections_received"), "2");
+    assert_eq!(rig.ask(client, &format!("CLIENT UNBLOCK {id}")), ":0\r\n");
+    let redirect = format!("CLIENT TRACKING ON REDIRECT {id}");
+    assert!(rig.ask(client, &redirect).contains("does not exist"));
+    assert_eq!(rig.ask(client, "CLIENT KILL TYPE normal"), ":1\r\n");
+    assert!(rig.closed.contains(&other) && !rig.closed.contains(&data));
+}
+
+#[test]
+fn tracking_on_the_sentinel_port_reveals_no_keys() {
+    let mut rig = without_users();
+    let (client, data) = (connect(&mut rig), rig.client());
+    rig.ask(client, "HELLO 3");
+    assert_eq!(rig.ask(client, "CLIENT TRACKING ON BCAST"), "+OK\r\n");
+    assert!(rig.ask(client, "CLIENT TRACKINGINFO").contains("bcast"));
+    rig.ask(data, "SET secret 1");
+    rig.ask(data, "FLUSHALL");
+    rig.advance_ms(200);
+    assert_eq!(rig.read(client), "");
+}
+
+#[test]
+fn client_reply_skip_on_the_sentinel_port_skips_one_reply() {
+    let mut rig = without_users();
+    let client = connect(&mut rig);
+    let replies = ["CLIENT REPLY SKIP", "PING", "PING"].map(|it| rig.ask(client, it));
+    assert_eq!(replies, ["", "", "+PONG\r\n"]);
+}
+
+#[test]
+fn sentinel_commands_without_an_equivalent_are_refused_with_a_reason() {
+    let mut rig = without_users();
+    let client = connect(&mut rig);
+    for command in [
+        "CLIENT PAUSE 10",
+        "CLIENT UNPAUSE",
+        "PUBLISH __sentinel__:hello x",
+        "SHUTDOWN",
+        "SENTINEL CONFIG SET loglevel debug",
+        "SENTINEL DEBUG",
+        "SENTINEL INFO-CACHE mymaster",
+        "SENTINEL MONITOR other 127.0.0.1 1 1",
+        "SENTINEL REMOVE mymaster",
+        "SENTINEL SET mymaster quorum 1",
+        "SENTINEL SIMULATE-FAILURE help",
+    ] {
+        let reply = rig.ask(client, command);
+        assert!(
+            reply.contains("supported on the Sentinel port. "),
+            "{command}: {reply}"
+        );
+    }
+    assert!(rig.ask(client, "ACL SAVE").contains("sentinel-aclfile"));
+}
