@@ -185,6 +185,7 @@ impl Node {
         let mut data = Box::new(DataPlane::from_disk(config, seed, world.now));
         let acl_file = data.acl_path().map(|_| Err("no such file".to_owned()));
         data.load_acl_users(acl_file)?;
+        data.load_sentinel_acl_users(|_| Err("no such file".to_owned()))?;
         self.process = Some(Process {
             data,
             control,

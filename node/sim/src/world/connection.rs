@@ -66,6 +66,15 @@ impl World {
         .ok()
     }
 
+    /// Opens a connection to `sentinel-port`. Returns `None` if the node is down, has no such port
+    /// or rejects the client.
+    pub fn connect_sentinel(&mut self, host: HostId) -> Option<Connection> {
+        self.open(host, |data, now| {
+            data.connect_sentinel(now, PeerInfo::default())
+        })?
+        .ok()
+    }
+
     fn open(
         &mut self,
         host: HostId,

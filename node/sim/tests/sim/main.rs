@@ -25,6 +25,7 @@ mod linearizability;
 mod operator;
 mod random_faults;
 mod regressions;
+mod sentinel;
 mod shutdown_failover;
 mod slot_migration;
 mod slot_stats;

@@ -62,6 +62,8 @@ const OPTIONS: &[(&str, &[&str])] = &[
     ("zset-max-listpack-entries", &["2", "128"]),
     ("list-max-listpack-size", &["2", "-2"]),
     ("sync-promote-newest-copy", &["no", "no", "no", "yes"]),
+    ("replica-priority", &["100", "0"]),
+    ("replica-announced", &["yes", "no"]),
 ];
 
 #[derive(Clone, Copy, Debug)]
