@@ -1,15 +1,15 @@
 //! The Sentinel clients of common libraries follow a failover.
 
 use std::io::{BufRead, BufReader};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
 use redis::sentinel::{SentinelClient, SentinelServerType};
 
-use super::Deployment;
+use super::{Deployment, MASTER_ADDRESS, REPLICAS};
 use crate::harness::cluster::{AGREEMENT_TIMEOUT, wait_long};
 use crate::harness::javascript::javascript;
-use crate::harness::python;
+use crate::harness::{output_text, python, run, skip, text_of, tool};
 
 /// A client process that is killed on drop.
 pub(super) struct Script(pub(super) Child);
@@ -19,6 +19,11 @@ impl Drop for Script {
         let _ = self.0.kill();
         let _ = self.0.wait();
     }
+}
+
+fn script(name: &str) -> PathBuf {
+    let scripts = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/clients/sentinel");
+    scripts.join(name)
 }
 
 /// Runs a script of `tests/clients/sentinel`, which prints the port of the primary before and after
@@ -39,9 +44,8 @@ fn expect_script_to_follow_failover(mut command: Command) {
 #[test]
 fn redis_py_follows_a_failover() {
     if let Some(python) = python("redis") {
-        let scripts = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/clients");
         let mut command = Command::new(python);
-        command.arg(scripts.join("sentinel/redis_py.py"));
+        command.arg(script("redis_py.py"));
         expect_script_to_follow_failover(command);
     }
 }
@@ -89,4 +93,93 @@ fn redis_crate_follows_a_failover() {
     let promoted = deployment.fail_over();
     assert_eq!(wait_long("a write", &mut increment), 2);
     assert_eq!(promoted.text(&["GET", "n"]), "2");
+}
+
+/// Returns the command that runs the Predis script in `mode`. Old versions of Predis ignore
+/// `master-link-status`.
+fn predis(mode: &str) -> Option<Command> {
+    let php = tool("php")?;
+    let probe = "require 'Predis/autoload.php'; exit(+version_compare(Predis\\Client::VERSION, '2.4', '<'));";
+    if !run(&php, &["-r", probe]).status.success() {
+        skip("Predis 2.4");
+        return None;
+    }
+    let mut command = Command::new(php);
+    command.arg(script("predis.php")).arg(mode);
+    Some(command)
+}
+
+#[test]
+fn predis_follows_a_failover() {
+    if let Some(command) = predis("follow") {
+        expect_script_to_follow_failover(command);
+    }
+}
+
+#[test]
+fn predis_does_not_read_from_a_replica_without_data() {
+    let Some(mut command) = predis("read") else {
+        return;
+    };
+    let mut deployment = Deployment::start();
+    deployment.nodes[0].ok(&["SET", "k", "v"]);
+    deployment.nodes[1]
+        .client()
+        .wait_for_reply(&["GET", "k"], "v");
+    deployment.nodes[0].ok(&["CONFIG", "SET", "repl-diskless-sync-delay", "1000"]);
+    deployment.nodes[2].kill();
+    deployment.restart_empty(2);
+    deployment.sentinel(0).wait_until(&REPLICAS, |reply| {
+        reply.contains("master-link-status err") && reply.matches("flags slave ").count() == 2
+    });
+    assert_eq!(deployment.nodes[2].text(&["GET", "k"]), "(nil)");
+    command.args(deployment.sentinel_ports().take(1).map(|it| it.to_string()));
+    assert_eq!(output_text(&command.output().unwrap()), "v\n".repeat(20));
+}
+
+#[test]
+#[ignore = "needs Go, and downloads rueidis from the Go module proxy"]
+fn rueidis_follows_a_failover() {
+    let (go, module) = (tool("go").unwrap(), tempfile::tempdir().unwrap());
+    std::fs::copy(script("rueidis.go"), module.path().join("main.go")).unwrap();
+    for args in ["mod init follower", "get github.com/redis/rueidis", "build"] {
+        let mut command = Command::new(&go);
+        command.args(args.split(' ')).current_dir(module.path());
+        let output = command.output().unwrap();
+        assert!(output.status.success(), "{}", output_text(&output));
+    }
+    expect_script_to_follow_failover(Command::new(module.path().join("follower")));
+}
+
+/// Replays what rueidis sends to a Sentinel. That client fails if any of these commands does, and
+/// chooses among all replicas that lack the field `s-down-time`.
+#[test]
+fn handshake_and_replica_selection_of_rueidis_work_after_a_failover() {
+    let mut deployment = Deployment::start();
+    let primary = deployment.fail_over().port;
+    let mut sentinel = deployment.sentinel(1);
+    sentinel.wait_for_reply(&MASTER_ADDRESS, &format!("127.0.0.1 {primary}"));
+    for command in [
+        "HELLO 3",
+        "CLIENT TRACKING ON OPTIN",
+        "CLIENT NO-EVICT ON",
+        "CLIENT SETINFO LIB-NAME rueidis",
+        "UNSUBSCRIBE +switch-master",
+        "SUBSCRIBE +switch-master",
+        "SENTINEL SENTINELS mymaster",
+    ] {
+        let reply = sentinel.ask(&Vec::from_iter(command.split(' ')));
+        assert_eq!(reply.as_error(), None, "{command}");
+    }
+    let replicas = sentinel.ask(&REPLICAS);
+    let eligible = replicas.as_items().unwrap().iter().filter_map(|replica| {
+        let field = |name| replica.as_pairs().unwrap().find(|it| text_of(it.0) == name);
+        field("port").filter(|_| field("s-down-time").is_none())
+    });
+    let survivors = deployment.nodes[1..].iter().map(|it| it.port);
+    let expected = survivors
+        .filter(|it| *it != primary)
+        .map(|it| it.to_string());
+    assert_eq!(replicas.as_items().unwrap().len(), 2);
+    assert!(eligible.map(|it| text_of(it.1)).eq(expected));
 }

@@ -1,6 +1,7 @@
 //! The Sentinel interface of a cluster with one shard, with real clients and a real Sentinel.
 
 mod clients;
+mod differential;
 mod haproxy;
 mod replies;
 mod tools;
@@ -14,6 +15,7 @@ use crate::import::follower::Follower;
 use crate::tls::Authority;
 
 const MASTER_ADDRESS: [&str; 3] = ["SENTINEL", "GET-MASTER-ADDR-BY-NAME", "mymaster"];
+const REPLICAS: [&str; 3] = ["SENTINEL", "REPLICAS", "mymaster"];
 
 /// Starts a node whose Sentinel port is one above its data port.
 fn start_node(more: &[&str]) -> Node {
@@ -57,6 +59,7 @@ impl Deployment {
             deployment
                 .sentinel(index)
                 .wait_for_text(&["SENTINEL", "MASTERS"], &expected);
+            deployment.wait_for_links(index, replicas);
         }
         deployment
     }
@@ -67,6 +70,19 @@ impl Deployment {
 
     fn sentinel(&self, index: usize) -> Client {
         Client::try_connect(self.nodes[index].port + 1).unwrap()
+    }
+
+    /// Restarts a node that was killed, without its data.
+    fn restart_empty(&mut self, index: usize) {
+        let _ = std::fs::remove_file(self.nodes[index].file("dump.rdb"));
+        self.nodes[index].restart();
+    }
+
+    /// Waits until a Sentinel port reports `count` replicas with a working link.
+    fn wait_for_links(&self, index: usize, count: usize) {
+        self.sentinel(index).wait_until(&REPLICAS, |reply| {
+            reply.matches("master-link-status ok").count() == count
+        });
     }
 
     /// Kills the primary, and returns the replica that the voters promote.
@@ -90,11 +106,38 @@ fn arbiter_announces_the_replica_after_the_primary_is_killed() {
     let mut arbiter = deployment.sentinel(2);
     arbiter.wait_for_reply(&MASTER_ADDRESS, &format!("127.0.0.1 {new}"));
     assert_contains!(deployment.nodes[2].text(&["SELECT", "1"]), "-ERR");
+    assert_contains!(arbiter.text(&REPLICAS), &format!("port {old} "));
     deployment.nodes[0].restart();
-    arbiter.wait_for_text(
-        &["SENTINEL", "REPLICAS", "mymaster"],
-        &format!("port {old} "),
-    );
+    deployment.wait_for_links(2, 1);
+    arbiter.ok(&["SENTINEL", "FAILOVER", "mymaster"]);
+    arbiter.wait_for_reply(&MASTER_ADDRESS, &format!("127.0.0.1 {old}"));
+}
+
+#[test]
+fn sentinel_aclfile_is_loaded_at_startup_saved_and_reloaded() {
+    let home = tempfile::tempdir().unwrap();
+    let path = home.path().join("sentinel.acl");
+    std::fs::write(&path, "user default off\nuser admin on >root +@all\n").unwrap();
+    let node = start_node(&[&format!("sentinel-aclfile {}", path.display())]);
+    let mut admin = Client::try_connect(node.port + 1).unwrap();
+    assert_contains!(admin.text(&["PING"]), "-NOAUTH");
+    admin.ok(&["AUTH", "admin", "root"]);
+    admin.ok(&["ACL", "SETUSER", "app", "on", ">secret", "+sentinel|myid"]);
+    admin.ok(&["ACL", "SAVE"]);
+    assert_eq!(admin.text(&["ACL", "DELUSER", "app"]), "1");
+    admin.ok(&["ACL", "LOAD"]);
+    admin.ok(&["AUTH", "app", "secret"]);
+    assert_eq!(admin.text(&["SENTINEL", "MYID"]).len(), 40);
+    assert_eq!(node.text(&["ACL", "USERS"]), "default");
+}
+
+#[test]
+fn sentinel_aclfile_with_sentinel_requirepass_prevents_startup() {
+    let options = "--port 0 --cluster-enabled yes --sentinel-port 1 --sentinel-aclfile a \
+                   --sentinel-requirepass b";
+    let output = run(&shoal(), &Vec::from_iter(options.split(' ')));
+    assert!(!output.status.success());
+    assert_contains!(output_text(&output), "cannot be combined");
 }
 
 #[test]

@@ -18,21 +18,49 @@ fn instances(reply: &Frame) -> BTreeMap<String, BTreeMap<String, String>> {
     reply.as_items().unwrap().iter().map(instance).collect()
 }
 
-/// Checks that `theirs` has each instance and field of `ours`, with the same value.
-fn assert_subset(ours: &mut Client, theirs: &mut Client, args: &[&str]) {
-    // The run ID is the node ID, and the real Sentinel runs alone.
-    let differing = ["runid", "num-other-sentinels"];
-    let (ours, theirs) = (instances(&ours.ask(args)), instances(&theirs.ask(args)));
-    assert!(ours.keys().eq(theirs.keys()), "{ours:?} {theirs:?}");
-    for (name, fields) in ours {
-        for (field, value) in fields {
-            let expected = &theirs[&name][&field];
-            assert!(
-                value == *expected || differing.contains(&&*field),
-                "{field}: {value}"
-            );
+/// Checks that both replies give the same names and addresses.
+fn assert_same_addresses(ours: &mut Client, theirs: &mut Client, args: &[&str]) {
+    let addresses = |client: &mut Client| {
+        let mut all = instances(&client.ask(args));
+        for fields in all.values_mut() {
+            fields
+                .retain(|name, _| ["ip", "port", "master-host", "master-port"].contains(&&**name));
         }
-    }
+        all
+    };
+    assert_eq!(addresses(ours), addresses(theirs));
+}
+
+/// Returns the sorted elements of a reply, as text.
+fn sorted(items: &Frame) -> Vec<String> {
+    let mut texts = Vec::from_iter(items.as_items().unwrap().iter().map(text_of));
+    texts.sort();
+    texts
+}
+
+/// Checks that both have the same commands, and that `SENTINEL` has the same metadata.
+fn assert_same_commands(ours: &mut Client, theirs: &mut Client) {
+    let mut names = sorted(&ours.ask(&["COMMAND", "LIST"]));
+    names.retain(|name| name != "quit");
+    assert_eq!(names, sorted(&theirs.ask(&["COMMAND", "LIST"])));
+    let subcommands = |client: &mut Client| {
+        let reply = client.ask(&["COMMAND", "INFO", "sentinel"]);
+        sorted(&reply.as_items().unwrap()[0].as_items().unwrap()[9])
+    };
+    assert_eq!(subcommands(ours), subcommands(theirs));
+    let dangerous = ["ACL", "CAT", "dangerous"];
+    assert_eq!(
+        sorted(&ours.ask(&dangerous)),
+        sorted(&theirs.ask(&dangerous))
+    );
+}
+
+/// Returns the section headers of `INFO`, and the field names of its Sentinel section.
+fn info_layout(client: &mut Client) -> Vec<String> {
+    let info = client.text(&["INFO"]);
+    let names = info.lines().filter_map(|line| line.split(':').next());
+    let kept = names.filter(|name| name.starts_with('#') || name.starts_with("sentinel_"));
+    kept.map(str::to_owned).collect()
 }
 
 #[test]
@@ -49,19 +77,43 @@ fn replies_match_a_real_sentinel_that_monitors_the_same_nodes() {
     theirs.wait_until(&["SENTINEL", "REPLICAS", "mymaster"], |reply| {
         reply.matches("master-link-status ok").count() == 2
     });
+    assert_same_commands(&mut ours, &mut theirs);
+    assert_eq!(info_layout(&mut ours), info_layout(&mut theirs));
     for protocol in ["2", "3"] {
         for client in [&mut ours, &mut theirs] {
             let hello = client.ask(&["HELLO", protocol]);
             let fields = hello.as_pairs().unwrap().map(|(name, _)| text_of(name));
             assert!(fields.eq(["server", "version", "proto", "id", "mode", "modules"]));
         }
-        assert_subset(&mut ours, &mut theirs, &["SENTINEL", "MASTERS"]);
-        assert_subset(&mut ours, &mut theirs, &["SENTINEL", "SLAVES", "mymaster"]);
+        assert_same_addresses(&mut ours, &mut theirs, &["SENTINEL", "MASTERS"]);
+        assert_same_addresses(&mut ours, &mut theirs, &["SENTINEL", "SLAVES", "mymaster"]);
         for args in [
             &MASTER_ADDRESS[..],
             &["SENTINEL", "GET-MASTER-ADDR-BY-NAME", "other"],
             &["SENTINEL", "MASTER", "other"],
             &["SENTINEL", "FAILOVER", "other"],
+            &["SENTINEL", "FAILOVER", "mymaster", "foo"],
+            &["SENTINEL", "CONFIG", "GET", "*"],
+            &["SENTINEL", "CONFIG", "GET", "Announce-*"],
+            &["SENTINEL", "FLUSHCONFIG"],
+            &[
+                "SENTINEL",
+                "IS-MASTER-DOWN-BY-ADDR",
+                "127.0.0.1",
+                "1",
+                "0",
+                "*",
+            ],
+            &[
+                "SENTINEL",
+                "IS-MASTER-DOWN-BY-ADDR",
+                "127.0.0.1",
+                "x",
+                "0",
+                "*",
+            ],
+            &["SENTINEL", "PENDING-SCRIPTS"],
+            &["SENTINEL", "RESET", "other*"],
             &["SENTINEL", "MASTER"],
             &["SENTINEL", "FOO"],
             &["SENTINEL"],
@@ -70,7 +122,23 @@ fn replies_match_a_real_sentinel_that_monitors_the_same_nodes() {
             &["AUTH", "secret"],
             &["CLIENT", "SETNAME", "app"],
             &["CLIENT", "GETNAME"],
+            &["CLIENT", "NO-EVICT", "ON"],
+            &["CLIENT", "NO-TOUCH", "ON"],
+            &["CLIENT", "TRACKING", "ON", "OPTIN"],
+            &["CLIENT", "CACHING", "YES"],
+            &["CLIENT", "TRACKINGINFO"],
+            &["CLIENT", "GETREDIR"],
+            &["CLIENT", "TRACKING", "OFF"],
+            &["CLIENT", "UNBLOCK", "1"],
             &["CLIENT"],
+            &["COMMAND", "INFO", "get"],
+            &["COMMAND", "DOCS", "get"],
+            &["COMMAND", "GETKEYS", "GET", "a"],
+            &["COMMAND", "GETKEYS", "PING", "a"],
+            &["ACL", "WHOAMI"],
+            &["ACL", "USERS"],
+            &["ACL", "CAT", "keyspace"],
+            &["ACL", "DRYRUN", "default", "GET", "a"],
             &["GET", "a"],
             &["SELECT", "0"],
             &["SUBSCRIBE", "+sdown"],
