@@ -157,7 +157,6 @@ pub struct Replica {
     announce_fallback: bool,
     announce_coordinated_failover: bool,
     announce_no_failover: bool,
-    announce_invalid_port: bool,
     /// When the next ACK or keepalive newline is due.
     next_heartbeat: Instant,
     out: VecDeque<Bytes>,
@@ -206,7 +205,6 @@ impl Replica {
             announce_fallback: false,
             announce_coordinated_failover: false,
             announce_no_failover: false,
-            announce_invalid_port: false,
             next_heartbeat: now.instant,
             out: VecDeque::new(),
             events: VecDeque::new(),

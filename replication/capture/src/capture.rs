@@ -63,9 +63,6 @@ impl Capture {
         link.handshake_timeout = config.timeout;
         let history = position.map(|Position { replid, offset, .. }| History { replid, offset });
         let mut replica = Replica::new(link, history, at(now));
-        if config.hide_from_sentinels {
-            replica.announce_invalid_port();
-        }
         replica.select_db(position.map_or(0, |position| position.db));
         replica.handle_connected(at(now));
         Self {
@@ -247,10 +244,6 @@ pub struct Config {
     /// [`shoal_rdb::Value::ExtendedStream`]. Has no effect without [`Self::keep_encoding`].
     /// Defaults to `false`, which [converts](shoal_rdb::ExtendedStream::into_plain) such a stream.
     pub keep_extended_streams: bool,
-    /// Whether the capture announces the invalid port 65536 instead of 0. A Sentinel registers a
-    /// replica with port 0 until `SENTINEL RESET`, but ignores this one. Defaults to `false`,
-    /// because other programs that read the server's `INFO` or `ROLE` may reject the port.
-    pub hide_from_sentinels: bool,
 }
 
 impl Default for Config {
@@ -261,7 +254,6 @@ impl Default for Config {
             change_len_max: 1 << 30,
             keep_encoding: false,
             keep_extended_streams: false,
-            hide_from_sentinels: false,
         }
     }
 }

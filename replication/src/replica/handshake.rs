@@ -70,12 +70,6 @@ impl Replica {
         self.announce_no_failover = is_on;
     }
 
-    /// Makes subsequent handshakes announce the port 65536, which a Sentinel does not register.
-    #[doc(hidden)]
-    pub const fn announce_invalid_port(&mut self) {
-        self.announce_invalid_port = true;
-    }
-
     /// Returns the expected primary while the handshake waits for [`Replica::confirm_primary`].
     #[must_use]
     pub const fn unconfirmed_primary(&self) -> Option<NodeId> {
@@ -164,10 +158,7 @@ impl Replica {
             awaited.push_back(Reply::Auth);
         }
         let mut port = itoa::Buffer::new();
-        let port = match self.announce_invalid_port {
-            true => b"65536",
-            false => port.format(self.config.listening_port).as_bytes(),
-        };
+        let port = port.format(self.config.listening_port).as_bytes();
         write_command(&mut out, &[b"REPLCONF", b"listening-port", port]);
         awaited.push_back(Reply::Replconf);
         if let Some(ip) = &self.config.announce_ip {

@@ -5,7 +5,7 @@ use std::path::Path;
 use super::follower::{Follower, WITHIN_SLOTS, Writer, assert_identical};
 use super::{Cluster, import, succeeded};
 use crate::harness::cluster::wait_long;
-use crate::harness::peers::{peers, valkey};
+use crate::harness::peers::valkey;
 use crate::harness::{Server, output_text};
 
 const OPTIONS: [&str; 4] = ["--save", "", "--repl-diskless-sync-delay", "0"];
@@ -184,33 +184,23 @@ fn start_informed_sentinel(program: &Path, primary: &Server) -> Server {
 }
 
 #[test]
-fn sentinels_do_not_register_the_import_as_a_replica() {
-    for peer in peers() {
-        let primary = Server::start_program(&peer.program, &OPTIONS);
-        let first = start_informed_sentinel(&peer.program, &primary);
-        let (mut client, target) = (primary.client(), Cluster::start());
-        client.wait_for_text(&["PUBSUB", "NUMSUB", "__sentinel__:hello"], " 1");
-        for source in [first.port, primary.port] {
-            let mut follower = Follower::start(source, target.0[0].port, &[]);
-            follower.wait_until_ready();
-            // A new Sentinel reads `INFO` at once, and the first one only every 10 seconds.
-            let second = start_informed_sentinel(&peer.program, &primary);
-            assert_contains!(second.client().text(&MASTER), "num-slaves 0");
-            let output = follower.cut_over();
-            assert!(!output.contains("SENTINEL RESET"), "{output}");
-            assert_eq!(
-                output.contains("name a Sentinel"),
-                source == primary.port,
-                "{output}"
-            );
-        }
-    }
+fn import_from_a_monitored_primary_warns_about_its_sentinels() {
+    let Some(valkey) = valkey() else { return };
+    let (primary, target) = (Server::start_program(valkey, &OPTIONS), Cluster::start());
+    let _sentinel = start_informed_sentinel(valkey, &primary);
+    let mut client = primary.client();
+    client.wait_for_text(&["PUBSUB", "NUMSUB", "__sentinel__:hello"], " 1");
+    let mut follower = Follower::start(primary.port, target.0[0].port, &[]);
+    follower.wait_until_ready();
+    let output = follower.cut_over();
+    assert_contains!(output, "name a Sentinel");
+    assert_contains!(output, "until SENTINEL RESET");
 }
 
 #[test]
 fn import_that_a_sentinel_registers_prints_the_reset_command() {
     let Some(valkey) = valkey() else { return };
-    let (primary, target) = (Server::start(&OPTIONS), Cluster::start());
+    let (primary, target) = (Server::start_program(valkey, &OPTIONS), Cluster::start());
     let sentinel = start_informed_sentinel(valkey, &primary);
     let mut follower = Follower::start(sentinel.port, target.0[0].port, &[]);
     follower.wait_until_ready();

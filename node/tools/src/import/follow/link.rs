@@ -42,12 +42,11 @@ pub(super) struct Link {
 }
 
 impl Link {
-    pub(super) fn start(access: Access, primary: Address, has_sentinels: bool) -> Self {
+    pub(super) fn start(access: Access, primary: Address) -> Self {
         let (sender, receiver) = mpsc::channel(READS_MAX);
         let (primary, address) = watch::channel(primary);
         let task = Task {
             access,
-            has_sentinels,
             sender,
             position: None,
             down_since: Some(Instant::now()),
@@ -97,8 +96,6 @@ impl Drop for Link {
 
 struct Task {
     access: Access,
-    /// Whether Sentinels monitor the source.
-    has_sentinels: bool,
     sender: mpsc::Sender<Vec<Event>>,
     /// The position after the last event that was sent.
     position: Option<Position>,
@@ -153,7 +150,6 @@ impl Task {
         let mut config = Config::default();
         config.keep_encoding = true;
         config.keep_extended_streams = true;
-        config.hide_from_sentinels = self.has_sentinels;
         let mut capture = Capture::new(config, self.position, clock.instant());
         let io_error = |error: std::io::Error| Closed::Temporary(error_text(&error));
         let mut buffer = vec![0; READ_LEN];

@@ -93,11 +93,10 @@ pub(super) async fn run(
         Seed::Node(address) => (address, None),
         Seed::Sentinels(sentinels) => (servers.first_node(), Some(Sentinels::clone(sentinels))),
     };
-    let has_sentinels = sentinels.is_some() || is_monitored(access, seed).await;
-    if has_sentinels && sentinels.is_none() {
+    if sentinels.is_none() && is_monitored(access, seed).await {
         console.warn(&format!(
             "Sentinels monitor the source {seed}. To follow their failovers, name a Sentinel as \
-             the source"
+             the source. They list the import as a replica with port 0 until SENTINEL RESET"
         ));
     }
     let mut follower = Follower {
@@ -114,7 +113,6 @@ pub(super) async fn run(
         source: access.clone(),
         slot_maps: SlotMapReader::new(access.clone(), seed.clone()),
         sentinels,
-        has_sentinels,
         target: target.access().clone(),
         target_nodes: vec![options.target.address.clone()],
         configured: Vec::new(),
@@ -204,8 +202,6 @@ struct Follower<'a> {
     slot_maps: SlotMapReader,
     /// Present if the source was named by a Sentinel.
     sentinels: Option<Sentinels>,
-    /// Whether Sentinels monitor the source, even if it was named directly.
-    has_sentinels: bool,
     target: Access,
     /// The known nodes of the target, starting with the one to connect to. Never empty.
     target_nodes: Vec<Address>,

@@ -62,8 +62,7 @@ impl<'a, 'b> Session<'a, 'b> {
             shards.push((source.first_node().clone(), SlotSet::full()));
         }
         let (access, scope, clock) = (&follower.source, follower.scope, Clock::start());
-        let has_sentinels = follower.has_sentinels;
-        let start = |(primary, slots)| Shard::start(access, primary, slots, scope, has_sentinels);
+        let start = |(primary, slots)| Shard::start(access, primary, slots, scope);
         let quiet_period = Duration::from_millis(follower.options.follow.quiet_period.into());
         Self {
             shards: shards.into_iter().map(start).collect(),

@@ -43,15 +43,9 @@ pub(super) struct Shard {
 }
 
 impl Shard {
-    pub(super) fn start(
-        access: &Access,
-        primary: Address,
-        slots: SlotSet,
-        scope: Scope,
-        has_sentinels: bool,
-    ) -> Self {
+    pub(super) fn start(access: &Access, primary: Address, slots: SlotSet, scope: Scope) -> Self {
         Self {
-            link: Link::start(access.clone(), primary.clone(), has_sentinels),
+            link: Link::start(access.clone(), primary.clone()),
             replay: Replay::new(slots, scope),
             sampler: Sampler::new(access.clone(), primary),
             source_offset: 0,

@@ -111,7 +111,7 @@ impl Sentinels {
     }
 
     /// Returns the commands that remove an import from the Sentinels that list it as a replica, if
-    /// there are any. A Shoal primary and earlier releases of this tool show it with port 0.
+    /// there are any. An import has the port 0.
     pub(super) async fn reset_advice(&self) -> Option<String> {
         let (mut commands, name) = (String::new(), shell_word(&self.name));
         let tls = if self.access.has_tls() { " --tls" } else { "" };
