@@ -14,6 +14,8 @@ pub(crate) struct Session {
     /// How many times the node had started when the session was opened. A different count means
     /// that the node has restarted.
     start: u64,
+    /// Whether the next reply is that to `CLIENT CAPA cluster`, which `sentinel-port` requires.
+    awaits_greeting: bool,
     input: BytesMut,
     decoder: Decoder,
 }
@@ -22,12 +24,16 @@ impl Session {
     /// Connects and sends the commands. Returns `None` if the node is down.
     pub(crate) fn open(world: &mut World, host: HostId, commands: &[&[&str]]) -> Option<Self> {
         let connection = world.connect(host)?;
-        let pipeline = commands.iter().flat_map(|words| encode(words));
+        let hides_cluster = world.data(host)?.config().sentinel_port() != 0;
+        let greeting = hides_cluster.then_some(&["CLIENT", "CAPA", "cluster"][..]);
+        let pipeline = greeting.iter().chain(commands);
+        let pipeline = pipeline.flat_map(|words| encode(words));
         world.send(connection, &pipeline.collect::<Vec<u8>>());
         Some(Self {
             host,
             connection,
             start: starts_of(world, host)?,
+            awaits_greeting: hides_cluster,
             input: BytesMut::new(),
             decoder: Decoder::new(Limits::default()),
         })
@@ -36,6 +42,10 @@ impl Session {
     pub(crate) fn poll_reply(&mut self, world: &mut World) -> Option<Frame> {
         if self.is_alive(world) {
             self.input.extend(world.receive(self.connection));
+        }
+        if self.awaits_greeting {
+            self.decoder.decode(&mut self.input).ok()??;
+            self.awaits_greeting = false;
         }
         self.decoder.decode(&mut self.input).ok()?
     }

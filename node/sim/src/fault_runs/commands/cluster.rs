@@ -71,6 +71,12 @@ impl Cluster {
         if let Some(arbiter) = topology.arbiter() {
             world.append_conf(arbiter, "cluster-arbiter yes\n");
         }
+        if self.setup.has_sentinel_port {
+            // The priority 0 would leave some runs without a replica to promote.
+            for host in world.hosts() {
+                world.append_conf(host, &format!("replica-priority {}\n", 100 - host.0));
+            }
+        }
         world.start_with_spare_shards(topology.shards, topology.arbiter().is_some().into())?;
         world.run_until(TIMEOUT, World::is_fully_healthy)?;
         if self.setup.has_voters {

@@ -62,7 +62,6 @@ const OPTIONS: &[(&str, &[&str])] = &[
     ("zset-max-listpack-entries", &["2", "128"]),
     ("list-max-listpack-size", &["2", "-2"]),
     ("sync-promote-newest-copy", &["no", "no", "no", "yes"]),
-    ("replica-priority", &["100", "0"]),
     ("replica-announced", &["yes", "no"]),
 ];
 
@@ -100,6 +99,8 @@ pub(super) struct Setup {
     pub(super) topology: Topology,
     pub(super) is_synchronous: bool,
     pub(super) has_voters: bool,
+    /// Whether the clients see standalone servers.
+    pub(super) has_sentinel_port: bool,
     pub(super) has_aof: bool,
     pub(super) has_save_points: bool,
     pub(super) databases: u32,
@@ -138,6 +139,10 @@ impl Setup {
         for &(name, values) in OPTIONS {
             conf.extend([name, " ", values_draw.pick(values), "\n"]);
         }
+        let has_sentinel_port = topology.shards == 1 && values_seed.is_multiple_of(3);
+        if has_sentinel_port {
+            conf += &format!("sentinel-port 26379\ndatabases {databases}\n");
+        }
         if has_ballast {
             conf.push_str("rdb-key-save-delay 8000\nkey-load-delay 1000\n");
         } else if !has_aof && values_seed.is_multiple_of(2) {
@@ -149,6 +154,7 @@ impl Setup {
             is_synchronous,
             // Without voters, a failover needs a majority of three primaries.
             has_voters: is_synchronous || topology.shards < 3,
+            has_sentinel_port,
             has_aof,
             has_save_points: save != "\"\"",
             databases,

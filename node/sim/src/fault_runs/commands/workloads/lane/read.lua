@@ -3,7 +3,7 @@
 local entries = {}
 local waits = ARGV[2] or 0
 local function pause()
-  for _ = 1, waits do redis.call('CLUSTER', 'INFO') end
+  for _ = 1, waits do redis.pcall('CLUSTER', 'INFO') end
   waits = 0
 end
 if ARGV[3] == 'first' then pause() end
