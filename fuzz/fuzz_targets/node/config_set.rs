@@ -10,7 +10,7 @@ use shoal_config::{Config, Flags, Host, SetContext};
 /// An option, selected by index, and its new value.
 #[derive(Arbitrary, Debug)]
 struct Pair<'a> {
-    option: u8,
+    option: u16,
     by_alias: bool,
     text: Text<'a>,
 }
@@ -24,7 +24,7 @@ enum Text<'a> {
     Memory(u32, Unit),
     Words(Vec<Word>),
     /// The default value of the option with this index.
-    Default(u8),
+    Default(u16),
     OwnDefault,
 }
 
@@ -102,7 +102,7 @@ impl Word {
     }
 }
 
-fn option(number: u8) -> &'static Definition {
+fn option(number: u16) -> &'static Definition {
     &options::all()[usize::from(number) % options::all().len()]
 }
 

@@ -10,7 +10,7 @@ use crate::load::Host;
 use crate::options::{self, Definition, Id, Key};
 use crate::set::{SetContext, Update};
 use crate::value::{Value, parse, show};
-use crate::{ShutdownFlags, get, load, rewrite, set, title};
+use crate::{Flags, ShutdownFlags, get, load, rewrite, set, title};
 
 /// The text that replaces a secret in `Debug` output.
 const REDACTED: &str = "(redacted)";
@@ -129,6 +129,15 @@ impl Config {
     #[must_use]
     pub fn has_default(&self, id: Id) -> bool {
         *self.raw(id) == default_value(id.definition())
+    }
+
+    /// Returns the warning to log if an unimplemented option has been set.
+    pub(crate) fn warning_if_ignored(&self, spec: &Definition) -> Option<String> {
+        let warns = !spec.is_implemented() && !spec.flags.contains(Flags::SILENT);
+        (warns && !self.has_default(spec.id)).then(|| {
+            let name = spec.name;
+            format!("The option '{name}' is accepted but has no effect in this version")
+        })
     }
 
     /// Returns the `user`, `rename-command` and `loadmodule` directives.

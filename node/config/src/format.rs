@@ -143,6 +143,14 @@ pub(crate) const MASTER_NAME: Format<String> = Format {
     ..text(Check::Any)
 };
 
+pub(crate) const RDMA_PORT_NUMBER: Format<u16> = Format {
+    validate: |value| match value.number() {
+        0 => Ok(()),
+        _ => Err("Shoal does not support RDMA"),
+    },
+    ..int(0, 0xffff)
+};
+
 /// Returns `reason` as an error unless a text value is empty or parses as `T`.
 fn check_syntax<T: FromStr>(value: &Value, reason: &'static str) -> Result<(), &'static str> {
     match value.string() {
@@ -205,6 +213,7 @@ pub(crate) const SYNC_MODES: Format<SyncMode> = keywords! {
     "yes" = 1 => SyncMode::Yes,
     "optin" = 2 => SyncMode::OptIn,
 };
+pub(crate) const CERTIFICATE_FIELDS: Format<&str> = keywords!("CN" = 1, "URI" = 2, "off" = 0);
 pub(crate) const CHANNEL_DEFAULTS: Format<&str> = keywords!("allchannels" = 1, "resetchannels" = 0);
 pub(crate) const CLIENT_AUTH_MODES: Format<TlsAuthClients> = keywords! {
     "no" = 0 => TlsAuthClients::No,
@@ -222,7 +231,8 @@ pub(crate) const ERROR_BEHAVIORS: Format<&str> = keywords! {
 };
 pub(crate) const EVICTION_POLICIES: Format<&str> = keywords! {
     "volatile-lru" = 0, "volatile-lfu" = 1, "volatile-random" = 2, "volatile-ttl" = 3,
-    "allkeys-lru" = 4, "allkeys-lfu" = 5, "allkeys-random" = 6, "noeviction" = 7,
+    "volatile-lrm" = 8, "allkeys-lru" = 4, "allkeys-lfu" = 5, "allkeys-random" = 6,
+    "allkeys-lrm" = 9, "noeviction" = 7,
 };
 /// The values of `syslog-facility`, which are read as the facility codes of RFC 3164.
 pub(crate) const FACILITIES: Format<u8> = keywords! {
@@ -240,7 +250,9 @@ pub(crate) const LOAD_MODES: Format<DisklessLoad> = keywords! {
     "on-empty-db" = 1 => DisklessLoad::OnEmptyDb,
     "swapdb" = 2 => DisklessLoad::SwapDb,
     "flush-before-load" = 3 => DisklessLoad::FlushBeforeLoad,
+    "flushdb" = 4 => DisklessLoad::FlushBeforeLoad,
 };
+pub(crate) const LOG_FORMATS: Format<&str> = keywords!("legacy" = 0, "logfmt" = 1, "json" = 2);
 pub(crate) const LOG_LEVELS: Format<LogLevel> = keywords! {
     "debug" = 0 => LogLevel::Debug,
     "verbose" = 1 => LogLevel::Verbose,
@@ -252,12 +264,15 @@ pub(crate) const LOG_LEVELS: Format<LogLevel> = keywords! {
 pub(crate) const OOM_MODES: Format<&str> =
     keywords!("no" = 0, "yes" = 1, "relative" = 1, "absolute" = 2);
 pub(crate) const SANITIZE_MODES: Format<&str> = keywords!("no" = 0, "yes" = 1, "clients" = 2);
+pub(crate) const SAVE_BEHAVIORS: Format<&str> = keywords!("sync" = 0, "best-effort" = 1);
 pub(crate) const SUPERVISORS: Format<Supervised> = keywords! {
     "upstart" = 3 => Supervised::Upstart,
     "systemd" = 2 => Supervised::Systemd,
     "auto" = 1 => Supervised::Auto,
     "no" = 0 => Supervised::No,
 };
+pub(crate) const TIMESTAMP_FORMATS: Format<&str> =
+    keywords!("legacy" = 0, "iso8601" = 1, "milliseconds" = 2);
 pub(crate) const VERSION_CHECKS: Format<&str> = keywords!("strict" = 0, "relaxed" = 1);
 
 const SHUTDOWN_BITS: Format<&str> = keywords! {

@@ -86,6 +86,12 @@ impl Flags {
     pub const UNIMPLEMENTED: Self = Self(64);
     /// The numeric option also accepts `auto`, which is stored as zero.
     pub const AUTO: Self = Self(256);
+    /// The option is [`Self::UNIMPLEMENTED`], but causes no warning, because it has no visible
+    /// effect.
+    pub(crate) const SILENT: Self = Self(512 | Self::UNIMPLEMENTED.0);
+    /// An invalid value in a configuration file is skipped with a warning. Earlier releases ignored
+    /// the option with any value, and their files must keep loading.
+    pub(crate) const LENIENT: Self = Self(1024);
 
     /// Returns whether all flags in `other` are set.
     #[must_use]

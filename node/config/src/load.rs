@@ -12,8 +12,9 @@ use shoal_slots::ClusterAuth;
 use crate::comment::ParsedLine;
 use crate::config::{Config, is_sensitive};
 use crate::error::{FatalError, NO_SENTINEL, lossy, truncate};
+use crate::kind::Flags;
 use crate::line::{split_args, trim};
-use crate::newer::{check_unsupported, translate};
+use crate::newer::translate;
 use crate::options::{self, Definition, Id};
 use crate::text::read_text;
 use crate::value::{Value, parse};
@@ -178,26 +179,26 @@ impl Loader<'_> {
         let Some((name, values)) = tokens.split_first() else {
             return Ok(Step::Done);
         };
-        match options::find(name) {
-            Some((spec, _)) => match translate(spec, values) {
-                Some((translated, warning)) => {
-                    self.warnings.push(warning);
-                    self.option(spec, &translated)
-                }
-                None => self.option(spec, values),
+        let Some((spec, _)) = options::find(name) else {
+            return self.directive(&name.to_ascii_lowercase(), &tokens, values);
+        };
+        let result = match translate(spec, &values.join(&b' ')) {
+            Some((value, warning)) => {
+                self.warnings.push(warning);
+                self.option(spec, &[value.into()])
             }
-            .map(|()| Step::Done),
-            None => {
-                let name = name.to_ascii_lowercase();
-                match check_unsupported(&name, values) {
-                    Some(warning) => {
-                        self.warnings.extend(warning?);
-                        Ok(Step::Done)
-                    }
-                    None => self.directive(&name, &tokens, values),
-                }
+            None => self.option(spec, values),
+        };
+        match result {
+            Err(reason) if spec.flags.contains(Flags::LENIENT) && !values.is_empty() => {
+                let line = redacted(&tokens, line);
+                self.warnings.push(format!(
+                    "Ignored the invalid configuration line '{line}': {reason}"
+                ));
             }
+            result => result?,
         }
+        Ok(Step::Done)
     }
 
     fn option(&mut self, spec: &Definition, values: &[Vec<u8>]) -> Result<(), String> {
@@ -376,16 +377,9 @@ impl Loader<'_> {
         }
         let hz = i128::from(self.config.hz()).clamp(HZ_BOUNDS.0, HZ_BOUNDS.1);
         self.config.put(Id::HZ, Value::Number(hz));
-        let unimplemented = options::all()
-            .iter()
-            .filter(|spec| !spec.is_implemented() && !self.config.has_default(spec.id));
-        let warnings = unimplemented.map(|spec| {
-            format!(
-                "The option '{}' is accepted but has no effect in this version",
-                spec.name
-            )
-        });
-        self.warnings.extend(warnings.collect::<Vec<_>>());
+        let specs = options::all().iter();
+        let ignored = specs.filter_map(|spec| self.config.warning_if_ignored(spec));
+        self.warnings.extend(ignored);
         Ok(())
     }
 }

@@ -2,11 +2,11 @@
 //! committed page is up to date.
 //!
 //! The generator is a unit test because it needs private data: the description of each option, and
-//! the list of options that only newer Redis and Valkey versions have.
+//! the names that newer Redis and Valkey versions use.
 
 use std::{env, fs};
 
-use crate::newer::{Handling, RENAMED, UNSUPPORTED};
+use crate::newer::RENAMED;
 use crate::number::show_memory;
 use crate::options::{self, Definition, Id};
 use crate::table::DOC_COMMENTS;
@@ -32,8 +32,7 @@ set options, and which ones to set first.
 
 [Options of Redis 7.2](#options-of-redis-72) ·
 [Options that Redis does not have](#options-that-redis-does-not-have) ·
-[Options that do nothing](#options-that-do-nothing) ·
-[Unsupported options of newer servers](#unsupported-options-of-newer-servers)
+[Options that do nothing](#options-that-do-nothing)
 ";
 
 #[test]
@@ -50,6 +49,7 @@ fn option_reference_page_matches_option_table() {
 
 fn page() -> String {
     let in_redis = |option: &Definition| REDIS_OPTIONS.lines().any(|name| name == option.name);
+    let is_silent = |option: &Definition| option.flags.contains(Flags::SILENT);
     [
         format!("# Option reference\n\n<!-- Generated from node/config/src by `{UPDATE}`. -->\n"),
         INTRODUCTION.into(),
@@ -60,11 +60,17 @@ fn page() -> String {
             .into(),
         option_table(|option| option.is_implemented() && !in_redis(option)),
         "## Options that do nothing\n\n\
-         Shoal accepts, stores and reports these options so that files written for redis-server \
-         load. It logs\na message when one of them has a non-default value.\n"
+         Shoal accepts, stores and reports these options so that files written for Redis and \
+         Valkey load.\n\n\
+         ### Ignored with a warning\n\n\
+         Shoal logs a warning when a file or `CONFIG SET` gives one of these options a non-default \
+         value.\n"
             .into(),
-        option_table(|option| !option.is_implemented()),
-        unsupported_options(),
+        option_table(|option| !option.is_implemented() && !is_silent(option)),
+        "### No visible effect\n\n\
+         These options tune internals that Shoal does not have, and cause no warning.\n"
+            .into(),
+        option_table(is_silent),
     ]
     .join("\n")
 }
@@ -165,29 +171,6 @@ fn description(option: &Definition) -> String {
         lines.push("*Hidden.*");
     }
     lines.join(" ").replace('|', "\\|")
-}
-
-fn unsupported_options() -> String {
-    let mut section = "## Unsupported options of newer servers\n\n\
-        A configuration file may contain these options of Redis 8 and Valkey 9, but they have no \
-        effect, and\n`CONFIG GET` and `CONFIG SET` do not recognize them.\n\n\
-        | Option | Accepted silently | Other values | Reason |\n| --- | --- | --- | --- |\n"
-        .to_owned();
-    let mut ignored = Vec::new();
-    for (name, handling) in UNSUPPORTED {
-        let (harmless, result, reason) = match *handling {
-            Handling::Ignore => {
-                ignored.push(*name);
-                continue;
-            }
-            Handling::Warn(harmless, reason) => (harmless, "Log a warning", reason),
-            Handling::Reject(harmless, reason) => (harmless, "Prevent startup", reason),
-        };
-        let harmless = code_list(harmless).replace("``", "Empty");
-        section += &format!("| `{name}` | {harmless} | {result} | {reason} |\n");
-    }
-    let ignored = code_list(&ignored).replace(", ", ",\n");
-    format!("{section}\nThese options are silently ignored with any value:\n\n{ignored}.\n")
 }
 
 fn code_list(items: &[&str]) -> String {

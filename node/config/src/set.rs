@@ -6,6 +6,7 @@ use crate::config::{Config, redact};
 use crate::error::{SetError, lossy};
 use crate::kind::Flags;
 use crate::load::HZ_BOUNDS;
+use crate::newer::translate;
 use crate::options::{self, Definition, Id};
 use crate::value::{Value, parse};
 
@@ -31,6 +32,8 @@ pub struct Update {
     pub name: &'static str,
     /// The previous value.
     pub old: Value,
+    /// A warning to log, because the option has no effect or another value was stored instead.
+    pub warning: Option<String>,
 }
 
 impl fmt::Debug for Update {
@@ -39,6 +42,7 @@ impl fmt::Debug for Update {
             .field("id", &self.id)
             .field("name", &self.name)
             .field("old", redact(self.name, &self.old))
+            .field("warning", &self.warning)
             .finish()
     }
 }
@@ -51,6 +55,11 @@ pub(crate) fn set(
     let assignments = resolve_options(pairs, context)?;
     let mut changes = Vec::new();
     for (spec, name, text) in assignments {
+        let (text, warning) = match translate(spec, text) {
+            Some((value, warning)) => (value.as_bytes(), Some(warning)),
+            None => (text, None),
+        };
+        let is_always_reported = spec.flags.contains(Flags::VOLATILE) || warning.is_some();
         let args: Vec<&[u8]> = match (spec.is_multi(), text) {
             (true, b"") => Vec::new(),
             (true, text) => text.split(|byte| *byte == b' ').collect(),
@@ -58,13 +67,14 @@ pub(crate) fn set(
         };
         let old = config.raw(spec.id).clone();
         match parse(spec, &args, Some(&old), true).map(|new| clamp(spec.id, new)) {
-            Ok(value) if value == old && !spec.flags.contains(Flags::VOLATILE) => {}
+            Ok(value) if value == old && !is_always_reported => {}
             Ok(value) => {
                 config.put(spec.id, value);
                 changes.push(Update {
                     id: spec.id,
                     name,
                     old,
+                    warning: warning.or_else(|| config.warning_if_ignored(spec)),
                 });
             }
             Err(reason) => {

@@ -2,7 +2,8 @@
 //!
 //! An entry is `(CONSTANT: type, name, alias, format, default, flags)`, optionally followed by
 //! `=> getter`. Entries are sorted by name. `UNIMPLEMENTED` marks an option that is stored but has
-//! no effect; remove the flag in the commit that implements the option.
+//! no effect, and logs a warning; remove the flag in the commit that implements the option. `SILENT`
+//! omits the warning, and is only for options whose effect no client or operator could miss.
 //!
 //! The first paragraph of an entry's doc comment is the option's description in the manual, which
 //! `reference.rs` generates. State what the option controls, and the unit of a plain number.
@@ -26,6 +27,8 @@ const DENY_LOADING: u16 = Flags::DENY_LOADING.0;
 const VOLATILE: u16 = Flags::VOLATILE.0;
 const AUTO: u16 = Flags::AUTO.0;
 const UNIMPLEMENTED: u16 = Flags::UNIMPLEMENTED.0;
+const SILENT: u16 = Flags::SILENT.0;
+const LENIENT: u16 = Flags::LENIENT.0;
 
 const INT_MIN: i128 = i32::MIN as i128;
 const INT_MAX: i128 = i32::MAX as i128;
@@ -127,6 +130,9 @@ options! {
     (ALWAYS_SHOW_LOGO: bool, "always-show-logo", "", BOOL, "no", IMMUTABLE) => always_show_logo,
     /// Whether AOF files that a rewrite has made obsolete are kept instead of deleted. For tests.
     (AOF_DISABLE_AUTO_GC: bool, "aof-disable-auto-gc", "", BOOL, "no", HIDDEN),
+    /// Has no effect. An AOF with a corrupt end prevents startup until `shoal check-aof --fix` has
+    /// repaired it.
+    (AOF_LOAD_CORRUPT_TAIL_MAX_SIZE: u64, "aof-load-corrupt-tail-max-size", "", int(0, LONG_MAX), "0", UNIMPLEMENTED | LENIENT),
     /// Whether an AOF that ends in the middle of a command is repaired at startup. With `no`,
     /// startup fails.
     (AOF_LOAD_TRUNCATED: bool, "aof-load-truncated", "", BOOL, "yes", MUTABLE),
@@ -147,6 +153,12 @@ options! {
     (APPENDFSYNC: AppendFsync, "appendfsync", "", FSYNC_POLICIES, "everysec", MUTABLE),
     /// Whether writes are appended to the AOF.
     (APPENDONLY: bool, "appendonly", "", BOOL, "no", DENY_LOADING) => appendonly,
+    /// Has no effect, because Shoal has no array type.
+    (ARRAY_SLICE_SIZE: u32, "array-slice-size", "", int(256, 65536), "4096", SILENT | LENIENT),
+    /// Has no effect, because Shoal has no array type.
+    (ARRAY_SPARSE_KMAX: u32, "array-sparse-kmax", "", int(0, 256), "10", SILENT | LENIENT),
+    /// Has no effect, because Shoal has no array type.
+    (ARRAY_SPARSE_KMIN: u32, "array-sparse-kmin", "", int(0, 256), "5", SILENT | LENIENT),
     /// Size that the AOF must reach before it is rewritten automatically.
     (AUTO_AOF_REWRITE_MIN_SIZE: u64, "auto-aof-rewrite-min-size", "", memory(0, LONG_MAX), "67108864", MUTABLE),
     /// Growth of the AOF since its last rewrite, in percent, that triggers a new rewrite. `0`
@@ -225,8 +237,14 @@ options! {
     (CLUSTER_AUTH_SECRET: Option<Vec<u8>>, "cluster-auth-secret", "", CREDENTIAL, "", SENSITIVE),
     /// Seconds during which a node removed with `CLUSTER FORGET` cannot rejoin. As in Valkey.
     (CLUSTER_BLACKLIST_TTL: Duration, "cluster-blacklist-ttl", "", seconds(0, INT_MAX), "60", MUTABLE) => cluster_blacklist_ttl,
+    /// Has no effect. A standalone server does not count the commands that a cluster would reject.
+    (CLUSTER_COMPATIBILITY_SAMPLE_RATIO: u32, "cluster-compatibility-sample-ratio", "", int(0, 100), "0", UNIMPLEMENTED | LENIENT),
     /// Path of the file in which the node stores its ID, its epochs and its view of the cluster.
     (CLUSTER_CONFIG_FILE: Option<String>, "cluster-config-file", "", TEXT_OR_NONE, "nodes.conf", IMMUTABLE),
+    /// Action when nodes.conf cannot be saved. With `sync`, the node exits. With `best-effort`, the
+    /// node retries, and stops serving while a vote, an epoch or another change that must be
+    /// durable is unsaved.
+    (CLUSTER_CONFIG_SAVE_BEHAVIOR: &str, "cluster-config-save-behavior", "", SAVE_BEHAVIORS, "sync", LENIENT),
     /// Number of databases in cluster mode, as in Valkey 9. Use the same number on every node. An
     /// empty database takes about 800 kB, and a node refuses to start if the databases do not fit
     /// in memory. With 1, `SELECT` and `MOVE` are refused as in Redis.
@@ -257,6 +275,8 @@ options! {
     /// Time limit in milliseconds for `CLUSTER FAILOVER`, as in Valkey. Raise the limit for slow
     /// links.
     (CLUSTER_MANUAL_FAILOVER_TIMEOUT: Duration, "cluster-manual-failover-timeout", "", millis(1, INT_MAX), "5000", MUTABLE) => cluster_manual_failover_timeout,
+    /// Has no effect. The number of gossip entries in a heartbeat cannot be configured.
+    (CLUSTER_MESSAGE_GOSSIP_PERC: u32, "cluster-message-gossip-perc", "", int(1, 100), "10", HIDDEN | UNIMPLEMENTED | LENIENT),
     /// Number of replicas that a primary must keep when one of its replicas moves to a primary
     /// without replicas.
     (CLUSTER_MIGRATION_BARRIER: u32, "cluster-migration-barrier", "", int(0, INT_MAX), "1", MUTABLE) => cluster_migration_barrier,
@@ -300,11 +320,22 @@ options! {
     /// Host names at which to find cluster members whose addresses have changed, such as
     /// `db1 db2:7000`.
     (CLUSTER_SEEDS: Vec<UnresolvedAddress>, "cluster-seeds", "", SEEDS, "", MULTI) => cluster_seeds,
+    /// Has no effect. The option applies to CLUSTER MIGRATION of Redis, which Shoal lacks. See
+    /// `slot-migration-max-failover-repl-bytes`.
+    (CLUSTER_SLOT_MIGRATION_HANDOFF_MAX_LAG_BYTES: u64, "cluster-slot-migration-handoff-max-lag-bytes", "", memory(0, LONG_MAX), "1048576", UNIMPLEMENTED | LENIENT),
     /// Maximum number of entries in `CLUSTER GETSLOTMIGRATIONS`, as in Valkey. The oldest finished
     /// migrations are dropped first. Running migrations are always listed.
     (CLUSTER_SLOT_MIGRATION_LOG_MAX_LEN: usize, "cluster-slot-migration-log-max-len", "", int(0, LONG_MAX), "1000", MUTABLE),
+    /// Has no effect. The option applies to CLUSTER MIGRATION of Redis, which Shoal lacks. See
+    /// `cluster-slot-migration-log-max-len`.
+    (CLUSTER_SLOT_MIGRATION_MAX_ARCHIVED_TASKS: u32, "cluster-slot-migration-max-archived-tasks", "", int(1, INT_MAX), "32", HIDDEN | UNIMPLEMENTED | LENIENT),
+    /// Has no effect. The option applies to CLUSTER MIGRATION of Redis, which Shoal lacks.
+    (CLUSTER_SLOT_MIGRATION_SYNC_BUFFER_DRAIN_TIMEOUT: Duration, "cluster-slot-migration-sync-buffer-drain-timeout", "", millis(0, LONG_MAX), "60000", HIDDEN | UNIMPLEMENTED | LENIENT),
+    /// Has no effect. The option applies to CLUSTER MIGRATION of Redis, which Shoal lacks.
+    (CLUSTER_SLOT_MIGRATION_WRITE_PAUSE_TIMEOUT: Duration, "cluster-slot-migration-write-pause-timeout", "", millis(0, LONG_MAX), "10000", UNIMPLEMENTED | LENIENT),
     /// Whether CPU time and network traffic are recorded per slot for `CLUSTER SLOT-STATS`, as in
-    /// Valkey. Adds a small cost to each command.
+    /// Valkey. Adds a small cost to each command. The values `cpu`, `net` and `mem` of Redis 8 are
+    /// stored as `yes`, with a warning.
     (CLUSTER_SLOT_STATS_ENABLED: bool, "cluster-slot-stats-enabled", "", BOOL, "no", MUTABLE),
     /// Number of commands with large replies that `COMMANDLOG` keeps. As in Valkey.
     (COMMANDLOG_LARGE_REPLY_MAX_LEN: usize, "commandlog-large-reply-max-len", "", int(0, LONG_MAX), "128", MUTABLE),
@@ -327,12 +358,19 @@ options! {
     (DATABASES: u32, "databases", "", int(1, INT_MAX), "16", IMMUTABLE),
     /// Name of the RDB snapshot file, inside `dir`.
     (DBFILENAME: String, "dbfilename", "", text(Check::FileName), "dump.rdb", PROTECTED) => dbfilename,
+    /// Has no effect. Valkey's test suite uses the option to label a server.
+    (DEBUG_CONTEXT: String, "debug-context", "", text(Check::Any), "", HIDDEN | SILENT | LENIENT),
     /// Working directory, in which the node stores its data files.
     (DIR: String, "dir", "", DIRECTORY, ".", PROTECTED | DENY_LOADING) => dir,
     /// Whether transparent huge pages are disabled for the process.
     (DISABLE_THP: bool, "disable-thp", "", BOOL, "yes", IMMUTABLE) => disable_thp,
+    /// Has no effect. A full resync uses one connection, and the primary buffers the writes that
+    /// arrive meanwhile.
+    (DUAL_CHANNEL_REPLICATION_ENABLED: bool, "dual-channel-replication-enabled", "", BOOL, "no", UNIMPLEMENTED | LENIENT),
     /// Has no effect. Idle clients cost no CPU time, so `hz` is never scaled.
     (DYNAMIC_HZ: bool, "dynamic-hz", "", BOOL, "yes", UNIMPLEMENTED),
+    /// Has no effect. The option enables internal checks of Valkey.
+    (ENABLE_DEBUG_ASSERT: bool, "enable-debug-assert", "", BOOL, "no", IMMUTABLE | HIDDEN | SILENT | LENIENT),
     /// Which clients may run `DEBUG`: none, all, or those on this machine.
     (ENABLE_DEBUG_COMMAND: Allowed, "enable-debug-command", "", ACCESS_LEVELS, "no", IMMUTABLE) => enable_debug_command,
     /// Which clients may run the `MODULE` subcommands that load and unload modules: none, all, or
@@ -345,6 +383,10 @@ options! {
     /// formatting of Redis 7.0, for clients that depend on those. `9.0` writes files and `DUMP`
     /// payloads for Valkey 9, and makes `LATENCY LATEST` reply in Valkey's format.
     (ENCODING_VERSION: &str, "encoding-version", "", ENCODING_VERSIONS, "7.2", MUTABLE),
+    /// Has no effect. Shoal activates I/O threads according to their load.
+    (EVENTS_PER_IO_THREAD: u32, "events-per-io-thread", "", int(0, INT_MAX), "2", HIDDEN | SILENT | LENIENT),
+    /// Has no effect, because Shoal always identifies itself as Redis.
+    (EXTENDED_REDIS_COMPATIBILITY: bool, "extended-redis-compatibility", "", BOOL, "no", SILENT | LENIENT),
     /// Maximum number of fields in a hash with the compact `listpack` encoding.
     (HASH_MAX_LISTPACK_ENTRIES: u64, "hash-max-listpack-entries", "hash-max-ziplist-entries", int(0, LONG_MAX), "512", MUTABLE) => hash_max_listpack_entries,
     /// Maximum size of a field or value in a hash with the compact `listpack` encoding.
@@ -353,6 +395,9 @@ options! {
     /// nodes with the same seed, so a scan can continue after a failover. Keep the seed secret,
     /// because it lets an attacker compute keys that collide. If empty, the seed is random.
     (HASH_SEED: Option<String>, "hash-seed", "", optional_text(Check::Any), "", IMMUTABLE),
+    /// Whether keys, values, arguments, client names and user names are replaced by `*redacted*` in
+    /// the server log. The default is `no` in Redis 8, and `yes` in Valkey.
+    (HIDE_USER_DATA_FROM_LOG: bool, "hide-user-data-from-log", "", BOOL, "no", LENIENT),
     /// Maximum size of a HyperLogLog in the sparse representation. A larger one is converted to the
     /// dense representation.
     (HLL_SPARSE_MAX_BYTES: usize, "hll-sparse-max-bytes", "", memory(0, LONG_MAX), "3000", MUTABLE),
@@ -390,6 +435,8 @@ options! {
     /// Artificial delay in microseconds per loaded key, for tests. A value of `-N` means one
     /// microsecond per N keys.
     (KEY_LOAD_DELAY: i64, "key-load-delay", "", int(INT_MIN, INT_MAX), "0", HIDDEN),
+    /// Has no effect. `INFO` has no histograms of the memory usage of keys.
+    (KEY_MEMORY_HISTOGRAMS: bool, "key-memory-histograms", "", BOOL, "no", UNIMPLEMENTED | LENIENT),
     /// Duration in milliseconds from which an event is recorded as a spike for the `LATENCY`
     /// command. `0` disables the latency monitor.
     (LATENCY_MONITOR_THRESHOLD: Option<u64>, "latency-monitor-threshold", "", int(0, LONG_MAX), "0", MUTABLE),
@@ -398,6 +445,9 @@ options! {
     (LATENCY_TRACKING: bool, "latency-tracking", "", BOOL, "yes", MUTABLE),
     /// Percentiles of command latency that `INFO latencystats` reports.
     (LATENCY_TRACKING_INFO_PERCENTILES: Vec<f64>, "latency-tracking-info-percentiles", "", PERCENTILES, "50 99 99.9", MULTI) => percentiles,
+    /// Has no effect. `SCAN` and `RANDOMKEY` treat expired keys alike inside and outside
+    /// transactions.
+    (LAZYEXPIRE_NESTED_ARBITRARY_KEYS: bool, "lazyexpire-nested-arbitrary-keys", "", BOOL, "yes", HIDDEN | UNIMPLEMENTED | LENIENT),
     /// Whether evictions are sent to replicas and the AOF as `UNLINK` instead of `DEL`. Large
     /// values are always freed in the background.
     (LAZYFREE_LAZY_EVICTION: bool, "lazyfree-lazy-eviction", "", BOOL, "no", MUTABLE),
@@ -409,10 +459,10 @@ options! {
     (LAZYFREE_LAZY_SERVER_DEL: bool, "lazyfree-lazy-server-del", "", BOOL, "no", MUTABLE),
     /// In Redis, makes `DEL` free values in the background. Shoal frees large values in the
     /// background with either setting.
-    (LAZYFREE_LAZY_USER_DEL: bool, "lazyfree-lazy-user-del", "", BOOL, "no", MUTABLE),
+    (LAZYFREE_LAZY_USER_DEL: bool, "lazyfree-lazy-user-del", "", BOOL, "no", SILENT),
     /// In Redis, makes `FLUSHALL` and `FLUSHDB` default to `ASYNC`. Shoal ignores the setting, and
     /// always frees large values in the background.
-    (LAZYFREE_LAZY_USER_FLUSH: bool, "lazyfree-lazy-user-flush", "", BOOL, "no", MUTABLE),
+    (LAZYFREE_LAZY_USER_FLUSH: bool, "lazyfree-lazy-user-flush", "", BOOL, "no", SILENT),
     /// Minutes without an access after which a key's LFU counter is decremented. `0` disables the
     /// decay.
     (LFU_DECAY_TIME: u32, "lfu-decay-time", "", int(0, INT_MAX), "1", MUTABLE),
@@ -428,15 +478,31 @@ options! {
     (LOADING_PROCESS_EVENTS_INTERVAL_BYTES: u64, "loading-process-events-interval-bytes", "", int(1024, INT_MAX), "2097152", HIDDEN),
     /// Has no effect, because `SORT … ALPHA` compares bytes.
     (LOCALE_COLLATE: String, "locale-collate", "", text(Check::Any), "", UNIMPLEMENTED),
+    /// Format of the lines in the server log. `legacy` is the format of Redis. As in Valkey.
+    (LOG_FORMAT: &str, "log-format", "", LOG_FORMATS, "legacy", LENIENT),
+    /// Format of the time in the server log: that of Redis, ISO 8601 with the UTC offset, or Unix
+    /// time in milliseconds. As in Valkey.
+    (LOG_TIMESTAMP_FORMAT: &str, "log-timestamp-format", "", TIMESTAMP_FORMATS, "legacy", LENIENT),
     /// Path of the server log. If empty, the log goes to standard output.
     (LOGFILE: Option<String>, "logfile", "", TEXT_OR_NONE, "", IMMUTABLE) => logfile,
     /// Minimum severity of the messages in the server log.
     (LOGLEVEL: LogLevel, "loglevel", "", LOG_LEVELS, "notice", MUTABLE) => loglevel,
+    /// Has no effect. Shoal chooses by itself how many pipelined commands it parses ahead.
+    (LOOKAHEAD: u32, "lookahead", "", int(1, INT_MAX), "16", SILENT | LENIENT),
+    /// Whether scripts and functions can call `getfenv` and `setfenv`. The default is `no` in Redis
+    /// 8 and Valkey. A change resets the local variables of function libraries.
+    (LUA_ENABLE_INSECURE_API: bool, "lua-enable-insecure-api", "lua-enable-deprecated-api", BOOL, "yes", PROTECTED | HIDDEN | LENIENT),
     /// Password with which a replica authenticates to its primary.
     (MASTERAUTH: Option<Vec<u8>>, "masterauth", "", CREDENTIAL, "", SENSITIVE) => masterauth,
     /// ACL user as which a replica authenticates to its primary. If empty, the `default` user is
     /// used.
     (MASTERUSER: Option<Vec<u8>>, "masteruser", "", CREDENTIAL, "", SENSITIVE) => masteruser,
+    /// Number of connections that a listener without TLS accepts before the connected clients are
+    /// served again. As in Redis 8 and Valkey.
+    (MAX_NEW_CONNECTIONS_PER_CYCLE: u32, "max-new-connections-per-cycle", "", int(1, 1000), "10", LENIENT),
+    /// Number of connections that a TLS listener accepts before the connected clients are served
+    /// again. As in Redis 8 and Valkey.
+    (MAX_NEW_TLS_CONNECTIONS_PER_CYCLE: u32, "max-new-tls-connections-per-cycle", "", int(1, 1000), "1", LENIENT),
     /// Maximum number of connected clients.
     (MAXCLIENTS: u32, "maxclients", "", int(1, UINT_MAX), "10000", MUTABLE) => maxclients,
     /// Limit on `used_memory`, above which `maxmemory-policy` applies. `0` means no limit.
@@ -451,7 +517,8 @@ options! {
     /// `maxmemory` sooner, at the cost of latency.
     (MAXMEMORY_EVICTION_TENACITY: u32, "maxmemory-eviction-tenacity", "", int(0, 100), "10", MUTABLE),
     /// Which keys are evicted when `maxmemory` is exceeded. The `volatile` policies evict only keys
-    /// with a TTL. `noeviction` instead rejects commands that need more memory.
+    /// with a TTL. The `lrm` policies evict the least recently modified keys, however often they are
+    /// read. `noeviction` instead rejects commands that need more memory.
     (MAXMEMORY_POLICY: &str, "maxmemory-policy", "", EVICTION_POLICIES, "noeviction", MUTABLE),
     /// Number of keys that are sampled to choose a key to evict. More samples are more accurate and
     /// use more CPU.
@@ -459,16 +526,24 @@ options! {
     /// HTTP port for Prometheus metrics and health probes, on the `bind` addresses. `0` disables
     /// the port.
     (METRICS_PORT: u16, "metrics-port", "", int(0, 65535), "0", MUTABLE) => metrics_port,
+    /// Has no effect. Shoal decides by itself which replies it sends without copying.
+    (MIN_IO_THREADS_AVOID_COPY_REPLY: u32, "min-io-threads-avoid-copy-reply", "", int(0, INT_MAX), "7", HIDDEN | SILENT | LENIENT),
     /// Maximum number of seconds since a replica's last acknowledgment for the replica to count
     /// toward `min-replicas-to-write`.
     (MIN_REPLICAS_MAX_LAG: Duration, "min-replicas-max-lag", "min-slaves-max-lag", seconds(0, INT_MAX), "10", MUTABLE) => min_replicas_max_lag,
     /// Number of replicas that must be connected, and within `min-replicas-max-lag`, for a primary
     /// to accept writes. `0` disables the check.
     (MIN_REPLICAS_TO_WRITE: u32, "min-replicas-to-write", "min-slaves-to-write", int(0, INT_MAX), "0", MUTABLE) => min_replicas_to_write,
+    /// Has no effect. Shoal decides by itself which replies it sends without copying.
+    (MIN_STRING_SIZE_AVOID_COPY_REPLY: u32, "min-string-size-avoid-copy-reply", "", int(0, INT_MAX), "16384", HIDDEN | SILENT | LENIENT),
+    /// Has no effect. Shoal decides by itself which replies it sends without copying.
+    (MIN_STRING_SIZE_AVOID_COPY_REPLY_THREADED: u32, "min-string-size-avoid-copy-reply-threaded", "", int(0, INT_MAX), "65536", HIDDEN | SILENT | LENIENT),
     /// Number of replicas that must store a write before synchronous replication acknowledges it.
     /// The configuration file only seeds this cluster-wide option; change it with
     /// `CLUSTER CONFIG-SET`.
     (MIN_SYNC_REPLICAS: u16, "min-sync-replicas", "", int(0, 15), "1", IMMUTABLE),
+    /// Has no effect. Listeners do not use Multipath TCP.
+    (MPTCP: bool, "mptcp", "", BOOL, "no", IMMUTABLE | UNIMPLEMENTED | LENIENT),
     /// Whether syncing of the AOF is suspended while a snapshot or an AOF rewrite is in progress.
     (NO_APPENDFSYNC_ON_REWRITE: bool, "no-appendfsync-on-rewrite", "", BOOL, "no", MUTABLE),
     /// Classes of keyspace notifications to publish, one letter per class. If empty, notifications
@@ -487,6 +562,8 @@ options! {
     (PIDFILE: Option<String>, "pidfile", "", optional_text(Check::Any), "", IMMUTABLE) => pidfile,
     /// TCP port for clients without TLS. `0` disables the port.
     (PORT: u16, "port", "", int(0, 65535), "6379", MUTABLE) => port,
+    /// Has no effect. Shoal chooses by itself how many keys it prefetches together.
+    (PREFETCH_BATCH_MAX_SIZE: u32, "prefetch-batch-max-size", "", int(0, 128), "16", SILENT | LENIENT),
     /// Template for the process title that `ps` shows. The variables are `{title}`,
     /// `{listen-addr}`, `{server-mode}`, `{port}`, `{tls-port}`, `{unixsocket}` and
     /// `{config-file}`.
@@ -517,8 +594,17 @@ options! {
     /// Whether RDB files are written with a CRC64 checksum, and whether loading verifies the
     /// checksum.
     (RDBCHECKSUM: bool, "rdbchecksum", "", BOOL, "yes", IMMUTABLE),
-    /// Whether strings in RDB files are compressed with LZF.
+    /// Whether strings in RDB files are compressed with LZF. The values `lz4` and `zstd` are stored
+    /// as `yes`, with a warning.
     (RDBCOMPRESSION: bool, "rdbcompression", "", BOOL, "yes", MUTABLE),
+    /// Has no effect, because Shoal does not support RDMA.
+    (RDMA_BIND: Vec<String>, "rdma-bind", "", ADDRESSES, "", MULTI | SILENT | LENIENT),
+    /// Has no effect, because Shoal does not support RDMA.
+    (RDMA_COMPLETION_VECTOR: i64, "rdma-completion-vector", "", int(-1, 1024), "-1", IMMUTABLE | SILENT | LENIENT),
+    /// Every value except `0` is refused, because Shoal does not support RDMA.
+    (RDMA_PORT: u16, "rdma-port", "", RDMA_PORT_NUMBER, "0", UNIMPLEMENTED),
+    /// Has no effect, because Shoal does not support RDMA.
+    (RDMA_RX_SIZE: u32, "rdma-rx-size", "", int(64 << 10, 16 << 20), "1048576", IMMUTABLE | SILENT | LENIENT),
     /// Size of the replication backlog, which allows a disconnected replica to resume with a
     /// partial resync. `CONFIG SET` raises a smaller value to 16kb.
     (REPL_BACKLOG_SIZE: u64, "repl-backlog-size", "", memory(1, LONG_MAX), "1048576", MUTABLE) => repl_backlog_size,
@@ -530,8 +616,8 @@ options! {
     (REPL_DISABLE_TCP_NODELAY: bool, "repl-disable-tcp-nodelay", "", BOOL, "no", MUTABLE) => repl_disable_tcp_nodelay,
     /// How a replica loads the snapshot of a full resync. `disabled`, the Redis default, writes a
     /// file first. The other modes load from the socket: `on-empty-db` only if the replica has no
-    /// keys, `swapdb` while keeping the old data, and `flush-before-load` after deleting the old
-    /// data.
+    /// keys, `swapdb` while keeping the old data, and `flush-before-load` or its synonym
+    /// `flushdb` after deleting the old data.
     (REPL_DISKLESS_LOAD: DisklessLoad, "repl-diskless-load", "", LOAD_MODES, "on-empty-db", DENY_LOADING) => repl_diskless_load,
     /// Whether a primary streams the snapshot of a full resync directly to its replicas, instead of
     /// writing a file first.
@@ -546,8 +632,12 @@ options! {
     /// of disconnecting the replica, provided that the replica has responded within this many
     /// milliseconds. `0` disables pausing. Use 10000 if full resyncs repeat.
     (REPL_LAG_PATIENCE: Duration, "repl-lag-patience", "", millis(0, LONG_MAX), "0", MUTABLE) => repl_lag_patience,
+    /// Has no effect. Replicas do not use Multipath TCP.
+    (REPL_MPTCP: bool, "repl-mptcp", "", BOOL, "no", IMMUTABLE | UNIMPLEMENTED | LENIENT),
     /// Seconds between the pings that a primary sends to its replicas.
     (REPL_PING_REPLICA_PERIOD: Duration, "repl-ping-replica-period", "repl-ping-slave-period", seconds(1, INT_MAX), "10", MUTABLE) => repl_ping_replica_period,
+    /// Has no effect. As with `no`, a full resync uses one connection.
+    (REPL_RDB_CHANNEL: bool, "repl-rdb-channel", "", BOOL, "yes", HIDDEN | SILENT | LENIENT),
     /// Seconds without traffic after which a replication connection is closed.
     (REPL_TIMEOUT: Duration, "repl-timeout", "", seconds(1, INT_MAX), "60", MUTABLE) => repl_timeout,
     /// IP address that a replica advertises to its primary instead of its detected address.
@@ -557,6 +647,9 @@ options! {
     (REPLICA_ANNOUNCE_PORT: Option<u16>, "replica-announce-port", "slave-announce-port", int(0, 65535), "0", MUTABLE) => replica_announce_port,
     /// Whether Sentinel and `sentinel-port` include this replica in `SENTINEL REPLICAS`.
     (REPLICA_ANNOUNCED: bool, "replica-announced", "", BOOL, "yes", MUTABLE) => replica_announced,
+    /// Has no effect, because a replica does not buffer the replication stream during a full
+    /// resync.
+    (REPLICA_FULL_SYNC_BUFFER_LIMIT: u64, "replica-full-sync-buffer-limit", "", memory(0, LONG_MAX), "0", SILENT | LENIENT),
     /// Has no effect. As with `yes`, a replica keeps running when it cannot write its AOF, except
     /// with `appendfsync always`.
     (REPLICA_IGNORE_DISK_WRITE_ERRORS: bool, "replica-ignore-disk-write-errors", "", BOOL, "no", UNIMPLEMENTED),
@@ -564,7 +657,7 @@ options! {
     (REPLICA_IGNORE_MAXMEMORY: bool, "replica-ignore-maxmemory", "slave-ignore-maxmemory", BOOL, "yes", MUTABLE),
     /// In Redis, makes a full resync free the replica's old data in the background. Shoal ignores
     /// the setting, and always frees large values in the background.
-    (REPLICA_LAZY_FLUSH: bool, "replica-lazy-flush", "slave-lazy-flush", BOOL, "no", MUTABLE),
+    (REPLICA_LAZY_FLUSH: bool, "replica-lazy-flush", "slave-lazy-flush", BOOL, "no", SILENT),
     /// Priority of this replica when Sentinel, or a cluster with `sentinel-port`, chooses a replica
     /// to promote. Lower values are preferred, and `0` prevents promotion.
     (REPLICA_PRIORITY: u32, "replica-priority", "slave-priority", int(0, INT_MAX), "100", MUTABLE) => replica_priority,
@@ -582,7 +675,7 @@ options! {
     (REQUIREPASS: Option<Vec<u8>>, "requirepass", "", CREDENTIAL, "", SENSITIVE) => requirepass,
     /// In Redis, selects which RDB and `RESTORE` payloads are fully validated. Shoal validates
     /// every loaded value with any setting.
-    (SANITIZE_DUMP_PAYLOAD: &str, "sanitize-dump-payload", "", SANITIZE_MODES, "no", MUTABLE),
+    (SANITIZE_DUMP_PAYLOAD: &str, "sanitize-dump-payload", "", SANITIZE_MODES, "no", SILENT),
     /// Conditions for automatic snapshots. A snapshot starts when, for any pair, that many seconds
     /// have passed and that many changes were made since the last snapshot. An empty value disables
     /// automatic snapshots.
@@ -618,6 +711,11 @@ options! {
     /// pauses writes, as in Valkey. Higher values let a migration under heavy writes finish, at the
     /// cost of a longer pause. `-1` means no limit.
     (SLOT_MIGRATION_MAX_FAILOVER_REPL_BYTES: i64, "slot-migration-max-failover-repl-bytes", "", memory(-1, LONG_MAX), "0", MUTABLE),
+    /// Maximum number of arguments in an entry of `SLOWLOG` or `COMMANDLOG`. As in Redis 8.8.
+    (SLOWLOG_ENTRY_MAX_ARGC: usize, "slowlog-entry-max-argc", "", int(2, INT_MAX), "32", LENIENT),
+    /// Maximum number of bytes of each argument in an entry of `SLOWLOG` or `COMMANDLOG`. As in
+    /// Redis 8.8.
+    (SLOWLOG_ENTRY_MAX_STRING_LEN: usize, "slowlog-entry-max-string-len", "", int(1, LONG_MAX), "128", LENIENT),
     /// Execution time in microseconds from which a command is recorded in the slow log. `-1`
     /// disables the slow log.
     (SLOWLOG_LOG_SLOWER_THAN: i64, "slowlog-log-slower-than", "", int(-1, LONG_MAX), "10000", MUTABLE),
@@ -628,6 +726,12 @@ options! {
     (SOCKET_MARK_ID: Option<u32>, "socket-mark-id", "", int(0, UINT_MAX), "0", IMMUTABLE) => socket_mark,
     /// Whether writes are rejected while `save` is set and the last snapshot has failed.
     (STOP_WRITES_ON_BGSAVE_ERROR: bool, "stop-writes-on-bgsave-error", "", BOOL, "yes", MUTABLE),
+    /// Seconds for which a stream retains the idempotent IDs of `XADD IDMP`, unless `XCFGSET` sets
+    /// another duration. A change does not affect streams that already use idempotent IDs.
+    (STREAM_IDMP_DURATION: u64, "stream-idmp-duration", "", int(1, 86400), "100", LENIENT),
+    /// Number of idempotent IDs that a stream retains per producer, unless `XCFGSET` sets another
+    /// number. A change does not affect streams that already use idempotent IDs.
+    (STREAM_IDMP_MAXSIZE: u64, "stream-idmp-maxsize", "", int(1, 10000), "100", LENIENT),
     /// Maximum size of one node of a stream, which stores a block of consecutive entries. `0` means
     /// no limit.
     (STREAM_NODE_MAX_BYTES: usize, "stream-node-max-bytes", "", memory(0, LONG_MAX), "4096", MUTABLE),
@@ -666,6 +770,10 @@ options! {
     /// Whether TLS clients must present a valid certificate. With `optional`, a certificate is
     /// verified only if one is presented.
     (TLS_AUTH_CLIENTS: TlsAuthClients, "tls-auth-clients", "", CLIENT_AUTH_MODES, "yes", MUTABLE) => tls_auth_clients,
+    /// Field of a client's certificate that names the ACL user as which the client is
+    /// authenticated: the common name, or a URI among the subject alternative names. As in Valkey
+    /// 9.1.
+    (TLS_AUTH_CLIENTS_USER: &str, "tls-auth-clients-user", "", CERTIFICATE_FIELDS, "off", MUTABLE),
     /// Seconds between checks for changed certificates and keys, which are then reloaded. `0`
     /// disables the checks, and is the default in Valkey.
     (TLS_AUTO_RELOAD_INTERVAL: Option<Duration>, "tls-auto-reload-interval", "", nonzero_seconds(0, INT_MAX), "60", MUTABLE),
@@ -713,10 +821,15 @@ options! {
     (TRACKING_TABLE_MAX_KEYS: usize, "tracking-table-max-keys", "", int(0, LONG_MAX), "1000000", MUTABLE),
     /// Path of a Unix socket to listen on. If empty, no Unix socket is created.
     (UNIXSOCKET: Option<String>, "unixsocket", "", optional_text(Check::Any), "", IMMUTABLE) => unixsocket,
+    /// Name of the group that owns the Unix socket. If empty, the socket belongs to the group of
+    /// the process. As in Valkey.
+    (UNIXSOCKETGROUP: Option<String>, "unixsocketgroup", "", optional_text(Check::Any), "", IMMUTABLE | LENIENT),
     /// File permissions of the Unix socket. With `0`, the umask determines the permissions.
     (UNIXSOCKETPERM: Option<u32>, "unixsocketperm", "", FILE_MODE, "0", IMMUTABLE) => unixsocketperm,
     /// Whether a crash exits with an error status instead of dumping core.
     (USE_EXIT_ON_PANIC: bool, "use-exit-on-panic", "", BOOL, "no", HIDDEN) => use_exit_on_panic,
+    /// Has no effect, because Shoal has no vector sets.
+    (VSET_FORCE_SINGLE_THREADED_EXECUTION: bool, "vset-force-single-threaded-execution", "", BOOL, "no", SILENT | LENIENT),
     /// Has no effect. The cluster bus thread reports a stalled data thread without this option.
     (WATCHDOG_PERIOD: Duration, "watchdog-period", "", millis(0, INT_MAX), "0", HIDDEN | UNIMPLEMENTED),
     /// Maximum number of members in a sorted set with the compact `listpack` encoding.

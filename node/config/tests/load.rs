@@ -383,10 +383,7 @@ fn valkey_9_default_config_lines_load_and_survive_rewrite() {
     ]);
     let values: Vec<&[u8]> = slow.iter().map(|(_, value)| value.as_slice()).collect();
     assert_eq!(values, [b"20000".as_slice(), b"64"]);
-    assert!(
-        matches!(&warnings[..], [one] if one.starts_with("'hide-user-data-from-log yes' is not supported")),
-        "{warnings:?}"
-    );
+    assert_eq!(warnings, [""; 0]);
     // CONFIG REWRITE keeps the Valkey lines, but writes the Redis 7.2 name of each renamed option.
     let new = String::from_utf8(config.rewrite(VALKEY.as_bytes(), None)).unwrap();
     let kept = VALKEY
@@ -408,8 +405,6 @@ fn redis_8_8_options_and_hidden_valkey_options_are_accepted() {
     assert_eq!(warnings, [""; 0]);
     let rewritten = config.rewrite(text.as_bytes(), None);
     assert!(rewritten.starts_with(text.as_bytes()));
-    let (_, warnings) = load("slowlog-entry-max-argc 64").unwrap();
-    assert!(matches!(&warnings[..], [one] if one.contains("keep 32 arguments")));
 }
 
 #[test]
@@ -424,14 +419,10 @@ fn valkey_option_names_such_as_primaryauth_load_as_aliases() {
 #[test]
 fn redis_8_and_valkey_9_values_load_as_closest_supported_value_with_warning() {
     for (new, old) in [
-        (
-            "maxmemory-policy allkeys-lrm",
-            "maxmemory-policy allkeys-lru",
-        ),
         ("rdbcompression zstd", "rdbcompression yes"),
         (
-            "repl-diskless-load flushdb",
-            "repl-diskless-load flush-before-load",
+            "cluster-slot-stats-enabled mem",
+            "cluster-slot-stats-enabled yes",
         ),
         (
             "cluster-slot-stats-enabled cpu net",
@@ -442,8 +433,14 @@ fn redis_8_and_valkey_9_values_load_as_closest_supported_value_with_warning() {
         assert_eq!(config, load(old).unwrap().0, "{new}");
         let value = old.split_once(' ').unwrap().1;
         let expected = format!("'{new}' is not supported; using '{value}' instead");
-        assert_eq!(warnings, [expected]);
+        assert_eq!(warnings, [expected.as_str()]);
+        let (name, value) = new.split_once(' ').unwrap();
+        let mut set = Config::new();
+        let updates = set.update(&[(name.as_bytes(), value.as_bytes())], Default::default());
+        assert_eq!(updates.unwrap()[0].warning, Some(expected));
+        assert_eq!(set.get(&[name.as_bytes()]), config.get(&[name.as_bytes()]));
     }
+    assert!(load("cluster-slot-stats-enabled no cpu").is_err());
 }
 
 #[test]
@@ -459,21 +456,31 @@ fn safe_shutdown_flag_loads_and_survives_rewrite() {
     assert!(rewritten.contains("shutdown-on-sigterm save safe failover\n"));
 }
 
-/// An ignored option can also cause a warning.
 #[test]
-fn unsupported_option_is_ignored_if_harmless_and_rejected_otherwise() {
-    for quiet in ["mptcp yes", "log-format legacy", "rdma-port 0"] {
-        assert_eq!(load(quiet).unwrap().1, [""; 0], "{quiet}");
+fn invalid_value_of_an_option_that_a_release_ignored_loads_with_a_warning() {
+    let defaults = load("").unwrap().0;
+    for line in [
+        "log-format xml",
+        "max-new-connections-per-cycle 0",
+        "lua-enable-deprecated-api maybe",
+        "unixsocketgroup two words",
+        "array-slice-size 1",
+    ] {
+        let (mut config, warnings) = load(line).unwrap();
+        assert_eq!(config, defaults);
+        let expected = format!("Ignored the invalid configuration line '{line}': ");
+        assert!(matches!(&warnings[..], [one] if one.starts_with(&expected)));
+        let (name, value) = line.split_once(' ').unwrap();
+        let pair = (name.as_bytes(), value.as_bytes());
+        assert!(config.update(&[pair], Default::default()).is_err());
     }
-    let (_, warnings) = load("log-format json").unwrap();
-    let expected = "'log-format json' is not supported: the server log always uses the format of Redis 7.2. The option is ignored";
-    assert_eq!(warnings, [expected]);
+}
+
+#[test]
+fn line_that_every_release_rejected_prevents_startup() {
     for (line, why) in [
         ("rdma-port 6380", "does not support RDMA"),
-        (
-            "tls-auth-clients-user CN",
-            "does not map TLS certificates to ACL users",
-        ),
+        ("tls-auth-clients-user email", "CN, URI, off"),
         ("mptcp", "wrong number of arguments"),
     ] {
         let reason = load_error(line);

@@ -19,11 +19,15 @@ fn rows(heading: &str) -> impl Iterator<Item = Vec<&'static str>> {
     rows.map(|row| row.trim_matches('|').split('|').map(str::trim).collect())
 }
 
+/// Returns the option's name without its aliases.
+fn name(cell: &str) -> &str {
+    cell.split('`').nth(1).unwrap()
+}
+
 #[test]
 fn manual_lists_exactly_the_options_that_have_no_effect() {
     let listed: BTreeSet<&str> = rows("Options that do nothing")
-        .flat_map(|row| row[0].split(['`', ',', ' ']))
-        .filter(|word| !word.is_empty())
+        .map(|row| name(row[0]))
         .collect();
     let unimplemented: BTreeSet<&str> = options::all()
         .iter()
@@ -36,13 +40,13 @@ fn manual_lists_exactly_the_options_that_have_no_effect() {
 #[test]
 fn manual_lists_options_that_redis_lacks_with_their_defaults() {
     let listed: BTreeMap<&str, &str> = rows("Options that Redis does not have")
-        .map(|row| (row[0].trim_matches('`'), row[2].trim_matches('`')))
+        .map(|row| (name(row[0]), row[2].trim_matches('`')))
         .map(|(name, default)| (name, if default == "Empty" { "" } else { default }))
         .collect();
     let redis: BTreeSet<&str> = REDIS.lines().collect();
     let own: BTreeMap<&str, &str> = options::all()
         .iter()
-        .filter(|spec| !redis.contains(spec.name))
+        .filter(|spec| spec.is_implemented() && !redis.contains(spec.name))
         .map(|spec| (spec.name, spec.default))
         .collect();
     assert_eq!(listed, own);

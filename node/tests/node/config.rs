@@ -45,7 +45,6 @@ const INVALID_COMMAND_LINES: &[&str] = &[
     "--cluster-announce-hostname a,b",
     "--proc-title-template {nope}",
     "--shutdown-on-sigint save nosave",
-    "--maxmemory-policy lru",
     "--rename-command no-such-command x",
     "--nonsense 1",
     "--nonsense",
@@ -75,6 +74,15 @@ fn invalid_command_line_errors_match_redis() {
             "{line}"
         );
     }
+}
+
+#[test]
+fn invalid_maxmemory_policy_error_matches_redis_8() {
+    let Some(real) = tool("redis-server-8.8") else {
+        return;
+    };
+    let args = ["--maxmemory-policy", "lru"];
+    assert_eq!(startup_error(&shoal(), &args), startup_error(&real, &args));
 }
 
 #[test]
@@ -116,7 +124,7 @@ fn invalid_config_file_errors_match_redis() {
     assert_eq!(message(&shoal()), message(&real));
 }
 
-fn all_options(server: &Server) -> BTreeMap<String, String> {
+pub(crate) fn all_options(server: &Server) -> BTreeMap<String, String> {
     let frame = server.client().ask(&["CONFIG", "GET", "*"]);
     pairs(&frame)
 }
@@ -212,7 +220,13 @@ fn config_set_and_get_replies_match_redis() {
         let (real, mut ours) = (pairs(&real.ask(&args)), pairs(&ours.ask(&args)));
         // Ignore options that are newer than the installed Redis.
         let newer = [
+            "aof-load-corrupt-",
+            "array-",
+            "max-new-",
+            "prefetch-",
             "set-max-listpack",
+            "slowlog-entry-",
+            "stream-idmp-",
             "commandlog-",
             "cluster-slot-migration-",
             "slot-migration-",

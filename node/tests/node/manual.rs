@@ -8,9 +8,6 @@ use shoal_config::options;
 
 use crate::harness::{Client, Server, run, shoal};
 
-/// The source file that lists options of newer servers that Shoal knows but does not implement.
-const NEWER: &str = include_str!("../../config/src/newer.rs");
-
 fn root() -> PathBuf {
     let node = Path::new(env!("CARGO_MANIFEST_DIR"));
     node.parent().unwrap().to_owned()
@@ -246,12 +243,14 @@ fn commands_and_options_in_inline_code_exist() {
     let others = [
         "client-side",
         "cluster-scale",
+        "max-deleted-entry-id",
         "slave-priority",
         "repl-id",
         "repl-offset",
         "repl-stream-db",
         "replica-of",
         "sync-takes",
+        "tls-cert",
     ];
     let parts = [
         "ACL", "CLIENT", "CLUSTER", "CONFIG", "FUNCTION", "LATENCY", "MEMORY", "SCRIPT",
@@ -276,8 +275,7 @@ fn commands_and_options_in_inline_code_exist() {
                 .split_once('-')
                 .is_some_and(|(begin, rest)| prefixes.contains(begin) && !rest.is_empty());
             if begins && first.chars().all(is_name) && !others.contains(first) {
-                let known = options::find(first.as_bytes()).is_some()
-                    || NEWER.contains(&format!("\"{first}\""));
+                let known = options::find(first.as_bytes()).is_some();
                 assert!(known, "{page}: {first}");
             }
         }

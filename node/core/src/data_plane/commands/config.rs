@@ -75,6 +75,9 @@ pub(crate) fn set(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
     };
     let changes = plane.config.update(&pairs, context);
     let changes = changes.map_err(|error| error.to_string())?;
+    for warning in changes.iter().filter_map(|it| it.warning.as_deref()) {
+        plane.outbox.log(LogLevel::Warning, warning);
+    }
     plane.options_changed(&changes);
     let names = driver_options::names(&changes);
     if names.is_empty() && !awaits_control(&changes, &plane.settings) {
@@ -256,13 +259,6 @@ impl DataPlane {
                 warn_about_writable_replica(&self.settings, &mut self.outbox);
             }
             let spec = change.id.definition();
-            if !spec.is_implemented() {
-                let text = format!(
-                    "CONFIG SET {}: accepted, but nothing acts on this option yet.",
-                    spec.name
-                );
-                self.outbox.log(LogLevel::Warning, text);
-            }
             if concerns_control(change.id, spec.name) {
                 self.slots_cache.clear();
                 self.outbox.send_to_control(ToControl::Option {
