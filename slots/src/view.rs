@@ -183,6 +183,17 @@ impl ClusterView {
         self.state
     }
 
+    /// Returns a view with the same nodes and slots, in which the cluster is down.
+    #[must_use]
+    pub fn to_down(&self) -> Self {
+        Self {
+            state: ClusterState::Fail,
+            fast_path: SlotSet::default(),
+            fast_path_reads: SlotSet::default(),
+            ..self.clone()
+        }
+    }
+
     /// Returns the routing options.
     #[must_use]
     pub const fn options(&self) -> &RouteOptions {

@@ -14,7 +14,7 @@ use shoal_core::{
 use shoal_gossip::LinkId;
 use shoal_platform::clock::Clock;
 use shoal_platform::error_text;
-use shoal_slots::{Instant, Now};
+use shoal_slots::Instant;
 use tokio::sync::mpsc;
 
 use crate::bus::Bus;
@@ -204,21 +204,14 @@ fn close_in_background(old: Option<std::fs::File>) {
     }
 }
 
-fn report_save_result(
-    plane: &mut ControlPlane,
-    now: Now,
-    generation: Generation,
-    result: &std::io::Result<()>,
-) {
-    match result {
-        Ok(()) => plane.saved(now, generation),
-        Err(error) => {
-            let reason = error_text(error);
-            log::warning(&format!(
-                "Could not save the cluster configuration: {reason}"
-            ));
-            plane.save_failed(now, generation, &reason);
-        }
+/// Logs a failed save, unless the previous one failed for the same reason.
+fn log_save_result(previous: Option<&str>, failure: Option<&str>) {
+    match failure {
+        _ if failure == previous => {}
+        Some(reason) => log::warning(&format!(
+            "Could not save the cluster configuration: {reason}"
+        )),
+        None => log::notice("The cluster configuration can be saved again"),
     }
 }
 
@@ -229,6 +222,7 @@ async fn save_in_order(
     mut file: NodesFile,
     mut to_save: mpsc::UnboundedReceiver<Save>,
 ) {
+    let mut previous_failure = None;
     while let Some(Save { generation, text }) = to_save.recv().await {
         let written = tokio::task::spawn_blocking(move || {
             let result = file.save(&text).map(close_in_background);
@@ -239,6 +233,12 @@ async fn save_in_order(
             .await
             .unwrap_or_else(|error| context::crash(error.to_string()));
         let now = control.clock.now();
-        control.call(|plane| report_save_result(plane, now, generation, &result));
+        let failure = result.err().map(|error| error_text(&error));
+        log_save_result(previous_failure.as_deref(), failure.as_deref());
+        control.call(|plane| match &failure {
+            None => plane.saved(now, generation),
+            Some(reason) => plane.save_failed(now, generation, reason),
+        });
+        previous_failure = failure;
     }
 }

@@ -9,10 +9,11 @@
 
 use core::time::Duration;
 use std::collections::VecDeque;
+use std::sync::Arc;
 
 use shoal_gossip::Transmit;
 use shoal_resp::Version;
-use shoal_slots::Instant;
+use shoal_slots::{ClusterView, Instant};
 
 use super::event::Generation;
 use crate::messages::{Ticket, ToData, Topology};
@@ -39,6 +40,8 @@ pub(super) struct Barrier {
     saved: Generation,
     /// The latest save of nodes.conf that was handed to the driver for writing.
     submitted: Generation,
+    /// Whether output waits for the save `submitted`.
+    is_submitted_urgent: bool,
     /// `Some(is_urgent)` if a save has been requested but not yet handed to the driver.
     request: Option<bool>,
     /// The number of calls to [`Self::request_save`].
@@ -52,6 +55,11 @@ pub(super) struct Barrier {
     /// Clients whose `CLUSTER SAVECONFIG` is the only reason for a save. If that save fails, they
     /// get an error and the node keeps running.
     clients: Vec<SaveClient>,
+    /// Whether the node survives the failure of any non-urgent save. Such a save can then be shared
+    /// with `clients`.
+    pub(super) is_best_effort: bool,
+    /// The last cluster view that the data plane has received.
+    released_view: Option<Arc<ClusterView>>,
 }
 
 impl Barrier {
@@ -67,8 +75,10 @@ impl Barrier {
         }
         // Make a failure of this save stop the node, because the save now includes a change of the
         // cluster state. The node survives only the failure of a save listed in `clients`.
-        let last = self.last;
-        self.clients.retain(|(asked, ..)| *asked != last);
+        if is_urgent || !self.is_best_effort {
+            let last = self.last;
+            self.clients.retain(|(asked, ..)| *asked != last);
+        }
         self.request = Some(self.request == Some(true) || is_urgent);
         self.last
     }
@@ -86,7 +96,7 @@ impl Barrier {
             return None;
         }
         let is_due = self.next <= now;
-        self.request.take_if(|is_urgent| *is_urgent || is_due)?;
+        self.is_submitted_urgent = self.request.take_if(|is_urgent| *is_urgent || is_due)?;
         self.submitted = self.last;
         let intervals = u32::try_from(nodes.div_ceil(NODES_PER_INTERVAL)).unwrap_or(u32::MAX);
         self.next = now + SAVE_INTERVAL * intervals;
@@ -107,20 +117,56 @@ impl Barrier {
         self.clients.retain(|(asked, ..)| *asked > saved);
     }
 
+    /// Returns whether output waits for the save that is running.
+    pub(super) const fn is_running_save_urgent(&self) -> bool {
+        self.is_submitted_urgent
+    }
+
+    /// Records that the running save has failed. Its output stays queued until a later save succeeds.
+    pub(super) const fn abandon_save(&mut self) {
+        self.submitted = self.saved;
+    }
+
+    /// Returns the number of queued packets and messages.
+    pub(super) fn queued(&self) -> usize {
+        self.transmits.len() + self.to_data.len()
+    }
+
+    /// Returns the latest cluster view that is not withheld from the data plane.
+    pub(super) fn released_view(&self) -> Option<&Arc<ClusterView>> {
+        let released = self.to_data.range(..self.released_len());
+        let mut views = released.filter_map(|(_, message)| view_in(message));
+        views.next_back().or(self.released_view.as_ref())
+    }
+
+    /// Sends a message to the data plane ahead of the withheld ones. The message must not depend on
+    /// any unsaved change.
+    pub(super) fn overtake(&mut self, message: ToData) {
+        self.to_data
+            .insert(self.released_len(), (self.saved, message));
+        self.may_merge = false;
+    }
+
+    fn released_len(&self) -> usize {
+        self.to_data
+            .partition_point(|(needs, _)| *needs <= self.saved)
+    }
+
     /// Requests a save of nodes.conf for `CLUSTER SAVECONFIG`.
     ///
     /// If the save fails, the client normally gets an error and the node keeps running. However,
     /// the request may be merged with a save of changed cluster state, whose failure stops the
     /// node.
     pub(super) fn request_save_for_client(&mut self, ticket: Ticket, version: Version) {
-        let waiting = self.request.is_some();
-        let earlier = self.take_clients(self.last);
-        let shared = waiting && earlier.is_empty();
+        let waiting = self
+            .request
+            .is_some_and(|is_urgent| is_urgent || !self.is_best_effort);
+        let earlier = waiting.then(|| self.take_clients(self.last));
         let generation = self.request_save(true);
-        if !shared {
-            let mine = [(generation, ticket, version)];
-            let earlier = earlier.into_iter().filter(|_| waiting);
-            self.clients.extend(earlier.chain(mine));
+        // A waiting request without clients is for a change of the cluster state.
+        if !earlier.as_ref().is_some_and(Vec::is_empty) {
+            self.clients.extend(earlier.into_iter().flatten());
+            self.clients.push((generation, ticket, version));
         }
     }
 
@@ -181,9 +227,19 @@ impl Barrier {
 
     pub(super) fn poll_to_data(&mut self) -> Option<ToData> {
         let saved = self.saved;
-        self.to_data
-            .pop_front_if(|(needs, _)| *needs <= saved)
-            .map(|(_, message)| message)
+        let (_, message) = self.to_data.pop_front_if(|(needs, _)| *needs <= saved)?;
+        if let Some(view) = view_in(&message) {
+            self.released_view = Some(Arc::clone(view));
+        }
+        Some(message)
+    }
+}
+
+fn view_in(message: &ToData) -> Option<&Arc<ClusterView>> {
+    match message {
+        ToData::View(view) => Some(view),
+        ToData::Topology(topology) => topology.view.as_ref(),
+        _ => None,
     }
 }
 

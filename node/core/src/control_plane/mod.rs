@@ -18,6 +18,7 @@ mod lookup;
 pub(crate) mod options;
 mod primary_probe;
 mod replicated_migrations;
+mod save_retry;
 mod sentinel;
 mod views;
 mod waiters;
@@ -45,6 +46,7 @@ use history::EventHistory;
 pub use lookup::Lookup;
 use primary_probe::{PrimaryProbe, Progress};
 use replicated_migrations::ReplicatedMigrations;
+use save_retry::SaveRetry;
 use sentinel::SentinelAgent;
 
 /// Initial capacity for a log line, in bytes. Few lines are longer.
@@ -92,6 +94,7 @@ pub struct ControlPlane {
     /// that request can arrive before the cluster bus has connected, and MFSTART would be lost.
     failover_probe: PrimaryProbe<()>,
     barrier: Barrier,
+    save_retry: SaveRetry,
     views: views::ViewPacer,
     history: EventHistory,
     waiters: waiters::Waiters,
@@ -153,6 +156,7 @@ impl ControlPlane {
             primary_probe: PrimaryProbe::new(),
             failover_probe: PrimaryProbe::new(),
             barrier: Barrier::default(),
+            save_retry: SaveRetry::default(),
             views: views::ViewPacer::default(),
             history: EventHistory::default(),
             waiters: waiters::Waiters::default(),
@@ -161,6 +165,7 @@ impl ControlPlane {
             events: VecDeque::new(),
             now,
         };
+        plane.barrier.is_best_effort = options::saves_best_effort(&plane.config);
         let id = plane.my_id();
         if text.is_none() && nodes_conf.is_some() {
             let text = "nodes.conf is empty: starting as a new node";
@@ -235,6 +240,9 @@ impl ControlPlane {
     /// Handles a message from the data plane.
     pub fn handle_data(&mut self, now: Now, message: ToControl) {
         self.now = now;
+        if self.save_retry.intercept(&message, &mut self.barrier) {
+            return;
+        }
         match message {
             ToControl::Replication(status) => self.handle_status(status),
             ToControl::Cluster(call) => self.handle_call(&call),
@@ -293,7 +301,7 @@ impl ControlPlane {
             ToControl::AbortImport { .. } => {}
             ToControl::ReplicaBusy => self.coordinator.note_replica_busy(),
             ToControl::Copied => self.report(Input::Copied),
-            ToControl::Heartbeat => self.report(Input::DataTurned(now.instant)),
+            ToControl::Heartbeat => self.record_data_heartbeat(now.instant),
             ToControl::ConfirmPrimary { ticket, primary } => {
                 self.primary_probe.start(ticket, primary);
             }
@@ -315,6 +323,10 @@ impl ControlPlane {
     /// Records the time of the data plane's last heartbeat. Drivers can call this instead of waking
     /// the control thread for each [`ToControl::Heartbeat`].
     pub fn record_data_heartbeat(&mut self, at: Instant) {
+        // Without heartbeats, the coordinator of a suspended node stops producing packets.
+        if self.save_retry.is_suspended() {
+            return;
+        }
         // `at` is the time of the heartbeat, not the current time, so do not store it in
         // `self.now`.
         self.report(Input::DataTurned(at));
@@ -343,6 +355,8 @@ impl ControlPlane {
     pub fn handle_timeout(&mut self, now: Now) {
         self.now = now;
         self.report(Input::Timeout);
+        self.save_retry
+            .handle_timeout(now.instant, &mut self.barrier);
         self.report_buffers();
         self.finish_call();
         if self.views.deadline().is_some_and(|due| due <= now.instant) {
@@ -355,14 +369,35 @@ impl ControlPlane {
     pub fn saved(&mut self, now: Now, generation: Generation) {
         self.now = now;
         self.barrier.saved(generation);
+        if self.save_retry.handle_success() {
+            self.notice("Saved nodes.conf. This node is no longer suspended".into());
+            // Replace the view with which the node was suspended.
+            self.views.changed(now.instant, self.coordinator.gossip());
+            self.send_view();
+        }
         self.finish_call();
     }
 
     /// Reports that a [`ControlEvent::Save`] failed. This causes [`ControlEvent::Fatal`], unless
-    /// only `CLUSTER SAVECONFIG` needed the save.
+    /// only `CLUSTER SAVECONFIG` needed the save, or `cluster-config-save-behavior` is `best-effort`.
     pub fn save_failed(&mut self, now: Now, generation: Generation, reason: &str) {
         self.now = now;
-        if !self.reply_to_failed_save(generation, reason) {
+        // Answering `CLUSTER SAVECONFIG` releases all earlier output, which a suspended node must
+        // withhold.
+        let is_answered =
+            !self.save_retry.is_suspended() && self.reply_to_failed_save(generation, reason);
+        if SaveRetry::can_continue(&self.barrier) {
+            self.save_retry.schedule(now.instant);
+            if !is_answered
+                && self
+                    .save_retry
+                    .handle_failure(generation, reason, &mut self.barrier)
+            {
+                let text = "This node is suspended until it can save nodes.conf. It sends nothing on \
+                            the cluster bus, and replies CLUSTERDOWN. Repair the disk";
+                self.log(LogLevel::Warning, text.into());
+            }
+        } else if !is_answered {
             self.events.push_back(ControlEvent::Fatal(format!(
                 "Fatal: can't update cluster config file. {reason}"
             )));
@@ -377,6 +412,7 @@ impl ControlPlane {
             self.coordinator.poll_timeout(),
             self.views.deadline(),
             self.barrier.next_request(),
+            self.save_retry.deadline(),
         ];
         timeouts.into_iter().flatten().min()
     }
@@ -532,6 +568,7 @@ impl ControlPlane {
 
     /// Passes the current configuration to the coordinator.
     fn apply_options(&mut self) {
+        self.barrier.is_best_effort = options::saves_best_effort(&self.config);
         let membership = options::membership(&self.config);
         let options = options::coordinator(&self.config);
         self.report(Input::Options(Box::new(membership), options));
@@ -578,6 +615,9 @@ impl ControlPlane {
 
     /// Reports changes in the size of the bus buffers, for `INFO memory`.
     fn report_buffers(&mut self) {
+        if self.save_retry.is_suspended() {
+            return;
+        }
         let bytes = self.gossip().links_memory();
         if core::mem::replace(&mut self.reported_buffers, bytes) != bytes {
             self.barrier.send_to_data(ToData::BusBuffers(bytes));
@@ -615,6 +655,7 @@ impl ControlPlane {
             self.send_to_data(ToData::Forgotten(self.reported_forgotten));
         }
         if let Some(agent) = &mut self.sentinel
+            && !self.save_retry.is_suspended()
             && let Some(report) = agent.poll_report(self.now.instant, self.coordinator.gossip())
         {
             self.send_to_data(ToData::Sentinel(Box::new(report)));
@@ -667,6 +708,7 @@ impl ControlPlane {
                 Output::PauseWrites { until } => self.send_to_data(ToData::PauseWrites { until }),
                 Output::ResumeWrites => self.send_to_data(ToData::ResumeWrites),
                 Output::AwaitOffset(offset) => self.send_to_data(ToData::AwaitOffset(offset)),
+                Output::Deliver { .. } if self.save_retry.is_suspended() => {}
                 Output::Deliver {
                     channel,
                     message,

@@ -72,6 +72,11 @@ pub(crate) fn membership(config: &Config) -> shoal_gossip::Config {
     gossip
 }
 
+/// Returns whether the node keeps running if it cannot save nodes.conf.
+pub(super) fn saves_best_effort(config: &Config) -> bool {
+    config.read(options::CLUSTER_CONFIG_SAVE_BEHAVIOR) == "best-effort"
+}
+
 /// Returns the settings for failover and replica migration.
 pub(crate) fn coordinator(config: &Config) -> Options {
     let mut options = Options::new(timing(config));

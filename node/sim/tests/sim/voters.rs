@@ -1,5 +1,6 @@
 //! Clusters with voters.
 
+mod best_effort;
 mod commands;
 mod failover;
 mod fault_runs;

@@ -2,7 +2,7 @@
 
 #![allow(clippy::panic, reason = "a test may fail")]
 
-use shoal_core::{ControlEvent, ControlPlane, StartError};
+use shoal_core::{ControlEvent, ControlPlane, StartError, ToControl};
 
 use super::request;
 use crate::support::{START, config};
@@ -60,6 +60,33 @@ fn node_exits_if_it_cannot_save_a_new_epoch_to_nodes_conf() {
     let fatal = std::iter::from_fn(|| plane.poll_event())
         .any(|event| matches!(event, ControlEvent::Fatal(_)));
     assert!(fatal, "failing to save a new epoch must be fatal");
+}
+
+#[test]
+fn suspended_node_releases_no_reply_and_exits_once_too_many_messages_wait() {
+    let config = config(&format!(
+        "{CONFIG}\ncluster-config-save-behavior best-effort"
+    ));
+    let mut plane = ControlPlane::new(config, Some(NODES_CONF), 3, START).expect("starts");
+    // Fails every requested save, and returns whether the node exits.
+    let fail_saves = |plane: &mut ControlPlane| {
+        while let Some(save) = plane.poll_save() {
+            plane.save_failed(START, save.generation, "broken");
+        }
+        std::iter::from_fn(|| plane.poll_event()).any(|it| matches!(it, ControlEvent::Fatal(_)))
+    };
+    plane.handle_data(START, request("bumpepoch", &[]));
+    let save = plane.poll_save().expect("a save");
+    // The failure of the second save, which only a client needs, must not release the new epoch.
+    plane.handle_data(START, request("saveconfig", &[]));
+    plane.save_failed(START, save.generation, "broken");
+    assert!(!fail_saves(&mut plane));
+    let mut released = std::iter::from_fn(|| plane.poll_to_data());
+    assert!(!released.any(|it| matches!(it, shoal_core::ToData::AdminReply { .. })));
+    for _ in 0..100_000 {
+        plane.handle_data(START, ToControl::SaveMoves);
+    }
+    assert!(fail_saves(&mut plane));
 }
 
 #[test]
