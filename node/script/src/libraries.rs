@@ -80,6 +80,12 @@ impl Libraries {
         self.vm.limit_memory(bytes);
     }
 
+    /// Sets whether functions can call `getfenv` and `setfenv`, as they can by default. A change
+    /// reloads the libraries, which resets their local variables.
+    pub fn enable_insecure_api(&mut self, enabled: bool) {
+        self.vm.enable_insecure_api(enabled);
+    }
+
     /// Loads a library and returns its name.
     ///
     /// # Errors

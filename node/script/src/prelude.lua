@@ -215,6 +215,10 @@ function globals.setfenv(level, wanted)
     return changed
 end
 
+if native.hides_insecure_api then
+    globals.getfenv, globals.setfenv = nil, nil
+end
+
 function globals.collectgarbage(option, argument)
     option = option == nil and 'collect' or option
     if option == 'collect' or option == 'count' or option == 'step' then

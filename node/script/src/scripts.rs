@@ -87,6 +87,12 @@ impl Scripts {
         self.vm.limit_memory(bytes);
     }
 
+    /// Sets whether scripts can call `getfenv` and `setfenv`, as they can by default. Cached scripts
+    /// stay cached.
+    pub fn enable_insecure_api(&mut self, enabled: bool) {
+        self.vm.enable_insecure_api(enabled);
+    }
+
     /// Returns the flags of a script, cached or not. Returns `None` if its shebang is invalid.
     #[must_use]
     pub fn flags_of_text(&self, sha: &[u8; 40], text: &[u8]) -> Option<ScriptFlags> {

@@ -112,6 +112,8 @@ pub(crate) struct LazyVm {
     vm: RefCell<Option<Arc<ThreadBound<Vm>>>>,
     redis_version: &'static str,
     memory_max: usize,
+    /// Whether the sandbox lacks `getfenv` and `setfenv`.
+    hides_insecure_api: bool,
 }
 
 impl LazyVm {
@@ -132,7 +134,8 @@ impl LazyVm {
         if let Some(vm) = self.get() {
             return Ok(vm);
         }
-        let vm = Rc::new(Vm::new(purpose, self.redis_version).map_err(|error| error.to_string())?);
+        let vm = Vm::new(purpose, self.redis_version, self.hides_insecure_api);
+        let vm = Rc::new(vm.map_err(|error| error.to_string())?);
         vm.memory.limit(self.memory_max);
         self.vm
             .replace(Some(Arc::new(ThreadBound::new(Rc::clone(&vm)))));
@@ -145,6 +148,14 @@ impl LazyVm {
         self.memory_max = bytes;
         if let Some(vm) = self.get() {
             vm.memory.limit(bytes);
+        }
+    }
+
+    /// Adds or removes `getfenv` and `setfenv`. A change discards the Lua state, in which a function
+    /// may have kept a reference to them.
+    pub(crate) fn enable_insecure_api(&mut self, enabled: bool) {
+        if core::mem::replace(&mut self.hides_insecure_api, !enabled) == enabled {
+            self.discard();
         }
     }
 
@@ -227,7 +238,7 @@ impl Vm {
     ///
     /// # Errors
     /// Fails if memory runs out.
-    fn new(purpose: Purpose, redis_version: &str) -> Result<Self> {
+    fn new(purpose: Purpose, redis_version: &str, hides_insecure_api: bool) -> Result<Self> {
         let lua = Lua::new_with(
             StdLib::TABLE | StdLib::STRING | StdLib::MATH,
             LuaOptions::new(),
@@ -238,6 +249,7 @@ impl Vm {
         let shared = Rc::new(Shared::default());
         let native = api::natives(&lua, &shared, purpose, redis_version)?;
         libs::add(&lua, &native)?;
+        native.set("hides_insecure_api", hides_insecure_api)?;
         let prelude = lua
             .load(include_str!("prelude.lua"))
             .set_name("=(guard)")

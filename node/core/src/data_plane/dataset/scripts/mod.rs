@@ -11,6 +11,7 @@ mod host;
 pub(crate) mod manage;
 mod replay;
 
+use shoal_config::{Config, options};
 use shoal_keyspace::command::{Attributes, CommandFlags, CommandSpec, attributes};
 use shoal_resp::{Args, Version};
 use shoal_script::{ParkedExecution, ScriptFlags, Scripts, sha1_hex};
@@ -143,6 +144,13 @@ impl Running {
 }
 
 impl Scripting {
+    /// Applies `lua-enable-insecure-api`.
+    pub(crate) fn reconfigure(&mut self, config: &Config) {
+        let enabled = config.read(options::LUA_ENABLE_INSECURE_API);
+        self.scripts.enable_insecure_api(enabled);
+        self.functions.libraries.enable_insecure_api(enabled);
+    }
+
     /// Returns the microseconds to add to a script's start time when the script calls `TIME`.
     ///
     /// The result is normally zero, so that all commands of a script see the same time. After
