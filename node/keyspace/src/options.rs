@@ -39,6 +39,12 @@ pub struct Options {
     pub stream_node_max_bytes: usize,
     /// `stream-node-max-entries`: the maximum entries per stream node, or zero for no limit.
     pub stream_node_max_entries: usize,
+    /// `stream-idmp-duration`: the seconds for which a stream retains an idempotent ID, from 1 to
+    /// 86,400. A stream adopts the value when it first uses idempotent IDs.
+    pub stream_idmp_duration: u64,
+    /// `stream-idmp-maxsize`: the idempotent IDs that a stream retains per producer, from 1 to
+    /// 10,000. A stream adopts the value when it first uses idempotent IDs.
+    pub stream_idmp_maxsize: u64,
     /// `encoding-version`: whether to use the encodings of Redis 7.0, in which every list is a
     /// `quicklist` and a set is never a `listpack`.
     pub encodings_of_7_0: bool,
@@ -49,6 +55,10 @@ pub struct Options {
     pub memory_is_limited: bool,
     /// `maxmemory-policy`: selects the keys to evict, and whether entries track LRU or LFU data.
     pub policy: EvictionPolicy,
+    /// Whether a key's clock records its last modification instead of its last access. This turns
+    /// the LRU policies into `volatile-lrm` and `allkeys-lrm`. The caller of a command handler must
+    /// then call [`Keyspace::record_modification`](crate::Keyspace::record_modification).
+    pub tracks_modification: bool,
     /// `maxmemory-samples`: the number of keys sampled per eviction.
     pub eviction_samples: usize,
     /// `lfu-log-factor`: the higher the factor, the more accesses an LFU counter increment takes.
@@ -89,10 +99,13 @@ impl Default for Options {
             hll_sparse_max_bytes: 3000,
             stream_node_max_bytes: 4096,
             stream_node_max_entries: 100,
+            stream_idmp_duration: 100,
+            stream_idmp_maxsize: 100,
             encodings_of_7_0: false,
             family: Family::Redis,
             memory_is_limited: false,
             policy: EvictionPolicy::NoEviction,
+            tracks_modification: false,
             eviction_samples: 5,
             lfu_log_factor: 10,
             lfu_decay_minutes: 1,

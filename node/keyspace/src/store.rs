@@ -96,6 +96,7 @@ impl Store {
             }
         };
         if let Handler::Keyspace(handler) = spec.handler {
+            let mut effects = Effects::new(false);
             handler(&mut Ctx {
                 keyspace: &mut self.keyspace,
                 args,
@@ -107,8 +108,11 @@ impl Store {
                 from_primary: false,
                 all_keys: true,
                 blocking: Blocking::Forbidden,
-                effects: &mut Effects::new(false),
+                effects: &mut effects,
             });
+            if self.keyspace.options.tracks_modification && effects.dirty > 0 {
+                self.keyspace.record_modification(self.db, spec, args, now);
+            }
         } else if attributes(spec).contains(Attributes::SELECTS_DATABASE) {
             let index = int_of(args.get(1).unwrap_or_default()).map_err(CallError::reply)?;
             self.db = usize::try_from(index)

@@ -1,13 +1,16 @@
 //! Access tracking for eviction, in a 24-bit clock per entry.
 //!
-//! With LRU, the clock is the last access time in seconds. With LFU, it holds the time of the last
-//! decay in minutes (16 bits) and a probabilistic, logarithmic access counter (8 bits).
+//! With LRU, the clock is the last access time in seconds, and with LRM the last modification time.
+//! With LFU, it holds the time of the last decay in minutes (16 bits) and a probabilistic,
+//! logarithmic access counter (8 bits).
 
 use rand_core::Rng;
+use shoal_resp::Args;
 use shoal_slots::UnixMillis;
 
+use crate::command::{CommandSpec, KeyFlags};
 use crate::entry::Entry;
-use crate::keyspace::Keyspace;
+use crate::keyspace::{Access, Keyspace};
 
 const CLOCK_MASK: u32 = 0x00ff_ffff;
 /// The largest backward jump of the wall clock that LRU and LFU tracking tolerates, in seconds.
@@ -53,13 +56,43 @@ impl Keyspace {
     /// Records an access in the entry's LRU or LFU clock.
     #[inline]
     pub(crate) fn record_access(&mut self, location: crate::keyspace::Location, now: UnixMillis) {
-        if self.no_touch {
+        if self.no_touch | self.options.tracks_modification {
             return;
         }
         if self.options.policy.is_lfu() {
             self.count_use(location, now);
         } else if let Some(entry) = self.entry(location) {
             entry.set_clock(lru_clock(now));
+        }
+    }
+
+    /// Records the time in the keys that a command writes. Call this after a command that changed
+    /// data, if [`Options::tracks_modification`](crate::Options::tracks_modification) is set.
+    #[cold]
+    pub fn record_modification(
+        &mut self,
+        db: usize,
+        spec: &CommandSpec,
+        args: Args<'_>,
+        now: UnixMillis,
+    ) {
+        // `RESTORE` sets the clock itself, from its `IDLETIME` argument.
+        if spec.name.starts_with("restore") {
+            return;
+        }
+        let access = Access {
+            db,
+            slot: None,
+            hash: None,
+            now,
+            from_primary: false,
+        };
+        for position in spec.keys(args) {
+            if position.rule.flags.intersects(KeyFlags::RW | KeyFlags::OW)
+                && let Some(entry) = self.entry(self.locate(access, position.key))
+            {
+                self.init_clock(entry, now);
+            }
         }
     }
 

@@ -213,6 +213,8 @@ pub(crate) fn tune_keyspace(config: &Config, options: &mut Options) {
     options.hll_sparse_max_bytes = config.read(options::HLL_SPARSE_MAX_BYTES);
     options.stream_node_max_bytes = config.read(options::STREAM_NODE_MAX_BYTES);
     options.stream_node_max_entries = config.read(options::STREAM_NODE_MAX_ENTRIES);
+    options.stream_idmp_duration = config.read(options::STREAM_IDMP_DURATION);
+    options.stream_idmp_maxsize = config.read(options::STREAM_IDMP_MAXSIZE);
     options.encodings_of_7_0 = config.read(options::ENCODING_VERSION) == "7.0";
     options.family = match config.read(options::ENCODING_VERSION) {
         "9.0" => Family::Valkey,
@@ -228,6 +230,7 @@ pub(crate) fn tune_keyspace(config: &Config, options: &mut Options) {
     options.string_len_max = size(config.proto_max_bulk_len());
     options.memory_is_limited = config.maxmemory() > 0;
     options.policy = eviction_policy(config);
+    options.tracks_modification = config.read(options::MAXMEMORY_POLICY).ends_with("-lrm");
     options.eviction_samples = config.read(options::MAXMEMORY_SAMPLES);
     options.lfu_log_factor = config.read(options::LFU_LOG_FACTOR);
     options.lfu_decay_minutes = config.read(options::LFU_DECAY_TIME);
@@ -239,11 +242,11 @@ fn size(value: u64) -> usize {
 
 fn eviction_policy(config: &Config) -> EvictionPolicy {
     match config.read(options::MAXMEMORY_POLICY) {
-        "volatile-lru" => EvictionPolicy::VolatileLru,
+        "volatile-lru" | "volatile-lrm" => EvictionPolicy::VolatileLru,
         "volatile-lfu" => EvictionPolicy::VolatileLfu,
         "volatile-random" => EvictionPolicy::VolatileRandom,
         "volatile-ttl" => EvictionPolicy::VolatileTtl,
-        "allkeys-lru" => EvictionPolicy::AllKeysLru,
+        "allkeys-lru" | "allkeys-lrm" => EvictionPolicy::AllKeysLru,
         "allkeys-lfu" => EvictionPolicy::AllKeysLfu,
         "allkeys-random" => EvictionPolicy::AllKeysRandom,
         _ => EvictionPolicy::NoEviction,

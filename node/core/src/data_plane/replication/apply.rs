@@ -143,6 +143,13 @@ impl DataPlane {
             effects: &mut effects,
         });
         self.dirty += effects.dirty;
+        if self.keyspace.options().tracks_modification
+            && effects.dirty > 0
+            && let Ok(spec) = self.names.resolve(args)
+        {
+            let now = self.outbox.now.unix();
+            self.keyspace.record_modification(db, spec, args, now);
+        }
         if effects.flushed_all {
             Scheduler::of(self).save_flushed();
         }

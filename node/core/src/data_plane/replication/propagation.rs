@@ -26,6 +26,11 @@ impl DataPlane {
         let changed = self.effects.dirty > 0;
         self.dirty += self.effects.dirty;
         self.check_maxmemory();
+        if self.keyspace.options().tracks_modification && changed {
+            let now = self.outbox.now.unix();
+            self.keyspace
+                .record_modification(db, spec, request.args, now);
+        }
         if changed && self.slow_path.contains(SlowPath::REPLICA) {
             self.replica_ttl_keys
                 .remember(db, spec, request.args, &self.keyspace);

@@ -1,11 +1,11 @@
 //! The XADD command.
 
-use super::idempotency::MessageId;
+use super::idempotency::{MessageId, initial_retention, propagate_retention};
 use super::trim::AddOrTrim;
 use crate::commands::Outcome;
 use crate::ctx::Ctx;
 use crate::encodings::stream::id::{self, IdText, Parsed, Seq};
-use crate::encodings::stream::{NodeLimits, Stream, StreamId};
+use crate::encodings::stream::{NodeLimits, Retention, Stream, StreamId};
 use crate::error_reply::ErrorReply;
 use crate::events::EventClass;
 use crate::keyspace::Location;
@@ -43,7 +43,13 @@ fn try_xadd(ctx: &mut Ctx<'_>) -> Outcome {
         return Ok(());
     }
     let id = next_id(ctx, location, options.id)?;
-    append(ctx, location, id, &options, message.as_ref())?;
+    let retention = message
+        .as_ref()
+        .and_then(|_| initial_retention(ctx, location));
+    append(ctx, location, id, &options, message.as_ref(), retention)?;
+    if let Some(retention) = retention {
+        propagate_retention(ctx, retention);
+    }
     if let Some(message) = message {
         message.propagate(ctx, id);
     }
@@ -91,6 +97,7 @@ fn append(
     id: StreamId,
     options: &AddOrTrim,
     message: Option<&MessageId<'_>>,
+    retention: Option<Retention>,
 ) -> Outcome {
     let key = ctx.arg(1);
     let (args, first) = (ctx.args, options.end + 1);
@@ -110,6 +117,9 @@ fn append(
         };
         let added = stream.append(id, pairs, limits).ok();
         added.map(|()| {
+            if let Some(retention) = retention {
+                stream.idempotency_mut().reset(retention);
+            }
             if stream.idempotency().is_some() {
                 stream.idempotency_mut().remove_expired(time);
             }

@@ -120,6 +120,35 @@ impl MessageId<'_> {
     }
 }
 
+/// Returns the settings that a stream adopts from the `stream-idmp-*` options when it first uses
+/// idempotent IDs. Returns `None` if the stream has settings, or if the options have their defaults.
+///
+/// Replicas and the AOF get the settings from [`propagate_retention`], whatever their own options.
+pub(super) fn initial_retention(ctx: &Ctx<'_>, location: Location) -> Option<Retention> {
+    let state = ctx
+        .view_at::<Stream>(location)
+        .and_then(Stream::idempotency);
+    let options = &ctx.keyspace.options;
+    let configured =
+        Retention::or_default(options.stream_idmp_duration, options.stream_idmp_maxsize);
+    (state.is_none() && !ctx.from_primary && configured != Retention::default())
+        .then_some(configured)
+}
+
+/// Propagates an `XCFGSET` with both settings.
+pub(super) fn propagate_retention(ctx: &mut Ctx<'_>, retention: Retention) {
+    let [duration, size] = [retention.duration_secs, retention.max_size].map(|it| it.to_string());
+    let (key, duration, size) = (ctx.arg(1), duration.as_bytes(), size.as_bytes());
+    ctx.effects.instead(&[
+        b"XCFGSET",
+        key,
+        b"IDMP-DURATION",
+        duration,
+        b"IDMP-MAXSIZE",
+        size,
+    ]);
+}
+
 fn count_duplicate(stream: &mut Stream) {
     let state = stream.idempotency_mut();
     state.duplicates = state.duplicates.wrapping_add(1);
@@ -194,8 +223,12 @@ fn try_xcfgset(ctx: &mut Ctx<'_>) -> Outcome {
         .idempotency()
         .map(Idempotency::retention)
         .unwrap_or_default();
-    let wanted = parse_retention(ctx, current)?;
-    if wanted != current {
+    let initial = initial_retention(ctx, location);
+    let wanted = parse_retention(ctx, initial.unwrap_or(current))?;
+    if initial.is_some() {
+        propagate_retention(ctx, wanted);
+    }
+    if wanted != current || initial.is_some() {
         let mut garbage = Stream::default();
         *garbage.idempotency_mut() = ctx
             .keyspace

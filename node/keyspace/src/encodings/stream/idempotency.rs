@@ -32,15 +32,14 @@ impl Retention {
     pub(crate) const DURATIONS: RangeInclusive<u64> = 1..=86_400;
     pub(crate) const SIZES: RangeInclusive<u64> = 1..=10_000;
 
-    /// Returns the settings in `saved`, or the defaults if a setting is out of range.
-    fn of(saved: &StreamIdempotency) -> Self {
-        if !Self::DURATIONS.contains(&saved.duration_secs) || !Self::SIZES.contains(&saved.max_size)
-        {
+    /// Returns the given settings, or the defaults if a setting is out of range.
+    pub(crate) fn or_default(duration_secs: u64, max_size: u64) -> Self {
+        if !Self::DURATIONS.contains(&duration_secs) || !Self::SIZES.contains(&max_size) {
             return Self::default();
         }
         Self {
-            duration_secs: saved.duration_secs,
-            max_size: saved.max_size,
+            duration_secs,
+            max_size,
         }
     }
 }
@@ -226,7 +225,7 @@ impl Idempotency {
     /// can create.
     pub(crate) fn load(saved: &StreamIdempotency) -> Self {
         let mut state = Self {
-            retention: Retention::of(saved),
+            retention: Retention::or_default(saved.duration_secs, saved.max_size),
             ..Self::default()
         };
         for (pid, records) in saved.producers.iter().filter(|(pid, _)| !pid.is_empty()) {
