@@ -6,10 +6,6 @@ use super::{Timing, TimingContext};
 use crate::data_plane::execution::call::{Call, Flow};
 use crate::data_plane::execution::reply::{Outcome, Reply, ReplyWriterExt};
 
-/// Maximum number of arguments stored per entry.
-const ARGS_MAX: usize = 32;
-/// Maximum number of bytes stored per argument.
-const ARG_LEN_MAX: usize = 128;
 /// The default count of `SLOWLOG GET`.
 const DEFAULT_COUNT: i64 = 10;
 
@@ -71,29 +67,42 @@ impl CommandLog {
     }
 }
 
-/// Copies a command's arguments for a log entry. Keeps at most [`ARGS_MAX`] arguments and
-/// [`ARG_LEN_MAX`] bytes of each, and notes how much was omitted.
-pub(super) fn shortened<'a>(args: impl ExactSizeIterator<Item = &'a [u8]>) -> Vec<Vec<u8>> {
-    let count = args.len();
-    let whole = if count > ARGS_MAX {
-        ARGS_MAX - 1
-    } else {
-        count
-    };
-    let mut kept: Vec<Vec<u8>> = args.take(whole).map(shorten).collect();
-    if count > whole {
-        kept.push(format!("... ({} more arguments)", count - whole).into_bytes());
-    }
-    kept
+/// The limits on the size of a log entry.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct EntryLimits {
+    /// `slowlog-entry-max-argc`.
+    pub(super) args_max: usize,
+    /// `slowlog-entry-max-string-len`, in bytes.
+    pub(super) arg_len_max: usize,
 }
 
-fn shorten(arg: &[u8]) -> Vec<u8> {
-    match arg.get(..ARG_LEN_MAX) {
-        Some(start) if arg.len() > ARG_LEN_MAX => {
-            let rest = format!("... ({} more bytes)", arg.len() - ARG_LEN_MAX);
-            [start, rest.as_bytes()].concat()
+impl EntryLimits {
+    /// Copies a command's arguments for a log entry, and notes how much was omitted.
+    pub(super) fn shortened<'a>(
+        self,
+        args: impl ExactSizeIterator<Item = &'a [u8]>,
+    ) -> Vec<Vec<u8>> {
+        let count = args.len();
+        let whole = if count > self.args_max {
+            self.args_max.saturating_sub(1)
+        } else {
+            count
+        };
+        let mut kept: Vec<Vec<u8>> = args.take(whole).map(|arg| self.shorten(arg)).collect();
+        if count > whole {
+            kept.push(format!("... ({} more arguments)", count - whole).into_bytes());
         }
-        _ => arg.to_vec(),
+        kept
+    }
+
+    fn shorten(self, arg: &[u8]) -> Vec<u8> {
+        match arg.split_at_checked(self.arg_len_max) {
+            Some((start, rest @ [_, ..])) => {
+                let note = format!("... ({} more bytes)", rest.len());
+                [start, note.as_bytes()].concat()
+            }
+            _ => arg.to_vec(),
+        }
     }
 }
 
@@ -143,16 +152,17 @@ pub(crate) fn get(cx: TimingContext<'_>, call: &Call<'_>) -> Outcome {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use super::super::Thresholds;
 
     #[test]
     fn logged_command_is_truncated_to_32_arguments_of_128_bytes() {
+        let limits = Thresholds::of(&shoal_config::Config::new()).entry;
         let many: Vec<&[u8]> = vec![b"x"; 33];
-        let kept = shortened(many.into_iter());
+        let kept = limits.shortened(many.into_iter());
         assert_eq!(kept.len(), 32);
         assert_eq!(kept[31], b"... (2 more arguments)");
         let long = [b'A'; 129];
-        let kept = shortened([&long[..], &long[..128]].into_iter());
+        let kept = limits.shortened([&long[..], &long[..128]].into_iter());
         assert!(kept[0].ends_with(b"AA... (1 more bytes)"));
         assert_eq!(kept[1].len(), 128);
     }

@@ -135,6 +135,7 @@ pub(crate) struct Thresholds {
     /// The maximum number of entries in the slow, large-request and large-reply logs, indexed by
     /// [`LogKind`].
     log_lens: [usize; 3],
+    entry: command_log::EntryLimits,
     /// `latency-monitor-threshold` in milliseconds, or `None` if latency monitoring is off.
     spike: Option<u64>,
     /// Whether to keep a latency histogram for each command (`latency-tracking`).
@@ -158,6 +159,10 @@ impl Thresholds {
             large_request: bytes(options::COMMANDLOG_REQUEST_LARGER_THAN),
             large_reply: bytes(options::COMMANDLOG_REPLY_LARGER_THAN),
             log_lens: logs.map(|key| config.read(key)),
+            entry: command_log::EntryLimits {
+                args_max: config.read(options::SLOWLOG_ENTRY_MAX_ARGC),
+                arg_len_max: config.read(options::SLOWLOG_ENTRY_MAX_STRING_LEN),
+            },
             spike: config.read(options::LATENCY_MONITOR_THRESHOLD),
             distributions: config.read(options::LATENCY_TRACKING),
         }
@@ -349,7 +354,10 @@ impl Timing {
         let entry = command_log::Entry {
             unix_seconds: at.unix().0.div_euclid(1000),
             amount,
-            args: command_log::shortened(redacted(spec, args).into_iter()),
+            args: self
+                .thresholds
+                .entry
+                .shortened(redacted(spec, args).into_iter()),
             address: session.map_or_else(String::new, |session| session.info.peer.addr.clone()),
             client_name: session.map_or_else(Vec::new, |session| session.info.name.clone()),
         };
