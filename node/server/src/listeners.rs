@@ -4,12 +4,12 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, ToSocketAddrs};
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::{PermissionsExt, chown};
 use std::path::Path;
 use std::rc::Rc;
 
 use rustix::io::Errno;
-use shoal_config::Config;
+use shoal_config::{Config, options};
 use shoal_platform::error_text;
 use socket2::{Domain, Protocol, SockAddr, Socket, Type};
 use tokio::net::UnixListener;
@@ -18,7 +18,7 @@ use tokio::task::JoinHandle;
 use crate::context::spawn_local;
 use crate::data::Data;
 use crate::working_dir::{WorkingDir, resolve};
-use crate::{Addresses, StartError, StartErrorKind, clients, log};
+use crate::{Addresses, StartError, StartErrorKind, clients, log, process};
 
 /// The kind of a client TCP port.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -234,7 +234,7 @@ fn listen_unix(config: &Config) -> Result<Option<(UnixListener, String)>, StartE
     let Some(path) = config.unixsocket() else {
         return Ok(None);
     };
-    match unix(&resolve(&path), config.unixsocketperm(), backlog(config)) {
+    match unix(&resolve(&path), config) {
         Ok(listener) => Ok(Some((listener, path))),
         Err(error) => {
             let text = error_text(&error);
@@ -377,13 +377,23 @@ fn lacks_protocol(error: &io::Error) -> bool {
 }
 
 /// Listens on a Unix socket, replacing any stale file at `path`.
-fn unix(path: &Path, mode: Option<u32>, backlog: i32) -> io::Result<UnixListener> {
+fn unix(path: &Path, config: &Config) -> io::Result<UnixListener> {
     match std::fs::remove_file(path) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
         _ => {}
     }
-    let socket = bind_unix(path, mode)?;
-    socket.listen(backlog)?;
+    let socket = bind_unix(path, config.unixsocketperm())?;
+    if let Some(group) = config.read(options::UNIXSOCKETGROUP)
+        && let Err(error) = process::group_id(&group).and_then(|id| chown(path, None, Some(id)))
+    {
+        // Earlier releases ignored the option, so a wrong group must not prevent startup.
+        log::warning(&format!(
+            "Cannot give the Unix socket to the group '{group}': {}. Check unixsocketgroup, and \
+             that the server's user is a member of the group",
+            error_text(&error)
+        ));
+    }
+    socket.listen(backlog(config))?;
     socket.set_nonblocking(true)?;
     UnixListener::from_std(socket.into())
 }

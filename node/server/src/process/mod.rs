@@ -4,6 +4,7 @@ mod affinity;
 mod crash;
 pub(crate) mod daemon;
 mod fatal_signals;
+mod group;
 mod oom;
 mod restart;
 mod supervisor;
@@ -17,6 +18,7 @@ use shoal_platform::error_text;
 
 pub(crate) use affinity::pin;
 pub(crate) use crash::{exit, install_panic_hook};
+pub(crate) use group::group_id;
 pub(crate) use restart::Launch;
 pub(crate) use supervisor::Supervisor;
 pub(crate) use title::show_title;
