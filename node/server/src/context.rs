@@ -140,9 +140,8 @@ struct Halted;
 pub(crate) fn catch<T>(work: impl FnOnce() -> T) -> Option<T> {
     let report = |payload: Box<dyn Any + Send>| {
         if !payload.is::<Halted>() {
-            let text = payload.downcast_ref::<String>().map(String::as_str);
-            let text = text.or(payload.downcast_ref::<&str>().copied());
-            let reason = format!("A thread panicked: {}", text.unwrap_or("no message"));
+            let text = current().log.panic_message(&*payload);
+            let reason = format!("A thread panicked: {text}");
             log::warning(&reason);
             current().lifetime.stop(Exit::Crashed(reason));
         }

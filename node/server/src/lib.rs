@@ -33,6 +33,7 @@ mod lazyfree;
 mod links;
 mod listeners;
 mod log;
+mod log_format;
 mod logo;
 mod metrics;
 mod neighbors;

@@ -1,20 +1,21 @@
-//! The log, in Redis' format: `PID:ROLE 20 Nov 2026 09:00:00.123 * text`.
+//! The server log: its level, its destinations and its settings.
 //!
-//! Test suites and operators' tools search for these lines. The file is opened for every line, as
-//! in Redis, so that rotating it needs no signal.
+//! The file is opened for every line, as in Redis, so that rotating it needs no signal.
 
-use std::borrow::Cow;
+use std::any::Any;
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
-use std::sync::atomic::{AtomicU8, Ordering};
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 
-use shoal_config::{Config, Syslog};
+use shoal_config::{Config, Syslog, options};
 use shoal_core::LogLevel;
 use shoal_platform::fs::FILE_MODE;
 use shoal_platform::{clock, error_text};
 
+use crate::log_format::{LogFormat, one_line};
 use crate::working_dir::WorkingDir;
 use crate::{context, syslog};
 
@@ -30,6 +31,9 @@ pub(crate) struct Log {
     level: AtomicU8,
     /// The role letter in log lines: `C` while starting, `M` for a primary, `S` for a replica.
     role: AtomicU8,
+    format: Mutex<LogFormat>,
+    /// `hide-user-data-from-log`. The data plane redacts its own messages.
+    hides_user_data: AtomicBool,
 }
 
 impl Default for Log {
@@ -39,18 +43,21 @@ impl Default for Log {
             syslog: None,
             level: AtomicU8::new(LogLevel::Notice as u8),
             role: AtomicU8::new(b'C'),
+            format: Mutex::default(),
+            hides_user_data: AtomicBool::new(false),
         }
     }
 }
 
 impl Log {
     pub(crate) fn new(config: &Config) -> Self {
-        Self {
+        let log = Self {
             file: config.logfile(),
             syslog: config.syslog(),
-            level: AtomicU8::new(config.loglevel() as u8),
             ..Self::default()
-        }
+        };
+        log.reconfigure(config);
+        log
     }
 
     /// Checks that `logfile` can be opened, and creates it.
@@ -60,8 +67,22 @@ impl Log {
             .map_err(|error| format!("Can't open the log file: {}", error_text(&error)))
     }
 
-    pub(crate) fn set_level(&self, level: shoal_config::LogLevel) {
-        self.level.store(level as u8, Ordering::Relaxed);
+    /// Applies the options that `CONFIG SET` can change.
+    pub(crate) fn reconfigure(&self, config: &Config) {
+        self.level.store(config.loglevel() as u8, Ordering::Relaxed);
+        *context::lock(&self.format) = LogFormat::of(config);
+        let hides = config.read(options::HIDE_USER_DATA_FROM_LOG);
+        self.hides_user_data.store(hides, Ordering::Relaxed);
+    }
+
+    /// Returns the message of a panic as the log may show it. A message that was formatted at run
+    /// time can contain user data.
+    pub(crate) fn panic_message<'a>(&self, payload: &'a (dyn Any + Send)) -> &'a str {
+        match payload.downcast_ref::<String>() {
+            Some(_) if self.hides_user_data.load(Ordering::Relaxed) => "*redacted*",
+            Some(text) => text,
+            None => payload.downcast_ref::<&str>().unwrap_or(&"no message"),
+        }
     }
 
     /// Sets the role letter (`M` or `S`) that follows the process ID in each log line.
@@ -76,43 +97,14 @@ pub(crate) fn log(level: LogLevel, text: &str) {
     if (level as u8) < log.level.load(Ordering::Relaxed) {
         return;
     }
-    let mark = match level {
-        LogLevel::Debug => '.',
-        LogLevel::Verbose => '-',
-        LogLevel::Notice => '*',
-        LogLevel::Warning => '#',
-    };
-    let role = char::from(log.role.load(Ordering::Relaxed));
-    let text = &one_line(text);
-    let now = now();
-    let time = now.strftime("%d %b %Y %H:%M:%S");
-    raw(&format!(
-        "{}:{role} {time}.{:03} {mark} {text}\n",
-        std::process::id(),
-        now.millisecond()
-    ));
+    let (format, now) = (*context::lock(&log.format), now());
+    let role = log.role.load(Ordering::Relaxed);
+    raw(&format.line(std::process::id(), role, &now, level, text));
     if let Some(syslog) = &log.syslog {
+        let (path, text) = (Path::new(syslog::SOCKET_PATH), one_line(text));
         // Ignore errors, because the syslog daemon may not be running.
-        let _ = syslog::send(syslog, Path::new(syslog::SOCKET_PATH), (level, &now), text);
+        let _ = syslog::send(syslog, path, (level, &now), &text);
     }
-}
-
-/// Escapes control characters, so that text from clients and peers cannot forge log lines.
-fn one_line(text: &str) -> Cow<'_, str> {
-    let needs_escape = |char: char| char.is_control() && char != '\t';
-    let text = text.trim_matches('\n');
-    if !text.contains(needs_escape) {
-        return text.into();
-    }
-    let mut line = String::with_capacity(text.len());
-    for char in text.chars() {
-        if needs_escape(char) {
-            line.extend(char.escape_default());
-        } else {
-            line.push(char);
-        }
-    }
-    line.into()
 }
 
 /// Logs each line of `text` as a warning. The text must not come from a client or peer.
@@ -157,17 +149,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn log_text_has_control_characters_escaped() {
-        for (text, line) in [
-            ("plain \t text", "plain \t text"),
-            (
-                "no\r\n7:M 21 Dec 2026 09:00:00.123 * Ready",
-                "no\\r\\n7:M 21 Dec 2026 09:00:00.123 * Ready",
-            ),
-            ("\u{1b}[2J\u{85}", "\\u{1b}[2J\\u{85}"),
-            ("\n*** ERROR ***\n", "*** ERROR ***"),
-        ] {
-            assert_eq!(one_line(text), line);
-        }
+    fn formatted_panic_message_is_redacted_if_user_data_is_hidden() {
+        let (mut config, formatted) = (Config::new(), "key secret".to_owned());
+        assert_eq!(Log::new(&config).panic_message(&formatted), "key secret");
+        let pair = (&b"hide-user-data-from-log"[..], &b"yes"[..]);
+        config.update(&[pair], Default::default()).unwrap();
+        let log = Log::new(&config);
+        assert_eq!(log.panic_message(&formatted), "*redacted*");
+        assert_eq!(log.panic_message(&"literal"), "literal");
     }
 }

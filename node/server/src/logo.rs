@@ -3,8 +3,10 @@
 use shoal_config::{Config, REDIS_VERSION};
 
 use crate::log;
+use crate::log_format::LogFormat;
 
-/// Logs the logo on a terminal or with `always-show-logo`, and a single line otherwise.
+/// Logs the logo on a terminal or with `always-show-logo`, and a single line otherwise. A JSON or
+/// logfmt log never has the logo.
 pub(crate) fn show(config: &Config) {
     let mode = if config.cluster_enabled() {
         "cluster"
@@ -14,7 +16,7 @@ pub(crate) fn show(config: &Config) {
     let port = config.port();
     let terminal =
         config.logfile().is_none() && std::io::IsTerminal::is_terminal(&std::io::stdout());
-    if !config.always_show_logo() && !terminal {
+    if LogFormat::of(config).is_structured() || !(config.always_show_logo() || terminal) {
         log::notice(&format!("Running mode={mode}, port={port}."));
         return;
     }

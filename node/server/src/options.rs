@@ -65,8 +65,11 @@ async fn apply(
     const NO_PORT: &str = "Unable to listen on this port. Check server logs.";
     const NO_ADDRESS: &str = "Failed to bind to specified addresses.";
     match concern {
-        Concern::LogLevel => context::current().log.set_level(config.loglevel()),
-        Concern::CrashLog => process::install_panic_hook(config),
+        Concern::LogLevel => context::current().log.reconfigure(config),
+        Concern::CrashLog => {
+            context::current().log.reconfigure(config);
+            process::install_panic_hook(config);
+        }
         Concern::Allocator => allocator::work_in_background(config.jemalloc_bg_thread()),
         Concern::OomScore => {
             let role = data.plane.lock().replication_status().role;

@@ -57,9 +57,11 @@ pub enum Concern {
     Descriptors,
     /// The working directory (`dir`).
     Directory,
-    /// The verbosity of the server log (`loglevel`).
+    /// The verbosity and format of the server log (`loglevel`, `log-format`,
+    /// `log-timestamp-format`).
     LogLevel,
-    /// Whether a crash writes a report to the server log (`crash-log-enabled`).
+    /// The report that a crash writes to the server log (`crash-log-enabled`,
+    /// `hide-user-data-from-log`).
     CrashLog,
     /// The allocator's background threads (`jemalloc-bg-thread`).
     Allocator,
@@ -82,8 +84,8 @@ impl Concern {
             Id::BIND_SOURCE_ADDR => Self::Tls,
             Id::MAXCLIENTS => Self::Descriptors,
             Id::DIR => Self::Directory,
-            Id::LOGLEVEL => Self::LogLevel,
-            Id::CRASH_LOG_ENABLED => Self::CrashLog,
+            Id::LOGLEVEL | Id::LOG_FORMAT | Id::LOG_TIMESTAMP_FORMAT => Self::LogLevel,
+            Id::CRASH_LOG_ENABLED | Id::HIDE_USER_DATA_FROM_LOG => Self::CrashLog,
             Id::JEMALLOC_BG_THREAD => Self::Allocator,
             Id::OOM_SCORE_ADJ | Id::OOM_SCORE_ADJ_VALUES => Self::OomScore,
             Id::PROC_TITLE_TEMPLATE => Self::ProcessTitle,

@@ -42,6 +42,7 @@ mod gate;
 mod outbox;
 mod pending_work;
 mod persistence;
+mod redaction;
 mod replication;
 mod sentinel;
 mod settings;
@@ -400,6 +401,8 @@ impl DataPlane {
         plane.effects.wanted_events = plane.settings.notifications.classes();
         plane.timing.reconfigure(&plane.settings);
         plane.clients.reconfigure(&plane.settings);
+        plane.scripts.reconfigure(&plane.config);
+        plane.outbox.redaction = redaction::Redaction::of(&plane.config);
         plane.slot_migrations.reconfigure(&plane.config, false);
         plane.defrag.reconfigure(&plane.config, now.instant);
         plane.slot_stats.set_enabled(plane.settings.slot_stats);

@@ -12,6 +12,7 @@ use super::event::{DataEvent, LogLevel};
 use super::persistence::files::DiskPurpose;
 use super::persistence::loading::LoadedPart;
 use super::persistence::snapshots::ReloadOptions;
+use super::redaction::Redaction;
 use super::replication::handover::Target;
 use crate::disk::{DiskOperation, DiskRequest, DiskTicket, FileKey, Lane};
 use crate::messages::{Ticket, ToControl};
@@ -81,6 +82,8 @@ pub(crate) enum Followup {
 pub(crate) struct Outbox {
     /// The time at which the current call into the data plane began.
     pub(crate) now: Now,
+    /// The filter for user data in the messages for [`Self::log`].
+    pub(crate) redaction: Redaction,
     events: VecDeque<DataEvent>,
     to_control: VecDeque<ToControl>,
     followups: VecDeque<Followup>,
@@ -96,6 +99,7 @@ impl Outbox {
     pub(crate) const fn new(now: Now) -> Self {
         Self {
             now,
+            redaction: Redaction::Off,
             events: VecDeque::new(),
             to_control: VecDeque::new(),
             followups: VecDeque::new(),

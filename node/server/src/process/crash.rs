@@ -29,12 +29,20 @@ pub(crate) fn install_panic_hook(config: &Config) {
         // Switch to the node's context, so that the report goes to the node's log even if the
         // panicking thread does not belong to the node.
         context::enter(node.clone());
+        let place = panic
+            .location()
+            .map(ToString::to_string)
+            .unwrap_or_default();
+        let panic = format!(
+            "panicked at {place}:\n{}",
+            node.log.panic_message(panic.payload())
+        );
         if full_report {
             let trace = std::backtrace::Backtrace::force_capture();
             log::warning_lines(&format!("{REPORT_START}\n{panic}\n{trace}"));
             log::warning(REPORT_END);
         } else {
-            log::warning_lines(&panic.to_string());
+            log::warning_lines(&panic);
         }
         abort();
     }));

@@ -8,6 +8,8 @@ use shoal_slots::Instant;
 use super::pubsub::Topic;
 use super::session::{Flags, Session};
 use super::tracking::ClientTracking;
+use crate::data_plane::outbox::Outbox;
+use crate::data_plane::redaction::Redaction;
 
 /// The client types that `CLIENT LIST TYPE` and `CLIENT KILL TYPE` distinguish.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -46,6 +48,20 @@ impl ClientType {
 /// Returns a client's line of `CLIENT LIST`, without a trailing newline. `request_len` is the
 /// length in bytes of the request being executed, which counts toward `qbuf`.
 pub(crate) fn client_line(session: &Session, now: Instant, request_len: usize) -> String {
+    format_line(session, now, request_len, Redaction::Off)
+}
+
+/// Returns a client's line of `CLIENT LIST` as the server log may show it.
+pub(crate) fn logged_client_line(session: &Session, outbox: &Outbox) -> String {
+    format_line(session, outbox.now.instant, 0, outbox.redaction)
+}
+
+fn format_line(
+    session: &Session,
+    now: Instant,
+    request_len: usize,
+    redaction: Redaction,
+) -> String {
     let info = &session.info;
     let lossy = String::from_utf8_lossy;
     let output = session.limited_output_len();
@@ -61,7 +77,7 @@ pub(crate) fn client_line(session: &Session, now: Instant, request_len: usize) -
         info.peer.addr,
         info.peer.local_addr,
         descriptor(session),
-        lossy(&info.name),
+        redaction.text(lossy(&info.name)),
         now.since(info.created).as_secs(),
         now.since(session.last_active).as_secs(),
         flag_letters(session),
@@ -94,7 +110,7 @@ pub(crate) fn client_line(session: &Session, now: Instant, request_len: usize) -
     let _ = write!(
         line,
         "cmd={command} user={} redir={redirect} resp={} lib-name={} lib-ver={} tot-net-in={} tot-net-out={} tot-cmds={}",
-        lossy(session.user.name()),
+        redaction.text(lossy(session.user.name())),
         if session.version == Version::Resp3 {
             3
         } else {

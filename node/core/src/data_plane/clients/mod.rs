@@ -273,6 +273,10 @@ impl Clients {
         self.errors.count(text.as_bytes());
         self.reply(client).error(&text);
         let peer = self.peer_addr(client);
+        let error = match error {
+            RequestError::ExpectedBulk { .. } => outbox.redaction.text(error),
+            _ => error.to_string(),
+        };
         let warning = format!("{error} from client: addr={peer}");
         self.warn_rate_limited(&warning, outbox);
         self.close_after_reply(client);
@@ -747,7 +751,7 @@ impl Clients {
             let Some(session) = others.max_by_key(|session| session.counted.total()) else {
                 return;
             };
-            let (client, line) = (session.id, client_line(session, outbox.now.instant, 0));
+            let (client, line) = (session.id, line::logged_client_line(session, outbox));
             outbox.log(LogLevel::Notice, format!("Evicting client: {line}"));
             self.memory.evicted += 1;
             self.close_now(client, outbox);

@@ -14,6 +14,7 @@ use crate::data_plane::execution::reply::{Outcome, Reply};
 use crate::data_plane::outbox::Outbox;
 use crate::data_plane::persistence::aof::AofContext;
 use crate::data_plane::persistence::loading::LoadState;
+use crate::data_plane::redaction::Redaction;
 use crate::data_plane::replication::link_config;
 use crate::data_plane::sentinel::standalone::warn_about_writable_replica;
 use crate::data_plane::settings::{self, Settings};
@@ -231,6 +232,8 @@ impl DataPlane {
             .reconfigure(self.settings.hot_keys, self.outbox.now.instant);
         self.clients.reconfigure(&self.settings);
         self.access.reconfigure(&self.config);
+        self.scripts.reconfigure(&self.config);
+        self.outbox.redaction = Redaction::of(&self.config);
         self.effects.wanted_events = self.settings.notifications.classes();
         self.primary
             .set_config(settings::primary_config(&self.config));

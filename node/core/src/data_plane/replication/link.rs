@@ -163,8 +163,9 @@ impl DataPlane {
             let began = counts.then(|| self.timing.read()).flatten();
             if let Err(error) = self.apply(db, command.args) {
                 let name = command.args.first().unwrap_or_default().escape_ascii();
+                let shown = self.outbox.redaction.error(&error);
                 let text = format!(
-                    "== CRITICAL == This replica is sending an error to its master: '{error}' after processing the command '{name}'"
+                    "== CRITICAL == This replica is sending an error to its master: '{shown}' after processing the command '{name}'"
                 );
                 self.outbox.log(LogLevel::Warning, text);
                 let settings = &self.settings;
@@ -182,7 +183,7 @@ impl DataPlane {
                         self.outbox.push(DataEvent::Crash { reason });
                     }
                     ErrorAction::Resync => {
-                        let why = format!("The command '{name}' cannot be applied: {error}");
+                        let why = format!("The command '{name}' cannot be applied: {shown}");
                         if let Some(upstream) = &mut self.upstream {
                             upstream.refuse(why, self.outbox.now);
                         }

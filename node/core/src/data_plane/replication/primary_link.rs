@@ -18,6 +18,7 @@ use crate::data_plane::clients::session::Session;
 use crate::data_plane::event::{DataEvent, LogLevel, PeerInfo, PrimaryLinkInput};
 use crate::data_plane::outbox::Outbox;
 use crate::data_plane::persistence::loading::IncomingSnapshot;
+use crate::data_plane::redaction::Redaction;
 use crate::messages::{PrimaryLinkStatus, Ticket, ToControl};
 
 /// The user name that `CLIENT LIST` shows for the primary.
@@ -169,7 +170,7 @@ impl PrimaryLink {
 
     /// Closes the connection and logs the reason.
     pub(crate) fn disconnect(&mut self, reason: &DisconnectReason, outbox: &mut Outbox) {
-        if let Some(text) = describe(reason) {
+        if let Some(text) = describe(reason, outbox.redaction) {
             // After a failed snapshot load or a failed command, `self.failure` already holds a more
             // specific message than `text`, so do not overwrite it.
             if !matches!(
@@ -393,7 +394,8 @@ impl PrimaryLink {
 }
 
 /// Returns the log message for a disconnection, or `None` if it is not an error.
-fn describe(reason: &DisconnectReason) -> Option<String> {
+fn describe(reason: &DisconnectReason, redaction: Redaction) -> Option<String> {
+    let shown = |reply: &[u8]| redaction.error(reply.escape_ascii());
     Some(match reason {
         DisconnectReason::Closed | DisconnectReason::Stopped => return None,
         DisconnectReason::Timeout => "MASTER timeout: no data nor PING received...".to_owned(),
@@ -403,19 +405,16 @@ fn describe(reason: &DisconnectReason) -> Option<String> {
                  try to set the 'repl-timeout' parameter in redis.conf to a larger value."
                 .to_owned()
         }
-        DisconnectReason::Refused(line) => format!("MASTER refused: {}", line.escape_ascii()),
+        DisconnectReason::Refused(line) => format!("MASTER refused: {}", shown(line)),
         DisconnectReason::HandOverRefused(line) => format!(
             "Master does not support PSYNC or is in error state (reply: {})",
-            line.escape_ascii()
+            shown(line)
         ),
         DisconnectReason::AuthRefused(line) => {
-            format!("Unable to AUTH to MASTER: {}", line.escape_ascii())
+            format!("Unable to AUTH to MASTER: {}", shown(line))
         }
         DisconnectReason::Aborted(line) => {
-            format!(
-                "MASTER aborted replication with an error: {}",
-                line.escape_ascii()
-            )
+            format!("MASTER aborted replication with an error: {}", shown(line))
         }
         DisconnectReason::Line(error) => format!("Bad protocol from MASTER: {error}"),
         DisconnectReason::Stream(error) => {

@@ -3,7 +3,7 @@
 use shoal_replication::{CloseReason, Primary, PrimaryEventHandler, ReplicaInfo, ReplicaKey};
 
 use super::{StatusReporter, client_of, key_of};
-use crate::data_plane::clients::line::client_line;
+use crate::data_plane::clients::line::logged_client_line;
 use crate::data_plane::persistence::snapshots::Scheduler;
 use crate::data_plane::{ClientId, Clients, DataPlane, LogLevel, Outbox};
 
@@ -126,13 +126,13 @@ pub(crate) fn refuse_replica(
     let mut lines = Vec::new();
     if let Some(error) = reply.strip_prefix(b"-") {
         let error = error.trim_ascii_end().escape_ascii().to_string();
-        let error = error.replace("\\'", "'");
+        let error = outbox.redaction.error(error.replace("\\'", "'"));
         lines.push(format!(
                 "== CRITICAL == This master is sending an error to its replica: '{error}' after processing the \
                  command '{name}'"
             ));
     }
-    let who = client_line(session, outbox.now.instant, 0);
+    let who = logged_client_line(session, outbox);
     lines.push(format!(
         "Replica generated a reply to command '{name}', disconnecting it: {who}"
     ));

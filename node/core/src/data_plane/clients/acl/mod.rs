@@ -23,6 +23,7 @@ use crate::data_plane::execution::call::Call;
 use crate::data_plane::execution::owned_request::encoded_len;
 use crate::data_plane::outbox::Outbox;
 use crate::data_plane::persistence::files::path_of;
+use crate::data_plane::redaction::Redaction;
 
 pub(crate) use file::{AclFile, AclStep};
 pub(crate) use permissions::Permissions;
@@ -158,7 +159,12 @@ impl Access {
         if path.is_some() && !lines.is_empty() {
             return Err(USERS_AND_ACLFILE_ERROR.to_owned());
         }
-        let remarks = self.users.configure(lines);
+        let redaction = outbox.redaction;
+        let shown = |why: String| match redaction {
+            Redaction::Off => why,
+            Redaction::On => "start with '--hide-user-data-from-log no' to see the details".into(),
+        };
+        let remarks = self.users.configure(lines).map_err(shown);
         for remark in
             remarks.map_err(|why| format!("{why}\nCritical error while loading ACLs. Exiting."))?
         {
@@ -168,7 +174,7 @@ impl Access {
             return Ok(());
         };
         let loaded = match file {
-            Ok(text) => self.load(&text, &path),
+            Ok(text) => self.load(&text, &path).map_err(shown),
             Err(why) => Err(format!("Error loading ACLs, opening file '{path}': {why}")),
         };
         loaded.map_err(|why| format!("Aborting Shoal startup because of ACL errors: {why}"))

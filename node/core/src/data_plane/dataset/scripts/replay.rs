@@ -37,7 +37,9 @@ pub(crate) fn replay(plane: &mut DataPlane, db: usize, spec: &'static CommandSpe
 /// time slices.
 pub(super) fn log_replay_error(outbox: &mut Outbox, reply: &[u8]) {
     if let Some(error) = reply.strip_prefix(b"-") {
-        let error = error.trim_ascii_end().escape_ascii();
+        let error = outbox
+            .redaction
+            .error(error.trim_ascii_end().escape_ascii());
         let text = format!("A script replayed from the AOF returned an error: {error}");
         outbox.log(LogLevel::Debug, text);
     }

@@ -12,6 +12,7 @@ use super::annotations::PositionReader;
 use crate::data_plane::event::LogLevel;
 use crate::data_plane::outbox::Outbox;
 use crate::data_plane::persistence::loading::{Accepted, Duplicates, LoadError, RdbLoader};
+use crate::data_plane::redaction::Redaction;
 
 /// The result of loading an AOF file.
 #[derive(Debug)]
@@ -59,7 +60,7 @@ impl AofLoadError {
     /// is the fatal error message.
     ///
     /// `old` is whether `file` is a single-file AOF from before Redis 7.0.
-    pub(super) fn describe(self, file: &str, old: bool) -> (String, String) {
+    pub(super) fn describe(self, file: &str, old: bool, redaction: Redaction) -> (String, String) {
         match self {
             Self::Corrupt(error) => (
                 format!("The append only file {file} is corrupt: {error}"),
@@ -75,7 +76,7 @@ impl AofLoadError {
                     "RDB base file"
                 };
                 (
-                    format!("{file}: {error}"),
+                    format!("{file}: {}", error.redacted(redaction)),
                     format!("Error reading the {what} {file}, AOF loading aborted"),
                 )
             }

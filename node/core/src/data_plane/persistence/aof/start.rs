@@ -293,7 +293,8 @@ impl AofLoad {
             }
             LoadOutcome::Aof(AofOutcome::Torn(torn)) => self.repair(torn, took, files, outbox),
             LoadOutcome::Aof(AofOutcome::Damaged(damage)) => {
-                let (line, reason) = damage.describe(name, name == files.names().file());
+                let is_old = name == files.names().file();
+                let (line, reason) = damage.describe(name, is_old, outbox.redaction);
                 outbox.log(LogLevel::Warning, line);
                 Err(reason)
             }

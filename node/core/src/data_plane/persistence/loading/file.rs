@@ -76,6 +76,7 @@ pub(crate) enum LoadOutcome {
 impl LoadOutcome {
     /// Logs the error if an RDB file could not be loaded.
     pub(crate) fn log_failure(&self, path: &str, outbox: &mut Outbox) {
+        let redaction = outbox.redaction;
         let mut log = |text: String| outbox.log(LogLevel::Warning, text);
         match self {
             Self::Missing => log(format!("Fatal error: the RDB file {path} does not exist")),
@@ -84,6 +85,7 @@ impl LoadOutcome {
             )),
             // These messages match Redis, because operators' tools search for them.
             Self::Damaged(error) => {
+                let error = &error.redacted(redaction);
                 if error.is_short() {
                     let text = "Short read or OOM loading DB. Unrecoverable error, aborting now.";
                     log(text.to_owned());

@@ -269,7 +269,7 @@ impl IncomingSnapshot {
             match self.choose_destination(saving, outbox) {
                 Ok(None) => {}
                 Ok(Some(step)) => return step,
-                Err(error) => return ResyncStep::Fail(error.report()),
+                Err(error) => return ResyncStep::Fail(error.report(outbox.redaction)),
             }
         }
         let step = match &mut self.destination {
@@ -285,7 +285,7 @@ impl IncomingSnapshot {
             }
             Destination::Loaded(_) => Ok(ResyncStep::Complete),
         };
-        step.unwrap_or_else(|error| ResyncStep::Fail(error.report()))
+        step.unwrap_or_else(|error| ResyncStep::Fail(error.report(outbox.redaction)))
     }
 
     /// Decides whether to store the snapshot in a file, parse it as it arrives, or load it all at

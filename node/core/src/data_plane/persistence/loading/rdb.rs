@@ -15,6 +15,7 @@ use crate::data_plane::dataset::scripts::Functions;
 use crate::data_plane::event::LogLevel;
 use crate::data_plane::persistence::position::{CopyVersion, ReplPosition, VERSION_AUX};
 use crate::data_plane::persistence::snapshots::{CLUSTER_AUX, JOURNAL_AUX};
+use crate::data_plane::redaction::Redaction;
 use crate::data_plane::{Outbox, Settings};
 
 /// The maximum number of expired keys that a primary deletes in one step at the end of a load. Active
@@ -37,6 +38,7 @@ pub(crate) struct Accepted {
     /// `rdb-skip-unknown`: skips unsupported values instead of failing the load.
     pub(crate) skip_unknown: bool,
     pub(crate) version_check: VersionCheck,
+    redaction: Redaction,
 }
 
 impl Accepted {
@@ -49,6 +51,7 @@ impl Accepted {
             limits,
             skip_unknown: config.rdb_skip_unknown(),
             version_check: keyspace.options().version_check,
+            redaction: Redaction::of(config),
         }
     }
 
@@ -120,11 +123,26 @@ impl LoadError {
         }
     }
 
+    /// Returns the error as the server log may show it.
+    pub(crate) fn redacted(&self, redaction: Redaction) -> Self {
+        let mut error = self.clone();
+        match &mut error {
+            _ if redaction == Redaction::Off => {}
+            Self::Unsupported { key, .. }
+            | Self::Duplicate { key, .. }
+            | Self::Value { key, .. } => {
+                *key = redaction.text(key.escape_ascii()).into();
+            }
+            Self::Function { reason, .. } => *reason = redaction.text(&reason),
+            Self::Damaged(_) | Self::NoSuchDatabase { .. } => {}
+        }
+        error
+    }
+
     /// Formats the error for the server log. Uses Redis' wording where it has one, because
     /// operators' tools search the log for it.
-    pub(crate) fn report(&self) -> String {
-        let module = self.module();
-        match (self, module) {
+    pub(crate) fn report(&self, redaction: Redaction) -> String {
+        match (self.redacted(redaction), self.module()) {
             (Self::Unsupported { key, writer, .. }, Some(name)) => format!(
                 "It contains module data I can't load: no matching module '{name}' for key '{}'{writer}",
                 key.escape_ascii()
@@ -242,6 +260,7 @@ pub(crate) struct RdbLoader {
     /// The selected database.
     db: usize,
     duplicates: Duplicates,
+    redaction: Redaction,
     pub(crate) metadata: Metadata,
     pub(crate) counts: LoadCounts,
     /// The database and name of loaded keys that have expired. The load keeps them, because the node
@@ -273,6 +292,7 @@ impl RdbLoader {
             prefetched: Prefetched::default(),
             db: 0,
             duplicates,
+            redaction: accepted.redaction,
             metadata: Metadata::default(),
             counts: LoadCounts::default(),
             expired: Vec::new(),
@@ -409,7 +429,7 @@ impl RdbLoader {
                 self.record_insert(loaded, key, offset)?;
             }
             Item::Empty { key } => {
-                let text = format!("skipping empty key: {}", key.escape_ascii());
+                let text = format!("skipping empty key: {}", self.shown(&key));
                 self.log(LogLevel::Verbose, text);
             }
             Item::More { key, value } => {
@@ -423,7 +443,7 @@ impl RdbLoader {
                 let text = format!(
                     "The stream '{}' has a wrong stored length of {said} entries. Using the \
                      actual number of entries instead.",
-                    key.escape_ascii()
+                    self.shown(&key)
                 );
                 self.log(LogLevel::Notice, text);
             }
@@ -431,7 +451,7 @@ impl RdbLoader {
                 let what = match key {
                     Some(key) => {
                         self.counts.left_out += 1;
-                        format!("key '{}' in DB {}", key.escape_ascii(), self.db)
+                        format!("key '{}' in DB {}", self.shown(&key), self.db)
                     }
                     None => "module auxiliary data".to_owned(),
                 };
@@ -512,11 +532,16 @@ impl RdbLoader {
                 self.log(LogLevel::Notice, "RDB is base AOF".to_owned());
             }
             [b'%', ..] => {
-                let text = format!("RDB '{}': {}", name.escape_ascii(), value.escape_ascii());
+                let text = format!("RDB '{}': {}", name.escape_ascii(), self.shown(value));
                 self.log(LogLevel::Notice, text);
             }
             _ => {}
         }
+    }
+
+    /// Formats a key or value for the server log.
+    fn shown(&self, data: &[u8]) -> String {
+        self.redaction.text(data.escape_ascii())
     }
 
     fn log(&mut self, level: LogLevel, text: String) {
@@ -544,6 +569,8 @@ impl RdbLoader {
 
     /// Writes the pending messages to the server log.
     pub(crate) fn log_lines(&mut self, outbox: &mut Outbox) {
+        // `CONFIG SET` may have changed the option since the load began.
+        self.redaction = outbox.redaction;
         for (level, text) in self.metadata.lines.drain(..) {
             outbox.log(level, text);
         }

@@ -101,7 +101,8 @@ fn report_unapplied(
     aof: &mut Aof,
     outbox: &mut Outbox,
 ) {
-    if !error.implies_divergence() {
+    let (is_harmless, error) = (!error.implies_divergence(), outbox.redaction.error(error));
+    if is_harmless {
         let text = format!(
             "The command '{name}' in the append only file failed, which does not \
             imply missing data: {error}"

@@ -111,7 +111,7 @@ impl FullResync<'_> {
                         Ok(()) => incoming.functions_accepted(outbox),
                         Err(reason) => {
                             let error = LoadError::Function { offset, reason };
-                            self.fail(&error.report());
+                            self.fail(&error.report(self.outbox.redaction));
                         }
                     }
                 }
@@ -173,7 +173,7 @@ impl FullResync<'_> {
                 // These libraries loaded successfully before, so this cannot fail.
                 let _ = functions.load(source, true, outbox);
             }
-            return self.fail(&error.report());
+            return self.fail(&error.report(self.outbox.redaction));
         }
         let incoming = link.incoming.take();
         let Some(mut incoming) = incoming.and_then(|incoming| incoming.into_loaded()) else {

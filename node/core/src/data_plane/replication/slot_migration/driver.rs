@@ -300,7 +300,19 @@ impl SlotMigrator<'_> {
             Direction::Import => "import",
         };
         let failure = outcome.failure().map(Failure::to_string);
-        let (level, reason) = match &failure {
+        let (level, reason) = match outcome.failure() {
+            // These reasons can quote a key, a user name or an error reply.
+            Some(
+                reason @ (Failure::Auth(_)
+                | Failure::Refused(_)
+                | Failure::AbortedByTarget(_)
+                | Failure::AbortedBySource(_)
+                | Failure::Protocol(_)
+                | Failure::Other(_)),
+            ) => (
+                LogLevel::Warning,
+                format!(": {}", self.outbox.redaction.text(reason)),
+            ),
             Some(reason) => (LogLevel::Warning, format!(": {reason}")),
             None => (LogLevel::Notice, String::new()),
         };
