@@ -453,6 +453,14 @@ impl DataPlane {
         self.admit(now, peer, &user, has_password, flags)
     }
 
+    /// Applies `tls-auth-clients-user` to a client from [`Self::connect`], before its first input.
+    /// `names` are the values of that field in the client's verified certificate.
+    pub fn authenticate_certificate(&mut self, client: ClientId, names: &[Vec<u8>]) {
+        let (clients, outbox) = (&mut self.clients, &mut self.outbox);
+        self.access
+            .authenticate_certificate(clients, client, names, outbox);
+    }
+
     /// Creates a session with `flags`, unless `maxclients` or protected mode forbids it.
     fn admit(
         &mut self,

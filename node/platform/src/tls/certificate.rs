@@ -1,9 +1,15 @@
-//! Reads the serial number and the validity period of X.509 certificates (RFC 5280, 4.1).
+//! Reads the serial number, the validity period and the names of X.509 certificates (RFC 5280, 4.1).
 
 use std::time::{Duration, SystemTime};
 
 use pkcs8::der::asn1::{AnyRef, GeneralizedTime, UtcTime};
 use pkcs8::der::{Decode, Reader, SliceReader, Tag, Tagged};
+use shoal_config::{Config, options};
+use tokio_rustls::rustls::pki_types::CertificateDer;
+use webpki::EndEntityCert;
+
+/// The encoded object identifier 2.5.4.3 (`commonName`).
+const COMMON_NAME: [u8; 3] = [0x55, 4, 3];
 
 /// The certificates that a node has loaded.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
@@ -61,6 +67,30 @@ impl Certificate {
             _ => Ok(()),
         }
     }
+}
+
+/// Returns the user names that a client's certificate has in the field that `tls-auth-clients-user`
+/// selects: the first common name of the subject, or all URIs among its alternative names. The
+/// caller must have verified the certificate.
+#[must_use]
+pub fn user_names(certificate: &CertificateDer<'_>, config: &Config) -> Vec<Vec<u8>> {
+    let parse = || EndEntityCert::try_from(certificate).ok();
+    let names = match config.read(options::TLS_AUTH_CLIENTS_USER) {
+        "CN" => parse().and_then(|it| Some(vec![common_name(it.subject())?])),
+        "URI" => parse().map(|it| it.valid_uri_names().map(Vec::from).collect()),
+        _ => None,
+    };
+    names.unwrap_or_default()
+}
+
+/// Returns the first common name in `subject`, which is a series of sets of attributes.
+fn common_name(subject: &[u8]) -> Option<Vec<u8>> {
+    let sets = elements(AnyRef::new(Tag::Sequence, subject).ok()?)?;
+    let mut attributes = sets.into_iter().filter_map(elements).flatten();
+    attributes.find_map(|attribute| {
+        let [kind, name] = elements(attribute)?.try_into().ok()?;
+        (kind.value() == COMMON_NAME).then(|| name.value().to_vec())
+    })
 }
 
 /// Splits a DER sequence into its elements.

@@ -20,7 +20,7 @@ use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_rustls::server::TlsStream;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
-pub use certificate::{Certificate, Certificates};
+pub use certificate::{Certificate, Certificates, user_names};
 pub use contexts::Contexts;
 pub use errors::is_hang_up;
 pub use renewal::Fingerprint;

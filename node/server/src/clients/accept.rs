@@ -7,11 +7,12 @@ use std::time::Duration;
 
 use shoal_core::{ClientId, Config, PeerInfo, Rejected};
 use shoal_platform::gate::{Gate, pool_size};
-use shoal_platform::tls::HANDSHAKE_TIMEOUT;
+use shoal_platform::tls::{HANDSHAKE_TIMEOUT, user_names};
 use tokio::io::{AsyncWrite, AsyncWriteExt, DuplexStream};
 use tokio::net::{TcpListener, TcpStream, UnixListener};
 
 use super::ClientStream;
+use super::accept_pace::AcceptPace;
 use crate::context::spawn_local;
 use crate::data::Data;
 use crate::{neighbors, socket};
@@ -23,13 +24,21 @@ const HANDSHAKE_GRACE: Duration = Duration::from_secs(2);
 const CLIENT: &str = "a client connection";
 
 /// Registers a connection with the data plane, or sends the error reply if it is rejected.
-pub(crate) fn admit<S: AsyncWrite + Unpin + 'static>(
+pub(crate) fn admit<S: ClientStream + ?Sized>(
     data: &Rc<Data>,
-    stream: S,
+    stream: Box<S>,
     peer: PeerInfo,
-) -> Option<(ClientId, S)> {
+) -> Option<(ClientId, Box<S>)> {
     let now = data.clock.now();
-    match data.call(|plane| plane.connect(now, peer)) {
+    let admitted = data.call(|plane| {
+        let client = plane.connect(now, peer)?;
+        if let Some(certificate) = stream.certificate() {
+            let names = user_names(certificate, plane.config());
+            plane.authenticate_certificate(client, &names);
+        }
+        Ok(client)
+    });
+    match admitted {
         Ok(client) => Some((client, stream)),
         Err(rejected) => {
             reject(stream, rejected);
@@ -65,12 +74,14 @@ fn reject(mut stream: impl AsyncWrite + Unpin + 'static, rejected: Rejected) {
 
 pub(crate) async fn accept_tcp(data: Rc<Data>, listener: TcpListener) {
     let io_threads = &data.io.io_threads;
+    let mut pace = AcceptPace::default();
     loop {
+        pace.wait(&data, |_| false).await;
         let stream = next_client(&data, &listener).await;
         let peer = peer_info(&stream, false);
         if !io_threads.borrow().has_active_workers() {
             serve(&data, stream, peer);
-        } else if let Some((client, stream)) = admit(&data, stream, peer) {
+        } else if let Some((client, stream)) = admit(&data, Box::new(stream), peer) {
             match stream.into_std() {
                 Ok(stream) => io_threads.borrow_mut().serve(client, stream),
                 Err(_) => data.closed(client),
@@ -83,7 +94,9 @@ pub(crate) async fn accept_tcp(data: Rc<Data>, listener: TcpListener) {
 pub(crate) async fn accept_tls(data: Rc<Data>, listener: TcpListener) {
     let io_threads = &data.io.io_threads;
     let handshakes = Gate::new(HANDSHAKE_GRACE, HANDSHAKE_TIMEOUT);
+    let mut pace = AcceptPace::default();
     loop {
+        pace.wait(&data, |_| true).await;
         let stream = next_client(&data, &listener).await;
         let peer = peer_info(&stream, true);
         let permit = handshakes.admit(pool_size()).await;
@@ -109,7 +122,9 @@ pub(crate) async fn accept_tls(data: Rc<Data>, listener: TcpListener) {
 /// Accepts Sentinel clients. They send few commands, so the data thread serves all of them.
 pub(crate) async fn accept_sentinel(data: Rc<Data>, listener: TcpListener) {
     let handshakes = Gate::new(HANDSHAKE_GRACE, HANDSHAKE_TIMEOUT);
+    let mut pace = AcceptPace::default();
     loop {
+        pace.wait(&data, sentinel_uses_tls).await;
         let stream = next_client(&data, &listener).await;
         let tls = sentinel_uses_tls(data.plane.lock().config());
         let peer = peer_info(&stream, tls);
@@ -167,7 +182,9 @@ pub(crate) fn peer_info(stream: &TcpStream, tls: bool) -> PeerInfo {
 }
 
 pub(crate) async fn accept_unix(data: Rc<Data>, listener: UnixListener, path: String) {
+    let mut pace = AcceptPace::default();
     loop {
+        pace.wait(&data, |_| false).await;
         let (stream, _) = socket::accept(CLIENT, || listener.accept()).await;
         let addr = format!("{path}:0");
         let peer = PeerInfo {

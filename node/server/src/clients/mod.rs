@@ -10,6 +10,7 @@
 //!   caches. With batching, that cannot happen between two commands of a batch.
 
 mod accept;
+mod accept_pace;
 mod batch;
 mod connections;
 mod data_thread;

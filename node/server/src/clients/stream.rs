@@ -8,6 +8,7 @@ use std::task::Context;
 use tokio::io::{AsyncRead, AsyncWrite, DuplexStream};
 use tokio::net::{TcpStream, UnixStream};
 use tokio::runtime::Handle;
+use tokio_rustls::rustls::pki_types::CertificateDer;
 use tokio_rustls::server::TlsStream;
 
 /// The byte stream of a client: TCP, TLS, a Unix socket, or an in-memory pipe.
@@ -22,6 +23,11 @@ pub(crate) trait ClientStream: AsyncRead + AsyncWrite + Send + Unpin + 'static {
 
     /// Returns the TCP stream if the connection is unencrypted TCP.
     fn plain_tcp(&self) -> Option<&TcpStream> {
+        None
+    }
+
+    /// Returns the verified certificate of a TLS client, if it presented one.
+    fn certificate(&self) -> Option<&CertificateDer<'static>> {
         None
     }
 
@@ -60,6 +66,10 @@ impl ClientStream for TlsStream<TcpStream> {
 
     fn tcp(&self) -> Option<&TcpStream> {
         Some(self.get_ref().0)
+    }
+
+    fn certificate(&self) -> Option<&CertificateDer<'static>> {
+        self.get_ref().1.peer_certificates()?.first()
     }
 
     fn move_to(&mut self, runtime: &Handle) -> io::Result<()> {

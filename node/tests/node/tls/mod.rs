@@ -1,6 +1,7 @@
 //! TLS for clients, replication and the cluster bus, tested against redis-cli and Redis.
 
 mod renewal;
+mod users;
 
 use std::io::{Read, Write};
 use std::net::TcpStream;

@@ -11,7 +11,9 @@ mod reply;
 
 use std::sync::Arc;
 
-use shoal_acl::{Changed, Context, Entry, Log, PasswordGenerator, Policy, Reason, User, Users};
+use shoal_acl::{
+    Changed, Context, Entry, Log, PasswordGenerator, Policy, Reason, User, UserFlags, Users,
+};
 use shoal_config::{Config, options, read_text};
 
 use super::Clients;
@@ -54,6 +56,7 @@ pub(crate) struct Denials {
     pub(crate) keys: u64,
     pub(crate) channels: u64,
     pub(crate) databases: u64,
+    pub(crate) certificates: u64,
 }
 
 impl Access {
@@ -168,7 +171,7 @@ impl Access {
         for remark in
             remarks.map_err(|why| format!("{why}\nCritical error while loading ACLs. Exiting."))?
         {
-            outbox.log(LogLevel::Notice, remark);
+            outbox.log(LogLevel::Notice, redaction.text(remark));
         }
         let Some((path, file)) = path.zip(file) else {
             return Ok(());
@@ -286,8 +289,35 @@ impl Access {
         Err("WRONGPASS invalid username-password pair or user is disabled.")
     }
 
+    /// Authenticates a new client as the first enabled user among `names`, which come from its
+    /// certificate. If there is none, the client stays as it is, and the ACL log gets an entry.
+    pub(crate) fn authenticate_certificate(
+        &mut self,
+        clients: &mut Clients,
+        client: ClientId,
+        names: &[Vec<u8>],
+        outbox: &mut Outbox,
+    ) {
+        let (Some(session), Some(last)) = (clients.get_mut(client), names.last()) else {
+            return;
+        };
+        let mut users = names.iter().filter_map(|name| self.users.get(name));
+        if let Some(user) = users.find(|user| !user.flags().contains(UserFlags::OFF)) {
+            session.become_user(user);
+            session.flags.remove(Flags::UNAUTHENTICATED);
+            let name = outbox.redaction.text(user.name().escape_ascii());
+            let text = format!("TLS: Auto-authenticated client as {name}");
+            return outbox.log(LogLevel::Verbose, text);
+        }
+        let now = outbox.now;
+        let line = clients.client_list_line(client, now.instant, 0);
+        let entry = Entry::new(Reason::Auth, Context::Toplevel, b"", last, line, now.unix());
+        self.record_denial(entry);
+    }
+
     fn record_denial(&mut self, entry: Entry) {
         match entry.reason {
+            _ if is_certificate_denial(&entry) => self.denials.certificates += 1,
             Reason::Auth => self.denials.auth += 1,
             Reason::Command => self.denials.commands += 1,
             Reason::Key => self.denials.keys += 1,
@@ -296,6 +326,12 @@ impl Access {
         }
         self.log.add(entry, self.log_len_max);
     }
+}
+
+/// Returns whether an ACL log entry is about a certificate that names no user. [`Reason`] cannot
+/// gain a variant, so such an entry is a failed authentication without a command.
+fn is_certificate_denial(entry: &Entry) -> bool {
+    entry.reason == Reason::Auth && entry.object.is_empty()
 }
 
 fn policy(config: &Config) -> Policy {

@@ -52,7 +52,12 @@ fn selector(reply: &mut ReplyWriter<'_>, selector: &Selector, policy: Policy, da
 pub(super) fn log_entry(reply: &mut ReplyWriter<'_>, entry: &Entry, now: UnixMillis, as_7_0: bool) {
     reply.map(if as_7_0 { 7 } else { 10 });
     reply.field("count").count(entry.count);
-    reply.field("reason").bulk(entry.reason.name().as_bytes());
+    let reason = if super::is_certificate_denial(entry) {
+        "tls-cert"
+    } else {
+        entry.reason.name()
+    };
+    reply.field("reason").bulk(reason.as_bytes());
     reply.field("context").bulk(entry.context.name().as_bytes());
     reply.field("object").bulk(&entry.object);
     reply.field("username").bulk(&entry.user);

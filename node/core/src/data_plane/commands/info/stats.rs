@@ -80,6 +80,7 @@ pub(super) fn stats(plane: &DataPlane) -> Lines {
         "acl_access_denied_cmd": plane.access.denials().commands,
         "acl_access_denied_key": plane.access.denials().keys,
         "acl_access_denied_channel": plane.access.denials().channels,
+        "acl_access_denied_tls_cert": plane.access.denials().certificates,
         "acl_access_denied_db": plane.access.denials().databases,
     }
 }
