@@ -53,6 +53,7 @@ mod manual;
 mod metrics;
 mod nodes_conf;
 mod observe;
+mod options;
 mod packaging;
 mod peers;
 mod persistence;

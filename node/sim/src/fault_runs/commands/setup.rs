@@ -63,6 +63,17 @@ const OPTIONS: &[(&str, &[&str])] = &[
     ("list-max-listpack-size", &["2", "-2"]),
     ("sync-promote-newest-copy", &["no", "no", "no", "yes"]),
     ("replica-announced", &["yes", "no"]),
+    ("cluster-config-save-behavior", &["sync", "best-effort"]),
+    ("hide-user-data-from-log", &["yes", "no"]),
+    ("lua-enable-insecure-api", &["yes", "no"]),
+    (
+        "maxmemory-policy",
+        &["noeviction", "allkeys-lrm", "volatile-lrm"],
+    ),
+    ("slowlog-entry-max-argc", &["2", "32"]),
+    ("slowlog-entry-max-string-len", &["1", "128"]),
+    ("stream-idmp-duration", &["100", "900"]),
+    ("stream-idmp-maxsize", &["2", "100"]),
 ];
 
 #[derive(Clone, Copy, Debug)]
