@@ -122,7 +122,17 @@ impl Barrier {
         self.is_submitted_urgent
     }
 
-    /// Records that the running save has failed. Its output stays queued until a later save succeeds.
+    /// Returns whether new output has to wait for a save.
+    pub(super) fn is_withholding(&self) -> bool {
+        self.awaits_save_after(self.saved)
+    }
+
+    /// Returns whether new output has to wait for a later save than `generation`.
+    pub(super) fn awaits_save_after(&self, generation: Generation) -> bool {
+        self.durable > generation
+    }
+
+    /// Ends the running save without releasing its output, which waits for a later save.
     pub(super) const fn abandon_save(&mut self) {
         self.submitted = self.saved;
     }

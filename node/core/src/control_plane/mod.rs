@@ -46,7 +46,7 @@ use history::EventHistory;
 pub use lookup::Lookup;
 use primary_probe::{PrimaryProbe, Progress};
 use replicated_migrations::ReplicatedMigrations;
-use save_retry::SaveRetry;
+use save_retry::{SUSPENDED, SaveRetry};
 use sentinel::SentinelAgent;
 
 /// Initial capacity for a log line, in bytes. Few lines are longer.
@@ -355,8 +355,12 @@ impl ControlPlane {
     pub fn handle_timeout(&mut self, now: Now) {
         self.now = now;
         self.report(Input::Timeout);
-        self.save_retry
-            .handle_timeout(now.instant, &mut self.barrier);
+        if self
+            .save_retry
+            .handle_timeout(now.instant, &mut self.barrier)
+        {
+            self.log(LogLevel::Warning, SUSPENDED.into());
+        }
         self.report_buffers();
         self.finish_call();
         if self.views.deadline().is_some_and(|due| due <= now.instant) {
@@ -368,8 +372,10 @@ impl ControlPlane {
     /// Confirms that a [`ControlEvent::Save`] has completed, including any requested fsync.
     pub fn saved(&mut self, now: Now, generation: Generation) {
         self.now = now;
-        self.barrier.saved(generation);
-        if self.save_retry.handle_success() {
+        if self
+            .save_retry
+            .handle_success(generation, &mut self.barrier)
+        {
             self.notice("Saved nodes.conf. This node is no longer suspended".into());
             // Replace the view with which the node was suspended.
             self.views.changed(now.instant, self.coordinator.gossip());
@@ -393,9 +399,7 @@ impl ControlPlane {
                     .save_retry
                     .handle_failure(generation, reason, &mut self.barrier)
             {
-                let text = "This node is suspended until it can save nodes.conf. It sends nothing on \
-                            the cluster bus, and replies CLUSTERDOWN. Repair the disk";
-                self.log(LogLevel::Warning, text.into());
+                self.log(LogLevel::Warning, SUSPENDED.into());
             }
         } else if !is_answered {
             self.events.push_back(ControlEvent::Fatal(format!(
@@ -665,6 +669,9 @@ impl ControlPlane {
             Progress::Pinged => self.drain_coordinator(),
             Progress::Confirmed(ticket) => self.send_to_data(ToData::PrimaryConfirmed(ticket)),
         }
+        let timeout = self.gossip().config().node_timeout;
+        self.save_retry
+            .watch(self.now.instant, timeout, &self.barrier);
         self.barrier.finish_call();
     }
 

@@ -1,8 +1,9 @@
-//! `cluster-config-save-behavior best-effort`: retries failed saves of nodes.conf instead of exiting.
+//! Saves of nodes.conf that hang, or that fail with `cluster-config-save-behavior best-effort`.
 //!
-//! The [`Barrier`] never releases output whose save has failed. If no output waits for the save, the
-//! node works as usual. Otherwise the node is *suspended* until a save succeeds. Its peers then
-//! treat it as failed and may replace it, so it must stop serving keys.
+//! The [`Barrier`] never releases output whose save is incomplete. If no output waits for the save,
+//! the node works as usual. Otherwise the node is *suspended* until a save succeeds: at once after a
+//! failure, or when the save has taken `cluster-node-timeout`. Its peers then treat it as failed and
+//! may replace it, so it must stop serving keys.
 
 use core::time::Duration;
 use std::sync::Arc;
@@ -14,15 +15,20 @@ use super::barrier::Barrier;
 use super::event::Generation;
 use crate::messages::{ToControl, ToData};
 
+/// The log message of a suspension.
+pub(super) const SUSPENDED: &str = "This node is suspended until it can save nodes.conf. It sends \
+    nothing on the cluster bus, and replies CLUSTERDOWN. Repair the disk";
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// The number of withheld packets and messages at which a suspended node exits after all.
 const WITHHELD_MAX: usize = 100_000;
 
-/// The state of a node whose last save of nodes.conf has failed.
+/// Retries failed saves of nodes.conf, and decides whether the node is suspended.
 #[derive(Debug, Default)]
 pub(super) struct SaveRetry {
     due: Option<Instant>,
-    /// The I/O error that has suspended the node.
+    /// The time at which the node is suspended unless a save completes.
+    overdue_at: Option<Instant>,
+    /// The I/O error or the timeout that has suspended the node.
     suspended_by: Option<String>,
 }
 
@@ -31,16 +37,24 @@ impl SaveRetry {
         self.suspended_by.is_some()
     }
 
-    /// Returns the time of the next retry.
-    pub(super) const fn deadline(&self) -> Option<Instant> {
-        self.due
+    /// Returns the time at which to call [`Self::handle_timeout`].
+    pub(super) fn deadline(&self) -> Option<Instant> {
+        self.due.into_iter().chain(self.overdue_at).min()
     }
 
-    /// Requests another save if one is due.
-    pub(super) fn handle_timeout(&mut self, now: Instant, barrier: &mut Barrier) {
+    /// Starts the time limit for a save that output waits for.
+    pub(super) fn watch(&mut self, now: Instant, timeout: Duration, barrier: &Barrier) {
+        let is_waiting = barrier.is_withholding() && !self.is_suspended();
+        self.overdue_at = is_waiting.then(|| self.overdue_at.unwrap_or(now + timeout));
+    }
+
+    /// Requests another save if one is due. Returns `true` if an overdue save suspends the node.
+    pub(super) fn handle_timeout(&mut self, now: Instant, barrier: &mut Barrier) -> bool {
         if self.due.take_if(|due| *due <= now).is_some() {
             barrier.request_save(false);
         }
+        self.overdue_at.take_if(|at| *at <= now).is_some()
+            && self.suspend("the save takes longer than cluster-node-timeout", barrier)
     }
 
     /// Returns whether the node can keep running after a failed save.
@@ -67,6 +81,11 @@ impl SaveRetry {
             return false;
         }
         barrier.abandon_save();
+        self.suspend(reason, barrier)
+    }
+
+    /// Returns `false` if the node was already suspended.
+    fn suspend(&mut self, reason: &str, barrier: &mut Barrier) -> bool {
         let is_new = self.suspended_by.replace(reason.to_owned()).is_none();
         if is_new && let Some(view) = barrier.released_view() {
             barrier.overtake(ToData::View(Arc::new(view.to_down())));
@@ -74,8 +93,14 @@ impl SaveRetry {
         is_new
     }
 
-    /// Handles a successful save. Returns `true` if the node was suspended.
-    pub(super) fn handle_success(&mut self) -> bool {
+    /// Handles a successful save. Returns `true` if this ends a suspension.
+    pub(super) fn handle_success(&mut self, generation: Generation, barrier: &mut Barrier) -> bool {
+        if self.is_suspended() && barrier.awaits_save_after(generation) {
+            // The output of this save alone could let a replaced primary accept writes again.
+            barrier.abandon_save();
+            return false;
+        }
+        barrier.saved(generation);
         core::mem::take(self).suspended_by.is_some()
     }
 

@@ -1,4 +1,4 @@
-//! Nodes with `cluster-config-save-behavior best-effort` that cannot save nodes.conf.
+//! Nodes whose saves of nodes.conf hang, or fail with `cluster-config-save-behavior best-effort`.
 
 use shoal_sim::{HostId, World};
 
@@ -66,4 +66,28 @@ fn voter_that_cannot_save_withholds_its_vote_until_it_can() {
     assert!(world.is_running(C) && !world.is_primary(B) && !world.is_primary(C));
     world.fail_nodes_conf_saves(C, false);
     world.wait_for(20_000, |world| world.is_primary(B) || world.is_primary(C));
+}
+
+#[test]
+fn replaced_primary_whose_save_hangs_refuses_writes_until_it_rejoins() {
+    let mut world = cluster_with_voters(3, 1);
+    world.wait_for(1000, World::replicas_caught_up);
+    world.suspend_disk(A);
+    ok(&mut world, B, "CLUSTER FAILOVER FORCE");
+    world.wait_for(10_000, |world| world.is_primary(B));
+    world.advance_ms(5000);
+    let client = world.client(A);
+    assert!(
+        world
+            .ask(client, "SET key stale")
+            .starts_with("-CLUSTERDOWN")
+    );
+    assert!(world.logged(A, "suspended until it can save"));
+    world.resume_disk(A).unwrap();
+    for _ in 0..200 {
+        assert!(world.ask(client, "SET key stale").starts_with('-'));
+        world.advance_ms(1);
+    }
+    world.wait_for(20_000, World::is_fully_healthy);
+    assert!(call(&mut world, A, "SET key stale").starts_with("-MOVED"));
 }
