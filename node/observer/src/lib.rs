@@ -17,6 +17,7 @@ mod observer;
 pub mod readiness;
 mod request;
 mod schedule;
+mod settings;
 mod status;
 #[cfg(test)]
 mod tests;
@@ -26,6 +27,7 @@ mod when;
 #[doc(hidden)]
 #[allow(deprecated, reason = "re-exports the old names")]
 pub use compat::{Answer, Question};
+pub use doctor::recovery::CopyStatus;
 pub use doctor::unexamined::Unexamined;
 pub use info::{Info, is_monitoring_command};
 pub use message::inferred::Inferred;
@@ -38,6 +40,7 @@ pub use message::{
 pub use migration::{Migration, Migrations};
 pub use observer::Observer;
 pub use request::{CLIENT_NAME, Request, Response};
+pub use settings::{Difference, Settings};
 pub use status::{Snapshot, Status};
 
 // The crates that appear in the public API, and their most used types.

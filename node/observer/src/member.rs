@@ -11,6 +11,7 @@ use crate::doctor::Inspection;
 use crate::migration::MigrationLog;
 use crate::node_info::NodeInfo;
 use crate::request::{HEALTH_CHECKS, Query};
+use crate::settings::Settings;
 
 /// The number of `INFO` replies over which CPU usage is averaged. Shoal updates its CPU time only
 /// once per second, so two consecutive replies can have the same value.
@@ -39,7 +40,7 @@ pub(crate) struct Member {
     /// Offset of the node's clock from the observer's, in microseconds.
     pub(crate) clock_ahead: Option<i64>,
     pub(crate) view: Option<SlotView>,
-    pub(crate) settings: BTreeMap<String, String>,
+    pub(crate) settings: Settings,
     pub(crate) inspection: Inspection,
     /// `None` until the node has replied to `CLUSTER GETSLOTMIGRATIONS`, even with an error.
     pub(crate) migrations: Option<MigrationLog>,
@@ -77,6 +78,8 @@ pub(crate) struct SlotView {
     pub(crate) owners: BTreeMap<NodeId, (Epoch, Vec<(u16, u16)>)>,
     /// The node's own migrating and importing slots.
     pub(crate) marks: Vec<OpenSlot>,
+    /// The seeds that the node does not list.
+    pub(crate) unlisted: Vec<NodeId>,
 }
 
 impl Member {
@@ -172,7 +175,8 @@ impl Member {
 }
 
 impl SlotView {
-    pub(crate) fn of(at: Instant, nodes: &[NodeLine]) -> Self {
+    pub(crate) fn of(at: Instant, nodes: &[NodeLine], mut seeds: Vec<NodeId>) -> Self {
+        seeds.retain(|seed| nodes.iter().all(|line| line.id != *seed));
         let owners = nodes.iter().filter(|line| !line.slots.is_empty());
         let myself = nodes.iter().find(|line| is(line, NodeFlags::MYSELF));
         Self {
@@ -181,6 +185,7 @@ impl SlotView {
                 .map(|line| (line.id, (line.config_epoch, ranges(&line.slots))))
                 .collect(),
             marks: myself.map(|line| line.marks.clone()).unwrap_or_default(),
+            unlisted: seeds,
         }
     }
 }

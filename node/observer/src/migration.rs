@@ -115,8 +115,8 @@ impl Migration {
         slots.filter_map(Slot::new).collect()
     }
 
-    /// Describes the state and the known counts, such as
-    /// `snapshotting, 300 of 1200 keys, 1.5 of 6.0 MB`.
+    /// Describes the phase and the known counts, such as
+    /// `copying keys, 300 of 1200 keys, 1.5 of 6.0 MB`.
     #[must_use]
     pub fn progress(&self) -> String {
         let keys = |count: u64| count.to_string();
@@ -131,7 +131,19 @@ impl Migration {
             (self.stalled).map(|seconds| format!("stalled for at least {seconds} s")),
         ];
         let amounts = amounts.into_iter().chain(notes).flatten();
-        amounts.fold(self.state.clone(), |text, amount| text + ", " + &amount)
+        amounts.fold(self.phase().into(), |text, amount| text + ", " + &amount)
+    }
+
+    /// Translates the state of the protocol, on Shoal or Valkey, for an operator.
+    fn phase(&self) -> &str {
+        match self.state.as_str() {
+            "snapshotting" | "receiving-snapshot" => "copying keys",
+            "replicating" | "waiting-for-replicas" => "copying recent writes",
+            "waiting-to-pause" | "waiting-for-paused" | "cleaning-up" => "finishing",
+            state if state.starts_with("failover-") => "finishing",
+            _ if self.is_running() => "starting",
+            state => state,
+        }
     }
 
     /// Adds the details that only the target's row of the same migration has.
@@ -335,10 +347,12 @@ pub(crate) mod tests {
             ("bytes_done", 1_500_000),
         ];
         let import = [row("a", "IMPORT", "receiving-snapshot", &counts)];
-        assert_eq!(merged(1000, &export, &[])[0].progress(), "snapshotting");
+        assert_eq!(merged(1000, &export, &[])[0].progress(), "copying keys");
         let both = merged(1000, &export, &import);
         assert_eq!(both.len(), 1);
-        assert_eq!(both[0].progress(), "snapshotting, 7 keys, 1.5 MB");
+        assert_eq!(both[0].progress(), "copying keys, 7 keys, 1.5 MB");
+        let granted = [row("a", "EXPORT", "failover-granted", &[])];
+        assert_eq!(merged(1000, &granted, &[])[0].progress(), "finishing");
     }
 
     #[test]
@@ -365,7 +379,7 @@ pub(crate) mod tests {
         assert_eq!(stalled.elapsed, Some(16));
         assert_eq!(
             stalled.progress(),
-            "replicating, 12 keys, 0.6 MB, the target has 0 keys, stalled for at least 6 s"
+            "copying recent writes, 12 keys, 0.6 MB, the target has 0 keys, stalled for at least 6 s"
         );
         assert_eq!(after_six_seconds(100_000).stalled, None);
     }

@@ -6,6 +6,7 @@ use shoal_resp::Frame;
 use shoal_slots::NodeId;
 
 use crate::node_info::SECTIONS;
+use crate::settings::Settings;
 
 /// A batch of commands to pipeline to one node on one connection.
 #[derive(Clone, Debug, Eq, PartialEq)]
@@ -66,20 +67,6 @@ pub(crate) enum Query {
     KeysInSlot(u16),
 }
 
-/// The settings that are compared between nodes.
-pub(crate) const SETTINGS: [&str; 6] = [
-    "cluster-node-timeout",
-    "cluster-replica-validity-factor",
-    "cluster-require-full-coverage",
-    "maxmemory",
-    "maxmemory-policy",
-    "min-replicas-to-write",
-];
-
-/// The settings that the health checks read, but do not compare.
-const OTHER_SETTINGS: &str = "masterauth masteruser save sync-promote-newest-copy sync-replication \
-    tls-auth-clients-user tls-port import-mode";
-
 /// The queries whose replies the health checks need.
 pub(crate) const HEALTH_CHECKS: [Query; 8] = [
     Query::Nodes,
@@ -134,7 +121,10 @@ impl Query {
             Self::Info => format!("INFO {} cpu tls", SECTIONS.join(" ")),
             Self::Migrations => "CLUSTER GETSLOTMIGRATIONS".into(),
             Self::Voters => "CLUSTER VOTERS".into(),
-            Self::Settings => format!("CONFIG GET {} {OTHER_SETTINGS}", SETTINGS.join(" ")),
+            Self::Settings => format!(
+                "CONFIG GET {}",
+                Vec::from_iter(Settings::patterns()).join(" ")
+            ),
             Self::Users => "ACL LIST".into(),
             Self::Libraries => "FUNCTION LIST WITHCODE".into(),
             Self::Slow => "SLOWLOG GET 10".into(),

@@ -5,7 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use shoal_slots::{Instant, NodeId};
 
-use super::{Findings, finding, member_address, names, on_all_nodes, plural, responsive};
+use super::{
+    Findings, SET_PASSWORD, finding, member_address, names, on_all_nodes, plural, responsive,
+};
 use crate::cluster_view::ClusterView;
 use crate::member::Member;
 use crate::message::Level;
@@ -19,7 +21,7 @@ const DIFFERENCES_MAX: usize = 10;
 
 pub(super) fn users(cluster: &ClusterView, _: Instant, findings: &mut Findings) {
     let nodes = responsive(cluster)
-        .filter_map(|(id, member)| Some((id, member.server(), member.inspection.users.as_ref()?)));
+        .filter_map(|(id, member)| Some((id, member.server(), member.settings.users.as_ref()?)));
     let nodes = Vec::from_iter(nodes);
     let all = BTreeSet::from_iter(nodes.iter().flat_map(|(.., users)| users.keys()));
     let differences = all.into_iter().filter_map(|name| {
@@ -48,8 +50,9 @@ pub(super) fn users(cluster: &ClusterView, _: Instant, findings: &mut Findings) 
     });
     let advice = format!(
         "Clients can be rejected after a failover or a redirection. To define a user everywhere, \
-         run: {}",
-        on_all_nodes(cluster, "ACL SETUSER NAME reset RULE...")
+         run: {}. For the password of 'default', run: {}",
+        on_all_nodes(cluster, "ACL SETUSER NAME reset RULE..."),
+        on_all_nodes(cluster, SET_PASSWORD)
     );
     report_differences(cluster, "ACL users", differences, &advice, findings);
 }
@@ -136,7 +139,7 @@ pub(super) fn primary_passwords(cluster: &ClusterView, _: Instant, findings: &mu
     let rejected = shards.values().flat_map(|shard| {
         let is_rejected = |(id, member): &&(NodeId, &Member)| {
             let mut peers = shard.iter().filter(|(peer, _)| peer != id);
-            peers.any(|(_, peer)| can_log_in(member, peer) == Some(false))
+            peers.any(|(_, peer)| member.settings.can_log_in_to(&peer.settings) == Some(false))
         };
         shard.iter().filter(is_rejected).map(|(id, _)| *id)
     });
@@ -155,28 +158,6 @@ pub(super) fn primary_passwords(cluster: &ClusterView, _: Instant, findings: &mu
             ),
         ));
     }
-}
-
-/// Returns whether `primary` would accept the login of `replica`, or `None` if that is unknown.
-fn can_log_in(replica: &Member, primary: &Member) -> Option<bool> {
-    let name = replica.settings.get("masteruser")?.as_str();
-    let users = primary.inspection.users.as_ref()?;
-    let login = |name| {
-        users
-            .get(name)
-            .map(|user| &user.login)
-            .filter(|it| it.is_enabled)
-    };
-    let maps_certificates = primary.settings.get("tls-auth-clients-user");
-    Some(match (&replica.inspection.primary_password, name) {
-        (None, _) if maps_certificates.is_some_and(|it| it != "off") => return None,
-        (None, _) => login("default").is_some_and(|it| it.accepts_any_password),
-        // `AUTH` without a user name fails if the default user needs no password.
-        (Some(password), "") => login("default").is_some_and(|it| it.passwords.contains(password)),
-        (Some(password), name) => {
-            login(name).is_some_and(|it| it.accepts_any_password || it.passwords.contains(password))
-        }
-    })
 }
 
 pub(super) fn certificates(cluster: &ClusterView, _: Instant, findings: &mut Findings) {

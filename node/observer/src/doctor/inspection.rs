@@ -1,22 +1,18 @@
 //! The data that the observer collects from a node only for the health checks.
 
-use core::fmt;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use sha2::{Digest, Sha256};
 use shoal_resp::Frame;
 
 use super::recovery::CopyStatus;
 use crate::Info;
 use crate::request::{HEALTH_CHECKS, Query};
+use crate::settings::Checksum;
 
 /// The certificates whose expiry `INFO tls` reports, as they appear in its field names.
 const CERTIFICATES: [&str; 3] = ["server", "client", "ca"];
 
-/// ACL rules that some servers list and others omit, with the same meaning.
-const IMPLIED_RULES: [&str; 3] = ["alldbs", "resetchannels", "sanitize-payload"];
-
-/// One node's zone, certificates, ACL users and function libraries.
+/// One node's zone, certificates, replicas and function libraries.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Inspection {
     /// The `availability-zone`, if one is set.
@@ -27,34 +23,13 @@ pub(crate) struct Inspection {
     pub(super) has_import_lease: bool,
     /// The seconds until each loaded certificate expires, or `None` if the node does not report it.
     pub(super) certificates: Option<Vec<(&'static str, u64)>>,
-    pub(super) users: Option<BTreeMap<String, User>>,
+    /// The IP address and listening port of each server that replicates the node.
+    pub(super) replicas: Vec<(String, u16)>,
     /// The code of each function library.
     pub(super) libraries: Option<BTreeMap<String, Checksum>>,
-    /// The password with which the node logs in to a primary, if it has one (`masterauth`).
-    pub(super) primary_password: Option<Checksum>,
     /// The outcome of the latest attempt at each query: `Err` has the node's error reply.
     pub(super) outcomes: BTreeMap<Query, Result<(), String>>,
 }
-
-/// An ACL user, from its line in `ACL LIST`.
-#[derive(Clone, Debug, Default, Eq, PartialEq)]
-pub(super) struct User {
-    pub(super) login: Login,
-    /// The permissions. Each server version formats them in its own way.
-    pub(super) rules: Vec<String>,
-}
-
-/// The credentials that an ACL user accepts.
-#[derive(Clone, Debug, Default, Eq, Ord, PartialEq, PartialOrd)]
-pub(super) struct Login {
-    pub(super) is_enabled: bool,
-    pub(super) accepts_any_password: bool,
-    pub(super) passwords: BTreeSet<Checksum>,
-}
-
-/// A SHA-256 hash in hexadecimal. `Debug` omits it, because it can be the hash of a password.
-#[derive(Clone, Eq, Ord, PartialEq, PartialOrd)]
-pub(super) struct Checksum(String);
 
 impl Inspection {
     /// Records the reply to a query, which may be an error.
@@ -66,14 +41,6 @@ impl Inspection {
         self.outcomes.insert(query, outcome);
         match query {
             Query::Info => self.record_info(&reply.into()),
-            Query::Settings => {
-                let password = field(reply, "masterauth").filter(|it| !it.is_empty());
-                self.primary_password = password.map(Checksum::of);
-            }
-            Query::Users => {
-                let lines = reply.as_items().map(|lines| lines.iter());
-                self.users = lines.map(|lines| lines.filter_map(User::read).collect());
-            }
             Query::Libraries => {
                 let library = |row| {
                     let code = Checksum::of(field(row, "library_code")?);
@@ -96,6 +63,7 @@ impl Inspection {
         self.zone = zone.map(Into::into);
         self.copy = CopyStatus::parse(info);
         self.has_import_lease = info.get("import_lease") == Some("1");
+        self.replicas = info.fields().filter_map(replica).collect();
         let has_any = |name| {
             let databases = info.fields().filter(|(field, _)| field.starts_with("db"));
             let mut counts = databases.filter_map(|(_, value)| Info::subfield(value, name));
@@ -118,39 +86,13 @@ pub(crate) fn certificate_lifetimes(info: &Info) -> impl Iterator<Item = (&'stat
     })
 }
 
-impl User {
-    /// Parses a line such as `user app on #5e88… ~app:* +@read`, and returns the name and the user.
-    fn read(line: &Frame) -> Option<(String, Self)> {
-        let line = text(line.as_bytes()?);
-        let mut tokens = line.strip_prefix("user ")?.split(' ');
-        let (name, mut user) = (tokens.next()?, Self::default());
-        for token in tokens.filter(|token| !IMPLIED_RULES.contains(token)) {
-            match (token, token.strip_prefix('#')) {
-                (_, Some(hash)) => drop(user.login.passwords.insert(Checksum(hash.into()))),
-                ("on" | "off", _) => user.login.is_enabled = token == "on",
-                ("nopass", _) => user.login.accepts_any_password = true,
-                _ => user.rules.push(token.into()),
-            }
-        }
-        // The order of key and channel patterns has no effect, unlike that of command rules.
-        let is_pattern = |rule: &String| rule.starts_with(['~', '%', '&']);
-        user.rules
-            .sort_by_cached_key(|rule| is_pattern(rule).then(|| rule.clone()));
-        Some((name.into(), user))
-    }
-}
-
-impl Checksum {
-    fn of(bytes: &[u8]) -> Self {
-        let digest = Sha256::digest(bytes);
-        Self(digest.iter().map(|byte| format!("{byte:02x}")).collect())
-    }
-}
-
-impl fmt::Debug for Checksum {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Checksum").finish_non_exhaustive()
-    }
+/// Parses a field such as `slave0:ip=10.0.0.1,port=7000,state=online`. A tool that follows the
+/// replication stream has port 0, and is skipped.
+fn replica((name, value): (&str, &str)) -> Option<(String, u16)> {
+    name.strip_prefix("slave")?.parse::<u32>().ok()?;
+    let port = Info::subfield(value, "port")?.parse().ok()?;
+    let is_server = port != 0 && Info::subfield(value, "state") == Some("online");
+    Some((Info::subfield(value, "ip")?.into(), port)).filter(|_| is_server)
 }
 
 fn field<'a>(map: &'a Frame, name: &str) -> Option<&'a [u8]> {

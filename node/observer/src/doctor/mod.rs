@@ -7,12 +7,15 @@ mod access;
 mod builds;
 mod import_mode;
 mod inspection;
+mod majority;
 mod nodes;
+mod options;
 mod placement;
-mod recovery;
+pub(crate) mod recovery;
 mod settings;
 mod shards;
 mod slots;
+mod strays;
 mod sync;
 pub(crate) mod unexamined;
 mod voters;
@@ -25,36 +28,49 @@ use crate::message::{Finding, Level};
 pub(crate) use inspection::{Inspection, certificate_lifetimes};
 
 const NAMES_MAX: usize = 5;
+/// The command that changes the password. A node needs `masterauth` to replicate afterwards.
+const SET_PASSWORD: &str = "CONFIG SET masterauth PASSWORD requirepass PASSWORD";
 
 type Findings = Vec<Finding>;
 type Rule = fn(&ClusterView, Instant, &mut Findings);
 
-const CLUSTER_RULES: &[Rule] = &[
-    slots::without_owner,
+/// The checks that are skipped without a majority, or if the seed is no member. They would list the
+/// symptoms of that, and advise commands that cannot succeed.
+const SYMPTOM_RULES: &[Rule] = &[
     slots::of_failed_primaries,
     slots::cluster_down,
     nodes::flagged,
-    slots::disagreement,
-    slots::open,
-    slots::migrations,
     shards::without_replica,
     shards::too_few,
     voters::unavailable,
-    voters::count,
-    voters::enabling,
     recovery::no_provable_copy,
-    recovery::needs_operator,
     sync::too_few_replicas,
     sync::excluded_replicas,
+    placement::majority,
+    placement::uneven_shards,
+    shards::lagging_replicas,
+];
+
+const CLUSTER_RULES: &[Rule] = &[
+    slots::without_owner,
+    slots::disagreement,
+    slots::open,
+    slots::migrations,
+    voters::count,
+    voters::enabling,
+    recovery::needs_operator,
     sync::no_spare_replica,
     sync::eviction,
     sync::same_zone,
     sync::open_slots,
-    placement::majority,
-    placement::uneven_shards,
+    strays::unknown_replicas,
 ];
 
-const STANDALONE_RULES: &[Rule] = &[shards::single_server, shards::several_primaries];
+const STANDALONE_RULES: &[Rule] = &[
+    shards::single_server,
+    shards::several_primaries,
+    shards::lagging_replicas,
+];
 
 const COMMON_RULES: &[Rule] = &[
     unexamined::report,
@@ -63,7 +79,6 @@ const COMMON_RULES: &[Rule] = &[
     nodes::memory,
     import_mode::is_on,
     nodes::clients,
-    shards::lagging_replicas,
     sync::without_voters,
     access::certificates,
     access::primary_passwords,
@@ -74,6 +89,7 @@ const COMMON_RULES: &[Rule] = &[
     builds::differ,
     nodes::clocks,
     settings::differ,
+    options::differ,
 ];
 
 /// Runs all health checks and returns the findings, most severe first.
@@ -82,11 +98,16 @@ pub(crate) fn run_checks(cluster: &ClusterView, now: Instant) -> Findings {
     if cluster.lines.is_empty() {
         return findings;
     }
-    let rules = match cluster.is_standalone {
-        true => STANDALONE_RULES,
-        false => CLUSTER_RULES,
+    if !cluster.is_standalone {
+        findings.extend(majority::lost(cluster));
+        strays::forgotten(cluster, &mut findings);
+    }
+    let rules = match (cluster.is_standalone, findings.is_empty()) {
+        (true, _) => [STANDALONE_RULES, &[]],
+        (false, true) => [SYMPTOM_RULES, CLUSTER_RULES],
+        (false, false) => [CLUSTER_RULES, &[]],
     };
-    for rule in rules.iter().chain(COMMON_RULES) {
+    for rule in rules.into_iter().flatten().chain(COMMON_RULES) {
         rule(cluster, now, &mut findings);
     }
     findings.sort_by_key(|finding| finding.level);

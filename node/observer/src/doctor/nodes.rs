@@ -24,16 +24,19 @@ pub(super) fn flagged(cluster: &ClusterView, _: Instant, findings: &mut Findings
     };
     let failed = flagged(NodeFlags::FAIL);
     if let Some(first) = failed.first() {
+        let (seed, address) = (member_address(cluster), cluster.address(*first));
+        let removal = match cluster.owners().any(|line| line.id == *first) {
+            true => String::new(),
+            false => format!(". To remove it, run: shoal remove-replica {seed} {address}"),
+        };
         findings.push(finding(
             Level::Warning,
             &failed,
             format!("Marked as failed (FAIL): {}", names(cluster, &failed)),
             format!(
                 "A majority of the {} cannot reach these nodes. Restart them. To replace a node \
-                 instead, run: shoal replace {} {} NEW",
-                cluster.electorate(),
-                member_address(cluster),
-                cluster.address(*first)
+                 instead, run: shoal replace {seed} {address} NEW{removal}",
+                cluster.electorate()
             ),
         ));
     }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use shoal_slots::{Instant, NodeId};
 
-use super::{Findings, finding, member_address, names};
+use super::{Findings, finding, member_address, names, responsive};
 use crate::cluster_view::ClusterView;
 use crate::message::Level;
 
@@ -153,13 +153,17 @@ pub(super) fn majority(cluster: &ClusterView, _: Instant, findings: &mut Finding
 }
 
 pub(super) fn uneven_shards(cluster: &ClusterView, _: Instant, findings: &mut Findings) {
+    // With `sentinel-port`, nodes refuse to move slots to a second shard.
+    if responsive(cluster).any(|(_, member)| member.settings.is_set("sentinel-port")) {
+        return;
+    }
     let primaries = cluster
         .lines
         .values()
         .filter(|line| line.primary.is_none() && !cluster.is_arbiter(line.id));
     // A failed primary that was replaced has no slots either, but is not a shard.
-    let primaries =
-        primaries.filter(|line| !line.slots.is_empty() || cluster.request_error(line.id).is_none());
+    let responds = |id| responsive(cluster).any(|(other, _)| other == id);
+    let primaries = primaries.filter(|line| !line.slots.is_empty() || responds(line.id));
     let info = |id| cluster.members.get(&id)?.info.as_ref();
     let slots = Spread::of(
         primaries

@@ -10,9 +10,9 @@ use crate::Info;
 use crate::cluster_view::ClusterView;
 use crate::message::Level;
 
-/// The fields of `INFO` about a node's copy of the data.
+/// The fields of `INFO` about a node's copy of the data, with synchronous replication.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct CopyStatus {
+pub struct CopyStatus {
     /// `copy_epoch` and `copy_offset`. Unlike `master_repl_offset`, they are comparable after a crash.
     version: Option<(u64, u64)>,
     keys: u64,
@@ -22,7 +22,9 @@ pub(super) struct CopyStatus {
 }
 
 impl CopyStatus {
-    pub(super) fn parse(info: &Info) -> Self {
+    /// Reads the fields from a reply to `INFO`.
+    #[must_use]
+    pub fn parse(info: &Info) -> Self {
         Self {
             version: info.number("copy_epoch").zip(info.number("copy_offset")),
             keys: info
@@ -33,6 +35,17 @@ impl CopyStatus {
             loses_proof_in_crash: info.get("sync_survives_crash") == Some("0"),
             has_aof: info.get("aof_enabled") == Some("1"),
         }
+    }
+
+    /// Returns the node with the newest copy, or `None` if the stored positions do not identify it.
+    /// Each item has a node of one shard, its copy, and whether it was in the last sync set.
+    pub fn newest(nodes: impl IntoIterator<Item = (NodeId, Self, bool)>) -> Option<NodeId> {
+        let candidate = |(id, copy, was_member)| Candidate {
+            id,
+            copy,
+            was_member,
+        };
+        newest(&Vec::from_iter(nodes.into_iter().map(candidate)))
     }
 }
 
@@ -135,7 +148,7 @@ pub(super) fn no_provable_copy(cluster: &ClusterView, _: Instant, findings: &mut
 /// Reports the shards that would stay down after a power loss. This is a note, because it applies to
 /// the default options, with which `shoal doctor` must succeed.
 pub(super) fn needs_operator(cluster: &ClusterView, _: Instant, findings: &mut Findings) {
-    let setting = |id, name| Some(cluster.members.get(&id)?.settings.get(name)?.as_str());
+    let setting = |id, name| cluster.members.get(&id)?.settings.get(name);
     let promotes = |id| setting(id, "sync-promote-newest-copy") == Some("yes");
     let persists =
         |id| copy_of(cluster, id).has_aof || setting(id, "save").is_some_and(|it| !it.is_empty());

@@ -1,13 +1,12 @@
-//! Checks for versions and settings that differ between nodes.
+//! Checks for versions that differ between nodes.
 
 use std::collections::BTreeMap;
 
 use shoal_slots::{Instant, NodeId};
 
-use super::{Findings, finding, names, on_all_nodes, plural};
+use super::{Findings, finding, names, plural};
 use crate::cluster_view::ClusterView;
 use crate::message::Level;
-use crate::request::SETTINGS;
 
 pub(super) fn differ(cluster: &ClusterView, _: Instant, findings: &mut Findings) {
     let versions = cluster.members.iter().filter_map(|(id, member)| {
@@ -23,50 +22,13 @@ pub(super) fn differ(cluster: &ClusterView, _: Instant, findings: &mut Findings)
              same features",
         ));
     }
-    let applies = |name: &&str| !cluster.is_standalone || !name.starts_with("cluster-");
-    for name in SETTINGS.into_iter().filter(applies) {
-        let values = cluster
-            .members
-            .iter()
-            .filter_map(|(id, member)| Some((member.settings.get(name)?.clone(), *id)));
-        // Compare `maxmemory` only within a shard. Different shards may have different limits, but
-        // a replica must be able to hold its primary's data.
-        let groups: Vec<Vec<(String, NodeId)>> = match name {
-            "maxmemory" => {
-                let mut shards: BTreeMap<NodeId, Vec<(String, NodeId)>> = BTreeMap::new();
-                for (value, id) in values {
-                    shards
-                        .entry(cluster.shard(id))
-                        .or_default()
-                        .push((value, id));
-                }
-                shards.into_values().collect()
-            }
-            _ if name.starts_with("cluster-") => vec![values.collect()],
-            // The other settings concern the data, of which an arbiter has none.
-            _ => vec![values.filter(|(_, id)| !cluster.is_arbiter(*id)).collect()],
-        };
-        for group in groups {
-            if let Some((text, outliers)) = differences(cluster, group.into_iter()) {
-                findings.push(finding(
-                    Level::Warning,
-                    &outliers,
-                    format!("{name} differs between nodes: {text}"),
-                    format!(
-                        "To set one value, run: {}",
-                        on_all_nodes(cluster, &format!("CONFIG SET {name} VALUE"))
-                    ),
-                ));
-            }
-        }
-    }
 }
 
 /// Compares the value that each node reports for one setting.
 ///
 /// Returns `None` if all values are equal. Otherwise returns a description of the values, and the
 /// nodes whose value is not the most common one.
-fn differences(
+pub(super) fn differences(
     cluster: &ClusterView,
     values: impl Iterator<Item = (String, NodeId)>,
 ) -> Option<(String, Vec<NodeId>)> {

@@ -100,8 +100,8 @@ pub(super) fn too_few(cluster: &ClusterView, _: Instant, findings: &mut Findings
                 "Failover needs a majority of the primaries, so run at least {PRIMARIES_MIN}: \
                  'shoal add-shard {} PRIMARY REPLICA' adds one. If all nodes run Shoal, 'shoal \
                  create NODE... --voters 3' lets any three nodes decide instead. Until then, fail \
-                 over manually with CLUSTER FAILOVER TAKEOVER on a replica, which loses any \
-                 writes that the replica has not received",
+                 over manually with 'shoal failover NODE --takeover', which loses any writes \
+                 that the replica has not received",
                 member_address(cluster)
             ),
         ));

@@ -64,8 +64,9 @@ pub(super) fn of_failed_primaries(cluster: &ClusterView, _: Instant, findings: &
                 let cli = cli(cluster, *replica);
                 format!(
                     "Restart the primary. If automatic failover does not happen, '{cli} cluster \
-                     info' may show the reason, and '{cli} cluster failover force' promotes the \
-                     replica"
+                     info' may show the reason. To promote the replica with the newest data, run: \
+                     shoal failover {} --from {address} --force",
+                    member_address(cluster)
                 )
             }
             None => format!(

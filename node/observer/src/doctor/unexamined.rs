@@ -6,7 +6,7 @@ use serde::Serialize;
 use shoal_gossip::wire::NodeFlags;
 use shoal_slots::{Instant, NodeId};
 
-use super::{Findings, cli, finding, member_address};
+use super::{Findings, SET_PASSWORD, cli, finding, member_address};
 use crate::cluster_view::ClusterView;
 use crate::member::{Contact, Member, error_code};
 use crate::message::{self, Level};
@@ -94,7 +94,7 @@ fn gaps<'a>(cluster: &ClusterView, member: &'a Member) -> Vec<(Check, &'a str)> 
             None => Some((check, NO_REPLY)),
         },
     );
-    let uses_tls = member.settings.get("tls-port").is_some_and(|it| it != "0");
+    let uses_tls = member.settings.is_set("tls-port");
     let lacks_expiry =
         uses_tls && member.info.is_some() && member.inspection.certificates.is_none();
     gaps.chain(lacks_expiry.then_some((CERTIFICATES, NOT_REPORTED)))
@@ -146,10 +146,19 @@ fn remedy(cluster: &ClusterView, nodes: &[NodeId], check: Check, reason: &str) -
             let advice = "Check the files with 'openssl x509 -noout -enddate -in FILE'";
             return (Level::Note, advice.into());
         }
-        (Some("NOAUTH" | "WRONGPASS"), _) => format!(
-            "These nodes reject the login that the others accept. To change a node's password, \
-             run: {cli} --askpass config set requirepass PASSWORD"
-        ),
+        (Some("NOAUTH" | "WRONGPASS"), _) => {
+            let addresses = Vec::from_iter(nodes.iter().map(|id| cluster.address(*id)));
+            let first = addresses.first().map_or("NODE", String::as_str);
+            let selection = String::from_iter(addresses.iter().map(|it| format!(" --node {it}")));
+            let command = match cluster.is_standalone {
+                true => format!("{SET_PASSWORD} on them, and CONFIG REWRITE"),
+                false => format!("shoal call {first}{selection} {SET_PASSWORD} --save"),
+            };
+            format!(
+                "These nodes reject the login that the others accept. To change their password, \
+                 log in with the one that they have now, and run: {command}"
+            )
+        }
         (Some("NOPERM"), _) => format!(
             "Use another --user, or have an administrator run: {}",
             super::on_all_nodes(cluster, &format!("ACL SETUSER USER {}", check.permissions))

@@ -20,26 +20,18 @@ pub(super) fn lacks_majority(cluster: &ClusterView) -> bool {
     all > 0 && with_health(cluster, VoterHealth::Online).len() * 2 <= all
 }
 
+/// Returns the voters that cannot vote.
+pub(super) fn missing(cluster: &ClusterView) -> Vec<NodeId> {
+    let healths = [VoterHealth::Unreachable, VoterHealth::Lost];
+    healths.map(|it| with_health(cluster, it)).concat()
+}
+
 pub(super) fn unavailable(cluster: &ClusterView, _: Instant, findings: &mut Findings) {
     let all = cluster.voter_ids();
     let unreachable = with_health(cluster, VoterHealth::Unreachable);
     let lost = with_health(cluster, VoterHealth::Lost);
-    let missing = [&unreachable[..], &lost].concat();
-    let available = all.len().saturating_sub(missing.len());
-    if lacks_majority(cluster) {
-        findings.push(finding(
-            Level::Error,
-            &missing,
-            format!(
-                "No majority: {available} of {} can vote. Missing: {}",
-                plural(all.len(), "voter", "voters"),
-                names(cluster, &missing)
-            ),
-            "No failover is possible. Restart the missing voters. If they are lost, first make sure \
-             that they cannot return. Then run CLUSTER RESETVOTERS on every remaining node, and \
-             CLUSTER FAILOVER TAKEOVER on one replica of each lost primary, which can lose data",
-        ));
-    } else if let Some(first) = unreachable.first() {
+    let available = all.len().saturating_sub(missing(cluster).len());
+    if let Some(first) = unreachable.first() {
         findings.push(finding(
             Level::Warning,
             &unreachable,

@@ -412,7 +412,9 @@ impl Observer {
                     if let (Query::SlotStats(first, _), Some(node)) = (query, node) {
                         self.heat.fall_back_to_key_counts(node, *first);
                     }
-                    if let (Query::Settings | Query::Migrations, Some(node)) = (query, node) {
+                    if let (Query::Settings | Query::Users | Query::Migrations, Some(node)) =
+                        (query, node)
+                    {
                         self.handle_reply(now, node, *query, frame, took);
                     }
                 }
@@ -498,8 +500,8 @@ impl Observer {
                 }
             }
             Query::Migrations => self.record_migrations(now, node, frame),
-            Query::Settings => self.record_settings(node, frame),
-            Query::Users | Query::Libraries => {}
+            Query::Settings | Query::Users => self.record_settings(node, query, frame),
+            Query::Libraries => {}
             Query::Slow => self.command_stats.record_commands(node, List::Slow, frame),
             Query::LargeRequests => {
                 self.command_stats
@@ -540,21 +542,14 @@ impl Observer {
         }
     }
 
-    fn record_settings(&mut self, node: NodeId, frame: &Frame) {
+    fn record_settings(&mut self, node: NodeId, query: Query, frame: &Frame) {
         let Some(member) = self.cluster.members.get_mut(&node) else {
             return;
         };
-        let text = |frame: &Frame| {
-            frame
-                .as_bytes()
-                .map(|bytes| String::from_utf8_lossy(bytes).into_owned())
-        };
-        let pairs = frame.as_pairs().into_iter().flatten();
-        member.settings = pairs
-            .filter_map(|(name, value)| Some((text(name)?, text(value)?)))
-            .collect();
-        // Only `Inspection` keeps the password, as a hash.
-        member.settings.remove("masterauth");
+        match query {
+            Query::Users => member.settings.record_users(frame),
+            _ => member.settings.record_options(frame),
+        }
     }
 
     /// Handles the `CLUSTER NODES` reply from a seed address. The node at that address becomes the
@@ -622,8 +617,10 @@ impl Observer {
     fn handle_view(&mut self, now: Now, by: NodeId, mut nodes: Vec<NodeLine>) {
         // Nodes in the handshake state have temporary random IDs.
         nodes.retain(|line| !is(line, NodeFlags::HANDSHAKE));
+        let seeds = self.cluster.members.iter().filter(|(_, it)| it.is_seed);
+        let seeds = seeds.map(|(id, _)| *id).collect();
         if let Some(member) = self.cluster.members.get_mut(&by) {
-            member.view = Some(SlotView::of(now.instant, &nodes));
+            member.view = Some(SlotView::of(now.instant, &nodes, seeds));
         }
         if self.reference != Some(by) {
             return;

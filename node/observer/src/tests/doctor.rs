@@ -256,3 +256,132 @@ fn uneven_memory_usage_of_even_slots_is_reported() {
     let advice = servers.expect(Level::Note, &format!("{node} has 300 MiB"));
     assert!(advice.ends_with("--by memory"), "{advice}");
 }
+
+/// Returns a cluster in which all nodes have the first value of an option, and one has the second.
+fn with_outlier(name: &'static str, [usual, other]: [&'static str; 2]) -> (MockCluster, String) {
+    let mut servers = MockCluster::new(&SHOAL);
+    let node = servers.at(" 5461-10922");
+    for address in servers.addresses() {
+        let value = if address == node { other } else { usual };
+        servers.settings.insert(address, vec![(name, value)]);
+    }
+    (servers, node)
+}
+
+#[test]
+fn every_option_that_is_not_local_is_compared_across_shards() {
+    for (name, values, level, remedy) in [
+        ("appendonly", ["yes", "no"], Level::Warning, "CONFIG SET"),
+        ("save", ["60 1", ""], Level::Warning, "CONFIG SET"),
+        ("cluster-databases", ["4", "1"], Level::Warning, "restart"),
+        ("maxmemory", ["9", "0"], Level::Warning, "CONFIG SET"),
+        (
+            "sentinel-port",
+            ["26379", "0"],
+            Level::Warning,
+            "or on none",
+        ),
+        ("hz", ["10", "50"], Level::Note, "CONFIG SET"),
+    ] {
+        let (mut servers, node) = with_outlier(name, values);
+        let title = format!("{name} differs between nodes: '{}' on {node}", values[1]);
+        let advice = servers.expect(level, &title);
+        assert!(advice.contains(remedy), "{advice}");
+    }
+    for name in ["port", "dir", "slave-priority", "availability-zone"] {
+        with_outlier(name, ["1", "2"]).0.expect_none("differs");
+    }
+}
+
+#[test]
+fn differing_secret_is_reported_without_its_value() {
+    for name in ["cluster-auth-secret", "module.token"] {
+        let (mut servers, _) = with_outlier(name, ["hunter2", "hunter3"]);
+        let text = format!("{:?} {:?}", servers.findings(), servers.observer);
+        assert!(text.contains(&format!("{name} differs")) && !text.contains("hunter"));
+    }
+}
+
+#[test]
+fn tuning_option_is_compared_only_between_nodes_of_one_version() {
+    let (mut servers, node) = with_outlier("activedefrag", ["yes", "no"]);
+    servers.change(&node, "shoal_version", "9.9.9");
+    servers.expect_none("activedefrag");
+}
+
+#[test]
+fn remedy_for_another_password_covers_masterauth_and_the_file() {
+    let mut servers = MockCluster::new(&SHOAL);
+    let node = servers.at(" 5461-10922");
+    servers.reply(&node, Query::Info, Frame::error("NOAUTH required"));
+    let command = "CONFIG SET masterauth PASSWORD requirepass PASSWORD --save";
+    let advice = servers.expect(Level::Warning, "NOAUTH");
+    assert!(advice.ends_with(&format!("shoal call {node} --node {node} {command}")));
+}
+
+#[test]
+fn lost_majority_is_one_error_with_a_command_for_each_shard() {
+    let mut servers = MockCluster::new(&SHOAL);
+    let [seed, second, third] = [" 0-5460", " 5461-", " 10923-"].map(|it| servers.at(it));
+    let id_at = |part| &SHOAL.nodes.lines().find(|it| it.contains(part)).unwrap()[..40];
+    let follows = |part| format!("slave {}", id_at(part));
+    let nodes = servers
+        .nodes
+        .replace(&follows(" 0-5460"), &follows(" 5461-"));
+    servers.nodes = nodes.replace(" master ", " master,fail? ");
+    servers.state = "cluster_state:fail\r\n";
+    servers.expect_none("No majority");
+
+    servers.unreachable = vec![second.clone(), third.clone()];
+    servers.run(Duration::from_secs(2));
+    let advice = servers.expect(Level::Error, "No majority: 1 of 3 primaries");
+    assert!(advice.contains(&format!("shoal failover {seed} --from {second} --takeover")));
+    assert!(advice.ends_with(&format!("shoal replace {seed} {third} NEW --force")));
+    for other in &servers.findings().findings[1..] {
+        let is_gap = other.title.starts_with("Could not examine");
+        assert!(is_gap || other.level == Level::Note, "{other:?}");
+    }
+}
+
+#[test]
+fn seed_that_the_members_have_forgotten_is_reported_and_not_ready() {
+    let mut servers = MockCluster::new(&SHOAL);
+    let (replica, primary) = (servers.at(" slave "), servers.at(" 0-5460"));
+    let text = |reply: Frame| String::from_utf8(reply.as_bytes().unwrap().to_vec()).unwrap();
+    let [own, before] = [&replica, &primary].map(|it| text(servers.response(it, Query::Nodes)));
+    for address in servers.addresses().iter().filter(|it| **it != replica) {
+        let nodes = text(servers.response(address, Query::Nodes));
+        let lines = Vec::from_iter(nodes.lines().filter(|line| !line.contains(" slave ")));
+        servers.reply(address, Query::Nodes, Frame::bulk(lines.join("\n")));
+    }
+    let port = replica.rsplit(':').next().unwrap();
+    let title = format!("port {port}, replicates {primary} but is not a member");
+    servers.expect(Level::Note, &title);
+    servers.observer = Observer::new(vec![replica.clone()], servers.now);
+    servers.expect(Level::Warning, &format!("{replica} is not a member"));
+
+    let after = text(servers.response(&primary, Query::Nodes));
+    let witness = crate::readiness::witness(&own).unwrap();
+    assert_eq!(witness.to_string(), primary);
+    assert!(crate::readiness::check_membership(&own, &before).is_ok());
+    assert!(crate::readiness::check_membership(&own, &after).is_err());
+    MockCluster::new(&SHOAL).expect_none("not a member");
+}
+
+#[test]
+fn dead_id_without_address_and_slots_is_not_an_uneven_shard() {
+    let mut servers = MockCluster::new(&SHOAL);
+    let id = "f".repeat(40);
+    servers.nodes += &format!("{id} :0@0 master,fail,noaddr - 0 0 0 disconnected\n");
+    servers.expect_none("uneven");
+    let advice = servers.expect(Level::Warning, "Marked as failed");
+    assert!(advice.contains("shoal remove-replica"), "{advice}");
+}
+
+#[test]
+fn rebalance_is_not_advised_with_sentinel_port() {
+    let (mut servers, _) = with_outlier("sentinel-port", ["26379", "26380"]);
+    let nodes = servers.nodes.replace(" 0-5460", " 0-1460");
+    servers.nodes = nodes.replace(" 5461-10922", " 1461-10922");
+    servers.expect_none("uneven");
+}

@@ -596,7 +596,6 @@ fn differing_versions_and_settings_are_reported() {
             vec![("cluster-node-timeout", "15000"), ("maxmemory", "7")],
         );
     }
-    // A different `maxmemory` in another shard is not a finding.
     servers.settings.insert(
         node.clone(),
         vec![("cluster-node-timeout", "5000"), ("maxmemory", "9")],
@@ -612,12 +611,8 @@ fn differing_versions_and_settings_are_reported() {
              nodes"
         ),
     );
-    let findings = servers.findings().findings;
-    assert!(
-        !findings
-            .iter()
-            .any(|finding| finding.title.starts_with("maxmemory differs"))
-    );
+    // Shards may have different limits on purpose.
+    servers.expect(Level::Note, "maxmemory differs");
 }
 
 #[test]

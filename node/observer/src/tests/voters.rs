@@ -27,6 +27,8 @@ fn one_shard(hosts: [u8; 3]) -> MockCluster {
     let nodes = String::from_iter((0..3).map(line)).leak();
     let mut servers = MockCluster::new(&Replies { nodes, ..SHOAL });
     servers.state = "cluster_state:ok\r\ncluster_voters:3\r\n";
+    // The captured reply is that of a primary with a replica.
+    servers.change(&servers.at(" 0 0 0 connected"), "slave0", "");
     servers
 }
 
@@ -95,6 +97,15 @@ fn missing_and_badly_counted_voters_are_reported() {
         servers.vote(healths);
         servers.expect(level, title);
     }
+}
+
+#[test]
+fn lost_majority_of_the_voters_names_the_command_that_resets_them() {
+    let mut servers = one_shard(SPREAD);
+    servers.vote(&["online", "pfail", "pfail"]);
+    let advice = servers.expect(Level::Error, "No majority: 1 of 3 voters");
+    assert!(advice.ends_with("shoal failover 10.0.0.1:7000 --reset-voters"));
+    servers.expect_none("Unreachable voters");
 }
 
 #[test]

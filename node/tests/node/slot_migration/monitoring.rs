@@ -72,7 +72,7 @@ fn doctor_and_top_report_a_migration_from_valkey_and_the_targets_reason_for_fail
     let keys = target.last_migration().keys_done.unwrap();
     for output in outputs() {
         assert_contains!(output, &format!("from {from} to {to}"));
-        assert_contains!(output, &format!("waiting-to-pause, {keys} keys"));
+        assert_contains!(output, &format!("finishing, {keys} keys"));
     }
     target.ok(&["FLUSHALL"]);
     source.wait_for_migration();

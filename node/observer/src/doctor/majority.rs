@@ -1,0 +1,93 @@
+//! Checks whether enough primaries or voters remain for a failover.
+
+use shoal_gossip::wire::NodeFlags;
+use shoal_slots::NodeId;
+
+use super::voters::{lacks_majority, missing};
+use super::{finding, member_address, names, plural};
+use crate::cluster_view::ClusterView;
+use crate::member::{Contact, error_code};
+use crate::message::sync::SyncStatus;
+use crate::message::{Finding, Level};
+
+/// Returns the finding for a cluster that cannot elect a primary, with a command for each shard
+/// that needs one.
+pub(super) fn lost(cluster: &ClusterView) -> Option<Finding> {
+    let owners = Vec::from_iter(cluster.owners().map(|line| line.id));
+    let down = Vec::from_iter(owners.iter().copied().filter(|id| is_down(cluster, *id)));
+    let has_voters = cluster.is_in_voter_mode();
+    let (missing, count, flag) = match has_voters {
+        true if lacks_majority(cluster) => {
+            let count = plural(cluster.voter_ids().len(), "voter", "voters");
+            (missing(cluster), count, "--reset-voters")
+        }
+        false if !down.is_empty() && down.len() * 2 >= owners.len() => {
+            let count = plural(owners.len(), "primary", "primaries");
+            (down.clone(), count, "--takeover")
+        }
+        _ => return None,
+    };
+    let electorate = match has_voters {
+        true => cluster.voter_ids().len(),
+        false => owners.len(),
+    };
+    let seed = member_address(cluster);
+    let (mut failovers, mut replacements) = (Vec::new(), Vec::new());
+    for &primary in &down {
+        let address = cluster.address(primary);
+        let running = cluster
+            .replicas(primary)
+            .filter(|id| is_running(cluster, *id));
+        let running = Vec::from_iter(running);
+        let is_excluded = |id: &NodeId| cluster.sync(*id).is_some_and(SyncStatus::is_excluded);
+        let command = format!("shoal failover {seed} --from {address} {flag}");
+        if running.is_empty() {
+            replacements.push(format!("shoal replace {seed} {address} NEW --force"));
+        } else if running.iter().all(is_excluded) {
+            failovers.push(format!("{command} --unclean"));
+        } else {
+            failovers.push(command);
+        }
+    }
+    if has_voters && failovers.is_empty() {
+        failovers.push(format!("shoal failover {seed} {flag}"));
+    }
+    let mut advice = String::from(
+        "No failover is possible. Restart the missing nodes if you can. Otherwise make sure that \
+         they cannot return",
+    );
+    if !failovers.is_empty() {
+        advice += ". Then run this, which can lose the latest writes: ";
+        advice += &failovers.join(" ; ");
+    }
+    if !replacements.is_empty() {
+        advice += " . To serve the shards that have no running replica, without their keys, start \
+                   empty nodes and run: ";
+        advice += &replacements.join(" ; ");
+    }
+    let title = format!(
+        "No majority: {} of {count} can vote. Missing: {}",
+        electorate.saturating_sub(missing.len()),
+        names(cluster, &missing)
+    );
+    Some(finding(Level::Error, &missing, title, advice))
+}
+
+/// Returns `true` if a node is flagged and does not reply to the observer either. The flag alone
+/// may come from a reference node that is cut off.
+fn is_down(cluster: &ClusterView, id: NodeId) -> bool {
+    let flags = NodeFlags::FAIL | NodeFlags::PFAIL;
+    let line = cluster.lines.get(&id);
+    line.is_some_and(|line| line.flags.intersects(flags)) && !is_running(cluster, id)
+}
+
+fn is_running(cluster: &ClusterView, id: NodeId) -> bool {
+    cluster
+        .members
+        .get(&id)
+        .is_some_and(|it| match &it.contact {
+            Contact::Responded => true,
+            Contact::Failed(why) => error_code(why).is_some(),
+            Contact::None => false,
+        })
+}

@@ -1,0 +1,76 @@
+//! ACL users, as `ACL LIST` describes them.
+
+use std::collections::BTreeSet;
+
+use shoal_resp::Frame;
+
+use super::Checksum;
+
+/// ACL rules that some servers list and others omit, with the same meaning.
+const IMPLIED_RULES: [&str; 3] = ["alldbs", "resetchannels", "sanitize-payload"];
+
+/// An ACL user, from its line in `ACL LIST`.
+#[derive(Clone, Debug, Default, Eq, PartialEq)]
+pub(crate) struct User {
+    pub(crate) login: Login,
+    /// The permissions. Each server version formats the command rules in its own way.
+    pub(crate) rules: Vec<String>,
+}
+
+/// The credentials that an ACL user accepts.
+#[derive(Clone, Debug, Default, Eq, Ord, PartialEq, PartialOrd)]
+pub(crate) struct Login {
+    pub(super) is_enabled: bool,
+    pub(super) accepts_any_password: bool,
+    pub(super) passwords: BTreeSet<Checksum>,
+}
+
+impl User {
+    /// Parses a line such as `user app on #5e88… ~app:* +@read`, and returns the name and the user.
+    pub(super) fn read(line: &Frame) -> Option<(String, Self)> {
+        let line = String::from_utf8_lossy(line.as_bytes()?);
+        let mut tokens = line.strip_prefix("user ")?.split(' ');
+        let (name, mut user) = (tokens.next()?, Self::default());
+        for token in tokens.filter(|token| !IMPLIED_RULES.contains(token)) {
+            match (token, token.strip_prefix('#')) {
+                (_, Some(hash)) => drop(user.login.passwords.insert(Checksum(hash.into()))),
+                ("on" | "off", _) => user.login.is_enabled = token == "on",
+                ("nopass", _) => user.login.accepts_any_password = true,
+                _ => user.rules.push(token.into()),
+            }
+        }
+        // The order of key and channel patterns has no effect, unlike that of command rules.
+        let root_len = user.root_rules().len();
+        user.rules[..root_len].sort_by_cached_key(|rule| is_pattern(rule).then(|| rule.clone()));
+        Some((name.into(), user))
+    }
+
+    /// Returns the key and channel patterns outside selectors, which all servers format alike.
+    pub(super) fn patterns(&self) -> impl Iterator<Item = &String> {
+        self.root_rules().iter().filter(|rule| is_pattern(rule))
+    }
+
+    /// Returns the arguments of `ACL SETUSER` that define this user, with placeholders for its
+    /// passwords.
+    pub(super) fn definition(&self) -> Vec<String> {
+        let state = if self.login.is_enabled { "on" } else { "off" };
+        let mut rules = vec!["reset".to_owned(), state.into()];
+        rules.extend(self.login.accepts_any_password.then(|| "nopass".into()));
+        match self.login.passwords.len() {
+            1 => rules.push(">PASSWORD".into()),
+            count => rules.extend((1..=count).map(|number| format!(">PASSWORD{number}"))),
+        }
+        rules.extend(self.rules.iter().cloned());
+        rules
+    }
+
+    /// Returns the rules before the first selector.
+    fn root_rules(&self) -> &[String] {
+        let mut parts = self.rules.split(|rule| rule.starts_with('('));
+        parts.next().unwrap_or_default()
+    }
+}
+
+fn is_pattern(rule: &str) -> bool {
+    rule.starts_with(['~', '%', '&'])
+}
