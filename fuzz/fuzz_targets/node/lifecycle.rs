@@ -14,8 +14,8 @@ use std::time::Duration;
 
 use libfuzzer_sys::fuzz_target;
 use shoal_lifecycle::{
-    Action, Address, Config, Frame, Goal, Instant, Measure, NodeRef, Operation, Request, Response,
-    Step,
+    Action, Address, Config, Force, Frame, Goal, Instant, Measure, NodeRef, Operation, Request,
+    Response, Shards, Step,
 };
 
 const NODES_MAX: usize = 10;
@@ -94,6 +94,15 @@ fn goal(line: &str) -> Option<Goal> {
         "k" => Goal::Rebalance(Measure::Keys),
         "d" => Goal::RemoveShard(member),
         "p" => Goal::Promote(member),
+        "x" => Goal::RemoveReplica(member),
+        "m" | "t" => Goal::Failover {
+            shards: Shards::From(member),
+            force: match letter {
+                "m" => Force::None,
+                _ => Force::ResetVoters,
+            },
+            unclean: false,
+        },
         "r" | "f" => Goal::Replace {
             old: member,
             new,
@@ -109,7 +118,7 @@ fn contains(request: &Request, word: &str) -> bool {
 
 /// Returns `true` if `request` is one of those that read the state of the cluster.
 fn is_survey(request: &Request) -> bool {
-    let subcommands = ["NODES", "SHARDS", "KEYSINSLOT"];
+    let subcommands = ["NODES", "SHARDS", "KEYSINSLOT", "LIST"];
     subcommands.iter().any(|word| contains(request, word))
 }
 

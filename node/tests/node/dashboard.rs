@@ -315,8 +315,13 @@ fn slot_move_between_shoal_and_valkey_keeps_all_databases() {
 fn slot_move_to_node_with_fewer_databases_is_refused() {
     let Some(valkey) = valkey() else { return };
     let (cluster, keys) = cluster_with_databases([valkey, &shoal()], [4, 2]);
-    let report = move_last_slots(&cluster);
-    assert_contains!(report, "has keys in database 2");
+    let [from, to] = [cluster.nodes[0].id(), cluster.nodes[1].id()];
+    let dashboard = Dashboard::start(&[&cluster.nodes[0].address()]);
+    let body = format!(r#"{{"do":"move-slots","from":"{from}","to":"{to}","slots":3}}"#);
+    assert_contains!(
+        dashboard.act(&body),
+        "cluster-databases is '2' instead of '4'"
+    );
     assert_has_both_databases(&cluster.nodes[0], &keys);
 }
 

@@ -36,10 +36,11 @@ fn plan(criterion: &mut Criterion) {
                 Action::Confirm(plan) => return plan.steps.len(),
                 action => action,
             } {
-                let indices = requests
-                    .iter()
-                    .map(|it| usize::from(it.address().port - 7000));
-                operation.handle_responses(indices.map(|it| Ok(nodes[it].clone())).collect());
+                let responses = requests.iter().map(|it| {
+                    let replies = &nodes[usize::from(it.address().port - 7000)];
+                    Ok(replies[..it.command_count()].to_vec())
+                });
+                operation.handle_responses(responses.collect());
             }
             0
         };

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use shoal_slots::{Address, NodeId, Slot, SlotSet};
 
-use crate::error::Error;
-use crate::goal::NodeRef;
+use crate::error::{Error, refuse};
+use crate::goal::{NodeRef, PREFIX_LEN_MIN};
 use crate::placement::failure_domains;
 use crate::status::{Peer, Status};
 use crate::step::Name;
@@ -41,6 +41,8 @@ pub struct Node {
     pub(crate) domain: String,
     pub(crate) status: Status,
     pub(crate) is_voter: bool,
+    /// Whether the options of the node ask that another replica is promoted instead.
+    pub(crate) avoids_failover: bool,
     /// The primary that has replaced this one, which is down and so has not become its replica.
     pub(crate) successor: Option<NodeId>,
     is_arbiter: bool,
@@ -80,6 +82,7 @@ impl Node {
             bus_port: peer.bus_port,
             domain: String::new(),
             is_voter: false,
+            avoids_failover: peer.avoids_failover || status.has_zero_priority,
             successor: None,
             is_arbiter: status.voters.is_arbiter(id.as_str()),
             status,
@@ -127,6 +130,11 @@ impl Node {
     #[must_use]
     pub const fn has_open_slots(&self) -> bool {
         !self.status.open_slots.is_empty()
+    }
+
+    /// Returns `true` if the node is the source or the target of a slot migration.
+    pub(crate) fn is_migrating(&self) -> bool {
+        self.has_open_slots() || self.status.migrations.iter().flatten().next().is_some()
     }
 
     /// Returns `false` if the node reports that it never joins a sync set.
@@ -263,27 +271,50 @@ impl Cluster {
             })
     }
 
-    /// Returns the member that an operator has named.
-    pub(crate) fn find(&self, member: &NodeRef) -> Option<&Node> {
-        let mut members = self.members();
-        match member {
-            NodeRef::Id(id) => members.find(|node| node.id == *id),
-            NodeRef::Address(address) => {
-                let replied = self.node_at(address).ok();
-                let replied = replied.filter(|node| node.state != State::Outside);
-                replied.or_else(|| members.find(|node| node.announced == *address))
-            }
+    /// Returns the member that an operator has named. Fails if none or several have that name.
+    pub(crate) fn member(&self, name: &NodeRef) -> Result<&Node, Error> {
+        match self.find(name)? {
+            Some(node) => Ok(node),
+            None => refuse!("{name} is not a member of this cluster"),
         }
     }
 
+    /// Like [`Self::member`], but returns `None` for an address or a full ID that no member has.
+    pub(crate) fn find(&self, name: &NodeRef) -> Result<Option<&Node>, Error> {
+        if let Some(id) = name.select(self.members().map(|node| node.id))? {
+            return Ok(self.member_with_id(id));
+        }
+        let address = name.address();
+        let member = address.as_ref().and_then(|it| self.member_at(it));
+        let has_replied = address.is_some_and(|it| self.node_at(&it).is_ok());
+        if matches!(name, NodeRef::Word(_)) && member.is_none() && !has_replied {
+            refuse!(
+                "'{name}' is neither the address of a node nor the first {PREFIX_LEN_MIN} or more \
+                 characters of a member's ID"
+            );
+        }
+        Ok(member)
+    }
+
+    pub(crate) fn member_with_id(&self, id: NodeId) -> Option<&Node> {
+        self.members().find(|node| node.id == id)
+    }
+
+    fn member_at(&self, address: &Address) -> Option<&Node> {
+        let replied = self.node_at(address).ok();
+        let replied = replied.filter(|node| node.state != State::Outside);
+        replied.or_else(|| self.members().find(|node| node.announced == *address))
+    }
+
     /// Returns the reason why the survey is not yet a reliable basis for a change, if there is one.
-    pub(crate) fn unsettled(&self) -> Option<String> {
+    /// `resets_voters` permits the disagreement that an interrupted reset of the voters leaves.
+    pub(crate) fn unsettled(&self, resets_voters: bool) -> Option<String> {
         for node in &self.nodes {
             if let State::Unreachable(error) = &node.state {
                 return Some(format!("Waiting for a node to reply or to fail ({error})"));
             }
         }
-        for observer in self.up() {
+        for observer in self.up().filter(|_| !resets_voters) {
             let known = &observer.status.voters;
             if self
                 .members()

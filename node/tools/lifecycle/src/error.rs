@@ -28,6 +28,10 @@ pub enum Error {
     /// The goal is invalid or unsafe for the cluster's current state.
     #[error("{0}")]
     Refused(String),
+    /// A node that would receive data lacks the cluster's ACL users or options. The text lists the
+    /// differences and their remedies. See [`Config::allow_differences`](crate::Config).
+    #[error("{0}")]
+    Unfit(String),
     /// A slot migration or a failover began but did not succeed.
     #[error("{0}")]
     Failed(String),

@@ -5,6 +5,13 @@ use core::time::Duration;
 
 use shoal_slots::{Address, NodeId, SlotSet};
 
+use crate::error::{Error, refuse};
+
+/// The minimum length of an abbreviated node ID.
+pub(crate) const PREFIX_LEN_MIN: usize = 4;
+/// The port of a node that is named by its host alone.
+const DEFAULT_PORT: u16 = 6379;
+
 /// The state that an [`Operation`](crate::Operation) brings a cluster into.
 #[derive(Clone, Debug, Eq, PartialEq)]
 #[non_exhaustive]
@@ -49,6 +56,47 @@ pub enum Goal {
     /// This replica has replaced its primary, which is down, without an election. The writes that
     /// the replica has not received are lost.
     ForceFailover(NodeRef),
+    /// This node, which owns no slots, has left the cluster. It may be running or down.
+    RemoveReplica(NodeRef),
+    /// Some shards have a new primary.
+    Failover {
+        /// The shards.
+        shards: Shards,
+        /// The means by which a primary that does not serve may be replaced.
+        force: Force,
+        /// Whether a node outside the sync set may be promoted, which can lose acknowledged writes.
+        /// Implies at least [`Force::Election`].
+        unclean: bool,
+    },
+}
+
+/// The shards of a [`Goal::Failover`].
+#[derive(Clone, Debug, Eq, PartialEq)]
+#[non_exhaustive]
+pub enum Shards {
+    /// The shard of this primary, which its replica with the newest data replaces.
+    From(NodeRef),
+    /// The shard of this node, which becomes the primary.
+    To(NodeRef),
+    /// Every shard whose primary is down or awaits a promotion. The node with the newest data
+    /// becomes the primary.
+    Stopped,
+}
+
+/// The means by which a [`Goal::Failover`] may replace a primary, from the safest to the riskiest.
+/// All but the first can lose the writes that the promoted node has not received.
+#[derive(Clone, Copy, Debug, Default, Eq, Ord, PartialEq, PartialOrd)]
+#[non_exhaustive]
+pub enum Force {
+    /// The primary is running, and hands over its shard.
+    #[default]
+    None,
+    /// A majority of the primaries or voters elects the replica.
+    Election,
+    /// The replica promotes itself. Voters still have to agree.
+    Takeover,
+    /// Like [`Self::Takeover`], but first turns voter mode off if the voters have no majority.
+    ResetVoters,
 }
 
 impl Goal {
@@ -67,13 +115,26 @@ impl Goal {
     pub(crate) const fn member(&self) -> Option<&NodeRef> {
         match self {
             Self::AddShard { .. } | Self::Rebalance(_) => None,
+            Self::Failover { shards, .. } => match shards {
+                Shards::From(member) | Shards::To(member) => Some(member),
+                Shards::Stopped => None,
+            },
             Self::AddReplica { of, .. } => of.as_ref(),
             Self::RemoveShard(member)
+            | Self::RemoveReplica(member)
             | Self::Replace { old: member, .. }
             | Self::MoveSlots { to: member, .. }
             | Self::Promote(member)
             | Self::ForceFailover(member) => Some(member),
         }
+    }
+
+    /// Returns `true` if the goal only changes roles. Differing options never delay that.
+    pub(crate) const fn is_failover(&self) -> bool {
+        matches!(
+            self,
+            Self::Promote(_) | Self::ForceFailover(_) | Self::Failover { .. }
+        )
     }
 }
 
@@ -85,6 +146,45 @@ pub enum NodeRef {
     Address(Address),
     /// The member's node ID.
     Id(NodeId),
+    /// Four or more characters that begin exactly one member's ID, or a host name that is not
+    /// hexadecimal and has a node on port 6379. Any other word is an error, even for a removal.
+    Word(String),
+}
+
+impl NodeRef {
+    /// Returns the one of `ids` that this name equals or abbreviates, if there is one.
+    ///
+    /// # Errors
+    /// Fails if the name abbreviates several.
+    pub fn select(&self, ids: impl IntoIterator<Item = NodeId>) -> Result<Option<NodeId>, Error> {
+        let prefix = match self {
+            Self::Id(id) => id.to_string(),
+            Self::Word(word) if word.len() >= PREFIX_LEN_MIN => word.to_ascii_lowercase(),
+            _ => return Ok(None),
+        };
+        let mut found = ids
+            .into_iter()
+            .filter(|id| id.as_str().starts_with(&prefix));
+        match (found.next(), found.next()) {
+            (Some(one), Some(other)) => {
+                refuse!("'{self}' is ambiguous: it begins {one} and {other}")
+            }
+            (id, _) => Ok(id),
+        }
+    }
+
+    /// Returns the address that this name can stand for. A hexadecimal word is never taken for a
+    /// host, which would be sent the password.
+    #[must_use]
+    pub fn address(&self) -> Option<Address> {
+        match self {
+            Self::Address(address) => Some(address.clone()),
+            Self::Word(word) if !word.bytes().all(|byte| byte.is_ascii_hexdigit()) => {
+                Some(Address::new(word.as_str(), DEFAULT_PORT))
+            }
+            _ => None,
+        }
+    }
 }
 
 impl fmt::Display for NodeRef {
@@ -92,6 +192,7 @@ impl fmt::Display for NodeRef {
         match self {
             Self::Address(address) => address.fmt(f),
             Self::Id(id) => id.fmt(f),
+            Self::Word(word) => word.escape_debug().fmt(f),
         }
     }
 }
@@ -123,6 +224,13 @@ pub struct Config {
     /// Whether a plan that would make a node evict keys has a warning, instead of being refused. The
     /// default is `false`. Evictions of which the plan has not warned always end the operation.
     pub allow_eviction: bool,
+    /// Whether a plan that gives data to a node without the cluster's ACL users or options has a
+    /// warning, instead of failing with [`Error::Unfit`](crate::Error::Unfit). The default is
+    /// `false`.
+    pub allow_differences: bool,
+    /// Whether the removal or replacement of a node that is not a member fails, instead of counting
+    /// as done. The default is `false`.
+    pub require_member: bool,
 }
 
 impl Default for Config {
@@ -132,6 +240,8 @@ impl Default for Config {
             transfer_timeout: Duration::from_secs(600),
             migrate_auth: Vec::new(),
             allow_eviction: false,
+            allow_differences: false,
+            require_member: false,
         }
     }
 }
@@ -143,6 +253,8 @@ impl fmt::Debug for Config {
             .field("timeout", &self.timeout)
             .field("transfer_timeout", &self.transfer_timeout)
             .field("allow_eviction", &self.allow_eviction)
+            .field("allow_differences", &self.allow_differences)
+            .field("require_member", &self.require_member)
             .finish_non_exhaustive()
     }
 }

@@ -125,18 +125,21 @@ impl fmt::Debug for Request {
 }
 
 /// Converts a node's text to one line of bounded length, which is safe to print on a terminal.
-fn printable(text: &[u8]) -> String {
+pub(crate) fn printable(text: &[u8]) -> String {
     let text = String::from_utf8_lossy(text);
     let replace = |it: char| if it.is_control() { ' ' } else { it };
     text.chars().take(QUOTE_LEN_MAX).map(replace).collect()
 }
+
+/// The named amounts in a progress report.
+pub(crate) type Counters = Vec<(&'static str, u64)>;
 
 pub(crate) enum Effect {
     Send(Vec<Request>),
     Sleep(Instant),
     Confirm(Plan),
     Begin(Step),
-    Progress(String),
+    Progress(String, Counters),
 }
 
 #[derive(Default)]
@@ -258,11 +261,20 @@ impl<'a> Wait<'a> {
 
     /// Reports `text` if it is new, and sleeps until the next check is due.
     pub(crate) async fn pause(&mut self, text: String) -> Result<(), Error> {
+        self.pause_counting(text, Counters::new()).await
+    }
+
+    /// Like [`Self::pause`], and reports the amounts in `text` as numbers too.
+    pub(crate) async fn pause_counting(
+        &mut self,
+        text: String,
+        counters: Counters,
+    ) -> Result<(), Error> {
         if !self.seen.contains(&text) {
             self.seen.insert(0, text.clone());
             self.seen.truncate(Self::SEEN_MAX);
             self.changed = self.io.now();
-            self.io.perform(Effect::Progress(text)).await;
+            self.io.perform(Effect::Progress(text, counters)).await;
         } else if self.io.now().since(self.changed) >= self.timeout {
             return Err(Error::Timeout {
                 seconds: self.timeout.as_secs(),

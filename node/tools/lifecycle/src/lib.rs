@@ -4,6 +4,7 @@
 mod cluster;
 mod error;
 mod execute;
+mod fitness;
 mod goal;
 mod io;
 mod memory;
@@ -18,7 +19,7 @@ mod weights;
 
 pub use cluster::{Cluster, Node, State};
 pub use error::Error;
-pub use goal::{Config, Goal, Measure, NodeRef};
+pub use goal::{Config, Force, Goal, Measure, NodeRef, Shards};
 pub use io::{Request, Response};
 pub use operation::{Action, Operation};
 pub use placement::failure_domains;

@@ -9,7 +9,7 @@ use shoal_slots::{Address, Instant};
 use crate::cluster::Cluster;
 use crate::error::Error;
 use crate::goal::{Config, Goal};
-use crate::io::{Effect, Io, Request, Response};
+use crate::io::{Counters, Effect, Io, Request, Response};
 use crate::run::run;
 use crate::step::{Plan, Step};
 use crate::survey::Surveyor;
@@ -22,6 +22,7 @@ use crate::survey::Surveyor;
 pub struct Operation<T = ()> {
     io: Io,
     procedure: Option<Procedure<T>>,
+    counters: Counters,
 }
 
 /// An `async` block that awaits only [`Io`], and therefore needs no runtime.
@@ -57,6 +58,7 @@ impl Operation {
         Self {
             io,
             procedure: Some(procedure),
+            counters: Counters::new(),
         }
     }
 }
@@ -71,6 +73,7 @@ impl Operation<Cluster> {
         Self {
             io,
             procedure: Some(procedure),
+            counters: Counters::new(),
         }
     }
 }
@@ -93,8 +96,18 @@ impl<T> Operation<T> {
             Effect::Sleep(until) => Action::Sleep(until),
             Effect::Confirm(plan) => Action::Confirm(plan),
             Effect::Begin(step) => Action::Begin(step),
-            Effect::Progress(text) => Action::Progress(text),
+            Effect::Progress(text, counters) => {
+                self.counters = counters;
+                Action::Progress(text)
+            }
         }
+    }
+
+    /// Returns the amounts in the last [`Action::Progress`], as far as the nodes report them:
+    /// `keys_done`, `keys_total`, `bytes_done`, `bytes_total`, `slots_done` and `slots_total`.
+    #[must_use]
+    pub fn counters(&self) -> &[(&'static str, u64)] {
+        &self.counters
     }
 
     /// Passes the responses to the last [`Action::Send`], in the order of its requests. A missing

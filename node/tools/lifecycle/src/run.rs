@@ -4,14 +4,16 @@
 //! therefore finds the same next step.
 
 use core::time::Duration;
+use std::collections::BTreeSet;
 
 use shoal_slots::Address;
 
 use crate::cluster::{Cluster, State};
 use crate::error::{Error, refuse};
 use crate::execute::Executor;
-use crate::goal::{Config, Goal, NodeRef};
-use crate::io::{Effect, Io, Wait};
+use crate::fitness::{self, Report};
+use crate::goal::{Config, Force, Goal, NodeRef};
+use crate::io::{Counters, Effect, Io, Wait};
 use crate::planner::{Next, Planner, Prediction};
 use crate::step::Step;
 use crate::survey::Surveyor;
@@ -29,21 +31,21 @@ const ACCESS_ERRORS: [&str; 3] = ["NOAUTH", "WRONGPASS", "NOPERM"];
 
 pub(crate) async fn run(io: Io, member: Address, goal: Goal, config: Config) -> Result<(), Error> {
     let mut named = goal.new_nodes();
-    if let Some(NodeRef::Address(address)) = goal.member() {
-        named.push(address.clone());
-    }
+    named.extend(goal.member().and_then(NodeRef::address));
     let mut run = Run {
         io: &io,
+        goal: &goal,
         config: &config,
         surveyor: Surveyor::new(io.clone(), member, named),
         expects_eviction: false,
     };
-    let planner = run.plan(&goal).await?;
+    let planner = run.plan().await?;
     run.execute(&planner).await
 }
 
 struct Run<'a> {
     io: &'a Io,
+    goal: &'a Goal,
     config: &'a Config,
     surveyor: Surveyor,
     expects_eviction: bool,
@@ -51,20 +53,26 @@ struct Run<'a> {
 
 impl Run<'_> {
     /// Makes the plan, and waits for the driver to confirm it.
-    async fn plan(&mut self, goal: &Goal) -> Result<Planner, Error> {
+    async fn plan(&mut self) -> Result<Planner, Error> {
+        let goal = self.goal;
         let mut wait = Wait::new(self.io, self.config.timeout);
         loop {
             let cluster = self.settled_survey(&mut wait).await?;
-            let mut planner = Planner::new(goal, &cluster)?;
+            let mut planner = Planner::new(goal, &cluster, self.config)?;
             if let Goal::Rebalance(by) = goal
                 && !matches!(planner.next(&cluster)?, Next::Wait(_))
                 && let Planner::Rebalance { weights, .. } = &mut planner
             {
                 *weights = Weights::measure(self.io, &cluster, *by).await?;
             }
-            match planner.predict(cluster, self.config)? {
+            match planner.predict(goal, cluster.clone(), self.config)? {
                 Prediction::Wait(text) => wait.pause(text).await?,
-                Prediction::Plan(plan) => {
+                Prediction::Plan(mut plan, handovers) => {
+                    let report = Report::collect(self.io, &cluster, &handovers).await?;
+                    if self.refuses_differences() {
+                        report.check()?;
+                    }
+                    plan.warnings.extend(report.warnings());
                     self.expects_eviction = plan.expects_eviction;
                     self.io.perform(Effect::Confirm(plan)).await;
                     return Ok(planner);
@@ -95,29 +103,42 @@ impl Run<'_> {
                 begun.push(step.clone());
                 io.perform(Effect::Begin(step.clone())).await;
             }
-            let cluster = &cluster;
-            let result = Executor {
-                io,
-                config,
-                cluster,
-                expects_eviction: self.expects_eviction,
-            }
-            .execute(&step)
-            .await;
-            match result {
+            match self.perform(&cluster, &step).await {
                 Ok(()) if is_repeated && failures == 0 => wait.pause(awaited_effect(&step)).await?,
                 Ok(()) => (failures, wait) = (0, Wait::new(io, config.timeout)),
-                Err(error @ (Error::Refused(_) | Error::Timeout { .. })) => return Err(error),
+                Err(error @ (Error::Refused(_) | Error::Unfit(_) | Error::Timeout { .. })) => {
+                    return Err(error);
+                }
                 Err(error) if failures + 1 == ATTEMPTS => return Err(error),
                 Err(error) => {
                     failures += 1;
                     let text = format!("Retrying after an error: {error}");
-                    io.perform(Effect::Progress(text)).await;
+                    io.perform(Effect::Progress(text, Counters::new())).await;
                     io.sleep(RETRY_DELAY).await;
                     wait = Wait::new(io, config.timeout);
                 }
             }
         }
+    }
+
+    async fn perform(&self, cluster: &Cluster, step: &Step) -> Result<(), Error> {
+        // A node may have restarted with its old options since the plan was made.
+        if self.refuses_differences() {
+            let handovers = BTreeSet::from_iter(fitness::handovers(cluster, self.goal, step));
+            let report = Report::collect(self.io, cluster, &handovers).await?;
+            report.check()?;
+        }
+        let executor = Executor {
+            io: self.io,
+            config: self.config,
+            cluster,
+            expects_eviction: self.expects_eviction,
+        };
+        executor.execute(step).await
+    }
+
+    const fn refuses_differences(&self) -> bool {
+        !self.config.allow_differences && !self.goal.is_failover()
     }
 
     /// Surveys the cluster until all members have replied or are down, and agree on its layout.
@@ -131,7 +152,14 @@ impl Run<'_> {
                     return Err(error.clone());
                 }
             }
-            match cluster.unsettled() {
+            let resets_voters = matches!(
+                self.goal,
+                Goal::Failover {
+                    force: Force::ResetVoters,
+                    ..
+                }
+            );
+            match cluster.unsettled(resets_voters) {
                 Some(text) => wait.pause(text).await?,
                 None => return Ok(cluster),
             }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use shoal_gossip::nodes_conf::{NodeLine, OpenSlot, parse_nodes};
 use shoal_gossip::wire::NodeFlags;
-use shoal_observer::{Info, Migration, SyncStatus, Voters};
+use shoal_observer::{CopyStatus, Info, Migration, SyncStatus, Voters};
 use shoal_resp::Frame;
 use shoal_slots::{Address, NodeId, Slot, SlotSet};
 
@@ -26,6 +26,8 @@ pub(crate) struct Peer {
     pub(crate) ranges: Vec<RangeInclusive<Slot>>,
     /// Whether the peer is flagged PFAIL, FAIL or NOADDR.
     pub(crate) is_down: bool,
+    /// Whether the peer has `cluster-replica-no-failover yes`.
+    pub(crate) avoids_failover: bool,
 }
 
 impl Peer {
@@ -47,6 +49,7 @@ impl From<&NodeLine> for Peer {
             primary: line.primary,
             ranges: line.slots.ranges().collect(),
             is_down: line.flags.intersects(down),
+            avoids_failover: line.flags.contains(NodeFlags::NOFAILOVER),
         }
     }
 }
@@ -73,6 +76,9 @@ pub(crate) struct Status {
     /// `None` if synchronous replication is off.
     pub(crate) sync: Option<SyncStatus>,
     pub(crate) offset: u64,
+    pub(crate) copy: CopyStatus,
+    /// Whether the node is a replica with `replica-priority 0`.
+    pub(crate) has_zero_priority: bool,
     pub(crate) is_cluster_ok: bool,
     pub(crate) current_epoch: u64,
     /// The running atomic migrations, or `None` if the node lacks that feature.
@@ -135,6 +141,8 @@ impl Status {
             is_synced: is_synced(&info),
             sync: SyncStatus::parse(&info),
             offset: info.number("master_repl_offset").unwrap_or(0),
+            copy: CopyStatus::parse(&info),
+            has_zero_priority: info.get("slave_priority") == Some("0"),
             is_cluster_ok: cluster.get("cluster_state") == Some("ok"),
             current_epoch: cluster.number("cluster_current_epoch").unwrap_or(0),
             migrations: migrations.map(running),

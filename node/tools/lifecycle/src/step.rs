@@ -3,6 +3,7 @@
 use core::fmt;
 
 use shoal_gossip::nodes_conf::OpenSlot;
+use shoal_observer::{SyncState, Voters};
 use shoal_slots::{Address, NodeId, Slot, SlotSet};
 
 use crate::cluster::{Cluster, Node, State};
@@ -93,6 +94,12 @@ pub enum Step {
     AddVoter(Name),
     /// Takes the vote from this node.
     RemoveVoter(Name),
+    /// Starts an election for this replica of a primary that is down.
+    Elect(Name),
+    /// Promotes this node although it may lack writes that synchronous replication has committed.
+    PromoteUnclean(Name),
+    /// Turns voter mode off on every running member, without the agreement of the voters.
+    ResetVoters,
 }
 
 impl Step {
@@ -114,13 +121,20 @@ impl Step {
             Self::Forget(_) => "forget",
             Self::AddVoter(_) => "add-voter",
             Self::RemoveVoter(_) => "remove-voter",
+            Self::Elect(_) => "elect",
+            Self::PromoteUnclean(_) => "promote-unclean",
+            Self::ResetVoters => "reset-voters",
         }
     }
 
     /// Changes `cluster` as a successful execution would, so that a plan can be made in advance.
     pub(crate) fn predict(&self, cluster: &mut Cluster) {
-        if let Self::Promote(replica) | Self::TakeOver(replica) = self {
-            return promote(cluster, replica.id);
+        if let Self::Promote(node)
+        | Self::TakeOver(node)
+        | Self::Elect(node)
+        | Self::PromoteUnclean(node) = self
+        {
+            return promote(cluster, node.id);
         }
         cluster.nodes.retain_mut(|node| {
             self.predict_for(node);
@@ -159,6 +173,10 @@ impl Step {
             }
             Self::AddVoter(name) if name.id == id => node.is_voter = true,
             Self::RemoveVoter(name) if name.id == id => node.is_voter = false,
+            Self::ResetVoters => {
+                (status.voters, status.sync) = (Voters::default(), None);
+                node.is_voter = false;
+            }
             Self::PinToShard(name) if name.id == id => status.stays_in_shard = true,
             Self::Reset(name) if name.id == id => {
                 (node.state, node.primary) = (State::Detached, None);
@@ -177,6 +195,12 @@ pub(crate) const fn slot_of(open: OpenSlot) -> Slot {
 
 /// Predicts a failover to `replica`.
 fn promote(cluster: &mut Cluster, replica: NodeId) {
+    if let Some(sync) = cluster
+        .node_mut(replica)
+        .and_then(|it| it.status.sync.as_mut())
+    {
+        sync.state = SyncState::Ok;
+    }
     let old = cluster
         .node(replica)
         .and_then(|it| cluster.node(it.primary?));
@@ -242,6 +266,9 @@ impl fmt::Display for Step {
             Self::Forget(node) => write!(f, "Make all nodes forget {node}"),
             Self::AddVoter(node) => write!(f, "Make {node} a voter"),
             Self::RemoveVoter(node) => write!(f, "Remove {node} from the voters"),
+            Self::Elect(node) => write!(f, "Promote {node} with a forced election"),
+            Self::PromoteUnclean(node) => write!(f, "Promote {node}, ignoring the sync set"),
+            Self::ResetVoters => f.write_str("Turn voter mode off on all running nodes"),
         }
     }
 }

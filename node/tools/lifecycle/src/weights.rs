@@ -6,7 +6,7 @@ use shoal_slots::{Address, Slot, SlotSet};
 use crate::cluster::{Cluster, Node};
 use crate::error::Error;
 use crate::goal::Measure;
-use crate::io::{Effect, Io, Request};
+use crate::io::{Counters, Effect, Io, Request};
 
 /// The number of slots that one request measures.
 const SLOTS_PER_REQUEST: usize = 512;
@@ -31,7 +31,7 @@ impl Weights {
         let mut weights = vec![0; Slot::all().count()];
         for primary in cluster.primaries() {
             let text = format!("Measuring the slots of {}", primary.address);
-            io.perform(Effect::Progress(text)).await;
+            io.perform(Effect::Progress(text, Counters::new())).await;
             measure_primary(io, primary, by, &mut weights).await?;
         }
         Ok(Self::measured(weights))

@@ -6,7 +6,7 @@ use shoal_slots::SlotSet;
 use super::{Executor, bounds};
 use crate::cluster::Node;
 use crate::error::Error;
-use crate::io::{Request, Wait};
+use crate::io::{Counters, Request, Wait};
 
 /// Returns `true` if `error` means that the source or the target is too old for the atomic
 /// migration, which then has moved nothing.
@@ -14,6 +14,18 @@ pub(super) fn is_unsupported(error: &Error) -> bool {
     let text = error.to_string().to_ascii_lowercase();
     let signs = ["unknown subcommand", "upgrade the target", "upgrade node"];
     signs.iter().any(|sign| text.contains(sign))
+}
+
+fn counters(row: &Migration) -> Counters {
+    let total = |done: Option<u64>, left: Option<u64>| Some(done?.saturating_add(left?));
+    let amounts = [
+        ("keys_done", row.keys_done),
+        ("keys_total", total(row.keys_done, row.keys_remaining)),
+        ("bytes_done", row.bytes_done),
+        ("bytes_total", total(row.bytes_done, row.bytes_remaining)),
+    ];
+    let known = |(name, amount): (_, Option<u64>)| Some((name, amount?));
+    amounts.into_iter().filter_map(known).collect()
 }
 
 impl Executor<'_> {
@@ -50,7 +62,7 @@ impl Executor<'_> {
                 }
             }
             if row.is_running() {
-                wait.pause(row.progress()).await?;
+                wait.pause_counting(row.progress(), counters(&row)).await?;
                 continue;
             }
             return Err(match row.failure {

@@ -24,7 +24,9 @@ impl Executor<'_> {
         // Moving the highest slot first keeps the ranges contiguous if the run is interrupted.
         for (done, &slot) in slots.iter().rev().enumerate() {
             let text = format!("{done} of {} slots", slots.len());
-            self.io.perform(Effect::Progress(text)).await;
+            let counters = [("slots_done", done), ("slots_total", slots.len())];
+            let counters = counters.map(|(name, count)| (name, count as u64)).into();
+            self.io.perform(Effect::Progress(text, counters)).await;
             self.set_slot(target, slot, "IMPORTING", source).await?;
             self.set_slot(source, slot, "MIGRATING", target).await?;
             // The source deletes any keys that remain when it loses the slot.

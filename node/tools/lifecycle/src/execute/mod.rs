@@ -2,10 +2,11 @@
 
 mod atomic;
 mod key_by_key;
+mod resync;
 
 use core::time::Duration;
 
-use shoal_observer::Info;
+use shoal_observer::{Info, SyncState, SyncStatus};
 use shoal_slots::{NodeId, Slot, SlotSet};
 
 use crate::cluster::{Cluster, Node, State};
@@ -13,7 +14,7 @@ use crate::error::{Error, refuse};
 use crate::goal::Config;
 use crate::io::{Io, Request, Wait};
 use crate::memory::Memory;
-use crate::status::{REPLICA_MIGRATION, is_synced};
+use crate::status::REPLICA_MIGRATION;
 use crate::step::{Name, Step};
 use crate::weights::count_keys;
 
@@ -61,6 +62,11 @@ impl Executor<'_> {
             Step::AwaitSync(node) => return self.await_sync(node).await,
             Step::Promote(node) => return self.promote(node, "CLUSTER FAILOVER").await,
             Step::TakeOver(node) => return self.promote(node, "CLUSTER FAILOVER TAKEOVER").await,
+            Step::Elect(node) => return self.promote(node, "CLUSTER FAILOVER FORCE").await,
+            Step::PromoteUnclean(node) => {
+                return self.promote(node, "CLUSTER FAILOVER UNCLEAN").await;
+            }
+            Step::ResetVoters => return self.reset_voters().await,
             Step::CloseSlot { slot, node } => return self.close_slot(*slot, self.node(node)).await,
             Step::Forget(node) => return self.forget(node.id).await,
             Step::AddVoter(node) => return self.change_voters("CLUSTER ADDVOTER", node).await,
@@ -172,34 +178,16 @@ impl Executor<'_> {
         Ok(Info::from(&self.io.query(request).await?[0]))
     }
 
-    async fn await_sync(&self, node: &Name) -> Result<(), Error> {
-        let mut wait = Wait::new(self.io, self.config.transfer_timeout);
-        loop {
-            let info = self.info(node).await?;
-            if is_synced(&info) || info.get("role") == Some("master") {
-                return Ok(());
-            }
-            let fields = ["master_sync_read_bytes", "loading_loaded_bytes"];
-            let bytes = fields.iter().filter_map(|it| info.number::<u64>(it)).max();
-            let text = match bytes {
-                Some(bytes) => format!("{node} has read {} MB of the snapshot", bytes / 1_000_000),
-                None if info.get("master_link_status") == Some("up") => {
-                    format!("Waiting for {node} to join the sync set")
-                }
-                None => format!(
-                    "Waiting for {node} to start a full resync. If it does not, check its log and \
-                     its masterauth"
-                ),
-            };
-            wait.pause(text).await?;
-        }
-    }
-
     async fn promote(&self, node: &Name, command: &'static str) -> Result<(), Error> {
         let request = Request::to(&node.address).with(command);
-        self.io.query(request).await?;
+        // `UNCLEAN` replies only when the voters have decided.
+        self.io.query(request.slow()).await?;
+        let serves = |info: Info| {
+            let is_waiting = |it: SyncStatus| it.state == SyncState::AwaitingPromotion;
+            info.get("role") == Some("master") && !SyncStatus::parse(&info).is_some_and(is_waiting)
+        };
         let mut wait = Wait::new(self.io, FAILOVER_TIMEOUT);
-        while self.info(node).await?.get("role") != Some("master") {
+        while !serves(self.info(node).await?) {
             let paused = wait.pause(format!("Waiting for the promotion of {node}"));
             paused.await.map_err(|_| {
                 Error::Failed(format!(
@@ -247,6 +235,15 @@ impl Executor<'_> {
                 result => return result.map(drop),
             }
         }
+    }
+
+    async fn reset_voters(&self) -> Result<(), Error> {
+        let request = |it: &Node| Request::to(&it.address).with("CLUSTER RESETVOTERS");
+        let requests = self.cluster.up().map(request).collect();
+        for results in self.io.exchange(requests).await {
+            results?.remove(0)?;
+        }
+        Ok(())
     }
 
     async fn forget(&self, id: NodeId) -> Result<(), Error> {

@@ -1,13 +1,16 @@
 //! Chooses the next step toward a goal, as a pure function of the cluster's state.
 
 mod balance;
+mod failover;
 mod join;
 mod remove;
+mod remove_replica;
 mod replace;
 mod slots;
 mod spread;
 mod sync;
 mod votes;
+mod warnings;
 
 use std::collections::BTreeSet;
 
@@ -15,10 +18,12 @@ use shoal_slots::{Address, NodeId, SlotSet};
 
 use crate::cluster::{Cluster, Node, State};
 use crate::error::{Error, refuse};
-use crate::goal::{Config, Goal, NodeRef};
+use crate::fitness::{self, Handover};
+use crate::goal::{Config, Force, Goal, NodeRef, Shards};
 use crate::memory::{self, Shortage};
 use crate::step::{Plan, Step};
 use crate::weights::Weights;
+use failover::Failover;
 
 /// The maximum number of steps in a plan. A longer plan means that the prediction does not converge.
 const STEPS_MAX: usize = 20_000;
@@ -37,7 +42,8 @@ pub(crate) enum Next {
 
 /// The result of planning all steps in advance.
 pub(crate) enum Prediction {
-    Plan(Plan),
+    /// The plan, and the nodes that it gives data to.
+    Plan(Plan, BTreeSet<Handover>),
     /// One of the steps depends on the described condition, whose outcome is unknown.
     Wait(String),
 }
@@ -86,17 +92,18 @@ pub(crate) enum Planner {
         to: NodeId,
     },
     Promote(NodeId),
-    ForceFailover(NodeId),
+    Failover(Failover),
+    RemoveReplica(Option<NodeId>),
 }
 
 impl Planner {
     /// Resolves `goal`. A planner for [`Goal::Rebalance`] starts with equal weights.
-    pub(crate) fn new(goal: &Goal, cluster: &Cluster) -> Result<Self, Error> {
+    pub(crate) fn new(goal: &Goal, cluster: &Cluster, config: &Config) -> Result<Self, Error> {
         join::check_distinct(cluster, &goal.new_nodes())?;
-        let id = |member: &NodeRef| match cluster.find(member) {
-            Some(node) => Ok(node.id),
-            None => refuse!("{member} is not a member of this cluster"),
-        };
+        let id = |member: &NodeRef| cluster.member(member).map(|node| node.id);
+        if config.require_member {
+            goal.member().map(id).transpose()?;
+        }
         Ok(match goal.clone() {
             Goal::AddShard { primary, replicas } => Self::AddShard { primary, replicas },
             Goal::AddReplica { new, of } => {
@@ -108,7 +115,7 @@ impl Planner {
                 shards: cluster.primaries().count(),
             },
             Goal::RemoveShard(member) => {
-                let named = cluster.find(&member);
+                let named = cluster.find(&member)?;
                 let leaving = remove::leaving(cluster, named)?;
                 let named = named.map(|node| node.id);
                 Self::RemoveShard { named, leaving }
@@ -122,7 +129,20 @@ impl Planner {
                 to: id(&to)?,
             },
             Goal::Promote(member) => Self::Promote(id(&member)?),
-            Goal::ForceFailover(member) => Self::ForceFailover(id(&member)?),
+            Goal::ForceFailover(member) => {
+                let shards = Shards::To(member);
+                Self::Failover(Failover::new(cluster, &shards, Force::Takeover, false)?)
+            }
+            Goal::Failover {
+                shards,
+                force,
+                unclean,
+            } => Self::Failover(Failover::new(cluster, &shards, force, unclean)?),
+            Goal::RemoveReplica(member) => {
+                let id = cluster.find(&member)?.map(|node| node.id);
+                remove::check_root_stays(cluster, &id.into_iter().collect())?;
+                Self::RemoveReplica(id)
+            }
         })
     }
 
@@ -152,13 +172,15 @@ impl Planner {
             Self::Replace { old, new, force } => replace::next(cluster, *old, new, *force),
             Self::MoveSlots { slots, to } => slots::move_to(cluster, slots, member(cluster, *to)?),
             Self::Promote(id) => Ok(promote(cluster, member(cluster, *id)?)),
-            Self::ForceFailover(id) => force_failover(cluster, member(cluster, *id)?),
+            Self::Failover(failover) => failover.next(cluster),
+            Self::RemoveReplica(id) => remove_replica::next(cluster, *id),
         }
     }
 
     /// Predicts all steps, assuming that each succeeds and that nothing else changes.
     pub(crate) fn predict(
         &self,
+        goal: &Goal,
         mut cluster: Cluster,
         config: &Config,
     ) -> Result<Prediction, Error> {
@@ -168,13 +190,10 @@ impl Planner {
             false => cluster.members().filter(has_slots).count(),
         };
         let (mut plan, voters_before) = (Plan::default(), voters(&cluster));
+        let (remarks, mut handovers) = (self.remarks(goal, &cluster), BTreeSet::new());
         let equal_weights = Weights::default();
         let weights = match self {
-            Self::Rebalance { weights, .. } => {
-                let warning = |it: &Node| format!("{} is down, so it gets no slots", it.name());
-                plan.warnings.extend(dead_primaries(&cluster).map(warning));
-                weights
-            }
+            Self::Rebalance { weights, .. } => weights,
             _ => &equal_weights,
         };
         loop {
@@ -186,7 +205,8 @@ impl Planner {
             if plan.steps.len() == STEPS_MAX {
                 refuse!("The plan has more than {STEPS_MAX} steps");
             }
-            plan.warnings.extend(warning(&cluster, &step));
+            plan.warnings.extend(warnings::of(&cluster, &step));
+            handovers.extend(fitness::handovers(&cluster, goal, &step));
             if let Some(Shortage { text, evicts }) = memory::predict(&step, weights, &mut cluster) {
                 if evicts && !config.allow_eviction {
                     refuse!("{text}. Raise its maxmemory, or allow eviction");
@@ -197,33 +217,47 @@ impl Planner {
             step.predict(&mut cluster);
             plan.steps.push(step);
         }
-        if voters(&cluster) < voters_before.min(VOTERS_MIN) {
+        if voters(&cluster) < voters_before.min(VOTERS_MIN) && !goal.is_failover() {
             let noun = if has_voters { "voters" } else { "shards" };
             plan.warnings.push(format!(
                 "Fewer than {VOTERS_MIN} {noun} will remain, so automatic failover will not work"
             ));
         }
-        Ok(Prediction::Plan(plan))
+        plan.warnings.extend(remarks);
+        Ok(Prediction::Plan(plan, handovers))
     }
-}
 
-fn warning(cluster: &Cluster, step: &Step) -> Option<String> {
-    match step {
-        Step::AssignSlots { slots, .. } => Some(format!(
-            "The data of {} slots is lost. The slots will be served without their keys",
-            slots.len()
-        )),
-        Step::TakeOver(node) => (!sync::has_acknowledged_writes(cluster.node(node.id)?))
-            .then(|| format!("Writes that {node} has not received are lost")),
-        Step::Replicate { replica, primary } => {
-            let domain = &cluster.node(replica.id)?.domain;
-            let is_shared = cluster.node(primary.id)?.domain == *domain;
-            let has_choice = cluster.up().any(|node| node.domain != *domain);
-            (is_shared && has_choice).then(|| {
-                format!("{replica} and its primary {primary} share the host or zone {domain}")
-            })
+    /// Returns the warnings that concern the goal as a whole.
+    fn remarks(&self, goal: &Goal, cluster: &Cluster) -> Vec<String> {
+        let named = match goal.member().map(|name| (name, cluster.find(name))) {
+            Some((name, Ok(None))) => {
+                return vec![format!(
+                    "{name} counts as already removed. If that is unexpected, check its spelling"
+                )];
+            }
+            Some((_, Ok(node))) => node,
+            _ => None,
+        };
+        match (self, named) {
+            (Self::Rebalance { .. }, _) => {
+                let warning = |it: &Node| format!("{} is down, so it gets no slots", it.name());
+                dead_primaries(cluster).map(warning).collect()
+            }
+            (Self::RemoveShard { .. }, Some(node))
+                if cluster.current_primary_of(node).id != node.id =>
+            {
+                let (name, primary) = (node.name(), cluster.current_primary_of(node).name());
+                vec![format!(
+                    "This removes the whole shard of {name}, including its primary {primary}. To \
+                     remove only {name}, use shoal remove-replica"
+                )]
+            }
+            (Self::RemoveReplica(_), Some(node)) => {
+                Vec::from_iter(remove_replica::warning(cluster, node))
+            }
+            (Self::Failover(failover), _) => failover.warnings.clone(),
+            _ => Vec::new(),
         }
-        _ => None,
     }
 }
 
@@ -248,7 +282,7 @@ fn has_slots(node: &&Node) -> bool {
 }
 
 fn member(cluster: &Cluster, id: NodeId) -> Result<&Node, Error> {
-    match cluster.find(&NodeRef::Id(id)) {
+    match cluster.member_with_id(id) {
         Some(node) => Ok(node),
         None => refuse!("Node {id} is no longer a member of this cluster"),
     }
@@ -271,22 +305,6 @@ fn await_sync(node: &Node) -> Next {
         true => Next::Done,
         false => Next::Step(Step::AwaitSync(node.name())),
     }
-}
-
-/// Makes `node` the primary of its shard without an election.
-fn force_failover(cluster: &Cluster, node: &Node) -> Result<Next, Error> {
-    first!(await_up(node));
-    let primary = cluster.primary_of(node);
-    if primary.id == node.id {
-        return Ok(Next::Done);
-    }
-    if primary.is_up() {
-        refuse!(
-            "The primary {} is running. Use a manual failover, which loses no writes",
-            primary.name()
-        );
-    }
-    Ok(Next::Step(Step::TakeOver(node.name())))
 }
 
 /// Makes `node` the primary of its shard with a manual failover.

@@ -68,11 +68,7 @@ pub(super) fn next(
         return drain(source, &Vec::from_iter(targets));
     }
     // A migration to this shard would give it slots again.
-    let is_importing = |node: &&Node| {
-        let status = &node.status;
-        !status.open_slots.is_empty() || status.migrations.iter().flatten().next().is_some()
-    };
-    if nodes.iter().any(is_importing) {
+    if nodes.iter().any(|node| node.is_migrating()) {
         first!(slots::prepare(cluster)?);
     }
     first!(votes::withdraw(cluster, &nodes));

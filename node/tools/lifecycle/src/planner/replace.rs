@@ -2,6 +2,7 @@
 
 use shoal_slots::{Address, NodeId};
 
+use super::failover::newest_replica;
 use super::join::{attach, copy_functions, join, neediest};
 use super::{Next, await_sync, check_stores_data, first, promote, remove, slots, sync, votes};
 use crate::cluster::{Cluster, Node, State};
@@ -16,7 +17,7 @@ pub(super) fn resolve(
     new: &Address,
 ) -> Result<Option<NodeId>, Error> {
     let new = cluster.node_at(new)?;
-    match cluster.find(old) {
+    match cluster.find(old)? {
         None if new.is_up() => Ok(None),
         None => refuse!("{old} is not a member of this cluster"),
         Some(node) if node.id == new.id => refuse!(
@@ -37,7 +38,7 @@ pub(super) fn next(
     new: &Address,
     force: bool,
 ) -> Result<Next, Error> {
-    let Some(old) = old.and_then(|id| cluster.find(&NodeRef::Id(id))) else {
+    let Some(old) = old.and_then(|id| cluster.member_with_id(id)) else {
         return Ok(Next::Done);
     };
     let new = cluster.node_at(new)?;
@@ -81,9 +82,7 @@ fn replace_lost_primary(
     new: &Node,
     force: bool,
 ) -> Result<Next, Error> {
-    let replicas = cluster.replicas_of(old.id).filter(|node| node.is_up());
-    let rank = |it: &&Node| (!it.is_outside_sync_set(), it.keys() > 0, it.status.offset);
-    let best = replicas.max_by_key(rank);
+    let best = newest_replica(cluster, old);
     let name = old.name();
     match (best, force) {
         (Some(replica), _) if replica.is_outside_sync_set() => sync::refuse_take_over(replica),

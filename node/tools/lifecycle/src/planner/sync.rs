@@ -39,11 +39,6 @@ pub(super) fn check(cluster: &Cluster, step: Step) -> Result<Next, Error> {
         Step::Promote(name) if node(name).is_some_and(|it| !it.is_sync_eligible()) => {
             refuse!("{name} has 'sync-eligible no', so it cannot be promoted")
         }
-        Step::TakeOver(name) => {
-            if let Some(replica) = node(name).filter(|it| it.is_outside_sync_set()) {
-                return refuse_take_over(replica);
-            }
-        }
         _ => {}
     }
     Ok(Next::Step(step))
@@ -52,8 +47,9 @@ pub(super) fn check(cluster: &Cluster, step: Step) -> Result<Next, Error> {
 /// Fails with the options that remain if a primary is down and `replica` is outside its sync set.
 pub(super) fn refuse_take_over(replica: &Node) -> Result<Next, Error> {
     refuse!(
-        "{} is not in the sync set, so it may lack acknowledged writes. Restart or promote a \
-         member. To accept the loss instead, send CLUSTER FAILOVER UNCLEAN to this replica",
+        "{} is not a current member of the sync set, so it may lack acknowledged writes. Restart \
+         or promote a member. To accept the loss instead, run shoal failover with --unclean, which \
+         sends CLUSTER FAILOVER UNCLEAN",
         replica.name()
     )
 }

@@ -30,9 +30,14 @@ fn cluster_grows_and_shrinks_under_writes_and_reuses_the_removed_nodes() {
     harness.assert_layout("A:5461+D B:5461+E C:5462+F X:0+Y");
     let trace = reach_as_planned(&mut harness, &Goal::Rebalance(Measure::Slots));
     assert_eq!(trace.kinds(), "migrate migrate migrate");
+    let mut counters = trace.reports.iter().flat_map(|report| &report.counters);
+    assert!(
+        counters.any(|(name, _)| *name == "keys_total"),
+        "{trace:#?}"
+    );
     harness.assert_layout("A:4096+D B:4096+E C:4096+F X:4096+Y");
     let trace = reach_as_planned(&mut harness, &Goal::RemoveShard(member(Y)));
-    assert!(trace.plan.warnings.is_empty());
+    assert!(matches!(&trace.plan.warnings[..], [it] if it.contains("shoal remove-replica")));
     harness.assert_layout("A:5462+D B:5461+E C:5461+F");
     reach_as_planned(&mut harness, &add_shard());
     harness.assert_layout("A:5462+D B:5461+E C:5461+F X:0+Y");
@@ -136,6 +141,10 @@ fn migration_key_by_key_moves_the_keys_of_all_databases() {
     let (slots, to) = (Box::new(slots), member(B));
     let trace = reach_as_planned(&mut harness, &Goal::MoveSlots { slots, to });
     assert!(trace.steps[0].to_string().ends_with("key by key"));
+    assert_eq!(
+        trace.reports[0].counters,
+        [("slots_done", 0), ("slots_total", 1)]
+    );
     harness.assert_layout("A:5461+D B:5462+E C:5461+F");
     assert!(
         harness

@@ -68,12 +68,18 @@ pub fn replace(old: HostId, force: bool) -> Goal {
 pub struct Trace {
     pub plan: Plan,
     pub steps: Vec<Step>,
-    /// The last progress report.
-    pub progress: String,
+    pub reports: Vec<Report>,
     /// The number of requests that changed the cluster.
     pub mutations: usize,
     /// `None` if the operation was killed.
     pub result: Option<Result<(), Error>>,
+}
+
+/// A progress report.
+#[derive(Debug)]
+pub struct Report {
+    pub text: String,
+    pub counters: Vec<(&'static str, u64)>,
 }
 
 impl Trace {
@@ -86,6 +92,7 @@ pub struct Harness {
     pub world: World,
     pub writer: Writer,
     pub config: Config,
+    is_dry_run: bool,
 }
 
 impl Harness {
@@ -110,6 +117,7 @@ impl Harness {
             world,
             writer: Writer::new(),
             config: Config::default(),
+            is_dry_run: false,
         };
         harness.wait_until(|it| [D, E, F].iter().all(|host| it.world.is_in_sync(*host)));
         harness.wait_until(|it| it.writer.acknowledged >= 64);
@@ -167,6 +175,24 @@ impl Harness {
         (error.to_string(), trace.mutations)
     }
 
+    /// Asserts that an operation fails for `reason` before it changes anything.
+    #[track_caller]
+    pub fn assert_refused(&mut self, goal: &Goal, reason: &str) {
+        let (error, mutations) = self.fail(goal);
+        assert!(error.contains(reason), "{error}");
+        assert_eq!(mutations, 0, "{error}");
+    }
+
+    /// Returns the plan for `goal`, without executing it.
+    #[track_caller]
+    pub fn plan(&mut self, goal: &Goal) -> Plan {
+        self.is_dry_run = true;
+        let trace = self.run(goal, |_, _| true);
+        self.is_dry_run = false;
+        assert_eq!(trace.result, None);
+        trace.plan
+    }
+
     /// Runs an operation through `A`. After each request that changes the cluster, `proceed` gets
     /// the number of such requests so far, and returns `false` to kill the operation.
     pub fn run(&mut self, goal: &Goal, mut proceed: impl FnMut(&mut Self, usize) -> bool) -> Trace {
@@ -199,13 +225,19 @@ impl Harness {
                 Action::Confirm(plan) => {
                     assert_eq!(trace.mutations, 0, "a change preceded the confirmation");
                     trace.plan = plan;
+                    if self.is_dry_run {
+                        return trace;
+                    }
                 }
                 Action::Begin(step) => trace.steps.push(step),
                 Action::Finished(result) => {
                     trace.result = Some(result);
                     return trace;
                 }
-                Action::Progress(text) => trace.progress = text,
+                Action::Progress(text) => trace.reports.push(Report {
+                    text,
+                    counters: operation.counters().into(),
+                }),
                 _ => {}
             }
         }

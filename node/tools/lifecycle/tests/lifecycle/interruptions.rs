@@ -8,16 +8,17 @@ use crate::harness::*;
 use crate::writer::key;
 
 /// Kills the operation after each request that changes the cluster, and runs it again: at once, or
-/// after the cluster has had time to react.
-fn kill_at_every_step(prepare: fn(&mut Harness), goal: &Goal, layout: &str) {
-    for last in 1.. {
+/// after the cluster has had time to react. Returns the number of such requests.
+pub fn kill_after_each_change(start: impl Fn(u64) -> Harness, goal: &Goal, layout: &str) -> usize {
+    let mut last = 0;
+    loop {
+        last += 1;
         for delay_ms in [0, 3000] {
-            let mut harness = Harness::new(last as u64);
-            prepare(&mut harness);
+            let mut harness = start(last as u64);
             let trace = harness.run(goal, |_, mutations| mutations < last);
             if let Some(result) = trace.result {
-                assert!(last > 2, "the operation has several steps");
-                return result.unwrap();
+                result.unwrap();
+                return trace.mutations;
             }
             harness.advance(Duration::from_millis(delay_ms));
             let again = harness.reach(goal);
@@ -25,6 +26,16 @@ fn kill_at_every_step(prepare: fn(&mut Harness), goal: &Goal, layout: &str) {
             harness.assert_layout(layout);
         }
     }
+}
+
+fn kill_at_every_step(prepare: fn(&mut Harness), goal: &Goal, layout: &str) {
+    let start = |seed| {
+        let mut harness = Harness::new(seed);
+        prepare(&mut harness);
+        harness
+    };
+    let changes = kill_after_each_change(start, goal, layout);
+    assert!(changes > 1, "the operation has several steps");
 }
 
 #[test]

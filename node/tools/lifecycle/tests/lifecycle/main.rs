@@ -3,10 +3,13 @@
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a test may fail")]
 #![allow(unreachable_pub, reason = "the modules of a test share helpers")]
 
+mod differences;
+mod failover;
 mod goals;
 mod harness;
 mod interruptions;
 mod refusals;
+mod removal;
 mod sync;
 mod voters;
 mod writer;

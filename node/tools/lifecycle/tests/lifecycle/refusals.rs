@@ -5,13 +5,6 @@ use shoal_sim::HostId;
 
 use crate::harness::*;
 
-#[track_caller]
-fn assert_refused(harness: &mut Harness, goal: &Goal, reason: &str) {
-    let (error, mutations) = harness.fail(goal);
-    assert!(error.contains(reason), "{error}");
-    assert_eq!(mutations, 0, "{error}");
-}
-
 fn add_replica(new: HostId, of: HostId) -> Goal {
     let (new, of) = (address(new), Some(member(of)));
     Goal::AddReplica { new, of }
@@ -38,7 +31,7 @@ fn goal_that_misnames_a_node_is_refused() {
         (replace(A, false), "a node that stays"),
         (Goal::RemoveShard(member(D)), "a node that stays"),
     ] {
-        assert_refused(&mut harness, &goal, reason);
+        harness.assert_refused(&goal, reason);
     }
 }
 
@@ -47,21 +40,21 @@ fn node_of_another_cluster_is_not_joined() {
     let mut harness = Harness::new(2);
     harness.command(Y, &format!("CLUSTER MEET {X} 7000"));
     harness.advance(core::time::Duration::from_secs(1));
-    assert_refused(&mut harness, &add_replica(X, B), "another cluster");
+    harness.assert_refused(&add_replica(X, B), "another cluster");
 }
 
 #[test]
 fn node_with_keys_is_not_joined() {
     let mut harness = Harness::new(3);
     harness.command(Y, "DEBUG POPULATE 3");
-    assert_refused(&mut harness, &add_shard(), "has 3 keys");
+    harness.assert_refused(&add_shard(), "has 3 keys");
 }
 
 #[test]
 fn member_that_denies_access_fails_the_operation() {
     let mut harness = Harness::new(4);
     harness.command(F, "CONFIG SET requirepass secret");
-    assert_refused(&mut harness, &Goal::Rebalance(Measure::Slots), "NOAUTH");
+    harness.assert_refused(&Goal::Rebalance(Measure::Slots), "NOAUTH");
 }
 
 #[test]
@@ -74,11 +67,7 @@ fn importing_slot_with_keys_of_unknown_age_is_left_to_the_operator() {
     let import = format!("CLUSTER SETSLOT 15495 IMPORTING {owner}\r\nASKING\r\nSET a 1\r\n");
     harness.world.send(client, import.as_bytes());
     harness.advance(core::time::Duration::from_secs(1));
-    assert_refused(
-        &mut harness,
-        &Goal::Rebalance(Measure::Slots),
-        "has keys in slot 15495",
-    );
+    harness.assert_refused(&Goal::Rebalance(Measure::Slots), "has keys in slot 15495");
 }
 
 #[test]

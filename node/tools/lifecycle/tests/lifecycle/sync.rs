@@ -10,17 +10,21 @@ use crate::writer::Writer;
 
 impl Harness {
     /// Returns a cluster in which each shard has a sync set of two nodes.
-    fn with_sync(min_replicas: u8) -> Self {
+    pub fn with_sync(min_replicas: u8) -> Self {
         let mut harness = Self::with_voters(1, [A, B, C]);
+        harness.enable_sync(min_replicas);
+        harness
+    }
+
+    pub fn enable_sync(&mut self, min_replicas: u8) {
         let min = format!("min-sync-replicas {min_replicas}");
         for setting in [&min, "sync-replication yes"] {
-            harness.command(A, &format!("CLUSTER CONFIG-SET {setting}"));
-            harness.advance(Duration::from_millis(500));
+            self.command(A, &format!("CLUSTER CONFIG-SET {setting}"));
+            self.advance(Duration::from_millis(500));
         }
         for replica in [D, E, F] {
-            harness.await_sync_state(replica, "member");
+            self.await_sync_state(replica, "member");
         }
-        harness
     }
 
     fn has_sync_state(&mut self, host: HostId, state: &str) -> bool {
@@ -28,7 +32,7 @@ impl Harness {
         info.contains(&format!("sync_state:{state}\r\n"))
     }
 
-    fn await_sync_state(&mut self, host: HostId, state: &str) {
+    pub fn await_sync_state(&mut self, host: HostId, state: &str) {
         for _ in 0..200 {
             if self.has_sync_state(host, state) {
                 return;

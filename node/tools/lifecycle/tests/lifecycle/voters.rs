@@ -11,15 +11,20 @@ impl Harness {
     /// Returns a cluster in which `voters` decide.
     pub fn with_voters(seed: u64, voters: [HostId; 3]) -> Self {
         let mut harness = Self::new(seed);
-        let ids = voters.map(|host| harness.world.id_of(host).unwrap().to_string());
+        harness.add_voters(voters);
+        harness
+    }
+
+    pub fn add_voters(&mut self, voters: [HostId; 3]) {
+        let ids = voters.map(|host| self.world.id_of(host).unwrap().to_string());
         for _ in 0..100 {
-            harness.command(A, &format!("CLUSTER ADDVOTER {}", ids.join(" ")));
-            harness.advance(Duration::from_millis(300));
-            if harness.voters() == voters {
-                return harness;
+            self.command(A, &format!("CLUSTER ADDVOTER {}", ids.join(" ")));
+            self.advance(Duration::from_millis(300));
+            if self.voters() == voters {
+                return;
             }
         }
-        panic!("{}", harness.world.log());
+        panic!("{}", self.world.log());
     }
 
     /// Returns the voters according to `A`.
@@ -35,7 +40,7 @@ impl Harness {
     }
 
     /// Restarts a spare node as an arbiter.
-    fn make_arbiter(&mut self, host: HostId) {
+    pub fn make_arbiter(&mut self, host: HostId) {
         self.world.crash(host, Loss::Nothing);
         self.world.append_conf(host, "cluster-arbiter yes\n");
         self.world.restart(host).unwrap();

@@ -1,0 +1,230 @@
+//! Promotes replicas on request, with as much force as the operator has allowed.
+
+use shoal_observer::{CopyStatus, SyncState, VoterHealth, VoterMode};
+use shoal_slots::NodeId;
+
+use super::{Next, await_up, first, has_slots, member, promote, sync};
+use crate::cluster::{Cluster, Node};
+use crate::error::{Error, refuse};
+use crate::goal::{Force, Shards};
+use crate::step::Step;
+
+/// A [`Goal::Failover`](crate::Goal::Failover) whose replicas are chosen.
+#[derive(Debug)]
+pub(crate) struct Failover {
+    promotions: Vec<Promotion>,
+    force: Force,
+    unclean: bool,
+    /// The remarks on the choice, for the plan.
+    pub(super) warnings: Vec<String>,
+}
+
+#[derive(Debug)]
+struct Promotion {
+    node: NodeId,
+    /// The primary to replace, if any other node may do so as well as `node`.
+    from: Option<NodeId>,
+}
+
+impl Failover {
+    pub(super) fn new(
+        cluster: &Cluster,
+        shards: &Shards,
+        force: Force,
+        unclean: bool,
+    ) -> Result<Self, Error> {
+        let mut failover = Self {
+            promotions: Vec::new(),
+            force: force.max(if unclean { Force::Election } else { force }),
+            unclean,
+            warnings: Vec::new(),
+        };
+        match shards {
+            Shards::To(replica) => failover.add_replica(cluster, cluster.member(replica)?),
+            Shards::From(primary) => failover.add_shard(cluster, cluster.member(primary)?)?,
+            Shards::Stopped => {
+                for primary in cluster.members().filter(has_slots).filter(is_stopped) {
+                    match candidates(cluster, primary).next() {
+                        Some(_) => failover.add_shard(cluster, primary)?,
+                        None => failover.warnings.push(no_candidate(primary)),
+                    }
+                }
+            }
+        }
+        Ok(failover)
+    }
+
+    fn add_replica(&mut self, cluster: &Cluster, node: &Node) {
+        let primary = cluster.primary_of(node);
+        let newest = newest(cluster, primary, self.unclean).filter(|_| is_stopped(&primary));
+        if let Some(newest) = newest.filter(|it| it.id != node.id)
+            && (self.unclean || rank(&newest) > rank(&node))
+        {
+            let (newest, node) = (newest.name(), node.name());
+            (self.warnings).push(format!("{newest} may have newer data than {node}"));
+        }
+        let (node, from) = (node.id, None);
+        self.promotions.push(Promotion { node, from });
+    }
+
+    fn add_shard(&mut self, cluster: &Cluster, primary: &Node) -> Result<(), Error> {
+        let name = primary.name();
+        if primary.slots.is_empty() {
+            if primary.primary.is_some() {
+                (self.warnings).push(format!("{name} is a replica. To promote it, use --to"));
+            }
+            return Ok(());
+        }
+        let chosen = match is_stopped(&primary) {
+            true => newest(cluster, primary, self.unclean),
+            false => {
+                let replicas = cluster.replicas_of(primary.id);
+                let replicas = replicas.filter(|it| it.is_synced() && it.is_sync_eligible());
+                replicas.max_by_key(|it| (!it.avoids_failover, it.offset()))
+            }
+        };
+        match (chosen, is_stopped(&primary)) {
+            (Some(node), _) => self.promotions.push(Promotion {
+                node: node.id,
+                from: Some(primary.id),
+            }),
+            (None, false) => refuse!("{name} has no synchronized replica that can be promoted"),
+            (None, true) if candidates(cluster, primary).next().is_none() => {
+                refuse!("{}", no_candidate(primary))
+            }
+            (None, true) => refuse!(
+                "There is no evidence of which node in the shard of {name} has the newest copy. \
+                 Compare them with shoal doctor, and name one with --to"
+            ),
+        }
+        Ok(())
+    }
+
+    pub(super) fn next(&self, cluster: &Cluster) -> Result<Next, Error> {
+        let mut pending = Vec::new();
+        for promotion in &self.promotions {
+            let from = promotion.from.map(|id| cluster.node(id));
+            if from.is_none_or(|from| from.is_some_and(|it| !it.slots.is_empty())) {
+                pending.push(self.promote(cluster, member(cluster, promotion.node)?)?);
+            }
+        }
+        pending.retain(|next| *next != Next::Done);
+        // All promotions are checked first, because the reset discards the sync sets.
+        if voters_lack_majority(cluster) {
+            match self.force {
+                Force::ResetVoters => return Ok(Next::Step(Step::ResetVoters)),
+                _ if pending.is_empty() => {}
+                _ => refuse!(
+                    "No majority of the voters is left, so no node can be promoted. Restart the \
+                     missing voters. If they can never return, run shoal failover with \
+                     --reset-voters"
+                ),
+            }
+        }
+        Ok(pending.into_iter().next().unwrap_or(Next::Done))
+    }
+
+    fn promote(&self, cluster: &Cluster, node: &Node) -> Result<Next, Error> {
+        first!(await_up(node));
+        let primary = cluster.primary_of(node);
+        let (name, old) = (node.name(), primary.name());
+        match (is_stopped(&primary), self.force) {
+            (false, _) if primary.id == node.id => return Ok(Next::Done),
+            (false, Force::None) => return Ok(promote(cluster, node)),
+            (false, _) => refuse!(
+                "The primary {old} is running. Use a manual failover, which loses no writes"
+            ),
+            (true, Force::None) => refuse!(
+                "The primary {old} does not serve, so a failover can lose writes. To accept that, \
+                 add --force"
+            ),
+            (true, _) => {}
+        }
+        if primary.is_up() && primary.id != node.id && voters_lack_majority(cluster) {
+            refuse!(
+                "{old} would serve its own data as soon as the voters are reset. To promote {name} \
+                 instead, stop {old} first"
+            );
+        }
+        if primary.id == node.id || node.is_outside_sync_set() {
+            if !self.unclean {
+                return sync::refuse_take_over(node);
+            }
+            if !voters_lack_majority(cluster) {
+                return Ok(Next::Step(Step::PromoteUnclean(name)));
+            }
+        }
+        let owners = cluster.members().filter(has_slots);
+        let has_majority = cluster.voters().next().is_some()
+            || owners.clone().filter(|it| it.is_up()).count() * 2 > owners.count();
+        match self.force {
+            Force::Election if has_majority => Ok(Next::Step(Step::Elect(name))),
+            Force::Election => refuse!(
+                "No majority of the primaries is left to elect {name}. Restart them. If they can \
+                 never return, run shoal failover with --takeover"
+            ),
+            _ => Ok(Next::Step(Step::TakeOver(name))),
+        }
+    }
+}
+
+/// Returns the replica of `primary` with the newest data, preferring the members of its sync set.
+pub(super) fn newest_replica<'a>(cluster: &'a Cluster, primary: &Node) -> Option<&'a Node> {
+    let replicas = cluster.replicas_of(primary.id).filter(|node| node.is_up());
+    replicas.max_by_key(|node| (rank(node), !node.avoids_failover))
+}
+
+/// Orders replicas by their data. A replica that has restarted without keys can report any offset.
+fn rank(node: &&Node) -> (bool, bool, u64) {
+    (!node.is_outside_sync_set(), node.keys() > 0, node.offset())
+}
+
+/// Returns the node to promote in the stopped shard of `primary`. An unclean failover compares the
+/// stored positions, because a restart can reset the replication offsets.
+fn newest<'a>(cluster: &'a Cluster, primary: &'a Node, unclean: bool) -> Option<&'a Node> {
+    let replica = newest_replica(cluster, primary);
+    if !unclean || replica.is_some_and(|it| !it.is_outside_sync_set()) {
+        return replica.or_else(|| candidates(cluster, primary).next());
+    }
+    let nodes = candidates(cluster, primary);
+    let copy = |node: &Node| (node.id, node.status.copy, was_member(cluster, node.id));
+    cluster.node(CopyStatus::newest(nodes.map(copy))?)
+}
+
+/// Returns the running nodes in the shard of `primary`.
+fn candidates<'a>(cluster: &'a Cluster, primary: &'a Node) -> impl Iterator<Item = &'a Node> {
+    let nodes = cluster.replicas_of(primary.id).chain([primary]);
+    nodes.filter(|node| node.is_up())
+}
+
+/// Returns `true` if any running node lists `id` in the last sync set of its shard.
+pub(super) fn was_member(cluster: &Cluster, id: NodeId) -> bool {
+    let sets = cluster.up().filter_map(|node| node.status.sync.as_ref());
+    sets.flat_map(|it| &it.members).any(|it| it == id.as_str())
+}
+
+/// Returns `true` if a primary is down, or has restarted and waits for a promotion.
+pub(super) fn is_stopped(primary: &&Node) -> bool {
+    let sync = primary.status.sync.as_ref();
+    !primary.is_up() || sync.is_some_and(|it| it.state == SyncState::AwaitingPromotion)
+}
+
+fn no_candidate(primary: &Node) -> String {
+    format!(
+        "The primary {} is down and has no running replica. Restart it, or serve its slots without \
+         their keys with shoal replace --force",
+        primary.name()
+    )
+}
+
+/// Returns `true` if a running node is in voter mode, but too few of its voters can vote. A voter
+/// that an interrupted operation has reset cannot.
+fn voters_lack_majority(cluster: &Cluster) -> bool {
+    let is_bound = |node: &&Node| node.status.voters.mode != VoterMode::Off;
+    cluster.up().find(is_bound).is_some_and(|node| {
+        let voters = &node.status.voters.voters;
+        let can_vote = |id: &str| cluster.up().filter(is_bound).any(|it| it.id.as_str() == id);
+        let left = voters.iter().filter(|it| it.health != VoterHealth::Lost);
+        left.filter(|it| can_vote(&it.id)).count() * 2 <= voters.len()
+    })
+}

@@ -1,0 +1,72 @@
+//! The consequences of a step that the operator should know before confirming it.
+
+use super::{failover, sync};
+use crate::cluster::Cluster;
+use crate::step::{Name, Step};
+
+/// Returns the warnings for `step`, which is about to be applied to `cluster`.
+pub(super) fn of(cluster: &Cluster, step: &Step) -> Vec<String> {
+    let warnings = match step {
+        Step::AssignSlots { slots, .. } => Some(vec![format!(
+            "The data of {} slots is lost. The slots will be served without their keys",
+            slots.len()
+        )]),
+        Step::Elect(node) | Step::TakeOver(node) | Step::PromoteUnclean(node) => {
+            forced_failover(cluster, step, node)
+        }
+        Step::ResetVoters => {
+            let lost = cluster.members().filter(|node| !node.is_up());
+            let lost = Vec::from_iter(lost.map(|node| node.name().to_string())).join(", ");
+            let mut warnings = vec![
+                "Voter mode and synchronous replication will be off until you turn them on again"
+                    .to_owned(),
+            ];
+            warnings.extend((!lost.is_empty()).then(|| {
+                format!(
+                    "These nodes must never return, or two groups can serve the same slots: {lost}"
+                )
+            }));
+            Some(warnings)
+        }
+        Step::Replicate { replica, primary } => {
+            shared_domain(cluster, replica, primary).map(|warning| vec![warning])
+        }
+        _ => None,
+    };
+    warnings.unwrap_or_default()
+}
+
+fn forced_failover(cluster: &Cluster, step: &Step, name: &Name) -> Option<Vec<String>> {
+    let node = cluster.node(name.id)?;
+    let primary = cluster.primary_of(node);
+    let mut warnings = Vec::new();
+    if let Step::PromoteUnclean(_) = step {
+        warnings.push(format!(
+            "Acknowledged writes that {name} lacks are lost, and the other nodes of the shard will \
+             copy its data. Back up their data files first"
+        ));
+        let shard = cluster.replicas_of(primary.id).chain([primary]);
+        let absent = shard.filter(|it| !it.is_up() && failover::was_member(cluster, it.id));
+        warnings.extend(absent.map(|it| format!("{} is down, and may have all writes", it.name())));
+    } else if !sync::has_acknowledged_writes(node) {
+        warnings.push(format!("Writes that {name} has not received are lost"));
+    }
+    if node.keys() == 0 && !warnings.is_empty() {
+        warnings.push(format!("{name} has no keys, so the shard will be empty"));
+    }
+    if matches!(step, Step::TakeOver(_)) && cluster.voters().next().is_none() {
+        warnings.push(format!(
+            "If {} is only cut off, it can still accept writes, which are lost too",
+            primary.name()
+        ));
+    }
+    Some(warnings)
+}
+
+fn shared_domain(cluster: &Cluster, replica: &Name, primary: &Name) -> Option<String> {
+    let domain = &cluster.node(replica.id)?.domain;
+    let is_shared = cluster.node(primary.id)?.domain == *domain;
+    let has_choice = cluster.up().any(|node| node.domain != *domain);
+    (is_shared && has_choice)
+        .then(|| format!("{replica} and its primary {primary} share the host or zone {domain}"))
+}

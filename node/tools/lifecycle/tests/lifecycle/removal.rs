@@ -1,0 +1,107 @@
+//! The removal of single nodes, and the names of members.
+
+use shoal_lifecycle::{Goal, NodeRef};
+
+use crate::harness::*;
+use crate::interruptions::kill_after_each_change;
+
+#[test]
+fn removal_of_a_running_or_dead_replica_completes_after_a_kill_at_any_step() {
+    let with_dead_replica = |seed| {
+        let mut harness = Harness::new(seed);
+        harness.kill(E);
+        harness
+    };
+    for prepare in [Harness::new, with_dead_replica] {
+        let goal = Goal::RemoveReplica(member(E));
+        kill_after_each_change(prepare, &goal, "A:5461+D B:5461 C:5462+F");
+    }
+}
+
+#[test]
+fn removal_of_a_voter_moves_its_vote_after_a_kill_at_any_step() {
+    let prepare = |_| Harness::with_voters(1, [A, B, E]);
+    let goal = Goal::RemoveReplica(member(E));
+    kill_after_each_change(prepare, &goal, "A:5461+D B:5461 C:5462+F");
+    let mut harness = prepare(1);
+    let trace = harness.reach(&goal);
+    assert_eq!(trace.kinds(), "add-voter remove-voter reset forget");
+    assert!(trace.plan.warnings[0].contains("no synchronized replica"));
+}
+
+#[test]
+fn failed_over_primary_and_arbiter_are_removed_without_their_shard() {
+    let mut harness = Harness::with_voters(1, [A, C, D]);
+    harness.make_arbiter(X);
+    harness.command(X, &format!("CLUSTER MEET {A} 7000"));
+    harness.kill(B);
+    harness.wait_until(|it| it.world.gossip(E).unwrap().myself().is_primary());
+    for (host, steps) in [(B, "forget"), (X, "reset forget")] {
+        assert_eq!(
+            harness.reach(&Goal::RemoveReplica(member(host))).kinds(),
+            steps
+        );
+    }
+    harness.assert_layout("A:5461+D C:5462+F E:5461");
+}
+
+#[test]
+fn primary_or_a_copy_that_the_shard_needs_is_not_removed() {
+    let mut harness = Harness::with_sync(1);
+    let remove = |host| Goal::RemoveReplica(member(host));
+    harness.assert_refused(&remove(B), "shoal failover");
+    harness.assert_refused(&remove(A), "a node that stays");
+    harness.assert_refused(&remove(E), "min-sync-replicas is 1");
+    let (new, of) = (address(X), Some(member(B)));
+    harness.reach(&Goal::AddReplica { new, of });
+    assert_eq!(harness.reach(&remove(E)).plan.warnings, [""; 0]);
+    harness.await_sync_state(B, "ok");
+    harness.assert_layout("A:5461+D B:5461+X C:5462+F");
+}
+
+#[test]
+fn member_is_named_by_a_unique_prefix_of_its_id_and_by_no_other_word() {
+    let mut harness = Harness::new(1);
+    let id = harness.world.id_of(E).unwrap().to_string();
+    let word = |text: &str| NodeRef::Word(text.into());
+    for unknown in ["0a1119e0", "12345678", "typo", &id[..3]] {
+        harness.assert_refused(&Goal::RemoveShard(word(unknown)), "is neither");
+    }
+    harness.reach(&Goal::RemoveReplica(word(&id[..8].to_uppercase())));
+    harness.assert_layout("A:5461+D B:5461 C:5462+F");
+}
+
+#[test]
+fn ambiguous_prefix_is_refused() {
+    let mut harness = Harness::new(2);
+    for (host, digit) in [(X, "1"), (Y, "2")] {
+        let conf = format!(
+            "abcd{} :0@0 myself,master - 0 0 0 connected\nvars currentEpoch 0 lastVoteEpoch 0\n",
+            digit.repeat(36)
+        );
+        harness.kill(host);
+        harness.world.replace_disk(host, Some(conf));
+        harness.world.restart(host).unwrap();
+    }
+    harness.reach(&add_shard());
+    let goal = Goal::RemoveShard(NodeRef::Word("abcd".into()));
+    harness.assert_refused(&goal, "is ambiguous");
+}
+
+#[test]
+fn address_of_no_member_warns_or_fails_on_request() {
+    let mut harness = Harness::new(3);
+    let (old, new, force) = (member(Y), address(E), false);
+    let replace = Goal::Replace { old, new, force };
+    for goal in [
+        Goal::RemoveShard(member(Y)),
+        Goal::RemoveReplica(member(Y)),
+        replace,
+    ] {
+        harness.config.require_member = false;
+        let plan = harness.reach(&goal).plan;
+        assert!(plan.steps.is_empty() && plan.warnings[0].contains("already removed"));
+        harness.config.require_member = true;
+        harness.assert_refused(&goal, "is not a member");
+    }
+}
