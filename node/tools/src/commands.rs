@@ -53,8 +53,12 @@ const SUBCOMMANDS: &[Subcommand] = subcommands! {
         lifecycle::Rebalance::command, lifecycle::rebalance;
     "remove-shard" "NODE MEMBER", "Drain a shard and remove its nodes",
         lifecycle::RemoveShard::command, lifecycle::remove_shard;
+    "remove-replica" "NODE MEMBER", "Remove a replica, an arbiter or a dead node",
+        lifecycle::RemoveReplica::command, lifecycle::remove_replica;
     "replace" "NODE OLD NEW", "Replace a running or dead node",
         lifecycle::Replace::command, lifecycle::replace;
+    "failover" "NODE --from PRIMARY", "Promote a replica",
+        lifecycle::Failover::command, lifecycle::failover;
     "call" "NODE COMMAND...", "Run a command on all nodes",
         call::Options::command, call::main;
     "backup" "NODE DIR", "Save all shards to a directory",
@@ -129,6 +133,10 @@ fn find(name: &str) -> Result<&'static Subcommand, String> {
 }
 
 fn suggestion(word: &str) -> Option<&'static str> {
+    // The most similar subcommand, `remove-shard`, would remove more than one node.
+    if matches!(word, "remove-node" | "del-node") {
+        return Some("remove-replica");
+    }
     let score = |it: &Subcommand| (strsim::jaro_winkler(word, it.name), it.name);
     let (score, name) = (SUBCOMMANDS.iter().map(score)).max_by(|a, b| a.0.total_cmp(&b.0))?;
     (score >= SIMILARITY_MIN).then_some(name)
@@ -237,6 +245,7 @@ mod tests {
         assert_eq!(suggestion("rebalence"), Some("rebalance"));
         assert_eq!(suggestion("add_shard"), Some("add-shard"));
         assert_eq!(suggestion("docter"), Some("doctor"));
+        assert_eq!(suggestion("remove-node"), Some("remove-replica"));
         assert_eq!(suggestion("myconf"), None);
     }
 }

@@ -167,8 +167,15 @@ impl Console {
     pub(crate) fn begin(&self, step: &PlanStep) {
         let number = self.steps_begun.get() + 1;
         self.steps_begun.set(number);
+        self.begin_numbered(step, Some(number));
+    }
+
+    /// Announces a step with its number in the plan, or with `+` if the plan does not have it.
+    pub(crate) fn begin_numbered(&self, step: &PlanStep, number: Option<usize>) {
         let mut event = json!(step);
         event["event"] = "step".into();
+        event["number"] = number.into();
+        let number = number.map_or("+".into(), |number| number.to_string());
         self.emit(event, &format!("[{number}] {} ...", step.text));
     }
 

@@ -4,11 +4,13 @@
 use std::process::ExitCode;
 use std::time::Duration;
 
-use clap::{Args, Parser, ValueEnum};
-use shoal_lifecycle::{Action, Config, Goal, Measure, NodeId, NodeRef, Operation, Step};
+use clap::{ArgGroup, Args, Parser, ValueEnum};
+use shoal_lifecycle::{
+    Action, Config, Error, Force, Goal, Measure, NodeRef, Operation, Plan, Shards, Step,
+};
 
 use crate::console::{Console, ConsoleOptions, PlanStep};
-use crate::remote::{Address, Endpoint, Login, OperationDriver};
+use crate::remote::{Address, Endpoint, Login, OperationDriver, parse_member};
 use crate::terminal::{interruptible, options};
 
 /// The options that all lifecycle commands share.
@@ -21,6 +23,13 @@ struct Common {
     /// Accept a plan in which a node exceeds its maxmemory and evicts keys.
     #[arg(long)]
     allow_eviction: bool,
+    /// Accept a plan that gives data to a node without the cluster's users, password, persistence
+    /// or databases.
+    #[arg(long)]
+    allow_differences: bool,
+    /// Fail if the node to remove or replace is not a member, instead of counting it as removed.
+    #[arg(long)]
+    require_member: bool,
     #[command(flatten)]
     console: ConsoleOptions,
     #[command(flatten)]
@@ -94,6 +103,57 @@ pub(crate) struct RemoveShard {
     common: Common,
 }
 
+/// Remove one node without slots: a running or dead replica, an arbiter, or a dead primary that has
+/// been failed over.
+#[derive(Clone, Debug, Parser)]
+#[command(
+    name = "shoal remove-replica",
+    bin_name = "shoal remove-replica",
+    version
+)]
+pub(crate) struct RemoveReplica {
+    /// Any member that stays in the cluster.
+    node: Endpoint,
+    /// The address or ID of the node to remove.
+    #[arg(value_parser = parse_member)]
+    member: NodeRef,
+    #[command(flatten)]
+    common: Common,
+}
+
+/// Promote a replica. Without --from and --to, a forced failover applies to every shard whose
+/// primary does not serve.
+#[derive(Clone, Debug, Parser)]
+#[command(name = "shoal failover", bin_name = "shoal failover", version)]
+#[command(group = ArgGroup::new("subject").required(true).multiple(true)
+    .args(["from", "to", "force", "takeover", "reset_voters", "unclean"]))]
+pub(crate) struct Failover {
+    /// Any running member.
+    node: Endpoint,
+    /// The address or ID of the primary, whose replica with the newest data is promoted.
+    #[arg(long, value_name = "PRIMARY", value_parser = parse_member, conflicts_with = "to")]
+    from: Option<NodeRef>,
+    /// The address or ID of the replica to promote.
+    #[arg(long, value_name = "REPLICA", value_parser = parse_member)]
+    to: Option<NodeRef>,
+    /// Replace a primary that is down, with an election. This can lose its latest writes.
+    #[arg(long)]
+    force: bool,
+    /// Like --force, but without an election, if no majority of the primaries is left.
+    #[arg(long)]
+    takeover: bool,
+    /// Like --takeover, but first turn voter mode off if no majority of the voters is left. The
+    /// lost voters must never return.
+    #[arg(long)]
+    reset_voters: bool,
+    /// With synchronous replication, allow a node outside the sync set. This can lose acknowledged
+    /// writes.
+    #[arg(long)]
+    unclean: bool,
+    #[command(flatten)]
+    common: Common,
+}
+
 /// Replace a member, which may be running or down, by an empty node.
 #[derive(Clone, Debug, Parser)]
 #[command(name = "shoal replace", bin_name = "shoal replace", version)]
@@ -112,13 +172,6 @@ pub(crate) struct Replace {
     common: Common,
 }
 
-fn parse_member(text: &str) -> Result<NodeRef, String> {
-    match NodeId::parse(text.as_bytes()) {
-        Ok(id) => Ok(NodeRef::Id(id)),
-        Err(_) => Ok(NodeRef::Address(text.parse::<Address>()?.into())),
-    }
-}
-
 pub(crate) fn add_shard() -> ExitCode {
     let options: AddShard = options();
     let goal = Goal::AddShard {
@@ -131,7 +184,7 @@ pub(crate) fn add_shard() -> ExitCode {
         &options.node,
         &options.common,
         goal,
-        &done,
+        |_| done,
         "the shard is in the cluster",
     )
 }
@@ -145,7 +198,13 @@ pub(crate) fn add_replica() -> ExitCode {
     } = options();
     let done = format!("{new} is a replica with a complete copy of its shard's data");
     let new = new.into();
-    reach(&node, &common, Goal::AddReplica { new, of }, &done, &done)
+    reach(
+        &node,
+        &common,
+        Goal::AddReplica { new, of },
+        |_| done.clone(),
+        &done,
+    )
 }
 
 pub(crate) fn rebalance() -> ExitCode {
@@ -156,7 +215,13 @@ pub(crate) fn rebalance() -> ExitCode {
         By::Memory => Measure::Memory,
     });
     let unneeded = "no migration would make the shards more even";
-    reach(&node, &common, goal, "The cluster is rebalanced", unneeded)
+    reach(
+        &node,
+        &common,
+        goal,
+        |_| "The cluster is rebalanced".into(),
+        unneeded,
+    )
 }
 
 pub(crate) fn remove_shard() -> ExitCode {
@@ -167,7 +232,52 @@ pub(crate) fn remove_shard() -> ExitCode {
     } = options();
     let done = "The shard has left the cluster. Its nodes can be stopped";
     let unneeded = format!("{member} is not a member of this cluster");
-    reach(&node, &common, Goal::RemoveShard(member), done, &unneeded)
+    reach(
+        &node,
+        &common,
+        Goal::RemoveShard(member),
+        |_| done.into(),
+        &unneeded,
+    )
+}
+
+pub(crate) fn remove_replica() -> ExitCode {
+    let RemoveReplica {
+        node,
+        common,
+        member,
+    } = options();
+    let done = |plan: &Plan| format!("The cluster has removed {}", removed(plan));
+    let unneeded = format!("{member} is not a member of this cluster");
+    reach(&node, &common, Goal::RemoveReplica(member), done, &unneeded)
+}
+
+pub(crate) fn failover() -> ExitCode {
+    let options: Failover = options();
+    let (shards, unneeded) = match (options.from, options.to) {
+        (_, Some(to)) => (Shards::To(to.clone()), format!("{to} is a primary")),
+        (Some(from), _) => (Shards::From(from.clone()), format!("{from} owns no slots")),
+        (None, None) => (Shards::Stopped, "no shard can be failed over".into()),
+    };
+    let force = match (options.reset_voters, options.takeover, options.force) {
+        (true, ..) => Force::ResetVoters,
+        (_, true, _) => Force::Takeover,
+        (.., true) => Force::Election,
+        _ => Force::None,
+    };
+    let goal = Goal::Failover {
+        shards,
+        force,
+        unclean: options.unclean,
+    };
+    let node = &options.node.address;
+    let done = |_: &Plan| match force {
+        Force::None if !options.unclean => "The failover is complete".into(),
+        _ => {
+            format!("The failover is complete. For the remaining repairs, run: shoal doctor {node}")
+        }
+    };
+    reach(&options.node, &options.common, goal, done, &unneeded)
 }
 
 pub(crate) fn replace() -> ExitCode {
@@ -178,30 +288,50 @@ pub(crate) fn replace() -> ExitCode {
         new,
         force,
     } = options();
-    let done = format!("{new} has replaced {old}, which can be stopped");
+    let address = new.to_string();
+    let done = |plan: &Plan| format!("{address} has replaced {}", removed(plan));
     let unneeded = format!("{new} is a member of this cluster, and {old} is not");
     let new = new.into();
     reach(
         &node,
         &common,
         Goal::Replace { old, new, force },
-        &done,
+        done,
         &unneeded,
     )
 }
 
-/// Runs the operation for `goal`. Prints `done` afterwards, or `unneeded` if the plan is empty.
-fn reach(node: &Endpoint, common: &Common, goal: Goal, done: &str, unneeded: &str) -> ExitCode {
+/// Describes the node that `plan` removes by its address, even if the operator has given its ID.
+fn removed(plan: &Plan) -> String {
+    let described = plan.steps.iter().find_map(|step| match step {
+        Step::Reset(node) => Some(format!("{node}, which can be stopped")),
+        Step::Forget(node) => Some(format!("the former node {node}")),
+        _ => None,
+    });
+    described.unwrap_or_else(|| "the former node".into())
+}
+
+/// Runs the operation for `goal`. Prints the result of `done` afterwards, or `unneeded` if the plan
+/// is empty.
+fn reach(
+    node: &Endpoint,
+    common: &Common,
+    goal: Goal,
+    done: impl FnOnce(&Plan) -> String,
+    unneeded: &str,
+) -> ExitCode {
     common.console.run(async |console| {
         let access = common.login.prepare(node)?;
         let mut config = Config::default();
         config.timeout = Duration::from_secs(common.timeout.into());
         config.transfer_timeout = 10 * config.timeout;
         config.allow_eviction = common.allow_eviction;
+        config.allow_differences = common.allow_differences;
+        config.require_member = common.require_member;
         config.migrate_auth = access.auth_args();
         let operation = Operation::new(node.address.clone().into(), goal, config);
         let mut driver = OperationDriver::new(access, operation);
-        loop {
+        let plan = loop {
             match driver.next().await {
                 Action::Confirm(plan) if plan.steps.is_empty() => {
                     let warnings = plan.warnings.iter().map(|it| format!("\nWarning: {it}"));
@@ -215,28 +345,51 @@ fn reach(node: &Endpoint, common: &Common, goal: Goal, done: &str, unneeded: &st
                     if let Some(ending) = console.confirm(&steps, &plan.warnings)? {
                         return Ok(ending);
                     }
-                    break;
+                    break plan;
                 }
                 Action::Progress(text) => console.progress(text),
-                Action::Finished(Err(error)) => return Err(error.to_string()),
+                Action::Finished(Err(error)) => return Err(explain(&error)),
                 _ => {}
             }
-        }
+        };
         let stopped = "Stopped. A step that has begun may continue on the nodes";
-        (interruptible(stopped, execute(&mut driver, console)).await)
-            .map(|()| done.to_owned())
+        (interruptible(stopped, execute(&mut driver, &plan, console)).await)
+            .map(|()| done(&plan))
             .map_err(|reason| format!("{reason}\nTo continue, run the same command again"))
     })
 }
 
-async fn execute(driver: &mut OperationDriver, console: &Console) -> Result<(), String> {
+async fn execute(
+    driver: &mut OperationDriver,
+    plan: &Plan,
+    console: &Console,
+) -> Result<(), String> {
+    let mut planned = Vec::from_iter(plan.steps.iter().map(ToString::to_string).zip(1..));
     loop {
         match driver.next().await {
-            Action::Begin(step) => console.begin(&describe(&step)),
-            Action::Progress(text) => console.progress(text),
-            Action::Finished(result) => return result.map_err(|error| error.to_string()),
+            // The operation skips a step that has become unnecessary, and adds any that it needs.
+            // The texts are compared, because a node can get a new ID when it joins.
+            Action::Begin(step) => {
+                let text = step.to_string();
+                let index = planned.iter().position(|(other, _)| *other == text);
+                let number = index.map(|index| planned.remove(index).1);
+                console.begin_numbered(&describe(&step), number);
+            }
+            Action::Progress(text) => {
+                console.progress_with(text, driver.counters().iter().copied().collect());
+            }
+            Action::Finished(result) => return result.map_err(|error| explain(&error)),
             _ => {}
         }
+    }
+}
+
+fn explain(error: &Error) -> String {
+    match error {
+        Error::Unfit(text) => {
+            format!("{text}\nTo accept the differences instead, add --allow-differences")
+        }
+        error => error.to_string(),
     }
 }
 
@@ -263,6 +416,8 @@ fn describe(step: &Step) -> PlanStep {
         | Step::AwaitSync(node)
         | Step::Promote(node)
         | Step::TakeOver(node)
+        | Step::Elect(node)
+        | Step::PromoteUnclean(node)
         | Step::PinToShard(node)
         | Step::AddVoter(node)
         | Step::RemoveVoter(node)

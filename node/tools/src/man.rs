@@ -69,7 +69,7 @@ const VARIABLES: [(&str, &str, &str); 6] = [
 ];
 
 /// Each example's arguments, and its purpose.
-const EXAMPLES: [(&str, &str); 16] = [
+const EXAMPLES: [(&str, &str); 18] = [
     (
         "/etc/shoal/6379.conf --loglevel verbose",
         "Run a server, and override one option.",
@@ -98,6 +98,11 @@ const EXAMPLES: [(&str, &str); 16] = [
     (
         "remove-shard db1:7000 db4:7000",
         "Drain the shard of db4:7000, and remove its nodes.",
+    ),
+    ("remove-replica db1:7000 db6:7000", "Remove one replica."),
+    (
+        "failover db1:7000 --from db2:7000",
+        "Promote a replica of db2:7000.",
     ),
     (
         "replace db1:7000 db2:7000 db7:7000",

@@ -6,13 +6,15 @@ use std::time::Duration;
 use clap::Parser;
 use serde_json::json;
 use shoal_observer::{Info, readiness};
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use crate::console::ConsoleOptions;
 use crate::remote::{Access, Address, Client, Endpoint, Failure, Login, may_retry};
 use crate::terminal::{options, print, print_error, run};
 
 const POLL: Duration = Duration::from_millis(100);
+/// The longest wait for a second node, which is below the default timeout of a Kubernetes probe.
+const WITNESS_TIMEOUT: Duration = Duration::from_millis(700);
 
 /// Check that nodes are ready. The exit code is 0 if all are.
 ///
@@ -32,7 +34,8 @@ pub(crate) struct Options {
     /// Accept any reply, even from a node that is loading or requires a password.
     #[arg(long, conflicts_with = "cluster")]
     alive: bool,
-    /// Require cluster_state:ok from every node, including new ones.
+    /// Require cluster_state:ok from every node, including new ones, and that the cluster has not
+    /// forgotten it.
     #[arg(long)]
     cluster: bool,
     /// Keep retrying for up to this many seconds.
@@ -110,6 +113,7 @@ async fn check(
     let mut cluster = Ok(());
     if options.cluster {
         cluster = readiness::check_cluster(&client.info(&["CLUSTER", "INFO"]).await?);
+        cluster = check_membership(access, &mut client).await.and(cluster);
         answer = "cluster_state:ok".into();
     } else if let Some(info) = query_if_allowed(&mut client, node, &["INFO", "cluster"]).await? {
         if readiness::is_cluster_node(&info)
@@ -124,6 +128,24 @@ async fn check(
     let info = query_if_allowed(&mut client, node, &["INFO"]).await?;
     let replication = info.map_or(Ok(()), |info| readiness::check_node(&info));
     Ok(cluster.and(replication).map(|()| answer))
+}
+
+/// Asks a primary whether it lists the node of `client`. Passes if that cannot be determined,
+/// because a probe may be able to reach only its own node.
+async fn check_membership(access: &Access, client: &mut Client) -> Result<(), String> {
+    const NODES: &[&str] = &["CLUSTER", "NODES"];
+    let nodes = client.query(NODES).await.unwrap_or_default();
+    let Some(witness) = readiness::witness(&nodes) else {
+        return Ok(());
+    };
+    let ask = async {
+        let mut witness = Client::connect(access, &(&witness).into()).await?;
+        witness.query(NODES).await
+    };
+    match timeout(WITNESS_TIMEOUT, ask).await {
+        Ok(Ok(listed)) => readiness::check_membership(&nodes, &listed),
+        _ => Ok(()),
+    }
 }
 
 /// Sends a command and parses its reply as `INFO` fields.

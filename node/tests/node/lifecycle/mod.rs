@@ -4,8 +4,10 @@ mod backup;
 mod backup_settings;
 mod call;
 mod command_line;
+mod differences;
 mod logins;
 mod memory;
+mod repairs;
 
 use std::path::Path;
 use std::process::Command;

@@ -7,6 +7,7 @@ mod client;
 mod cluster;
 mod deployment;
 mod endpoint;
+mod member;
 mod operation;
 mod watcher;
 
@@ -20,6 +21,7 @@ pub(crate) use client::{Client, Failure, encode, field, text_of};
 pub(crate) use cluster::Cluster;
 pub(crate) use deployment::{Deployment, Role, Server};
 pub(crate) use endpoint::Endpoint;
+pub(crate) use member::parse_member;
 pub(crate) use operation::{OperationDriver, survey};
 pub(crate) use watcher::{Seeds, Watcher};
 

@@ -49,6 +49,11 @@ impl<T> OperationDriver<T> {
         }
     }
 
+    /// Returns the amounts in the last progress report.
+    pub(crate) fn counters(&self) -> &[(&'static str, u64)] {
+        self.operation.counters()
+    }
+
     /// Runs the operation to its end, without confirmation.
     pub(crate) async fn finish(mut self) -> Result<T, String> {
         loop {
