@@ -15,7 +15,7 @@ use shoal_resp::Frame;
 use crate::console::{Console, ConsoleOptions, PlanStep};
 use crate::remote::{
     Access, Address, Client, Deployment, Endpoint, Failure, Login, OTHER_PASSWORD, Role, Server,
-    encode, environment, field,
+    encode, environment, field, parse_member,
 };
 use crate::terminal::{interruptible, options, plural};
 use command::Command;
@@ -163,16 +163,19 @@ async fn choose(
 
 /// Returns the node with the address or the ID prefix `word`. Fails if there are several.
 fn find<'a>(nodes: &'a [Server], word: &str) -> Result<Option<&'a Server>, String> {
-    let (address, prefix) = (word.parse::<Address>().ok(), word.to_ascii_lowercase());
-    // A mistyped port must not select the node whose ID begins with these digits.
-    let is_prefix = !word.is_empty() && word.parse::<u16>().is_err();
-    let mut found = nodes.iter().filter(|node| {
-        let has_prefix = node.id.is_some_and(|id| id.as_str().starts_with(&prefix));
-        address.as_ref() == Some(&node.address) || (is_prefix && has_prefix)
-    });
+    let name =
+        parse_member(word).map_err(|why| format!("--node {}: {why}", word.escape_debug()))?;
+    let id = name.select(nodes.iter().filter_map(|node| node.id));
+    if let Some(id) = id.map_err(|error| format!("--node {error}"))? {
+        return Ok(nodes.iter().find(|node| node.id == Some(id)));
+    }
+    let address = name.address().as_ref().map(Address::from);
+    let mut found = nodes
+        .iter()
+        .filter(|node| address.as_ref() == Some(&node.address));
     match (found.next(), found.next()) {
         (Some(_), Some(_)) => Err(format!(
-            "--node {word} matches several nodes. Use a full ID"
+            "--node {word} matches several nodes. Use a node ID"
         )),
         (node, _) => Ok(node),
     }
@@ -273,21 +276,22 @@ mod tests {
 
     #[test]
     fn node_is_found_by_address_or_unique_id_prefix_but_a_port_is_never_a_prefix() {
-        let nodes = [("7001", 7000), ("ab12", 7002), ("ab34", 7003)].map(|(id, port)| Server {
-            address: Address::local(port),
-            id: shoal_slots::NodeId::parse(id.repeat(10).as_bytes()).ok(),
-            role: Role::Primary,
-            problem: None,
-        });
+        let nodes =
+            [("70017001", 7000), ("abcd1234", 7002), ("abcd5678", 7003)].map(|(id, port)| Server {
+                address: Address::local(port),
+                id: shoal_slots::NodeId::parse(id.repeat(5).as_bytes()).ok(),
+                role: Role::Primary,
+                problem: None,
+            });
         let port = |word: &str| find(&nodes, word).map(|node| node.map(|it| it.address.port));
-        for word in ["7002", "127.0.0.1:7002", "AB1", &"ab12".repeat(10)] {
+        for word in ["7002", "127.0.0.1:7002", "ABCD1", &"abcd1234".repeat(5)] {
             assert_eq!(port(word), Ok(Some(7002)), "{word}");
         }
         assert_eq!(port("70017001"), Ok(Some(7000)));
-        for word in ["7001", "", "ff", "db1:7002"] {
+        for word in ["7001", "abc", "ffff", "db1:7002"] {
             assert_eq!(port(word), Ok(None), "{word}");
         }
-        assert!(port("ab").is_err());
+        assert!(port("abcd").is_err() && port("").is_err());
     }
 
     #[test]
