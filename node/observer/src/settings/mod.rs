@@ -64,6 +64,13 @@ impl Settings {
         core::iter::once("*").chain(policy::unlisted())
     }
 
+    /// Returns `true` if the option with this canonical name describes one node or its machine, such
+    /// as an address, a port or a file.
+    #[must_use]
+    pub fn is_local(name: &str) -> bool {
+        matches!(policy::class(name), Class::Local | Class::Presence)
+    }
+
     /// Parses a node's replies to `INFO`, to `CONFIG GET` with [`Self::patterns`], and to
     /// `ACL LIST`. The last two may be errors.
     #[must_use]

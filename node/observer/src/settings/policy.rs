@@ -103,6 +103,7 @@ const LOCAL: &[&str] = &[
 const LOCAL_PARTS: &[&str] = &[
     "-announce",
     "-file",
+    "-path",
     "-port",
     "bind",
     "cpulist",

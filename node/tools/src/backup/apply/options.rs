@@ -8,32 +8,10 @@ use super::{Command, Stage};
 use crate::backup::settings::Settings;
 use crate::remote::Client;
 
-/// Returns `true` for an option that describes one node or its machine. The patterns also cover
-/// options that only Redis or Valkey has.
+/// Returns `true` for an option that describes one node or its machine, or that is fixed when the
+/// target is set up.
 fn is_node_local(name: &str) -> bool {
-    const NAMES: &str = "aclfile availability-zone cluster-arbiter cluster-enabled \
-        cluster-outside-host cluster-replica-no-failover cluster-replica-priority cluster-seeds \
-        daemonize hash-seed io-threads io-uring logfile pidfile proc-title-template \
-        replica-priority replicaof req-res-logfile socket-mark-id supervised sync-eligible";
-    const WORDS: [&str; 14] = [
-        "announce",
-        "announced",
-        "appenddirname",
-        "appendfilename",
-        "bind",
-        "cpulist",
-        "dbfilename",
-        "dir",
-        "file",
-        "oom",
-        "path",
-        "port",
-        "rdma",
-        "syslog",
-    ];
-    NAMES.split(' ').any(|local| local == name)
-        || name.split(['-', '_']).any(|word| WORDS.contains(&word))
-        || name.starts_with("unixsocket")
+    shoal_observer::Settings::is_local(name) || matches!(name, "cluster-enabled" | "hash-seed")
 }
 
 /// Returns `true` for an option that could disconnect clients or nodes, that the cluster changes as
