@@ -233,9 +233,7 @@ mod tests {
     fn listed_options_have_their_canonical_name_and_one_class() {
         let lists = [PRESENCE, INDIRECT, IMPORTANT, LOCAL].concat();
         for name in &lists {
-            let is_known = options::find(name.as_bytes()).is_some();
-            let is_foreign = ["debug-context", "tls-auth-clients-user"].contains(name);
-            assert!(is_known || is_foreign, "{name}");
+            assert!(options::find(name.as_bytes()).is_some(), "{name}");
             assert_eq!(canonical_name(name.as_bytes()), *name);
             assert_eq!(lists.iter().filter(|it| *it == name).count(), 1, "{name}");
         }
