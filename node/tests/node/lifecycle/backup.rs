@@ -301,3 +301,18 @@ fn backup_that_cannot_be_written_names_the_file_and_prunes_nothing() {
     let left = Vec::from_iter(home.path().read_dir().unwrap().map(|it| it.unwrap().path()));
     assert!(matches!(&left[..], [dir] if dir.join("manifest.json").exists()));
 }
+
+#[test]
+fn option_keyword_that_the_target_lacks_is_skipped_with_a_warning() {
+    let Some(peer) = peers().first() else { return };
+    let (source, dir) = (Server::start(&[]), tempfile::tempdir().unwrap());
+    let target = Server::start_program(&peer.program, &[]);
+    let [from, to] = [source.port, target.port].map(|port| port.to_string());
+    let dir = dir.path().to_str().unwrap();
+    source.client().ok(&["CONFIG", "SET", "hz", "17"]);
+    execute(&["backup", &from, dir]);
+    let output = execute(&["restore", dir, &to, "--options"]);
+    assert_contains!(output, "An option is not restored");
+    assert_contains!(output, "propagation-error-behavior");
+    assert_eq!(target.client().text(&["CONFIG", "GET", "hz"]), "hz 17");
+}

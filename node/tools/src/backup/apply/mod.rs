@@ -171,7 +171,13 @@ impl Changes {
         if let Some(mut stage) = self.options.take() {
             begin();
             errors.extend(options::drop_low_memory_limit(&mut stage, &mut clients).await);
-            errors.extend(self.execute(&stage, &mut clients).await);
+            for error in self.execute(&stage, &mut clients).await {
+                // Another run cannot help if the target's version lacks the value.
+                match error.contains("must be one of") {
+                    true => console.warn(&format!("An option is not restored. {error}")),
+                    false => errors.push(error),
+                }
+            }
         }
         for stage in &self.users {
             begin();
