@@ -316,3 +316,15 @@ fn option_keyword_that_the_target_lacks_is_skipped_with_a_warning() {
     assert_contains!(output, "propagation-error-behavior");
     assert_eq!(target.client().text(&["CONFIG", "GET", "hz"]), "hz 17");
 }
+
+#[test]
+fn call_with_a_whole_command_in_one_argument_does_not_print_it() {
+    let server = Server::start(&[]);
+    let args = ["call", &server.port.to_string(), "AUTH hunter2", "--yes"];
+    let output = crate::harness::run(&shoal(), &args);
+    let text = crate::harness::output_text(&output);
+    assert!(
+        !output.status.success() && !text.contains("hunter2"),
+        "{text}"
+    );
+}

@@ -56,6 +56,16 @@ impl<'a> Command<'a> {
         })
     }
 
+    /// Removes the secrets from an error reply, which may quote arguments.
+    pub(super) fn redact(&self, error: &str) -> String {
+        let secrets = self.parts().filter_map(|(_, secret)| secret);
+        let secrets = secrets.filter(|secret| !secret.is_empty());
+        secrets.fold(error.to_owned(), |error, secret| {
+            let quoted = format!("{}'", String::from_utf8_lossy(secret));
+            error.replace(&quoted, "(redacted)'")
+        })
+    }
+
     /// Returns the password that the command gives to `user`.
     pub(super) fn new_password(&self, user: &str) -> Option<&'a [u8]> {
         match (self.spec?.name, self.args.get(2..)?) {
@@ -174,6 +184,15 @@ mod tests {
                 shown.replace('*', "(redacted)")
             );
         }
+    }
+
+    #[test]
+    fn error_reply_does_not_repeat_a_secret() {
+        let error = "ERR Error in ACL SETUSER modifier '<pw': no such password";
+        assert_eq!(
+            with("ACL SETUSER app <pw", |it| it.redact(error)),
+            error.replace("<pw", "<(redacted)")
+        );
     }
 
     #[test]

@@ -58,6 +58,11 @@ pub(crate) fn main() -> ExitCode {
 }
 
 async fn call(options: &Options, console: &Console) -> Result<String, String> {
+    let args = Vec::from_iter(options.command.iter().map(|arg| arg.as_bytes()));
+    // The message omits the name, which may be a whole command with a password.
+    if args.first().is_some_and(|name| name.contains(&b' ')) {
+        return Err("The command name contains a space. Pass each word as its own argument".into());
+    }
     let other = (options.other_pass.clone()).or_else(|| environment(OTHER_PASSWORD));
     let access = options
         .login
@@ -65,7 +70,6 @@ async fn call(options: &Options, console: &Console) -> Result<String, String> {
         .with_other_password(other);
     let deployment = Deployment::find(&access, &options.node.address).await?;
     let nodes = choose(options, &access, deployment.servers(&access).await).await?;
-    let args = Vec::from_iter(options.command.iter().map(|arg| arg.as_bytes()));
     let command = Command::new(&args);
     let count = plural(nodes.len() as u64, "node", "nodes");
     let mut steps = vec![PlanStep::new("call", format!("Run {command} on {count}"))];
@@ -103,7 +107,7 @@ async fn call(options: &Options, console: &Console) -> Result<String, String> {
         });
         let result = result.map(|reply| to_json(&reply));
         let (result, address) = (
-            result.map_err(|it| it.to_string()),
+            result.map_err(|it| command.redact(&it.to_string())),
             node.address.to_string(),
         );
         match groups.iter_mut().find(|group| group.0 == result) {
