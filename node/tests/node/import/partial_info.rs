@@ -2,6 +2,7 @@
 
 use std::io::{self, Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
+use std::process::Command;
 use std::thread;
 
 use bytes::BytesMut;
@@ -9,7 +10,7 @@ use shoal_resp::{Decoder, Frame, Limits};
 
 use super::follower::Follower;
 use super::{Cluster, import, succeeded};
-use crate::harness::{Server, free_port, output_text};
+use crate::harness::{Server, free_port, output_text, shoal};
 
 /// Starts a proxy for `port` that removes the lines of `INFO` that start with one of `omitted`.
 /// Returns its address.
@@ -120,6 +121,17 @@ fn cluster_whose_info_omits_cluster_enabled_is_copied_completely() {
     let proxy = start_proxy(source.0[0].port, &["cluster_enabled"]);
     succeeded(&import(&proxy, &cluster, home.path(), &[]));
     assert_eq!(cluster.size(), 2);
+}
+
+#[test]
+fn cluster_whose_info_omits_cluster_enabled_is_backed_up_completely() {
+    let (source, home) = (Cluster::start(), tempfile::tempdir().unwrap());
+    let proxy = start_proxy(source.0[0].port, &["cluster_enabled"]);
+    let mut backup = Command::new(shoal());
+    backup
+        .args(["backup", &proxy, "--dry-run"])
+        .arg(home.path());
+    assert_contains!(succeeded(&backup.output().unwrap()), "shard-2.rdb");
 }
 
 #[test]

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use shoal_client::{Cause, Config, Destination, Error, Request};
 use shoal_observer::Info;
-use shoal_observer::readiness::is_cluster_node;
 use shoal_resp::Frame;
 use shoal_slots::{Address as NodeAddress, SLOT_COUNT, SlotMap};
 use tokio::time::Instant;
@@ -14,7 +13,9 @@ use super::info::{evicted_keys, free_memory};
 use super::keyspace::{self, Keyspace};
 use super::scan::Budget;
 use super::sentinels::{master_names, primary_of};
-use crate::remote::{Access, Address, Client, Cluster, Failure, field, may_retry, text_of};
+use crate::remote::{
+    Access, Address, Client, Cluster, Failure, field, is_in_cluster, may_retry, text_of,
+};
 
 /// The import fails if retried commands make no progress for this long. The timeout is long enough
 /// to wait out a failover in the target cluster.
@@ -285,20 +286,6 @@ pub(super) async fn connect_seed(
     let mut client = connect(access, seed).await?;
     let info = client.info(&["INFO", "cluster"]).await;
     let info = info.map_err(|failure| format!("{seed}: {failure}"))?;
-    if info.get("cluster_enabled").is_some() {
-        return Ok((client, is_cluster_node(&info)));
-    }
-    // Taking a cluster node for a standalone server would omit the other shards.
-    let is_standalone = |why: &str| {
-        let texts = ["cluster support disabled", "unknown command"];
-        texts.iter().any(|text| why.contains(text))
-    };
-    match client.query_frame(&["CLUSTER", "SLOTS"]).await {
-        Ok(_) => Ok((client, true)),
-        Err(Failure::Refused(why)) if is_standalone(&why) => Ok((client, false)),
-        Err(failure) => Err(format!(
-            "Cannot determine whether {seed} is in a cluster, because its INFO has no \
-             cluster_enabled. Permit CLUSTER SLOTS: {failure}"
-        )),
-    }
+    let is_cluster = is_in_cluster(&mut client, seed, &info).await?;
+    Ok((client, is_cluster))
 }

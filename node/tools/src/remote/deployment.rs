@@ -41,9 +41,10 @@ pub(crate) enum Role {
 impl Deployment {
     /// Queries the server at `address`, and in cluster mode every member.
     pub(crate) async fn find(access: &Access, address: &Address) -> Result<Self, String> {
-        let info = info(access, address).await;
-        let info = info.map_err(|failure| format!("{address}: {failure}"))?;
-        match is_cluster_node(&info) {
+        let failed = |failure| format!("{address}: {failure}");
+        let mut client = Client::connect(access, address).await.map_err(failed)?;
+        let info = client.info(&["INFO"]).await.map_err(failed)?;
+        match is_in_cluster(&mut client, address, &info).await? {
             true => survey(access, address).await.map(Self::Cluster),
             false => Ok(Self::Standalone(address.clone(), info)),
         }
@@ -57,9 +58,7 @@ impl Deployment {
         };
         let replica = async |address: Address| {
             let problem = match info(access, &address).await {
-                Ok(info) if is_replica(&info) && replication_id(&info) == replication_id(own) => {
-                    None
-                }
+                Ok(info) if is_replica(&info) && has_same_history(&info, own) => None,
                 Ok(_) => Some("the server at this address is not a synchronized replica".into()),
                 Err(failure) => Some(failure.to_string()),
             };
@@ -111,6 +110,30 @@ impl From<&Node> for Server {
     }
 }
 
+/// Returns whether the server at `address`, which has sent `info` to `client`, is in cluster mode.
+pub(crate) async fn is_in_cluster(
+    client: &mut Client,
+    address: &Address,
+    info: &Info,
+) -> Result<bool, String> {
+    if info.get("cluster_enabled").is_some() {
+        return Ok(is_cluster_node(info));
+    }
+    // Taking a cluster node for a standalone server would omit the other shards.
+    let is_standalone = |why: &str| {
+        let texts = ["cluster support disabled", "unknown command"];
+        texts.iter().any(|text| why.contains(text))
+    };
+    match client.query_frame(&["CLUSTER", "SLOTS"]).await {
+        Ok(_) => Ok(true),
+        Err(Failure::Refused(why)) if is_standalone(&why) => Ok(false),
+        Err(failure) => Err(format!(
+            "Cannot determine whether {address} is in a cluster, because its INFO has no \
+             cluster_enabled. Permit CLUSTER SLOTS: {failure}"
+        )),
+    }
+}
+
 async fn info(access: &Access, address: &Address) -> Result<Info, Failure> {
     Client::connect(access, address)
         .await?
@@ -122,8 +145,9 @@ fn is_replica(info: &Info) -> bool {
     matches!(info.get("role"), Some("slave" | "replica"))
 }
 
-fn replication_id(info: &Info) -> Option<&str> {
-    info.get("master_replid")
+fn has_same_history(one: &Info, other: &Info) -> bool {
+    let [one, other] = [one, other].map(|info| info.get("master_replid"));
+    one.is_some() && one == other
 }
 
 /// Returns the addresses of the replicas that the server at `primary` lists in `info`.

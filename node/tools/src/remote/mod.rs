@@ -19,7 +19,7 @@ pub(crate) use access::{Access, Login, OTHER_PASSWORD, PASSWORD, SourceLogin, en
 pub(crate) use address::Address;
 pub(crate) use client::{Client, Failure, encode, field, text_of};
 pub(crate) use cluster::Cluster;
-pub(crate) use deployment::{Deployment, Role, Server};
+pub(crate) use deployment::{Deployment, Role, Server, is_in_cluster};
 pub(crate) use endpoint::Endpoint;
 pub(crate) use member::parse_member;
 pub(crate) use operation::{OperationDriver, survey};
