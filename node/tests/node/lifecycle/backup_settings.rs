@@ -130,3 +130,19 @@ fn restore_does_not_apply_a_memory_limit_that_would_evict_keys() {
     );
     assert_eq!(client.text(&["DBSIZE"]), "2");
 }
+
+#[test]
+fn restore_names_the_hidden_options_of_the_backup_that_need_a_restart() {
+    let hidden = ["cluster-databases 4", "lua-enable-insecure-api no"];
+    let source = Node::start(shoal(), &[&CONF[..], &hidden].concat());
+    let (target, dir) = (Node::start(shoal(), &CONF), tempfile::tempdir().unwrap());
+    for node in [&source, &target] {
+        create(std::slice::from_ref(node));
+    }
+    let dir = dir.path().to_str().unwrap();
+    execute(&["backup", &source.address(), dir]);
+    assert_contains!(
+        execute(&["restore", dir, &target.address(), "--options"]),
+        "they need a restart: cluster-databases, lua-enable-insecure-api"
+    );
+}

@@ -141,7 +141,13 @@ pub(super) async fn query_users(client: &mut Client) -> Result<Vec<u8>, Failure>
 
 /// Returns the node's options in the format of their file.
 pub(super) async fn query_options(client: &mut Client) -> Result<Vec<u8>, Failure> {
-    let reply = client.query_frame(&["CONFIG", "GET", "*"]).await?;
+    let patterns = shoal_observer::Settings::patterns();
+    let query = Vec::from_iter(["CONFIG", "GET"].into_iter().chain(patterns));
+    let reply = match client.query_frame(&query).await {
+        // Servers before Redis 7 take only one pattern, and hide no options.
+        Err(Failure::Refused(_)) => client.query_frame(&["CONFIG", "GET", "*"]).await?,
+        reply => reply?,
+    };
     let line = |(name, value): (&Frame, &Frame)| {
         let mut line = format!("{} ", text_of(name)).into_bytes();
         quote(value.as_bytes().unwrap_or_default(), &mut line);

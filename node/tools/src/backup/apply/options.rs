@@ -25,6 +25,11 @@ fn is_excluded(name: &str) -> bool {
         || PREFIXES.iter().any(|prefix| name.starts_with(prefix))
 }
 
+/// Returns `true` for an option that `CONFIG SET` refuses, at least by default.
+fn needs_restart(flags: Flags) -> bool {
+    flags.contains(Flags::IMMUTABLE) || flags.contains(Flags::PROTECTED)
+}
+
 /// Returns the stage that gives `nodes` the options of `backup`, unless they have them.
 pub(super) fn plan(
     backup: &Settings,
@@ -46,7 +51,7 @@ pub(super) fn plan(
         let reason = match definition {
             _ if nodes.iter().any(|it| !it.options.contains_key(name)) => "the target lacks them",
             _ if is_excluded(name) => "they need steps of their own",
-            Some(it) if it.flags.contains(Flags::IMMUTABLE) => "they need a restart",
+            Some(it) if needs_restart(it.flags) => "they need a restart",
             _ => {
                 // An option that Shoal lacks could be a secret.
                 changed.push(match definition {
