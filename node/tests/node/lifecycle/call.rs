@@ -47,10 +47,14 @@ fn password_change_of_the_manual_completes_after_nodes_were_down() {
         .lines()
         .find(|line| line.contains("shoal call"))
         .unwrap();
+    let by_hand = format!("{} --yes", example("SHOAL_OTHER_PASS=").unwrap());
+    // A run that is too early prints a command that still has both passwords.
+    let (ok, early) = shell(&by_hand, &[login]);
+    let both = r#"SHOAL_OTHER_PASS="${SECRET:?}" shoal call"#;
+    assert!(!ok && early.contains(both), "{early}");
     nodes[2].restart();
     nodes[3].restart();
 
-    let by_hand = format!("{} --yes", example("SHOAL_OTHER_PASS=").unwrap());
     let (ok, output) = shell(&by_hand, &[login]);
     assert!(ok && output.contains("from 1 node"), "{output}");
     assert!(!shell(printed, &[login]).0, "the variable is unset");

@@ -52,6 +52,12 @@ pub(crate) struct Options {
     login: Login,
 }
 
+impl Options {
+    fn other_password(&self) -> Option<String> {
+        (self.other_pass.clone()).or_else(|| environment(OTHER_PASSWORD))
+    }
+}
+
 pub(crate) fn main() -> ExitCode {
     let options: Options = options();
     (options.console).run(async |console| call(&options, console).await)
@@ -63,11 +69,10 @@ async fn call(options: &Options, console: &Console) -> Result<String, String> {
     if args.first().is_some_and(|name| name.contains(&b' ')) {
         return Err("The command name contains a space. Pass each word as its own argument".into());
     }
-    let other = (options.other_pass.clone()).or_else(|| environment(OTHER_PASSWORD));
     let access = options
         .login
         .prepare(&options.node)?
-        .with_other_password(other);
+        .with_other_password(options.other_password());
     let deployment = Deployment::find(&access, &options.node.address).await?;
     let nodes = choose(options, &access, deployment.servers(&access).await).await?;
     let command = Command::new(&args);
@@ -170,13 +175,11 @@ fn find<'a>(nodes: &'a [Server], word: &str) -> Result<Option<&'a Server>, Strin
     let name =
         parse_member(word).map_err(|why| format!("--node {}: {why}", word.escape_debug()))?;
     let id = name.select(nodes.iter().filter_map(|node| node.id));
-    if let Some(id) = id.map_err(|error| format!("--node {error}"))? {
-        return Ok(nodes.iter().find(|node| node.id == Some(id)));
-    }
+    let id = id.map_err(|error| format!("--node {error}"))?;
     let address = name.address().as_ref().map(Address::from);
-    let mut found = nodes
-        .iter()
-        .filter(|node| address.as_ref() == Some(&node.address));
+    let is_named =
+        |node: &&Server| id.is_some() && node.id == id || address.as_ref() == Some(&node.address);
+    let mut found = nodes.iter().filter(is_named);
     match (found.next(), found.next()) {
         (Some(_), Some(_)) => Err(format!(
             "--node {word} matches several nodes. Use a node ID"
@@ -296,6 +299,18 @@ mod tests {
             assert_eq!(port(word), Ok(None), "{word}");
         }
         assert!(port("abcd").is_err() && port("").is_err());
+    }
+
+    #[test]
+    fn hexadecimal_host_name_is_found_unless_it_begins_the_id_of_another_node() {
+        let nodes = [("cafe0000", "db01"), ("12345678", "cafe")].map(|(id, host)| Server {
+            address: host.parse().unwrap(),
+            id: shoal_slots::NodeId::parse(id.repeat(5).as_bytes()).ok(),
+            role: Role::Primary,
+            problem: None,
+        });
+        assert_eq!(find(&nodes, "db01").unwrap().unwrap().id, nodes[0].id);
+        assert!(find(&nodes, "cafe").is_err());
     }
 
     #[test]

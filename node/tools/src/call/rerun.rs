@@ -44,11 +44,11 @@ pub(super) fn report(
     );
 
     // The nodes that have executed the command may accept only the new password.
-    let is_new = |new: &&[u8]| access.passwords().all(|known| known.as_bytes() != *new);
+    let is_new = |new: &&[u8]| access.passwords().next().map(str::as_bytes) != Some(*new);
     let other = match command.new_password(access.user()).filter(is_new) {
         Some(new) => Some(variables.reference(new)),
-        None => options.other_pass.as_ref().map(|_| {
-            legend.push("OTHER_PASSWORD to the value of --other-pass".into());
+        None => options.other_password().map(|_| {
+            legend.push("OTHER_PASSWORD to the other password of this run".into());
             r#""${OTHER_PASSWORD:?}""#.into()
         }),
     };
