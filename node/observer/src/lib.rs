@@ -18,6 +18,7 @@ pub mod readiness;
 mod request;
 mod schedule;
 mod settings;
+mod shell;
 mod status;
 #[cfg(test)]
 mod tests;
@@ -41,6 +42,8 @@ pub use migration::{Migration, Migrations};
 pub use observer::Observer;
 pub use request::{CLIENT_NAME, Request, Response};
 pub use settings::{Difference, Settings};
+#[doc(hidden)]
+pub use shell::shell_word;
 pub use status::{Snapshot, Status};
 
 // The crates that appear in the public API, and their most used types.

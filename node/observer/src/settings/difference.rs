@@ -7,6 +7,7 @@ use core::fmt;
 
 use super::policy::{self, Class};
 use super::{Settings, User, Value};
+use crate::shell_word;
 
 /// One way in which a node differs from another. Displays as a clause about the first node, such as
 /// `ACL user 'app' is missing`, which contains no password.
@@ -42,7 +43,7 @@ impl Difference {
             Fix::Command(words) => {
                 let has_hyphen = words.iter().any(|word| word.starts_with('-'));
                 let separator = if has_hyphen { " --" } else { "" };
-                let words = Vec::from_iter(words.iter().map(|word| shell_quote(word))).join(" ");
+                let words = Vec::from_iter(words.iter().map(shell_word)).join(" ");
                 format!("shoal call {target} --save{separator} {words}")
             }
             Fix::Restart(name, value) => format!("Restart it with this option: {name} {value}"),
@@ -243,15 +244,6 @@ fn rank(value: Option<&str>, ascending: &[&str]) -> Option<usize> {
 
 fn command(words: &[&str], more: impl IntoIterator<Item = String>) -> Fix {
     Fix::Command(words.iter().map(|it| (*it).into()).chain(more).collect())
-}
-
-/// Quotes a word for a POSIX shell, if it needs that.
-fn shell_quote(word: &str) -> String {
-    let is_plain = |it: char| it.is_ascii_alphanumeric() || "@%+:,./_-".contains(it);
-    match !word.is_empty() && word.chars().all(is_plain) {
-        true => word.into(),
-        false => format!("'{}'", word.replace('\'', r"'\''")),
-    }
 }
 
 /// Replaces the characters with which a node's reply could control a terminal.

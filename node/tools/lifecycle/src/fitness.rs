@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use shoal_observer::{Difference, Info, Settings};
+use shoal_observer::{Difference, Info, Settings, shell_word};
 use shoal_resp::Frame;
 use shoal_slots::NodeId;
 
@@ -137,9 +137,9 @@ impl Report {
                     own.compare_as_replica(expected, &Vec::from_iter(replicas))
                 }
             };
-            let address = &receiver.address;
+            let address = shell_word(receiver.address.to_string());
             let target = match receiver.state == State::Outside && receiver.status.is_alone() {
-                true => address.to_string(),
+                true => address,
                 false => format!("{address} --node {address}"),
             };
             let entries = entries.entry(receiver.id).or_default();

@@ -1,6 +1,7 @@
 //! The shell command that completes a `shoal call` on the nodes that it could not reach.
 
 use serde_json::json;
+use shoal_observer::shell_word;
 
 use super::Options;
 use super::command::Command;
@@ -21,22 +22,22 @@ pub(super) fn report(
     let mut variables = Variables::default();
     let mut words = vec![
         "shoal call".into(),
-        quote(options.node.address.to_string().as_bytes()),
+        shell_word(options.node.address.to_string()),
     ];
     let login = options.login.to_args(&options.node).into_iter();
-    words.extend(login.map(|arg| quote(arg.as_bytes())));
+    words.extend(login.map(shell_word));
     for node in nodes {
         let name = node
             .id
             .map_or_else(|| node.address.to_string(), |id| id.to_string());
-        words.push(format!("--node {}", quote(name.as_bytes())));
+        words.push(format!("--node {}", shell_word(name)));
     }
     words.extend(options.save.then(|| "--save".into()));
     words.push("--yes --".into());
     words.extend(command.parts().map(|part| match part {
-        (shown, None) => quote(shown),
+        (shown, None) => shell_word(shown),
         ([], Some(secret)) => variables.reference(secret),
-        (shown, Some(secret)) => quote(shown) + &variables.reference(secret),
+        (shown, Some(secret)) => shell_word(shown) + &variables.reference(secret),
     }));
     let mut legend = Vec::from_iter(
         (0..variables.0.len())
@@ -94,30 +95,5 @@ impl<'a> Variables<'a> {
             self.0.len() - 1
         });
         format!(r#""${{{}:?}}""#, Self::name(index))
-    }
-}
-
-/// Returns a shell word for `bytes` that contains no control characters.
-fn quote(bytes: &[u8]) -> String {
-    let is_plain = |byte: &u8| byte.is_ascii_alphanumeric() || b"%+,-./:@_".contains(byte);
-    match str::from_utf8(bytes) {
-        Ok(text) if !text.is_empty() && bytes.iter().all(is_plain) => text.to_owned(),
-        Ok(text) if !text.contains(char::is_control) => {
-            format!("'{}'", text.replace('\'', r"'\''"))
-        }
-        _ => format!("$'{}'", bytes.escape_ascii()),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn quoted_argument_is_one_literal_shell_word() {
-        assert_eq!(quote(b"127.0.0.1:7000"), "127.0.0.1:7000");
-        assert_eq!(quote(b""), "''");
-        assert_eq!(quote(b"~a* $(b)'"), r"'~a* $(b)'\'''");
-        assert_eq!(quote(b"a\n'\xff"), r"$'a\n\'\xff'");
     }
 }

@@ -3,7 +3,7 @@
 use clap::Args;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
-use crate::remote::Endpoint;
+use crate::remote::{Endpoint, environment};
 
 /// The environment variable that holds the password for the Sentinels.
 const PASSWORD: &str = "SHOAL_SENTINEL_PASS";
@@ -35,10 +35,7 @@ impl SentinelOptions {
 
     /// Returns the endpoints with which to try to log in to a Sentinel at `source`, in order.
     pub(super) fn endpoints(&self, source: &Endpoint, tls: bool) -> Result<Vec<Endpoint>, String> {
-        let password = self
-            .sentinel_pass
-            .clone()
-            .or_else(|| std::env::var(PASSWORD).ok());
+        let password = self.sentinel_pass.clone().or_else(|| environment(PASSWORD));
         let password = password.filter(|password| !password.is_empty());
         // A user without a password accepts any.
         let login = [self.user(), password.as_deref().unwrap_or("none")];

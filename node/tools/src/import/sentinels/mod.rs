@@ -5,6 +5,7 @@ mod tally;
 
 use std::time::Duration;
 
+use shoal_observer::shell_word;
 use shoal_resp::Frame;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
@@ -258,18 +259,4 @@ fn parse_address(host: &Frame, port: &Frame) -> Option<Address> {
     let (host, port) = (text_of(host), text_of(port).parse().ok()?);
     let is_valid = port != 0 && !host.is_empty() && !host.contains(char::is_control);
     is_valid.then_some(Address { host, port })
-}
-
-/// Quotes `text` for a shell, unless it has only plain characters.
-fn shell_word(text: &str) -> String {
-    match text
-        .chars()
-        .all(|it| it.is_ascii_alphanumeric() || "._-:".contains(it))
-    {
-        true => text.into(),
-        false => format!(
-            "'{}'",
-            text.replace(char::is_control, "?").replace('\'', "'\\''")
-        ),
-    }
 }
