@@ -3,7 +3,7 @@
 use shoal_observer::{CopyStatus, SyncState, VoterHealth, VoterMode};
 use shoal_slots::NodeId;
 
-use super::{Next, await_up, first, has_slots, member, promote, sync};
+use super::{Next, await_up, check_stores_data, first, has_slots, member, promote, sync};
 use crate::cluster::{Cluster, Node};
 use crate::error::{Error, refuse};
 use crate::goal::{Force, Shards};
@@ -24,6 +24,27 @@ struct Promotion {
     node: NodeId,
     /// The primary to replace, if any other node may do so as well as `node`.
     from: Option<NodeId>,
+    /// Whether `node` had keys when it was chosen, and its replication offset then.
+    data: (bool, u64),
+}
+
+impl Promotion {
+    const fn new(node: &Node, from: Option<NodeId>) -> Self {
+        let (node, data) = (node.id, data(node));
+        Self { node, from, data }
+    }
+
+    /// Fails if `node` has lost data since it was chosen, and its primary cannot restore that.
+    fn check_data(&self, cluster: &Cluster, node: &Node) -> Result<(), Error> {
+        if node.is_up() && is_stopped(&cluster.primary_of(node)) && data(node) < self.data {
+            refuse!(
+                "{} has less data than when the plan was made, so it may have restarted. Check a \
+                 new plan before you promote it",
+                node.name()
+            );
+        }
+        Ok(())
+    }
 }
 
 impl Failover {
@@ -40,7 +61,7 @@ impl Failover {
             warnings: Vec::new(),
         };
         match shards {
-            Shards::To(replica) => failover.add_replica(cluster, cluster.member(replica)?),
+            Shards::To(replica) => failover.add_replica(cluster, cluster.member(replica)?)?,
             Shards::From(primary) => failover.add_shard(cluster, cluster.member(primary)?)?,
             Shards::Stopped => {
                 for primary in cluster.members().filter(has_slots).filter(is_stopped) {
@@ -49,12 +70,18 @@ impl Failover {
                         None => failover.warnings.push(no_candidate(primary)),
                     }
                 }
+                let resets_voters = force == Force::ResetVoters && voters_lack_majority(cluster);
+                if failover.promotions.is_empty() && !failover.warnings.is_empty() && !resets_voters
+                {
+                    refuse!("{}", failover.warnings.join("\n"));
+                }
             }
         }
         Ok(failover)
     }
 
-    fn add_replica(&mut self, cluster: &Cluster, node: &Node) {
+    fn add_replica(&mut self, cluster: &Cluster, node: &Node) -> Result<(), Error> {
+        check_stores_data(node)?;
         let primary = cluster.primary_of(node);
         let newest = newest(cluster, primary, self.unclean).filter(|_| is_stopped(&primary));
         if let Some(newest) = newest.filter(|it| it.id != node.id)
@@ -63,8 +90,8 @@ impl Failover {
             let (newest, node) = (newest.name(), node.name());
             (self.warnings).push(format!("{newest} may have newer data than {node}"));
         }
-        let (node, from) = (node.id, None);
-        self.promotions.push(Promotion { node, from });
+        self.promotions.push(Promotion::new(node, None));
+        Ok(())
     }
 
     fn add_shard(&mut self, cluster: &Cluster, primary: &Node) -> Result<(), Error> {
@@ -84,10 +111,7 @@ impl Failover {
             }
         };
         match (chosen, is_stopped(&primary)) {
-            (Some(node), _) => self.promotions.push(Promotion {
-                node: node.id,
-                from: Some(primary.id),
-            }),
+            (Some(node), _) => self.promotions.push(Promotion::new(node, Some(primary.id))),
             (None, false) => refuse!("{name} has no synchronized replica that can be promoted"),
             (None, true) if candidates(cluster, primary).next().is_none() => {
                 refuse!("{}", no_candidate(primary))
@@ -105,7 +129,9 @@ impl Failover {
         for promotion in &self.promotions {
             let from = promotion.from.map(|id| cluster.node(id));
             if from.is_none_or(|from| from.is_some_and(|it| !it.slots.is_empty())) {
-                pending.push(self.promote(cluster, member(cluster, promotion.node)?)?);
+                let node = member(cluster, promotion.node)?;
+                promotion.check_data(cluster, node)?;
+                pending.push(self.promote(cluster, node)?);
             }
         }
         pending.retain(|next| *next != Next::Done);
@@ -174,9 +200,14 @@ pub(super) fn newest_replica<'a>(cluster: &'a Cluster, primary: &Node) -> Option
     replicas.max_by_key(|node| (rank(node), !node.avoids_failover))
 }
 
-/// Orders replicas by their data. A replica that has restarted without keys can report any offset.
-fn rank(node: &&Node) -> (bool, bool, u64) {
-    (!node.is_outside_sync_set(), node.keys() > 0, node.offset())
+/// Orders replicas by their membership in the sync set, and then by their data.
+fn rank(node: &&Node) -> (bool, (bool, u64)) {
+    (!node.is_outside_sync_set(), data(node))
+}
+
+/// Orders copies by their data. A node that has restarted without keys can report any offset.
+const fn data(node: &Node) -> (bool, u64) {
+    (node.keys() > 0, node.offset())
 }
 
 /// Returns the node to promote in the stopped shard of `primary`. An unclean failover compares the

@@ -172,3 +172,33 @@ fn manual_failover_prefers_a_replica_that_may_be_promoted() {
         );
     }
 }
+
+#[test]
+fn forced_failover_stops_if_its_replica_has_lost_data_since_the_plan() {
+    let mut harness = Harness::with_conf(2, "cluster-replica-no-failover yes\n");
+    harness.kill(B);
+    harness.before_confirmation = Some(|harness| {
+        let conf = harness.world.nodes_conf(E);
+        harness.kill(E);
+        harness.world.replace_disk(E, conf);
+        harness.world.restart(E).unwrap();
+        harness.advance(Duration::from_secs(1));
+    });
+    let goal = from(B, Force::Takeover);
+    harness.assert_refused(&goal, "has less data than");
+    let warnings = harness.plan(&goal).warnings.join("\n");
+    assert!(warnings.contains("has no keys"), "{warnings}");
+}
+
+#[test]
+fn failover_that_can_promote_no_node_fails() {
+    let mut harness = Harness::with_voters(1, [A, C, D]);
+    harness.make_arbiter(X);
+    harness.command(X, &format!("CLUSTER MEET {A} 7000"));
+    harness.advance(Duration::from_secs(2));
+    harness.assert_refused(&goal(Shards::To(member(X)), Force::None), "arbiter");
+    harness.kill(E);
+    harness.kill(B);
+    let stopped = goal(Shards::Stopped, Force::Takeover);
+    harness.assert_refused(&stopped, "has no running replica");
+}

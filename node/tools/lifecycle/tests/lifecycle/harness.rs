@@ -1,6 +1,7 @@
 //! A simulated cluster with spare nodes, and a driver for operations.
 
 use core::time::Duration;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::BytesMut;
 use shoal_lifecycle::{
@@ -92,6 +93,12 @@ pub struct Harness {
     pub world: World,
     pub writer: Writer,
     pub config: Config,
+    /// The host names that resolve, on any port.
+    pub names: BTreeMap<String, HostId>,
+    /// The hosts that operations have tried to connect to.
+    pub dialed: BTreeSet<String>,
+    /// Runs while the next plan awaits its confirmation.
+    pub before_confirmation: Option<fn(&mut Self)>,
     is_dry_run: bool,
 }
 
@@ -117,6 +124,9 @@ impl Harness {
             world,
             writer: Writer::new(),
             config: Config::default(),
+            names: BTreeMap::new(),
+            dialed: BTreeSet::new(),
+            before_confirmation: None,
             is_dry_run: false,
         };
         harness.wait_until(|it| [D, E, F].iter().all(|host| it.world.is_in_sync(*host)));
@@ -228,6 +238,9 @@ impl Harness {
                     if self.is_dry_run {
                         return trace;
                     }
+                    if let Some(disturb) = self.before_confirmation.take() {
+                        disturb(self);
+                    }
                 }
                 Action::Begin(step) => trace.steps.push(step),
                 Action::Finished(result) => {
@@ -244,7 +257,9 @@ impl Harness {
     }
 
     fn exchange(&mut self, request: &Request) -> Response {
-        let host = HostId::from_ip(&request.address().host);
+        let name = &request.address().host;
+        self.dialed.insert(name.clone());
+        let host = HostId::from_ip(name).or_else(|| self.names.get(name).copied());
         let host = host.filter(|host| HOSTS.contains(host));
         let connection = host.and_then(|host| self.world.connect(host));
         let connection = connection.ok_or("connection refused")?;
