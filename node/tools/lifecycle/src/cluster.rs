@@ -1,5 +1,6 @@
 //! The state of a cluster at the time of a survey.
 
+use core::net::IpAddr;
 use std::collections::BTreeMap;
 
 use shoal_slots::{Address, NodeId, Slot, SlotSet};
@@ -281,19 +282,42 @@ impl Cluster {
 
     /// Like [`Self::member`], but returns `None` for an address or a full ID that no member has.
     pub(crate) fn find(&self, name: &NodeRef) -> Result<Option<&Node>, Error> {
-        if let Some(id) = name.select(self.members().map(|node| node.id))? {
-            return Ok(self.member_with_id(id));
-        }
         let address = name.address();
         let member = address.as_ref().and_then(|it| self.member_at(it));
-        let has_replied = address.is_some_and(|it| self.node_at(&it).is_ok());
-        if matches!(name, NodeRef::Word(_)) && member.is_none() && !has_replied {
-            refuse!(
-                "'{name}' is neither the address of a node nor the first {PREFIX_LEN_MIN} or more \
-                 characters of a member's ID"
-            );
+        let replied = address.as_ref().and_then(|it| self.node_at(it).ok());
+        if let Some(id) = name.select(self.members().map(|node| node.id))? {
+            if let Some(host) = member.or(replied).filter(|it| it.id != id) {
+                refuse!(
+                    "'{name}' is ambiguous: it begins the ID {id}, and is the host of {}. Add the \
+                     port, or more characters of the ID",
+                    host.name()
+                );
+            }
+            return Ok(self.member_with_id(id));
         }
-        Ok(member)
+        match (name, member.or(replied)) {
+            (NodeRef::Word(_), None) => refuse!(
+                "'{name}' is neither the address of a running node nor the first {PREFIX_LEN_MIN} \
+                 or more characters of a member's ID"
+            ),
+            (NodeRef::Address(address), None) => self.check_no_alias(address).map(|()| None),
+            _ => Ok(member),
+        }
+    }
+
+    /// Fails if `address`, which has not replied, may be a member that is down. Members are listed
+    /// by IP address, so only a reply shows which of them a host name stands for.
+    fn check_no_alias(&self, address: &Address) -> Result<(), Error> {
+        let is_host_name = address.host.parse::<IpAddr>().is_err();
+        let mut down = self.members().filter(|node| node.state == State::Down);
+        match down.find(|node| is_host_name && node.announced.port == address.port) {
+            Some(node) => refuse!(
+                "{address} does not reply, and may be {}, which is down. Name the member by its IP \
+                 address or its node ID",
+                node.name()
+            ),
+            None => Ok(()),
+        }
     }
 
     pub(crate) fn member_with_id(&self, id: NodeId) -> Option<&Node> {

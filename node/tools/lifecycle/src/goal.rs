@@ -146,8 +146,8 @@ pub enum NodeRef {
     Address(Address),
     /// The member's node ID.
     Id(NodeId),
-    /// Four or more characters that begin exactly one member's ID, or a host name that is not
-    /// hexadecimal and has a node on port 6379. Any other word is an error, even for a removal.
+    /// Four or more characters that begin exactly one member's ID, or a host name that has a node
+    /// on port 6379. Any other word is an error, even for a removal.
     Word(String),
 }
 
@@ -173,13 +173,13 @@ impl NodeRef {
         }
     }
 
-    /// Returns the address that this name can stand for. A hexadecimal word is never taken for a
-    /// host, which would be sent the password.
+    /// Returns the address that this name can stand for. A number is never taken for a host,
+    /// because resolvers read it as an IP address.
     #[must_use]
     pub fn address(&self) -> Option<Address> {
         match self {
             Self::Address(address) => Some(address.clone()),
-            Self::Word(word) if !word.bytes().all(|byte| byte.is_ascii_hexdigit()) => {
+            Self::Word(word) if !word.bytes().all(|byte| byte.is_ascii_digit()) => {
                 Some(Address::new(word.as_str(), DEFAULT_PORT))
             }
             _ => None,

@@ -28,10 +28,15 @@ const REPETITIONS_MAX: usize = 5;
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// The error codes that no amount of waiting resolves.
 const ACCESS_ERRORS: [&str; 3] = ["NOAUTH", "WRONGPASS", "NOPERM"];
+/// The length from which a host name does not begin a member's ID by chance. Such a prefix is not
+/// tried as a host, which would be sent the password.
+const UNMISTAKABLE_PREFIX_LEN: usize = 8;
 
 pub(crate) async fn run(io: Io, member: Address, goal: Goal, config: Config) -> Result<(), Error> {
     let mut named = goal.new_nodes();
-    named.extend(goal.member().and_then(NodeRef::address));
+    if let Some(name) = goal.member() {
+        named.extend(address_to_survey(&io, &member, name).await?);
+    }
     let mut run = Run {
         io: &io,
         goal: &goal,
@@ -41,6 +46,31 @@ pub(crate) async fn run(io: Io, member: Address, goal: Goal, config: Config) -> 
     };
     let planner = run.plan().await?;
     run.execute(&planner).await
+}
+
+/// Returns the address that `name` stands for, unless it is a word that can only be meant as the
+/// beginning of an ID.
+async fn address_to_survey(
+    io: &Io,
+    member: &Address,
+    name: &NodeRef,
+) -> Result<Option<Address>, Error> {
+    let (NodeRef::Word(word), Some(address)) = (name, name.address()) else {
+        return Ok(name.address());
+    };
+    if !word.bytes().all(|byte| byte.is_ascii_hexdigit()) {
+        return Ok(Some(address));
+    }
+    let surveyor = |named| Surveyor::new(io.clone(), member.clone(), named);
+    if word.len() >= UNMISTAKABLE_PREFIX_LEN {
+        let cluster = surveyor(Vec::new()).survey().await?;
+        if name.select(cluster.members().map(|it| it.id))?.is_some() {
+            return Ok(None);
+        }
+    }
+    // Later surveys omit a name that does not reply, because a failing DNS lookup can be slow.
+    let cluster = surveyor(vec![address.clone()]).survey().await?;
+    Ok(cluster.node_at(&address).is_ok().then_some(address))
 }
 
 struct Run<'a> {

@@ -1,6 +1,6 @@
 //! The removal of single nodes, and the names of members.
 
-use shoal_lifecycle::{Goal, NodeRef};
+use shoal_lifecycle::{Address, Goal, NodeRef, Step};
 
 use crate::harness::*;
 use crate::interruptions::kill_after_each_change;
@@ -69,6 +69,57 @@ fn member_is_named_by_a_unique_prefix_of_its_id_and_by_no_other_word() {
     }
     harness.reach(&Goal::RemoveReplica(word(&id[..8].to_uppercase())));
     harness.assert_layout("A:5461+D B:5461 C:5462+F");
+}
+
+#[test]
+fn hexadecimal_host_name_without_a_port_names_its_member() {
+    let mut harness = Harness::new(1);
+    for name in ["db1", "db01", "cafe", "cache1", "deadbeef01"] {
+        harness.names.insert(name.into(), E);
+        let plan = harness.plan(&Goal::RemoveReplica(NodeRef::Word(name.into())));
+        let id = harness.world.id_of(E).unwrap();
+        assert!(
+            matches!(&plan.steps[0], Step::Reset(it) if it.id == id),
+            "{name}"
+        );
+    }
+}
+
+#[test]
+fn host_name_that_begins_the_id_of_another_member_is_refused() {
+    let mut harness = Harness::new(1);
+    let ids = [B, C, D, E, F].map(|host| (host, harness.world.id_of(host).unwrap().to_string()));
+    let has_letter = |(_, id): &(_, String)| id[..4].contains(char::is_alphabetic);
+    let (owner, id) = ids.into_iter().find(has_letter).unwrap();
+    let goal = Goal::RemoveShard(NodeRef::Word(id[..4].into()));
+    harness.names.insert(id[..4].into(), A);
+    harness.assert_refused(&goal, "is ambiguous");
+    harness.names.insert(id[..4].into(), owner);
+    let goal = Goal::Promote(NodeRef::Word(id[..4].into()));
+    harness.reach(&goal);
+}
+
+#[test]
+fn number_or_long_prefix_of_an_id_is_not_dialed() {
+    let mut harness = Harness::new(1);
+    let prefix = harness.world.id_of(E).unwrap().as_str()[..8].to_owned();
+    harness.plan(&Goal::RemoveReplica(NodeRef::Word(prefix.clone())));
+    let number = NodeRef::Word("1234567".into());
+    harness.assert_refused(&Goal::RemoveReplica(number), "is neither");
+    assert!(!harness.dialed.contains(&prefix) && !harness.dialed.contains("1234567"));
+}
+
+#[test]
+fn host_name_of_a_dead_member_does_not_count_as_removed() {
+    let mut harness = Harness::new(1);
+    harness.names.insert("db5".into(), E);
+    harness.kill(E);
+    let name = NodeRef::Address(Address::new("db5", 7000));
+    let goal = Goal::RemoveReplica(name.clone());
+    harness.assert_refused(&goal, &format!("may be {E}:7000"));
+    harness.assert_refused(&Goal::RemoveShard(name), "may be");
+    harness.reach(&Goal::RemoveReplica(member(E)));
+    assert_eq!(harness.reach(&goal).kinds(), "");
 }
 
 #[test]
