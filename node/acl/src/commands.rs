@@ -222,10 +222,15 @@ impl AllowedCommands {
             return self.rules.iter().collect();
         }
         let mut replay = Self::new(self.starts_with_all);
+        let mut has_extra = false;
         let has_effect = |rule: &&CommandRule| {
             let before = (replay.allowed_commands, replay.first_args.clone());
             let is_extra = replay.apply(&rule.name, rule.allow, &[]).is_err();
-            is_extra || before != (replay.allowed_commands, replay.first_args.clone())
+            has_extra |= is_extra;
+            // The replay does not show whether a category overrides a rule for an extra command.
+            is_extra
+                || has_extra && rule.name.starts_with(b"@")
+                || before != (replay.allowed_commands, replay.first_args.clone())
         };
         self.rules.iter().filter(has_effect).collect()
     }

@@ -89,6 +89,16 @@ fn last_rule_that_covers_a_sentinel_subcommand_decides() {
     assert!(rig.ask(data, "ACL SETUSER u +sentinel").starts_with("-ERR"));
 }
 
+/// `ACL SAVE` writes the same rules, so an omitted one would grant commands after a restart.
+#[test]
+fn acl_list_as_of_7_0_keeps_a_category_that_denies_only_sentinel_subcommands() {
+    let mut rig = Rig::cluster(whole_cluster(), &format!("{CONF}encoding-version 7.0\n"));
+    let (admin, rules) = (connect(&mut rig), "+sentinel -@dangerous +sentinel|masters");
+    assert_eq!(rig.ask(admin, &format!("ACL SETUSER u {rules}")), "+OK\r\n");
+    let list = rig.ask(admin, "ACL LIST");
+    assert!(list.contains(rules), "{list}");
+}
+
 #[test]
 fn users_with_the_same_name_on_both_ports_are_unrelated() {
     let mut rig = with_users();
