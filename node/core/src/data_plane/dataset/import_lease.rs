@@ -1,8 +1,8 @@
 //! `CLIENT IMPORT-LEASE`: import mode that ends with the tool that turned it on.
 //!
-//! The lease is not an option, so `CONFIG REWRITE` does not save it. A restarted node or a promoted
-//! replica does not have it either. A successful renewal therefore proves that this node has been
-//! in import mode since the lease was acquired.
+//! The lease is not an option, so `CONFIG REWRITE` does not save it. Only a primary can have one,
+//! and loses it with a restart or a demotion. A successful renewal therefore proves that this node
+//! has been in import mode since the lease was acquired.
 
 use core::time::Duration;
 
@@ -11,6 +11,7 @@ use shoal_slots::Instant;
 
 use crate::data_plane::execution::call::{Call, SYNTAX};
 use crate::data_plane::execution::reply::{Outcome, Reply};
+use crate::data_plane::execution::state_checks::READ_ONLY;
 use crate::data_plane::{ClientId, DataPlane, LogLevel};
 
 /// The time for which a lease outlasts its connection, so that the tool can reconnect.
@@ -56,6 +57,9 @@ pub(crate) fn command(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
             "NOLEASE The import lease has ended, so keys may have expired or been evicted".into(),
         );
     }
+    if plane.is_replica() {
+        return Err(READ_ONLY.into());
+    }
     plane.import_lease = (millis > 0).then(|| ImportLease {
         name: name.to_vec(),
         holder: Some(call.client),
@@ -78,6 +82,12 @@ pub(crate) fn expire(plane: &mut DataPlane, now: Instant) {
         update_import_mode(plane);
         plane.update_slow_path();
     }
+}
+
+/// Ends the lease of a demoted primary, because the new primary is not in import mode.
+pub(crate) fn end_on_demotion(plane: &mut DataPlane) {
+    plane.import_lease = None;
+    update_import_mode(plane);
 }
 
 pub(crate) fn update_import_mode(plane: &mut DataPlane) {

@@ -4,6 +4,7 @@ use super::link::CONNECTION_ENDED;
 use super::slot_migration::SlotMigrator;
 use super::{StatusReporter, link_config};
 use crate::data_plane::clients::blocking::ROLE_CHANGED;
+use crate::data_plane::dataset::import_lease;
 use crate::data_plane::persistence::loading::FullResync;
 use crate::data_plane::{DataEvent, DataPlane, LogLevel, PrimaryLink, Unblocker};
 
@@ -35,6 +36,7 @@ impl DataPlane {
                 Unblocker::of(self).unblock_all(&format!("REDIRECT {host}:{port}"));
             }
             self.migrations.abandon(ROLE_CHANGED, &mut self.outbox);
+            import_lease::end_on_demotion(self);
             self.primary.become_replica();
             self.outbox.log(LogLevel::Notice, "Before turning into a replica, using my own master parameters to synthesize a cached master: I may be able to synchronize with the new master with just a partial transfer.");
             self.outbox

@@ -178,6 +178,19 @@ fn import_lease_of_a_silent_connection_ends_and_eviction_resumes() {
 }
 
 #[test]
+fn import_lease_ends_when_its_primary_is_demoted() {
+    let (mut rig, holder, other) = with_lease();
+    assert_eq!(rig.ask(other, "REPLICAOF 127.0.0.1 1"), OK);
+    assert!(rig.ask(holder, RENEW).starts_with("-NOLEASE"));
+    let reply = rig.ask(holder, "CLIENT IMPORT-LEASE ACQUIRE tool 60000");
+    assert!(reply.starts_with("-READONLY"), "{reply}");
+    assert_eq!(rig.ask(other, "REPLICAOF NO ONE"), OK);
+    assert!(rig.ask(holder, RENEW).starts_with("-NOLEASE"));
+    rig.advance_ms(1000);
+    assert_eq!(rig.ask(other, "DBSIZE"), ":0\r\n");
+}
+
+#[test]
 fn import_lease_and_import_mode_option_are_independent() {
     let (mut rig, holder, other) = with_lease();
     assert!(rig.ask(other, "CONFIG GET import-mode").ends_with("no\r\n"));
