@@ -132,6 +132,11 @@ impl Barrier {
         self.durable > generation
     }
 
+    /// Returns whether the output of all saves before `generation` has been released.
+    pub(super) const fn has_released_all_before(&self, generation: Generation) -> bool {
+        self.saved.0 + 1 >= generation.0
+    }
+
     /// Ends the running save without releasing its output, which waits for a later save.
     pub(super) const fn abandon_save(&mut self) {
         self.submitted = self.saved;

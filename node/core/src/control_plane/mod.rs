@@ -372,15 +372,7 @@ impl ControlPlane {
     /// Confirms that a [`ControlEvent::Save`] has completed, including any requested fsync.
     pub fn saved(&mut self, now: Now, generation: Generation) {
         self.now = now;
-        if self
-            .save_retry
-            .handle_success(generation, &mut self.barrier)
-        {
-            self.notice("Saved nodes.conf. This node is no longer suspended".into());
-            // Replace the view with which the node was suspended.
-            self.views.changed(now.instant, self.coordinator.gossip());
-            self.send_view();
-        }
+        self.finish_save(generation);
         self.finish_call();
     }
 
@@ -388,10 +380,10 @@ impl ControlPlane {
     /// only `CLUSTER SAVECONFIG` needed the save, or `cluster-config-save-behavior` is `best-effort`.
     pub fn save_failed(&mut self, now: Now, generation: Generation, reason: &str) {
         self.now = now;
-        // Answering `CLUSTER SAVECONFIG` releases all earlier output, which a suspended node must
-        // withhold.
-        let is_answered =
-            !self.save_retry.is_suspended() && self.reply_to_failed_save(generation, reason);
+        // Answering `CLUSTER SAVECONFIG` releases all earlier output, so no earlier change may be
+        // unsaved.
+        let is_answered = self.barrier.has_released_all_before(generation)
+            && self.reply_to_failed_save(generation, reason);
         if SaveRetry::can_continue(&self.barrier) {
             self.save_retry.schedule(now.instant);
             if !is_answered
@@ -464,6 +456,17 @@ impl ControlPlane {
             text,
             fsync: true,
         })
+    }
+
+    /// Releases the output that waits for the save `generation`, and ends a suspension if possible.
+    fn finish_save(&mut self, generation: Generation) {
+        if self.save_retry.finish_save(generation, &mut self.barrier) {
+            self.notice("This node is no longer suspended".into());
+            // Replace the view with which the node was suspended.
+            self.views
+                .changed(self.now.instant, self.coordinator.gossip());
+            self.send_view();
+        }
     }
 
     fn request_sentinel_failover(&mut self, ticket: Ticket, is_coordinated: bool) {

@@ -19,7 +19,7 @@ use crate::messages::{ToControl, ToData};
 pub(super) const SUSPENDED: &str = "This node is suspended until it can save nodes.conf. It sends \
     nothing on the cluster bus, and replies CLUSTERDOWN. Repair the disk";
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
-/// The number of withheld packets and messages at which a suspended node exits after all.
+/// The number of withheld packets and messages at which a failed save is fatal after all.
 const WITHHELD_MAX: usize = 100_000;
 
 /// Retries failed saves of nodes.conf, and decides whether the node is suspended.
@@ -93,8 +93,9 @@ impl SaveRetry {
         is_new
     }
 
-    /// Handles a successful save. Returns `true` if this ends a suspension.
-    pub(super) fn handle_success(&mut self, generation: Generation, barrier: &mut Barrier) -> bool {
+    /// Handles a save that has succeeded, or that only `CLUSTER SAVECONFIG` needed. Returns `true`
+    /// if this ends a suspension.
+    pub(super) fn finish_save(&mut self, generation: Generation, barrier: &mut Barrier) -> bool {
         if self.is_suspended() && barrier.awaits_save_after(generation) {
             // The output of this save alone could let a replaced primary accept writes again.
             barrier.abandon_save();

@@ -430,7 +430,7 @@ impl ControlPlane {
         if !clients.is_empty() {
             // The node keeps running, so treat the failed save as finished. This releases the
             // packets and replies that were waiting for it.
-            self.barrier.saved(generation);
+            self.finish_save(generation);
         }
         !clients.is_empty()
     }

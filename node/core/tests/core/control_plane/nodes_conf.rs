@@ -2,7 +2,11 @@
 
 #![allow(clippy::panic, reason = "a test may fail")]
 
-use shoal_core::{ControlEvent, ControlPlane, StartError, ToControl};
+use core::time::Duration;
+use std::sync::Arc;
+
+use shoal_core::{ControlEvent, ControlPlane, StartError, ToControl, ToData};
+use shoal_slots::{ClusterState, ClusterView, Now};
 
 use super::request;
 use crate::support::{START, config};
@@ -82,11 +86,68 @@ fn suspended_node_releases_no_reply_and_exits_once_too_many_messages_wait() {
     plane.save_failed(START, save.generation, "broken");
     assert!(!fail_saves(&mut plane));
     let mut released = std::iter::from_fn(|| plane.poll_to_data());
-    assert!(!released.any(|it| matches!(it, shoal_core::ToData::AdminReply { .. })));
+    assert!(!released.any(|it| matches!(it, ToData::AdminReply { .. })));
     for _ in 0..100_000 {
         plane.handle_data(START, ToControl::SaveMoves);
     }
     assert!(fail_saves(&mut plane));
+}
+
+/// Advances the time by 20 seconds, during which the data plane is responsive.
+fn advance(plane: &mut ControlPlane, now: &mut Now) {
+    for _ in 0..200 {
+        now.instant += Duration::from_millis(100);
+        plane.record_data_heartbeat(now.instant);
+        plane.handle_timeout(*now);
+    }
+}
+
+/// Returns a node that serves all slots and has no pending output, and the current time.
+fn serving_plane() -> (ControlPlane, Now) {
+    let config = config(&format!("{CONFIG}\ncluster-require-full-coverage no"));
+    let mut plane = ControlPlane::new(config, None, 3, START).expect("starts");
+    let mut now = START;
+    plane.handle_data(now, request("addslotsrange", &["0", "16383"]));
+    let save = plane.poll_save().expect("a save");
+    plane.saved(now, save.generation);
+    advance(&mut plane, &mut now);
+    while let Some(save) = plane.poll_save() {
+        plane.saved(now, save.generation);
+    }
+    assert_eq!(states(&released(&mut plane)).last(), Some(ClusterState::Ok));
+    (plane, now)
+}
+
+fn released(plane: &mut ControlPlane) -> Vec<ToData> {
+    std::iter::from_fn(|| plane.poll_to_data()).collect()
+}
+
+fn views(messages: &[ToData]) -> impl Iterator<Item = &Arc<ClusterView>> {
+    messages.iter().filter_map(|message| match message {
+        ToData::View(view) => Some(view),
+        _ => None,
+    })
+}
+
+fn states(messages: &[ToData]) -> impl Iterator<Item = ClusterState> {
+    views(messages).map(|view| view.state())
+}
+
+#[test]
+fn saveconfig_that_hangs_and_then_fails_gets_an_error_and_the_node_resumes() {
+    let (mut plane, mut now) = serving_plane();
+    plane.handle_data(now, request("saveconfig", &[]));
+    let save = plane.poll_save().expect("a save");
+    advance(&mut plane, &mut now);
+    assert!(states(&released(&mut plane)).eq([ClusterState::Fail]));
+    plane.save_failed(now, save.generation, "broken");
+    let mut events = std::iter::from_fn(|| plane.poll_event());
+    assert!(!events.any(|it| matches!(it, ControlEvent::Fatal(_))));
+    let messages = released(&mut plane);
+    assert_eq!(states(&messages).last(), Some(ClusterState::Ok));
+    assert!(messages.iter().any(
+        |it| matches!(it, ToData::AdminReply { reply, .. } if reply.starts_with(b"-ERR error saving"))
+    ));
 }
 
 #[test]
