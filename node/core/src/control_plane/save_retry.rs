@@ -96,10 +96,13 @@ impl SaveRetry {
     /// Handles a save that has succeeded, or that only `CLUSTER SAVECONFIG` needed. Returns `true`
     /// if this ends a suspension.
     pub(super) fn finish_save(&mut self, generation: Generation, barrier: &mut Barrier) -> bool {
-        if self.is_suspended() && barrier.awaits_save_after(generation) {
-            // The output of this save alone could let a replaced primary accept writes again.
-            barrier.abandon_save();
-            return false;
+        if self.is_suspended() {
+            if barrier.awaits_save_after(generation) {
+                // The output of this save alone could let a replaced primary accept writes again.
+                barrier.abandon_save();
+                return false;
+            }
+            barrier.mark_outdated_views_down();
         }
         barrier.saved(generation);
         core::mem::take(self).suspended_by.is_some()

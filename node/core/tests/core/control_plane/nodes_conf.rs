@@ -6,7 +6,7 @@ use core::time::Duration;
 use std::sync::Arc;
 
 use shoal_core::{ControlEvent, ControlPlane, StartError, ToControl, ToData};
-use shoal_slots::{ClusterState, ClusterView, Now};
+use shoal_slots::{ClusterState, ClusterView, Now, Slot};
 
 use super::request;
 use crate::support::{START, config};
@@ -131,6 +131,25 @@ fn views(messages: &[ToData]) -> impl Iterator<Item = &Arc<ClusterView>> {
 
 fn states(messages: &[ToData]) -> impl Iterator<Item = ClusterState> {
     views(messages).map(|view| view.state())
+}
+
+#[test]
+fn resumed_node_never_serves_a_slot_that_a_withheld_change_takes_away() {
+    let (mut plane, mut now) = serving_plane();
+    for slot in ["2", "1", "0"] {
+        plane.handle_data(now, request("delslots", &[slot]));
+    }
+    let save = plane.poll_save().expect("a save");
+    advance(&mut plane, &mut now);
+    let suspended = states(&released(&mut plane)).last();
+    assert_eq!(suspended, Some(ClusterState::Fail));
+    plane.saved(now, save.generation);
+    let messages = released(&mut plane);
+    assert_eq!(states(&messages).last(), Some(ClusterState::Ok));
+    let outdated = views(&messages).filter(|view| view.is_mine(Slot::of_key(b"")));
+    let mut outdated = Vec::from_iter(outdated.map(|view| view.state()));
+    outdated.dedup();
+    assert_eq!(outdated, [ClusterState::Fail]);
 }
 
 #[test]
