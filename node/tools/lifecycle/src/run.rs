@@ -43,6 +43,7 @@ pub(crate) async fn run(io: Io, member: Address, goal: Goal, config: Config) -> 
         config: &config,
         surveyor: Surveyor::new(io.clone(), member, named),
         expects_eviction: false,
+        expects_empty_slots: false,
     };
     let planner = run.plan().await?;
     run.execute(&planner).await
@@ -79,6 +80,8 @@ struct Run<'a> {
     config: &'a Config,
     surveyor: Surveyor,
     expects_eviction: bool,
+    /// Whether the confirmed plan assigns slots without their keys.
+    expects_empty_slots: bool,
 }
 
 impl Run<'_> {
@@ -104,6 +107,7 @@ impl Run<'_> {
                     }
                     plan.warnings.extend(report.warnings());
                     self.expects_eviction = plan.expects_eviction;
+                    self.expects_empty_slots = plan.steps.iter().any(drops_keys);
                     self.io.perform(Effect::Confirm(plan)).await;
                     return Ok(planner);
                 }
@@ -125,6 +129,12 @@ impl Run<'_> {
                     continue;
                 }
             };
+            if drops_keys(&step) && !self.expects_empty_slots {
+                refuse!(
+                    "The shard has lost its last running node since the plan was made. Restart one \
+                     of its nodes, or run the command again to serve its slots without their keys"
+                );
+            }
             let is_repeated = begun.last().is_some_and(|it| is_same(it, &step));
             if !is_repeated {
                 if begun.iter().filter(|it| is_same(it, &step)).count() == REPETITIONS_MAX {
@@ -195,6 +205,10 @@ impl Run<'_> {
             }
         }
     }
+}
+
+const fn drops_keys(step: &Step) -> bool {
+    matches!(step, Step::AssignSlots { .. })
 }
 
 /// Compares two steps, ignoring that a node can get a new ID when it joins.

@@ -81,3 +81,14 @@ fn blocked_cluster_bus_times_out_and_names_the_node() {
         "{error}"
     );
 }
+
+#[test]
+fn forced_replacement_drops_no_keys_that_its_plan_has_kept() {
+    let mut harness = Harness::with_conf(2, "cluster-replica-no-failover yes\n");
+    harness.kill(B);
+    harness.before_confirmation = Some(|harness| harness.kill(E));
+    let (error, _) = harness.fail(&replace(B, true));
+    assert!(error.contains("since the plan was made"), "{error}");
+    let owner = harness.world.owner_of(b"c");
+    assert_ne!(owner, Some(X));
+}
