@@ -170,6 +170,17 @@ fn cli(cluster: &ClusterView, node: NodeId) -> String {
     format!("redis-cli -h {host} -p {port}")
 }
 
+/// Returns the command line that sends a `CLUSTER` subcommand to a node.
+fn cluster_command(cluster: &ClusterView, node: NodeId, subcommand: &str) -> String {
+    let member = cluster.members.get(&node);
+    // With `sentinel-port`, a node refuses the `CLUSTER` commands of redis-cli.
+    if member.is_some_and(|it| it.settings.is_set("sentinel-port")) {
+        let address = cluster.address(node);
+        return format!("shoal call {address} --node {address} cluster {subcommand}");
+    }
+    format!("{} cluster {subcommand}", cli(cluster, node))
+}
+
 fn host_and_port(address: &str) -> (&str, &str) {
     let (host, port) = address.rsplit_once(':').unwrap_or((address, "6379"));
     (host.trim_matches(['[', ']']), port)

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use shoal_slots::{Instant, NodeId};
 
 use super::sync::{lacks_successor, members, owners};
-use super::{Findings, cli, finding, names, on_all_nodes, plural};
+use super::{Findings, cluster_command, finding, names, on_all_nodes, plural};
 use crate::Info;
 use crate::cluster_view::ClusterView;
 use crate::message::Level;
@@ -122,8 +122,8 @@ pub(super) fn no_provable_copy(cluster: &ClusterView, _: Instant, findings: &mut
         let copies = Vec::from_iter(candidates.iter().map(|it| it.describe(cluster))).join("; ");
         let choice = match newest(&candidates) {
             Some(id) => format!(
-                "To promote the newest of these, run: {} cluster failover unclean",
-                cli(cluster, id)
+                "To promote the newest of these, run: {}",
+                cluster_command(cluster, id, "failover unclean")
             ),
             None => "There is no evidence of which copy is the newest. Compare their data files, \
                      prefer a node in the last sync set, and send it CLUSTER FAILOVER UNCLEAN"

@@ -7,7 +7,9 @@ use shoal_gossip::nodes_conf::OpenSlot;
 use shoal_gossip::wire::NodeFlags;
 use shoal_slots::{Instant, NodeId, SlotSet};
 
-use super::{Findings, cli, finding, member_address, names, plural, recovery, sync};
+use super::{
+    Findings, cli, cluster_command, finding, member_address, names, plural, recovery, sync,
+};
 use crate::cluster_view::ClusterView;
 use crate::member::is;
 use crate::message::Level;
@@ -56,15 +58,28 @@ pub(super) fn of_failed_primaries(cluster: &ClusterView, _: Instant, findings: &
             let is_excluded = cluster.sync(**id).is_some_and(SyncStatus::is_excluded);
             cluster.request_error(**id).is_none() && !is_excluded
         });
+        let never_promoted = |id: &NodeId| {
+            let settings = cluster.members.get(id).map(|it| &it.settings);
+            settings.is_some_and(|it| {
+                it.is_set("sentinel-port") && it.get("replica-priority") == Some("0")
+            })
+        };
+        let running = replicas.iter();
+        let mut running = running.filter(|id| cluster.request_error(**id).is_none());
         let advice = match alive {
+            Some(replica) if running.all(never_promoted) => format!(
+                "Restart the primary: every running replica has 'replica-priority 0'. To allow a \
+                 failover instead, run: {} config set replica-priority 100",
+                cli(cluster, *replica)
+            ),
             None if sync::lacks_successor(cluster, line.id) => {
                 "Restart the primary: no running replica is in its sync set".into()
             }
             Some(replica) => {
-                let cli = cli(cluster, *replica);
+                let info = cluster_command(cluster, *replica, "info");
                 format!(
-                    "Restart the primary. If automatic failover does not happen, '{cli} cluster \
-                     info' may show the reason. To promote the replica with the newest data, run: \
+                    "Restart the primary. If automatic failover does not happen, '{info}' may show \
+                     the reason. To promote the replica with the newest data, run: \
                      shoal failover {} --from {address} --force",
                     member_address(cluster)
                 )

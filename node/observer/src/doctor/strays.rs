@@ -2,7 +2,7 @@
 
 use shoal_slots::{Instant, NodeId};
 
-use super::{Findings, cli, finding, responsive};
+use super::{Findings, cluster_command, finding, responsive};
 use crate::cluster_view::ClusterView;
 use crate::message::Level;
 
@@ -25,8 +25,8 @@ pub(super) fn forgotten(cluster: &ClusterView, findings: &mut Findings) {
                 format!(
                     "The node may have returned after it was replaced or removed, and is never \
                      promoted. Unless it is just joining, stop it. To delete its data and use it \
-                     as a new node, run: {} cluster reset hard",
-                    cli(cluster, id)
+                     as a new node, run: {}",
+                    cluster_command(cluster, id, "reset hard")
                 ),
             ));
         }

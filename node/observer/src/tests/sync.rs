@@ -298,3 +298,23 @@ fn metrics_report_the_state_the_set_and_the_commit_lag() {
         assert!(page.lines().any(|it| it == line), "{line}: {page}");
     }
 }
+
+#[test]
+fn advice_for_a_failed_primary_suits_the_sentinel_port() {
+    for (priority, part) in [
+        ("100", "--node 10.0.0.2:7000 cluster info"),
+        ("0", "config set replica-priority 100"),
+    ] {
+        let mut servers = shard(&["ok", "ok"], 1);
+        for address in NODES {
+            let options = vec![("sentinel-port", "26379"), ("replica-priority", priority)];
+            servers.settings.insert(address.into(), options);
+        }
+        servers.run(Duration::from_secs(1));
+        servers.unreachable.push(NODES[0].into());
+        servers.nodes = servers.nodes.replace("myself,master", "master,fail");
+        servers.run(Duration::from_secs(3));
+        let advice = servers.expect(Level::Error, "primary 10.0.0.1:7000 has failed");
+        assert!(advice.contains(part), "{advice}");
+    }
+}
