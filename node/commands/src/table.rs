@@ -1280,7 +1280,7 @@ macro_rules! full_table {
     client Id "CLIENT ID" => client::id {
         group: Connection, since: "5.0.0", cost: "O(1)", flags: "noscript loading stale",
     }
-    /// Keeps import mode on until a timeout, or until this connection is gone. Shoal only.
+    /// Keeps import mode on until a timeout or a disconnection. Shoal only.
     client ImportLease "CLIENT IMPORT-LEASE action=(ACQUIRE | RENEW) lease-name milliseconds" => import_lease::command {
         group: Connection, since: "9.0.0", cost: "O(1)", flags: "admin noscript stale",
     }
