@@ -4,7 +4,7 @@ use shoal_gossip::wire::NodeFlags;
 use shoal_slots::NodeId;
 
 use super::voters::{lacks_majority, missing};
-use super::{finding, member_address, names, plural};
+use super::{finding, member_address, names, plural, recovery};
 use crate::cluster_view::ClusterView;
 use crate::member::{Contact, error_code};
 use crate::message::sync::SyncStatus;
@@ -40,7 +40,7 @@ pub(super) fn lost(cluster: &ClusterView) -> Option<Finding> {
             .filter(|id| is_running(cluster, *id));
         let running = Vec::from_iter(running);
         let is_excluded = |id: &NodeId| cluster.sync(*id).is_some_and(SyncStatus::is_excluded);
-        let command = format!("shoal failover {seed} --from {address} {flag}");
+        let command = format!("shoal failover {seed} {} {flag}", subject(cluster, primary));
         if running.is_empty() {
             replacements.push(format!("shoal replace {seed} {address} NEW --force"));
         } else if running.iter().all(is_excluded) {
@@ -71,6 +71,27 @@ pub(super) fn lost(cluster: &ClusterView) -> Option<Finding> {
         names(cluster, &missing)
     );
     Some(finding(Level::Error, &missing, title, advice))
+}
+
+/// Returns the option with which `shoal failover` replaces `primary`. If a replica is not running,
+/// that command refuses to choose, so the option names the running replica with the newest data.
+fn subject(cluster: &ClusterView, primary: NodeId) -> String {
+    let (running, absent): (Vec<_>, Vec<_>) =
+        (cluster.replicas(primary)).partition(|id| is_running(cluster, *id));
+    let rank = |id: &NodeId| {
+        let is_excluded = cluster.sync(*id).is_some_and(SyncStatus::is_excluded);
+        let info = cluster.members.get(id).and_then(|it| it.info.as_ref());
+        let offset = info.and_then(|info| info.offset);
+        (
+            !is_excluded,
+            recovery::rank(cluster, *id, is_excluded),
+            offset,
+        )
+    };
+    match running.into_iter().max_by_key(rank) {
+        Some(newest) if !absent.is_empty() => format!("--to {}", cluster.address(newest)),
+        _ => format!("--from {}", cluster.address(primary)),
+    }
 }
 
 /// Returns `true` if a node is flagged and does not reply to the observer either. The flag alone

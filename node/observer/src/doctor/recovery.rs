@@ -89,6 +89,13 @@ pub(super) fn has_keys(cluster: &ClusterView, id: NodeId) -> bool {
     copy_of(cluster, id).keys > 0
 }
 
+/// Orders copies before their replication offsets do, which a restart can reset. The stored position
+/// counts only for a node that `is_excluded` from the sync set.
+pub(super) fn rank(cluster: &ClusterView, id: NodeId, is_excluded: bool) -> impl Ord + use<> {
+    let copy = copy_of(cluster, id);
+    (copy.version.filter(|_| is_excluded), copy.keys > 0)
+}
+
 /// Returns the node with the newest copy, or `None` if the stored positions do not identify it.
 fn newest(candidates: &[Candidate]) -> Option<NodeId> {
     let best = candidates

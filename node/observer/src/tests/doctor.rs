@@ -344,6 +344,25 @@ fn lost_majority_is_one_error_with_a_command_for_each_shard() {
 }
 
 #[test]
+fn lost_majority_with_a_dead_replica_names_the_replica_to_promote() {
+    let mut servers = MockCluster::new(&SHOAL);
+    let [replica, second, third] = [" slave ", " 5461-", " 10923-"].map(|it| servers.at(it));
+    let id_at = |part| &SHOAL.nodes.lines().find(|it| it.contains(part)).unwrap()[..40];
+    let follows = |part| format!("slave {}", id_at(part));
+    let nodes = (servers.nodes).replace(&follows(" 0-5460"), &follows(" 5461-"));
+    servers.nodes = nodes.replace(" master ", " master,fail? ");
+    let (id, primary) = ("f".repeat(40), id_at(" 5461-"));
+    servers.nodes += &format!("{id} :0@0 slave,fail,noaddr {primary} 0 0 0 disconnected\n");
+    servers.unreachable = vec![second, third];
+    servers.run(Duration::from_secs(2));
+    let advice = servers.expect(Level::Error, "No majority: 1 of 3 primaries");
+    assert!(
+        advice.contains(&format!("--to {replica} --takeover")),
+        "{advice}"
+    );
+}
+
+#[test]
 fn seed_that_the_members_have_forgotten_is_reported_and_not_ready() {
     let mut servers = MockCluster::new(&SHOAL);
     let (replica, primary) = (servers.at(" slave "), servers.at(" 0-5460"));

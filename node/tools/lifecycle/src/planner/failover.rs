@@ -4,7 +4,7 @@ use shoal_observer::{CopyStatus, SyncState, VoterHealth, VoterMode};
 use shoal_slots::NodeId;
 
 use super::{Next, await_up, check_stores_data, first, has_slots, member, promote, sync};
-use crate::cluster::{Cluster, Node};
+use crate::cluster::{Cluster, Node, State};
 use crate::error::{Error, refuse};
 use crate::goal::{Force, Shards};
 use crate::step::Step;
@@ -110,6 +110,9 @@ impl Failover {
                 replicas.max_by_key(|it| (!it.avoids_failover, it.offset()))
             }
         };
+        if let Some(node) = chosen.filter(|_| is_stopped(&primary) && self.force != Force::None) {
+            check_compared(cluster, node)?;
+        }
         match (chosen, is_stopped(&primary)) {
             (Some(node), _) => self.promotions.push(Promotion::new(node, Some(primary.id))),
             (None, false) => refuse!("{name} has no synchronized replica that can be promoted"),
@@ -220,6 +223,38 @@ fn newest<'a>(cluster: &'a Cluster, primary: &'a Node, unclean: bool) -> Option<
     let nodes = candidates(cluster, primary);
     let copy = |node: &Node| (node.id, node.status.copy, was_member(cluster, node.id));
     cluster.node(CopyStatus::newest(nodes.map(copy))?)
+}
+
+/// Returns the replicas in the shard of `node` that are down, and may have acknowledged writes that
+/// `node` lacks.
+///
+/// The offsets on the cluster bus cannot rule that out. Each is as old as the replica's last
+/// heartbeat, and so is only a lower bound.
+pub(super) fn uncompared<'a>(cluster: &'a Cluster, node: &'a Node) -> Vec<&'a Node> {
+    // Only a majority of the voters can confirm that the sync set is current.
+    if sync::has_acknowledged_writes(node) && !voters_lack_majority(cluster) {
+        return Vec::new();
+    }
+    let replicas = cluster.replicas_of(cluster.primary_of(node).id);
+    replicas.filter(|it| it.state == State::Down).collect()
+}
+
+/// Fails if `chosen` is only known to have the newest data among the running nodes of its shard.
+fn check_compared(cluster: &Cluster, chosen: &Node) -> Result<(), Error> {
+    let (name, down) = (chosen.name(), uncompared(cluster, chosen));
+    if !down.is_empty() {
+        refuse!(
+            "{name} cannot be compared with these replicas, which do not reply and may have newer \
+             data: {}. Bring them back, and run the command again. To promote {name} and lose the \
+             writes that only they have, use --to {name} without --from",
+            names(down)
+        );
+    }
+    Ok(())
+}
+
+fn names<'a>(nodes: impl IntoIterator<Item = &'a Node>) -> String {
+    Vec::from_iter(nodes.into_iter().map(|node| node.name().to_string())).join(", ")
 }
 
 /// Returns the running nodes in the shard of `primary`.

@@ -51,6 +51,13 @@ fn forced_failover(cluster: &Cluster, step: &Step, name: &Name) -> Option<Vec<St
     } else if !sync::has_acknowledged_writes(node) {
         warnings.push(format!("Writes that {name} has not received are lost"));
     }
+    warnings.extend(failover::uncompared(cluster, node).iter().map(|it| {
+        format!(
+            "{} does not reply, and may have newer data than {name}. That data is deleted when it \
+             replicates {name}",
+            it.name()
+        )
+    }));
     if node.keys() == 0 && !warnings.is_empty() {
         warnings.push(format!("{name} has no keys, so the shard will be empty"));
     }

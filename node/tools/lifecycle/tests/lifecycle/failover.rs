@@ -75,6 +75,45 @@ fn forced_failover_elects_the_replica_with_the_newest_data() {
 }
 
 #[test]
+fn forced_failover_does_not_choose_while_a_replica_is_down() {
+    let mut harness = Harness::with_conf(2, "cluster-replica-no-failover yes\n");
+    let (new, of) = (address(X), Some(member(B)));
+    harness.reach(&Goal::AddReplica { new, of });
+    harness.world.network_mut().isolate(E, [B]);
+    harness.advance(Duration::from_secs(1));
+    harness.kill(B);
+    harness.kill(X);
+    let reason = format!("may have newer data: {X}:7000");
+    harness.assert_refused(&from(B, Force::Election), &reason);
+    let stopped = goal(Shards::Stopped, Force::Takeover);
+    harness.assert_refused(&stopped, &format!("--to {E}:7000"));
+
+    let to = goal(Shards::To(member(E)), Force::Election);
+    let new = address(Y);
+    let (old, force) = (member(B), true);
+    for goal in [&to, &Goal::Replace { old, new, force }] {
+        let warnings = harness.plan(goal).warnings.join("\n");
+        assert!(
+            warnings.contains(&format!("{X}:7000 does not reply")),
+            "{warnings}"
+        );
+    }
+    harness.writer = Writer::new();
+    assert_eq!(harness.reach(&to).kinds(), "elect");
+}
+
+#[test]
+fn member_of_the_sync_set_is_chosen_although_a_replica_is_down() {
+    let mut harness = Harness::with_sync(0);
+    let (new, of) = (address(X), Some(member(B)));
+    harness.reach(&Goal::AddReplica { new, of });
+    harness.command(E, "CONFIG SET cluster-replica-no-failover yes");
+    harness.kill(X);
+    harness.kill(B);
+    assert_eq!(harness.reach(&from(B, Force::Election)).kinds(), "elect");
+}
+
+#[test]
 fn lost_majority_of_the_primaries_needs_a_takeover_which_survives_kills() {
     let prepare = |seed| {
         let mut harness = Harness::new(seed);
