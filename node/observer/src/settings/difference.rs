@@ -372,6 +372,40 @@ mod tests {
     }
 
     #[test]
+    fn order_of_command_rules_is_a_difference_only_if_it_has_an_effect() {
+        for (one, other, differs) in [
+            (
+                "+@all -keys -debug -acl|log",
+                "+@all -acl|log -debug -keys",
+                false,
+            ),
+            (
+                "-@all +get -acl|log +acl|cat",
+                "-@all +acl|cat +get -acl|log",
+                false,
+            ),
+            (
+                "+config -config|set +get",
+                "+get +config -config|set",
+                false,
+            ),
+            (
+                "(~a -@all +set +get) (~b +del)",
+                "(~a -@all +get +set) (~b +del)",
+                false,
+            ),
+            ("+config -config|set", "-config|set +config", true),
+            ("+get -get", "-get +get", true),
+            ("+@read -get", "-get +@read", true),
+            ("(~a +get) (~b +set)", "(~a +set) (~b +get)", true),
+        ] {
+            let [one, other] = [one, other].map(|it| node("", &format!("app on {it}")));
+            let found = one.compare_as_primary(&other);
+            assert_eq!(!found.is_empty(), differs, "{one:?}");
+        }
+    }
+
+    #[test]
     fn remedy_keeps_selectors_and_is_quoted_for_a_shell() {
         let users = format!("{OPEN};it's on SECRET ~b ~$(a) -@all (~d ~c +get)");
         let found = node("", OPEN).compare_as_primary(&node("", &users));

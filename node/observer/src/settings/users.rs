@@ -39,9 +39,11 @@ impl User {
                 _ => user.rules.push(token.into()),
             }
         }
-        // The order of key and channel patterns has no effect, unlike that of command rules.
+        // The order of key and channel patterns has no effect.
         let root_len = user.root_rules().len();
         user.rules[..root_len].sort_by_cached_key(|rule| is_pattern(rule).then(|| rule.clone()));
+        let runs = (user.rules).chunk_by_mut(|a, b| names_command(a) && names_command(b));
+        runs.for_each(sort_commands);
         Some((name.into(), user))
     }
 
@@ -73,4 +75,27 @@ impl User {
 
 fn is_pattern(rule: &str) -> bool {
     rule.starts_with(['~', '%', '&'])
+}
+
+/// Returns `true` for a rule that allows or denies one command, or one of its subcommands.
+fn names_command(rule: &str) -> bool {
+    let name = rule.strip_prefix(['+', '-']);
+    name.is_some_and(|name| !name.starts_with('@'))
+}
+
+/// Sorts adjacent command rules, which Redis 7.0 lists in another order in each process. Two rules
+/// that cover the same subcommand keep their order, because the later one overrides the other.
+fn sort_commands(rules: &mut [String]) {
+    let [_, .., last] = rules else { return };
+    let ends_selector = last.ends_with(')');
+    last.truncate(last.len() - usize::from(ends_selector));
+    let name = |rule: &String| rule[1..].to_ascii_lowercase();
+    let command = |rule: &String| name(rule).split('|').next().map(str::to_owned);
+    rules.sort_by_cached_key(command);
+    for subcommands in rules.chunk_by_mut(|a, b| a.contains('|') && b.contains('|')) {
+        subcommands.sort_by_cached_key(|rule| (command(rule), name(rule)));
+    }
+    if let Some(last) = rules.last_mut().filter(|_| ends_selector) {
+        last.push(')');
+    }
 }
