@@ -5,12 +5,13 @@ use shoal_lifecycle::{NodeId, NodeRef};
 use super::Address;
 
 /// Parses an address, a node ID, or a word that the cluster resolves as the beginning of an ID or
-/// as a host name. A number up to 65535 is a port.
+/// as a host name. A number up to 65535 is a port, unless it begins with a zero.
 pub(crate) fn parse_member(text: &str) -> Result<NodeRef, String> {
     if let Ok(id) = NodeId::parse(text.to_ascii_lowercase().as_bytes()) {
         return Ok(NodeRef::Id(id));
     }
-    if text.contains([':', '.', '[']) || text.parse::<u16>().is_ok() {
+    let is_port = text.parse::<u16>().is_ok() && !text.starts_with('0');
+    if text.contains([':', '.', '[']) || is_port {
         return Ok(NodeRef::Address(text.parse::<Address>()?.into()));
     }
     let is_plain = |it: char| it.is_ascii_alphanumeric() || it == '-' || it == '_';
@@ -26,7 +27,7 @@ mod tests {
 
     #[test]
     fn only_a_word_without_a_port_or_a_dot_can_be_the_beginning_of_an_id() {
-        for text in ["0a1119e0", "12345678", "db1"] {
+        for text in ["0a1119e0", "12345678", "0996", "db1"] {
             assert_eq!(parse_member(text), Ok(NodeRef::Word(text.into())));
         }
         for text in ["7000", "abcd:7000", "10.0.0.1", "[::1]"] {

@@ -101,6 +101,9 @@ impl Planner {
     pub(crate) fn new(goal: &Goal, cluster: &Cluster, config: &Config) -> Result<Self, Error> {
         join::check_distinct(cluster, &goal.new_nodes())?;
         let id = |member: &NodeRef| cluster.member(member).map(|node| node.id);
+        if let Some(name) = goal.member() {
+            check_port_is_no_prefix(cluster, name)?;
+        }
         if config.require_member {
             goal.member().map(id).transpose()?;
         }
@@ -264,6 +267,23 @@ impl Planner {
 fn dead_primaries(cluster: &Cluster) -> impl Iterator<Item = &Node> {
     let dead = cluster.members().filter(|node| node.state == State::Down);
     dead.filter(|node| node.primary.is_none() && !node.is_arbiter())
+}
+
+/// Fails if `name` is a local port that no member has, but whose digits begin a member's ID. A
+/// command line reads a bare number as such a port, whose removal would count as done.
+fn check_port_is_no_prefix(cluster: &Cluster, name: &NodeRef) -> Result<(), Error> {
+    if let NodeRef::Address(address) = name
+        && address.host == "127.0.0.1"
+        && cluster.find(name)?.is_none()
+        && let digits = NodeRef::Word(address.port.to_string())
+        && let Some(id) = digits.select(cluster.members().map(|node| node.id))?
+    {
+        refuse!(
+            "'{digits}' is ambiguous: no member has this port, but it begins the ID {id}. To name \
+             that member, use more characters of its ID"
+        );
+    }
+    Ok(())
 }
 
 /// Fails if `node` is an arbiter, which can neither own slots nor replicate.

@@ -156,3 +156,18 @@ fn address_of_no_member_warns_or_fails_on_request() {
         harness.assert_refused(&goal, "is not a member");
     }
 }
+
+#[test]
+fn unknown_port_that_begins_an_id_does_not_count_as_removed() {
+    let with_numeric_prefix = |seed| {
+        let harness = Harness::new(seed);
+        let ids = [A, B, C, D, E, F].map(|host| harness.world.id_of(host).unwrap());
+        let mut ports = ids.iter().filter_map(|id| id.as_str()[..4].parse().ok());
+        Some((ports.find(|port: &u16| *port >= 1000)?, harness))
+    };
+    let (port, mut harness) = (1..50).find_map(with_numeric_prefix).unwrap();
+    let local = |port| NodeRef::Address(shoal_lifecycle::Address::new("127.0.0.1", port));
+    harness.assert_refused(&Goal::RemoveReplica(local(port)), "is ambiguous");
+    harness.assert_refused(&Goal::RemoveShard(local(port)), "is ambiguous");
+    assert_eq!(harness.reach(&Goal::RemoveReplica(local(999))).kinds(), "");
+}
