@@ -53,8 +53,9 @@ async fn examine(options: Options) -> Result<ExitCode, String> {
     let addresses = BTreeMap::from_iter(nodes.iter().map(|node| (&node.id, &node.address)));
 
     let findings = watcher.observer().findings(watcher.now()).findings;
+    let login = options.seeds.login_options();
     for finding in &findings {
-        let Finding { title, advice, .. } = finding;
+        let (title, advice) = (&finding.title, login.insert_into(&finding.advice));
         let level = match finding.level {
             Level::Error => "error",
             Level::Warning => "warning",

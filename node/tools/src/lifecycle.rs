@@ -10,7 +10,7 @@ use shoal_lifecycle::{
 };
 
 use crate::console::{Console, ConsoleOptions, PlanStep};
-use crate::remote::{Address, Endpoint, Login, OperationDriver, parse_member};
+use crate::remote::{Address, Endpoint, Login, LoginOptions, OperationDriver, parse_member};
 use crate::terminal::{interruptible, options};
 
 /// The options that all lifecycle commands share.
@@ -320,7 +320,8 @@ fn reach(
     done: impl FnOnce(&Plan) -> String,
     unneeded: &str,
 ) -> ExitCode {
-    common.console.run(async |console| {
+    let login = LoginOptions::new(&common.login, node);
+    let work = async |console: &Console| {
         let access = common.login.prepare(node)?;
         let mut config = Config::default();
         config.timeout = Duration::from_secs(common.timeout.into());
@@ -356,7 +357,9 @@ fn reach(
         (interruptible(stopped, execute(&mut driver, &plan, console)).await)
             .map(|()| done(&plan))
             .map_err(|reason| format!("{reason}\nTo continue, run the same command again"))
-    })
+    };
+    let pasteable = |text: String| login.insert_into(&text);
+    (common.console).run(async |console| work(console).await.map(pasteable).map_err(pasteable))
 }
 
 async fn execute(

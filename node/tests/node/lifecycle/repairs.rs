@@ -69,3 +69,20 @@ fn commands_of_doctor_restore_a_lost_majority_and_a_removed_node_that_returns_is
         });
     }
 }
+
+#[test]
+fn remedies_of_a_plan_and_of_doctor_keep_the_user() {
+    let nodes = Cluster::start(&[CONF[2], "user admin on >secret ~* &* +@all"]).nodes;
+    let (member, replica) = (nodes[0].address(), nodes[3].address());
+    let as_admin = |args: &[&str]| run(&[args, &["--user", "admin", "-a", "secret"]].concat()).1;
+    let option = ["CONFIG", "SET", "appendonly", "yes"];
+    execute(&[&["call", &member, "--primaries"][..], &option].concat());
+    execute(&["remove-replica", &member, &replica]);
+    for output in [
+        as_admin(&["add-replica", &member, &replica, "--of", &member]),
+        as_admin(&["doctor", &member]),
+    ] {
+        assert_contains!(output, "shoal call --user admin 127.0.0.1:");
+        assert!(!output.contains("secret"), "{output}");
+    }
+}

@@ -9,6 +9,7 @@ mod deployment;
 mod endpoint;
 mod member;
 mod operation;
+mod pasteable;
 mod watcher;
 
 use std::time::Duration;
@@ -23,6 +24,7 @@ pub(crate) use deployment::{Deployment, Role, Server, is_in_cluster};
 pub(crate) use endpoint::Endpoint;
 pub(crate) use member::parse_member;
 pub(crate) use operation::{OperationDriver, survey};
+pub(crate) use pasteable::LoginOptions;
 pub(crate) use watcher::{Seeds, Watcher};
 
 /// Returns whether there is time for another attempt before `deadline`. If there is, first sleeps

@@ -39,6 +39,10 @@ impl Seeds {
         Watcher::discover(access, &self.addresses(), DISCOVERY_MAX).await
     }
 
+    pub(crate) fn login_options(&self) -> super::LoginOptions {
+        super::LoginOptions::new(&self.login, &self.nodes[0])
+    }
+
     pub(crate) fn addresses(&self) -> Vec<Address> {
         self.nodes.iter().map(|it| it.address.clone()).collect()
     }
