@@ -3,6 +3,7 @@
 use core::net::IpAddr;
 use std::collections::BTreeMap;
 
+use shoal_observer::SyncState;
 use shoal_slots::{Address, NodeId, Slot, SlotSet};
 
 use crate::error::{Error, refuse};
@@ -146,6 +147,12 @@ impl Node {
     /// Returns `true` if the node is a replica that its shard's sync set excludes.
     pub(crate) fn is_outside_sync_set(&self) -> bool {
         self.status.sync.as_ref().is_some_and(|it| it.is_excluded())
+    }
+
+    /// Returns `true` if the node is a primary that has restarted, and serves only once promoted.
+    pub(crate) fn awaits_promotion(&self) -> bool {
+        let sync = self.status.sync.as_ref();
+        sync.is_some_and(|it| it.state == SyncState::AwaitingPromotion)
     }
 
     /// Returns `true` if the node is listed like a primary that was failed over while it was down.
@@ -328,6 +335,20 @@ impl Cluster {
         let replied = self.node_at(address).ok();
         let replied = replied.filter(|node| node.state != State::Outside);
         replied.or_else(|| self.members().find(|node| node.announced == *address))
+    }
+
+    /// Returns the number of slots whose primary is missing or does not serve.
+    pub(crate) fn unserved_slots(&self) -> usize {
+        let serving = self.up().filter(|node| !node.awaits_promotion());
+        let served = serving.fold(SlotSet::new(), |all, node| all.union(&node.slots));
+        SlotSet::full().difference(&served).len()
+    }
+
+    /// Returns a running node that still replies `CLUSTERDOWN`, although every slot is served. A
+    /// primary that was in a minority does so for up to five seconds.
+    pub(crate) fn recovering(&self) -> Option<&Node> {
+        let node = self.up().find(|node| !node.status.is_cluster_ok);
+        node.filter(|_| self.unserved_slots() == 0)
     }
 
     /// Returns the reason why the survey is not yet a reliable basis for a change, if there is one.

@@ -129,6 +129,14 @@ impl Goal {
         }
     }
 
+    /// Returns `true` if the goal may replace a primary that does not serve.
+    pub(crate) fn is_forced_failover(&self) -> bool {
+        match self {
+            Self::Failover { force, unclean, .. } => *force != Force::None || *unclean,
+            goal => matches!(goal, Self::ForceFailover(_)),
+        }
+    }
+
     /// Returns `true` if the goal only changes roles. Differing options never delay that.
     pub(crate) const fn is_failover(&self) -> bool {
         matches!(

@@ -122,7 +122,14 @@ impl Run<'_> {
         loop {
             let cluster = self.settled_survey(&mut wait).await?;
             let step = match planner.next(&cluster)? {
-                Next::Done => return Ok(()),
+                Next::Done => match cluster.recovering() {
+                    Some(node) if self.goal.is_forced_failover() && !begun.is_empty() => {
+                        let text = format!("Waiting for cluster_state:ok on {}", node.name());
+                        wait.pause(text).await?;
+                        continue;
+                    }
+                    _ => return Ok(()),
+                },
                 Next::Step(step) => step,
                 Next::Wait(text) => {
                     wait.pause(text).await?;

@@ -1,6 +1,6 @@
 //! Promotes replicas on request, with as much force as the operator has allowed.
 
-use shoal_observer::{CopyStatus, SyncState, VoterHealth, VoterMode};
+use shoal_observer::{CopyStatus, VoterHealth, VoterMode};
 use shoal_slots::NodeId;
 
 use super::{Next, await_up, check_stores_data, first, has_slots, member, promote, sync};
@@ -271,8 +271,7 @@ pub(super) fn was_member(cluster: &Cluster, id: NodeId) -> bool {
 
 /// Returns `true` if a primary is down, or has restarted and waits for a promotion.
 pub(super) fn is_stopped(primary: &&Node) -> bool {
-    let sync = primary.status.sync.as_ref();
-    !primary.is_up() || sync.is_some_and(|it| it.state == SyncState::AwaitingPromotion)
+    !primary.is_up() || primary.awaits_promotion()
 }
 
 fn no_candidate(primary: &Node) -> String {

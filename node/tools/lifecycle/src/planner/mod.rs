@@ -227,6 +227,14 @@ impl Planner {
             ));
         }
         plan.warnings.extend(remarks);
+        if let unserved @ 1.. = cluster.unserved_slots()
+            && goal.is_forced_failover()
+        {
+            plan.warnings.push(format!(
+                "{unserved} slots will still have no primary that serves them, so clients can still \
+                 get CLUSTERDOWN"
+            ));
+        }
         Ok(Prediction::Plan(plan, handovers))
     }
 

@@ -126,6 +126,24 @@ fn lost_majority_of_the_primaries_needs_a_takeover_which_survives_kills() {
 }
 
 #[test]
+fn takeover_ends_when_the_cluster_serves_or_warns_that_it_will_not() {
+    let mut harness = Harness::new(1);
+    lose_majority(&mut harness);
+    let warnings = harness.reach(&from(B, Force::Takeover)).plan.warnings;
+    assert!(
+        warnings
+            .join("\n")
+            .contains("5462 slots will still have no primary")
+    );
+    let warnings = harness.reach(&from(C, Force::Takeover)).plan.warnings;
+    assert!(!warnings.join("\n").contains("CLUSTERDOWN"));
+    for host in [A, D, E, F] {
+        let info = harness.command(host, "CLUSTER INFO");
+        assert!(info.contains("cluster_state:ok"), "{host}");
+    }
+}
+
+#[test]
 fn lost_majority_of_the_voters_needs_their_reset_which_survives_kills() {
     let prepare = |_| {
         let mut harness = Harness::with_sync(0);
