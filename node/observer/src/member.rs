@@ -32,6 +32,8 @@ pub(crate) struct Member {
     pub(crate) has_confirmed_role: bool,
     /// Whether `CLUSTER INFO` shows that voter mode is on.
     pub(crate) is_in_voter_mode: bool,
+    /// Whether the node has left voter mode with `CLUSTER RESETVOTERS`.
+    pub(crate) has_reset_voters: bool,
     /// Round-trip time of the last request that contained only cheap queries. Requests with
     /// expensive queries are not measured, because they would overstate the latency.
     pub(crate) latency: Option<Duration>,

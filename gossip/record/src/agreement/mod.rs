@@ -73,6 +73,13 @@ impl Agreement {
             .is_some_and(|it| it.binding == Binding::Bound)
     }
 
+    /// Returns whether this node has [abandoned](Self::abandon) its record, and has no new one.
+    #[must_use]
+    pub fn is_abandoned(&self) -> bool {
+        let replica = self.state.replica.as_ref();
+        replica.is_some_and(|it| it.binding == Binding::Abandoned)
+    }
+
     /// Returns this node's status.
     #[must_use]
     pub fn status(&self) -> Status {

@@ -110,6 +110,7 @@ pub(crate) fn run_checks(cluster: &ClusterView, now: Instant) -> Findings {
     for rule in rules.into_iter().flatten().chain(COMMON_RULES) {
         rule(cluster, now, &mut findings);
     }
+    voters::after_reset(cluster, &mut findings);
     findings.sort_by_key(|finding| finding.level);
     findings
 }

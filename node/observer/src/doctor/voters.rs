@@ -1,8 +1,9 @@
 //! Checks of whether the voters can decide on a failover, now and after another failure.
 
+use shoal_gossip::wire::NodeFlags;
 use shoal_slots::{Instant, NodeId};
 
-use super::{Findings, finding, member_address, names, plural};
+use super::{Findings, finding, member_address, names, plural, responsive};
 use crate::cluster_view::ClusterView;
 use crate::message::Level;
 use crate::message::voters::{VoterHealth, VoterMode};
@@ -89,5 +90,31 @@ pub(super) fn enabling(cluster: &ClusterView, _: Instant, findings: &mut Finding
             "Every member must accept the voters. If this persists, check that all members are \
              running and can reach each other",
         ));
+    }
+}
+
+/// Qualifies the advice about nodes that are down, if the voters have been reset. The lost voters
+/// still have a majority among themselves, and can retake their slots.
+pub(super) fn after_reset(cluster: &ClusterView, findings: &mut Findings) {
+    if !responsive(cluster).any(|(_, member)| member.has_reset_voters) {
+        return;
+    }
+    let is_down = |id: &String| {
+        let line = id
+            .parse()
+            .ok()
+            .and_then(|id: NodeId| cluster.lines.get(&id));
+        line.is_some_and(|it| it.flags.intersects(NodeFlags::FAIL | NodeFlags::PFAIL))
+    };
+    for finding in findings
+        .iter_mut()
+        .filter(|it| it.nodes.iter().any(is_down))
+    {
+        finding.advice = format!(
+            "The voters have been reset. Never restart a node that was down at that time, because \
+             it can revert acknowledged writes: remove or replace it, and wipe its data and \
+             nodes.conf. Advice to restart applies only to nodes that failed later. {}",
+            finding.advice
+        );
     }
 }

@@ -480,6 +480,7 @@ impl Observer {
                 }
                 if let Some(member) = self.cluster.members.get_mut(&node) {
                     member.is_in_voter_mode = info.get("cluster_voters").is_some();
+                    member.has_reset_voters = info.get("cluster_voters_reset") == Some("1");
                 }
             }
             Query::Voters => self.record_voters(now, node, frame),

@@ -398,6 +398,19 @@ fn dead_id_without_address_and_slots_is_not_an_uneven_shard() {
 }
 
 #[test]
+fn advice_after_a_reset_of_the_voters_forbids_restarting_the_lost_nodes() {
+    let mut servers = MockCluster::new(&SHOAL);
+    let id = "f".repeat(40);
+    servers.nodes += &format!("{id} :0@0 master,fail,noaddr - 0 0 0 disconnected\n");
+    let advice = servers.expect(Level::Warning, "Marked as failed");
+    assert!(!advice.contains("Never restart"), "{advice}");
+    servers.state = "cluster_state:ok\r\ncluster_voters_reset:1\r\n";
+    servers.run(Duration::from_secs(2));
+    let advice = servers.expect(Level::Warning, "Marked as failed");
+    assert!(advice.contains("Never restart"), "{advice}");
+}
+
+#[test]
 fn rebalance_is_not_advised_with_sentinel_port() {
     let (mut servers, _) = with_outlier("sentinel-port", ["26379", "26380"]);
     let nodes = servers.nodes.replace(" 0-5460", " 0-1460");

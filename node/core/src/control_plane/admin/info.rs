@@ -84,8 +84,11 @@ fn write_fields(coordinator: &Coordinator, text: &mut String) -> std::fmt::Resul
     }
 }
 
-/// Writes the fields that exist only in voter mode.
+/// Writes the fields that exist only in voter mode, or after `CLUSTER RESETVOTERS`.
 fn write_voter_fields(coordinator: &Coordinator, text: &mut String) -> std::fmt::Result {
+    if (coordinator.voters()).is_some_and(|it| it.agreement().is_abandoned()) {
+        text.push_str("cluster_voters_reset:1\r\n");
+    }
     let gossip = coordinator.gossip();
     let Some((ids, state)) = gossip.authority().voters().zip(coordinator.voters()) else {
         return Ok(());
