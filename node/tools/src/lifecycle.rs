@@ -143,7 +143,7 @@ pub(crate) struct Failover {
     #[arg(long)]
     takeover: bool,
     /// Like --takeover, but first turn voter mode off if no majority of the voters is left. The
-    /// lost voters must never return.
+    /// nodes that are down are removed from the cluster, and must never return.
     #[arg(long)]
     reset_voters: bool,
     /// With synchronous replication, allow a node outside the sync set. This can lose acknowledged
@@ -271,8 +271,14 @@ pub(crate) fn failover() -> ExitCode {
         unclean: options.unclean,
     };
     let node = &options.node.address;
-    let done = |_: &Plan| match force {
+    let loses_nodes = |step: &Step| matches!(step, Step::ResetVoters | Step::Forget(_));
+    let done = |plan: &Plan| match force {
         Force::None if !options.unclean => "The failover is complete".into(),
+        _ if plan.steps.iter().any(loses_nodes) => format!(
+            "The failover is complete. Never restart the lost nodes: wipe their data and \
+             nodes.conf, and replace any that are still members. For the remaining repairs, run: \
+             shoal doctor {node}"
+        ),
         _ => {
             format!("The failover is complete. For the remaining repairs, run: shoal doctor {node}")
         }

@@ -3,7 +3,7 @@
 use core::net::IpAddr;
 use std::collections::BTreeMap;
 
-use shoal_observer::SyncState;
+use shoal_observer::{SyncState, VoterMode};
 use shoal_slots::{Address, NodeId, Slot, SlotSet};
 
 use crate::error::{Error, refuse};
@@ -155,6 +155,11 @@ impl Node {
         sync.is_some_and(|it| it.state == SyncState::AwaitingPromotion)
     }
 
+    /// Returns `true` if the node reports voter mode, in which it ignores other claims to slots.
+    pub(crate) fn is_in_voter_mode(&self) -> bool {
+        self.status.voters.mode != VoterMode::Off
+    }
+
     /// Returns `true` if the node is listed like a primary that was failed over while it was down.
     pub(crate) fn may_be_replaced(&self) -> bool {
         self.state == State::Down && self.primary.is_none() && self.slots.is_empty()
@@ -187,7 +192,13 @@ impl Cluster {
         let voters = of_root
             .map(|it| it.status.voters.clone())
             .unwrap_or_default();
+        let running = nodes.iter().filter(|node| node.is_up());
+        let claimed = running.fold(SlotSet::new(), |all, node| all.union(&node.slots));
         for node in &mut nodes {
+            // The member that lists a dead primary may not have learned of its failover.
+            if node.state == State::Down {
+                node.slots.subtract(&claimed);
+            }
             node.is_voter = voters.is_voter(node.id.as_str());
             node.is_arbiter |= voters.is_arbiter(node.id.as_str());
         }
@@ -369,9 +380,14 @@ impl Cluster {
                 return Some(format!("Waiting for {address} to agree on the voters"));
             }
         }
-        for subject in self.up() {
+        // A node that has missed the reset disagrees with the others until it is reset too.
+        let is_partly_reset =
+            self.up().any(|it| it.status.has_reset_voters) && self.up().any(Node::is_in_voter_mode);
+        let can_agree =
+            |node: &&Node| !(resets_voters && is_partly_reset && node.is_in_voter_mode());
+        for subject in self.up().filter(can_agree) {
             let own = subject.status.view.get(&subject.id)?;
-            for observer in self.up() {
+            for observer in self.up().filter(can_agree) {
                 let (observer_at, subject_at) = (&observer.address, &subject.address);
                 let Some(seen) = observer.status.view.get(&subject.id) else {
                     return Some(format!(

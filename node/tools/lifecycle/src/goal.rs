@@ -95,7 +95,8 @@ pub enum Force {
     Election,
     /// The replica promotes itself. Voters still have to agree.
     Takeover,
-    /// Like [`Self::Takeover`], but first turns voter mode off if the voters have no majority.
+    /// Like [`Self::Takeover`], but first turns voter mode off if the voters have no majority. The
+    /// members that are down are then forgotten, unless their shard still has no primary.
     ResetVoters,
 }
 

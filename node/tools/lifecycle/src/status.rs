@@ -86,6 +86,8 @@ pub(crate) struct Status {
     /// Whether the node is known to stay in its shard when the shard loses its last slot.
     pub(crate) stays_in_shard: bool,
     pub(crate) voters: Voters,
+    /// Whether the node has left voter mode with `CLUSTER RESETVOTERS`.
+    pub(crate) has_reset_voters: bool,
 }
 
 impl Status {
@@ -145,6 +147,7 @@ impl Status {
             has_zero_priority: info.get("slave_priority") == Some("0"),
             is_cluster_ok: cluster.get("cluster_state") == Some("ok"),
             current_epoch: cluster.number("cluster_current_epoch").unwrap_or(0),
+            has_reset_voters: cluster.get("cluster_voters_reset") == Some("1"),
             migrations: migrations.map(running),
             stays_in_shard: option.is_some_and(|(_, value)| value.as_bytes() == Some(b"no")),
             voters: next().map(|it| Voters::parse(&it)).unwrap_or_default(),

@@ -175,7 +175,7 @@ impl Step {
             Self::RemoveVoter(name) if name.id == id => node.is_voter = false,
             Self::ResetVoters => {
                 (status.voters, status.sync) = (Voters::default(), None);
-                node.is_voter = false;
+                (status.has_reset_voters, node.is_voter) = (true, false);
             }
             Self::PinToShard(name) if name.id == id => status.stays_in_shard = true,
             Self::Reset(name) if name.id == id => {

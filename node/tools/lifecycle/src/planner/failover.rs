@@ -1,8 +1,9 @@
 //! Promotes replicas on request, with as much force as the operator has allowed.
 
-use shoal_observer::{CopyStatus, VoterHealth, VoterMode};
+use shoal_observer::{CopyStatus, VoterHealth};
 use shoal_slots::NodeId;
 
+use super::lost::{LostNodes, has_reset_voters};
 use super::{Next, await_up, check_stores_data, first, has_slots, member, promote, sync};
 use crate::cluster::{Cluster, Node, State};
 use crate::error::{Error, refuse};
@@ -15,6 +16,7 @@ pub(crate) struct Failover {
     promotions: Vec<Promotion>,
     force: Force,
     unclean: bool,
+    lost: LostNodes,
     /// The remarks on the choice, for the plan.
     pub(super) warnings: Vec<String>,
 }
@@ -58,9 +60,15 @@ impl Failover {
             promotions: Vec::new(),
             force: force.max(if unclean { Force::Election } else { force }),
             unclean,
+            lost: LostNodes::new(cluster, force),
             warnings: Vec::new(),
         };
         match shards {
+            // An earlier run has replaced and removed the primary.
+            Shards::From(primary)
+                if force == Force::ResetVoters
+                    && has_reset_voters(cluster)
+                    && cluster.find(primary)?.is_none() => {}
             Shards::To(replica) => failover.add_replica(cluster, cluster.member(replica)?)?,
             Shards::From(primary) => failover.add_shard(cluster, cluster.member(primary)?)?,
             Shards::Stopped => {
@@ -70,13 +78,15 @@ impl Failover {
                         None => failover.warnings.push(no_candidate(primary)),
                     }
                 }
-                let resets_voters = force == Force::ResetVoters && voters_lack_majority(cluster);
+                let resets_voters = force == Force::ResetVoters
+                    && (voters_lack_majority(cluster) || failover.lost.next(cluster) != Next::Done);
                 if failover.promotions.is_empty() && !failover.warnings.is_empty() && !resets_voters
                 {
                     refuse!("{}", failover.warnings.join("\n"));
                 }
             }
         }
+        failover.warnings.extend(failover.lost.warning(cluster));
         Ok(failover)
     }
 
@@ -150,7 +160,8 @@ impl Failover {
                 ),
             }
         }
-        Ok(pending.into_iter().next().unwrap_or(Next::Done))
+        let next = pending.into_iter().next();
+        Ok(next.unwrap_or_else(|| self.lost.next(cluster)))
     }
 
     fn promote(&self, cluster: &Cluster, node: &Node) -> Result<Next, Error> {
@@ -253,7 +264,7 @@ fn check_compared(cluster: &Cluster, chosen: &Node) -> Result<(), Error> {
     Ok(())
 }
 
-fn names<'a>(nodes: impl IntoIterator<Item = &'a Node>) -> String {
+pub(super) fn names<'a>(nodes: impl IntoIterator<Item = &'a Node>) -> String {
     Vec::from_iter(nodes.into_iter().map(|node| node.name().to_string())).join(", ")
 }
 
@@ -284,8 +295,8 @@ fn no_candidate(primary: &Node) -> String {
 
 /// Returns `true` if a running node is in voter mode, but too few of its voters can vote. A voter
 /// that an interrupted operation has reset cannot.
-fn voters_lack_majority(cluster: &Cluster) -> bool {
-    let is_bound = |node: &&Node| node.status.voters.mode != VoterMode::Off;
+pub(super) fn voters_lack_majority(cluster: &Cluster) -> bool {
+    let is_bound = |node: &&Node| node.is_in_voter_mode();
     cluster.up().find(is_bound).is_some_and(|node| {
         let voters = &node.status.voters.voters;
         let can_vote = |id: &str| cluster.up().filter(is_bound).any(|it| it.id.as_str() == id);

@@ -3,6 +3,7 @@
 mod balance;
 mod failover;
 mod join;
+mod lost;
 mod remove;
 mod remove_replica;
 mod replace;

@@ -14,20 +14,10 @@ pub(super) fn of(cluster: &Cluster, step: &Step) -> Vec<String> {
         Step::Elect(node) | Step::TakeOver(node) | Step::PromoteUnclean(node) => {
             forced_failover(cluster, step, node)
         }
-        Step::ResetVoters => {
-            let lost = cluster.members().filter(|node| !node.is_up());
-            let lost = Vec::from_iter(lost.map(|node| node.name().to_string())).join(", ");
-            let mut warnings = vec![
-                "Voter mode and synchronous replication will be off until you turn them on again"
-                    .to_owned(),
-            ];
-            warnings.extend((!lost.is_empty()).then(|| {
-                format!(
-                    "These nodes must never return, or two groups can serve the same slots: {lost}"
-                )
-            }));
-            Some(warnings)
-        }
+        Step::ResetVoters => Some(vec![
+            "Voter mode and synchronous replication will be off until you turn them on again"
+                .into(),
+        ]),
         Step::Replicate { replica, primary } => {
             shared_domain(cluster, replica, primary).map(|warning| vec![warning])
         }

@@ -6,7 +6,7 @@ use shoal_lifecycle::{Force, Goal, Shards};
 use shoal_sim::{HostId, Loss};
 
 use crate::harness::*;
-use crate::interruptions::kill_after_each_change;
+use crate::interruptions::{kill_after_each_change, restart_after_each_change};
 use crate::writer::Writer;
 
 fn goal(shards: Shards, force: Force) -> Goal {
@@ -161,8 +161,42 @@ fn lost_majority_of_the_voters_needs_their_reset_which_survives_kills() {
         "{warnings}"
     );
     let goal = goal(Shards::Stopped, Force::ResetVoters);
-    let changes = kill_after_each_change(prepare, &goal, "A:5461+D B:0 C:0 E:5461 F:5462");
+    let changes = kill_after_each_change(prepare, &goal, "A:5461+D E:5461 F:5462");
     assert!(changes > 4, "each of four nodes is reset");
+}
+
+#[test]
+fn reset_of_the_voters_completes_after_a_survivor_restarts_at_any_step() {
+    let prepare = |_| {
+        let mut harness = Harness::with_sync(0);
+        lose_majority(&mut harness);
+        harness
+    };
+    let goal = goal(Shards::Stopped, Force::ResetVoters);
+    restart_after_each_change(prepare, &goal, D, "A:5461+D E:5461 F:5462");
+}
+
+#[test]
+fn lost_voters_that_return_after_their_reset_take_no_slots() {
+    let mut harness = Harness::with_conf(1, "appendonly yes\nappendfsync always\n");
+    harness.add_voters([A, B, C]);
+    harness.enable_sync(0);
+    lose_majority(&mut harness);
+    for primary in [B, C] {
+        harness.reach(&from(primary, Force::ResetVoters));
+    }
+    assert_eq!(harness.reach(&from(B, Force::ResetVoters)).kinds(), "");
+    // Members refuse a forgotten ID for one minute in any case.
+    harness.world.run_for(Duration::from_secs(65)).unwrap();
+    for host in [B, C] {
+        harness.world.restart(host).unwrap();
+    }
+    harness.world.run_for(Duration::from_secs(30)).unwrap();
+    assert_eq!(harness.layout(), "A:5461+D E:5461 F:5462");
+    for host in [B, C] {
+        harness.kill(host);
+    }
+    harness.assert_layout("A:5461+D E:5461 F:5462");
 }
 
 #[test]

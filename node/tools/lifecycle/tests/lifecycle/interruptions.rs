@@ -3,6 +3,7 @@
 use core::time::Duration;
 
 use shoal_lifecycle::{Goal, Measure, Slot};
+use shoal_sim::{HostId, Loss};
 
 use crate::harness::*;
 use crate::writer::key;
@@ -21,6 +22,35 @@ pub fn kill_after_each_change(start: impl Fn(u64) -> Harness, goal: &Goal, layou
                 return trace.mutations;
             }
             harness.advance(Duration::from_millis(delay_ms));
+            let again = harness.reach(goal);
+            assert_eq!(harness.layout(), layout, "{trace:#?}\n{again:#?}");
+            harness.assert_layout(layout);
+        }
+    }
+}
+
+/// Crashes `host` after each request that changes the cluster, while the operation is killed too or
+/// continues. Then restarts `host`, and runs the operation again.
+pub fn restart_after_each_change(
+    start: impl Fn(u64) -> Harness,
+    goal: &Goal,
+    host: HostId,
+    layout: &str,
+) {
+    for last in 1.. {
+        for continues in [false, true] {
+            let mut harness = start(last as u64);
+            let trace = harness.run(goal, |harness, mutations| {
+                if mutations == last {
+                    harness.world.crash(host, Loss::Nothing);
+                }
+                continues || mutations < last
+            });
+            if trace.mutations < last {
+                return;
+            }
+            harness.world.restart(host).unwrap();
+            harness.advance(Duration::from_secs(1));
             let again = harness.reach(goal);
             assert_eq!(harness.layout(), layout, "{trace:#?}\n{again:#?}");
             harness.assert_layout(layout);
