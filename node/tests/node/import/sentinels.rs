@@ -121,7 +121,9 @@ fn cut_over_during_a_failover_takes_the_data_of_the_successor_of_a_running_prima
         leader.text(&["SENTINEL", "FAILOVER", "mymaster"]) == "OK"
     });
     wait_long("the promotion", || {
-        source.replica.client().info("role") == "master"
+        // The promotion closes all client connections.
+        let info = source.replica.client().try_text(&["INFO"]);
+        info.is_some_and(|info| info.contains("role:master"))
     });
     old.ok(&["SET", "discarded", "1"]);
     source.replica.client().ok(&["SET", "kept", "1"]);
