@@ -3,6 +3,7 @@
 mod connecting;
 mod follow;
 pub(crate) mod follower;
+mod interruptions;
 mod partial_info;
 mod safety;
 mod sentinels;

@@ -219,3 +219,31 @@ fn import_that_a_sentinel_registers_prints_the_reset_command() {
     );
     assert_contains!(follower.cut_over(), &command);
 }
+
+#[test]
+fn cut_over_waits_for_a_new_confirmation_and_the_reset_commands_cover_all_sentinels() {
+    let Some(valkey) = valkey() else { return };
+    let (mut source, target) = (Deployment::start(valkey), Cluster::start());
+    for sentinel in &source.sentinels {
+        (sentinel.client()).ok(&["ACL", "SETUSER", "watcher", "on", ">secret", "+@all"]);
+    }
+    let options = "--json --sentinel-user watcher --sentinel-pass secret";
+    let options = Vec::from_iter(options.split(' '));
+    let mut follower = Follower::start(source.sentinels[0].port, target.0[0].port, &options);
+    follower.wait_until_ready();
+    wait_long("the Sentinel to list the import", || {
+        (source.sentinels[0].client().text(&MASTER)).contains("num-slaves 2")
+    });
+    source.sentinels[1].signal("STOP");
+    source.sentinels[2].kill();
+    follower.press_enter();
+    follower.wait_for("Cannot confirm the primary");
+    assert!(!follower.output().contains("Clients may switch"));
+    source.sentinels[1].signal("CONT");
+    let output = follower.expect_exit(0);
+    assert!(!output.contains("waiting for the writes") && !output.contains("secret"));
+    for port in [source.sentinels[0].port, source.sentinels[2].port] {
+        let command = format!("-p {port} --user watcher --pass PASSWORD SENTINEL RESET");
+        assert_contains!(output, &command);
+    }
+}

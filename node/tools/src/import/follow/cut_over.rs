@@ -9,13 +9,29 @@ use shoal_slots::Instant;
 
 use super::replay::{Replay, Scope};
 
+/// The interval between probes of a silent source while a cut-over is requested.
+const PROBE_INTERVAL: Duration = Duration::from_millis(25);
+/// The time to answer a probe beyond which the source is taken to have stalled.
+const STALL_THRESHOLD: Duration = Duration::from_millis(100);
+/// The time that clients get to reconnect and retry after an interruption.
+const RECOVERY_PERIOD: Duration = Duration::from_secs(2);
+
 /// Detects that clients have stopped writing to the source.
+///
+/// A silent stream is not sufficient, because the source may postpone or refuse writes. The quiet
+/// period therefore ends with a *probe*, which queries all primaries for such an interruption.
 #[derive(Debug)]
 pub(super) struct WriteWatch {
     /// The time without client writes after which a cut-over is attempted.
     quiet_period: Duration,
     writes: u64,
-    last_write: Instant,
+    /// The start of the quiet period, which is in the future after an interruption.
+    quiet_from: Instant,
+    /// The start of the last probe.
+    probed: Option<Instant>,
+    probe_at: Instant,
+    /// The last interruption, until a client writes again.
+    interruption: Option<String>,
 }
 
 impl WriteWatch {
@@ -23,17 +39,54 @@ impl WriteWatch {
         Self {
             quiet_period,
             writes: 0,
-            last_write: now,
+            quiet_from: now,
+            probed: None,
+            probe_at: now,
+            interruption: None,
         }
     }
 
-    /// Records the total number of client writes so far. Returns whether the number has been
-    /// unchanged for the quiet period.
-    pub(super) fn is_quiet(&mut self, now: Instant, writes: u64) -> bool {
-        if writes != self.writes {
-            (self.writes, self.last_write) = (writes, now);
+    /// Returns `false` for a quiet period of zero, which permits a cut-over during writes.
+    pub(super) const fn waits_for_writers(&self) -> bool {
+        !self.quiet_period.is_zero()
+    }
+
+    /// Records the total number of client writes so far.
+    pub(super) fn handle_writes(&mut self, now: Instant, writes: u64) {
+        if writes != self.writes && self.waits_for_writers() {
+            (self.writes, self.quiet_from) = (writes, self.quiet_from.max(now));
+            self.probe_at = now + PROBE_INTERVAL.min(self.quiet_period);
+            self.interruption.take_if(|_| now >= self.quiet_from);
         }
-        now >= self.last_write + self.quiet_period
+    }
+
+    /// Restarts the quiet period, because clients may have been unable to write.
+    pub(super) fn handle_interruption(&mut self, now: Instant, reason: String) {
+        (self.quiet_from, self.interruption) = (now + RECOVERY_PERIOD, Some(reason));
+    }
+
+    /// Records a probe from `began` to `now`, in which the slowest primary took `latency` to reply.
+    pub(super) fn handle_probe(&mut self, began: Instant, now: Instant, latency: Duration) {
+        self.quiet_from += latency.saturating_sub(STALL_THRESHOLD);
+        (self.probed, self.probe_at) = (Some(began), now + PROBE_INTERVAL);
+    }
+
+    pub(super) fn is_probe_due(&self, now: Instant) -> bool {
+        now >= self.probe_at && !self.is_quiet()
+    }
+
+    /// Returns whether the source had been quiet for the whole period at the last probe.
+    pub(super) fn is_quiet(&self) -> bool {
+        self.probed >= Some(self.quiet_from + self.quiet_period)
+    }
+
+    /// Describes the event that a requested cut-over is waiting for.
+    pub(super) fn describe(&self) -> String {
+        match &self.interruption {
+            _ if self.is_quiet() => "completing the cut-over".into(),
+            Some(reason) => format!("waiting for the source to recover. {reason}"),
+            None => "waiting for the writes to stop".into(),
+        }
     }
 }
 
@@ -127,13 +180,35 @@ mod tests {
         )))
     }
 
+    fn at(millis: u64) -> Instant {
+        Instant::ORIGIN + Duration::from_millis(millis)
+    }
+
+    /// Records a probe that is answered at once, and returns whether the source is quiet.
+    fn probe(watch: &mut WriteWatch, millis: u64) -> bool {
+        watch.handle_probe(at(millis), at(millis), Duration::ZERO);
+        watch.is_quiet()
+    }
+
     #[test]
     fn each_client_write_restarts_the_quiet_period() {
-        let at = |millis| Instant::ORIGIN + Duration::from_millis(millis);
-        let mut watch = WriteWatch::new(at(0), Duration::from_millis(200));
-        assert!(!watch.is_quiet(at(199), 0) && watch.is_quiet(at(200), 0));
-        assert!(!watch.is_quiet(at(900), 1) && !watch.is_quiet(at(1099), 1));
-        assert!(watch.is_quiet(at(1100), 1));
+        let watch = &mut WriteWatch::new(at(0), Duration::from_millis(200));
+        assert!(!probe(watch, 199) && probe(watch, 200));
+        watch.handle_writes(at(900), 1);
+        assert!(!watch.is_quiet() && !probe(watch, 1099));
+        watch.handle_writes(at(1099), 1);
+        assert!(probe(watch, 1100));
+    }
+
+    #[test]
+    fn quiet_period_excludes_interruptions_their_recovery_and_stalls() {
+        let watch = &mut WriteWatch::new(at(0), Duration::from_millis(200));
+        watch.handle_probe(at(50), at(1550), Duration::from_millis(1500));
+        assert!(!watch.is_quiet() && !probe(watch, 1599) && probe(watch, 1600));
+        watch.handle_interruption(at(5000), "Paused".into());
+        watch.handle_writes(at(5100), 1);
+        assert!(!probe(watch, 7199) && watch.describe().ends_with("Paused"));
+        assert!(probe(watch, 7200) && !watch.describe().contains("waiting"));
     }
 
     #[test]

@@ -4,7 +4,7 @@
 //! expire before a delayed `PERSIST` or `INCR` reaches it. A Shoal primary grants a lease, which
 //! ends with this process. On other primaries, the option `import-mode` is set.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use shoal_client::{Destination, Request};
@@ -33,8 +33,13 @@ pub(super) struct ImportMode {
 }
 
 impl ImportMode {
-    /// Turns import mode on for all primaries. `name` identifies this import.
-    pub(super) async fn start(target: &mut Target, name: &str) -> Result<Self, Stop> {
+    /// Turns import mode on for all primaries, and adds them to `enabled`. `name` identifies this
+    /// import.
+    pub(super) async fn start(
+        target: &mut Target,
+        name: &str,
+        enabled: &mut EnabledNodes,
+    ) -> Result<Self, Stop> {
         let mut mode = Self {
             name: name.into(),
             leased: BTreeSet::new(),
@@ -43,10 +48,14 @@ impl ImportMode {
         };
         let acquire = lease("ACQUIRE", name, LEASE_MILLIS).map(str::as_bytes);
         for (primary, reply) in target.query_primaries(&acquire).await.map_err(lost)? {
+            let has_option = enabled.0.entry(primary.clone()).or_default();
             match check(&reply, "CLIENT IMPORT-LEASE") {
                 Ok(()) => mode.leased.insert(primary),
                 // The server lacks the command, or the user lacks the permission.
-                Err(Stop::Fail(_)) => mode.configured.insert(primary),
+                Err(Stop::Fail(_)) => {
+                    *has_option = true;
+                    mode.configured.insert(primary)
+                }
                 Err(temporary) => return Err(temporary),
             };
         }
@@ -78,19 +87,43 @@ impl ImportMode {
     }
 
     /// Turns import mode off, including an option that an earlier import has left on.
-    pub(super) async fn end(&self, target: &mut Target) -> Result<(), Stop> {
+    pub(super) async fn end(
+        &self,
+        target: &mut Target,
+        enabled: &mut EnabledNodes,
+    ) -> Result<(), Stop> {
         let release = lease("RENEW", &self.name, "0");
         send(target, &self.leased, &release).await?;
-        send(target, self.leased.union(&self.configured), OPTION_OFF).await
+        send(target, self.leased.union(&self.configured), OPTION_OFF).await?;
+        (enabled.0)
+            .retain(|node, _| !self.leased.contains(node) && !self.configured.contains(node));
+        Ok(())
     }
 }
 
-/// Turns import mode off on one node, after the import `name` has failed.
-pub(super) async fn end_on_node(
-    access: &Access,
-    node: &Address,
-    name: &str,
-) -> Result<(), Failure> {
+/// The nodes on which import mode must still be turned off, each with whether the option was set.
+#[derive(Default)]
+pub(super) struct EnabledNodes(BTreeMap<NodeAddress, bool>);
+
+impl EnabledNodes {
+    /// Turns import mode off for the import `name`. Returns a warning for each node on which the
+    /// option may still be on. A lease needs none, because it ends by itself.
+    pub(super) async fn end(&self, access: &Access, name: &str) -> Vec<String> {
+        let mut warnings = Vec::new();
+        for (node, has_option) in &self.0 {
+            let node = Address::from(node);
+            if let (Err(failure), true) = (end_on_node(access, &node, name).await, has_option) {
+                warnings.push(format!(
+                    "Cannot turn import-mode off on {node}: {failure}. If that node still runs, \
+                     send it CONFIG SET import-mode no"
+                ));
+            }
+        }
+        warnings
+    }
+}
+
+async fn end_on_node(access: &Access, node: &Address, name: &str) -> Result<(), Failure> {
     let mut client = Client::connect(access, node).await?;
     // A lease that this command does not end, ends with its connection.
     let _ = client.query(&lease("RENEW", name, "0")).await;

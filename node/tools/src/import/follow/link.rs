@@ -13,6 +13,7 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::RETRY_TIMEOUT;
+use super::command::is_client_write;
 use crate::import::check::psync_error;
 use crate::remote::{Access, Address, Client};
 
@@ -75,6 +76,18 @@ impl Link {
     /// Makes `event` the next result of [`Self::pop`].
     pub(super) fn put_back(&mut self, event: Event) {
         self.events.push_front(event);
+    }
+
+    /// Returns whether a client's write is among the waiting events.
+    pub(super) fn has_client_write(&mut self) -> bool {
+        let reads = std::iter::from_fn(|| self.receiver.try_recv().ok());
+        self.events.extend(reads.take(READS_MAX).flatten());
+        self.events.iter().any(|event| match event {
+            Event::Change(Change::Transaction { commands, .. }) => {
+                commands.iter().any(|it| is_client_write(&it.args))
+            }
+            _ => false,
+        })
     }
 
     /// Returns whether there is an event. If not, wakes the caller when there is.

@@ -11,7 +11,7 @@ use tokio::time::Instant;
 use super::batch::{Batch, Defect};
 use super::command::Key;
 use super::cut_over::lagging_replica;
-use super::import_mode::{IMPORT_SOURCE, ImportMode};
+use super::import_mode::{EnabledNodes, IMPORT_SOURCE, ImportMode};
 use super::{Stop, topology};
 use crate::import::functions;
 use crate::import::scan::parse_scan_reply;
@@ -36,24 +36,19 @@ pub(super) struct Mirror {
 
 impl Mirror {
     /// Claims the cluster with the client name `name`, turns `import-mode` on, and deletes all keys
-    /// and functions. Adds the nodes that may have `import-mode` on to `configured`.
+    /// and functions. Adds the nodes that may have `import-mode` on to `enabled`.
     pub(super) async fn open(
         access: &Access,
         seed: Address,
         name: &str,
-        configured: &mut Vec<Address>,
+        enabled: &mut EnabledNodes,
     ) -> Result<Self, Stop> {
         let target = Target::open(access.with_setup(IMPORT_SOURCE), seed).await;
         let mut target = target.map_err(Stop::Restart)?;
         let map = target.map().clone();
         Self::claim(&mut target, name).await?;
-        for primary in map.primaries().map(Address::from) {
-            if !configured.contains(&primary) {
-                configured.push(primary);
-            }
-        }
         let mut mirror = Self {
-            import_mode: ImportMode::start(&mut target, name).await?,
+            import_mode: ImportMode::start(&mut target, name, enabled).await?,
             target,
             map,
             replids: Vec::new(),
@@ -208,11 +203,9 @@ impl Mirror {
             .is_some_and(|ms| ms == -1 || ms > EXPIRY_TOLERANCE_MS))
     }
 
-    /// Turns `import-mode` off, and removes the primaries from `configured`.
-    pub(super) async fn release(&mut self, configured: &mut Vec<Address>) -> Result<(), Stop> {
-        self.import_mode.end(&mut self.target).await?;
-        configured.retain(|node| !self.map.primaries().any(|it| Address::from(it) == *node));
-        Ok(())
+    /// Turns `import-mode` off, and removes the primaries from `enabled`.
+    pub(super) async fn release(&mut self, enabled: &mut EnabledNodes) -> Result<(), Stop> {
+        self.import_mode.end(&mut self.target, enabled).await
     }
 
     async fn select(&mut self, db: u32) -> Result<(), Stop> {

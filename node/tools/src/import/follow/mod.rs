@@ -1,12 +1,15 @@
 //! `shoal import --follow`: replicates a server or a cluster into a cluster until the cut-over.
 //!
 //! The *cut-over* is the moment at which clients switch from the source to the target. `command`,
-//! `replay`, `batch` and `cut_over` make the decisions without I/O, and `session` drives them.
+//! `replay`, `batch`, `cut_over`, `interruption` and `history` make the decisions without I/O, and
+//! `session` drives them.
 
 mod batch;
 mod command;
 mod cut_over;
+mod history;
 mod import_mode;
+mod interruption;
 mod link;
 mod mirror;
 mod replay;
@@ -24,6 +27,7 @@ use std::time::Duration;
 
 use shoal_platform::clock::unix_micros;
 use shoal_resp::Frame;
+use shoal_slots::Slot;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::time::Instant;
 
@@ -37,6 +41,8 @@ use super::{Options, check};
 use crate::console::{Console, PlanStep};
 use crate::remote::{Access, Address, Client, may_retry};
 use crate::terminal;
+use history::History;
+use import_mode::EnabledNodes;
 use mirror::Mirror;
 use replay::{ReplayError, Scope};
 use session::Session;
@@ -115,7 +121,8 @@ pub(super) async fn run(
         sentinels,
         target: target.access().clone(),
         target_nodes: vec![options.target.address.clone()],
-        configured: Vec::new(),
+        enabled: EnabledNodes::default(),
+        histories: Vec::new(),
         restarts: 0,
     };
     drop(target);
@@ -125,14 +132,8 @@ pub(super) async fn run(
         () = stopped => Err(stop_message(has_switched.get())),
         () = hangup() => Err(stop_message(has_switched.get())),
     };
-    for node in &follower.configured {
-        if let Err(failure) = import_mode::end_on_node(&follower.target, node, &follower.name).await
-        {
-            console.warn(&format!(
-                "Cannot turn import-mode off on {node}: {failure}. If that node still runs, send \
-                 it CONFIG SET import-mode no"
-            ));
-        }
+    for warning in follower.enabled.end(&follower.target, &follower.name).await {
+        console.warn(&warning);
     }
     if let Some(sentinels) = &follower.sentinels
         && let Some(advice) = sentinels.reset_advice().await
@@ -205,8 +206,9 @@ struct Follower<'a> {
     target: Access,
     /// The known nodes of the target, starting with the one to connect to. Never empty.
     target_nodes: Vec<Address>,
-    /// The nodes of the target on which `import-mode` must still be turned off.
-    configured: Vec<Address>,
+    enabled: EnabledNodes,
+    /// A slot and the history of each shard that the previous session has copied.
+    histories: Vec<(Slot, History)>,
     restarts: u32,
 }
 
@@ -246,8 +248,16 @@ impl Follower<'_> {
 
     async fn try_connect(&mut self) -> Result<(Servers, Mirror), Stop> {
         let source = self.survey().await.map_err(Stop::Restart)?;
+        for &(slot, history) in &self.histories {
+            let primary = source.slots().primary(slot).map(Address::from);
+            let mut nodes = source.nodes().iter();
+            if let Some((node, info)) = nodes.find(|it| primary.as_ref().is_none_or(|p| *p == it.0))
+            {
+                history.check(node, info, self.scope)?;
+            }
+        }
         let seed = self.target_nodes[0].clone();
-        let mirror = Mirror::open(&self.target, seed, &self.name, &mut self.configured).await?;
+        let mirror = Mirror::open(&self.target, seed, &self.name, &mut self.enabled).await?;
         self.record.remove();
         self.target_nodes = mirror.members();
         Ok((source, mirror))
@@ -264,11 +274,14 @@ impl Follower<'_> {
 }
 
 /// The request for the cut-over: `--auto-cut-over`, a line on standard input, or SIGUSR1.
-struct Trigger(Arc<AtomicBool>);
+struct Trigger {
+    has_auto_option: bool,
+    is_requested: Arc<AtomicBool>,
+}
 
 impl Trigger {
-    fn listen(is_set: bool, mut signal: Signal) -> Self {
-        let flag = Arc::new(AtomicBool::new(is_set));
+    fn listen(has_auto_option: bool, mut signal: Signal) -> Self {
+        let flag = Arc::new(AtomicBool::new(false));
         let (mut lines, shared) = (terminal::lines(), flag.clone());
         tokio::spawn(async move {
             tokio::select! {
@@ -277,10 +290,18 @@ impl Trigger {
             }
             shared.store(true, Ordering::Relaxed);
         });
-        Self(flag)
+        Self {
+            has_auto_option,
+            is_requested: flag,
+        }
     }
 
     fn is_set(&self) -> bool {
-        self.0.load(Ordering::Relaxed)
+        self.has_auto_option || self.is_requested.load(Ordering::Relaxed)
+    }
+
+    /// Returns whether only `--auto-cut-over` has requested the cut-over.
+    fn is_automatic(&self) -> bool {
+        self.has_auto_option && !self.is_requested.load(Ordering::Relaxed)
     }
 }

@@ -69,6 +69,17 @@ impl Sampler {
         Ok(info)
     }
 
+    /// Returns the reply to `CLUSTER INFO`, which is empty if the source denies the command.
+    pub(super) async fn cluster_info(&mut self) -> Result<Info, Failure> {
+        let (mut client, db) = self.take_connection().await?;
+        let info = match client.info(&["CLUSTER", "INFO"]).await {
+            Err(Failure::Refused(_)) => Info::default(),
+            info => info?,
+        };
+        self.connection = Some((client, db));
+        Ok(info)
+    }
+
     /// Returns the source's list of the keys of a command.
     pub(super) async fn keys_of(&mut self, args: &[Bytes]) -> Result<Vec<Bytes>, Failure> {
         let request = [&["COMMAND".into(), "GETKEYS".into()], args].concat();

@@ -13,6 +13,7 @@ use tokio::time::{Instant, timeout};
 use super::batch::Batch;
 use super::command::{Key, is_client_write};
 use super::cut_over::{Checkpoint, WriteWatch, compare_counts};
+use super::history::count_keys;
 use super::link::Event;
 use super::mirror::Mirror;
 use super::replay::{Action, Content};
@@ -21,6 +22,7 @@ use super::shard::Shard;
 use super::status::Status;
 use super::{Follower, Stop, topology};
 use crate::import::report::CopyErrors;
+use crate::import::sentinels::Sentinels;
 use crate::import::servers::Servers;
 use crate::remote::Address;
 use crate::terminal::plural;
@@ -80,6 +82,14 @@ impl<'a, 'b> Session<'a, 'b> {
 
     /// Follows the source until the cut-over. Returns the closing message.
     pub(super) async fn run(mut self) -> Result<String, Stop> {
+        let result = self.follow().await;
+        let histories = self.shards.iter();
+        let histories = histories.filter_map(|it| Some((it.replay.slots().first()?, it.history?)));
+        self.follower.histories = histories.collect();
+        result
+    }
+
+    async fn follow(&mut self) -> Result<String, Stop> {
         let (mut poll_at, mut was_ready) = (Instant::now(), false);
         loop {
             let mut is_busy = false;
@@ -92,6 +102,7 @@ impl<'a, 'b> Session<'a, 'b> {
                 is_busy |= shard.sample(self.follower.scope, &mut self.batch).await?;
                 self.apply().await?;
             }
+            self.count_writes();
             if Instant::now() >= poll_at {
                 self.poll().await?;
                 poll_at = Instant::now() + POLL_INTERVAL;
@@ -106,7 +117,11 @@ impl<'a, 'b> Session<'a, 'b> {
                 status.print_ready(self.follower, self.errors());
             }
             was_ready = is_ready;
-            if self.may_cut_over() && is_ready && self.follower.trigger.is_set() {
+            let is_requested = is_ready && self.follower.trigger.is_set();
+            if is_requested && self.writes.is_probe_due(self.clock.instant()) {
+                self.probe().await?;
+            }
+            if is_requested && self.may_cut_over() {
                 if let Some(keys) = self.reach_zero_lag().await? {
                     return self.finish(keys).await;
                 }
@@ -151,9 +166,9 @@ impl<'a, 'b> Session<'a, 'b> {
                 Event::Change(change) => self.handle_change(index, change)?,
                 Event::Offset(offset) => shard.replay.advance(offset, &mut self.batch),
                 Event::Disconnected(why) => {
-                    self.follower
-                        .console
-                        .warn(&format!("Reconnecting to the source {why}"));
+                    let text = format!("Reconnecting to the source {why}");
+                    self.follower.console.warn(&text);
+                    self.writes.handle_interruption(self.clock.instant(), text);
                 }
                 Event::Failed(message) => return Err(message.into()),
             }
@@ -163,9 +178,7 @@ impl<'a, 'b> Session<'a, 'b> {
     }
 
     fn handle_change(&mut self, index: usize, change: Change) -> Result<(), Stop> {
-        let Shard {
-            replay, sampler, ..
-        } = &mut self.shards[index];
+        let shard = &mut self.shards[index];
         let (db, name, content) = match change {
             Change::EncodedKey {
                 db,
@@ -179,18 +192,17 @@ impl<'a, 'b> Session<'a, 'b> {
                 return Ok(());
             }
             Change::SnapshotEnd { position } | Change::Resumed { position } => {
-                if replay.handle_stream_start(position) {
-                    sampler.restart_verification();
-                }
+                shard.handle_stream_start(position);
                 return Ok(());
             }
             other => return Err(format!("Unexpected change in the source: {other:?}").into()),
         };
-        Ok(replay.handle_snapshot_key(Key { db, name }, content, &mut self.batch)?)
+        Ok((shard.replay).handle_snapshot_key(Key { db, name }, content, &mut self.batch)?)
     }
 
     async fn begin_snapshot(&mut self, index: usize) -> Result<(), Stop> {
         self.apply().await?;
+        self.check_history(index).await?;
         let shard = &mut self.shards[index];
         shard.handle_full_resync();
         let address = shard.address();
@@ -210,13 +222,33 @@ impl<'a, 'b> Session<'a, 'b> {
         Ok(())
     }
 
+    /// Fails if a new snapshot would replace the copy of a shard that has lost its data.
+    async fn check_history(&mut self, index: usize) -> Result<(), Stop> {
+        let (shard, scope) = (&mut self.shards[index], self.follower.scope);
+        let Some(mut history) = shard.history else {
+            return Ok(());
+        };
+        if shard.replay.slots().is_full() {
+            history.keys = count_keys(self.mirror.counts().await?, scope);
+        }
+        // The first attempt can fail on a connection from before a restart.
+        let info = match shard.sampler.info().await {
+            Err(_) => shard.sampler.info().await,
+            info => info,
+        };
+        let address = shard.address();
+        let info =
+            info.map_err(|why| Stop::Restart(format!("Cannot query the source {address}: {why}")))?;
+        Ok(history.check(address, &info, scope)?)
+    }
+
     async fn perform(&mut self, index: usize, db: u32, action: Action) -> Result<(), Stop> {
         match action {
             Action::Flush(db) => {
                 self.apply().await?;
-                let replay = &mut self.shards[index].replay;
-                self.mirror.flush(db, replay.slots()).await?;
-                replay.handle_flushed(db);
+                let shard = &mut self.shards[index];
+                self.mirror.flush(db, shard.replay.slots()).await?;
+                shard.handle_flushed(db);
             }
             Action::FindKeys(args) => self.shards[index].invalidate_keys_of(db, &args).await?,
             Action::CopyFunctions => self.are_functions_stale = true,
@@ -263,12 +295,46 @@ impl<'a, 'b> Session<'a, 'b> {
         {
             self.set_primary(0, primary);
         }
-        let can_fail_over = self.is_cluster || self.follower.sentinels.is_some();
-        for shard in &mut self.shards {
-            shard.poll(can_fail_over).await?;
-        }
-        Status::of(&self.shards).print(self.follower, self.obstacle.take());
+        self.probe().await?;
+        let sentinels = self.follower.sentinels.as_ref();
+        let pending = sentinels.and_then(Sentinels::missing_majority);
+        let pending = pending.unwrap_or_else(|| self.writes.describe());
+        Status::of(&self.shards).print(self.follower, self.obstacle.take(), pending);
         Ok(())
+    }
+
+    /// Reads the offset of each primary of the source, and checks that it accepts writes.
+    async fn probe(&mut self) -> Result<(), Stop> {
+        let can_fail_over = self.is_cluster || self.follower.sentinels.is_some();
+        // An operator who requests the cut-over may have made the source refuse writes on purpose.
+        let counts_refusals = self.follower.trigger.is_automatic();
+        let (began, mut latency) = (self.clock.instant(), Duration::ZERO);
+        for shard in &mut self.shards {
+            let sent = Instant::now();
+            let report = shard.report(self.is_cluster).await;
+            let now = self.clock.instant();
+            let interruption = match report {
+                Ok((info, cluster)) => {
+                    latency = latency.max(sent.elapsed());
+                    shard.handle_info(&info, self.follower.scope, can_fail_over)?;
+                    (shard.interruptions).inspect(now, &info, &cluster, counts_refusals)
+                }
+                // The link ends the import if the source stays unreachable.
+                Err(failure) => Some(format!("is unavailable: {failure}")),
+            };
+            if let Some(interruption) = interruption {
+                let reason = format!("The source {} {interruption}", shard.address());
+                self.writes.handle_interruption(now, reason);
+            }
+        }
+        (self.writes).handle_probe(began, self.clock.instant(), latency);
+        Ok(())
+    }
+
+    /// Postpones the cut-over because of a state of the source in which clients may fail to write.
+    fn interrupt(&mut self, obstacle: String) {
+        (self.writes).handle_interruption(self.clock.instant(), obstacle.clone());
+        self.obstacle = Some(obstacle);
     }
 
     fn follow_failovers(&mut self, map: &SlotMap) -> Result<(), Stop> {
@@ -284,6 +350,7 @@ impl<'a, 'b> Session<'a, 'b> {
         if *old != primary {
             let text = format!("The source {old} has failed over to {primary}");
             self.follower.console.warn(&text);
+            self.writes.handle_interruption(self.clock.instant(), text);
             self.shards[index].set_primary(primary);
         }
     }
@@ -293,7 +360,7 @@ impl<'a, 'b> Session<'a, 'b> {
         let servers = match self.follower.survey().await {
             Ok(servers) => servers,
             Err(obstacle) => {
-                self.obstacle = Some(obstacle);
+                self.interrupt(obstacle);
                 return Ok(None);
             }
         };
@@ -328,9 +395,14 @@ impl<'a, 'b> Session<'a, 'b> {
         Ok(())
     }
 
-    fn may_cut_over(&mut self) -> bool {
+    fn count_writes(&mut self) {
         let writes = Status::of(&self.shards).counters.client_writes;
-        self.writes.is_quiet(self.clock.instant(), writes)
+        self.writes.handle_writes(self.clock.instant(), writes);
+    }
+
+    fn may_cut_over(&mut self) -> bool {
+        self.count_writes();
+        self.writes.is_quiet()
             && self.shards.iter().all(|shard| shard.replay.is_exact())
             && !self.are_functions_stale
             && self.obstacle.is_none()
@@ -347,7 +419,7 @@ impl<'a, 'b> Session<'a, 'b> {
             Checkpoint::of(info).filter(|checkpoint| checkpoint.belongs_to(&shard.replay))
         });
         let Some(checkpoints) = checkpoints.collect::<Option<Vec<_>>>() else {
-            self.obstacle = Some("A primary of the source is being replaced".into());
+            self.interrupt("A primary of the source is being replaced".into());
             return Ok(None);
         };
         let deadline = Instant::now() + DRAIN_TIMEOUT;
@@ -372,19 +444,25 @@ impl<'a, 'b> Session<'a, 'b> {
         }
         // A primary that was deposed meanwhile is quiet, because clients write to its successor.
         if let Err(obstacle) = self.confirm_primary().await {
-            self.obstacle = Some(obstacle);
+            self.interrupt(obstacle);
             return Ok(None);
         }
         let counts = self.mirror.counts().await?;
         self.mirror.check_unchanged().await?;
+        // The steps above can take seconds, in which a pause can begin or the writes can resume.
+        self.probe().await?;
+        let has_write = self.shards.iter_mut().any(|it| it.link.has_client_write());
+        if !self.may_cut_over() || has_write && self.writes.waits_for_writers() {
+            return Ok(None);
+        }
         let replays = self.shards.iter().map(|shard| &shard.replay);
         let shards = checkpoints.iter().zip(replays);
         Ok(Some(compare_counts(shards, &counts, self.follower.scope)?))
     }
 
     /// Releases the target to the clients, and checks that no more writes reach the source.
-    async fn finish(mut self, keys: u64) -> Result<String, Stop> {
-        self.mirror.release(&mut self.follower.configured).await?;
+    async fn finish(&mut self, keys: u64) -> Result<String, Stop> {
+        self.mirror.release(&mut self.follower.enabled).await?;
         self.follower.has_switched.set(true);
         if let Err(error) = self.follower.record.save() {
             let text = format!("Cannot record the cut-over in the state directory: {error}");

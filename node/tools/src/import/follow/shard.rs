@@ -3,12 +3,16 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use shoal_capture::Position;
+use shoal_observer::Info;
 use shoal_slots::SlotSet;
 use tokio::time::Instant;
 
 use super::batch::Batch;
 use super::command::Key;
 use super::cut_over::Checkpoint;
+use super::history::{History, count_keys};
+use super::interruption::InterruptionDetector;
 use super::link::Link;
 use super::replay::{Replay, Sample, Scope};
 use super::sampler::Sampler;
@@ -29,6 +33,9 @@ pub(super) struct Shard {
     pub(super) link: Link,
     pub(super) replay: Replay,
     pub(super) sampler: Sampler,
+    pub(super) interruptions: InterruptionDetector,
+    /// `None` while the target has no complete copy of the shard.
+    pub(super) history: Option<History>,
     /// The primary's replication offset at the last poll.
     source_offset: u64,
     /// The number of snapshots so far, and since the shard was last verified.
@@ -48,6 +55,8 @@ impl Shard {
             link: Link::start(access.clone(), primary.clone()),
             replay: Replay::new(slots, scope),
             sampler: Sampler::new(access.clone(), primary),
+            interruptions: InterruptionDetector::default(),
+            history: None,
             source_offset: 0,
             snapshots: 0,
             unverified_snapshots: 0,
@@ -65,6 +74,8 @@ impl Shard {
     pub(super) fn set_primary(&mut self, primary: Address) {
         self.link.set_primary(primary.clone());
         self.sampler.set_primary(primary);
+        self.interruptions = InterruptionDetector::default();
+        self.restart_verification();
     }
 
     /// Returns the lag in bytes at the last poll, or `None` if the snapshot is incomplete.
@@ -79,21 +90,62 @@ impl Shard {
 
     pub(super) fn handle_full_resync(&mut self) {
         self.replay.handle_full_resync();
-        self.sampler.restart_verification();
+        self.replay.counters.loaded = 0;
         self.snapshots += 1;
         self.unverified_snapshots += 1;
-        self.is_verified = false;
+        (self.is_verified, self.history) = (false, None);
+        self.restart_verification();
     }
 
-    /// Reads the primary's replication offset. Fails if the primary has become a replica, and no
-    /// cluster or Sentinel can name its successor.
-    pub(super) async fn poll(&mut self, can_fail_over: bool) -> Result<(), Stop> {
-        // The link reports a source that is unreachable.
-        let Ok(info) = self.sampler.info().await else {
-            return Ok(());
-        };
-        match Checkpoint::of(&info) {
-            Some(checkpoint) => self.source_offset = checkpoint.offset,
+    /// Starts the stream after a snapshot, or resumes it.
+    pub(super) fn handle_stream_start(&mut self, position: Position) {
+        let keys = (self.history).map_or(self.replay.counters.loaded, |it| it.keys);
+        let replid = position.replid;
+        self.history = Some(History { replid, keys });
+        if self.replay.handle_stream_start(position) {
+            self.restart_verification();
+        }
+    }
+
+    pub(super) fn handle_flushed(&mut self, db: Option<u32>) {
+        self.replay.handle_flushed(db);
+        // The next poll counts the keys of the other databases.
+        self.history = self.history.map(|it| History { keys: 0, ..it });
+    }
+
+    fn restart_verification(&mut self) {
+        self.sampler.restart_verification();
+        if !self.is_verified {
+            self.replay.counters.compared = 0;
+        }
+    }
+
+    /// Returns the primary's reply to `INFO`, and to `CLUSTER INFO` if `is_cluster` is set.
+    pub(super) async fn report(&mut self, is_cluster: bool) -> Result<(Info, Info), Failure> {
+        let info = self.sampler.info().await?;
+        match is_cluster {
+            true => Ok((info, self.sampler.cluster_info().await?)),
+            false => Ok((info, Info::default())),
+        }
+    }
+
+    /// Records the primary's offset and key count. Fails if the primary has become a replica, and
+    /// no cluster or Sentinel can name its successor.
+    pub(super) fn handle_info(
+        &mut self,
+        info: &Info,
+        scope: Scope,
+        can_fail_over: bool,
+    ) -> Result<(), Stop> {
+        match Checkpoint::of(info) {
+            Some(checkpoint) => {
+                self.source_offset = checkpoint.offset;
+                if let Some(history) = &mut self.history
+                    && checkpoint.belongs_to(&self.replay)
+                {
+                    history.keys = count_keys(info.databases(), scope);
+                }
+            }
             None if can_fail_over => {}
             None => return Err(replica_error(self.address()).into()),
         }

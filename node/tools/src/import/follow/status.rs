@@ -34,8 +34,9 @@ impl Status {
         }
     }
 
-    /// Shows the progress. `obstacle` is the reason why the source could not be queried.
-    pub(super) fn print(&self, follower: &Follower<'_>, obstacle: Option<String>) {
+    /// Shows the progress. `obstacle` is the reason why the source could not be queried, and
+    /// `pending` describes the event that a requested cut-over is waiting for.
+    pub(super) fn print(&self, follower: &Follower<'_>, obstacle: Option<String>, pending: String) {
         let Counters {
             loaded,
             commands,
@@ -48,9 +49,7 @@ impl Status {
                 "verifying",
                 format!("{} keys verified", HumanCount(compared)),
             ),
-            _ if follower.trigger.is_set() => {
-                ("cut-over", "waiting for the writes to stop".to_owned())
-            }
+            _ if follower.trigger.is_set() => ("cut-over", pending),
             _ => ("ready", "ready for the cut-over".to_owned()),
         };
         let detail = obstacle.unwrap_or(detail);

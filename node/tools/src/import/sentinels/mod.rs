@@ -26,10 +26,14 @@ const STRAGGLER_TIMEOUT: Duration = Duration::from_secs(1);
 #[derive(Clone)]
 pub(super) struct Sentinels {
     access: Access,
+    /// Whether `access` has a password from the user, and not a stand-in for none.
+    has_password: bool,
     /// The master name.
     pub(super) name: String,
     addresses: Vec<Address>,
     tally: Tally,
+    /// The number of Sentinels that replied to the last poll.
+    replies: usize,
     /// The error of a Sentinel that did not reply to the last poll.
     last_failure: Option<String>,
 }
@@ -43,17 +47,20 @@ impl Sentinels {
         access: &Access,
     ) -> Result<Option<Self>, String> {
         let (seed, mut failure) = (&source.address, None);
-        for endpoint in options.sentinel.endpoints(source, access.has_tls())? {
+        let endpoints = options.sentinel.endpoints(source, access.has_tls())?;
+        for (attempt, endpoint) in endpoints.into_iter().enumerate() {
             let access =
                 (options.source_login).prepare(&endpoint, &options.login, &options.target)?;
             let names = async { master_names(&mut Client::connect(&access, seed).await?).await };
             match names.await {
                 Ok(Some(names)) => {
                     let mut sentinels = Self {
+                        has_password: attempt == 0 && access.passwords().next().is_some(),
                         access,
                         name: choose_name(seed, options.sentinel.master_name.as_ref(), &names)?,
                         addresses: vec![seed.clone()],
                         tally: Tally::default(),
+                        replies: 0,
                         last_failure: None,
                     };
                     sentinels.poll(Duration::ZERO).await;
@@ -92,11 +99,19 @@ impl Sentinels {
     /// Returns the primary. Fails unless a majority reports it and no failover is in progress.
     pub(super) async fn confirmed_primary(&mut self) -> Result<Address, String> {
         let reports = self.poll(STRAGGLER_TIMEOUT).await;
-        self.tally.confirm(&reports).map_err(|why| {
-            let failure = self.last_failure.as_ref().map(|it| format!(" ({it})"));
-            let (name, failure) = (self.name.escape_debug(), failure.unwrap_or_default());
-            format!("Cannot confirm the primary of '{name}': {why}{failure}")
-        })
+        (self.tally.confirm(&reports)).map_err(|why| self.unconfirmed(&why))
+    }
+
+    /// Returns an error message if no majority replied to the last poll.
+    pub(super) fn missing_majority(&self) -> Option<String> {
+        (self.replies < self.tally.majority())
+            .then(|| self.unconfirmed("no majority of the Sentinels replies"))
+    }
+
+    fn unconfirmed(&self, why: &str) -> String {
+        let failure = self.last_failure.as_ref().map(|it| format!(" ({it})"));
+        let (name, failure) = (self.name.escape_debug(), failure.unwrap_or_default());
+        format!("Cannot confirm the primary of '{name}': {why}{failure}")
     }
 
     /// Connects to the confirmed primary with `access`.
@@ -112,10 +127,16 @@ impl Sentinels {
     }
 
     /// Returns the commands that remove an import from the Sentinels that list it as a replica, if
-    /// there are any. An import has the port 0.
+    /// there are any, and from those that cannot be queried. An import has the port 0.
     pub(super) async fn reset_advice(&self) -> Option<String> {
         let (mut commands, name) = (String::new(), shell_word(&self.name));
         let tls = if self.access.has_tls() { " --tls" } else { "" };
+        let login = match self.access.user() {
+            _ if !self.has_password => String::new(),
+            "default" => " --pass PASSWORD".into(),
+            user => format!(" --user {} --pass PASSWORD", shell_word(user)),
+        };
+        let mut is_listed = false;
         for address @ Address { host, port } in &self.addresses {
             let replicas = async {
                 let mut client = Client::connect(&self.access, address).await?;
@@ -123,7 +144,12 @@ impl Sentinels {
                     .query_frame(&["SENTINEL", "REPLICAS", &self.name])
                     .await
             };
+            let host = shell_word(host);
+            let command =
+                format!("\n  redis-cli{tls} -h {host} -p {port}{login} SENTINEL RESET {name}");
             let Ok(replicas) = replicas.await else {
+                // A Sentinel keeps its replicas across a restart.
+                commands += &command;
                 continue;
             };
             let mut ports = replicas
@@ -132,12 +158,11 @@ impl Sentinels {
                 .flatten()
                 .filter_map(|it| field(it, "port"));
             if ports.any(|port| text_of(port) == "0") {
-                let host = shell_word(host);
-                commands +=
-                    &format!("\n  redis-cli{tls} -h {host} -p {port} SENTINEL RESET {name}");
+                commands += &command;
+                is_listed = true;
             }
         }
-        (!commands.is_empty()).then(|| {
+        is_listed.then(|| {
             format!(
                 "Sentinels list an import as a replica with port 0. If they stay in use, run these \
                  commands 30 seconds apart:{commands}"
@@ -180,7 +205,7 @@ impl Sentinels {
                 addresses.push(address.clone());
             }
         }
-        self.addresses = addresses;
+        (self.addresses, self.replies) = (addresses, reports.len());
         self.tally.update(&reports);
         reports
     }

@@ -1,0 +1,117 @@
+//! `shoal import --follow` from a source that postpones writes, refuses them, or loses its data.
+
+use std::path::Path;
+
+use super::Cluster;
+use super::follower::{Follower, Writer};
+use crate::harness::cluster::{self, Node};
+use crate::harness::peers::peers;
+use crate::harness::{Server, request, shoal};
+
+const OPTIONS: [&str; 4] = ["--save", "", "--repl-diskless-sync-delay", "0"];
+
+fn cut_over_during_a_manual_failover(program: &Path) {
+    let conf = ["cluster-node-timeout 15000", "repl-diskless-sync-delay 0"];
+    let nodes = Vec::from_iter((0..4).map(|_| Node::start(program.into(), &conf)));
+    let (source, target) = (cluster::Cluster::form(nodes).nodes, Cluster::start());
+    let mut follower = Follower::start(source[0].port, target.0[0].port, &[]);
+    follower.wait_until_ready();
+    // The paused replica cannot catch up, so the failover lasts until its timeout.
+    source[2].ok(&["CLIENT", "PAUSE", "600000", "WRITE"]);
+    source[0].ok(&["SET", "b", "before"]);
+    source[2].ok(&["CLUSTER", "FAILOVER"]);
+    let mut client = source[0].client().long_timeout();
+    client.wait_for_text(&["CLUSTER", "INFO"], "mfstart_received:1");
+    client.send(&request(&["SET", "b", "postponed"]));
+    follower.cut_over();
+    assert_eq!(target.text(&["GET", "b"]), "postponed");
+}
+
+#[test]
+fn cut_over_during_a_manual_failover_of_shoal_waits_for_the_postponed_write() {
+    cut_over_during_a_manual_failover(&shoal());
+}
+
+#[test]
+fn cut_over_during_a_manual_failover_of_a_peer_waits_for_the_postponed_write() {
+    for peer in peers() {
+        cut_over_during_a_manual_failover(&peer.program);
+    }
+}
+
+#[test]
+fn cut_over_during_client_pause_completes_despite_a_postponed_write() {
+    let programs = peers().iter().map(|peer| peer.program.clone());
+    for program in programs.chain([shoal()]) {
+        let (source, target) = (Server::start_program(&program, &OPTIONS), Cluster::start());
+        let mut client = source.client();
+        client.ok(&["SET", "key", "before"]);
+        let mut follower = Follower::start(source.port, target.0[0].port, &[]);
+        follower.wait_until_ready();
+        client.ok(&["CLIENT", "PAUSE", "600000", "WRITE"]);
+        client.send(&request(&["SET", "key", "postponed"]));
+        follower.cut_over();
+        assert_eq!(target.text(&["GET", "key"]), "before");
+    }
+}
+
+#[test]
+fn refused_writes_delay_the_automatic_cut_over_but_not_a_requested_one() {
+    let (source, target) = (Server::start(&OPTIONS), Cluster::start());
+    (source.client()).ok(&["CONFIG", "SET", "min-replicas-to-write", "9"]);
+    let writer = Writer::start(vec![source.port], vec!["INCR counter"]);
+    writer.wait_for_more_writes();
+    let options = ["--auto-cut-over", "--json", "--quiet-period", "1000"];
+    let mut follower = Follower::start(source.port, target.0[0].port, &options);
+    follower.wait_for("refuses commands with NOREPLICAS");
+    follower.cut_over();
+}
+
+#[test]
+fn follow_of_a_source_that_restarts_empty_fails_and_keeps_the_copy() {
+    for starts_over in [false, true] {
+        let (mut source, target) = (Server::start(&OPTIONS), Cluster::start());
+        (source.client()).ok(&["MSET", "a", "1", "b", "2", "c", "3"]);
+        let mut follower = Follower::start(source.port, target.0[0].port, &[]);
+        follower.wait_until_ready();
+        source.kill();
+        if starts_over {
+            (target.0[0].client()).ok(&["CLIENT", "IMPORT-LEASE", "ACQUIRE", "other", "0"]);
+            follower.wait_for("Copying all data again");
+        }
+        let _ = std::fs::remove_file(source.file("dump.rdb"));
+        source.restart();
+        follower.press_enter();
+        assert_contains!(follower.expect_exit(1), "has lost its data");
+        assert_eq!(target.size(), 3);
+    }
+}
+
+#[test]
+fn second_copy_of_a_shard_reports_each_verified_key_once() {
+    let options = [&OPTIONS[..], &["--enable-debug-command", "yes"]].concat();
+    let (source, target) = (Server::start(&options), Cluster::start());
+    let mut client = source.client();
+    client.ok(&["MSET", "a", "1", "b", "2"]);
+    let mut follower = Follower::start(source.port, target.0[0].port, &[]);
+    follower.wait_until_ready();
+    client.ok(&["DEBUG", "CHANGE-REPL-ID"]);
+    client.text(&["CLIENT", "KILL", "TYPE", "replica"]);
+    follower.wait_for("Copying it again");
+    let output = follower.cut_over();
+    assert_eq!(output.matches("2 keys verified. Ready").count(), 2);
+}
+
+#[test]
+fn lost_target_node_causes_a_warning_only_if_it_had_the_import_mode_option() {
+    for (permission, warns) in [("+client", false), ("-client|import-lease", true)] {
+        let (source, mut target) = (Server::start(&OPTIONS), Cluster::start());
+        (target.0[1].client()).ok(&["ACL", "SETUSER", "default", permission]);
+        let mut follower = Follower::start(source.port, target.0[0].port, &[]);
+        follower.wait_until_ready();
+        target.0[1].kill();
+        follower.signal("-INT");
+        let output = follower.expect_exit(1);
+        assert_eq!(output.contains("import-mode no"), warns, "{output}");
+    }
+}

@@ -1,0 +1,79 @@
+//! Detects a source that has lost its data, before the import deletes the copy. Performs no I/O.
+
+use shoal_capture::ReplId;
+use shoal_observer::Info;
+
+use super::replay::Scope;
+use crate::remote::Address;
+use crate::terminal::plural;
+
+/// The replication ID under which a shard was copied, and its last known number of keys.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct History {
+    pub(super) replid: ReplId,
+    pub(super) keys: u64,
+}
+
+impl History {
+    /// Fails if the shard's primary `source`, whose reply to `INFO` is `info`, has another
+    /// replication ID and has lost the keys.
+    ///
+    /// Clients can write to a restarted primary before the import reconnects. A primary that does
+    /// not descend from this history therefore needs half of the keys, and any other needs one.
+    pub(super) fn check(self, source: &Address, info: &Info, scope: Scope) -> Result<(), String> {
+        let is_known = |name| {
+            let replid = info.get(name).map(|it| ReplId::parse(it.as_bytes()));
+            replid.is_some_and(|it| it.is_ok_and(|it| it == self.replid))
+        };
+        let keys_min = match (is_known("master_replid"), is_known("master_replid2")) {
+            (true, _) => 0,
+            (false, true) => self.keys.min(1),
+            (false, false) => self.keys.div_ceil(2),
+        };
+        match count_keys(info.databases(), scope) {
+            keys if keys >= keys_min => Ok(()),
+            keys => Err(format!(
+                "The source {source} has lost its data, probably in a restart: it has a new \
+                 replication ID and {} instead of {}. The cluster keeps its copy, which may be the \
+                 only one, and may lack the last writes. To delete that copy and import the source \
+                 as it is, run the command again with --flush",
+                plural(keys, "key", "keys"),
+                self.keys
+            )),
+        }
+    }
+}
+
+/// Adds up the key counts of the databases in `scope`.
+pub(super) fn count_keys(databases: impl IntoIterator<Item = (u32, u64)>, scope: Scope) -> u64 {
+    let included = databases.into_iter().filter(|(db, _)| scope.includes(*db));
+    included.map(|(_, keys)| keys).sum()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns whether a copy of `copied` keys under the ID `a` may be replaced.
+    fn may_replace(copied: u64, ids: [&str; 2], keys: u64) -> bool {
+        let [current, previous] = ids.map(|digit| digit.repeat(40));
+        let info = Info::new(format!(
+            "master_replid:{current}\r\nmaster_replid2:{previous}\r\n\
+             db0:keys={keys}\r\ndb1:keys=500"
+        ));
+        let history = History {
+            replid: ReplId::parse(&[b'a'; 40]).unwrap(),
+            keys: copied,
+        };
+        (history.check(&Address::local(1), &info, Scope::OnlyDb0)).is_ok()
+    }
+
+    #[test]
+    fn copy_is_kept_only_if_a_new_history_lacks_its_keys() {
+        let [same, successor, unrelated] = [["a", "0"], ["b", "a"], ["b", "0"]];
+        assert!(may_replace(100, same, 0));
+        assert!(may_replace(100, successor, 1) && !may_replace(100, successor, 0));
+        assert!(may_replace(100, unrelated, 50) && !may_replace(100, unrelated, 49));
+        assert!(may_replace(0, unrelated, 0) && !may_replace(1, unrelated, 0));
+    }
+}
