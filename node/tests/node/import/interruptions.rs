@@ -68,11 +68,12 @@ fn refused_writes_delay_the_automatic_cut_over_but_not_a_requested_one() {
 }
 
 #[test]
-fn follow_of_a_source_that_restarts_empty_fails_and_keeps_the_copy() {
-    for starts_over in [false, true] {
+fn follow_of_a_source_that_restarts_empty_warns_or_fails_and_keeps_the_copy() {
+    for (keeps, starts_over) in [(true, false), (true, true), (false, false)] {
         let (mut source, target) = (Server::start(&OPTIONS), Cluster::start());
         (source.client()).ok(&["MSET", "a", "1", "b", "2", "c", "3"]);
-        let mut follower = Follower::start(source.port, target.0[0].port, &[]);
+        let options: &[&str] = if keeps { &["--keep-copy"] } else { &[] };
+        let mut follower = Follower::start(source.port, target.0[0].port, options);
         follower.wait_until_ready();
         source.kill();
         if starts_over {
@@ -81,9 +82,13 @@ fn follow_of_a_source_that_restarts_empty_fails_and_keeps_the_copy() {
         }
         let _ = std::fs::remove_file(source.file("dump.rdb"));
         source.restart();
-        follower.press_enter();
-        assert_contains!(follower.expect_exit(1), "has lost its data");
-        assert_eq!(target.size(), 3);
+        follower.wait_for("has lost its data");
+        if keeps {
+            follower.expect_exit(1);
+        } else {
+            follower.cut_over();
+        }
+        assert_eq!(target.size(), if keeps { 3 } else { 0 });
     }
 }
 

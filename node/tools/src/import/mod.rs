@@ -121,6 +121,9 @@ struct FollowOptions {
         default_value_t = 200
     )]
     quiet_period: u32,
+    /// Fail and keep the copy if the source loses its data, instead of copying that loss.
+    #[arg(long, requires = "enabled")]
+    keep_copy: bool,
     /// Delete all keys and function libraries in the cluster first. Asks on a terminal.
     #[arg(long, requires = "enabled")]
     flush: bool,

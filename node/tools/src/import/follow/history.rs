@@ -34,9 +34,7 @@ impl History {
             keys if keys >= keys_min => Ok(()),
             keys => Err(format!(
                 "The source {source} has lost its data, probably in a restart: it has a new \
-                 replication ID and {} instead of {}. The cluster keeps its copy, which may be the \
-                 only one, and may lack the last writes. To delete that copy and import the source \
-                 as it is, run the command again with --flush",
+                 replication ID and {} instead of {}",
                 plural(keys, "key", "keys"),
                 self.keys
             )),

@@ -253,7 +253,7 @@ impl Follower<'_> {
             let mut nodes = source.nodes().iter();
             if let Some((node, info)) = nodes.find(|it| primary.as_ref().is_none_or(|p| *p == it.0))
             {
-                history.check(node, info, self.scope)?;
+                (history.check(node, info, self.scope)).or_else(|loss| self.handle_loss(&loss))?;
             }
         }
         let seed = self.target_nodes[0].clone();
@@ -261,6 +261,21 @@ impl Follower<'_> {
         self.record.remove();
         self.target_nodes = mirror.members();
         Ok((source, mirror))
+    }
+
+    /// Reports that the source has lost its data. Fails with `--keep-copy`.
+    fn handle_loss(&self, loss: &str) -> Result<(), String> {
+        if self.options.follow.keep_copy {
+            return Err(format!(
+                "{loss}. The cluster keeps its copy, which may be the only one, and may lack the \
+                 last writes. To delete that copy and import the source as it is, run the command \
+                 again with --flush"
+            ));
+        }
+        self.console.warn(&format!(
+            "{loss}. The cluster's copy is deleted too, which --keep-copy would prevent"
+        ));
+        Ok(())
     }
 
     /// Queries all primaries of the source.

@@ -239,7 +239,8 @@ impl<'a, 'b> Session<'a, 'b> {
         let address = shard.address();
         let info =
             info.map_err(|why| Stop::Restart(format!("Cannot query the source {address}: {why}")))?;
-        Ok(history.check(address, &info, scope)?)
+        let checked = history.check(address, &info, scope);
+        Ok(checked.or_else(|loss| self.follower.handle_loss(&loss))?)
     }
 
     async fn perform(&mut self, index: usize, db: u32, action: Action) -> Result<(), Stop> {
