@@ -172,8 +172,8 @@ impl Changes {
             begin();
             errors.extend(options::drop_low_memory_limit(&mut stage, &mut clients).await);
             for error in self.execute(&stage, &mut clients).await {
-                // Another run cannot help if the target's version lacks the value.
-                match error.contains("must be one of") {
+                // Another run cannot help if the target's version or build lacks the value.
+                match error.contains("must be one of") || error.contains("compiled with") {
                     true => console.warn(&format!("An option is not restored. {error}")),
                     false => errors.push(error),
                 }
