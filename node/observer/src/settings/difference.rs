@@ -339,7 +339,7 @@ mod tests {
     }
 
     #[test]
-    fn user_is_unsafe_if_it_locks_clients_out_or_lets_strangers_in() {
+    fn user_is_unsafe_if_it_locks_clients_out_or_admits_more_of_them() {
         for (own, model, problem, is_unsafe) in [
             ("", ";app on SECRET", "is missing", true),
             ("", ";app off", "is missing", false),

@@ -49,10 +49,10 @@ fn check_users(io_threads: &str) {
     ] {
         admin.ok(&command.split(' ').collect::<Vec<_>>());
         assert_eq!(user_of(&alice, port), user, "after {command}");
-        let stranger = user_of(&anonymous, port);
+        let observed = user_of(&anonymous, port);
         assert!(
-            ["default", "-NOAUTH"].contains(&stranger.as_str()),
-            "{stranger}"
+            ["default", "-NOAUTH"].contains(&observed.as_str()),
+            "{observed}"
         );
         if command.contains("requirepass") {
             admin.ok(&["AUTH", "secret"]);
