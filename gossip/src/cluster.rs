@@ -271,6 +271,7 @@ impl Cluster {
 
     /// Returns the IDs of the PFAIL nodes in order. Faster than [`Self::suspected_or_failed`] for
     /// many nodes.
+    #[doc(hidden)]
     pub fn suspected_ids(&self) -> impl Iterator<Item = &NodeId> {
         self.nodes
             .ids_with_status(Status::Suspected)
@@ -279,12 +280,14 @@ impl Cluster {
 
     /// Returns the IDs of the FAIL nodes in order. Faster than [`Self::suspected_or_failed`] for
     /// many nodes.
+    #[doc(hidden)]
     pub fn failed_ids(&self) -> impl Iterator<Item = &NodeId> {
         self.nodes.ids_with_status(Status::Failed).map(|(id, _)| id)
     }
 
     /// Returns a hash of which nodes are PFAIL and which are FAIL. Hashes are comparable only
     /// within one process.
+    #[doc(hidden)]
     #[must_use]
     pub const fn failure_digest(&self) -> u64 {
         self.nodes.statuses().digest()

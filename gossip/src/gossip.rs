@@ -842,6 +842,7 @@ impl Gossip {
 
 /// Hooks for the model checker. Not part of the public API.
 #[cfg(feature = "explore")]
+#[doc(hidden)]
 impl Gossip {
     /// Resets the RNG and the state of the roster extension to fixed values. The model checker can
     /// then treat nodes that differ only in these values as equal.

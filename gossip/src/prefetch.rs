@@ -32,6 +32,7 @@ pub(crate) enum Depth {
 ///
 /// Batch about 16 inputs and create one `Prefetch` for each. Then run [`Self::STEPS`] rounds,
 /// calling [`Self::step`] on every `Prefetch` in each round.
+#[doc(hidden)]
 #[derive(Clone, Debug)]
 pub struct Prefetch<'a> {
     cluster: &'a Cluster,

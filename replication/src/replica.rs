@@ -83,6 +83,7 @@ enum Phase {
 ///
 /// A command borrows from this buffer. With the buffer moved out, the caller can hold a command and
 /// still call methods on the `Replica`.
+#[doc(hidden)]
 #[derive(Debug)]
 pub struct Received(Box<Stream>);
 
@@ -581,6 +582,7 @@ impl Replica {
     /// This lets the caller use the `Replica` while holding a command, because a command from
     /// [`Received::next_command`] borrows only the buffer. Return the buffer with
     /// [`Replica::take_back`] before the next call to `handle_bytes`.
+    #[doc(hidden)]
     #[must_use]
     pub fn lend_received(&mut self) -> Option<Received> {
         if !matches!(self.phase, Phase::Streaming) {
@@ -592,6 +594,7 @@ impl Replica {
     }
 
     /// Restores the buffer that [`Replica::lend_received`] moved out.
+    #[doc(hidden)]
     pub fn take_back(&mut self, received: Received) {
         self.spare = Some(core::mem::replace(&mut self.stream, received.0));
         // The link may have closed between `lend_received` and this call. If so, drop the buffered

@@ -184,6 +184,7 @@ impl ClusterView {
     }
 
     /// Returns a view with the same nodes and slots, in which the cluster is down.
+    #[doc(hidden)]
     #[must_use]
     pub fn to_down(&self) -> Self {
         Self {
@@ -227,6 +228,7 @@ impl ClusterView {
     }
 
     /// Returns whether all `slots` have the same owner and none is migrating or importing.
+    #[doc(hidden)]
     #[must_use]
     pub fn have_same_stable_owner(&self, slots: impl Iterator<Item = Slot>) -> bool {
         let is_moving = |slot| {

@@ -9,6 +9,7 @@ use shoal_slots::{NodeId, Now};
 
 use crate::coordinator::Coordinator;
 
+#[doc(hidden)]
 impl Coordinator {
     /// Resets the random number generator to its initial state.
     pub fn reset_rng(&mut self) {

@@ -24,6 +24,7 @@ const ARGUMENTS_MAX: usize = 64;
 ///
 /// A batch is meant to be reused. Its memory is bounded by [`RequestBatch::CAPACITY`] requests of
 /// 64 arguments each.
+#[doc(hidden)]
 #[derive(Clone, Debug, Default)]
 pub struct RequestBatch {
     /// The byte ranges of the arguments of all requests in the batch, concatenated.
@@ -41,6 +42,7 @@ struct RequestEnd {
 }
 
 /// One request of a batch.
+#[doc(hidden)]
 #[derive(Clone, Copy, Debug)]
 pub struct WholeRequest<'a> {
     /// The arguments, of which there is at least one.
@@ -109,6 +111,7 @@ impl RequestParser {
     ///
     /// Stops at the first request that is incomplete, empty, inline, unusually long or invalid. The
     /// batch is empty if the parser is in the middle of a request.
+    #[doc(hidden)]
     #[inline]
     pub fn parse_ahead(&self, input: &[u8], batch: &mut RequestBatch) {
         batch.clear();
