@@ -14,7 +14,7 @@ use tempfile::NamedTempFile;
 use crate::harness::cluster::wait_long;
 use crate::harness::{Client, request, send_signal, shoal, text_of};
 
-const MANUAL: &str = include_str!("../../../docs/migrating.md");
+const MANUAL: &str = include_str!("../../../docs/import.md");
 
 pub(crate) struct Follower {
     child: Child,
