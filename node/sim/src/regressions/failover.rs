@@ -65,7 +65,7 @@ pub const EMPTY_PRIMARY: Regression = Regression {
 pub const OUTDATED_CANDIDATE: Regression = Regression {
     issue: "valkey 2169",
     fault: "voters reject a candidate with a stale config epoch indefinitely",
-    prevention: Prevention::Mutant("outdated-candidates-are-told"),
+    prevention: Prevention::Mutant("outdated-candidate-gets-update"),
     options: Options::default,
     body: |world| {
         world.form_cluster(3)?;
@@ -83,7 +83,7 @@ pub const OUTDATED_CANDIDATE: Regression = Regression {
 pub const EQUAL_REPLICAS: Regression = Regression {
     issue: "valkey 762",
     fault: "replicas with equal offsets split the vote",
-    prevention: Prevention::Mutant("equals-take-turns"),
+    prevention: Prevention::Mutant("replica-rank-tiebreak"),
     options: || Options {
         nodes: 9,
         ..Options::default()
@@ -164,7 +164,7 @@ pub const SHARED_EPOCH: Regression = Regression {
 pub const MISSED_FAIL: Regression = Regression {
     issue: "valkey 2181",
     fault: "a replica never learns that its primary has failed",
-    prevention: Prevention::Mutant("verdicts-are-repeated"),
+    prevention: Prevention::Mutant("fail-is-resent"),
     options: || Options {
         nodes: 40,
         ..Options::default()
@@ -189,7 +189,7 @@ pub const MISSED_FAIL: Regression = Regression {
 pub const SECOND_PRIMARY: Regression = Regression {
     issue: "valkey 2261",
     fault: "a shard has two primaries, one of them without slots",
-    prevention: Prevention::Mutant("loser-follows"),
+    prevention: Prevention::Mutant("emptied-shard-follows-new-owner"),
     options: || Options {
         nodes: 7,
         conf: "cluster-allow-replica-migration no\n".into(),

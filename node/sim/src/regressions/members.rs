@@ -13,7 +13,7 @@ use crate::world::{Options, SimError, World};
 pub const FORGET_ON_ONE_NODE: Regression = Regression {
     issue: "redis 10861",
     fault: "gossip re-adds a node after CLUSTER FORGET on a single node",
-    prevention: Prevention::Mutant("forgetting-is-told"),
+    prevention: Prevention::Mutant("forget-is-propagated"),
     options: Options::default,
     body: |world| {
         world.form_cluster(3)?;
@@ -46,7 +46,7 @@ fn forgotten_by_all(world: &World, gone: &NodeId) -> Result<(), SimError> {
 pub const FORGOTTEN_WHILE_RUNNING: Regression = Regression {
     issue: "valkey 2788",
     fault: "a running node rejoins by itself after CLUSTER FORGET",
-    prevention: Prevention::Mutant("operators-introduce"),
+    prevention: Prevention::Mutant("meet-needs-command"),
     options: Options::default,
     body: |world| {
         world.form_cluster(3)?;
@@ -64,7 +64,7 @@ pub const FORGOTTEN_WHILE_RUNNING: Regression = Regression {
 pub const SHARD_OF_FAILED_PRIMARY: Regression = Regression {
     issue: "valkey 2090",
     fault: "a new node permanently puts a replica and its failed primary in different shards",
-    prevention: Prevention::Mutant("replicas-name-the-shard"),
+    prevention: Prevention::Mutant("shard-id-from-replica"),
     options: || Options {
         nodes: 3,
         ..Options::default()
@@ -118,7 +118,7 @@ pub const SHARD_OF_RESET_REPLICA: Regression = Regression {
 pub const RECONNECT_STORM: Regression = Regression {
     issue: "valkey 2122",
     fault: "surviving nodes waste CPU reconnecting to failed nodes",
-    prevention: Prevention::Mutant("dials-become-rare"),
+    prevention: Prevention::Mutant("reconnect-backoff"),
     options: || Options {
         nodes: 21,
         node_timeout: seconds(15),
@@ -175,7 +175,7 @@ fn has_met(world: &World, number: u32) -> bool {
 pub const TWO_CLUSTERS: Regression = Regression {
     issue: "redis 2472",
     fault: "two clusters merge, and half of the data is lost",
-    prevention: Prevention::Mutant("clusters-stay-apart"),
+    prevention: Prevention::Mutant("cluster-name-is-checked"),
     options: || Options {
         nodes: 2,
         ..Options::default()
@@ -210,7 +210,7 @@ pub const TWO_CLUSTERS: Regression = Regression {
 pub const SWAPPED_ADDRESSES: Regression = Regression {
     issue: "redis 4289",
     fault: "nodes that restart with new addresses stay unreachable",
-    prevention: Prevention::Mutant("addresses-are-learnt"),
+    prevention: Prevention::Mutant("ping-updates-address"),
     options: Options::default,
     body: |world| {
         world.form_cluster(3)?;

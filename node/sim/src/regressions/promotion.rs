@@ -17,7 +17,7 @@ use crate::world::{Options, SimError, World};
 pub const PLANNED_SHUTDOWN: Regression = Regression {
     issue: "valkey 939",
     fault: "a planned shutdown of a primary causes the same outage as a crash",
-    prevention: Prevention::Mutant("heirs-do-not-wait"),
+    prevention: Prevention::Mutant("shutdown-failover-is-immediate"),
     options: Options::default,
     body: |world| {
         world.form_cluster(3)?;
@@ -135,7 +135,7 @@ pub const STALE_REPLICA: Regression = Regression {
 pub const STALE_HEARTBEAT: Regression = Regression {
     issue: "valkey 1015",
     fault: "a stale heartbeat makes peers treat a new primary as a replica again",
-    prevention: Prevention::Mutant("old-news-are-old"),
+    prevention: Prevention::Mutant("stale-heartbeat-is-ignored"),
     options: || Options {
         nodes: 12,
         ..Options::default()
@@ -174,7 +174,7 @@ pub const STALE_HEARTBEAT: Regression = Regression {
 pub const STALE_HEARTBEAT_AMONG_REPLICAS: Regression = Regression {
     issue: "valkey 3468",
     fault: "a replica leaves the new primary, and follows the failed one again",
-    prevention: Prevention::Mutant("stragglers-return"),
+    prevention: Prevention::Mutant("replica-follows-new-primary"),
     options: || Options {
         nodes: 18,
         ..Options::default()

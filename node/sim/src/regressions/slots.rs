@@ -39,7 +39,7 @@ pub const FAILOVER_DURING_MIGRATION: Regression = Regression {
 pub const UNOWNED_SLOT: Regression = Regression {
     issue: "redis 7116",
     fault: "a slot is left without an owner, and source and target redirect to each other",
-    prevention: Prevention::Mutant("given-up-slots-are-taken"),
+    prevention: Prevention::Mutant("importer-takes-released-slot"),
     options: Options::default,
     body: |world| {
         world.form_cluster(3)?;
@@ -59,7 +59,7 @@ pub const UNOWNED_SLOT: Regression = Regression {
 pub const TWO_OWNERS: Regression = Regression {
     issue: "redis 3776",
     fault: "nodes permanently disagree about the owner of a slot",
-    prevention: Prevention::Mutant("equal-epochs-are-settled"),
+    prevention: Prevention::Mutant("epoch-collision-is-resolved"),
     options: || Options {
         nodes: 2,
         ..Options::default()
@@ -85,7 +85,7 @@ pub const TWO_OWNERS: Regression = Regression {
 pub const EPOCH_BUMP_OF_OLD_OWNER: Regression = Regression {
     issue: "redis 12336",
     fault: "a node permanently maps a slot to its old owner",
-    prevention: Prevention::Mutant("what-is-left-out-is-free"),
+    prevention: Prevention::Mutant("unclaimed-slot-is-released"),
     options: Options::default,
     body: |world| {
         world.form_cluster(3)?;
@@ -111,7 +111,7 @@ pub const EPOCH_BUMP_OF_OLD_OWNER: Regression = Regression {
 pub const ABORTED_MIGRATION: Regression = Regression {
     issue: "valkey 998",
     fault: "a slot stays in the migrating state on a replica, and no command clears it",
-    prevention: Prevention::Mutant("old-moves-are-forgotten"),
+    prevention: Prevention::Mutant("resync-clears-open-slots"),
     options: Options::default,
     body: |world| {
         world.form_cluster(3)?;
