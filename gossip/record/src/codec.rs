@@ -1,4 +1,4 @@
-//! The binary format of messages and of the durable state. The README specifies it.
+//! The binary format of messages and durable state, specified in `node/docs/internals/voters.md`.
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};

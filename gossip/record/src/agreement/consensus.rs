@@ -1,4 +1,4 @@
-//! Leader election and commits. The rule numbers refer to the specification in the README.
+//! Leader election and commits. The rule numbers refer to `node/docs/internals/voters.md`.
 
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::sync::Arc;
