@@ -9,6 +9,7 @@ use std::rc::Rc;
 use bytes::Bytes;
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
+use shoal_search::Interner;
 
 use crate::digest::digest;
 use crate::invariants::Summary;
@@ -59,13 +60,13 @@ pub(crate) struct Envelope {
 }
 
 /// The interning tables and caches of one search.
+#[derive(Default)]
 pub(crate) struct World {
     members: Vec<(Member, Summary)>,
-    member_ids: Map<u128, MemberId>,
-    envelopes: Vec<Envelope>,
-    envelope_ids: Map<Envelope, PacketId>,
-    packet_sets: Vec<Rc<[PacketId]>>,
-    packet_set_ids: Map<Rc<[PacketId]>, PacketSetId>,
+    /// The digests of `members`, in the same order.
+    digests: Interner<u128>,
+    envelopes: Interner<Envelope>,
+    packet_sets: Interner<Rc<[PacketId]>>,
     steps: Map<(MemberId, Key), Step>,
     heartbeats: Map<(MemberId, NodeName), Bytes>,
     commands: Vec<(NodeName, Command)>,
@@ -77,22 +78,13 @@ pub(crate) struct World {
 
 impl World {
     pub(crate) fn new(commands: Vec<(NodeName, Command)>) -> Self {
-        let nothing: Rc<[PacketId]> = Rc::from([]);
-        let mut packet_set_ids = Map::default();
-        packet_set_ids.insert(nothing.clone(), 0);
-        Self {
-            members: Vec::new(),
-            member_ids: Map::default(),
-            envelopes: Vec::new(),
-            envelope_ids: Map::default(),
-            packet_sets: vec![nothing],
-            packet_set_ids,
-            steps: Map::default(),
-            heartbeats: Map::default(),
+        let mut world = Self {
             commands,
-            #[cfg(test)]
-            duplicates: Vec::new(),
-        }
+            ..Self::default()
+        };
+        // The empty set has the ID 0.
+        world.packet_sets.intern(Rc::from([]));
+        world
     }
 
     pub(crate) fn member(&self, id: MemberId) -> &Member {
@@ -104,57 +96,38 @@ impl World {
     }
 
     pub(crate) fn envelope(&self, id: PacketId) -> &Envelope {
-        &self.envelopes[id as usize]
+        self.envelopes.get(id)
     }
 
     pub(crate) fn in_flight(&self, id: PacketSetId) -> &Rc<[PacketId]> {
-        &self.packet_sets[id as usize]
+        self.packet_sets.get(id)
     }
 
     pub(crate) fn commands(&self) -> &[(NodeName, Command)] {
         &self.commands
     }
 
-    /// Returns the numbers of node states, node transitions and packets.
-    pub(crate) fn sizes(&self) -> (usize, usize, usize) {
-        (self.members.len(), self.steps.len(), self.envelopes.len())
+    /// Returns the numbers of node states and node transitions.
+    pub(crate) fn sizes(&self) -> (usize, usize) {
+        (self.members.len(), self.steps.len())
     }
 
     /// Returns the ID of this node state, adding the state if it is new.
     pub(crate) fn intern(&mut self, member: Member) -> MemberId {
-        let digest = digest(&member);
-        if let Some(id) = self.member_ids.get(&digest) {
+        let id = self.digests.intern(digest(&member));
+        if id as usize == self.members.len() {
+            let summary = Summary::of(&member);
+            self.members.push((member, summary));
+        } else {
             #[cfg(test)]
-            self.duplicates.push((*id, member));
-            return *id;
+            self.duplicates.push((id, member));
         }
-        let id = self.members.len() as MemberId;
-        let summary = Summary::of(&member);
-        self.members.push((member, summary));
-        self.member_ids.insert(digest, id);
         id
     }
 
     /// Returns the ID of the union of the packet set `in_flight` and `more`.
     pub(crate) fn add_packets(&mut self, in_flight: PacketSetId, more: &[PacketId]) -> PacketSetId {
-        let known = self.in_flight(in_flight);
-        if more
-            .iter()
-            .all(|packet| known.binary_search(packet).is_ok())
-        {
-            return in_flight;
-        }
-        let mut all: Vec<PacketId> = known.iter().chain(more).copied().collect();
-        all.sort_unstable();
-        all.dedup();
-        let all: Rc<[PacketId]> = all.into();
-        if let Some(id) = self.packet_set_ids.get(&all) {
-            return *id;
-        }
-        let id = self.packet_sets.len() as PacketSetId;
-        self.packet_sets.push(all.clone());
-        self.packet_set_ids.insert(all, id);
-        id
+        self.packet_sets.union(in_flight, more)
     }
 
     /// Returns the result of applying the event `key` to the node state `id`, from the cache if
@@ -167,7 +140,7 @@ impl World {
         let from = member.node;
         let sent = outcome.sent.into_iter();
         let sent: Vec<PacketId> = sent
-            .map(|(to, bytes)| self.intern_envelope(Envelope { from, to, bytes }))
+            .map(|(to, bytes)| self.envelopes.intern(Envelope { from, to, bytes }))
             .collect();
         let step = Step {
             next: self.intern(member),
@@ -221,16 +194,6 @@ impl World {
         answer
     }
 
-    fn intern_envelope(&mut self, envelope: Envelope) -> PacketId {
-        if let Some(id) = self.envelope_ids.get(&envelope) {
-            return *id;
-        }
-        let id = self.envelopes.len() as PacketId;
-        self.envelopes.push(envelope.clone());
-        self.envelope_ids.insert(envelope, id);
-        id
-    }
-
     pub(crate) fn replicas_of(
         &self,
         members: &[MemberId; SIZE],
@@ -248,6 +211,8 @@ impl World {
 
 #[cfg(test)]
 mod tests {
+    use shoal_search::Search;
+
     use super::*;
     use crate::scenario::Scenario;
     use crate::state::State;
@@ -256,17 +221,14 @@ mod tests {
     /// their transitions.
     fn explored_world(scenario: &Scenario) -> World {
         let mut world = World::new(scenario.orders.clone());
-        let mut states = vec![State::first(&mut world, scenario)];
-        for next in 0..600 {
-            let Some(state) = states.get(next).copied() else {
-                break;
-            };
+        let mut search = Search::new([State::first(&mut world, scenario)]);
+        // The test needs varied node states, not an exhaustive search.
+        for _ in 0..600 {
+            let Some(state) = search.pop() else { break };
             for action in state.actions(&world, scenario) {
-                let after = state.after(&mut world, action);
-                // Cap the number of states. The test needs varied node states, not an exhaustive
-                // search.
-                let new = after.filter(|(state, _)| !states.contains(state));
-                states.extend(new.map(|(state, _)| state).filter(|_| states.len() < 4000));
+                if let Some((next, _)) = state.after(&mut world, action) {
+                    search.push(action, next);
+                }
             }
         }
         world

@@ -4,8 +4,6 @@
 //! Each test also asserts that some order reaches the scenario's intended result, so that a
 //! protocol that does nothing cannot pass.
 
-use std::rc::Rc;
-
 use shoal_record::Change::{AddVoter, Disable, Enable, RemoveVoter};
 use shoal_record::{Epoch, Phase, Record, Token};
 
@@ -14,12 +12,12 @@ use crate::model::Operation::{Cancel, Found, Import, LoseState, Promote, Propose
 use crate::network::{A, B, C, D, id, token};
 use crate::search::Scenario;
 
-fn serves(facts: &[Rc<Fact>], node: usize, epoch: u64) -> bool {
-    facts.contains(&Rc::new(Fact::Served((node, Epoch(epoch)))))
+fn serves(facts: &[Fact], node: usize, epoch: u64) -> bool {
+    facts.contains(&Fact::Served((node, Epoch(epoch))))
 }
 
-fn commits(facts: &[Rc<Fact>], wanted: impl Fn(&Record) -> bool) -> bool {
-    let is_wanted = |fact: &Rc<Fact>| matches!(&**fact, Fact::Committed(it) if wanted(it));
+fn commits(facts: &[Fact], wanted: impl Fn(&Record) -> bool) -> bool {
+    let is_wanted = |fact: &Fact| matches!(fact, Fact::Committed(it) if wanted(it));
     facts.iter().any(is_wanted)
 }
 
@@ -70,7 +68,7 @@ fn cancelled_import_never_applies_afterward() {
         ..three_voters()
     }
     .check();
-    assert!(serves(&facts, B, 2) && facts.contains(&Rc::new(Fact::Discarded(B))));
+    assert!(serves(&facts, B, 2) && facts.contains(&Fact::Discarded(B)));
 }
 
 #[test]

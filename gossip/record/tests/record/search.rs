@@ -3,12 +3,12 @@
 //! Every message that has been sent stays deliverable, which models delay, duplication, loss and
 //! reordering. Nodes, inputs and sets are interned, and each transition of a node runs only once.
 
-use std::hash::Hash;
 use std::rc::Rc;
 
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 use shoal_record::{Message, State};
+use shoal_search::{Interner, Search};
 
 use crate::model::{Fact, Input, Node, Operation, conflict};
 use crate::network::{Envelope, Network, token};
@@ -35,34 +35,6 @@ pub(crate) struct Scenario {
 
 type Id = u32;
 
-struct Interner<T> {
-    values: Vec<Rc<T>>,
-    ids: HashMap<Rc<T>, Id, FixedState>,
-}
-
-impl<T> Default for Interner<T> {
-    fn default() -> Self {
-        let (values, ids) = Default::default();
-        Self { values, ids }
-    }
-}
-
-impl<T: Eq + Hash> Interner<T> {
-    fn intern(&mut self, value: T) -> Id {
-        if let Some(id) = self.ids.get(&value) {
-            return *id;
-        }
-        let (id, value) = (self.values.len() as Id, Rc::new(value));
-        self.values.push(Rc::clone(&value));
-        self.ids.insert(value, id);
-        id
-    }
-
-    fn get(&self, id: Id) -> Rc<T> {
-        Rc::clone(&self.values[id as usize])
-    }
-}
-
 #[derive(Clone, Copy, Default, Eq, Hash, PartialEq)]
 struct Cluster {
     nodes: [Id; 4],
@@ -81,14 +53,15 @@ struct Transition {
     facts: Vec<Id>,
 }
 
+/// Computes the successors of the states of one scenario.
 #[derive(Default)]
-struct Search {
+struct Model {
     scenario: Scenario,
     nodes: Interner<Node>,
     /// Inputs, each with the node that receives it.
     inputs: Interner<(usize, Input)>,
     facts: Interner<Fact>,
-    sets: Interner<Vec<Id>>,
+    sets: Interner<Rc<[Id]>>,
     transitions: HashMap<(Id, Id), Option<Rc<Transition>>, FixedState>,
 }
 
@@ -97,43 +70,39 @@ impl Scenario {
     ///
     /// # Panics
     /// Panics with a shortest counterexample if an invariant is violated.
-    pub(crate) fn check(self) -> Vec<Rc<Fact>> {
-        let mut search = Search {
+    pub(crate) fn check(self) -> Vec<Fact> {
+        let mut model = Model {
             scenario: self,
-            ..Search::default()
+            ..Model::default()
         };
-        let first = search.first();
-        let mut parents: HashMap<_, _, FixedState> = [(first, None)].into_iter().collect();
-        let mut queue = std::collections::VecDeque::from([first]);
-        while let Some(cluster) = queue.pop_front() {
-            for (next, input) in search.moves(cluster) {
-                let Some(next) = search.after(next, input) else {
-                    continue;
-                };
-                if parents.contains_key(&next) {
-                    continue;
-                }
-                parents.insert(next, Some((cluster, input)));
-                if let Some(violation) = search.violation(cluster, next) {
-                    let steps = std::iter::successors(parents[&next], |(at, _)| parents[at]);
-                    let mut trace: Vec<_> = steps.map(|step| search.describe(step.1)).collect();
-                    trace.reverse();
+        let mut search = Search::new([model.first()]);
+        while let Some(cluster) = search.pop() {
+            for (next, input) in model.moves(cluster) {
+                if let Some(next) = model.after(next, input)
+                    && search.push(input, next).is_some()
+                    && let Some(violation) = model.violation(cluster, next)
+                {
+                    let inputs = search.trace().into_iter().chain([input]);
+                    let trace: Vec<_> = inputs.map(|input| model.describe(input)).collect();
                     panic!("{violation}:\n{}", trace.join("\n"));
                 }
-                queue.push_back(next);
             }
         }
-        eprintln!("{} states", parents.len());
-        search.facts.values
+        eprintln!("{} states", search.states());
+        model.facts.values().to_vec()
+    }
+
+    fn links(&self, from: usize, to: usize) -> bool {
+        from != to && !self.cut.contains(&(from, to)) && !self.cut.contains(&(to, from))
     }
 }
 
-impl Search {
+impl Model {
     fn first(&mut self) -> Cluster {
         let Scenario { size, voters, .. } = self.scenario;
         let network = (!voters.is_empty()).then(|| Network::enabled(size, voters));
         let mut cluster = Cluster::default();
-        self.sets.intern(Vec::new());
+        self.sets.intern(Rc::from([]));
         for node in 0..size {
             let stored = network.as_ref().map(|it| it.nodes[node].state().clone());
             let state = stored.unwrap_or(State::new(token(node)));
@@ -175,12 +144,12 @@ impl Search {
 
     /// Returns the cluster after `input`, or `None` if the input is not possible.
     fn after(&mut self, mut cluster: Cluster, input: Id) -> Option<Cluster> {
-        let node = self.inputs.values[input as usize].0;
+        let node = self.inputs.get(input).0;
         let transition = self.transition(cluster.nodes[node], input)?;
         let before = cluster;
         cluster.nodes[node] = transition.node;
-        cluster.facts = self.union(cluster.facts, &transition.facts);
-        cluster.messages = self.union(cluster.messages, &transition.messages);
+        cluster.facts = self.sets.union(cluster.facts, &transition.facts);
+        cluster.messages = self.sets.union(cluster.messages, &transition.messages);
         if cluster != before {
             self.send_stateless_replies(&mut cluster);
         }
@@ -192,10 +161,10 @@ impl Search {
     fn send_stateless_replies(&mut self, cluster: &mut Cluster) {
         loop {
             let before = cluster.messages;
-            for input in self.sets.get(before).iter() {
-                let node = cluster.nodes[self.inputs.values[*input as usize].0];
+            for input in Rc::clone(self.sets.get(before)).iter() {
+                let node = cluster.nodes[self.inputs.get(*input).0];
                 if let Some(reply) = self.transition(node, *input).filter(|it| it.node == node) {
-                    cluster.messages = self.union(cluster.messages, &reply.messages);
+                    cluster.messages = self.sets.union(cluster.messages, &reply.messages);
                 }
             }
             if cluster.messages == before {
@@ -208,7 +177,7 @@ impl Search {
         if let Some(known) = self.transitions.get(&(node, input)) {
             return known.clone();
         }
-        let mut next = Node::clone(&self.nodes.get(node));
+        let mut next = self.nodes.get(node).clone();
         let max_term = self.scenario.max_term;
         let is_late =
             |it: &Envelope| matches!(it.2, Message::RequestVote { term, .. } if term > max_term);
@@ -231,35 +200,18 @@ impl Search {
         transition
     }
 
-    fn union(&mut self, set: Id, more: &[Id]) -> Id {
-        let known = &self.sets.values[set as usize];
-        if more.iter().all(|id| known.binary_search(id).is_ok()) {
-            return set;
-        }
-        let mut all = [known.as_slice(), more].concat();
-        all.sort_unstable();
-        all.dedup();
-        self.sets.intern(all)
-    }
-
     fn violation(&self, before: Cluster, after: Cluster) -> Option<&'static str> {
         let (old, all) = (self.sets.get(before.facts), self.sets.get(after.facts));
         let fact = |id: &Id| self.facts.get(*id);
         let mut new = all.iter().filter(|id| !old.contains(id)).map(fact);
         new.find_map(|one| {
             let mut others = all.iter().map(fact);
-            others.find_map(|other| conflict(&one, &other).or_else(|| conflict(&other, &one)))
+            others.find_map(|other| conflict(one, other).or_else(|| conflict(other, one)))
         })
     }
 
     fn describe(&self, input: Id) -> String {
-        let (node, input) = &*self.inputs.get(input);
+        let (node, input) = self.inputs.get(input);
         format!("node {node}: {input:?}")
-    }
-}
-
-impl Scenario {
-    fn links(&self, from: usize, to: usize) -> bool {
-        from != to && !self.cut.contains(&(from, to)) && !self.cut.contains(&(to, from))
     }
 }

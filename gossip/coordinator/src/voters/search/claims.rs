@@ -5,13 +5,12 @@
 //! Each write advances the replication offset and the AOF by one.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::eprintln;
 use std::string::String;
 use std::vec::Vec;
-use std::{eprintln, vec};
 
-use foldhash::fast::FixedState;
-use hashbrown::HashSet;
 use shoal_replication::{ClaimKeeper, History, LoadedData, ShardState, SyncNode};
+use shoal_search::Search;
 use shoal_slots::{Epoch, Incarnation, ReplId, ReplOffset, ShardId};
 
 use super::control::id;
@@ -224,26 +223,21 @@ impl Replica {
 
 #[test]
 fn restored_incarnation_has_every_acknowledged_write() {
-    let mut queue = VecDeque::from([true, false].map(|has_aof| (Replica::new(has_aof), vec![])));
-    let mut seen = HashSet::with_hasher(FixedState::default());
+    let mut search = Search::new([true, false].map(Replica::new));
     let mut proven = BTreeSet::new();
-    while let Some((replica, trace)) = queue.pop_front() {
-        assert!(
-            replica.applied >= replica.acked(),
-            "a write is lost: {trace:?}"
-        );
+    while let Some(replica) = search.pop() {
+        let is_lost = replica.applied < replica.acked();
+        assert!(!is_lost, "a write is lost: {:?}", search.trace());
         if replica.phase == Phase::Starting && replica.acked() > 0 {
             proven.extend(replica.file.split_whitespace().nth(3).map(String::from));
         }
         // Only a restart can lose a write.
         for action in ACTIONS.into_iter().filter(|_| replica.restarts > 0) {
-            if let Some(next) = replica.clone().after(action)
-                && seen.insert(next.clone())
-            {
-                queue.push_back((next, [&trace[..], &[action]].concat()));
+            if let Some(next) = replica.clone().after(action) {
+                search.push(action, next);
             }
         }
     }
-    eprintln!("incarnation file: {} states", seen.len());
+    eprintln!("incarnation file: {} states", search.states());
     assert_eq!(Vec::from_iter(proven), ["always", "aof", "rdb"]);
 }

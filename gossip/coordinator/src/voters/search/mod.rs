@@ -13,14 +13,12 @@ mod intern;
 mod scenarios;
 mod world;
 
-use std::hash::BuildHasher;
 use std::string::String;
 use std::vec::Vec;
-use std::{eprintln, format, vec};
+use std::{eprintln, format};
 
-use foldhash::fast::FixedState;
-use hashbrown::HashTable;
 use shoal_record::Message;
+use shoal_search::Search;
 
 use data::Writes;
 use world::{Action, Model, World};
@@ -180,28 +178,25 @@ impl Scenario {
     fn check(self, witnesses: &[Witness]) {
         let (mut model, first) = self.set_up();
         let (mut missing, mut actions) = (witnesses.to_vec(), Vec::new());
-        let hash = |world: &World| FixedState::default().hash_one(world);
-        // Each state, with the index of the state from which it was first reached.
-        let mut states = vec![(first, 0)];
-        let mut seen = HashTable::<u32>::new();
-        let mut index = 0;
-        while let Some(&(world, _)) = states.get(index as usize) {
+        // A trace holds the index of each action in its list, which is smaller than the action.
+        let mut search = Search::new([first]);
+        while let Some(world) = search.pop() {
             if let Some(violation) = world.violation(self.min_replicas) {
-                panic!("{violation}:\n{}", trace(&mut model, &states, index));
+                panic!(
+                    "{violation}:\n{}",
+                    replay(&mut model, first, &search.trace())
+                );
             }
             missing.retain(|witness| !witness.holds(&first, &world));
             model.actions(&world, &mut actions);
-            for next in actions.iter().filter_map(|it| model.after(&world, *it)) {
-                let (at, key) = (|index: &u32| &states[*index as usize].0, hash(&next));
-                if seen.find(key, |it| *at(it) == next).is_none() {
-                    seen.insert_unique(key, states.len() as u32, |it| hash(at(it)));
-                    states.push((next, index));
+            for (index, action) in (0..).zip(&actions) {
+                if let Some(next) = model.after(&world, *action) {
+                    search.push(index, next);
                 }
             }
-            index += 1;
         }
         let name = std::thread::current().name().map(String::from);
-        eprintln!("{}: {index} states", name.unwrap_or_default());
+        eprintln!("{}: {} states", name.unwrap_or_default(), search.states());
         assert!(missing.is_empty(), "the bounds exclude {missing:?}");
     }
 
@@ -225,23 +220,20 @@ impl Scenario {
     }
 }
 
-/// Returns the actions that lead to the state at `index`, one per line.
-fn trace(model: &mut Model, states: &[(World, u32)], mut index: u32) -> String {
+/// Returns the actions that `trace` selects from `world` onward, one per line.
+fn replay(model: &mut Model, mut world: World, trace: &[u32]) -> String {
     let (mut lines, mut actions) = (Vec::new(), Vec::new());
-    while index > 0 {
-        let (world, parent) = states[index as usize];
-        let before = &states[parent as usize].0;
-        model.actions(before, &mut actions);
-        actions.retain(|it| model.after(before, *it) == Some(world));
-        lines.push(match &actions[0] {
-            Action::Decide(message) => match &**message {
+    for index in trace {
+        model.actions(&world, &mut actions);
+        let action = actions[*index as usize];
+        world = model.after(&world, action).unwrap();
+        lines.push(match action {
+            Action::Decide(message) => match &*message {
                 Message::Propose(_, proposal) => format!("Decide({:?})", proposal.change),
                 other => format!("Decide({other:?})"),
             },
             action => format!("{action:?}"),
         });
-        index = parent;
     }
-    lines.reverse();
     lines.join("\n")
 }

@@ -14,7 +14,7 @@ pub(super) const NODES: [Node; 3] = [Source, Target, Replica];
 /// `cluster-node-timeout`, in ticks.
 pub(super) const NODE_TIMEOUT: u8 = 4;
 
-#[derive(Clone, Debug, Hash)]
+#[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub(super) struct Cluster {
     pub(super) hosts: [Host; 3],
     /// The view of the primaries that take no part in the migration.

@@ -22,7 +22,7 @@ pub(super) fn slots() -> SlotSet {
 }
 
 /// An entry of a replication stream or an AOF.
-#[derive(Clone, Debug, Hash)]
+#[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub(super) enum Entry {
     /// A client's write.
     Write(Value),
@@ -34,7 +34,7 @@ pub(super) enum Entry {
 }
 
 /// The replicated and persisted state.
-#[derive(Clone, Debug, Default, Hash)]
+#[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
 pub(super) struct Dataset {
     pub(super) value: Value,
     pub(super) journal: Rc<Journal>,
@@ -69,7 +69,7 @@ pub(super) enum Health {
     Crashed,
 }
 
-#[derive(Clone, Debug, Hash)]
+#[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub(super) struct Host {
     pub(super) health: Health,
     /// The number of ticks since the node last exchanged heartbeats with the majority.

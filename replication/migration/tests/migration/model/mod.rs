@@ -10,10 +10,7 @@ mod host;
 mod network;
 mod world;
 
-use std::collections::{HashSet, VecDeque};
-use std::hash::BuildHasher;
-
-use foldhash::quality::FixedState;
+use shoal_search::Search;
 
 pub(crate) use action::{Action, Fault, Node};
 pub(crate) use world::Violation;
@@ -22,7 +19,7 @@ use world::World;
 /// The result of a search.
 #[derive(Debug)]
 pub(crate) struct Report {
-    /// The number of distinct states that were visited.
+    /// The number of distinct states that were reached from the initial state.
     pub(crate) states: usize,
     /// A violated invariant, and a shortest sequence of actions that violates it.
     pub(crate) counterexample: Option<(Violation, Vec<Action>)>,
@@ -34,35 +31,24 @@ pub(crate) struct Report {
 /// The search stops at the first violation. It continues after `CopyRemains`, which loses no data
 /// and must not hide a worse violation.
 pub(crate) fn search(faults: &[Fault], writes: u8) -> Report {
-    let mut seen = HashSet::with_hasher(FixedState::default());
-    // Each step holds an action and the index of the step before it.
-    let mut steps: Vec<(Action, Option<usize>)> = Vec::new();
-    let mut queue = VecDeque::from([(World::new(faults, writes), None)]);
+    let mut search = Search::with_hash_compaction([World::new(faults, writes)]);
     let mut counterexample = None;
-    'search: while let Some((world, previous)) = queue.pop_front() {
+    'search: while let Some(world) = search.pop() {
         for action in world.actions() {
             let mut next = world.clone();
             next.apply(action);
-            if !seen.insert(FixedState::default().hash_one(&next)) {
-                continue;
-            }
-            let step = Some(steps.len());
-            steps.push((action, previous));
-            if let Err(violation) = next.check() {
-                let indices = std::iter::successors(step, |index| steps[*index].1);
-                let mut trace: Vec<_> = indices.map(|index| steps[index].0).collect();
-                trace.reverse();
+            if let Some(Err(violation)) = search.push(action, next).map(World::check) {
+                let trace = [search.trace(), vec![action]].concat();
                 if violation != Violation::CopyRemains {
                     counterexample = Some((violation, trace));
                     break 'search;
                 }
                 counterexample.get_or_insert((violation, trace));
             }
-            queue.push_back((next, step));
         }
     }
     Report {
-        states: seen.len(),
+        states: search.states() - 1,
         counterexample,
     }
 }

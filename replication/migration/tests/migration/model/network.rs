@@ -7,7 +7,7 @@ use shoal_migration::{Bytes, Owner};
 use super::Node;
 
 /// One direction of a TCP connection.
-#[derive(Clone, Debug, Default, Hash)]
+#[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
 pub(super) struct Pipe {
     /// Whole commands or replies. `None` is the end of the stream.
     in_flight: VecDeque<Option<Bytes>>,

@@ -46,7 +46,7 @@ enum Task {
     ReportClaim(bool),
 }
 
-#[derive(Clone, Debug, Hash)]
+#[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub(super) struct World {
     ticks: u8,
     cluster: Cluster,
