@@ -23,10 +23,11 @@ fn search(mut scenario: Scenario) -> Report {
     report
 }
 
-fn assert_holds_exhaustively(scenario: Scenario) {
+fn assert_holds_exhaustively(scenario: Scenario, states: usize) {
     let report = scenario.search();
     eprint!("{report}");
     assert!(report.fault.is_none() && report.complete, "{report}");
+    assert_eq!(report.states, states, "number of states");
 }
 
 fn assert_holds(scenario: Scenario) {
@@ -36,7 +37,7 @@ fn assert_holds(scenario: Scenario) {
 
 #[test]
 fn only_one_replica_wins_the_election_after_a_primary_crashes() {
-    assert_holds_exhaustively(Scenario::election(1));
+    assert_holds_exhaustively(Scenario::election(1), 1_377_683);
 }
 
 #[test]
@@ -75,8 +76,8 @@ fn shard_ends_up_with_one_primary_when_two_replicas_force_a_takeover_at_once() {
 
 #[test]
 fn slot_migration_completes_despite_crashes() {
-    assert_holds_exhaustively(Scenario::slot_migration());
     assert_holds(Scenario::slot_migration_with_crashes(1));
+    assert_holds_exhaustively(Scenario::slot_migration(), 10_920);
 }
 
 #[test]

@@ -1,11 +1,6 @@
 //! Integration tests of `shoal-record`.
 
-#![allow(
-    clippy::unwrap_used,
-    clippy::panic,
-    clippy::print_stderr,
-    reason = "tests fail by panicking, and print the size of each search"
-)]
+#![allow(clippy::unwrap_used, clippy::panic, reason = "a test may fail")]
 
 mod agreement;
 mod codec;

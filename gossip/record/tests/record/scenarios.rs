@@ -42,7 +42,7 @@ fn competing_promotions_with_a_restart_give_each_epoch_one_primary() {
         restarts: 1,
         ..three_voters()
     }
-    .check();
+    .check(10_248);
     assert!(serves(&facts, B, 2) && serves(&facts, C, 2) && serves(&facts, C, 3));
 }
 
@@ -55,7 +55,7 @@ fn repeated_elections_preserve_committed_records() {
         restarts: 1,
         ..three_voters()
     }
-    .check();
+    .check(34_301);
     assert!(commits(&facts, |record| record.stamp().term == 4));
 }
 
@@ -67,7 +67,7 @@ fn cancelled_import_never_applies_afterward() {
         restarts: 1,
         ..three_voters()
     }
-    .check();
+    .check(36_614);
     assert!(serves(&facts, B, 2) && facts.contains(&Fact::Discarded(B)));
 }
 
@@ -84,7 +84,7 @@ fn concurrent_voter_removals_preserve_committed_records() {
         retries: 1,
         ..three_voters()
     }
-    .check();
+    .check(67_336);
     assert!(commits(&facts, |record| has_voters(record, &[A, B])));
     assert!(serves(&facts, C, 2));
 }
@@ -104,7 +104,7 @@ fn voter_changes_by_different_leaders_preserve_committed_records() {
         retries: 1,
         ..Scenario::default()
     }
-    .check();
+    .check(119_727);
     assert!(commits(&facts, |record| has_voters(record, &[A, B, C])));
     assert!(commits(&facts, |record| has_voters(record, &[B, C, D])));
 }
@@ -118,7 +118,7 @@ fn adding_a_voter_during_a_promotion_preserves_committed_records() {
         restarts: 1,
         ..three_voters()
     }
-    .check();
+    .check(43_183);
     assert!(commits(&facts, |record| {
         has_voters(record, &[A, B, C]) && record.shards().contains_key(&id(C))
     }));
@@ -133,7 +133,7 @@ fn voter_that_lost_its_state_does_not_count() {
         max_term: 3,
         ..three_voters()
     }
-    .check();
+    .check(124_768);
     assert!(serves(&facts, B, 2) && !serves(&facts, C, 2));
 }
 
@@ -150,7 +150,7 @@ fn voter_that_lost_its_state_can_be_removed_and_added() {
         max_term: 3,
         ..three_voters()
     }
-    .check();
+    .check(943);
     assert!(commits(&facts, |record| record.leader() == Some(id(C))));
 }
 
@@ -168,7 +168,7 @@ fn enabling_excludes_a_takeover_without_the_record() {
         restarts: 1,
         ..Scenario::default()
     }
-    .check();
+    .check(38);
     assert!(serves(&facts, B, 2) && !serves(&facts, C, 2));
 }
 
@@ -184,7 +184,7 @@ fn enabling_and_aborting_have_one_outcome() {
         max_term: 2,
         ..Scenario::default()
     }
-    .check();
+    .check(1_534);
     assert!(commits(&facts, |record| record.phase() == Phase::Enabled));
     assert!(commits(&facts, |record| record.phase() == Phase::Disabled));
 }
@@ -202,7 +202,7 @@ fn concurrent_founders_enable_only_one_record() {
         restarts: 1,
         ..Scenario::default()
     }
-    .check();
+    .check(923);
     let is_enabled_by_a = |it: &Record| it.phase() == Phase::Enabled && has_voters(it, &[A]);
     assert!(serves(&facts, C, 2) && !commits(&facts, is_enabled_by_a));
 }
@@ -214,6 +214,6 @@ fn disabling_during_a_promotion_gives_each_epoch_one_primary() {
         restarts: 1,
         ..three_voters()
     }
-    .check();
+    .check(11_183);
     assert!(serves(&facts, C, 2) && serves(&facts, C, 3));
 }

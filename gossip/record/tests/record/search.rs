@@ -69,8 +69,9 @@ impl Scenario {
     /// Explores all states, and returns the facts of all of them.
     ///
     /// # Panics
-    /// Panics with a shortest counterexample if an invariant is violated.
-    pub(crate) fn check(self) -> Vec<Fact> {
+    /// Panics with a shortest counterexample if an invariant is violated, or if the number of
+    /// states differs from `states`.
+    pub(crate) fn check(self, states: usize) -> Vec<Fact> {
         let mut model = Model {
             scenario: self,
             ..Model::default()
@@ -88,7 +89,7 @@ impl Scenario {
                 }
             }
         }
-        eprintln!("{} states", search.states());
+        assert_eq!(search.states(), states, "number of states");
         model.facts.values().to_vec()
     }
 

@@ -4,29 +4,33 @@ use crate::model::Fault::{Cancel, Crash, Disconnect, Isolate, Stall};
 use crate::model::Node::{Source, Target};
 use crate::model::{Fault, Violation, is_window, search};
 
+/// Searches with each set of faults, and checks the total number of states.
 #[track_caller]
-fn assert_safe(faults: &[Fault], writes: u8) {
-    let report = search(faults, writes);
-    assert_eq!(report.counterexample, None, "{faults:?}");
-    assert!(report.states > 100, "the migration made no progress");
+fn assert_safe<const N: usize>(sets: &[[Fault; N]], writes: u8, states: usize) {
+    let mut total = 0;
+    for faults in sets {
+        let report = search(faults, writes);
+        assert_eq!(report.counterexample, None, "{faults:?}");
+        assert!(report.states > 100, "the migration made no progress");
+        total += report.states;
+    }
+    assert_eq!(total, states, "number of states");
 }
 
 #[test]
 fn search_without_faults_finds_no_violation() {
-    assert_safe(&[], 3);
+    assert_safe(&[[]], 3, 1_281);
 }
 
 #[test]
 fn search_with_any_single_fault_finds_no_violation() {
-    for fault in Fault::ALL {
-        assert_safe(&[fault], 1);
-    }
+    assert_safe(&Fault::ALL.map(|fault| [fault]), 1, 82_874);
 }
 
 #[test]
 fn search_with_a_crash_and_a_second_fault_finds_no_violation() {
-    assert_safe(&[Crash(Target), Cancel], 1);
-    assert_safe(&[Crash(Source), Disconnect], 1);
+    let pairs = [[Crash(Target), Cancel], [Crash(Source), Disconnect]];
+    assert_safe(&pairs, 1, 12_460);
 }
 
 #[test]

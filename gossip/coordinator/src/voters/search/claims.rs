@@ -5,7 +5,6 @@
 //! Each write advances the replication offset and the AOF by one.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::eprintln;
 use std::string::String;
 use std::vec::Vec;
 
@@ -238,6 +237,6 @@ fn restored_incarnation_has_every_acknowledged_write() {
             }
         }
     }
-    eprintln!("incarnation file: {} states", search.states());
     assert_eq!(Vec::from_iter(proven), ["always", "aof", "rdb"]);
+    assert_eq!(search.states(), 51_122, "number of states");
 }

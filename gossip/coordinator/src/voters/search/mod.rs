@@ -173,9 +173,9 @@ impl Scenario {
     /// Explores all states, breadth first.
     ///
     /// # Panics
-    /// Panics with a shortest counterexample if an invariant is violated, or if no state satisfies
-    /// one of `witnesses`.
-    fn check(self, witnesses: &[Witness]) {
+    /// Panics with a shortest counterexample if an invariant is violated, if no state satisfies one
+    /// of `witnesses`, or if the number of states within the default bounds differs from `states`.
+    fn check(self, states: usize, witnesses: &[Witness]) {
         let (mut model, first) = self.set_up();
         let (mut missing, mut actions) = (witnesses.to_vec(), Vec::new());
         // A trace holds the index of each action in its list, which is smaller than the action.
@@ -198,6 +198,9 @@ impl Scenario {
         let name = std::thread::current().name().map(String::from);
         eprintln!("{}: {} states", name.unwrap_or_default(), search.states());
         assert!(missing.is_empty(), "the bounds exclude {missing:?}");
+        if first.budget == self.budget {
+            assert_eq!(search.states(), states, "number of states");
+        }
     }
 
     fn set_up(self) -> (Model, World) {

@@ -44,7 +44,7 @@ fn failover_of_two_nodes_returns_no_stale_read() {
         slow_planes: true,
         ..shard(2, 0, WITH_B)
     };
-    scenario.check(&[WriteAfterFailover, StaleRead, Removed]);
+    scenario.check(124_866, &[WriteAfterFailover, StaleRead, Removed]);
 }
 
 #[test]
@@ -62,7 +62,7 @@ fn failover_of_three_nodes_returns_no_stale_read() {
         budget,
         ..shard(3, 1, WITH_B_AND_C)
     };
-    scenario.check(&[WriteAfterFailover, StaleRead, Removed]);
+    scenario.check(366_285, &[WriteAfterFailover, StaleRead, Removed]);
 }
 
 #[test]
@@ -81,7 +81,7 @@ fn resync_after_failover_loses_no_write() {
         slow_acks: false,
         ..shard(3, 1, WITH_B_AND_C)
     };
-    scenario.check(&[WriteAfterFailover, Removed]);
+    scenario.check(107_054, &[WriteAfterFailover, Removed]);
 }
 
 #[test]
@@ -101,7 +101,7 @@ fn joining_replica_has_every_write() {
         slow_planes: true,
         ..shard(2, 0, &[])
     };
-    scenario.check(&[Joined, WriteAfterFailover, WriteAfterReelection]);
+    scenario.check(120_693, &[Joined, WriteAfterFailover, WriteAfterReelection]);
 }
 
 #[test]
@@ -118,7 +118,7 @@ fn joining_replica_has_the_writes_of_earlier_epochs() {
         budget,
         ..shard(3, 1, WRITTEN_WITH_B)
     };
-    scenario.check(&[Joined, WriteAfterFailover]);
+    scenario.check(66_925, &[Joined, WriteAfterFailover]);
 }
 
 #[test]
@@ -136,7 +136,7 @@ fn lossy_restarts_of_two_nodes_lose_no_write() {
         budget,
         ..shard(2, 1, WRITTEN_WITH_B)
     };
-    scenario.check(&[Resigned, Rejoined, WriteAfterFailover]);
+    scenario.check(185_833, &[Resigned, Rejoined, WriteAfterFailover]);
 }
 
 #[test]
@@ -155,7 +155,7 @@ fn lossy_restart_of_three_nodes_loses_no_write() {
         slow_acks: false,
         ..shard(3, 0, WRITTEN_WITH_B_AND_C)
     };
-    scenario.check(&[Resigned, Rejoined, Removed, WriteAfterFailover]);
+    scenario.check(212_325, &[Resigned, Rejoined, Removed, WriteAfterFailover]);
 }
 
 #[test]
@@ -174,7 +174,7 @@ fn durable_restarts_lose_no_write() {
         short_backlog: true,
         ..shard(2, 1, WITH_B)
     };
-    scenario.check(&[WriteAfterReelection, WriteAfterFailover]);
+    scenario.check(198_404, &[WriteAfterReelection, WriteAfterFailover]);
 }
 
 #[test]
@@ -193,7 +193,10 @@ fn interrupted_resync_loses_no_write() {
         slow_planes: true,
         ..shard(2, 1, WRITTEN_WITH_B)
     };
-    scenario.check(&[PromotedDuringResync, Resigned, WriteAfterReelection]);
+    scenario.check(
+        355_951,
+        &[PromotedDuringResync, Resigned, WriteAfterReelection],
+    );
 }
 
 #[test]
@@ -211,7 +214,7 @@ fn first_sync_set_has_every_write() {
         budget,
         ..shard(2, 1, &[])
     };
-    scenario.check(&[Joined, Resigned, WriteAfterFailover]);
+    scenario.check(58_145, &[Joined, Resigned, WriteAfterFailover]);
 }
 
 #[test]
@@ -230,7 +233,7 @@ fn import_into_empty_shard_loses_no_write() {
         start: Start::NoSlots,
         ..shard(2, 1, &[])
     };
-    scenario.check(&[FailoverAfterImport, Resigned]);
+    scenario.check(176_289, &[FailoverAfterImport, Resigned]);
 }
 
 #[test]
@@ -250,7 +253,7 @@ fn import_while_staged_set_changes_loses_no_write() {
         slow_planes: true,
         ..shard(2, 0, WITH_B)
     };
-    scenario.check(&[FailoverAfterImport]);
+    scenario.check(537_729, &[FailoverAfterImport]);
 }
 
 #[test]
@@ -268,5 +271,5 @@ fn import_while_last_slot_leaves_loses_no_write() {
         slow_planes: true,
         ..shard(2, 1, WRITTEN_WITH_B)
     };
-    scenario.check(&[FailoverAfterImport]);
+    scenario.check(44_488, &[FailoverAfterImport]);
 }
