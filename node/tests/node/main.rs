@@ -31,6 +31,7 @@ mod cluster_secret;
 mod config;
 mod connections;
 mod crash;
+mod crates;
 mod create;
 mod dashboard;
 mod dashboard_console;
