@@ -3,6 +3,7 @@
 
 pub(crate) mod cluster;
 pub(crate) mod comparison;
+#[path = "../../testkit/src/connection.rs"]
 pub(crate) mod connection;
 pub(crate) mod prober;
 pub(crate) mod process;

@@ -12,17 +12,17 @@
 )]
 #![allow(dead_code, reason = "the keyspace's tests use the rest")]
 
-#[path = "../../../keyspace/tests/differential/arguments.rs"]
+#[path = "../../../testkit/src/differential/arguments.rs"]
 mod arguments;
-#[path = "../../../keyspace/tests/differential/conditions.rs"]
+#[path = "../../../testkit/src/differential/conditions.rs"]
 mod conditions;
-#[path = "../../../keyspace/tests/differential/family.rs"]
+#[path = "../../../testkit/src/differential/family.rs"]
 mod family;
-#[path = "../../../keyspace/tests/differential/fields.rs"]
+#[path = "../../../testkit/src/differential/fields.rs"]
 mod fields;
-#[path = "../../../keyspace/tests/differential/replies.rs"]
+#[path = "../../../testkit/src/differential/replies.rs"]
 mod replies;
-#[path = "../../../keyspace/tests/differential/server.rs"]
+#[path = "../../../testkit/src/differential/server.rs"]
 mod server;
 #[path = "../core/support/mod.rs"]
 mod support;

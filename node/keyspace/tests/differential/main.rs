@@ -20,16 +20,22 @@
     reason = "a test helper that fails the test"
 )]
 
+#[path = "../../../testkit/src/differential/arguments.rs"]
 mod arguments;
 #[path = "../common/mod.rs"]
 mod common;
 mod compare;
+#[path = "../../../testkit/src/differential/conditions.rs"]
 mod conditions;
+#[path = "../../../testkit/src/differential/family.rs"]
 mod family;
+#[path = "../../../testkit/src/differential/fields.rs"]
 mod fields;
 mod payloads;
 mod propagation;
+#[path = "../../../testkit/src/differential/replies.rs"]
 mod replies;
+#[path = "../../../testkit/src/differential/server.rs"]
 mod server;
 mod snapshots;
 
