@@ -6,7 +6,6 @@
 //! - `SHOAL_REQUIRE_REAL=1`: fail instead of skipping if the server is not installed.
 //! - `SHOAL_REDIS_SERVER`: the server executable. With Redis 7.0, the keyspace uses that version's
 //!   encodings.
-//! - `SHOAL_REDIS_8_6`: a Redis 8.6 executable, for the newest commands.
 //!
 //! The commands of Redis 8.8 are compared with the program `redis-server-8.8`.
 #![allow(

@@ -113,11 +113,7 @@ fn entries_read_counter_of_a_consumer_group_matches_valkey_9() {
 
 #[test]
 fn string_replies_match_redis_8_6() {
-    // Redis 8.6 is not packaged for every platform.
-    match std::env::var("SHOAL_REDIS_8_6") {
-        Ok(program) => compare_with_program(&program, conditions::OF_REDIS),
-        Err(_) => eprintln!("skipped: SHOAL_REDIS_8_6 is not set"),
-    }
+    crate::redis_8_8::compare(conditions::OF_REDIS);
 }
 
 #[test]

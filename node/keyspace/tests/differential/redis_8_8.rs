@@ -153,7 +153,7 @@ fn stream_family(templates: &'static [&'static str]) -> Family {
     }
 }
 
-fn compare(family: Family) {
+pub(crate) fn compare(family: Family) {
     if Command::new(PROGRAM).arg("--version").output().is_ok() {
         return compare_with_program(PROGRAM, family);
     }
