@@ -121,7 +121,7 @@ impl Workload {
             vec![Server::start_alone(
                 program,
                 &[&["--save", ""], self.options].concat(),
-            )?]
+            )]
         };
         let server = servers.first().ok_or("no server")?;
         server.wait_for_keys(0)?;

@@ -5,8 +5,8 @@ use std::io;
 
 use bytes::Bytes;
 use shoal_resp::Frame;
+use shoal_testkit::{Connection, command};
 
-use crate::parts::connection::{Connection, command};
 use crate::parts::program::Program;
 use crate::parts::server::Server;
 
@@ -146,7 +146,7 @@ fn restore<'a>(
     adding: &str,
     add: fn(u32, &mut Vec<String>),
 ) -> Prepared<'a> {
-    let source = Server::start_alone(Program::Redis, &["--save", ""])?;
+    let source = Server::start_alone(Program::Redis, &["--save", ""]);
     source.wait_for_keys(0)?;
     let mut client = source.connect()?;
     client.write_all(size.div_ceil(MEMBERS_PER_COMMAND), |step, out| {
@@ -234,9 +234,7 @@ fn megabytes(count: u32) -> Bytes {
 }
 
 fn request(args: &[&[u8]]) -> Vec<u8> {
-    let mut request = Vec::new();
-    command(&mut request, args);
-    request
+    shoal_testkit::request(args)
 }
 
 /// Sends one request and waits for its reply, which must not be an error.

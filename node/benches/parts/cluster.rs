@@ -20,8 +20,8 @@ pub(crate) fn create(
     let options = [&["--cluster-enabled", "yes", "--save", ""], options].concat();
     let mut servers: Vec<Server> = Vec::new();
     for number in 0..primaries + replicas {
-        let server = Server::start_alone(program, &options)?;
-        // Wait until the server listens, so that its port is not chosen again.
+        let server = Server::start_alone(program, &options);
+        // Wait until the server listens.
         server.wait_for_keys(0)?;
         let mut admin = server.connect()?;
         if number < primaries {

@@ -1,10 +1,8 @@
-//! Shared benchmark code: server processes, connections, latency probes and process statistics.
+//! Shared benchmark code: servers, clusters, latency probes and process statistics.
 #![allow(dead_code, reason = "every bench uses its own part")]
 
 pub(crate) mod cluster;
 pub(crate) mod comparison;
-#[path = "../../testkit/src/connection.rs"]
-pub(crate) mod connection;
 pub(crate) mod prober;
 pub(crate) mod process;
 pub(crate) mod program;
@@ -20,12 +18,7 @@ use program::Program;
 /// Runs a benchmark. `compare` receives `true` under `cargo bench`, and `false` for a smoke test.
 #[allow(clippy::print_stdout, clippy::print_stderr)]
 pub(crate) fn run(compare: impl FnOnce(bool) -> Result<(), Box<dyn Error>>) -> ExitCode {
-    if Program::Redis.version().is_none() {
-        if std::env::var_os("SHOAL_REQUIRE_REAL").is_some_and(|value| value == "1") {
-            eprintln!("redis-server is not installed and SHOAL_REQUIRE_REAL=1");
-            return ExitCode::FAILURE;
-        }
-        println!("skipped: redis-server is not installed");
+    if shoal_testkit::REDIS_7.require().is_none() {
         return ExitCode::SUCCESS;
     }
     for peer in Program::peers() {

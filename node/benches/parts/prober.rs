@@ -4,19 +4,14 @@
 //! its scheduled start.
 
 use std::io;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::thread::{self, JoinHandle};
+use std::thread;
 use std::time::{Duration, Instant};
 
-use super::connection::Connection;
+use shoal_testkit::{Connection, Worker};
 
 const INTERVAL: Duration = Duration::from_millis(1);
 
-pub(crate) struct Prober {
-    stop: Arc<AtomicBool>,
-    thread: JoinHandle<io::Result<Vec<Duration>>>,
-}
+pub(crate) struct Prober(Worker<io::Result<Vec<Duration>>>);
 
 impl Prober {
     /// Starts probing with `GET`.
@@ -27,27 +22,23 @@ impl Prober {
     /// Starts probing with `request`. An error reply counts as a response.
     pub(crate) fn sending(port: u16, request: &'static [&'static str]) -> io::Result<Self> {
         let mut connection = Connection::open(port)?;
-        let stop = Arc::new(AtomicBool::new(false));
-        let stopped = stop.clone();
-        let thread = thread::spawn(move || {
+        let worker = Worker::start(move |is_running| {
             let mut latencies = Vec::new();
             let mut due = Instant::now();
             // Probe at least once, so that even a very short run has a sample.
             loop {
                 latencies.push(probe(&mut connection, request, due)?);
                 due += INTERVAL;
-                if stopped.load(Ordering::Relaxed) {
+                if !is_running() {
                     return Ok(latencies);
                 }
             }
         });
-        Ok(Self { stop, thread })
+        Ok(Self(worker))
     }
 
     pub(crate) fn stop(self) -> io::Result<Latencies> {
-        self.stop.store(true, Ordering::Relaxed);
-        let ended = self.thread.join();
-        let mut sorted = ended.map_err(|_| io::Error::other("the prober failed"))??;
+        let mut sorted = self.0.stop()?;
         sorted.sort();
         Ok(Latencies { sorted })
     }

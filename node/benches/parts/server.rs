@@ -1,38 +1,28 @@
 //! The lifecycle and resource usage of a server under test.
 
 use std::error::Error;
-use std::fs;
 use std::io;
-use std::net::{Ipv4Addr, TcpListener};
-use std::path::PathBuf;
-use std::process::{Child, Stdio};
-use std::sync::atomic::{AtomicU16, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use shoal_resp::Frame;
+use shoal_testkit::{Connection, poll_until};
 
-use super::connection::Connection;
 use super::process;
 use super::program::Program;
 
 const TIMEOUT: Duration = Duration::from_secs(120);
-/// The name of the optional configuration file in a server's directory.
-const CONF_FILE: &str = "server.conf";
 
 /// A running server; killed and cleaned up when dropped.
 pub(crate) struct Server {
     program: Program,
-    options: Vec<String>,
-    child: Child,
-    port: u16,
-    dir: PathBuf,
+    server: shoal_testkit::Server,
 }
 
 impl Server {
     /// Starts a single-node cluster without persistence, and waits until it serves all slots.
     pub(crate) fn start(program: Program, options: &[&str]) -> Result<Self, Box<dyn Error>> {
         let options = [&["--cluster-enabled", "yes", "--save", ""], options].concat();
-        let server = Self::start_alone(program, &options)?;
+        let server = Self::start_alone(program, &options);
         server.wait_until("PONG", |admin| reply_contains(admin, &["PING"], "PONG"))?;
         server
             .connect()?
@@ -44,36 +34,21 @@ impl Server {
     }
 
     /// Starts the program with `options`, without waiting for it to be ready.
-    pub(crate) fn start_alone(program: Program, options: &[&str]) -> Result<Self, Box<dyn Error>> {
-        Self::start_with(program, None, options)
+    pub(crate) fn start_alone(program: Program, options: &[&str]) -> Self {
+        Self::start_with(program, options, &[])
     }
 
     /// Starts the program as a Sentinel whose configuration file contains `conf`.
-    pub(crate) fn start_sentinel(program: Program, conf: &str) -> Result<Self, Box<dyn Error>> {
-        Self::start_with(program, Some(conf), &["--sentinel"])
+    pub(crate) fn start_sentinel(program: Program, conf: &str) -> Self {
+        let files = [("sentinel.conf", conf.as_bytes())];
+        Self::start_with(program, &["sentinel.conf", "--sentinel"], &files)
     }
 
-    fn start_with(
-        program: Program,
-        conf: Option<&str>,
-        options: &[&str],
-    ) -> Result<Self, Box<dyn Error>> {
-        let port = free_port()?;
-        let dir =
-            std::env::temp_dir().join(format!("shoal-side-by-side-{}-{port}", std::process::id()));
-        fs::create_dir_all(&dir)?;
-        if let Some(conf) = conf {
-            fs::write(dir.join(CONF_FILE), conf)?;
-        }
-        let options: Vec<String> = options.iter().map(|&word| word.to_owned()).collect();
-        let child = spawn(program, port, &dir, &options)?;
-        Ok(Self {
-            program,
-            options,
-            child,
-            port,
-            dir,
-        })
+    fn start_with(program: Program, args: &[&str], files: &[(&str, &[u8])]) -> Self {
+        let mut command = program.command();
+        command.args(args);
+        let server = shoal_testkit::Server::launch(command, files);
+        Self { program, server }
     }
 
     /// Sends `SHUTDOWN` with the arguments `how`, and waits for the exit. Keeps the data files.
@@ -81,14 +56,12 @@ impl Server {
         let args: Vec<&str> = ["SHUTDOWN"].iter().chain(how).copied().collect();
         // The server closes the connection instead of replying.
         let _ = self.connect()?.ask(&args);
-        self.child.wait()?;
+        self.server.process.wait()?;
         Ok(())
     }
 
-    pub(crate) fn kill(&mut self) -> io::Result<()> {
-        self.child.kill()?;
-        self.child.wait()?;
-        Ok(())
+    pub(crate) fn kill(&mut self) {
+        self.server.kill();
     }
 
     pub(crate) fn node_id(&self) -> Result<String, Box<dyn Error>> {
@@ -98,47 +71,46 @@ impl Server {
         }
     }
 
-    /// Restarts the server with its existing data files.
-    pub(crate) fn restart(&mut self) -> io::Result<()> {
-        self.child = spawn(self.program, self.port, &self.dir, &self.options)?;
-        Ok(())
+    /// Restarts the server with its existing data files, without waiting for it to be ready.
+    pub(crate) fn restart(&mut self) {
+        self.server.restart_without_waiting();
     }
 
     pub(crate) const fn port(&self) -> u16 {
-        self.port
+        self.server.port
     }
 
     pub(crate) fn pid(&self) -> u32 {
-        self.child.id()
+        self.server.pid()
     }
 
     pub(crate) fn connect(&self) -> io::Result<Connection> {
-        Connection::open(self.port)
+        Connection::open(self.port())
     }
 
     /// Returns the total CPU time of all live threads, in nanoseconds.
     pub(crate) fn cpu_nanos(&self) -> io::Result<u64> {
-        process::cpu_nanos(self.child.id())
+        process::cpu_nanos(self.pid())
     }
 
     /// Returns the CPU time of the process and its reaped children, in seconds.
     pub(crate) fn cpu_seconds(&self) -> io::Result<f64> {
-        process::cpu_seconds_of_family(self.child.id())
+        process::cpu_seconds_of_family(self.pid())
     }
 
     /// Returns the resident set size (RSS), in bytes.
     pub(crate) fn resident_bytes(&self) -> io::Result<u64> {
-        process::resident_bytes(self.child.id())
+        process::resident_bytes(self.pid())
     }
 
     /// Returns the peak RSS, in bytes.
     pub(crate) fn peak_bytes(&self) -> io::Result<u64> {
-        process::peak_bytes(self.child.id())
+        process::peak_bytes(self.pid())
     }
 
     /// Returns the memory of the process and its children in bytes, counting shared pages once.
     pub(crate) fn family_bytes(&self) -> io::Result<u64> {
-        process::family_bytes(self.child.id())
+        process::family_bytes(self.pid())
     }
 
     pub(crate) fn wait_for_keys(&self, keys: u32) -> Result<(), Box<dyn Error>> {
@@ -154,65 +126,21 @@ impl Server {
         mut condition: impl FnMut(&mut Connection) -> io::Result<bool>,
     ) -> Result<(), Box<dyn Error>> {
         const INTERVAL: Duration = Duration::from_millis(1);
-        let deadline = Instant::now() + TIMEOUT;
         let mut admin = None;
-        while Instant::now() < deadline {
-            admin = admin.or_else(|| self.connect().ok());
-            match admin.as_mut().map(&mut condition) {
-                Some(Ok(true)) => return Ok(()),
-                Some(Ok(false)) => {}
-                Some(Err(_)) | None => admin = None,
-            }
-            std::thread::sleep(INTERVAL);
-        }
-        Err(format!(
-            "{:?} on port {}: timed out waiting for {what}",
-            self.program, self.port
-        )
-        .into())
+        let held = poll_until(TIMEOUT, INTERVAL, || {
+            let mut connection = admin.take().or_else(|| self.connect().ok())?;
+            let holds = condition(&mut connection).ok()?;
+            admin = Some(connection);
+            holds.then_some(())
+        });
+        let (program, port) = (self.program, self.port());
+        held.ok_or_else(|| {
+            format!("{program:?} on port {port}: timed out waiting for {what}").into()
+        })
     }
-}
-
-impl Drop for Server {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-        let _ = fs::remove_dir_all(&self.dir);
-    }
-}
-
-fn spawn(program: Program, port: u16, dir: &PathBuf, options: &[String]) -> io::Result<Child> {
-    program
-        .command()
-        .args(Some(dir.join(CONF_FILE)).filter(|path| path.exists()))
-        .args(["--port", &port.to_string(), "--bind", "127.0.0.1", "--dir"])
-        .arg(dir)
-        .args(options)
-        .stdout(Stdio::null())
-        .spawn()
 }
 
 /// Sends a command, and returns whether its reply contains `wanted`.
 fn reply_contains(admin: &mut Connection, args: &[&str], wanted: &str) -> io::Result<bool> {
     Ok(format!("{:?}", admin.ask(args)?).contains(wanted))
-}
-
-/// Returns a free client port whose bus port (10000 higher) is also free.
-///
-/// No port is returned twice, because servers bind only later. Both ports are below the ephemeral
-/// range, so that outgoing connections cannot take them in the meantime.
-pub(crate) fn free_port() -> io::Result<u16> {
-    static GIVEN: AtomicU16 = AtomicU16::new(0);
-    let first = 11_000 + (std::process::id() % 5000) as u16;
-    loop {
-        let port = first + GIVEN.fetch_add(1, Ordering::Relaxed);
-        if port >= 21_000 {
-            return Err(io::ErrorKind::AddrInUse.into());
-        }
-        let client = TcpListener::bind((Ipv4Addr::LOCALHOST, port));
-        let bus = TcpListener::bind((Ipv4Addr::LOCALHOST, port + 10_000));
-        if client.is_ok() && bus.is_ok() {
-            return Ok(port);
-        }
-    }
 }

@@ -4,8 +4,8 @@ use std::io;
 use std::time::{Duration, Instant};
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use shoal_testkit::Connection;
 
-use crate::connection::Connection;
 use crate::load::Random;
 use crate::operations::set_string;
 

@@ -1,6 +1,6 @@
 //! The datasets of the memory benchmark: many small keys of one type, or one large key.
 
-use crate::connection::command;
+use shoal_testkit::command;
 
 /// A generator of keys or members of one type.
 #[derive(Clone, Copy)]

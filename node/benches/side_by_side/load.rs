@@ -2,7 +2,8 @@
 
 use std::io;
 
-use crate::connection::Connection;
+use shoal_testkit::Connection;
+
 use crate::operations::Operation;
 
 pub(crate) struct Load {

@@ -50,7 +50,7 @@ use operations::{OPERATIONS, Operation};
 use parts::comparison::Comparison;
 use parts::program::Program;
 use parts::server::Server;
-use parts::{connection, median, prober, program, server};
+use parts::{median, prober, program, server};
 use sessions::{SESSIONS, Session};
 
 /// The parameters of a full run or a smoke test.

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::connection::command;
+use shoal_testkit::command;
 
 /// The number of keys used by commands on collections.
 const COLLECTIONS: u32 = 10_000;

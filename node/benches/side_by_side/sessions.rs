@@ -1,6 +1,7 @@
 //! Workloads that need connection state: transactions, scripts, Pub/Sub, ACLs and client tracking.
 
-use crate::connection::command;
+use shoal_testkit::command;
+
 use crate::operations::{Operation, nothing, set_string};
 
 /// A script with a single call. [`SCRIPT_SHA`] is its SHA-1.

@@ -10,8 +10,9 @@
 use std::error::Error;
 use std::time::Instant;
 
+use shoal_testkit::{Connection, command};
+
 use crate::affinity::OneCore;
-use crate::connection::{Connection, command};
 use crate::load::Load;
 use crate::operations::{OPERATIONS, Operation, set_string};
 use crate::parts::comparison::Comparison;

@@ -4,44 +4,55 @@ use std::io::{self, Read, Write};
 use std::net::{Ipv4Addr, TcpStream};
 use std::time::Duration;
 
-use bytes::BytesMut;
 use shoal_observer::Info;
-use shoal_resp::{Decoder, Frame, Limits, write_command};
+use shoal_resp::{BytesMut, Decoder, Frame, Limits, write_command};
 
 /// The size of the read buffer, in bytes.
 const READ_LEN: usize = 65536;
 /// The pipeline depth for loading data.
 const PIPELINE_DEPTH: u32 = 500;
 
-pub(crate) struct Connection {
-    stream: TcpStream,
+/// A connection whose methods return I/O errors.
+#[derive(Debug)]
+pub struct Connection<S = TcpStream> {
+    stream: S,
     decoder: Decoder,
     input: BytesMut,
 }
 
 impl Connection {
-    pub(crate) fn open(port: u16) -> io::Result<Self> {
+    /// Connects to a loopback port, with the socket options for a benchmark.
+    pub fn open(port: u16) -> io::Result<Self> {
         let stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port))?;
         stream.set_nodelay(true)?;
         // Valkey can block for over 30 seconds while it deletes a migrated slot of 10 million keys.
         stream.set_read_timeout(Some(Duration::from_secs(300)))?;
-        Ok(Self {
+        Ok(Self::over(stream))
+    }
+}
+
+impl<S: Read + Write> Connection<S> {
+    /// Wraps an existing connection.
+    pub fn over(stream: S) -> Self {
+        Self {
             stream,
             decoder: Decoder::new(Limits::default()),
             input: BytesMut::new(),
-        })
+        }
     }
 
-    pub(crate) const fn stream(&self) -> &TcpStream {
+    /// Returns the socket.
+    pub const fn stream(&self) -> &S {
         &self.stream
     }
 
-    pub(crate) fn send(&mut self, commands: &[u8]) -> io::Result<()> {
+    /// Writes encoded commands, without reading their replies.
+    pub fn send(&mut self, commands: &[u8]) -> io::Result<()> {
         self.stream.write_all(commands)
     }
 
     /// Reads `count` replies. Fails on an error reply.
-    pub(crate) fn read_replies(&mut self, count: usize) -> io::Result<()> {
+    pub fn read_replies(&mut self, count: usize) -> io::Result<()> {
         let mut left = count;
         while left > 0 {
             left -= self.take_replies(left)?;
@@ -53,7 +64,7 @@ impl Connection {
     }
 
     /// Consumes up to `max` buffered replies, and returns their number.
-    pub(crate) fn take_replies(&mut self, max: usize) -> io::Result<usize> {
+    pub fn take_replies(&mut self, max: usize) -> io::Result<usize> {
         let mut taken = 0;
         while taken < max {
             match self.next_frame()? {
@@ -68,7 +79,7 @@ impl Connection {
     }
 
     /// Reads from the socket once, blocking until data is available.
-    pub(crate) fn read_some(&mut self) -> io::Result<()> {
+    pub fn read_some(&mut self) -> io::Result<()> {
         let mut chunk = [0; READ_LEN];
         let n = self.stream.read(&mut chunk)?;
         if n == 0 {
@@ -79,10 +90,13 @@ impl Connection {
     }
 
     /// Sends one command and waits for its reply.
-    pub(crate) fn ask(&mut self, args: &[impl AsRef<[u8]>]) -> io::Result<Frame> {
-        let mut request = Vec::new();
-        command(&mut request, args);
-        self.send(&request)?;
+    pub fn ask(&mut self, args: &[impl AsRef<[u8]>]) -> io::Result<Frame> {
+        self.send(&request(args))?;
+        self.receive()
+    }
+
+    /// Reads one reply.
+    pub fn receive(&mut self) -> io::Result<Frame> {
         loop {
             if let Some(frame) = self.next_frame()? {
                 return Ok(frame);
@@ -91,9 +105,28 @@ impl Connection {
         }
     }
 
+    /// Reads one reply, and also returns its encoding.
+    pub fn receive_with_bytes(&mut self) -> io::Result<(Frame, Vec<u8>)> {
+        let mut bytes = self.input.to_vec();
+        loop {
+            let frame = self.next_frame()?;
+            let undecoded = self.input.len();
+            if let Some(frame) = frame {
+                bytes.truncate(bytes.len() - undecoded);
+                return Ok((frame, bytes));
+            }
+            self.read_some()?;
+            bytes.extend_from_slice(&self.input[undecoded..]);
+        }
+    }
+
+    pub(crate) fn has_input(&self) -> bool {
+        !self.input.is_empty()
+    }
+
     /// Sends, in pipelines, the commands that `write` appends for each number below `count`, and
     /// reads the replies. `write` returns the number of commands that it appended.
-    pub(crate) fn write_all(
+    pub fn write_all(
         &mut self,
         count: u32,
         write: impl Fn(u32, &mut Vec<u8>) -> usize,
@@ -112,7 +145,7 @@ impl Connection {
     }
 
     /// Sends `commands` as one pipeline. Fails if any reply is an error.
-    pub(crate) fn run_all(&mut self, commands: &[&[&str]]) -> io::Result<()> {
+    pub fn run_all(&mut self, commands: &[&[&str]]) -> io::Result<()> {
         let mut requests = Vec::new();
         let replies = commands.iter().map(|args| command(&mut requests, args));
         let replies = replies.sum();
@@ -121,7 +154,7 @@ impl Connection {
     }
 
     /// Returns a field of `INFO`, or an empty string if it is missing.
-    pub(crate) fn info(&mut self, section: &str, field: &str) -> io::Result<String> {
+    pub fn info(&mut self, section: &str, field: &str) -> io::Result<String> {
         let Frame::Bulk(text) = self.ask(&["INFO", section])? else {
             return Err(io::ErrorKind::InvalidData.into());
         };
@@ -129,7 +162,8 @@ impl Connection {
         Ok(info.get(field).unwrap_or_default().to_owned())
     }
 
-    pub(crate) fn info_number(&mut self, section: &str, field: &str) -> io::Result<u64> {
+    /// Returns a numeric field of `INFO`. Fails if it is missing.
+    pub fn info_number(&mut self, section: &str, field: &str) -> io::Result<u64> {
         let text = self.info(section, field)?;
         text.parse().map_err(|_| io::ErrorKind::InvalidData.into())
     }
@@ -142,8 +176,15 @@ impl Connection {
 }
 
 /// Appends a command to `out`. Returns 1, the number of replies to expect.
-pub(crate) fn command(out: &mut Vec<u8>, args: &[impl AsRef<[u8]>]) -> usize {
+pub fn command(out: &mut Vec<u8>, args: &[impl AsRef<[u8]>]) -> usize {
     let args: Vec<&[u8]> = args.iter().map(AsRef::as_ref).collect();
     write_command(out, &args);
     1
+}
+
+/// Encodes one command.
+pub fn request(args: &[impl AsRef<[u8]>]) -> Vec<u8> {
+    let mut request = Vec::new();
+    command(&mut request, args);
+    request
 }

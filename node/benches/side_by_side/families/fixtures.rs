@@ -2,7 +2,8 @@
 
 use std::io;
 
-use crate::connection::{Connection, command};
+use shoal_testkit::{Connection, command};
+
 use crate::load::Random;
 use crate::operations::set_string;
 

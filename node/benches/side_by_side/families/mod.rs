@@ -6,8 +6,8 @@ use std::error::Error;
 use std::time::{Duration, Instant};
 
 use shoal_resp::Frame;
+use shoal_testkit::{Connection, command};
 
-use crate::connection::{Connection, command};
 use crate::parts::comparison::Comparison;
 use crate::parts::median;
 use crate::program::Program;

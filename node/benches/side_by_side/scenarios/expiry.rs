@@ -6,9 +6,10 @@ use std::error::Error;
 use std::thread;
 use std::time::{Duration, SystemTime};
 
+use shoal_testkit::command;
+
 use super::{Measured, Scenario};
 use crate::Scale;
-use crate::connection::command;
 use crate::prober::Prober;
 use crate::program::Program;
 use crate::server::Server;

@@ -6,12 +6,12 @@
 
 use std::error::Error;
 use std::io::{BufRead, BufReader, Write};
-use std::process::{Child, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
+use shoal_testkit::Process;
 
 use super::sync::OPTIONS;
 use super::{Measured, Scenario, filled, short_strings};
@@ -55,7 +55,7 @@ pub(super) const LARGE: Scenario = Scenario {
 
 /// A running import, and its JSON events with their times of arrival.
 struct Import {
-    child: Child,
+    child: Process,
     events: Receiver<(Instant, Value)>,
 }
 
@@ -64,8 +64,7 @@ impl Import {
         let (source, target) = (source.to_string(), target.to_string());
         let mut command = Program::Shoal.command();
         command.args(["import", &source, &target, "--follow", "--json"]);
-        command.stdin(Stdio::piped()).stdout(Stdio::piped());
-        let mut child = command.spawn()?;
+        let mut child = Process::piped(&mut command);
         let output = BufReader::new(child.stdout.take().ok_or("the import has no output")?);
         let (sender, events) = channel();
         thread::spawn(move || {
@@ -84,13 +83,6 @@ impl Import {
                 return Ok(at);
             }
         }
-    }
-}
-
-impl Drop for Import {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }
 

@@ -6,10 +6,10 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use shoal_slots::Slot;
+use shoal_testkit::{Connection, command};
 
 use super::{Measured, Scenario};
 use crate::Scale;
-use crate::connection::{Connection, command};
 use crate::parts::cluster;
 use crate::prober::Prober;
 use crate::program::Program;

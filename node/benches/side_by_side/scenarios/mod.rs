@@ -92,7 +92,7 @@ fn filled(
     dataset: &Dataset,
     scale: Scale,
 ) -> Result<Server, Box<dyn Error>> {
-    let server = Server::start_alone(program, options)?;
+    let server = Server::start_alone(program, options);
     server.wait_for_keys(0)?;
     overwrite(&server, dataset, scale)?;
     Ok(server)

@@ -6,10 +6,10 @@ use std::process::{Command, Stdio};
 use std::time::Instant;
 
 use shoal_slots::Slot;
+use shoal_testkit::command;
 
 use super::{Measured, Scenario};
 use crate::Scale;
-use crate::connection::command;
 use crate::load::Load;
 use crate::parts::cluster;
 use crate::prober::Prober;

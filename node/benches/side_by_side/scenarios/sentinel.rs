@@ -8,13 +8,13 @@ use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 use shoal_resp::Frame;
+use shoal_testkit::{Connection, free_port, poll_until};
 
 use super::{Measured, Scenario};
 use crate::Scale;
-use crate::connection::Connection;
 use crate::parts::median;
 use crate::program::Program;
-use crate::server::{Server, free_port};
+use crate::server::Server;
 
 const MEASURES: &[&str] = &["s, median", "s, longest"];
 const INTERVAL: Duration = Duration::from_millis(5);
@@ -59,7 +59,7 @@ fn failovers(program: Program, scale: Scale, timeout: &str) -> Measured {
 }
 
 fn with_voters(program: Program, timeout: &str) -> Result<Deployment, Box<dyn Error>> {
-    let sentinel_ports = vec![free_port()?, free_port()?, free_port()?];
+    let sentinel_ports = vec![free_port(), free_port(), free_port()];
     let mut servers = Vec::new();
     let mut create = program.command();
     create.args(["create", "--voters", "3", "--wait", "60"]);
@@ -71,7 +71,7 @@ fn with_voters(program: Program, timeout: &str) -> Result<Deployment, Box<dyn Er
             timeout,
         ];
         let options = [&DATA_OPTIONS[..], &cluster, &["--sentinel-port", &port]].concat();
-        let server = Server::start_alone(program, &options)?;
+        let server = Server::start_alone(program, &options);
         create.arg(format!("127.0.0.1:{}", server.port()));
         servers.push(server);
     }
@@ -85,12 +85,12 @@ fn with_voters(program: Program, timeout: &str) -> Result<Deployment, Box<dyn Er
 }
 
 fn with_sentinels(program: Program, timeout: &str) -> Result<Deployment, Box<dyn Error>> {
-    let mut servers = vec![Server::start_alone(program, &DATA_OPTIONS)?];
+    let mut servers = vec![Server::start_alone(program, &DATA_OPTIONS)];
     servers[0].wait_for_keys(0)?;
     let port = servers[0].port().to_string();
     for _ in 0..2 {
         let options = [&DATA_OPTIONS[..], &["--replicaof", "127.0.0.1", &port]].concat();
-        let replica = Server::start_alone(program, &options)?;
+        let replica = Server::start_alone(program, &options);
         replica.wait_until("a link that is up", |admin| {
             Ok(admin.info("replication", "master_link_status")? == "up")
         })?;
@@ -103,7 +103,7 @@ fn with_sentinels(program: Program, timeout: &str) -> Result<Deployment, Box<dyn
          sentinel failover-timeout mymaster 5000\n"
     );
     for _ in 0..3 {
-        servers.push(Server::start_sentinel(program, &conf)?);
+        servers.push(Server::start_sentinel(program, &conf));
     }
     for sentinel in &servers[3..] {
         sentinel.wait_until("the replicas and the other Sentinels", |admin| {
@@ -123,18 +123,10 @@ impl Deployment {
         self.servers[0]
             .connect()?
             .run_all(&[&["SET", "key", "x"], &["WAIT", "2", "0"]])?;
-        self.servers[0].kill()?;
+        self.servers[0].kill();
         let killed = Instant::now();
-        while !self
-            .sentinel_ports
-            .iter()
-            .any(|port| write_through(*port).is_some())
-        {
-            if killed.elapsed() > TIMEOUT {
-                return Err("no replica took over".into());
-            }
-            std::thread::sleep(INTERVAL);
-        }
+        let write = || self.sentinel_ports.iter().copied().find_map(write_through);
+        poll_until(TIMEOUT, INTERVAL, write).ok_or("no replica took over")?;
         Ok(killed.elapsed().as_secs_f64())
     }
 }

@@ -4,9 +4,10 @@ use std::error::Error;
 use std::thread;
 use std::time::{Duration, Instant};
 
+use shoal_testkit::Connection;
+
 use super::{Measured, Scenario, filled, long_strings, overwrite};
 use crate::Scale;
-use crate::connection::Connection;
 use crate::prober::Prober;
 use crate::program::Program;
 use crate::server::Server;

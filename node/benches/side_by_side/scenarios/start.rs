@@ -29,7 +29,7 @@ fn start(program: Program, scale: Scale, options: &[&str], how_to_end: &[&str]) 
     let mut server = filled(program, options, short_strings(), scale)?;
     server.shut_down(how_to_end)?;
     let began = Instant::now();
-    server.restart()?;
+    server.restart();
     server.wait_for_keys(scale.keys)?;
     let took = began.elapsed().as_secs_f64();
     Ok(vec![took, server.cpu_seconds()?])

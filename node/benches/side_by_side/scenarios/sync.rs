@@ -39,7 +39,7 @@ pub(super) const PARTIAL: Scenario = Scenario {
 /// Starts a primary that has all keys, and an empty server.
 pub(super) fn pair(program: Program, scale: Scale) -> Result<(Server, Server), Box<dyn Error>> {
     let primary = filled(program, OPTIONS, short_strings(), scale)?;
-    let replica = Server::start_alone(program, OPTIONS)?;
+    let replica = Server::start_alone(program, OPTIONS);
     replica.wait_for_keys(0)?;
     Ok((primary, replica))
 }

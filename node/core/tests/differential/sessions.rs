@@ -1,22 +1,23 @@
 //! Sends the same random commands over one connection to Shoal and to Valkey, and compares the
 //! replies. The commands include `SELECT`, transactions and scripts.
 
-use std::path::PathBuf;
+use std::io::Cursor;
+use std::path::Path;
 use std::time::{Duration, Instant};
 
-use bytes::BytesMut;
 use rand_core::{Rng, SeedableRng};
 use rand_pcg::Pcg64Mcg;
 use shoal_core::ClientId;
 use shoal_keyspace::command::resolve;
-use shoal_resp::{Args, Decoder, Limits, write_command};
+use shoal_resp::Args;
 use shoal_slots::Slot;
+use shoal_testkit::differential::{
+    Family, Redis, commands, conditions, fields, frame, pick, random_command, same_reply, seed,
+    show, unix_millis,
+};
+use shoal_testkit::{Connection, VALKEY_9, request};
 
-use crate::family::{Family, commands, random_command, seed, show, unix_millis};
-use crate::replies::{frame, same_reply};
-use crate::server::{Redis, VALKEY_9, newer_program};
 use crate::support::{Rig, whole_cluster};
-use crate::{arguments, conditions, fields};
 
 const DATABASES: &str = "4";
 /// Templates of transaction and cross-database commands, which are mixed into the random commands
@@ -72,11 +73,9 @@ impl Ours {
         let spent = self.begun.elapsed();
         self.rig.advance(spent - self.spent);
         self.spent = spent;
-        let mut request = Vec::new();
-        write_command(&mut request, args);
         self.rig
             .plane
-            .handle_input(self.rig.now, self.client, &request);
+            .handle_input(self.rig.now, self.client, &request(args));
         self.rig.drain();
         self.rig.read_bytes(self.client)
     }
@@ -86,7 +85,7 @@ fn random_request(rng: &mut Pcg64Mcg, family: Family, cluster: bool) -> Vec<Vec<
     let session_commands = Family {
         token: |rng, token| match token {
             "d" => Some((rng.next_u32() % 4).to_string().into()),
-            "d?" => Some(arguments::pick(rng, &["4", "-1", "x", "99999999999", ""]).into()),
+            "d?" => Some(pick(rng, &["4", "-1", "x", "99999999999", ""]).into()),
             _ => None,
         },
         ..Family::new(SESSION_COMMANDS)
@@ -138,16 +137,9 @@ fn same(family: Family, args: &[&[u8]], theirs: &[u8], ours: &[u8]) -> bool {
 fn replies_in(reply: &[u8]) -> Option<Vec<Vec<u8>>> {
     frame(reply).as_items()?;
     let at = reply.iter().position(|byte| *byte == b'\n')?;
-    let (mut decoder, mut input) = (
-        Decoder::new(Limits::default()),
-        BytesMut::from(&reply[at + 1..]),
-    );
-    let (mut parts, mut rest) = (Vec::new(), input.to_vec());
-    while let Ok(Some(_)) = decoder.decode(&mut input) {
-        let next = rest.split_off(rest.len() - input.len());
-        parts.push(core::mem::replace(&mut rest, next));
-    }
-    Some(parts)
+    let mut elements = Connection::over(Cursor::new(reply[at + 1..].to_vec()));
+    let next = || Some(elements.receive_with_bytes().ok()?.1);
+    Some(core::iter::from_fn(next).collect())
 }
 
 /// Rewrites script errors from the wording of Redis 7.2 to that of Valkey.
@@ -241,13 +233,13 @@ const VERSIONS: [&[u8]; 2] = [b"2", b"3"];
 
 #[test]
 fn standalone_replies_match_valkey_9() {
-    let Some(program) = newer_program(VALKEY_9) else {
+    let Some(program) = VALKEY_9.require() else {
         return;
     };
     for family in [fields::FAMILY, conditions::OF_VALKEY] {
         for version in VERSIONS {
             let options = [("databases", DATABASES)];
-            let redis = Redis::start_program(&program, false, &options).unwrap();
+            let redis = Redis::start_program(program, false, &options);
             let ours = Ours::new(Rig::standalone(&format!("databases {DATABASES}\n{LIMITS}")));
             compare_sessions(redis, ours, family, version, false);
         }
@@ -256,41 +248,26 @@ fn standalone_replies_match_valkey_9() {
 
 #[test]
 fn cluster_replies_match_valkey_9() {
-    let Some(program) = newer_program(VALKEY_9) else {
+    let Some(program) = VALKEY_9.require() else {
         return;
     };
     for family in [fields::FAMILY, conditions::OF_VALKEY] {
         for version in VERSIONS {
-            let (redis, nodes_conf) = cluster_of_one(&program);
+            let redis = cluster_of_one(program);
             let text = format!("cluster-databases {DATABASES}\n{LIMITS}");
             let ours = Ours::new(Rig::cluster(whole_cluster(), &text));
             compare_sessions(redis, ours, family, version, true);
-            let _ = std::fs::remove_file(nodes_conf);
         }
     }
 }
 
-/// Starts a Valkey node that owns all slots. Also returns the path of its nodes.conf.
-fn cluster_of_one(program: &str) -> (Redis, PathBuf) {
-    // The bus port is 10,000 higher, and must stay below the ephemeral port range.
-    let port = (11_000 + std::process::id() % 10_000).to_string();
-    let file = format!("nodes-{port}.conf");
-    let path = std::env::temp_dir().join(&file);
-    let _ = std::fs::remove_file(&path);
-    let options = [
-        ("port", &port[..]),
-        ("bind", "127.0.0.1"),
-        ("cluster-enabled", "yes"),
-        ("cluster-config-file", &file),
-        ("cluster-databases", DATABASES),
-    ];
-    let mut redis = Redis::start_program(program, false, &options).unwrap();
+/// Starts a Valkey node that owns all slots.
+fn cluster_of_one(program: &Path) -> Redis {
+    let options = [("cluster-enabled", "yes"), ("cluster-databases", DATABASES)];
+    let mut redis = Redis::start_program(program, false, &options);
     redis.call(&[b"CLUSTER", b"ADDSLOTSRANGE", b"0", b"16383"]);
-    let deadline = Instant::now() + Duration::from_secs(20);
-    while redis.call(&[b"GET", b"k"])[0] == b'-' {
-        assert!(Instant::now() < deadline, "the cluster did not start");
-    }
-    (redis, path)
+    redis.server.client().wait_for_reply(&["GET", "k"], "(nil)");
+    redis
 }
 
 /// The encoding limits with which Valkey is started.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
-use shoal_keyspace::{Keyspace, Loaded};
+use shoal_keyspace::{Keyspace, KeyspaceConfig, Loaded};
 use shoal_rdb::{Attributes, Item, Limits, Reader, Value};
 use shoal_slots::UnixMillis;
 
@@ -25,6 +25,13 @@ pub(crate) fn files() -> Vec<(String, Vec<u8>)> {
     }
     assert_eq!(files.len(), 83, "unexpected number of captured RDB files");
     files
+}
+
+/// Returns an empty keyspace in replica mode, which keeps expired keys.
+pub(crate) fn keyspace() -> Keyspace {
+    let mut keyspace = Keyspace::new(KeyspaceConfig::standalone(16), 7);
+    keyspace.set_replica(true);
+    keyspace
 }
 
 /// Loads an RDB file into `keyspace`, feeding the reader in chunks.
@@ -81,29 +88,32 @@ pub(crate) fn content(file: &[u8]) -> Keys {
     entries.into_iter().map(shown).collect()
 }
 
-fn show(mut value: Value) -> String {
+fn show(value: Value) -> String {
+    match value.list_elements() {
+        Some(elements) => format!("{elements:?}"),
+        None => format!("{:?}", canonical(value)),
+    }
+}
+
+/// Returns a value in a form that is independent of hash table order, and of the encodings of sets,
+/// hashes and sorted sets.
+pub(crate) fn canonical(mut value: Value) -> Value {
     if let Some(mut members) = value.set_members() {
         members.sort();
-        return format!("{members:?}");
+        return Value::Set(members);
     }
     if let Some(mut pairs) = value.hash_pairs() {
         pairs.sort();
-        return format!("{pairs:?}");
+        return Value::Hash(pairs);
     }
     if let Some(mut members) = value.zset_members() {
         members.sort_by(|a, b| a.0.cmp(&b.0));
-        return format!("{members:?}");
-    }
-    if let Some(elements) = value.list_elements() {
-        return format!("{elements:?}");
+        return Value::Zset(members);
     }
     if let Value::Stream(stream) = &mut value {
-        // RDB version 10 does not store the active time of consumers.
-        let consumers = stream
-            .groups
-            .iter_mut()
-            .flat_map(|group| &mut group.consumers);
+        // RDB version 10, in which Shoal dumps, does not store the active time of consumers.
+        let consumers = stream.groups.iter_mut().flat_map(|it| &mut it.consumers);
         consumers.for_each(|consumer| consumer.active_time_ms = None);
     }
-    format!("{value:?}")
+    value
 }

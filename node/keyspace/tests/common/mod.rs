@@ -6,9 +6,10 @@ pub(crate) mod files;
 
 use bytes::BytesMut;
 use shoal_keyspace::command::{Handler, resolve};
-use shoal_keyspace::{Blocking, Ctx, Effects, Keyspace};
+use shoal_keyspace::{Blocking, Ctx, Effects, Keyspace, SnapshotOptions, SnapshotWriter};
 use shoal_resp::{Args, Decoder, Limits, ReplyWriter, Version};
 use shoal_slots::UnixMillis;
+use shoal_testkit::differential::frame;
 
 /// A keyspace and the state of its only client.
 #[derive(Debug)]
@@ -78,6 +79,18 @@ impl Node {
         let args: Vec<&[u8]> = command.split(' ').map(str::as_bytes).collect();
         String::from_utf8_lossy(&self.run(&args, now)).into_owned()
     }
+
+    /// Returns the `MEMORY USAGE` of a key.
+    pub(crate) fn memory_usage(&mut self, key: &str, now: i64) -> u64 {
+        let reply = self.send(&format!("MEMORY USAGE {key}"), now);
+        reply[1..].trim().parse().unwrap()
+    }
+
+    /// Returns the `DUMP` payload of a key.
+    pub(crate) fn dump(&mut self, key: &[u8], now: i64) -> Vec<u8> {
+        let reply = frame(&self.run(&[b"DUMP", key], now));
+        reply.as_bytes().unwrap().to_vec()
+    }
 }
 
 /// Decodes a sequence of RESP commands into their arguments.
@@ -94,4 +107,20 @@ pub(crate) fn split(commands: &[u8]) -> Vec<Vec<Vec<u8>>> {
     }
     assert!(input.is_empty());
     all
+}
+
+/// Returns a whole snapshot of the keyspace, written in the smallest possible steps.
+pub(crate) fn snapshot(
+    keyspace: &mut Keyspace,
+    writer: SnapshotWriter,
+    now: UnixMillis,
+) -> Vec<u8> {
+    let options = SnapshotOptions::new(now);
+    keyspace.begin_snapshot(writer, options).unwrap();
+    while keyspace.advance_snapshot(now, 1) {}
+    keyspace.finish_snapshot().unwrap()
+}
+
+pub(crate) fn hex(digest: [u8; 20]) -> String {
+    digest.iter().map(|byte| format!("{byte:02x}")).collect()
 }

@@ -1,9 +1,9 @@
 //! Differential tests of bitmap commands.
 
 use rand_core::Rng;
+use shoal_testkit::differential::{Family, pick};
 
-use crate::arguments::pick;
-use crate::compare::{Family, compare};
+use crate::compare::compare;
 
 /// Templates of random commands. Placeholders: `B` bitmap, `O` bit offset, `R` range bound, `T`
 /// bitfield type, `I` integer.

@@ -6,29 +6,38 @@ use rand_core::SeedableRng;
 use rand_pcg::Pcg64Mcg;
 use shoal_keyspace::{Keyspace, KeyspaceConfig};
 use shoal_resp::Version;
+use shoal_testkit::Release;
+use shoal_testkit::differential::{
+    Family, LISTPACK_ENTRIES, LISTPACK_VALUE, Redis, commands, is_of_7_0, random_command,
+    same_reply, seed, show, unix_millis,
+};
 
 use crate::common::Node;
-pub(crate) use crate::family::{
-    COMMANDS, Family, LISTPACK_ENTRIES, LISTPACK_VALUE, commands, from_environment, random_command,
-    seed, show, unix_millis,
-};
-use crate::replies::same_reply;
-use crate::server::{Redis, is_of_7_0};
 
 /// Runs the comparison in RESP2 and in RESP3.
 pub(crate) fn compare(family: Family) {
-    compare_in(family, Version::Resp2);
-    compare_in(family, Version::Resp3);
+    for version in [Version::Resp2, Version::Resp3] {
+        if let Some(redis) = Redis::start(family.options) {
+            compare_with(redis, node(family), family, version);
+        }
+    }
 }
 
-fn compare_in(family: Family, version: Version) {
-    if let Some(redis) = Redis::start(family.options) {
-        compare_with(redis, node(family), family, version);
+/// Like [`compare`], with a release that is newer than the default server.
+pub(crate) fn compare_newer(release: &Release, family: Family) {
+    let Some(program) = release.require() else {
+        return;
+    };
+    for version in [Version::Resp2, Version::Resp3] {
+        let redis = Redis::start_program(program, false, family.options);
+        let mut node = node(family);
+        node.keyspace.options_mut().encodings_of_7_0 = false;
+        compare_with(redis, node, family, version);
     }
 }
 
 /// Compares `node` with `redis`, which must have equivalent configurations.
-pub(crate) fn compare_with(mut redis: Redis, mut node: Node, family: Family, version: Version) {
+fn compare_with(mut redis: Redis, mut node: Node, family: Family, version: Version) {
     if version == Version::Resp3 {
         redis.call(&[b"HELLO", b"3"]);
     }
@@ -92,6 +101,14 @@ pub(crate) fn node(family: Family) -> Node {
     options.set_max_intset_entries = LISTPACK_ENTRIES;
     options.set_max_listpack_entries = LISTPACK_ENTRIES;
     options.set_max_listpack_value = LISTPACK_VALUE;
-    (family.configure)(options);
+    for &(name, value) in family.options {
+        match name {
+            "hll-sparse-max-bytes" => options.hll_sparse_max_bytes = value.parse().unwrap(),
+            "list-max-listpack-size" => options.list_max_listpack_size = value.parse().unwrap(),
+            "stream-node-max-bytes" => options.stream_node_max_bytes = value.parse().unwrap(),
+            "stream-node-max-entries" => options.stream_node_max_entries = value.parse().unwrap(),
+            _ => assert_eq!(name, "hz", "the keyspace needs the same option"),
+        }
+    }
     Node::new(Keyspace::new(config, 42))
 }

@@ -1,16 +1,16 @@
 //! Compares the keyspace notifications of each random command with those of Redis.
 
-use std::io::{Read, Write};
 use std::os::unix::net::UnixStream;
 
-use bytes::BytesMut;
 use rand_core::SeedableRng;
 use rand_pcg::Pcg64Mcg;
 use shoal_keyspace::EventClass;
-use shoal_resp::{Decoder, Frame, Limits, write_command};
+use shoal_testkit::Connection;
+use shoal_testkit::differential::{
+    Family, Redis, commands, is_of_7_0, random_command, seed, show, unix_millis,
+};
 
-use crate::compare::{Family, commands, node, random_command, seed, show, unix_millis};
-use crate::server::{Redis, is_of_7_0};
+use crate::compare::node;
 
 #[test]
 fn string_events_match_redis() {
@@ -71,7 +71,10 @@ fn compare_events(family: Family) {
     };
     redis.call(&[b"CONFIG", b"SET", b"notify-keyspace-events", b"KEAmn"]);
     redis.call(&[b"DEBUG", b"SET-ACTIVE-EXPIRE", b"0"]);
-    let mut listener = Listener::new(redis.connect());
+    let mut subscriber = redis.connect();
+    let subscribe = ["PSUBSCRIBE", "__keyevent@*", "fence"];
+    subscriber.ask(&subscribe).unwrap();
+    subscriber.receive().unwrap();
     let (mut node, mut rng) = (node(family), Pcg64Mcg::seed_from_u64(seed() + 1));
     node.effects.wanted_events = EventClass::all();
     let (mut event_count, old) = (0, is_of_7_0());
@@ -80,7 +83,7 @@ fn compare_events(family: Family) {
         let args: Vec<&[u8]> = args.iter().map(Vec::as_slice).collect();
         redis.call(&args);
         redis.call(&[b"PUBLISH", b"fence", b""]);
-        let mut want = listener.until_fence();
+        let mut want = until_fence(&mut subscriber);
         node.run(&args, unix_millis());
         let mut got: Vec<_> = node
             .effects
@@ -102,54 +105,18 @@ fn compare_events(family: Family) {
     assert!(event_count > commands() / 10, "only {event_count} events");
 }
 
-/// A connection subscribed to all keyevent notifications.
-struct Listener {
-    stream: UnixStream,
-    input: BytesMut,
-    decoder: Decoder,
-}
-
-impl Listener {
-    fn new(mut stream: UnixStream) -> Self {
-        let mut request = Vec::new();
-        write_command(&mut request, &[b"PSUBSCRIBE", b"__keyevent@*", b"fence"]);
-        stream.write_all(&request).unwrap();
-        let decoder = Decoder::new(Limits::default());
-        let mut listener = Self {
-            stream,
-            input: BytesMut::new(),
-            decoder,
-        };
-        listener.next();
-        listener.next();
-        listener
-    }
-
-    /// Returns the channel and key of each keyspace event, up to the next message on the `fence`
-    /// channel. The test publishes that message after each command to mark the end of its events.
-    fn until_fence(&mut self) -> Vec<(String, Vec<u8>)> {
-        let mut events = Vec::new();
-        loop {
-            let message = self.next();
-            let parts = message.as_items().unwrap();
-            let (channel, key) = (&parts[2], &parts[3]);
-            let channel = String::from_utf8(channel.as_bytes().unwrap().to_vec()).unwrap();
-            if channel == "fence" {
-                return events;
-            }
-            events.push((channel, key.as_bytes().unwrap().to_vec()));
+/// Returns the channel and key of each keyspace event, up to the next message on the `fence`
+/// channel. The test publishes that message after each command to mark the end of its events.
+fn until_fence(subscriber: &mut Connection<UnixStream>) -> Vec<(String, Vec<u8>)> {
+    let mut events = Vec::new();
+    loop {
+        let message = subscriber.receive().unwrap();
+        let parts = message.as_items().unwrap();
+        let (channel, key) = (&parts[2], &parts[3]);
+        let channel = String::from_utf8(channel.as_bytes().unwrap().to_vec()).unwrap();
+        if channel == "fence" {
+            return events;
         }
-    }
-
-    fn next(&mut self) -> Frame {
-        let mut buffer = [0; 65536];
-        loop {
-            if let Some(frame) = self.decoder.decode(&mut self.input).unwrap() {
-                return frame;
-            }
-            let n = self.stream.read(&mut buffer).unwrap();
-            assert!(n > 0, "redis-server closed the connection");
-            self.input.extend_from_slice(&buffer[..n]);
-        }
+        events.push((channel, key.as_bytes().unwrap().to_vec()));
     }
 }

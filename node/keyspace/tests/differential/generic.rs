@@ -1,6 +1,8 @@
 //! Differential tests of generic key and database commands.
 
-use crate::compare::{Family, compare};
+use shoal_testkit::differential::Family;
+
+use crate::compare::compare;
 
 const TEMPLATES: &[&str] = &[
     "DEL K",

@@ -3,12 +3,10 @@
 use rand_core::Rng;
 use rand_pcg::Pcg64Mcg;
 use shoal_resp::Frame;
+use shoal_testkit::VALKEY_9;
+use shoal_testkit::differential::{Family, frame, pick};
 
-use crate::arguments::pick;
-use crate::compare::{Family, compare};
-use crate::newer::compare_newer;
-use crate::replies::frame;
-use crate::server::VALKEY_9;
+use crate::compare::{compare, compare_newer};
 use crate::zsets;
 
 /// Templates of random commands. Placeholders: `o` longitude, `a` latitude, `m` member, `d`
@@ -188,7 +186,7 @@ fn polygon_search_replies_match_valkey_9() {
         "ZCARD out",
     ];
     compare_newer(
-        VALKEY_9,
+        &VALKEY_9,
         Family {
             templates: TEMPLATES,
             token: polygon_token,

@@ -1,7 +1,8 @@
 //! Differential tests of hash commands.
 
-use crate::compare::{Family, compare};
-use crate::replies::random_choices;
+use shoal_testkit::differential::{Family, random_choices};
+
+use crate::compare::compare;
 
 const TEMPLATES: &[&str] = &[
     "HSET K f V",

@@ -3,10 +3,9 @@
 use std::sync::LazyLock;
 
 use rand_core::Rng;
+use shoal_testkit::differential::{Family, Redis, pick};
 
-use crate::arguments::pick;
-use crate::compare::{Family, compare};
-use crate::server::Redis;
+use crate::compare::compare;
 
 /// Templates of random commands. Placeholders: `E` element, `H` possibly corrupt HyperLogLog
 /// string, `N` single byte.
@@ -62,7 +61,6 @@ fn hyperloglog_replies_match_redis() {
 fn hyperloglog_replies_with_low_sparse_limit_match_redis() {
     compare(Family {
         options: &[("hll-sparse-max-bytes", "100")],
-        configure: |options| options.hll_sparse_max_bytes = 100,
         ..FAMILY
     });
 }

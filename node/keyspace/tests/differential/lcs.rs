@@ -2,8 +2,9 @@
 
 use rand_core::Rng;
 use rand_pcg::Pcg64Mcg;
+use shoal_testkit::differential::Family;
 
-use crate::compare::{Family, compare};
+use crate::compare::compare;
 
 const TEMPLATES: &[&str] = &[
     "SET K T",

@@ -3,9 +3,9 @@
 
 use rand_core::Rng;
 use rand_pcg::Pcg64Mcg;
+use shoal_testkit::differential::{Family, pick, value};
 
-use crate::arguments::{pick, value};
-use crate::compare::{Family, compare};
+use crate::compare::compare;
 
 /// Templates of random commands. Placeholders: `L` list, `E` element, `i` index, `C` count, `R`
 /// rank.
@@ -118,7 +118,6 @@ const TEMPLATES: &[&str] = &[
 fn list_replies_with_node_count_limit_match_redis() {
     compare(Family {
         options: &[("list-max-listpack-size", "4"), ("hz", "500")],
-        configure: |options| options.list_max_listpack_size = 4,
         ..family()
     });
 }
@@ -127,7 +126,6 @@ fn list_replies_with_node_count_limit_match_redis() {
 fn list_replies_with_node_size_limit_match_redis() {
     compare(Family {
         options: &[("list-max-listpack-size", "-1"), ("hz", "500")],
-        configure: |options| options.list_max_listpack_size = -1,
         ..family()
     });
 }

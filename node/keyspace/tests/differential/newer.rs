@@ -1,11 +1,11 @@
-//! Compares commands added after Redis 7.2 with Redis 8 and Valkey 9. Both servers are installed as
-//! Python packages; see CONTRIBUTING.md.
+//! Compares commands added after Redis 7.2 with Redis 8 and Valkey 9. CONTRIBUTING.md explains how
+//! to install those servers.
 
-use shoal_resp::Version;
+use shoal_testkit::differential::{Family, conditions, fields};
+use shoal_testkit::{REDIS_8, REDIS_8_8, VALKEY_9};
 
-use crate::compare::{Family, compare_with, node};
-use crate::server::{REDIS_8, Redis, VALKEY_9, newer_program};
-use crate::{conditions, fields, streams};
+use crate::compare::compare_newer;
+use crate::streams;
 
 /// Templates of commands that Redis 8.2 supports. The placeholders are defined in `streams.rs`.
 const OF_REDIS: &[&str] = &[
@@ -89,7 +89,7 @@ fn consumer_group_lag_and_entries_read_counters_match_redis_8() {
         same: |_, _, _| None,
         ..streams::family()
     };
-    compare_newer(REDIS_8, family);
+    compare_newer(&REDIS_8, family);
 }
 
 /// Compares only `entries-read`, not `lag`, because Valkey includes trimmed entries in the lag
@@ -108,12 +108,12 @@ fn entries_read_counter_of_a_consumer_group_matches_valkey_9() {
         },
         ..streams::family()
     };
-    compare_newer(VALKEY_9, family);
+    compare_newer(&VALKEY_9, family);
 }
 
 #[test]
 fn string_replies_match_redis_8_6() {
-    crate::redis_8_8::compare(conditions::OF_REDIS);
+    compare_newer(&REDIS_8_8, conditions::OF_REDIS);
 }
 
 #[test]
@@ -125,7 +125,7 @@ fn hash_field_ttl_replies_match_valkey_9() {
         options.into_iter().any(is_last)
     };
     compare_newer(
-        VALKEY_9,
+        &VALKEY_9,
         Family {
             skip,
             ..fields::FAMILY
@@ -141,25 +141,10 @@ fn stream_and_bitop_replies_match_redis_8() {
         same: |_, _, _| None,
         ..streams::family()
     };
-    compare_newer(REDIS_8, family);
+    compare_newer(&REDIS_8, family);
 }
 
 #[test]
 fn string_and_scan_replies_match_valkey_9() {
-    compare_newer(VALKEY_9, conditions::OF_VALKEY);
-}
-
-pub(crate) fn compare_newer(script: &str, family: Family) {
-    if let Some(program) = newer_program(script) {
-        compare_with_program(&program, family);
-    }
-}
-
-pub(crate) fn compare_with_program(program: &str, family: Family) {
-    for version in [Version::Resp2, Version::Resp3] {
-        let redis = Redis::start_program(program, false, family.options);
-        let mut node = node(family);
-        node.keyspace.options_mut().encodings_of_7_0 = false;
-        compare_with(redis.unwrap(), node, family, version);
-    }
+    compare_newer(&VALKEY_9, conditions::OF_VALKEY);
 }

@@ -4,17 +4,17 @@
 use rand_core::{Rng, SeedableRng};
 use rand_pcg::Pcg64Mcg;
 use shoal_rdb::{Limits, Value, dump as payload};
+use shoal_testkit::differential::{
+    COMMANDS, Family, Redis, frame, from_environment, unix_millis, value,
+};
 
-use crate::arguments::value;
-use crate::common::Node;
-use crate::compare::{COMMANDS, Family, from_environment, node, unix_millis};
-use crate::replies::frame;
-use crate::server::Redis;
+use crate::common::files::canonical;
+use crate::common::{Node, hex};
+use crate::compare::node;
 
 /// Limits list nodes to five elements, so that short lists have several nodes.
 pub(crate) const FAMILY: Family = Family {
     options: &[("list-max-listpack-size", "5")],
-    configure: |options| options.list_max_listpack_size = 5,
     ..Family::new(&[])
 };
 
@@ -129,33 +129,9 @@ impl Sides {
     }
 }
 
-pub(crate) fn hex(digest: [u8; 20]) -> String {
-    digest.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
 /// Decodes a payload to a canonical value, independent of encoding and hash table order.
 fn value_of(payload: &[u8]) -> Value {
-    let mut value = payload::read(payload, &Limits::default()).unwrap();
-    if let Value::Stream(stream) = &mut value {
-        // Shoal dumps in the Redis 7.0 format, which lacks the active time of consumers.
-        let consumers = stream.groups.iter_mut().flat_map(|g| &mut g.consumers);
-        consumers.for_each(|consumer| consumer.active_time_ms = None);
-    }
-    if let Some(mut members) = value.set_members() {
-        members.sort();
-        return Value::Set(members);
-    }
-    if let Some(mut pairs) = value.hash_pairs() {
-        pairs.sort();
-        return Value::Hash(pairs);
-    }
-    match value.zset_members() {
-        Some(mut members) => {
-            members.sort_by(|a, b| a.0.cmp(&b.0));
-            Value::Zset(members)
-        }
-        None => value,
-    }
+    canonical(payload::read(payload, &Limits::default()).unwrap())
 }
 
 #[test]

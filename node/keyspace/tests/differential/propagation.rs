@@ -3,28 +3,23 @@
 //! Commands of other data types are propagated verbatim, apart from a few exceptions that have
 //! their own tests.
 
-use bytes::BytesMut;
 use rand_core::SeedableRng;
 use rand_pcg::Pcg64Mcg;
 use shoal_keyspace::Propagation;
-use shoal_resp::{Decoder, Limits};
+use shoal_testkit::differential::{
+    Family, Redis, commands, is_of_7_0, random_command, seed, show, unix_millis,
+};
 
-use crate::common::Node;
-use crate::compare::{Family, commands, node, random_command, seed, show, unix_millis};
-use crate::server::{Redis, is_of_7_0};
+use crate::common::{Node, split};
+use crate::compare::node;
 use crate::streams;
 
 type Command = Vec<Vec<u8>>;
 
 #[test]
 fn stream_propagation_matches_redis_aof() {
-    let directory = format!("shoal-propagation-{}", std::process::id());
     let family = streams::family();
-    let own: &[(&str, &str)] = &[
-        ("appendonly", "yes"),
-        ("appendfsync", "no"),
-        ("appenddirname", &directory),
-    ];
+    let own: &[(&str, &str)] = &[("appendonly", "yes"), ("appendfsync", "no")];
     let options = [family.options, own].concat();
     let Some(mut redis) = Redis::start(&options) else {
         return;
@@ -41,10 +36,8 @@ fn stream_propagation_matches_redis_aof() {
         sent.extend(core::iter::repeat_n(show(&args), propagated.len()));
         got.extend(propagated);
     }
-    let path = std::env::temp_dir().join(&directory);
-    let file = std::fs::read(path.join("appendonly.aof.1.incr.aof")).unwrap();
-    std::fs::remove_dir_all(path).unwrap();
-    let want = commands_of(&file);
+    let path = redis.server.file("appendonlydir/appendonly.aof.1.incr.aof");
+    let want = commands_of(&std::fs::read(path).unwrap());
     for (nth, (want, got)) in want.iter().zip(&got).enumerate() {
         let shown =
             |command: &Command| show(&command.iter().map(|arg| &arg[..]).collect::<Vec<_>>());
@@ -87,19 +80,11 @@ fn propagated(node: &Node, args: &[&[u8]]) -> Vec<Command> {
 
 /// Returns the normalized commands in an AOF, without SELECT, MULTI, EXEC and CREATECONSUMER.
 fn commands_of(file: &[u8]) -> Vec<Command> {
-    let (mut bytes, mut decoder) = (BytesMut::from(file), Decoder::new(Limits::default()));
-    let mut commands = Vec::new();
-    while let Some(frame) = decoder.decode(&mut bytes).unwrap() {
-        let items = frame.as_items().unwrap();
-        let command: Command = items
-            .iter()
-            .map(|item| item.as_bytes().unwrap().to_vec())
-            .collect();
-        if !matches!(&command[0][..], b"SELECT" | b"MULTI" | b"EXEC") && !makes_consumer(&command) {
-            commands.push(normalized(command));
-        }
-    }
-    commands
+    let is_compared = |command: &Command| {
+        !matches!(&command[0][..], b"SELECT" | b"MULTI" | b"EXEC") && !makes_consumer(command)
+    };
+    let commands = split(file).into_iter().filter(is_compared);
+    commands.map(normalized).collect()
 }
 
 /// Returns whether `command` is XGROUP CREATECONSUMER. These are not compared, because Redis omits

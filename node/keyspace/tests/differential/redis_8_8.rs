@@ -1,17 +1,12 @@
 //! Compares `XADD IDMP`, `XNACK`, `XREADGROUP CLAIM` and `AGGREGATE COUNT` with Redis 8.8.
 
-use std::process::Command;
-
 use rand_core::Rng;
 use rand_pcg::Pcg64Mcg;
 
-use crate::arguments::pick;
-use crate::compare::Family;
-use crate::newer::compare_with_program;
-use crate::replies::frame;
+use crate::compare::compare_newer;
 use crate::{streams, zsets};
-
-const PROGRAM: &str = "redis-server-8.8";
+use shoal_testkit::REDIS_8_8;
+use shoal_testkit::differential::{Family, frame, pick};
 
 /// Every stream starts with an ID far in the future. Generated IDs therefore do not depend on the
 /// clock, and no idempotent ID expires.
@@ -153,16 +148,8 @@ fn stream_family(templates: &'static [&'static str]) -> Family {
     }
 }
 
-pub(crate) fn compare(family: Family) {
-    if Command::new(PROGRAM).arg("--version").output().is_ok() {
-        return compare_with_program(PROGRAM, family);
-    }
-    let required = std::env::var("SHOAL_REQUIRE_REAL").as_deref() == Ok("1");
-    assert!(
-        !required,
-        "SHOAL_REQUIRE_REAL is set, but there is no {PROGRAM}"
-    );
-    eprintln!("skipped: there is no {PROGRAM}");
+fn compare(family: Family) {
+    compare_newer(&REDIS_8_8, family);
 }
 
 #[test]

@@ -4,10 +4,9 @@ use std::collections::BTreeSet;
 
 use rand_core::{Rng, SeedableRng};
 use rand_pcg::Pcg64Mcg;
+use shoal_testkit::differential::{Family, Redis, canonical, frame, unix_millis};
 
-use crate::compare::{Family, compare, node, unix_millis};
-use crate::replies::{canonical, frame};
-use crate::server::Redis;
+use crate::compare::{compare, node};
 
 const TEMPLATES: &[&str] = &[
     "SADD K m",

@@ -3,13 +3,13 @@
 
 use rand_core::SeedableRng;
 use rand_pcg::Pcg64Mcg;
-use shoal_keyspace::{CommandWriter, SnapshotOptions, SnapshotWriter};
+use shoal_keyspace::{CommandWriter, SnapshotWriter};
 use shoal_slots::UnixMillis;
+use shoal_testkit::differential::{Redis, unix_millis};
 
-use crate::common::{Node, split};
-use crate::compare::{node as node_for, unix_millis};
-use crate::payloads::{FAMILY, commands, hex};
-use crate::server::Redis;
+use crate::common::{Node, hex, snapshot, split};
+use crate::compare::node as node_for;
+use crate::payloads::{FAMILY, commands};
 
 /// Returns a node with values of every type and size in two databases.
 fn filled() -> Node {
@@ -34,24 +34,14 @@ fn filled() -> Node {
     node
 }
 
-fn commands_of(node: &mut Node) -> Vec<u8> {
-    let now = UnixMillis(unix_millis());
-    let writer = SnapshotWriter::Commands(CommandWriter::new());
-    let begun = node
-        .keyspace
-        .begin_snapshot(writer, SnapshotOptions::new(now));
-    begun.unwrap();
-    while node.keyspace.advance_snapshot(now, 1) {}
-    node.keyspace.finish_snapshot().unwrap()
-}
-
 #[test]
 fn dataset_written_as_commands_recreates_the_same_data_when_replayed_on_redis() {
     let Some(mut redis) = Redis::start(FAMILY.options) else {
         return;
     };
     let mut node = filled();
-    let commands = commands_of(&mut node);
+    let writer = SnapshotWriter::Commands(CommandWriter::new());
+    let commands = snapshot(&mut node.keyspace, writer, UnixMillis(unix_millis()));
     let errors = redis.feed(&commands, split(&commands).len());
     assert!(errors.is_empty(), "{errors:?}");
     let want = redis.call(&[b"DEBUG", b"DIGEST"]);

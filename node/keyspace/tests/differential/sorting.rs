@@ -2,10 +2,9 @@
 
 use rand_core::Rng;
 use rand_pcg::Pcg64Mcg;
+use shoal_testkit::differential::{Family, canonical, pick};
 
-use crate::arguments::pick;
-use crate::compare::{Family, compare};
-use crate::replies::canonical;
+use crate::compare::compare;
 
 /// Templates of random commands. Placeholders: `L` list, `S` set, `Z` sorted set, `w_W` and `h_W`
 /// keys for BY and GET, `E` element, `c` LIMIT argument.

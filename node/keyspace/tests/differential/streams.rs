@@ -6,11 +6,9 @@
 use rand_core::Rng;
 use rand_pcg::Pcg64Mcg;
 use shoal_resp::Frame;
+use shoal_testkit::differential::{Family, frame, is_of_7_0, pick};
 
-use crate::arguments::pick;
-use crate::compare::{Family, compare};
-use crate::replies::frame;
-use crate::server::is_of_7_0;
+use crate::compare::compare;
 
 /// Templates of random commands. Placeholders: `k` key, `j` ID, `r` range bound, `g` group, `c`
 /// consumer, `n` small number, `t` min-idle-time, `f` field.
@@ -220,10 +218,6 @@ pub(crate) fn family() -> Family {
             ("stream-node-max-entries", "5"),
             ("stream-node-max-bytes", "300"),
         ],
-        configure: |options| {
-            options.stream_node_max_entries = 5;
-            options.stream_node_max_bytes = 300;
-        },
         ..Family::new([TEMPLATES, since].concat().leak())
     }
 }

@@ -5,11 +5,9 @@ use rand_pcg::Pcg64Mcg;
 use shoal_rdb::listpack::{Element, ListpackRef};
 use shoal_rdb::{Limits, Value, dump};
 use shoal_resp::Frame;
+use shoal_testkit::differential::{Family, frame, is_of_7_0, pick};
 
-use crate::arguments::pick;
-use crate::compare::{Family, compare};
-use crate::replies::frame;
-use crate::server::is_of_7_0;
+use crate::compare::compare;
 
 /// Templates of random commands. Placeholders: `s` score, `m` member, `r` score bound, `x`
 /// lexicographic bound, `w` weight, `n` count, `L` key whose members all have the same score.

@@ -2,12 +2,13 @@
 
 use rand_core::Rng;
 
-pub(crate) fn pick<'a, R: Rng>(rng: &mut R, choices: &[&'a str]) -> &'a str {
+/// Returns a random one of `choices`.
+pub fn pick<'a, R: Rng>(rng: &mut R, choices: &[&'a str]) -> &'a str {
     choices[rng.next_u32() as usize % choices.len()]
 }
 
 /// Returns a random, usually short string, which may be a valid or malformed number.
-pub(crate) fn value<R: Rng>(rng: &mut R) -> Vec<u8> {
+pub fn value<R: Rng>(rng: &mut R) -> Vec<u8> {
     const VALUES: &[&str] = &[
         "",
         "a",
@@ -46,7 +47,7 @@ pub(crate) fn value<R: Rng>(rng: &mut R) -> Vec<u8> {
 ///
 /// Placeholders: `K` key, `V` value, `I` integer, `F` float, `f` field or member, `N` five-digit
 /// number, `S` seconds, `A` Unix seconds, `M` Unix milliseconds, `P` pattern, `O` offset.
-pub(crate) fn argument<R: Rng>(rng: &mut R, token: &str) -> Vec<u8> {
+pub(super) fn argument<R: Rng>(rng: &mut R, token: &str) -> Vec<u8> {
     const INTS: &[&str] = &[
         "0",
         "1",

@@ -3,10 +3,10 @@
 use rand_core::Rng;
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::arguments::pick;
-use crate::family::Family;
-use crate::fields::ODD_TIMES;
-use crate::replies::canonical;
+use super::arguments::pick;
+use super::family::Family;
+use super::fields::ODD_TIMES;
+use super::replies::canonical;
 
 /// Commands supported by Valkey 9.1.
 const VALKEY_9_1: &[&str] = &[
@@ -104,7 +104,8 @@ const SINCE_REDIS_8_4: &[&str] = &[
     "SETRANGE K 0 v",
 ];
 
-pub(crate) const OF_VALKEY: Family = Family {
+/// The commands as Valkey 9.1 has them.
+pub const OF_VALKEY: Family = Family {
     same: |args, want, got| {
         let names_only = |token: &&[u8]| matches!(*token, b"NOVALUES" | b"NOSCORES");
         let shown = |reply| canonical("SSCAN", reply);
@@ -114,7 +115,8 @@ pub(crate) const OF_VALKEY: Family = Family {
     ..Family::new(VALKEY_9_1)
 };
 
-pub(crate) const OF_REDIS: Family = Family {
+/// The commands as Redis 8.6 has them.
+pub const OF_REDIS: Family = Family {
     phrases: &[
         (
             "C",

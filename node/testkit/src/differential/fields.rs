@@ -1,11 +1,11 @@
 //! Templates for hash commands with field TTLs.
 
-use crate::family::Family;
-use crate::replies::{canonical, near, random_choices};
+use super::family::Family;
+use super::replies::{canonical, near, random_choices};
 
 /// Edge-case expiry times: zero, negative and huge values. None of them elapses while a test runs,
 /// so the results do not depend on timing.
-pub(crate) const ODD_TIMES: &[&str] = &[
+pub(super) const ODD_TIMES: &[&str] = &[
     "0",
     "-1",
     "-100",
@@ -141,7 +141,8 @@ const TEMPLATES: &[&str] = &[
     "GET K",
 ];
 
-pub(crate) const FAMILY: Family = Family {
+/// The commands as Valkey 9.1 has them.
+pub const FAMILY: Family = Family {
     phrases: &[
         (
             "T",

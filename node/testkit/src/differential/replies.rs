@@ -1,7 +1,6 @@
 //! Equivalence rules for replies whose bytes differ.
 
-use bytes::BytesMut;
-use shoal_resp::{Decoder, Frame, Limits};
+use shoal_resp::{BytesMut, Decoder, Frame, Limits};
 
 /// Commands whose reply order depends on a hash table.
 const UNORDERED: &[&str] = &[
@@ -25,7 +24,7 @@ const UNORDERED: &[&str] = &[
 const TIMED: &[&str] = &["TTL", "PTTL", "EXPIRETIME", "PEXPIRETIME"];
 
 /// Returns whether two replies differ only in unspecified order or in timing.
-pub(crate) fn same_reply(args: &[&[u8]], want: &[u8], got: &[u8]) -> bool {
+pub fn same_reply(args: &[&[u8]], want: &[u8], got: &[u8]) -> bool {
     let name = String::from_utf8_lossy(args[0]).to_ascii_uppercase();
     if UNORDERED.contains(&name.as_str()) {
         canonical(&name, want) == canonical(&name, got)
@@ -35,7 +34,7 @@ pub(crate) fn same_reply(args: &[&[u8]], want: &[u8], got: &[u8]) -> bool {
 }
 
 /// Formats a reply, including any cursor, with its elements sorted.
-pub(crate) fn canonical(name: &str, reply: &[u8]) -> String {
+pub fn canonical(name: &str, reply: &[u8]) -> String {
     let shown = |frame: &Frame| format!("{frame:?}");
     let sorted = |frames: &[Frame], width: usize| {
         let mut groups: Vec<String> = frames
@@ -72,7 +71,7 @@ pub(crate) fn canonical(name: &str, reply: &[u8]) -> String {
 
 /// Returns whether two replies with a time, or with an array of times, differ by at most 2000
 /// (seconds or milliseconds) in each value.
-pub(crate) fn near(a: &[u8], b: &[u8]) -> bool {
+pub(super) fn near(a: &[u8], b: &[u8]) -> bool {
     let same = |a: &Frame, b: &Frame| match (a.as_integer(), b.as_integer()) {
         (Some(a), Some(b)) if a > 0 && b > 0 => a.abs_diff(b) <= 2000,
         _ => a == b,
@@ -84,7 +83,8 @@ pub(crate) fn near(a: &[u8], b: &[u8]) -> bool {
     }
 }
 
-pub(crate) fn frame(reply: &[u8]) -> Frame {
+/// Decodes a complete reply.
+pub fn frame(reply: &[u8]) -> Frame {
     let mut bytes = BytesMut::from(reply);
     Decoder::new(Limits::default())
         .decode(&mut bytes)
@@ -93,7 +93,7 @@ pub(crate) fn frame(reply: &[u8]) -> Frame {
 }
 
 /// Compares HRANDFIELD replies by length only, since the fields are random.
-pub(crate) fn random_choices(args: &[&[u8]], want: &[u8], got: &[u8]) -> Option<bool> {
+pub fn random_choices(args: &[&[u8]], want: &[u8], got: &[u8]) -> Option<bool> {
     let count = |reply| match frame(reply) {
         Frame::Bulk(_) => Some(1),
         other => Some(other.as_items()?.len()),
