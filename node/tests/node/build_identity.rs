@@ -6,7 +6,7 @@ use std::process::Command;
 
 use tempfile::TempDir;
 
-use crate::harness::{Server, free_port, output_text, run, shoal, tool};
+use crate::harness::{Server, free_port, output_text, run, shoal, succeeded, tool};
 use crate::metrics::get;
 
 const MAIN: &str = r#"fn main() {
@@ -90,10 +90,7 @@ impl Sandbox {
 }
 
 fn succeed(command: &mut Command) -> String {
-    let output = command.output().unwrap();
-    let text = output_text(&output);
-    assert!(output.status.success(), "{command:?}: {text}");
-    text
+    succeeded(&command.output().unwrap())
 }
 
 #[test]

@@ -11,8 +11,7 @@ use shoal_capture::{
 };
 
 use crate::harness::dataset::{change, change_field_ttls, contents, fill, fill_field_ttls};
-use crate::harness::peers::peers;
-use crate::harness::{Client, Server, WAIT_TIMEOUT, request, shoal, wait_for_long};
+use crate::harness::{Client, Server, WAIT_TIMEOUT, peers, shoal, wait_for_long};
 
 /// Runs `test` with every server program, each on a thread that is named after the program.
 fn with_each_program(test: fn(&Path)) {
@@ -108,8 +107,7 @@ impl Follower {
 
 /// Sends a command and asserts that it succeeds.
 fn send(client: &mut Client, args: &[&[u8]]) {
-    client.send(&request(args));
-    let reply = client.receive();
+    let reply = client.ask_bytes(args);
     assert!(reply.as_error().is_none(), "{args:?}: {reply:?}");
 }
 

@@ -1,10 +1,9 @@
 //! `shoal check-aof`, run on AOFs captured from Redis and compared with `redis-check-aof`.
 
-use std::io::Write;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output, Stdio};
+use std::process::Command;
 
-use crate::harness::{shoal, tool};
+use crate::harness::{copy_of, run_with_input, shoal_command, tool};
 use tempfile::TempDir;
 
 fn capture(name: &str) -> PathBuf {
@@ -15,12 +14,7 @@ fn capture(name: &str) -> PathBuf {
 
 /// Copies a captured AOF directory to a temporary one.
 fn copy(name: &str) -> TempDir {
-    let home = tempfile::tempdir().unwrap();
-    for entry in std::fs::read_dir(capture(name)).unwrap() {
-        let path = entry.unwrap().path();
-        std::fs::copy(&path, home.path().join(path.file_name().unwrap())).unwrap();
-    }
-    home
+    copy_of(&capture(name))
 }
 
 fn manifest(home: &Path) -> PathBuf {
@@ -29,22 +23,9 @@ fn manifest(home: &Path) -> PathBuf {
 
 /// Runs `shoal check-aof` with `answer` as its input. Returns whether it succeeded, and its output.
 fn check(args: &[&str], path: &Path, answer: &str) -> (bool, String) {
-    let output = run_with_input(Command::new(shoal()).arg("check-aof"), args, path, answer);
+    let output = run_with_input(shoal_command(&["check-aof"]).args(args).arg(path), answer);
     let text = String::from_utf8_lossy(&output.stdout).into_owned();
     (output.status.success(), text)
-}
-
-fn run_with_input(command: &mut Command, args: &[&str], path: &Path, answer: &str) -> Output {
-    let mut child = command
-        .args(args)
-        .arg(path)
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .spawn()
-        .unwrap();
-    // The write may fail if the tool exits without prompting.
-    let _ = child.stdin.take().unwrap().write_all(answer.as_bytes());
-    child.wait_with_output().unwrap()
 }
 
 #[test]
@@ -163,7 +144,7 @@ fn check_aof_finds_damage_at_the_same_offset_as_redis_check_aof() {
             let mut bytes = valid[..valid.len() - cut].to_vec();
             bytes.extend_from_slice(tail);
             std::fs::write(&path, &bytes).unwrap();
-            let real = run_with_input(&mut Command::new(&theirs), &[], &path, "");
+            let real = run_with_input(Command::new(&theirs).arg(&path), "");
             let real_text = String::from_utf8_lossy(&real.stdout).into_owned();
             let (ours, text) = check(&[], &path, "");
             assert_eq!(ours, real.status.success(), "{text}\n{real_text}");

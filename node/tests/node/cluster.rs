@@ -1,5 +1,6 @@
 //! Basic cluster behavior with real processes.
 
+use crate::harness::local::Local;
 use crate::harness::{Client, NODE_OPTIONS, Server, free_ports, redis_cli, shoal, tool};
 
 const NO_SYNC_DELAY: [&str; 2] = ["--repl-diskless-sync-delay", "0"];
@@ -111,15 +112,9 @@ fn local_cluster_keeps_node_id_across_restart() {
     let directory = tempfile::tempdir().unwrap();
     let base = free_ports(6);
     let start = || {
-        let (local, lines) = crate::local::start(base, directory.path());
-        let mut printed = String::new();
-        for line in lines {
-            printed += &(line.unwrap() + "\n");
-            if printed.contains("Ctrl-C stops") {
-                return (local, printed);
-            }
-        }
-        panic!("the cluster did not start: {printed}");
+        let local = Local::start(base, directory.path(), &[]);
+        let printed = local.lines_until("Ctrl-C stops").join("\n");
+        (local, printed)
     };
     let (local, printed) = start();
     assert_eq!(printed.matches("  replica  ").count(), 3, "{printed}");

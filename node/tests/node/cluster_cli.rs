@@ -1,13 +1,12 @@
 //! Runs every `redis-cli --cluster` subcommand against a Shoal cluster and a mixed Shoal and Redis
 //! cluster, and checks after each step that all keys are still readable.
 
-use std::io::Write;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Command;
 
 use crate::harness::cli::{cluster_command, create, reshard, try_cluster_command};
 use crate::harness::cluster::{Cluster, Node, View, alternating, run_to_end, wait_long};
-use crate::harness::{Server, run, shoal, tool};
+use crate::harness::{Server, run, run_with_input, shoal, tool, tools};
 
 const CONF: [&str; 3] = [
     // No node fails here, so a long timeout keeps a stalled machine from causing a failover.
@@ -26,11 +25,7 @@ struct Fixture {
 /// Runs `--cluster fix` and confirms the prompt that `--cluster-yes` does not cover.
 fn fix(cli: &Path, address: &str) -> (bool, String) {
     let mut command = Command::new(cli);
-    command.args(["--cluster", "fix", address]);
-    let piped = command.stdin(Stdio::piped()).stdout(Stdio::piped());
-    let mut child = piped.spawn().unwrap();
-    child.stdin.take().unwrap().write_all(b"yes\n").unwrap();
-    let output = child.wait_with_output().unwrap();
+    let output = run_with_input(command.args(["--cluster", "fix", address]), "yes\n");
     let stdout = String::from_utf8_lossy(&output.stdout).into_owned();
     (output.status.success(), stdout)
 }
@@ -257,7 +252,7 @@ fn all_cluster_subcommands_work_on_shoal_cluster() {
 
 #[test]
 fn all_cluster_subcommands_work_on_mixed_cluster() {
-    let (Some(cli), Some(server)) = (tool("redis-cli"), tool("redis-server")) else {
+    let Some([cli, server]) = tools(["redis-cli", "redis-server"]) else {
         return;
     };
     let fixture = Fixture::create(cli, [server.clone(), shoal()]);

@@ -3,8 +3,7 @@
 use std::path::Path;
 
 use crate::harness::cluster::{Node, wait_long};
-use crate::harness::peers::peers;
-use crate::harness::shoal;
+use crate::harness::{peers, shoal, valkey};
 
 /// Starts a Shoal node and a peer that know each other and own half of the slots each.
 fn pair(peer: &Path) -> [Node; 2] {
@@ -40,10 +39,10 @@ fn announce(node: &Node, n: u8) {
 
 #[test]
 fn shoal_and_valkey_report_and_save_the_same_client_info() {
-    let Some(valkey) = peers().iter().find(|peer| peer.name == "Valkey 9") else {
+    let Some(valkey) = valkey() else {
         return;
     };
-    let [ours, theirs] = pair(&valkey.program);
+    let [ours, theirs] = pair(valkey);
     announce(&ours, 1);
     announce(&theirs, 2);
     for id in [ours.id(), theirs.id()] {

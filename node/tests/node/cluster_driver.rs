@@ -179,7 +179,7 @@ fn pipelines_during_a_failover_get_no_wrong_or_misordered_reply() {
     let cluster = Cluster::start(&["cluster-node-timeout 2000"]);
     let (primary, replica) = cluster.shard_of(0);
     let (errors, missing) = under_load(&cluster, |_| {
-        cluster.nodes[primary].signal("-KILL");
+        cluster.nodes[primary].signal("KILL");
         cluster.nodes[replica].wait_until_promoted();
     });
     // Replication is asynchronous, so each key of the failed shard can lose writes once.

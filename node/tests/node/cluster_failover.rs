@@ -11,8 +11,7 @@ use std::time::{Duration, Instant};
 use crate::harness::cluster::{Cluster, Node, View, wait_for_agreement, wait_long};
 use crate::harness::load::{Kept, Load, Report, keys_in};
 use crate::harness::netns::Host;
-use crate::harness::peers::peers;
-use crate::harness::shoal;
+use crate::harness::{peers, shoal};
 
 const CONF: [&str; 2] = ["cluster-node-timeout 2000", "appendonly no"];
 /// Limit on the median failover time: the goal of 3.5 seconds, plus a margin for a busy machine.
@@ -25,11 +24,6 @@ const ATTEMPT_MAX: Duration = Duration::from_secs(6);
 fn slots_of(shard: usize) -> RangeInclusive<u16> {
     let edge = |n: usize| u16::try_from(16_384 * n / 3).unwrap();
     edge(shard)..=edge(shard + 1) - 1
-}
-
-fn assert_only_expected_errors(report: &Report) {
-    assert_eq!(report.wrong, Vec::<String>::new());
-    assert_eq!(report.unexpected_errors, Vec::<String>::new());
 }
 
 /// Starts a load on one shard and waits until its writes are acknowledged.
@@ -93,7 +87,7 @@ fn kill_and_measure(cluster: &mut Cluster, shard: usize, run: usize) -> Duration
     let returned = &cluster.nodes[primary];
     returned.wait_until_synced();
     let report = load.stop();
-    assert_only_expected_errors(&report);
+    report.assert_only_expected_errors();
     wait_for_equal_contents(&cluster.nodes[replica], returned, &report);
     cluster.wait_until_healthy();
     took
@@ -165,7 +159,7 @@ fn manual_failover_loses_no_acknowledged_write() {
         wait_for_agreement(&cluster.all(), crate::harness::cluster::AGREEMENT_TIMEOUT);
     }
     let report = load.stop();
-    assert_only_expected_errors(&report);
+    report.assert_only_expected_errors();
     assert_eq!(report.lost, 0);
 
     assert_acknowledged_writes_are_kept(&cluster, &report);
@@ -177,7 +171,7 @@ fn manual_failover_loses_no_acknowledged_write() {
 /// Sends SIGTERM to the first shard's primary, and returns how long writes to its slots failed.
 fn terminate_and_measure(cluster: &mut Cluster, load: &Load) -> Duration {
     let (primary, replica) = cluster.shard_of(0);
-    cluster.nodes[primary].signal("-TERM");
+    cluster.nodes[primary].signal("TERM");
     let asked = Instant::now();
     let took = time_until_acknowledged(load, &cluster.nodes[replica], asked);
     let log = cluster.nodes[replica].log();
@@ -199,7 +193,7 @@ fn failover_on_sigterm_loses_no_acknowledged_write() {
         cluster.wait_until_healthy();
     }
     let report = load.stop();
-    assert_only_expected_errors(&report);
+    report.assert_only_expected_errors();
     assert_acknowledged_writes_are_kept(&cluster, &report);
 }
 
@@ -208,10 +202,10 @@ fn sigterm_with_safe_stops_primary_only_after_failover() {
     let mut cluster = Cluster::start(&[CONF[0], CONF[1], "shutdown-on-sigterm safe"]);
     let (primary, replica) = cluster.shard_of(0);
     let node = &mut cluster.nodes[primary];
-    node.signal("-TERM");
+    node.signal("TERM");
     wait_long("the refusal", || node.log().contains("Can't exit"));
     node.ok(&["CONFIG", "SET", "shutdown-on-sigterm", "safe failover"]);
-    node.signal("-TERM");
+    node.signal("TERM");
     node.wait_for_exit();
     assert_contains!(node.log(), "A replica has taken over");
     cluster.nodes[replica].wait_until_promoted();

@@ -66,15 +66,14 @@ fn suspended_primary_fails_over_and_rejoins_as_replica() {
     wait_long("writes to be acknowledged", || {
         load.acknowledged_by(&primary.address()) > 500
     });
-    primary.signal("-STOP");
+    primary.signal("STOP");
     wait_long("writes at the replica", || {
         load.acknowledged_by(&replica.address()) > 500
     });
-    primary.signal("-CONT");
+    primary.signal("CONT");
     primary.wait_until_synced();
     let report = load.stop();
-    assert_eq!(report.wrong, Vec::<String>::new());
-    assert_eq!(report.unexpected_errors, Vec::<String>::new());
+    report.assert_only_expected_errors();
     cluster.wait_until_healthy();
     let values = |node: &Node| {
         let mut client = node.client();

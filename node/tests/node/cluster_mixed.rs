@@ -9,7 +9,7 @@ use crate::harness::cli::create;
 use crate::harness::cluster::{
     Cluster, Line, Node, View, alternating, wait_for_agreement, wait_long,
 };
-use crate::harness::{shoal, text_of, tool};
+use crate::harness::{shoal, text_of, tool, tools};
 
 const CONF: [&str; 3] = ["cluster-node-timeout 5000", "appendonly no", "save \"\""];
 const KEYS: usize = 600;
@@ -17,7 +17,7 @@ const KEYS: usize = 600;
 /// Starts three primaries (Shoal, Redis, Shoal) with keys, each with a synced replica of the other
 /// kind. Returns `None` if Redis is not installed.
 fn mixed_cluster() -> Option<Cluster> {
-    let (cli, server) = (tool("redis-cli")?, tool("redis-server")?);
+    let [cli, server] = tools(["redis-cli", "redis-server"])?;
     let cluster = create(&cli, alternating([shoal(), server], &CONF));
     cluster.wait_until_healthy();
     write_all(&cluster);

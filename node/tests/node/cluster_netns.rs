@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use crate::harness::cluster::{Cluster, Node, wait_for_agreement, wait_long};
 use crate::harness::load::keys_in;
 use crate::harness::netns::Namespaces;
-use crate::harness::{shoal, tool};
+use crate::harness::shoal;
 
 const NODE_TIMEOUT: Duration = Duration::from_millis(2000);
 /// Time allowed, beyond the node timeout, for an isolated node to start rejecting writes.
@@ -16,9 +16,6 @@ const HEALING_MAX: Duration = Duration::from_secs(5);
 
 #[test]
 fn partitioned_primary_rejects_writes_and_rejoins_as_replica() {
-    if tool("ip").is_none() {
-        return;
-    }
     let Some(netns) = Namespaces::new(6) else {
         return;
     };

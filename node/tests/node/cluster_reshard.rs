@@ -6,7 +6,7 @@ use std::path::Path;
 use crate::harness::cli::{cluster_command, reshard, try_cluster_command};
 use crate::harness::cluster::{Cluster, alternating, wait_long};
 use crate::harness::load::{Kept, Load, Report, keys_in};
-use crate::harness::{shoal, text_of, tool};
+use crate::harness::{shoal, text_of, tool, tools};
 use shoal_slots::Slot;
 
 const CONF: [&str; 4] = [
@@ -80,8 +80,7 @@ fn read_static_keys(cluster: &Cluster) -> Vec<String> {
 }
 
 fn assert_nothing_was_lost(report: &Report) {
-    assert_eq!(report.wrong, [""; 0]);
-    assert_eq!(report.unexpected_errors, [""; 0]);
+    report.assert_only_expected_errors();
     assert_eq!((report.refused, report.lost), (0, 0));
     assert!(report.keys.values().all(|key| key.acknowledged == key.sent));
 }
@@ -150,7 +149,7 @@ fn atomic_migration_under_load_loses_no_writes() {
 
 #[test]
 fn reshard_between_shoal_and_redis_under_load_loses_no_writes() {
-    let (Some(cli), Some(server)) = (tool("redis-cli"), tool("redis-server")) else {
+    let Some([cli, server]) = tools(["redis-cli", "redis-server"]) else {
         return;
     };
     let cluster = Cluster::form(alternating([shoal(), server], &CONF));

@@ -5,8 +5,7 @@ use std::fs::Permissions;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
-use crate::harness::peers::peers;
-use crate::harness::{Server, run, shoal, tool};
+use crate::harness::{Server, peers, run, shoal, tool};
 use shoal_resp::Frame;
 
 const INVALID_COMMAND_LINES: &[&str] = &[

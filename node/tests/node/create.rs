@@ -3,14 +3,7 @@
 use std::process::{Command, Stdio};
 
 use crate::harness::cluster::{Cluster, Node, run_to_end, wait_long};
-use crate::harness::{Server, free_port, shoal};
-
-/// Runs a subcommand. Returns whether it succeeded, and its output.
-fn run(args: &[&str]) -> (bool, String) {
-    let mut command = Command::new(shoal());
-    command.args(args).env_remove("REDISCLI_AUTH");
-    run_to_end(command)
-}
+use crate::harness::{Server, free_port, run_shoal as run, shoal};
 
 fn addresses(nodes: &[Node]) -> Vec<String> {
     nodes.iter().map(Node::address).collect()

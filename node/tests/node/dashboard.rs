@@ -3,47 +3,33 @@
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::Stdio;
 use std::time::Instant;
 
 use crate::harness::cluster::{Cluster, Node, wait_long};
-use crate::harness::peers::{peers, valkey};
-use crate::harness::{Server, WAIT_TIMEOUT, shoal};
+use crate::harness::{Process, Server, WAIT_TIMEOUT, peers, shoal, shoal_command, valkey};
 use crate::idle_connections::{HTTP_PREFIXES, flood, wait_until_open_at_most};
 
 /// A dashboard process that is killed on drop.
 pub(crate) struct Dashboard {
-    child: Child,
+    _process: Process,
     /// The host and port, such as `127.0.0.1:7980`.
     host: String,
     /// The path and query of the URL that the dashboard printed.
     path: String,
 }
 
-impl Drop for Dashboard {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
-}
-
 impl Dashboard {
     pub(crate) fn start(args: &[&str]) -> Self {
-        let mut command = Command::new(shoal());
-        command.arg("dashboard").args(args);
-        let mut child = command
-            .env_remove("REDISCLI_AUTH")
-            .stdin(Stdio::null())
-            .stdout(Stdio::piped())
-            .spawn()
-            .unwrap();
+        let mut command = shoal_command(&[&["dashboard"], args].concat());
+        let mut process = Process::spawn(command.stdin(Stdio::null()).stdout(Stdio::piped()));
         let mut banner = String::new();
-        let mut output = BufReader::new(child.stdout.take().unwrap());
+        let mut output = BufReader::new(process.stdout.take().unwrap());
         output.read_line(&mut banner).unwrap();
         let (_, url) = banner.trim_end().split_once("http://").unwrap();
         let (host, path) = url.split_once('/').unwrap();
         Self {
-            child,
+            _process: process,
             host: host.into(),
             path: format!("/{path}"),
         }

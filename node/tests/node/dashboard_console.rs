@@ -4,8 +4,7 @@ use serde_json::{Value, json};
 
 use crate::dashboard::{Dashboard, cluster, status};
 use crate::harness::cluster::{Cluster, Node, wait_long};
-use crate::harness::peers::peers;
-use crate::harness::{Server, shoal};
+use crate::harness::{REDIS_7, Server, peers, shoal};
 
 /// Returns the JSON body of a successful response.
 #[track_caller]
@@ -91,10 +90,10 @@ fn migration_started_elsewhere_can_be_canceled() {
 
 #[test]
 fn canceled_key_by_key_migration_leaves_no_slot_open() {
-    let Some(redis) = peers().iter().find(|peer| peer.name == "Redis 7") else {
+    let Some(redis) = REDIS_7.require() else {
         return;
     };
-    let cluster = Cluster::start_program(&redis.program, &["cluster-node-timeout 5000"]);
+    let cluster = Cluster::start_program(redis, &["cluster-node-timeout 5000"]);
     let [from, to] = [cluster.nodes[0].id(), cluster.nodes[1].id()];
     let dashboard = Dashboard::start(&[&cluster.nodes[0].address()]);
     let action = json!({ "do": "move-slots", "from": from, "to": to, "slots": 5400 });

@@ -4,17 +4,16 @@
 
 use crate::dashboard::{Dashboard, cluster};
 use crate::harness::cluster::{Cluster, Node, run_to_end};
-use crate::harness::javascript::javascript;
-use crate::harness::{Client, Server, free_ports, run, shoal, tool, wait_for};
-use crate::local;
+use crate::harness::javascript::browser_script;
+use crate::harness::local::Local;
+use crate::harness::{Client, Server, free_ports, run, shoal, wait_for};
 
 /// Runs a scenario of `console.cjs` on the page at `url`.
 pub(crate) fn browse(scenario: &str, url: &str, args: &[&str]) {
-    let script = javascript("console.cjs", "playwright-core");
-    let Some((browser, mut command)) = tool("chromium").zip(script) else {
+    let Some(mut command) = browser_script("console.cjs") else {
         return;
     };
-    command.arg(browser).args([scenario, url]).args(args);
+    command.args([scenario, url]).args(args);
     let (succeeded, text) = run_to_end(command);
     assert!(succeeded && text.trim_end().ends_with("ok"), "{text}");
 }
@@ -85,24 +84,17 @@ fn browse_replay(name: &str) {
 
 #[test]
 fn browser_shows_failover_and_runs_simulation() {
-    let Some(browser) = tool("chromium") else {
-        return;
-    };
-    let Some(mut command) = javascript("dashboard.cjs", "playwright-core") else {
+    let Some(mut command) = browser_script("dashboard.cjs") else {
         return;
     };
     let (first, home) = (free_ports(6), tempfile::tempdir().unwrap());
-    let (_local, mut lines) = local::start(first, home.path());
-    let url = lines.by_ref().map(Result::unwrap).find_map(|line| {
-        let (_, address) = line.split_once("http://")?;
-        Some(format!("http://{address}"))
-    });
-    // Keep draining the output, or the process would block on a full pipe.
-    std::thread::spawn(move || lines.count());
+    let local = Local::start(first, home.path(), &[]);
+    let line = local.wait_for("http://");
+    let url = &line[line.find("http://").unwrap()..];
     let mut client = wait_for("the first node", || Client::try_connect(first));
     let pid = client.info("process_id");
 
-    command.arg(browser).arg(url.unwrap()).arg(pid);
+    command.arg(url).arg(pid);
     command.arg(format!("127.0.0.1:{first}"));
     let (succeeded, text) = run_to_end(command);
     assert!(succeeded && text.trim_end().ends_with("ok"), "{text}");

@@ -1,15 +1,14 @@
 //! Persistence on a full disk, using a small tmpfs that only root can mount. Writes are rejected
 //! while they cannot be persisted, and accepted again once there is space.
 
-#![allow(clippy::print_stderr, reason = "reports skipped tests")]
-
 use std::fs;
-use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use crate::harness::dataset::digest;
-use crate::harness::{Client, Server, free_port, run, shoal, wait_for};
+use crate::harness::{
+    Client, Process, Server, free_port, run, shoal, shoal_command, skip, wait_for,
+};
 
 /// An 8 MiB file system that is unmounted on drop.
 struct SmallDisk {
@@ -29,7 +28,7 @@ impl SmallDisk {
             .stderr(Stdio::null())
             .status();
         if !mounted.is_ok_and(|status| status.success()) {
-            eprintln!("skipped: a file system cannot be mounted here");
+            skip("a file system cannot be mounted here");
             return None;
         }
         Some(Self { path, _home: home })
@@ -215,16 +214,10 @@ fn read_only_dir_fails_startup_only_with_aof_or_cluster_mode() {
     }
     // With only RDB snapshots enabled, the server writes no file at startup, so a read-only
     // directory causes only a warning.
-    let mut server = Command::new(shoal())
-        .args(["--port", &port, "--dir", &dir, "--save", "3600 1"])
-        .stdout(Stdio::piped())
-        .spawn()
-        .unwrap();
-    let log = BufReader::new(server.stdout.take().unwrap()).lines();
-    let mut log = log.map_while(Result::ok);
+    let args = ["--port", &port, "--dir", &dir, "--save", "3600 1"];
+    let mut server = Process::piped(&mut shoal_command(&args));
+    let mut log = server.lines().into_iter();
     let warned = log.any(|line| line.contains("cannot be written to: Read-only file system."));
     let serves = log.any(|line| line.contains("Ready to accept connections"));
-    server.kill().unwrap();
-    server.wait().unwrap();
     assert!(warned && serves);
 }

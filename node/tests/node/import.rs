@@ -9,12 +9,14 @@ mod safety;
 mod sentinels;
 mod streams;
 
+use std::io::read_to_string;
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
 
 use crate::harness::dataset::fill;
-use crate::harness::peers::peers;
-use crate::harness::{Client, Server, output_text, send_signal, shoal, wait_for};
+use crate::harness::{
+    Client, Process, Server, output_text, peers, shoal, shoal_command, succeeded, wait_for,
+};
 
 /// Two primaries that each own half of the slots.
 struct Cluster([Server; 2]);
@@ -66,20 +68,15 @@ impl Cluster {
     }
 }
 
-fn import(source: &str, cluster: &Cluster, home: &Path, args: &[&str]) -> Output {
-    let output = Command::new(shoal())
-        .args(["import", source, &cluster.address(), "--state"])
-        .arg(home.join("state"))
-        .args(args)
-        .stdin(Stdio::null())
-        .output();
-    output.unwrap()
+fn import_command(source: &str, cluster: &Cluster, home: &Path, args: &[&str]) -> Command {
+    let mut command = shoal_command(&["import", source, &cluster.address(), "--state"]);
+    command.arg(home.join("state")).args(args);
+    command
 }
 
-fn succeeded(output: &Output) -> String {
-    let text = output_text(output);
-    assert!(output.status.success(), "{text}");
-    text
+fn import(source: &str, cluster: &Cluster, home: &Path, args: &[&str]) -> Output {
+    let mut command = import_command(source, cluster, home, args);
+    command.output().unwrap()
 }
 
 /// Adds `count` small keys, half in database 0 and half in database 3.
@@ -201,18 +198,13 @@ fn interrupted_import_resumes() {
     let address = format!("127.0.0.1:{}", source.port);
     let args = ["--databases", "merge"];
     let state = home.path().join("state");
-    let child = Command::new(shoal())
-        .args(["import", &address, &cluster.address(), "--state"])
-        .arg(&state)
-        .args(args)
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .unwrap();
+    let mut command = import_command(&address, &cluster, home.path(), &args);
+    let mut child = Process::piped(command.stderr(Stdio::piped()));
     wait_for("the first keys", || state.exists());
-    send_signal(child.id(), "-INT");
-    let stopped = child.wait_with_output().unwrap();
-    assert!(!stopped.status.success() && output_text(&stopped).contains("Stopped"));
+    child.signal("INT");
+    let output = read_to_string(child.stdout.take().unwrap()).unwrap()
+        + &read_to_string(child.stderr.take().unwrap()).unwrap();
+    assert!(!child.wait_for_exit().success() && output.contains("Stopped"));
     assert!(cluster.size() < 200_000);
 
     let text = succeeded(&import(&address, &cluster, home.path(), &[]));

@@ -4,14 +4,12 @@
 //! `SHOAL_KILL_RUNS` sets the total number of kills across these tests (default 100).
 
 use std::path::Path;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
-use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use shoal_observer::Info;
 
-use crate::harness::{Client, Server, request, wait_for};
+use crate::harness::{Client, Server, Worker, request, wait_for};
 
 const WRITERS: usize = 4;
 
@@ -40,21 +38,18 @@ impl Count {
 /// Threads that each increment two keys in one transaction until the server exits.
 struct Writers {
     counts: Arc<Mutex<Vec<Count>>>,
-    stop: Arc<AtomicBool>,
-    threads: Vec<JoinHandle<()>>,
+    threads: Vec<Worker>,
 }
 
 impl Writers {
     fn start(server: &Server, counts: &Arc<Mutex<Vec<Count>>>) -> Self {
-        let stop = Arc::<AtomicBool>::default();
         let start = |writer| {
-            let (counts, stop, port) = (counts.clone(), stop.clone(), server.port);
-            std::thread::spawn(move || count_up(port, writer, &counts, &stop))
+            let (counts, port) = (counts.clone(), server.port);
+            Worker::start(move |is_running| count_up(port, writer, &counts, is_running))
         };
         Self {
             counts: counts.clone(),
             threads: (0..WRITERS).map(start).collect(),
-            stop,
         }
     }
 
@@ -68,16 +63,9 @@ impl Writers {
         let goal = self.progress() + more;
         wait_for("writes", || self.progress() >= goal);
     }
-
-    fn end(self) {
-        self.stop.store(true, Ordering::Relaxed);
-        self.threads
-            .into_iter()
-            .for_each(|thread| thread.join().unwrap());
-    }
 }
 
-fn count_up(port: u16, writer: usize, counts: &Mutex<Vec<Count>>, stop: &AtomicBool) {
+fn count_up(port: u16, writer: usize, counts: &Mutex<Vec<Count>>, is_running: &dyn Fn() -> bool) {
     let Some(mut client) = Client::try_connect(port) else {
         return;
     };
@@ -89,7 +77,7 @@ fn count_up(port: u16, writer: usize, counts: &Mutex<Vec<Count>>, stop: &AtomicB
         &["EXEC"],
     ];
     let request = commands.map(request).concat();
-    while !stop.load(Ordering::Relaxed) {
+    while is_running() {
         counts.lock().unwrap()[writer].sent += 1;
         if !client.try_send(&request) {
             return;
@@ -113,7 +101,7 @@ fn count_up(port: u16, writer: usize, counts: &Mutex<Vec<Count>>, stop: &AtomicB
 fn kill(server: &mut Server, writers: Writers) -> Instant {
     let killed = Instant::now();
     server.kill();
-    writers.end();
+    writers.threads.into_iter().for_each(Worker::stop);
     server.restart();
     killed
 }

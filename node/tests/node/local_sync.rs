@@ -1,92 +1,48 @@
 //! `shoal local` and `shoal create` with `--sync-replication`.
 
-use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
-use std::process::{Command, Stdio};
-use std::sync::mpsc::{self, Receiver};
 
 use crate::dashboard::Dashboard;
 use crate::dashboard_page::browse;
-use crate::harness::cluster::{Node, run_to_end};
-use crate::harness::{Client, WAIT_TIMEOUT, free_ports, shoal};
-use crate::local::Local;
+use crate::harness::cluster::Node;
+use crate::harness::local::Local;
+use crate::harness::{Client, free_ports, run_shoal as run, shoal};
 
-/// The console of a `shoal local` process that runs one shard.
-struct Console {
-    local: Local,
-    output: Receiver<String>,
+/// Starts `shoal local` with one shard, and waits until it is ready.
+fn start(first: u16, home: &Path, args: &[&str]) -> Local {
+    let local = Local::start(first, home, &[&["--primaries", "1"], args].concat());
+    local.wait_for("Ctrl-C");
+    local
 }
 
-impl Console {
-    /// Starts the cluster, and waits until it is ready.
-    fn start(first: u16, home: &Path, args: &[&str]) -> Self {
-        let mut child = Command::new(shoal())
-            .args(["local", "--primaries", "1", "--base-port"])
-            .args([&first.to_string(), "--dir", home.to_str().unwrap()])
-            .args(args)
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .spawn()
-            .unwrap();
-        let lines = BufReader::new(child.stdout.take().unwrap()).lines();
-        let (sender, output) = mpsc::channel();
-        std::thread::spawn(move || {
-            let mut lines = lines.map_while(Result::ok);
-            lines.try_for_each(|line| sender.send(line))
-        });
-        let local = Local(child);
-        let console = Self { local, output };
-        console.wait_for("Ctrl-C");
-        console
-    }
-
-    /// Returns the next line that contains `part`.
-    fn wait_for(&self, part: &str) -> String {
-        let mut seen = Vec::new();
-        loop {
-            match self.output.recv_timeout(WAIT_TIMEOUT * 2) {
-                Ok(line) if line.contains(part) => return line,
-                Ok(line) => seen.push(line),
-                Err(error) => panic!("{part}: {error}: {seen:#?}"),
-            }
-        }
-    }
-
-    /// Cuts the primary off, and returns the line that reports the loss.
-    fn cut(&mut self) -> String {
-        writeln!(self.local.0.stdin.as_mut().unwrap(), "c").unwrap();
-        self.wait_for(" lost")
-    }
-}
-
-fn run(args: &[&str]) -> (bool, String) {
-    let mut command = Command::new(shoal());
-    command.args(args).env_remove("REDISCLI_AUTH");
-    run_to_end(command)
+/// Cuts the primary off, and returns the line that reports the loss.
+fn cut(console: &mut Local) -> String {
+    console.process.enter("c");
+    console.wait_for(" lost")
 }
 
 #[test]
 fn cut_without_sync_replication_loses_acknowledged_writes() {
     let (first, home) = (free_ports(3), tempfile::tempdir().unwrap());
-    let mut console = Console::start(first, home.path(), &["--replicas", "2", "--voters", "3"]);
-    let verdict = console.cut();
+    let mut console = start(first, home.path(), &["--replicas", "2", "--voters", "3"]);
+    let verdict = cut(&mut console);
     assert_contains!(verdict, "acknowledged writes were lost");
 }
 
 #[test]
 fn cut_with_sync_replication_loses_nothing_and_the_cluster_restarts_with_its_data() {
     let (first, home) = (free_ports(3), tempfile::tempdir().unwrap());
-    let mut console = Console::start(first, home.path(), &["--sync-replication"]);
+    let mut console = start(first, home.path(), &["--sync-replication"]);
     let mut client = Client::try_connect(first).unwrap();
     assert_eq!(client.info("sync_state"), "ok");
     assert_eq!(client.info("sync_set_size"), "3");
     client.ok(&["SET", "key", "value"]);
-    let verdict = console.cut();
+    let verdict = cut(&mut console);
     assert_contains!(verdict, "no acknowledged write was lost");
     console.wait_for("cluster is healthy");
-    console.local.interrupt();
+    console.interrupt();
 
-    let _console = Console::start(first, home.path(), &["--sync-replication"]);
+    let _console = start(first, home.path(), &["--sync-replication"]);
     let get = |port| Client::try_connect(port).unwrap().text(&["GET", "key"]);
     assert!((first..first + 3).any(|port| get(port) == "value"));
 }

@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 use std::io::{Read, Write};
 use std::net::TcpStream;
-use std::process::{Command, Stdio};
+use std::process::Command;
 
 use shoal_observer::metrics::{COMMANDS, page};
 
 use crate::harness::cluster::{Cluster, wait_long};
-use crate::harness::{Client, Server, WAIT_TIMEOUT, free_port, skip, tool, wait_for};
+use crate::harness::{Client, Server, WAIT_TIMEOUT, free_port, run_with_input, tool, wait_for};
 
 /// The names that `promtool` objects to, and that are kept because redis_exporter uses them.
 const UNCONVENTIONAL_NAMES: [&str; 20] = [
@@ -79,7 +79,7 @@ fn generate_activity(client: &mut Client) {
 #[test]
 fn metrics_endpoint_exports_every_metric_that_is_available_for_redis() {
     let Some(redis) = tool("redis-server") else {
-        return skip("redis-server");
+        return;
     };
     let options = ["--enable-debug-command", "yes", "--save", ""];
     let redis = Server::start_program(&redis, &options);
@@ -240,15 +240,7 @@ fn assert_valid(page: &str) {
     let Some(promtool) = tool("promtool") else {
         return;
     };
-    let mut check = Command::new(promtool)
-        .args(["check", "metrics"])
-        .stdin(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .unwrap();
-    let stdin = check.stdin.as_mut().unwrap();
-    stdin.write_all(page.as_bytes()).unwrap();
-    let output = check.wait_with_output().unwrap();
+    let output = run_with_input(Command::new(promtool).args(["check", "metrics"]), page);
     // Exit status 3 means that the page parses, and that each line of the output is advice.
     let errors = String::from_utf8_lossy(&output.stderr);
     assert!(matches!(output.status.code(), Some(0 | 3)), "{errors}");

@@ -1,18 +1,15 @@
 //! The `shoal doctor` and `shoal top` subcommands.
 
-use std::process::{Command, Stdio};
-
 use serde_json::{Value, json};
 
 use crate::harness::cluster::Cluster;
-use crate::harness::peers::peers;
-use crate::harness::{Server, free_port, output_text, python, shoal, wait_for};
+use crate::harness::{
+    Server, free_port, output_text, peers, python, shoal, shoal_command, wait_for,
+};
 
 /// Runs a subcommand, and returns its exit code and output.
 pub(crate) fn run(args: &[&str]) -> (Option<i32>, String) {
-    let mut command = Command::new(shoal());
-    command.args(args).env_remove("REDISCLI_AUTH");
-    let output = command.stdin(Stdio::null()).output().unwrap();
+    let output = shoal_command(args).output().unwrap();
     (output.status.code(), output_text(&output))
 }
 
@@ -145,7 +142,7 @@ fn doctor_names_each_node_and_check_that_it_cannot_examine() {
         "0",
     ]));
     nodes[1].client().wait_for_text(&["PING"], "BUSY");
-    nodes[2].signal("-STOP");
+    nodes[2].signal("STOP");
     let (code, events) = run_json(&["doctor", &nodes[0].address()]);
     assert_eq!(code, Some(1));
     let expected = [
@@ -166,7 +163,7 @@ fn doctor_names_each_node_and_check_that_it_cannot_examine() {
         done["text"].as_str().unwrap(),
         "could not fully examine 4 of 6 nodes"
     );
-    nodes[2].signal("-CONT");
+    nodes[2].signal("CONT");
     assert_contains!(run(&["top", &nodes[0].address()]).1, "replica, NOAUTH");
 }
 

@@ -12,8 +12,7 @@ use crate::harness::cli::reshard;
 use crate::harness::cluster::{Cluster, Line, Node, wait_long};
 use crate::harness::dataset::{change, change_field_ttls, contents, fill, fill_field_ttls};
 use crate::harness::load::keys_in;
-use crate::harness::peers::{Peer, peers};
-use crate::harness::{Server, shoal, text_of, tool, wait_for_long};
+use crate::harness::{Peer, Server, peers, shoal, text_of, tool, wait_for_long};
 
 const OPTIONS: [&str; 8] = [
     "--enable-debug-command",

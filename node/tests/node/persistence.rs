@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use crate::harness::dataset::{digest, fill};
-use crate::harness::{Client, Server, run, shoal, tool, wait_for, wait_for_long};
+use crate::harness::{Client, Server, require, run, shoal, tool, wait_for, wait_for_long};
 
 const DEBUG: [&str; 2] = ["--enable-debug-command", "yes"];
 
@@ -186,10 +186,7 @@ fn bgsave_on_full_disk_fails_and_recovers_after_flushall() {
 fn with_small_disk() -> Option<Server> {
     let unshare = tool("unshare")?;
     let allowed = run(&unshare, &["-m", "mount", "-t", "tmpfs", "tmpfs", "/mnt"]);
-    if !allowed.status.success() {
-        crate::harness::skip("a mount namespace");
-        return None;
-    }
+    require("a mount namespace", allowed.status.success().then_some(()))?;
     let script = "mount -t tmpfs -o size=2m tmpfs . && cd \"$PWD\" && exec \"$0\" \"$@\"";
     let binary = shoal();
     let args = ["-m", "sh", "-c", script, &binary.to_string_lossy()];

@@ -5,13 +5,11 @@ use std::process::Command;
 
 use crate::harness::cluster::{Cluster, Node, run_to_end, wait_long};
 use crate::harness::load::{Kept, Load, keys_in};
-use crate::harness::{Server, free_port, shoal, wait_for};
+use crate::harness::{Server, free_port, run_shoal, wait_for};
 use crate::metrics::get;
 
 fn ping(port: u16, options: &[&str]) -> (bool, String) {
-    let mut command = Command::new(shoal());
-    command.args(["ping", &format!(":{port}")]).args(options);
-    run_to_end(command)
+    run_shoal(&[&["ping", &format!(":{port}")], options].concat())
 }
 
 #[test]
@@ -135,7 +133,7 @@ fn rolling_restart_gated_on_readiness_causes_no_clusterdown() {
     // only if the first node is really ready.
     for index in [3, 0, 1, 4, 5, 2] {
         let node = &mut cluster.nodes[index];
-        node.signal("-TERM");
+        node.signal("TERM");
         node.wait_for_exit();
         node.restart();
         let (ready, reason) = ping(node.port, &["--wait", "60"]);
@@ -143,13 +141,13 @@ fn rolling_restart_gated_on_readiness_causes_no_clusterdown() {
     }
     let report = load.stop();
     assert_eq!(report.refused, 0, "CLUSTERDOWN replies");
-    assert_eq!((report.unexpected_errors, report.wrong), (vec![], vec![]));
+    report.assert_only_expected_errors();
     for node in &cluster.nodes {
         assert!(!node.log().contains("Unable to find a replica"));
     }
 
     // Readiness must not keep a cluster from starting when all its nodes start together.
-    cluster.nodes.iter_mut().for_each(Node::kill);
+    cluster.nodes.iter_mut().for_each(|node| node.kill());
     cluster.nodes.iter_mut().for_each(Node::restart);
     for node in &cluster.nodes {
         let (ready, reason) = ping(node.port, &["--cluster", "--wait", "60"]);

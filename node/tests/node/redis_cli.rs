@@ -1,12 +1,12 @@
 //! Compares the output of redis-cli modes and redis-benchmark between Shoal and Redis, ignoring
 //! values that vary between runs, such as times and sizes.
 
-use std::io::{BufRead, BufReader, Write};
+use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use crate::harness::cluster::Cluster;
-use crate::harness::{Server, output_text, shoal, skip, tool, wait_for};
+use crate::harness::{Process, Server, output_text, run_with_input, shoal, tool, tools, wait_for};
 
 /// A redis-cli invocation, and a function that extracts the comparable part of its output.
 struct Mode {
@@ -140,11 +140,7 @@ fn cli(program: &Path, port: u16, args: &[&str]) -> Command {
 
 /// Runs redis-cli, and returns its exit code and comparable output.
 fn run(program: &Path, port: u16, mode: &Mode) -> String {
-    let mut child = cli(program, port, mode.args).spawn().unwrap();
-    let mut input = child.stdin.take().unwrap();
-    input.write_all(mode.input.as_bytes()).unwrap();
-    drop(input);
-    let output = child.wait_with_output().unwrap();
+    let output = run_with_input(&mut cli(program, port, mode.args), mode.input);
     let text = output_text(&output);
     format!("{:?}\n{}", output.status.code(), (mode.compared)(&text))
 }
@@ -161,8 +157,7 @@ fn head(
     args.extend(["-p", &port]);
     args.extend(mode.args);
     let mut command = Command::new("stdbuf");
-    let command = command.args(args).stdout(Stdio::piped());
-    let mut child = command.spawn().unwrap();
+    let mut child = Process::piped(command.args(args));
     let mut output = BufReader::new(child.stdout.take().unwrap()).lines();
     let mut text = String::new();
     let mut add = |count: usize| {
@@ -180,8 +175,6 @@ fn head(
             add(lines - 1);
         }
     }
-    child.kill().unwrap();
-    child.wait().unwrap();
     (mode.compared)(&text)
 }
 
@@ -216,8 +209,8 @@ fn pair(redis: PathBuf) -> [Server; 2] {
 
 #[test]
 fn redis_cli_prints_same_output_for_shoal_and_redis_in_every_mode() {
-    let (Some(program), Some(redis)) = (tool("redis-cli"), tool("redis-server")) else {
-        return skip("redis-cli and redis-server");
+    let Some([program, redis]) = tools(["redis-cli", "redis-server"]) else {
+        return;
     };
     let [theirs, ours] = pair(redis);
     for mode in MODES {
@@ -252,8 +245,8 @@ fn redis_cli_prints_same_output_for_shoal_and_redis_in_every_mode() {
 
 #[test]
 fn redis_cli_can_download_rdb_and_follow_the_replication_stream() {
-    let (Some(program), Some(redis)) = (tool("redis-cli"), tool("redis-server")) else {
-        return skip("redis-cli and redis-server");
+    let Some([program, redis]) = tools(["redis-cli", "redis-server"]) else {
+        return;
     };
     let [_, ours] = pair(redis.clone());
     let digest = ours.client().text(&["DEBUG", "DIGEST"]);
@@ -267,8 +260,8 @@ fn redis_cli_can_download_rdb_and_follow_the_replication_stream() {
     copy.client().ok(&["DEBUG", "RELOAD", "NOSAVE", "NOFLUSH"]);
     assert_eq!(copy.client().text(&["DEBUG", "DIGEST"]), digest);
 
-    let mut follower = cli(&program, ours.port, &["--replica"]).spawn().unwrap();
-    let stream = BufReader::new(follower.stdout.take().unwrap());
+    let mut follower = Process::spawn(&mut cli(&program, ours.port, &["--replica"]));
+    let stream = follower.lines();
     let mut client = ours.client();
     wait_for("a replica", || {
         client
@@ -276,13 +269,7 @@ fn redis_cli_can_download_rdb_and_follow_the_replication_stream() {
             .contains("state=online")
     });
     client.text(&["SET", "followed", "yes"]);
-    let seen = stream
-        .lines()
-        .map_while(Result::ok)
-        .any(|line| line.contains("followed"));
-    follower.kill().unwrap();
-    follower.wait().unwrap();
-    assert!(seen);
+    assert!(stream.iter().any(|line| line.contains("followed")));
 }
 
 /// Runs redis-benchmark, and returns the names of the tests that it completed.
@@ -303,8 +290,8 @@ fn benchmark(program: &Path, port: u16, more: &[&str]) -> Vec<String> {
 
 #[test]
 fn redis_benchmark_finishes_all_its_tests() {
-    let (Some(program), Some(redis)) = (tool("redis-benchmark"), tool("redis-server")) else {
-        return skip("redis-benchmark and redis-server");
+    let Some([program, redis]) = tools(["redis-benchmark", "redis-server"]) else {
+        return;
     };
     let theirs = Server::start_program(&redis, &["--save", ""]);
     let expected = benchmark(&program, theirs.port, &[]);
@@ -321,7 +308,7 @@ fn redis_benchmark_finishes_all_its_tests() {
 #[test]
 fn redis_cli_ldb_exits_with_message_about_lua_debugging() {
     let Some(program) = tool("redis-cli") else {
-        return skip("redis-cli");
+        return;
     };
     let server = Server::start(&[]);
     let script = std::env::temp_dir().join(format!("shoal-{}.lua", server.port));

@@ -135,10 +135,7 @@ fn chain(programs: [&PathBuf; 3], files: &TempDir, diskless: bool) -> Chain {
         load.acknowledged_by(&address) > before + 100
     });
     let report = load.stop();
-    assert!(
-        report.wrong.is_empty() && report.unexpected_errors.is_empty(),
-        "{report:?}"
-    );
+    report.assert_only_expected_errors();
     assert_eq!(report.lost, 0);
     chain
 }

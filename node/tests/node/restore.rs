@@ -53,7 +53,7 @@ fn restore_in_both_orders(appendonly: bool) {
             [replica, primary]
         };
         for index in order {
-            cluster.nodes[index].signal("-TERM");
+            cluster.nodes[index].signal("TERM");
             cluster.nodes[index].wait_for_exit();
         }
         for index in order {

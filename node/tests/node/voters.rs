@@ -4,7 +4,7 @@
 
 use std::time::Instant;
 
-use crate::harness::cluster::{Cluster, Line, Node, wait_long};
+use crate::harness::cluster::{Cluster, Node, wait_long};
 use crate::harness::netns::Namespaces;
 use crate::harness::{shoal, tool};
 
@@ -25,15 +25,10 @@ enum Fault {
 /// Waits until all nodes are reachable and all replicas are in sync. Returns the primary's index.
 fn wait_until_healthy(cluster: &Cluster, replicas: usize) -> usize {
     wait_long("a healthy shard", || {
-        let is_reachable = |line: &Line| line.is_steady() && !line.is_failed();
-        let sees_all = |node: &Node| {
-            node.view()
-                .is_some_and(|it| it.0.values().all(is_reachable))
-        };
         let nodes = || cluster.nodes.iter();
         let synced = nodes().filter(|node| node.is_synced_replica()).count();
         let primary = nodes().position(|node| node.text(&["SET", "probe", "1"]) == "OK");
-        primary.filter(|_| synced == replicas && nodes().all(sees_all))
+        primary.filter(|_| synced == replicas && nodes().all(Node::sees_all))
     })
 }
 
@@ -55,7 +50,7 @@ fn accepts_write(node: &Node, avoided: &str) -> bool {
 /// Applies each fault to the primary and to the last other node, and checks that writes resume and
 /// that replicated data survives.
 fn survives_every_fault(replicas: usize) {
-    let Some(netns) = tool("ip").and_then(|_| Namespaces::new(3)) else {
+    let Some(netns) = Namespaces::new(3) else {
         return;
     };
     let start = |index| {
@@ -88,7 +83,7 @@ fn survives_every_fault(replicas: usize) {
         let (old_address, start) = (cluster.nodes[victim].address(), Instant::now());
         match fault {
             Fault::Kill => cluster.nodes[victim].kill(),
-            Fault::Pause => cluster.nodes[victim].signal("-STOP"),
+            Fault::Pause => cluster.nodes[victim].signal("STOP"),
             Fault::Partition => netns.cut(victim),
             Fault::Readdress => netns.readdress(victim),
         }
@@ -119,7 +114,7 @@ fn survives_every_fault(replicas: usize) {
         });
         match fault {
             Fault::Kill => cluster.nodes[victim].restart(),
-            Fault::Pause => cluster.nodes[victim].signal("-CONT"),
+            Fault::Pause => cluster.nodes[victim].signal("CONT"),
             Fault::Partition => netns.heal(victim),
             Fault::Readdress => {}
         }

@@ -1,26 +1,25 @@
 //! Clusters of Shoal and Redis processes, each started from its own redis.conf.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::{Deref, DerefMut};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
+use std::process::{Command, Stdio};
+use std::time::Duration;
 
 use shoal_observer::{Info, Migration};
-use tempfile::TempDir;
+use shoal_testkit::Server;
 
 use super::load::ClusterClient;
 use super::netns::Host;
-use super::{Client, Polled, free_port, output_text, send_signal, shoal, wait_for};
+use super::{Client, POLL, Polled, free_port, output_text, poll_until, shoal, wait_for};
 
 /// Timeout for a cluster to converge, long enough for a failover on a slow machine.
 pub(crate) const AGREEMENT_TIMEOUT: Duration = Duration::from_secs(60);
 
+/// A cluster node, which may run in a network namespace.
 pub(crate) struct Node {
-    pub(crate) port: u16,
+    server: Server,
     pub(crate) host: Host,
-    program: PathBuf,
-    home: TempDir,
-    child: Option<Child>,
 }
 
 impl Node {
@@ -36,72 +35,32 @@ impl Node {
             lines.join("\n")
         );
         std::fs::write(home.path().join("redis.conf"), text).unwrap();
-        let mut node = Self {
-            port,
-            host,
-            program,
-            home,
-            child: None,
-        };
-        node.restart();
+        let mut command = host.command(&program);
+        command.arg("redis.conf").stderr(Stdio::null());
+        command.args(super::thread_options(&program));
+        let server = Server::spawn(command, port, home);
+        let mut node = Self { server, host };
+        node.wait_until_answering();
         node
     }
 
-    /// Starts the process and waits until it answers PING.
+    /// Starts the process again and waits until it answers PING.
     pub(crate) fn restart(&mut self) {
-        self.spawn();
+        self.restart_without_waiting();
+        self.wait_until_answering();
+    }
+
+    fn wait_until_answering(&mut self) {
         wait_for("the node to answer", || {
             self.expect_alive();
             self.try_client()?.try_ask(&["PING"])
         });
     }
 
-    fn spawn(&mut self) {
-        let mut command = self.host.command(&self.program);
-        command.arg("redis.conf");
-        let options = super::thread_options(&self.program);
-        self.child = Some(super::spawn(command, &options, self.home.path()));
-    }
-
-    /// Panics if the process has exited unexpectedly.
-    pub(crate) fn expect_alive(&mut self) {
-        let log = self.log();
-        let Some(child) = self.child.as_mut() else {
-            return;
-        };
-        if let Some(status) = child.try_wait().unwrap() {
-            panic!(
-                "the node on port {} exited with {status}:\n{log}",
-                self.port
-            );
-        }
-    }
-
-    /// Sends SIGKILL. The node keeps its files and port, so it can be restarted.
-    pub(crate) fn kill(&mut self) {
-        if let Some(mut child) = self.child.take() {
-            let _ = child.kill();
-            let _ = child.wait();
-        }
-    }
-
     /// Waits for the process to exit, and expects a successful status.
     pub(crate) fn wait_for_exit(&mut self) {
-        let mut child = self.child.take().expect("a running node");
-        let status = wait_long("the process to exit", || child.try_wait().unwrap());
+        let status = wait_long("the process to exit", || self.process.try_wait().unwrap());
         assert!(status.success(), "{status}:\n{}", self.log());
-    }
-
-    pub(crate) fn signal(&self, signal: &str) {
-        send_signal(self.child.as_ref().expect("a running node").id(), signal);
-    }
-
-    pub(crate) fn file(&self, name: &str) -> PathBuf {
-        self.home.path().join(name)
-    }
-
-    pub(crate) fn log(&self) -> String {
-        std::fs::read_to_string(self.file("log.txt")).unwrap_or_default()
     }
 
     pub(crate) fn try_client(&self) -> Option<Client> {
@@ -163,6 +122,13 @@ impl Node {
         Some(View::parse(&super::text_of(&answer)))
     }
 
+    /// Returns `true` if this node replies, and suspects no other node.
+    pub(crate) fn sees_all(&self) -> bool {
+        let is_reachable = |line: &Line| line.is_steady() && !line.is_failed();
+        self.view()
+            .is_some_and(|it| it.0.values().all(is_reachable))
+    }
+
     pub(crate) fn is_replica(&self) -> bool {
         self.info_field(&["INFO", "replication"], "role").as_deref() == Some("slave")
     }
@@ -191,12 +157,17 @@ impl Node {
     }
 }
 
-impl Drop for Node {
-    fn drop(&mut self) {
-        self.kill();
-        if std::thread::panicking() {
-            eprintln!("log of the node on {}:\n{}", self.address(), self.log());
-        }
+impl Deref for Node {
+    type Target = Server;
+
+    fn deref(&self) -> &Server {
+        &self.server
+    }
+}
+
+impl DerefMut for Node {
+    fn deref_mut(&mut self) -> &mut Server {
+        &mut self.server
     }
 }
 
@@ -259,22 +230,14 @@ impl View {
 
 /// Waits until all `nodes` have the same view, without transient flags like PFAIL, and returns it.
 pub(crate) fn wait_for_agreement(nodes: &[&Node], within: Duration) -> View {
-    let deadline = Instant::now() + within;
-    loop {
-        let views: Vec<Option<View>> = nodes.iter().map(|node| node.view()).collect();
-        let first = views.first().cloned().flatten();
-        if let Some(view) = first
-            && view.0.values().all(Line::is_steady)
-            && views.iter().all(|other| other.as_ref() == Some(&view))
-        {
-            return view;
-        }
-        assert!(
-            Instant::now() < deadline,
-            "no agreement after {within:?}: {views:#?}"
-        );
-        std::thread::sleep(super::POLL);
-    }
+    let mut views = Vec::new();
+    let agreed = poll_until(within, POLL, || {
+        views = nodes.iter().map(|node| node.view()).collect();
+        let view = views.first().cloned().flatten()?;
+        let is_shared = views.iter().all(|other| other.as_ref() == Some(&view));
+        (is_shared && view.0.values().all(Line::is_steady)).then_some(view)
+    });
+    agreed.unwrap_or_else(|| panic!("no agreement after {within:?}: {views:#?}"))
 }
 
 /// Like [`wait_for`], with the longer timeout [`AGREEMENT_TIMEOUT`].

@@ -3,10 +3,10 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use super::{skip, tool};
+use super::{require, tool};
 
-/// Returns a command that runs a script from `tests/clients` with Node.js. If Node.js or `package`
-/// is missing, calls [`skip`] and returns `None`.
+/// Returns a command that runs a script from `tests/clients` with Node.js. Requires Node.js and
+/// `package`.
 pub(crate) fn javascript(script: &str, package: &str) -> Option<Command> {
     let mut command = Command::new(tool("node")?);
     let home = std::env::var("HOME").unwrap_or_default();
@@ -15,11 +15,15 @@ pub(crate) fn javascript(script: &str, package: &str) -> Option<Command> {
         PathBuf::from,
     );
     let modules = root.join("node_modules");
-    if !modules.join(package).is_dir() {
-        skip(package);
-        return None;
-    }
+    require(package, modules.join(package).is_dir().then_some(()))?;
     let scripts = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/clients");
     command.env("NODE_PATH", modules).arg(scripts.join(script));
+    Some(command)
+}
+
+/// Like [`javascript`], for a script whose first argument is the path of Chromium.
+pub(crate) fn browser_script(script: &str) -> Option<Command> {
+    let mut command = javascript(script, "playwright-core")?;
+    command.arg(tool("chromium")?);
     Some(command)
 }

@@ -1,16 +1,14 @@
 //! A load generator that writes continuously, follows redirections and records the results.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
-use std::thread::JoinHandle;
 use std::time::Duration;
 
 use shoal_resp::Frame;
 use shoal_slots::Slot;
 
 use super::netns::Host;
-use super::{Client, text_of};
+use super::{Client, Worker, text_of};
 
 /// Time to wait for a reply before dropping the connection.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
@@ -113,8 +111,7 @@ impl ClusterClient {
 
     fn exchange(&mut self, address: &str, asking: bool, args: &[&str]) -> Option<Frame> {
         if !self.connections.contains_key(address) {
-            let client = Host::local().connect(address)?;
-            client.stream.set_read_timeout(Some(self.timeout)).ok()?;
+            let client = Host::local().connect(address)?.with_timeout(self.timeout);
             self.connections.insert(address.to_owned(), client);
         }
         let client = self.connections.get_mut(address)?;
@@ -143,6 +140,15 @@ pub(crate) struct Report {
     /// Numbers of CLUSTERDOWN replies (`refused`) and of connection failures (`lost`).
     pub(crate) refused: u64,
     pub(crate) lost: u64,
+}
+
+impl Report {
+    /// Asserts that no reply had an impossible value or was an unexpected error.
+    #[track_caller]
+    pub(crate) fn assert_only_expected_errors(&self) {
+        assert_eq!(self.wrong, [""; 0]);
+        assert_eq!(self.unexpected_errors, [""; 0]);
+    }
 }
 
 /// The write history of one key, whose values only increase.
@@ -174,35 +180,24 @@ pub(crate) enum Kept {
 
 /// A thread that reads, checks and rewrites each key in turn until it is stopped.
 pub(crate) struct Load {
-    stop: Arc<AtomicBool>,
     report: Arc<Mutex<Report>>,
-    thread: Option<JoinHandle<()>>,
+    worker: Worker,
 }
 
 impl Load {
     pub(crate) fn start(seeds: Vec<String>, keys: Vec<String>, kept: Kept) -> Self {
-        let (stop, report) = (
-            Arc::<AtomicBool>::default(),
-            Arc::<Mutex<Report>>::default(),
-        );
-        let (stopped, shared) = (stop.clone(), report.clone());
-        let thread = std::thread::spawn(move || {
+        let report = Arc::<Mutex<Report>>::default();
+        let shared = report.clone();
+        let worker = Worker::start(move |is_running| {
             let mut client = ClusterClient::new(seeds);
             if kept == Kept::All {
                 client.timeout = PAUSED_REPLY_TIMEOUT;
             }
-            for key in keys.iter().cycle() {
-                if stopped.load(Ordering::Relaxed) {
-                    return;
-                }
+            for key in keys.iter().cycle().take_while(|_| is_running()) {
                 read_and_write(&mut client, &shared, kept, key);
             }
         });
-        Self {
-            stop,
-            report,
-            thread: Some(thread),
-        }
+        Self { report, worker }
     }
 
     /// Returns a copy of the results so far.
@@ -219,22 +214,9 @@ impl Load {
         report.acknowledged.get(address).copied().unwrap_or(0)
     }
 
-    pub(crate) fn stop(mut self) -> Report {
-        self.end();
-        self.report()
-    }
-
-    fn end(&mut self) {
-        self.stop.store(true, Ordering::Relaxed);
-        if let Some(thread) = self.thread.take() {
-            let _ = thread.join();
-        }
-    }
-}
-
-impl Drop for Load {
-    fn drop(&mut self) {
-        self.end();
+    pub(crate) fn stop(self) -> Report {
+        self.worker.stop();
+        self.report.lock().unwrap().clone()
     }
 }
 

@@ -13,7 +13,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use super::{Client, WAIT_TIMEOUT};
+use super::{Client, WAIT_TIMEOUT, skip, tool};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// An address on the bridge that no host has.
@@ -94,9 +94,8 @@ fn enter_namespace(_name: &str) -> Option<()> {
 /// Connects from the namespace of the current thread.
 pub(crate) fn connect(address: &str) -> Option<Client> {
     let stream = TcpStream::connect_timeout(&address.parse().ok()?, CONNECT_TIMEOUT).ok()?;
-    stream.set_read_timeout(Some(WAIT_TIMEOUT)).ok()?;
     stream.set_nodelay(true).ok()?;
-    Some(Client::over(stream))
+    Some(Client::over(stream).with_timeout(WAIT_TIMEOUT))
 }
 
 /// Network namespaces connected by one bridge.
@@ -110,6 +109,7 @@ pub(crate) struct Namespaces {
 impl Namespaces {
     /// Creates the bridge and `count` namespaces, or prints a notice and returns `None` on failure.
     pub(crate) fn new(count: usize) -> Option<Rc<Self>> {
+        tool("ip")?;
         static CREATED: AtomicU32 = AtomicU32::new(0);
         let number = CREATED.fetch_add(1, Ordering::Relaxed);
         let namespaces = Self {
@@ -118,9 +118,7 @@ impl Namespaces {
             addresses: (1..=count).map(Cell::new).collect(),
         };
         if let Err(reason) = namespaces.build() {
-            // Skip the test even with `SHOAL_REQUIRE_REAL=1`, because namespaces need privileges
-            // that installing a package cannot provide.
-            eprintln!("skipped: no network namespaces here: {reason}");
+            skip(&format!("no network namespaces here: {reason}"));
             return None;
         }
         Some(Rc::new(namespaces))

@@ -1,21 +1,14 @@
 //! The source and the target of an import have separate passwords and TLS settings.
 
-use std::process::{Command, Stdio};
-
 use super::Cluster;
-use crate::harness::{Server, output_text, shoal};
+use crate::harness::{Server, run_shoal_with, shoal};
 use crate::tls::Authority;
 
 /// Runs `shoal import`. Returns whether it succeeded, and its output.
 fn import(args: &[&str], environment: &[(&str, &str)]) -> (bool, String) {
-    let (mut command, state) = (Command::new(shoal()), tempfile::tempdir().unwrap());
-    command.arg("import").args(args).stdin(Stdio::null());
-    command.env_remove("REDISCLI_AUTH");
-    command.env("XDG_STATE_HOME", state.path());
-    let output = command.envs(environment.iter().copied()).output().unwrap();
-    let text = output_text(&output);
+    let (succeeded, text) = run_shoal_with(&[&["import"], args].concat(), environment);
     assert!(!text.contains("-secret"), "{text}");
-    (output.status.success(), text)
+    (succeeded, text)
 }
 
 /// Starts a source that requires TLS with a client certificate and a password, and has one key.

@@ -8,8 +8,7 @@ use super::Cluster;
 use super::follower::{ACROSS_SLOTS, Follower, WITHIN_SLOTS, Writer, assert_identical};
 use crate::harness::cluster::{self, Node, wait_long};
 use crate::harness::dataset::{change, change_field_ttls, fill, fill_field_ttls};
-use crate::harness::peers::{peers, valkey};
-use crate::harness::{Server, output_text, python, run, shoal, wait_for};
+use crate::harness::{REDIS_8, Server, output_text, peers, python, run, shoal, valkey, wait_for};
 
 const SOURCE_OPTIONS: [&str; 6] = [
     "--save",
@@ -20,11 +19,6 @@ const SOURCE_OPTIONS: [&str; 6] = [
     "yes",
 ];
 const NODE_CONF: [&str; 2] = ["cluster-node-timeout 4000", "repl-diskless-sync-delay 0"];
-
-pub(super) fn redis_8() -> Option<&'static Path> {
-    let peer = peers().iter().find(|peer| peer.name == "Redis 8")?;
-    Some(&peer.program)
-}
 
 /// A standalone source, and a target with four databases.
 struct Setup {
@@ -105,7 +99,9 @@ fn move_standalone_server(setup: &Setup, has_field_ttls: bool) {
 
 #[test]
 fn follow_of_standalone_redis_8_under_writes_ends_with_identical_data() {
-    redis_8().inspect(|program| move_standalone_server(&Setup::new(program), true));
+    REDIS_8
+        .require()
+        .inspect(|program| move_standalone_server(&Setup::new(program), true));
 }
 
 #[test]
@@ -143,7 +139,7 @@ fn follow_of_a_valkey_cluster_survives_its_failover_and_ends_with_identical_data
     follower.wait_for("has failed over to");
     writer.wait_for_more_writes();
     // The cut-over waits for the writes to stop.
-    follower.signal("-USR1");
+    follower.signal("USR1");
     writer.wait_for_more_writes();
     drop(writer);
     assert!(!follower.expect_exit(0).contains("differed"));
@@ -216,16 +212,18 @@ fn follow_replays_flushes_swapped_databases_and_functions_and_reports_in_json() 
 
 #[test]
 fn follow_keeps_a_key_whose_persist_arrives_after_its_expiry_time() {
-    let Some(program) = redis_8() else { return };
+    let Some(program) = REDIS_8.require() else {
+        return;
+    };
     let setup = Setup::new(program);
     let mut follower = setup.follow(&[]);
     follower.wait_until_ready();
     setup.run(&["SET lease 5 PX 3000"]);
     setup.wait_for_copy("lease", "5");
-    follower.signal("-STOP");
+    follower.signal("STOP");
     setup.run(&["INCR lease", "PERSIST lease"]);
     setup.wait_for_copy("lease", "(nil)");
-    follower.signal("-CONT");
+    follower.signal("CONT");
     follower.cut_over();
     assert_eq!(setup.cluster.text(&["GET", "lease"]), "6");
     setup.assert_identical(1);
@@ -233,7 +231,9 @@ fn follow_keeps_a_key_whose_persist_arrives_after_its_expiry_time() {
 
 #[test]
 fn follow_keeps_a_key_and_a_field_that_expire_during_the_transfer_of_the_snapshot() {
-    let Some(program) = redis_8() else { return };
+    let Some(program) = REDIS_8.require() else {
+        return;
+    };
     let setup = Setup::new(program);
     setup.run(&[
         "CONFIG SET rdb-key-save-delay 1700000",
@@ -250,7 +250,9 @@ fn follow_keeps_a_key_and_a_field_that_expire_during_the_transfer_of_the_snapsho
 
 #[test]
 fn follow_resumes_after_a_disconnect_and_deletes_missed_keys_after_a_full_resync() {
-    let Some(program) = redis_8() else { return };
+    let Some(program) = REDIS_8.require() else {
+        return;
+    };
     let setup = Setup::new(program);
     setup.run(&["SET revoked 1", "CONFIG SET repl-backlog-size 64mb"]);
     let (writer, mut follower) = (setup.write(), setup.follow(&[]));
@@ -263,13 +265,13 @@ fn follow_resumes_after_a_disconnect_and_deletes_missed_keys_after_a_full_resync
     setup.wait_for_copy("resumed", "1");
     assert_eq!(client.info_number("sync_full"), 1);
 
-    follower.signal("-STOP");
+    follower.signal("STOP");
     setup.run(&[
         "CLIENT KILL TYPE replica",
         "DEL revoked",
         "DEBUG CHANGE-REPL-ID",
     ]);
-    follower.signal("-CONT");
+    follower.signal("CONT");
     follower.wait_for("Copying it again");
     writer.wait_for_more_writes();
     drop(writer);
@@ -360,7 +362,7 @@ fn killed_follow_starts_over_only_with_flush() {
 
     let mut follower = setup.follow(&["--flush"]);
     follower.wait_until_ready();
-    follower.signal("-INT");
+    follower.signal("INT");
     assert_contains!(follower.expect_exit(1), "Stopped");
     setup.cluster.assert_import_mode_is_off();
     setup.follow(&["--flush", "--auto-cut-over"]).expect_exit(0);
@@ -470,19 +472,21 @@ fn cut_over_waits_for_the_replicas_of_the_cluster() {
     let addresses = nodes.each_ref().map(Node::address);
     Follower::spawn(&["create", "--replicas", "1", &addresses[0], &addresses[1]]).expect_exit(0);
     nodes[1].wait_until_synced();
-    nodes[1].signal("-STOP");
+    nodes[1].signal("STOP");
     source.client().ok(&["SET", "key", "1"]);
     let mut follower = Follower::start(source.port, nodes[0].port, &["--auto-cut-over", "--json"]);
     follower.wait_for("waiting for the cluster's replica");
     assert!(!follower.output().contains("Clients may switch"));
-    nodes[1].signal("-CONT");
+    nodes[1].signal("CONT");
     follower.expect_exit(0);
     assert_eq!(nodes[1].text(&["DBSIZE"]), "1");
 }
 
 #[test]
 fn follow_reports_keys_of_an_unsupported_type_and_copies_the_others() {
-    let Some(program) = redis_8() else { return };
+    let Some(program) = REDIS_8.require() else {
+        return;
+    };
     let setup = Setup::new(program);
     setup.run(&[
         "SET plain 1",

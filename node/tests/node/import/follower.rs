@@ -1,23 +1,22 @@
 //! A running `shoal import --follow`, a workload for its source, and a comparison of the results.
 
 use std::collections::BTreeMap;
-use std::io::Write;
-use std::process::{Child, Command, Stdio};
+use std::process::Stdio;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::thread::{self, JoinHandle};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::thread::{self};
 use std::time::Duration;
 
 use shoal_rdb::{Limits, Value, dump};
 use tempfile::NamedTempFile;
 
 use crate::harness::cluster::wait_long;
-use crate::harness::{Client, request, send_signal, shoal, text_of};
+use crate::harness::{Client, Process, Worker, request, shoal_command, text_of};
 
 const MANUAL: &str = include_str!("../../../docs/import.md");
 
 pub(crate) struct Follower {
-    child: Child,
+    child: Process,
     output: NamedTempFile,
 }
 
@@ -41,11 +40,10 @@ impl Follower {
     pub(super) fn spawn(args: &[&str]) -> Self {
         let output = NamedTempFile::new().unwrap();
         let file = || output.as_file().try_clone().unwrap();
-        let mut command = Command::new(shoal());
-        command.args(args).env_remove("REDISCLI_AUTH");
+        let mut command = shoal_command(args);
         command.env("XDG_STATE_HOME", env!("CARGO_TARGET_TMPDIR"));
         command.stdin(Stdio::piped()).stdout(file()).stderr(file());
-        let child = command.spawn().unwrap();
+        let child = Process::spawn(&mut command);
         Self { child, output }
     }
 
@@ -70,11 +68,11 @@ impl Follower {
     }
 
     pub(super) fn signal(&self, signal: &str) {
-        send_signal(self.child.id(), signal);
+        self.child.signal(signal);
     }
 
     pub(super) fn press_enter(&mut self) {
-        self.child.stdin.as_ref().unwrap().write_all(b"\n").unwrap();
+        self.child.enter("");
     }
 
     /// Waits for the exit with `code`, and returns the output.
@@ -98,8 +96,6 @@ impl Follower {
 impl Drop for Follower {
     #[allow(clippy::print_stderr, reason = "explains a failed test")]
     fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
         if thread::panicking() {
             eprintln!("output of the import:\n{}", self.output());
         }
@@ -153,8 +149,7 @@ pub(super) const ACROSS_SLOTS: &[&str] = &[
 /// A thread that sends rounds of commands to all given nodes. Ignores errors such as MOVED.
 pub(super) struct Writer {
     rounds: Arc<AtomicU64>,
-    stop: Arc<AtomicBool>,
-    thread: Option<JoinHandle<()>>,
+    _worker: Worker,
 }
 
 impl Writer {
@@ -162,12 +157,12 @@ impl Writer {
     const PAUSE: Duration = Duration::from_millis(5);
 
     pub(super) fn start(ports: Vec<u16>, commands: Vec<&'static str>) -> Self {
-        let (rounds, stop) = (Arc::<AtomicU64>::default(), Arc::<AtomicBool>::default());
-        let shared = (rounds.clone(), stop.clone());
-        let thread = thread::spawn(move || {
+        let rounds = Arc::<AtomicU64>::default();
+        let shared = rounds.clone();
+        let _worker = Worker::start(move |is_running| {
             let mut clients = Vec::from_iter(ports.into_iter().filter_map(Client::try_connect));
-            while !shared.1.load(Ordering::Relaxed) {
-                let round = shared.0.fetch_add(1, Ordering::Relaxed);
+            while is_running() {
+                let round = shared.fetch_add(1, Ordering::Relaxed);
                 let encode = |command: &&str| {
                     let args = command.split(' ').map(|arg| Self::expand(arg, round));
                     request(&Vec::from_iter(args))
@@ -180,11 +175,7 @@ impl Writer {
                 thread::sleep(Self::PAUSE);
             }
         });
-        Self {
-            rounds,
-            stop,
-            thread: Some(thread),
-        }
+        Self { rounds, _worker }
     }
 
     fn expand(arg: &str, round: u64) -> String {
@@ -200,13 +191,6 @@ impl Writer {
     pub(super) fn wait_for_more_writes(&self) {
         let goal = self.rounds.load(Ordering::Relaxed) + 100;
         wait_long("writes", || self.rounds.load(Ordering::Relaxed) >= goal);
-    }
-}
-
-impl Drop for Writer {
-    fn drop(&mut self) {
-        self.stop.store(true, Ordering::Relaxed);
-        let _ = self.thread.take().map(JoinHandle::join);
     }
 }
 

@@ -5,8 +5,7 @@ use std::path::Path;
 use super::Cluster;
 use super::follower::{Follower, Writer};
 use crate::harness::cluster::{self, Node};
-use crate::harness::peers::peers;
-use crate::harness::{Server, request, shoal};
+use crate::harness::{Server, peers, request, shoal};
 
 const OPTIONS: [&str; 4] = ["--save", "", "--repl-diskless-sync-delay", "0"];
 
@@ -115,7 +114,7 @@ fn lost_target_node_causes_a_warning_only_if_it_had_the_import_mode_option() {
         let mut follower = Follower::start(source.port, target.0[0].port, &[]);
         follower.wait_until_ready();
         target.0[1].kill();
-        follower.signal("-INT");
+        follower.signal("INT");
         let output = follower.expect_exit(1);
         assert_eq!(output.contains("import-mode no"), warns, "{output}");
     }

@@ -1,16 +1,15 @@
 //! `shoal import` never takes information that a server omits for zero or empty.
 
-use std::io::{self, Read, Write};
+use std::io::{self, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
 use std::process::Command;
 use std::thread;
 
-use bytes::BytesMut;
-use shoal_resp::{Decoder, Frame, Limits};
+use shoal_resp::Frame;
 
 use super::follower::Follower;
 use super::{Cluster, import, succeeded};
-use crate::harness::{Server, free_port, output_text, shoal};
+use crate::harness::{Connection, Server, free_port, output_text, shoal};
 
 /// Starts a proxy for `port` that removes the lines of `INFO` that start with one of `omitted`.
 /// Returns its address.
@@ -31,31 +30,21 @@ fn start_proxy(port: u16, omitted: &'static [&'static str]) -> String {
     address
 }
 
-fn forward_replies(
-    mut server: TcpStream,
-    mut client: TcpStream,
-    omitted: &[&str],
-) -> io::Result<()> {
-    let (mut decoder, mut input) = (Decoder::new(Limits::default()), BytesMut::new());
-    let (mut raw, mut chunk) = (Vec::new(), [0; 4096]);
-    while let len @ 1.. = server.read(&mut chunk)? {
-        input.extend_from_slice(&chunk[..len]);
-        raw.extend_from_slice(&chunk[..len]);
-        while let Some(frame) = decoder.decode(&mut input).unwrap() {
-            let mut reply = Vec::from_iter(raw.drain(..raw.len() - input.len()));
-            if let Frame::Bulk(text) = frame
-                && text.starts_with(b"# ")
-            {
-                let lines = str::from_utf8(&text).unwrap().split_inclusive('\n');
-                let text = String::from_iter(
-                    lines.filter(|it| !omitted.iter().any(|start| it.starts_with(start))),
-                );
-                reply = format!("${}\r\n{text}\r\n", text.len()).into();
-            }
-            client.write_all(&reply)?;
+fn forward_replies(server: TcpStream, mut client: TcpStream, omitted: &[&str]) -> io::Result<()> {
+    let mut server = Connection::over(server);
+    loop {
+        let (frame, mut reply) = server.receive_with_bytes()?;
+        if let Frame::Bulk(text) = frame
+            && text.starts_with(b"# ")
+        {
+            let lines = str::from_utf8(&text).unwrap().split_inclusive('\n');
+            let text = String::from_iter(
+                lines.filter(|it| !omitted.iter().any(|start| it.starts_with(start))),
+            );
+            reply = format!("${}\r\n{text}\r\n", text.len()).into();
         }
+        client.write_all(&reply)?;
     }
-    Ok(())
 }
 
 const KEYSPACE: &[&str] = &["# Keyspace", "db"];

@@ -7,8 +7,7 @@ use shoal_rdb::{Attributes, Writer, WriterConfig};
 use tempfile::TempDir;
 
 use super::{Cluster, import, succeeded};
-use crate::harness::peers::peers;
-use crate::harness::{Client, Server, free_port, output_text, run, shoal};
+use crate::harness::{Client, REDIS_8, Server, free_port, output_text, peers, run, shoal};
 
 /// A source, a target and a directory for the state file.
 struct Setup {
@@ -352,7 +351,7 @@ fn import_with_replace_removes_deleted_keys_of_a_source_cluster() {
 
 #[test]
 fn check_lists_what_would_not_be_copied_and_changes_nothing() {
-    let Some(program) = super::follow::redis_8() else {
+    let Some(program) = REDIS_8.require() else {
         return;
     };
     let source = Server::start_program(program, &["--save", ""]);

@@ -5,8 +5,7 @@ use std::path::Path;
 use super::follower::{Follower, WITHIN_SLOTS, Writer, assert_identical};
 use super::{Cluster, import, succeeded};
 use crate::harness::cluster::wait_long;
-use crate::harness::peers::valkey;
-use crate::harness::{Server, output_text};
+use crate::harness::{Server, output_text, valkey};
 
 const OPTIONS: [&str; 4] = ["--save", "", "--repl-diskless-sync-delay", "0"];
 const MASTER: [&str; 3] = ["SENTINEL", "MASTER", "mymaster"];
@@ -77,13 +76,13 @@ fn follow_survives_the_loss_of_its_sentinel_and_of_the_primary_with_a_partial_re
     writer.wait_for_more_writes();
     assert_eq!(increment(&source.primary, 100), "100");
     // Stop the import first, so that it is not ahead of the replica.
-    follower.signal("-STOP");
+    follower.signal("STOP");
     let mut client = source.primary.client();
     client.text(&["CLIENT", "KILL", "TYPE", "replica"]);
     assert_eq!(client.text(&["INCR", "checked"]), "101");
     (source.replica.client()).wait_for_reply(&["GET", "checked"], "101");
     source.primary.kill();
-    follower.signal("-CONT");
+    follower.signal("CONT");
     drop(writer);
 
     follower.wait_for("has failed over to");
@@ -115,7 +114,7 @@ fn cut_over_during_a_failover_takes_the_data_of_the_successor_of_a_running_prima
     let mut old = source.primary.client();
     // The Sentinels cannot demote the old primary, so it keeps accepting writes.
     old.ok(&["ACL", "SETUSER", "default", "-replicaof", "-slaveof"]);
-    follower.signal("-STOP");
+    follower.signal("STOP");
     let mut leader = source.sentinels[1].client();
     wait_long("the failover", || {
         leader.text(&["SENTINEL", "FAILOVER", "mymaster"]) == "OK"
@@ -127,8 +126,8 @@ fn cut_over_during_a_failover_takes_the_data_of_the_successor_of_a_running_prima
     });
     old.ok(&["SET", "discarded", "1"]);
     source.replica.client().ok(&["SET", "kept", "1"]);
-    follower.signal("-USR1");
-    follower.signal("-CONT");
+    follower.signal("USR1");
+    follower.signal("CONT");
     assert_contains!(follower.expect_exit(0), "has failed over to");
     assert_eq!(old.info("role"), "master");
     assert_eq!((target.size(), &*target.text(&["GET", "kept"])), (1, "1"));

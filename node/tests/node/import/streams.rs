@@ -8,8 +8,7 @@ use tempfile::{TempDir, tempdir};
 
 use super::follower::Follower;
 use super::{Cluster, succeeded};
-use crate::harness::peers::valkey;
-use crate::harness::{Server, output_text, shoal, tool};
+use crate::harness::{Server, output_text, shoal, tool, valkey};
 
 const OPTIONS: [&str; 4] = ["--save", "", "--repl-diskless-sync-delay", "0"];
 

@@ -10,9 +10,7 @@ fn start_with(lines: &[&str]) -> Node {
 
 /// Runs a subcommand with the cluster's password.
 fn run_as_admin(args: &[&str]) -> (bool, String) {
-    let mut command = Command::new(shoal());
-    command.args(args).env("REDISCLI_AUTH", "secret");
-    run_to_end(command)
+    run_shoal_with(args, &[("REDISCLI_AUTH", "secret")])
 }
 
 /// Returns the nodes, roles and slots that `node` knows.

@@ -16,8 +16,7 @@ use serde_json::Value;
 
 use crate::harness::cluster::{Cluster, Node, run_to_end, wait_long};
 use crate::harness::load::{ClusterClient, Kept, Load, keys_in};
-use crate::harness::peers::peers;
-use crate::harness::shoal;
+use crate::harness::{peers, run_shoal as run, run_shoal_with, shoal};
 
 const MANUAL: &str = include_str!("../../../docs/lifecycle.md");
 const CONF: [&str; 3] = [
@@ -25,14 +24,6 @@ const CONF: [&str; 3] = [
     "enable-debug-command yes",
     "repl-diskless-sync-delay 0",
 ];
-
-/// Runs a subcommand. Returns whether it succeeded, and its output.
-fn run(args: &[&str]) -> (bool, String) {
-    let (mut command, state) = (Command::new(shoal()), tempfile::tempdir().unwrap());
-    command.args(args).env_remove("REDISCLI_AUTH");
-    command.env("XDG_STATE_HOME", state.path());
-    run_to_end(command)
-}
 
 /// Runs a subcommand with `--yes`, which must succeed.
 #[track_caller]
@@ -113,10 +104,7 @@ fn start_load(member: &Node) -> Load {
 
 /// Stops the load, and asserts that the cluster of each of `members` has every acknowledged write.
 fn assert_nothing_lost(report: &crate::harness::load::Report, member: &Node) {
-    assert_eq!(
-        (&report.wrong, &report.unexpected_errors),
-        (&vec![], &vec![])
-    );
+    report.assert_only_expected_errors();
     let mut client = ClusterClient::new(vec![member.address()]);
     for (key, written) in &report.keys {
         let value: u64 = client.text(&["GET", key]).parse().unwrap();

@@ -8,8 +8,7 @@ use shoal_config::options::{self, Definition, Id};
 use shoal_config::{Config, Flags, Host, Kind, SetContext};
 
 use crate::config::all_options;
-use crate::harness::peers::valkey;
-use crate::harness::{Client, Server, tool};
+use crate::harness::{Client, Server, tool, valkey};
 
 const REFERENCE: &str = include_str!("../../../docs/options.md");
 const TABLE: &str = include_str!("../../../config/src/table.rs");

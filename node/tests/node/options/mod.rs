@@ -5,8 +5,7 @@ mod audit;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-use crate::harness::peers::valkey;
-use crate::harness::{Server, run, shoal};
+use crate::harness::{Server, run, shoal, valkey};
 
 /// Returns the last line of the log that contains `DEBUG LOG`, with every digit replaced by `0`.
 fn logged_shape(server: &Server, format: &str, timestamp: &str) -> String {

@@ -4,7 +4,7 @@
 //! needed another full resync.
 
 use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use shoal_keyspace::command::{CommandFlags, find_by_full_name};
 use shoal_resp::Frame;
@@ -14,8 +14,7 @@ use super::older_replicas::{
 };
 use super::{CONF, OPTIONS, assert_replica_matches};
 use crate::harness::cluster::{Cluster, Node, wait_long};
-use crate::harness::peers::valkey;
-use crate::harness::{Client, Server, request, shoal, text_of, tool, wait_for_long};
+use crate::harness::{Client, REDIS_8_8, Server, request, shoal, text_of, valkey, wait_for_long};
 
 const MORE_FIXTURE: &str = "RPUSH l 3 1 2; SADD e 1 2 x; SADD f 2 y; ZADD z 1 x 2 y 3 w; \
     GEOADD geo 1 1 x 1.1 1.1 y 9 9 w; PFADD p x y";
@@ -85,10 +84,6 @@ const TESTED_ELSEWHERE: &[&str] = &[
     "function|delete",
     "function|flush",
 ];
-
-fn redis_8_8() -> Option<PathBuf> {
-    tool("redis-server-8.8")
-}
 
 /// A primary and its replica.
 struct Pair {
@@ -274,8 +269,8 @@ fn check_replica_of(program: &Path) {
 
 #[test]
 fn replica_of_redis_8_8_follows_every_write_command() {
-    if let Some(redis) = redis_8_8() {
-        check_replica_of(&redis);
+    if let Some(redis) = REDIS_8_8.require() {
+        check_replica_of(redis);
     }
 }
 
@@ -288,7 +283,7 @@ fn replica_of_valkey_9_follows_every_write_command() {
 
 #[test]
 fn idempotent_ids_and_nacked_entries_replicate_between_shoal_and_redis_8_8() {
-    let Some(redis) = redis_8_8() else {
+    let Some(redis) = REDIS_8_8.require() else {
         return;
     };
     // The entries are released in descending order, which Redis preserves in its snapshot.
@@ -296,8 +291,8 @@ fn idempotent_ids_and_nacked_entries_replicate_between_shoal_and_redis_8_8() {
         "{FIXTURE}; XCFGSET s IDMP-DURATION 900; XADD s IDMP p i * f v; \
          XNACK s g FATAL IDS 3 5 4 2 FORCE"
     );
-    let shoal = shoal();
-    for (primary, replica) in [(&redis, &shoal), (&shoal, &redis), (&shoal, &shoal)] {
+    let shoal = &*shoal();
+    for (primary, replica) in [(redis, shoal), (shoal, redis), (shoal, shoal)] {
         let mut pair = Pair::start(primary, replica, &script);
         pair.assert_same_data("the full resync");
         let payload = ask(&mut pair.primary, "DUMP s");
@@ -362,10 +357,10 @@ fn assert_key_counts(cluster: &Cluster, counts: [&str; 2]) {
 
 #[test]
 fn replicas_of_redis_8_8_follow_its_atomic_slot_migration() {
-    let Some(redis) = redis_8_8() else {
+    let Some(redis) = REDIS_8_8.require() else {
         return;
     };
-    let cluster = cluster_of(&redis);
+    let cluster = cluster_of(redis);
     run(&mut cluster.nodes[0].client(), "XADD {b}s IDMP p i * f v");
     run(
         &mut cluster.nodes[1].client(),

@@ -7,8 +7,7 @@ use shoal_keyspace::command::{ArgSpec, CommandFlags, CommandSpec, commands};
 use shoal_observer::Info;
 use shoal_resp::Frame;
 
-use crate::harness::peers::{Peer, peers};
-use crate::harness::{Client, Server, request, shoal, text_of, tool, wait_for_long};
+use crate::harness::{Client, Peer, Server, peers, shoal, text_of, tool, wait_for_long};
 
 const OPTIONS: [&str; 6] = [
     "--databases",
@@ -106,8 +105,7 @@ pub(super) fn run(client: &mut Client, script: &str) {
 }
 
 fn run_binary(client: &mut Client, args: &[&[u8]]) {
-    client.send(&request(args));
-    assert_eq!(text_of(&client.receive()), "OK");
+    assert_eq!(text_of(&client.ask_bytes(args)), "OK");
 }
 
 fn items(client: &mut Client, command: &str) -> Vec<String> {

@@ -1,25 +1,14 @@
 //! The Sentinel clients of common libraries follow a failover.
 
-use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 
 use redis::sentinel::{SentinelClient, SentinelServerType};
 
 use super::{Deployment, MASTER_ADDRESS, REPLICAS};
 use crate::harness::cluster::{AGREEMENT_TIMEOUT, wait_long};
 use crate::harness::javascript::javascript;
-use crate::harness::{output_text, python, run, skip, text_of, tool};
-
-/// A client process that is killed on drop.
-pub(super) struct Script(pub(super) Child);
-
-impl Drop for Script {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
+use crate::harness::{Process, output_text, python, require, run, text_of, tool};
 
 fn script(name: &str) -> PathBuf {
     let scripts = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/clients/sentinel");
@@ -31,10 +20,8 @@ fn script(name: &str) -> PathBuf {
 fn expect_script_to_follow_failover(mut command: Command) {
     let mut deployment = Deployment::start();
     command.args(deployment.sentinel_ports().map(|port| port.to_string()));
-    let mut script = Script(command.stdout(Stdio::piped()).spawn().unwrap());
-    let output = BufReader::new(script.0.stdout.take().unwrap());
-    let (sender, lines) = std::sync::mpsc::channel();
-    std::thread::spawn(move || output.lines().try_for_each(|it| sender.send(it.unwrap())));
+    let mut script = Process::spawn(command.stdout(Stdio::piped()));
+    let lines = script.lines();
     let next_port = || lines.recv_timeout(AGREEMENT_TIMEOUT).unwrap();
     assert_eq!(next_port(), deployment.nodes[0].port.to_string());
     let promoted = deployment.fail_over();
@@ -100,10 +87,8 @@ fn redis_crate_follows_a_failover() {
 fn predis(mode: &str) -> Option<Command> {
     let php = tool("php")?;
     let probe = "require 'Predis/autoload.php'; exit(+version_compare(Predis\\Client::VERSION, '2.4', '<'));";
-    if !run(&php, &["-r", probe]).status.success() {
-        skip("Predis 2.4");
-        return None;
-    }
+    let is_recent = run(&php, &["-r", probe]).status.success();
+    require("Predis 2.4", is_recent.then_some(()))?;
     let mut command = Command::new(php);
     command.arg(script("predis.php")).arg(mode);
     Some(command)

@@ -7,8 +7,7 @@ use shoal_resp::Frame;
 
 use super::{Deployment, start_node};
 use crate::harness::cluster::wait_long;
-use crate::harness::peers::valkey;
-use crate::harness::{Client, Server, text_of};
+use crate::harness::{Client, Server, text_of, valkey};
 
 /// The fields whose values must be equal. The others are times, counters and IDs.
 const COMPARED: [&str; 12] = [

@@ -3,9 +3,8 @@
 use std::process::{Command, Stdio};
 
 use super::Deployment;
-use super::clients::Script;
 use crate::harness::cluster::wait_long;
-use crate::harness::{Client, free_port, tool};
+use crate::harness::{Client, Process, free_port, tool};
 
 /// Returns the `backend` section of the manual, without its `server` lines.
 fn backend_of_the_manual() -> String {
@@ -42,7 +41,7 @@ fn haproxy_sends_writes_only_to_the_primary_through_a_failover() {
     std::fs::write(file.path(), conf).unwrap();
     let mut command = Command::new(haproxy);
     command.args(["-db", "-q", "-f"]).arg(file.path());
-    let _haproxy = Script(command.stdout(Stdio::null()).spawn().unwrap());
+    let _haproxy = Process::spawn(command.stdout(Stdio::null()));
     wait_until_all_connections_write(port);
     deployment.fail_over();
     wait_until_all_connections_write(port);

@@ -5,8 +5,7 @@ use std::collections::BTreeMap;
 use shoal_resp::Frame;
 
 use super::{Deployment, MASTER_ADDRESS};
-use crate::harness::peers::valkey;
-use crate::harness::{Client, Server, text_of};
+use crate::harness::{Client, Server, text_of, valkey};
 
 /// Returns the fields of each instance in a reply, by the name of the instance.
 fn instances(reply: &Frame) -> BTreeMap<String, BTreeMap<String, String>> {

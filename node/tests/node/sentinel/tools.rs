@@ -1,16 +1,13 @@
 //! The operator commands on clusters with voters.
 
-use std::io::{BufRead, BufReader};
-use std::process::{Command, Stdio};
-
 use shoal_observer::Voters;
 
 use super::{Deployment, MASTER_ADDRESS};
 use crate::dashboard::Dashboard;
 use crate::dashboard_page::browse;
 use crate::harness::cluster::{Node, run_to_end, wait_long};
-use crate::harness::{Client, free_port, free_ports, shoal};
-use crate::local::Local;
+use crate::harness::local::Local;
+use crate::harness::{Client, free_port, free_ports, shoal, shoal_command};
 use crate::metrics;
 
 const CONF: [&str; 3] = [
@@ -27,8 +24,8 @@ fn start(extra: &[&str]) -> Vec<Node> {
 
 /// Runs a subcommand on `nodes`. Returns whether it succeeded, and its output.
 fn run(args: &[&str], nodes: &[Node]) -> (bool, String) {
-    let mut command = Command::new(shoal());
-    command.args(args).args(nodes.iter().map(Node::address));
+    let mut command = shoal_command(args);
+    command.args(nodes.iter().map(Node::address));
     run_to_end(command)
 }
 
@@ -138,19 +135,9 @@ fn replace_moves_the_vote_and_the_role_behind_the_sentinel_port() {
 #[test]
 fn local_with_sentinel_port_runs_one_shard_with_three_voters() {
     let (first, home) = (free_ports(6), tempfile::tempdir().unwrap());
-    let mut command = Command::new(shoal());
-    command.args(["local", "--base-port", &first.to_string()]);
-    command.args(["--sentinel-port", &(first + 3).to_string()]);
-    command.arg("--dir").arg(home.path());
-    let mut local = Local(
-        command
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .spawn()
-            .unwrap(),
-    );
-    let mut lines = BufReader::new(local.0.stdout.take().unwrap()).lines();
-    assert!(lines.any(|line| line.unwrap().starts_with("Sentinels:")));
+    let args = ["--sentinel-port", &(first + 3).to_string()];
+    let local = Local::start(first, home.path(), &args);
+    assert!(local.wait_for("Sentinels:").starts_with("Sentinels:"));
     let mut sentinel = Client::try_connect(first + 5).unwrap();
     sentinel.wait_for_reply(&MASTER_ADDRESS, &format!("127.0.0.1 {first}"));
     sentinel.wait_for_text(&["SENTINEL", "CKQUORUM", "mymaster"], "OK 3 usable");

@@ -9,8 +9,7 @@ use crate::harness::cli::cluster_command;
 use crate::harness::cluster::{Cluster, Node, wait_long};
 use crate::harness::load::{Kept, Load, keys_in};
 use crate::harness::netns::Host;
-use crate::harness::peers::valkey;
-use crate::harness::{free_port, shoal, tool};
+use crate::harness::{free_port, shoal, tool, valkey};
 use crate::tls::Authority;
 use pair::{CONF, Pair, hold, start_migration};
 
@@ -141,8 +140,7 @@ fn rebalance(primaries: [&Path; 3]) {
         assert_eq!(middle.wait_for_migration().state, "success");
     }
     let report = load.stop();
-    assert_eq!(report.wrong, [""; 0]);
-    assert_eq!(report.unexpected_errors, [""; 0]);
+    report.assert_only_expected_errors();
     let mut client = cluster.client();
     for (key, written) in &report.keys {
         assert_eq!(client.text(&["GET", key]), written.acknowledged.to_string());

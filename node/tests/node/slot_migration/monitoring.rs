@@ -2,8 +2,7 @@
 
 use super::pair::{Pair, hold, start_migration};
 use crate::harness::cluster::Node;
-use crate::harness::peers::valkey;
-use crate::harness::{free_port, shoal};
+use crate::harness::{free_port, shoal, valkey};
 use crate::metrics::get;
 use crate::observe::run;
 

@@ -33,7 +33,7 @@ impl Fault {
         let others = (0..cluster.nodes.len()).filter(|index| *index != victim);
         match self {
             Self::Kill => cluster.nodes[victim].kill(),
-            Self::Pause => cluster.nodes[victim].signal("-STOP"),
+            Self::Pause => cluster.nodes[victim].signal("STOP"),
             Self::Cut => netns.cut(victim),
             Self::DropOutgoing => others.for_each(|it| netns.block(victim, it, None)),
             Self::DropIncoming => others.for_each(|it| netns.block(it, victim, None)),
@@ -45,7 +45,7 @@ impl Fault {
     fn repair(self, shard: &mut Shard, victim: usize) {
         match self {
             Self::Kill => shard.cluster.nodes[victim].restart(),
-            Self::Pause => shard.cluster.nodes[victim].signal("-CONT"),
+            Self::Pause => shard.cluster.nodes[victim].signal("CONT"),
             Self::Cut => shard.netns.heal(victim),
             _ => shard.netns.unblock_all(),
         }

@@ -11,9 +11,9 @@ use std::rc::Rc;
 
 use shoal_observer::Info;
 
-use crate::harness::cluster::{Cluster, Line, Node, wait_long};
+use crate::harness::cluster::{Cluster, Node, wait_long};
 use crate::harness::netns::Namespaces;
-use crate::harness::{shoal, tool};
+use crate::harness::shoal;
 use workload::{Outcome, Workload};
 
 const PORT: u16 = 6379;
@@ -37,7 +37,7 @@ impl Shard {
     /// Starts the nodes with `lines` added to [`CONF`]. Returns `None` if network namespaces are not
     /// available.
     fn start(data_nodes: usize, arbiters: usize, lines: &[&str]) -> Option<Self> {
-        let netns = tool("ip").and_then(|_| Namespaces::new(data_nodes + arbiters))?;
+        let netns = Namespaces::new(data_nodes + arbiters)?;
         let start = |index| {
             let arbiter: &[&str] = match index < data_nodes {
                 true => &[],
@@ -61,11 +61,6 @@ impl Shard {
     /// Waits until no node is suspected and all data nodes are in the sync set, if the mode is on.
     /// Returns the primary's index.
     fn wait_until_healthy(&self) -> usize {
-        let is_reachable = |line: &Line| line.is_steady() && !line.is_failed();
-        let sees_all = |node: &Node| {
-            let view = node.view();
-            view.is_some_and(|it| it.0.values().all(is_reachable))
-        };
         let size = self.data_nodes.to_string();
         let is_in_sync = |node: &Node| {
             let info = Info::from(&node.client().ask(&["INFO", "replication"]));
@@ -78,7 +73,7 @@ impl Shard {
         wait_long("a healthy shard", || {
             let nodes = self.data_nodes();
             let is_healthy =
-                nodes.iter().all(is_in_sync) && self.cluster.nodes.iter().all(sees_all);
+                nodes.iter().all(is_in_sync) && self.cluster.nodes.iter().all(Node::sees_all);
             let is_serving = |node: &Node| {
                 let reply = node.client().try_text(&["SET", "probe", "1"]);
                 reply.as_deref() == Some("OK")

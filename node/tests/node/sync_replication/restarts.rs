@@ -10,9 +10,9 @@ fn restart_all(shard: &mut Shard) {
 /// Kills all nodes. They are stopped first, so that none reacts to the loss of another.
 fn crash_all(shard: &mut Shard) {
     for node in &shard.cluster.nodes {
-        node.signal("-STOP");
+        node.signal("STOP");
     }
-    shard.cluster.nodes.iter_mut().for_each(Node::kill);
+    shard.cluster.nodes.iter_mut().for_each(|node| node.kill());
 }
 
 fn clean_restart(options: &[&str]) {
@@ -21,7 +21,7 @@ fn clean_restart(options: &[&str]) {
     };
     let outcome = shard.run("Clean restart", |shard, _, workload| {
         for node in &shard.cluster.nodes {
-            node.signal("-TERM");
+            node.signal("TERM");
         }
         workload.pace();
         shard.cluster.nodes.iter_mut().for_each(Node::wait_for_exit);
@@ -56,7 +56,7 @@ fn clean_restart_of_primary_under_reads_needs_no_full_resync() {
         "Clean restart of the primary",
         |shard, primary, workload| {
             let node = &mut shard.cluster.nodes[primary];
-            node.signal("-TERM");
+            node.signal("TERM");
             workload.pace();
             node.wait_for_exit();
             node.restart();
