@@ -1,24 +1,20 @@
 //! Runs the example programs without a real server and checks their output.
 
 use std::collections::BTreeMap;
-use std::io::{BufRead, BufReader, Read, Write};
+use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::thread;
 
-use bytes::BytesMut;
 use shoal_keyspace::{Store, UnixMillis};
-use shoal_resp::{Decoder, Frame, Limits, Version, encode};
+use shoal_resp::{Frame, Version, encode};
 use shoal_slots::Slot;
+use shoal_testkit::{Connection, Process, request, run, succeeded};
 
 /// Runs a program, asserts that it succeeds, and returns its standard output.
 fn output(program: &str, args: &[&str]) -> String {
-    let output = Command::new(program).args(args).output().expect("it runs");
-    assert!(
-        output.status.success(),
-        "{}",
-        String::from_utf8_lossy(&output.stderr)
-    );
+    let output = run(program.as_ref(), args);
+    succeeded(&output);
     String::from_utf8(output.stdout).expect("text")
 }
 
@@ -142,20 +138,15 @@ fn network_examples_without_arguments_print_usage() {
 /// Serves the first client of `listener` in a thread, and answers each command with `reply`.
 fn mock_node(listener: TcpListener, mut reply: impl FnMut(&[&str]) -> Frame + Send + 'static) {
     thread::spawn(move || {
-        let (mut stream, _) = listener.accept().expect("a client");
-        let (mut input, mut decoder) = (BytesMut::new(), Decoder::new(Limits::default()));
-        let mut buffer = [0; 4096];
-        while let Ok(len @ 1..) = stream.read(&mut buffer) {
-            input.extend_from_slice(&buffer[..len]);
+        let mut connection = Connection::over(listener.accept().expect("a client").0);
+        while let Ok(command) = connection.receive() {
+            let args = command.as_items().expect("an array").iter();
+            let args = args.filter_map(Frame::as_bytes).map(str::from_utf8);
+            let args: Vec<&str> = args.collect::<Result<_, _>>().expect("text");
             let mut output = Vec::new();
-            while let Some(command) = decoder.decode(&mut input).expect("RESP") {
-                let args = command.as_items().expect("an array").iter();
-                let args = args.filter_map(Frame::as_bytes).map(str::from_utf8);
-                let args: Vec<&str> = args.collect::<Result<_, _>>().expect("text");
-                encode(&reply(&args), Version::Resp2, &mut output);
-            }
+            encode(&reply(&args), Version::Resp2, &mut output);
             // The client may have exited.
-            let _ = stream.write_all(&output);
+            let _ = connection.send(&output);
         }
     });
 }
@@ -236,27 +227,14 @@ fn introductory_examples_stay_within_their_line_limits() {
 
 #[test]
 fn proxy_splits_multi_key_commands_across_nodes() {
-    let mut proxy = Command::new(env!("CARGO_BIN_EXE_proxy"))
-        .args(["127.0.0.1:0", &mock_cluster()])
-        .stdout(Stdio::piped())
-        .spawn()
-        .expect("it runs");
-    let mut stdout = BufReader::new(proxy.stdout.take().expect("piped"));
-    let mut converse = || {
-        let (mut line, mut requests, mut replies) = (String::new(), Vec::new(), String::new());
-        stdout.read_line(&mut line)?;
-        let mut stream = TcpStream::connect(line.trim().trim_start_matches("listening on "))?;
-        shoal_resp::write_command(&mut requests, &[b"MSET", b"a", b"1", b"b", b"2"]);
-        shoal_resp::write_command(&mut requests, &[b"MGET", b"a", b"b"]);
-        stream.write_all(&requests)?;
-        stream.shutdown(std::net::Shutdown::Write)?;
-        stream.read_to_string(&mut replies).map(|_| replies)
-    };
-    let replies = converse();
-    proxy.kill().expect("killed");
-    proxy.wait().expect("exited");
-    assert_eq!(
-        replies.expect("replies"),
-        "$2\r\nOK\r\n*2\r\n$1\r\n1\r\n$1\r\n2\r\n"
-    );
+    let mut command = Command::new(env!("CARGO_BIN_EXE_proxy"));
+    let mut proxy = Process::piped(command.args(["127.0.0.1:0", &mock_cluster()]));
+    let output = proxy.lines();
+    let banner = output.recv().unwrap();
+    let mut stream = TcpStream::connect(banner.trim_start_matches("listening on ")).unwrap();
+    let requests = [&["MSET", "a", "1", "b", "2"][..], &["MGET", "a", "b"]].map(request);
+    stream.write_all(&requests.concat()).unwrap();
+    stream.shutdown(std::net::Shutdown::Write).unwrap();
+    let replies = std::io::read_to_string(stream).unwrap();
+    assert_eq!(replies, "$2\r\nOK\r\n*2\r\n$1\r\n1\r\n$1\r\n2\r\n");
 }

@@ -5,14 +5,15 @@
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::error::Error;
 use std::fs;
-use std::io::{self, BufRead, BufReader, Read, Write};
+use std::io::{self};
 use std::net::{TcpListener, TcpStream};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use shoal_server::{Builder, Exit, Server, StartErrorKind};
+use shoal_testkit::{Client, text_of, wait_for_long};
 use tempfile::TempDir;
 
 #[test]
@@ -27,7 +28,9 @@ fn three_embedded_nodes_form_cluster_and_reply_with_moved() {
         ok(node, &format!("CLUSTER MEET 127.0.0.1 {first} {bus}"));
     }
     for node in &nodes {
-        wait_until(|| send(node, "CLUSTER INFO").contains("cluster_state:ok"));
+        wait_for_long("the cluster", || {
+            send(node, "CLUSTER INFO").contains("cluster_state:ok")
+        });
     }
     let moved = format!("-MOVED 12182 127.0.0.1:{}", port(&nodes[2]));
     assert_eq!(send(&nodes[0], "SET foo bar"), moved);
@@ -114,10 +117,10 @@ fn restart_reuses_ports_and_loads_saved_data() {
     assert_eq!(node.shutdown().unwrap(), Exit::Shutdown);
     let second = Server::start(node.config().clone()).unwrap();
     assert_eq!(second.addresses(), node.addresses());
-    wait_until(|| send(&second, "SET key lost") == "+OK");
+    wait_for_long("a write", || send(&second, "SET key lost") == "OK");
     assert_eq!(second.kill(), Exit::Killed);
     let third = Server::start(node.config().clone()).unwrap();
-    wait_until(|| send(&third, "GET key") == "saved");
+    wait_for_long("the saved key", || send(&third, "GET key") == "saved");
 }
 
 #[test]
@@ -126,7 +129,7 @@ fn failed_shutdown_leaves_node_running() {
     let node = test.start("a", "");
     fs::remove_dir_all(test.path("a")).unwrap();
     node.shutdown().unwrap_err();
-    assert_eq!(send(&node, "PING"), "+PONG");
+    assert_eq!(send(&node, "PING"), "PONG");
 }
 
 #[tokio::test]
@@ -190,8 +193,10 @@ fn dropped_server_and_failed_start_release_threads_descriptors_and_memory() {
 
     let node = test.start("a", options);
     ok(&node, "CLUSTER ADDSLOTSRANGE 0 16383");
-    wait_until(|| send(&node, "SETRANGE key 4000000 x") == ":4000001");
-    assert_eq!(send(&node, "EVAL return(1) 0"), ":1");
+    wait_for_long("a large write", || {
+        send(&node, "SETRANGE key 4000000 x") == "4000001"
+    });
+    assert_eq!(send(&node, "EVAL return(1) 0"), "1");
     let idle = TcpStream::connect(node.addresses().client[0]).unwrap();
     assert!(node_threads() > 5 || !cfg!(target_os = "linux"));
     let (config, metrics) = (node.config().clone(), node.addresses().metrics[0]);
@@ -208,7 +213,7 @@ fn dropped_server_and_failed_start_release_threads_descriptors_and_memory() {
 
     assert_eq!(usage().1, descriptors);
     // Poll, because `/proc` may still list a thread briefly after it has been joined.
-    wait_until(|| node_threads() == 0);
+    wait_for_long("the threads to end", || node_threads() == 0);
     assert!(ALLOCATED.load(Ordering::Relaxed) < memory + 200_000);
     assert!(!test.path("a/socket").exists());
     Server::start(config).unwrap().shutdown().unwrap();
@@ -257,33 +262,20 @@ fn port(node: &Server) -> u16 {
     node.addresses().client[0].port()
 }
 
-/// Returns the first line of the reply, or the content of a bulk string, or "" after a disconnect.
+/// Sends an inline command. Returns the reply as text, or "" after a disconnect.
 fn send(node: &Server, command: &str) -> String {
-    let mut stream = TcpStream::connect(node.addresses().client[0]).unwrap();
-    stream
-        .write_all(format!("{command}\r\n").as_bytes())
-        .unwrap();
-    let (mut stream, mut reply) = (BufReader::new(stream), String::new());
-    let _ = stream.read_line(&mut reply);
-    if let Some(Ok(len)) = reply.trim_end().strip_prefix('$').map(str::parse) {
-        reply.clear();
-        stream.take(len).read_to_string(&mut reply).unwrap();
-    }
-    reply.trim_end().into()
+    let mut client = Client::try_connect(port(node)).unwrap().long_timeout();
+    client.send(format!("{command}\r\n").as_bytes());
+    client
+        .try_receive()
+        .as_ref()
+        .map(text_of)
+        .unwrap_or_default()
 }
 
 #[track_caller]
 fn ok(node: &Server, command: &str) {
-    assert_eq!(send(node, command), "+OK", "{command}");
-}
-
-#[track_caller]
-fn wait_until(condition: impl Fn() -> bool) {
-    let deadline = Instant::now() + Duration::from_secs(60);
-    while !condition() {
-        assert!(Instant::now() < deadline, "timed out");
-        std::thread::sleep(Duration::from_millis(10));
-    }
+    assert_eq!(send(node, command), "OK", "{command}");
 }
 
 /// Counts the threads of all nodes. Only Linux lists them.

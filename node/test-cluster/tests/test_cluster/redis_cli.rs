@@ -1,26 +1,13 @@
 //! The cluster commands of redis-cli, if it is installed.
 
-#![allow(clippy::print_stderr, reason = "reports a skipped test")]
-
-use std::process::Command;
+use shoal_testkit::{run, succeeded, tool};
 
 use crate::support::*;
 
-fn redis_cli(args: &str) -> String {
-    let output = Command::new("redis-cli").args(args.split(' ')).output();
-    let output = output.unwrap();
-    let text = String::from_utf8_lossy(&output.stdout).into_owned();
-    assert!(output.status.success(), "{text}");
-    text
-}
-
 #[test]
 fn redis_cli_checks_and_reshards_the_cluster() {
-    if Command::new("redis-cli").arg("--version").output().is_err() {
-        let required = std::env::var("SHOAL_REQUIRE_REAL").as_deref() == Ok("1");
-        assert!(!required, "redis-cli is not installed");
-        return eprintln!("skipped: redis-cli is not installed");
-    }
+    let Some(cli) = tool("redis-cli") else { return };
+    let redis_cli = |args: &str| succeeded(&run(&cli, &Vec::from_iter(args.split(' '))));
     let cluster = start();
     let source = cluster.nodes()[0];
     let target = cluster.failover(cluster.nodes()[1]).unwrap();

@@ -3,7 +3,7 @@
 use std::fmt::Debug;
 use std::io::{Read, Write};
 use std::net::TcpStream;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use redis::cluster::{ClusterClient, ClusterConnection};
 use redis::{Connection, FromRedisValue, RedisResult};
@@ -63,13 +63,8 @@ pub(crate) fn read_to_end(mut stream: TcpStream) -> String {
     text
 }
 
-#[track_caller]
-pub(crate) fn wait_until(mut condition: impl FnMut() -> bool) {
-    let start = Instant::now();
-    while !condition() {
-        assert!(start.elapsed() < TIMEOUT, "the condition never held");
-        std::thread::sleep(Duration::from_millis(5));
-    }
+pub(crate) fn wait_until(condition: impl FnMut() -> bool) {
+    shoal_testkit::wait_up_to(TIMEOUT, "a condition", condition);
 }
 
 #[track_caller]

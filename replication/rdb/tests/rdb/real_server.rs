@@ -1,7 +1,7 @@
 //! Tests that a real redis-server accepts this crate's files and payloads, and the reverse.
 
 use crate::common::entries;
-use crate::common::server::Server;
+use crate::common::server::{restore, saved, start, start_empty};
 use shoal_rdb::listpack::Listpack;
 use shoal_rdb::{Attributes, Item, Value, Writer, WriterConfig, dump};
 
@@ -51,22 +51,18 @@ fn sample(config: WriterConfig) -> Vec<u8> {
 
 #[test]
 fn redis_loads_rdb_written_by_shoal_and_saves_the_same_data() {
-    for (name, compress, checksum) in [
-        ("full", true, true),
-        ("plain", false, true),
-        ("unsummed", true, false),
-    ] {
+    for (compress, checksum) in [(true, true), (false, true), (true, false)] {
         let file = sample(WriterConfig {
             version: 10,
             compress,
             checksum,
         });
-        let Some(server) = Server::start(name, &file) else {
+        let Some((server, mut client)) = start(&file) else {
             return;
         };
-        assert_eq!(server.text(&["DBSIZE"]), entries(&file).len().to_string());
-        assert_eq!(server.text(&["OBJECT", "ENCODING", "small:0"]), "listpack");
-        assert_eq!(server.text(&["PEXPIRETIME", "string:3"]), "4102444800003");
+        assert_eq!(client.text(&["DBSIZE"]), entries(&file).len().to_string());
+        assert_eq!(client.text(&["OBJECT", "ENCODING", "small:0"]), "listpack");
+        assert_eq!(client.text(&["PEXPIRETIME", "string:3"]), "4102444800003");
         // The saved file must have the same content, though hash table fields may be reordered.
         let key = |item: &Item| match item {
             Item::Entry {
@@ -85,7 +81,7 @@ fn redis_loads_rdb_written_by_shoal_and_saves_the_same_data() {
             } => (key.clone(), value.clone(), *attributes),
             other => panic!("{other:?}"),
         };
-        let (ours, theirs) = (entries(&file), entries(&server.saved()));
+        let (ours, theirs) = (entries(&file), entries(&saved(&server)));
         assert_eq!(ours.len(), theirs.len());
         let sorted = |items: &[Item]| {
             let mut keys: Vec<_> = items.iter().map(key).collect();
@@ -98,26 +94,21 @@ fn redis_loads_rdb_written_by_shoal_and_saves_the_same_data() {
 
 #[test]
 fn redis_restore_accepts_dump_payloads_written_by_shoal() {
-    let Some(server) = Server::start("dump", &Writer::new(WriterConfig::default()).finish()) else {
+    let Some((server, mut client)) = start_empty() else {
         return;
     };
     for (number, text) in texts().iter().enumerate() {
         let key = format!("string:{number}");
-        // Pass the binary payload through stdin, so that it arrives unchanged.
         let payload = dump::string(text, 10, true);
-        assert_eq!(
-            server.cli(&["RESTORE", &key, "0"], &payload),
-            b"OK\n",
-            "{key}"
-        );
+        assert_eq!(restore(&mut client, &key, &payload), "OK", "{key}");
     }
     let pair: (&[u8], &[u8]) = (b"field", b"17");
     assert_eq!(
-        server.cli(&["RESTORE", "hash", "0"], &dump::hash([pair], 10, true)),
-        b"OK\n"
+        restore(&mut client, "hash", &dump::hash([pair], 10, true)),
+        "OK"
     );
-    assert_eq!(server.text(&["HGET", "hash", "field"]), "17");
-    for entry in entries(&server.saved()) {
+    assert_eq!(client.text(&["HGET", "hash", "field"]), "17");
+    for entry in entries(&saved(&server)) {
         let Item::Entry { key, value, .. } = entry else {
             continue;
         };
@@ -132,9 +123,9 @@ fn redis_restore_accepts_dump_payloads_written_by_shoal() {
             ),
         }
     }
-    let refused = server.cli(&["RESTORE", "newer", "0"], &dump::string(b"v", 11, true));
+    let refused = restore(&mut client, "newer", &dump::string(b"v", 11, true));
     assert_eq!(
-        refused, b"ERR DUMP payload version or checksum are wrong\n\n",
+        refused, "-ERR DUMP payload version or checksum are wrong",
         "Redis 7.0 must reject a version 11 payload"
     );
 }

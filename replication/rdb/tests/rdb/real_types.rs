@@ -5,8 +5,9 @@ use std::fmt::Write as _;
 use std::fs;
 use std::path::Path;
 
-use crate::common::server::Server;
-use shoal_rdb::{Limits, Writer, WriterConfig, dump};
+use crate::common::server::{restore, saved, start, start_empty};
+use shoal_rdb::{Limits, Value, Writer, WriterConfig, dump};
+use shoal_testkit::Client;
 
 /// Returns commands that create keys of every encoding and of various sizes.
 fn commands() -> String {
@@ -96,29 +97,31 @@ fn stream_commands() -> String {
     out + "XTRIM st:3 MAXLEN 200\nXADD gone 5-5 a b\nXDEL gone 5-5\nXGROUP CREATE new g $ MKSTREAM\nXADD big 1-1 f v\nXSETID big 18446744073709551615-18446744073709551615 ENTRIESADDED 77 MAXDELETEDID 9-9\n"
 }
 
+/// Creates keys of every type and encoding.
+fn fill(client: &mut Client) {
+    for line in (commands() + &stream_commands()).lines() {
+        let reply = client.text(&Vec::from_iter(line.split_whitespace()));
+        assert!(!reply.contains("ERR"), "{reply}");
+    }
+}
+
+fn dumped(client: &mut Client, key: &str) -> Value {
+    let payload = client.ask(&["DUMP", key]);
+    dump::read(payload.as_bytes().unwrap(), &Limits::default()).unwrap()
+}
+
 #[test]
 fn redis_dump_payloads_reencoded_by_shoal_restore_with_same_debug_digest() {
-    let Some(server) = Server::start("types", &Writer::new(WriterConfig::default()).finish())
-    else {
+    let Some((_server, mut client)) = start_empty() else {
         return;
     };
-    let replies = server.cli(&[], (commands() + &stream_commands()).as_bytes());
-    let replies = String::from_utf8_lossy(&replies);
-    let errors: Vec<_> = replies
-        .lines()
-        .filter(|line| line.contains("ERR"))
-        .collect();
-    assert!(errors.is_empty(), "{errors:?}");
-    let mut keys: Vec<String> = server
-        .text(&["KEYS", "*"])
-        .lines()
-        .map(str::to_owned)
-        .collect();
+    fill(&mut client);
+    let keys = client.text(&["KEYS", "*"]);
+    let mut keys: Vec<&str> = keys.split(' ').collect();
     keys.sort();
     assert_eq!(keys.len(), 16 * 9 + 1 + 4 + 3);
-    for key in &keys {
-        let payload = server.dump(key);
-        let value = dump::read(&payload, &Limits::default()).unwrap();
+    for key in keys {
+        let value = dumped(&mut client, key);
         for compress in [true, false] {
             let ours = dump::write(10, compress, |writer| writer.value(&value));
             assert_eq!(
@@ -126,20 +129,16 @@ fn redis_dump_payloads_reencoded_by_shoal_restore_with_same_debug_digest() {
                 value,
                 "{key}"
             );
-            server.text(&["DEL", "copy"]);
-            assert_eq!(
-                server.cli(&["RESTORE", "copy", "0"], &ours),
-                b"OK\n",
-                "{key}"
-            );
-            let digests = server.text(&["DEBUG", "DIGEST-VALUE", key, "copy"]);
-            let (one, two) = digests.split_once('\n').unwrap();
+            client.text(&["DEL", "copy"]);
+            assert_eq!(restore(&mut client, "copy", &ours), "OK", "{key}");
+            let digests = client.text(&["DEBUG", "DIGEST-VALUE", key, "copy"]);
+            let (one, two) = digests.split_once(' ').unwrap();
             assert_eq!(one, two, "{key}");
-            let encoding = |key| server.text(&["OBJECT", "ENCODING", key]);
+            let mut encoding = |key| client.text(&["OBJECT", "ENCODING", key]);
             assert_eq!(encoding(key), encoding("copy"), "{key}");
         }
         if key.starts_with("st") {
-            let full = |key| server.text(&["XINFO", "STREAM", key, "FULL", "COUNT", "0"]);
+            let mut full = |key| client.text(&["XINFO", "STREAM", key, "FULL", "COUNT", "0"]);
             assert_eq!(full(key), full("copy"), "{key}");
         }
     }
@@ -147,14 +146,14 @@ fn redis_dump_payloads_reencoded_by_shoal_restore_with_same_debug_digest() {
 
 #[test]
 fn redis_rdb_rewritten_by_shoal_loads_with_same_debug_digest() {
-    let Some(server) = Server::start("file", &Writer::new(WriterConfig::default()).finish()) else {
+    let Some((server, mut client)) = start_empty() else {
         return;
     };
-    server.cli(&[], (commands() + &stream_commands()).as_bytes());
-    let digest = server.text(&["DEBUG", "DIGEST"]);
+    fill(&mut client);
+    let digest = client.text(&["DEBUG", "DIGEST"]);
     let mut writer = Writer::new(WriterConfig::default());
     writer.select_db(0);
-    for item in crate::common::entries(&server.saved()) {
+    for item in crate::common::entries(&saved(&server)) {
         if let shoal_rdb::Item::Entry {
             key,
             value,
@@ -164,14 +163,13 @@ fn redis_rdb_rewritten_by_shoal_loads_with_same_debug_digest() {
             writer.entry(&attributes, &key).value(&value);
         }
     }
-    let again = Server::start("again", &writer.finish()).unwrap();
+    let (_server, mut again) = start(&writer.finish()).unwrap();
     assert_eq!(again.text(&["DEBUG", "DIGEST"]), digest);
 }
 
 #[test]
 fn dump_payloads_of_newer_servers_can_be_restored_after_conversion_to_rdb_10() {
-    let Some(server) = Server::start("newer", &Writer::new(WriterConfig::default()).finish())
-    else {
+    let Some((_server, mut client)) = start_empty() else {
         return;
     };
     let data = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data");
@@ -185,13 +183,9 @@ fn dump_payloads_of_newer_servers_can_be_restored_after_conversion_to_rdb_10() {
             let payload: Vec<u8> = (0..hex.len()).step_by(2).map(byte).collect();
             let value = dump::read(&payload, &Limits::default()).unwrap();
             let ours = dump::write(10, true, |writer| writer.value(&value));
-            server.text(&["DEL", "copy"]);
-            assert_eq!(
-                server.cli(&["RESTORE", "copy", "0"], &ours),
-                b"OK\n",
-                "{value:?}"
-            );
-            let back = dump::read(&server.dump("copy"), &Limits::default()).unwrap();
+            client.text(&["DEL", "copy"]);
+            assert_eq!(restore(&mut client, "copy", &ours), "OK", "{value:?}");
+            let back = dumped(&mut client, "copy");
             assert_eq!(
                 crate::common::content(&back),
                 crate::common::content(&value)
