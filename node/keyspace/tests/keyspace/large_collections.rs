@@ -3,9 +3,8 @@
 use std::collections::BTreeMap;
 
 use crate::common::Node;
-use bytes::BytesMut;
 use shoal_keyspace::{Keyspace, KeyspaceConfig};
-use shoal_resp::{Decoder, Limits};
+use shoal_testkit::differential::frame;
 
 const NOW: i64 = 1_000_000;
 
@@ -15,10 +14,7 @@ fn node() -> Node {
 
 /// Runs SSCAN or HSCAN, and returns the next cursor and the members or field names.
 fn page(node: &mut Node, command: &str, width: usize) -> (String, Vec<String>) {
-    let reply = node.send(command, NOW);
-    let mut bytes = BytesMut::from(reply.as_bytes());
-    let mut decoder = Decoder::new(Limits::default());
-    let frame = decoder.decode(&mut bytes).unwrap().unwrap();
+    let frame = frame(node.send(command, NOW).as_bytes());
     let text = |bytes: &[u8]| String::from_utf8(bytes.to_vec()).unwrap();
     let parts = frame.as_items().unwrap();
     let items = parts[1].as_items().unwrap().iter().step_by(width);

@@ -141,10 +141,7 @@ fn propagated_commands_are_rewritten_as_in_redis() {
 /// Returns the DUMP payload of a one-character string.
 fn payload(node: &mut Node) -> Vec<u8> {
     node.send("SET dumped x", NOW);
-    let reply = node.run(&[b"DUMP", b"dumped"], NOW);
-    let start = reply.iter().position(|&byte| byte == b'\n');
-    let start = start.expect("a bulk string") + 1;
-    reply[start..reply.len() - 2].to_vec()
+    node.dump(b"dumped", NOW)
 }
 
 #[test]

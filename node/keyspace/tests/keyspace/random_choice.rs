@@ -3,9 +3,8 @@
 use std::collections::BTreeMap;
 
 use crate::common::Node;
-use bytes::BytesMut;
 use shoal_keyspace::{Keyspace, KeyspaceConfig, Propagation};
-use shoal_resp::{Decoder, Limits};
+use shoal_testkit::differential::frame;
 
 const NOW: i64 = 1_000_000;
 
@@ -15,9 +14,7 @@ fn node() -> Node {
 
 /// Returns the strings of an array reply, or the single string of a bulk reply.
 fn texts(reply: &[u8]) -> Vec<Vec<u8>> {
-    let mut bytes = BytesMut::from(reply);
-    let mut decoder = Decoder::new(Limits::default());
-    let frame = decoder.decode(&mut bytes).unwrap().unwrap();
+    let frame = frame(reply);
     let items = frame.as_items().unwrap_or(core::slice::from_ref(&frame));
     items
         .iter()

@@ -1,16 +1,10 @@
 //! RDB round trips: loading and saving files from real servers, and reloading a keyspace.
 #![allow(clippy::disallowed_methods)]
 
-use crate::common::Node;
-use crate::common::files::{NOW, content, files, load};
+use crate::common::files::{NOW, content, files, keyspace, load};
+use crate::common::{Node, snapshot};
 use shoal_keyspace::{Keyspace, KeyspaceConfig, Loaded, SnapshotOptions, SnapshotWriter};
 use shoal_rdb::{Attributes, Item, Limits, Reader, Writer, WriterConfig};
-
-fn keyspace() -> Keyspace {
-    let mut keyspace = Keyspace::new(KeyspaceConfig::standalone(16), 7);
-    keyspace.set_replica(true);
-    keyspace
-}
 
 /// Returns an RDB snapshot of the keyspace.
 fn save(keyspace: &mut Keyspace, version: u16) -> Vec<u8> {
@@ -18,12 +12,7 @@ fn save(keyspace: &mut Keyspace, version: u16) -> Vec<u8> {
         version,
         ..WriterConfig::default()
     });
-    let options = SnapshotOptions::new(NOW);
-    keyspace
-        .begin_snapshot(SnapshotWriter::Rdb(writer), options)
-        .unwrap();
-    while keyspace.advance_snapshot(NOW, 1) {}
-    keyspace.finish_snapshot().unwrap()
+    snapshot(keyspace, SnapshotWriter::Rdb(writer), NOW)
 }
 
 #[test]

@@ -31,13 +31,6 @@ fn read(node: &mut Node, options: &str, now: i64) -> String {
     lines.collect::<Vec<_>>().join(" ")
 }
 
-fn memory(node: &mut Node) -> u64 {
-    node.send("MEMORY USAGE s", NOW)[1..]
-        .trim()
-        .parse()
-        .unwrap()
-}
-
 #[test]
 fn claim_returns_longest_idle_entries_before_new_ones() {
     let mut node = node(5, 3);
@@ -82,14 +75,14 @@ fn claim_after_clock_was_set_back_waits_for_later_deliveries() {
 fn claim_leaves_deleted_entries_pending_and_examines_them_only_once() {
     let mut node = node(1001, 1001);
     node.send("XTRIM s MAXLEN 1", NOW);
-    let without_index = memory(&mut node);
+    let without_index = node.memory_usage("s", NOW);
     assert_eq!(read(&mut node, "CLAIM 0 COUNT 1", NOW), "1001-0 :0 :1");
     assert!(
         node.send("XPENDING s g", NOW)
             .starts_with("*4\r\n:1001\r\n")
     );
     // An index that still listed the deleted entries would take tens of kilobytes.
-    assert!(memory(&mut node) < without_index + 1000);
+    assert!(node.memory_usage("s", NOW) < without_index + 1000);
 }
 
 #[test]
@@ -105,11 +98,11 @@ fn claim_finds_a_pending_id_that_was_trimmed_and_added_again() {
 #[test]
 fn index_of_idle_entries_counts_as_memory_only_while_it_has_entries() {
     let mut node = node(1000, 1000);
-    let without_index = memory(&mut node);
+    let without_index = node.memory_usage("s", NOW);
     assert_eq!(read(&mut node, "CLAIM 1", NOW), "");
-    assert!(memory(&mut node) > without_index + 32_000);
+    assert!(node.memory_usage("s", NOW) > without_index + 32_000);
     node.send("XGROUP DELCONSUMER s g a", NOW);
-    assert!(memory(&mut node) < without_index / 2);
+    assert!(node.memory_usage("s", NOW) < without_index / 2);
 }
 
 #[test]

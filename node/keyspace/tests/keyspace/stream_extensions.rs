@@ -23,13 +23,6 @@ fn field(node: &mut Node, name: &str, now: i64) -> Option<u64> {
     value[1..].parse().ok()
 }
 
-fn memory(node: &mut Node) -> u64 {
-    node.send("MEMORY USAGE s", NOW)[1..]
-        .trim()
-        .parse()
-        .unwrap()
-}
-
 /// Returns a node whose stream `s` has `entries` entries and every kind of extended state.
 fn extended(entries: usize) -> Node {
     let mut node = node();
@@ -61,12 +54,6 @@ fn snapshot(node: &mut Node, writer: SnapshotWriter) -> Vec<u8> {
         .unwrap();
     while keyspace.advance_snapshot(now, 1) {}
     keyspace.finish_snapshot().unwrap()
-}
-
-fn dump(node: &mut Node) -> Vec<u8> {
-    let reply = node.run(&[b"DUMP", b"s"], NOW);
-    let start = reply.iter().position(|byte| *byte == b'\n').unwrap() + 1;
-    reply[start..reply.len() - 2].to_vec()
 }
 
 #[test]
@@ -101,7 +88,7 @@ fn extended_stream_survives_aof_rewrite_as_commands() {
 #[test]
 fn extended_stream_survives_copy_restore_and_reload() {
     let mut node = extended(6);
-    let payload = dump(&mut node);
+    let payload = node.dump(b"s", NOW);
     node.run(&[b"RESTORE", b"restored", b"0", &payload], NOW);
     node.send("COPY s copied", NOW);
     node.keyspace.reload(UnixMillis(NOW)).unwrap();
@@ -112,7 +99,7 @@ fn extended_stream_survives_copy_restore_and_reload() {
 
 #[test]
 fn dump_returns_to_rdb_version_10_when_extended_state_is_gone() {
-    let version = |node: &mut Node| dump(node).into_iter().nth_back(9).unwrap();
+    let version = |node: &mut Node| node.dump(b"s", NOW).into_iter().nth_back(9).unwrap();
     let mut node = extended(6);
     node.send("XCFGSET s IDMP-DURATION 100 IDMP-MAXSIZE 100", NOW);
     assert_eq!(version(&mut node), 14);
@@ -149,7 +136,7 @@ fn memory_of_idempotent_ids_is_counted_and_bounded() {
     let mut node = node();
     node.send("XADD s MAXLEN 0 * f v", NOW);
     assert_eq!(field(&mut node, "iids-tracked", NOW), None);
-    let empty = memory(&mut node);
+    let empty = node.memory_usage("s", NOW);
     // Each add has a new producer, and 100 of them are within the duration at any time.
     let mut sizes = Vec::new();
     for n in 1000..2000 {
@@ -157,12 +144,12 @@ fn memory_of_idempotent_ids_is_counted_and_bounded() {
             &format!("XADD s IDMP p{n} {n:0>500} MAXLEN 0 * f v"),
             NOW + n * 1000,
         );
-        sizes.push(memory(&mut node));
+        sizes.push(node.memory_usage("s", NOW));
     }
     assert!(sizes[200] > empty + 100 * 500);
     assert_eq!(sizes[200], sizes[999]);
     node.send("XCFGSET s IDMP-MAXSIZE 1", NOW);
-    assert!(memory(&mut node) < empty + 500);
+    assert!(node.memory_usage("s", NOW) < empty + 500);
 }
 
 #[test]

@@ -1,29 +1,15 @@
 //! Tests of snapshots that are written as commands, as in an AOF without an RDB preamble. Replaying
 //! the commands must reproduce the dataset.
 
-use shoal_keyspace::{CommandWriter, Keyspace, KeyspaceConfig, SnapshotOptions, SnapshotWriter};
+use shoal_keyspace::{CommandWriter, Keyspace, SnapshotWriter};
 
-use crate::common::files::{NOW, files, load};
-use crate::common::{Node, split};
-
-fn keyspace() -> Keyspace {
-    let mut keyspace = Keyspace::new(KeyspaceConfig::standalone(16), 7);
-    keyspace.set_replica(true);
-    keyspace
-}
+use crate::common::files::{NOW, files, keyspace, load};
+use crate::common::{Node, hex, snapshot, split};
 
 /// Returns a snapshot of the keyspace as RESP commands, the format of an AOF.
 fn commands_of(keyspace: &mut Keyspace) -> Vec<u8> {
     let writer = SnapshotWriter::Commands(CommandWriter::new());
-    keyspace
-        .begin_snapshot(writer, SnapshotOptions::new(NOW))
-        .unwrap();
-    while keyspace.advance_snapshot(NOW, 1) {}
-    keyspace.finish_snapshot().unwrap()
-}
-
-fn hex(digest: [u8; 20]) -> String {
-    digest.iter().map(|byte| format!("{byte:02x}")).collect()
+    snapshot(keyspace, writer, NOW)
 }
 
 #[test]
