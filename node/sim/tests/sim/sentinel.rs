@@ -2,29 +2,18 @@
 //! `replica-priority` and `SENTINEL FAILOVER`.
 
 use shoal_gossip::wire::Extension;
-use shoal_sim::{HostId, Options, World};
+use shoal_sim::{HostId, World};
 
 use crate::seeds::seeds;
-use crate::support::WorldExt;
+use crate::support::{A, B, C, D, WorldExt, preconfigured};
 use crate::voters::{id, ok};
-
-const A: HostId = HostId(0);
-const B: HostId = HostId(1);
-const C: HostId = HostId(2);
-const D: HostId = HostId(3);
 
 const PORT: &str = "sentinel-port 26379\ndatabases 1\nsave \"\"\n";
 const FAILOVER: &str = "SENTINEL FAILOVER mymaster";
 
 /// Returns a shard whose primary is A. The voters are A, B and C.
 fn shard_with(seed: u64, nodes: u32, conf: &str) -> World {
-    let options = Options {
-        nodes,
-        conf: conf.into(),
-        ..Options::default()
-    };
-    let mut world = World::preconfigured(seed, options, 1).unwrap();
-    world.wait_for(20_000, World::is_fully_healthy);
+    let mut world = preconfigured(seed, nodes, 1, conf);
     let voters = [A, B, C].map(|host| id(&world, host)).join(" ");
     admin(&mut world, A, &format!("CLUSTER ADDVOTER {voters}"));
     ok(&mut world, A, "SET key value");

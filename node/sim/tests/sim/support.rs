@@ -119,6 +119,19 @@ pub fn formed(seed: u64, nodes: u32, shards: u16, conf: &str) -> World {
     world
 }
 
+/// Returns a healthy cluster without voters. The first `shards` nodes are the primaries.
+pub fn preconfigured(seed: u64, nodes: u32, shards: u16, conf: &str) -> World {
+    let options = Options {
+        nodes,
+        conf: conf.into(),
+        ..Options::default()
+    };
+    let mut world = World::preconfigured(seed, options, shards).unwrap();
+    world.enable_traces();
+    world.wait_for(20_000, World::is_fully_healthy);
+    world
+}
+
 /// Shorthands for tests. Commands are strings whose arguments are separated by single spaces.
 pub trait WorldExt {
     fn client(&mut self, host: HostId) -> Connection;

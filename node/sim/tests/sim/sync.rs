@@ -20,7 +20,7 @@ mod slot_states;
 use shoal_sim::{Connection, HostId, Options, World};
 use shoal_slots::SyncMode;
 
-use crate::support::{A, B, C, D, E, F, OK, WorldExt};
+use crate::support::{A, B, C, D, E, F, OK, WorldExt, preconfigured};
 use crate::voters::{call, detach, fails, id, ok};
 
 const NIL: &str = "$-1\r\n";
@@ -29,15 +29,7 @@ const ALWAYS: &str = "appendonly yes\nappendfsync always\n";
 /// Returns a healthy cluster without voters. The first `shards` nodes are the primaries. The node
 /// timeout is 2 s.
 fn plain_cluster(nodes: u32, shards: u16, conf: &str) -> World {
-    let options = Options {
-        nodes,
-        conf: format!("save \"\"\n{conf}"),
-        ..Options::default()
-    };
-    let mut world = World::preconfigured(1, options, shards).unwrap();
-    world.enable_traces();
-    world.wait_for(20_000, World::is_fully_healthy);
-    world
+    preconfigured(1, nodes, shards, &format!("save \"\"\n{conf}"))
 }
 
 /// Makes A, B and C the voters, sets the mode, and waits until all replicas are members.

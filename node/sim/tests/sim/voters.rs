@@ -7,25 +7,13 @@ mod fault_runs;
 mod forgotten;
 mod standalone;
 
-use shoal_sim::{HostId, Options, World};
+use shoal_sim::{HostId, World};
 
-use crate::support::WorldExt;
-
-const A: HostId = HostId(0);
-const B: HostId = HostId(1);
-const C: HostId = HostId(2);
-const D: HostId = HostId(3);
+use crate::support::{A, B, C, D, WorldExt, preconfigured};
 
 /// Returns a healthy cluster without voters. The first `shards` nodes are the primaries.
 fn cluster(nodes: u32, shards: u16) -> World {
-    let options = Options {
-        nodes,
-        ..Options::default()
-    };
-    let mut world = World::preconfigured(1, options, shards).unwrap();
-    world.enable_traces();
-    world.wait_for(20_000, World::is_fully_healthy);
-    world
+    preconfigured(1, nodes, shards, "")
 }
 
 /// Returns a healthy cluster in which A, B and C are the voters.

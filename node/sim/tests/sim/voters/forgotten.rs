@@ -6,14 +6,7 @@ use crate::support::{self, OK};
 const AUTH: &str = "cluster-auth require\ncluster-auth-secret 0123456789abcdef\n";
 
 fn shard(conf: &str) -> World {
-    let options = Options {
-        nodes: 3,
-        conf: format!("appendonly yes\n{conf}"),
-        ..Options::default()
-    };
-    let mut world = World::preconfigured(1, options, 1).unwrap();
-    world.enable_traces();
-    world.wait_for(20_000, World::is_fully_healthy);
+    let mut world = preconfigured(1, 3, 1, &format!("appendonly yes\n{conf}"));
     world.add_voters(&[A, B, C]).unwrap();
     ok(&mut world, A, "SET k old");
     world.advance_ms(2000);

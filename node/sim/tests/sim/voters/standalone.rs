@@ -6,14 +6,12 @@ use super::*;
 
 /// Returns a shard with the primary A, the replica B and the arbiter C.
 fn shard(conf: &str) -> World {
-    let options = Options {
-        nodes: 3,
-        conf: format!("sentinel-port 26379\nappendonly yes\n{conf}"),
-        ..Options::default()
-    };
-    let mut world = World::preconfigured(1, options, 1).unwrap();
-    world.enable_traces();
-    world.wait_for(20_000, World::is_fully_healthy);
+    let mut world = preconfigured(
+        1,
+        3,
+        1,
+        &format!("sentinel-port 26379\nappendonly yes\n{conf}"),
+    );
     let ids = [A, B, C].map(|host| id(&world, host)).join(" ");
     administer(&mut world, C, "CLUSTER REPLICATE NO ONE");
     world.kill(C);
