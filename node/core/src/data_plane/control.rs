@@ -5,6 +5,8 @@ use std::sync::Arc;
 use shoal_slots::ClusterView;
 
 use super::DataPlane;
+use super::clients::Notifier;
+use super::clients::blocking::Unblocker;
 use super::clients::pubsub::{Publisher, Topic};
 use super::persistence::loading::slots_with_keys;
 use super::persistence::snapshots::Scheduler;
@@ -12,7 +14,6 @@ use super::replication::slot_changes::SlotReplicator;
 use super::replication::slot_migration::SlotMigrator;
 use super::replication::{Propagator, StatusReporter, has_lost_primary, offset, status};
 use super::sentinel::{SentinelUpdater, standalone};
-use crate::data_plane::{Notifier, Unblocker};
 use crate::messages::{ReplicationStatus, ToControl, ToData};
 
 impl DataPlane {

@@ -6,15 +6,24 @@
 
 use shoal_slots::Instant;
 
-use super::clients::blocking::next_ready_key;
-use super::dataset::import_lease::{self, ImportLease};
-use super::dataset::{MemoryUsers, expire::ExpireCycle, large_payloads::LargePayloads};
+use super::DataPlane;
+use super::base::Settings;
+use super::clients::Notifier;
+use super::clients::blocking::{Unblocker, next_ready_key};
+use super::dataset::expire::ExpireCycle;
+use super::dataset::import_lease::ImportLease;
+use super::dataset::large_payloads::LargePayloads;
+use super::dataset::{MemoryUsers, import_lease};
+use super::gate::Gate;
+use super::persistence::aof::AofContext;
+use super::persistence::loading::FullResync;
 use super::persistence::snapshots::{CowGauge, Scheduler};
-use super::persistence::{aof::AofContext, loading::FullResync};
+use super::replication::StatusReporter;
+use super::replication::handover::synced_replicas;
+use super::replication::primary_link::PrimaryLink;
+use super::replication::slot_changes::SlotReplicator;
 use super::replication::slot_migration::SlotMigrator;
-use super::replication::{StatusReporter, handover::synced_replicas, slot_changes::SlotReplicator};
 use super::stats::hot_keys::Totals;
-use super::{DataPlane, Gate, Notifier, PrimaryLink, Settings, Unblocker};
 use crate::messages::ToControl;
 
 /// Bytes per second that hash table compaction may move. This costs about 0.1% of a CPU core.

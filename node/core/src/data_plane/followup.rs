@@ -1,15 +1,14 @@
 //! Handles the requests that components queue for each other in the [`Outbox`](super::Outbox).
 
-use super::clients::blocked::Blocked;
-use super::outbox::Followup;
+use super::DataPlane;
+use super::base::{Followup, Target, rdb_path};
+use super::clients::Blocked;
+use super::gate::Input;
 use super::persistence::aof::AofLoader;
-use super::persistence::files::rdb_path;
 use super::persistence::loading::{Accepted, Content, Duplicates, LoadFor, RdbLoader};
 use super::persistence::shutdown::ShutdownStep;
 use super::persistence::snapshots::{Purpose, Scheduler};
-use super::replication::handover::Target;
 use super::replication::sync::LoadedData;
-use super::{DataPlane, Input};
 use crate::messages::ToData;
 
 impl DataPlane {

@@ -29,23 +29,20 @@
 #[macro_use]
 mod context;
 
+mod base;
 mod clients;
 mod commands;
 mod control;
 mod cron;
 mod dataset;
 mod driver_options;
-mod event;
 mod execution;
 mod followup;
 mod gate;
-mod outbox;
 mod pending_work;
 mod persistence;
-mod redaction;
 mod replication;
 mod sentinel;
-mod settings;
 mod stats;
 
 use core::cell::Cell;
@@ -65,44 +62,36 @@ use shoal_slots::{ClusterView, Instant, NodeId, Now, ReplId, ViewNode};
 
 use crate::link::{DataLinkId, LinkInput};
 use crate::messages::{ToControl, ToData};
-
-#[doc(hidden)]
-#[expect(deprecated, reason = "kept for compatibility")]
-pub use crate::compat::{MemoryFacts, ProcessFacts, ShellOption};
-pub use clients::ClientId;
-pub use commands::info::tls::CertificateInfo;
-pub use driver_options::{Concern, DriverOption, NotApplied};
-pub use event::{
-    AllocatorAnswer, AllocatorRequest, ClientInput, DataEvent, DataEventHandler, LogLevel,
-    MemoryStats, PeerInfo, PrimaryLinkInput, ProcessInfo, Rejected, ShutdownRequest,
-};
-pub use execution::prepared::PreparedInputs;
-pub use stats::timing::Stopwatch;
-
-use clients::blocking::Unblocker;
+use base::{Names, Outbox, Redaction, Settings, SlowPath, settings};
 use clients::pause::Pause;
-use clients::session::Flags;
-use clients::{Clients, Notifier, Written};
-use clients::{acl, blocking, monitor, pubsub, tracking, transactions};
+use clients::{Clients, Flags, Written, acl, blocking, monitor, pubsub, tracking, transactions};
 use dataset::defrag::Defragmenter;
 use dataset::expire::Expiry;
 use dataset::memory::MemoryTracker;
 use dataset::{evict, import_lease, large_payloads, replica_ttl_keys, scripts};
-pub(crate) use execution::call::{is_word, parse_i64};
-use execution::names;
 use execution::prefetch::Batch;
 use execution::prepared::PreparedRequests;
-use execution::slow_path::SlowPath;
 use gate::{Gate, Input};
-use outbox::Outbox;
 use pending_work::PendingWork;
 use persistence::{aof, loading, lost_data, shutdown, snapshots};
 use replication::primary_link::PrimaryLink;
-use replication::{StatusReporter, key_of};
-use replication::{handover, migration, slot_changes, stream};
-use settings::Settings;
-use stats::Stats;
-use stats::{hot_keys, slot_stats, timing};
+use replication::{StatusReporter, handover, key_of, migration, slot_changes, stream};
+use stats::hot_keys::HotKeyOptions;
+use stats::{Stats, hot_keys, slot_stats, timing};
+
+#[doc(hidden)]
+#[expect(deprecated, reason = "kept for compatibility")]
+pub use crate::compat::{MemoryFacts, ProcessFacts, ShellOption};
+pub use base::{
+    AllocatorAnswer, AllocatorRequest, ClientId, ClientInput, Concern, DataEvent, DataEventHandler,
+    DriverOption, LogLevel, MemoryStats, NotApplied, PeerInfo, PrimaryLinkInput, ProcessInfo,
+    Rejected, ShutdownRequest,
+};
+pub use commands::info::tls::CertificateInfo;
+pub use execution::prepared::PreparedInputs;
+pub use stats::timing::Stopwatch;
+
+pub(crate) use base::{is_word, parse_i64};
 
 /// The Redis version whose behavior clients may expect.
 pub const REDIS_VERSION: &str = shoal_config::REDIS_VERSION;
@@ -203,7 +192,7 @@ pub struct DataPlane {
     slot_stats: slot_stats::SlotStats,
     timing: timing::Timing,
     hot_keys: hot_keys::HotKeys,
-    names: names::Names,
+    names: Names,
     primary: Primary,
     // Fields used less often.
     /// ACL users and the ACL log.
@@ -323,7 +312,7 @@ impl DataPlane {
         let settings = Settings::of(&config);
         let aof = aof::Aof::new(config.append_only(), config.dir());
         let access = acl::Access::new(&config, seed);
-        let names = names::Names::of(&config);
+        let names = Names::of(&config);
         let sentinel = sentinel::Sentinel::new(&config, seed);
         let primary = Primary::new(settings::primary_config(&config), rng.next_u64());
         let run_id = ReplId::random(&mut rng);
@@ -340,7 +329,7 @@ impl DataPlane {
             slot_stats: slot_stats::SlotStats::default(),
             stats: Stats::default(),
             timing: timing::Timing::default(),
-            hot_keys: hot_keys::HotKeys::new(settings.hot_keys, now.instant),
+            hot_keys: hot_keys::HotKeys::new(HotKeyOptions::of(&config), now.instant),
             names,
             primary,
             access,
@@ -399,10 +388,10 @@ impl DataPlane {
             replica_ttl_keys: replica_ttl_keys::ReplicaTtlKeys::default(),
         };
         plane.effects.wanted_events = plane.settings.notifications.classes();
-        plane.timing.reconfigure(&plane.settings);
-        plane.clients.reconfigure(&plane.settings);
+        plane.timing.reconfigure(&plane.config, &plane.settings);
+        plane.clients.reconfigure(&plane.config, &plane.settings);
         plane.scripts.reconfigure(&plane.config);
-        plane.outbox.redaction = redaction::Redaction::of(&plane.config);
+        plane.outbox.redaction = Redaction::of(&plane.config);
         plane.slot_migrations.reconfigure(&plane.config, false);
         plane.defrag.reconfigure(&plane.config, now.instant);
         plane.slot_stats.set_enabled(plane.settings.slot_stats);

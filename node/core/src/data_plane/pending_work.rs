@@ -10,8 +10,9 @@
 
 use shoal_slots::Now;
 
+use super::DataPlane;
+use super::base::DataEvent;
 use super::replication::slot_migration::SlotMigrator;
-use super::{DataEvent, DataPlane};
 
 /// Capacity, in bytes, that a scratch buffer may keep between calls.
 const SCRATCH_CAPACITY_MAX: usize = 256 * 1024;

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use shoal_slots::Instant;
 
-use super::sessions::ClientId;
+use crate::data_plane::base::ClientId;
 use crate::data_plane::replication::waits::Wait;
 use crate::messages::Ticket;
 

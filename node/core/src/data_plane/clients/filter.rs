@@ -6,8 +6,8 @@ use shoal_acl::Users;
 use shoal_slots::Instant;
 
 use super::line::{ClientType, flag_letters};
-use super::session::{Flags, Session};
-use crate::data_plane::execution::call::{Call, SYNTAX, is_word};
+use super::{Flags, Session};
+use crate::data_plane::base::{Call, SYNTAX, is_word};
 
 /// The valid client flag letters, in Shoal or in Valkey.
 const FLAGS: &str = "ABEIMNOPRSTUbcdeirtux";

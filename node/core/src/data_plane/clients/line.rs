@@ -6,10 +6,9 @@ use shoal_resp::Version;
 use shoal_slots::Instant;
 
 use super::pubsub::Topic;
-use super::session::{Flags, Session};
 use super::tracking::ClientTracking;
-use crate::data_plane::outbox::Outbox;
-use crate::data_plane::redaction::Redaction;
+use super::{Flags, Session};
+use crate::data_plane::base::{Outbox, Redaction};
 
 /// The client types that `CLIENT LIST TYPE` and `CLIENT KILL TYPE` distinguish.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]

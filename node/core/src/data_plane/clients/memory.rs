@@ -8,7 +8,7 @@ use core::time::Duration;
 
 use shoal_slots::Instant;
 
-use super::session::Session;
+use super::Session;
 
 /// An output buffer of at most this many bytes does not count toward its client's memory usage.
 const UNCHARGED_OUTPUT_MAX: usize = 16 * 1024;

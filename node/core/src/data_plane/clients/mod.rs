@@ -18,6 +18,7 @@ pub(crate) mod pause;
 pub(crate) mod pending;
 pub(crate) mod pubsub;
 mod reconcile;
+pub(crate) mod redact;
 pub(crate) mod replies;
 pub(crate) mod session;
 mod sessions;
@@ -30,16 +31,15 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use shoal_acl::User;
-use shoal_config::BufferLimit;
+use shoal_config::{BufferLimit, Config, options};
 use shoal_keyspace::command::CommandSpec;
 use shoal_resp::{ReplyWriter, RequestError, RequestParser, Version};
 use shoal_slots::{Instant, Now};
 
-use super::event::{DataEvent, LogLevel, PeerInfo};
-use super::execution::call::{Call, Flow, printable};
-use super::outbox::Outbox;
-use super::settings::Settings;
-use blocked::{Blocked, Waiting};
+use super::base::{
+    Call, ClientId, DataEvent, Flow, LogLevel, Outbox, PeerInfo, Settings, printable,
+};
+use blocked::Waiting;
 use buffers::Buffers;
 use line::client_line;
 use memory::ClientMemory;
@@ -50,13 +50,14 @@ use replies::barrier::Barrier;
 use replies::errors::ErrorCounts;
 use replies::eviction_output::EvictionOutput;
 use replies::pending_push::PendingPushes;
+use replies::reply_limit::ReplyLimits;
 use replies::shared_output::{LARGE_CHUNK, SharedOutput};
-use session::{Flags, Session};
 use sessions::Sessions;
 use transactions::Transaction;
 
+pub(crate) use blocked::Blocked;
 pub(crate) use notifier::Notifier;
-pub use sessions::ClientId;
+pub(crate) use session::{Flags, Session};
 
 /// The maximum unread output of an unauthenticated client, in bytes. Without a limit, `NOAUTH`
 /// errors could exhaust memory (CVE-2025-21605).
@@ -90,7 +91,8 @@ pub(crate) struct Clients {
     /// `client-output-buffer-limit` for normal clients, replicas and subscribers, in that order.
     output_limits: [BufferLimit; 3],
     /// `maxmemory-clients`, in bytes.
-    memory_max: Option<u64>,
+    pub(crate) memory_max: Option<u64>,
+    pub(crate) reply_limits: ReplyLimits,
     barrier: Barrier,
     last_number: u64,
     /// The position in the session table at which the next cron tick continues to check clients for
@@ -124,9 +126,11 @@ pub(crate) struct Closes {
 
 impl Clients {
     /// Applies changed settings.
-    pub(crate) fn reconfigure(&mut self, settings: &Settings) {
-        self.output_limits = settings.output_limits;
-        self.memory_max = settings.clients_memory_max;
+    pub(crate) fn reconfigure(&mut self, config: &Config, settings: &Settings) {
+        self.output_limits = config.output_buffer_limits();
+        self.memory_max =
+            memory::limit(config.read(options::MAXMEMORY_CLIENTS), config.maxmemory());
+        self.reply_limits = ReplyLimits::new(self.output_limits, self.memory_max);
         self.enable_barrier(settings.syncs_always);
     }
 

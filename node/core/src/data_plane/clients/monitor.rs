@@ -10,12 +10,11 @@ use shoal_config::quote;
 use shoal_keyspace::command::{CommandFlags, CommandSpec};
 use shoal_resp::Args;
 
-use super::Clients;
-use super::session::Flags;
-use crate::data_plane::execution::call::{Call, Flow};
-use crate::data_plane::outbox::Outbox;
-use crate::data_plane::stats::timing::redacted;
-use crate::data_plane::{ClientId, DataPlane, PrimaryLink, SlowPath};
+use super::redact::redacted;
+use super::{Clients, Flags};
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::{Call, ClientId, Flow, Outbox, SlowPath};
+use crate::data_plane::replication::primary_link::PrimaryLink;
 
 /// The sender of a command, as shown by `MONITOR`.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]

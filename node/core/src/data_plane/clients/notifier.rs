@@ -5,11 +5,13 @@ use shoal_keyspace::{KeyEvent, Keyspace};
 use shoal_resp::Args;
 use shoal_slots::ClusterView;
 
+use super::Clients;
 use super::leaving_keys::LeavingKeys;
 use super::pubsub::PubSub;
 use super::tracking::{Tracking, limit_tracked_keys, track_keys};
 use super::transactions::WatchedKeys;
-use crate::data_plane::{ClientId, Clients, DataPlane, Outbox, Settings};
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::{ClientId, Outbox, Settings};
 
 context! {
     /// Reports key accesses and changes to keyspace notifications, client-side caching and `WATCH`.

@@ -12,8 +12,8 @@ use std::collections::VecDeque;
 
 use shoal_slots::{ClusterView, Instant, Role};
 
-use super::blocked::Blocked;
-use crate::data_plane::{ClientId, Clients, Outbox};
+use super::{Blocked, Clients};
+use crate::data_plane::base::{ClientId, Outbox};
 
 /// The commands that `CLIENT PAUSE` postpones.
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]

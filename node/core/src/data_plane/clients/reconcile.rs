@@ -14,8 +14,9 @@ use super::blocking::Waiter;
 use super::pubsub::Subscriptions;
 use super::tracking::ClientTracking;
 use super::transactions::Transaction;
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::ClientId;
 use crate::data_plane::replication::key_of;
-use crate::data_plane::{ClientId, DataPlane};
 
 /// The state that a client has given up by closing or by `RESET`, for example: its blocked command,
 /// transaction and subscriptions. The deferred cleanup uses this state to remove the client from

@@ -12,17 +12,16 @@ use shoal_keyspace::command::CommandSpec;
 use shoal_resp::{Limits, RequestParser, Version};
 use shoal_slots::{Instant, Now, ReplOffset};
 
-use super::blocked::Blocked;
+use super::Blocked;
 use super::blocking::Waiter;
 use super::memory::ClientUsage;
 use super::pending::Pending;
 use super::pubsub::{Subscriptions, Topic};
 use super::replies::barrier::HeldOutput;
 use super::replies::shared_output::SharedOutput;
-use super::sessions::ClientId;
 use super::tracking::ClientTracking;
 use super::transactions::Transaction;
-use crate::data_plane::event::PeerInfo;
+use crate::data_plane::base::{ClientId, PeerInfo};
 
 bitflags! {
     /// The state flags of a connection.

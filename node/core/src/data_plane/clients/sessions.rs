@@ -4,45 +4,8 @@
 //! later client in the same entry. The most recently freed entry is reused first, and iteration is
 //! by index. Behavior is therefore deterministic, and does not depend on addresses or hashing.
 
-use super::session::Session;
-
-/// The unique ID of a client connection.
-#[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
-pub struct ClientId {
-    index: u32,
-    generation: u32,
-}
-
-impl ClientId {
-    /// The ID for commands that have no client connection: those from the primary or the AOF.
-    pub(crate) const REPLAY: Self = Self {
-        index: u32::MAX,
-        generation: u32::MAX,
-    };
-
-    pub(crate) fn is_replay(self) -> bool {
-        self == Self::REPLAY
-    }
-
-    /// Returns a dense index for the driver's own tables. It is less than the peak number of
-    /// connections, and is reused after the connection closes.
-    #[must_use]
-    pub const fn index(self) -> usize {
-        self.index as usize
-    }
-
-    /// Packs the ID into an integer, for components that use opaque keys.
-    pub(crate) const fn to_u64(self) -> u64 {
-        (self.generation as u64) << 32 | self.index as u64
-    }
-
-    pub(crate) const fn from_u64(name: u64) -> Self {
-        Self {
-            index: (name & 0xffff_ffff) as u32,
-            generation: (name >> 32) as u32,
-        }
-    }
-}
+use super::Session;
+use crate::data_plane::base::ClientId;
 
 #[derive(Debug, Default)]
 struct Entry {
@@ -131,7 +94,7 @@ impl Sessions {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::data_plane::event::PeerInfo;
+    use crate::data_plane::base::PeerInfo;
     use shoal_acl::{Policy, User};
     use shoal_slots::Now;
     use std::sync::Arc;

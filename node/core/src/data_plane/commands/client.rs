@@ -3,17 +3,13 @@
 use shoal_keyspace::command::CommandSpec;
 
 use crate::data_plane::DataPlane;
-use crate::data_plane::clients::Clients;
+use crate::data_plane::base::{Call, Flow, Outcome, Reply, SYNTAX, Settings, encoded_len, is_word};
 use crate::data_plane::clients::acl::Access;
 use crate::data_plane::clients::filter::ClientFilter;
 use crate::data_plane::clients::line::client_line;
-use crate::data_plane::clients::session::Flags;
-use crate::data_plane::execution::call::{Call, Flow, SYNTAX, is_word};
-use crate::data_plane::execution::owned_request::encoded_len;
-use crate::data_plane::execution::reply::{Outcome, Reply};
+use crate::data_plane::clients::{Clients, Flags};
 use crate::data_plane::replication::primary_link::PrimaryLink;
 use crate::data_plane::sentinel::{Sentinel, access_of};
-use crate::data_plane::settings::Settings;
 
 /// Handles `CLIENT ID`.
 pub(crate) fn id(clients: &mut Clients, call: &Call<'_>) -> Outcome {

@@ -5,12 +5,11 @@ use core::time::Duration;
 use shoal_slots::Instant;
 
 use crate::data_plane::DataPlane;
-use crate::data_plane::Unblocker;
+use crate::data_plane::base::{Call, NOT_AN_INTEGER, Outcome, Reply};
+use crate::data_plane::clients::Flags;
+use crate::data_plane::clients::blocking::Unblocker;
 use crate::data_plane::clients::filter::ClientFilter;
 use crate::data_plane::clients::pause::{Pause, PauseKind};
-use crate::data_plane::clients::session::Flags;
-use crate::data_plane::execution::call::{Call, NOT_AN_INTEGER};
-use crate::data_plane::execution::reply::{Outcome, Reply};
 use crate::data_plane::replication::primary_link::PrimaryLink;
 use crate::data_plane::sentinel::access_of;
 

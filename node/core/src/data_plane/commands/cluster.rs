@@ -11,17 +11,14 @@ use shoal_keyspace::Keyspace;
 use shoal_resp::Args;
 use shoal_slots::{ClusterView, Slot, SyncMode, SyncOptions};
 
-use crate::cluster_request::{self, ClusterCall, ClusterRequest, Parsed};
-use crate::data_plane::clients::Clients;
-use crate::data_plane::clients::blocked::Blocked;
-use crate::data_plane::clients::session::Flags;
-use crate::data_plane::execution::call::{Call, Flow, NOT_AN_INTEGER};
-use crate::data_plane::execution::reply::{Outcome, Reply};
+use crate::cluster_request;
+use crate::cluster_request::{ClusterCall, ClusterRequest, Parsed};
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::{Call, ClientId, Flow, NOT_AN_INTEGER, Outcome, Reply, Settings};
+use crate::data_plane::clients::{Blocked, Clients, Flags};
 use crate::data_plane::replication::slot_changes::{SlotReplicator, keys_in_named_slot};
 use crate::data_plane::replication::sync::NOT_PROMOTED;
 use crate::data_plane::sentinel::standalone::check_slot_move;
-use crate::data_plane::settings::Settings;
-use crate::data_plane::{ClientId, DataPlane};
 use crate::messages::{ToControl, VoterRequest};
 
 context! {

@@ -9,10 +9,9 @@ use shoal_keyspace::{Keyspace, glob_matches};
 use shoal_slots::Slot;
 
 use super::cluster::{NO_CLUSTER, SlotContext};
-use crate::data_plane::execution::call::{
-    Call, Flow, INVALID_SLOT, NOT_AN_INTEGER, SYNTAX, is_word,
+use crate::data_plane::base::{
+    Call, Flow, INVALID_SLOT, NOT_AN_INTEGER, Outcome, ReplyWriterExt, SYNTAX, is_word,
 };
-use crate::data_plane::execution::reply::{Outcome, ReplyWriterExt};
 
 /// The number of keys to examine per call if the `COUNT` option is absent.
 const COUNT: usize = 10;

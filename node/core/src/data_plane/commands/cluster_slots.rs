@@ -13,8 +13,8 @@ use shoal_slots::{Instant, ReplOffset};
 use super::cluster::ask_control;
 use crate::cluster_request::ClusterRequest;
 use crate::data_plane::DataPlane;
-use crate::data_plane::clients::blocked::Blocked;
-use crate::data_plane::execution::call::{Call, Flow};
+use crate::data_plane::base::{Call, Flow};
+use crate::data_plane::clients::Blocked;
 use crate::messages::{Ticket, ToData};
 
 const AGE_MAX: Duration = Duration::from_millis(100);

@@ -3,8 +3,8 @@
 use shoal_resp::{Args, ReplyWriter};
 
 use crate::data_plane::DataPlane;
+use crate::data_plane::base::{Call, Flow};
 use crate::data_plane::clients::replies::reply_limit::REPLY_TOO_LARGE;
-use crate::data_plane::execution::call::{Call, Flow};
 
 /// Replies to a `COMMAND` subcommand with the output of `write`, and enforces the client's output
 /// buffer limit on that reply.
@@ -15,7 +15,7 @@ pub(crate) fn describe(
 ) -> Flow {
     let (client, in_script) = (call.client, plane.scripts.is_running());
     let session = plane.clients.get(client);
-    let limit = session.map_or(usize::MAX, |it| plane.settings.reply_limits.of_buffer(it));
+    let limit = session.map_or(usize::MAX, |it| plane.clients.reply_limits.of_buffer(it));
     let mut writer = plane.clients.reply(client).limited(limit);
     let start = writer.len();
     write(call.args, &mut writer);
@@ -25,6 +25,6 @@ pub(crate) fn describe(
     }
     plane
         .clients
-        .enforce_reply_limit(client, start, &plane.settings, &mut plane.outbox);
+        .enforce_reply_limit(client, start, &mut plane.outbox);
     Flow::Next
 }

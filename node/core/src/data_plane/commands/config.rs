@@ -5,20 +5,17 @@ use shoal_config::{Allowed, Config, SetContext, SetError, Update, Value};
 use shoal_gossip::raw_text;
 use shoal_resp::{ReplyWriter, Version};
 
-use crate::data_plane::clients::Clients;
-use crate::data_plane::clients::blocked::Blocked;
-use crate::data_plane::clients::session::Flags;
-use crate::data_plane::event::LogLevel;
-use crate::data_plane::execution::call::{Call, Flow, is_word};
-use crate::data_plane::execution::reply::{Outcome, Reply};
-use crate::data_plane::outbox::Outbox;
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::{
+    Call, DataEvent, Flow, LogLevel, Outbox, Outcome, PeerInfo, ProcessInfo, Redaction, Reply,
+    Settings, driver_option_names, is_word, settings,
+};
+use crate::data_plane::clients::{Blocked, Clients, Flags, Notifier};
 use crate::data_plane::persistence::aof::AofContext;
 use crate::data_plane::persistence::loading::LoadState;
-use crate::data_plane::redaction::Redaction;
 use crate::data_plane::replication::link_config;
 use crate::data_plane::sentinel::standalone::warn_about_writable_replica;
-use crate::data_plane::settings::{self, Settings};
-use crate::data_plane::{DataEvent, DataPlane, Notifier, PeerInfo, ProcessInfo, driver_options};
+use crate::data_plane::stats::hot_keys::HotKeyOptions;
 use crate::messages::{Ticket, ToControl};
 
 context! {
@@ -80,7 +77,7 @@ pub(crate) fn set(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
         plane.outbox.log(LogLevel::Warning, warning);
     }
     plane.options_changed(&changes);
-    let names = driver_options::names(&changes);
+    let names = driver_option_names(&changes);
     if names.is_empty() && !awaits_control(&changes, &plane.settings) {
         return Ok(Reply::Ok);
     }
@@ -227,10 +224,10 @@ impl DataPlane {
         self.load_settings();
         self.defrag
             .reconfigure(&self.config, self.outbox.now.instant);
-        self.timing.reconfigure(&self.settings);
+        self.timing.reconfigure(&self.config, &self.settings);
         self.hot_keys
-            .reconfigure(self.settings.hot_keys, self.outbox.now.instant);
-        self.clients.reconfigure(&self.settings);
+            .reconfigure(HotKeyOptions::of(&self.config), self.outbox.now.instant);
+        self.clients.reconfigure(&self.config, &self.settings);
         self.access.reconfigure(&self.config);
         self.scripts.reconfigure(&self.config);
         self.outbox.redaction = Redaction::of(&self.config);

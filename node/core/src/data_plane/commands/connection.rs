@@ -8,15 +8,14 @@ use shoal_slots::ClusterView;
 use super::client::set_name;
 use super::mode::Mode;
 use super::role::{ReportedRole, Roles};
-use crate::data_plane::clients::Clients;
+use crate::data_plane::base::{
+    Call, Flow, Outcome, Reply, ReplyWriterExt, SYNTAX, Settings, SlowPath, is_word,
+    parse_database, parse_i64,
+};
 use crate::data_plane::clients::acl::Access;
-use crate::data_plane::clients::session::Flags;
-use crate::data_plane::execution::call::{Call, Flow, SYNTAX, is_word, parse_database, parse_i64};
-use crate::data_plane::execution::reply::{Outcome, Reply, ReplyWriterExt};
-use crate::data_plane::execution::slow_path::SlowPath;
+use crate::data_plane::clients::{Clients, Flags};
 use crate::data_plane::replication::primary_link::PrimaryLink;
 use crate::data_plane::replication::sync::SyncReplication;
-use crate::data_plane::settings::Settings;
 use crate::data_plane::{DataPlane, REDIS_VERSION};
 
 context! {

@@ -1,7 +1,7 @@
 //! The replies of the `HELP` subcommands.
 
+use crate::data_plane::base::{Call, Flow};
 use crate::data_plane::clients::Clients;
-use crate::data_plane::execution::call::{Call, Flow};
 
 /// The entries of a `HELP` reply: the syntax and the description of each subcommand.
 pub(crate) type Lines = &'static [(&'static str, &'static str)];

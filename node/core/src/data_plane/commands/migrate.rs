@@ -5,10 +5,9 @@ use shoal_config::Config;
 use shoal_migration::{Message, Plan};
 use shoal_slots::{ClusterView, Slot};
 
-use crate::data_plane::clients::blocked::Blocked;
-use crate::data_plane::clients::session::Flags;
-use crate::data_plane::execution::call::{Call, Flow};
-use crate::data_plane::execution::reply::{Outcome, Reply};
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::{Call, Flow, Outbox, Outcome, Reply};
+use crate::data_plane::clients::{Blocked, Clients, Flags};
 use crate::data_plane::replication::migration::{
     Credentials, KeyMigrationSpec, Request, RestoreOptions,
 };
@@ -17,8 +16,8 @@ use crate::data_plane::replication::slot_migration::{
     ExportRequest, SlotMigrations, SlotMigrator, check_import,
 };
 use crate::data_plane::replication::sync::{NOT_PROMOTED, SyncReplication};
-use crate::data_plane::sentinel::{Sentinel, standalone::check_slot_move};
-use crate::data_plane::{Clients, DataPlane, Outbox};
+use crate::data_plane::sentinel::Sentinel;
+use crate::data_plane::sentinel::standalone::check_slot_move;
 
 /// `MIGRATE host port key|"" db timeout [COPY] [REPLACE] [AUTH password | AUTH2 user password]
 /// [KEYS key …]`

@@ -28,20 +28,20 @@ pub(super) mod slot_deletion;
 use shoal_keyspace::command::{Attributes, COMMAND_COUNT, number_of, reply};
 use shoal_migration::Message;
 
+use super::DataPlane;
+use super::base::{AllocatorRequest, Call, Flow};
 use super::clients::acl::{AclFile, commands as acl};
 use super::clients::pubsub::{Topic, commands as pubsub};
-use super::clients::session::Flags;
-use super::clients::{monitor, tracking, transactions};
+use super::clients::{Flags, monitor, tracking, transactions};
 use super::dataset::import_lease;
 use super::dataset::scripts::{eval, functions, manage};
-use super::execution::call::{Call, Flow};
 use super::replication::waits;
 use super::sentinel::standalone::CLUSTER_HIDDEN;
 use super::stats::hot_keys::command as hot_keys;
 use super::stats::slot_stats;
 use super::stats::timing::{command_log, latency};
-use super::{AllocatorRequest, DataPlane};
-use crate::cluster_request::{self, ClusterRequest};
+use crate::cluster_request;
+use crate::cluster_request::ClusterRequest;
 use crate::messages::VoterRequest;
 
 /// Runs the handler of a command that the keyspace crate does not execute, such as `CLIENT` or

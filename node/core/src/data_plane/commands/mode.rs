@@ -1,7 +1,7 @@
 //! The kind of server that a client sees in `HELLO` and `INFO`.
 
-use crate::data_plane::clients::session::Flags;
-use crate::data_plane::settings::Settings;
+use crate::data_plane::base::Settings;
+use crate::data_plane::clients::Flags;
 
 /// The value of `redis_mode`. With `sentinel-port`, it depends on the connection.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]

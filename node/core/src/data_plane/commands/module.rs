@@ -4,11 +4,8 @@ use shoal_config::Config;
 
 use super::config::is_allowed;
 use crate::data_plane::DataPlane;
+use crate::data_plane::base::{Call, Flow, LogLevel, Outbox, Outcome};
 use crate::data_plane::clients::Clients;
-use crate::data_plane::event::LogLevel;
-use crate::data_plane::execution::call::{Call, Flow};
-use crate::data_plane::execution::reply::Outcome;
-use crate::data_plane::outbox::Outbox;
 
 const NOT_ALLOWED: &str = "ERR MODULE command not allowed. If the enable-module-command \
      option is set to \"local\", you can run it from a local connection, otherwise you need to \

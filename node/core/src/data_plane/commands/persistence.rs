@@ -1,9 +1,7 @@
 //! `SAVE`, `BGSAVE`, `LASTSAVE`, `BGREWRITEAOF`.
 
-use crate::data_plane::clients::blocked::Blocked;
-use crate::data_plane::clients::session::Flags;
-use crate::data_plane::event::LogLevel;
-use crate::data_plane::execution::call::{Call, Flow};
+use crate::data_plane::base::{Call, Flow, LogLevel};
+use crate::data_plane::clients::{Blocked, Flags};
 use crate::data_plane::persistence::aof::AofContext;
 use crate::data_plane::persistence::snapshots::{Purpose, Scheduler};
 

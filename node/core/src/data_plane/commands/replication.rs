@@ -11,21 +11,21 @@ use shoal_replication::{
 use shoal_slots::ClusterView;
 
 use super::role::{ReportedRole, Roles};
-use crate::data_plane::clients::session::Flags;
-use crate::data_plane::event::LogLevel;
-use crate::data_plane::execution::call::{Call, Flow, SYNTAX, is_word, parse_i64};
-use crate::data_plane::execution::reply::ReplyWriterExt;
-use crate::data_plane::execution::slow_path::SlowPath;
-use crate::data_plane::persistence::{lost_data::LostData, shutdown::send_failover_command};
-use crate::data_plane::replication::handover::{
-    FailoverTimeout, Handover, Target, synced_replicas,
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::{
+    Call, DataEvent, Flow, LogLevel, Outbox, ReplyWriterExt, SYNTAX, Settings, SlowPath, Target,
+    is_word, parse_i64,
 };
+use crate::data_plane::clients::blocking::Unblocker;
+use crate::data_plane::clients::{Clients, Flags};
+use crate::data_plane::persistence::lost_data::LostData;
+use crate::data_plane::persistence::shutdown::send_failover_command;
+use crate::data_plane::replication::handover::{FailoverTimeout, Handover, synced_replicas};
+use crate::data_plane::replication::primary_link::PrimaryLink;
 use crate::data_plane::replication::slot_changes::SlotReplicator;
 use crate::data_plane::replication::sync::SyncReplication;
 use crate::data_plane::replication::{key_of, offset, replica_address, replica_name};
-use crate::data_plane::{
-    Clients, DataEvent, DataPlane, Outbox, PrimaryLink, Settings, Stats, Unblocker,
-};
+use crate::data_plane::stats::Stats;
 
 const NOT_A_NUMBER: &str = "ERR value is not an integer or out of range";
 const PENDING_OUTPUT: &str = "ERR SYNC and PSYNC are invalid with pending output";

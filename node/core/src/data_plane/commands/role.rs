@@ -4,11 +4,12 @@ use shoal_slots::{ClusterState, ClusterView};
 
 use super::connection::ConnectionContext;
 use super::replication::ReplicationContext;
-use crate::data_plane::clients::session::Flags;
-use crate::data_plane::execution::slow_path::SlowPath;
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::SlowPath;
+use crate::data_plane::clients::Flags;
+use crate::data_plane::replication::primary_link::PrimaryLink;
 use crate::data_plane::replication::sync::SyncReplication;
 use crate::data_plane::sentinel::standalone::owns_slots;
-use crate::data_plane::{DataPlane, PrimaryLink};
 
 /// The role of this node for one client.
 #[derive(Clone, Copy, Debug)]

@@ -3,12 +3,11 @@
 use rand_core::Rng;
 use rand_pcg::Pcg64Mcg;
 
-use crate::data_plane::clients::{Clients, blocked::Blocked};
+use crate::data_plane::base::{Call, ClientId, Flow, ShutdownRequest};
+use crate::data_plane::clients::{Blocked, Clients};
 use crate::data_plane::dataset::scripts::Scripting;
-use crate::data_plane::event::ShutdownRequest;
-use crate::data_plane::execution::call::{Call, Flow};
 use crate::data_plane::persistence::shutdown::ShutdownOptions;
-use crate::data_plane::{ClientId, DataPlane, REDIS_VERSION, SHOAL_VERSION};
+use crate::data_plane::{DataPlane, REDIS_VERSION, SHOAL_VERSION};
 
 context! {
     /// The parts of the data plane that `TIME` and `LOLWUT` use.

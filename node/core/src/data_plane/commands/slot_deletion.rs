@@ -9,9 +9,9 @@ use shoal_slots::{Slot, SlotSet};
 
 use super::cluster::NO_CLUSTER;
 use crate::data_plane::DataPlane;
-use crate::data_plane::execution::call::{Call, INVALID_SLOT, NOT_AN_INTEGER, SYNTAX};
-use crate::data_plane::execution::owned_request::OwnedRequest;
-use crate::data_plane::execution::reply::{Outcome, Reply};
+use crate::data_plane::base::{
+    Call, INVALID_SLOT, NOT_AN_INTEGER, Outcome, OwnedRequest, Reply, SYNTAX,
+};
 
 /// Maximum number of keys in each propagated deletion command.
 const KEYS_PER_COMMAND: usize = 1000;

@@ -10,7 +10,7 @@ use shoal_config::{Config, options};
 use shoal_keyspace::{DefragCursor, DefragHint, Keyspace};
 use shoal_slots::{Instant, Now};
 
-use crate::data_plane::MemoryStats;
+use crate::data_plane::base::MemoryStats;
 use crate::data_plane::stats::timing::Timing;
 
 /// The budget of [`Keyspace::defragment`] between two readings of the stopwatch.

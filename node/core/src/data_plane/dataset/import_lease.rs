@@ -9,10 +9,9 @@ use core::time::Duration;
 use shoal_config::options;
 use shoal_slots::Instant;
 
-use crate::data_plane::execution::call::{Call, SYNTAX};
-use crate::data_plane::execution::reply::{Outcome, Reply};
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::{Call, ClientId, LogLevel, Outcome, Reply, SYNTAX};
 use crate::data_plane::execution::state_checks::READ_ONLY;
-use crate::data_plane::{ClientId, DataPlane, LogLevel};
 
 /// The time for which a lease outlasts its connection, so that the tool can reconnect.
 const GRACE: Duration = Duration::from_secs(5);

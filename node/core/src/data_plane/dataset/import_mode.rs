@@ -6,8 +6,9 @@
 use shoal_keyspace::ExpiredKeys;
 use shoal_keyspace::command::{CommandFlags, CommandSpec};
 
-use crate::data_plane::clients::session::Flags;
-use crate::data_plane::{ClientId, DataPlane};
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::ClientId;
+use crate::data_plane::clients::Flags;
 
 impl DataPlane {
     /// Returns whether `import-mode` applies. A replica ignores the option.

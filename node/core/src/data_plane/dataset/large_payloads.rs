@@ -10,8 +10,7 @@ use shoal_keyspace::{IncrementalDump, IncrementalRestore, Keyspace};
 use shoal_resp::Args;
 use shoal_slots::{Instant, Now};
 
-use crate::data_plane::ClientId;
-use crate::data_plane::execution::call::is_word;
+use crate::data_plane::base::{ClientId, is_word};
 
 /// The size in bytes from which `RESTORE` decodes a payload, and `DUMP` encodes a string,
 /// incrementally.

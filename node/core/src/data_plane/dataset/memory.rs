@@ -9,12 +9,17 @@ use shoal_keyspace::Keyspace;
 use shoal_replication::Primary;
 
 use super::evict::Evictor;
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::{MemoryStats, Outbox, Settings};
+use crate::data_plane::clients::Clients;
+use crate::data_plane::clients::pause::Pause;
+use crate::data_plane::persistence::aof::Aof;
 use crate::data_plane::persistence::loading::{LoadState, Loading};
 use crate::data_plane::persistence::lost_data::LostData;
-use crate::data_plane::persistence::{aof::Aof, snapshots::Snapshots};
+use crate::data_plane::persistence::snapshots::Snapshots;
+use crate::data_plane::replication::primary_link::PrimaryLink;
 use crate::data_plane::replication::slot_migration::SlotMigrations;
 use crate::data_plane::stats::timing::Timing;
-use crate::data_plane::{Clients, DataPlane, MemoryStats, Outbox, Pause, PrimaryLink, Settings};
 
 /// The memory usage that each component reports, in bytes.
 #[derive(Clone, Copy, Debug, Default)]

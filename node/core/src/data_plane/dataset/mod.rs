@@ -18,12 +18,13 @@ use core::time::Duration;
 use shoal_keyspace::command::{Attributes, CommandFlags, CommandSpec, attributes};
 use shoal_keyspace::{DefragHint, Propagation};
 
-use super::clients::session::Flags;
-use super::event::MemoryStats;
+use super::DataPlane;
+use super::base::{ClientId, MemoryStats};
+use super::clients::Flags;
 use super::replication::Propagator;
-use super::{ClientId, DataPlane};
 use evict::EvictResult;
 use expire::ExpireCycle;
+
 pub(crate) use memory::{MemoryLimit, MemoryUsers};
 
 impl DataPlane {

@@ -11,25 +11,22 @@ use shoal_keyspace::command::{
 };
 use shoal_resp::is_cross_protocol;
 
-use super::call::Flow;
+use super::KnownKeys;
 use super::holds::Holds;
-use super::owned_request::OwnedRequest;
 use super::routing::Router;
-use super::slow_path::SlowPath;
 use super::state_checks::StateChecks;
-use super::{KnownKeys, MAY_WRITE, Request};
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::{ClientId, Flow, MAY_WRITE, OwnedRequest, Request, SlowPath};
 use crate::data_plane::clients::acl::Permissions;
-use crate::data_plane::clients::blocked::Blocked;
 use crate::data_plane::clients::blocking::Attempt;
 use crate::data_plane::clients::monitor::CommandSource;
-use crate::data_plane::clients::session::{Flags, Session};
 use crate::data_plane::clients::transactions::{Admission, Transaction};
+use crate::data_plane::clients::{Blocked, Flags, Notifier, Session};
 use crate::data_plane::dataset::evict::OUT_OF_MEMORY;
 use crate::data_plane::gate::Busy;
 use crate::data_plane::persistence::snapshots::CowLimiter;
 use crate::data_plane::replication::refuse_replica;
 use crate::data_plane::replication::sync::{SyncChecks, Verdict, accesses_data};
-use crate::data_plane::{ClientId, DataPlane, Notifier};
 
 /// The flags of commands that may read or write keys. A primary refuses such commands on a
 /// replica's connection. That connection is exempt from client pauses, so the commands could bypass

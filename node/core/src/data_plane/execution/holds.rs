@@ -7,13 +7,13 @@ use shoal_migration::Message;
 use shoal_resp::Args;
 use shoal_slots::{ClusterView, Slot};
 
-use crate::data_plane::clients::session::Flags;
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::{ClientId, Followup, Outbox};
+use crate::data_plane::clients::{Clients, Flags};
 use crate::data_plane::dataset::large_payloads::LargePayloads;
-use crate::data_plane::outbox::Followup;
 use crate::data_plane::replication::migration::Migrations;
 use crate::data_plane::replication::slot_changes::SlotChanges;
 use crate::data_plane::replication::slot_migration::SlotMigrations;
-use crate::data_plane::{ClientId, Clients, DataPlane, Outbox};
 
 context! {
     /// Decides whether a command must wait, and starts the work that it waits for.

@@ -7,15 +7,15 @@
 use bytes::{BufMut, Bytes};
 use shoal_resp::{Args, Limits, Progress, RequestParser};
 
-use super::call::Flow;
+use super::Resolved;
 use super::prefetch::Batch;
 use super::recorder::Recorder;
-use super::{Request, Resolved};
+use crate::data_plane::base::{ClientId, Flow, Request};
 use crate::data_plane::clients::pending::{LARGE_ARGUMENT, Pending};
-use crate::data_plane::clients::session::{Flags, Session};
+use crate::data_plane::clients::{Flags, Session};
 use crate::data_plane::replication::key_of;
 use crate::data_plane::stats::timing::LogKind;
-use crate::data_plane::{ClientId, DataPlane, Inline};
+use crate::data_plane::{DataPlane, Inline};
 
 /// The result of one iteration of the input loop, with the number of bytes consumed.
 #[derive(Clone, Copy)]

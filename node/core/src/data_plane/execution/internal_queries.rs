@@ -7,10 +7,10 @@
 use shoal_keyspace::command::{Attributes, attributes, resolve};
 use shoal_resp::Args;
 
-use super::call::{Call, Flow};
 use super::state_checks::StateChecks;
-use crate::data_plane::clients::session::Flags;
-use crate::data_plane::{ClientId, DataPlane, commands};
+use crate::data_plane::base::{Call, ClientId, Flow};
+use crate::data_plane::clients::Flags;
+use crate::data_plane::{DataPlane, commands};
 
 impl DataPlane {
     /// Executes a monitoring query, such as `INFO`, from the node's internal metrics client.

@@ -6,17 +6,13 @@
 //! `checks.rs`, which use `routing.rs`, `state_checks.rs` and `holds.rs`. Both paths end in
 //! `run.rs`, which calls the handler and propagates its effects.
 
-pub(crate) mod call;
 pub(crate) mod checks;
 mod holds;
 pub(crate) mod input;
 pub(crate) mod internal_queries;
-pub(crate) mod names;
-pub(crate) mod owned_request;
 pub(crate) mod prefetch;
 pub(crate) mod prepared;
 pub(crate) mod recorder;
-pub(crate) mod reply;
 pub(crate) mod routing;
 pub(crate) mod run;
 pub(crate) mod slow_path;
@@ -30,38 +26,12 @@ use shoal_keyspace::{HashedKey, KeyHashing, Keyspace, PrefetchHint};
 use shoal_resp::Args;
 use shoal_slots::{ClusterView, Slot, fast_path_slot};
 
+use super::base::{ClientId, Flow, Names, Request, SlowPath};
 use super::clients::acl::Permissions;
-use super::clients::session::Flags;
+use super::clients::{Flags, Notifier};
 use super::dataset::large_payloads::LARGE;
-use super::{ClientId, DataPlane, Inline, Notifier};
-use call::Flow;
-use names::Names;
-use owned_request::encoded_len;
-use slow_path::SlowPath;
+use super::{DataPlane, Inline};
 use state_checks::StateChecks;
-
-/// The flags of the commands that a write pause postpones.
-pub(crate) const MAY_WRITE: CommandFlags = CommandFlags::WRITE.union(CommandFlags::MAY_REPLICATE);
-
-/// A parsed request.
-#[derive(Clone, Copy)]
-pub(crate) struct Request<'a> {
-    pub(crate) args: Args<'a>,
-    /// The request's RESP encoding, if it can be propagated unchanged. `None` for a request in the
-    /// inline (plain text) protocol.
-    pub(crate) raw: Option<&'a [u8]>,
-}
-
-impl Request<'_> {
-    /// Returns the length in bytes of the request as a RESP array.
-    #[inline]
-    pub(crate) fn len(&self) -> usize {
-        match self.raw {
-            Some(raw) => raw.len(),
-            None => encoded_len(self.args),
-        }
-    }
-}
 
 /// A request's command table entry and key hash, looked up before execution. A request needs this
 /// to take the fast path, which skips most checks.

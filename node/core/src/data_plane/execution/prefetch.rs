@@ -9,8 +9,8 @@ use shoal_keyspace::{KeyHashing, Keyspace, PrefetchHint};
 use shoal_resp::{Args, RequestBatch, RequestParser, WholeRequest};
 
 use super::Resolved;
-use super::names::Names;
-use crate::data_plane::{ClientInput, Clients};
+use crate::data_plane::base::{ClientInput, Names};
+use crate::data_plane::clients::Clients;
 
 /// Pipelined requests that were parsed before execution, each with its command table entry. The
 /// allocations are reused between calls.

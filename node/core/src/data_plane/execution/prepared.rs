@@ -8,7 +8,8 @@ use shoal_keyspace::{HashedKey, KeyHashing, Keyspace, PrefetchAddress};
 use shoal_resp::{Limits, RequestParser};
 
 use super::prefetch::Batch;
-use crate::data_plane::{ClientId, ClientInput, DataPlane};
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::{ClientId, ClientInput};
 
 /// The maximum number of request batches that are prepared for one buffer. Further input is parsed
 /// when it is executed.

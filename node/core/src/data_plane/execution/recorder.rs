@@ -3,11 +3,11 @@
 use shoal_keyspace::command::CommandSpec;
 use shoal_resp::Args;
 
-use super::names::Names;
-use crate::data_plane::clients::session::Flags;
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::{ClientId, Names, Outbox};
+use crate::data_plane::clients::{Clients, Flags};
 use crate::data_plane::stats::hot_keys::Sample;
 use crate::data_plane::stats::timing::{CommandTimer, LogKind, Timing};
-use crate::data_plane::{ClientId, Clients, DataPlane, Outbox};
 
 context! {
     /// Records the cost of commands.

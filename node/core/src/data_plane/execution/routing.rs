@@ -10,12 +10,13 @@ use shoal_keyspace::command::{Attributes, CommandFlags, CommandSpec, attributes}
 use shoal_resp::Args;
 use shoal_slots::{ClusterView, CommandKind, Route, RouteRequest, Slot, fast_path_slot, route};
 
-use super::owned_request::OwnedRequest;
-use crate::data_plane::clients::session::{Flags, Session};
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::{ClientId, Outbox, OwnedRequest, Settings};
+use crate::data_plane::clients::blocking::Unblocker;
 use crate::data_plane::clients::transactions::Transaction;
+use crate::data_plane::clients::{Clients, Flags, Session};
 use crate::data_plane::replication::slot_migration::SlotMigrations;
 use crate::data_plane::sentinel::{Sentinel, standalone};
-use crate::data_plane::{ClientId, Clients, DataPlane, Outbox, Settings, Unblocker};
 
 context! {
     /// Routes requests according to the current cluster view and the keys that exist.

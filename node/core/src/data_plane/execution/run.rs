@@ -5,13 +5,12 @@ use shoal_keyspace::command::{Attributes, CommandSpec, KeyspaceHandler, attribut
 use shoal_keyspace::{Blocking, Ctx, Propagation};
 use shoal_resp::{Args, ReplyWriter, Version};
 
-use super::call::{Call, Flow};
-use super::owned_request::OwnedRequest;
+use super::KnownKeys;
 use super::recorder::Recorder;
-use super::{KnownKeys, Request};
+use crate::data_plane::base::{Call, ClientId, Flow, OwnedRequest, Request};
 use crate::data_plane::clients::blocking::{Attempt, Waiter};
-use crate::data_plane::clients::session::Flags;
-use crate::data_plane::{ClientId, DataPlane, Notifier, commands};
+use crate::data_plane::clients::{Flags, Notifier};
+use crate::data_plane::{DataPlane, commands};
 
 /// Upper bound on the bytes that RESP adds to a bulk string.
 const BULK_FRAMING_MAX: usize = 32;
@@ -46,7 +45,7 @@ impl DataPlane {
         Recorder::of(self).end_timing(client, spec, request.args, began, failed);
         if full {
             self.clients
-                .enforce_reply_limit(client, start, &self.settings, &mut self.outbox);
+                .enforce_reply_limit(client, start, &mut self.outbox);
         }
         (failed || full).then_some(start)
     }
@@ -88,7 +87,7 @@ impl DataPlane {
         }
         Recorder::of(self).end_timing(client, spec, request.args, began, failed);
         self.clients
-            .enforce_reply_limit(client, start, &self.settings, &mut self.outbox);
+            .enforce_reply_limit(client, start, &mut self.outbox);
         Flow::Next
     }
 
@@ -105,6 +104,7 @@ impl DataPlane {
         // Only the fast path knows the key's hash. The slow path cannot share a reply, because it
         // refers to replies by their offsets in the output buffer.
         let may_share = keys.hash.is_some() && self.clients.may_share_replies();
+        let limits = self.clients.reply_limits;
         let session = self.clients.get_with_buffer(client)?;
         let as_7_0 = self.keyspace.options().encodings_of_7_0;
         let all_keys = !session.flags.contains(Flags::ACL_RESTRICTED) || {
@@ -115,7 +115,7 @@ impl DataPlane {
         let untouched = session.flags.contains(Flags::NO_TOUCH)
             && !attributes(spec).contains(Attributes::ALWAYS_TOUCHES);
         self.keyspace.set_no_touch(untouched);
-        let limit = self.settings.reply_limits.of_buffer(session);
+        let limit = limits.of_buffer(session);
         if may_share {
             let room = limit.saturating_sub(session.output.len() + BULK_FRAMING_MAX);
             self.keyspace.allow_shared_reply(room);

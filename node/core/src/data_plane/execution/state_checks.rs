@@ -7,12 +7,12 @@ use shoal_keyspace::command::{Attributes, CommandFlags, CommandSpec, attributes}
 use shoal_replication::Primary;
 use shoal_script::ScriptFlags;
 
-use super::MAY_WRITE;
-use super::slow_path::SlowPath;
-use crate::data_plane::clients::session::Flags;
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::{MAY_WRITE, Outbox, Settings, SlowPath};
+use crate::data_plane::clients::Flags;
 use crate::data_plane::persistence::aof::Aof;
 use crate::data_plane::persistence::snapshots::Snapshots;
-use crate::data_plane::{DataPlane, Outbox, PrimaryLink, Settings};
+use crate::data_plane::replication::primary_link::PrimaryLink;
 
 const MASTER_DOWN: &str =
     "MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'.";

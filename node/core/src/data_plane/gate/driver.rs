@@ -1,9 +1,10 @@
 //! Closes and opens the gate, and applies the inputs that pass it.
 
 use super::{Input, LINK_BYTES_MAX, Operation, QUEUE_LEN_MAX};
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::{ClientId, LogLevel};
 use crate::data_plane::persistence::loading::FullResync;
 use crate::data_plane::persistence::snapshots::Scheduler;
-use crate::data_plane::{ClientId, DataPlane, LogLevel};
 use crate::messages::Ticket;
 use crate::topology::NewRole;
 

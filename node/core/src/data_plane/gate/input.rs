@@ -1,8 +1,6 @@
 //! The inputs of the data plane in a form that can be queued.
 
-use crate::data_plane::outbox::Followup;
-use crate::data_plane::persistence::files::DiskPurpose;
-use crate::data_plane::{ClientId, PrimaryLinkInput};
+use crate::data_plane::base::{ClientId, DiskPurpose, Followup, PrimaryLinkInput};
 use crate::disk::DiskAnswer;
 use crate::messages::{ToData, Topology};
 

@@ -22,15 +22,15 @@ use std::collections::VecDeque;
 use shoal_keyspace::command::{CommandFlags, CommandSpec};
 use shoal_slots::Instant;
 
+use super::base::{ClientId, DiskPurpose, Followup, SlowPath};
 use super::clients::transactions::{RunningTransaction, Transaction};
+use super::clients::{Clients, Flags};
 use super::dataset::scripts::Scripting;
-use super::outbox::Followup;
-use super::persistence::files::DiskPurpose;
-use super::{ClientId, Clients, Flags, SlowPath};
 use crate::messages::{Ticket, ToData};
 use crate::topology::{NewRole, Topology};
-pub(crate) use input::Input;
 use input::LinkEvent;
+
+pub(crate) use input::Input;
 
 /// The queued bytes from the primary at which the driver is asked to stop reading.
 const LINK_BYTES_MAX: usize = 16 << 20;

@@ -1,66 +1,17 @@
 //! Routes the result of each disk operation to the component that requested it.
 //!
-//! Every request carries a [`DiskPurpose`] and completes exactly once. Nothing is retried here.
+//! Nothing is retried here.
 
-use shoal_config::Config;
 use shoal_slots::Now;
 
-use super::aof::{AofContext, AofPurpose, IgnoredFile};
-use super::loading::{FullResync, LoadStep};
-use super::snapshots::{Scheduler, SnapshotStep, TransferStep};
-use crate::data_plane::clients::acl::{AclFile, AclStep};
-use crate::data_plane::replication::sync::FileStep;
-use crate::data_plane::{DataPlane, Input};
-use crate::disk::{DiskAnswer, DiskDone, DiskError, FileKey};
-use crate::messages::Ticket;
-
-pub(crate) type DiskResult = Result<DiskDone, DiskError>;
-
-/// Identifies the component and the step that requested a disk operation.
-#[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub(crate) enum DiskPurpose {
-    /// Best-effort cleanup, whose result is ignored.
-    Cleanup,
-    /// An operation on the AOF.
-    Aof(AofPurpose),
-    /// A check for data files that were not loaded at startup.
-    IgnoredFile(IgnoredFile),
-    /// An operation on the ACL file.
-    Acl {
-        step: AclStep,
-        /// Identifies the client request to answer when the operation completes.
-        ticket: Ticket,
-        /// Whether the file is `sentinel-aclfile`.
-        is_sentinel_port: bool,
-    },
-    /// A step in writing a snapshot file.
-    Snapshot { file: FileKey, step: SnapshotStep },
-    /// A step in sending an RDB file to replicas.
-    Transfer { file: FileKey, step: TransferStep },
-    /// An operation on the incarnation file.
-    Incarnation(FileStep),
-    /// A step in loading a file.
-    Load { file: FileKey, step: LoadStep },
-}
-
-/// Joins `directory` and the file name `name`.
-pub(crate) fn path_in(directory: &str, name: &str) -> String {
-    match directory {
-        "" | "." => name.to_owned(),
-        "/" => format!("/{name}"),
-        _ => format!("{directory}/{name}"),
-    }
-}
-
-/// Returns the path of a file in the configured `dir`.
-pub(crate) fn path_of(config: &Config, name: &str) -> String {
-    path_in(&config.dir(), name)
-}
-
-/// Returns the path of the RDB file.
-pub(crate) fn rdb_path(config: &Config) -> String {
-    path_of(config, &config.dbfilename())
-}
+use super::aof::AofContext;
+use super::loading::FullResync;
+use super::snapshots::Scheduler;
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::{DiskPurpose, rdb_path};
+use crate::data_plane::clients::acl::AclFile;
+use crate::data_plane::gate::Input;
+use crate::disk::DiskAnswer;
 
 impl DataPlane {
     /// Handles the result of a disk operation that the data plane requested.

@@ -13,8 +13,7 @@ use std::collections::BTreeMap;
 use shoal_replication::{History, Primary, PsyncRequest, ReplicaKey};
 use shoal_slots::{ClusterView, Instant, NodeId, ReplId, ReplOffset, Role, ViewNode};
 
-use crate::data_plane::event::LogLevel;
-use crate::data_plane::outbox::{Followup, Outbox};
+use crate::data_plane::base::{Followup, LogLevel, Outbox};
 use crate::messages::ToControl;
 
 /// How long a primary without data collects its replicas' offsets before it chooses one to promote.

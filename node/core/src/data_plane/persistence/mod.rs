@@ -8,7 +8,8 @@ pub(crate) mod position;
 pub(crate) mod shutdown;
 pub(crate) mod snapshots;
 
-use super::{DataPlane, Unblocker};
+use super::DataPlane;
+use super::clients::blocking::Unblocker;
 use aof::AofContext;
 
 impl DataPlane {

@@ -10,16 +10,8 @@ use shoal_replication::{Primary, ReplicaStage};
 use shoal_slots::Instant;
 
 use super::replica_address;
-use crate::data_plane::Clients;
-use crate::data_plane::event::LogLevel;
-use crate::data_plane::outbox::{Followup, Outbox};
-
-/// The address of a replica, as given in `FAILOVER TO`.
-#[derive(Clone, Debug, Eq, PartialEq)]
-pub(crate) struct Target {
-    pub(crate) host: String,
-    pub(crate) port: u16,
-}
+use crate::data_plane::base::{Followup, LogLevel, Outbox, Target};
+use crate::data_plane::clients::Clients;
 
 impl fmt::Display for Target {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -7,10 +7,12 @@ use shoal_replication::{History, Primary, ShardState};
 use shoal_slots::{Epoch, ReplOffset};
 
 use super::offset;
+use super::primary_link::PrimaryLink;
 use super::sync::SyncReplication;
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::{LogLevel, Outbox};
 use crate::data_plane::persistence::aof::Aof;
 use crate::data_plane::persistence::position::{CopyVersion, ReplPosition};
-use crate::data_plane::{DataPlane, LogLevel, Outbox, PrimaryLink};
 
 /// The relation between this node's dataset and its shard's replication stream.
 #[derive(Debug, Default)]

@@ -8,9 +8,10 @@ use shoal_slots::{ReplId, ReplOffset, Slot};
 use super::slot_migration::SlotMigrator;
 use super::unapplied::ErrorAction;
 use super::{Propagator, StatusReporter};
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::{DataEvent, LogLevel, PrimaryLinkInput};
 use crate::data_plane::persistence::loading::FullResync;
 use crate::data_plane::persistence::snapshots::CowLimiter;
-use crate::data_plane::{DataEvent, DataPlane, LogLevel, PrimaryLinkInput};
 
 /// The reason that is logged when a disconnection aborts a full resync.
 pub(super) const CONNECTION_ENDED: &str = "the connection to the primary was closed";

@@ -24,7 +24,7 @@ use shoal_config::Config;
 use shoal_replication::{ReplicaConfig, ReplicaKey};
 use shoal_slots::ClusterView;
 
-use super::{ClientId, settings};
+use super::base::{ClientId, settings};
 
 pub(crate) use propagation::{Propagator, note_offset};
 pub(crate) use replicas::{refuse_replica, replica_address, replica_name};

@@ -13,12 +13,11 @@ use shoal_replication::{
 };
 use shoal_slots::{Instant, NodeId, Now, ReplOffset};
 
-use crate::data_plane::ClientId;
-use crate::data_plane::clients::session::Session;
-use crate::data_plane::event::{DataEvent, LogLevel, PeerInfo, PrimaryLinkInput};
-use crate::data_plane::outbox::Outbox;
+use crate::data_plane::base::{
+    ClientId, DataEvent, LogLevel, Outbox, PeerInfo, PrimaryLinkInput, Redaction,
+};
+use crate::data_plane::clients::Session;
 use crate::data_plane::persistence::loading::IncomingSnapshot;
-use crate::data_plane::redaction::Redaction;
 use crate::messages::{PrimaryLinkStatus, Ticket, ToControl};
 
 /// The user name that `CLIENT LIST` shows for the primary.

@@ -4,14 +4,15 @@ use shoal_keyspace::command::CommandSpec;
 use shoal_keyspace::{Effects, Keyspace};
 use shoal_replication::Primary;
 
+use super::primary_link::PrimaryLink;
 use super::slot_migration::SlotMigrations;
 use super::stream::{Listeners, Stream};
-use crate::data_plane::execution::Request;
-use crate::data_plane::persistence::{aof::Aof, snapshots::Scheduler};
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::{ClientId, LogLevel, Outbox, Request, Settings, SlowPath};
+use crate::data_plane::clients::{Clients, Notifier};
+use crate::data_plane::persistence::aof::Aof;
+use crate::data_plane::persistence::snapshots::Scheduler;
 use crate::data_plane::stats::slot_stats::SlotStats;
-use crate::data_plane::{
-    ClientId, Clients, DataPlane, LogLevel, Notifier, Outbox, PrimaryLink, Settings, SlowPath,
-};
 
 impl DataPlane {
     /// Propagates a client command's writes, and the deletions of keys that expired during the

@@ -3,9 +3,11 @@
 use shoal_replication::{CloseReason, Primary, PrimaryEventHandler, ReplicaInfo, ReplicaKey};
 
 use super::{StatusReporter, client_of, key_of};
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::{ClientId, LogLevel, Outbox};
+use crate::data_plane::clients::Clients;
 use crate::data_plane::clients::line::logged_client_line;
 use crate::data_plane::persistence::snapshots::Scheduler;
-use crate::data_plane::{ClientId, Clients, DataPlane, LogLevel, Outbox};
 
 impl DataPlane {
     /// Handles the pending events of the primary's replication state machine, and notifies the I/O

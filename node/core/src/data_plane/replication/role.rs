@@ -1,12 +1,14 @@
 //! Role changes between primary and replica.
 
 use super::link::CONNECTION_ENDED;
+use super::primary_link::PrimaryLink;
 use super::slot_migration::SlotMigrator;
 use super::{StatusReporter, link_config};
-use crate::data_plane::clients::blocking::ROLE_CHANGED;
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::{DataEvent, LogLevel};
+use crate::data_plane::clients::blocking::{ROLE_CHANGED, Unblocker};
 use crate::data_plane::dataset::import_lease;
 use crate::data_plane::persistence::loading::FullResync;
-use crate::data_plane::{DataEvent, DataPlane, LogLevel, PrimaryLink, Unblocker};
 
 impl DataPlane {
     /// Returns whether this node is a replica.

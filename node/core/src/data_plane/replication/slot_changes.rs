@@ -14,14 +14,15 @@ use shoal_replication::{Primary, ReplicaInfo, ReplicaStage};
 use shoal_resp::Version;
 use shoal_slots::{ClusterView, Instant, ReplOffset, Slot, SlotSet};
 
-use super::{status, stream::Stream};
-use crate::cluster_request::{self, ClusterCall, ClusterRequest};
-use crate::data_plane::{DataPlane, Outbox, Pause, PrimaryLink};
+use super::primary_link::PrimaryLink;
+use super::status;
+use super::stream::Stream;
+use crate::cluster_request;
+use crate::cluster_request::{ClusterCall, ClusterRequest};
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::{Outbox, parse_i64};
+use crate::data_plane::clients::pause::Pause;
 use crate::messages::{Ticket, ToControl};
-
-/// The Valkey version that this node reports to its primary. The value is 9.0.0 because a Valkey 9
-/// primary fails over on shutdown only if all its replicas report that version.
-pub(crate) const ANNOUNCED_VERSION: &str = "9.0.0";
 
 /// The first major version of Valkey whose replicas accept `CLUSTER SETSLOT`.
 const MAJOR_MIN: u32 = 8;
@@ -184,8 +185,7 @@ fn without_timeout(args: &[Bytes]) -> (&[Bytes], Duration) {
     if let [rest @ .., name, value] = args
         && name.eq_ignore_ascii_case(b"timeout")
     {
-        let millis =
-            crate::data_plane::parse_i64(value).and_then(|millis| u64::try_from(millis).ok());
+        let millis = parse_i64(value).and_then(|millis| u64::try_from(millis).ok());
         let timeout = millis.filter(|millis| *millis > 0);
         return (rest, timeout.map_or(DEFAULT_TIMEOUT, Duration::from_millis));
     }

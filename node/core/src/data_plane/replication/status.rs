@@ -6,7 +6,9 @@ use shoal_keyspace::Keyspace;
 use shoal_replication::{Primary, ReplicaInfo, ReplicaStage};
 use shoal_slots::{ClusterView, Instant, ReplOffset, Role};
 
-use crate::data_plane::{DataPlane, Outbox, PrimaryLink, Settings};
+use super::primary_link::PrimaryLink;
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::{Outbox, Settings};
 use crate::messages::{PrimaryLinkStatus, ReplicationStatus, ToControl};
 
 /// The interval at which the replication status is sent to the control plane even if it has not

@@ -11,7 +11,7 @@ use shoal_resp::{write_args, write_command};
 use shoal_slots::UnixMillis;
 
 use super::slot_migration::SlotMigrations;
-use crate::data_plane::execution::Request;
+use crate::data_plane::base::Request;
 use crate::data_plane::persistence::aof::Aof;
 use crate::data_plane::stats::slot_stats::SlotStats;
 

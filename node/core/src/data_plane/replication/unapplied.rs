@@ -4,10 +4,9 @@
 
 use core::fmt;
 
-use shoal_config::{Config, options};
 use shoal_keyspace::command::CommandSpec;
 
-use crate::data_plane::execution::MAY_WRITE;
+use crate::data_plane::base::{MAY_WRITE, OnError};
 
 /// The error of a command that came from the primary or the AOF, with its likely cause.
 #[derive(Clone, Debug, Eq, PartialEq)]
@@ -108,20 +107,6 @@ impl fmt::Display for ApplyError {
     }
 }
 
-/// The `propagation-error-behavior` option, which selects the action to take when a command from
-/// the primary or the AOF fails.
-#[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub(crate) enum OnError {
-    /// Only log the error.
-    Ignore,
-    /// Panic if the failed command came from either the primary or the AOF.
-    Panic,
-    /// Panic if the failed command came from the primary, but not if it came from the AOF.
-    PanicOnReplicas,
-    /// Force a full resync on a replica.
-    Resync,
-}
-
 /// The action that a replica takes after a command from its primary fails.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum ErrorAction {
@@ -131,15 +116,6 @@ pub(crate) enum ErrorAction {
 }
 
 impl OnError {
-    pub(crate) fn of(config: &Config) -> Self {
-        match config.read(options::PROPAGATION_ERROR_BEHAVIOR) {
-            "ignore" => Self::Ignore,
-            "panic" => Self::Panic,
-            "panic-on-replicas" => Self::PanicOnReplicas,
-            _ => Self::Resync,
-        }
-    }
-
     /// Returns the action that a replica takes after a command from its primary fails with `error`.
     ///
     /// Set `has_local_changes` if the replica is writable or evicts keys. Its data may then

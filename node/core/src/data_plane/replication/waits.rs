@@ -11,13 +11,13 @@ use shoal_replication::Primary;
 use shoal_resp::ReplyWriter;
 use shoal_slots::Instant;
 
+use super::primary_link::PrimaryLink;
 use super::stream::Stream;
-use crate::data_plane::clients::blocked::Blocked;
-use crate::data_plane::clients::session::Flags;
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::{Call, ClientId, Flow};
+use crate::data_plane::clients::{Blocked, Clients, Flags};
 use crate::data_plane::dataset::scripts::Scripting;
-use crate::data_plane::execution::call::{Call, Flow};
 use crate::data_plane::persistence::aof::Aof;
-use crate::data_plane::{ClientId, Clients, DataPlane, PrimaryLink};
 
 const ON_REPLICA: &str = "ERR WAIT cannot be used with replica instances. Please also note that since Redis 4.0 \
      if a replica is configured to be writable (which is not the default) writes to replicas are just local and are not \

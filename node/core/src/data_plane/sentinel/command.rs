@@ -9,11 +9,9 @@ use super::fields::Describer;
 use super::topology::{Addresses, Kind};
 use super::{SEVERAL_SHARDS, SentinelUpdater};
 use crate::data_plane::DataPlane;
-use crate::data_plane::clients::blocked::Blocked;
+use crate::data_plane::base::{Call, Flow, NOT_AN_INTEGER, Outcome, Reply, ReplyWriterExt, lines};
+use crate::data_plane::clients::Blocked;
 use crate::data_plane::commands::help;
-use crate::data_plane::commands::info::lines;
-use crate::data_plane::execution::call::{Call, Flow, NOT_AN_INTEGER};
-use crate::data_plane::execution::reply::{Outcome, Reply, ReplyWriterExt};
 use crate::messages::ToControl;
 
 #[derive(Clone, Copy, Eq, PartialEq)]

@@ -7,17 +7,16 @@ use shoal_acl::Context;
 use shoal_keyspace::command::{Attributes, CommandFlags, CommandSpec, attributes, resolve_with};
 use shoal_resp::{Args, is_cross_protocol};
 
-use super::command;
-use super::table::{self, Handler};
+use super::table::Handler;
+use super::{command, table};
+use crate::data_plane::base::{Call, ClientId, Flow, Outcome};
+use crate::data_plane::clients::Flags;
 use crate::data_plane::clients::acl::Permissions;
 use crate::data_plane::clients::acl::commands::AclContext;
 use crate::data_plane::clients::pubsub::commands::SubscriptionContext;
-use crate::data_plane::clients::session::Flags;
 use crate::data_plane::commands::connection::ConnectionContext;
-use crate::data_plane::execution::call::{Call, Flow};
 use crate::data_plane::execution::checks::{NO_AUTH, subscriber_mode_error};
-use crate::data_plane::execution::reply::Outcome;
-use crate::data_plane::{ClientId, DataPlane, commands};
+use crate::data_plane::{DataPlane, commands};
 
 impl DataPlane {
     /// Executes one request from a connection to the Sentinel port.

@@ -5,7 +5,8 @@ use shoal_slots::{ClusterView, ViewNode};
 
 use super::Sentinel;
 use super::topology::{Addresses, Instance, Kind, Topology};
-use crate::data_plane::{Clients, Outbox};
+use crate::data_plane::base::Outbox;
+use crate::data_plane::clients::Clients;
 
 const SWITCH_MASTER: &str = "+switch-master";
 const OBJECTIVELY_DOWN: &str = "+odown";

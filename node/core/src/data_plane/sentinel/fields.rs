@@ -9,8 +9,7 @@ use shoal_slots::{Instant, Role};
 
 use super::Sentinel;
 use super::topology::{Addresses, Instance, Kind};
-use crate::data_plane::commands::info::{Lines, lines};
-use crate::data_plane::execution::reply::ReplyWriterExt;
+use crate::data_plane::base::{Lines, ReplyWriterExt, lines};
 use crate::sentinel::{NodeState, Sample};
 
 /// Describes instances to one client.

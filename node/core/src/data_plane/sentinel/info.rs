@@ -2,10 +2,10 @@
 //! the clients of the data port.
 
 use super::topology::{Addresses, Kind};
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::{Lines, PeerInfo, lines};
 use crate::data_plane::clients::pubsub::Topic;
-use crate::data_plane::clients::session::{Flags, Session};
-use crate::data_plane::commands::info::{Lines, lines};
-use crate::data_plane::{DataPlane, PeerInfo};
+use crate::data_plane::clients::{Flags, Session};
 
 /// The counters of `INFO stats`.
 #[derive(Debug, Default)]

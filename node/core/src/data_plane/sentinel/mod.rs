@@ -30,10 +30,11 @@ use std::sync::Arc;
 use shoal_config::{Config, options};
 use shoal_slots::{ClusterView, NodeId, Now};
 
+use super::DataPlane;
+use super::base::{ClientId, LogLevel, Outbox, PeerInfo, Rejected};
 use super::clients::acl::Access;
 use super::clients::pubsub::PubSub;
-use super::clients::session::Flags;
-use super::{ClientId, Clients, DataPlane, LogLevel, Outbox, PeerInfo, Rejected};
+use super::clients::{Clients, Flags};
 use crate::sentinel::SentinelReport;
 use topology::{Instance, Topology, is_down};
 

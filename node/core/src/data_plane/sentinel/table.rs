@@ -7,15 +7,16 @@ use shoal_keyspace::command::{
 };
 use shoal_resp::Args;
 
-use super::command::{self, Subcommand};
+use super::command;
+use super::command::Subcommand;
 use crate::data_plane::DataPlane;
-use crate::data_plane::clients::acl::commands::{self as acl, AclContext};
-use crate::data_plane::clients::acl::{Access, AclFile};
+use crate::data_plane::base::{Call, Flow, Outcome, is_word};
+use crate::data_plane::clients::acl::commands::AclContext;
+use crate::data_plane::clients::acl::{Access, AclFile, commands as acl};
 use crate::data_plane::clients::pubsub::{Topic, commands as pubsub};
 use crate::data_plane::commands::command::describe;
-use crate::data_plane::commands::connection::{self, ConnectionContext};
-use crate::data_plane::execution::call::{Call, Flow, is_word};
-use crate::data_plane::execution::reply::Outcome;
+use crate::data_plane::commands::connection;
+use crate::data_plane::commands::connection::ConnectionContext;
 
 /// How the Sentinel port executes a command.
 #[derive(Clone, Copy)]

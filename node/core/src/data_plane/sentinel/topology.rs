@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use shoal_config::{Config, options};
 use shoal_slots::{ClusterState, ClusterView, EndpointType, Instant, NodeId, ViewNode};
 
-use crate::data_plane::PeerInfo;
+use crate::data_plane::base::PeerInfo;
 use crate::sentinel::SentinelReport;
 
 /// The nodes that the Sentinel interface reports. Nodes without a known address are omitted.

@@ -6,13 +6,11 @@ use shoal_keyspace::command::{AclCategories, CommandSpec, commands, find};
 
 use super::permissions::check;
 use super::{Access, AclFile, reply, users_removed};
-use crate::data_plane::clients::Clients;
-use crate::data_plane::clients::blocked::Blocked;
-use crate::data_plane::execution::call::{Call, Flow};
-use crate::data_plane::execution::reply::{Outcome, Reply, ReplyWriterExt};
-use crate::data_plane::outbox::Outbox;
-use crate::data_plane::settings::Settings;
-use crate::data_plane::{DataPlane, ProcessInfo};
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::{
+    Call, Flow, Outbox, Outcome, ProcessInfo, Reply, ReplyWriterExt, Settings,
+};
+use crate::data_plane::clients::{Blocked, Clients};
 
 /// The default number of entries that `ACL LOG` returns.
 const LOG_SHOWN: i64 = 10;

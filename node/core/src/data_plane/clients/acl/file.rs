@@ -8,32 +8,15 @@ use shoal_acl::User;
 use shoal_resp::{ReplyWriter, Version};
 
 use super::{Access, users_removed};
-use crate::data_plane::ClientId;
-use crate::data_plane::clients::Clients;
-use crate::data_plane::clients::session::Session;
-use crate::data_plane::event::LogLevel;
-use crate::data_plane::outbox::{Followup, Outbox};
-use crate::data_plane::persistence::files::{DiskPurpose, DiskResult};
-use crate::disk::{DiskDone, DiskError, DiskOperation, FileKey, Lane};
+use crate::data_plane::base::{
+    AclStep, ClientId, DiskPurpose, DiskResult, Followup, LogLevel, Outbox,
+};
+use crate::data_plane::clients::{Clients, Session};
+use crate::disk::{DiskDone, DiskError, DiskOperation, Lane};
 use crate::messages::Ticket;
 
 const NOT_SAVED: &str = "ERR There was an error trying to save the ACLs. Please check the server logs for more \
      information";
-
-/// A disk operation of `ACL LOAD` or `ACL SAVE`.
-#[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub(crate) enum AclStep {
-    /// Gets the length of the file.
-    Length,
-    Read,
-    /// Creates the temporary file.
-    Create(FileKey),
-    Write(FileKey),
-    Sync(FileKey),
-    Close,
-    /// Renames the temporary file to the ACL file.
-    Rename,
-}
 
 impl AclStep {
     /// Returns the prefix of the log message for a failure of this step.

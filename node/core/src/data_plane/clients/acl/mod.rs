@@ -16,18 +16,11 @@ use shoal_acl::{
 };
 use shoal_config::{Config, options, read_text};
 
-use super::Clients;
 use super::pubsub::Topic;
-use super::session::{Flags, Session};
-use crate::data_plane::ClientId;
-use crate::data_plane::event::LogLevel;
-use crate::data_plane::execution::call::Call;
-use crate::data_plane::execution::owned_request::encoded_len;
-use crate::data_plane::outbox::Outbox;
-use crate::data_plane::persistence::files::path_of;
-use crate::data_plane::redaction::Redaction;
+use super::{Clients, Flags, Session};
+use crate::data_plane::base::{Call, ClientId, LogLevel, Outbox, Redaction, encoded_len, path_of};
 
-pub(crate) use file::{AclFile, AclStep};
+pub(crate) use file::AclFile;
 pub(crate) use permissions::Permissions;
 
 const USERS_AND_ACLFILE_ERROR: &str = "Configuring Shoal with users defined in redis.conf and at the same setting an ACL file path is \

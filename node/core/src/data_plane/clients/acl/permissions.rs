@@ -7,13 +7,9 @@ use shoal_keyspace::command::CommandSpec;
 use shoal_resp::Args;
 
 use super::{Access, context_of};
-use crate::data_plane::clients::Clients;
-use crate::data_plane::clients::session::Flags;
-use crate::data_plane::execution::owned_request::encoded_len;
-use crate::data_plane::outbox::Outbox;
-use crate::data_plane::sentinel;
-use crate::data_plane::settings::Settings;
-use crate::data_plane::{ClientId, DataPlane};
+use crate::data_plane::base::{ClientId, Outbox, Settings, encoded_len};
+use crate::data_plane::clients::{Clients, Flags};
+use crate::data_plane::{DataPlane, sentinel};
 
 context! {
     /// The state needed to check a command's permissions and to log a denial.

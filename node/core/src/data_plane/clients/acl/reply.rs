@@ -4,7 +4,7 @@ use shoal_acl::{Entry, Policy, Selector, User};
 use shoal_resp::ReplyWriter;
 use shoal_slots::UnixMillis;
 
-use crate::data_plane::execution::reply::ReplyWriterExt;
+use crate::data_plane::base::ReplyWriterExt;
 
 /// Writes the reply of `ACL GETUSER`. Includes the `databases` field only if the cluster has
 /// several databases or the user is restricted to some.

@@ -17,10 +17,8 @@ use std::collections::BTreeMap;
 use shoal_keyspace::{Awaited, BlockOn, Interest, KeyName, Keyspace};
 use shoal_slots::{Instant, Now};
 
-use super::Clients;
-use super::blocked::Blocked;
-use crate::data_plane::ClientId;
-use crate::data_plane::execution::owned_request::OwnedRequest;
+use super::{Blocked, Clients};
+use crate::data_plane::base::{ClientId, OwnedRequest};
 
 pub(crate) use unblock::{ROLE_CHANGED, Unblocker};
 

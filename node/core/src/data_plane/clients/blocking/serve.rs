@@ -6,10 +6,10 @@
 //! wait queues, and a client that blocks again is not retried until its key becomes ready again.
 
 use super::{Attempt, Unblocker, Waiter, Wake};
-use crate::data_plane::clients::blocked::Blocked;
-use crate::data_plane::execution::call::Flow;
+use crate::data_plane::base::{ClientId, Flow};
+use crate::data_plane::clients::{Blocked, Notifier};
 use crate::data_plane::execution::recorder::Recorder;
-use crate::data_plane::{ClientId, DataPlane, Inline, Notifier};
+use crate::data_plane::{DataPlane, Inline};
 
 const STREAM_GONE: &str = "UNBLOCKED the stream key no longer exists";
 

@@ -7,14 +7,16 @@ use shoal_replication::Primary;
 use shoal_slots::{ClusterView, RouteRequest, Slot, route_blocked};
 
 use super::BlockedClients;
-use crate::data_plane::clients::blocked::Blocked;
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::{ClientId, Outbox, Settings};
+use crate::data_plane::clients::{Blocked, Clients, Flags};
 use crate::data_plane::execution::routing::{Router, kind_of};
 use crate::data_plane::persistence::aof::Aof;
 use crate::data_plane::replication::slot_migration::SlotMigrations;
 use crate::data_plane::replication::waits::{NO_AOF, Wait};
 use crate::data_plane::sentinel::Sentinel;
-use crate::data_plane::stats::{Stats, timing::Timing};
-use crate::data_plane::{ClientId, Clients, DataPlane, Flags, Outbox, Settings};
+use crate::data_plane::stats::Stats;
+use crate::data_plane::stats::timing::Timing;
 
 /// The error for blocked clients when this node becomes a replica.
 pub(crate) const ROLE_CHANGED: &str =

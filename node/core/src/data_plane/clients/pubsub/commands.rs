@@ -6,16 +6,15 @@ use shoal_replication::Primary;
 use shoal_slots::{ClusterView, Slot};
 
 use super::{PubSub, Topic, write_confirmation};
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::{
+    Call, ClientId, Flow, Outbox, Outcome, Reply, ReplyWriterExt, Settings,
+};
 use crate::data_plane::clients::Clients;
-use crate::data_plane::execution::call::{Call, Flow};
-use crate::data_plane::execution::reply::{Outcome, Reply, ReplyWriterExt};
-use crate::data_plane::outbox::Outbox;
 use crate::data_plane::replication::stream::Stream;
 use crate::data_plane::replication::sync::SyncReplication;
 use crate::data_plane::sentinel::{Sentinel, standalone};
-use crate::data_plane::settings::Settings;
 use crate::data_plane::stats::slot_stats::SlotStats;
-use crate::data_plane::{ClientId, DataPlane};
 use crate::messages::ToControl;
 
 context! {

@@ -14,14 +14,11 @@ use shoal_keyspace::glob_matches;
 use shoal_resp::ReplyWriter;
 use shoal_slots::{ClusterView, Slot};
 
-use super::Clients;
-use super::session::{Flags, Session};
-use crate::data_plane::outbox::Outbox;
-use crate::data_plane::{ClientId, PeerInfo};
+use super::{Clients, Flags, Session};
+use crate::data_plane::base::{ClientId, Outbox, PeerInfo};
 
 pub(crate) use commands::Publisher;
 pub(crate) use message::Message;
-pub(crate) use notifications::Notifications;
 
 /// The kind of a subscription.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]

@@ -1,56 +1,10 @@
 //! Keyspace notifications, which publish key events as Pub/Sub messages.
 
-use shoal_config::Config;
-use shoal_keyspace::{EventClass, KeyEvent};
+use shoal_keyspace::KeyEvent;
 
 use super::{PubSub, Topic};
+use crate::data_plane::base::{Notifications, Outbox};
 use crate::data_plane::clients::Clients;
-use crate::data_plane::outbox::Outbox;
-
-/// The parsed value of `notify-keyspace-events`.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Notifications {
-    /// The `K` flag: publish the event name on `__keyspace@<db>__:<key>`.
-    by_key: bool,
-    /// The `E` flag: publish the key on `__keyevent@<db>__:<event>`.
-    by_event: bool,
-    classes: EventClass,
-}
-
-impl Notifications {
-    pub(crate) fn of(config: &Config) -> Self {
-        let wanted = config.notify_keyspace_events();
-        let has = |letter: u8| wanted.contains(&letter);
-        let letters = [
-            (b'g', EventClass::GENERIC),
-            (b'$', EventClass::STRING),
-            (b'l', EventClass::LIST),
-            (b's', EventClass::SET),
-            (b'h', EventClass::HASH),
-            (b'z', EventClass::ZSET),
-            (b'x', EventClass::EXPIRED),
-            (b'e', EventClass::EVICTED),
-            (b't', EventClass::STREAM),
-            (b'm', EventClass::KEY_MISS),
-            (b'n', EventClass::NEW),
-        ];
-        let classes = letters.into_iter().filter(|(letter, _)| has(*letter));
-        Self {
-            by_key: has(b'K'),
-            by_event: has(b'E'),
-            classes: classes.map(|(_, class)| class).collect(),
-        }
-    }
-
-    /// Returns the event classes to publish, which are none unless `K` or `E` is set.
-    pub(crate) const fn classes(self) -> EventClass {
-        if self.by_key || self.by_event {
-            self.classes
-        } else {
-            EventClass::empty()
-        }
-    }
-}
 
 impl Notifications {
     /// Publishes a keyspace notification to the subscribers on this node. As in Redis, it is not

@@ -8,7 +8,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::data_plane::clients::ClientId;
+use crate::data_plane::base::ClientId;
 
 /// The memory used by notifications about evicted keys, in bytes.
 #[derive(Debug, Default)]

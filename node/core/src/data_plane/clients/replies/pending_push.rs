@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 
 use shoal_resp::{ReplyWriter, Version};
 
-use crate::data_plane::clients::ClientId;
-use crate::data_plane::clients::session::{Flags, Session};
+use crate::data_plane::base::ClientId;
+use crate::data_plane::clients::{Flags, Session};
 
 /// Push messages that are deferred until their client's current reply is complete.
 #[derive(Debug, Default)]

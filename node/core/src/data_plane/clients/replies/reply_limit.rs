@@ -8,8 +8,8 @@
 use shoal_config::BufferLimit;
 use shoal_keyspace::Keyspace;
 
-use crate::data_plane::clients::session::{Flags, Session};
-use crate::data_plane::{ClientId, Clients, Outbox, Settings};
+use crate::data_plane::base::{ClientId, Outbox};
+use crate::data_plane::clients::{Clients, Flags, Session};
 
 /// The error that a script receives instead of an oversized reply.
 pub(crate) const REPLY_TOO_LARGE: &str = "ERR The reply is too large for this client: request less \
@@ -17,7 +17,7 @@ pub(crate) const REPLY_TOO_LARGE: &str = "ERR The reply is too large for this cl
 
 /// The maximum unsent output of a client in bytes, indexed by
 /// `[is a Pub/Sub subscriber][has CLIENT NO-EVICT on]`.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct ReplyLimits([[usize; 2]; 2]);
 
 impl ReplyLimits {
@@ -74,10 +74,10 @@ impl Clients {
         &mut self,
         client: ClientId,
         start: usize,
-        settings: &Settings,
+
         outbox: &mut Outbox,
     ) {
-        let limits = &settings.reply_limits;
+        let limits = self.reply_limits;
         let session = self.get_mut(client);
         let Some(session) = session.filter(|it| it.output.len() > limits.of_buffer(it)) else {
             return;

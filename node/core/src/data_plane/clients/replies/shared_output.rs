@@ -5,8 +5,8 @@ use std::collections::VecDeque;
 
 use bytes::{Buf, Bytes};
 
-use crate::data_plane::clients::session::Flags;
-use crate::data_plane::{ClientId, Clients};
+use crate::data_plane::base::ClientId;
+use crate::data_plane::clients::{Clients, Flags};
 
 /// The minimum size in bytes of a chunk that gets its own write. Shorter chunks are coalesced.
 pub(crate) const LARGE_CHUNK: usize = 16 * 1024;

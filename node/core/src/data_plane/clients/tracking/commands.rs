@@ -4,11 +4,12 @@ use shoal_keyspace::Keyspace;
 
 use super::prefixes::{Prefixes, overlap};
 use super::{ClientTracking, Mode, Tracking};
-use crate::data_plane::clients::Clients;
-use crate::data_plane::clients::session::{Flags, Session};
-use crate::data_plane::execution::call::{Call, Flow, NOT_AN_INTEGER, SYNTAX, is_word, parse_i64};
-use crate::data_plane::execution::reply::{Outcome, Reply, ReplyWriterExt};
-use crate::data_plane::{ClientId, DataPlane};
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::{
+    Call, ClientId, Flow, NOT_AN_INTEGER, Outcome, Reply, ReplyWriterExt, SYNTAX, is_word,
+    parse_i64,
+};
+use crate::data_plane::clients::{Clients, Flags, Session};
 
 context! {
     /// The state that `CLIENT TRACKING` changes.

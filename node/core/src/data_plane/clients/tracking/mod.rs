@@ -13,11 +13,9 @@ use shoal_keyspace::command::{Attributes, CommandFlags, CommandSpec, attributes}
 use shoal_keyspace::{KeyName, Keyspace};
 use shoal_resp::{Args, ReplyWriter, Version};
 
-use super::Clients;
 use super::leaving_keys::LeavingKeys;
-use super::session::{Flags, Session};
-use crate::data_plane::ClientId;
-use crate::data_plane::outbox::Outbox;
+use super::{Clients, Flags, Session};
+use crate::data_plane::base::{ClientId, Outbox};
 use prefixes::Prefixes;
 
 pub(crate) use commands::{caching, getredir, tracking, trackinginfo};

@@ -4,11 +4,12 @@
 use shoal_keyspace::command::{Attributes, CommandFlags, CommandSpec, attributes};
 
 use super::{Queued, Transaction};
-use crate::data_plane::execution::Request;
-use crate::data_plane::execution::call::{Flow, parse_database};
-use crate::data_plane::execution::owned_request::OwnedRequest;
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::{
+    ClientId, Flow, Outbox, OwnedRequest, Request, Settings, parse_database,
+};
+use crate::data_plane::clients::{Clients, Flags};
 use crate::data_plane::stats::timing::Timing;
-use crate::data_plane::{ClientId, Clients, DataPlane, Flags, Outbox, Settings};
 
 context! {
     /// Queues, rejects or redirects a command, and updates the client's transaction accordingly.

@@ -15,18 +15,16 @@ use shoal_keyspace::command::{Attributes, Handler, attributes};
 use shoal_slots::ReplOffset;
 
 use super::{Queued, Transaction};
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::{Call, ClientId, Flow};
 use crate::data_plane::clients::acl::Permissions;
-use crate::data_plane::clients::blocked::Blocked;
 use crate::data_plane::clients::monitor::CommandSource;
-use crate::data_plane::clients::session::Flags;
+use crate::data_plane::clients::{Blocked, Flags, Notifier};
 use crate::data_plane::execution::KnownKeys;
-use crate::data_plane::execution::call::{Call, Flow};
 use crate::data_plane::execution::recorder::Recorder;
 use crate::data_plane::execution::routing::Router;
 use crate::data_plane::persistence::snapshots::CowLimiter;
-use crate::data_plane::replication::Propagator;
-use crate::data_plane::replication::note_offset;
-use crate::data_plane::{ClientId, DataPlane, Notifier};
+use crate::data_plane::replication::{Propagator, note_offset};
 
 /// A transaction after `EXEC`, or the part of one since it was last split.
 #[derive(Debug)]

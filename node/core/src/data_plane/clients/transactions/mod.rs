@@ -14,14 +14,12 @@ use shoal_keyspace::Keyspace;
 use shoal_keyspace::command::{Attributes, CommandFlags, CommandSpec, attributes};
 use shoal_slots::UnixMillis;
 
-use super::session::{Flags, Session};
-use crate::data_plane::Clients;
-use crate::data_plane::execution::call::{Call, Flow};
-use crate::data_plane::execution::owned_request::OwnedRequest;
+use super::{Clients, Flags, Session};
+use crate::data_plane::base::{Call, Flow, OwnedRequest};
+use watch::WatchedKey;
 
 pub(crate) use admission::Admission;
 pub(crate) use exec::{RunningTransaction, exec};
-use watch::WatchedKey;
 pub(crate) use watch::{WatchedKeys, unwatch, watch};
 
 /// Flags that `EXEC` inherits if any queued command has them.

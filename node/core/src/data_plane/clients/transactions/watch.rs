@@ -10,11 +10,10 @@ use shoal_keyspace::{Interest, KeyName, Keyspace};
 use shoal_slots::UnixMillis;
 
 use super::Transaction;
-use crate::data_plane::clients::Clients;
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::{Call, ClientId, Flow};
 use crate::data_plane::clients::leaving_keys::LeavingKeys;
-use crate::data_plane::clients::session::{Flags, Session};
-use crate::data_plane::execution::call::{Call, Flow};
-use crate::data_plane::{ClientId, DataPlane};
+use crate::data_plane::clients::{Clients, Flags, Session};
 
 /// A key that a session watches.
 #[derive(Debug)]

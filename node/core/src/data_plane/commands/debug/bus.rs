@@ -2,9 +2,8 @@
 
 use crate::cluster_request::ClusterRequest;
 use crate::data_plane::DataPlane;
+use crate::data_plane::base::{Call, NOT_AN_INTEGER, Outcome, Reply};
 use crate::data_plane::commands::cluster::ask_control;
-use crate::data_plane::execution::call::{Call, NOT_AN_INTEGER};
-use crate::data_plane::execution::reply::{Outcome, Reply};
 
 /// `DEBUG DROP-CLUSTER-PACKET-FILTER type`: drops incoming packets of this type, none for -1, or
 /// all for -2.

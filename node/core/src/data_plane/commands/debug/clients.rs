@@ -1,8 +1,7 @@
 //! `DEBUG CLIENT-EVICTION`: a histogram of client memory usage.
 
+use crate::data_plane::base::{Outcome, Reply};
 use crate::data_plane::clients::Clients;
-use crate::data_plane::execution::reply::{Outcome, Reply};
-use crate::data_plane::settings::Settings;
 
 /// Log2 of the first bucket's upper bound, in bytes. Each later bucket doubles the bound.
 const SMALLEST_LOG: u32 = 15;
@@ -12,8 +11,8 @@ const LARGEST_LOG: u32 = 33;
 const BUCKETS: usize = (LARGEST_LOG - SMALLEST_LOG + 1) as usize;
 
 /// Handles `DEBUG CLIENT-EVICTION`: reports the clients' memory usage in power-of-two buckets.
-pub(super) fn client_eviction(clients: &Clients, settings: &Settings) -> Outcome {
-    if settings.clients_memory_max.is_none() {
+pub(super) fn client_eviction(clients: &Clients) -> Outcome {
+    if clients.memory_max.is_none() {
         return Err("ERR maxmemory-clients is disabled.".into());
     }
     let mut buckets = [(0_usize, 0_usize); BUCKETS];

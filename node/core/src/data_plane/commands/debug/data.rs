@@ -4,13 +4,9 @@ use shoal_keyspace::Keyspace;
 use shoal_replication::Primary;
 
 use crate::data_plane::DataPlane;
-use crate::data_plane::clients::Clients;
-use crate::data_plane::clients::blocked::Blocked;
-use crate::data_plane::event::LogLevel;
-use crate::data_plane::execution::call::{Call, Flow};
-use crate::data_plane::execution::reply::{Outcome, Reply};
-use crate::data_plane::outbox::Outbox;
-use crate::data_plane::persistence::snapshots::{Purpose, ReloadOptions, Scheduler};
+use crate::data_plane::base::{Call, Flow, LogLevel, Outbox, Outcome, ReloadOptions, Reply};
+use crate::data_plane::clients::{Blocked, Clients};
+use crate::data_plane::persistence::snapshots::{Purpose, Scheduler};
 use crate::data_plane::replication::stream::Stream;
 use crate::messages::Ticket;
 

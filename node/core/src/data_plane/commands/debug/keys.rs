@@ -2,10 +2,7 @@
 
 use shoal_keyspace::{KeyInfo, Keyspace};
 
-use crate::data_plane::event::LogLevel;
-use crate::data_plane::execution::call::{Call, NOT_AN_INTEGER};
-use crate::data_plane::execution::reply::{Outcome, Reply};
-use crate::data_plane::outbox::Outbox;
+use crate::data_plane::base::{Call, LogLevel, NOT_AN_INTEGER, Outbox, Outcome, Reply};
 
 const NO_SUCH_KEY: &str = "ERR no such key";
 

@@ -11,9 +11,8 @@ mod switches;
 
 use super::config::{is_allowed, rewrite};
 use crate::data_plane::DataPlane;
+use crate::data_plane::base::{Call, Flow, Outcome, Reply};
 use crate::data_plane::clients::Clients;
-use crate::data_plane::execution::call::{Call, Flow};
-use crate::data_plane::execution::reply::{Outcome, Reply};
 
 const NOT_ALLOWED: &str = "ERR DEBUG command not allowed. If the enable-debug-command \
      option is set to \"local\", you can run it from a local connection, otherwise you need to \
@@ -32,7 +31,7 @@ pub(crate) fn debug(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
         (b"AOF-FLUSH-SLEEP", 1) => switches::flush_sleep(&mut plane.aof, call),
         (b"ASSERT" | b"OOM" | b"PANIC" | b"SEGFAULT", _) => process::crash(outbox, &name),
         (b"CHANGE-REPL-ID", 0) => data::change_repl_id(&mut plane.primary, outbox),
-        (b"CLIENT-EVICTION", 0) => clients::client_eviction(&plane.clients, &plane.settings),
+        (b"CLIENT-EVICTION", 0) => clients::client_eviction(&plane.clients),
         (b"CLUSTERLINK", 3) if call.arg_is(2, "KILL") => bus::cut_links(plane, call),
         (b"CONFIG-REWRITE-FORCE-ALL", 0) => rewrite(plane.into(), call),
         (b"CRASH-AND-RECOVER", _) => process::crash_and_recover(outbox, call),

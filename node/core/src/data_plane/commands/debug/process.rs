@@ -2,14 +2,14 @@
 
 use core::time::Duration;
 
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::{
+    AllocatorRequest, Call, DataEvent, Flow, LogLevel, Outbox, Outcome, Reply, ShutdownRequest,
+    printable,
+};
 use crate::data_plane::commands::memory::{AllocatorContext, ask_allocator};
 use crate::data_plane::commands::server::shut_down;
-use crate::data_plane::event::{AllocatorRequest, LogLevel, ShutdownRequest};
-use crate::data_plane::execution::call::{Call, Flow, printable};
-use crate::data_plane::execution::reply::{Outcome, Reply};
-use crate::data_plane::outbox::Outbox;
 use crate::data_plane::stats::timing::Timing;
-use crate::data_plane::{DataEvent, DataPlane};
 
 /// `DEBUG SLEEP seconds`.
 pub(super) fn sleep(timing: &mut Timing, outbox: &mut Outbox, call: &Call<'_>) -> Outcome {

@@ -2,9 +2,8 @@
 
 use shoal_resp::{ReplyWriter, Version};
 
+use crate::data_plane::base::{Call, Flow, Outcome};
 use crate::data_plane::clients::Clients;
-use crate::data_plane::execution::call::{Call, Flow};
-use crate::data_plane::execution::reply::Outcome;
 
 const UNKNOWN: &str = "ERR Wrong protocol type name. Please use one of the following: \
      string|integer|double|bignum|null|array|set|map|attrib|push|verbatim|true|false";

@@ -3,8 +3,7 @@
 use rand_core::Rng;
 use shoal_keyspace::{Keyspace, glob_matches};
 
-use crate::data_plane::execution::call::{Call, NOT_AN_INTEGER};
-use crate::data_plane::execution::reply::{Outcome, Reply};
+use crate::data_plane::base::{Call, NOT_AN_INTEGER, Outcome, Reply};
 use crate::data_plane::persistence::aof::Aof;
 
 /// `DEBUG AOF-FLUSH-SLEEP microseconds`: stalls the node before each write to the AOF.

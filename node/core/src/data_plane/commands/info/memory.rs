@@ -1,7 +1,8 @@
 //! `INFO memory`.
 
-use super::{Lines, human, lines};
+use super::human;
 use crate::data_plane::DataPlane;
+use crate::data_plane::base::{Lines, lines};
 use crate::data_plane::commands::memory::{Overhead, ratio};
 use crate::data_plane::dataset::MemoryUsers;
 

@@ -12,24 +12,11 @@ mod stats;
 pub(crate) mod tls;
 
 use core::time::Duration;
-use std::borrow::Cow;
 
 use super::mode::Mode;
-use crate::data_plane::clients::session::Flags;
-use crate::data_plane::execution::call::{Call, is_word};
-use crate::data_plane::execution::reply::{Outcome, Reply};
-use crate::data_plane::{DataPlane, PeerInfo, sentinel};
-
-/// The `name:value` lines of a section.
-pub(crate) type Lines = Vec<(Cow<'static, str>, String)>;
-
-/// Builds [`Lines`] from values that implement `Display`.
-macro_rules! lines {
-    ($($name:literal: $value:expr),* $(,)?) => {
-        vec![$((std::borrow::Cow::Borrowed($name), $value.to_string())),*]
-    };
-}
-pub(crate) use lines;
+use crate::data_plane::base::{Call, Lines, Outcome, PeerInfo, Reply, is_word};
+use crate::data_plane::clients::Flags;
+use crate::data_plane::{DataPlane, sentinel};
 
 /// Determines whether `INFO default`, `INFO all` and `INFO everything` include a section. Every
 /// section can also be requested by its name.

@@ -2,8 +2,9 @@
 
 use shoal_slots::Instant;
 
-use super::{Lines, lines, percent, seconds};
+use super::{percent, seconds};
 use crate::data_plane::DataPlane;
+use crate::data_plane::base::{Lines, lines};
 use crate::data_plane::persistence::loading::{LoadProgress, LoadState};
 
 pub(super) fn persistence(plane: &DataPlane) -> Lines {

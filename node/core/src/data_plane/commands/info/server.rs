@@ -3,12 +3,12 @@
 use shoal_config::options;
 use shoal_keyspace::Keyspace;
 
-use super::{Lines, Mode, lines};
+use crate::data_plane::base::{Lines, ProcessInfo, Settings, lines};
 use crate::data_plane::clients::pause::{PauseKind, PauseStatus};
-use crate::data_plane::clients::session::{Flags, Session};
-use crate::data_plane::settings::Settings;
+use crate::data_plane::clients::{Flags, Session};
+use crate::data_plane::commands::mode::Mode;
 use crate::data_plane::stats::timing::Timing;
-use crate::data_plane::{DataPlane, ProcessInfo, REDIS_VERSION, SHOAL_VERSION};
+use crate::data_plane::{DataPlane, REDIS_VERSION, SHOAL_VERSION};
 
 pub(super) fn server(plane: &DataPlane, mode: Mode) -> Lines {
     let uptime = plane

@@ -1,10 +1,9 @@
 //! `INFO stats`, `commandstats` and `errorstats`.
 
-use super::{Lines, lines};
 use crate::data_plane::DataPlane;
+use crate::data_plane::base::{Lines, Settings, lines};
 use crate::data_plane::clients::Clients;
 use crate::data_plane::clients::pubsub::Topic;
-use crate::data_plane::settings::Settings;
 use crate::data_plane::stats::timing::{Timing, percentiles};
 
 pub(super) fn stats(plane: &DataPlane) -> Lines {
@@ -111,7 +110,7 @@ pub(super) fn commandstats(timing: &Timing) -> Lines {
 
 pub(super) fn latencystats(timing: &Timing, settings: &Settings) -> Lines {
     let mut lines = Lines::new();
-    if !settings.thresholds.distributions {
+    if !timing.thresholds.distributions {
         return lines;
     }
     for (name, stat) in timing.commands().by_name() {

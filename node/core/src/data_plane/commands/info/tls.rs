@@ -2,8 +2,8 @@
 
 use shoal_slots::UnixMillis;
 
-use super::Lines;
 use crate::data_plane::DataPlane;
+use crate::data_plane::base::Lines;
 
 /// A TLS certificate that the driver has loaded.
 #[derive(Clone, Debug, Eq, PartialEq)]

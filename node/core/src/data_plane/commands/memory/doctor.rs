@@ -2,8 +2,7 @@
 
 use super::{Overhead, ratio};
 use crate::data_plane::DataPlane;
-use crate::data_plane::execution::call::Call;
-use crate::data_plane::execution::reply::{Outcome, Reply};
+use crate::data_plane::base::{Call, Outcome, Reply};
 
 /// `MEMORY DOCTOR` makes no diagnosis while the node uses fewer bytes than this.
 const USED_MIN: u64 = 5 << 20;

@@ -6,17 +6,14 @@ mod stats;
 
 use shoal_resp::{ReplyWriter, Version};
 
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::{AllocatorAnswer, AllocatorRequest, Call, DataEvent, Flow, Outbox};
+use crate::data_plane::clients::{Blocked, Clients};
+use crate::messages::Ticket;
+
 pub(super) use doctor::doctor;
 pub(crate) use overhead::{Overhead, ratio};
 pub(super) use stats::stats;
-
-use crate::data_plane::clients::Clients;
-use crate::data_plane::clients::blocked::Blocked;
-use crate::data_plane::event::{AllocatorAnswer, AllocatorRequest};
-use crate::data_plane::execution::call::{Call, Flow};
-use crate::data_plane::outbox::Outbox;
-use crate::data_plane::{DataEvent, DataPlane};
-use crate::messages::Ticket;
 
 context! {
     /// The parts of the data plane needed to send a request to the memory allocator.

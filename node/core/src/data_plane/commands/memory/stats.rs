@@ -2,8 +2,7 @@
 
 use super::{Overhead, ratio};
 use crate::data_plane::DataPlane;
-use crate::data_plane::execution::call::{Call, Flow};
-use crate::data_plane::execution::reply::ReplyWriterExt;
+use crate::data_plane::base::{Call, Flow, ReplyWriterExt};
 
 /// `MEMORY STATS`: a map, with a map for each database that has keys.
 pub(crate) fn stats(plane: &mut DataPlane, call: &Call<'_>) -> Flow {

@@ -13,12 +13,8 @@ use super::host::{Host, KILLED, Restart, State};
 use super::replay::log_replay_error;
 use super::{BUSY_FUNCTION, BUSY_SCRIPT, Running, Scripting};
 use crate::data_plane::DataPlane;
-use crate::data_plane::clients::blocked::Blocked;
-use crate::data_plane::clients::session::Flags;
-use crate::data_plane::event::LogLevel;
-use crate::data_plane::execution::call::{Flow, printable};
-use crate::data_plane::outbox::Outbox;
-use crate::data_plane::settings::Settings;
+use crate::data_plane::base::{Flow, LogLevel, Outbox, Settings, printable};
+use crate::data_plane::clients::{Blocked, Flags};
 
 /// The delay between two time slices of a long-running script, during which the event loop runs. It
 /// is several times shorter than a time slice.
@@ -55,7 +51,7 @@ impl DataPlane {
             self.stream.begin_unit();
         }
         if let Some(session) = self.clients.get(client) {
-            let limit = self.settings.reply_limits.of_reply(session.flags);
+            let limit = self.clients.reply_limits.of_reply(session.flags);
             execution.limit_reply(limit);
         }
         // A function may have changed its library's variables, and a transaction cannot be undone.
@@ -75,7 +71,7 @@ impl DataPlane {
                 let start = reply.len();
                 reply.raw(&finished.reply);
                 self.clients
-                    .enforce_reply_limit(client, start, &self.settings, &mut self.outbox);
+                    .enforce_reply_limit(client, start, &mut self.outbox);
                 Flow::Next
             }
             None => {
@@ -160,7 +156,7 @@ impl DataPlane {
             self.clients
                 .reply_late(client, &mut self.outbox, |reply| reply.raw(&finished.reply));
             self.clients
-                .enforce_reply_limit(client, start, &self.settings, &mut self.outbox);
+                .enforce_reply_limit(client, start, &mut self.outbox);
             self.clients.unblock(client, self.outbox.now.instant);
         }
         self.continue_operation();

@@ -10,9 +10,9 @@ use super::busy::Suspended;
 use super::host::{Restrictions, State};
 use super::{Running, Sha, sha_of};
 use crate::data_plane::DataPlane;
-use crate::data_plane::clients::session::Flags;
+use crate::data_plane::base::{Call, Flow, parse_i64};
+use crate::data_plane::clients::Flags;
 use crate::data_plane::dataset::evict::EvictResult;
-use crate::data_plane::execution::call::{Call, Flow, parse_i64};
 use crate::data_plane::execution::state_checks::StateChecks;
 
 const NO_SCRIPT: &str = "NOSCRIPT No matching script. Please use EVAL.";

@@ -1,6 +1,7 @@
 //! `FUNCTION` and its subcommands, and loading of libraries from a primary, the AOF or a snapshot.
 
 use bytes::Bytes;
+use shoal_config::REDIS_VERSION;
 use shoal_keyspace::command::{Attributes, attributes};
 use shoal_keyspace::glob_matches;
 use shoal_rdb::{VERSION_MAX, dump_functions};
@@ -10,11 +11,9 @@ use shoal_script::{
 };
 
 use super::ScriptsContext;
-use crate::data_plane::execution::call::{Call, Flow, is_word, printable};
-use crate::data_plane::outbox::Outbox;
-use crate::data_plane::replication::Propagator;
-use crate::data_plane::replication::note_offset;
-use crate::data_plane::{DataPlane, REDIS_VERSION};
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::{Call, Flow, Outbox, is_word, printable};
+use crate::data_plane::replication::{Propagator, note_offset};
 
 /// The time limit for loading a library, in ticks of 100,000 Lua instructions. Redis allows 500 ms.
 const TICKS_MAX: u32 = 500;

@@ -16,20 +16,19 @@ use shoal_resp::{Args, ReplyWriter, Version};
 use shoal_script::{HostCall, LogLevel, Refused, ScriptFlags, ScriptHost, Tick};
 use shoal_slots::{RouteRequest, Slot, fast_path_slot};
 
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::{ClientId, MAY_WRITE, Request, SlowPath};
 use crate::data_plane::clients::acl::Permissions;
-use crate::data_plane::clients::blocked::Blocked;
 use crate::data_plane::clients::monitor::CommandSource;
 use crate::data_plane::clients::replies::reply_limit::REPLY_TOO_LARGE;
-use crate::data_plane::clients::session::Flags;
+use crate::data_plane::clients::{Blocked, Flags, Notifier};
+use crate::data_plane::execution::only_key;
 use crate::data_plane::execution::recorder::Recorder;
 use crate::data_plane::execution::routing::{Router, kind_of};
 use crate::data_plane::execution::run::reads_all_keys;
-use crate::data_plane::execution::slow_path::SlowPath;
 use crate::data_plane::execution::state_checks::StateChecks;
-use crate::data_plane::execution::{MAY_WRITE, Request, only_key};
 use crate::data_plane::persistence::snapshots::CowLimiter;
 use crate::data_plane::replication::stream::Destinations;
-use crate::data_plane::{ClientId, DataPlane, Notifier};
 
 /// The length of a script's time slice, in ticks of 100,000 Lua instructions each.
 const TICKS_PER_SLICE: u32 = 10;
@@ -287,7 +286,7 @@ impl<'a> Host<'a> {
         plane.apply_import_mode(self.state.client, spec);
         let flags = plane.clients.flags_of(self.state.client);
         let limit = plane
-            .settings
+            .clients
             .reply_limits
             .of_script_call(flags, &plane.keyspace);
         run(&mut Ctx {

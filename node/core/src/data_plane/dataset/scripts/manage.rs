@@ -4,8 +4,7 @@ use shoal_keyspace::command::{Attributes, attributes};
 use shoal_script::sha1_hex;
 
 use super::{ScriptsContext, sha_of};
-use crate::data_plane::execution::call::{Call, Flow};
-use crate::data_plane::execution::reply::{Outcome, Reply};
+use crate::data_plane::base::{Call, Flow, Outcome, Reply};
 
 /// Handles `SCRIPT LOAD script`.
 pub(crate) fn load(cx: ScriptsContext<'_>, call: &Call<'_>) -> Flow {

@@ -11,15 +11,15 @@ mod host;
 pub(crate) mod manage;
 mod replay;
 
-use shoal_config::{Config, options};
+use shoal_config::{Config, REDIS_VERSION, options};
 use shoal_keyspace::command::{Attributes, CommandFlags, CommandSpec, attributes};
 use shoal_resp::{Args, Version};
 use shoal_script::{ParkedExecution, ScriptFlags, Scripts, sha1_hex};
 use shoal_slots::Instant;
 
-use crate::data_plane::clients::session::Flags;
-use crate::data_plane::execution::call::Call;
-use crate::data_plane::{Clients, DataPlane, REDIS_VERSION};
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::Call;
+use crate::data_plane::clients::{Clients, Flags};
 use crate::messages::Ticket;
 
 pub(crate) use functions::Functions;

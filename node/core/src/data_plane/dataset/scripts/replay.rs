@@ -10,10 +10,8 @@ use shoal_resp::{Args, ReplyWriter};
 use shoal_script::HostCall;
 
 use super::host::Host;
-use crate::data_plane::event::LogLevel;
-use crate::data_plane::execution::call::{Call, parse_i64};
-use crate::data_plane::outbox::Outbox;
-use crate::data_plane::{ClientId, DataPlane, commands};
+use crate::data_plane::base::{Call, ClientId, LogLevel, Outbox, parse_i64};
+use crate::data_plane::{DataPlane, commands};
 
 /// Executes a scripting command from the primary or the AOF. If the command finishes in its first
 /// time slice, its reply is left in the scratch buffer `Clients::sink`. Otherwise it closes the

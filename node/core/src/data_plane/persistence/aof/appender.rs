@@ -27,17 +27,15 @@ use shoal_aof::AofWriter;
 use shoal_config::{AppendFsync, AppendOnly};
 use shoal_slots::{Instant, Now, ReplOffset, UnixMillis};
 
+use super::AofContext;
 use super::annotations::PositionWriter;
 use super::group_commit::GroupCommit;
 use super::output::{Output, Retry};
 use super::unsynced::{SyncedOffsetTracker, UnsyncedAges};
-use super::{AofContext, AofPurpose};
-use crate::data_plane::DataEvent;
+use crate::data_plane::base::{
+    AofPurpose, DataEvent, DiskPurpose, DiskResult, Followup, Lines, LogLevel, Outbox, lines,
+};
 use crate::data_plane::clients::replies::barrier::{Position, Progress};
-use crate::data_plane::commands::info::{Lines, lines};
-use crate::data_plane::event::LogLevel;
-use crate::data_plane::outbox::{Followup, Outbox};
-use crate::data_plane::persistence::files::{DiskPurpose, DiskResult};
 use crate::data_plane::persistence::position::ReplPosition;
 use crate::disk::{DiskError, DiskOperation, FileKey, Lane};
 

@@ -6,11 +6,8 @@
 
 use std::collections::VecDeque;
 
-use super::AofPurpose;
 use super::rewrite::Phase;
-use crate::data_plane::event::LogLevel;
-use crate::data_plane::outbox::Outbox;
-use crate::data_plane::persistence::files::{DiskPurpose, DiskResult};
+use crate::data_plane::base::{AofPurpose, DiskPurpose, DiskResult, LogLevel, Outbox};
 use crate::disk::{DiskDone, DiskOperation, FileKey, Lane};
 
 /// One disk operation in a sequence, with the log messages for its failure and its success.

@@ -6,9 +6,7 @@ use shoal_aof::{BaseFormat, Manifest, Names};
 use shoal_config::AppendOnly;
 
 use super::chain::{Chain, Continuation, Step};
-use crate::data_plane::event::LogLevel;
-use crate::data_plane::outbox::Outbox;
-use crate::data_plane::persistence::files::{DiskPurpose, path_in};
+use crate::data_plane::base::{DiskPurpose, LogLevel, Outbox, path_in};
 use crate::disk::{DiskOperation, FileKey, Lane};
 
 /// The AOF's manifest, file names and pending file operations.

@@ -9,10 +9,8 @@ use shoal_aof::{
 use shoal_resp::{Args, Limits, Progress, RequestParser};
 
 use super::annotations::PositionReader;
-use crate::data_plane::event::LogLevel;
-use crate::data_plane::outbox::Outbox;
+use crate::data_plane::base::{LogLevel, Outbox, Redaction};
 use crate::data_plane::persistence::loading::{Accepted, Duplicates, LoadError, RdbLoader};
-use crate::data_plane::redaction::Redaction;
 
 /// The result of loading an AOF file.
 #[derive(Debug)]

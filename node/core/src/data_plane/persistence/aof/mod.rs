@@ -27,47 +27,25 @@ use shoal_config::AppendOnly;
 use shoal_resp::{ReplyWriter, Version};
 use shoal_slots::{Instant, ReplOffset, UnixMillis};
 
+use super::loading::LoadOutcome;
+use super::position::ReplPosition;
+use super::snapshots::Snapshots;
+use crate::data_plane::base::{
+    AofPurpose, DiskResult, Followup, IgnoredFile, Lines, LogLevel, Outbox, lines,
+};
+use crate::data_plane::clients::replies::barrier;
+use crate::disk::{DiskOperation, FileKey};
+use crate::messages::Ticket;
 use annotations::PositionReader;
 use appender::{Appender, State};
 use chain::{Continuation, Step};
 use files::Files;
-pub(crate) use loader::{AofItem, AofLoadError, AofLoader, AofOutcome};
 use rewrite::Rewrite;
-use start::{AofLoad, Outcome, Progress, Reason, StartStep};
-pub(crate) use unread::IgnoredFile;
+use start::{AofLoad, Outcome, Progress, Reason};
 
-use super::files::DiskResult;
-use super::loading::LoadOutcome;
-use super::position::ReplPosition;
-use super::snapshots::Snapshots;
-use crate::data_plane::clients::replies::barrier;
-use crate::data_plane::commands::info::{Lines, lines};
-use crate::data_plane::event::LogLevel;
-use crate::data_plane::outbox::{Followup, Outbox};
-use crate::disk::{DiskOperation, FileKey};
-use crate::messages::Ticket;
+pub(crate) use loader::{AofItem, AofLoadError, AofLoader, AofOutcome};
 
 const NOT_LOADED: &str = "ERR Error trying to load the AOF files, check server logs.";
-
-/// The purpose of a disk operation on the AOF.
-#[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub(crate) enum AofPurpose {
-    /// A write that appends commands to this file.
-    Write(FileKey),
-    /// A truncation that removes the partial data of a failed write from this file.
-    Truncate(FileKey),
-    Sync {
-        file: FileKey,
-        /// The AOF position up to which this fsync makes the data durable.
-        target: u64,
-    },
-    /// One operation in a sequence that changes the set of AOF files (see [`chain`]). The `u64` is
-    /// the sequence's generation number. If that number is outdated when the result arrives, the
-    /// sequence was canceled.
-    Step(u64),
-    /// An operation that finds, checks or repairs the AOF files before they are loaded.
-    Start(StartStep),
-}
 
 /// The state of the rest of the node that the AOF depends on, such as whether a snapshot is
 /// running.

@@ -16,10 +16,7 @@ use shoal_slots::{Instant, Now};
 use super::appender::{Appender, State};
 use super::chain::{Continuation, Step};
 use super::files::Files;
-use crate::data_plane::commands::info::{Lines, lines};
-use crate::data_plane::event::LogLevel;
-use crate::data_plane::outbox::{Followup, Outbox};
-use crate::data_plane::persistence::files::DiskPurpose;
+use crate::data_plane::base::{DiskPurpose, Followup, Lines, LogLevel, Outbox, lines};
 use crate::disk::{DiskOperation, FileKey, Lane};
 
 /// The number of consecutive failures after which rewrites back off.

@@ -12,35 +12,18 @@ use shoal_aof::{Manifest, ManifestError, TruncatedAof, TruncationKind};
 use shoal_config::read_text;
 use shoal_slots::Now;
 
-use super::AofPurpose;
+use super::AofOutcome;
 use super::chain::{Continuation, Step};
 use super::files::Files;
-use super::loader::AofOutcome;
-use crate::data_plane::event::LogLevel;
-use crate::data_plane::outbox::{Followup, Outbox};
-use crate::data_plane::persistence::files::{DiskPurpose, DiskResult};
-use crate::data_plane::persistence::loading::{LoadOutcome, LoadedPart};
+use crate::data_plane::base::{
+    AofPurpose, DiskPurpose, DiskResult, Followup, LoadedPart, LogLevel, Outbox, StartStep,
+};
+use crate::data_plane::persistence::loading::LoadOutcome;
 use crate::disk::{DiskDone, DiskErrorKind, DiskOperation, Lane};
 use crate::messages::Ticket;
 
 /// An upper bound on the size of a manifest, in bytes.
 const MANIFEST_MAX: usize = 16 * 1024 * 1024;
-
-/// A disk operation that finds, checks or repairs the AOF files for loading.
-#[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub(crate) enum StartStep {
-    /// Reading the manifest.
-    Manifest,
-    /// Checking for a single-file AOF from before Redis 7.0 in the working directory.
-    OldFile,
-    /// Checking whether the single-file AOF from before Redis 7.0 has already been moved into the
-    /// AOF directory.
-    MovedFile,
-    /// Getting the length of the file at this index in the manifest.
-    Length(usize),
-    /// Truncating the last file, to remove an incomplete command or transaction.
-    Truncate,
-}
 
 /// The reason for loading the AOF.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]

@@ -6,24 +6,11 @@
 use shoal_rdb::{Item, Reader};
 
 use super::files::Files;
-use crate::data_plane::event::LogLevel;
-use crate::data_plane::outbox::Outbox;
-use crate::data_plane::persistence::files::{DiskPurpose, DiskResult};
+use crate::data_plane::base::{DiskPurpose, DiskResult, IgnoredFile, LogLevel, Outbox};
 use crate::disk::{DiskDone, DiskOperation, Lane};
 
 /// The number of bytes to read from an RDB file to detect whether it has keys.
 const START_LEN: usize = 64 * 1024;
-
-/// A kind of data file that startup does not load because of the `appendonly` setting.
-#[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub(crate) enum IgnoredFile {
-    /// The RDB file (`dbfilename`), which is ignored while the AOF is enabled.
-    Snapshot,
-    /// A multi-part AOF, which is ignored while the AOF is disabled.
-    Aof,
-    /// A single-file AOF from before Redis 7.0, which is ignored while the AOF is disabled.
-    LegacyAof,
-}
 
 impl IgnoredFile {
     /// Submits the disk operations that look for data files that startup ignored. `snapshot` is the

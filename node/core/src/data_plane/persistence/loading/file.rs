@@ -6,13 +6,12 @@ use bytes::Bytes;
 use shoal_slots::{Instant, Now};
 
 use super::chunks::Chunks;
-use super::rdb::{LoadError, RdbLoader};
-use crate::data_plane::event::LogLevel;
-use crate::data_plane::outbox::Outbox;
+use super::{LoadError, RdbLoader};
+use crate::data_plane::base::{
+    DiskPurpose, DiskResult, LoadStep, LoadedPart, LogLevel, Outbox, PersistenceSettings,
+};
 use crate::data_plane::persistence::aof::{AofLoader, AofOutcome};
-use crate::data_plane::persistence::files::{DiskPurpose, DiskResult};
 use crate::data_plane::persistence::snapshots::Pace;
-use crate::data_plane::settings::PersistenceSettings;
 use crate::disk::{DiskDone, DiskError, DiskErrorKind, DiskOperation, FileKey, Lane};
 use crate::messages::Ticket;
 
@@ -20,13 +19,6 @@ use crate::messages::Ticket;
 const READ_LEN: usize = 1024 * 1024;
 /// The maximum number of bytes that are parsed in one step. Clients are served between steps.
 const STEP_LEN_MAX: usize = 128 * 1024;
-
-/// The kind of disk operation that has completed while a file is being loaded.
-#[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub(crate) enum LoadStep {
-    Opened,
-    Read,
-}
 
 /// The reason for loading a file.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -111,18 +103,6 @@ impl LoadOutcome {
             _ => "Fatal error loading the DB, check server logs. Exiting.".to_owned(),
         }
     }
-}
-
-/// The totals that let `INFO` report the loading progress of a whole multi-part AOF while one of
-/// its files is being loaded.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct LoadedPart {
-    /// When loading of the first file began, or `None` if this is the only file.
-    pub(crate) began: Option<Now>,
-    /// The total size of the preceding files, in bytes.
-    pub(crate) before: u64,
-    /// The total size of all files in bytes, or 0 to use the size of this file.
-    pub(crate) total: u64,
 }
 
 /// The progress of a load, for `INFO`.

@@ -15,15 +15,11 @@ use shoal_keyspace::{Keyspace, KeyspaceConfig};
 use shoal_rdb::Header;
 use shoal_slots::{Instant, Now};
 
-use super::LoadProgress;
 use super::chunks::Chunks;
 use super::probe::Validator;
-use super::rdb::{Accepted, Duplicates, LoadError, RdbLoader};
-use crate::data_plane::event::LogLevel;
-use crate::data_plane::outbox::Outbox;
-use crate::data_plane::persistence::files::DiskResult;
-use crate::data_plane::persistence::snapshots::{Pace, SnapshotFile, SnapshotStep};
-use crate::data_plane::settings::PersistenceSettings;
+use super::{Accepted, Duplicates, LoadError, LoadProgress, RdbLoader};
+use crate::data_plane::base::{DiskResult, LogLevel, Outbox, PersistenceSettings, SnapshotStep};
+use crate::data_plane::persistence::snapshots::{Pace, SnapshotFile};
 use crate::disk::FileKey;
 
 /// A snapshot of up to this many bytes is buffered and then loaded all at once.

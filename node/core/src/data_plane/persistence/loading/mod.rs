@@ -17,17 +17,17 @@ mod startup;
 use shoal_slots::Instant;
 
 use super::aof::Aof;
-use super::files::DiskResult;
 use super::snapshots::Scheduler;
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::{
+    DataEvent, DiskResult, LoadStep, LoadedPart, Outbox, PersistenceSettings,
+};
 use crate::data_plane::dataset::MemoryLimit;
-use crate::data_plane::outbox::Outbox;
-use crate::data_plane::settings::PersistenceSettings;
-use crate::data_plane::{DataEvent, DataPlane, PrimaryLink};
+use crate::data_plane::replication::primary_link::PrimaryLink;
 use crate::disk::FileKey;
 use file::FileLoad;
-pub(crate) use file::{
-    Content, LoadChunk, LoadFor, LoadOutcome, LoadProgress, LoadStep, LoadedFile, LoadedPart,
-};
+
+pub(crate) use file::{Content, LoadChunk, LoadFor, LoadOutcome, LoadProgress, LoadedFile};
 pub(crate) use incoming::IncomingSnapshot;
 pub(crate) use rdb::{Accepted, Duplicates, LoadCounts, LoadError, RdbLoader};
 pub(crate) use resync::FullResync;

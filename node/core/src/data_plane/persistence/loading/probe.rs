@@ -3,7 +3,8 @@
 use bytes::Bytes;
 use shoal_rdb::{Item, Reader};
 
-use super::rdb::{Accepted, LoadError, writer_of};
+use super::rdb::writer_of;
+use super::{Accepted, LoadError};
 
 /// A streaming RDB validator.
 #[derive(Debug)]

@@ -11,12 +11,10 @@ use shoal_replication::History;
 use shoal_slots::{NodeId, Now, ReplId, ReplOffset, Slot};
 
 use super::prefetch::{Prefetched, ReadItem};
+use crate::data_plane::base::{LogLevel, Outbox, Redaction, Settings};
 use crate::data_plane::dataset::scripts::Functions;
-use crate::data_plane::event::LogLevel;
 use crate::data_plane::persistence::position::{CopyVersion, ReplPosition, VERSION_AUX};
 use crate::data_plane::persistence::snapshots::{CLUSTER_AUX, JOURNAL_AUX};
-use crate::data_plane::redaction::Redaction;
-use crate::data_plane::{Outbox, Settings};
 
 /// The maximum number of expired keys that a primary deletes in one step at the end of a load. Active
 /// expiry deletes the others.

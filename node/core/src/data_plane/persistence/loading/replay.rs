@@ -3,11 +3,11 @@
 use shoal_keyspace::command::{Attributes, CommandError, Handler, attributes};
 use shoal_resp::Args;
 
-use crate::data_plane::execution::MAY_WRITE;
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::{DataEvent, LogLevel, MAY_WRITE, OnError, Outbox};
 use crate::data_plane::persistence::aof::{Aof, AofItem, AofLoadError, AofLoader, AofOutcome};
 use crate::data_plane::replication::slot_migration::SlotMigrator;
-use crate::data_plane::replication::unapplied::{ApplyError, OnError};
-use crate::data_plane::{DataEvent, DataPlane, LogLevel, Outbox};
+use crate::data_plane::replication::unapplied::ApplyError;
 
 /// Only this many failed commands are logged individually when the AOF is replayed.
 const UNAPPLIED_SHOWN: u64 = 10;

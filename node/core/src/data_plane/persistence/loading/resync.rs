@@ -6,20 +6,25 @@ use shoal_config::{Config, DisklessLoad};
 use shoal_keyspace::{Effects, Keyspace};
 use shoal_replication::{History, Primary};
 
-use super::incoming::{IncomingSnapshot, ResyncPlan, ResyncStep, log_loading};
-use super::{Accepted, Duplicates, LoadError, LoadFor, Loading, RdbLoader};
+use super::incoming::{ResyncPlan, ResyncStep, log_loading};
+use super::{Accepted, Duplicates, IncomingSnapshot, LoadError, LoadFor, Loading, RdbLoader};
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::{
+    DiskResult, Followup, LogLevel, Outbox, ProcessInfo, Settings, SnapshotStep, path_of, rdb_path,
+    settings,
+};
+use crate::data_plane::clients::Clients;
 use crate::data_plane::dataset::large_payloads::LargePayloads;
-use crate::data_plane::dataset::{replica_ttl_keys::ReplicaTtlKeys, scripts::Scripting};
-use crate::data_plane::outbox::{Followup, Outbox};
+use crate::data_plane::dataset::replica_ttl_keys::ReplicaTtlKeys;
+use crate::data_plane::dataset::scripts::Scripting;
 use crate::data_plane::persistence::aof::{Aof, AofContext};
-use crate::data_plane::persistence::files::{DiskResult, path_of, rdb_path};
-use crate::data_plane::persistence::snapshots::{Scheduler, SnapshotStep, Snapshots};
+use crate::data_plane::persistence::snapshots::{Scheduler, Snapshots};
 use crate::data_plane::replication::lineage::Lineage;
+use crate::data_plane::replication::primary_link::PrimaryLink;
+use crate::data_plane::replication::slot_changes::open_slots;
 use crate::data_plane::replication::slot_migration::SlotMigrations;
+use crate::data_plane::replication::stream::Stream;
 use crate::data_plane::replication::sync::SyncReplication;
-use crate::data_plane::replication::{slot_changes::open_slots, stream::Stream};
-use crate::data_plane::settings::{self, Settings};
-use crate::data_plane::{Clients, DataPlane, LogLevel, PrimaryLink, ProcessInfo};
 use crate::disk::{FileKey, Lane};
 use crate::messages::ToControl;
 

@@ -9,14 +9,14 @@ use super::{
     Accepted, Content, Duplicates, FullResync, LoadChunk, LoadFor, LoadOutcome, LoadState,
     LoadedFile, RdbLoader,
 };
-use crate::data_plane::persistence::files::rdb_path;
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::{LogLevel, ReloadOptions, rdb_path};
 use crate::data_plane::persistence::lost_data::LoadedCopy;
 use crate::data_plane::persistence::position::ReplPosition;
-use crate::data_plane::persistence::snapshots::ReloadOptions;
+use crate::data_plane::replication::primary_link::PrimaryLink;
 use crate::data_plane::replication::slot_migration::SlotMigrator;
 use crate::data_plane::replication::sync::LoadedData;
 use crate::data_plane::replication::{StatusReporter, link_config};
-use crate::data_plane::{DataPlane, LogLevel, PrimaryLink};
 use crate::messages::{Ticket, ToControl};
 
 impl DataPlane {

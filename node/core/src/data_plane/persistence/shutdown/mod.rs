@@ -24,9 +24,7 @@ use shoal_replication::{ManualKind, Primary, ReplicaInfo, ReplicaKey, ReplicaSta
 use shoal_resp::Args;
 use shoal_slots::{Instant, NodeId, ReplOffset};
 
-use crate::data_plane::event::{LogLevel, ShutdownRequest};
-use crate::data_plane::execution::call::is_word;
-use crate::data_plane::outbox::Outbox;
+use crate::data_plane::base::{LogLevel, Outbox, ShutdownRequest, is_word};
 use crate::data_plane::replication::stream::Stream;
 use crate::messages::ToControl;
 use crate::sentinel::DEFAULT_PRIORITY;

@@ -1,11 +1,13 @@
 //! Performs the steps that [`Shutdown`](super::Shutdown) decides on.
 
 use super::{ShutdownOptions, ShutdownStep, send_failover_command};
-use crate::data_plane::clients::blocked::Blocked;
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::{DataEvent, LogLevel};
+use crate::data_plane::clients::Blocked;
+use crate::data_plane::clients::blocking::Unblocker;
 use crate::data_plane::persistence::aof::{AofContext, AofShutdown};
 use crate::data_plane::persistence::snapshots::{Purpose, Scheduler};
 use crate::data_plane::replication::{client_of, replica_address, replica_name};
-use crate::data_plane::{DataEvent, DataPlane, LogLevel, Unblocker};
 
 impl DataPlane {
     /// Starts the shutdown, unless it is in progress.

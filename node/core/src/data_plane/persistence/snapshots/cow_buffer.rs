@@ -19,12 +19,11 @@ use shoal_resp::Args;
 use shoal_slots::{Instant, Now};
 
 use super::{Job, OUTPUT_LEN_MIN, Purpose, Scheduler, SnapshotResult, Snapshots};
-use crate::data_plane::execution::MAY_WRITE;
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::{ClientId, LogLevel, MAY_WRITE, Outbox, Settings, SlowPath};
+use crate::data_plane::clients::{Clients, Flags};
 use crate::data_plane::persistence::loading::LoadState;
 use crate::data_plane::replication::{client_of, replica_name};
-use crate::data_plane::{
-    ClientId, Clients, DataPlane, Flags, LogLevel, Outbox, Settings, SlowPath,
-};
 
 /// Writes may always buffer this many bytes of old values for a snapshot before they are paused. A
 /// large dataset gets a higher limit (see `DATASET_DIVISOR`).

@@ -4,9 +4,7 @@
 
 use bytes::Bytes;
 
-use crate::data_plane::outbox::Outbox;
-use crate::data_plane::persistence::files::DiskPurpose;
-use crate::data_plane::settings::PersistenceSettings;
+use crate::data_plane::base::{DiskPurpose, Outbox, PersistenceSettings, SnapshotStep};
 use crate::disk::{DiskError, DiskOperation, FileKey, Lane};
 
 /// The limit on snapshot bytes that wait to be written to disk. At this limit, the snapshot stops
@@ -15,20 +13,6 @@ const OUTSTANDING_MAX: usize = 8 * 1024 * 1024;
 /// The number of bytes between incremental fsyncs (`rdb-save-incremental-fsync`,
 /// `aof-rewrite-incremental-fsync`), which keep the final fsync short.
 const SYNC_EVERY: usize = 4 * 1024 * 1024;
-
-/// The kind of disk operation that has completed while a snapshot file is being written.
-#[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub(crate) enum SnapshotStep {
-    Created,
-    /// A write of this many bytes.
-    Written(usize),
-    /// An incremental fsync.
-    IncrementalSync,
-    /// The fsync after the last write to the snapshot file.
-    Synced,
-    Closed,
-    Renamed,
-}
 
 /// A snapshot file that is being written.
 #[derive(Debug)]

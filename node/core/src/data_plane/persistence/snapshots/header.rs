@@ -1,5 +1,6 @@
 //! Writes the part of a snapshot that precedes the keys: AUX fields and function libraries.
 
+use shoal_config::REDIS_VERSION;
 use shoal_keyspace::CommandWriter;
 use shoal_migration::Journal;
 use shoal_rdb::{Family, VERSION_MAX, Writer, WriterConfig};
@@ -7,9 +8,8 @@ use shoal_replication::SnapshotFilter;
 use shoal_slots::Now;
 
 use super::Purpose;
-use crate::data_plane::REDIS_VERSION;
+use crate::data_plane::base::PersistenceSettings;
 use crate::data_plane::persistence::position::{ReplPosition, VERSION_AUX};
-use crate::data_plane::settings::PersistenceSettings;
 
 /// The name of the AUX field that holds the journal of unfinished atomic slot migrations.
 pub(crate) const JOURNAL_AUX: &[u8] = b"shoal-slot-migrations";

@@ -22,22 +22,20 @@ use shoal_rdb::Family;
 use shoal_replication::{FullSync, Primary, RdbFlavor, SnapshotFilter};
 use shoal_slots::{Instant, Now};
 
-pub(crate) use cow_buffer::{CowGauge, CowLimiter};
-pub(crate) use file::{SnapshotFile, SnapshotStep};
-pub(crate) use header::{CLUSTER_AUX, Header, JOURNAL_AUX};
-pub(crate) use pace::Pace;
-pub(crate) use scheduler::Scheduler;
-pub(crate) use transfer::TransferStep;
-
-use super::files::DiskResult;
-use crate::data_plane::event::LogLevel;
-use crate::data_plane::outbox::{Followup, Outbox};
-use crate::data_plane::settings::PersistenceSettings;
+use crate::data_plane::base::{
+    DiskResult, Followup, LogLevel, Outbox, PersistenceSettings, ReloadOptions, SnapshotStep,
+};
 use crate::disk::FileKey;
 use crate::messages::Ticket;
 use cow_buffer::{CowBuffer, Throttle};
 use pace::StepSize;
 use transfer::Transfer;
+
+pub(crate) use cow_buffer::{CowGauge, CowLimiter};
+pub(crate) use file::SnapshotFile;
+pub(crate) use header::{CLUSTER_AUX, Header, JOURNAL_AUX};
+pub(crate) use pace::Pace;
+pub(crate) use scheduler::Scheduler;
 
 /// Serialized data is passed to the disk or the replicas once this many bytes have accumulated.
 const OUTPUT_LEN_MIN: usize = 64 * 1024;
@@ -70,14 +68,6 @@ pub(crate) enum Purpose {
     Sync(FullSync),
     /// The base file of an AOF rewrite.
     Rewrite,
-}
-
-#[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub(crate) struct ReloadOptions {
-    /// Whether to flush the dataset before loading.
-    pub(crate) flush: bool,
-    /// Whether loaded keys replace existing ones.
-    pub(crate) merge: bool,
 }
 
 impl Purpose {

@@ -7,15 +7,18 @@ use shoal_rdb::Writer;
 use shoal_replication::{Primary, SnapshotFraming};
 
 use super::{Header, NewSnapshot, Purpose, SnapshotFile, SnapshotResult, Snapshots};
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::{
+    DiskPurpose, Followup, LogLevel, Outbox, ProcessInfo, Settings, path_of, rdb_path,
+};
+use crate::data_plane::clients::Clients;
 use crate::data_plane::dataset::scripts::Scripting;
-use crate::data_plane::outbox::{Followup, Outbox};
 use crate::data_plane::persistence::aof::Aof;
-use crate::data_plane::persistence::files::{DiskPurpose, path_of, rdb_path};
 use crate::data_plane::persistence::loading::{FullResync, LoadState, Loading};
 use crate::data_plane::replication::lineage::Lineage;
+use crate::data_plane::replication::primary_link::PrimaryLink;
 use crate::data_plane::replication::slot_migration::SlotMigrations;
 use crate::data_plane::replication::stream::Stream;
-use crate::data_plane::{Clients, DataPlane, LogLevel, PrimaryLink, ProcessInfo, Settings};
 use crate::disk::{DiskOperation, Lane};
 
 context! {

@@ -3,20 +3,11 @@
 use shoal_replication::Primary;
 use shoal_slots::Instant;
 
-use crate::data_plane::event::LogLevel;
-use crate::data_plane::outbox::Outbox;
-use crate::data_plane::persistence::files::{DiskPurpose, DiskResult};
+use crate::data_plane::base::{DiskPurpose, DiskResult, LogLevel, Outbox, TransferStep};
 use crate::disk::{DiskDone, DiskOperation, FileKey, Lane};
 
 /// The size of one disk read, in bytes.
 const CHUNK: usize = 256 * 1024;
-
-/// The kind of disk operation that has completed while an RDB file is being sent to replicas.
-#[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub(crate) enum TransferStep {
-    Opened,
-    Read,
-}
 
 /// Sends an RDB file to replicas. The file stays open during the transfer, so a later save that
 /// replaces it has no effect on the data sent.

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use shoal_rdb::Family;
 use shoal_resp::write_command;
 
-use crate::data_plane::execution::call::parse_i64;
+use crate::data_plane::base::parse_i64;
 
 /// The largest single write to the socket, in bytes. The timeout of `MIGRATE` applies to each
 /// write.

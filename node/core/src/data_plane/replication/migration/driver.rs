@@ -4,10 +4,10 @@ use shoal_keyspace::command::{Handler, lookup};
 use shoal_resp::Args;
 use shoal_slots::SlotSet;
 
-use crate::data_plane::execution::Request;
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::{LogLevel, Request};
 use crate::data_plane::replication::Propagator;
 use crate::data_plane::replication::slot_migration::SlotMigrator;
-use crate::data_plane::{DataPlane, LogLevel};
 
 impl DataPlane {
     /// Advances all migrations, and deletes migrated keys unless writes are paused.

@@ -6,7 +6,7 @@ use shoal_keyspace::command::{Attributes, CommandFlags, CommandSpec, attributes}
 use shoal_resp::Args;
 use shoal_slots::{Slot, SlotSet};
 
-use crate::data_plane::execution::MAY_WRITE;
+use crate::data_plane::base::MAY_WRITE;
 
 /// The keys that are locked against writes while they are being migrated. Each key maps to the
 /// number of migrations that lock it.

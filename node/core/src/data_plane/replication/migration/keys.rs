@@ -12,9 +12,9 @@ use bytes::Bytes;
 use shoal_keyspace::Keyspace;
 use shoal_slots::{Instant, UnixMillis};
 
-use super::request::Request;
-use super::sender::{Outcome, Response, RestoreOptions, Sender};
-use crate::data_plane::ClientId;
+use super::sender::{Outcome, Response, Sender};
+use super::{Request, RestoreOptions};
+use crate::data_plane::base::ClientId;
 use crate::link::LinkInput;
 use crate::messages::Ticket;
 

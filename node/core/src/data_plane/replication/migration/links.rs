@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 
 use shoal_slots::Instant;
 
-use super::keys::KeyMigrationSpec;
-use super::request::{Credentials, Target};
+use super::request::Target;
+use super::{Credentials, KeyMigrationSpec};
 use crate::link::DataLinkId;
 
 /// How long an idle connection is kept.

@@ -33,17 +33,15 @@ use shoal_keyspace::command::CommandSpec;
 use shoal_resp::{Args, ReplyWriter, Version};
 use shoal_slots::{Instant, Now, SlotSet};
 
-use crate::data_plane::event::DataEvent;
-use crate::data_plane::outbox::{Followup, Outbox};
+use crate::data_plane::base::{DataEvent, Followup, Outbox};
 use crate::link::{DataLinkId, LinkInput};
+use held::HeldKeys;
+use keys::KeyMigration;
+use links::{IdleLink, IdleLinks};
 
 pub(crate) use keys::{KeyMigrationSpec, Migrated};
 pub(crate) use request::{Credentials, Request};
 pub(crate) use sender::RestoreOptions;
-
-use held::HeldKeys;
-use keys::KeyMigration;
-use links::{IdleLink, IdleLinks};
 
 /// The running `MIGRATE` commands, and the cache of idle connections.
 ///

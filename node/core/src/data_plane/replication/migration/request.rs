@@ -4,7 +4,7 @@ use core::time::Duration;
 
 use shoal_resp::Args;
 
-use crate::data_plane::execution::call::{NOT_AN_INTEGER, SYNTAX, is_word, parse_i64};
+use crate::data_plane::base::{NOT_AN_INTEGER, SYNTAX, is_word, parse_i64};
 
 const KEY_WITH_KEYS_OPTION: &str =
     "ERR When using MIGRATE KEYS option, the key argument must be set to the empty string";

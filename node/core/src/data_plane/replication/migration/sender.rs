@@ -6,9 +6,9 @@ use shoal_keyspace::Keyspace;
 use shoal_rdb::{Family, ValueType};
 use shoal_slots::UnixMillis;
 
+use super::Credentials;
 use super::client::{Client, Pending, Reply};
 use super::large::LargeValueTransfer;
-use super::request::Credentials;
 
 /// Fragments of the error messages with which Redis and Valkey reject each other's `DUMP` payload
 /// formats.

@@ -10,14 +10,13 @@ use shoal_resp::{Args, ReplyWriter, Version};
 use shoal_slots::Slot;
 
 use super::import::may_be_in_minority;
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::{ClientId, Flow, Request, parse_i64};
+use crate::data_plane::clients::Blocked;
 use crate::data_plane::clients::acl::Permissions;
-use crate::data_plane::clients::blocked::Blocked;
-use crate::data_plane::execution::Request;
-use crate::data_plane::execution::call::{Flow, parse_i64};
 use crate::data_plane::execution::state_checks::StateChecks;
 use crate::data_plane::persistence::snapshots::CowLimiter;
 use crate::data_plane::replication::Propagator;
-use crate::data_plane::{ClientId, DataPlane};
 
 /// A failure message quotes at most this many bytes of a key.
 const KEY_SHOWN_MAX: usize = 128;

@@ -8,7 +8,7 @@ use shoal_resp::Args;
 use shoal_slots::{ClusterView, Role, Slot, SlotSet};
 
 use crate::cluster_request;
-use crate::data_plane::execution::call::is_word;
+use crate::data_plane::base::is_word;
 
 /// The slots whose keys are leaving according to the stream, but not yet according to the view.
 #[derive(Debug, Default)]

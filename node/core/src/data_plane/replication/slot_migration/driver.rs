@@ -11,16 +11,17 @@ use shoal_slots::{ClusterState, ClusterView, Role, SlotSet};
 use super::SlotMigrations;
 use super::export::ExportJob;
 use super::import::{ImportJob, Replication, replicas_have};
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::{ClientId, DataEvent, Followup, LogLevel, Outbox, Settings};
+use crate::data_plane::clients::Clients;
+use crate::data_plane::clients::pause::Pause;
 use crate::data_plane::gate::Gate;
-use crate::data_plane::outbox::Followup;
 use crate::data_plane::persistence::aof::Aof;
 use crate::data_plane::persistence::loading::Loading;
 use crate::data_plane::replication::migration::Migrations;
+use crate::data_plane::replication::primary_link::PrimaryLink;
 use crate::data_plane::replication::stream::Stream;
 use crate::data_plane::replication::sync::SyncReplication;
-use crate::data_plane::{
-    ClientId, Clients, DataEvent, DataPlane, LogLevel, Outbox, Pause, PrimaryLink, Settings,
-};
 use crate::messages::ToControl;
 use crate::slot_migration::ranges;
 

@@ -6,7 +6,7 @@ use shoal_keyspace::{ExportEncoding, Keyspace, SlotExporter};
 use shoal_migration::{Export, MigrationConfig};
 use shoal_slots::{ClusterState, ClusterView, Instant, NodeId, Now, Role};
 
-use super::request::ExportRequest;
+use super::ExportRequest;
 use super::status::{Entry, Progress};
 use crate::data_plane::persistence::snapshots::Pace;
 use crate::data_plane::replication::migration::{Credentials, Migrations};

@@ -6,7 +6,7 @@ use shoal_replication::{Primary, ReplicaStage};
 use shoal_slots::{ClusterState, ClusterView, Now, ReplOffset, Role, ViewNode};
 
 use super::status::{Entry, Progress};
-use crate::data_plane::ClientId;
+use crate::data_plane::base::ClientId;
 
 /// The progress of an [`ImportEvent::Replicate`](shoal_migration::ImportEvent::Replicate).
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]

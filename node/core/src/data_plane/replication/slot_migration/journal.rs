@@ -7,7 +7,7 @@ use shoal_resp::{ReplyWriter, Version};
 use shoal_slots::{Slot, SlotSet};
 
 use super::{SlotMigrations, SlotMigrator};
-use crate::data_plane::outbox::Followup;
+use crate::data_plane::base::Followup;
 use crate::messages::ToControl;
 
 /// The first major version of Valkey whose replicas accept `CLUSTER SYNCSLOTS`.

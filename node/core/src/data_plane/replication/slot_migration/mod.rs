@@ -33,7 +33,7 @@ use shoal_resp::RequestError;
 use shoal_slots::{ClusterView, Instant, Now, Role, Slot, SlotSet};
 
 use super::migration::Credentials;
-use crate::data_plane::ClientId;
+use crate::data_plane::base::ClientId;
 use crate::link::{DataLinkId, LinkInput};
 use crate::messages::Ticket;
 use copies::Copies;

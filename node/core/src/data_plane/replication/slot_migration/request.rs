@@ -6,7 +6,7 @@ use shoal_migration::{MigrationId, Owner, Plan, parse_slot_ranges};
 use shoal_resp::Args;
 use shoal_slots::{ClusterView, NodeId, NodeIndex, Role, Slot, SlotSet, ViewNode};
 
-use crate::data_plane::execution::call::{SYNTAX, is_word, printable};
+use crate::data_plane::base::{SYNTAX, is_word, printable};
 
 const NOT_A_PRIMARY: &str = "ERR Slot migration can only be used on primary nodes.";
 

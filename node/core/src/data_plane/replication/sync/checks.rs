@@ -6,12 +6,14 @@ use shoal_keyspace::command::{Attributes, CommandFlags, CommandSpec, Group, attr
 use shoal_resp::Args;
 use shoal_slots::{Slot, UnixMillis};
 
-use super::{SyncReplication, SyncRole};
-use crate::data_plane::clients::session::Flags;
+use super::SyncReplication;
+use super::role::SyncRole;
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::{ClientId, MAY_WRITE, Outbox};
+use crate::data_plane::clients::pause::Pause;
 use crate::data_plane::clients::transactions::Transaction;
-use crate::data_plane::execution::MAY_WRITE;
+use crate::data_plane::clients::{Clients, Flags};
 use crate::data_plane::replication::slot_migration::SlotMigrations;
-use crate::data_plane::{ClientId, Clients, DataPlane, Outbox, Pause};
 
 const NO_SYNC_REPLICAS: &str =
     "NOSYNCREPLICAS Not enough replicas in sync. The command was not executed.";

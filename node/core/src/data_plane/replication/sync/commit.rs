@@ -2,10 +2,12 @@
 
 use shoal_slots::ReplOffset;
 
-use super::{SyncReplication, SyncRole, local_copy};
+use super::role::SyncRole;
+use super::{SyncReplication, local_copy};
+use crate::data_plane::DataPlane;
+use crate::data_plane::clients::blocking::Unblocker;
 use crate::data_plane::replication::key_of;
 use crate::data_plane::replication::slot_migration::SlotMigrator;
-use crate::data_plane::{DataPlane, Unblocker};
 use crate::messages::ToControl;
 
 /// An offset that is never committed.

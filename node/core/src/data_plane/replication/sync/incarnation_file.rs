@@ -3,29 +3,19 @@
 //! [`ClaimKeeper`] decides its contents. This module performs the disk operations.
 
 use shoal_config::{AppendFsync, Config};
-pub(crate) use shoal_replication::LoadedData;
 use shoal_replication::{ClaimKeeper, SyncNode};
 use shoal_slots::{Incarnation, NodeId, ReplOffset};
 
+use crate::data_plane::base::{
+    DataEvent, DiskPurpose, DiskResult, FileStep, LogLevel, Outbox, ShutdownRequest, path_of,
+};
 use crate::data_plane::persistence::aof::Aof;
-use crate::data_plane::persistence::files::{DiskPurpose, DiskResult, path_of};
-use crate::data_plane::{DataEvent, LogLevel, Outbox, ShutdownRequest};
 use crate::disk::{DiskDone, DiskErrorKind, DiskOperation, Lane};
+
+pub(crate) use shoal_replication::LoadedData;
 
 /// An upper bound on the size of the file, in bytes.
 const FILE_LEN_MAX: usize = 512;
-
-/// A disk operation on the file.
-#[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub(crate) enum FileStep {
-    Read,
-    /// Removes the old claim.
-    Clear,
-    /// Writes the new claim to a temporary file.
-    Write,
-    /// Installs the new claim.
-    Rename,
-}
 
 /// Keeps the file in step with the incarnation and the persistence options.
 #[derive(Debug)]

@@ -31,14 +31,17 @@ use shoal_coordinator::LocalCopy;
 use shoal_replication::{Replica, ShardState, SyncIdentity, SyncNode};
 use shoal_slots::{ClusterView, Incarnation, Instant, NodeId, ReplOffset, SyncMode};
 
-use crate::data_plane::{ClientId, Clients, LogLevel, Outbox, Pause};
-pub(crate) use checks::{NOT_PROMOTED, SyncChecks, Verdict, accesses_data};
+use crate::data_plane::base::{ClientId, LogLevel, Outbox};
+use crate::data_plane::clients::Clients;
+use crate::data_plane::clients::pause::Pause;
 use incarnation_file::IncarnationFile;
-pub(crate) use incarnation_file::{FileStep, LoadedData};
 use publishes::HeldPublishes;
 use role::SyncRole;
-pub(crate) use status::info_lines;
 use succession::Succession;
+
+pub(crate) use checks::{NOT_PROMOTED, SyncChecks, Verdict, accesses_data};
+pub(crate) use incarnation_file::LoadedData;
+pub(crate) use status::info_lines;
 
 /// The data plane's state while synchronous replication is on.
 #[derive(Debug)]

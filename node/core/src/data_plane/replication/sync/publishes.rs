@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 
 use shoal_slots::{Instant, ReplOffset};
 
-use crate::data_plane::outbox::{Followup, Outbox};
+use crate::data_plane::base::{Followup, Outbox};
 use crate::messages::ToControl;
 
 /// The size of the queue in bytes above which the commands of waiting clients are postponed.

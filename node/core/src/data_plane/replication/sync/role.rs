@@ -5,9 +5,11 @@ use shoal_coordinator::SyncView;
 use shoal_replication::{ShardState, SyncMembers, SyncNode};
 use shoal_slots::{Epoch, Incarnation, NodeId, ReplOffset, SyncMode, SyncOptions};
 
-use super::incarnation_file::{IncarnationFile, LoadedData};
-use super::{Succession, SyncReplication};
-use crate::data_plane::{DataPlane, LogLevel};
+use super::incarnation_file::IncarnationFile;
+use super::succession::Succession;
+use super::{LoadedData, SyncReplication};
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::LogLevel;
 
 /// The role that the withheld output belongs to. The awaited offsets mean nothing in another role.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]

@@ -2,9 +2,9 @@
 
 use shoal_slots::NodeId;
 
-use super::SyncRole;
+use super::role::SyncRole;
 use crate::data_plane::DataPlane;
-use crate::data_plane::commands::info::{Lines, lines};
+use crate::data_plane::base::{Lines, lines};
 
 /// Returns the fields, or nothing while synchronous replication is off.
 pub(crate) fn info_lines(plane: &DataPlane) -> Lines {

@@ -4,18 +4,20 @@ use core::ops::Range;
 use core::time::Duration;
 use std::sync::Arc;
 
+use shoal_config::Config;
 use shoal_resp::ReplyWriter;
 use shoal_slots::{ClusterView, SlotSet};
 
 use super::top::Top;
-use super::{COUNTERS_PER_KEY, HotKeySession, HotKeys, Sampler, Totals};
+use super::{COUNTERS_PER_KEY, HotKeyOptions, HotKeySession, HotKeys, Sampler, Totals};
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::{
+    Call, Flow, INVALID_SLOT, Outcome, ProcessInfo, Reply, ReplyWriterExt, SYNTAX, Settings,
+    is_word,
+};
 use crate::data_plane::clients::Clients;
-use crate::data_plane::execution::call::{Call, Flow, INVALID_SLOT, SYNTAX, is_word};
-use crate::data_plane::execution::reply::{Outcome, Reply, ReplyWriterExt};
-use crate::data_plane::settings::Settings;
 use crate::data_plane::stats::Stats;
 use crate::data_plane::stats::timing::Timing;
-use crate::data_plane::{DataPlane, ProcessInfo};
 
 /// The default of `COUNT` in `HOTKEYS START`.
 const COUNT: usize = 10;
@@ -29,7 +31,7 @@ context! {
             timing: Timing,
             stats: Stats,
             process: ProcessInfo,
-            settings: Settings,
+            config: Config, settings: Settings,
             view: Arc<ClusterView>,
         }
     }
@@ -80,7 +82,7 @@ pub(crate) fn reset(mut cx: HotKeysContext<'_>, call: &Call<'_>) -> Outcome {
     cx.hot_keys.session = None;
     cx.hot_keys.window = None;
     cx.hot_keys
-        .reconfigure(cx.settings.hot_keys, call.now.instant);
+        .reconfigure(HotKeyOptions::of(cx.config), call.now.instant);
     Ok(Reply::Ok)
 }
 

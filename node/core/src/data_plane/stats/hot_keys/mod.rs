@@ -23,7 +23,7 @@ use shoal_slots::{Instant, Now, Slot, SlotSet};
 
 use super::Stats;
 use super::timing::Timing;
-use crate::data_plane::ProcessInfo;
+use crate::data_plane::base::ProcessInfo;
 use top::Top;
 
 /// The ratio of tracked keys to reported hot keys. Tracking extra keys makes the bottom of the

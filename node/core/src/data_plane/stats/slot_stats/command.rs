@@ -8,10 +8,10 @@ use shoal_slots::{ClusterView, SLOT_COUNT, Slot};
 
 use super::{SlotStats, Usage};
 use crate::data_plane::DataPlane;
+use crate::data_plane::base::{
+    Call, Flow, INVALID_SLOT, Outcome, ReplyWriterExt, SYNTAX, Settings,
+};
 use crate::data_plane::clients::Clients;
-use crate::data_plane::execution::call::{Call, Flow, INVALID_SLOT, SYNTAX};
-use crate::data_plane::execution::reply::{Outcome, ReplyWriterExt};
-use crate::data_plane::settings::Settings;
 
 const LIMIT: &str = "ERR Limit has to lie in between 1 and 16384 (maximum number of slots).";
 const TWICE: &str = "ERR Multiple filters of the same type are disallowed.";

@@ -12,8 +12,9 @@ mod command;
 use shoal_keyspace::command::CommandSpec;
 use shoal_slots::{ClusterView, SLOT_COUNT, Slot};
 
+use crate::data_plane::base::Request;
 use crate::data_plane::clients::transactions::Transaction;
-use crate::data_plane::execution::Request;
+
 pub(crate) use command::slot_stats;
 
 /// The size of a `MULTI` request in bytes. It is added to a slot's input bytes only at `EXEC`, when

@@ -3,8 +3,7 @@
 use std::collections::VecDeque;
 
 use super::{Timing, TimingContext};
-use crate::data_plane::execution::call::{Call, Flow};
-use crate::data_plane::execution::reply::{Outcome, Reply, ReplyWriterExt};
+use crate::data_plane::base::{Call, Flow, Outcome, Reply, ReplyWriterExt};
 
 /// The default count of `SLOWLOG GET`.
 const DEFAULT_COUNT: i64 = 10;

@@ -4,13 +4,12 @@ use shoal_keyspace::command::find_by_full_name;
 
 use super::histogram::Durations;
 use super::{Timing, TimingContext, doctor, graph};
-use crate::data_plane::execution::call::{Call, Flow};
-use crate::data_plane::execution::reply::{Outcome, Reply, ReplyWriterExt};
+use crate::data_plane::base::{Call, Flow, Outcome, Reply, ReplyWriterExt};
 
 /// Handles `LATENCY DOCTOR`.
 pub(crate) fn doctor(cx: TimingContext<'_>, call: &Call<'_>) -> Outcome {
     let now = call.now.unix().0.div_euclid(1000);
-    let report = doctor::report(cx.timing, &cx.settings.thresholds, now);
+    let report = doctor::report(cx.timing, &cx.timing.thresholds, now);
     Ok(Reply::Text(report))
 }
 

@@ -18,24 +18,23 @@ mod events;
 mod graph;
 mod histogram;
 pub(crate) mod latency;
-mod redact;
 
 use core::time::Duration;
 
+use shoal_config::{Config, options};
 use shoal_keyspace::command::{Attributes, CommandFlags, CommandSpec, attributes};
 use shoal_resp::Args;
 use shoal_slots::{Instant, Now};
 
 use crate::data_plane::DataPlane;
-use crate::data_plane::clients::Clients;
-use crate::data_plane::clients::session::Session;
-use crate::data_plane::settings::Settings;
+use crate::data_plane::base::Settings;
+use crate::data_plane::clients::redact::redacted;
+use crate::data_plane::clients::{Clients, Session};
 use command_log::CommandLog;
 use commands::CommandStats;
 
 pub(crate) use command_log::LogKind;
 pub(crate) use latency::percentiles;
-pub(crate) use redact::redacted;
 
 context! {
     /// The state that `LATENCY`, `SLOWLOG` and `COMMANDLOG` report.
@@ -61,7 +60,7 @@ const DETAILED_TIMING_PERIOD: Duration = Duration::from_secs(1);
 #[derive(Default)]
 pub(crate) struct Timing {
     stopwatch: Option<Stopwatch>,
-    thresholds: Thresholds,
+    pub(crate) thresholds: Thresholds,
     /// Whether every command is timed individually.
     time_each: bool,
     /// The duration of the last individually timed command.
@@ -143,8 +142,7 @@ pub(crate) struct Thresholds {
 }
 
 impl Thresholds {
-    pub(crate) fn of(config: &shoal_config::Config) -> Self {
-        use shoal_config::options;
+    pub(crate) fn of(config: &Config) -> Self {
         let micros = u64::try_from(config.read(options::SLOWLOG_LOG_SLOWER_THAN)).ok();
         // A threshold of -1 disables that command log, so it maps to `usize::MAX`.
         let bytes =
@@ -176,13 +174,17 @@ impl Timing {
     }
 
     /// Applies the current settings.
-    pub(crate) fn reconfigure(&mut self, settings: &Settings) {
-        self.thresholds = settings.thresholds;
-        let slow = self.thresholds.slow;
-        self.time_each = settings.slot_stats || slow.is_some_and(|nanos| nanos < FINE_THRESHOLD);
+    pub(crate) fn reconfigure(&mut self, config: &Config, settings: &Settings) {
+        self.thresholds = Thresholds::of(config);
+        self.select_grouping(settings);
         for (log, len) in self.logs.iter_mut().zip(self.thresholds.log_lens) {
             log.shorten(len);
         }
+    }
+
+    fn select_grouping(&mut self, settings: &Settings) {
+        let slow = self.thresholds.slow;
+        self.time_each = settings.slot_stats || slow.is_some_and(|nanos| nanos < FINE_THRESHOLD);
     }
 
     /// Starts timing an event-loop iteration. The idle time since the previous iteration is not
@@ -428,7 +430,7 @@ impl Timing {
         let has_expired = |since: Instant| at.since(since) >= DETAILED_TIMING_PERIOD;
         if self.slow_group_at.is_some_and(has_expired) {
             self.slow_group_at = None;
-            self.reconfigure(settings);
+            self.select_grouping(settings);
         }
     }
 

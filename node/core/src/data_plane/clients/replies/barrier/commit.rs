@@ -6,10 +6,8 @@
 use shoal_slots::{Instant, ReplOffset, SyncMode};
 
 use super::{Barrier, HeldOutput, Mark};
-use crate::data_plane::ClientId;
-use crate::data_plane::clients::Clients;
-use crate::data_plane::clients::session::{Flags, Session};
-use crate::data_plane::outbox::Outbox;
+use crate::data_plane::base::{ClientId, Outbox};
+use crate::data_plane::clients::{Clients, Flags, Session};
 
 /// The withheld output in bytes above which a client's further commands are postponed.
 pub(super) const HELD_MAX: usize = 8 * 1024 * 1024;

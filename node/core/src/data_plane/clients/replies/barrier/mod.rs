@@ -16,10 +16,8 @@ use std::collections::VecDeque;
 
 use shoal_slots::{Instant, ReplOffset};
 
-use crate::data_plane::clients::Clients;
-use crate::data_plane::clients::session::{Flags, Session};
-use crate::data_plane::outbox::{Followup, Outbox};
-use crate::data_plane::{ClientId, DataEvent};
+use crate::data_plane::base::{ClientId, DataEvent, Followup, Outbox};
+use crate::data_plane::clients::{Clients, Flags, Session};
 use commit::Commits;
 
 /// The maximum number of ranges ([`Mark`]s) into which a client's withheld output is divided. At

@@ -5,17 +5,13 @@
 
 use core::time::Duration;
 
-use super::clients::memory;
-use super::clients::pubsub::Notifications;
-use super::clients::replies::reply_limit::ReplyLimits;
-use super::replication::unapplied::OnError;
-use super::stats::hot_keys;
-use super::stats::timing::Thresholds;
-use shoal_config::{Allowed, AppendFsync, BufferLimit, Config, options};
+use shoal_config::{Allowed, AppendFsync, Config, options};
 use shoal_keyspace::{EvictionPolicy, KeyspaceConfig, Options};
 use shoal_rdb::{Crc64, Family, VersionCheck};
 use shoal_replication::{Credentials, LagLimit, PrimaryConfig, ReplicaConfig};
 use shoal_resp::Limits;
+
+use super::Notifications;
 
 /// A copy of the options that commands and cron ticks use.
 #[derive(Clone, Debug)]
@@ -35,9 +31,6 @@ pub(crate) struct Settings {
     pub(crate) limits: Limits,
     /// `client-query-buffer-limit`: the maximum unparsed input per client, in bytes.
     pub(crate) query_buffer_max: usize,
-    /// `client-output-buffer-limit` for normal clients, replicas and subscribers, in that order.
-    pub(crate) output_limits: [BufferLimit; 3],
-    pub(crate) reply_limits: ReplyLimits,
     pub(crate) replica_read_only: bool,
     pub(crate) replica_serve_stale_data: bool,
     pub(crate) min_replicas: usize,
@@ -51,8 +44,6 @@ pub(crate) struct Settings {
     pub(crate) expire_effort: u32,
     /// The `maxmemory` limit in bytes, or zero for no limit.
     pub(crate) maxmemory: u64,
-    /// `maxmemory-clients`, in bytes.
-    pub(crate) clients_memory_max: Option<u64>,
     /// Whether `appendfsync` is `always`.
     pub(crate) syncs_always: bool,
     pub(crate) eviction_tenacity: u32,
@@ -64,9 +55,6 @@ pub(crate) struct Settings {
     pub(crate) lazy_eviction: bool,
     pub(crate) notifications: Notifications,
     pub(crate) saving: PersistenceSettings,
-    pub(crate) thresholds: Thresholds,
-    /// The `hotkey-*` options.
-    pub(crate) hot_keys: hot_keys::HotKeyOptions,
     /// The percentiles that `INFO latencystats` reports (`latency-tracking-info-percentiles`).
     pub(crate) percentiles: Vec<f64>,
     /// How long a primary that restarted without its data waits for a replica to take over
@@ -104,8 +92,6 @@ impl Settings {
         // parsed. `client-query-buffer-limit` must apply only to unparsed input. Parsed arguments
         // count toward the client's memory usage instead.
         limits.query_buffer_max = usize::MAX;
-        let clients_memory_max =
-            memory::limit(config.read(options::MAXMEMORY_CLIENTS), config.maxmemory());
         Self {
             cluster_enabled,
             has_sentinel_port,
@@ -120,8 +106,6 @@ impl Settings {
             clients_max: config.maxclients() as usize,
             protected_mode: config.read(options::PROTECTED_MODE),
             limits,
-            output_limits: config.output_buffer_limits(),
-            reply_limits: ReplyLimits::new(config.output_buffer_limits(), clients_memory_max),
             replica_read_only: config.replica_read_only(),
             replica_serve_stale_data: config.replica_serve_stale_data(),
             min_replicas: config.min_replicas_to_write() as usize,
@@ -134,15 +118,12 @@ impl Settings {
             tracking_keys_max: config.read(options::TRACKING_TABLE_MAX_KEYS),
             maxmemory: config.maxmemory(),
             syncs_always: config.append_only().fsync == AppendFsync::Always,
-            clients_memory_max,
             busy_reply_threshold: config.read(options::BUSY_REPLY_THRESHOLD),
             eviction_tenacity: config.read(options::MAXMEMORY_EVICTION_TENACITY),
             replica_ignore_maxmemory: config.read(options::REPLICA_IGNORE_MAXMEMORY),
             lazy_eviction: config.read(options::LAZYFREE_LAZY_EVICTION),
             notifications: Notifications::of(config),
             saving: PersistenceSettings::of(config),
-            thresholds: Thresholds::of(config),
-            hot_keys: hot_keys::HotKeyOptions::of(config),
             percentiles: config.percentiles(),
             lost_data_timeout: config.cluster_lost_data_patience(),
         }
@@ -298,7 +279,35 @@ pub(crate) fn replica_config(config: &Config) -> ReplicaConfig {
     // Announce a Valkey version to the primary. If a replica announces none, a Valkey 9 primary
     // falls back to an older RDB format. It then sends no snapshot at all if that format cannot
     // represent one of its values.
-    settings.announce_version =
-        Some(super::replication::slot_changes::ANNOUNCED_VERSION.to_owned());
+    settings.announce_version = Some(ANNOUNCED_VERSION.to_owned());
     settings
 }
+
+/// The `propagation-error-behavior` option, which selects the action to take when a command from
+/// the primary or the AOF fails.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(crate) enum OnError {
+    /// Only log the error.
+    Ignore,
+    /// Panic if the failed command came from either the primary or the AOF.
+    Panic,
+    /// Panic if the failed command came from the primary, but not if it came from the AOF.
+    PanicOnReplicas,
+    /// Force a full resync on a replica.
+    Resync,
+}
+
+impl OnError {
+    pub(crate) fn of(config: &Config) -> Self {
+        match config.read(options::PROPAGATION_ERROR_BEHAVIOR) {
+            "ignore" => Self::Ignore,
+            "panic" => Self::Panic,
+            "panic-on-replicas" => Self::PanicOnReplicas,
+            _ => Self::Resync,
+        }
+    }
+}
+
+/// The Valkey version that this node reports to its primary. The value is 9.0.0 because a Valkey 9
+/// primary fails over on shutdown only if all its replicas report that version.
+const ANNOUNCED_VERSION: &str = "9.0.0";

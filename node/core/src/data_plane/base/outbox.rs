@@ -5,77 +5,11 @@
 use core::time::Duration;
 use std::collections::{BTreeMap, VecDeque};
 
-use shoal_slots::{Instant, Now};
+use shoal_slots::Now;
 
-use super::ClientId;
-use super::event::{DataEvent, LogLevel};
-use super::persistence::files::DiskPurpose;
-use super::persistence::loading::LoadedPart;
-use super::persistence::snapshots::ReloadOptions;
-use super::redaction::Redaction;
-use super::replication::handover::Target;
+use super::{DataEvent, DiskPurpose, Followup, LogLevel, Redaction};
 use crate::disk::{DiskOperation, DiskRequest, DiskTicket, FileKey, Lane};
 use crate::messages::{Ticket, ToControl};
-
-/// A request from one component of the data plane for work that involves other components, which it
-/// cannot access. `DataPlane::follow_up` handles the requests in order, after the requesting
-/// component has returned.
-#[derive(Debug)]
-pub(crate) enum Followup {
-    /// Send `reply` to the client that is waiting for the request with this `ticket`.
-    Answer {
-        ticket: Ticket,
-        reply: Vec<u8>,
-    },
-    /// Close the client after its reply is sent.
-    CloseAfterReply(ClientId),
-    /// Retry the client commands that were postponed, for example by a pause or a key migration.
-    ReleaseHeld,
-    /// Start the write pause of a manual failover that had to wait for a slot migration.
-    PauseForFailover {
-        until: Instant,
-    },
-    /// Become a replica of the server at this address.
-    Follow(Target),
-    BecomePrimary,
-    /// Pause (`true`) or resume writes for `FAILOVER`, which needs a fixed replication offset.
-    HoldWrites(bool),
-    /// Pause (`true`) or resume writes because the disk cannot keep up with the AOF.
-    PauseForDisk(bool),
-    /// Start the base snapshot of an AOF rewrite as soon as no other snapshot is running.
-    BeginRewriteSnapshot,
-    /// Cancel the base snapshot of an AOF rewrite.
-    DropRewriteSnapshot,
-    /// Load one file of the AOF.
-    LoadAofFile {
-        path: String,
-        /// Whether the file is a single-file AOF from before Redis 7.
-        old: bool,
-        part: LoadedPart,
-    },
-    /// Load `dbfilename`, because there is no AOF.
-    LoadSavedSnapshot,
-    /// Open the loaded AOF for writing.
-    OpenAof,
-    /// Start serving clients after loading. `empty` is set if there was no data to load.
-    BeginService {
-        empty: bool,
-    },
-    /// `DEBUG LOADAOF`: delete all keys and reload them from the AOF.
-    ReloadAof,
-    /// `DEBUG LOADAOF` has succeeded or failed.
-    AofReloaded {
-        loaded: bool,
-    },
-    /// Load the snapshot that `DEBUG RELOAD` has saved.
-    ReloadSnapshot(Ticket, ReloadOptions),
-    /// The final snapshot before a shutdown has ended. `done` is whether it was saved.
-    FinalSnapshotEnded {
-        done: bool,
-    },
-    /// Continue the shutdown now that the AOF is flushed.
-    ContinueShutdown,
-}
 
 /// FIFO queues of the data plane's output, and the time of the current call.
 #[derive(Debug)]

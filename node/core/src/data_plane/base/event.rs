@@ -6,13 +6,13 @@ use core::time::Duration;
 use bytes::Bytes;
 use shoal_keyspace::LazyFreeQueue;
 use shoal_resp::{ReplyWriter, Version};
-pub use shoal_script::LogLevel;
 
-use super::ClientId;
-use super::driver_options::DriverOption;
+use super::{ClientId, DriverOption};
 use crate::disk::DiskRequest;
 use crate::link::DataLinkId;
 use crate::messages::Ticket;
+
+pub use shoal_script::LogLevel;
 
 /// The location of one client's input within the buffer passed to
 /// [`DataPlane::handle_inputs`](super::DataPlane::handle_inputs). That buffer holds the input of

@@ -6,8 +6,7 @@ use shoal_keyspace::command::CommandSpec;
 use shoal_resp::Args;
 use shoal_slots::{Now, Slot};
 
-use crate::data_plane::ClientId;
-use crate::data_plane::settings::Settings;
+use super::{ClientId, Settings};
 
 pub(crate) use shoal_resp::canonical_integer as parse_i64;
 

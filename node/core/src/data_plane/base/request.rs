@@ -1,9 +1,30 @@
-//! Owned copies of requests that are executed later: queued in a transaction, or blocked.
+//! A parsed request, which borrows a client's input, and a copy for a command that runs later.
 
-use shoal_keyspace::command::CommandSpec;
+use shoal_keyspace::command::{CommandFlags, CommandSpec};
 use shoal_resp::{ArgRange, Args, write_args};
 
-use super::Request;
+/// The flags of the commands that a write pause postpones.
+pub(crate) const MAY_WRITE: CommandFlags = CommandFlags::WRITE.union(CommandFlags::MAY_REPLICATE);
+
+/// A parsed request.
+#[derive(Clone, Copy)]
+pub(crate) struct Request<'a> {
+    pub(crate) args: Args<'a>,
+    /// The request's RESP encoding, if it can be propagated unchanged. `None` for a request in the
+    /// inline (plain text) protocol.
+    pub(crate) raw: Option<&'a [u8]>,
+}
+
+impl Request<'_> {
+    /// Returns the length in bytes of the request as a RESP array.
+    #[inline]
+    pub(crate) fn len(&self) -> usize {
+        match self.raw {
+            Some(raw) => raw.len(),
+            None => encoded_len(self.args),
+        }
+    }
+}
 
 /// A RESP-encoded request and the byte ranges of its arguments.
 #[derive(Debug)]

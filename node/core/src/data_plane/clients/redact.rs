@@ -4,7 +4,7 @@ use shoal_config::is_sensitive;
 use shoal_keyspace::command::{Attributes, CommandSpec, attributes, find};
 use shoal_resp::Args;
 
-use crate::data_plane::execution::call::is_word;
+use crate::data_plane::base::is_word;
 
 const HIDDEN: &[u8] = b"(redacted)";
 

@@ -1,0 +1,45 @@
+//! The vocabulary of the data plane: requests and replies, the options, and the output queues.
+//!
+//! Every other directory may import this one, and this one imports no other.
+
+mod call;
+mod client_id;
+mod disk_purpose;
+mod driver_options;
+mod event;
+mod followup;
+mod lines;
+mod names;
+mod notifications;
+mod outbox;
+mod paths;
+mod redaction;
+mod reply;
+mod request;
+pub(crate) mod settings;
+mod slow_path;
+
+pub(crate) use call::{Call, Flow, INVALID_SLOT, NOT_AN_INTEGER, SYNTAX};
+pub(crate) use call::{is_word, parse_database, parse_i64, printable};
+pub use client_id::ClientId;
+pub(crate) use disk_purpose::{
+    AclStep, AofPurpose, DiskPurpose, DiskResult, FileStep, IgnoredFile, LoadStep, SnapshotStep,
+    StartStep, TransferStep,
+};
+pub(crate) use driver_options::driver_option_names;
+pub use driver_options::{Concern, DriverOption, NotApplied};
+pub use event::{
+    AllocatorAnswer, AllocatorRequest, ClientInput, DataEvent, DataEventHandler, LogLevel,
+    MemoryStats, PeerInfo, PrimaryLinkInput, ProcessInfo, Rejected, ShutdownRequest,
+};
+pub(crate) use followup::{Followup, LoadedPart, ReloadOptions, Target};
+pub(crate) use lines::{Lines, lines};
+pub(crate) use names::Names;
+pub(crate) use notifications::Notifications;
+pub(crate) use outbox::Outbox;
+pub(crate) use paths::{path_in, path_of, rdb_path};
+pub(crate) use redaction::Redaction;
+pub(crate) use reply::{Outcome, Reply, ReplyWriterExt};
+pub(crate) use request::{MAY_WRITE, OwnedRequest, Request, encoded_len};
+pub(crate) use settings::{OnError, PersistenceSettings, Settings};
+pub(crate) use slow_path::SlowPath;
