@@ -1202,7 +1202,7 @@ macro_rules! full_table {
         flags: "noscript loading stale fast allow_busy",
     } with NOT_QUEUED
     /// Executes the commands that were queued since MULTI.
-    node Exec "EXEC" => transactions::exec {
+    node Exec "EXEC" => exec::exec {
         group: Transactions, since: "1.2.0", cost: "The total cost of the queued commands",
         flags: "noscript loading stale skip_slowlog",
     } with NOT_QUEUED | RUNS_TRANSACTION

@@ -29,55 +29,52 @@
 #[macro_use]
 mod context;
 
+mod api;
 mod base;
 mod clients;
 mod commands;
-mod control;
-mod cron;
 mod dataset;
-mod driver_options;
 mod execution;
-mod followup;
 mod gate;
-mod pending_work;
 mod persistence;
 mod replication;
 mod sentinel;
+mod services;
 mod stats;
+mod workflows;
 
 use core::cell::Cell;
-use core::time::Duration;
 use std::sync::Arc;
 
-use bytes::Bytes;
 use rand_core::{Rng, SeedableRng};
 use rand_pcg::Pcg64Mcg;
-use shoal_acl::{Policy, User};
 use shoal_config::{Commit, Config};
 use shoal_keyspace::command::CommandSpec;
 use shoal_keyspace::{Effects, Keyspace};
 use shoal_replication::Primary;
-use shoal_resp::{Limits, RequestBatch, RequestParser};
+use shoal_resp::{Limits, RequestParser};
 use shoal_slots::{ClusterView, Instant, NodeId, Now, ReplId, ViewNode};
 
-use crate::link::{DataLinkId, LinkInput};
-use crate::messages::{ToControl, ToData};
+use crate::messages::ToControl;
 use base::{Names, Outbox, Redaction, Settings, SlowPath, settings};
 use clients::pause::Pause;
-use clients::{Clients, Flags, Written, acl, blocking, monitor, pubsub, tracking, transactions};
+use clients::{Clients, acl, blocking, monitor, pubsub, tracking, transactions};
+use commands::config::PendingChanges;
 use dataset::defrag::Defragmenter;
 use dataset::expire::Expiry;
 use dataset::memory::MemoryTracker;
-use dataset::{evict, import_lease, large_payloads, replica_ttl_keys, scripts};
+use dataset::{evict, import_lease, large_payloads, replica_ttl_keys};
 use execution::prefetch::Batch;
 use execution::prepared::PreparedRequests;
-use gate::{Gate, Input};
-use pending_work::PendingWork;
+use execution::{Inline, scripts};
+use gate::Gate;
 use persistence::{aof, loading, lost_data, shutdown, snapshots};
 use replication::primary_link::PrimaryLink;
-use replication::{StatusReporter, handover, key_of, migration, slot_changes, stream};
+use replication::{handover, migration, slot_changes, stream};
 use stats::hot_keys::HotKeyOptions;
 use stats::{Stats, hot_keys, slot_stats, timing};
+use workflows::pending_work::PendingWork;
+use workflows::role::follow;
 
 #[doc(hidden)]
 #[expect(deprecated, reason = "kept for compatibility")]
@@ -97,25 +94,6 @@ pub(crate) use base::{is_word, parse_i64};
 pub const REDIS_VERSION: &str = shoal_config::REDIS_VERSION;
 /// The version of Shoal.
 pub const SHOAL_VERSION: &str = env!("CARGO_PKG_VERSION");
-
-const PROTECTED_MODE: &str = "DENIED Shoal is running in protected mode because protected mode is enabled and no \
-     password is set for the default user. In this mode connections are only accepted from the loopback interface. If \
-     you want to connect from external computers you may adopt one of the following solutions: 1) Disable protected \
-     mode by sending the command 'CONFIG SET protected-mode no' from the loopback interface, and make sure the server \
-     is not publicly accessible from the internet if you do so. Use CONFIG REWRITE to make this change permanent. 2) \
-     Set the option in the configuration file, and restart. 3) Start the server with '--protected-mode no'. 4) Set up \
-     an authentication password for the default user.";
-
-/// The state of inline execution, in which an I/O thread runs commands instead of the data thread.
-#[derive(Clone, Copy, Debug, Eq, PartialEq)]
-enum Inline {
-    Off,
-    Running,
-    /// The I/O thread has stopped running commands, because it has left a command or a blocked
-    /// client to the data thread. Any later command must wait for that work, to preserve the
-    /// execution order.
-    Stopped,
-}
 
 /// The state machine for the clients, dataset and replication stream of one node.
 ///
@@ -248,7 +226,7 @@ pub struct DataPlane {
     certificates: [Option<CertificateInfo>; 3],
     io_threads: usize,
     /// `CONFIG SET` changes that the driver has not applied yet.
-    pending_options: driver_options::PendingChanges,
+    pending_options: PendingChanges,
     rng: Pcg64Mcg,
     run_id: ReplId,
     started: Now,
@@ -367,7 +345,7 @@ impl DataPlane {
             commit: Commit::default(),
             certificates: Default::default(),
             io_threads: 1,
-            pending_options: driver_options::PendingChanges::new(),
+            pending_options: PendingChanges::new(),
             rng,
             run_id,
             started: now,
@@ -402,496 +380,43 @@ impl DataPlane {
         }
         // In a cluster, the control plane assigns the primary.
         if !in_cluster && let Some((host, port)) = plane.config.replicaof() {
-            plane.follow(&host, port);
+            follow(&mut plane, &host, port);
         }
         plane
     }
 
-    /// Creates the configured ACL users. Call this before accepting clients.
-    ///
-    /// `file` is the result of reading the file at [`Self::acl_path`].
-    ///
-    /// # Errors
-    /// Returns the message to log before exiting if the users cannot be loaded.
-    pub fn load_acl_users(&mut self, file: Option<Result<Vec<u8>, String>>) -> Result<(), String> {
-        let lines = &self.config.directives().users;
-        let path = self.acl_path();
-        self.access.start(lines, path, file, &mut self.outbox)
+    /// Returns whether this node is a replica.
+    const fn is_replica(&self) -> bool {
+        self.upstream.is_some()
     }
 
-    /// Returns the path of the ACL file, if one is configured.
-    #[must_use]
-    pub fn acl_path(&self) -> Option<String> {
-        self.access.file_path(&self.config)
+    /// Returns whether this node is a primary that neither starts, nor waits for a promotion or a
+    /// successor.
+    fn is_serving_primary(&self) -> bool {
+        !self.is_replica()
+            && !self.loading.is_starting()
+            && !self.lost_data.is_lost()
+            && self.sync.as_ref().is_none_or(|it| it.node.set().is_some())
     }
 
-    /// Seeds `ACL GENPASS`. `secret` must come from the operating system's random number generator.
-    pub fn set_secret(&mut self, secret: [u8; 32]) {
-        self.access.set_secret(secret);
+    /// Returns whether a dataset is being loaded. Most commands get a `-LOADING` error meanwhile.
+    fn is_loading(&self) -> bool {
+        self.loading.is_loading() || self.aof.is_loading() || self.serves_old_data() == Some(false)
     }
 
-    /// Registers a new client connection.
-    ///
-    /// # Errors
-    /// Returns [`Rejected`] if `maxclients` is reached or protected mode forbids the peer.
-    pub fn connect(&mut self, now: Now, peer: PeerInfo) -> Result<ClientId, Rejected> {
-        let users = self.access.users();
-        let (user, has_password) = (Arc::clone(users.default_user()), users.must_authenticate());
-        let mut flags = Flags::empty();
-        flags.set(Flags::STANDALONE, self.settings.has_sentinel_port);
-        self.admit(now, peer, &user, has_password, flags)
+    /// Returns whether a full resync is being loaded while the old dataset is still served.
+    fn is_async_loading(&self) -> bool {
+        self.serves_old_data() == Some(true)
     }
 
-    /// Applies `tls-auth-clients-user` to a client from [`Self::connect`], before its first input.
-    /// `names` are the values of that field in the client's verified certificate.
-    pub fn authenticate_certificate(&mut self, client: ClientId, names: &[Vec<u8>]) {
-        let (clients, outbox) = (&mut self.clients, &mut self.outbox);
-        self.access
-            .authenticate_certificate(clients, client, names, outbox);
+    fn serves_old_data(&self) -> Option<bool> {
+        self.upstream.as_ref()?.incoming.as_ref()?.serves_old_data()
     }
 
-    /// Creates a session with `flags`, unless `maxclients` or protected mode forbids it.
-    fn admit(
-        &mut self,
-        now: Now,
-        peer: PeerInfo,
-        user: &Arc<User>,
-        has_password: bool,
-        flags: Flags,
-    ) -> Result<ClientId, Rejected> {
-        self.outbox.now = now;
-        let admitted = if self.clients.len() >= self.settings.clients_max {
-            Err(Rejected::because("ERR max number of clients reached"))
-        } else {
-            check_protected_mode(&self.settings, has_password, &peer)
-        };
-        if let Err(rejected) = admitted {
-            self.stats.connections_rejected += 1;
-            return Err(rejected);
-        }
-        self.stats.connections_received += 1;
-        let client = self.clients.connect(peer, user, now);
-        self.clients.set_flag(client, flags, true);
-        Ok(client)
+    /// Returns whether this replica is receiving or loading the snapshot of a full resync.
+    fn is_resyncing(&self) -> bool {
+        self.upstream
+            .as_ref()
+            .is_some_and(|it| it.incoming.is_some())
     }
-
-    /// Registers an internal client that collects metrics on behalf of `peer`. The client has all
-    /// permissions. It is exempt from `maxclients`, so that a full server can still be monitored.
-    ///
-    /// The client's monitoring queries ignore `rename-command`, pauses and running scripts. They
-    /// are not counted as commands or errors. These queries are `PING`, `INFO`, `CLUSTER INFO`,
-    /// `CONFIG GET`, and reads of the slow log and latency data.
-    ///
-    /// # Errors
-    /// Returns [`Rejected`] if protected mode forbids the peer.
-    pub fn connect_internal(&mut self, now: Now, peer: PeerInfo) -> Result<ClientId, Rejected> {
-        self.outbox.now = now;
-        let has_password = self.access.users().must_authenticate();
-        check_protected_mode(&self.settings, has_password, &peer)?;
-        let user = Arc::new(User::default_user(Policy::default()));
-        let client = self.clients.connect(peer, &user, now);
-        if let Some(session) = self.clients.get_mut(client) {
-            session.flags.insert(Flags::INTERNAL);
-        }
-        Ok(client)
-    }
-
-    /// Executes the complete requests in a client's input. [`Self::output`] returns the replies.
-    pub fn handle_input(&mut self, now: Now, client: ClientId, bytes: &[u8]) {
-        self.run_timed_call(now, |plane| plane.process_input(client, bytes));
-    }
-
-    /// Like [`Self::handle_input`] for each of `inputs` in order, but faster, because the keys of
-    /// all commands are prefetched together.
-    pub fn handle_inputs(&mut self, now: Now, buffer: &[u8], inputs: &[ClientInput]) {
-        self.run_timed_call(now, |plane| plane.process_inputs(buffer, inputs));
-    }
-
-    fn process_inputs(&mut self, buffer: &[u8], inputs: &[ClientInput]) {
-        for inputs in inputs.chunks(RequestBatch::CAPACITY) {
-            if !self.prepared.are_prefetched() {
-                let (clients, names) = (&self.clients, &self.names);
-                self.batch
-                    .prefetch(&self.parser, buffer, inputs, clients, names, &self.keyspace);
-            }
-            for input in inputs {
-                let bytes = buffer.get(input.range.clone()).unwrap_or_default();
-                self.process_input(input.client, bytes);
-            }
-        }
-    }
-
-    /// Returns `true` if an I/O thread may execute commands itself now, by calling
-    /// [`Self::handle_inputs_inline`].
-    #[must_use]
-    pub fn can_execute_inline(&self) -> bool {
-        self.pending_work() < PendingWork::Propagate
-            && !self.slow_path.intersects(SlowPath::READS)
-            && !self.aof.holds_output()
-            && self.sync.is_none()
-    }
-
-    /// Executes client input directly on an I/O thread, which is faster than waking the data
-    /// thread.
-    ///
-    /// Only keyspace commands that need no special checks run here. Execution stops at the first
-    /// command of any other kind. That command and all later input, from any client, are left to
-    /// the data thread.
-    ///
-    /// Afterward, the caller may send the replies if [`Self::may_reply_inline`] returns `true`. If
-    /// not, the caller must call [`Self::announce_output`].
-    ///
-    /// Returns `true` if the data thread must call [`Self::catch_up`] and then drain the `poll_*`
-    /// methods.
-    pub fn handle_inputs_inline(
-        &mut self,
-        now: Now,
-        buffer: &[u8],
-        inputs: &[ClientInput],
-    ) -> bool {
-        let dirty = self.dirty;
-        // Do not use `run_call` here. It would perform deferred work, which only the data thread
-        // may do.
-        self.outbox.now = now;
-        self.update_slow_path();
-        self.timing.begin_iteration(self.stats.commands);
-        self.inline = Inline::Running;
-        self.process_inputs(buffer, inputs);
-        self.inline = Inline::Off;
-        self.reconcile_clients();
-        self.timing.end_iteration(now.instant, self.stats.commands);
-        self.deferred = self.pending_work();
-        // Commands on keys can advance a timer, such as that of eviction, only by changing data.
-        let is_earlier = |next| self.polled_timeout.get().is_none_or(|polled| next < polled);
-        self.needs_catch_up()
-            || self.outbox.has_queued()
-            || self.dirty != dirty && self.next_timer().is_some_and(is_earlier)
-    }
-
-    /// Returns `true` if an I/O thread may send replies to clients now.
-    ///
-    /// Returns `false` while a write command has yet to reach the AOF or a replica's socket. Any
-    /// reply sent in that time could acknowledge or reveal the write too early.
-    #[must_use]
-    pub fn may_reply_inline(&self) -> bool {
-        self.deferred < PendingWork::Propagate && self.primary.writable().next().is_none()
-    }
-
-    /// Returns `true` if an I/O thread has left work for the data thread. The data thread must then
-    /// call [`Self::catch_up`] and drain the `poll_*` methods before it takes any client's output.
-    #[must_use]
-    pub fn needs_catch_up(&self) -> bool {
-        self.deferred != PendingWork::None
-    }
-
-    /// Returns `true` if `client` is a replica, whose output is the replication stream.
-    #[must_use]
-    pub fn is_replica_client(&self, client: ClientId) -> bool {
-        self.clients.flags_of(client).contains(Flags::REPLICA)
-    }
-
-    /// Hands the sending of a client's replies over to the data thread, by queuing a
-    /// [`DataEvent::Output`]. An I/O thread calls this when it may not send the replies itself.
-    /// Returns `false` if the client has no output.
-    pub fn announce_output(&mut self, client: ClientId) -> bool {
-        let is_left = !self.output(client).is_empty();
-        if is_left {
-            self.clients.announce(client, &mut self.outbox);
-            self.reconcile_clients();
-        }
-        is_left
-    }
-
-    /// Performs the work that an I/O thread deferred in [`Self::handle_inputs_inline`], such as
-    /// running the remaining commands and writing the AOF.
-    ///
-    /// If the data thread handles another input first, that call performs the deferred work.
-    pub fn catch_up(&mut self, now: Now) {
-        self.deferred = PendingWork::None;
-        self.run_timed_call(now, |_| {});
-    }
-
-    /// Returns the number of bytes missing from the argument that a client is sending, according to
-    /// its length prefix. No command of the client runs until they arrive.
-    #[must_use]
-    pub fn missing_input_len(&self, client: ClientId) -> usize {
-        let session = self.clients.get(client);
-        let pending = session.and_then(|session| session.pending.as_deref());
-        pending.map_or(0, clients::pending::Pending::missing)
-    }
-
-    /// Returns the next bytes to write to a client. More may follow, so call this again after
-    /// [`Self::output_written`].
-    pub fn output(&self, client: ClientId) -> &[u8] {
-        // For a replica, pending replies come first. The replication stream follows, and is read
-        // directly from the replication backlog.
-        let output = self.clients.output(client);
-        output.unwrap_or_else(|| self.primary.output(key_of(client)))
-    }
-
-    /// Returns the pieces of a client's output that follow [`Self::output`], for a vectored write.
-    /// Their bytes may be included in the count for [`Self::output_written`].
-    #[inline]
-    pub fn later_output(&self, client: ClientId) -> impl Iterator<Item = &[u8]> {
-        self.clients.later_output(client).into_iter().flatten()
-    }
-
-    /// Removes and returns up to `max` bytes of a client's output, for a driver that writes on
-    /// another thread. Combines [`Self::output`] and [`Self::output_written`]. Pub/Sub messages and
-    /// large replies are not copied.
-    pub fn take_output(&mut self, client: ClientId, max: usize) -> Option<Bytes> {
-        let len = self.output(client).len().min(max);
-        if len == 0 {
-            return None;
-        }
-        let bytes = match self.clients.share_output(client) {
-            Some(shared) => shared.slice(..len),
-            None => Bytes::copy_from_slice(self.output(client).get(..len)?),
-        };
-        self.output_written(client, len);
-        Some(bytes)
-    }
-
-    /// Reports that the driver is buffering `len` bytes from [`Self::take_output`] because the
-    /// client is not reading. These bytes count toward the client's output limits.
-    pub fn report_buffered_output(&mut self, now: Now, client: ClientId, len: usize) {
-        self.run_call(now, |plane| {
-            plane
-                .clients
-                .report_buffered_output(client, len, &mut plane.outbox)
-        });
-    }
-
-    /// Returns whether the driver must discard the client's unsent output after
-    /// [`DataEvent::Close`], instead of waiting for the client to read it.
-    #[must_use]
-    pub fn should_discard_output(&self, client: ClientId) -> bool {
-        self.clients
-            .flags_of(client)
-            .contains(Flags::DISCARD_OUTPUT)
-    }
-
-    /// Reports that the first `n` bytes of [`Self::output`] were written.
-    pub fn output_written(&mut self, client: ClientId, n: usize) {
-        let now = self.outbox.now;
-        match self.clients.output_written(client, n, now.instant) {
-            None => return,
-            Some(Written::Replies) => self.stats.net_output += n as u64,
-            Some(Written::Stream) => {
-                self.stats.repl_output += n as u64;
-                self.primary.output_written(now, key_of(client), n);
-                self.timeout_changed |=
-                    self.primary.snapshot_running() || self.pause.for_replicas();
-            }
-        }
-        self.stats.writes += 1;
-        self.reconcile_clients();
-    }
-
-    /// Reports that a client connection has closed for any reason, including [`DataEvent::Close`].
-    pub fn handle_closed(&mut self, now: Now, client: ClientId) {
-        self.run_call(now, |plane| plane.submit(Input::Closed(client)));
-    }
-
-    fn remove_client(&mut self, client: ClientId) {
-        let Some(session) = self.clients.disconnect(client) else {
-            return;
-        };
-        self.tracking.schedule_cleanup(client);
-        if let Some(lease) = &mut self.import_lease {
-            lease.handle_closed(client, self.outbox.now.instant);
-        }
-        if self.large_payloads.forget(Some(client), &mut self.keyspace) {
-            self.pause.release(&mut self.clients, &self.outbox);
-        }
-        if session.is_replica() {
-            self.primary.detach(self.outbox.now, key_of(client));
-            let text = format!(
-                "Connection with replica client id #{} lost.",
-                session.number
-            );
-            self.outbox.log(LogLevel::Notice, text);
-            StatusReporter::of(self).report();
-        }
-    }
-
-    /// Handles an event on the link to the primary.
-    pub fn handle_primary_link(&mut self, now: Now, input: PrimaryLinkInput<'_>) {
-        self.run_timed_call(now, |plane| {
-            // Copy the bytes only if they have to wait.
-            if plane.gate.is_closed() {
-                let (generation, event) = (plane.outbox.primary_link_generation(), input.into());
-                plane.submit(Input::PrimaryLink { generation, event });
-            } else {
-                plane.apply_link_input(input);
-            }
-        });
-    }
-
-    /// Handles an event on a connection requested by [`DataEvent::LinkConnect`].
-    pub fn handle_link(&mut self, now: Now, link: DataLinkId, input: LinkInput<'_>) {
-        self.run_call(now, |plane| {
-            if !plane.slot_migrations.handle_link(now, link, input) {
-                plane.migrations.handle_link(link, input, &mut plane.outbox);
-                plane.advance_migrations();
-            }
-        });
-    }
-
-    /// Handles a message from the control plane.
-    pub fn handle_control(&mut self, now: Now, message: ToData) {
-        self.run_call(now, |plane| plane.submit(Input::Control(message)));
-    }
-
-    /// Returns the next message for the control plane.
-    #[must_use]
-    pub fn poll_to_control(&mut self) -> Option<ToControl> {
-        self.outbox.poll_to_control()
-    }
-
-    /// Runs the timers that are due. Early or repeated calls have no effect.
-    pub fn handle_timeout(&mut self, now: Now) {
-        self.run_timed_call(now, |plane| plane.fire_timers());
-    }
-
-    /// Returns the time at which to call [`Self::handle_timeout`] next.
-    #[must_use]
-    pub fn poll_timeout(&self) -> Option<Instant> {
-        self.polled_timeout.set(self.next_timer());
-        self.polled_timeout.get()
-    }
-
-    /// Returns whether the driver must call [`Self::poll_timeout`] again, and clears that flag.
-    /// Writing output to a replica sets the flag, because it can make the next timeout earlier.
-    pub const fn take_timeout_changed(&mut self) -> bool {
-        core::mem::replace(&mut self.timeout_changed, false)
-    }
-
-    /// Returns the next event for the driver.
-    #[must_use]
-    pub fn poll_event(&mut self) -> Option<DataEvent> {
-        debug_assert!(
-            !self.clients.has_changes(),
-            "a call returned without running `reconcile_clients`"
-        );
-        let event = self.outbox.poll_event()?;
-        if let DataEvent::Output(client) = &event
-            && let Some(session) = self.clients.get_mut(*client)
-        {
-            session.flags.remove(Flags::ANNOUNCED);
-        }
-        Some(event)
-    }
-
-    /// Sets the clock that times commands. Without one, all durations are zero.
-    pub fn set_stopwatch(&mut self, stopwatch: Stopwatch) {
-        self.timing.set_stopwatch(stopwatch);
-    }
-
-    /// Adds `time` to the time for which the driver has held the data plane's lock, which `INFO`
-    /// reports as `lock_held_usec`.
-    #[inline]
-    pub fn record_lock_time(&mut self, time: Duration) {
-        self.stats.lock_held = self.stats.lock_held.saturating_add(time);
-    }
-
-    /// Sets the process information that `INFO` reports.
-    pub fn set_process_info(&mut self, info: ProcessInfo) {
-        self.aof.set_pid(info.pid);
-        self.process = info;
-    }
-
-    /// Sets the commit that `INFO` reports as `redis_git_sha1` and `redis_git_dirty`.
-    pub const fn set_commit(&mut self, commit: Commit) {
-        self.commit = commit;
-    }
-
-    /// Sets the certificates that `INFO tls` reports. `ca` is the CA certificate that expires
-    /// first.
-    pub fn set_certificates(
-        &mut self,
-        server: Option<CertificateInfo>,
-        client: Option<CertificateInfo>,
-        ca: Option<CertificateInfo>,
-    ) {
-        self.certificates = [server, client, ca];
-    }
-
-    /// Sets the thread count that `INFO` reports for `io-threads`.
-    pub const fn set_io_threads(&mut self, count: usize) {
-        self.io_threads = count;
-    }
-
-    /// Starts a shutdown on a signal. Acts like `SHUTDOWN` without a client to reply to. The
-    /// shutdown is deferred while `DEBUG PAUSE-CRON` is on.
-    pub fn request_shutdown(&mut self, now: Now, request: ShutdownRequest) {
-        self.request_shutdown_with(now, request.into());
-    }
-
-    /// Starts a shutdown on a signal, with the behavior of `SHUTDOWN SAFE`. A cluster primary that
-    /// owns slots exits only if `request.force` is set, or if `request.failover` is set and a
-    /// replica catches up. Otherwise the same as [`Self::request_shutdown`].
-    pub fn request_safe_shutdown(&mut self, now: Now, request: ShutdownRequest) {
-        let safe = true;
-        self.request_shutdown_with(now, shutdown::ShutdownOptions { request, safe });
-    }
-
-    fn request_shutdown_with(&mut self, now: Now, options: shutdown::ShutdownOptions) {
-        self.run_call(now, |plane| {
-            if plane.cron_paused {
-                plane.shutdown.want(options);
-            } else {
-                plane.begin_shutdown(options);
-            }
-        });
-    }
-
-    /// Returns whether a shutdown has been requested and not aborted.
-    #[must_use]
-    pub const fn is_shutting_down(&self) -> bool {
-        self.shutdown.is_wanted()
-    }
-
-    /// Returns the path of a partial snapshot, which a driver should remove on an immediate exit.
-    #[must_use]
-    pub fn unfinished_snapshot(&self) -> Option<&str> {
-        self.snapshots.unfinished_file()
-    }
-
-    /// Returns the current configuration.
-    #[must_use]
-    pub const fn config(&self) -> &Config {
-        &self.config
-    }
-
-    /// Returns the dataset.
-    #[must_use]
-    pub const fn keyspace(&self) -> &Keyspace {
-        &self.keyspace
-    }
-
-    /// Returns whether any client other than a replica has unsent output.
-    #[must_use]
-    pub fn has_output(&self) -> bool {
-        let mut clients = self.clients.iter();
-        clients.any(|session| !session.is_replica() && session.unsent() > 0)
-    }
-
-    /// Returns the number of connected clients.
-    #[must_use]
-    pub const fn clients(&self) -> usize {
-        self.clients.len()
-    }
-}
-
-/// Rejects clients from other machines while protected mode is on and no password is required.
-fn check_protected_mode(
-    settings: &Settings,
-    has_password: bool,
-    peer: &PeerInfo,
-) -> Result<(), Rejected> {
-    if settings.protected_mode && !has_password && !peer.is_local() {
-        return Err(Rejected::because(PROTECTED_MODE));
-    }
-    Ok(())
 }

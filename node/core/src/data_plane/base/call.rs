@@ -12,6 +12,9 @@ pub(crate) use shoal_resp::canonical_integer as parse_i64;
 
 pub(crate) const SYNTAX: &str = "ERR syntax error";
 pub(crate) const NOT_AN_INTEGER: &str = "ERR value is not an integer or out of range";
+pub(crate) const READ_ONLY: &str = "READONLY You can't write against a read only replica.";
+/// The error reply of cluster commands in standalone mode.
+pub(crate) const NO_CLUSTER: &str = "ERR This instance has cluster support disabled";
 pub(crate) const INVALID_SLOT: &str = "ERR Invalid or out of range slot";
 
 /// A command that has passed all checks, as passed to its handler.

@@ -6,7 +6,7 @@ use super::ClientId;
 use crate::messages::Ticket;
 
 /// A request from one component of the data plane for work that involves other components, which it
-/// cannot access. `DataPlane::follow_up` handles the requests in order, after the requesting
+/// cannot access. `follow_up` handles the requests in order, after the requesting
 /// component has returned.
 #[derive(Debug)]
 pub(crate) enum Followup {

@@ -19,7 +19,7 @@ mod request;
 pub(crate) mod settings;
 mod slow_path;
 
-pub(crate) use call::{Call, Flow, INVALID_SLOT, NOT_AN_INTEGER, SYNTAX};
+pub(crate) use call::{Call, Flow, INVALID_SLOT, NO_CLUSTER, NOT_AN_INTEGER, READ_ONLY, SYNTAX};
 pub(crate) use call::{is_word, parse_database, parse_i64, printable};
 pub use client_id::ClientId;
 pub(crate) use disk_purpose::{

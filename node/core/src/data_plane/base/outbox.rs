@@ -82,7 +82,7 @@ impl Outbox {
         self.to_control.push_back(message);
     }
 
-    /// Queues a request that `DataPlane::follow_up` handles after the caller has returned.
+    /// Queues a request that `follow_up` handles after the caller has returned.
     pub(crate) fn then(&mut self, followup: Followup) {
         self.followups.push_back(followup);
     }

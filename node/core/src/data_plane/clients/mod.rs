@@ -19,6 +19,7 @@ pub(crate) mod pending;
 pub(crate) mod pubsub;
 mod reconcile;
 pub(crate) mod redact;
+mod replicas;
 pub(crate) mod replies;
 pub(crate) mod session;
 mod sessions;
@@ -57,6 +58,7 @@ use transactions::Transaction;
 
 pub(crate) use blocked::Blocked;
 pub(crate) use notifier::Notifier;
+pub(crate) use replicas::{client_of, key_of, refuse_replica, replica_address, replica_name};
 pub(crate) use session::{Flags, Session};
 
 /// The maximum unread output of an unauthenticated client, in bytes. Without a limit, `NOAUTH`
@@ -943,5 +945,20 @@ impl Clients {
     #[inline]
     pub(crate) const fn has_changes(&self) -> bool {
         self.changed
+    }
+
+    /// Returns the next registrations to remove from other components.
+    pub(crate) fn next_ended(&mut self) -> Option<Registrations> {
+        self.ended.pop_front()
+    }
+
+    /// Leaves the withheld replies and the closing clients for a later cleanup.
+    pub(crate) fn postpone_reconciling(&mut self) {
+        self.changed = self.reconciles_barrier() || !self.closing.is_empty();
+    }
+
+    pub(crate) fn finish_reconciling(&mut self, outbox: &mut Outbox) {
+        self.finish_closing(outbox);
+        self.changed = false;
     }
 }

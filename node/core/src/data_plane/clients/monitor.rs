@@ -7,39 +7,13 @@ use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
 use shoal_config::quote;
-use shoal_keyspace::command::{CommandFlags, CommandSpec};
+use shoal_keyspace::command::CommandSpec;
 use shoal_resp::Args;
 
 use super::redact::redacted;
 use super::{Clients, Flags};
 use crate::data_plane::DataPlane;
-use crate::data_plane::base::{Call, ClientId, Flow, Outbox, SlowPath};
-use crate::data_plane::replication::primary_link::PrimaryLink;
-
-/// The sender of a command, as shown by `MONITOR`.
-#[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub(crate) enum CommandSource {
-    Client(ClientId),
-    /// The command was called by a script that this client started.
-    Script(ClientId),
-    /// The command came from this node's primary. The value is the selected database.
-    Primary(usize),
-}
-
-impl CommandSource {
-    /// Returns the database and the client address that `MONITOR` shows for this source.
-    #[cold]
-    fn origin(self, clients: &Clients, upstream: Option<&PrimaryLink>) -> Option<(usize, String)> {
-        Some(match self {
-            Self::Client(client) => (
-                clients.get(client)?.db,
-                clients.peer_addr(client).to_owned(),
-            ),
-            Self::Script(client) => (clients.get(client)?.db, "lua".to_owned()),
-            Self::Primary(db) => (db, upstream.map(|it| format!("{}:{}", it.host, it.port))?),
-        })
-    }
-}
+use crate::data_plane::base::{Call, ClientId, Flow, Outbox};
 
 /// The clients in `MONITOR` mode.
 #[derive(Debug, Default)]
@@ -57,7 +31,7 @@ impl Monitors {
     }
 
     #[cold]
-    fn show(
+    pub(crate) fn show(
         &self,
         (db, address): (usize, String),
         spec: &CommandSpec,
@@ -86,35 +60,6 @@ impl Monitors {
             clients.reply(monitor).simple(&line);
             if !clients.enforce_output_limit(monitor, outbox) {
                 clients.announce(monitor, outbox);
-            }
-        }
-    }
-}
-
-impl DataPlane {
-    /// Sends a command to the `MONITOR` clients. Call this twice: before executing the command, and
-    /// afterward with `executed` set.
-    ///
-    /// A command that calls other commands is shown before it executes, so that it precedes them in
-    /// the output. All other commands are shown after they execute.
-    #[inline]
-    pub(crate) fn feed_monitors(
-        &mut self,
-        source: CommandSource,
-        executed: bool,
-        spec: &CommandSpec,
-        args: Args<'_>,
-    ) {
-        let calls_others = spec.flags.contains(CommandFlags::SKIP_MONITOR);
-        if self.slow_path.contains(SlowPath::MONITORED)
-            && calls_others != executed
-            && !(executed && spec.flags.contains(CommandFlags::ADMIN))
-            && !self.is_loading()
-        {
-            let upstream = self.upstream.as_deref();
-            if let Some(origin) = source.origin(&self.clients, upstream) {
-                self.monitors
-                    .show(origin, spec, args, &mut self.clients, &mut self.outbox);
             }
         }
     }

@@ -7,11 +7,13 @@ use shoal_slots::Instant;
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{Call, NOT_AN_INTEGER, Outcome, Reply};
 use crate::data_plane::clients::Flags;
-use crate::data_plane::clients::blocking::Unblocker;
 use crate::data_plane::clients::filter::ClientFilter;
 use crate::data_plane::clients::pause::{Pause, PauseKind};
 use crate::data_plane::replication::primary_link::PrimaryLink;
 use crate::data_plane::sentinel::access_of;
+use crate::data_plane::services::unblock;
+use crate::data_plane::workflows::followup::pause_changed;
+use crate::data_plane::workflows::link::close_primary_link;
 
 /// `CLIENT KILL addr` and `CLIENT KILL filter value ...`.
 pub(crate) fn kill(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
@@ -39,7 +41,7 @@ pub(crate) fn kill(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
     let primary = !caller.contains(Flags::SENTINEL)
         && upstream.is_some_and(|upstream| includes_primary(&filter, upstream, now));
     if primary {
-        plane.close_primary_link();
+        close_primary_link(plane);
     }
     let reply = match victims.len() + usize::from(primary) {
         0 if old_form => return Err("ERR No such client".into()),
@@ -84,7 +86,7 @@ pub(crate) fn pause(pause: &mut Pause, call: &Call<'_>) -> Outcome {
 /// Handles `CLIENT UNPAUSE`.
 pub(crate) fn unpause(plane: &mut DataPlane, _: &Call<'_>) -> Outcome {
     plane.pause.end_by_client();
-    plane.pause_changed();
+    pause_changed(plane);
     Ok(Reply::Ok)
 }
 
@@ -105,7 +107,7 @@ pub(crate) fn unblock(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
     let target = target.map(|session| session.id);
     if let Some(id) = target {
         let error = "UNBLOCKED client unblocked via CLIENT UNBLOCK";
-        Unblocker::of(plane).end_wait(id, with_error.then_some(error));
+        unblock::end_wait(plane, id, with_error.then_some(error));
     }
     Ok(Reply::Integer(target.is_some().into()))
 }

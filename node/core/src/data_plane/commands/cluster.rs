@@ -14,7 +14,9 @@ use shoal_slots::{ClusterView, Slot, SyncMode, SyncOptions};
 use crate::cluster_request;
 use crate::cluster_request::{ClusterCall, ClusterRequest, Parsed};
 use crate::data_plane::DataPlane;
-use crate::data_plane::base::{Call, ClientId, Flow, NOT_AN_INTEGER, Outcome, Reply, Settings};
+use crate::data_plane::base::{
+    Call, ClientId, Flow, NO_CLUSTER, NOT_AN_INTEGER, Outcome, Reply, Settings,
+};
 use crate::data_plane::clients::{Blocked, Clients, Flags};
 use crate::data_plane::replication::slot_changes::{SlotReplicator, keys_in_named_slot};
 use crate::data_plane::replication::sync::NOT_PROMOTED;
@@ -251,6 +253,3 @@ pub(crate) fn readwrite(cx: SlotContext<'_>, call: &Call<'_>) -> Outcome {
     cx.clients.set_flag(call.client, Flags::READONLY, false);
     Ok(Reply::Ok)
 }
-
-/// The error reply of cluster commands in standalone mode.
-pub(crate) const NO_CLUSTER: &str = "ERR This instance has cluster support disabled";

@@ -8,9 +8,9 @@
 use shoal_keyspace::{Keyspace, glob_matches};
 use shoal_slots::Slot;
 
-use super::cluster::{NO_CLUSTER, SlotContext};
+use super::cluster::SlotContext;
 use crate::data_plane::base::{
-    Call, Flow, INVALID_SLOT, NOT_AN_INTEGER, Outcome, ReplyWriterExt, SYNTAX, is_word,
+    Call, Flow, INVALID_SLOT, NO_CLUSTER, NOT_AN_INTEGER, Outcome, ReplyWriterExt, SYNTAX, is_word,
 };
 
 /// The number of keys to examine per call if the `COUNT` option is absent.

@@ -1,21 +1,16 @@
 //! `CONFIG GET`, `SET`, `REWRITE` and `RESETSTAT`. The options are defined in `shoal-config`.
 
-use shoal_config::options::Id;
-use shoal_config::{Allowed, Config, SetContext, SetError, Update, Value};
-use shoal_gossip::raw_text;
-use shoal_resp::{ReplyWriter, Version};
+use std::collections::BTreeMap;
+
+use shoal_config::{Allowed, Config, SetContext, SetError, Update};
 
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{
-    Call, DataEvent, Flow, LogLevel, Outbox, Outcome, PeerInfo, ProcessInfo, Redaction, Reply,
-    Settings, driver_option_names, is_word, settings,
+    Call, DataEvent, Flow, LogLevel, Outbox, Outcome, PeerInfo, ProcessInfo, Reply, Settings,
+    driver_option_names, is_word,
 };
-use crate::data_plane::clients::{Blocked, Clients, Flags, Notifier};
-use crate::data_plane::persistence::aof::AofContext;
-use crate::data_plane::persistence::loading::LoadState;
-use crate::data_plane::replication::link_config;
-use crate::data_plane::sentinel::standalone::warn_about_writable_replica;
-use crate::data_plane::stats::hot_keys::HotKeyOptions;
+use crate::data_plane::clients::{Blocked, Clients, Flags};
+use crate::data_plane::workflows::options::{concerns_control, options_changed};
 use crate::messages::{Ticket, ToControl};
 
 context! {
@@ -69,14 +64,14 @@ pub(crate) fn set(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
     let protected = plane.config.enable_protected_configs();
     let context = SetContext {
         protected_allowed: is_allowed(protected, &plane.clients, call),
-        loading: plane.is_loading() || LoadState::of(plane).is_async_loading(),
+        loading: plane.is_loading() || plane.is_async_loading(),
     };
     let changes = plane.config.update(&pairs, context);
     let changes = changes.map_err(|error| error.to_string())?;
     for warning in changes.iter().filter_map(|it| it.warning.as_deref()) {
         plane.outbox.log(LogLevel::Warning, warning);
     }
-    plane.options_changed(&changes);
+    options_changed(plane, &changes);
     let names = driver_option_names(&changes);
     if names.is_empty() && !awaits_control(&changes, &plane.settings) {
         return Ok(Reply::Ok);
@@ -161,137 +156,8 @@ pub(super) fn is_allowed(allowed: Allowed, clients: &Clients, call: &Call<'_>) -
     }
 }
 
-impl DataPlane {
-    /// Returns the contents that `CONFIG REWRITE` writes, given the file's `old` contents.
-    #[must_use]
-    pub fn rewritten_config(&self, old: &[u8]) -> Vec<u8> {
-        // With an `aclfile`, users are not stored in the configuration file.
-        let users = match self.acl_path() {
-            Some(_) => Vec::new(),
-            None => self.access.lines(),
-        };
-        self.config.rewrite(old, Some(&users))
-    }
-
-    /// Handles the result of a [`DataEvent::RewriteConfig`] and replies to the client.
-    pub fn config_rewritten(
-        &mut self,
-        now: shoal_slots::Now,
-        ticket: Ticket,
-        result: Result<(), String>,
-    ) {
-        self.run_call(now, |plane| {
-            let (level, line) = match &result {
-                Ok(()) => (
-                    LogLevel::Notice,
-                    "CONFIG REWRITE executed with success.".into(),
-                ),
-                Err(reason) => (
-                    LogLevel::Warning,
-                    format!("CONFIG REWRITE failed: {reason}"),
-                ),
-            };
-            plane.outbox.log(level, line);
-            let mut reply = Vec::new();
-            let mut writer = ReplyWriter::new(&mut reply, Version::Resp2);
-            match result {
-                Ok(()) => writer.ok(),
-                Err(reason) => writer.error(&format!("ERR Rewriting config file: {reason}")),
-            }
-            plane.outbox.answer(ticket, reply);
-        });
-    }
-
-    /// Recomputes the cached options.
-    pub(crate) fn load_settings(&mut self) {
-        self.settings = Settings::of(&self.config);
-        super::import_lease::update_import_mode(self);
-        if let Some(sync) = &mut self.sync {
-            self.settings.keep_replicas_exact();
-            sync.reconfigure(&self.config);
-        }
-        self.slot_migrations
-            .reconfigure(&self.config, self.sync.is_some());
-    }
-
-    /// Applies changed configuration options to the data plane, and forwards those that the control
-    /// plane uses.
-    pub(crate) fn options_changed(&mut self, changes: &[Update]) {
-        if changes.is_empty() {
-            return;
-        }
-        resolve_dir(&mut self.config, changes);
-        self.load_settings();
-        self.defrag
-            .reconfigure(&self.config, self.outbox.now.instant);
-        self.timing.reconfigure(&self.config, &self.settings);
-        self.hot_keys
-            .reconfigure(HotKeyOptions::of(&self.config), self.outbox.now.instant);
-        self.clients.reconfigure(&self.config, &self.settings);
-        self.access.reconfigure(&self.config);
-        self.scripts.reconfigure(&self.config);
-        self.outbox.redaction = Redaction::of(&self.config);
-        self.effects.wanted_events = self.settings.notifications.classes();
-        self.primary
-            .set_config(settings::primary_config(&self.config));
-        let config = link_config(&self.config, &self.view);
-        if let Some(upstream) = &mut self.upstream {
-            upstream.set_config(config);
-        }
-        settings::tune_keyspace(&self.config, self.keyspace.options_mut());
-        self.slot_stats.set_enabled(self.settings.slot_stats);
-        self.check_maxmemory();
-        Notifier::of(self).limit_tracking_table();
-        let aof_context = AofContext::new(&self.snapshots, self.is_replica());
-        let (options, dir) = (self.config.append_only(), self.config.dir());
-        let starting = self.loading.is_starting();
-        self.aof
-            .set_options(options, dir, starting, aof_context, &mut self.outbox);
-        self.follow_up();
-        for change in changes {
-            if change.id == Id::REQUIREPASS {
-                let password = self.config.requirepass();
-                let (clients, outbox) = (&mut self.clients, &mut self.outbox);
-                self.access
-                    .set_default_password(password.as_deref(), clients, outbox);
-            }
-            if change.id == Id::REPLICA_READ_ONLY {
-                warn_about_writable_replica(&self.settings, &mut self.outbox);
-            }
-            let spec = change.id.definition();
-            if concerns_control(change.id, spec.name) {
-                self.slots_cache.clear();
-                self.outbox.send_to_control(ToControl::Option {
-                    name: spec.name,
-                    value: raw_text::from_bytes(&self.config.display(change.id)).into_owned(),
-                });
-            }
-        }
-    }
-}
-
-/// If `CONFIG SET dir` was given a relative path, resolves it against the previous `dir`, as
-/// `chdir` would.
-fn resolve_dir(config: &mut Config, changes: &[Update]) {
-    let before = changes.iter().find(|change| change.id == Id::DIR);
-    let Some(Value::Text(Some(before))) = before.map(|change| &change.old) else {
-        return;
-    };
-    let dir = config.dir();
-    if !dir.starts_with('/') {
-        let whole = [before.as_slice(), b"/", dir.as_bytes()].concat();
-        config.set_working_dir(&whole);
-    }
-}
-
-/// Returns whether the control plane uses this option.
-fn concerns_control(id: Id, name: &str) -> bool {
-    name.starts_with("cluster-")
-        || matches!(id, Id::PORT | Id::TLS_PORT | Id::HZ | Id::AVAILABILITY_ZONE)
-        || matches!(id, Id::REPLICA_PRIORITY | Id::REPLICA_ANNOUNCED)
-        || matches!(id, Id::TLS_CLUSTER | Id::TLS_REPLICATION)
-        || id == Id::REPL_PING_REPLICA_PERIOD
-}
+/// `CONFIG SET` changes that the driver has not applied yet, by the ticket of the blocked client.
+pub(crate) type PendingChanges = BTreeMap<Ticket, Vec<Update>>;
 
 #[cfg(test)]
 mod tests {

@@ -18,6 +18,8 @@ use crate::data_plane::replication::slot_migration::{
 use crate::data_plane::replication::sync::{NOT_PROMOTED, SyncReplication};
 use crate::data_plane::sentinel::Sentinel;
 use crate::data_plane::sentinel::standalone::check_slot_move;
+use crate::data_plane::services::propagation::propagate_background_effects;
+use crate::data_plane::workflows::migrations::advance_migrations;
 
 /// `MIGRATE host port key|"" db timeout [COPY] [REPLACE] [AUTH password | AUTH2 user password]
 /// [KEYS key …]`
@@ -35,7 +37,7 @@ pub(crate) fn migrate(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         .filter(|key| keyspace.look_up(db, key, call.now.unix(), effects))
         .map(<[u8]>::to_vec)
         .collect();
-    plane.propagate_background_effects();
+    propagate_background_effects(plane);
     if keys.is_empty() {
         plane.clients.reply(call.client).simple("NOKEY");
         return Flow::Next;
@@ -66,7 +68,7 @@ pub(crate) fn migrate(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         restore,
     };
     plane.migrations.send_keys(spec, &mut plane.outbox);
-    plane.advance_migrations();
+    advance_migrations(plane);
     Flow::Stop
 }
 

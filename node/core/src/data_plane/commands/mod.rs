@@ -6,15 +6,16 @@
 
 mod client;
 mod client_control;
-pub(super) mod cluster;
+pub(crate) mod cluster;
 mod cluster_scan;
-pub(super) mod cluster_slots;
-pub(super) mod command;
-pub(super) mod config;
-pub(super) mod connection;
+pub(crate) mod cluster_slots;
+pub(crate) mod command;
+pub(crate) mod config;
+pub(crate) mod connection;
 mod debug;
 pub(crate) mod help;
-pub(super) mod info;
+mod import_lease;
+pub(crate) mod info;
 pub(crate) mod memory;
 mod migrate;
 mod mode;
@@ -23,18 +24,17 @@ mod persistence;
 mod replication;
 mod role;
 mod server;
-pub(super) mod slot_deletion;
 
 use shoal_keyspace::command::{Attributes, COMMAND_COUNT, number_of, reply};
 use shoal_migration::Message;
 
 use super::DataPlane;
-use super::base::{AllocatorRequest, Call, Flow};
+use super::base::{AllocatorRequest, Call, Flow, NO_CLUSTER};
 use super::clients::acl::{AclFile, commands as acl};
 use super::clients::pubsub::{Topic, commands as pubsub};
 use super::clients::{Flags, monitor, tracking, transactions};
-use super::dataset::import_lease;
-use super::dataset::scripts::{eval, functions, manage};
+use super::execution::scripts::{eval, functions, manage};
+use super::execution::{exec, slot_deletion};
 use super::replication::waits;
 use super::sentinel::standalone::CLUSTER_HIDDEN;
 use super::stats::hot_keys::command as hot_keys;
@@ -50,7 +50,7 @@ pub(crate) fn run(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let number = number_of(call.spec);
     if Attributes::of(number).contains(Attributes::CLUSTER_ONLY) {
         if !plane.settings.cluster_enabled {
-            return plane.clients.error(call.client, cluster::NO_CLUSTER);
+            return plane.clients.error(call.client, NO_CLUSTER);
         }
         // The source of a slot migration is a cluster node, although it sends no `CLIENT CAPA`.
         let caller = plane.clients.flags_of(call.client);

@@ -16,16 +16,18 @@ use crate::data_plane::base::{
     Call, DataEvent, Flow, LogLevel, Outbox, ReplyWriterExt, SYNTAX, Settings, SlowPath, Target,
     is_word, parse_i64,
 };
-use crate::data_plane::clients::blocking::Unblocker;
-use crate::data_plane::clients::{Clients, Flags};
+use crate::data_plane::clients::{Clients, Flags, key_of, replica_address, replica_name};
 use crate::data_plane::persistence::lost_data::LostData;
-use crate::data_plane::persistence::shutdown::send_failover_command;
 use crate::data_plane::replication::handover::{FailoverTimeout, Handover, synced_replicas};
+use crate::data_plane::replication::offset;
 use crate::data_plane::replication::primary_link::PrimaryLink;
 use crate::data_plane::replication::slot_changes::SlotReplicator;
 use crate::data_plane::replication::sync::SyncReplication;
-use crate::data_plane::replication::{key_of, offset, replica_address, replica_name};
+use crate::data_plane::services::unblock;
 use crate::data_plane::stats::Stats;
+use crate::data_plane::workflows::followup::follow_up;
+use crate::data_plane::workflows::role::{become_primary, follow};
+use crate::data_plane::workflows::shutdown::{poll_shutdown, send_failover_command};
 
 const NOT_A_NUMBER: &str = "ERR value is not an integer or out of range";
 const PENDING_OUTPUT: &str = "ERR SYNC and PSYNC are invalid with pending output";
@@ -57,7 +59,7 @@ pub(crate) fn replicaof(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     }
     if call.arg_is(1, "no") && call.arg_is(2, "one") {
         if plane.is_replica() {
-            plane.become_primary();
+            become_primary(plane);
             let peer = plane.clients.peer_addr(call.client);
             let text = format!("MASTER MODE enabled (user request from '{peer}')");
             plane.outbox.log(LogLevel::Notice, text);
@@ -88,7 +90,7 @@ pub(crate) fn replicaof(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
             .simple("OK Already connected to specified master");
         return Flow::Next;
     }
-    plane.follow(&host, port);
+    follow(plane, &host, port);
     plane.clients.ok(call.client)
 }
 
@@ -149,14 +151,14 @@ pub(crate) fn replconf(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         ReplconfReply::Ok => plane.clients.reply(call.client).ok(),
         ReplconfReply::Silent => {}
         ReplconfReply::Acked => {
-            Unblocker::of(plane).poll_waits();
+            unblock::poll_waits(plane);
             SlotReplicator::of(plane).poll();
             plane.handover.advance(
                 synced_replicas(&plane.primary, &plane.clients),
                 &mut plane.outbox,
             );
-            plane.follow_up();
-            plane.poll_shutdown();
+            follow_up(plane);
+            poll_shutdown(plane);
         }
         ReplconfReply::Refused(refusal) => {
             return plane.clients.error(call.client, &refusal.to_string());
@@ -219,7 +221,7 @@ pub(crate) fn psync(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         let replid = call.arg(1).unwrap_or_default().escape_ascii();
         let text = format!("Failover request received for replid {replid}.");
         plane.outbox.log(LogLevel::Notice, text);
-        plane.become_primary();
+        become_primary(plane);
         let peer = plane.clients.peer_addr(call.client);
         let text = format!("MASTER MODE enabled (failover request from '{peer}')");
         plane.outbox.log(LogLevel::Notice, text);
@@ -379,12 +381,12 @@ pub(crate) fn failover(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     }
     // Pause writes before checking whether a replica has caught up. A write accepted after that
     // check would be missing on the promoted replica.
-    plane.follow_up();
+    follow_up(plane);
     plane.handover.advance(
         synced_replicas(&plane.primary, &plane.clients),
         &mut plane.outbox,
     );
-    plane.follow_up();
+    follow_up(plane);
     plane.clients.ok(call.client)
 }
 

@@ -5,8 +5,9 @@ use rand_pcg::Pcg64Mcg;
 
 use crate::data_plane::base::{Call, ClientId, Flow, ShutdownRequest};
 use crate::data_plane::clients::{Blocked, Clients};
-use crate::data_plane::dataset::scripts::Scripting;
+use crate::data_plane::execution::scripts::Scripting;
 use crate::data_plane::persistence::shutdown::ShutdownOptions;
+use crate::data_plane::workflows::shutdown::{begin_shutdown, run_shutdown_step};
 use crate::data_plane::{DataPlane, REDIS_VERSION, SHOAL_VERSION};
 
 context! {
@@ -64,7 +65,7 @@ pub(crate) fn shutdown(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
             .clients
             .error(call.client, "ERR No shutdown in progress.");
     };
-    plane.run_shutdown_step(step);
+    run_shutdown_step(plane, step);
     plane.clients.ok(call.client)
 }
 
@@ -76,7 +77,7 @@ pub(crate) fn shut_down(plane: &mut DataPlane, client: ClientId, options: Shutdo
         return plane.clients.error(client, text);
     }
     plane.clients.block(client, Blocked::Shutdown);
-    plane.begin_shutdown(options);
+    begin_shutdown(plane, options);
     Flow::Stop
 }
 

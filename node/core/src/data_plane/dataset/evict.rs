@@ -42,7 +42,7 @@ pub(crate) struct Evictor {
     /// Whether memory usage was over `maxmemory` at the last check.
     is_over: bool,
     /// Whether the eviction before the last command has failed, and usage is still over the limit.
-    pub(super) has_failed: bool,
+    pub(crate) has_failed: bool,
     /// The time of the next eviction step.
     at: Option<Instant>,
     /// The time at which eviction first failed to bring memory usage below `maxmemory`. Cleared

@@ -5,21 +5,7 @@
 //! usage is estimated as the last sample plus the change in those counts since then. A simulation
 //! has no allocator samples and uses the counts alone.
 
-use shoal_keyspace::Keyspace;
-use shoal_replication::Primary;
-
-use super::evict::Evictor;
-use crate::data_plane::DataPlane;
-use crate::data_plane::base::{MemoryStats, Outbox, Settings};
-use crate::data_plane::clients::Clients;
-use crate::data_plane::clients::pause::Pause;
-use crate::data_plane::persistence::aof::Aof;
-use crate::data_plane::persistence::loading::{LoadState, Loading};
-use crate::data_plane::persistence::lost_data::LostData;
-use crate::data_plane::persistence::snapshots::Snapshots;
-use crate::data_plane::replication::primary_link::PrimaryLink;
-use crate::data_plane::replication::slot_migration::SlotMigrations;
-use crate::data_plane::stats::timing::Timing;
+use crate::data_plane::base::MemoryStats;
 
 /// The memory usage that each component reports, in bytes.
 #[derive(Clone, Copy, Debug, Default)]
@@ -123,78 +109,5 @@ impl MemoryTracker {
     /// Returns the bytes used before any data was loaded, or zero if unknown.
     pub(crate) fn startup(&self) -> u64 {
         self.startup.unwrap_or_default()
-    }
-}
-
-context! {
-    /// The components whose memory is accounted for.
-    pub(crate) struct MemoryUsers from DataPlane, MemoryLimit<'_> {
-        ref {
-            keyspace: Keyspace, clients: Clients, primary: Primary, snapshots: Snapshots, aof: Aof,
-            timing: Timing, slot_migrations: SlotMigrations,
-        }
-    }
-}
-
-impl MemoryUsers<'_> {
-    /// Returns the memory that each component reports.
-    pub(crate) fn usage(self) -> MemoryUsage {
-        let backlog = self.primary.backlog();
-        let stream = backlog.map_or(0, |backlog| backlog.memory() as u64);
-        let kept = backlog.map_or(0, shoal_replication::Backlog::size);
-        let copies = self.clients.memory.stream();
-        let (stream, surplus) = (stream + copies, stream.saturating_sub(kept) + copies);
-        MemoryUsage {
-            keyspace: self.keyspace.memory_used() as u64,
-            lazy_free: self.keyspace.lazy_free_queue().pending_bytes(),
-            snapshot: self.snapshots.memory(self.keyspace) + self.slot_migrations.memory(),
-            stream,
-            surplus,
-            replicas: match self.primary.replicas().count() {
-                0 => 0,
-                _ => surplus,
-            },
-            clients: self.clients.memory.held(),
-            eviction_output: self.clients.eviction_output.memory(),
-            delayed_output: self.clients.delayed_memory(),
-            aof: self.aof.memory(),
-            timing: self.timing.commands().memory(),
-        }
-    }
-}
-
-context! {
-    /// The parts of the data plane needed to compare the used memory with `maxmemory`.
-    pub(crate) struct MemoryLimit from DataPlane {
-        mut { evictor: Evictor }
-        ref {
-            memory: MemoryTracker, keyspace: Keyspace, clients: Clients, primary: Primary,
-            snapshots: Snapshots, aof: Aof, timing: Timing, loading: Loading, pause: Pause,
-            upstream: Option<Box<PrimaryLink>>, settings: Settings, outbox: Outbox,
-            slot_migrations: SlotMigrations, lost_data: LostData,
-        }
-    }
-}
-
-impl MemoryLimit<'_> {
-    /// Compares the used memory with `maxmemory`, and schedules eviction if needed. Returns whether
-    /// usage has crossed the limit in either direction since the last check.
-    #[inline]
-    pub(super) fn check(&mut self) -> bool {
-        let limit = self.settings.maxmemory;
-        let over = limit > 0 && self.memory.limited(&MemoryUsers::of(self).usage()) > limit;
-        let may_evict = over && self.may_evict();
-        self.evictor.note(over, may_evict, self.outbox.now.instant)
-    }
-
-    /// Returns whether keys may be evicted now. Eviction is disabled during a pause, during
-    /// loading, on a restarted primary that waits for its replicas, and on a replica with
-    /// `replica-ignore-maxmemory yes`.
-    pub(super) fn may_evict(&self) -> bool {
-        let ignores = self.upstream.is_some() && self.settings.replica_ignore_maxmemory;
-        !ignores
-            && !self.lost_data.is_lost()
-            && !self.pause.is_active()
-            && !LoadState::of(self).is_loading()
     }
 }

@@ -4,18 +4,19 @@
 //! request, or the requests after a blocked command. A partial request keeps its parser state, so
 //! parsing takes linear time however the input is fragmented.
 
-use bytes::{BufMut, Bytes};
-use shoal_resp::{Args, Limits, Progress, RequestParser};
+use bytes::Bytes;
+use shoal_resp::{Args, Limits, Progress, RequestBatch, RequestParser};
 
-use super::Resolved;
+use super::blocked::retry_blocked;
+use super::exec::resume_split_transaction;
 use super::prefetch::Batch;
 use super::recorder::Recorder;
-use crate::data_plane::base::{ClientId, Flow, Request};
+use super::{Inline, Resolved, execute_request};
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::{ClientId, ClientInput, Flow, Request};
 use crate::data_plane::clients::pending::{LARGE_ARGUMENT, Pending};
-use crate::data_plane::clients::{Flags, Session};
-use crate::data_plane::replication::key_of;
+use crate::data_plane::clients::{Flags, Session, key_of};
 use crate::data_plane::stats::timing::LogKind;
-use crate::data_plane::{DataPlane, Inline};
 
 /// The result of one iteration of the input loop, with the number of bytes consumed.
 #[derive(Clone, Copy)]
@@ -50,353 +51,6 @@ const OUTPUT_CHECK_INTERVAL: usize = 64 * 1024;
 /// go to a new buffer. This avoids repeatedly reallocating one growing buffer.
 const OUTPUT_FREEZE_LEN: usize = 512 * 1024;
 
-impl DataPlane {
-    /// Lets a driver read the rest of a large argument from a client's socket directly into the
-    /// query buffer, which saves the copy that [`Self::handle_input`] makes.
-    ///
-    /// Calls `read` with a buffer that accepts at most the missing bytes, and returns the number of
-    /// bytes that `read` appended. Returns `None` without calling `read` if the client is not in
-    /// the middle of an argument of 1 MiB or more.
-    ///
-    /// The driver must have passed in all earlier input of the client. After appending bytes, it
-    /// must call [`Self::handle_input`], if necessary with an empty slice, to enforce the limits
-    /// and to execute the request.
-    pub fn receive_argument(
-        &mut self,
-        client: ClientId,
-        read: impl FnOnce(&mut dyn BufMut),
-    ) -> Option<usize> {
-        let session = self.clients.get_mut(client).filter(|it| !it.is_closing())?;
-        let len = session.pending.as_mut()?.receive_argument(read)?;
-        session.traffic.input += len as u64;
-        self.stats.net_input += len as u64;
-        Some(len)
-    }
-
-    /// Appends `bytes` to a client's input, and executes the complete requests.
-    pub(crate) fn process_input(&mut self, client: ClientId, bytes: &[u8]) {
-        let now = self.outbox.now;
-        self.stats.net_input += bytes.len() as u64;
-        self.stats.reads += 1;
-        let executed = self.stats.undelayed_commands();
-        let session = self.clients.get_mut(client);
-        if let Some(session) = session.filter(|session| !session.is_closing()) {
-            session.last_active = now.instant;
-            session.traffic.input += bytes.len() as u64;
-            if session.is_replica() {
-                // Any input from a replica resets its timeout. A replica sends empty lines as
-                // keepalives while it loads a snapshot.
-                self.primary.touch(now, key_of(client));
-            }
-            if session.blocked.is_some()
-                || session.pending.is_some()
-                || session.has_stored_command()
-            {
-                self.clients
-                    .buffer_input(client, bytes, &self.settings, &mut self.outbox);
-                self.run_pending(client);
-            } else {
-                let limits = session.limits(&self.settings.limits);
-                let mut parser = core::mem::replace(&mut self.parser, fresh_parser());
-                *parser.limits_mut() = limits;
-                let done = self.run(client, bytes, &mut parser);
-                let rest = bytes.get(done..).unwrap_or_default();
-                let session = self.clients.get_mut(client);
-                // Drop the parser if the client is closing. After a protocol error, the parser is
-                // stuck in the middle of a request and must not be reused.
-                if let Some(session) = session.filter(|session| !session.is_closing()) {
-                    if rest.is_empty() {
-                        self.parser = parser;
-                    } else {
-                        session.pending = Some(Box::new(Pending::new(parser, rest)));
-                    }
-                }
-            }
-        }
-        let mut kept = 0;
-        if let Some(session) = self.clients.get_mut(client) {
-            session.traffic.commands += self.stats.undelayed_commands().saturating_sub(executed);
-            kept = session.unread();
-        }
-        let inputs = &mut self.clients.memory.inputs;
-        inputs.note(now.instant, kept.max(bytes.len()));
-        self.clients.submit_output(client);
-        self.clients.count_memory_of(client);
-        // Enforce `maxmemory-clients` before the next client's input is processed.
-        //
-        // Skip this if an I/O thread has left commands for the data thread to run. Evicting a
-        // client now could drop those commands, although they would already have run on a node
-        // without I/O threads.
-        if self.inline != Inline::Stopped {
-            self.clients.evict(&mut self.outbox);
-        }
-    }
-
-    /// Executes the complete requests in a client's pending input, unless the client is blocked.
-    pub(crate) fn run_pending(&mut self, client: ClientId) {
-        let can_run = |session: &&mut Session| session.blocked.is_none() && !session.is_closing();
-        let Some(session) = self.clients.get_mut(client).filter(can_run) else {
-            return;
-        };
-        if self.inline != Inline::Off && session.has_stored_command() {
-            self.clients.resume_later(client);
-            return;
-        }
-        // Finish the client's unfinished command before parsing more of its input. There are two
-        // kinds:
-        //
-        // - A blocking command whose retry was postponed, for example by a pause.
-        // - An `EXEC` that was split by one of its queued commands, such as `MIGRATE`.
-        if let Some(waiter) = session.waiter.take() {
-            self.retry(client, waiter);
-        } else if session.flags.contains(Flags::EXECUTING) {
-            self.resume_split_transaction(client);
-        }
-        let Some(session) = self.clients.get_mut(client).filter(can_run) else {
-            return;
-        };
-        let Some(mut pending) = session.pending.take() else {
-            return;
-        };
-        *pending.parser.limits_mut() = session.limits(&self.settings.limits);
-        let is_large = pending.buffer.len() >= LARGE_ARGUMENT && pending.missing() == 0;
-        let mut parser = core::mem::replace(&mut pending.parser, fresh_parser());
-        let done = if is_large {
-            self.run_large(client, &mut pending, &mut parser)
-        } else {
-            self.run(client, pending.rest(), &mut parser)
-        };
-        pending.parser = parser;
-        pending.advance(done);
-        if !pending.rest().is_empty()
-            && let Some(session) = self.clients.get_mut(client)
-            && !session.is_closing()
-        {
-            pending.detach_if_large();
-            session.pending = Some(pending);
-        }
-    }
-
-    /// Like [`Self::run`], for a query buffer that holds large arguments. Shares the buffer with
-    /// the keyspace, so that those arguments can be stored without a copy.
-    fn run_large(
-        &mut self,
-        client: ClientId,
-        pending: &mut Pending,
-        parser: &mut RequestParser,
-    ) -> usize {
-        let input = Bytes::from(core::mem::take(&mut pending.buffer));
-        self.keyspace.share_input(Some(input.clone()));
-        let rest = input.get(pending.start..).unwrap_or_default();
-        let mut first = Step::Continue(0);
-        if !pending.detached.is_empty() {
-            let detached = pending.detached.iter().map(|(_, bytes)| bytes.clone());
-            self.keyspace.share_arguments(detached);
-            first = self.run_next(client, rest, &pending.detached, parser);
-        }
-        if first.taken() > 0 {
-            pending.detached.clear();
-        }
-        let done = match first {
-            Step::Continue(taken) => {
-                taken + self.run(client, rest.get(taken..).unwrap_or_default(), parser)
-            }
-            Step::End(taken) => taken,
-        };
-        self.keyspace.share_input(None);
-        if done < rest.len() && input.is_unique() {
-            // Keep the remaining input in this buffer instead of copying it. That is possible
-            // because no value in the keyspace shares the buffer.
-            pending.buffer = Vec::from(input);
-            return done;
-        }
-        pending.buffer = rest.get(done..).unwrap_or_default().to_vec();
-        pending.start = 0;
-        0
-    }
-
-    /// Executes the requests in `input`, and returns the number of bytes consumed.
-    fn run(&mut self, client: ClientId, input: &[u8], parser: &mut RequestParser) -> usize {
-        let mut batch = core::mem::take(&mut self.batch);
-        let mut done = 0;
-        let mut step = Step::Continue(0);
-        while let Step::Continue(taken) = step {
-            done += taken;
-            let rest = input.get(done..).unwrap_or_default();
-            step = if rest.is_empty() {
-                Step::End(0)
-            } else {
-                self.run_batch(client, rest, parser, &mut batch)
-            };
-        }
-        self.batch = batch;
-        done + step.taken()
-    }
-
-    /// Parses a batch of pipelined requests from the start of `input`, prefetches their keys and
-    /// executes them.
-    ///
-    /// Some requests cannot be parsed in a batch, such as an incomplete one. The batch ends before
-    /// such a request, and `run_next` handles it.
-    fn run_batch(
-        &mut self,
-        client: ClientId,
-        input: &[u8],
-        parser: &mut RequestParser,
-        batch: &mut Batch,
-    ) -> Step {
-        let executed = self.stats.commands;
-        if input.len() >= self.timing.large_request() || self.hot_keys.is_sample_due(executed) {
-            return self.run_next(client, input, &[], parser);
-        }
-        let session = self.clients.get(client);
-        let (db, mut start) = session.map_or((0, 0), |it| (it.db, it.unsent()));
-        if !self.prepared.take(input, parser, &self.keyspace, batch) {
-            batch.find(parser, input, db, &self.names, &self.keyspace);
-        } else if !self.prepared.are_prefetched() {
-            batch.prefetch_pipeline(input, db, &self.keyspace);
-        }
-        if self.hot_keys.is_sample_due(executed + batch.len() as u64) {
-            // `HOTKEYS` is due to sample one request of this batch. Cut the batch off before that
-            // request, so that its cost can be measured separately.
-            batch.shorten(self.hot_keys.distance(executed));
-        }
-        let check_interval = OUTPUT_CHECK_INTERVAL.min(self.timing.large_reply().saturating_sub(1));
-        let (mut done, mut next_check) = (0, check_interval);
-        for (request, resolved) in batch.iter(input) {
-            let len = request.bytes.len();
-            let request = Request {
-                args: request.args,
-                raw: Some(request.bytes),
-            };
-            match self.execute_request(client, request, resolved) {
-                Flow::Next => done += len,
-                Flow::Stop => return Step::End(done + len),
-                Flow::Hold => return Step::End(done),
-            }
-            let Some(session) = self.clients.get(client) else {
-                return Step::End(input.len());
-            };
-            let (output, buffered) = (session.unsent(), session.output.len());
-            let limits_changed = session.update_parser_limits(parser, &self.settings.limits);
-            if output > next_check {
-                Recorder::of(self).record_reply_len(
-                    client,
-                    request.args,
-                    output.saturating_sub(start),
-                );
-                let closed = self.clients.limit_output(client, &mut self.outbox);
-                if closed {
-                    return Step::End(input.len());
-                }
-                if buffered >= OUTPUT_FREEZE_LEN {
-                    self.clients.freeze_output(client);
-                }
-                next_check = output + check_interval;
-            }
-            start = output;
-            if limits_changed {
-                // This command changed the request size limits, as `AUTH` does. The rest of the
-                // batch was parsed under the old limits, so parse it again.
-                return Step::Continue(done);
-            }
-        }
-        if self.clients.enforce_output_limit(client, &mut self.outbox) {
-            return Step::End(input.len());
-        }
-        if batch.is_full() || done == input.len() {
-            return Step::Continue(done);
-        }
-        let rest = input.get(done..).unwrap_or_default();
-        self.run_next(client, rest, &[], parser).after(done)
-    }
-
-    /// Parses and executes the first request in `input`.
-    ///
-    /// `detached` lists the request's large arguments that were received into separate buffers
-    /// instead of `input`. Each entry is an argument's index and its bytes.
-    fn run_next(
-        &mut self,
-        client: ClientId,
-        input: &[u8],
-        detached: &[(usize, Bytes)],
-        parser: &mut RequestParser,
-    ) -> Step {
-        let step = match parser.parse(input) {
-            Ok(Progress::Request { consumed }) => {
-                let mut request = request(parser, input, consumed);
-                let mut args = Vec::new();
-                if !detached.is_empty() {
-                    args.extend(request.args.iter());
-                    for (index, bytes) in detached {
-                        args[*index] = bytes;
-                    }
-                    (request.args, request.raw) = (Args::from_slices(&args), None);
-                }
-                let resolved = Resolved::of(request.args, &self.names, &self.keyspace);
-                match self.execute_and_record(client, request, resolved) {
-                    Flow::Next => Step::Continue(consumed),
-                    Flow::Stop => return Step::End(consumed),
-                    Flow::Hold => return Step::End(0),
-                }
-            }
-            Ok(Progress::Skipped { consumed }) => Step::Continue(consumed),
-            Ok(Progress::Incomplete) => return Step::End(0),
-            Err(error) => {
-                if !self.slot_migrations.handle_protocol_error(client, error) {
-                    self.clients
-                        .reject_protocol_error(client, error, &mut self.outbox);
-                }
-                return Step::End(input.len());
-            }
-        };
-        if let Some(session) = self.clients.get(client) {
-            session.update_parser_limits(parser, &self.settings.limits);
-        }
-        step
-    }
-
-    /// Executes a request, and records its cost for `COMMANDLOG` and `HOTKEYS` if needed.
-    fn execute_and_record(
-        &mut self,
-        client: ClientId,
-        request: Request<'_>,
-        resolved: Option<Resolved>,
-    ) -> Flow {
-        let output = |plane: &Self| plane.clients.get(client).map_or(0, Session::unsent);
-        let start = output(self);
-        let sampled = self.hot_keys.is_sample_due(self.stats.commands);
-        let sampled = sampled.then(|| {
-            (
-                Recorder::of(self).sample(client, request.args),
-                self.timing.read(),
-            )
-        });
-        let flow = self.execute_request(client, request, resolved);
-        if flow == Flow::Hold {
-            return flow;
-        }
-        let reply_len = output(self).saturating_sub(start);
-        if request.len() >= self.timing.large_request() {
-            Recorder::of(self).log_large(
-                client,
-                request.args,
-                LogKind::LargeRequest,
-                request.len(),
-            );
-        }
-        Recorder::of(self).record_reply_len(client, request.args, reply_len);
-        if let Some((mut sample, began)) = sampled {
-            sample.nanos = self.timing.since(began);
-            sample.bytes = (request.len() + reply_len) as u64;
-            let (executed, keyspace) = (self.stats.commands, &self.keyspace);
-            self.hot_keys
-                .add(&sample, executed, keyspace, &mut self.rng);
-        }
-        flow
-    }
-}
-
 /// Returns a placeholder for a parser that is moved out. Does not allocate.
 fn fresh_parser() -> RequestParser {
     RequestParser::new(Limits::default())
@@ -413,5 +67,351 @@ fn request<'a>(parser: &'a RequestParser, input: &'a [u8], consumed: usize) -> R
     Request {
         args: parser.args(input),
         raw,
+    }
+}
+
+/// Appends `bytes` to a client's input, and executes the complete requests.
+pub(crate) fn process_input(plane: &mut DataPlane, client: ClientId, bytes: &[u8]) {
+    let now = plane.outbox.now;
+    plane.stats.net_input += bytes.len() as u64;
+    plane.stats.reads += 1;
+    let executed = plane.stats.undelayed_commands();
+    let session = plane.clients.get_mut(client);
+    if let Some(session) = session.filter(|session| !session.is_closing()) {
+        session.last_active = now.instant;
+        session.traffic.input += bytes.len() as u64;
+        if session.is_replica() {
+            // Any input from a replica resets its timeout. A replica sends empty lines as
+            // keepalives while it loads a snapshot.
+            plane.primary.touch(now, key_of(client));
+        }
+        if session.blocked.is_some() || session.pending.is_some() || session.has_stored_command() {
+            plane
+                .clients
+                .buffer_input(client, bytes, &plane.settings, &mut plane.outbox);
+            run_pending(plane, client);
+        } else {
+            let limits = session.limits(&plane.settings.limits);
+            let mut parser = core::mem::replace(&mut plane.parser, fresh_parser());
+            *parser.limits_mut() = limits;
+            let done = run_requests(plane, client, bytes, &mut parser);
+            let rest = bytes.get(done..).unwrap_or_default();
+            let session = plane.clients.get_mut(client);
+            // Drop the parser if the client is closing. After a protocol error, the parser is
+            // stuck in the middle of a request and must not be reused.
+            if let Some(session) = session.filter(|session| !session.is_closing()) {
+                if rest.is_empty() {
+                    plane.parser = parser;
+                } else {
+                    session.pending = Some(Box::new(Pending::new(parser, rest)));
+                }
+            }
+        }
+    }
+    let mut kept = 0;
+    if let Some(session) = plane.clients.get_mut(client) {
+        session.traffic.commands += plane.stats.undelayed_commands().saturating_sub(executed);
+        kept = session.unread();
+    }
+    let inputs = &mut plane.clients.memory.inputs;
+    inputs.note(now.instant, kept.max(bytes.len()));
+    plane.clients.submit_output(client);
+    plane.clients.count_memory_of(client);
+    // Enforce `maxmemory-clients` before the next client's input is processed.
+    //
+    // Skip this if an I/O thread has left commands for the data thread to run. Evicting a
+    // client now could drop those commands, although they would already have run on a node
+    // without I/O threads.
+    if plane.inline != Inline::Stopped {
+        plane.clients.evict(&mut plane.outbox);
+    }
+}
+
+/// Executes the complete requests in a client's pending input, unless the client is blocked.
+pub(crate) fn run_pending(plane: &mut DataPlane, client: ClientId) {
+    let can_run = |session: &&mut Session| session.blocked.is_none() && !session.is_closing();
+    let Some(session) = plane.clients.get_mut(client).filter(can_run) else {
+        return;
+    };
+    if plane.inline != Inline::Off && session.has_stored_command() {
+        plane.clients.resume_later(client);
+        return;
+    }
+    // Finish the client's unfinished command before parsing more of its input. There are two
+    // kinds:
+    //
+    // - A blocking command whose retry was postponed, for example by a pause.
+    // - An `EXEC` that was split by one of its queued commands, such as `MIGRATE`.
+    if let Some(waiter) = session.waiter.take() {
+        retry_blocked(plane, client, waiter);
+    } else if session.flags.contains(Flags::EXECUTING) {
+        resume_split_transaction(plane, client);
+    }
+    let Some(session) = plane.clients.get_mut(client).filter(can_run) else {
+        return;
+    };
+    let Some(mut pending) = session.pending.take() else {
+        return;
+    };
+    *pending.parser.limits_mut() = session.limits(&plane.settings.limits);
+    let is_large = pending.buffer.len() >= LARGE_ARGUMENT && pending.missing() == 0;
+    let mut parser = core::mem::replace(&mut pending.parser, fresh_parser());
+    let done = if is_large {
+        run_large(plane, client, &mut pending, &mut parser)
+    } else {
+        run_requests(plane, client, pending.rest(), &mut parser)
+    };
+    pending.parser = parser;
+    pending.advance(done);
+    if !pending.rest().is_empty()
+        && let Some(session) = plane.clients.get_mut(client)
+        && !session.is_closing()
+    {
+        pending.detach_if_large();
+        session.pending = Some(pending);
+    }
+}
+
+/// Like [`run_requests`], for a query buffer that holds large arguments. Shares the buffer with
+/// the keyspace, so that those arguments can be stored without a copy.
+fn run_large(
+    plane: &mut DataPlane,
+    client: ClientId,
+    pending: &mut Pending,
+    parser: &mut RequestParser,
+) -> usize {
+    let input = Bytes::from(core::mem::take(&mut pending.buffer));
+    plane.keyspace.share_input(Some(input.clone()));
+    let rest = input.get(pending.start..).unwrap_or_default();
+    let mut first = Step::Continue(0);
+    if !pending.detached.is_empty() {
+        let detached = pending.detached.iter().map(|(_, bytes)| bytes.clone());
+        plane.keyspace.share_arguments(detached);
+        first = run_next(plane, client, rest, &pending.detached, parser);
+    }
+    if first.taken() > 0 {
+        pending.detached.clear();
+    }
+    let done = match first {
+        Step::Continue(taken) => {
+            taken + run_requests(plane, client, rest.get(taken..).unwrap_or_default(), parser)
+        }
+        Step::End(taken) => taken,
+    };
+    plane.keyspace.share_input(None);
+    if done < rest.len() && input.is_unique() {
+        // Keep the remaining input in this buffer instead of copying it. That is possible
+        // because no value in the keyspace shares the buffer.
+        pending.buffer = Vec::from(input);
+        return done;
+    }
+    pending.buffer = rest.get(done..).unwrap_or_default().to_vec();
+    pending.start = 0;
+    0
+}
+
+/// Executes the requests in `input`, and returns the number of bytes consumed.
+fn run_requests(
+    plane: &mut DataPlane,
+    client: ClientId,
+    input: &[u8],
+    parser: &mut RequestParser,
+) -> usize {
+    let mut batch = core::mem::take(&mut plane.batch);
+    let mut done = 0;
+    let mut step = Step::Continue(0);
+    while let Step::Continue(taken) = step {
+        done += taken;
+        let rest = input.get(done..).unwrap_or_default();
+        step = if rest.is_empty() {
+            Step::End(0)
+        } else {
+            run_batch(plane, client, rest, parser, &mut batch)
+        };
+    }
+    plane.batch = batch;
+    done + step.taken()
+}
+
+/// Parses a batch of pipelined requests from the start of `input`, prefetches their keys and
+/// executes them.
+///
+/// Some requests cannot be parsed in a batch, such as an incomplete one. The batch ends before
+/// such a request, and `run_next` handles it.
+fn run_batch(
+    plane: &mut DataPlane,
+    client: ClientId,
+    input: &[u8],
+    parser: &mut RequestParser,
+    batch: &mut Batch,
+) -> Step {
+    let executed = plane.stats.commands;
+    if input.len() >= plane.timing.large_request() || plane.hot_keys.is_sample_due(executed) {
+        return run_next(plane, client, input, &[], parser);
+    }
+    let session = plane.clients.get(client);
+    let (db, mut start) = session.map_or((0, 0), |it| (it.db, it.unsent()));
+    if !plane.prepared.take(input, parser, &plane.keyspace, batch) {
+        batch.find(parser, input, db, &plane.names, &plane.keyspace);
+    } else if !plane.prepared.are_prefetched() {
+        batch.prefetch_pipeline(input, db, &plane.keyspace);
+    }
+    if plane.hot_keys.is_sample_due(executed + batch.len() as u64) {
+        // `HOTKEYS` is due to sample one request of this batch. Cut the batch off before that
+        // request, so that its cost can be measured separately.
+        batch.shorten(plane.hot_keys.distance(executed));
+    }
+    let check_interval = OUTPUT_CHECK_INTERVAL.min(plane.timing.large_reply().saturating_sub(1));
+    let (mut done, mut next_check) = (0, check_interval);
+    for (request, resolved) in batch.iter(input) {
+        let len = request.bytes.len();
+        let request = Request {
+            args: request.args,
+            raw: Some(request.bytes),
+        };
+        match execute_request(plane, client, request, resolved) {
+            Flow::Next => done += len,
+            Flow::Stop => return Step::End(done + len),
+            Flow::Hold => return Step::End(done),
+        }
+        let Some(session) = plane.clients.get(client) else {
+            return Step::End(input.len());
+        };
+        let (output, buffered) = (session.unsent(), session.output.len());
+        let limits_changed = session.update_parser_limits(parser, &plane.settings.limits);
+        if output > next_check {
+            Recorder::of(plane).record_reply_len(
+                client,
+                request.args,
+                output.saturating_sub(start),
+            );
+            let closed = plane.clients.limit_output(client, &mut plane.outbox);
+            if closed {
+                return Step::End(input.len());
+            }
+            if buffered >= OUTPUT_FREEZE_LEN {
+                plane.clients.freeze_output(client);
+            }
+            next_check = output + check_interval;
+        }
+        start = output;
+        if limits_changed {
+            // This command changed the request size limits, as `AUTH` does. The rest of the
+            // batch was parsed under the old limits, so parse it again.
+            return Step::Continue(done);
+        }
+    }
+    if plane
+        .clients
+        .enforce_output_limit(client, &mut plane.outbox)
+    {
+        return Step::End(input.len());
+    }
+    if batch.is_full() || done == input.len() {
+        return Step::Continue(done);
+    }
+    let rest = input.get(done..).unwrap_or_default();
+    run_next(plane, client, rest, &[], parser).after(done)
+}
+
+/// Parses and executes the first request in `input`.
+///
+/// `detached` lists the request's large arguments that were received into separate buffers
+/// instead of `input`. Each entry is an argument's index and its bytes.
+fn run_next(
+    plane: &mut DataPlane,
+    client: ClientId,
+    input: &[u8],
+    detached: &[(usize, Bytes)],
+    parser: &mut RequestParser,
+) -> Step {
+    let step = match parser.parse(input) {
+        Ok(Progress::Request { consumed }) => {
+            let mut request = request(parser, input, consumed);
+            let mut args = Vec::new();
+            if !detached.is_empty() {
+                args.extend(request.args.iter());
+                for (index, bytes) in detached {
+                    args[*index] = bytes;
+                }
+                (request.args, request.raw) = (Args::from_slices(&args), None);
+            }
+            let resolved = Resolved::of(request.args, &plane.names, &plane.keyspace);
+            match execute_and_record(plane, client, request, resolved) {
+                Flow::Next => Step::Continue(consumed),
+                Flow::Stop => return Step::End(consumed),
+                Flow::Hold => return Step::End(0),
+            }
+        }
+        Ok(Progress::Skipped { consumed }) => Step::Continue(consumed),
+        Ok(Progress::Incomplete) => return Step::End(0),
+        Err(error) => {
+            if !plane.slot_migrations.handle_protocol_error(client, error) {
+                plane
+                    .clients
+                    .reject_protocol_error(client, error, &mut plane.outbox);
+            }
+            return Step::End(input.len());
+        }
+    };
+    if let Some(session) = plane.clients.get(client) {
+        session.update_parser_limits(parser, &plane.settings.limits);
+    }
+    step
+}
+
+/// Executes a request, and records its cost for `COMMANDLOG` and `HOTKEYS` if needed.
+fn execute_and_record(
+    plane: &mut DataPlane,
+    client: ClientId,
+    request: Request<'_>,
+    resolved: Option<Resolved>,
+) -> Flow {
+    let output = |plane: &DataPlane| plane.clients.get(client).map_or(0, Session::unsent);
+    let start = output(plane);
+    let sampled = plane.hot_keys.is_sample_due(plane.stats.commands);
+    let sampled = sampled.then(|| {
+        (
+            Recorder::of(plane).sample(client, request.args),
+            plane.timing.read(),
+        )
+    });
+    let flow = execute_request(plane, client, request, resolved);
+    if flow == Flow::Hold {
+        return flow;
+    }
+    let reply_len = output(plane).saturating_sub(start);
+    if request.len() >= plane.timing.large_request() {
+        Recorder::of(plane).log_large(client, request.args, LogKind::LargeRequest, request.len());
+    }
+    Recorder::of(plane).record_reply_len(client, request.args, reply_len);
+    if let Some((mut sample, began)) = sampled {
+        sample.nanos = plane.timing.since(began);
+        sample.bytes = (request.len() + reply_len) as u64;
+        let (executed, keyspace) = (plane.stats.commands, &plane.keyspace);
+        plane
+            .hot_keys
+            .add(&sample, executed, keyspace, &mut plane.rng);
+    }
+    flow
+}
+
+pub(crate) fn process_inputs(plane: &mut DataPlane, buffer: &[u8], inputs: &[ClientInput]) {
+    for inputs in inputs.chunks(RequestBatch::CAPACITY) {
+        if !plane.prepared.are_prefetched() {
+            let (clients, names) = (&plane.clients, &plane.names);
+            plane.batch.prefetch(
+                &plane.parser,
+                buffer,
+                inputs,
+                clients,
+                names,
+                &plane.keyspace,
+            );
+        }
+        for input in inputs {
+            let bytes = buffer.get(input.range.clone()).unwrap_or_default();
+            process_input(plane, input.client, bytes);
+        }
     }
 }

@@ -7,42 +7,39 @@
 use shoal_keyspace::command::{Attributes, attributes, resolve};
 use shoal_resp::Args;
 
-use super::state_checks::StateChecks;
 use crate::data_plane::base::{Call, ClientId, Flow};
 use crate::data_plane::clients::Flags;
+use crate::data_plane::services::state_checks::StateChecks;
 use crate::data_plane::{DataPlane, commands};
 
-impl DataPlane {
-    /// Executes a monitoring query, such as `INFO`, from the node's internal metrics client.
-    /// Returns `None` if the request must be executed like any other client's.
-    pub(super) fn execute_internal_query(
-        &mut self,
-        client: ClientId,
-        args: Args<'_>,
-    ) -> Option<Flow> {
-        let caller = self.clients.flags_of(client);
-        let spec = resolve(args).ok()?;
-        if caller.intersects(Flags::SLOW_PATH)
-            || !attributes(spec).contains(Attributes::INTERNAL_QUERY)
-        {
-            return None;
-        }
-        // The readiness probe sends `PING`, and must get the same `BUSY`, `LOADING` or other error
-        // that a client would.
-        if attributes(spec).contains(Attributes::HEALTH_CHECK) {
-            if let Some(script) = self.scripts.slow_script().filter(|_| !self.is_loading()) {
-                return Some(self.clients.error(client, script.busy_text()));
-            }
-            if let Some(text) = StateChecks::of(self).of_command(caller, spec, spec.flags) {
-                return Some(self.clients.error(client, &text));
-            }
-        }
-        let call = Call {
-            now: self.outbox.now,
-            client,
-            spec,
-            args,
-        };
-        Some(commands::run(self, &call))
+/// Executes a monitoring query, such as `INFO`, from the node's internal metrics client.
+/// Returns `None` if the request must be executed like any other client's.
+pub(crate) fn execute_internal_query(
+    plane: &mut DataPlane,
+    client: ClientId,
+    args: Args<'_>,
+) -> Option<Flow> {
+    let caller = plane.clients.flags_of(client);
+    let spec = resolve(args).ok()?;
+    if caller.intersects(Flags::SLOW_PATH) || !attributes(spec).contains(Attributes::INTERNAL_QUERY)
+    {
+        return None;
     }
+    // The readiness probe sends `PING`, and must get the same `BUSY`, `LOADING` or other error
+    // that a client would.
+    if attributes(spec).contains(Attributes::HEALTH_CHECK) {
+        if let Some(script) = plane.scripts.slow_script().filter(|_| !plane.is_loading()) {
+            return Some(plane.clients.error(client, script.busy_text()));
+        }
+        if let Some(text) = StateChecks::of(plane).of_command(caller, spec, spec.flags) {
+            return Some(plane.clients.error(client, &text));
+        }
+    }
+    let call = Call {
+        now: plane.outbox.now,
+        client,
+        spec,
+        args,
+    };
+    Some(commands::run(plane, &call))
 }

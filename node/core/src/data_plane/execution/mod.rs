@@ -1,22 +1,29 @@
 //! Command execution, from the bytes of a client to the handler.
 //!
-//! `input.rs` parses requests and passes each to [`DataPlane::execute_request`]. A command on keys
+//! `input.rs` parses requests and passes each to `execute_request`. A command on keys
 //! takes the *fast path* in this file, which skips most checks, if neither the client nor the node
 //! is in a special state. All other commands take the *slow path* through the checks in
 //! `checks.rs`, which use `routing.rs`, `state_checks.rs` and `holds.rs`. Both paths end in
 //! `run.rs`, which calls the handler and propagates its effects.
 
+pub(crate) mod admission;
+pub(crate) mod aof;
+pub(crate) mod blocked;
 pub(crate) mod checks;
-mod holds;
+pub(crate) mod exec;
+pub(crate) mod holds;
+pub(crate) mod import;
 pub(crate) mod input;
 pub(crate) mod internal_queries;
+pub(crate) mod monitor;
+pub(crate) mod operation;
 pub(crate) mod prefetch;
 pub(crate) mod prepared;
 pub(crate) mod recorder;
-pub(crate) mod routing;
+pub(crate) mod replicated;
 pub(crate) mod run;
-pub(crate) mod slow_path;
-pub(crate) mod state_checks;
+pub(crate) mod scripts;
+pub(crate) mod slot_deletion;
 
 use shoal_keyspace::command::{
     Attributes, BeginSearch, CommandFlags, CommandSpec, FindKeys, Handler, KeyspaceHandler,
@@ -26,12 +33,16 @@ use shoal_keyspace::{HashedKey, KeyHashing, Keyspace, PrefetchHint};
 use shoal_resp::Args;
 use shoal_slots::{ClusterView, Slot, fast_path_slot};
 
+use super::DataPlane;
 use super::base::{ClientId, Flow, Names, Request, SlowPath};
 use super::clients::acl::Permissions;
 use super::clients::{Flags, Notifier};
 use super::dataset::large_payloads::LARGE;
-use super::{DataPlane, Inline};
-use state_checks::StateChecks;
+use super::services::reconcile::reconcile_clients;
+use super::services::state_checks::StateChecks;
+use blocked::serve_ready;
+use checks::execute_slow;
+use run::run_on_keyspace;
 
 /// A request's command table entry and key hash, looked up before execution. A request needs this
 /// to take the fast path, which skips most checks.
@@ -122,107 +133,6 @@ pub(crate) struct KnownKeys {
     hash: Option<u64>,
 }
 
-impl DataPlane {
-    #[inline]
-    pub(crate) fn execute_request(
-        &mut self,
-        client: ClientId,
-        request: Request<'_>,
-        resolved: Option<Resolved>,
-    ) -> Flow {
-        self.reconcile_clients();
-        // Two kinds of requests must take the slow path (the full checks):
-        //
-        // - Large requests, because only the slow path can process a large `RESTORE` in steps.
-        // - Commands without keys, if this is an I/O thread.
-        let may_use_fast_path = |resolved: &Resolved| {
-            let may_run = match self.inline {
-                Inline::Off => true,
-                Inline::Running => !resolved.spec.key_specs.is_empty(),
-                Inline::Stopped => false,
-            };
-            may_run && request.len() < LARGE
-        };
-        let done = resolved
-            .filter(may_use_fast_path)
-            .and_then(|resolved| self.execute_fast(client, request, resolved));
-        done.unwrap_or_else(|| match self.inline {
-            Inline::Off => self.execute_slow(client, request),
-            Inline::Running | Inline::Stopped => {
-                // This command needs the slow path, which only the data thread runs. Leave the
-                // command in the client's input, for `catch_up` to execute.
-                self.inline = Inline::Stopped;
-                self.clients.resume_later(client);
-                Flow::Hold
-            }
-        })
-    }
-
-    /// Executes a request on the fast path, which skips most checks. Returns `None` without
-    /// executing it if the state of the client, the node or the slot requires the full checks.
-    #[inline]
-    fn execute_fast(
-        &mut self,
-        client: ClientId,
-        request: Request<'_>,
-        resolved: Resolved,
-    ) -> Option<Flow> {
-        let Resolved { spec, run, key } = resolved;
-        let session = self.clients.get_mut(client)?;
-        session.last_command = Some(spec);
-        let caller = session.flags;
-        let args = request.args;
-        let reads = spec.flags.contains(CommandFlags::READONLY);
-        if caller.intersects(Flags::SPECIAL) {
-            let db = session.db;
-            // A client with `CLIENT TRACKING` on may take the fast path only for reads in the
-            // default tracking mode. Its other commands need a step that only the slow path has:
-            //
-            // - After a write, an invalidation may have to follow the reply.
-            // - In the `OPTIN` and `OPTOUT` modes, the `CLIENT CACHING` flag must be cleared.
-            let tracks = caller.contains(Flags::TRACKING)
-                && !(reads && caller.contains(Flags::TRACKS_READS));
-            if caller.intersects(Flags::SLOW_PATH)
-                || tracks
-                || StateChecks::of(self).may_redirect(caller)
-                || (caller.contains(Flags::ACL_RESTRICTED)
-                    && !Permissions::of(self).permits(client, db, spec, args))
-            {
-                return None;
-            }
-        }
-        let slow_conditions = if reads {
-            SlowPath::READS
-        } else {
-            SlowPath::all()
-        };
-        if self.slow_path.intersects(slow_conditions) || !spec.accepts_arg_count(args.len()) {
-            return None;
-        }
-        let mut keys = KnownKeys {
-            slot: None,
-            hash: key.map(|key| key.hash()),
-        };
-        if self.settings.cluster_enabled {
-            let replica_reads = reads && caller.reads_from_replicas();
-            keys.slot = Some(resolved.plain_slot(&self.view, args, replica_reads)?);
-        }
-        self.stats.commands += 1;
-        if let Some(start) = self.run_on_keyspace(client, spec, run, request, keys) {
-            if self.clients.flags_of(client).contains(Flags::CLOSING) {
-                self.serve_ready();
-                return Some(Flow::Stop);
-            }
-            self.clients.count_error_at(client, start);
-        }
-        if caller.contains(Flags::TRACKING) {
-            Notifier::of(self).track_reads(client, None, spec, args);
-        }
-        self.serve_ready();
-        Some(Flow::Next)
-    }
-}
-
 /// Returns the argument index of a command's key, if it has exactly one at a fixed position.
 #[inline]
 pub(crate) fn only_key(spec: &CommandSpec) -> Option<usize> {
@@ -233,4 +143,114 @@ pub(crate) fn only_key(spec: &CommandSpec) -> Option<usize> {
         },
         _ => None,
     }
+}
+
+#[inline]
+pub(crate) fn execute_request(
+    plane: &mut DataPlane,
+    client: ClientId,
+    request: Request<'_>,
+    resolved: Option<Resolved>,
+) -> Flow {
+    reconcile_clients(plane);
+    // Two kinds of requests must take the slow path (the full checks):
+    //
+    // - Large requests, because only the slow path can process a large `RESTORE` in steps.
+    // - Commands without keys, if this is an I/O thread.
+    let may_use_fast_path = |resolved: &Resolved| {
+        let may_run = match plane.inline {
+            Inline::Off => true,
+            Inline::Running => !resolved.spec.key_specs.is_empty(),
+            Inline::Stopped => false,
+        };
+        may_run && request.len() < LARGE
+    };
+    let done = resolved
+        .filter(may_use_fast_path)
+        .and_then(|resolved| execute_fast(plane, client, request, resolved));
+    done.unwrap_or_else(|| match plane.inline {
+        Inline::Off => execute_slow(plane, client, request),
+        Inline::Running | Inline::Stopped => {
+            // This command needs the slow path, which only the data thread runs. Leave the
+            // command in the client's input, for `catch_up` to execute.
+            plane.inline = Inline::Stopped;
+            plane.clients.resume_later(client);
+            Flow::Hold
+        }
+    })
+}
+
+/// Executes a request on the fast path, which skips most checks. Returns `None` without
+/// executing it if the state of the client, the node or the slot requires the full checks.
+#[inline]
+fn execute_fast(
+    plane: &mut DataPlane,
+    client: ClientId,
+    request: Request<'_>,
+    resolved: Resolved,
+) -> Option<Flow> {
+    let Resolved { spec, run, key } = resolved;
+    let session = plane.clients.get_mut(client)?;
+    session.last_command = Some(spec);
+    let caller = session.flags;
+    let args = request.args;
+    let reads = spec.flags.contains(CommandFlags::READONLY);
+    if caller.intersects(Flags::SPECIAL) {
+        let db = session.db;
+        // A client with `CLIENT TRACKING` on may take the fast path only for reads in the
+        // default tracking mode. Its other commands need a step that only the slow path has:
+        //
+        // - After a write, an invalidation may have to follow the reply.
+        // - In the `OPTIN` and `OPTOUT` modes, the `CLIENT CACHING` flag must be cleared.
+        let tracks =
+            caller.contains(Flags::TRACKING) && !(reads && caller.contains(Flags::TRACKS_READS));
+        if caller.intersects(Flags::SLOW_PATH)
+            || tracks
+            || StateChecks::of(plane).may_redirect(caller)
+            || (caller.contains(Flags::ACL_RESTRICTED)
+                && !Permissions::of(plane).permits(client, db, spec, args))
+        {
+            return None;
+        }
+    }
+    let slow_conditions = if reads {
+        SlowPath::READS
+    } else {
+        SlowPath::all()
+    };
+    if plane.slow_path.intersects(slow_conditions) || !spec.accepts_arg_count(args.len()) {
+        return None;
+    }
+    let mut keys = KnownKeys {
+        slot: None,
+        hash: key.map(|key| key.hash()),
+    };
+    if plane.settings.cluster_enabled {
+        let replica_reads = reads && caller.reads_from_replicas();
+        keys.slot = Some(resolved.plain_slot(&plane.view, args, replica_reads)?);
+    }
+    plane.stats.commands += 1;
+    if let Some(start) = run_on_keyspace(plane, client, spec, run, request, keys) {
+        if plane.clients.flags_of(client).contains(Flags::CLOSING) {
+            serve_ready(plane);
+            return Some(Flow::Stop);
+        }
+        plane.clients.count_error_at(client, start);
+    }
+    if caller.contains(Flags::TRACKING) {
+        Notifier::of(plane).track_reads(client, None, spec, args);
+    }
+    serve_ready(plane);
+    Some(Flow::Next)
+}
+
+/// The state of inline execution, in which an I/O thread runs commands instead of the data thread.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(crate) enum Inline {
+    Off,
+    Running,
+    /// The I/O thread has stopped running commands, because it has left a command or a blocked
+    /// client to the data thread. Any later command must wait for that work, to preserve the
+    /// execution order.
+    Stopped,
 }

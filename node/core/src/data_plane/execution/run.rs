@@ -10,208 +10,13 @@ use super::recorder::Recorder;
 use crate::data_plane::base::{Call, ClientId, Flow, OwnedRequest, Request};
 use crate::data_plane::clients::blocking::{Attempt, Waiter};
 use crate::data_plane::clients::{Flags, Notifier};
+use crate::data_plane::services::import_mode::apply_import_mode;
+use crate::data_plane::services::propagation::propagate_effects;
+use crate::data_plane::services::slow_path::update_slow_path;
 use crate::data_plane::{DataPlane, commands};
 
 /// Upper bound on the bytes that RESP adds to a bulk string.
 const BULK_FRAMING_MAX: usize = 32;
-
-impl DataPlane {
-    /// Runs the handler of a keyspace command, and propagates its effects to the replicas and the
-    /// AOF.
-    ///
-    /// If the reply is an error or exceeds the client's output limit, returns the offset at which
-    /// the reply starts in the client's output buffer. Returns `None` otherwise.
-    #[inline]
-    pub(crate) fn run_on_keyspace(
-        &mut self,
-        client: ClientId,
-        spec: &'static CommandSpec,
-        run: KeyspaceHandler,
-        request: Request<'_>,
-        keys: KnownKeys,
-    ) -> Option<usize> {
-        let began = self
-            .timing
-            .begin(self.outbox.now.instant, spec, request.len());
-        let mut ctx = self.context(client, spec, request, keys)?;
-        let (start, mark, db) = (ctx.reply.len(), ctx.reply.mark(), ctx.db);
-        run(&mut ctx);
-        let failed = ctx.reply.since(mark).first() == Some(&b'-');
-        let full = ctx.reply.is_full();
-        if let Some(string) = self.keyspace.take_shared_reply() {
-            self.clients.reply_shared(client, string);
-        }
-        self.after_handler(client, spec, request, db);
-        Recorder::of(self).end_timing(client, spec, request.args, began, failed);
-        if full {
-            self.clients
-                .enforce_reply_limit(client, start, &mut self.outbox);
-        }
-        (failed || full).then_some(start)
-    }
-
-    /// Like [`Self::run_on_keyspace`], for a command that may block on keys.
-    pub(crate) fn run_blocking(
-        &mut self,
-        client: ClientId,
-        spec: &'static CommandSpec,
-        run: KeyspaceHandler,
-        request: Request<'_>,
-        attempt: Attempt,
-    ) -> Flow {
-        let began = self
-            .timing
-            .begin(self.outbox.now.instant, spec, request.len());
-        let Some(mut ctx) = self.context(client, spec, request, KnownKeys::default()) else {
-            return Flow::Stop;
-        };
-        let (start, mark, db) = (ctx.reply.len(), ctx.reply.mark(), ctx.db);
-        ctx.blocking = Blocking::Allowed;
-        run(&mut ctx);
-        let failed = ctx.reply.since(mark).first() == Some(&b'-');
-        let blocking = ctx.blocking;
-        self.after_handler(client, spec, request, db);
-        if let Blocking::Wanted(on) = blocking {
-            let request = match &on.rewritten {
-                None => OwnedRequest::new(spec, request.args),
-                Some(args) => {
-                    let args: Vec<&[u8]> = args.iter().map(Vec::as_slice).collect();
-                    OwnedRequest::new(spec, Args::from_slices(&args))
-                }
-            };
-            let waiter = Waiter::new(request, &on, attempt, self.outbox.now.instant);
-            let (clients, keyspace) = (&mut self.clients, &mut self.keyspace);
-            self.blocked_clients
-                .block(client, waiter, &on.keys, clients, keyspace);
-            return Flow::Stop;
-        }
-        Recorder::of(self).end_timing(client, spec, request.args, began, failed);
-        self.clients
-            .enforce_reply_limit(client, start, &mut self.outbox);
-        Flow::Next
-    }
-
-    /// Builds the context for a keyspace handler. Returns `None` if the client has disconnected.
-    #[inline(always)]
-    fn context<'a>(
-        &'a mut self,
-        client: ClientId,
-        spec: &'static CommandSpec,
-        request: Request<'a>,
-        keys: KnownKeys,
-    ) -> Option<Ctx<'a>> {
-        self.apply_import_mode(client, spec);
-        // Only the fast path knows the key's hash. The slow path cannot share a reply, because it
-        // refers to replies by their offsets in the output buffer.
-        let may_share = keys.hash.is_some() && self.clients.may_share_replies();
-        let limits = self.clients.reply_limits;
-        let session = self.clients.get_with_buffer(client)?;
-        let as_7_0 = self.keyspace.options().encodings_of_7_0;
-        let all_keys = !session.flags.contains(Flags::ACL_RESTRICTED) || {
-            let (selected, count) = (session.db, self.settings.databases);
-            let databases = Databases { selected, count };
-            reads_all_keys(&session.user, databases, spec, request.args)
-        };
-        let untouched = session.flags.contains(Flags::NO_TOUCH)
-            && !attributes(spec).contains(Attributes::ALWAYS_TOUCHES);
-        self.keyspace.set_no_touch(untouched);
-        let limit = limits.of_buffer(session);
-        if may_share {
-            let room = limit.saturating_sub(session.output.len() + BULK_FRAMING_MAX);
-            self.keyspace.allow_shared_reply(room);
-        }
-        Some(Ctx {
-            keyspace: &mut self.keyspace,
-            args: request.args,
-            db: session.db,
-            reply: ReplyWriter::new(&mut session.output, session.version)
-                .limited(limit)
-                .with_seventeen_digits(as_7_0),
-            slot: keys.slot,
-            hash: keys.hash,
-            now: self.outbox.now.unix(),
-            from_primary: false,
-            all_keys,
-            blocking: Blocking::Forbidden,
-            effects: &mut self.effects,
-        })
-    }
-
-    /// Runs a keyspace handler on behalf of a client, and discards the reply.
-    pub(crate) fn run_without_reply(
-        &mut self,
-        client: ClientId,
-        db: usize,
-        spec: &'static CommandSpec,
-        run: KeyspaceHandler,
-        request: Request<'_>,
-    ) {
-        self.clients.sink.clear();
-        self.apply_import_mode(client, spec);
-        run(&mut Ctx {
-            keyspace: &mut self.keyspace,
-            args: request.args,
-            reply: ReplyWriter::new(&mut self.clients.sink, Version::Resp2),
-            db,
-            slot: None,
-            hash: None,
-            now: self.outbox.now.unix(),
-            from_primary: false,
-            all_keys: true,
-            blocking: Blocking::Forbidden,
-            effects: &mut self.effects,
-        });
-        self.after_handler(client, spec, request, db);
-    }
-
-    /// Publishes the keyspace notifications of a handler, and propagates its effects.
-    #[inline(always)]
-    pub(crate) fn after_handler(
-        &mut self,
-        client: ClientId,
-        spec: &'static CommandSpec,
-        request: Request<'_>,
-        db: usize,
-    ) {
-        if !self.effects.events.is_empty() {
-            let events = core::mem::take(&mut self.effects.events);
-            Notifier::of(self).publish_events(&events);
-        }
-        if self.effects.dirty > 0
-            || !self.effects.expired.is_empty()
-            || !matches!(self.effects.propagation, Propagation::Verbatim)
-            || self.keyspace.has_interests()
-        {
-            self.propagate_effects(client, db, spec, request);
-        }
-    }
-
-    /// Runs the handler of a non-keyspace command, such as a connection, server or cluster command.
-    pub(crate) fn run_server_command(
-        &mut self,
-        client: ClientId,
-        spec: &'static CommandSpec,
-        args: Args<'_>,
-    ) -> Flow {
-        let began = self.timing.begin(self.outbox.now.instant, spec, 0);
-        let start = self.clients.get(client).map_or(0, |it| it.output.len());
-        let call = Call {
-            now: self.outbox.now,
-            client,
-            spec,
-            args,
-        };
-        let flow = commands::run(self, &call);
-        self.update_slow_path();
-        let reply = self
-            .clients
-            .get(client)
-            .and_then(|session| session.output.get(start..));
-        let failed = reply.and_then(<[u8]>::first) == Some(&b'-');
-        Recorder::of(self).end_timing(client, spec, args, began, failed);
-        flow
-    }
-}
 
 /// Returns whether the ACL rules let `user` read every key with this command. Only commands that
 /// read keys not named in their arguments are checked, such as `SORT` with a `BY` or `GET` pattern.
@@ -225,4 +30,203 @@ pub(crate) fn reads_all_keys(
 ) -> bool {
     !attributes(spec).contains(Attributes::READS_UNNAMED_KEYS)
         || user.may_read_all_keys_in(databases, spec, args)
+}
+
+/// Runs the handler of a keyspace command, and propagates its effects to the replicas and the
+/// AOF.
+///
+/// If the reply is an error or exceeds the client's output limit, returns the offset at which
+/// the reply starts in the client's output buffer. Returns `None` otherwise.
+#[inline]
+pub(crate) fn run_on_keyspace(
+    plane: &mut DataPlane,
+    client: ClientId,
+    spec: &'static CommandSpec,
+    run: KeyspaceHandler,
+    request: Request<'_>,
+    keys: KnownKeys,
+) -> Option<usize> {
+    let began = plane
+        .timing
+        .begin(plane.outbox.now.instant, spec, request.len());
+    let mut ctx = keyspace_context(plane, client, spec, request, keys)?;
+    let (start, mark, db) = (ctx.reply.len(), ctx.reply.mark(), ctx.db);
+    run(&mut ctx);
+    let failed = ctx.reply.since(mark).first() == Some(&b'-');
+    let full = ctx.reply.is_full();
+    if let Some(string) = plane.keyspace.take_shared_reply() {
+        plane.clients.reply_shared(client, string);
+    }
+    after_handler(plane, client, spec, request, db);
+    Recorder::of(plane).end_timing(client, spec, request.args, began, failed);
+    if full {
+        plane
+            .clients
+            .enforce_reply_limit(client, start, &mut plane.outbox);
+    }
+    (failed || full).then_some(start)
+}
+
+/// Like [`run_on_keyspace`], for a command that may block on keys.
+pub(crate) fn run_blocking(
+    plane: &mut DataPlane,
+    client: ClientId,
+    spec: &'static CommandSpec,
+    run: KeyspaceHandler,
+    request: Request<'_>,
+    attempt: Attempt,
+) -> Flow {
+    let began = plane
+        .timing
+        .begin(plane.outbox.now.instant, spec, request.len());
+    let Some(mut ctx) = keyspace_context(plane, client, spec, request, KnownKeys::default()) else {
+        return Flow::Stop;
+    };
+    let (start, mark, db) = (ctx.reply.len(), ctx.reply.mark(), ctx.db);
+    ctx.blocking = Blocking::Allowed;
+    run(&mut ctx);
+    let failed = ctx.reply.since(mark).first() == Some(&b'-');
+    let blocking = ctx.blocking;
+    after_handler(plane, client, spec, request, db);
+    if let Blocking::Wanted(on) = blocking {
+        let request = match &on.rewritten {
+            None => OwnedRequest::new(spec, request.args),
+            Some(args) => {
+                let args: Vec<&[u8]> = args.iter().map(Vec::as_slice).collect();
+                OwnedRequest::new(spec, Args::from_slices(&args))
+            }
+        };
+        let waiter = Waiter::new(request, &on, attempt, plane.outbox.now.instant);
+        let (clients, keyspace) = (&mut plane.clients, &mut plane.keyspace);
+        plane
+            .blocked_clients
+            .block(client, waiter, &on.keys, clients, keyspace);
+        return Flow::Stop;
+    }
+    Recorder::of(plane).end_timing(client, spec, request.args, began, failed);
+    plane
+        .clients
+        .enforce_reply_limit(client, start, &mut plane.outbox);
+    Flow::Next
+}
+
+/// Builds the context for a keyspace handler. Returns `None` if the client has disconnected.
+#[inline(always)]
+fn keyspace_context<'a>(
+    plane: &'a mut DataPlane,
+    client: ClientId,
+    spec: &'static CommandSpec,
+    request: Request<'a>,
+    keys: KnownKeys,
+) -> Option<Ctx<'a>> {
+    apply_import_mode(plane, client, spec);
+    // Only the fast path knows the key's hash. The slow path cannot share a reply, because it
+    // refers to replies by their offsets in the output buffer.
+    let may_share = keys.hash.is_some() && plane.clients.may_share_replies();
+    let limits = plane.clients.reply_limits;
+    let session = plane.clients.get_with_buffer(client)?;
+    let as_7_0 = plane.keyspace.options().encodings_of_7_0;
+    let all_keys = !session.flags.contains(Flags::ACL_RESTRICTED) || {
+        let (selected, count) = (session.db, plane.settings.databases);
+        let databases = Databases { selected, count };
+        reads_all_keys(&session.user, databases, spec, request.args)
+    };
+    let untouched = session.flags.contains(Flags::NO_TOUCH)
+        && !attributes(spec).contains(Attributes::ALWAYS_TOUCHES);
+    plane.keyspace.set_no_touch(untouched);
+    let limit = limits.of_buffer(session);
+    if may_share {
+        let room = limit.saturating_sub(session.output.len() + BULK_FRAMING_MAX);
+        plane.keyspace.allow_shared_reply(room);
+    }
+    Some(Ctx {
+        keyspace: &mut plane.keyspace,
+        args: request.args,
+        db: session.db,
+        reply: ReplyWriter::new(&mut session.output, session.version)
+            .limited(limit)
+            .with_seventeen_digits(as_7_0),
+        slot: keys.slot,
+        hash: keys.hash,
+        now: plane.outbox.now.unix(),
+        from_primary: false,
+        all_keys,
+        blocking: Blocking::Forbidden,
+        effects: &mut plane.effects,
+    })
+}
+
+/// Runs a keyspace handler on behalf of a client, and discards the reply.
+pub(crate) fn run_without_reply(
+    plane: &mut DataPlane,
+    client: ClientId,
+    db: usize,
+    spec: &'static CommandSpec,
+    run: KeyspaceHandler,
+    request: Request<'_>,
+) {
+    plane.clients.sink.clear();
+    apply_import_mode(plane, client, spec);
+    run(&mut Ctx {
+        keyspace: &mut plane.keyspace,
+        args: request.args,
+        reply: ReplyWriter::new(&mut plane.clients.sink, Version::Resp2),
+        db,
+        slot: None,
+        hash: None,
+        now: plane.outbox.now.unix(),
+        from_primary: false,
+        all_keys: true,
+        blocking: Blocking::Forbidden,
+        effects: &mut plane.effects,
+    });
+    after_handler(plane, client, spec, request, db);
+}
+
+/// Publishes the keyspace notifications of a handler, and propagates its effects.
+#[inline(always)]
+pub(crate) fn after_handler(
+    plane: &mut DataPlane,
+    client: ClientId,
+    spec: &'static CommandSpec,
+    request: Request<'_>,
+    db: usize,
+) {
+    if !plane.effects.events.is_empty() {
+        let events = core::mem::take(&mut plane.effects.events);
+        Notifier::of(plane).publish_events(&events);
+    }
+    if plane.effects.dirty > 0
+        || !plane.effects.expired.is_empty()
+        || !matches!(plane.effects.propagation, Propagation::Verbatim)
+        || plane.keyspace.has_interests()
+    {
+        propagate_effects(plane, client, db, spec, request);
+    }
+}
+
+/// Runs the handler of a non-keyspace command, such as a connection, server or cluster command.
+pub(crate) fn run_server_command(
+    plane: &mut DataPlane,
+    client: ClientId,
+    spec: &'static CommandSpec,
+    args: Args<'_>,
+) -> Flow {
+    let began = plane.timing.begin(plane.outbox.now.instant, spec, 0);
+    let start = plane.clients.get(client).map_or(0, |it| it.output.len());
+    let call = Call {
+        now: plane.outbox.now,
+        client,
+        spec,
+        args,
+    };
+    let flow = commands::run(plane, &call);
+    update_slow_path(plane);
+    let reply = plane
+        .clients
+        .get(client)
+        .and_then(|session| session.output.get(start..));
+    let failed = reply.and_then(<[u8]>::first) == Some(&b'-');
+    Recorder::of(plane).end_timing(client, spec, args, began, failed);
+    flow
 }

@@ -57,7 +57,7 @@ pub(crate) enum LinkEvent {
 }
 
 impl LinkEvent {
-    pub(super) fn as_input(&self) -> PrimaryLinkInput<'_> {
+    pub(crate) fn as_input(&self) -> PrimaryLinkInput<'_> {
         match self {
             Self::Addresses { primary, local } => PrimaryLinkInput::Addresses { primary, local },
             Self::Connected => PrimaryLinkInput::Connected,

@@ -14,18 +14,16 @@
 //! To the rest of the cluster, a closed gate therefore looks like a slow data thread, which every
 //! protocol tolerates. `driver.rs` suspends and ends operations, and applies the queued inputs.
 
-mod driver;
 mod input;
 
 use std::collections::VecDeque;
 
 use shoal_keyspace::command::{CommandFlags, CommandSpec};
-use shoal_slots::Instant;
+use shoal_slots::{Instant, ReplOffset};
 
 use super::base::{ClientId, DiskPurpose, Followup, SlowPath};
-use super::clients::transactions::{RunningTransaction, Transaction};
+use super::clients::transactions::Transaction;
 use super::clients::{Clients, Flags};
-use super::dataset::scripts::Scripting;
 use crate::messages::{Ticket, ToData};
 use crate::topology::{NewRole, Topology};
 use input::LinkEvent;
@@ -124,6 +122,44 @@ impl Gate {
             .is_some_and(|it| it.awaited == Some(ticket))
     }
 
+    /// Closes the gate for the operation of `client`, which waits for a later call.
+    pub(crate) fn suspend(
+        &mut self,
+        client: ClientId,
+        awaited: Option<Ticket>,
+        conditions: SlowPath,
+        now: Instant,
+    ) {
+        self.closed_at.get_or_insert(now);
+        let operation = self.operation.get_or_insert(Operation {
+            client,
+            conditions,
+            is_running: false,
+            awaited,
+            transaction: None,
+        });
+        (operation.is_running, operation.awaited) = (false, awaited);
+    }
+
+    /// Ends the operation and starts to open the gate, unless it has been suspended again.
+    pub(crate) fn finish_operation(&mut self) {
+        if let Some(ended) = self.operation.take_if(|it| it.is_running) {
+            (self.is_opening, self.last_client) = (true, Some(ended.client));
+        }
+    }
+
+    /// Removes and returns the rest of the operation's transaction.
+    pub(crate) fn take_transaction(&mut self) -> Option<(ClientId, RunningTransaction)> {
+        let operation = self.operation.as_mut()?;
+        Some((operation.client, operation.transaction.take()?))
+    }
+
+    /// Drops the rest of the operation's transaction, and returns the operation's client.
+    pub(crate) fn abandon_operation(&mut self) -> Option<ClientId> {
+        self.take_transaction();
+        self.operation.as_ref().map(|it| it.client)
+    }
+
     /// Records that the next part of the suspended operation is running.
     pub(crate) const fn resume(&mut self) {
         if let Some(operation) = &mut self.operation {
@@ -154,12 +190,12 @@ impl Gate {
     }
 
     /// Returns the handling of a client's command while the gate is closed, or `None` if it may
-    /// proceed to the other checks.
+    /// proceed to the other checks. `busy_text` is the error of a script that has become slow.
     pub(crate) fn check_command(
         &self,
         spec: &CommandSpec,
         caller: Flags,
-        scripts: &Scripting,
+        busy_text: Option<&'static str>,
         is_loading: bool,
     ) -> Option<Busy> {
         let needs_data = !spec.flags.contains(CommandFlags::LOADING);
@@ -171,18 +207,18 @@ impl Gate {
             return (needs_data || Transaction::is_exec(spec)).then_some(Busy::Hold);
         }
         let is_harmless = spec.flags.contains(CommandFlags::ALLOW_BUSY);
-        match scripts.slow_script() {
+        match busy_text {
             // A postponed acknowledgment would make a healthy replica time out.
             _ if is_harmless && caller.contains(Flags::REPLICA) => None,
             Some(_) if is_harmless => None,
-            Some(script) => Some(Busy::Refuse(script.busy_text())),
+            Some(text) => Some(Busy::Refuse(text)),
             None => Some(Busy::Hold),
         }
     }
 
     /// Returns whether `input` may be applied although the gate is closed. Any input that is not
     /// listed here waits, so a new kind is safe by default.
-    fn admits(&self, input: &Input, clients: &Clients, is_resyncing: bool) -> bool {
+    pub(crate) fn admits(&self, input: &Input, clients: &Clients, is_resyncing: bool) -> bool {
         match input {
             Input::Control(
                 ToData::Published { .. } | ToData::BusBuffers(_) | ToData::Sentinel(_),
@@ -230,7 +266,7 @@ impl Gate {
         }
     }
 
-    fn enqueue(&mut self, input: Input) {
+    pub(crate) fn enqueue(&mut self, input: Input) {
         match &input {
             Input::Control(message) => {
                 let role = Topology::of(message).and_then(|it| it.role);
@@ -251,9 +287,39 @@ impl Gate {
         }
     }
 
-    /// Completes the opening, and returns the inputs that have waited.
-    fn open(&mut self) -> VecDeque<Input> {
-        (self.is_opening, self.link_bytes, self.next_role) = (false, 0, None);
-        core::mem::take(&mut self.queue)
+    /// Returns whether the driver should stop reading from the primary.
+    pub(crate) const fn is_link_full(&self) -> bool {
+        self.link_bytes >= LINK_BYTES_MAX
     }
+
+    pub(crate) fn is_full(&self) -> bool {
+        self.queue.len() >= QUEUE_LEN_MAX
+    }
+
+    pub(crate) const fn next_role(&self) -> Option<&NewRole> {
+        self.next_role.as_ref()
+    }
+
+    /// Returns the client whose operation has just ended, once.
+    pub(crate) const fn take_last_client(&mut self) -> Option<ClientId> {
+        self.last_client.take()
+    }
+
+    /// Completes the opening. Returns the inputs that have waited, and the time of closing.
+    pub(crate) fn open(&mut self) -> (VecDeque<Input>, Option<Instant>) {
+        (self.is_opening, self.link_bytes, self.next_role) = (false, 0, None);
+        (core::mem::take(&mut self.queue), self.closed_at.take())
+    }
+}
+
+/// A transaction after `EXEC`, or the part of one since it was last split.
+#[derive(Debug)]
+pub(crate) struct RunningTransaction {
+    pub(crate) transaction: Box<Transaction>,
+    /// The replication offset before the first command.
+    pub(crate) offset: ReplOffset,
+    /// The time that all commands see, so that no key expires between two of them.
+    pub(crate) unix_micros: u64,
+    pub(crate) began_as_primary: bool,
+    pub(crate) is_split: bool,
 }

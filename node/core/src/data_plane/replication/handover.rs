@@ -9,9 +9,8 @@ use core::fmt;
 use shoal_replication::{Primary, ReplicaStage};
 use shoal_slots::Instant;
 
-use super::replica_address;
 use crate::data_plane::base::{Followup, LogLevel, Outbox, Target};
-use crate::data_plane::clients::Clients;
+use crate::data_plane::clients::{Clients, replica_address};
 
 impl fmt::Display for Target {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -16,7 +16,7 @@ use super::stream::Stream;
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{Call, ClientId, Flow};
 use crate::data_plane::clients::{Blocked, Clients, Flags};
-use crate::data_plane::dataset::scripts::Scripting;
+use crate::data_plane::execution::scripts::Scripting;
 use crate::data_plane::persistence::aof::Aof;
 
 const ON_REPLICA: &str = "ERR WAIT cannot be used with replica instances. Please also note that since Redis 4.0 \

@@ -15,20 +15,8 @@ use crate::data_plane::clients::acl::Permissions;
 use crate::data_plane::clients::acl::commands::AclContext;
 use crate::data_plane::clients::pubsub::commands::SubscriptionContext;
 use crate::data_plane::commands::connection::ConnectionContext;
-use crate::data_plane::execution::checks::{NO_AUTH, subscriber_mode_error};
+use crate::data_plane::execution::checks::{NO_AUTH, finish_command, subscriber_mode_error};
 use crate::data_plane::{DataPlane, commands};
-
-impl DataPlane {
-    /// Executes one request from a connection to the Sentinel port.
-    #[cold]
-    pub(crate) fn execute_sentinel(&mut self, client: ClientId, args: Args<'_>) -> Flow {
-        let start = self.clients.get(client).map_or(0, |it| it.output.len());
-        let outcome = execute(self, client, args);
-        let flow = self.clients.respond(client, outcome);
-        let closed = self.finish_command(client, start);
-        if closed { Flow::Stop } else { flow }
-    }
-}
 
 fn execute(plane: &mut DataPlane, client: ClientId, args: Args<'_>) -> Outcome {
     if is_cross_protocol(args) {
@@ -155,4 +143,14 @@ fn is_privileged(spec: &CommandSpec) -> bool {
 
 fn display_name(spec: &CommandSpec) -> String {
     spec.name.replace('|', " ").to_ascii_uppercase()
+}
+
+/// Executes one request from a connection to the Sentinel port.
+#[cold]
+pub(crate) fn execute_sentinel(plane: &mut DataPlane, client: ClientId, args: Args<'_>) -> Flow {
+    let start = plane.clients.get(client).map_or(0, |it| it.output.len());
+    let outcome = execute(plane, client, args);
+    let flow = plane.clients.respond(client, outcome);
+    let closed = finish_command(plane, client, start);
+    if closed { Flow::Stop } else { flow }
 }

@@ -16,7 +16,7 @@
 //! | `standalone` | the data port, which behaves like that of a standalone server |
 
 mod command;
-mod dispatch;
+pub(crate) mod dispatch;
 mod events;
 mod fields;
 pub(crate) mod info;
@@ -28,10 +28,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use shoal_config::{Config, options};
-use shoal_slots::{ClusterView, NodeId, Now};
+use shoal_slots::{ClusterView, NodeId};
 
 use super::DataPlane;
-use super::base::{ClientId, LogLevel, Outbox, PeerInfo, Rejected};
+use super::base::{LogLevel, Outbox};
 use super::clients::acl::Access;
 use super::clients::pubsub::PubSub;
 use super::clients::{Clients, Flags};
@@ -92,6 +92,11 @@ impl Sentinel {
         };
         let replicas = self.topology.replicas.iter();
         replicas.map(|it| (it.node.id, priority(it))).collect()
+    }
+
+    pub(crate) fn count_connection(&mut self, is_admitted: bool) {
+        self.stats.connections += u64::from(is_admitted);
+        self.stats.rejected_connections += u64::from(!is_admitted);
     }
 }
 
@@ -162,46 +167,3 @@ impl SentinelUpdater<'_> {
 /// The text of the log message and the error replies in a cluster with more than one shard.
 const SEVERAL_SHARDS: &str = "The cluster has several shards, but sentinel-port supports only \
     one. Move all slots to one primary, or remove sentinel-port and use cluster clients.";
-
-impl DataPlane {
-    /// Registers a new connection to `sentinel-port`. The client can find the primary and subscribe
-    /// to failovers as with Redis Sentinel, but has no access to the data. Apart from that, the
-    /// driver serves it like a client from [`Self::connect`].
-    ///
-    /// # Errors
-    /// Returns [`Rejected`] if `sentinel-port` is not set, `maxclients` is reached, or protected
-    /// mode forbids the peer.
-    pub fn connect_sentinel(&mut self, now: Now, peer: PeerInfo) -> Result<ClientId, Rejected> {
-        let Some(sentinel) = &self.sentinel else {
-            return Err(Rejected::because("ERR sentinel-port is not set"));
-        };
-        // Many deployments have a password for the data and none for Sentinel. Either password
-        // therefore lifts protected mode.
-        let users = sentinel.access.users();
-        let has_password = users.must_authenticate() || self.access.users().must_authenticate();
-        let user = Arc::clone(users.default_user());
-        let admitted = self.admit(now, peer, &user, has_password, Flags::SENTINEL);
-        if let Some(sentinel) = &mut self.sentinel {
-            sentinel.stats.connections += u64::from(admitted.is_ok());
-            sentinel.stats.rejected_connections += u64::from(admitted.is_err());
-        }
-        admitted
-    }
-
-    /// Creates the users of the Sentinel port from `sentinel-aclfile`, which `read` reads given its
-    /// path. Does nothing without that option. With it, the port accepts no login before this call.
-    ///
-    /// # Errors
-    /// Returns the message to log before exiting if the users cannot be loaded.
-    pub fn load_sentinel_acl_users(
-        &mut self,
-        read: impl FnOnce(&str) -> Result<Vec<u8>, String>,
-    ) -> Result<(), String> {
-        let Some(sentinel) = &mut self.sentinel else {
-            return Ok(());
-        };
-        let path = sentinel.access.file_path(&self.config);
-        let file = path.as_deref().map(read);
-        sentinel.access.start(&[], path, file, &mut self.outbox)
-    }
-}

@@ -8,9 +8,8 @@ use shoal_keyspace::command::{CommandFlags, CommandSpec};
 use shoal_slots::{ClusterState, ClusterView, Role, Route};
 
 use super::{SEVERAL_SHARDS, Sentinel};
-use crate::data_plane::base::{LogLevel, Outbox, Settings};
+use crate::data_plane::base::{LogLevel, Outbox, READ_ONLY, Settings};
 use crate::data_plane::clients::{Clients, Flags};
-use crate::data_plane::execution::state_checks::READ_ONLY;
 
 /// The error reply to `CLUSTER`. Clients recognize a standalone server by the first sentence.
 pub(crate) const CLUSTER_HIDDEN: &str = "ERR This instance has cluster support disabled. Because \

@@ -7,9 +7,6 @@
 //!
 //! While no key is blocked on or watched, this module costs each command a single check.
 
-mod serve;
-mod unblock;
-
 use core::ops::Range;
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -19,8 +16,6 @@ use shoal_slots::{Instant, Now};
 
 use super::{Blocked, Clients};
 use crate::data_plane::base::{ClientId, OwnedRequest};
-
-pub(crate) use unblock::{ROLE_CHANGED, Unblocker};
 
 /// Returns the instant at which a key next becomes ready without a command, as a stream does for
 /// `XREADGROUP CLAIM`.
@@ -70,6 +65,17 @@ impl Waiter {
     pub(crate) fn memory(&self) -> usize {
         self.request.memory() + self.key_bytes
     }
+
+    pub(crate) fn keys(&self) -> impl Iterator<Item = &[u8]> {
+        self.keys.iter().map(|name| name.key.as_slice())
+    }
+
+    pub(crate) const fn next_attempt(&self) -> Attempt {
+        Attempt {
+            asking: self.asking,
+            again: Some(self.deadline),
+        }
+    }
 }
 
 /// The context in which a request is executed, either for the first time or as a retry after it
@@ -113,7 +119,7 @@ struct Served {
 
 /// The action to take for a client whose key became ready.
 #[derive(Clone, Copy, Debug)]
-enum Wake {
+pub(crate) enum Wake {
     /// Execute the command again.
     Retry(ClientId),
     /// The stream that the client waits on no longer exists. Reply with the error that Redis 7.0
@@ -169,7 +175,7 @@ impl BlockedClients {
     }
 
     /// Removes a client from its queues, and returns its blocked command.
-    fn release(
+    pub(crate) fn release(
         &mut self,
         client: ClientId,
         clients: &mut Clients,
@@ -198,13 +204,13 @@ impl BlockedClients {
 
     /// Returns whether the clients blocked on some key are currently being woken. Keys that become
     /// ready meanwhile are handled afterward.
-    const fn is_serving(&self) -> bool {
+    pub(crate) const fn is_serving(&self) -> bool {
         self.served.is_some()
     }
 
     /// Returns the next client to wake because a key that it is blocked on has changed. Call this
     /// until it returns `None`, which also resets [`Self::is_serving`].
-    fn next_to_wake(
+    pub(crate) fn next_to_wake(
         &mut self,
         clients: &Clients,
         keyspace: &mut Keyspace,
@@ -249,7 +255,7 @@ impl BlockedClients {
     }
 
     /// Returns all blocked clients in arrival order.
-    fn clients(&self) -> Vec<ClientId> {
+    pub(crate) fn clients(&self) -> Vec<ClientId> {
         let queues = self.queues.values();
         let all = queues.flat_map(|queue| {
             queue

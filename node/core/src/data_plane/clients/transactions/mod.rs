@@ -4,8 +4,6 @@
 //! the queue without interleaving other clients ([`exec`]). The keyspace reports every change to a
 //! watched key ([`watch`]), including expiry, eviction, flushes, `SWAPDB` and a reload.
 
-mod admission;
-mod exec;
 mod watch;
 
 use std::collections::VecDeque;
@@ -18,8 +16,6 @@ use super::{Clients, Flags, Session};
 use crate::data_plane::base::{Call, Flow, OwnedRequest};
 use watch::WatchedKey;
 
-pub(crate) use admission::Admission;
-pub(crate) use exec::{RunningTransaction, exec};
 pub(crate) use watch::{WatchedKeys, unwatch, watch};
 
 /// Flags that `EXEC` inherits if any queued command has them.
@@ -34,11 +30,11 @@ const OF_ALL: CommandFlags = CommandFlags::STALE.union(CommandFlags::LOADING);
 /// A client's queued commands and watched keys.
 #[derive(Debug, Default)]
 pub(crate) struct Transaction {
-    queue: VecDeque<Queued>,
+    pub(crate) queue: VecDeque<Queued>,
     /// The database of the last valid queued `SELECT`.
-    selected: Option<usize>,
+    pub(crate) selected: Option<usize>,
     /// Whether the client sent `ASKING` before `MULTI`.
-    asking: bool,
+    pub(crate) asking: bool,
     /// The memory usage of the queue in bytes.
     queued_bytes: usize,
     /// The union of the flags of the queued commands.
@@ -46,7 +42,7 @@ pub(crate) struct Transaction {
     /// The command flags that at least one queued command does not have.
     missing: CommandFlags,
     /// Whether a command could not be queued, which makes `EXEC` fail.
-    failed: bool,
+    pub(crate) failed: bool,
     /// Whether a watched key was modified, which makes `EXEC` return null.
     touched: bool,
     watched: Vec<WatchedKey>,
@@ -56,11 +52,11 @@ pub(crate) struct Transaction {
 
 /// A command that waits for `EXEC`.
 #[derive(Debug)]
-struct Queued {
+pub(crate) struct Queued {
     /// The database in which the command is expected to run, given the `SELECT` commands queued
     /// before it.
-    db: usize,
-    request: OwnedRequest,
+    pub(crate) db: usize,
+    pub(crate) request: OwnedRequest,
 }
 
 impl Session {
@@ -75,7 +71,7 @@ impl Session {
 impl Transaction {
     /// Queues a command, and returns the memory usage of the queue in bytes. `flags` are the
     /// command's flags. For a script, they reflect the flags that it declares, such as `no-writes`.
-    fn add(&mut self, queued: Queued, flags: CommandFlags) -> usize {
+    pub(crate) fn add(&mut self, queued: Queued, flags: CommandFlags) -> usize {
         // Do not store commands of a transaction that will be aborted.
         if !self.failed && !self.touched {
             self.queued_bytes += queued.request.memory() + size_of_val(&queued.db);
@@ -132,7 +128,7 @@ impl Transaction {
     }
 
     /// Returns whether a key has expired since it was watched, even if it is not deleted yet.
-    fn watches_expired_key(&self, keyspace: &Keyspace, now: UnixMillis) -> bool {
+    pub(crate) fn watches_expired_key(&self, keyspace: &Keyspace, now: UnixMillis) -> bool {
         self.watched.iter().any(|it| it.is_gone(keyspace, now))
     }
 

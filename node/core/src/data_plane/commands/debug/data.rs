@@ -6,8 +6,13 @@ use shoal_replication::Primary;
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{Call, Flow, LogLevel, Outbox, Outcome, ReloadOptions, Reply};
 use crate::data_plane::clients::{Blocked, Clients};
-use crate::data_plane::persistence::snapshots::{Purpose, Scheduler};
+use crate::data_plane::execution::exec::end_unit_of;
+use crate::data_plane::persistence::snapshots::Purpose;
 use crate::data_plane::replication::stream::Stream;
+use crate::data_plane::services::maxmemory::check_maxmemory;
+use crate::data_plane::services::scheduler;
+use crate::data_plane::workflows::followup::follow_up;
+use crate::data_plane::workflows::load::reload_snapshot;
 use crate::messages::Ticket;
 
 const NOT_POSITIVE: &str = "ERR value is out of range, must be positive";
@@ -32,9 +37,9 @@ pub(super) fn reload(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
     };
     let options = ReloadOptions { flush, merge };
     if save {
-        Scheduler::of(plane).want_snapshot(Purpose::Reload(ticket, options));
+        scheduler::want_snapshot(plane, Purpose::Reload(ticket, options));
     } else {
-        plane.reload_snapshot(ticket, options);
+        reload_snapshot(plane, ticket, options);
     }
     Flow::Stop.into()
 }
@@ -45,7 +50,7 @@ pub(super) fn loadaof(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
         return Flow::Hold.into();
     };
     plane.aof.reload(ticket, &mut plane.outbox);
-    plane.follow_up();
+    follow_up(plane);
     Flow::Stop.into()
 }
 
@@ -59,7 +64,7 @@ fn begin_reload(plane: &mut DataPlane, call: &Call<'_>) -> Result<Option<Ticket>
         return Err("ERR Cannot reload the dataset during a load or a full resync");
     }
     // The command splits a transaction, whose earlier writes must reach the AOF first.
-    plane.end_unit_of(call.client, plane.primary.offset());
+    end_unit_of(plane, call.client, plane.primary.offset());
     plane.slot_migrations.fail_for_reload(call.now);
     let ticket = plane.outbox.new_ticket();
     plane.clients.block(call.client, Blocked::Job(ticket));
@@ -97,7 +102,7 @@ pub(super) fn populate(plane: &mut DataPlane, db: usize, call: &Call<'_>) -> Out
     plane.keyspace.populate(db, count, prefix, size, now);
     let reason = "DEBUG POPULATE created keys that are not propagated";
     plane.slot_migrations.fail_all(call.now, reason);
-    plane.check_maxmemory();
+    check_maxmemory(plane);
     Ok(Reply::Ok)
 }
 

@@ -4,7 +4,7 @@ use super::human;
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{Lines, lines};
 use crate::data_plane::commands::memory::{Overhead, ratio};
-use crate::data_plane::dataset::MemoryUsers;
+use crate::data_plane::services::maxmemory::memory_usage;
 
 pub(super) fn memory(plane: &DataPlane) -> Lines {
     let (overhead, memory_stats) = (Overhead::of(plane), plane.memory.allocator_stats());
@@ -58,7 +58,7 @@ pub(super) fn memory(plane: &DataPlane) -> Lines {
         "rss_overhead_bytes": more(memory_stats.rss, memory_stats.resident),
         "mem_fragmentation_ratio": share(memory_stats.rss, overhead.used),
         "mem_fragmentation_bytes": more(memory_stats.rss, overhead.used),
-        "mem_not_counted_for_evict": MemoryUsers::of(plane).usage().not_counted_for_evict(),
+        "mem_not_counted_for_evict": memory_usage(plane).not_counted_for_evict(),
         "mem_replication_backlog": overhead.backlog,
         "mem_total_replication_buffers": overhead.backlog + overhead.replicas,
         "mem_clients_slaves": overhead.replicas,

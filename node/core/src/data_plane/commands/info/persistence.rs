@@ -5,7 +5,7 @@ use shoal_slots::Instant;
 use super::{percent, seconds};
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{Lines, lines};
-use crate::data_plane::persistence::loading::{LoadProgress, LoadState};
+use crate::data_plane::persistence::loading::LoadProgress;
 
 pub(super) fn persistence(plane: &DataPlane) -> Lines {
     let (snapshots, now) = (&plane.snapshots, plane.outbox.now.instant);
@@ -18,7 +18,7 @@ pub(super) fn persistence(plane: &DataPlane) -> Lines {
     let last = plane.loading.last();
     let mut lines = lines! {
         "loading": u8::from(plane.is_loading()),
-        "async_loading": u8::from(LoadState::of(plane).is_async_loading()),
+        "async_loading": u8::from(plane.is_async_loading()),
         "current_cow_peak": snapshots.memory_peak().max(retained),
         "current_cow_size": retained,
         "current_cow_size_age": 0,

@@ -7,10 +7,10 @@ use shoal_slots::Now;
 use super::{percent, seconds};
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{Lines, Settings, lines};
-use crate::data_plane::clients::Flags;
+use crate::data_plane::clients::{Flags, replica_address};
 use crate::data_plane::commands::role::{ReportedRole, Roles};
 use crate::data_plane::replication::primary_link::PrimaryLink;
-use crate::data_plane::replication::{offset, replica_address, sync};
+use crate::data_plane::replication::{offset, sync};
 
 pub(super) fn replication(plane: &DataPlane, caller: Flags) -> Lines {
     let (primary, now) = (&plane.primary, plane.outbox.now);

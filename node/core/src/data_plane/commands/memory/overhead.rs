@@ -1,7 +1,7 @@
 //! The memory breakdown for `INFO memory`, `MEMORY STATS` and `MEMORY DOCTOR`.
 
 use crate::data_plane::DataPlane;
-use crate::data_plane::dataset::MemoryUsers;
+use crate::data_plane::services::maxmemory::memory_usage;
 
 /// Memory usage by category, in bytes.
 #[derive(Clone, Copy, Debug, Default)]
@@ -32,7 +32,7 @@ pub(crate) struct Overhead {
 impl Overhead {
     pub(crate) fn of(plane: &DataPlane) -> Self {
         let keyspace = &plane.keyspace;
-        let usage = MemoryUsers::of(plane).usage();
+        let usage = memory_usage(plane);
         let used = plane.memory.used(&usage);
         let clients = plane
             .clients

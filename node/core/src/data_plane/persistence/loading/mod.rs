@@ -10,28 +10,18 @@ mod incoming;
 mod prefetch;
 mod probe;
 mod rdb;
-mod replay;
-mod resync;
-mod startup;
 
 use shoal_slots::Instant;
 
-use super::aof::Aof;
-use super::snapshots::Scheduler;
-use crate::data_plane::DataPlane;
 use crate::data_plane::base::{
     DataEvent, DiskResult, LoadStep, LoadedPart, Outbox, PersistenceSettings,
 };
-use crate::data_plane::dataset::MemoryLimit;
-use crate::data_plane::replication::primary_link::PrimaryLink;
 use crate::disk::FileKey;
 use file::FileLoad;
 
 pub(crate) use file::{Content, LoadChunk, LoadFor, LoadOutcome, LoadProgress, LoadedFile};
-pub(crate) use incoming::IncomingSnapshot;
+pub(crate) use incoming::{IncomingSnapshot, ResyncPlan, ResyncStep, log_loading};
 pub(crate) use rdb::{Accepted, Duplicates, LoadCounts, LoadError, RdbLoader};
-pub(crate) use resync::FullResync;
-pub(crate) use startup::slots_with_keys;
 
 /// Files up to this size, in bytes, are loaded before the node accepts clients.
 const SMALL_FILE_MAX: u64 = 1024 * 1024;
@@ -188,29 +178,5 @@ impl Loading {
         if let Some(file) = file {
             file.close(outbox);
         }
-    }
-}
-
-context! {
-    /// Checks whether a dataset is being loaded from an RDB file, the AOF or the primary. Borrows
-    /// the data plane fields that it needs.
-    pub(crate) struct LoadState from DataPlane, Scheduler<'_>, MemoryLimit<'_> {
-        ref { loading: Loading, aof: Aof, upstream: Option<Box<PrimaryLink>> }
-    }
-}
-
-impl LoadState<'_> {
-    /// Returns whether a dataset is being loaded. Most commands get a `-LOADING` error meanwhile.
-    pub(crate) fn is_loading(self) -> bool {
-        self.loading.is_loading() || self.aof.is_loading() || self.serves_old_data() == Some(false)
-    }
-
-    /// Returns whether a full resync is being loaded while the old dataset is still served.
-    pub(crate) fn is_async_loading(self) -> bool {
-        self.serves_old_data() == Some(true)
-    }
-
-    fn serves_old_data(self) -> Option<bool> {
-        self.upstream.as_ref()?.incoming.as_ref()?.serves_old_data()
     }
 }

@@ -12,7 +12,7 @@ use shoal_slots::{NodeId, Now, ReplId, ReplOffset, Slot};
 
 use super::prefetch::{Prefetched, ReadItem};
 use crate::data_plane::base::{LogLevel, Outbox, Redaction, Settings};
-use crate::data_plane::dataset::scripts::Functions;
+use crate::data_plane::dataset::functions::Functions;
 use crate::data_plane::persistence::position::{CopyVersion, ReplPosition, VERSION_AUX};
 use crate::data_plane::persistence::snapshots::{CLUSTER_AUX, JOURNAL_AUX};
 
@@ -358,7 +358,7 @@ impl RdbLoader {
     }
 
     /// Counts the expired keys as expired instead of loaded, as Redis does on a primary.
-    pub(super) fn count_expired(&mut self) {
+    pub(crate) fn count_expired(&mut self) {
         let expired = core::mem::take(&mut self.expired_count);
         self.counts.loaded -= expired;
         self.counts.expired += expired;

@@ -14,8 +14,6 @@
 //! `SHUTDOWN SAFE` is canceled if this node is still a primary with slots when it would start to
 //! save, unless `FORCE` is given too or the failover command has been sent.
 
-mod sequence;
-
 use core::cmp::Reverse;
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -25,7 +23,6 @@ use shoal_resp::Args;
 use shoal_slots::{Instant, NodeId, ReplOffset};
 
 use crate::data_plane::base::{LogLevel, Outbox, ShutdownRequest, is_word};
-use crate::data_plane::replication::stream::Stream;
 use crate::messages::ToControl;
 use crate::sentinel::DEFAULT_PRIORITY;
 
@@ -55,9 +52,9 @@ pub(crate) struct Shutdown {
     wanted: Option<ShutdownOptions>,
     active: Option<ActiveShutdown>,
     /// The sync set, whose members are the only candidates for the failover. Empty if there is none.
-    electable: Vec<NodeId>,
+    pub(crate) electable: Vec<NodeId>,
     /// The `replica-priority` of each replica. Empty without `sentinel-port`.
-    priorities: BTreeMap<NodeId, u32>,
+    pub(crate) priorities: BTreeMap<NodeId, u32>,
 }
 
 #[derive(Debug)]
@@ -414,24 +411,6 @@ pub(crate) fn requested_failover(args: Args<'_>, id: NodeId) -> Option<ToControl
         (2, ToControl::StartManualFailover)
     };
     (is(at, "replicaid") && args.get(at + 1) == Some(id.as_bytes().as_slice())).then_some(message)
-}
-
-/// Sends `CLUSTER FAILOVER [FORCE] REPLICAID id`, which makes that replica start a manual failover.
-pub(crate) fn send_failover_command(
-    id: NodeId,
-    kind: ManualKind,
-    name: &str,
-    stream: &mut Stream,
-    primary: &mut Primary,
-    outbox: &mut Outbox,
-) {
-    let mut words = vec!["CLUSTER", "FAILOVER"];
-    words.extend((kind == ManualKind::Force).then_some("FORCE"));
-    let text = format!("Sending {} to replica {name}.", words.join(" "));
-    outbox.log(LogLevel::Notice, text);
-    words.extend(["REPLICAID", id.as_str()]);
-    let command: Vec<&[u8]> = words.into_iter().map(str::as_bytes).collect();
-    stream.feed_replicas(0, &command, primary);
 }
 
 #[cfg(test)]

@@ -18,12 +18,10 @@ use shoal_replication::Primary;
 use shoal_resp::Args;
 use shoal_slots::{Instant, Now};
 
-use super::{Job, OUTPUT_LEN_MIN, Purpose, Scheduler, SnapshotResult, Snapshots};
+use super::{Job, OUTPUT_LEN_MIN, Snapshots};
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{ClientId, LogLevel, MAY_WRITE, Outbox, Settings, SlowPath};
-use crate::data_plane::clients::{Clients, Flags};
-use crate::data_plane::persistence::loading::LoadState;
-use crate::data_plane::replication::{client_of, replica_name};
+use crate::data_plane::clients::{Clients, Flags, client_of, replica_name};
 
 /// Writes may always buffer this many bytes of old values for a snapshot before they are paused. A
 /// large dataset gets a higher limit (see `DATASET_DIVISOR`).
@@ -129,52 +127,16 @@ struct Wait {
     deadline: Instant,
 }
 
-impl DataPlane {
-    /// Pauses client writes if too many old values are buffered for the running snapshot.
-    ///
-    /// Must not be called within a transaction. A pause stops the deletion of expired keys, so the
-    /// commands before and after this call would treat expired keys differently.
-    #[inline]
-    pub(crate) fn throttle_for_snapshot(&mut self) {
-        if self.slow_path.contains(SlowPath::SNAPSHOT)
-            && CowLimiter::of(self).exceeds_limit()
-            && !self.snapshots.throttle.is_pausing_writes()
-        {
-            CowLimiter::of(self).restart_stall_timer();
-            self.pause.by_snapshot(true);
-            self.update_slow_path();
-        }
-    }
-
-    /// Pauses or resumes writes depending on how much snapshot data is buffered, and gives up on a
-    /// disk or replica that has stopped accepting that data.
-    pub(crate) fn check_cow_buffer(&mut self) {
-        self.throttle_for_snapshot();
-        if let Some(wait) = self.snapshots.throttle.wait {
-            if CowGauge::of(self).has_drained() {
-                self.snapshots.throttle.wait = None;
-                self.pause.by_snapshot(false);
-                self.update_slow_path();
-                self.pause_changed();
-            } else if CowGauge::of(self).has_consumer_advanced(wait) {
-                CowLimiter::of(self).restart_stall_timer();
-            } else if wait.deadline <= self.outbox.now.instant {
-                CowLimiter::of(self).drop_stalled_consumer();
-            }
-        }
-    }
-}
-
 context! {
     /// A borrowed view of the data plane that measures how many bytes of old values are buffered
     /// for the running snapshot.
-    pub(crate) struct CowGauge from DataPlane, CowLimiter<'_>, Scheduler<'_> {
+    pub(crate) struct CowGauge from DataPlane, CowLimiter<'_> {
         ref { snapshots: Snapshots, keyspace: Keyspace, primary: Primary, settings: Settings }
     }
 }
 
 impl<'a> CowGauge<'a> {
-    /// Returns the time at which [`DataPlane::check_cow_buffer`] must run next, or `None` if
+    /// Returns the time at which `check_cow_buffer` must run next, or `None` if
     /// writes are not paused for a snapshot.
     #[inline]
     pub(crate) fn due(&self, now: Instant) -> Option<Instant> {
@@ -245,6 +207,35 @@ context! {
 }
 
 impl CowLimiter<'_> {
+    /// Returns `true` if the caller must now pause writes, because too many old values are buffered.
+    #[inline]
+    pub(crate) fn begin_pause(&mut self) -> bool {
+        let begins = self.slow_path.contains(SlowPath::SNAPSHOT)
+            && self.exceeds_limit()
+            && !self.snapshots.throttle.is_pausing_writes();
+        if begins {
+            self.restart_stall_timer();
+        }
+        begins
+    }
+
+    /// Returns `true` if the caller must now resume writes. Gives up on a stalled disk or replica.
+    pub(crate) fn poll_pause(&mut self) -> bool {
+        let Some(wait) = self.snapshots.throttle.wait else {
+            return false;
+        };
+        if CowGauge::of(self).has_drained() {
+            self.snapshots.throttle.wait = None;
+            return true;
+        }
+        if CowGauge::of(self).has_consumer_advanced(wait) {
+            self.restart_stall_timer();
+        } else if wait.deadline <= self.outbox.now.instant {
+            self.drop_stalled_consumer();
+        }
+        false
+    }
+
     /// Aborts the running snapshot if the old values buffered for it exceed the hard limit. The
     /// hard limit is at least twice the size at which writes are paused.
     ///
@@ -323,7 +314,7 @@ impl CowLimiter<'_> {
     }
 
     /// Marks the snapshot as aborted, so that writes stop saving old values for it.
-    /// [`Scheduler::end_aborted_snapshot`] later removes its file and starts the next snapshot.
+    /// `scheduler::end_aborted_snapshot` later removes its file and starts the next snapshot.
     fn abort_snapshot(&mut self, reason: &str) {
         let Some(job) = &mut self.snapshots.job else {
             return;
@@ -390,33 +381,4 @@ fn unsaved_large_key<'a>(
     }
     let mut keys = spec.keys(args).map(|position| position.key);
     keys.find(|key| keyspace.must_wait_for_snapshot(db, key, now.unix()))
-}
-
-impl Scheduler<'_> {
-    /// Cleans up an aborted snapshot, and then either reports its failure or retries it.
-    ///
-    /// Does nothing while a dataset is loading. The cleanup may start another snapshot, which would
-    /// then capture incomplete data.
-    pub(crate) fn end_aborted_snapshot(&mut self) {
-        if !CowGauge::of(self).is_aborted_and_idle() || LoadState::of(self).is_loading() {
-            return;
-        }
-        match self.cancel_job() {
-            None => {}
-            // Report the failure. A full resync and an AOF rewrite are retried by their own logic.
-            Some(purpose @ (Purpose::Sync(_) | Purpose::SyncByFile(_) | Purpose::Rewrite)) => {
-                self.snapshot_ended(SnapshotResult {
-                    purpose,
-                    done: false,
-                    saved: 0,
-                });
-            }
-            // Restart the save instead of reporting a failure. After a failed save, writes would be
-            // refused (`stop-writes-on-bgsave-error`) until the next save point.
-            Some(purpose) => {
-                self.snapshots.queue.push_front(purpose);
-                self.begin_next_job();
-            }
-        }
-    }
 }

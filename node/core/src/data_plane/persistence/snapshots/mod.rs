@@ -9,7 +9,6 @@ mod cow_buffer;
 mod file;
 mod header;
 mod pace;
-mod scheduler;
 mod transfer;
 
 use core::time::Duration;
@@ -35,7 +34,6 @@ pub(crate) use cow_buffer::{CowGauge, CowLimiter};
 pub(crate) use file::SnapshotFile;
 pub(crate) use header::{CLUSTER_AUX, Header, JOURNAL_AUX};
 pub(crate) use pace::Pace;
-pub(crate) use scheduler::Scheduler;
 
 /// Serialized data is passed to the disk or the replicas once this many bytes have accumulated.
 const OUTPUT_LEN_MIN: usize = 64 * 1024;
@@ -642,6 +640,11 @@ impl Snapshots {
         if self.delayed.since.take().is_some() {
             outbox.then(Followup::ReleaseHeld);
         }
+    }
+
+    /// Makes a snapshot for `purpose` the next one to start.
+    pub(crate) fn retry(&mut self, purpose: Purpose) {
+        self.queue.push_front(purpose);
     }
 }
 

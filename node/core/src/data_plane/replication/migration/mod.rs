@@ -17,7 +17,6 @@
 //! is demoted abandons its migrations and keeps the keys not yet deleted, as if it had crashed.
 
 mod client;
-mod driver;
 mod held;
 mod keys;
 mod large;

@@ -25,9 +25,9 @@ pub(super) enum Replication {
 
 /// A running import.
 #[derive(Debug)]
-pub(super) struct ImportJob {
-    pub(super) machine: Import,
-    pub(super) plan: Plan,
+pub(crate) struct ImportJob {
+    pub(crate) machine: Import,
+    pub(crate) plan: Plan,
     /// The source's connection.
     pub(super) client: ClientId,
     pub(super) replication: Replication,
@@ -77,7 +77,7 @@ impl ImportJob {
 ///
 /// The cluster state alone is not enough. A node that has just joined considers the cluster down
 /// for a few seconds, and a rebalance may already send it slots.
-pub(super) fn may_be_in_minority(view: &ClusterView) -> bool {
+pub(crate) fn may_be_in_minority(view: &ClusterView) -> bool {
     let is_unreachable =
         |node: &ViewNode| node.role == Role::Primary && (node.failing || node.suspected);
     view.state() != ClusterState::Ok && view.nodes().iter().any(is_unreachable)

@@ -16,7 +16,6 @@
 //! | `request.rs` | validates `MIGRATESLOTS` and `SYNCSLOTS ESTABLISH` |
 //! | `status.rs` | `CLUSTER GETSLOTMIGRATIONS` and the fields of `INFO` |
 
-mod apply;
 mod copies;
 mod departures;
 mod driver;
@@ -43,6 +42,7 @@ use import::ImportJob;
 use status::History;
 
 pub(crate) use driver::SlotMigrator;
+pub(crate) use import::may_be_in_minority;
 pub(crate) use request::{ExportRequest, check_import};
 
 /// The switches of `DEBUG SLOTMIGRATION`, which stop migrations at a stage.
@@ -354,7 +354,7 @@ impl SlotMigrations {
         self.copies.interruption = Some(reason);
     }
 
-    fn import_of(&mut self, client: ClientId) -> Option<&mut ImportJob> {
+    pub(crate) fn import_of(&mut self, client: ClientId) -> Option<&mut ImportJob> {
         self.imports.iter_mut().find(|job| job.client == client)
     }
 }

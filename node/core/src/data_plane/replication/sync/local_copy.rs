@@ -4,6 +4,7 @@ use shoal_config::options;
 use shoal_coordinator::LocalCopy;
 
 use crate::data_plane::DataPlane;
+use crate::data_plane::replication::lineage::copy_version;
 use crate::messages::ToControl;
 
 /// Sends [`ToControl::LocalCopy`] if its content has changed.
@@ -21,7 +22,7 @@ fn describe(plane: &DataPlane) -> Option<LocalCopy> {
     let mut copy = LocalCopy::default();
     copy.vacancy = sync.node.shard().epoch;
     copy.incarnation = sync.node.electable();
-    copy.version = plane.copy_version();
+    copy.version = copy_version(plane);
     copy.is_empty = plane.keyspace.total_keys() == 0;
     copy.is_eligible = sync.is_eligible;
     (plane.config.read(options::SYNC_PROMOTE_NEWEST_COPY) && !plane.is_loading()).then_some(copy)

@@ -16,11 +16,11 @@
 //! | `status.rs` | the fields of `INFO` |
 
 mod checks;
-mod commit;
+pub(crate) mod commit;
 mod incarnation_file;
 mod local_copy;
 mod publishes;
-mod role;
+pub(crate) mod role;
 mod status;
 mod succession;
 
@@ -221,7 +221,7 @@ impl SyncReplication {
         }
     }
 
-    /// Returns the time at which [`DataPlane::advance_sync`](crate::DataPlane::advance_sync) has work.
+    /// Returns the time at which `advance_sync`(crate::DataPlane::advance_sync) has work.
     pub(crate) fn due(&self, pause: &Pause) -> Option<Instant> {
         let set = self.node.set()?;
         let announce_at = set

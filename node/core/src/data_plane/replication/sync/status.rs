@@ -5,6 +5,7 @@ use shoal_slots::NodeId;
 use super::role::SyncRole;
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{Lines, lines};
+use crate::data_plane::replication::lineage::copy_version;
 
 /// Returns the fields, or nothing while synchronous replication is off.
 pub(crate) fn info_lines(plane: &DataPlane) -> Lines {
@@ -46,7 +47,7 @@ pub(crate) fn info_lines(plane: &DataPlane) -> Lines {
         "sync_closed_clients": sync.closed_clients,
         "sync_survives_crash": u8::from(sync.file.survives_crash()),
     };
-    if let Some((epoch, offset)) = plane.copy_version() {
+    if let Some((epoch, offset)) = copy_version(plane) {
         lines.extend(lines! { "copy_epoch": epoch, "copy_offset": offset });
     }
     lines

@@ -1,0 +1,249 @@
+//! Client connections, their input and their output.
+
+use std::sync::Arc;
+
+use bytes::{BufMut, Bytes};
+use shoal_acl::{Policy, User};
+use shoal_slots::Now;
+
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::{ClientId, ClientInput, PeerInfo, Rejected, Settings};
+use crate::data_plane::clients::pending::Pending;
+use crate::data_plane::clients::{Flags, Written, key_of};
+use crate::data_plane::execution::input::{process_input, process_inputs};
+use crate::data_plane::gate::Input;
+use crate::data_plane::services::reconcile::reconcile_clients;
+use crate::data_plane::workflows::gate::submit;
+use crate::data_plane::workflows::pending_work::{run_call, run_timed_call};
+
+const PROTECTED_MODE: &str = "DENIED Shoal is running in protected mode because protected mode is enabled and no \
+     password is set for the default user. In this mode connections are only accepted from the loopback interface. If \
+     you want to connect from external computers you may adopt one of the following solutions: 1) Disable protected \
+     mode by sending the command 'CONFIG SET protected-mode no' from the loopback interface, and make sure the server \
+     is not publicly accessible from the internet if you do so. Use CONFIG REWRITE to make this change permanent. 2) \
+     Set the option in the configuration file, and restart. 3) Start the server with '--protected-mode no'. 4) Set up \
+     an authentication password for the default user.";
+
+impl DataPlane {
+    /// Registers a new client connection.
+    ///
+    /// # Errors
+    /// Returns [`Rejected`] if `maxclients` is reached or protected mode forbids the peer.
+    pub fn connect(&mut self, now: Now, peer: PeerInfo) -> Result<ClientId, Rejected> {
+        let users = self.access.users();
+        let (user, has_password) = (Arc::clone(users.default_user()), users.must_authenticate());
+        let mut flags = Flags::empty();
+        flags.set(Flags::STANDALONE, self.settings.has_sentinel_port);
+        self.admit(now, peer, &user, has_password, flags)
+    }
+
+    /// Registers a new connection to `sentinel-port`. The client can find the primary and subscribe
+    /// to failovers as with Redis Sentinel, but has no access to the data. Apart from that, the
+    /// driver serves it like a client from [`Self::connect`].
+    ///
+    /// # Errors
+    /// Returns [`Rejected`] if `sentinel-port` is not set, `maxclients` is reached, or protected
+    /// mode forbids the peer.
+    pub fn connect_sentinel(&mut self, now: Now, peer: PeerInfo) -> Result<ClientId, Rejected> {
+        let Some(sentinel) = &self.sentinel else {
+            return Err(Rejected::because("ERR sentinel-port is not set"));
+        };
+        // Many deployments have a password for the data and none for Sentinel. Either password
+        // therefore lifts protected mode.
+        let users = sentinel.access.users();
+        let has_password = users.must_authenticate() || self.access.users().must_authenticate();
+        let user = Arc::clone(users.default_user());
+        let admitted = self.admit(now, peer, &user, has_password, Flags::SENTINEL);
+        if let Some(sentinel) = &mut self.sentinel {
+            sentinel.count_connection(admitted.is_ok());
+        }
+        admitted
+    }
+
+    /// Registers an internal client that collects metrics on behalf of `peer`. The client has all
+    /// permissions. It is exempt from `maxclients`, so that a full server can still be monitored.
+    ///
+    /// The client's monitoring queries ignore `rename-command`, pauses and running scripts. They
+    /// are not counted as commands or errors. These queries are `PING`, `INFO`, `CLUSTER INFO`,
+    /// `CONFIG GET`, and reads of the slow log and latency data.
+    ///
+    /// # Errors
+    /// Returns [`Rejected`] if protected mode forbids the peer.
+    pub fn connect_internal(&mut self, now: Now, peer: PeerInfo) -> Result<ClientId, Rejected> {
+        self.outbox.now = now;
+        let has_password = self.access.users().must_authenticate();
+        check_protected_mode(&self.settings, has_password, &peer)?;
+        let user = Arc::new(User::default_user(Policy::default()));
+        let client = self.clients.connect(peer, &user, now);
+        if let Some(session) = self.clients.get_mut(client) {
+            session.flags.insert(Flags::INTERNAL);
+        }
+        Ok(client)
+    }
+
+    /// Applies `tls-auth-clients-user` to a client from [`Self::connect`], before its first input.
+    /// `names` are the values of that field in the client's verified certificate.
+    pub fn authenticate_certificate(&mut self, client: ClientId, names: &[Vec<u8>]) {
+        let (clients, outbox) = (&mut self.clients, &mut self.outbox);
+        self.access
+            .authenticate_certificate(clients, client, names, outbox);
+    }
+
+    /// Creates a session with `flags`, unless `maxclients` or protected mode forbids it.
+    fn admit(
+        &mut self,
+        now: Now,
+        peer: PeerInfo,
+        user: &Arc<User>,
+        has_password: bool,
+        flags: Flags,
+    ) -> Result<ClientId, Rejected> {
+        self.outbox.now = now;
+        let admitted = if self.clients.len() >= self.settings.clients_max {
+            Err(Rejected::because("ERR max number of clients reached"))
+        } else {
+            check_protected_mode(&self.settings, has_password, &peer)
+        };
+        if let Err(rejected) = admitted {
+            self.stats.connections_rejected += 1;
+            return Err(rejected);
+        }
+        self.stats.connections_received += 1;
+        let client = self.clients.connect(peer, user, now);
+        self.clients.set_flag(client, flags, true);
+        Ok(client)
+    }
+
+    /// Executes the complete requests in a client's input. [`Self::output`] returns the replies.
+    pub fn handle_input(&mut self, now: Now, client: ClientId, bytes: &[u8]) {
+        run_timed_call(self, now, |plane| process_input(plane, client, bytes));
+    }
+
+    /// Like [`Self::handle_input`] for each of `inputs` in order, but faster, because the keys of
+    /// all commands are prefetched together.
+    pub fn handle_inputs(&mut self, now: Now, buffer: &[u8], inputs: &[ClientInput]) {
+        run_timed_call(self, now, |plane| process_inputs(plane, buffer, inputs));
+    }
+
+    /// Lets a driver read the rest of a large argument from a client's socket directly into the
+    /// query buffer, which saves the copy that [`Self::handle_input`] makes.
+    ///
+    /// Calls `read` with a buffer that accepts at most the missing bytes, and returns the number of
+    /// bytes that `read` appended. Returns `None` without calling `read` if the client is not in
+    /// the middle of an argument of 1 MiB or more.
+    ///
+    /// The driver must have passed in all earlier input of the client. After appending bytes, it
+    /// must call [`Self::handle_input`], if necessary with an empty slice, to enforce the limits
+    /// and to execute the request.
+    pub fn receive_argument(
+        &mut self,
+        client: ClientId,
+        read: impl FnOnce(&mut dyn BufMut),
+    ) -> Option<usize> {
+        let session = self.clients.get_mut(client).filter(|it| !it.is_closing())?;
+        let len = session.pending.as_mut()?.receive_argument(read)?;
+        session.traffic.input += len as u64;
+        self.stats.net_input += len as u64;
+        Some(len)
+    }
+
+    /// Returns the number of bytes missing from the argument that a client is sending, according to
+    /// its length prefix. No command of the client runs until they arrive.
+    #[must_use]
+    pub fn missing_input_len(&self, client: ClientId) -> usize {
+        let session = self.clients.get(client);
+        let pending = session.and_then(|session| session.pending.as_deref());
+        pending.map_or(0, Pending::missing)
+    }
+
+    /// Returns the next bytes to write to a client. More may follow, so call this again after
+    /// [`Self::output_written`].
+    pub fn output(&self, client: ClientId) -> &[u8] {
+        // For a replica, pending replies come first. The replication stream follows, and is read
+        // directly from the replication backlog.
+        let output = self.clients.output(client);
+        output.unwrap_or_else(|| self.primary.output(key_of(client)))
+    }
+
+    /// Returns the pieces of a client's output that follow [`Self::output`], for a vectored write.
+    /// Their bytes may be included in the count for [`Self::output_written`].
+    #[inline]
+    pub fn later_output(&self, client: ClientId) -> impl Iterator<Item = &[u8]> {
+        self.clients.later_output(client).into_iter().flatten()
+    }
+
+    /// Removes and returns up to `max` bytes of a client's output, for a driver that writes on
+    /// another thread. Combines [`Self::output`] and [`Self::output_written`]. Pub/Sub messages and
+    /// large replies are not copied.
+    pub fn take_output(&mut self, client: ClientId, max: usize) -> Option<Bytes> {
+        let len = self.output(client).len().min(max);
+        if len == 0 {
+            return None;
+        }
+        let bytes = match self.clients.share_output(client) {
+            Some(shared) => shared.slice(..len),
+            None => Bytes::copy_from_slice(self.output(client).get(..len)?),
+        };
+        self.output_written(client, len);
+        Some(bytes)
+    }
+
+    /// Reports that the driver is buffering `len` bytes from [`Self::take_output`] because the
+    /// client is not reading. These bytes count toward the client's output limits.
+    pub fn report_buffered_output(&mut self, now: Now, client: ClientId, len: usize) {
+        run_call(self, now, |plane| {
+            plane
+                .clients
+                .report_buffered_output(client, len, &mut plane.outbox)
+        });
+    }
+
+    /// Returns whether the driver must discard the client's unsent output after
+    /// [`DataEvent::Close`], instead of waiting for the client to read it.
+    #[must_use]
+    pub fn should_discard_output(&self, client: ClientId) -> bool {
+        self.clients
+            .flags_of(client)
+            .contains(Flags::DISCARD_OUTPUT)
+    }
+
+    /// Reports that the first `n` bytes of [`Self::output`] were written.
+    pub fn output_written(&mut self, client: ClientId, n: usize) {
+        let now = self.outbox.now;
+        match self.clients.output_written(client, n, now.instant) {
+            None => return,
+            Some(Written::Replies) => self.stats.net_output += n as u64,
+            Some(Written::Stream) => {
+                self.stats.repl_output += n as u64;
+                self.primary.output_written(now, key_of(client), n);
+                self.timeout_changed |=
+                    self.primary.snapshot_running() || self.pause.for_replicas();
+            }
+        }
+        self.stats.writes += 1;
+        reconcile_clients(self);
+    }
+
+    /// Returns `true` if `client` is a replica, whose output is the replication stream.
+    #[must_use]
+    pub fn is_replica_client(&self, client: ClientId) -> bool {
+        self.clients.flags_of(client).contains(Flags::REPLICA)
+    }
+
+    /// Reports that a client connection has closed for any reason, including [`DataEvent::Close`].
+    pub fn handle_closed(&mut self, now: Now, client: ClientId) {
+        run_call(self, now, |plane| submit(plane, Input::Closed(client)));
+    }
+}
+
+/// Rejects clients from other machines while protected mode is on and no password is required.
+fn check_protected_mode(
+    settings: &Settings,
+    has_password: bool,
+    peer: &PeerInfo,
+) -> Result<(), Rejected> {
+    if settings.protected_mode && !has_password && !peer.is_local() {
+        return Err(Rejected::because(PROTECTED_MODE));
+    }
+    Ok(())
+}

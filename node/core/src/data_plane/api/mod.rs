@@ -1,0 +1,6 @@
+//! The public methods of `DataPlane`.
+
+mod clients;
+mod events;
+mod inline;
+mod state;

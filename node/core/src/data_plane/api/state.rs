@@ -1,0 +1,188 @@
+//! The setters for the ACL users and the driver's measurements, and the getters.
+
+use core::time::Duration;
+use std::sync::Arc;
+
+use shoal_config::{Commit, Config};
+use shoal_keyspace::{DefragHint, Keyspace};
+use shoal_slots::ClusterView;
+
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::{MemoryStats, ProcessInfo};
+use crate::data_plane::commands::info::tls::CertificateInfo;
+use crate::data_plane::replication::status;
+use crate::data_plane::services::maxmemory::{check_maxmemory, memory_usage};
+use crate::data_plane::stats::timing::Stopwatch;
+use crate::messages::ReplicationStatus;
+
+impl DataPlane {
+    /// Creates the configured ACL users. Call this before accepting clients.
+    ///
+    /// `file` is the result of reading the file at [`Self::acl_path`].
+    ///
+    /// # Errors
+    /// Returns the message to log before exiting if the users cannot be loaded.
+    pub fn load_acl_users(&mut self, file: Option<Result<Vec<u8>, String>>) -> Result<(), String> {
+        let lines = &self.config.directives().users;
+        let path = self.acl_path();
+        self.access.start(lines, path, file, &mut self.outbox)
+    }
+
+    /// Creates the users of the Sentinel port from `sentinel-aclfile`, which `read` reads given its
+    /// path. Does nothing without that option. With it, the port accepts no login before this call.
+    ///
+    /// # Errors
+    /// Returns the message to log before exiting if the users cannot be loaded.
+    pub fn load_sentinel_acl_users(
+        &mut self,
+        read: impl FnOnce(&str) -> Result<Vec<u8>, String>,
+    ) -> Result<(), String> {
+        let Some(sentinel) = &mut self.sentinel else {
+            return Ok(());
+        };
+        let path = sentinel.access.file_path(&self.config);
+        let file = path.as_deref().map(read);
+        sentinel.access.start(&[], path, file, &mut self.outbox)
+    }
+
+    /// Seeds `ACL GENPASS`. `secret` must come from the operating system's random number generator.
+    pub fn set_secret(&mut self, secret: [u8; 32]) {
+        self.access.set_secret(secret);
+    }
+
+    /// Sets the clock that times commands. Without one, all durations are zero.
+    pub fn set_stopwatch(&mut self, stopwatch: Stopwatch) {
+        self.timing.set_stopwatch(stopwatch);
+    }
+
+    /// Adds `time` to the time for which the driver has held the data plane's lock, which `INFO`
+    /// reports as `lock_held_usec`.
+    #[inline]
+    pub fn record_lock_time(&mut self, time: Duration) {
+        self.stats.lock_held = self.stats.lock_held.saturating_add(time);
+    }
+
+    /// Reports how long the last [`Self::handle_timeout`] call took. The data plane uses this to
+    /// account for the time spent on active expiry and on snapshots.
+    pub fn record_timeout_duration(&mut self, time: Duration) {
+        self.snapshots.call_took(time);
+        if self.expiry.record_duration(time) {
+            let nanos = u64::try_from(time.as_nanos()).unwrap_or(u64::MAX);
+            self.timing
+                .record_spike(self.outbox.now, "expire-cycle", nanos);
+        }
+    }
+    /// Records a sample of the allocator's statistics. Call this a few times per second.
+    pub fn set_memory_stats(&mut self, mut stats: MemoryStats) {
+        self.defrag.handle_sample(stats, self.outbox.now.instant);
+        // Memory reserved for arguments that have not arrived yet must not cause eviction.
+        stats.allocated = stats
+            .allocated
+            .saturating_sub(self.clients.memory.reserved());
+        let usage = memory_usage(self);
+        self.memory.set_allocator_stats(stats, &usage);
+        self.clients
+            .eviction_output
+            .keep(0, self.clients.pooled_memory());
+        check_maxmemory(self);
+    }
+
+    /// Makes active defragmentation possible. Without a hint from the allocator, `activedefrag` has
+    /// no effect. The samples from [`Self::set_memory_stats`] determine when a pass starts.
+    pub fn set_defrag_hint(&mut self, hint: Box<dyn DefragHint + Send>) {
+        self.defrag.set_hint(hint);
+    }
+
+    /// Sets the process information that `INFO` reports.
+    pub fn set_process_info(&mut self, info: ProcessInfo) {
+        self.aof.set_pid(info.pid);
+        self.process = info;
+    }
+
+    /// Sets the commit that `INFO` reports as `redis_git_sha1` and `redis_git_dirty`.
+    pub const fn set_commit(&mut self, commit: Commit) {
+        self.commit = commit;
+    }
+
+    /// Sets the certificates that `INFO tls` reports. `ca` is the CA certificate that expires
+    /// first.
+    pub fn set_certificates(
+        &mut self,
+        server: Option<CertificateInfo>,
+        client: Option<CertificateInfo>,
+        ca: Option<CertificateInfo>,
+    ) {
+        self.certificates = [server, client, ca];
+    }
+
+    /// Sets the thread count that `INFO` reports for `io-threads`.
+    pub const fn set_io_threads(&mut self, count: usize) {
+        self.io_threads = count;
+    }
+
+    /// Returns the current configuration.
+    #[must_use]
+    pub const fn config(&self) -> &Config {
+        &self.config
+    }
+
+    /// Returns the contents that `CONFIG REWRITE` writes, given the file's `old` contents.
+    #[must_use]
+    pub fn rewritten_config(&self, old: &[u8]) -> Vec<u8> {
+        // With an `aclfile`, users are not stored in the configuration file.
+        let users = match self.acl_path() {
+            Some(_) => Vec::new(),
+            None => self.access.lines(),
+        };
+        self.config.rewrite(old, Some(&users))
+    }
+
+    /// Returns the path of the ACL file, if one is configured.
+    #[must_use]
+    pub fn acl_path(&self) -> Option<String> {
+        self.access.file_path(&self.config)
+    }
+
+    /// Returns the dataset.
+    #[must_use]
+    pub const fn keyspace(&self) -> &Keyspace {
+        &self.keyspace
+    }
+
+    /// Returns the data plane's current snapshot of the cluster's nodes and slot map.
+    #[must_use]
+    pub const fn view(&self) -> &Arc<ClusterView> {
+        &self.view
+    }
+    /// Returns the replication status that is reported to the control plane.
+    #[must_use]
+    pub fn replication_status(&self) -> ReplicationStatus {
+        let upstream = self.upstream.as_deref();
+        status(&self.primary, upstream, &self.view, &self.keyspace)
+    }
+
+    /// Returns the number of connected clients.
+    #[must_use]
+    pub const fn clients(&self) -> usize {
+        self.clients.len()
+    }
+
+    /// Returns whether any client other than a replica has unsent output.
+    #[must_use]
+    pub fn has_output(&self) -> bool {
+        let mut clients = self.clients.iter();
+        clients.any(|session| !session.is_replica() && session.unsent() > 0)
+    }
+
+    /// Returns whether a shutdown has been requested and not aborted.
+    #[must_use]
+    pub const fn is_shutting_down(&self) -> bool {
+        self.shutdown.is_wanted()
+    }
+
+    /// Returns the path of a partial snapshot, which a driver should remove on an immediate exit.
+    #[must_use]
+    pub fn unfinished_snapshot(&self) -> Option<&str> {
+        self.snapshots.unfinished_file()
+    }
+}

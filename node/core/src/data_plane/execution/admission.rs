@@ -1,0 +1,89 @@
+//! Handling of commands that are not executed now: queued for `EXEC`, rejected with an error, or
+//! redirected to another node.
+
+use shoal_keyspace::command::{Attributes, CommandFlags, CommandSpec, attributes};
+
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::{
+    ClientId, Flow, Outbox, OwnedRequest, Request, Settings, parse_database,
+};
+use crate::data_plane::clients::transactions::{Queued, Transaction};
+use crate::data_plane::clients::{Clients, Flags};
+use crate::data_plane::stats::timing::Timing;
+
+context! {
+    /// Queues, rejects or redirects a command, and updates the client's transaction accordingly.
+    pub(crate) struct Admission from DataPlane {
+        mut { clients: Clients, timing: Timing, outbox: Outbox }
+        ref { settings: Settings }
+    }
+}
+
+impl Admission<'_> {
+    /// Queues a command if its client is in `MULTI`. Returns `None` if it is to be executed now.
+    #[inline(always)]
+    pub(crate) fn queue_command(
+        self,
+        client: ClientId,
+        spec: &'static CommandSpec,
+        flags: CommandFlags,
+        request: Request<'_>,
+        asking: bool,
+    ) -> Option<Flow> {
+        let session = self.clients.get_mut(client)?;
+        if !session.flags.contains(Flags::MULTI)
+            || attributes(spec).contains(Attributes::NOT_QUEUED)
+        {
+            return None;
+        }
+        let db = session.next_db();
+        let transaction = session.transaction.get_or_insert_default();
+        transaction.asking = asking;
+        // An invalid SELECT is queued too. It fails in EXEC and leaves the database unchanged.
+        if attributes(spec).contains(Attributes::SELECTS_DATABASE)
+            && let Ok(selected) = parse_database(self.settings, request.args)
+        {
+            transaction.selected = Some(selected);
+        }
+        let request = OwnedRequest::new(spec, request.args);
+        let queued = transaction.add(Queued { db, request }, flags);
+        // Queued commands count toward the query buffer limit.
+        if queued > self.settings.query_buffer_max {
+            self.clients.close_for_query_limit(client, self.outbox);
+            return Some(Flow::Stop);
+        }
+        self.clients.reply(client).simple("QUEUED");
+        Some(Flow::Next)
+    }
+
+    /// Rejects a command with the error `text`. Inside `MULTI`, this makes the later `EXEC` fail.
+    /// If the rejected command is `EXEC` itself, the transaction is discarded.
+    pub(crate) fn reject(self, client: ClientId, spec: &'static CommandSpec, text: &str) -> Flow {
+        self.timing.count_rejected(spec);
+        if Transaction::is_exec(spec) {
+            return self.abort_exec(client, text);
+        }
+        self.clients.fail_transaction(client);
+        self.clients.error(client, text)
+    }
+
+    /// Rejects a command with a routing error such as `MOVED`. If the command is `EXEC`, the error
+    /// is returned unchanged, whereas [`Self::reject`] would wrap it in `EXECABORT`.
+    pub(crate) fn redirect(self, client: ClientId, spec: &'static CommandSpec, text: &str) -> Flow {
+        self.timing.count_rejected(spec);
+        if Transaction::is_exec(spec) {
+            self.clients.end_transaction(client);
+        } else {
+            self.clients.fail_transaction(client);
+        }
+        self.clients.error(client, text)
+    }
+
+    /// Discards the transaction and replies with `EXECABORT`.
+    pub(crate) fn abort_exec(self, client: ClientId, reason: &str) -> Flow {
+        self.clients.end_transaction(client);
+        let reason = reason.strip_prefix("ERR ").unwrap_or(reason);
+        let text = format!("EXECABORT Transaction discarded because of: {reason}");
+        self.clients.error(client, &text)
+    }
+}

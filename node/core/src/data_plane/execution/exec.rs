@@ -1,0 +1,245 @@
+//! `EXEC`: executes the queued commands in order.
+//!
+//! A transaction runs atomically. Its writes reach the replicas and the AOF as one block, called a
+//! *unit*.
+//!
+//! A queued command may be unable to complete at once. There are two cases:
+//!
+//! - A long script, or a command that only waits for a reply (such as `CLUSTER INFO`), *suspends* the
+//!   transaction. The gate stays closed meanwhile, so the transaction is still atomic.
+//! - A command that needs the gate to be open (such as `CLUSTER RESET` or `MIGRATE`) *splits* the
+//!   transaction. Other clients run meanwhile, so each later command is checked again.
+
+use shoal_acl::Context;
+use shoal_keyspace::command::{Attributes, Handler, attributes};
+use shoal_slots::ReplOffset;
+
+use super::KnownKeys;
+use super::blocked::{execute_for, serve_ready};
+use super::checks::{finish_command, recheck_queued};
+use super::monitor::{CommandSource, feed_monitors};
+use super::operation::suspend_operation;
+use super::recorder::Recorder;
+use super::run::{run_on_keyspace, run_server_command};
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::{Call, ClientId, Flow};
+use crate::data_plane::clients::acl::Permissions;
+use crate::data_plane::clients::transactions::{Queued, Transaction};
+use crate::data_plane::clients::{Blocked, Flags, Notifier};
+use crate::data_plane::gate::RunningTransaction;
+use crate::data_plane::persistence::snapshots::CowLimiter;
+use crate::data_plane::replication::lineage::mark_diverged;
+use crate::data_plane::services::propagation::{Propagator, note_offset};
+use crate::data_plane::services::reconcile::reconcile_clients;
+use crate::data_plane::services::routing::Router;
+
+fn begin(plane: &DataPlane, transaction: Box<Transaction>, is_split: bool) -> RunningTransaction {
+    RunningTransaction {
+        transaction,
+        offset: plane.primary.offset(),
+        unix_micros: plane.outbox.now.unix_micros,
+        began_as_primary: !plane.is_replica(),
+        is_split,
+    }
+}
+
+/// Handles `EXEC`.
+pub(crate) fn exec(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+    let client = call.client;
+    let Some(session) = plane.clients.get_mut(client) else {
+        return Flow::Stop;
+    };
+    if !session.flags.contains(Flags::MULTI) {
+        return plane.clients.error(client, "ERR EXEC without MULTI");
+    }
+    let Some(mut transaction) = session.transaction.take() else {
+        return Flow::Stop;
+    };
+    let expired = transaction.watches_expired_key(&plane.keyspace, call.now.unix());
+    plane
+        .watched_keys
+        .forget(client, &mut transaction, &mut plane.keyspace);
+    if transaction.failed {
+        plane.clients.end_transaction(client);
+        let text = "EXECABORT Transaction discarded because of previous errors.";
+        return plane.clients.error(client, text);
+    }
+    if transaction.is_touched() || expired {
+        plane.clients.end_transaction(client);
+        plane.clients.reply(client).null_array();
+        return Flow::Next;
+    }
+    plane.clients.reply(client).array(transaction.queue.len());
+    let running = begin(plane, transaction, false);
+    execute_queued(plane, client, running)
+}
+
+/// Executes the remaining commands of a transaction, until one of them has to wait.
+fn execute_queued(
+    plane: &mut DataPlane,
+    client: ClientId,
+    mut running: RunningTransaction,
+) -> Flow {
+    plane.stream.begin_unit();
+    let asking = running.transaction.asking;
+    while let Some(queued) = running.transaction.queue.pop_front() {
+        let spec = queued.request.spec;
+        let may_run = match running.is_split {
+            true => recheck_queued(plane, client, &queued.request, asking),
+            false => Ok(true),
+        };
+        match may_run {
+            Ok(true) => execute_one(plane, client, &queued, asking),
+            Ok(false) => {
+                running.transaction.queue.push_front(queued);
+                plane.clients.block(client, Blocked::Paused);
+                plane.pause.hold(client);
+            }
+            Err(text) => {
+                plane.clients.errors.count(text.as_bytes());
+                plane.clients.error(client, &text);
+            }
+        }
+        // A closed client is no longer blocked, but its script goes on.
+        let script = plane.scripts.is_running().then_some(Blocked::Script);
+        let Some(blocked) = script.or_else(|| plane.clients.get(client)?.blocked) else {
+            continue;
+        };
+        plane.clients.set_flag(client, Flags::EXECUTING, true);
+        // The commands that change the cluster are those that a script may not call.
+        let changes_cluster = attributes(spec).contains(Attributes::DENY_SCRIPT);
+        match blocked {
+            Blocked::Script => plane.gate.keep(running),
+            Blocked::Admin(ticket) | Blocked::Driver(ticket) if !changes_cluster => {
+                suspend_operation(plane, client, Some(ticket));
+                plane.gate.keep(running);
+            }
+            _ => {
+                end_writes(plane, client, &running);
+                if let Some(session) = plane.clients.get_mut(client) {
+                    session.transaction = Some(running.transaction);
+                }
+            }
+        }
+        return Flow::Stop;
+    }
+    end_writes(plane, client, &running);
+    plane.clients.end_transaction(client);
+    if plane.clients.flags_of(client).contains(Flags::CLOSING) {
+        Flow::Stop
+    } else {
+        Flow::Next
+    }
+}
+
+fn end_writes(plane: &mut DataPlane, client: ClientId, running: &RunningTransaction) {
+    // A replica produces no stream, so these writes never get an offset.
+    if running.began_as_primary && plane.is_replica() && plane.stream.has_buffered_writes() {
+        mark_diverged(
+            plane,
+            "a transaction has both written and made this node a replica",
+        );
+    }
+    end_unit_of(plane, client, running.offset);
+}
+
+/// Propagates the buffered writes of a transaction or script to the replicas and the AOF as one
+/// atomic block.
+///
+/// `offset` is the replication offset before the writes. If the offset has grown since then,
+/// the client's next `WAIT` waits for the new offset.
+pub(crate) fn end_unit_of(plane: &mut DataPlane, client: ClientId, offset: ReplOffset) {
+    if plane.gate.holds_demotion() && plane.stream.has_buffered_writes() {
+        // The new primary lacks these writes, so they must not be acknowledged. They put this
+        // node's offset beyond the shared history, which forces a full resync.
+        plane.clients.close_now(client, &mut plane.outbox);
+    }
+    Propagator::of(plane).end_unit();
+    if plane.primary.offset() > offset {
+        note_offset(&mut plane.clients, client, &plane.primary, &plane.aof);
+    }
+}
+
+fn execute_one(plane: &mut DataPlane, client: ClientId, queued: &Queued, asking: bool) {
+    reconcile_clients(plane);
+    let request = &queued.request;
+    let Some(session) = plane.clients.get(client) else {
+        return;
+    };
+    let (start, db) = (session.output.len(), session.db);
+    let (spec, args) = (request.spec, request.args());
+    let denied = Permissions::of(plane).denied(client, db, spec, args, Context::Multi);
+    if let Some((_, denied)) = denied {
+        plane.clients.error(client, denied.reply_in_transaction());
+        return plane.clients.count_error_at(client, start);
+    }
+    // Check again for a redirection if this command runs in another database than `EXEC`
+    // assumed when it checked the keys. That happens if changed ACL rules denied a queued
+    // `SELECT`.
+    if db != queued.db
+        && let Some(text) = Router::of(plane).reroute(client, request, asking)
+    {
+        plane.clients.error(client, &text);
+        return plane.clients.count_error_at(client, start);
+    }
+    plane.stats.commands += 1;
+    plane.scripts.clear_current_sha();
+    CowLimiter::of(plane).enforce_hard_limit();
+    feed_monitors(plane, CommandSource::Client(client), false, spec, args);
+    match spec.handler {
+        Handler::Keyspace(run) => {
+            let keys = KnownKeys::default();
+            run_on_keyspace(plane, client, spec, run, request.request(), keys);
+            Notifier::of(plane).track_reads(client, None, spec, args);
+        }
+        _ => {
+            run_server_command(plane, client, spec, args);
+        }
+    }
+    feed_monitors(plane, CommandSource::Client(client), true, spec, args);
+    plane.clients.count_error_at(client, start);
+    let output = plane.clients.get(client).map_or(0, |it| it.output.len());
+    Recorder::of(plane).record_reply_len(client, args, output.saturating_sub(start));
+    plane
+        .clients
+        .limit_output_in_transaction(client, start, &mut plane.outbox);
+}
+
+/// Continues a transaction after the command that split it has completed.
+pub(crate) fn resume_split_transaction(plane: &mut DataPlane, client: ClientId) {
+    if plane.gate.is_closed() {
+        plane.clients.block(client, Blocked::Paused);
+        return plane.pause.hold(client);
+    }
+    let session = plane.clients.get_mut(client);
+    if let Some(transaction) = session.and_then(|it| it.transaction.take()) {
+        let running = begin(plane, transaction, true);
+        resume_transaction(plane, client, running);
+        serve_ready(plane);
+    }
+}
+
+/// Executes the remaining commands of a transaction that has waited.
+pub(crate) fn resume_transaction(
+    plane: &mut DataPlane,
+    client: ClientId,
+    running: RunningTransaction,
+) {
+    plane.clients.set_flag(client, Flags::EXECUTING, false);
+    let start = plane.clients.get(client).map_or(0, |it| it.output.len());
+    let now = core::mem::replace(&mut plane.outbox.now.unix_micros, running.unix_micros);
+    execute_for(plane, client, |plane| {
+        execute_queued(plane, client, running)
+    });
+    plane.outbox.now.unix_micros = now;
+    match plane
+        .clients
+        .get_mut(client)
+        .filter(|it| it.blocked.is_some())
+    {
+        Some(session) if session.flags.suppresses_reply() => session.output.truncate(start),
+        Some(_) => {}
+        None => _ = finish_command(plane, client, start),
+    }
+    plane.clients.announce(client, &mut plane.outbox);
+}

@@ -1,0 +1,172 @@
+//! Executes the commands that the source of an import sends.
+//!
+//! They run as commands from a primary do: without routing, expiry or replies. Unlike those, they
+//! are subject to ACL rules, `maxmemory` and write pauses, and any error fails the import.
+
+use shoal_keyspace::Blocking;
+use shoal_keyspace::command::{Attributes, CommandSpec, Handler, KeyspaceHandler, attributes};
+use shoal_migration::{Failure, Message};
+use shoal_resp::{Args, ReplyWriter, Version};
+use shoal_slots::Slot;
+
+use super::replicated::apply_on_keyspace;
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::{ClientId, Flow, Request, parse_i64};
+use crate::data_plane::clients::Blocked;
+use crate::data_plane::clients::acl::Permissions;
+use crate::data_plane::persistence::snapshots::CowLimiter;
+use crate::data_plane::replication::slot_migration::may_be_in_minority;
+use crate::data_plane::services::maxmemory::is_out_of_memory;
+use crate::data_plane::services::propagation::Propagator;
+use crate::data_plane::services::scheduler;
+use crate::data_plane::services::state_checks::StateChecks;
+
+/// A failure message quotes at most this many bytes of a key.
+const KEY_SHOWN_MAX: usize = 128;
+
+fn apply(plane: &mut DataPlane, client: ClientId, request: Request<'_>) -> Result<Flow, Failure> {
+    let (args, now) = (request.args, plane.outbox.now);
+    let resolved = plane.names.resolve(args);
+    let (Some(session), Some(job)) = (
+        plane.clients.get_mut(client),
+        plane.slot_migrations.import_of(client),
+    ) else {
+        return Ok(Flow::Stop);
+    };
+    let spec = resolved.map_err(|error| Failure::Other(error.to_string()))?;
+    session.last_command = Some(spec);
+    if Message::is_syncslots(args) {
+        let message = Message::parse(args).map_err(|error| Failure::Protocol(error.to_string()))?;
+        // Valkey sends the changes as if database 0 were selected, even if its snapshot has ended
+        // in another database.
+        if message == Message::SnapshotEof && !job.machine.has_extensions() {
+            session.db = 0;
+        }
+        job.machine.handle_message(now, &message);
+        return Ok(Flow::Next);
+    }
+    if !job.machine.accepts_data() {
+        return Ok(Flow::Next);
+    }
+    match spec.handler {
+        Handler::Keyspace(run) => {
+            let is_imported = |key| job.plan.slots.contains(Slot::of_key(key));
+            let mut keys = spec.keys(args).map(|position| position.key).peekable();
+            if keys.peek().is_none() || !keys.all(is_imported) {
+                return Err(describe(spec, args, "not limited to the migrating slots"));
+            }
+            let db = session.db;
+            write(plane, client, db, spec, run, request)
+        }
+        _ if spec.name == "select" => {
+            let db = args.get(1).and_then(parse_i64);
+            let db = db.and_then(|db| usize::try_from(db).ok());
+            session.db = db.filter(|db| *db < plane.settings.databases).ok_or(
+                "The slots have keys in a database that the target lacks. Raise \
+                 cluster-databases on the target",
+            )?;
+            Ok(Flow::Next)
+        }
+        // Transactions need no atomicity while the keys are hidden. Subscribers stay with the source.
+        _ if matches!(spec.name, "multi" | "exec" | "ping")
+            || attributes(spec).contains(Attributes::PUBLISHES) =>
+        {
+            Ok(Flow::Next)
+        }
+        _ => Err(describe(spec, args, "not allowed in a slot migration")),
+    }
+}
+
+/// Checks, executes and propagates a command on the imported keys.
+fn write(
+    plane: &mut DataPlane,
+    client: ClientId,
+    db: usize,
+    spec: &'static CommandSpec,
+    run: KeyspaceHandler,
+    request: Request<'_>,
+) -> Result<Flow, Failure> {
+    let args = request.args;
+    if let Some(denial) = Permissions::of(plane).denial_reply(client, spec, args) {
+        return Err(describe(spec, args, &denial));
+    }
+    if may_be_in_minority(&plane.view) {
+        return Err("CLUSTERDOWN The cluster is down".into());
+    }
+    if !plane.slow_path.is_empty() {
+        scheduler::throttle_for_snapshot(plane);
+        if plane.gate.is_closed()
+            || plane.pause.is_active()
+            || CowLimiter::of(plane).waits_for_snapshot(client, spec, args)
+        {
+            return Ok(Flow::Hold);
+        }
+        if is_out_of_memory(plane, client, spec, spec.flags) {
+            return Err("Ran out of memory (OOM) during slot import".into());
+        }
+        let caller = plane.clients.flags_of(client);
+        if let Some(error) = StateChecks::of(plane).of_command(caller, spec, spec.flags) {
+            return Err(describe(spec, args, error.as_ref()));
+        }
+    }
+    let (mut reply, dirty) = (core::mem::take(&mut plane.clients.sink), plane.dirty);
+    reply.clear();
+    let writer = ReplyWriter::new(&mut reply, Version::Resp2);
+    apply_on_keyspace(plane, db, args, run, Blocking::Forbidden, writer);
+    let error = reply.strip_prefix(b"-");
+    let error =
+        error.map(|text| describe(spec, args, &String::from_utf8_lossy(text.trim_ascii_end())));
+    plane.clients.sink = reply;
+    plane.timing.count_untimed(spec, error.is_some());
+    if plane.dirty > dirty {
+        Propagator::of(plane).verbatim(db, request);
+    }
+    error.map_or(Ok(Flow::Next), Err)
+}
+
+/// Returns a failure that names the command and its first key.
+fn describe(spec: &CommandSpec, args: Args<'_>, error: &str) -> Failure {
+    let name = spec.name.to_uppercase();
+    Failure::Other(match spec.keys(args).next() {
+        Some(position) => {
+            let key = position.key.get(..KEY_SHOWN_MAX).unwrap_or(position.key);
+            format!("{name} on key '{}' failed: {error}", key.escape_ascii())
+        }
+        None => format!("{name} failed: {error}"),
+    })
+}
+
+/// Executes a request on the connection of an import.
+pub(crate) fn execute_import(
+    plane: &mut DataPlane,
+    client: ClientId,
+    request: Request<'_>,
+) -> Flow {
+    // The source uses standard names, but the replicas and the AOF need those of this node.
+    let result = match request
+        .args
+        .first()
+        .and_then(|it| plane.names.new_name_of(it))
+    {
+        None => apply(plane, client, request),
+        Some(name) => {
+            let args = core::iter::once(name.as_slice()).chain(request.args.iter().skip(1));
+            let args: Vec<&[u8]> = args.collect();
+            let (args, raw) = (Args::from_slices(&args), None);
+            apply(plane, client, Request { args, raw })
+        }
+    };
+    let Some(job) = plane.slot_migrations.import_of(client) else {
+        return Flow::Stop;
+    };
+    match result {
+        Ok(Flow::Hold) => {
+            plane.clients.block(client, Blocked::Paused);
+            plane.pause.hold(client);
+            return Flow::Hold;
+        }
+        Ok(_) => job.machine.handle_processed(request.len()),
+        Err(failure) => job.machine.fail(failure),
+    }
+    Flow::Next
+}

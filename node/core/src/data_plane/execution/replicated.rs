@@ -1,0 +1,167 @@
+//! Applies commands from the primary or the AOF, without client checks or replies.
+
+use bytes::Bytes;
+use shoal_keyspace::command::{Attributes, CommandFlags, Handler, KeyspaceHandler, attributes};
+use shoal_keyspace::{Blocking, Ctx, Effects};
+use shoal_migration::Message;
+use shoal_resp::{Args, ReplyWriter};
+
+use super::monitor::{CommandSource, feed_monitors};
+use super::scripts::replay_script;
+use super::slot_deletion::replay_slot_deletion;
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::printable;
+use crate::data_plane::clients::Notifier;
+use crate::data_plane::clients::pubsub::{Publisher, Topic};
+use crate::data_plane::persistence::shutdown::requested_failover;
+use crate::data_plane::replication::slot_migration::SlotMigrator;
+use crate::data_plane::replication::unapplied::ApplyError;
+use crate::data_plane::services::maxmemory::check_maxmemory;
+use crate::data_plane::services::reconcile::reconcile_clients;
+use crate::data_plane::services::routing::is_shard_pubsub;
+use crate::data_plane::services::scheduler;
+use crate::messages::ToControl;
+
+/// Executes a command from the primary or the AOF, without client checks or a reply.
+///
+/// # Errors
+/// Returns the command's error reply together with its likely cause, such as an unsupported
+/// command or a dataset that has diverged.
+pub(crate) fn apply_replicated(
+    plane: &mut DataPlane,
+    db: usize,
+    args: Args<'_>,
+) -> Result<(), ApplyError> {
+    reconcile_clients(plane);
+    if Message::is_syncslots(args) {
+        // Ignore unknown messages, as Valkey does. A Valkey primary also forwards the
+        // keepalives that it receives from the source.
+        let message = Message::parse(args).ok().filter(|it| *it != Message::Ack);
+        if let Some(Message::Departed(slots)) = &message {
+            plane.slot_migrations.departures.add(slots, &plane.view);
+        } else if let Some(message) = message.filter(|_| plane.settings.cluster_enabled) {
+            plane.slot_migrations.replay(plane.outbox.now, &message);
+            SlotMigrator::of(plane).hide_copies();
+            // Count a change, so that a replica appends the message to its AOF.
+            plane.dirty += 1;
+        }
+        return Ok(());
+    }
+    let spec = plane.names.resolve(args).map_err(ApplyError::unknown)?;
+    plane.last_applied = Some(spec);
+    if db >= plane.settings.databases {
+        return Err(ApplyError::unknown("ERR DB index is out of range"));
+    }
+    for executed in [false, true] {
+        // Show the command to `MONITOR` clients. `feed_monitors` expects two calls per command,
+        // one before and one after execution. It shows the command in only one of them.
+        feed_monitors(plane, CommandSource::Primary(db), executed, spec, args);
+    }
+    let attributes = attributes(spec);
+    if attributes.contains(Attributes::PUBLISHES) {
+        let topic = if is_shard_pubsub(spec) {
+            Topic::Shard
+        } else {
+            Topic::Channel
+        };
+        let arg = |index| args.get(index).unwrap_or_default();
+        Publisher::of(plane).deliver(topic, arg(1), arg(2));
+        return Ok(());
+    }
+    if attributes.contains(Attributes::STARTS_FAILOVER) {
+        if let Some(message) = requested_failover(args, plane.view.me().id) {
+            plane.outbox.send_to_control(message);
+        }
+        return Ok(());
+    }
+    if attributes.contains(Attributes::SETS_SLOT) {
+        plane
+            .slot_migrations
+            .departures
+            .handle_set_slot(args, &plane.view);
+        let args = args.iter().skip(2).map(Bytes::copy_from_slice).collect();
+        plane.outbox.send_to_control(ToControl::SlotChange { args });
+        return Ok(());
+    }
+    if attributes.contains(Attributes::DELETES_SLOTS) {
+        let is_subcommand = spec.name.contains('|');
+        return replay_slot_deletion(plane, args, is_subcommand).map_err(ApplyError::answered);
+    }
+    if attributes.contains(Attributes::MANAGES_FUNCTIONS) {
+        plane.dirty += 1;
+        if !spec.flags.contains(CommandFlags::WRITE) {
+            return Err(ApplyError::answered("ERR syntax error".into()));
+        }
+        replay_script(plane, db, spec, args);
+        let error = plane.clients.sink.strip_prefix(b"-");
+        let error = error.map(|text| printable(text.trim_ascii_end()));
+        return error.map_or(Ok(()), |text| Err(ApplyError::answered(text)));
+    }
+    match spec.handler {
+        Handler::Keyspace(run) => {
+            let mut reply = core::mem::take(&mut plane.clients.sink);
+            reply.clear();
+            let writer = ReplyWriter::new(&mut reply, shoal_resp::Version::Resp2);
+            apply_on_keyspace(plane, db, args, run, Blocking::Forbidden, writer);
+            plane.clients.sink = reply;
+        }
+        _ if attributes.contains(Attributes::REPLAYED) => replay_script(plane, db, spec, args),
+        _ => return Err(ApplyError::for_clients(spec)),
+    }
+    let error = plane.clients.sink.strip_prefix(b"-");
+    plane.timing.count_untimed(spec, error.is_some());
+    match error {
+        Some(text) => {
+            let text = String::from_utf8_lossy(text).trim_end().to_owned();
+            Err(match spec.handler {
+                Handler::Keyspace(_) => ApplyError::answered(text),
+                _ => ApplyError::of_script(text),
+            })
+        }
+        None => Ok(()),
+    }
+}
+
+/// Executes a data command that came from the primary or the AOF. Its effects are not
+/// propagated, because sub-replicas receive the primary's stream verbatim.
+pub(crate) fn apply_on_keyspace(
+    plane: &mut DataPlane,
+    db: usize,
+    args: Args<'_>,
+    run: KeyspaceHandler,
+    blocking: Blocking,
+    reply: ReplyWriter<'_>,
+) {
+    let mut effects = Effects::new(false);
+    effects.wanted_events = plane.effects.wanted_events;
+    plane.keyspace.set_no_touch(false);
+    run(&mut Ctx {
+        keyspace: &mut plane.keyspace,
+        args,
+        reply,
+        db,
+        slot: None,
+        hash: None,
+        now: plane.outbox.now.unix(),
+        from_primary: true,
+        all_keys: true,
+        blocking,
+        effects: &mut effects,
+    });
+    plane.dirty += effects.dirty;
+    if plane.keyspace.options().tracks_modification
+        && effects.dirty > 0
+        && let Ok(spec) = plane.names.resolve(args)
+    {
+        let now = plane.outbox.now.unix();
+        plane.keyspace.record_modification(db, spec, args, now);
+    }
+    if effects.flushed_all {
+        scheduler::save_flushed(plane);
+    }
+    check_maxmemory(plane);
+    plane.stats.commands += 1;
+    if !effects.events.is_empty() {
+        Notifier::of(plane).publish_events(&effects.events);
+    }
+}

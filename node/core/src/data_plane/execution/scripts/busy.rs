@@ -1,0 +1,286 @@
+//! Long-running scripts.
+//!
+//! A script runs in time slices, and is *suspended* between them. The event loop runs meanwhile, so
+//! a client can kill the script, but the gate is closed. Other commands wait, and fail with `BUSY`
+//! once the script has run for longer than `busy-reply-threshold`.
+
+use core::time::Duration;
+
+use shoal_script::{Execution, Finished, Outcome};
+use shoal_slots::{Instant, Now, ReplOffset};
+
+use super::host::{Host, KILLED, Restart, State};
+use super::replay::log_replay_error;
+use super::{BUSY_FUNCTION, BUSY_SCRIPT, Running, Scripting};
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::{Flow, LogLevel, Outbox, Settings, printable};
+use crate::data_plane::clients::{Blocked, Flags};
+use crate::data_plane::execution::blocked::execute_for;
+use crate::data_plane::execution::exec::end_unit_of;
+use crate::data_plane::execution::operation::{continue_operation, suspend_operation};
+
+/// The delay between two time slices of a long-running script, during which the event loop runs. It
+/// is several times shorter than a time slice.
+const BETWEEN_SLICES: Duration = Duration::from_millis(1);
+/// Session flags that a script may change, and that are restored when it ends.
+const RESTORED_FLAGS: Flags = Flags::READONLY.union(Flags::ASKING);
+/// The error for a long-running script if the data plane moves to another thread between two of the
+/// script's time slices. The Lua state is bound to its thread, so the script cannot continue.
+const MOVED_THREADS: &[u8] =
+    b"-ERR Script aborted because the server moved to another thread while it was running\r\n";
+
+/// The state that the data plane keeps for a script between its time slices. The calling client's
+/// flags and database are saved here, and restored when the script ends.
+#[derive(Debug)]
+pub(crate) struct Suspended {
+    pub(super) state: State,
+    pub(super) saved_flags: Flags,
+    pub(super) saved_db: usize,
+    /// Whether the script's writes are propagated in a `MULTI`/`EXEC` block of their own. `false`
+    /// if the script runs inside a transaction, or came from the primary or the AOF.
+    pub(super) opens_unit: bool,
+    /// The replication offset before the script started.
+    pub(super) offset: ReplOffset,
+    /// The start time, which all commands of the script use as the current time.
+    pub(super) now: Now,
+}
+
+impl Scripting {
+    /// Returns the time at which an unfinished script should run its next time slice.
+    pub(crate) fn due(&self) -> Option<Instant> {
+        self.suspended.as_ref()?;
+        let running = self.running.as_ref();
+        running.map(|running| running.last_checked + BETWEEN_SLICES)
+    }
+
+    /// Returns `true` once, when the running script first exceeds `busy-reply-threshold`. The
+    /// caller must then retry the commands that were waiting for the script, so that they fail with
+    /// `BUSY`.
+    fn update_running_time(&mut self, settings: &Settings, outbox: &mut Outbox) -> bool {
+        let now = outbox.now.instant;
+        let Some(running) = &mut self.running else {
+            return false;
+        };
+        running.last_checked = now;
+        if running.is_slow || now.since(running.started) < settings.busy_reply_threshold {
+            return false;
+        }
+        running.is_slow = true;
+        let text = format!(
+            "Slow script detected: still in execution after {} milliseconds. You can try killing the script using the \
+             {} command. Script name is: {}.",
+            running.elapsed_millis(),
+            if running.is_eval {
+                "SCRIPT KILL"
+            } else {
+                "FUNCTION KILL"
+            },
+            printable(&running.name),
+        );
+        outbox.log(LogLevel::Warning, text);
+        true
+    }
+
+    /// Returns the running script if it has exceeded `busy-reply-threshold`.
+    pub(crate) fn slow_script(&self) -> Option<&Running> {
+        self.running.as_ref().filter(|running| running.is_slow)
+    }
+
+    /// Kills the running script. `is_eval` is set for `SCRIPT KILL` and clear for `FUNCTION KILL`.
+    ///
+    /// # Errors
+    /// Returns the error reply if no matching script is running or it cannot be killed.
+    pub(super) fn kill(&mut self, is_eval: bool) -> Result<(), &'static str> {
+        match &mut self.running {
+            None => Err("NOTBUSY No scripts in execution right now."),
+            Some(running) if running.from_replication => Err(
+                "UNKILLABLE The busy script was sent by a master instance in the context of replication and cannot be \
+                 killed.",
+            ),
+            Some(running) if running.wrote => Err(
+                "UNKILLABLE Sorry the script already executed write commands against the dataset. You can either wait \
+                 the script termination or kill the server in a hard way using the SHUTDOWN NOSAVE command.",
+            ),
+            Some(running) if running.is_eval != is_eval => Err(running.busy_text()),
+            Some(running) => {
+                running.killed = true;
+                Ok(())
+            }
+        }
+    }
+}
+
+impl Running {
+    /// Returns the `BUSY` error for other clients.
+    pub(crate) const fn busy_text(&self) -> &'static str {
+        if self.is_eval {
+            BUSY_SCRIPT
+        } else {
+            BUSY_FUNCTION
+        }
+    }
+}
+
+/// Runs the first time slice of a script. If the script does not finish, suspends it and blocks
+/// its client. Returns [`Flow::Hold`] if the script must be [restarted](Restart).
+pub(crate) fn begin_script(
+    plane: &mut DataPlane,
+    mut execution: Execution,
+    mut script: Suspended,
+) -> Flow {
+    let client = script.state.client;
+    if script.opens_unit {
+        plane.stream.begin_unit();
+    }
+    if let Some(session) = plane.clients.get(client) {
+        let limit = plane.clients.reply_limits.of_reply(session.flags);
+        execution.limit_reply(limit);
+    }
+    // A function may have changed its library's variables, and a transaction cannot be undone.
+    let is_eval = plane.scripts.running.as_ref().is_some_and(|it| it.is_eval);
+    if plane.snapshots.is_writing() && is_eval && script.opens_unit {
+        script.state.restart = Restart::Possible;
+    }
+    let finished = execution.resume(&mut Host::new(plane, &mut script.state));
+    if core::mem::replace(&mut script.state.restart, Restart::Impossible) == Restart::Required {
+        end_script(plane, finished.map(|_| execution), script, false);
+        return Flow::Hold;
+    }
+    match finished {
+        Some(finished) => {
+            end_script(
+                plane,
+                Some(execution),
+                script,
+                finished.outcome.error_counted,
+            );
+            let mut reply = plane.clients.reply(client);
+            let start = reply.len();
+            reply.raw(&finished.reply);
+            plane
+                .clients
+                .enforce_reply_limit(client, start, &mut plane.outbox);
+            Flow::Next
+        }
+        None => {
+            plane.scripts.suspended = Some((execution.park(), script));
+            plane.clients.block(client, Blocked::Script);
+            suspend_operation(plane, client, plane.scripts.awaited.map(|it| it.0));
+            Flow::Stop
+        }
+    }
+}
+
+/// Runs the next slice of the suspended script, if one is due. Returns whether it was.
+pub(crate) fn advance_script(plane: &mut DataPlane) -> bool {
+    let now = plane.outbox.now.instant;
+    if plane.scripts.due().is_none_or(|due| due > now) {
+        return false;
+    }
+    if plane.scripts.awaited.is_none() {
+        resume_script(plane, None);
+    } else if plane.scripts.running.as_ref().is_some_and(|it| it.killed) {
+        kill_script(plane);
+    } else if plane
+        .scripts
+        .update_running_time(&plane.settings, &mut plane.outbox)
+    {
+        plane.pause.release(&mut plane.clients, &plane.outbox);
+    }
+    true
+}
+
+/// Ends the suspended script with an error. It cannot call any further command.
+pub(crate) fn kill_script(plane: &mut DataPlane) {
+    if let Some(running) = &mut plane.scripts.running {
+        running.killed = true;
+        let answer = format!("-ERR {KILLED}\r\n");
+        resume_script(plane, plane.scripts.awaited.map(|_| answer.as_bytes()));
+    }
+}
+
+/// Runs the next time slice of an unfinished script. If the script called a command that could
+/// not reply at once, `answer` is the reply to that command.
+pub(crate) fn resume_script(plane: &mut DataPlane, answer: Option<&[u8]>) {
+    plane.scripts.awaited = None;
+    if let Some([b'-', error @ ..]) = answer {
+        plane.clients.errors.count(error);
+    }
+    let Some((parked, mut script)) = plane.scripts.suspended.take() else {
+        return;
+    };
+    plane.gate.resume();
+    let client = script.state.client;
+    let mut execution = parked.unpark();
+    let now = core::mem::replace(&mut plane.outbox.now, script.now);
+    let finished = execute_for(plane, client, |plane| {
+        let Some(execution) = &mut execution else {
+            let (reply, outcome) = (MOVED_THREADS.to_vec(), Outcome::default());
+            return Some(Finished { reply, outcome });
+        };
+        if let Some(answer) = answer {
+            execution.answer(answer);
+        }
+        execution.resume(&mut Host::new(plane, &mut script.state))
+    });
+    plane.outbox.now = now;
+    let Some(finished) = finished else {
+        plane.scripts.suspended = execution.map(|execution| (execution.park(), script));
+        suspend_operation(plane, client, plane.scripts.awaited.map(|it| it.0));
+        if plane
+            .scripts
+            .update_running_time(&plane.settings, &mut plane.outbox)
+        {
+            plane.pause.release(&mut plane.clients, &plane.outbox);
+        }
+        return;
+    };
+    end_script(plane, execution, script, finished.outcome.error_counted);
+    plane.stats.commands += 1;
+    if client.is_replay() {
+        log_replay_error(&mut plane.outbox, &finished.reply);
+    } else {
+        let start = plane.clients.get(client).map_or(0, |it| it.output.len());
+        plane
+            .clients
+            .reply_late(client, &mut plane.outbox, |reply| {
+                reply.raw(&finished.reply)
+            });
+        plane
+            .clients
+            .enforce_reply_limit(client, start, &mut plane.outbox);
+        plane.clients.unblock(client, plane.outbox.now.instant);
+    }
+    continue_operation(plane);
+}
+
+/// Propagates the writes of a finished script, and restores its caller's session.
+fn end_script(
+    plane: &mut DataPlane,
+    execution: Option<Execution>,
+    script: Suspended,
+    error_counted: bool,
+) {
+    let client = script.state.client;
+    let is_eval = plane
+        .scripts
+        .running
+        .take()
+        .is_some_and(|running| running.is_eval);
+    if script.opens_unit {
+        end_unit_of(plane, client, script.offset);
+    }
+    if let Some(session) = plane.clients.get_mut(client) {
+        session.flags = (session.flags - RESTORED_FLAGS) | (script.saved_flags & RESTORED_FLAGS);
+        session.db = script.saved_db;
+    }
+    plane
+        .slot_stats
+        .count_script_for(script.state.restrictions.only_slot());
+    match execution {
+        Some(execution) if is_eval => plane.scripts.scripts.recycle(execution),
+        Some(execution) => plane.scripts.functions.libraries.recycle(execution),
+        None => {}
+    }
+    plane.clients.errors.set_counted(error_counted);
+}

@@ -1,0 +1,169 @@
+//! `EVAL`, `EVALSHA`, `FCALL` and their read-only forms.
+
+use shoal_keyspace::command::CommandFlags;
+use shoal_resp::Version;
+use shoal_script::{Run, ScriptFlags, sha1_hex};
+use shoal_slots::Slot;
+use smallvec::SmallVec;
+
+use super::busy::{Suspended, begin_script};
+use super::host::{Restrictions, State};
+use super::{Running, Sha, sha_of};
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::{Call, Flow, parse_i64};
+use crate::data_plane::clients::Flags;
+use crate::data_plane::dataset::evict::EvictResult;
+use crate::data_plane::services::maxmemory::evict_keys;
+use crate::data_plane::services::state_checks::StateChecks;
+
+const NO_SCRIPT: &str = "NOSCRIPT No matching script. Please use EVAL.";
+
+/// Handles `EVAL script numkeys [key ...] [arg ...]` and `EVAL_RO`.
+pub(crate) fn eval(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+    let text = call.arg(1).unwrap_or_default();
+    let known = plane.scripts.current_sha.take();
+    let keys = match parse_numkeys(call, "ERR value is not an integer or out of range") {
+        Ok(keys) => keys,
+        Err(text) => return plane.clients.error(call.client, text),
+    };
+    let sha = known.unwrap_or_else(|| sha1_hex(text));
+    let scripts = &mut plane.scripts.scripts;
+    let loaded = if call.client.is_replay() {
+        // Keep a script from the primary or the AOF in the script cache permanently. Before version
+        // 7, Redis sends a script's text once and then propagates only `EVALSHA`. If the script
+        // were evicted, those calls would fail and their writes would be lost.
+        scripts.load(sha, text)
+    } else {
+        let evicted = scripts.load_evictable(sha, text);
+        evicted.map(|evicted| plane.stats.evicted_scripts += evicted as u64)
+    };
+    if let Err(error) = loaded {
+        let text = [b"ERR ", &error.0[..]].concat();
+        plane.clients.reply(call.client).error_bytes(&text);
+        return Flow::Next;
+    }
+    execute(plane, call, Code::Script(&sha), keys)
+}
+
+/// Handles `EVALSHA sha1 numkeys [key ...] [arg ...]` and `EVALSHA_RO`.
+pub(crate) fn evalsha(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+    let Some(sha) = call.arg(1).and_then(sha_of) else {
+        return plane.clients.error(call.client, NO_SCRIPT);
+    };
+    let keys = match parse_numkeys(call, "ERR value is not an integer or out of range") {
+        Ok(keys) => keys,
+        Err(text) => return plane.clients.error(call.client, text),
+    };
+    execute(plane, call, Code::Script(&sha), keys)
+}
+
+/// Handles `FCALL function numkeys [key ...] [arg ...]` and `FCALL_RO`.
+pub(crate) fn fcall(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+    let name = call.arg(1).unwrap_or_default();
+    let function = plane.scripts.functions.libraries.function(name);
+    let Some((name, flags)) = function.map(|(name, function)| (name.to_vec(), function.flags))
+    else {
+        return plane.clients.error(call.client, "ERR Function not found");
+    };
+    let keys = match parse_numkeys(call, "ERR Bad number of keys provided") {
+        Ok(keys) => keys,
+        Err(text) => return plane.clients.error(call.client, text),
+    };
+    execute(plane, call, Code::Function(&name, flags), keys)
+}
+
+/// Parses and validates the `numkeys` argument.
+fn parse_numkeys(call: &Call<'_>, not_a_number: &'static str) -> Result<usize, &'static str> {
+    let count = call.arg(2).and_then(parse_i64).ok_or(not_a_number)?;
+    let given = call.args.len().saturating_sub(3);
+    match usize::try_from(count) {
+        Ok(count) if count <= given => Ok(count),
+        Ok(_) => Err("ERR Number of keys can't be greater than number of args"),
+        Err(_) => Err("ERR Number of keys can't be negative"),
+    }
+}
+
+/// The script or function that a command runs.
+#[derive(Clone, Copy)]
+enum Code<'a> {
+    Script(&'a Sha),
+    Function(&'a [u8], ScriptFlags),
+}
+
+/// Checks whether a script may start, and runs its first time slice. `keys` is the `numkeys`
+/// argument.
+fn execute(plane: &mut DataPlane, call: &Call<'_>, code: Code<'_>, keys: usize) -> Flow {
+    let (name, flags) = match code {
+        Code::Script(sha) => (&sha[..], plane.scripts.scripts.flags(sha)),
+        Code::Function(name, flags) => (name, Some(flags)),
+    };
+    let Some(flags) = flags else {
+        return plane.clients.error(call.client, NO_SCRIPT);
+    };
+    let read_only = call.spec.flags.contains(CommandFlags::READONLY);
+    let mut out_of_memory = false;
+    if !call.client.is_replay() {
+        // No key may be evicted in the middle of a transaction.
+        out_of_memory = match plane.stream.is_open() {
+            true => plane.evictor.has_failed,
+            false => plane.evictor.is_over() && evict_keys(plane) == EvictResult::Failed,
+        };
+        let caller = plane.clients.flags_of(call.client);
+        if let Some(text) =
+            StateChecks::of(plane).of_script(caller, flags, read_only, out_of_memory)
+        {
+            return plane.clients.error(call.client, &text);
+        }
+    }
+    let (version, saved_flags, saved_db) = match plane.clients.get(call.client) {
+        Some(session) => (session.version, session.flags, session.db),
+        None => (Version::Resp2, Flags::empty(), plane.scripts.replay_db),
+    };
+    let args: SmallVec<[&[u8]; 8]> = call.args.iter().skip(3).collect();
+    let (keys, argv) = args.split_at_checked(keys).unwrap_or((&args, &[]));
+    let mut restrictions = Restrictions {
+        read_only,
+        flags: if plane.settings.cross_slot_keys {
+            flags | ScriptFlags::ALLOW_CROSS_SLOT_KEYS
+        } else {
+            flags
+        },
+        out_of_memory,
+        asking: plane.scripts.asking,
+        slot: None,
+    };
+    if !restrictions.may_cross_slots() {
+        restrictions.slot = keys.first().map(|key| Slot::of_key(key));
+    }
+    let run = Run {
+        keys,
+        argv,
+        version,
+    };
+    let started = match code {
+        Code::Script(sha) => plane.scripts.scripts.start(sha, &run),
+        Code::Function(name, _) => plane.scripts.functions.libraries.start(name, &run),
+    };
+    let execution = match started {
+        Some(Ok(execution)) => execution,
+        Some(Err(error)) => return plane.clients.error(call.client, &format!("ERR {error}")),
+        None => return plane.clients.error(call.client, NO_SCRIPT),
+    };
+    plane.scripts.running = Some(Running::new(call, saved_flags));
+    let flow = begin_script(
+        plane,
+        execution,
+        Suspended {
+            state: State::new(call.client, restrictions, saved_db),
+            saved_flags,
+            saved_db,
+            opens_unit: !call.client.is_replay() && !plane.stream.is_open(),
+            offset: plane.primary.offset(),
+            now: call.now,
+        },
+    );
+    if let Some(running) = &mut plane.scripts.running {
+        running.describe(call, name);
+    }
+    flow
+}

@@ -1,0 +1,249 @@
+//! `FUNCTION` and its subcommands.
+
+use shoal_keyspace::command::{Attributes, attributes};
+use shoal_keyspace::glob_matches;
+use shoal_rdb::{VERSION_MAX, dump_functions};
+use shoal_resp::{Args, ReplyWriter};
+use shoal_script::{Libraries, Library, LoadLibraryError};
+
+use super::ScriptsContext;
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::{Call, Flow, is_word};
+use crate::data_plane::dataset::functions::LoadHost;
+use crate::data_plane::services::propagation::{Propagator, note_offset};
+
+/// RDB version of a propagated `FUNCTION RESTORE` payload: the newest one that Redis 7.0 accepts.
+const PROPAGATED_RDB_VERSION: u16 = 10;
+
+/// The result of `FUNCTION LOAD`, `DELETE`, `FLUSH` or `RESTORE`:
+///
+/// - `Ok(Some(name))`: reply with this library name.
+/// - `Ok(None)`: reply `OK`.
+/// - `Err(text)`: reply with this error, which includes its error code.
+type Changed = Result<Option<Vec<u8>>, Vec<u8>>;
+
+/// Executes a `FUNCTION` subcommand that changes the libraries. Propagates it to the replicas and
+/// the AOF, unless it came from the primary or the AOF.
+pub(crate) fn change(
+    plane: &mut DataPlane,
+    call: &Call<'_>,
+    apply: fn(&mut Libraries, Args<'_>, &mut LoadHost<'_>) -> Changed,
+) -> Flow {
+    let replayed = call.client.is_replay();
+    let mut args: Vec<&[u8]> = call.args.iter().collect();
+    let check = plane.keyspace.options().version_check;
+    let portable;
+    if attributes(call.spec).contains(Attributes::RESTORES_FUNCTIONS)
+        && let Some(payload) = args.get_mut(2)
+        && let Ok(body) = shoal_rdb::dump::strip_footer_with(payload, check)
+    {
+        // Rewrite the payload's footer with an older RDB version, so that older replicas accept
+        // it. Libraries are encoded identically in all RDB versions.
+        portable = shoal_rdb::dump::append_footer(body.to_vec(), PROPAGATED_RDB_VERSION);
+        *payload = &portable;
+    }
+    let mut host = LoadHost::new(&mut plane.outbox, replayed);
+    let libraries = &mut plane.scripts.functions.libraries;
+    let changed = apply(libraries, Args::from_slices(&args), &mut host);
+    if changed.is_ok() && !replayed {
+        plane.dirty += 1;
+        Propagator::of(plane).command(0, &args);
+        if !plane.stream.is_open() {
+            note_offset(&mut plane.clients, call.client, &plane.primary, &plane.aof);
+        }
+    }
+    let mut reply = plane.clients.reply(call.client);
+    match changed {
+        Ok(None) => reply.ok(),
+        Ok(Some(name)) => reply.bulk(&name),
+        Err(text) => reply.error_bytes(&text),
+    }
+    Flow::Next
+}
+
+/// Handles `FUNCTION DELETE library`.
+pub(crate) fn delete(libraries: &mut Libraries, args: Args<'_>, _: &mut LoadHost<'_>) -> Changed {
+    if !libraries.delete(args.get(2).unwrap_or_default()) {
+        return Err(b"ERR Library not found".to_vec());
+    }
+    Ok(None)
+}
+
+/// Handles `FUNCTION FLUSH [ASYNC|SYNC]`.
+pub(crate) fn flush(libraries: &mut Libraries, args: Args<'_>, _: &mut LoadHost<'_>) -> Changed {
+    if args.len() > 3 {
+        return Err(wrong_usage("flush"));
+    }
+    let mode = args.get(2).unwrap_or(b"SYNC");
+    if !is_word(mode, "SYNC") && !is_word(mode, "ASYNC") {
+        return Err(b"ERR FUNCTION FLUSH only supports SYNC|ASYNC option".to_vec());
+    }
+    libraries.flush();
+    Ok(None)
+}
+
+/// Handles `FUNCTION LOAD [REPLACE] code`.
+pub(crate) fn load(libraries: &mut Libraries, args: Args<'_>, host: &mut LoadHost<'_>) -> Changed {
+    let options = args.slice(2..args.len().saturating_sub(1));
+    if let Some(option) = options.iter().find(|option| !is_word(option, "REPLACE")) {
+        return Err([b"ERR Unknown option given: ", option].concat());
+    }
+    let loaded = libraries.load(host, args.last().unwrap_or_default(), !options.is_empty());
+    loaded.map(Some).map_err(|error| with_code(&error))
+}
+
+/// Handles `FUNCTION RESTORE payload [FLUSH|APPEND|REPLACE]`. Loads all libraries of the payload,
+/// or none.
+pub(crate) fn restore(
+    libraries: &mut Libraries,
+    args: Args<'_>,
+    host: &mut LoadHost<'_>,
+) -> Changed {
+    let policy = args.get(3).unwrap_or(b"append");
+    let (flush, replace) = (is_word(policy, "FLUSH"), is_word(policy, "REPLACE"));
+    if args.len() > 4 {
+        return Err(wrong_usage("restore"));
+    }
+    if !flush && !replace && !is_word(policy, "APPEND") {
+        return Err(
+            b"ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE."
+                .to_vec(),
+        );
+    }
+    let payload = args.get(2).unwrap_or_default();
+    let sources = dump_functions::read(payload, u64::MAX)
+        .map_err(|error| format!("ERR {error}").into_bytes())?;
+    let mut restored = libraries.empty_with_same_state();
+    for source in sources {
+        let loaded = restored.load(host, &source, false);
+        loaded.map_err(|error| with_code(&error))?;
+    }
+    if flush {
+        *libraries = restored;
+    } else {
+        let joined = libraries.join(&restored, replace);
+        joined.map_err(|error| with_code(&error))?;
+    }
+    Ok(None)
+}
+
+pub(crate) fn dump(cx: ScriptsContext<'_>, call: &Call<'_>) -> Flow {
+    let payload = dump_functions::write(VERSION_MAX.min(11), true, cx.scripts.functions.sources());
+    cx.clients.reply(call.client).bulk(&payload);
+    Flow::Next
+}
+
+pub(crate) fn list(cx: ScriptsContext<'_>, call: &Call<'_>) -> Flow {
+    let (mut with_code, mut pattern) = (false, None);
+    let mut args = call.args.iter().skip(2);
+    while let Some(arg) = args.next() {
+        if !with_code && is_word(arg, "WITHCODE") {
+            with_code = true;
+        } else if pattern.is_none() && is_word(arg, "LIBRARYNAME") {
+            pattern = args.next();
+            if pattern.is_none() {
+                return cx
+                    .clients
+                    .error(call.client, "ERR library name argument was not given");
+            }
+        } else {
+            let text = [b"ERR Unknown argument ", arg].concat();
+            cx.clients.reply(call.client).error_bytes(&text);
+            return Flow::Next;
+        }
+    }
+    let libraries = &cx.scripts.functions.libraries;
+    let wanted = |library: &&Library| {
+        pattern.is_none_or(|pattern| {
+            let (name, pattern) = (
+                library.name.to_ascii_lowercase(),
+                pattern.to_ascii_lowercase(),
+            );
+            glob_matches(&pattern, &name)
+        })
+    };
+    let chosen: Vec<&Library> = libraries.iter().filter(wanted).collect();
+    let mut reply = cx.clients.reply(call.client);
+    reply.array(chosen.len());
+    for library in chosen {
+        show(&mut reply, library, with_code);
+    }
+    Flow::Next
+}
+
+fn show(reply: &mut ReplyWriter<'_>, library: &Library, with_code: bool) {
+    reply.map(if with_code { 4 } else { 3 });
+    reply.bulk(b"library_name");
+    reply.bulk(&library.name);
+    reply.bulk(b"engine");
+    reply.bulk(b"LUA");
+    reply.bulk(b"functions");
+    reply.array(library.functions.len());
+    for (name, function) in &library.functions {
+        reply.map(3);
+        reply.bulk(b"name");
+        reply.bulk(name);
+        reply.bulk(b"description");
+        match &function.description {
+            Some(text) => reply.bulk(text),
+            None => reply.null(),
+        }
+        reply.bulk(b"flags");
+        let flags = function.flags.names();
+        reply.set(flags.clone().count());
+        for flag in flags {
+            reply.simple(flag);
+        }
+    }
+    if with_code {
+        reply.bulk(b"library_code");
+        reply.bulk(&library.source);
+    }
+}
+
+pub(crate) fn stats(cx: ScriptsContext<'_>, call: &Call<'_>) -> Flow {
+    let stats = cx.scripts.stats();
+    if cx.scripts.running.as_ref().is_some_and(|it| it.is_eval) {
+        return cx.clients.error(call.client, super::BUSY_SCRIPT);
+    }
+    let running = cx.scripts.running.as_ref();
+    let mut reply = cx.clients.reply(call.client);
+    reply.map(2);
+    reply.bulk(b"running_script");
+    match running {
+        None => reply.null(),
+        Some(running) => {
+            reply.map(3);
+            reply.bulk(b"name");
+            reply.bulk(&running.name);
+            reply.bulk(b"command");
+            reply.array(running.command.len());
+            for word in &running.command {
+                reply.bulk(word);
+            }
+            reply.bulk(b"duration_ms");
+            reply.integer(running.elapsed_millis());
+        }
+    }
+    reply.bulk(b"engines");
+    reply.map(1);
+    reply.bulk(b"LUA");
+    reply.map(2);
+    for (name, count) in [
+        ("libraries_count", stats.libraries),
+        ("functions_count", stats.functions),
+    ] {
+        reply.bulk(name.as_bytes());
+        reply.integer(i64::try_from(count).unwrap_or(i64::MAX));
+    }
+    Flow::Next
+}
+
+fn with_code(error: &LoadLibraryError) -> Vec<u8> {
+    [b"ERR ", &error.0[..]].concat()
+}
+
+fn wrong_usage(sub: &str) -> Vec<u8> {
+    format!("ERR unknown subcommand or wrong number of arguments for '{sub}'. Try FUNCTION HELP.")
+        .into_bytes()
+}

@@ -1,0 +1,508 @@
+//! The script host, which executes the commands that a script calls.
+//!
+//! The checks are in the order that Redis uses for scripts, which differs from that for clients.
+//! Keyspace commands write their replies directly to the script's buffer. Other commands run in the
+//! caller's session, and their replies are then moved to that buffer.
+
+use core::time::Duration;
+use std::borrow::Cow;
+
+use shoal_acl::Context;
+use shoal_keyspace::command::{
+    Attributes, CommandError, CommandFlags, CommandSpec, Handler, KeyspaceHandler, attributes,
+};
+use shoal_keyspace::{Blocking, Ctx, Propagation};
+use shoal_resp::{Args, ReplyWriter, Version};
+use shoal_script::{HostCall, LogLevel, Refused, ScriptFlags, ScriptHost, Tick};
+use shoal_slots::{RouteRequest, Slot, fast_path_slot};
+
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::{ClientId, MAY_WRITE, Request, SlowPath};
+use crate::data_plane::clients::acl::Permissions;
+use crate::data_plane::clients::replies::reply_limit::REPLY_TOO_LARGE;
+use crate::data_plane::clients::{Blocked, Flags, Notifier};
+use crate::data_plane::execution::monitor::{CommandSource, feed_monitors};
+use crate::data_plane::execution::only_key;
+use crate::data_plane::execution::recorder::Recorder;
+use crate::data_plane::execution::replicated::apply_on_keyspace;
+use crate::data_plane::execution::run::{after_handler, reads_all_keys, run_server_command};
+use crate::data_plane::persistence::snapshots::CowLimiter;
+use crate::data_plane::replication::stream::Destinations;
+use crate::data_plane::services::import_mode::apply_import_mode;
+use crate::data_plane::services::reconcile::reconcile_clients;
+use crate::data_plane::services::routing::{Router, kind_of};
+use crate::data_plane::services::state_checks::StateChecks;
+
+/// The length of a script's time slice, in ticks of 100,000 Lua instructions each.
+const TICKS_PER_SLICE: u32 = 10;
+/// The error that ends an abandoned run of a script. No client receives it.
+const RESTARTING: &str = "The script will be restarted";
+pub(super) const KILLED: &str = "Script killed by user with SCRIPT KILL...";
+
+/// The restrictions under which a script runs.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Restrictions {
+    /// Whether the script was called with a read-only command, such as `EVAL_RO`.
+    pub(crate) read_only: bool,
+    pub(crate) flags: ScriptFlags,
+    /// Whether memory was exhausted when the script started.
+    pub(crate) out_of_memory: bool,
+    /// Whether `ASKING` preceded the script.
+    pub(crate) asking: bool,
+    /// The slot of the script's keys, if it is restricted to one.
+    pub(crate) slot: Option<Slot>,
+}
+
+impl Restrictions {
+    fn may_only_read(&self) -> bool {
+        let declared = !self.flags.contains(ScriptFlags::UNDECLARED);
+        self.read_only || declared && self.flags.contains(ScriptFlags::NO_WRITES)
+    }
+
+    /// Returns the slot of the script's keys, if it is restricted to one.
+    pub(super) fn only_slot(&self) -> Option<Slot> {
+        self.slot.filter(|_| !self.may_cross_slots())
+    }
+
+    pub(super) fn may_cross_slots(&self) -> bool {
+        let free = ScriptFlags::UNDECLARED | ScriptFlags::ALLOW_CROSS_SLOT_KEYS;
+        self.flags.intersects(free)
+    }
+}
+
+/// Whether a script can be abandoned and run again later, because it has had no effects yet.
+///
+/// A running script cannot wait, since no other command may run meanwhile. Restarting lets other
+/// clients run while a snapshot saves a large value that the script modifies but did not declare.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(super) enum Restart {
+    Impossible,
+    Possible,
+    /// This run is abandoned. Its further calls fail, and its reply is discarded.
+    Required,
+}
+
+/// The execution state of a running script.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct State {
+    pub(crate) client: ClientId,
+    pub(crate) restrictions: Restrictions,
+    /// The database that the script has selected.
+    pub(crate) db: usize,
+    /// Whether the script has called a write command. Later writes skip checks such as `maxmemory`,
+    /// so that the script does not fail halfway through its changes.
+    wrote: bool,
+    /// The number of ticks (100,000 Lua instructions each) that the script has run so far.
+    ticks: u32,
+    pub(super) restart: Restart,
+}
+
+impl State {
+    pub(crate) const fn new(client: ClientId, restrictions: Restrictions, db: usize) -> Self {
+        Self {
+            client,
+            restrictions,
+            db,
+            wrote: false,
+            ticks: 0,
+            restart: Restart::Impossible,
+        }
+    }
+}
+
+/// The [`ScriptHost`] that gives a running script access to the data plane.
+pub(crate) struct Host<'a> {
+    pub(super) plane: &'a mut DataPlane,
+    pub(super) state: &'a mut State,
+}
+
+impl<'a> Host<'a> {
+    pub(crate) const fn new(plane: &'a mut DataPlane, state: &'a mut State) -> Self {
+        Self { plane, state }
+    }
+
+    /// Checks whether the script may call a command. Returns the slot of its keys, or the error.
+    fn check(
+        &mut self,
+        spec: &'static CommandSpec,
+        args: Args<'_>,
+    ) -> Result<Option<Slot>, Cow<'static, str>> {
+        let attributes = attributes(spec);
+        let waits = spec.flags.contains(CommandFlags::BLOCKING)
+            && !attributes.contains(Attributes::OPTIONAL_BLOCKING);
+        let as_7_0 = self.plane.keyspace.options().encodings_of_7_0;
+        let denied = spec.flags.contains(CommandFlags::NOSCRIPT)
+            && !self.plane.scripts.allow_noscript_commands;
+        let unsupported = attributes.contains(Attributes::DENY_SCRIPT)
+            || self.state.client.is_replay()
+                && attributes.contains(Attributes::DENY_REPLAYED_SCRIPT);
+        if denied || unsupported || waits && as_7_0 {
+            return Err("This Redis command is not allowed from script".into());
+        }
+        if self.state.client.is_replay() {
+            return Ok(None);
+        }
+        let (client, lua) = (self.state.client, Context::Lua);
+        let denied = Permissions::of(self.plane).denied(client, self.state.db, spec, args, lua);
+        if let Some((user, denied)) = denied {
+            let policy = self.plane.access.users().policy();
+            return Err(denied.text_in_script(&user, spec, policy).into());
+        }
+        let stale = self.plane.slow_path.contains(SlowPath::STALE);
+        if stale && !spec.flags.contains(CommandFlags::STALE) {
+            return Err("Can not execute the command on a stale replica".into());
+        }
+        self.check_write(spec)?;
+        // Fail the command if it would modify a key that is being migrated, because a running
+        // script cannot wait. This affects only undeclared keys: a script waits for its declared
+        // keys before it starts.
+        if self.plane.migrations.holds_back(spec, args) {
+            // Clients repeat a command after `TRYAGAIN`, which is safe only if it had no effect.
+            let code = if self.state.wrote { "ERR" } else { "TRYAGAIN" };
+            let text = "A key that the script did not declare is being migrated";
+            return Err(format!("-{code} {text}").into());
+        }
+        let may_allocate = self
+            .state
+            .restrictions
+            .flags
+            .contains(ScriptFlags::ALLOW_OOM)
+            || self.state.wrote;
+        if self.state.restrictions.out_of_memory
+            && !may_allocate
+            && spec.flags.contains(CommandFlags::DENYOOM)
+        {
+            return Err("-OOM command not allowed when used memory > 'maxmemory'.".into());
+        }
+        if spec.flags.contains(CommandFlags::WRITE) {
+            self.state.wrote = true;
+            if let Some(running) = &mut self.plane.scripts.running {
+                running.wrote = true;
+            }
+        }
+        self.route(spec, args).map_err(Cow::Borrowed)
+    }
+
+    fn check_write(&self, spec: &CommandSpec) -> Result<(), Cow<'static, str>> {
+        let may_change = CommandFlags::WRITE | CommandFlags::MAY_REPLICATE;
+        if self.state.restrictions.may_only_read() && spec.flags.intersects(may_change) {
+            return Err("Write commands are not allowed from read-only scripts.".into());
+        }
+        if !spec.flags.contains(CommandFlags::WRITE) || self.state.wrote {
+            return Ok(());
+        }
+        let (plane, checks) = (&self.plane, StateChecks::of(self.plane));
+        let is_replication_link = plane
+            .clients
+            .flags_of(self.state.client)
+            .contains(Flags::REPLICA);
+        if checks.is_read_only() && !is_replication_link {
+            return Err("-READONLY You can't write against a read only replica.".into());
+        }
+        if plane.slow_path.contains(SlowPath::DISK)
+            && !is_replication_link
+            && let Some(text) = checks.disk_error()
+        {
+            return Err(Cow::Owned(format!("-{text}")));
+        }
+        if checks.lacks_replicas() {
+            return Err("-NOREPLICAS Not enough good replicas to write.".into());
+        }
+        Ok(())
+    }
+
+    /// Checks that this node serves the command's keys, and returns their slot. Unless the script
+    /// allows cross-slot access, the keys must also be in the script's slot.
+    fn route(&mut self, spec: &CommandSpec, args: Args<'_>) -> Result<Option<Slot>, &'static str> {
+        if !self.plane.settings.cluster_enabled || spec.key_specs.is_empty() {
+            return Ok(None);
+        }
+        let plane = &*self.plane;
+        let keys = || spec.keys(args).map(|position| position.key);
+        let mut slot = match only_key(spec) {
+            Some(index) => fast_path_slot(&plane.view, args.get(index).into_iter()),
+            None => fast_path_slot(&plane.view, keys()),
+        };
+        if slot.is_none() {
+            let flags = plane.clients.flags_of(self.state.client);
+            let request = RouteRequest {
+                kind: kind_of(spec, spec.flags),
+                readonly_client: flags.reads_from_replicas(),
+                asking: self.state.restrictions.asking,
+                is_migrate: false,
+            };
+            let router = Router::of(plane);
+            let route = router.route_in(self.state.db, spec, &request, keys());
+            if let Some(text) = route.script_error_text() {
+                return Err(text);
+            }
+            slot = router.slot_of_all(keys());
+        }
+        if let (Some(slot), false) = (slot, self.state.restrictions.may_cross_slots()) {
+            let first = *self.state.restrictions.slot.get_or_insert(slot);
+            if first != slot {
+                return Err("Script attempted to access keys that do not hash to the same slot");
+            }
+        }
+        Ok(slot)
+    }
+
+    fn run_on_keyspace(
+        &mut self,
+        spec: &'static CommandSpec,
+        run: KeyspaceHandler,
+        call: &HostCall<'_>,
+        slot: Option<Slot>,
+        reply: &mut Vec<u8>,
+    ) {
+        let plane = &mut *self.plane;
+        let as_7_0 = plane.keyspace.options().encodings_of_7_0;
+        if self.state.client.is_replay() {
+            let writer = ReplyWriter::new(reply, call.version).with_seventeen_digits(as_7_0);
+            return apply_on_keyspace(
+                plane,
+                self.state.db,
+                call.args,
+                run,
+                Blocking::Scripted,
+                writer,
+            );
+        }
+        if !(call.to_replicas && call.to_log)
+            && plane.sync.is_some()
+            && spec.flags.contains(CommandFlags::WRITE)
+        {
+            let text = "ERR Synchronous replication allows writes only with redis.REPL_ALL";
+            return ReplyWriter::new(reply, call.version).error(text);
+        }
+        let estimate = plane.timing.estimate(spec);
+        let began = estimate
+            .is_none()
+            .then(|| plane.timing.begin_individual(plane.outbox.now.instant));
+        let permissions = Permissions::of(plane);
+        let caller = permissions.clients.get(self.state.client);
+        let user = permissions.user_of(self.state.client);
+        let databases = permissions.databases_from(self.state.db);
+        let all_keys = user.is_none_or(|user| reads_all_keys(user, databases, spec, call.args));
+        let untouched = caller.is_some_and(|session| session.flags.contains(Flags::NO_TOUCH))
+            && !attributes(spec).contains(Attributes::ALWAYS_TOUCHES);
+        plane.keyspace.set_no_touch(untouched);
+        apply_import_mode(plane, self.state.client, spec);
+        let flags = plane.clients.flags_of(self.state.client);
+        let limit = plane
+            .clients
+            .reply_limits
+            .of_script_call(flags, &plane.keyspace);
+        run(&mut Ctx {
+            keyspace: &mut plane.keyspace,
+            args: call.args,
+            reply: ReplyWriter::new(reply, call.version)
+                .limited(limit)
+                .with_seventeen_digits(as_7_0),
+            db: self.state.db,
+            slot,
+            hash: None,
+            now: plane.outbox.now.unix(),
+            from_primary: false,
+            all_keys,
+            blocking: Blocking::Scripted,
+            effects: &mut plane.effects,
+        });
+        if reply.len() > limit {
+            reply.clear();
+            ReplyWriter::new(reply, call.version).error(REPLY_TOO_LARGE);
+        }
+        if !call.to_replicas && !call.to_log {
+            plane.effects.propagation = Propagation::Nothing;
+        }
+        plane.stream.set_destinations(Destinations {
+            replicas: call.to_replicas,
+            log: call.to_log,
+        });
+        let request = Request {
+            args: call.args,
+            raw: Some(call.encoded),
+        };
+        after_handler(plane, self.state.client, spec, request, self.state.db);
+        Notifier::of(plane).track_reads(self.state.client, Some(self.state.db), spec, call.args);
+        plane.stream.set_destinations(Destinations::default());
+        let failed = reply.first() == Some(&b'-');
+        if let Some(began) = began {
+            Recorder::of(plane).end_timing(self.state.client, spec, call.args, began, failed);
+        } else if let Some(nanos) = estimate {
+            plane.timing.count_estimated(spec, nanos, failed);
+        }
+    }
+
+    fn run_server_command(
+        &mut self,
+        spec: &'static CommandSpec,
+        call: &HostCall<'_>,
+        reply: &mut Vec<u8>,
+    ) {
+        if self.state.client.is_replay() {
+            return self.replay_server_command(spec, call, reply);
+        }
+        let Some(session) = self.plane.clients.get_mut(self.state.client) else {
+            return;
+        };
+        let start = session.output.len();
+        let (version, blocked) = (session.version, session.blocked);
+        session.version = call.version;
+        session.db = self.state.db;
+        run_server_command(self.plane, self.state.client, spec, call.args);
+        if let Some(session) = self.plane.clients.get_mut(self.state.client) {
+            session.version = version;
+            self.state.db = session.db;
+            reply.extend_from_slice(session.output.get(start..).unwrap_or_default());
+            session.output.truncate(start);
+        }
+        self.suspend_if_blocked(blocked, call.version);
+    }
+
+    /// Makes the script wait if the command that it just called needs an answer from the control
+    /// plane or the driver.
+    ///
+    /// Such a command blocks the calling client. Only the script should wait for the answer, so
+    /// this method restores the client's previous blocked state, `before`.
+    fn suspend_if_blocked(&mut self, before: Option<Blocked>, version: Version) {
+        let client = self.state.client;
+        let session = self.plane.clients.get(client);
+        let now = session.and_then(|session| session.blocked);
+        let Some(Blocked::Admin(ticket) | Blocked::Driver(ticket)) = now.filter(|_| now != before)
+        else {
+            return;
+        };
+        self.plane.clients.clear_blocked(client);
+        if let Some(before) = before {
+            self.plane.clients.block(client, before);
+        }
+        self.plane.scripts.awaited = Some((ticket, version));
+    }
+
+    /// Decides whether the script must be restarted instead of calling this command.
+    #[cold]
+    fn update_restart(&mut self, spec: &CommandSpec, args: Args<'_>) {
+        if CowLimiter::of(self.plane).holds_command(self.state.db, spec, args) {
+            self.state.restart = Restart::Required;
+            return;
+        }
+        let only_reads = matches!(spec.handler, Handler::Keyspace(_))
+            && !spec.flags.intersects(MAY_WRITE)
+            || attributes(spec).contains(Attributes::SELECTS_DATABASE);
+        if !only_reads {
+            self.state.restart = Restart::Impossible;
+        }
+    }
+
+    fn refuse(&mut self, spec: Option<&'static CommandSpec>, text: &str) -> Refused {
+        let counted = text.strip_prefix('-').unwrap_or("ERR");
+        self.plane.clients.errors.count(counted.as_bytes());
+        if let Some(spec) = spec {
+            self.plane.timing.count_rejected(spec);
+        }
+        Refused::new(text)
+    }
+}
+
+impl ScriptHost for Host<'_> {
+    fn call(&mut self, call: &HostCall<'_>, reply: &mut Vec<u8>) -> Result<(), Refused> {
+        reconcile_clients(self.plane);
+        if self.state.restart == Restart::Required {
+            return Err(Refused::new(RESTARTING));
+        }
+        // A killed script runs until its next tick, and must not begin to write in that time.
+        if self
+            .plane
+            .scripts
+            .running
+            .as_ref()
+            .is_some_and(|it| it.killed)
+        {
+            return Err(self.refuse(None, KILLED));
+        }
+        let spec = match self.plane.names.resolve(call.args) {
+            Ok(spec) => spec,
+            Err(error) => {
+                let text = match *error {
+                    CommandError::WrongArity { .. } => {
+                        "Wrong number of args calling Redis command from script"
+                    }
+                    _ => "Unknown Redis command called from script",
+                };
+                return Err(self.refuse(None, text));
+            }
+        };
+        let slot = match self.check(spec, call.args) {
+            Ok(slot) => slot,
+            Err(text) => return Err(self.refuse(Some(spec), &text)),
+        };
+        if self.state.restart == Restart::Possible {
+            self.update_restart(spec, call.args);
+            if self.state.restart == Restart::Required {
+                return Err(Refused::new(RESTARTING));
+            }
+        }
+        CowLimiter::of(self.plane).enforce_hard_limit();
+        let source = CommandSource::Script(self.state.client);
+        feed_monitors(self.plane, source, true, spec, call.args);
+        let start = reply.len();
+        match spec.handler {
+            Handler::Keyspace(run) => self.run_on_keyspace(spec, run, call, slot, reply),
+            _ => self.run_server_command(spec, call, reply),
+        }
+        self.plane.stats.commands += 1;
+        if let Some([b'-', text @ ..]) = reply.get(start..) {
+            self.plane.clients.errors.count(text);
+        }
+        Ok(())
+    }
+
+    fn waits(&mut self) -> bool {
+        self.plane.scripts.awaited.is_some()
+    }
+
+    fn log(&mut self, level: LogLevel, text: &[u8]) {
+        if self.state.restart != Restart::Required {
+            self.plane.outbox.log(level, String::from_utf8_lossy(text));
+        }
+    }
+
+    fn is_allowed(&mut self, args: Args<'_>) -> Option<bool> {
+        let spec = shoal_keyspace::command::find(args)?;
+        let permissions = Permissions::of(self.plane);
+        Some(permissions.permits(self.state.client, self.state.db, spec, args))
+    }
+
+    fn clock(&mut self) -> Duration {
+        if let Some(nanos) = self.plane.timing.read() {
+            return Duration::from_nanos(nanos);
+        }
+        // The driver has not provided a real-time clock. Use the event loop's time from the
+        // script's previous time slice (or its start), which does not advance while Lua code runs.
+        let running = self.plane.scripts.running.as_ref();
+        Duration::from_micros(running.map_or(0, |running| running.last_checked.as_micros()))
+    }
+
+    fn tick(&mut self) -> Tick {
+        self.state.ticks += 1;
+        if self.state.restart == Restart::Required {
+            return Tick::Kill(RESTARTING);
+        }
+        let Some(running) = &self.plane.scripts.running else {
+            return Tick::Continue;
+        };
+        if running.killed {
+            let text = "Lua script killed by user with SCRIPT KILL.";
+            self.plane.outbox.log(LogLevel::Notice, text);
+            return Tick::Kill(KILLED);
+        }
+        let never_yields = self.plane.settings.busy_reply_threshold.is_zero()
+            || self.state.client.is_replay() && !self.plane.is_loading();
+        if !never_yields && self.state.ticks.is_multiple_of(TICKS_PER_SLICE) {
+            Tick::Pause
+        } else {
+            Tick::Continue
+        }
+    }
+}

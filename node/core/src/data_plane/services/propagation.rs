@@ -1,0 +1,179 @@
+//! Propagates writes to the replicas and the AOF.
+
+use shoal_keyspace::command::CommandSpec;
+use shoal_keyspace::{Effects, Keyspace};
+use shoal_replication::Primary;
+
+use super::maxmemory::check_maxmemory;
+use super::scheduler;
+use super::slow_path::update_slow_path;
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::{ClientId, LogLevel, Outbox, Request, Settings, SlowPath};
+use crate::data_plane::clients::{Clients, Notifier};
+use crate::data_plane::persistence::aof::Aof;
+use crate::data_plane::replication::primary_link::PrimaryLink;
+use crate::data_plane::replication::slot_migration::SlotMigrations;
+use crate::data_plane::replication::stream::{Listeners, Stream};
+use crate::data_plane::stats::slot_stats::SlotStats;
+
+context! {
+    /// Propagates commands to the replicas and the AOF. Borrows the `DataPlane` fields needed for
+    /// that.
+    pub(crate) struct Propagator from DataPlane {
+        mut {
+            stream: Stream, primary: Primary, aof: Aof, slot_stats: SlotStats,
+            slot_migrations: SlotMigrations,
+        }
+        ref {
+            effects: Effects, upstream: Option<Box<PrimaryLink>>, keyspace: Keyspace,
+            settings: Settings, outbox: Outbox,
+        }
+    }
+}
+
+impl<'a> Propagator<'a> {
+    /// Returns whether writes must be propagated. They must be if the AOF is enabled, if this node
+    /// is a primary with a replication backlog or a replica, or if it is exporting slots.
+    pub(crate) fn is_recorded(&self) -> bool {
+        self.aof.is_appending()
+            || self.slot_migrations.has_exports()
+            || (self.upstream.is_none() && self.primary.has_backlog())
+    }
+
+    /// Propagates a command that the server itself generated, such as the `DEL` of an evicted key.
+    pub(crate) fn command(self, db: usize, args: &[&[u8]]) {
+        if self.is_recorded() {
+            let (stream, mut to) = self.split();
+            stream.feed_args(db, args, &mut to);
+        }
+    }
+
+    /// Propagates a request unchanged.
+    pub(crate) fn verbatim(self, db: usize, request: Request<'_>) {
+        if self.is_recorded() {
+            let (stream, mut to) = self.split();
+            stream.feed_request(db, request, &mut to);
+        }
+    }
+
+    /// Propagates the deletion of a key, as `UNLINK` if `lazy` is set.
+    pub(crate) fn delete(self, db: usize, key: &[u8], lazy: bool) {
+        self.command(db, &[if lazy { b"UNLINK" } else { b"DEL" }, key]);
+    }
+
+    /// Propagates the commands buffered since [`Stream::begin_unit`], as a transaction if there are
+    /// several.
+    pub(crate) fn end_unit(self) {
+        let (stream, mut to) = self.split();
+        stream.end_unit(&mut to);
+    }
+
+    /// Propagates an encoded command.
+    #[inline]
+    pub(crate) fn raw(self, db: u32, command: &[u8]) {
+        let (stream, mut to) = self.split();
+        stream.feed(db, command, &mut to);
+    }
+
+    #[inline]
+    fn effects(self, db: usize, spec: &CommandSpec, request: Request<'_>) {
+        let (effects, (stream, mut to)) = (self.effects, self.split());
+        stream.propagate(effects, db, spec, request, &mut to);
+    }
+
+    fn expired(self) {
+        let (effects, (stream, mut to)) = (self.effects, self.split());
+        stream.propagate_expired(effects, &mut to);
+    }
+
+    #[inline]
+    fn split(self) -> (&'a mut Stream, Listeners<'a>) {
+        let to = Listeners {
+            primary: self.primary,
+            aof: self.aof,
+            slot_stats: self.settings.slot_stats.then_some(self.slot_stats),
+            slot_migrations: self.slot_migrations,
+            keyspace: self.keyspace,
+            now: self.outbox.now.unix(),
+        };
+        (self.stream, to)
+    }
+}
+
+/// Records the replication offset and the AOF position after a client's latest write. `WAIT` and
+/// `WAITAOF` wait until these are acknowledged.
+pub(crate) fn note_offset(clients: &mut Clients, client: ClientId, primary: &Primary, aof: &Aof) {
+    if let Some(session) = clients.get_mut(client) {
+        session.write_offset = primary.offset();
+        session.write_position = aof.position();
+    }
+}
+
+/// Propagates a client command's writes, and the deletions of keys that expired during the
+/// command. Also notifies the clients that watch or track the modified keys.
+pub(crate) fn propagate_effects(
+    plane: &mut DataPlane,
+    client: ClientId,
+    db: usize,
+    spec: &CommandSpec,
+    request: Request<'_>,
+) {
+    let changed = plane.effects.dirty > 0;
+    plane.dirty += plane.effects.dirty;
+    check_maxmemory(plane);
+    if plane.keyspace.options().tracks_modification && changed {
+        let now = plane.outbox.now.unix();
+        plane
+            .keyspace
+            .record_modification(db, spec, request.args, now);
+    }
+    if changed && plane.slow_path.contains(SlowPath::REPLICA) {
+        plane
+            .replica_ttl_keys
+            .remember(db, spec, request.args, &plane.keyspace);
+    }
+    // In a cluster, only `FLUSHDB` and `FLUSHALL` change keys without naming them.
+    if changed && plane.slot_migrations.is_running() && spec.key_specs.is_empty() {
+        plane
+            .slot_migrations
+            .fail_all(plane.outbox.now, "Data was flushed");
+    }
+    if plane.effects.flushed_all {
+        scheduler::save_flushed(plane);
+        // Update the flag that makes commands check for a running snapshot. `FLUSHALL` has just
+        // canceled any background save, which may have allowed a snapshot for waiting replicas
+        // to start.
+        update_slow_path(plane);
+    }
+    if plane.effects.enabled && (changed || !plane.effects.expired.is_empty()) {
+        Propagator::of(plane).effects(db, spec, request);
+        if !plane.stream.is_open() {
+            note_offset(&mut plane.clients, client, &plane.primary, &plane.aof);
+        }
+    }
+    if plane.keyspace.has_interests() {
+        Notifier::of(plane).touched_keys(changed, Some(client));
+    }
+    if let Some(damage) = plane.effects.damaged.take() {
+        let text = format!("Internal error in RDB reading -> {damage}");
+        plane.outbox.log(LogLevel::Verbose, text);
+    }
+    plane.effects.clear();
+}
+
+/// Propagates the deletions made by background expiry or eviction, and sends the resulting
+/// notifications to clients.
+pub(crate) fn propagate_background_effects(plane: &mut DataPlane) {
+    if !plane.effects.events.is_empty() {
+        let events = core::mem::take(&mut plane.effects.events);
+        Notifier::of(plane).publish_events(&events);
+    }
+    plane.dirty += plane.effects.expired.len() as u64;
+    if plane.effects.enabled {
+        Propagator::of(plane).expired();
+    }
+    if plane.keyspace.has_interests() {
+        Notifier::of(plane).touched_keys(true, None);
+    }
+    plane.effects.clear();
+}

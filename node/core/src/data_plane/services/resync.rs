@@ -1,0 +1,296 @@
+//! The replica's side of a full resync: replaces the dataset with the primary's RDB snapshot.
+
+use rand_core::Rng;
+use shoal_config::DisklessLoad;
+use shoal_keyspace::Keyspace;
+use shoal_replication::History;
+
+use super::scheduler;
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::{
+    DiskResult, Followup, LogLevel, SnapshotStep, path_of, rdb_path, settings,
+};
+use crate::data_plane::persistence::aof::AofContext;
+use crate::data_plane::persistence::loading::{
+    Accepted, Duplicates, IncomingSnapshot, LoadError, LoadFor, RdbLoader, ResyncPlan, ResyncStep,
+    log_loading,
+};
+use crate::data_plane::replication::slot_changes::open_slots;
+use crate::disk::{FileKey, Lane};
+use crate::messages::ToControl;
+
+/// Prepares to receive a snapshot of `len` bytes. If `len` is `None`, an EOF marker ends it.
+pub(crate) fn begin(plane: &mut DataPlane, len: Option<u64>, history: Option<History>) {
+    let empty =
+        plane.keyspace.total_keys() == 0 && plane.scripts.functions.sources().next().is_none();
+    let mode = match plane.config.repl_diskless_load() {
+        DisklessLoad::OnEmptyDb if !empty => DisklessLoad::Disabled,
+        mode => mode,
+    };
+    let goal = match mode {
+        DisklessLoad::Disabled => "to disk",
+        _ => "to parser",
+    };
+    let what = match len {
+        Some(len) => format!("{len} bytes from master"),
+        None => "streamed RDB from master with EOF".to_owned(),
+    };
+    let text = format!("MASTER <-> REPLICA sync: receiving {what} {goal}");
+    plane.outbox.log(LogLevel::Notice, text);
+    let (now, pid) = (plane.outbox.now, plane.process.pid);
+    let incoming = IncomingSnapshot::new(ResyncPlan {
+        len,
+        started: now,
+        mode,
+        same_history: history.is_some_and(|history| history.replid == plane.primary.replid()),
+        accepted: Accepted::new(&plane.keyspace, &plane.settings, &plane.config),
+        databases: plane.settings.databases,
+        keyspace: settings::keyspace_config(&plane.config),
+        seed: plane.rng.next_u64(),
+        temp_path: path_of(
+            &plane.config,
+            &format!("temp-{}.{pid}.rdb", now.unix().secs()),
+        ),
+        target: rdb_path(&plane.config),
+    });
+    if let Some(upstream) = &mut plane.upstream {
+        upstream.incoming = Some(Box::new(incoming));
+    }
+}
+
+/// Handles the result of a disk operation. Returns `false` if it is for another file.
+pub(crate) fn file_step_done(
+    plane: &mut DataPlane,
+    file: FileKey,
+    step: SnapshotStep,
+    result: &DiskResult,
+) -> bool {
+    let upstream = plane.upstream.as_mut();
+    let incoming = upstream.and_then(|upstream| upstream.incoming.as_mut());
+    let handled = incoming
+        .is_some_and(|incoming| incoming.file_step_done(file, step, result, &mut plane.outbox));
+    if handled {
+        advance(plane);
+    }
+    handled
+}
+
+/// Loads or stores the snapshot bytes received from the primary. Returns when further progress
+/// needs more bytes, a disk result or a timer.
+pub(crate) fn advance(plane: &mut DataPlane) {
+    while let Some(link) = &mut plane.upstream
+        && let Some(incoming) = &mut link.incoming
+    {
+        let (saving, outbox) = (&plane.settings.saving, &mut plane.outbox);
+        match incoming.advance(&mut plane.keyspace, saving, outbox) {
+            ResyncStep::Wait => return,
+            ResyncStep::DiscardDataset => discard_dataset(plane),
+            ResyncStep::ValidateFunctions(sources, offset) => {
+                match plane.scripts.functions.try_all(&sources, outbox) {
+                    Ok(()) => incoming.functions_accepted(outbox),
+                    Err(reason) => {
+                        let error = LoadError::Function { offset, reason };
+                        fail(plane, &error.report(plane.outbox.redaction));
+                    }
+                }
+            }
+            ResyncStep::LoadFile(path) => {
+                discard_dataset(plane);
+                let accepted = Accepted::new(&plane.keyspace, &plane.settings, &plane.config);
+                let loader = RdbLoader::new(accepted, Duplicates::Refused);
+                plane
+                    .loading
+                    .open_rdb(path, LoadFor::Primary, loader, &mut plane.outbox);
+            }
+            ResyncStep::Complete => install(plane),
+            ResyncStep::Fail(why) => fail(plane, &why),
+        }
+    }
+}
+
+/// Discards the dataset and its replication history before the primary's snapshot is loaded.
+pub(crate) fn discard_dataset(plane: &mut DataPlane) {
+    if let Some(sync) = &mut plane.sync {
+        sync.node.begin_resync();
+    }
+    plane.lineage.begin_resync();
+    plane.primary.abandon_history();
+    if let Some(upstream) = &mut plane.upstream {
+        upstream.link.discard_history();
+    }
+    scheduler::stop_background_save(plane);
+    let text = "MASTER <-> REPLICA sync: Flushing old data";
+    plane.outbox.log(LogLevel::Notice, text);
+    empty_data(plane);
+    log_loading(&mut plane.outbox);
+}
+
+fn empty_data(plane: &mut DataPlane) {
+    plane.keyspace.flush(None);
+    plane.keyspace.set_replica(true);
+    plane.scripts.functions.forget();
+    plane.replica_ttl_keys.clear();
+    plane.slot_migrations.clear_journal(plane.outbox.now);
+}
+
+/// Replaces the dataset with the snapshot that has been loaded from the primary.
+fn install(plane: &mut DataPlane) {
+    let Some(link) = &mut plane.upstream else {
+        return;
+    };
+    let incoming = link.incoming.as_mut();
+    let Some(loader) = incoming.and_then(|incoming| incoming.loader()) else {
+        return;
+    };
+    plane.loading.note_loaded(loader.counts);
+    // If one of the new function libraries fails to load, the current ones are restored.
+    let (functions, outbox) = (&mut plane.scripts.functions, &mut plane.outbox);
+    let previous: Vec<Vec<u8>> = functions.sources().map(<[u8]>::to_vec).collect();
+    functions.forget();
+    if let Err(error) = loader.load_functions(functions, outbox) {
+        functions.forget();
+        for source in &previous {
+            // These libraries loaded successfully before, so this cannot fail.
+            let _ = functions.load(source, true, outbox);
+        }
+        return fail(plane, &error.report(plane.outbox.redaction));
+    }
+    let incoming = link.incoming.take();
+    let Some(mut incoming) = incoming.and_then(|incoming| incoming.into_loaded()) else {
+        return;
+    };
+    if let Some(keyspace) = incoming.keyspace.take() {
+        let swapping = "MASTER <-> REPLICA sync: Swapping active DB with loaded DB";
+        let flushing = "MASTER <-> REPLICA sync: Flushing old data";
+        let text = if incoming.streamed {
+            swapping
+        } else {
+            flushing
+        };
+        plane.outbox.log(LogLevel::Notice, text);
+        if !incoming.streamed {
+            log_loading(&mut plane.outbox);
+        }
+        if let Some(link) = &mut plane.upstream {
+            link.link.discard_history();
+        }
+        scheduler::stop_background_save(plane);
+        replace_keyspace(plane, keyspace);
+        if incoming.streamed {
+            let text = "MASTER <-> REPLICA sync: Discarding old DB in background";
+            plane.outbox.log(LogLevel::Notice, text);
+        }
+    }
+    if plane.settings.cluster_enabled {
+        let journal = &incoming.loader.metadata.journal;
+        plane.slot_migrations.restore(plane.outbox.now, journal);
+    }
+    finish(plane, &mut incoming.loader);
+    if let Some(path) = incoming.file {
+        remove_file(plane, path);
+    }
+}
+
+/// Swaps in `keyspace`, and frees the old one lazily.
+fn replace_keyspace(plane: &mut DataPlane, mut keyspace: Keyspace) {
+    if plane.large_payloads.forget(None, &mut plane.keyspace) {
+        plane.outbox.then(Followup::ReleaseHeld);
+    }
+    // `CONFIG SET` may have changed the keyspace options since the new keyspace was created.
+    *keyspace.options_mut() = plane.keyspace.options().clone();
+    let mut old = core::mem::replace(&mut plane.keyspace, keyspace);
+    plane.keyspace.inherit_signals(&mut old);
+    plane.keyspace.take_over_from(old);
+    plane.slot_migrations.clear_journal(plane.outbox.now);
+    plane.replica_ttl_keys.clear();
+}
+
+/// Completes the full resync after the snapshot is loaded: rebuilds the AOF, and adopts the
+/// primary's replication ID and offset.
+pub(crate) fn finish(plane: &mut DataPlane, loader: &mut RdbLoader) {
+    if let Some(link) = &mut plane.upstream {
+        link.incoming = None;
+        link.has_skipped_keys = loader.counts.left_out > 0;
+        let created = loader.metadata.created;
+        if let Some(text) = created.and_then(|created| link.compare_clocks(created)) {
+            plane.outbox.log(LogLevel::Warning, text);
+        }
+    }
+    let context = AofContext::new(&plane.snapshots, plane.upstream.is_some());
+    plane.aof.restart(context, &mut plane.outbox);
+    let Some(link) = &mut plane.upstream else {
+        return;
+    };
+    link.link
+        .snapshot_loaded(plane.outbox.now, loader.metadata.stream_db);
+    match link.link.history() {
+        Some(history) => plane.primary.adopt(history),
+        // A legacy `SYNC` does not report the primary's replication ID.
+        None => plane.primary.adopt_without_replid(),
+    }
+    plane.lineage.finish_resync(loader.position().version);
+    if link.has_skipped_keys {
+        // The link stays up, because another full resync would skip the same keys.
+        let (reason, sync) = (
+            "the full resync has skipped keys",
+            plane.sync.as_deref_mut(),
+        );
+        plane.lineage.diverge(
+            reason,
+            &mut plane.primary,
+            &mut plane.aof,
+            sync,
+            &mut plane.outbox,
+        );
+    }
+    if let Some(sync) = &mut plane.sync {
+        sync.finish_resync(
+            !link.has_skipped_keys,
+            &mut plane.clients,
+            &mut plane.outbox,
+        );
+    }
+    if plane.settings.cluster_enabled {
+        // Notify the control plane that the full resync is complete, and send it the primary's
+        // migrating and importing slots. Only Valkey lists those slots in its RDB file. Other
+        // primaries send them in the replication stream.
+        plane.outbox.send_to_control(ToControl::Copied);
+        for args in open_slots(&core::mem::take(&mut loader.metadata.open_slots)) {
+            plane.outbox.send_to_control(ToControl::SlotChange { args });
+        }
+    }
+    plane.dirty += 1;
+    let text = "MASTER <-> REPLICA sync: Finished with success";
+    plane.outbox.log(LogLevel::Notice, text);
+}
+
+/// Deletes the RDB file received from the primary, if `rdb-del-sync-files` requires that.
+pub(crate) fn remove_file(plane: &mut DataPlane, path: String) {
+    let text =
+        "Removing the RDB file obtained from the master. This replica has persistence disabled";
+    scheduler::remove_sync_file(plane, path, Lane::Load, text);
+}
+
+/// Discards a snapshot that cannot be stored or loaded, and restarts the replication handshake.
+pub(crate) fn fail(plane: &mut DataPlane, why: &str) {
+    abort(plane, why);
+    if let Some(link) = &mut plane.upstream {
+        link.failure = Some(format!(
+            "Cannot load the full resync snapshot from the primary: {why}"
+        ));
+        link.link.snapshot_failed(plane.outbox.now);
+    }
+}
+
+/// Discards the snapshot that is being received from the primary, if there is one.
+pub(crate) fn abort(plane: &mut DataPlane, why: &str) {
+    let link = plane.upstream.as_mut();
+    let Some(incoming) = link.and_then(|link| link.incoming.take()) else {
+        return;
+    };
+    if incoming.discard(why, &mut plane.keyspace, &mut plane.outbox) {
+        plane.loading.cancel_resync_load(&mut plane.outbox);
+        // Part of the snapshot may already be in the keyspace, so flush it.
+        empty_data(plane);
+    }
+}

@@ -1,0 +1,326 @@
+//! Decides when snapshots start, and what follows when they end.
+
+use shoal_aof::BaseFormat;
+use shoal_keyspace::SnapshotWriter;
+use shoal_rdb::Writer;
+use shoal_replication::SnapshotFraming;
+
+use super::slow_path::update_slow_path;
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::{DiskPurpose, Followup, LogLevel, path_of, rdb_path};
+use crate::data_plane::persistence::snapshots::{
+    CowGauge, CowLimiter, Header, NewSnapshot, Purpose, SnapshotFile, SnapshotResult,
+};
+use crate::disk::{DiskOperation, Lane};
+
+/// Starts a snapshot, or queues it if another one is running or the dataset is being loaded.
+pub(crate) fn want_snapshot(plane: &mut DataPlane, purpose: Purpose) {
+    if plane.snapshots.is_busy() || plane.is_loading() {
+        plane.snapshots.enqueue(purpose);
+    } else {
+        begin_snapshot(plane, purpose);
+    }
+}
+
+/// Returns whether a snapshot would contain only a part of a load, a script or a transaction.
+/// The AOF and the replicas would also apply the writes of the latter two a second time.
+fn must_wait(plane: &DataPlane) -> bool {
+    plane.stream.is_open() || plane.is_loading()
+}
+
+fn begin_snapshot(plane: &mut DataPlane, purpose: Purpose) {
+    let pid = plane.process.pid;
+    let paths = match purpose {
+        Purpose::Sync(_) => None,
+        // No target path is needed, because the AOF rewrite renames the temporary file itself.
+        Purpose::Rewrite => Some((path_of(&plane.config, &plane.aof.rewrite_file()), None)),
+        _ => {
+            let target = rdb_path(&plane.config);
+            Some((
+                path_of(&plane.config, &format!("temp-{pid}.rdb")),
+                Some(target),
+            ))
+        }
+    };
+    let file = paths.map(|(temp_path, target)| {
+        SnapshotFile::create(temp_path, target, &plane.settings.saving, &mut plane.outbox)
+    });
+    let writer = if purpose == Purpose::Rewrite && plane.aof.base_form() == BaseFormat::Commands {
+        let with_time = plane.aof.writes_timestamps();
+        SnapshotWriter::Commands(snapshot_header(plane).commands(with_time))
+    } else {
+        SnapshotWriter::Rdb(rdb_writer(plane, purpose))
+    };
+    let new = NewSnapshot {
+        purpose,
+        writer,
+        file,
+        unsaved: plane.dirty,
+        pid,
+    };
+    plane
+        .snapshots
+        .begin(new, &mut plane.keyspace, &mut plane.outbox);
+    // Run the first step at once, which is enough to serialize a small dataset completely.
+    advance_snapshot(plane);
+}
+
+/// Returns an RDB writer that has written everything that precedes the keys.
+pub(crate) fn rdb_writer(plane: &DataPlane, purpose: Purpose) -> Writer {
+    snapshot_header(plane).rdb(purpose, &plane.settings.saving)
+}
+
+fn snapshot_header(plane: &DataPlane) -> Header<'_> {
+    Header {
+        is_from_cluster: plane.settings.cluster_enabled,
+        now: plane.outbox.now,
+        memory: plane.keyspace.memory_used(),
+        timed_fields: (plane.keyspace.has_field_ttls()).then_some(plane.keyspace.options().family),
+        position: plane
+            .lineage
+            .position(&plane.primary, plane.upstream.as_deref()),
+        functions: plane.scripts.functions.sources().collect(),
+        journal: plane.slot_migrations.journal(),
+    }
+}
+
+/// Serializes the next few keys of the running snapshot, if a step is due and the disk or the
+/// replicas can accept more.
+pub(crate) fn advance_snapshot(plane: &mut DataPlane) {
+    let ended = plane.snapshots.advance(
+        &mut plane.keyspace,
+        &mut plane.primary,
+        &plane.settings.saving,
+        &mut plane.outbox,
+    );
+    if let Some(ended) = ended {
+        snapshot_ended(plane, ended);
+    }
+}
+
+/// Reports the result of a snapshot to the client, replicas or AOF rewrite that requested it,
+/// and starts the next snapshot.
+pub(crate) fn snapshot_ended(plane: &mut DataPlane, ended: SnapshotResult) {
+    let SnapshotResult {
+        purpose,
+        done,
+        saved,
+    } = ended;
+    plane.keyspace.abort_snapshot();
+    plane.dirty = plane.dirty.saturating_sub(saved);
+    match purpose {
+        Purpose::Background | Purpose::Flush => {}
+        // Return early for `DEBUG RELOAD` and shutdown, so that the next queued snapshot does
+        // not start yet. The handler of the `Followup` decides when to start it.
+        Purpose::Reload(ticket, options) if done => {
+            return plane.outbox.then(Followup::ReloadSnapshot(ticket, options));
+        }
+        Purpose::Shutdown => return plane.outbox.then(Followup::FinalSnapshotEnded { done }),
+        Purpose::Save(ticket) | Purpose::Reload(ticket, _) => {
+            let reply = if done { "+OK\r\n" } else { "-ERR\r\n" };
+            plane.outbox.answer(ticket, reply);
+        }
+        Purpose::Sync(_) | Purpose::SyncByFile(_) if !done => {
+            plane.primary.snapshot_failed(plane.outbox.now);
+        }
+        Purpose::Sync(_) => {
+            let receivers = plane.primary.receivers();
+            let text = format!(
+                "Diskless rdb transfer, done reading from pipe, {receivers} replicas still up."
+            );
+            plane.outbox.log(LogLevel::Notice, text);
+            plane.primary.snapshot_done(plane.outbox.now);
+        }
+        // Send the file only if a replica is still waiting for it. All of them may have
+        // disconnected during the save.
+        Purpose::SyncByFile(_) if plane.primary.snapshot_running() => {
+            let path = rdb_path(&plane.config);
+            plane
+                .snapshots
+                .transfer
+                .begin(path.clone(), &mut plane.outbox);
+            let text = "Removing the RDB file after full resynchronization, to comply with rdb-del-sync-files";
+            remove_sync_file(plane, path, Lane::Snapshot, text);
+        }
+        Purpose::SyncByFile(_) => {}
+        Purpose::Rewrite => plane.aof.snapshot_ended(done, &mut plane.outbox),
+    }
+    begin_next_job(plane);
+}
+
+/// Deletes the RDB file of a full resync and logs `text`, but only if `rdb-del-sync-files` is
+/// set and persistence is off (no save points and no AOF).
+pub(crate) fn remove_sync_file(plane: &mut DataPlane, path: String, lane: Lane, text: &str) {
+    let saving = &plane.settings.saving;
+    if saving.delete_sync_files && saving.points.is_empty() && !plane.config.appendonly() {
+        plane.outbox.log(LogLevel::Notice, text);
+        let remove = DiskOperation::Remove { path };
+        plane
+            .outbox
+            .submit_disk_op(lane, remove, DiskPurpose::Cleanup);
+    }
+}
+
+/// Starts the next waiting snapshot. Queued saves come first, then an AOF rewrite, and then a
+/// full resync.
+pub(crate) fn begin_next_job(plane: &mut DataPlane) {
+    if must_wait(plane) {
+        return;
+    }
+    if let Some(purpose) = plane.snapshots.dequeue() {
+        begin_snapshot(plane, purpose);
+    }
+    if !plane.snapshots.is_busy() {
+        begin_queued_rewrite(plane);
+    }
+    begin_sync_if_wanted(plane);
+}
+
+/// Starts the next queued snapshot, or a background save that is due because of a save point or
+/// `BGSAVE SCHEDULE`.
+pub(crate) fn begin_due_snapshots(plane: &mut DataPlane) {
+    if must_wait(plane) {
+        return;
+    }
+    begin_next_job(plane);
+    if !plane.aof.is_rewriting()
+        && plane
+            .snapshots
+            .is_save_due(plane.dirty, &plane.settings.saving, &mut plane.outbox)
+    {
+        want_snapshot(plane, Purpose::Background);
+    }
+}
+
+/// Starts a snapshot for replicas that wait for a full resync, unless one is running.
+pub(crate) fn begin_sync_if_wanted(plane: &mut DataPlane) {
+    let now = plane.outbox.now;
+    if plane.snapshots.is_busy() || must_wait(plane) {
+        return;
+    }
+    let timed_fields = plane.keyspace.has_field_ttls();
+    plane.primary.set_has_field_ttls(timed_fields);
+    if plane.primary.snapshot_wanted(now).is_none() {
+        return;
+    }
+    let Some(sync) = plane.primary.full_sync_started(now) else {
+        return;
+    };
+    let (target, purpose) = match sync.request.form {
+        SnapshotFraming::Counted => ("disk", Purpose::SyncByFile(sync)),
+        SnapshotFraming::Marked => ("replicas sockets", Purpose::Sync(sync)),
+    };
+    let text = format!(
+        "Starting BGSAVE for SYNC with target: {target} ({} receivers, offset {})",
+        sync.receivers, sync.history.offset
+    );
+    plane.outbox.log(LogLevel::Notice, text);
+    want_snapshot(plane, purpose);
+}
+
+/// Stops sending a snapshot whose last receiver has disconnected.
+pub(crate) fn sync_abandoned(plane: &mut DataPlane) {
+    plane.snapshots.transfer.stop(&mut plane.outbox);
+    if plane.snapshots.is_only_for_replicas(&plane.settings.saving) {
+        let text = "Diskless rdb transfer, last replica dropped, killing fork child.";
+        plane.outbox.log(LogLevel::Notice, text);
+        cancel_job(plane);
+        begin_next_job(plane);
+    }
+}
+
+/// Cancels the running snapshot and returns its purpose.
+pub(crate) fn cancel_job(plane: &mut DataPlane) -> Option<Purpose> {
+    plane.snapshots.stop(&mut plane.keyspace, &mut plane.outbox)
+}
+
+/// Cancels a background save, if one is running. This does not count as a failure.
+pub(crate) fn stop_background_save(plane: &mut DataPlane) {
+    if plane.snapshots.background_since().is_none() {
+        return;
+    }
+    let purpose = cancel_job(plane);
+    let text = "Background saving terminated by signal 10";
+    plane.outbox.log(LogLevel::Warning, text);
+    if matches!(purpose, Some(Purpose::Sync(_) | Purpose::SyncByFile(_))) {
+        plane.primary.snapshot_failed(plane.outbox.now);
+    }
+    begin_next_job(plane);
+}
+
+/// Replaces the RDB file after `FLUSHALL`, so that a restart does not restore the keys.
+pub(crate) fn save_flushed(plane: &mut DataPlane) {
+    stop_background_save(plane);
+    if !plane.settings.saving.points.is_empty() && !plane.is_loading() {
+        want_snapshot(plane, Purpose::Flush);
+    }
+}
+
+/// Starts the snapshot that an AOF rewrite waits for, unless another one is running or a full
+/// resync has discarded the data.
+pub(crate) fn begin_queued_rewrite(plane: &mut DataPlane) {
+    if plane.lineage.is_discarded() {
+        return;
+    }
+    if plane.aof.wants_snapshot() && !plane.snapshots.is_busy() && !must_wait(plane) {
+        want_snapshot(plane, Purpose::Rewrite);
+        plane.aof.cut(&mut plane.outbox);
+        // After `appendonly yes`, the AOF starts to accept commands here, when its first
+        // rewrite begins. Enable the recording of writes at once, so that the AOF misses none.
+        plane.effects.enabled |= plane.aof.is_appending();
+    }
+}
+
+/// Cancels the snapshot of an abandoned AOF rewrite, and removes its file.
+pub(crate) fn drop_rewrite_snapshot(plane: &mut DataPlane) {
+    if plane.snapshots.is_rewriting() {
+        cancel_job(plane);
+        begin_next_job(plane);
+    }
+    let path = path_of(&plane.config, &plane.aof.rewrite_file());
+    let remove = DiskOperation::Remove { path };
+    plane
+        .outbox
+        .submit_disk_op(Lane::Snapshot, remove, DiskPurpose::Cleanup);
+}
+/// Cleans up an aborted snapshot, and then either reports its failure or retries it.
+///
+/// Does nothing while a dataset is loading. The cleanup may start another snapshot, which would
+/// then capture incomplete data.
+pub(crate) fn end_aborted_snapshot(plane: &mut DataPlane) {
+    if !CowGauge::of(plane).is_aborted_and_idle() || plane.is_loading() {
+        return;
+    }
+    match cancel_job(plane) {
+        None => {}
+        // Report the failure. A full resync and an AOF rewrite are retried by their own logic.
+        Some(purpose @ (Purpose::Sync(_) | Purpose::SyncByFile(_) | Purpose::Rewrite)) => {
+            snapshot_ended(
+                plane,
+                SnapshotResult {
+                    purpose,
+                    done: false,
+                    saved: 0,
+                },
+            );
+        }
+        // Restart the save instead of reporting a failure. After a failed save, writes would be
+        // refused (`stop-writes-on-bgsave-error`) until the next save point.
+        Some(purpose) => {
+            plane.snapshots.retry(purpose);
+            begin_next_job(plane);
+        }
+    }
+}
+
+/// Pauses client writes if too many old values are buffered for the running snapshot.
+///
+/// Must not be called within a transaction. A pause stops the deletion of expired keys, so the
+/// commands before and after this call would treat expired keys differently.
+#[inline]
+pub(crate) fn throttle_for_snapshot(plane: &mut DataPlane) {
+    if CowLimiter::of(plane).begin_pause() {
+        plane.pause.by_snapshot(true);
+        update_slow_path(plane);
+    }
+}

@@ -1,0 +1,138 @@
+//! Unblocks a client without executing its command again: after a timeout, an acknowledgment, or a
+//! change of role or slots.
+
+use shoal_keyspace::command::CommandFlags;
+use shoal_slots::{RouteRequest, Slot, route_blocked};
+
+use super::routing::{Router, kind_of};
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::ClientId;
+use crate::data_plane::clients::{Blocked, Flags};
+use crate::data_plane::replication::waits::{NO_AOF, Wait};
+
+/// The error for blocked clients when this node becomes a replica.
+pub(crate) const ROLE_CHANGED: &str =
+    "UNBLOCKED force unblock from blocking operation, instance state changed (master -> replica?)";
+
+/// Ends a client's blocking command. Replies with `error` if it is given, and otherwise as if
+/// the command had timed out.
+pub(crate) fn end_wait(plane: &mut DataPlane, client: ClientId, error: Option<&str>) {
+    let waiter = plane
+        .blocked_clients
+        .release(client, &mut plane.clients, &mut plane.keyspace);
+    let now = plane.outbox.now;
+    let Some(blocked) = plane.clients.unblock(client, now.instant) else {
+        return;
+    };
+    match (error, blocked) {
+        (Some(text), _) => plane
+            .clients
+            .reply_late(client, &mut plane.outbox, |writer| writer.error(text)),
+        (None, Blocked::Wait(wait)) => answer_wait(plane, client, wait),
+        (None, Blocked::Keys { .. }) => {
+            plane
+                .clients
+                .reply_late(client, &mut plane.outbox, |writer| writer.null_array())
+        }
+        (None, _) => {}
+    }
+    // Add the blocked command to the statistics now. A command is normally counted when its
+    // retry completes, but this one will not be retried.
+    if let Some(waiter) = waiter {
+        plane.stats.commands += 1;
+        count_delayed(plane, client);
+        let (spec, args) = (waiter.request.spec, waiter.request.args());
+        if let Some(slow) = plane.timing.count(now, spec, 0, error.is_some()) {
+            let session = plane.clients.get(client);
+            plane.timing.log_slow(now, session, spec, args, slow);
+        }
+    }
+}
+
+/// Ends the blocking commands that a replica cannot serve, because this node is becoming a
+/// replica. A client that sent `CLIENT CAPA redirect` receives the error text in `redirect`.
+/// Other clients receive an `UNBLOCKED` error and are closed.
+pub(crate) fn unblock_all(plane: &mut DataPlane, redirect: &str) {
+    let waits = |blocked: &Blocked| blocked.is_blocking_command();
+    for client in plane.clients.ids() {
+        let Some(session) = plane.clients.get(client) else {
+            continue;
+        };
+        if !session.blocked.as_ref().is_some_and(waits) {
+            continue;
+        }
+        // Leave a `READONLY` client blocked in a read-only command, because this node can still
+        // serve that command as a replica. If the keys' slot does not belong to the new
+        // primary, `redirect_blocked` unblocks the client.
+        let waiter = session.waiter.as_ref();
+        let reads = waiter.is_some_and(|it| it.request.spec.flags.contains(CommandFlags::READONLY));
+        if reads && session.flags.contains(Flags::READONLY) {
+            continue;
+        }
+        let follows =
+            session.flags.contains(Flags::CAPA_REDIRECT) && !plane.settings.cluster_enabled;
+        if follows && waiter.is_some() {
+            end_wait(plane, client, Some(redirect));
+        } else {
+            end_wait(plane, client, Some(ROLE_CHANGED));
+            plane.clients.close_after_reply(client);
+        }
+    }
+}
+
+/// Redirects the clients that are blocked on keys in slots that this node no longer serves.
+pub(crate) fn redirect_blocked(plane: &mut DataPlane) {
+    for client in plane.blocked_clients.clients() {
+        let session = plane.clients.get(client);
+        let waiter = session.and_then(|session| session.waiter.as_ref());
+        let (Some(session), Some(waiter)) = (session, waiter) else {
+            continue;
+        };
+        let spec = waiter.request.spec;
+        let request = RouteRequest {
+            readonly_client: session.flags.reads_from_replicas(),
+            ..RouteRequest::of(kind_of(spec, spec.flags))
+        };
+        let router = Router::of(plane);
+        let route = (waiter.keys().map(Slot::of_key))
+            .filter(|slot| !router.is_stale_read(&request, *slot))
+            .find_map(|slot| route_blocked(&plane.view, &request, slot));
+        if let Some(text) = route.and_then(|route| router.route_error(session, &route)) {
+            end_wait(plane, client, Some(&text));
+        }
+    }
+}
+
+/// Replies to the clients in `WAIT` or `WAITAOF` whose writes have enough acknowledgments.
+pub(crate) fn poll_waits(plane: &mut DataPlane) {
+    for client in plane.clients.waiting().for_acks.clone() {
+        let session = plane.clients.get(client);
+        let Some(Blocked::Wait(wait)) = session.and_then(|session| session.blocked) else {
+            continue;
+        };
+        if wait.needs_local_aof() && !plane.config.appendonly() {
+            end_wait(plane, client, Some(NO_AOF));
+        } else if wait.is_met(wait.count(&plane.clients, client, &plane.primary, &plane.aof)) {
+            end_wait(plane, client, None);
+        }
+    }
+}
+
+fn answer_wait(plane: &mut DataPlane, client: ClientId, wait: Wait) {
+    let count = wait.count(&plane.clients, client, &plane.primary, &plane.aof);
+    let start = plane.clients.get(client).map_or(0, |it| it.output.len());
+    plane
+        .clients
+        .reply_late(client, &mut plane.outbox, |writer| {
+            wait.answer(count, writer)
+        });
+    plane.clients.exempt_output(client, start);
+}
+
+/// Counts a command that completed after its client had blocked.
+pub(crate) fn count_delayed(plane: &mut DataPlane, client: ClientId) {
+    plane.stats.delayed_commands += 1;
+    if let Some(session) = plane.clients.get_mut(client) {
+        session.traffic.commands += 1;
+    }
+}

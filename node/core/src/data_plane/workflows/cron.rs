@@ -1,0 +1,237 @@
+//! Timers and the periodic cron tick.
+//!
+//! Exact deadlines (`WAIT` timeouts, pauses, replication timers) are stored in their components and
+//! fire when due. Other periodic work runs `hz` times per second, in bounded amounts: idle client
+//! checks, active expiry, rate sampling and reports to the control plane.
+
+use shoal_slots::Instant;
+
+use super::followup::{follow_up, pause_changed};
+use super::gate::abort_obstructing_script;
+use super::link::serve_link;
+use super::load::advance_load;
+use super::migrations::advance_migrations;
+use super::shutdown::{begin_shutdown, poll_shutdown};
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::Settings;
+use crate::data_plane::clients::Notifier;
+use crate::data_plane::clients::blocking::next_ready_key;
+use crate::data_plane::dataset::expire::ExpireCycle;
+use crate::data_plane::dataset::import_lease::ImportLease;
+use crate::data_plane::dataset::large_payloads::LargePayloads;
+use crate::data_plane::execution::scripts::busy::advance_script;
+use crate::data_plane::gate::Gate;
+use crate::data_plane::persistence::aof::AofContext;
+use crate::data_plane::persistence::snapshots::{CowGauge, CowLimiter};
+use crate::data_plane::replication::StatusReporter;
+use crate::data_plane::replication::handover::synced_replicas;
+use crate::data_plane::replication::primary_link::PrimaryLink;
+use crate::data_plane::replication::slot_changes::SlotReplicator;
+use crate::data_plane::replication::slot_migration::SlotMigrator;
+use crate::data_plane::services::expiry::{expire_keys, run_slow_expiry};
+use crate::data_plane::services::import_mode::expire_import_lease;
+use crate::data_plane::services::maxmemory::{evict_keys, memory_usage};
+use crate::data_plane::services::slow_path::update_slow_path;
+use crate::data_plane::services::{resync, scheduler, unblock};
+use crate::data_plane::stats::hot_keys::Totals;
+use crate::messages::ToControl;
+
+/// Bytes per second that hash table compaction may move. This costs about 0.1% of a CPU core.
+const COMPACTION_BYTES_PER_SECOND: usize = 2 << 20;
+
+/// The states of the gate in which a timer runs.
+#[derive(Clone, Copy)]
+enum Runs {
+    /// The timer changes neither the data, the role nor the routing.
+    Always,
+    /// The timer waits for scripts and transactions, but a reload needs it.
+    ForLoads,
+    /// The timer waits while the gate is closed.
+    Gated,
+}
+
+impl Runs {
+    #[inline]
+    const fn at(self, gate: &Gate) -> bool {
+        match self {
+            Self::Always => true,
+            Self::ForLoads => !gate.holds_loads(),
+            Self::Gated => !gate.is_closed(),
+        }
+    }
+}
+
+/// Generates `next_timer` and `fire_timers` from one list of `Runs: deadline => action` entries, so
+/// that no timer can be missing from either. `now` is the current instant.
+macro_rules! timers {
+    (|$plane:ident, $now:ident| $($runs:ident: $due:expr => $fire:expr,)*) => {
+        /// Returns the earliest deadline of all timers.
+        pub(crate) fn next_timer($plane: &DataPlane) -> Option<Instant> {
+            let $now = $plane.outbox.now.instant;
+            [$($due.filter(|_| Runs::$runs.at(&$plane.gate))),*].into_iter().flatten().min()
+        }
+
+        /// Runs the actions of all timers in order. Each action checks its own deadline, and
+        /// does nothing if it is not due.
+        #[allow(clippy::no_effect, reason = "some timers only end a wait")]
+        pub(crate) fn fire_timers($plane: &mut DataPlane) {
+            $(if Runs::$runs.at(&$plane.gate) {
+                #[allow(unused_variables, reason = "most actions read the time themselves")]
+                let $now = $plane.outbox.now.instant;
+                $fire;
+            })*
+        }
+    };
+}
+
+timers! { |plane, now|
+    Always: plane.pause.deadline() => if plane.pause.expire(now) { pause_changed(plane) },
+    Always: plane.clients.waiting().next_deadline() => while let Some(client) = plane.clients.waiting().expired(now) {
+        unblock::end_wait(plane, client, None);
+    },
+    Gated: next_ready_key(&plane.keyspace, plane.outbox.now) => {
+        plane.keyspace.mark_due_keys_ready(plane.outbox.now.unix());
+    },
+    Gated: plane.migrations.due() => {
+        plane.migrations.handle_timeout(plane.outbox.now);
+        advance_migrations(plane);
+    },
+    Gated: plane.slot_migrations.due(plane.settings.saving.key_delay) => SlotMigrator::of(plane).step(),
+    // This timer ends the write pause that a snapshot causes when it has too much unwritten data.
+    // It precedes the replication timers, so that they can resume applying the primary's stream at
+    // once.
+    Always: CowGauge::of(plane).due(now) => check_cow_buffer(plane),
+    ForLoads: (CowGauge::of(plane).is_aborted_and_idle() && !plane.is_loading())
+        .then_some(now) => scheduler::end_aborted_snapshot(plane),
+    Always: plane.primary.poll_timeout() => {
+        plane.primary.handle_timeout(plane.outbox.now);
+        plane.stream.note_growth();
+    },
+    Gated: plane.upstream.as_ref().filter(|_| !plane.loading.is_starting()).and_then(|it| it.poll_timeout()) => {
+        if let Some(upstream) = plane.upstream.as_mut().filter(|_| !plane.loading.is_starting()) {
+            upstream.link.handle_timeout(plane.outbox.now);
+            serve_link(plane);
+        }
+    },
+    Always: plane.scripts.due() => if advance_script(plane) { abort_obstructing_script(plane) },
+    Gated: plane.large_payloads.due() => if plane.large_payloads.advance(&mut plane.keyspace, now) {
+        plane.pause.release(&mut plane.clients, &plane.outbox);
+    },
+    Gated: plane.import_lease.as_ref().map(ImportLease::deadline) => expire_import_lease(plane, now),
+    Gated: plane.expiry.due() => {
+        if is_due(plane.expiry.due(), now) {
+            expire_keys(plane, ExpireCycle::Fast);
+        }
+    },
+    Gated: plane.evictor.due() => {
+        if is_due(plane.evictor.due(), now) {
+            plane.evictor.cancel_step();
+            evict_keys(plane);
+        }
+    },
+    Gated: plane.defrag.due() => plane.defrag.advance(&mut plane.keyspace, &mut plane.timing, plane.outbox.now),
+    Always: plane.snapshots.due(&plane.primary, &plane.settings.saving) => scheduler::advance_snapshot(plane),
+    Always: plane.snapshots.transfer.due(&plane.primary, now) => {
+        plane.snapshots.transfer.advance(&mut plane.primary, &mut plane.outbox);
+    },
+    ForLoads: plane.loading.due(&plane.settings.saving) => advance_load(plane),
+    Gated: resync_due(plane.upstream.as_deref(), &plane.settings) => {
+        if is_due(resync_due(plane.upstream.as_deref(), &plane.settings), now) {
+            resync::advance(plane);
+            serve_link(plane);
+        }
+    },
+    Always: plane.shutdown.due() => poll_shutdown(plane),
+    Gated: plane.handover.due() => if plane.handover.is_waiting() {
+        plane.handover.advance(synced_replicas(&plane.primary, &plane.clients), &mut plane.outbox);
+        follow_up(plane);
+    },
+    // The next three timers have empty actions, because they only need to wake the data plane. Every
+    // call into the data plane ends by advancing synchronous replication, flushing the AOF and
+    // resuming the writes that waited for replicas (`pending_work.rs`).
+    Always: plane.sync.as_ref().and_then(|sync| sync.due(&plane.pause)) => {},
+    Always: plane.aof.deadline() => {},
+    Always: (plane.pause.for_replicas() && plane.primary.can_resume_writers(plane.outbox.now)).then_some(now) => {},
+    Always: Some(plane.next_cron) => if plane.next_cron <= now {
+        plane.next_cron = now + plane.settings.cron_period;
+        if !plane.cron_paused {
+            let began = plane.timing.read();
+            cron(plane);
+            plane.timing.end_cron(began);
+        }
+    },
+}
+
+fn is_due(deadline: Option<Instant>, now: Instant) -> bool {
+    deadline.is_some_and(|deadline| deadline <= now)
+}
+
+/// Returns the time at which this replica loads the next part of a full resync's snapshot.
+fn resync_due(upstream: Option<&PrimaryLink>, settings: &Settings) -> Option<Instant> {
+    upstream?.incoming.as_ref()?.due(&settings.saving)
+}
+
+/// Pauses or resumes writes depending on how much snapshot data is buffered, and gives up on a
+/// disk or replica that has stopped accepting that data.
+pub(crate) fn check_cow_buffer(plane: &mut DataPlane) {
+    scheduler::throttle_for_snapshot(plane);
+    if CowLimiter::of(plane).poll_pause() {
+        plane.pause.by_snapshot(false);
+        update_slow_path(plane);
+        pause_changed(plane);
+    }
+}
+
+fn cron(plane: &mut DataPlane) {
+    let now = plane.outbox.now;
+    if let Some(request) = plane.shutdown.take_wanted() {
+        begin_shutdown(plane, request);
+    }
+    plane.stats.sample(now.instant, plane.timing.iterations());
+    plane.timing.resume_grouping(now.instant, &plane.settings);
+    let totals = Totals::of(&plane.timing, &plane.stats, &plane.process);
+    plane.hot_keys.expire(now.instant, totals);
+    let ticks_per_second = 1_000_000 / plane.settings.cron_period.as_micros().max(1);
+    let ticks_per_second = usize::try_from(ticks_per_second).unwrap_or(10).max(1);
+    let timeout = plane.settings.timeout;
+    plane
+        .clients
+        .check_timeouts_and_limits(ticks_per_second, timeout, &mut plane.outbox);
+    plane.expiry.request_slow_cycle();
+    if !plane.gate.is_closed() {
+        run_slow_expiry(plane);
+    }
+    plane
+        .keyspace
+        .compact(COMPACTION_BYTES_PER_SECOND / ticks_per_second);
+    Notifier::of(plane).limit_tracking_table();
+    plane.tracking.clean_up_disconnected(&mut plane.keyspace);
+    LargePayloads::discard_unused_results(&mut plane.keyspace);
+    let usage = memory_usage(plane);
+    plane.memory.update_peak(&usage);
+    plane.migrations.close_idle_links(&mut plane.outbox);
+    let aof_context = AofContext::new(&plane.snapshots, plane.is_replica());
+    plane
+        .aof
+        .cron(plane.is_loading(), aof_context, &mut plane.outbox);
+    plane
+        .snapshots
+        .poll_held(&plane.keyspace, &mut plane.outbox);
+    let timeout = plane.settings.lost_data_timeout;
+    let (primary, outbox) = (&mut plane.primary, &mut plane.outbox);
+    plane.lost_data.poll(&plane.view, timeout, primary, outbox);
+    if let Some(sync) = &mut plane.sync {
+        sync.discard_overdue(&mut plane.clients, &mut plane.outbox);
+    }
+    scheduler::begin_due_snapshots(plane);
+    if plane.settings.cluster_enabled {
+        SlotReplicator::of(plane).poll();
+        let is_busy =
+            plane.gate.is_closed() || plane.pause.for_client() || plane.pause.for_full_buffer();
+        if is_busy && plane.sync.is_some() && plane.is_replica() {
+            plane.outbox.send_to_control(ToControl::ReplicaBusy);
+        }
+        StatusReporter::of(plane).report_if_changed();
+        plane.outbox.send_to_control(ToControl::Heartbeat);
+    }
+}

@@ -1,0 +1,99 @@
+//! Writes the AOF buffer, and routes the result of each disk operation to the component that
+//! requested it. Nothing is retried here.
+
+use super::followup::follow_up;
+use super::link::serve_link;
+use super::load::file_loaded;
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::{DiskPurpose, rdb_path};
+use crate::data_plane::clients::acl::AclFile;
+use crate::data_plane::persistence::aof::AofContext;
+use crate::data_plane::replication::lineage::record_position;
+use crate::data_plane::services::{resync, scheduler, unblock};
+use crate::disk::DiskAnswer;
+
+pub(crate) fn apply_disk_result(plane: &mut DataPlane, purpose: DiskPurpose, answer: DiskAnswer) {
+    let (result, took) = (answer.result, answer.took);
+    match purpose {
+        DiskPurpose::Cleanup => {}
+        DiskPurpose::Acl {
+            step,
+            ticket,
+            is_sentinel_port,
+        } => {
+            let sentinel = plane.sentinel.as_mut().filter(|_| is_sentinel_port);
+            let access = sentinel.map_or(&mut plane.access, |it| &mut it.access);
+            let path = access.file_path(&plane.config).unwrap_or_default();
+            let file = AclFile::new(access, path, plane.process.pid, ticket);
+            let (clients, outbox) = (&mut plane.clients, &mut plane.outbox);
+            file.step_done(step, result, access, clients, outbox);
+        }
+        DiskPurpose::Aof(purpose) => {
+            let context = AofContext::new(&plane.snapshots, plane.is_replica());
+            plane
+                .aof
+                .handle_result(purpose, result, took, context, &mut plane.outbox);
+        }
+        DiskPurpose::Incarnation(step) => {
+            if let Some(sync) = &mut plane.sync {
+                sync.file.handle_result(step, result, &mut plane.outbox);
+            }
+        }
+        DiskPurpose::IgnoredFile(what) => {
+            let empty = plane.keyspace.total_keys() == 0 && !plane.is_replica();
+            let (path, outbox) = (rdb_path(&plane.config), &mut plane.outbox);
+            plane
+                .aof
+                .report_ignored_file(what, &result, &path, empty, outbox);
+        }
+        DiskPurpose::Snapshot { file, step } => {
+            if resync::file_step_done(plane, file, step, &result) {
+                return serve_link(plane);
+            }
+            let (config, outbox) = (&plane.config, &mut plane.outbox);
+            if let Some(ended) = plane
+                .snapshots
+                .step_done(file, step, result, config, outbox)
+            {
+                scheduler::snapshot_ended(plane, ended);
+            }
+        }
+        DiskPurpose::Transfer { file, step } => {
+            let (primary, outbox) = (&mut plane.primary, &mut plane.outbox);
+            plane
+                .snapshots
+                .transfer
+                .step_done(file, step, result, primary, outbox);
+        }
+        DiskPurpose::Load { file, step } => {
+            let (saving, outbox) = (&plane.settings.saving, &mut plane.outbox);
+            if let Some(file) = plane.loading.step_done(file, step, result, saving, outbox) {
+                file_loaded(plane, file);
+            }
+        }
+    }
+}
+
+/// Writes the AOF buffer and updates the clients that wait for an fsync. Runs at the end of
+/// every call that the I/O driver makes into the data plane.
+#[inline]
+pub(crate) fn flush_aof(plane: &mut DataPlane) {
+    record_position(plane, false);
+    if plane.aof.wants_flush() {
+        let context = AofContext::new(&plane.snapshots, plane.is_replica());
+        plane.aof.flush(context, &mut plane.outbox);
+        if plane.outbox.has_followups() {
+            follow_up(plane);
+        }
+    }
+    if let Some(upstream) = &mut plane.upstream {
+        let synced = plane.aof.synced_offset(upstream.offset());
+        upstream.link.set_fsynced(synced);
+    } else if plane.sync.is_some() {
+        // Record the offset that the next fsync will cover, because the commit waits for it.
+        plane.aof.synced_offset(plane.primary.offset());
+    }
+    if plane.aof.take_sync_progress() {
+        unblock::poll_waits(plane);
+    }
+}

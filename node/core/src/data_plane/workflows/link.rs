@@ -1,0 +1,314 @@
+//! The replica's side of replication: drives [`shoal_replication::Replica`] and applies its stream.
+
+use bytes::Bytes;
+use shoal_replication::{DisconnectReason, History, Received, ReplicaEventHandler};
+use shoal_resp::Args;
+use shoal_slots::{ReplId, ReplOffset, Slot};
+
+use super::followup::follow_up;
+use super::role::complete_failover;
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::{DataEvent, LogLevel, PrimaryLinkInput};
+use crate::data_plane::execution::blocked::serve_ready;
+use crate::data_plane::execution::replicated::apply_replicated;
+use crate::data_plane::persistence::snapshots::CowLimiter;
+use crate::data_plane::replication::StatusReporter;
+use crate::data_plane::replication::lineage::{mark_diverged, note_skipped_command};
+use crate::data_plane::replication::slot_migration::SlotMigrator;
+use crate::data_plane::replication::unapplied::ErrorAction;
+use crate::data_plane::services::propagation::Propagator;
+use crate::data_plane::services::{resync, scheduler};
+
+/// The reason that is logged when a disconnection aborts a full resync.
+pub(super) const CONNECTION_ENDED: &str = "the connection to the primary was closed";
+
+impl ReplicaEventHandler for DataPlane {
+    fn connect(&mut self) {
+        if let Some(upstream) = &mut self.upstream {
+            let expected = self.view.my_primary().map(|primary| primary.id);
+            let declines = crate::sentinel::declines_failover(&self.config);
+            upstream.link.announce_no_failover(declines);
+            upstream.connect(expected, &mut self.outbox);
+        }
+    }
+
+    fn disconnect(&mut self, reason: DisconnectReason) {
+        resync::abort(self, CONNECTION_ENDED);
+        if matches!(
+            reason,
+            DisconnectReason::Stream(_) | DisconnectReason::NotApplicable
+        ) {
+            mark_diverged(self, "the replication stream cannot be applied");
+        }
+        if let Some(upstream) = &mut self.upstream {
+            upstream.disconnect(&reason, &mut self.outbox);
+        }
+        if matches!(reason, DisconnectReason::HandOverRefused(_)) {
+            self.handover.note_answer(false, &mut self.outbox);
+        }
+    }
+
+    fn full_sync(&mut self, history: Option<History>) {
+        let text = match history {
+            Some(history) => format!(
+                "Full resync from master: {}:{}",
+                history.replid, history.offset
+            ),
+            None => "Full resync from master (SYNC)".to_owned(),
+        };
+        self.outbox.log(LogLevel::Notice, text);
+        complete_failover(self);
+    }
+
+    fn snapshot_start(&mut self, len: Option<u64>, history: Option<History>) {
+        if let Some(upstream) = &mut self.upstream {
+            upstream.snapshot_begins(self.outbox.now);
+        }
+        resync::begin(self, len, history);
+    }
+
+    fn snapshot_bytes(&mut self, bytes: Bytes) {
+        if let Some(payload) = self.upstream.as_mut().and_then(|it| it.incoming.as_mut()) {
+            payload.push(bytes);
+            resync::advance(self);
+        }
+    }
+
+    fn snapshot_done(&mut self) {
+        if let Some(payload) = self.upstream.as_mut().and_then(|it| it.incoming.as_mut()) {
+            payload.end();
+            resync::advance(self);
+        }
+    }
+
+    fn snapshot_aborted(&mut self) {
+        resync::abort(self, CONNECTION_ENDED);
+    }
+
+    fn partial_sync(&mut self, renamed: Option<ReplId>) {
+        complete_failover(self);
+        if let Some(renamed) = renamed {
+            let text = format!("Master replication ID changed to {renamed}");
+            self.outbox.log(LogLevel::Notice, text);
+            // After a divergence, the forwarded stream has other offsets than the primary's.
+            if !self.lineage.is_diverged() {
+                self.primary.switch_replid(renamed);
+            }
+            SlotMigrator::of(self).handle_new_primary();
+        }
+        for text in [
+            "MASTER <-> REPLICA sync: Master accepted a Partial Resynchronization.",
+            "Successful partial resynchronization with master.",
+        ] {
+            self.outbox.log(LogLevel::Notice, text);
+        }
+    }
+
+    fn link_up(&mut self) {
+        if let Some(upstream) = &mut self.upstream {
+            upstream.note_up();
+        }
+    }
+}
+
+pub(crate) fn apply_link_input(plane: &mut DataPlane, input: PrimaryLinkInput<'_>) {
+    let Some(upstream) = &mut plane.upstream else {
+        return;
+    };
+    if let PrimaryLinkInput::Bytes(bytes) = input {
+        plane.stats.repl_input += bytes.len() as u64;
+    }
+    upstream.handle_input(input, &mut plane.outbox);
+    serve_link(plane);
+}
+
+/// Closes the connection to the primary, if there is one. The link then reconnects.
+pub(crate) fn close_primary_link(plane: &mut DataPlane) {
+    // While the dataset is being loaded at startup, there is no connection to close yet.
+    if let Some(upstream) = &mut plane.upstream
+        && !plane.loading.is_starting()
+    {
+        plane.outbox.push(DataEvent::ClosePrimaryLink);
+        upstream.handle_input(PrimaryLinkInput::Closed, &mut plane.outbox);
+        serve_link(plane);
+    }
+}
+
+/// Handles the pending events of the link to the primary and applies the received commands,
+/// until neither is left.
+pub(crate) fn serve_link(plane: &mut DataPlane) {
+    let Some(was_up) = plane.upstream.as_ref().map(|link| link.is_up()) else {
+        return;
+    };
+    while poll_link_events(plane) | apply_stream(plane) {}
+    let Some(upstream) = &mut plane.upstream else {
+        return;
+    };
+    upstream.pace(&mut plane.outbox);
+    if upstream.needs_client_id() {
+        upstream.set_client_id(plane.clients.new_client_number(), plane.outbox.now);
+    }
+    if was_up != upstream.is_up() || upstream.reached_awaited_offset() {
+        StatusReporter::of(plane).report();
+    }
+    follow_up(plane);
+}
+
+/// Handles the pending events of the link to the primary and sends its output. Returns whether
+/// there was an event.
+pub(crate) fn poll_link_events(plane: &mut DataPlane) -> bool {
+    let mut any = false;
+    while let Some(event) = plane.upstream.as_mut().and_then(|link| link.poll_event()) {
+        any = true;
+        event.dispatch(plane);
+    }
+    if let Some(upstream) = &mut plane.upstream {
+        upstream.send(&mut plane.outbox);
+    }
+    any
+}
+
+/// Applies received commands and forwards them to sub-replicas. Returns `true` if any ran.
+fn apply_stream(plane: &mut DataPlane) -> bool {
+    if plane.gate.is_closed() {
+        return false;
+    }
+    let mut any = false;
+    let lent = plane
+        .upstream
+        .as_mut()
+        .and_then(|link| link.lend_received());
+    if let Some(mut received) = lent {
+        any = apply_received(plane, &mut received);
+        if let Some(upstream) = &mut plane.upstream {
+            upstream.link.take_back(received);
+        }
+    }
+    if let Some(upstream) = &mut plane.upstream {
+        while let Some(raw) = upstream.link.poll_stream() {
+            plane.primary.feed_stream(&raw);
+            plane.stream.note_growth();
+        }
+        upstream.send(&mut plane.outbox);
+    }
+    any
+}
+
+/// Returns whether the next command or transaction from the primary must wait, because it would
+/// modify a large value that the running snapshot has not saved yet. `last_offset` is the
+/// replication offset at the previous command.
+#[inline]
+fn stream_waits_for_snapshot(
+    plane: &mut DataPlane,
+    received: &mut Received,
+    last_offset: Option<ReplOffset>,
+) -> bool {
+    let Some(upstream) = plane
+        .upstream
+        .as_mut()
+        .filter(|_| plane.snapshots.is_writing())
+    else {
+        return false;
+    };
+    let has_command = received
+        .next_command(&mut upstream.link, plane.outbox.now)
+        .is_some();
+    // An unchanged offset means that a transaction has begun, and must not be interrupted.
+    if !has_command || last_offset == Some(upstream.offset()) {
+        return false;
+    }
+    let waits = |db: u32, args: Args<'_>| {
+        let spec = plane.names.resolve(args).ok()?;
+        CowLimiter::of(plane)
+            .holds_command(db as usize, spec, args)
+            .then_some(())
+    };
+    received.find_ahead(waits).is_some()
+}
+
+fn apply_received(plane: &mut DataPlane, received: &mut Received) -> bool {
+    let (mut any, mut in_unit, mut last_offset) = (false, false, None);
+    while !plane.pause.for_client()
+        && !stream_waits_for_snapshot(plane, received, last_offset)
+        && let Some(upstream) = &mut plane.upstream
+        && let Some(command) = received.next_command(&mut upstream.link, plane.outbox.now)
+    {
+        // Stop applying the replication stream if a running snapshot has buffered too much
+        // data. Never stop in the middle of a transaction: there, enforce only the hard limit,
+        // which aborts the snapshot instead.
+        //
+        // The replication offset does not advance within a transaction. An unchanged offset
+        // therefore means that this command continues a transaction.
+        let offset = Some(upstream.offset());
+        if core::mem::replace(&mut last_offset, offset) == offset && command.in_transaction {
+            CowLimiter::of(plane).enforce_hard_limit();
+        } else {
+            scheduler::throttle_for_snapshot(plane);
+            if plane.pause.for_full_buffer() {
+                break;
+            }
+        }
+        any = true;
+        let (db, alone) = (command.db as usize, !command.in_transaction);
+        if in_unit && alone {
+            Propagator::of(plane).end_unit();
+        } else if !in_unit && !alone {
+            plane.stream.begin_unit();
+        }
+        in_unit = !alone;
+        let dirty = plane.dirty;
+        let counts = plane.slot_stats.is_on();
+        let began = counts.then(|| plane.timing.read()).flatten();
+        if let Err(error) = apply_replicated(plane, db, command.args) {
+            let name = command.args.first().unwrap_or_default().escape_ascii();
+            let shown = plane.outbox.redaction.error(&error);
+            let text = format!(
+                "== CRITICAL == This replica is sending an error to its master: '{shown}' after processing the command '{name}'"
+            );
+            plane.outbox.log(LogLevel::Warning, text);
+            let settings = &plane.settings;
+            let has_local_changes = !settings.replica_read_only
+                || (settings.maxmemory > 0 && !settings.replica_ignore_maxmemory);
+            match settings.on_error.on_replica(&error, has_local_changes) {
+                ErrorAction::Resume if error.implies_replica_divergence(has_local_changes) => {
+                    note_skipped_command(plane);
+                }
+                ErrorAction::Resume => {}
+                ErrorAction::Panic => {
+                    let reason = format!(
+                        "This replica panicked sending an error to its master after processing the command '{name}'"
+                    );
+                    plane.outbox.push(DataEvent::Crash { reason });
+                }
+                ErrorAction::Resync => {
+                    let why = format!("The command '{name}' cannot be applied: {shown}");
+                    if let Some(upstream) = &mut plane.upstream {
+                        upstream.refuse(why, plane.outbox.now);
+                    }
+                    break;
+                }
+            }
+        }
+        if counts && let Ok(spec) = plane.names.resolve(command.args) {
+            let slot = spec
+                .keys(command.args)
+                .next()
+                .map(|it| Slot::of_key(it.key));
+            let (len, nanos) = (command.raw.len(), plane.timing.since(began));
+            plane.slot_stats.count_applied(slot, len, nanos);
+        }
+        if plane.dirty > dirty && plane.aof.is_appending() {
+            Propagator::of(plane).raw(command.db, command.raw);
+        }
+        if let Some(upstream) = &mut plane.upstream {
+            received.applied(&mut upstream.link);
+        }
+        if alone && plane.keyspace.has_interests() {
+            serve_ready(plane);
+        }
+    }
+    if in_unit {
+        Propagator::of(plane).end_unit();
+    }
+    any
+}

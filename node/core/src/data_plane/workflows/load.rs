@@ -1,0 +1,268 @@
+//! Runs the steps of loading an RDB or AOF file, and acts on the result: completes startup, answers
+//! `DEBUG RELOAD`, or finishes a full resync.
+
+use shoal_keyspace::Keyspace;
+use shoal_replication::History;
+use shoal_slots::{Slot, SlotSet};
+
+use super::link::serve_link;
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::{LogLevel, ReloadOptions, rdb_path};
+use crate::data_plane::execution::aof::{replay_chunk, replay_commands};
+use crate::data_plane::persistence::loading::{
+    Accepted, Content, Duplicates, LoadChunk, LoadFor, LoadOutcome, LoadedFile, RdbLoader,
+};
+use crate::data_plane::persistence::lost_data::LoadedCopy;
+use crate::data_plane::persistence::position::ReplPosition;
+use crate::data_plane::replication::lineage::mark_diverged;
+use crate::data_plane::replication::primary_link::PrimaryLink;
+use crate::data_plane::replication::slot_migration::SlotMigrator;
+use crate::data_plane::replication::sync::LoadedData;
+use crate::data_plane::replication::sync::role::{restore_incarnation, update_sync_role};
+use crate::data_plane::replication::{StatusReporter, link_config};
+use crate::data_plane::services::maxmemory::check_maxmemory;
+use crate::data_plane::services::propagation::propagate_background_effects;
+use crate::data_plane::services::resync;
+use crate::data_plane::services::slow_path::update_slow_path;
+use crate::messages::{Ticket, ToControl};
+
+/// Returns the slots that contain at least one key, except those whose keys are only copies.
+pub(crate) fn slots_with_keys(keyspace: &Keyspace) -> SlotSet {
+    Slot::all()
+        .filter(|slot| !keyspace.hidden_slots().contains(*slot))
+        .filter(|slot| keyspace.count_keys_in_slot(*slot) > 0)
+        .collect()
+}
+
+/// Starts loading the RDB file for `DEBUG RELOAD`.
+pub(crate) fn reload_snapshot(plane: &mut DataPlane, ticket: Ticket, options: ReloadOptions) {
+    // A slot migration may have started while the file was being saved.
+    SlotMigrator::of(plane).end_for_reload();
+    if options.flush {
+        plane.keyspace.flush(None);
+        plane.scripts.functions.forget();
+    }
+    let duplicates = if options.merge {
+        Duplicates::Replace
+    } else {
+        Duplicates::Refused
+    };
+    let accepted = Accepted::new(&plane.keyspace, &plane.settings, &plane.config);
+    let (path, loader) = (
+        rdb_path(&plane.config),
+        RdbLoader::new(accepted, duplicates),
+    );
+    plane
+        .loading
+        .open_rdb(path, LoadFor::Reload(ticket), loader, &mut plane.outbox);
+}
+
+/// Loads the next chunk of the file, if a step is due.
+pub(crate) fn advance_load(plane: &mut DataPlane) {
+    let now = plane.outbox.now;
+    let Some(piece) = plane
+        .loading
+        .next_chunk(now.instant, &plane.settings.saving)
+    else {
+        return;
+    };
+    let LoadChunk {
+        mut content,
+        bytes,
+        budget,
+    } = piece;
+    let more = match &mut content {
+        Content::Rdb(loader) => {
+            loader.feed(&bytes);
+            let (keyspace, functions) = (&mut plane.keyspace, &mut plane.scripts.functions);
+            loader
+                .load(keyspace, functions, budget, &mut plane.outbox)
+                .map_err(LoadOutcome::Damaged)
+        }
+        Content::Aof(loader) => {
+            replay_chunk(plane, loader, &bytes, budget).map_err(LoadOutcome::Aof)
+        }
+    };
+    let (saving, outbox) = (&plane.settings.saving, &mut plane.outbox);
+    if let Some(file) = plane.loading.chunk_loaded(content, more, saving, outbox) {
+        file_loaded(plane, file);
+    }
+}
+
+/// Handles the end of a load, whether it succeeded or failed.
+pub(crate) fn file_loaded(plane: &mut DataPlane, file: LoadedFile) {
+    let end = match file.content {
+        Ok(Content::Rdb(mut loader)) => {
+            if !plane.is_replica() && !plane.settings.import_mode {
+                loader.count_expired();
+                plane.loading.note_loaded(loader.counts);
+            }
+            let finished = loader.finish();
+            loader.log_lines(&mut plane.outbox);
+            match finished {
+                Ok(()) => {
+                    SlotMigrator::of(plane).restore(&loader.metadata.journal);
+                    LoadOutcome::Done(loader)
+                }
+                Err(error) => LoadOutcome::Damaged(error),
+            }
+        }
+        Ok(Content::Aof(mut loader)) => {
+            loader.begin_commands();
+            let replayed = replay_commands(plane, &mut loader, usize::MAX);
+            let outcome = replayed.map_or_else(Into::into, |_| loader.finish());
+            plane.aof.loaded = loader.positions;
+            LoadOutcome::Aof(outcome)
+        }
+        Err(end) => end,
+    };
+    check_maxmemory(plane);
+    match (file.purpose, end) {
+        (LoadFor::Aof, end) => plane.aof.file_ended(end, file.took, &mut plane.outbox),
+        (LoadFor::Start, LoadOutcome::Missing) => {
+            note_empty_start(plane);
+            begin_service(plane, None);
+        }
+        (LoadFor::Start, LoadOutcome::Done(loader)) => {
+            let seconds = file.took.as_secs_f64();
+            let text = format!("DB loaded from disk: {seconds:.3} seconds");
+            plane.outbox.log(LogLevel::Notice, text);
+            begin_service(plane, Some(loader));
+        }
+        (LoadFor::Start, end) => {
+            end.log_failure(&file.path, &mut plane.outbox);
+            plane.outbox.fatal(end.fatal_message());
+        }
+        (LoadFor::Reload(ticket), LoadOutcome::Done(loader)) => {
+            delete_expired(plane, &loader);
+            let text = "DB reloaded by DEBUG RELOAD";
+            plane.outbox.log(LogLevel::Notice, text);
+            plane.outbox.answer(ticket, "+OK\r\n");
+        }
+        (LoadFor::Reload(ticket), end) => {
+            end.log_failure(&file.path, &mut plane.outbox);
+            let reply = "-ERR Error trying to load the RDB dump, check server logs.\r\n";
+            plane.outbox.answer(ticket, reply);
+        }
+        (LoadFor::Primary, end) => {
+            resync::remove_file(plane, file.path.clone());
+            if let LoadOutcome::Done(mut loader) = end {
+                resync::finish(plane, &mut loader);
+            } else {
+                end.log_failure(&file.path, &mut plane.outbox);
+                resync::fail(plane, "the DB dump file cannot be loaded");
+            }
+            serve_link(plane);
+        }
+    }
+}
+
+/// Keeps a primary that has started without data from erasing its replicas.
+pub(crate) fn note_empty_start(plane: &mut DataPlane) {
+    protect_replicas(plane, None);
+}
+
+/// Makes a restarted primary wait for replicas that are ahead of `loaded`, unless a registered
+/// sync set already protects them.
+fn protect_replicas(plane: &mut DataPlane, loaded: Option<LoadedCopy>) {
+    let sync = plane.sync.as_ref();
+    if !plane.is_replica() && sync.is_none_or(|sync| sync.node.shard().members.is_empty()) {
+        let timeout = plane.settings.lost_data_timeout;
+        plane
+            .lost_data
+            .begin(loaded, &plane.view, timeout, &mut plane.outbox);
+    }
+}
+
+/// Restores the replication ID and offset from the data files. This node can then request a
+/// partial resync from its primary, and grant one to its own replicas.
+fn restore_position(plane: &mut DataPlane, position: ReplPosition) {
+    if let Some(history) = position.history {
+        let is_replica = plane.is_replica();
+        plane.primary.restore(plane.outbox.now, history, is_replica);
+        if let Some(upstream) = plane.upstream.take() {
+            let config = link_config(&plane.config, &plane.view);
+            let (host, port, now) = (&upstream.host, upstream.port, plane.outbox.now);
+            let mut fresh = PrimaryLink::new(host, port, config, Some(history), now);
+            fresh.link.select_db(position.stream_db);
+            if let Some(node) = upstream.node() {
+                fresh.set_node(node);
+            }
+            plane.upstream = Some(Box::new(fresh));
+        }
+    } else if let Some(offset) = position
+        .offset()
+        .filter(|it| it.0 > 0 && !plane.is_replica())
+    {
+        // Keep the offsets of the new history comparable with those of the old one.
+        let replid = plane.primary.replid();
+        plane
+            .primary
+            .restore(plane.outbox.now, History { replid, offset }, false);
+    }
+    plane.lineage.restore(position, &plane.primary);
+}
+
+/// Deletes the expired keys that `loader` has kept, if this node expires keys now.
+fn delete_expired(plane: &mut DataPlane, loader: &RdbLoader) {
+    update_slow_path(plane);
+    if !plane.keyspace.is_replica() {
+        let now = plane.outbox.now.unix();
+        for (db, key) in &loader.expired {
+            plane.keyspace.expire_key(*db, key, now, &mut plane.effects);
+        }
+        propagate_background_effects(plane);
+    }
+}
+
+/// Completes startup. `loader` is present if the dataset came from an RDB file.
+pub(crate) fn begin_service(plane: &mut DataPlane, loader: Option<Box<RdbLoader>>) {
+    plane.loading.end_start();
+    let aof = plane.aof.loaded;
+    let position = loader
+        .as_ref()
+        .map_or_else(|| aof.position(), |it| it.position());
+    restore_position(plane, position);
+    if aof.is_diverged() {
+        mark_diverged(plane, "the AOF is marked as diverged, or was edited");
+    }
+    if let Some(offset) = position.offset().or(aof.reached_offset()) {
+        let history = aof.estimated_history().or(position.history);
+        protect_replicas(
+            plane,
+            Some(LoadedCopy {
+                replid: history.map(|it| it.replid),
+                offset: history.map_or(offset, |it| it.offset.max(offset)),
+                report_timeout: plane.config.cluster_node_timeout(),
+            }),
+        );
+    } else if plane.keyspace.total_keys() == 0 && !plane.lost_data.is_lost() {
+        // A previous start without data may have created these files.
+        note_empty_start(plane);
+    }
+    check_maxmemory(plane);
+    restore_incarnation(plane, position.history.map(LoadedData::Rdb));
+    if let Some(sync) = &mut plane.sync {
+        sync.file.keeper.finish_startup();
+    }
+    update_sync_role(plane);
+    if plane.is_replica() {
+        serve_link(plane);
+    } else if let Some(loader) = &loader {
+        delete_expired(plane, loader);
+    }
+    plane.dirty = 0;
+    if plane.settings.cluster_enabled {
+        let slots = Box::new(slots_with_keys(&plane.keyspace));
+        if !slots.is_empty() && loader.is_none_or(|it| it.metadata.is_from_cluster) {
+            plane.outbox.send_to_control(ToControl::LoadedMemberData);
+        }
+        plane.outbox.send_to_control(ToControl::Loaded { slots });
+    }
+    StatusReporter::of(plane).report();
+    plane.outbox.send_to_control(ToControl::Heartbeat);
+    plane.loading.accept_clients(&mut plane.outbox);
+    plane
+        .aof
+        .check_ignored_files(rdb_path(&plane.config), &mut plane.outbox);
+}

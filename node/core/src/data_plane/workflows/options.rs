@@ -1,0 +1,113 @@
+//! Applies changed options to the components.
+
+use shoal_config::options::Id;
+use shoal_config::{Config, Update, Value};
+use shoal_gossip::raw_text;
+
+use super::followup::follow_up;
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::{Redaction, Settings, settings};
+use crate::data_plane::clients::Notifier;
+use crate::data_plane::persistence::aof::AofContext;
+use crate::data_plane::replication::link_config;
+use crate::data_plane::sentinel::standalone::warn_about_writable_replica;
+use crate::data_plane::services::import_mode::update_import_mode;
+use crate::data_plane::services::maxmemory::check_maxmemory;
+use crate::data_plane::stats::hot_keys::HotKeyOptions;
+use crate::messages::ToControl;
+
+/// Recomputes the cached options.
+pub(crate) fn load_settings(plane: &mut DataPlane) {
+    plane.settings = Settings::of(&plane.config);
+    update_import_mode(plane);
+    if let Some(sync) = &mut plane.sync {
+        plane.settings.keep_replicas_exact();
+        sync.reconfigure(&plane.config);
+    }
+    plane
+        .slot_migrations
+        .reconfigure(&plane.config, plane.sync.is_some());
+}
+
+/// Applies changed configuration options to the data plane, and forwards those that the control
+/// plane uses.
+pub(crate) fn options_changed(plane: &mut DataPlane, changes: &[Update]) {
+    if changes.is_empty() {
+        return;
+    }
+    resolve_dir(&mut plane.config, changes);
+    load_settings(plane);
+    plane
+        .defrag
+        .reconfigure(&plane.config, plane.outbox.now.instant);
+    plane.timing.reconfigure(&plane.config, &plane.settings);
+    plane
+        .hot_keys
+        .reconfigure(HotKeyOptions::of(&plane.config), plane.outbox.now.instant);
+    plane.clients.reconfigure(&plane.config, &plane.settings);
+    plane.access.reconfigure(&plane.config);
+    plane.scripts.reconfigure(&plane.config);
+    plane.outbox.redaction = Redaction::of(&plane.config);
+    plane.effects.wanted_events = plane.settings.notifications.classes();
+    plane
+        .primary
+        .set_config(settings::primary_config(&plane.config));
+    let config = link_config(&plane.config, &plane.view);
+    if let Some(upstream) = &mut plane.upstream {
+        upstream.set_config(config);
+    }
+    settings::tune_keyspace(&plane.config, plane.keyspace.options_mut());
+    plane.slot_stats.set_enabled(plane.settings.slot_stats);
+    check_maxmemory(plane);
+    Notifier::of(plane).limit_tracking_table();
+    let aof_context = AofContext::new(&plane.snapshots, plane.is_replica());
+    let (options, dir) = (plane.config.append_only(), plane.config.dir());
+    let starting = plane.loading.is_starting();
+    plane
+        .aof
+        .set_options(options, dir, starting, aof_context, &mut plane.outbox);
+    follow_up(plane);
+    for change in changes {
+        if change.id == Id::REQUIREPASS {
+            let password = plane.config.requirepass();
+            let (clients, outbox) = (&mut plane.clients, &mut plane.outbox);
+            plane
+                .access
+                .set_default_password(password.as_deref(), clients, outbox);
+        }
+        if change.id == Id::REPLICA_READ_ONLY {
+            warn_about_writable_replica(&plane.settings, &mut plane.outbox);
+        }
+        let spec = change.id.definition();
+        if concerns_control(change.id, spec.name) {
+            plane.slots_cache.clear();
+            plane.outbox.send_to_control(ToControl::Option {
+                name: spec.name,
+                value: raw_text::from_bytes(&plane.config.display(change.id)).into_owned(),
+            });
+        }
+    }
+}
+
+/// If `CONFIG SET dir` was given a relative path, resolves it against the previous `dir`, as
+/// `chdir` would.
+fn resolve_dir(config: &mut Config, changes: &[Update]) {
+    let before = changes.iter().find(|change| change.id == Id::DIR);
+    let Some(Value::Text(Some(before))) = before.map(|change| &change.old) else {
+        return;
+    };
+    let dir = config.dir();
+    if !dir.starts_with('/') {
+        let whole = [before.as_slice(), b"/", dir.as_bytes()].concat();
+        config.set_working_dir(&whole);
+    }
+}
+
+/// Returns whether the control plane uses this option.
+pub(crate) fn concerns_control(id: Id, name: &str) -> bool {
+    name.starts_with("cluster-")
+        || matches!(id, Id::PORT | Id::TLS_PORT | Id::HZ | Id::AVAILABILITY_ZONE)
+        || matches!(id, Id::REPLICA_PRIORITY | Id::REPLICA_ANNOUNCED)
+        || matches!(id, Id::TLS_CLUSTER | Id::TLS_REPLICATION)
+        || id == Id::REPL_PING_REPLICA_PERIOD
+}

@@ -1,0 +1,264 @@
+//! The work that completes each call into the data plane, such as serving unblocked clients and
+//! writing the AOF.
+//!
+//! Each kind of work is a [`Step`]. The data thread performs every step before its call returns. An
+//! I/O thread that executes commands (inline execution) performs no steps. It records the
+//! outstanding work as [`PendingWork`], for the data thread to perform later.
+//!
+//! A new step must define how to detect that it has work. It must also state whether replies or
+//! later commands have to wait for it.
+
+use shoal_slots::Now;
+
+use super::disk::flush_aof;
+use super::followup::follow_up;
+use super::gate::open_gate;
+use super::replicas::serve_replicas;
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::DataEvent;
+use crate::data_plane::execution::blocked::serve_ready;
+use crate::data_plane::execution::input::run_pending;
+use crate::data_plane::replication::slot_migration::SlotMigrator;
+use crate::data_plane::replication::sync::commit::advance_sync;
+use crate::data_plane::services::reconcile::reconcile_clients;
+use crate::data_plane::services::slow_path::update_slow_path;
+
+/// Capacity, in bytes, that a scratch buffer may keep between calls.
+const SCRATCH_CAPACITY_MAX: usize = 256 * 1024;
+
+/// One kind of work that is performed at the end of each call into the data plane.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+enum Step {
+    /// Handles the queued `Followup` requests, with which one part of the data plane asks another
+    /// to do some work.
+    Followups,
+    /// Applies the inputs that have waited for a script, a transaction or a reload to end.
+    Gate,
+    /// Serves clients that are blocked on keys which became ready.
+    ReadyKeys,
+    /// Executes the buffered input of clients that are no longer blocked.
+    ResumedClients,
+    /// Advances atomic slot migrations, which includes sending them the writes of this call.
+    SlotMigrations,
+    /// Notifies the driver that replicas have new replication stream data to be sent.
+    Replicas,
+    /// Sends invalidations to clients in `CLIENT TRACKING ... BCAST` mode.
+    Broadcasts,
+    /// Enforces `maxmemory-clients`.
+    ClientEviction,
+    /// Releases the replies that were waiting for an AOF fsync. This step runs before the `Aof`
+    /// step, so that the released clients can send more writes in time for the next fsync.
+    Barrier,
+    /// Advances synchronous replication. This step follows those that produce output, because it
+    /// decides which commit that output waits for.
+    Sync,
+    /// Writes the AOF buffer.
+    Aof,
+    /// Passes deleted values to the lazy-free thread.
+    LazyFree,
+    /// Shrinks scratch buffers after a large command.
+    Buffers,
+}
+
+impl Step {
+    /// Steps that may execute commands. They must run before any later client input is executed.
+    const EXECUTE: [Self; 4] = [
+        Self::Followups,
+        Self::Gate,
+        Self::ReadyKeys,
+        Self::ResumedClients,
+    ];
+    /// Steps that propagate the effects of commands. No reply may be sent before them.
+    const PROPAGATE: [Self; 7] = [
+        Self::SlotMigrations,
+        Self::Replicas,
+        Self::Broadcasts,
+        Self::ClientEviction,
+        Self::Barrier,
+        Self::Sync,
+        Self::Aof,
+    ];
+    /// Steps that only release memory.
+    const CLEAN_UP: [Self; 2] = [Self::LazyFree, Self::Buffers];
+
+    /// Returns `true` if executed commands have left work for this step.
+    #[inline]
+    fn is_pending(self, plane: &DataPlane) -> bool {
+        match self {
+            Self::Followups => plane.outbox.has_followups(),
+            Self::ReadyKeys => plane.keyspace.has_ready(),
+            Self::ResumedClients => plane.clients.has_resumed(),
+            Self::Gate => plane.gate.is_opening(),
+            Self::SlotMigrations => plane.slot_migrations.is_running() && plane.stream.has_grown(),
+            Self::Replicas => plane.stream.has_grown(),
+            Self::Broadcasts => plane.tracking.has_broadcasts(),
+            // An I/O thread never leaves client eviction to the data thread. It enforces
+            // `maxmemory-clients` itself, after each client's input.
+            Self::ClientEviction => false,
+            // An I/O thread never leaves this step to the data thread. The step releases replies
+            // after an AOF fsync, and an I/O thread never handles an fsync.
+            Self::Barrier => false,
+            // An I/O thread executes no commands with synchronous replication.
+            Self::Sync => false,
+            Self::Aof => plane.aof.has_unwritten(),
+            Self::LazyFree => !plane.keyspace.lazy_free_queue().is_empty(),
+            Self::Buffers => plane.clients.sink.capacity() > SCRATCH_CAPACITY_MAX,
+        }
+    }
+
+    /// Performs this step if it has work to do. Then cleans up after the clients that the step has
+    /// changed, for example by removing the subscriptions of a closed client.
+    #[inline]
+    fn run(self, plane: &mut DataPlane) {
+        match self {
+            Self::Followups => {
+                if self.is_pending(plane) {
+                    follow_up(plane);
+                }
+            }
+            Self::ReadyKeys => serve_ready(plane),
+            Self::ResumedClients => run_resumed_clients(plane),
+            Self::Gate => {
+                if self.is_pending(plane) {
+                    open_gate(plane);
+                }
+            }
+            Self::SlotMigrations => SlotMigrator::of(plane).advance(),
+            Self::Replicas => serve_replicas(plane),
+            Self::Broadcasts => {
+                let (clients, outbox) = (&mut plane.clients, &mut plane.outbox);
+                plane.tracking.send_broadcasts(clients, outbox);
+            }
+            Self::ClientEviction => {
+                plane.clients.evict(&mut plane.outbox);
+            }
+            Self::Barrier => plane.clients.recheck_barrier(),
+            Self::Sync => {
+                if plane.sync.is_some() {
+                    advance_sync(plane);
+                }
+            }
+            Self::Aof => flush_aof(plane),
+            Self::LazyFree => {
+                if self.is_pending(plane) {
+                    let values = plane.keyspace.lazy_free_queue_mut().take();
+                    plane.outbox.push(DataEvent::Free(values));
+                }
+            }
+            Self::Buffers => {
+                plane.stream.shrink_buffer(SCRATCH_CAPACITY_MAX);
+                if self.is_pending(plane) {
+                    plane.clients.sink = Vec::new();
+                }
+            }
+        }
+        reconcile_clients(plane);
+    }
+}
+
+/// The most urgent kind of work that an I/O thread has left for the data thread after executing
+/// commands itself.
+#[derive(Clone, Copy, Debug, Default, Eq, Ord, PartialEq, PartialOrd)]
+pub(crate) enum PendingWork {
+    #[default]
+    None,
+    /// Memory must be freed. Replies can be sent and later commands can run before this is done.
+    CleanUp,
+    /// Writes must be propagated, for example to replicas and the AOF. Replies have to wait for
+    /// that.
+    Propagate,
+    /// Commands are waiting to run, for example those of unblocked clients. Until they have run, no
+    /// reply may be sent and no later command may run.
+    Execute,
+}
+
+/// Returns the work that [`finish_call`] would perform now.
+pub(crate) fn find_pending_work(plane: &DataPlane) -> PendingWork {
+    let any = |steps: &[Step]| steps.iter().any(|step| step.is_pending(plane));
+    if any(&Step::EXECUTE) {
+        PendingWork::Execute
+    } else if any(&Step::PROPAGATE) {
+        PendingWork::Propagate
+    } else if any(&Step::CLEAN_UP) {
+        PendingWork::CleanUp
+    } else {
+        PendingWork::None
+    }
+}
+
+/// Runs `work` as one call into the data plane on the data thread, and then all pending work.
+pub(crate) fn run_call(plane: &mut DataPlane, now: Now, work: impl FnOnce(&mut DataPlane)) {
+    if plane.deferred == PendingWork::Execute {
+        plane.catch_up(now);
+    }
+    plane.outbox.now = now;
+    update_slow_path(plane);
+    work(plane);
+    finish_call(plane);
+}
+
+/// Like [`run_call`], and counts the call in the event-loop statistics.
+pub(crate) fn run_timed_call(plane: &mut DataPlane, now: Now, work: impl FnOnce(&mut DataPlane)) {
+    run_call(plane, now, |plane| {
+        plane.timing.begin_iteration(plane.stats.commands);
+        work(plane);
+    });
+}
+
+fn finish_call(plane: &mut DataPlane) {
+    plane.deferred = PendingWork::None;
+    reconcile_clients(plane);
+    // This loop condition deliberately omits `Step::ReadyKeys`. While the gate is closed,
+    // clients blocked on keys cannot be served. Their keys would stay ready, and the loop would
+    // never end.
+    let has_commands_to_resume = |plane: &DataPlane| {
+        plane.outbox.has_followups() || plane.clients.has_resumed() || plane.gate.is_opening()
+    };
+    loop {
+        for step in Step::EXECUTE {
+            step.run(plane);
+        }
+        if has_commands_to_resume(plane) {
+            continue;
+        }
+        for step in Step::PROPAGATE {
+            step.run(plane);
+        }
+        // The propagation steps may have unblocked clients that were waiting for a replica or
+        // an AOF fsync. If so, loop again to run their commands.
+        if !has_commands_to_resume(plane) {
+            break;
+        }
+    }
+    for step in Step::CLEAN_UP {
+        step.run(plane);
+    }
+    let now = plane.outbox.now.instant;
+    plane.timing.end_iteration(now, plane.stats.commands);
+}
+
+/// Performs the steps that end a call, except those that execute the commands of clients.
+pub(crate) fn propagate(plane: &mut DataPlane) {
+    follow_up(plane);
+    reconcile_clients(plane);
+    for step in Step::PROPAGATE {
+        step.run(plane);
+    }
+    update_slow_path(plane);
+}
+
+fn run_resumed_clients(plane: &mut DataPlane) {
+    while let Some(client) = plane.clients.next_resumed() {
+        update_slow_path(plane);
+        let executed = plane.stats.undelayed_commands();
+        run_pending(plane, client);
+        plane.clients.count_memory_of(client);
+        let executed = plane.stats.undelayed_commands().saturating_sub(executed);
+        if let Some(session) = plane.clients.get_mut(client) {
+            session.traffic.commands += executed;
+            if session.unsent() > 0 {
+                plane.clients.announce(client, &mut plane.outbox);
+            }
+        }
+    }
+}

@@ -1,0 +1,197 @@
+//! Performs the steps that `Shutdown` decides on.
+
+use shoal_replication::{ManualKind, Primary};
+use shoal_slots::NodeId;
+
+use super::followup::{follow_up, pause_changed};
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::{DataEvent, LogLevel, Outbox};
+use crate::data_plane::clients::{Blocked, client_of, replica_address, replica_name};
+use crate::data_plane::persistence::aof::{AofContext, AofShutdown};
+use crate::data_plane::persistence::shutdown::{ShutdownOptions, ShutdownStep};
+use crate::data_plane::persistence::snapshots::Purpose;
+use crate::data_plane::replication::lineage::record_position;
+use crate::data_plane::replication::stream::Stream;
+use crate::data_plane::replication::sync::role::note_final_data;
+use crate::data_plane::services::{scheduler, unblock};
+
+/// Starts the shutdown, unless it is in progress.
+pub(crate) fn begin_shutdown(plane: &mut DataPlane, mut options: ShutdownOptions) {
+    if plane.shutdown.has_begun() {
+        return;
+    }
+    let request = &mut options.request;
+    if plane.is_loading() {
+        // Do not save during a load. The partly loaded dataset would overwrite the complete
+        // file.
+        request.save = Some(false);
+    }
+    let saves = (request.save).unwrap_or(!plane.settings.saving.points.is_empty());
+    let may_end_soon = plane.scripts.slow_script().is_none();
+    if plane.stream.is_open() && (saves || may_end_soon) {
+        // Postpone the shutdown, because the final files must not contain half of a script or
+        // transaction.
+        return plane.shutdown.want(options);
+    }
+    request.failover &= plane.settings.cluster_enabled && !plane.is_replica();
+    // Do not pause writes for lagging replicas if `SAFE` is going to cancel the shutdown.
+    request.now |= options.safe && !request.force && !request.failover && serves_slots(plane);
+    let timeout = plane.settings.saving.shutdown_timeout;
+    let members = plane.sync.as_ref().map(|sync| &sync.node.shard().members);
+    plane.shutdown.electable = members
+        .into_iter()
+        .flatten()
+        .map(|(node, _)| *node)
+        .collect();
+    let priorities = plane.sentinel.as_ref().map(|it| it.replica_priorities());
+    plane.shutdown.priorities = priorities.unwrap_or_default();
+    plane
+        .shutdown
+        .begin(options, timeout, &plane.primary, &mut plane.outbox);
+    plane.pause.by_shutdown();
+    poll_shutdown(plane);
+    if plane.shutdown.due().is_some() {
+        plane.primary.request_acks();
+        plane.stream.note_growth();
+        let text = "Waiting for replicas before shutting down.";
+        plane.outbox.log(LogLevel::Notice, text);
+    }
+}
+
+/// Returns whether this node is a cluster primary that owns at least one slot.
+fn serves_slots(plane: &DataPlane) -> bool {
+    !plane.is_replica() && !plane.view.my_slots().is_empty()
+}
+
+/// Advances the shutdown after an acknowledgment, a role change or a timeout.
+pub(crate) fn poll_shutdown(plane: &mut DataPlane) {
+    // Postpone the shutdown's failover in two cases:
+    //
+    // - A manual failover is already running.
+    // - A script or transaction is unfinished. Its writes would follow the failover command,
+    //   which must be the last command in the replication stream.
+    let may_fail_over = !plane.pause.for_failover() && !plane.gate.is_closed();
+    let (is_replica, outbox) = (plane.is_replica(), &mut plane.outbox);
+    let step = plane
+        .shutdown
+        .poll(&plane.primary, is_replica, may_fail_over, outbox);
+    run_shutdown_step(plane, step);
+}
+
+/// Performs `step` and the steps that follow from it.
+pub(crate) fn run_shutdown_step(plane: &mut DataPlane, step: ShutdownStep) {
+    match step {
+        ShutdownStep::Wait => {}
+        ShutdownStep::OrderFailover(id, replica, kind) => {
+            let name = replica_name(&plane.primary, &plane.clients, client_of(replica));
+            send_failover_command(
+                id,
+                kind,
+                &name,
+                &mut plane.stream,
+                &mut plane.primary,
+                &mut plane.outbox,
+            );
+            plane.pause.by_handover(true);
+            pause_changed(plane);
+        }
+        ShutdownStep::TakenOver => {
+            plane.pause.by_handover(false);
+            plane.pause.end_by_shutdown();
+            pause_changed(plane);
+            run_shutdown_step(plane, ShutdownStep::Save);
+        }
+        ShutdownStep::Save => {
+            if serves_slots(plane)
+                && let Some(step) = plane.shutdown.refuse_if_safe(&mut plane.outbox)
+            {
+                return run_shutdown_step(plane, step);
+            }
+            let replicas = plane.primary.replicas().filter(|_| !plane.is_replica());
+            let addresses: Vec<_> = replicas
+                .map(|info| replica_address(&plane.clients, &info))
+                .collect();
+            let outbox = &mut plane.outbox;
+            let step = plane
+                .shutdown
+                .begin_saving(&plane.primary, &addresses, outbox);
+            run_shutdown_step(plane, step);
+        }
+        ShutdownStep::FinishAof { force } => {
+            plane.primary.set_paused(true);
+            record_position(plane, true);
+            // Without data, there is no first rewrite to wait for.
+            let force = force || plane.lineage.is_discarded();
+            let context = AofContext::new(&plane.snapshots, plane.is_replica());
+            let end = plane.aof.end(force, context, &mut plane.outbox);
+            follow_up(plane);
+            let step = match end {
+                AofShutdown::Safe => ShutdownStep::SaveSnapshot,
+                AofShutdown::Waits => ShutdownStep::Wait,
+                AofShutdown::Unfinished => plane.shutdown.refuse(&mut plane.outbox),
+            };
+            run_shutdown_step(plane, step);
+        }
+        ShutdownStep::SaveSnapshot if !plane.shutdown.has_begun() => {}
+        ShutdownStep::SaveSnapshot => {
+            note_final_data(plane);
+            if plane.snapshots.background_since().is_some() {
+                let text = "There is a child saving an .rdb. Killing it!";
+                plane.outbox.log(LogLevel::Warning, text);
+                scheduler::stop_background_save(plane);
+            }
+            let has_points = !plane.settings.saving.points.is_empty();
+            if plane.shutdown.wants_snapshot(has_points) {
+                let text = "Saving the final RDB snapshot before exiting.";
+                plane.outbox.log(LogLevel::Notice, text);
+                scheduler::want_snapshot(plane, Purpose::Shutdown);
+            } else {
+                let step = plane.shutdown.saved(true, &mut plane.outbox);
+                run_shutdown_step(plane, step);
+            }
+        }
+        ShutdownStep::Exit(request) => {
+            if !plane
+                .sync
+                .as_mut()
+                .is_some_and(|sync| sync.file.delay_exit(request))
+            {
+                plane.outbox.push(DataEvent::Shutdown(request));
+            }
+        }
+        ShutdownStep::Resume => {
+            plane.aof.resume();
+            if let Some(sync) = &mut plane.sync {
+                sync.file.cancel_shutdown();
+            }
+            plane.pause.end_by_shutdown();
+            plane.pause.by_handover(false);
+            pause_changed(plane);
+            for client in plane.clients.ids() {
+                let session = plane.clients.get(client);
+                if session.is_some_and(|session| session.blocked == Some(Blocked::Shutdown)) {
+                    let text = "ERR Errors trying to SHUTDOWN. Check logs.";
+                    unblock::end_wait(plane, client, Some(text));
+                }
+            }
+        }
+    }
+}
+
+/// Sends `CLUSTER FAILOVER [FORCE] REPLICAID id`, which makes that replica start a manual failover.
+pub(crate) fn send_failover_command(
+    id: NodeId,
+    kind: ManualKind,
+    name: &str,
+    stream: &mut Stream,
+    primary: &mut Primary,
+    outbox: &mut Outbox,
+) {
+    let mut words = vec!["CLUSTER", "FAILOVER"];
+    words.extend((kind == ManualKind::Force).then_some("FORCE"));
+    let text = format!("Sending {} to replica {name}.", words.join(" "));
+    outbox.log(LogLevel::Notice, text);
+    words.extend(["REPLICAID", id.as_str()]);
+    let command: Vec<&[u8]> = words.into_iter().map(str::as_bytes).collect();
+    stream.feed_replicas(0, &command, primary);
+}
