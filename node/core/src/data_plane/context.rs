@@ -1,95 +1,128 @@
-//! Contexts: structs that borrow a subset of the fields of [`DataPlane`].
+//! Borrows the *contexts* from [`DataPlane`].
 //!
-//! Code that coordinates several components takes a context instead of the whole data plane. The
-//! context's declaration then lists all the state that the code can read or change.
+//! A context is a struct of references to at most eight fields. Code that takes a context instead
+//! of the whole data plane can be in a lower layer, and its declaration lists all the state that
+//! it can read or change. `Context::of(plane)` creates one.
 //!
 //! Passing a context to a function that is not inlined writes each of its references to the stack.
 //! Methods that run for every command and usually return at once are therefore `#[inline(always)]`.
 
-use super::DataPlane;
-use super::clients::{Clients, acl::Access, pause::Pause, pubsub::PubSub};
-use super::stats::timing::Timing;
+use super::clients::Notifier;
+use super::clients::acl::Permissions;
+use super::clients::acl::commands::AclContext;
+use super::clients::monitor::MonitorContext;
+use super::clients::tracking::commands::TrackingContext;
+use super::clients::transactions::watch::WatchContext;
+use super::commands::client::ListContext;
+use super::commands::cluster::SlotContext;
+use super::commands::config::ConfigContext;
+use super::commands::connection::ConnectionContext;
+use super::commands::memory::AllocatorContext;
+use super::commands::migrate::SlotMigrationContext;
+use super::commands::module::ModuleContext;
+use super::commands::pubsub::SubscriptionContext;
+use super::commands::replication::ReplicationContext;
+use super::commands::server::ServerContext;
+use super::execution::admission::Admission;
+use super::execution::holds::Holds;
+use super::execution::recorder::Recorder;
+use super::execution::scripts::ScriptsContext;
+use super::execution::sync_checks::SyncChecks;
+use super::persistence::snapshots::{CowGauge, CowLimiter};
+use super::replication::StatusReporter;
+use super::replication::sync::Committer;
+use super::resharding::slot_changes::SlotReplicator;
+use super::resharding::slot_migration::SlotMigrator;
+use super::sentinel::SentinelContext;
+use super::services::propagation::Propagator;
+use super::services::publisher::Publisher;
+use super::services::routing::Router;
+use super::services::state_checks::StateChecks;
+use super::stats::hot_keys::command::HotKeysContext;
+use super::stats::slot_stats::command::SlotStatsContext;
+use super::stats::timing::TimingContext;
+use crate::data_plane::DataPlane;
+use crate::data_plane::clients::Clients;
+use crate::data_plane::clients::acl::Access;
+use crate::data_plane::clients::pause::Pause;
+use crate::data_plane::clients::pubsub::PubSub;
+use crate::data_plane::stats::timing::Timing;
 
-/// Implements `From<&mut DataPlane>` for references to single fields, so that a command handler
-/// that needs only one field can take it directly as its parameter.
+/// Implements `From<&mut DataPlane>` for references to single components, so that a command handler
+/// that needs only one can take it directly as its parameter.
 macro_rules! components {
-    ($($field:ident: $component:ty),*) => {$(
+    ($($($field:ident).+: $component:ty),*) => {$(
         impl<'a> From<&'a mut DataPlane> for &'a mut $component {
             fn from(plane: &'a mut DataPlane) -> Self {
-                &mut plane.$field
+                &mut plane.$($field).+
             }
         }
     )*};
 }
 
-components! { access: Access, clients: Clients, pause: Pause, pubsub: PubSub, timing: Timing }
+components! { clients: Clients, pause: Pause, telemetry.timing: Timing }
+components! { registry.access: Access, registry.pubsub: PubSub }
 
-/// Declares a context: a struct that borrows some of the fields of [`DataPlane`].
+/// Implements `of` for a context, and `From<&mut DataPlane>` so that a handler can take it.
 ///
-/// ```text
-/// context! {
-///     /// The state that `MONITOR` needs.
-///     pub(crate) struct MonitorContext from DataPlane, OtherContext<'_> {
-///         mut { clients: Clients, monitors: Monitors }
-///         ref { settings: Settings }
-///     }
-/// }
-/// ```
-///
-/// The result is `MonitorContext<'a>`, with a `&'a mut` field for each `mut` entry and a `&'a`
-/// field for each `ref` entry. `MonitorContext::of(parent)` and `parent.into()` borrow the fields
-/// of the same names from any of the parents after `from`. A context without a `mut` section is
-/// `Copy`, and needs only a shared reference to its parent.
+/// The braces list fields of `DataPlane`, and then `; group: fields` for each group of which the
+/// context borrows only a part. The first token is `&` if a shared reference suffices.
 macro_rules! context {
-    ($(#[$meta:meta])* $vis:vis struct $name:ident from $($parent:ty),+ {
-        ref $shared:tt
-    }) => {
-        context!(@struct [$(#[$meta])* #[derive(Clone, Copy)]] $vis $name [] {} $shared);
-        $(context!(@from $name [] $parent, {} $shared);)+
-        $(context!(@from $name [mut] $parent, {} $shared);)+
-    };
-    ($(#[$meta:meta])* $vis:vis struct $name:ident from $($parent:ty),+ {
-        mut $exclusive:tt
-    }) => {
-        context!($(#[$meta])* $vis struct $name from $($parent),+ { mut $exclusive ref {} });
-    };
-    ($(#[$meta:meta])* $vis:vis struct $name:ident from $($parent:ty),+ {
-        mut $exclusive:tt ref $shared:tt
-    }) => {
-        context!(@struct [$(#[$meta])*] $vis $name [mut] $exclusive $shared);
-        $(context!(@from $name [mut] $parent, $exclusive $shared);)+
-    };
-    (@struct [$($attribute:tt)*] $vis:vis $name:ident [$($mut:tt)?]
-        { $($exclusive:ident: $exclusive_type:ty),* $(,)? }
-        { $($shared:ident: $shared_type:ty),* $(,)? }
-    ) => {
-        $($attribute)*
-        $vis struct $name<'a> {
-            $($vis $exclusive: &'a mut $exclusive_type,)*
-            $($vis $shared: &'a $shared_type,)*
-        }
-
+    (&mut $name:ident $fields:tt) => { context!(@ $name $fields, &'a mut DataPlane, mut); };
+    (&$name:ident $fields:tt) => { context!(@ $name $fields, &'a DataPlane, ref); };
+    (ref $place:expr) => { &$place };
+    (mut $place:expr) => { &mut $place };
+    (@ $name:ident { $($field:ident)* $(; $group:ident: $($inner:ident)+)* }, $plane:ty, $how:tt) => {
         impl<'a> $name<'a> {
-            /// Creates this context by borrowing its fields from `parent`.
-            #[allow(dead_code, reason = "the dispatcher uses `From`")]
             #[inline(always)]
-            $vis fn of<P>(parent: &'a $($mut)? P) -> Self where Self: From<&'a $($mut)? P> {
-                Self::from(parent)
+            pub(crate) fn of(plane: $plane) -> Self {
+                Self {
+                    $($field: context!($how plane.$field),)*
+                    $($($inner: context!($how plane.$group.$inner),)+)*
+                }
             }
         }
-    };
-    (@from $name:ident [$($mut:tt)?] $parent:ty,
-        { $($exclusive:ident: $exclusive_type:ty),* $(,)? }
-        { $($shared:ident: $shared_type:ty),* $(,)? }
-    ) => {
-        impl<'a> From<&'a $($mut)? $parent> for $name<'a> {
-            #[inline(always)]
-            fn from(parent: &'a $($mut)? $parent) -> Self {
-                Self {
-                    $($exclusive: &mut parent.$exclusive,)*
-                    $($shared: &parent.$shared,)*
-                }
+
+        impl<'a> From<&'a mut DataPlane> for $name<'a> {
+            fn from(plane: &'a mut DataPlane) -> Self {
+                Self::of(plane)
             }
         }
     };
 }
+
+context! { &mut AclContext { clients outbox; registry: access; env: settings config process } }
+context! { &mut MonitorContext { clients; registry: monitors } }
+context! { &mut Notifier { clients keyspace outbox; registry: tracking watched_keys pubsub; env: settings view } }
+context! { &mut Permissions { clients outbox; registry: access; env: settings } }
+context! { &mut TrackingContext { clients keyspace; registry: tracking } }
+context! { &mut WatchContext { clients keyspace; registry: watched_keys } }
+context! { &mut HotKeysContext { clients; telemetry: hot_keys timing stats; env: process config settings view } }
+context! { &mut SlotStatsContext { clients keyspace; telemetry: slot_stats; env: view settings } }
+context! { &mut TimingContext { clients; telemetry: timing; env: settings } }
+context! { &CowGauge { keyspace; persistence: snapshots; replication: primary; env: settings } }
+context! { &mut CowLimiter { keyspace clients outbox slow_path; persistence: snapshots; replication: primary; env: settings } }
+context! { &mut Committer { persistence clients outbox pause; replication: primary upstream stream; env: settings } }
+context! { &mut StatusReporter { outbox keyspace; replication: reported primary upstream; env: view settings } }
+context! { &mut SlotMigrator { resharding keyspace clients replication persistence outbox env pause } }
+context! { &mut SlotReplicator { outbox pause keyspace; resharding: slot_changes; replication: primary stream upstream; env: view } }
+context! { &mut SentinelContext { sentinel clients outbox; env: view voters config } }
+context! { &mut Propagator { replication keyspace outbox; persistence: aof; telemetry: slot_stats; resharding: slot_migrations; dataset: effects; env: settings } }
+context! { &mut Publisher { clients outbox replication env sentinel; registry: pubsub; telemetry: slot_stats } }
+context! { &Router { keyspace clients outbox sentinel; env: view settings config; resharding: slot_migrations } }
+context! { &StateChecks { slow_path outbox; env: settings; replication: upstream primary; persistence: snapshots aof } }
+context! { &mut Admission { clients outbox; telemetry: timing; env: settings } }
+context! { &mut Holds { keyspace outbox clients; resharding: slot_changes key_migrations slot_migrations; dataset: large_payloads; env: view } }
+context! { &mut Recorder { clients outbox; telemetry: timing; env: names } }
+context! { &mut ScriptsContext { clients; executor: scripts; dataset: functions } }
+context! { &mut SyncChecks { clients keyspace pause outbox; replication: sync; resharding: slot_migrations } }
+context! { &mut AllocatorContext { clients outbox } }
+context! { &mut ConfigContext { clients outbox; env: config process } }
+context! { &mut ConnectionContext { clients replication slow_path; registry: access; env: config settings view } }
+context! { &ListContext { clients sentinel; registry: access; env: settings; replication: upstream last_applied } }
+context! { &mut ModuleContext { outbox clients; env: config } }
+context! { &mut ReplicationContext { replication clients outbox keyspace env slow_path; telemetry: stats; persistence: lost_data } }
+context! { &mut ServerContext { clients; env: rng; executor: scripts } }
+context! { &mut SlotContext { clients keyspace; env: view settings } }
+context! { &mut SlotMigrationContext { resharding clients outbox sentinel; env: rng view config; replication: sync } }
+context! { &mut SubscriptionContext { clients outbox; registry: pubsub } }

@@ -30,10 +30,10 @@ impl DataPlane {
     /// # Errors
     /// Returns [`Rejected`] if `maxclients` is reached or protected mode forbids the peer.
     pub fn connect(&mut self, now: Now, peer: PeerInfo) -> Result<ClientId, Rejected> {
-        let users = self.access.users();
+        let users = self.registry.access.users();
         let (user, has_password) = (Arc::clone(users.default_user()), users.must_authenticate());
         let mut flags = Flags::empty();
-        flags.set(Flags::STANDALONE, self.settings.has_sentinel_port);
+        flags.set(Flags::STANDALONE, self.env.settings.has_sentinel_port);
         self.admit(now, peer, &user, has_password, flags)
     }
 
@@ -51,7 +51,8 @@ impl DataPlane {
         // Many deployments have a password for the data and none for Sentinel. Either password
         // therefore lifts protected mode.
         let users = sentinel.access.users();
-        let has_password = users.must_authenticate() || self.access.users().must_authenticate();
+        let has_password =
+            users.must_authenticate() || self.registry.access.users().must_authenticate();
         let user = Arc::clone(users.default_user());
         let admitted = self.admit(now, peer, &user, has_password, Flags::SENTINEL);
         if let Some(sentinel) = &mut self.sentinel {
@@ -71,8 +72,8 @@ impl DataPlane {
     /// Returns [`Rejected`] if protected mode forbids the peer.
     pub fn connect_internal(&mut self, now: Now, peer: PeerInfo) -> Result<ClientId, Rejected> {
         self.outbox.now = now;
-        let has_password = self.access.users().must_authenticate();
-        check_protected_mode(&self.settings, has_password, &peer)?;
+        let has_password = self.registry.access.users().must_authenticate();
+        check_protected_mode(&self.env.settings, has_password, &peer)?;
         let user = Arc::new(User::default_user(Policy::default()));
         let client = self.clients.connect(peer, &user, now);
         if let Some(session) = self.clients.get_mut(client) {
@@ -85,7 +86,8 @@ impl DataPlane {
     /// `names` are the values of that field in the client's verified certificate.
     pub fn authenticate_certificate(&mut self, client: ClientId, names: &[Vec<u8>]) {
         let (clients, outbox) = (&mut self.clients, &mut self.outbox);
-        self.access
+        self.registry
+            .access
             .authenticate_certificate(clients, client, names, outbox);
     }
 
@@ -99,16 +101,16 @@ impl DataPlane {
         flags: Flags,
     ) -> Result<ClientId, Rejected> {
         self.outbox.now = now;
-        let admitted = if self.clients.len() >= self.settings.clients_max {
+        let admitted = if self.clients.len() >= self.env.settings.clients_max {
             Err(Rejected::because("ERR max number of clients reached"))
         } else {
-            check_protected_mode(&self.settings, has_password, &peer)
+            check_protected_mode(&self.env.settings, has_password, &peer)
         };
         if let Err(rejected) = admitted {
-            self.stats.connections_rejected += 1;
+            self.telemetry.stats.connections_rejected += 1;
             return Err(rejected);
         }
-        self.stats.connections_received += 1;
+        self.telemetry.stats.connections_received += 1;
         let client = self.clients.connect(peer, user, now);
         self.clients.set_flag(client, flags, true);
         Ok(client)
@@ -143,7 +145,7 @@ impl DataPlane {
         let session = self.clients.get_mut(client).filter(|it| !it.is_closing())?;
         let len = session.pending.as_mut()?.receive_argument(read)?;
         session.traffic.input += len as u64;
-        self.stats.net_input += len as u64;
+        self.telemetry.stats.net_input += len as u64;
         Some(len)
     }
 
@@ -162,7 +164,7 @@ impl DataPlane {
         // For a replica, pending replies come first. The replication stream follows, and is read
         // directly from the replication backlog.
         let output = self.clients.output(client);
-        output.unwrap_or_else(|| self.primary.output(key_of(client)))
+        output.unwrap_or_else(|| self.replication.primary.output(key_of(client)))
     }
 
     /// Returns the pieces of a client's output that follow [`Self::output`], for a vectored write.
@@ -212,15 +214,17 @@ impl DataPlane {
         let now = self.outbox.now;
         match self.clients.output_written(client, n, now.instant) {
             None => return,
-            Some(Written::Replies) => self.stats.net_output += n as u64,
+            Some(Written::Replies) => self.telemetry.stats.net_output += n as u64,
             Some(Written::Stream) => {
-                self.stats.repl_output += n as u64;
-                self.primary.output_written(now, key_of(client), n);
-                self.timeout_changed |=
-                    self.primary.snapshot_running() || self.pause.for_replicas();
+                self.telemetry.stats.repl_output += n as u64;
+                self.replication
+                    .primary
+                    .output_written(now, key_of(client), n);
+                self.schedule.timeout_changed |=
+                    self.replication.primary.snapshot_running() || self.pause.for_replicas();
             }
         }
-        self.stats.writes += 1;
+        self.telemetry.stats.writes += 1;
         reconcile_clients(self);
     }
 

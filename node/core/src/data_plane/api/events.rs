@@ -15,7 +15,7 @@ use crate::data_plane::persistence::shutdown;
 use crate::data_plane::workflows::cron::{fire_timers, next_timer};
 use crate::data_plane::workflows::gate::submit;
 use crate::data_plane::workflows::link::apply_link_input;
-use crate::data_plane::workflows::migrations::advance_migrations;
+use crate::data_plane::workflows::migrations::advance_key_migrations;
 use crate::data_plane::workflows::options::options_changed;
 use crate::data_plane::workflows::pending_work::{run_call, run_timed_call};
 use crate::data_plane::workflows::shutdown::begin_shutdown;
@@ -40,9 +40,16 @@ impl DataPlane {
     /// Handles an event on a connection requested by [`DataEvent::LinkConnect`].
     pub fn handle_link(&mut self, now: Now, link: DataLinkId, input: LinkInput<'_>) {
         run_call(self, now, |plane| {
-            if !plane.slot_migrations.handle_link(now, link, input) {
-                plane.migrations.handle_link(link, input, &mut plane.outbox);
-                advance_migrations(plane);
+            if !plane
+                .resharding
+                .slot_migrations
+                .handle_link(now, link, input)
+            {
+                plane
+                    .resharding
+                    .key_migrations
+                    .handle_link(link, input, &mut plane.outbox);
+                advance_key_migrations(plane);
             }
         });
     }
@@ -73,8 +80,8 @@ impl DataPlane {
 
     fn request_shutdown_with(&mut self, now: Now, options: shutdown::ShutdownOptions) {
         run_call(self, now, |plane| {
-            if plane.cron_paused {
-                plane.shutdown.want(options);
+            if plane.schedule.cron_paused {
+                plane.persistence.shutdown.want(options);
             } else {
                 begin_shutdown(plane, options);
             }
@@ -94,13 +101,17 @@ impl DataPlane {
     /// an error, the driver must have left its own state unchanged; the options are reverted.
     pub fn options_applied(&mut self, now: Now, ticket: Ticket, result: Result<(), NotApplied>) {
         run_call(self, now, |plane| {
-            let changes = plane.pending_options.remove(&ticket).unwrap_or_default();
+            let changes = plane
+                .env
+                .pending_options
+                .remove(&ticket)
+                .unwrap_or_default();
             let mut reply = Vec::new();
             let mut writer = ReplyWriter::new(&mut reply, Version::Resp2);
             match result {
                 Ok(()) => writer.ok(),
                 Err(NotApplied { option, reason }) => {
-                    plane.config.revert(changes.clone());
+                    plane.env.config.revert(changes.clone());
                     options_changed(plane, &changes);
                     let refused = SetError::Refused {
                         argument: option.to_owned(),
@@ -109,7 +120,13 @@ impl DataPlane {
                     writer.error(&refused.to_string());
                 }
             }
-            answer_set(ticket, reply, &changes, &plane.settings, &mut plane.outbox);
+            answer_set(
+                ticket,
+                reply,
+                &changes,
+                &plane.env.settings,
+                &mut plane.outbox,
+            );
         });
     }
 
@@ -153,7 +170,7 @@ impl DataPlane {
             let client = plane.clients.waiting().client_for(ticket);
             let session = client.and_then(|client| plane.clients.get(client));
             let version = session.map(|session| session.version);
-            let version = version.or_else(|| plane.scripts.awaits(ticket));
+            let version = version.or_else(|| plane.executor.scripts.awaits(ticket));
             let mut reply = Vec::new();
             let mut writer = ReplyWriter::new(&mut reply, version.unwrap_or(Version::Resp2));
             match answer {
@@ -192,13 +209,13 @@ impl DataPlane {
     /// Returns the time at which to call [`Self::handle_timeout`] next.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Instant> {
-        self.polled_timeout.set(next_timer(self));
-        self.polled_timeout.get()
+        self.schedule.polled_timeout.set(next_timer(self));
+        self.schedule.polled_timeout.get()
     }
 
     /// Returns whether the driver must call [`Self::poll_timeout`] again, and clears that flag.
     /// Writing output to a replica sets the flag, because it can make the next timeout earlier.
     pub const fn take_timeout_changed(&mut self) -> bool {
-        core::mem::replace(&mut self.timeout_changed, false)
+        core::mem::replace(&mut self.schedule.timeout_changed, false)
     }
 }

@@ -19,8 +19,8 @@ impl DataPlane {
     pub fn can_execute_inline(&self) -> bool {
         find_pending_work(self) < PendingWork::Propagate
             && !self.slow_path.intersects(SlowPath::READS)
-            && !self.aof.holds_output()
-            && self.sync.is_none()
+            && !self.persistence.aof.holds_output()
+            && self.replication.sync.is_none()
     }
 
     /// Executes client input directly on an I/O thread, which is faster than waking the data
@@ -41,23 +41,32 @@ impl DataPlane {
         buffer: &[u8],
         inputs: &[ClientInput],
     ) -> bool {
-        let dirty = self.dirty;
+        let dirty = self.persistence.dirty;
         // Do not use `run_call` here. It would perform deferred work, which only the data thread
         // may do.
         self.outbox.now = now;
         update_slow_path(self);
-        self.timing.begin_iteration(self.stats.commands);
-        self.inline = Inline::Running;
+        self.telemetry
+            .timing
+            .begin_iteration(self.telemetry.stats.commands);
+        self.executor.inline = Inline::Running;
         process_inputs(self, buffer, inputs);
-        self.inline = Inline::Off;
+        self.executor.inline = Inline::Off;
         reconcile_clients(self);
-        self.timing.end_iteration(now.instant, self.stats.commands);
-        self.deferred = find_pending_work(self);
+        self.telemetry
+            .timing
+            .end_iteration(now.instant, self.telemetry.stats.commands);
+        self.schedule.deferred = find_pending_work(self);
         // Commands on keys can advance a timer, such as that of eviction, only by changing data.
-        let is_earlier = |next| self.polled_timeout.get().is_none_or(|polled| next < polled);
+        let is_earlier = |next| {
+            self.schedule
+                .polled_timeout
+                .get()
+                .is_none_or(|polled| next < polled)
+        };
         self.needs_catch_up()
             || self.outbox.has_queued()
-            || self.dirty != dirty && next_timer(self).is_some_and(is_earlier)
+            || self.persistence.dirty != dirty && next_timer(self).is_some_and(is_earlier)
     }
 
     /// Returns `true` if an I/O thread may send replies to clients now.
@@ -66,14 +75,15 @@ impl DataPlane {
     /// reply sent in that time could acknowledge or reveal the write too early.
     #[must_use]
     pub fn may_reply_inline(&self) -> bool {
-        self.deferred < PendingWork::Propagate && self.primary.writable().next().is_none()
+        self.schedule.deferred < PendingWork::Propagate
+            && self.replication.primary.writable().next().is_none()
     }
 
     /// Returns `true` if an I/O thread has left work for the data thread. The data thread must then
     /// call [`Self::catch_up`] and drain the `poll_*` methods before it takes any client's output.
     #[must_use]
     pub fn needs_catch_up(&self) -> bool {
-        self.deferred != PendingWork::None
+        self.schedule.deferred != PendingWork::None
     }
 
     /// Hands the sending of a client's replies over to the data thread, by queuing a
@@ -93,7 +103,7 @@ impl DataPlane {
     ///
     /// If the data thread handles another input first, that call performs the deferred work.
     pub fn catch_up(&mut self, now: Now) {
-        self.deferred = PendingWork::None;
+        self.schedule.deferred = PendingWork::None;
         run_timed_call(self, now, |_| {});
     }
 }

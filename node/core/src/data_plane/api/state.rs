@@ -8,8 +8,7 @@ use shoal_keyspace::{DefragHint, Keyspace};
 use shoal_slots::ClusterView;
 
 use crate::data_plane::DataPlane;
-use crate::data_plane::base::{MemoryStats, ProcessInfo};
-use crate::data_plane::commands::info::tls::CertificateInfo;
+use crate::data_plane::base::{CertificateInfo, MemoryStats, ProcessInfo};
 use crate::data_plane::replication::status;
 use crate::data_plane::services::maxmemory::{check_maxmemory, memory_usage};
 use crate::data_plane::stats::timing::Stopwatch;
@@ -23,9 +22,11 @@ impl DataPlane {
     /// # Errors
     /// Returns the message to log before exiting if the users cannot be loaded.
     pub fn load_acl_users(&mut self, file: Option<Result<Vec<u8>, String>>) -> Result<(), String> {
-        let lines = &self.config.directives().users;
+        let lines = &self.env.config.directives().users;
         let path = self.acl_path();
-        self.access.start(lines, path, file, &mut self.outbox)
+        self.registry
+            .access
+            .start(lines, path, file, &mut self.outbox)
     }
 
     /// Creates the users of the Sentinel port from `sentinel-aclfile`, which `read` reads given its
@@ -40,47 +41,50 @@ impl DataPlane {
         let Some(sentinel) = &mut self.sentinel else {
             return Ok(());
         };
-        let path = sentinel.access.file_path(&self.config);
+        let path = sentinel.access.file_path(&self.env.config);
         let file = path.as_deref().map(read);
         sentinel.access.start(&[], path, file, &mut self.outbox)
     }
 
     /// Seeds `ACL GENPASS`. `secret` must come from the operating system's random number generator.
     pub fn set_secret(&mut self, secret: [u8; 32]) {
-        self.access.set_secret(secret);
+        self.registry.access.set_secret(secret);
     }
 
     /// Sets the clock that times commands. Without one, all durations are zero.
     pub fn set_stopwatch(&mut self, stopwatch: Stopwatch) {
-        self.timing.set_stopwatch(stopwatch);
+        self.telemetry.timing.set_stopwatch(stopwatch);
     }
 
     /// Adds `time` to the time for which the driver has held the data plane's lock, which `INFO`
     /// reports as `lock_held_usec`.
     #[inline]
     pub fn record_lock_time(&mut self, time: Duration) {
-        self.stats.lock_held = self.stats.lock_held.saturating_add(time);
+        self.telemetry.stats.lock_held = self.telemetry.stats.lock_held.saturating_add(time);
     }
 
     /// Reports how long the last [`Self::handle_timeout`] call took. The data plane uses this to
     /// account for the time spent on active expiry and on snapshots.
     pub fn record_timeout_duration(&mut self, time: Duration) {
-        self.snapshots.call_took(time);
-        if self.expiry.record_duration(time) {
+        self.persistence.snapshots.call_took(time);
+        if self.dataset.expiry.record_duration(time) {
             let nanos = u64::try_from(time.as_nanos()).unwrap_or(u64::MAX);
-            self.timing
+            self.telemetry
+                .timing
                 .record_spike(self.outbox.now, "expire-cycle", nanos);
         }
     }
     /// Records a sample of the allocator's statistics. Call this a few times per second.
     pub fn set_memory_stats(&mut self, mut stats: MemoryStats) {
-        self.defrag.handle_sample(stats, self.outbox.now.instant);
+        self.dataset
+            .defrag
+            .handle_sample(stats, self.outbox.now.instant);
         // Memory reserved for arguments that have not arrived yet must not cause eviction.
         stats.allocated = stats
             .allocated
             .saturating_sub(self.clients.memory.reserved());
         let usage = memory_usage(self);
-        self.memory.set_allocator_stats(stats, &usage);
+        self.dataset.memory.set_allocator_stats(stats, &usage);
         self.clients
             .eviction_output
             .keep(0, self.clients.pooled_memory());
@@ -90,18 +94,18 @@ impl DataPlane {
     /// Makes active defragmentation possible. Without a hint from the allocator, `activedefrag` has
     /// no effect. The samples from [`Self::set_memory_stats`] determine when a pass starts.
     pub fn set_defrag_hint(&mut self, hint: Box<dyn DefragHint + Send>) {
-        self.defrag.set_hint(hint);
+        self.dataset.defrag.set_hint(hint);
     }
 
     /// Sets the process information that `INFO` reports.
     pub fn set_process_info(&mut self, info: ProcessInfo) {
-        self.aof.set_pid(info.pid);
-        self.process = info;
+        self.persistence.aof.set_pid(info.pid);
+        self.env.process = info;
     }
 
     /// Sets the commit that `INFO` reports as `redis_git_sha1` and `redis_git_dirty`.
     pub const fn set_commit(&mut self, commit: Commit) {
-        self.commit = commit;
+        self.env.commit = commit;
     }
 
     /// Sets the certificates that `INFO tls` reports. `ca` is the CA certificate that expires
@@ -112,18 +116,18 @@ impl DataPlane {
         client: Option<CertificateInfo>,
         ca: Option<CertificateInfo>,
     ) {
-        self.certificates = [server, client, ca];
+        self.env.certificates = [server, client, ca];
     }
 
     /// Sets the thread count that `INFO` reports for `io-threads`.
     pub const fn set_io_threads(&mut self, count: usize) {
-        self.io_threads = count;
+        self.env.io_threads = count;
     }
 
     /// Returns the current configuration.
     #[must_use]
     pub const fn config(&self) -> &Config {
-        &self.config
+        &self.env.config
     }
 
     /// Returns the contents that `CONFIG REWRITE` writes, given the file's `old` contents.
@@ -132,15 +136,15 @@ impl DataPlane {
         // With an `aclfile`, users are not stored in the configuration file.
         let users = match self.acl_path() {
             Some(_) => Vec::new(),
-            None => self.access.lines(),
+            None => self.registry.access.lines(),
         };
-        self.config.rewrite(old, Some(&users))
+        self.env.config.rewrite(old, Some(&users))
     }
 
     /// Returns the path of the ACL file, if one is configured.
     #[must_use]
     pub fn acl_path(&self) -> Option<String> {
-        self.access.file_path(&self.config)
+        self.registry.access.file_path(&self.env.config)
     }
 
     /// Returns the dataset.
@@ -152,13 +156,18 @@ impl DataPlane {
     /// Returns the data plane's current snapshot of the cluster's nodes and slot map.
     #[must_use]
     pub const fn view(&self) -> &Arc<ClusterView> {
-        &self.view
+        &self.env.view
     }
     /// Returns the replication status that is reported to the control plane.
     #[must_use]
     pub fn replication_status(&self) -> ReplicationStatus {
-        let upstream = self.upstream.as_deref();
-        status(&self.primary, upstream, &self.view, &self.keyspace)
+        let upstream = self.replication.upstream.as_deref();
+        status(
+            &self.replication.primary,
+            upstream,
+            &self.env.view,
+            &self.keyspace,
+        )
     }
 
     /// Returns the number of connected clients.
@@ -177,12 +186,12 @@ impl DataPlane {
     /// Returns whether a shutdown has been requested and not aborted.
     #[must_use]
     pub const fn is_shutting_down(&self) -> bool {
-        self.shutdown.is_wanted()
+        self.persistence.shutdown.is_wanted()
     }
 
     /// Returns the path of a partial snapshot, which a driver should remove on an immediate exit.
     #[must_use]
     pub fn unfinished_snapshot(&self) -> Option<&str> {
-        self.snapshots.unfinished_file()
+        self.persistence.snapshots.unfinished_file()
     }
 }

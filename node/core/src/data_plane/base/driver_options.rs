@@ -2,8 +2,12 @@
 //! Applying them can fail, so `CONFIG SET` blocks until the driver reports the result, and is
 //! reverted on failure.
 
+use std::collections::BTreeMap;
+
 use shoal_config::options::Id;
 use shoal_config::{Update, options};
+
+use crate::messages::Ticket;
 
 /// A changed option that the driver must apply.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -98,3 +102,6 @@ pub(crate) fn driver_option_names(changes: &[Update]) -> Vec<&'static str> {
     let changes = changes.iter().filter(|it| Concern::of(it.id).is_some());
     changes.map(|it| it.id.definition().name).collect()
 }
+
+/// `CONFIG SET` changes that the driver has not applied yet, by the ticket of the blocked client.
+pub(crate) type PendingChanges = BTreeMap<Ticket, Vec<Update>>;

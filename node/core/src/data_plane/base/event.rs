@@ -6,6 +6,7 @@ use core::time::Duration;
 use bytes::Bytes;
 use shoal_keyspace::LazyFreeQueue;
 use shoal_resp::{ReplyWriter, Version};
+use shoal_slots::UnixMillis;
 
 use super::{ClientId, DriverOption};
 use crate::disk::DiskRequest;
@@ -399,4 +400,19 @@ pub struct ProcessInfo {
     pub cpu_user_main_thread: Duration,
     /// Each listener in the format of `INFO server`: `name=tcp,bind=127.0.0.1,port=6379`.
     pub listeners: Vec<String>,
+}
+
+/// A TLS certificate that the driver has loaded.
+#[derive(Clone, Debug, Eq, PartialEq)]
+pub struct CertificateInfo {
+    pub(crate) serial: String,
+    pub(crate) expires: UnixMillis,
+}
+
+impl CertificateInfo {
+    /// Describes a certificate by its serial number in hexadecimal, and the time of its expiry.
+    #[must_use]
+    pub const fn new(serial: String, expires: UnixMillis) -> Self {
+        Self { serial, expires }
+    }
 }

@@ -6,6 +6,7 @@ mod call;
 mod client_id;
 mod disk_purpose;
 mod driver_options;
+mod env;
 mod event;
 mod followup;
 mod lines;
@@ -26,11 +27,12 @@ pub(crate) use disk_purpose::{
     AclStep, AofPurpose, DiskPurpose, DiskResult, FileStep, IgnoredFile, LoadStep, SnapshotStep,
     StartStep, TransferStep,
 };
-pub(crate) use driver_options::driver_option_names;
 pub use driver_options::{Concern, DriverOption, NotApplied};
+pub(crate) use driver_options::{PendingChanges, driver_option_names};
+pub(crate) use env::Env;
 pub use event::{
-    AllocatorAnswer, AllocatorRequest, ClientInput, DataEvent, DataEventHandler, LogLevel,
-    MemoryStats, PeerInfo, PrimaryLinkInput, ProcessInfo, Rejected, ShutdownRequest,
+    AllocatorAnswer, AllocatorRequest, CertificateInfo, ClientInput, DataEvent, DataEventHandler,
+    LogLevel, MemoryStats, PeerInfo, PrimaryLinkInput, ProcessInfo, Rejected, ShutdownRequest,
 };
 pub(crate) use followup::{Followup, LoadedPart, ReloadOptions, Target};
 pub(crate) use lines::{Lines, lines};

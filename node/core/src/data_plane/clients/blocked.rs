@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use shoal_slots::Instant;
 
+use super::wait::Wait;
 use crate::data_plane::base::ClientId;
-use crate::data_plane::replication::waits::Wait;
 use crate::messages::Ticket;
 
 /// The event that a blocked client is waiting for.

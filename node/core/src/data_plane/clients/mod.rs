@@ -19,12 +19,14 @@ pub(crate) mod pending;
 pub(crate) mod pubsub;
 mod reconcile;
 pub(crate) mod redact;
+pub(crate) mod registry;
 mod replicas;
 pub(crate) mod replies;
 pub(crate) mod session;
 mod sessions;
 pub(crate) mod tracking;
 pub(crate) mod transactions;
+pub(crate) mod wait;
 
 use core::time::Duration;
 use std::collections::VecDeque;

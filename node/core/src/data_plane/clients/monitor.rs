@@ -12,7 +12,6 @@ use shoal_resp::Args;
 
 use super::redact::redacted;
 use super::{Clients, Flags};
-use crate::data_plane::DataPlane;
 use crate::data_plane::base::{Call, ClientId, Flow, Outbox};
 
 /// The clients in `MONITOR` mode.
@@ -65,11 +64,10 @@ impl Monitors {
     }
 }
 
-context! {
-    /// The state that `MONITOR` changes.
-    pub(crate) struct MonitorContext from DataPlane {
-        mut { clients: Clients, monitors: Monitors }
-    }
+/// The state that `MONITOR` changes.
+pub(crate) struct MonitorContext<'a> {
+    pub(crate) clients: &'a mut Clients,
+    pub(crate) monitors: &'a mut Monitors,
 }
 
 /// Handles `MONITOR`.

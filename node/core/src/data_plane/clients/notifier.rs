@@ -10,18 +10,18 @@ use super::leaving_keys::LeavingKeys;
 use super::pubsub::PubSub;
 use super::tracking::{Tracking, limit_tracked_keys, track_keys};
 use super::transactions::WatchedKeys;
-use crate::data_plane::DataPlane;
 use crate::data_plane::base::{ClientId, Outbox, Settings};
 
-context! {
-    /// Reports key accesses and changes to keyspace notifications, client-side caching and `WATCH`.
-    pub(crate) struct Notifier from DataPlane {
-        mut {
-            clients: Clients, keyspace: Keyspace, tracking: Tracking, watched_keys: WatchedKeys,
-            outbox: Outbox,
-        }
-        ref { pubsub: PubSub, settings: Settings, view: ClusterView }
-    }
+/// Reports key accesses and changes to keyspace notifications, client-side caching and `WATCH`.
+pub(crate) struct Notifier<'a> {
+    pub(crate) clients: &'a mut Clients,
+    pub(crate) keyspace: &'a mut Keyspace,
+    pub(crate) tracking: &'a mut Tracking,
+    pub(crate) watched_keys: &'a mut WatchedKeys,
+    pub(crate) outbox: &'a mut Outbox,
+    pub(crate) pubsub: &'a PubSub,
+    pub(crate) settings: &'a Settings,
+    pub(crate) view: &'a ClusterView,
 }
 
 impl Notifier<'_> {

@@ -23,18 +23,15 @@ pub(crate) fn info(clients: &mut Clients, call: &Call<'_>) -> Outcome {
     Ok(Reply::Text(line + "\n"))
 }
 
-context! {
-    /// The parts of the data plane that `CLIENT LIST` reads.
-    pub(crate) struct ListContext from DataPlane {
-        ref {
-            clients: Clients,
-            access: Access,
-            sentinel: Option<Box<Sentinel>>,
-            settings: Settings,
-            upstream: Option<Box<PrimaryLink>>,
-            last_applied: Option<&'static CommandSpec>,
-        }
-    }
+/// The parts of the data plane that `CLIENT LIST` reads.
+#[derive(Clone, Copy)]
+pub(crate) struct ListContext<'a> {
+    pub(crate) clients: &'a Clients,
+    pub(crate) access: &'a Access,
+    pub(crate) sentinel: &'a Option<Box<Sentinel>>,
+    pub(crate) settings: &'a Settings,
+    pub(crate) last_applied: &'a Option<&'static CommandSpec>,
+    pub(crate) upstream: &'a Option<Box<PrimaryLink>>,
 }
 
 /// `CLIENT LIST [filter value]...`.
@@ -134,7 +131,7 @@ pub(crate) fn sync_replication(plane: &mut DataPlane, call: &Call<'_>) -> Outcom
     let on = call
         .arg_choice(2, &[("ON", true), ("OFF", false)])
         .ok_or(SYNTAX)?;
-    if on && plane.sync.is_none() {
+    if on && plane.replication.sync.is_none() {
         return Err(
             "ERR Synchronous replication is off. See CLUSTER CONFIG-SET sync-replication".into(),
         );
@@ -145,7 +142,7 @@ pub(crate) fn sync_replication(plane: &mut DataPlane, call: &Call<'_>) -> Outcom
 
 /// `CLIENT IMPORT-SOURCE ON|OFF`.
 pub(crate) fn import_source(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
-    if !plane.settings.import_mode && !call.arg_is(2, "OFF") {
+    if !plane.env.settings.import_mode && !call.arg_is(2, "OFF") {
         return Err("ERR Server is not in import mode".into());
     }
     on_off(&mut plane.clients, call, Flags::IMPORT_SOURCE)

@@ -19,11 +19,11 @@ use crate::data_plane::workflows::link::close_primary_link;
 pub(crate) fn kill(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
     let (old_form, now) = (call.args.len() == 3, call.now.instant);
     let caller = plane.clients.flags_of(call.client);
-    let access = access_of(caller, plane.sentinel.as_deref(), &plane.access);
+    let access = access_of(caller, plane.sentinel.as_deref(), &plane.registry.access);
     let filter = if old_form {
         ClientFilter::of_address(call.arg(2).unwrap_or_default())
     } else {
-        ClientFilter::parse(call, access.users(), plane.settings.databases)?
+        ClientFilter::parse(call, access.users(), plane.env.settings.databases)?
     };
     let spare_me = filter.skips_me(!old_form);
     let victims: Vec<_> = plane
@@ -37,7 +37,7 @@ pub(crate) fn kill(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
     for id in victims.iter().filter(|id| **id != call.client) {
         plane.clients.close_now(*id, &mut plane.outbox);
     }
-    let upstream = plane.upstream.as_deref();
+    let upstream = plane.replication.upstream.as_deref();
     let primary = !caller.contains(Flags::SENTINEL)
         && upstream.is_some_and(|upstream| includes_primary(&filter, upstream, now));
     if primary {
@@ -98,7 +98,7 @@ pub(crate) fn unblock(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
     }
     let number = call.arg_i64(2).ok_or(NOT_AN_INTEGER)?;
     let caller = plane.clients.flags_of(call.client);
-    let access = access_of(caller, plane.sentinel.as_deref(), &plane.access);
+    let access = access_of(caller, plane.sentinel.as_deref(), &plane.registry.access);
     let target = plane.clients.iter().find(|session| {
         i64::try_from(session.number) == Ok(number)
             && access.may_manage(session)

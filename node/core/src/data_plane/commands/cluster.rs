@@ -18,18 +18,18 @@ use crate::data_plane::base::{
     Call, ClientId, Flow, NO_CLUSTER, NOT_AN_INTEGER, Outcome, Reply, Settings,
 };
 use crate::data_plane::clients::{Blocked, Clients, Flags};
-use crate::data_plane::replication::slot_changes::{SlotReplicator, keys_in_named_slot};
 use crate::data_plane::replication::sync::NOT_PROMOTED;
+use crate::data_plane::resharding::slot_changes::{SlotReplicator, keys_in_named_slot};
 use crate::data_plane::sentinel::standalone::check_slot_move;
 use crate::messages::{ToControl, VoterRequest};
 
-context! {
-    /// The parts of the data plane for commands that read the keys of a slot, or that set a
-    /// client's `ASKING` or `READONLY` flag.
-    pub(crate) struct SlotContext from DataPlane {
-        mut { clients: Clients }
-        ref { keyspace: Keyspace, view: Arc<ClusterView>, settings: Settings }
-    }
+/// The parts of the data plane for commands that read the keys of a slot, or that set a
+/// client's `ASKING` or `READONLY` flag.
+pub(crate) struct SlotContext<'a> {
+    pub(crate) clients: &'a mut Clients,
+    pub(crate) keyspace: &'a Keyspace,
+    pub(crate) view: &'a Arc<ClusterView>,
+    pub(crate) settings: &'a Settings,
 }
 
 /// `CLUSTER KEYSLOT key`.
@@ -76,6 +76,7 @@ const OTHER_DATABASES: &str = "ERR This slot is being migrated and also has keys
 pub(crate) fn getslotmigrations(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let mut reply = plane.clients.reply(call.client);
     plane
+        .resharding
         .slot_migrations
         .write_status(&plane.keyspace, &mut reply);
     Flow::Next
@@ -162,13 +163,19 @@ pub(crate) fn forward(
             check_slot_move(plane.sentinel.as_deref())?;
         }
         // Such a primary may have lost the slot's keys, and would take the slot for empty.
-        if plane.sync.as_ref().and_then(|sync| sync.refusal()) == Some(NOT_PROMOTED) {
+        if plane
+            .replication
+            .sync
+            .as_ref()
+            .and_then(|sync| sync.refusal())
+            == Some(NOT_PROMOTED)
+        {
             return Err(NOT_PROMOTED.into());
         }
-        if plane.slot_migrations.exporting().contains(slot) {
+        if plane.resharding.slot_migrations.exporting().contains(slot) {
             return Err("ERR Slot export in progress.".into());
         }
-        if plane.slot_migrations.importing().contains(slot) {
+        if plane.resharding.slot_migrations.importing().contains(slot) {
             return Err("ERR Slot import in progress.".into());
         }
     }
@@ -210,7 +217,7 @@ pub(crate) fn ask_control_for(
     let (tls, outside, ipv6) = (peer.tls, peer.outside, peer.is_ipv6());
     let ticket = plane.outbox.new_ticket();
     if let Some(slot) = slot_to_set(&request) {
-        plane.slot_changes.note_asked(ticket, slot);
+        plane.resharding.slot_changes.note_asked(ticket, slot);
     }
     let request = ClusterCall {
         ticket,

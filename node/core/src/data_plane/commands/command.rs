@@ -13,7 +13,7 @@ pub(crate) fn describe(
     call: &Call<'_>,
     write: fn(Args<'_>, &mut ReplyWriter<'_>),
 ) -> Flow {
-    let (client, in_script) = (call.client, plane.scripts.is_running());
+    let (client, in_script) = (call.client, plane.executor.scripts.is_running());
     let session = plane.clients.get(client);
     let limit = session.map_or(usize::MAX, |it| plane.clients.reply_limits.of_buffer(it));
     let mut writer = plane.clients.reply(client).limited(limit);

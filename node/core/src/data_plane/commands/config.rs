@@ -1,7 +1,5 @@
 //! `CONFIG GET`, `SET`, `REWRITE` and `RESETSTAT`. The options are defined in `shoal-config`.
 
-use std::collections::BTreeMap;
-
 use shoal_config::{Allowed, Config, SetContext, SetError, Update};
 
 use crate::data_plane::DataPlane;
@@ -13,12 +11,12 @@ use crate::data_plane::clients::{Blocked, Clients, Flags};
 use crate::data_plane::workflows::options::{concerns_control, options_changed};
 use crate::messages::{Ticket, ToControl};
 
-context! {
-    /// The parts of the data plane that `CONFIG GET` and `CONFIG REWRITE` use.
-    pub(crate) struct ConfigContext from DataPlane {
-        mut { clients: Clients, outbox: Outbox }
-        ref { config: Config, process: ProcessInfo }
-    }
+/// The parts of the data plane that `CONFIG GET` and `CONFIG REWRITE` use.
+pub(crate) struct ConfigContext<'a> {
+    pub(crate) clients: &'a mut Clients,
+    pub(crate) outbox: &'a mut Outbox,
+    pub(crate) config: &'a Config,
+    pub(crate) process: &'a ProcessInfo,
 }
 
 /// `CONFIG GET pattern ...`.
@@ -61,19 +59,19 @@ pub(crate) fn set(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
             name.escape_ascii()
         ));
     }
-    let protected = plane.config.enable_protected_configs();
+    let protected = plane.env.config.enable_protected_configs();
     let context = SetContext {
         protected_allowed: is_allowed(protected, &plane.clients, call),
         loading: plane.is_loading() || plane.is_async_loading(),
     };
-    let changes = plane.config.update(&pairs, context);
+    let changes = plane.env.config.update(&pairs, context);
     let changes = changes.map_err(|error| error.to_string())?;
     for warning in changes.iter().filter_map(|it| it.warning.as_deref()) {
         plane.outbox.log(LogLevel::Warning, warning);
     }
     options_changed(plane, &changes);
     let names = driver_option_names(&changes);
-    if names.is_empty() && !awaits_control(&changes, &plane.settings) {
+    if names.is_empty() && !awaits_control(&changes, &plane.env.settings) {
         return Ok(Reply::Ok);
     }
     // The reply must follow the effect, so block the client until the I/O driver and the control
@@ -82,9 +80,15 @@ pub(crate) fn set(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
     plane.clients.block(call.client, Blocked::Driver(ticket));
     if names.is_empty() {
         let reply = b"+OK\r\n".to_vec();
-        answer_set(ticket, reply, &changes, &plane.settings, &mut plane.outbox);
+        answer_set(
+            ticket,
+            reply,
+            &changes,
+            &plane.env.settings,
+            &mut plane.outbox,
+        );
     } else {
-        plane.pending_options.insert(ticket, changes);
+        plane.env.pending_options.insert(ticket, changes);
         plane
             .outbox
             .push(DataEvent::OptionsChanged { ticket, names });
@@ -115,20 +119,20 @@ fn awaits_control(changes: &[Update], settings: &Settings) -> bool {
 
 /// Handles `CONFIG RESETSTAT`.
 pub(crate) fn resetstat(plane: &mut DataPlane, _: &Call<'_>) -> Outcome {
-    plane.stats.reset();
-    plane.hot_keys.reset_sampling();
+    plane.telemetry.stats.reset();
+    plane.telemetry.hot_keys.reset_sampling();
     plane.clients.reset_stats();
-    plane.access.reset_stats();
-    plane.timing.reset();
+    plane.registry.access.reset_stats();
+    plane.telemetry.timing.reset();
     plane.keyspace.reset_stats();
-    plane.expiry.reset();
-    plane.defrag.reset_stats();
-    plane.slot_stats.reset();
-    plane.slot_migrations.reset_stats();
-    if let Some(sync) = &mut plane.sync {
+    plane.dataset.expiry.reset();
+    plane.dataset.defrag.reset_stats();
+    plane.telemetry.slot_stats.reset();
+    plane.resharding.slot_migrations.reset_stats();
+    if let Some(sync) = &mut plane.replication.sync {
         sync.reset_stats();
     }
-    if plane.settings.cluster_enabled {
+    if plane.env.settings.cluster_enabled {
         plane.outbox.send_to_control(ToControl::ResetStats);
     }
     Ok(Reply::Ok)
@@ -155,9 +159,6 @@ pub(super) fn is_allowed(allowed: Allowed, clients: &Clients, call: &Call<'_>) -
         Allowed::Local => peer.is_some_and(PeerInfo::is_local),
     }
 }
-
-/// `CONFIG SET` changes that the driver has not applied yet, by the ticket of the blocked client.
-pub(crate) type PendingChanges = BTreeMap<Ticket, Vec<Update>>;
 
 #[cfg(test)]
 mod tests {

@@ -7,26 +7,25 @@ use shoal_slots::ClusterView;
 
 use super::client::set_name;
 use super::mode::Mode;
-use super::role::{ReportedRole, Roles};
+use super::role::ReportedRole;
+use crate::data_plane::REDIS_VERSION;
 use crate::data_plane::base::{
     Call, Flow, Outcome, Reply, ReplyWriterExt, SYNTAX, Settings, SlowPath, is_word,
     parse_database, parse_i64,
 };
 use crate::data_plane::clients::acl::Access;
 use crate::data_plane::clients::{Clients, Flags};
-use crate::data_plane::replication::primary_link::PrimaryLink;
-use crate::data_plane::replication::sync::SyncReplication;
-use crate::data_plane::{DataPlane, REDIS_VERSION};
+use crate::data_plane::replication::Replication;
 
-context! {
-    /// The parts of the data plane that `AUTH`, `HELLO`, `RESET` and `SELECT` use.
-    pub(crate) struct ConnectionContext from DataPlane {
-        mut { clients: Clients, access: Access }
-        ref {
-            config: Config, settings: Settings, upstream: Option<Box<PrimaryLink>>,
-            view: ClusterView, slow_path: SlowPath, sync: Option<Box<SyncReplication>>,
-        }
-    }
+/// The parts of the data plane that `AUTH`, `HELLO`, `RESET` and `SELECT` use.
+pub(crate) struct ConnectionContext<'a> {
+    pub(crate) clients: &'a mut Clients,
+    pub(crate) access: &'a mut Access,
+    pub(crate) config: &'a Config,
+    pub(crate) settings: &'a Settings,
+    pub(crate) replication: &'a Replication,
+    pub(crate) view: &'a ClusterView,
+    pub(crate) slow_path: &'a SlowPath,
 }
 
 /// `PING [message]`.
@@ -131,7 +130,7 @@ pub(crate) fn hello(cx: ConnectionContext<'_>, call: &Call<'_>) -> Outcome {
     session.version = version.unwrap_or(session.version);
     let (id, resp3) = (session.number, session.version == Version::Resp3);
     let mode = Mode::of(flags, cx.settings);
-    let role = match Roles::of(&cx).seen_by(flags) {
+    let role = match ReportedRole::seen_by(flags, cx.replication, cx.view, *cx.slow_path) {
         ReportedRole::Primary => "master",
         ReportedRole::Replica(_) => "replica",
         ReportedRole::Sentinel => "sentinel",

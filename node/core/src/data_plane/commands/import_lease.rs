@@ -25,6 +25,7 @@ pub(crate) fn command(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
         millis.ok_or_else(|| format!("ERR A lease lasts 0 to {MILLIS_MAX} milliseconds"))?;
     if is_renewal
         && plane
+            .dataset
             .import_lease
             .as_ref()
             .is_none_or(|it| it.name() != name)
@@ -37,7 +38,8 @@ pub(crate) fn command(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
         return Err(READ_ONLY.into());
     }
     let deadline = call.now.instant + Duration::from_millis(millis);
-    plane.import_lease = (millis > 0).then(|| ImportLease::new(name, call.client, deadline));
+    plane.dataset.import_lease =
+        (millis > 0).then(|| ImportLease::new(name, call.client, deadline));
     update_import_mode(plane);
     Ok(Reply::Ok)
 }

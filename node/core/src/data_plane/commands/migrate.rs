@@ -8,18 +8,16 @@ use shoal_slots::{ClusterView, Slot};
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{Call, Flow, Outbox, Outcome, Reply};
 use crate::data_plane::clients::{Blocked, Clients, Flags};
-use crate::data_plane::replication::migration::{
+use crate::data_plane::replication::sync::{NOT_PROMOTED, SyncReplication};
+use crate::data_plane::resharding::Resharding;
+use crate::data_plane::resharding::key_migration::{
     Credentials, KeyMigrationSpec, Request, RestoreOptions,
 };
-use crate::data_plane::replication::slot_changes::SlotChanges;
-use crate::data_plane::replication::slot_migration::{
-    ExportRequest, SlotMigrations, SlotMigrator, check_import,
-};
-use crate::data_plane::replication::sync::{NOT_PROMOTED, SyncReplication};
+use crate::data_plane::resharding::slot_migration::{ExportRequest, SlotMigrator, check_import};
 use crate::data_plane::sentinel::Sentinel;
 use crate::data_plane::sentinel::standalone::check_slot_move;
 use crate::data_plane::services::propagation::propagate_background_effects;
-use crate::data_plane::workflows::migrations::advance_migrations;
+use crate::data_plane::workflows::migrations::advance_key_migrations;
 
 /// `MIGRATE host port key|"" db timeout [COPY] [REPLACE] [AUTH password | AUTH2 user password]
 /// [KEYS key …]`
@@ -32,7 +30,7 @@ pub(crate) fn migrate(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         return Flow::Stop;
     };
     let named = call.args.iter().skip(request.first_key).take(request.keys);
-    let (keyspace, effects) = (&mut plane.keyspace, &mut plane.effects);
+    let (keyspace, effects) = (&mut plane.keyspace, &mut plane.dataset.effects);
     let keys: Vec<Vec<u8>> = named
         .filter(|key| keyspace.look_up(db, key, call.now.unix(), effects))
         .map(<[u8]>::to_vec)
@@ -46,16 +44,19 @@ pub(crate) fn migrate(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     // - The slot is migrating, so no client can see the half-built value on the target.
     // - `COPY` is not given, so the key is locked and no client can modify it here.
     // - `AUTH2` is not given. The ACL user that it names might be allowed to run only `RESTORE`.
-    let is_open = plane.view.migrating(Slot::of_key(&keys[0])).is_some();
+    let is_open = plane.env.view.migrating(Slot::of_key(&keys[0])).is_some();
     let has_user = (request.credentials.as_ref()).is_some_and(|it| it.user.is_some());
     let restore = RestoreOptions {
-        command: if plane.settings.cluster_enabled {
+        command: if plane.env.settings.cluster_enabled {
             b"RESTORE-ASKING"
         } else {
             b"RESTORE"
         },
         replace: request.replace,
-        split_large_values: plane.settings.cluster_enabled && is_open && !request.copy && !has_user,
+        split_large_values: plane.env.settings.cluster_enabled
+            && is_open
+            && !request.copy
+            && !has_user,
     };
     let ticket = plane.outbox.new_ticket();
     plane.clients.block(call.client, Blocked::Migrate(ticket));
@@ -67,33 +68,41 @@ pub(crate) fn migrate(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         keys,
         restore,
     };
-    plane.migrations.send_keys(spec, &mut plane.outbox);
-    advance_migrations(plane);
+    plane
+        .resharding
+        .key_migrations
+        .send_keys(spec, &mut plane.outbox);
+    advance_key_migrations(plane);
     Flow::Stop
 }
 
-context! {
-    /// The parts of the data plane that `CLUSTER MIGRATESLOTS` and `CLUSTER CANCELSLOTMIGRATIONS`
-    /// use.
-    pub(crate) struct SlotMigrationContext from DataPlane {
-        mut { slot_migrations: SlotMigrations, clients: Clients, outbox: Outbox, rng: Pcg64Mcg }
-        ref {
-            slot_changes: SlotChanges, view: ClusterView, config: Config,
-            sentinel: Option<Box<Sentinel>>, sync: Option<Box<SyncReplication>>,
-        }
-    }
+/// The parts of the data plane that `CLUSTER MIGRATESLOTS` and `CLUSTER CANCELSLOTMIGRATIONS`
+/// use.
+pub(crate) struct SlotMigrationContext<'a> {
+    pub(crate) resharding: &'a mut Resharding,
+    pub(crate) clients: &'a mut Clients,
+    pub(crate) outbox: &'a mut Outbox,
+    pub(crate) rng: &'a mut Pcg64Mcg,
+    pub(crate) view: &'a ClusterView,
+    pub(crate) config: &'a Config,
+    pub(crate) sentinel: &'a Option<Box<Sentinel>>,
+    pub(crate) sync: &'a Option<Box<SyncReplication>>,
 }
 
 /// `CLUSTER MIGRATESLOTS SLOTSRANGE first last [first last …] NODE id [SLOTSRANGE … NODE id …]`
 pub(crate) fn migrateslots(cx: SlotMigrationContext<'_>, call: &Call<'_>) -> Outcome {
     check_slot_move(cx.sentinel.as_deref())?;
-    let (exporting, tls) = (cx.slot_migrations.exporting(), cx.config.tls_cluster());
+    let (exporting, tls) = (
+        cx.resharding.slot_migrations.exporting(),
+        cx.config.tls_cluster(),
+    );
     let requests = ExportRequest::parse(call.args.slice(2..), cx.view, &exporting, tls, cx.rng)?;
     // A primary without a promotion may have lost keys, which the target would then lack as well.
     if cx.sync.as_ref().is_some_and(|sync| !sync.is_leading()) {
         return Err(NOT_PROMOTED.into());
     }
-    let changing = |request: &ExportRequest| cx.slot_changes.is_changing(&request.plan.slots);
+    let changing =
+        |request: &ExportRequest| cx.resharding.slot_changes.is_changing(&request.plan.slots);
     if requests.iter().any(changing) {
         return Err("ERR Slots are being manually migrated.".into());
     }
@@ -107,15 +116,19 @@ pub(crate) fn migrateslots(cx: SlotMigrationContext<'_>, call: &Call<'_>) -> Out
         password,
     });
     for request in requests {
-        cx.slot_migrations
-            .begin_export(call.now, request, credentials.clone(), requester);
+        cx.resharding.slot_migrations.begin_export(
+            call.now,
+            request,
+            credentials.clone(),
+            requester,
+        );
     }
     Flow::Stop.into()
 }
 
 /// `CLUSTER CANCELSLOTMIGRATIONS`. A migration whose target has already taken over still succeeds.
 pub(crate) fn cancelslotmigrations(cx: SlotMigrationContext<'_>, call: &Call<'_>) -> Flow {
-    cx.slot_migrations.cancel_exports(call.now);
+    cx.resharding.slot_migrations.cancel_exports(call.now);
     cx.clients.ok(call.client)
 }
 
@@ -124,7 +137,7 @@ pub(crate) fn cancelslotmigrations(cx: SlotMigrationContext<'_>, call: &Call<'_>
 pub(crate) fn syncslots(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
     let plan = match Message::parse(call.args).map_err(|error| format!("ERR {error}"))? {
         Message::Establish { id, source, slots } => {
-            Plan::new(id, source, plane.view.me().id, *slots)
+            Plan::new(id, source, plane.env.view.me().id, *slots)
         }
         other => {
             let name = other.name();
@@ -132,19 +145,28 @@ pub(crate) fn syncslots(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
             return Err(format!("ERR CLUSTER SYNCSLOTS {name} {text}"));
         }
     };
-    if plane.config.read(shoal_config::options::CLUSTER_ARBITER) {
+    if plane
+        .env
+        .config
+        .read(shoal_config::options::CLUSTER_ARBITER)
+    {
         return Err("ERR The target is an arbiter, which holds no data".into());
     }
-    if plane.sync.as_ref().is_some_and(|sync| !sync.can_commit()) {
+    if plane
+        .replication
+        .sync
+        .as_ref()
+        .is_some_and(|sync| !sync.can_commit())
+    {
         return Err("ERR The target has fewer replicas in sync than min-sync-replicas".into());
     }
-    let importing = plane.slot_migrations.importing();
-    check_import(&plan, &importing, &plane.view, &plane.keyspace)?;
-    let mut records = plane.slot_migrations.journal().records().iter();
+    let importing = plane.resharding.slot_migrations.importing();
+    check_import(&plan, &importing, &plane.env.view, &plane.keyspace)?;
+    let mut records = plane.resharding.slot_migrations.journal().records().iter();
     if records.any(|record| record.id == plan.id) {
         return Err("ERR A slot migration with this name is already running".into());
     }
-    if plane.slot_changes.is_changing(&plan.slots) {
+    if plane.resharding.slot_changes.is_changing(&plan.slots) {
         return Err("ERR Slots are being manually imported".into());
     }
     if !SlotMigrator::of(plane).may_propagate() {

@@ -4,7 +4,7 @@
 //! Each entry of the command table in `shoal-commands` names its handler as `module::function`. The
 //! macros in this file expand those entries, so the names must be in scope here.
 
-mod client;
+pub(crate) mod client;
 mod client_control;
 pub(crate) mod cluster;
 mod cluster_scan;
@@ -17,13 +17,16 @@ pub(crate) mod help;
 mod import_lease;
 pub(crate) mod info;
 pub(crate) mod memory;
-mod migrate;
+pub(crate) mod migrate;
 mod mode;
-mod module;
+pub(crate) mod module;
 mod persistence;
-mod replication;
+pub(crate) mod pubsub;
+pub(crate) mod replication;
 mod role;
-mod server;
+pub(crate) mod sentinel;
+pub(crate) mod server;
+mod waits;
 
 use shoal_keyspace::command::{Attributes, COMMAND_COUNT, number_of, reply};
 use shoal_migration::Message;
@@ -31,11 +34,10 @@ use shoal_migration::Message;
 use super::DataPlane;
 use super::base::{AllocatorRequest, Call, Flow, NO_CLUSTER};
 use super::clients::acl::{AclFile, commands as acl};
-use super::clients::pubsub::{Topic, commands as pubsub};
+use super::clients::pubsub::Topic;
 use super::clients::{Flags, monitor, tracking, transactions};
 use super::execution::scripts::{eval, functions, manage};
-use super::execution::{exec, slot_deletion};
-use super::replication::waits;
+use super::execution::{Handlers, exec, slot_deletion};
 use super::sentinel::standalone::CLUSTER_HIDDEN;
 use super::stats::hot_keys::command as hot_keys;
 use super::stats::slot_stats;
@@ -44,12 +46,18 @@ use crate::cluster_request;
 use crate::cluster_request::ClusterRequest;
 use crate::messages::VoterRequest;
 
+/// The entry points through which `execution` calls this layer.
+pub(crate) const DISPATCH: Handlers = Handlers {
+    node: run,
+    sentinel: sentinel::execute,
+};
+
 /// Runs the handler of a command that the keyspace crate does not execute, such as `CLIENT` or
 /// `INFO`. The caller has already checked whether the client may run it.
-pub(crate) fn run(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+fn run(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let number = number_of(call.spec);
     if Attributes::of(number).contains(Attributes::CLUSTER_ONLY) {
-        if !plane.settings.cluster_enabled {
+        if !plane.env.settings.cluster_enabled {
             return plane.clients.error(call.client, NO_CLUSTER);
         }
         // The source of a slot migration is a cluster node, although it sends no `CLIENT CAPA`.

@@ -3,7 +3,6 @@
 use shoal_config::Config;
 
 use super::config::is_allowed;
-use crate::data_plane::DataPlane;
 use crate::data_plane::base::{Call, Flow, LogLevel, Outbox, Outcome};
 use crate::data_plane::clients::Clients;
 
@@ -17,12 +16,11 @@ pub(super) fn list(clients: &mut Clients, call: &Call<'_>) -> Flow {
     Flow::Next
 }
 
-context! {
-    /// The parts of the data plane that `MODULE LOAD` and `MODULE UNLOAD` use.
-    pub(super) struct ModuleContext from DataPlane {
-        mut { outbox: Outbox }
-        ref { clients: Clients, config: Config }
-    }
+/// The parts of the data plane that `MODULE LOAD` and `MODULE UNLOAD` use.
+pub(crate) struct ModuleContext<'a> {
+    pub(crate) outbox: &'a mut Outbox,
+    pub(crate) clients: &'a Clients,
+    pub(crate) config: &'a Config,
 }
 
 /// Handles `MODULE LOAD` and `MODULE LOADEX`, which always fail.

@@ -13,10 +13,10 @@ const OTHER_JOB: &str = "ERR Another child process is active (AOF?): can't BGSAV
 
 /// `SAVE`: blocks only the calling client until the RDB file is written.
 pub(crate) fn save(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    if plane.snapshots.is_saving_in_background() {
+    if plane.persistence.snapshots.is_saving_in_background() {
         return plane.clients.error(call.client, IN_PROGRESS);
     }
-    plane.snapshots.count_save();
+    plane.persistence.snapshots.count_save();
     let ticket = plane.outbox.new_ticket();
     plane.clients.block(call.client, Blocked::Job(ticket));
     scheduler::want_snapshot(plane, Purpose::Save(ticket));
@@ -32,14 +32,17 @@ pub(crate) fn bgsave(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         _ => return plane.clients.error(call.client, "ERR syntax error"),
     };
     let executing = plane.clients.flags_of(call.client).contains(Flags::MULTI);
-    if plane.snapshots.is_saving_in_background() {
+    if plane.persistence.snapshots.is_saving_in_background() {
         return plane.clients.error(call.client, IN_PROGRESS);
     }
-    if plane.snapshots.is_rewriting() || plane.aof.is_rewriting() || executing {
+    if plane.persistence.snapshots.is_rewriting()
+        || plane.persistence.aof.is_rewriting()
+        || executing
+    {
         if !schedule && !executing {
             return plane.clients.error(call.client, OTHER_JOB);
         }
-        plane.snapshots.schedule();
+        plane.persistence.snapshots.schedule();
         plane
             .clients
             .reply(call.client)
@@ -55,15 +58,15 @@ pub(crate) fn bgsave(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
 }
 
 fn cancel_bgsave(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    let cancelled = if plane.snapshots.is_saving_in_background() {
+    let cancelled = if plane.persistence.snapshots.is_saving_in_background() {
         let text = "Background saving will be aborted due to user request";
         plane.outbox.log(LogLevel::Notice, text);
-        match plane.snapshots.background_since() {
+        match plane.persistence.snapshots.background_since() {
             Some(_) => scheduler::stop_background_save(plane),
-            None => plane.snapshots.clear_queue(),
+            None => plane.persistence.snapshots.clear_queue(),
         }
         "Background saving cancelled"
-    } else if plane.snapshots.unschedule() {
+    } else if plane.persistence.snapshots.unschedule() {
         let text = "Scheduled background saving will be cancelled due to user request";
         plane.outbox.log(LogLevel::Notice, text);
         "Scheduled background saving cancelled"
@@ -79,15 +82,22 @@ fn cancel_bgsave(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
 /// later instead of being started.
 pub(crate) fn bgrewriteaof(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let executing = plane.clients.flags_of(call.client).contains(Flags::MULTI);
-    if plane.aof.is_rewriting() {
+    if plane.persistence.aof.is_rewriting() {
         let text = "ERR Background append only file rewriting already in progress";
         return plane.clients.error(call.client, text);
     }
-    let aof_context = AofContext::new(&plane.snapshots, plane.upstream.is_some());
-    let done = if plane.snapshots.is_saving_in_background() || executing {
-        plane.aof.schedule_rewrite();
+    let aof_context = AofContext::new(
+        &plane.persistence.snapshots,
+        plane.replication.upstream.is_some(),
+    );
+    let done = if plane.persistence.snapshots.is_saving_in_background() || executing {
+        plane.persistence.aof.schedule_rewrite();
         "scheduled"
-    } else if plane.aof.begin_rewrite(aof_context, &mut plane.outbox) {
+    } else if plane
+        .persistence
+        .aof
+        .begin_rewrite(aof_context, &mut plane.outbox)
+    {
         "started"
     } else {
         let text = "ERR Can't execute an AOF background rewriting. Please check the server logs for more information.";
@@ -100,7 +110,7 @@ pub(crate) fn bgrewriteaof(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
 
 /// `LASTSAVE`: returns the Unix time of the last successful save, in seconds.
 pub(crate) fn lastsave(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    let when = i64::try_from(plane.snapshots.status().last_save).unwrap_or(i64::MAX);
+    let when = i64::try_from(plane.persistence.snapshots.status().last_save).unwrap_or(i64::MAX);
     plane.clients.reply(call.client).integer(when);
     Flow::Next
 }

@@ -2,27 +2,23 @@
 
 use core::time::Duration;
 
-use shoal_config::{Config, options};
+use shoal_config::options;
 use shoal_keyspace::Keyspace;
 use shoal_replication::{
-    ManualKind, Primary, PsyncError, PsyncOutcome, PsyncRequest, ReplconfReply, ReplicaStage,
-    Upstream,
+    ManualKind, PsyncError, PsyncOutcome, PsyncRequest, ReplconfReply, ReplicaStage, Upstream,
 };
-use shoal_slots::ClusterView;
 
-use super::role::{ReportedRole, Roles};
+use super::role::ReportedRole;
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{
-    Call, DataEvent, Flow, LogLevel, Outbox, ReplyWriterExt, SYNTAX, Settings, SlowPath, Target,
+    Call, DataEvent, Env, Flow, LogLevel, Outbox, ReplyWriterExt, SYNTAX, SlowPath, Target,
     is_word, parse_i64,
 };
 use crate::data_plane::clients::{Clients, Flags, key_of, replica_address, replica_name};
 use crate::data_plane::persistence::lost_data::LostData;
-use crate::data_plane::replication::handover::{FailoverTimeout, Handover, synced_replicas};
-use crate::data_plane::replication::offset;
-use crate::data_plane::replication::primary_link::PrimaryLink;
-use crate::data_plane::replication::slot_changes::SlotReplicator;
-use crate::data_plane::replication::sync::SyncReplication;
+use crate::data_plane::replication::handover::{FailoverTimeout, synced_replicas};
+use crate::data_plane::replication::{Replication, offset};
+use crate::data_plane::resharding::slot_changes::SlotReplicator;
 use crate::data_plane::services::unblock;
 use crate::data_plane::stats::Stats;
 use crate::data_plane::workflows::followup::follow_up;
@@ -32,27 +28,27 @@ use crate::data_plane::workflows::shutdown::{poll_shutdown, send_failover_comman
 const NOT_A_NUMBER: &str = "ERR value is not an integer or out of range";
 const PENDING_OUTPUT: &str = "ERR SYNC and PSYNC are invalid with pending output";
 
-context! {
-    /// The parts of the data plane that `ROLE`, `SYNC`, `PSYNC` and `FAILOVER` use. Changing this
-    /// node's role needs the whole data plane.
-    pub(crate) struct ReplicationContext from DataPlane {
-        mut { primary: Primary, handover: Handover, clients: Clients, stats: Stats, outbox: Outbox }
-        ref {
-            upstream: Option<Box<PrimaryLink>>, lost_data: LostData, keyspace: Keyspace,
-            settings: Settings, config: Config, sync: Option<Box<SyncReplication>>,
-            view: ClusterView, slow_path: SlowPath,
-        }
-    }
+/// The parts of the data plane that `ROLE`, `SYNC`, `PSYNC` and `FAILOVER` use. Changing this
+/// node's role needs the whole data plane.
+pub(crate) struct ReplicationContext<'a> {
+    pub(crate) replication: &'a mut Replication,
+    pub(crate) clients: &'a mut Clients,
+    pub(crate) stats: &'a mut Stats,
+    pub(crate) outbox: &'a mut Outbox,
+    pub(crate) lost_data: &'a LostData,
+    pub(crate) keyspace: &'a Keyspace,
+    pub(crate) env: &'a Env,
+    pub(crate) slow_path: &'a SlowPath,
 }
 
 /// `REPLICAOF host port`, `REPLICAOF NO ONE` (and `SLAVEOF`).
 pub(crate) fn replicaof(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    if plane.settings.cluster_enabled {
+    if plane.env.settings.cluster_enabled {
         return plane
             .clients
             .error(call.client, "ERR REPLICAOF not allowed in cluster mode.");
     }
-    if plane.handover.is_active() {
+    if plane.replication.handover.is_active() {
         return plane
             .clients
             .error(call.client, "ERR REPLICAOF not allowed while failing over.");
@@ -79,6 +75,7 @@ pub(crate) fn replicaof(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     };
     let host = String::from_utf8_lossy(call.arg(1).unwrap_or_default()).into_owned();
     if plane
+        .replication
         .upstream
         .as_ref()
         .is_some_and(|upstream| upstream.is_at(&host, port))
@@ -96,15 +93,20 @@ pub(crate) fn replicaof(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
 
 /// Handles `ROLE`.
 pub(crate) fn role(cx: ReplicationContext<'_>, call: &Call<'_>) -> Flow {
-    if let ReportedRole::Sentinel = Roles::of(&cx).seen_by(cx.clients.flags_of(call.client)) {
+    let caller = cx.clients.flags_of(call.client);
+    if let ReportedRole::Sentinel =
+        ReportedRole::seen_by(caller, cx.replication, &cx.env.view, *cx.slow_path)
+    {
         let mut reply = cx.clients.reply(call.client);
         reply.array(2);
         reply.bulk(b"sentinel");
-        reply.bulks(&[cx.config.read(options::SENTINEL_MASTER_NAME)]);
+        reply.bulks(&[cx.env.config.read(options::SENTINEL_MASTER_NAME)]);
         return Flow::Next;
     }
-    let offset = i64::try_from(offset(cx.primary, cx.upstream.as_deref()).0).unwrap_or(i64::MAX);
-    if let Some(upstream) = &cx.upstream {
+    let offset =
+        i64::try_from(offset(&cx.replication.primary, cx.replication.upstream.as_deref()).0)
+            .unwrap_or(i64::MAX);
+    if let Some(upstream) = &cx.replication.upstream {
         let (host, port, state) = (upstream.host.clone(), upstream.port, upstream.state_name());
         let offset = if upstream.is_up() { offset } else { -1 };
         let mut reply = cx.clients.reply(call.client);
@@ -117,6 +119,7 @@ pub(crate) fn role(cx: ReplicationContext<'_>, call: &Call<'_>) -> Flow {
         return Flow::Next;
     }
     let replicas: Vec<(String, u16, u64)> = cx
+        .replication
         .primary
         .replicas()
         .filter(|info| info.stage == ReplicaStage::Online)
@@ -145,6 +148,7 @@ pub(crate) fn replconf(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
             .set_flag(call.client, Flags::STANDALONE, false);
     }
     match plane
+        .replication
         .primary
         .replconf(call.now, key_of(call.client), call.args.slice(1..))
     {
@@ -153,8 +157,8 @@ pub(crate) fn replconf(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         ReplconfReply::Acked => {
             unblock::poll_waits(plane);
             SlotReplicator::of(plane).poll();
-            plane.handover.advance(
-                synced_replicas(&plane.primary, &plane.clients),
+            plane.replication.handover.advance(
+                synced_replicas(&plane.replication.primary, &plane.clients),
                 &mut plane.outbox,
             );
             follow_up(plane);
@@ -172,7 +176,7 @@ pub(crate) fn psync(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let request = match PsyncRequest::parse(call.args.slice(1..)) {
         Ok(request) => request,
         Err(refusal) => {
-            let name = replica_name(&plane.primary, &plane.clients, call.client);
+            let name = replica_name(&plane.replication.primary, &plane.clients, call.client);
             let text = format!("Replica {name} asks for synchronization but with a wrong offset");
             plane.outbox.log(LogLevel::Warning, text);
             return plane.clients.error(call.client, &refusal.to_string());
@@ -183,23 +187,26 @@ pub(crate) fn psync(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     }
     // A replica can learn of a promotion before the new primary does, or later. Waiting until one of
     // them has caught up is faster than a refusal, which the replica would retry after a second.
-    let identity = plane.primary.sync_identity(key_of(call.client));
+    let identity = plane.replication.primary.sync_identity(key_of(call.client));
     let may_feed = |identity| {
         plane
+            .replication
             .sync
             .as_ref()
             .is_some_and(|sync| sync.node.may_feed(&identity))
     };
-    if identity.is_some_and(|identity| !may_feed(identity)) && !plane.lost_data.is_lost() {
+    if identity.is_some_and(|identity| !may_feed(identity))
+        && !plane.persistence.lost_data.is_lost()
+    {
         return Flow::Hold;
     }
-    let name = replica_name(&plane.primary, &plane.clients, call.client);
+    let name = replica_name(&plane.replication.primary, &plane.clients, call.client);
     plane.outbox.log(
         LogLevel::Notice,
         format!("Replica {name} asks for synchronization"),
     );
-    let (view, primary) = (&plane.view, &mut plane.primary);
-    let successor = plane.lost_data.handle_psync(
+    let (view, primary) = (&plane.env.view, &mut plane.replication.primary);
+    let successor = plane.persistence.lost_data.handle_psync(
         key_of(call.client),
         &name,
         request,
@@ -212,11 +219,13 @@ pub(crate) fn psync(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         None => upstream_state(&plane.into()),
     };
     let timed_fields = plane.keyspace.has_field_ttls();
-    plane.primary.set_has_field_ttls(timed_fields);
-    let refused = plane.primary.stats().partial_refused;
-    let mut answer = plane
-        .primary
-        .psync(call.now, key_of(call.client), request, source);
+    plane.replication.primary.set_has_field_ttls(timed_fields);
+    let refused = plane.replication.primary.stats().partial_refused;
+    let mut answer =
+        plane
+            .replication
+            .primary
+            .psync(call.now, key_of(call.client), request, source);
     if answer == PsyncOutcome::BecomePrimary {
         let replid = call.arg(1).unwrap_or_default().escape_ascii();
         let text = format!("Failover request received for replid {replid}.");
@@ -231,23 +240,28 @@ pub(crate) fn psync(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         };
         let source = upstream_state(&plane.into());
         answer = plane
+            .replication
             .primary
             .psync(call.now, key_of(call.client), request, source);
     }
-    plane.stats.sync_partial_err += plane.primary.stats().partial_refused - refused;
+    plane.telemetry.stats.sync_partial_err +=
+        plane.replication.primary.stats().partial_refused - refused;
     if matches!(answer, PsyncOutcome::Continue | PsyncOutcome::FullSync)
-        && let Some((sync, identity)) = plane.sync.as_mut().zip(identity)
+        && let Some((sync, identity)) = plane.replication.sync.as_mut().zip(identity)
     {
         sync.add_link(
             call.now.instant,
             call.client,
             identity,
-            plane.primary.offset(),
+            plane.replication.primary.offset(),
         );
     }
     let flow = register_replica(plane.into(), call, answer);
     if let Some(id) = successor {
-        let (stream, primary) = (&mut plane.stream, &mut plane.primary);
+        let (stream, primary) = (
+            &mut plane.replication.stream,
+            &mut plane.replication.primary,
+        );
         send_failover_command(
             id,
             ManualKind::Force,
@@ -267,20 +281,24 @@ pub(crate) fn sync(cx: ReplicationContext<'_>, call: &Call<'_>) -> Flow {
     }
     let source = upstream_state(&cx);
     let timed_fields = cx.keyspace.has_field_ttls();
-    cx.primary.set_has_field_ttls(timed_fields);
-    let answer = cx.primary.sync(call.now, key_of(call.client), source);
+    cx.replication.primary.set_has_field_ttls(timed_fields);
+    let answer = cx
+        .replication
+        .primary
+        .sync(call.now, key_of(call.client), source);
     register_replica(cx, call, answer)
 }
 
 /// Returns this node's replication state, which determines whether it may serve `SYNC` and `PSYNC`.
 fn upstream_state(cx: &ReplicationContext<'_>) -> Upstream {
-    match &cx.upstream {
-        _ if cx.handover.is_active() => Upstream::FailingOver,
+    match &cx.replication.upstream {
+        _ if cx.replication.handover.is_active() => Upstream::FailingOver,
         // Refuse `SYNC` and `PSYNC`, as a replica does while its link is down. This primary
         // restarted without its data, so a full resync would erase its replicas' data.
         None if cx.lost_data.is_lost() => Upstream::Down,
         // The same danger exists until the voters have promoted a restarted primary again.
         None if cx
+            .replication
             .sync
             .as_ref()
             .is_some_and(|sync| sync.node.set().is_none()) =>
@@ -299,7 +317,7 @@ fn has_pending_output(clients: &Clients, call: &Call<'_>) -> bool {
 }
 
 fn register_replica(cx: ReplicationContext<'_>, call: &Call<'_>, answer: PsyncOutcome) -> Flow {
-    let name = replica_name(cx.primary, cx.clients, call.client);
+    let name = replica_name(&cx.replication.primary, cx.clients, call.client);
     match answer {
         PsyncOutcome::Ignored | PsyncOutcome::BecomePrimary => return Flow::Next,
         PsyncOutcome::Refused(refusal) => {
@@ -332,7 +350,7 @@ fn register_replica(cx: ReplicationContext<'_>, call: &Call<'_>, answer: PsyncOu
     if let Some(session) = cx.clients.get_mut(call.client) {
         session.flags.insert(Flags::REPLICA);
     }
-    if cx.config.repl_disable_tcp_nodelay() {
+    if cx.env.config.repl_disable_tcp_nodelay() {
         cx.outbox.push(DataEvent::MergeWrites(call.client));
     }
     cx.clients.announce(call.client, cx.outbox);
@@ -382,8 +400,8 @@ pub(crate) fn failover(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     // Pause writes before checking whether a replica has caught up. A write accepted after that
     // check would be missing on the promoted replica.
     follow_up(plane);
-    plane.handover.advance(
-        synced_replicas(&plane.primary, &plane.clients),
+    plane.replication.handover.advance(
+        synced_replicas(&plane.replication.primary, &plane.clients),
         &mut plane.outbox,
     );
     follow_up(plane);
@@ -391,16 +409,18 @@ pub(crate) fn failover(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
 }
 
 fn begin_failover(cx: ReplicationContext<'_>, call: &Call<'_>) -> Result<(), &'static str> {
-    if cx.settings.cluster_enabled {
+    if cx.env.settings.cluster_enabled {
         return Err(
             "ERR FAILOVER not allowed in cluster mode. Use CLUSTER FAILOVER command instead.",
         );
     }
     if call.args.len() == 2 && call.arg_is(1, "abort") {
-        if !cx.handover.is_active() {
+        if !cx.replication.handover.is_active() {
             return Err("ERR No failover in progress.");
         }
-        cx.handover.abort("Failover manually aborted", cx.outbox);
+        cx.replication
+            .handover
+            .abort("Failover manually aborted", cx.outbox);
         return Ok(());
     }
     let request = FailoverRequest::parse(call)?;
@@ -409,7 +429,7 @@ fn begin_failover(cx: ReplicationContext<'_>, call: &Call<'_>) -> Result<(), &'s
         until: call.now.instant + timeout,
         force: request.force,
     });
-    cx.handover.begin(target, timeout, cx.outbox);
+    cx.replication.handover.begin(target, timeout, cx.outbox);
     Ok(())
 }
 
@@ -418,13 +438,13 @@ fn failover_target(
     cx: &ReplicationContext<'_>,
     request: &FailoverRequest,
 ) -> Result<Option<Target>, &'static str> {
-    if cx.handover.is_active() {
+    if cx.replication.handover.is_active() {
         return Err("ERR FAILOVER already in progress.");
     }
-    if cx.upstream.is_some() {
+    if cx.replication.upstream.is_some() {
         return Err("ERR FAILOVER is not valid when server is a replica.");
     }
-    if cx.primary.replicas().count() == 0 {
+    if cx.replication.primary.replicas().count() == 0 {
         return Err("ERR FAILOVER requires connected replicas.");
     }
     if request.force && (request.timeout.is_none() || request.to.is_none()) {
@@ -435,7 +455,7 @@ fn failover_target(
     let Some((host, port)) = &request.to else {
         return Ok(None);
     };
-    let found = cx.primary.replicas().find(|info| {
+    let found = cx.replication.primary.replicas().find(|info| {
         i64::from(info.port) == *port
             && replica_address(cx.clients, info).eq_ignore_ascii_case(host)
     });

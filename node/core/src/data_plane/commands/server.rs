@@ -10,12 +10,11 @@ use crate::data_plane::persistence::shutdown::ShutdownOptions;
 use crate::data_plane::workflows::shutdown::{begin_shutdown, run_shutdown_step};
 use crate::data_plane::{DataPlane, REDIS_VERSION, SHOAL_VERSION};
 
-context! {
-    /// The parts of the data plane that `TIME` and `LOLWUT` use.
-    pub(crate) struct ServerContext from DataPlane {
-        mut { clients: Clients, rng: Pcg64Mcg }
-        ref { scripts: Scripting }
-    }
+/// The parts of the data plane that `TIME` and `LOLWUT` use.
+pub(crate) struct ServerContext<'a> {
+    pub(crate) clients: &'a mut Clients,
+    pub(crate) rng: &'a mut Pcg64Mcg,
+    pub(crate) scripts: &'a Scripting,
 }
 
 /// Handles `TIME`: returns the Unix time as two bulk strings, seconds and microseconds.
@@ -60,7 +59,7 @@ pub(crate) fn shutdown(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     if options != ShutdownOptions::default() {
         return plane.clients.error(call.client, "ERR syntax error");
     }
-    let Some(step) = plane.shutdown.abort(&mut plane.outbox) else {
+    let Some(step) = plane.persistence.shutdown.abort(&mut plane.outbox) else {
         return plane
             .clients
             .error(call.client, "ERR No shutdown in progress.");
@@ -72,7 +71,7 @@ pub(crate) fn shutdown(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
 /// Starts a shutdown and blocks the client until it completes or fails.
 pub(crate) fn shut_down(plane: &mut DataPlane, client: ClientId, options: ShutdownOptions) -> Flow {
     if options.request.save != Some(false)
-        && let Some(text) = plane.scripts.busy_text()
+        && let Some(text) = plane.executor.scripts.busy_text()
     {
         return plane.clients.error(client, text);
     }

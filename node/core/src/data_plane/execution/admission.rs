@@ -3,7 +3,6 @@
 
 use shoal_keyspace::command::{Attributes, CommandFlags, CommandSpec, attributes};
 
-use crate::data_plane::DataPlane;
 use crate::data_plane::base::{
     ClientId, Flow, Outbox, OwnedRequest, Request, Settings, parse_database,
 };
@@ -11,12 +10,12 @@ use crate::data_plane::clients::transactions::{Queued, Transaction};
 use crate::data_plane::clients::{Clients, Flags};
 use crate::data_plane::stats::timing::Timing;
 
-context! {
-    /// Queues, rejects or redirects a command, and updates the client's transaction accordingly.
-    pub(crate) struct Admission from DataPlane {
-        mut { clients: Clients, timing: Timing, outbox: Outbox }
-        ref { settings: Settings }
-    }
+/// Queues, rejects or redirects a command, and updates the client's transaction accordingly.
+pub(crate) struct Admission<'a> {
+    pub(crate) clients: &'a mut Clients,
+    pub(crate) timing: &'a mut Timing,
+    pub(crate) outbox: &'a mut Outbox,
+    pub(crate) settings: &'a Settings,
 }
 
 impl Admission<'_> {

@@ -7,8 +7,8 @@ use super::replicated::apply_replicated;
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{DataEvent, LogLevel, MAY_WRITE, OnError, Outbox};
 use crate::data_plane::persistence::aof::{Aof, AofItem, AofLoadError, AofLoader, AofOutcome};
-use crate::data_plane::replication::slot_migration::SlotMigrator;
 use crate::data_plane::replication::unapplied::ApplyError;
+use crate::data_plane::resharding::slot_migration::SlotMigrator;
 
 /// Only this many failed commands are logged individually when the AOF is replayed.
 const UNAPPLIED_SHOWN: u64 = 10;
@@ -59,7 +59,7 @@ pub(crate) fn replay_chunk(
 ) -> Result<bool, AofOutcome> {
     loader.feed(bytes, &mut plane.outbox);
     if let Some(rdb) = loader.snapshot() {
-        let (keyspace, functions) = (&mut plane.keyspace, &mut plane.scripts.functions);
+        let (keyspace, functions) = (&mut plane.keyspace, &mut plane.dataset.functions);
         let loaded = rdb.load(keyspace, functions, budget, &mut plane.outbox);
         let more = loaded.map_err(AofLoadError::Snapshot)?;
         if !rdb.has_ended() {
@@ -104,8 +104,8 @@ fn replay_command(
     args: Args<'_>,
     offset: u64,
 ) -> Result<(), AofLoadError> {
-    let commands = plane.stats.commands;
-    let essential = match plane.names.resolve(args) {
+    let commands = plane.telemetry.stats.commands;
+    let essential = match plane.env.names.resolve(args) {
         Ok(spec) => {
             let scripting = Attributes::REPLAYED | Attributes::MANAGES_FUNCTIONS;
             spec.flags.intersects(MAY_WRITE)
@@ -116,7 +116,7 @@ fn replay_command(
     };
     let applied = apply_replicated(plane, db, args);
     // Replayed commands do not count towards `total_commands_processed`.
-    plane.stats.commands = commands;
+    plane.telemetry.stats.commands = commands;
     let Err(error) = applied else {
         return Ok(());
     };
@@ -124,7 +124,14 @@ fn replay_command(
     if essential {
         return Err(AofLoadError::Unknown { name, offset });
     }
-    let (aof, outbox) = (&mut plane.aof, &mut plane.outbox);
-    report_unapplied(&name, &error, offset, plane.settings.on_error, aof, outbox);
+    let (aof, outbox) = (&mut plane.persistence.aof, &mut plane.outbox);
+    report_unapplied(
+        &name,
+        &error,
+        offset,
+        plane.env.settings.on_error,
+        aof,
+        outbox,
+    );
     Ok(())
 }

@@ -40,19 +40,20 @@ pub(crate) fn serve_ready(plane: &mut DataPlane) {
 #[cold]
 fn serve_ready_keys(plane: &mut DataPlane) {
     Notifier::of(plane).touched_keys(true, None);
-    if plane.inline != Inline::Off && plane.keyspace.has_ready() {
+    if plane.executor.inline != Inline::Off && plane.keyspace.has_ready() {
         // Stop executing commands on this I/O thread. A blocked client's key is ready, and that
         // client must be served before the next command runs. Only the data thread may serve
         // it.
-        plane.inline = Inline::Stopped;
+        plane.executor.inline = Inline::Stopped;
         return;
     }
-    if plane.blocked_clients.is_serving() {
+    if plane.registry.blocked_clients.is_serving() {
         return;
     }
     let now = plane.outbox.now;
     while let Some(wake) =
         plane
+            .registry
             .blocked_clients
             .next_to_wake(&plane.clients, &mut plane.keyspace, now)
     {
@@ -60,7 +61,10 @@ fn serve_ready_keys(plane: &mut DataPlane) {
             Wake::StreamGone(client) => unblock::end_wait(plane, client, Some(STREAM_GONE)),
             Wake::Retry(client) => {
                 let (clients, keyspace) = (&mut plane.clients, &mut plane.keyspace);
-                let waiter = plane.blocked_clients.release(client, clients, keyspace);
+                let waiter = plane
+                    .registry
+                    .blocked_clients
+                    .release(client, clients, keyspace);
                 if let Some(waiter) = waiter {
                     plane.clients.clear_blocked(client);
                     retry_blocked(plane, client, waiter);

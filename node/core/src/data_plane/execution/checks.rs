@@ -9,7 +9,7 @@ use std::borrow::Cow;
 use shoal_keyspace::command::{
     Attributes, CommandError, CommandFlags, CommandSpec, Handler, attributes, find_by_full_name,
 };
-use shoal_resp::is_cross_protocol;
+use shoal_resp::{Args, is_cross_protocol};
 
 use super::KnownKeys;
 use super::admission::Admission;
@@ -19,6 +19,7 @@ use super::import::execute_import;
 use super::internal_queries::execute_internal_query;
 use super::monitor::{CommandSource, feed_monitors};
 use super::run::{run_blocking, run_on_keyspace, run_server_command};
+use super::sync_checks::{SyncChecks, Verdict};
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{ClientId, Flow, MAY_WRITE, OwnedRequest, Request, SlowPath};
 use crate::data_plane::clients::acl::Permissions;
@@ -28,8 +29,7 @@ use crate::data_plane::clients::{Blocked, Flags, Notifier, Session, refuse_repli
 use crate::data_plane::dataset::evict::OUT_OF_MEMORY;
 use crate::data_plane::gate::Busy;
 use crate::data_plane::persistence::snapshots::CowLimiter;
-use crate::data_plane::replication::sync::{SyncChecks, Verdict, accesses_data};
-use crate::data_plane::sentinel::dispatch::execute_sentinel;
+use crate::data_plane::replication::sync::accesses_data;
 use crate::data_plane::services::maxmemory::is_out_of_memory;
 use crate::data_plane::services::routing::Router;
 use crate::data_plane::services::scheduler;
@@ -85,11 +85,16 @@ pub(crate) fn execute_slow(plane: &mut DataPlane, client: ClientId, request: Req
     let start = session.output.len();
     let asking = before.contains(Flags::ASKING);
     let attempt = Attempt::first(asking);
-    let data_commands = plane.sync.as_ref().map(|sync| sync.data_commands);
+    let data_commands = plane
+        .replication
+        .sync
+        .as_ref()
+        .map(|sync| sync.data_commands);
     let flow = execute_for(plane, client, |plane| {
         check_and_run(plane, client, attempt, request)
     });
     if plane
+        .replication
         .sync
         .as_ref()
         .is_some_and(|sync| Some(sync.data_commands) == data_commands)
@@ -127,7 +132,7 @@ pub(crate) fn check_and_run(
     request: Request<'_>,
 ) -> Flow {
     let args = request.args;
-    let resolved = plane.names.resolve(args);
+    let resolved = plane.env.names.resolve(args);
     let named = match &resolved {
         Ok(spec) => Some(*spec),
         Err(error) => command_with_wrong_arity(error),
@@ -148,7 +153,7 @@ pub(crate) fn check_and_run(
         }
         Err(error) => {
             if let Some(spec) = named {
-                plane.timing.count_rejected(spec);
+                plane.telemetry.timing.count_rejected(spec);
             }
             plane.clients.fail_transaction(client);
             error.write(&mut plane.clients.reply(client));
@@ -168,7 +173,11 @@ pub(crate) fn check_and_run(
     }
     let is_gated = plane.gate.is_closed();
     if is_gated {
-        let busy_text = plane.scripts.slow_script().map(|it| it.busy_text());
+        let busy_text = plane
+            .executor
+            .scripts
+            .slow_script()
+            .map(|it| it.busy_text());
         match plane
             .gate
             .check_command(spec, caller, busy_text, plane.is_loading())
@@ -182,8 +191,9 @@ pub(crate) fn check_and_run(
     let flags = match plane.clients.transaction_to_execute(client, spec) {
         Some(transaction) => transaction.flags(spec.flags),
         None => plane
+            .executor
             .scripts
-            .declared_flags(spec, args)
+            .declared_flags(spec, args, &plane.dataset.functions)
             .unwrap_or(spec.flags),
     };
     if Holds::of(plane).awaits_slot_state(client, spec, args)
@@ -192,7 +202,7 @@ pub(crate) fn check_and_run(
         return Flow::Hold;
     }
     if let Some(text) = StateChecks::of(plane).redirection(caller, flags) {
-        if plane.handover.is_offered() {
+        if plane.replication.handover.is_offered() {
             // `FAILOVER` is in progress. Postpone the command instead of redirecting it,
             // because the target may not be the primary yet and would redirect the client back
             // here.
@@ -227,7 +237,7 @@ pub(crate) fn check_and_run(
         let text = "ERR Replica can't interact with the keyspace";
         return Admission::of(plane).reject(client, spec, text);
     }
-    if plane.sync.is_some() {
+    if plane.replication.sync.is_some() {
         match SyncChecks::of(plane).check(client, spec, flags, args) {
             Verdict::Run => {}
             Verdict::Hold => return Flow::Hold,
@@ -250,19 +260,19 @@ pub(crate) fn check_and_run(
     if let Some(flow) =
         Admission::of(plane).queue_command(client, spec, flags, request, attempt.asking)
     {
-        plane.slot_stats.count_queued(slot, request);
+        plane.telemetry.slot_stats.count_queued(slot, request);
         return flow;
     }
-    if let Some(sync) = &mut plane.sync {
+    if let Some(sync) = &mut plane.replication.sync {
         sync.data_commands += u64::from(accesses_data(spec, flags));
     }
     let first = attempt.again.is_none();
     if first {
         feed_monitors(plane, CommandSource::Client(client), false, spec, args);
     }
-    let counted = plane.slot_stats.is_on().then(|| {
+    let counted = plane.telemetry.slot_stats.is_on().then(|| {
         let unsent = plane.clients.get(client).map_or(0, Session::unsent);
-        plane.slot_stats.begin(slot, request, unsent)
+        plane.telemetry.slot_stats.begin(slot, request, unsent)
     });
     let flow = match spec.handler {
         Handler::Keyspace(run) => {
@@ -277,7 +287,7 @@ pub(crate) fn check_and_run(
             flow
         }
         _ => {
-            plane.scripts.set_asking(attempt.asking);
+            plane.executor.scripts.set_asking(attempt.asking);
             run_server_command(plane, client, spec, args)
         }
     };
@@ -285,10 +295,10 @@ pub(crate) fn check_and_run(
         let session = plane.clients.get(client);
         match session.filter(|session| session.blocked.is_none()) {
             Some(session) => {
-                let (nanos, unsent) = (plane.timing.last_nanos(), session.unsent());
-                plane.slot_stats.end(spec, counted, nanos, unsent);
+                let (nanos, unsent) = (plane.telemetry.timing.last_nanos(), session.unsent());
+                plane.telemetry.slot_stats.end(spec, counted, nanos, unsent);
             }
-            None => plane.slot_stats.cancel(),
+            None => plane.telemetry.slot_stats.cancel(),
         }
     }
     if first {
@@ -310,8 +320,9 @@ pub(crate) fn recheck_queued(
 ) -> Result<bool, Cow<'static, str>> {
     let (spec, args) = (request.spec, request.args());
     let flags = plane
+        .executor
         .scripts
-        .declared_flags(spec, args)
+        .declared_flags(spec, args, &plane.dataset.functions)
         .unwrap_or(spec.flags);
     if !accesses_data(spec, flags) {
         return Ok(true);
@@ -334,7 +345,7 @@ pub(crate) fn recheck_queued(
         Verdict::Refuse(text) => Err(text.into()),
         Verdict::Hold => Ok(false),
         Verdict::Run => Ok(!plane.pause.holds(flags.intersects(MAY_WRITE))
-            && !plane.migrations.holds_back(spec, args)),
+            && !plane.resharding.key_migrations.holds_back(spec, args)),
     }
 }
 
@@ -343,10 +354,10 @@ pub(crate) fn recheck_queued(
 ///
 /// `start` is the offset of the command's reply in the client's output buffer.
 pub(crate) fn finish_command(plane: &mut DataPlane, client: ClientId, start: usize) -> bool {
-    plane.stats.commands += 1;
+    plane.telemetry.stats.commands += 1;
     // After `DEBUG SLEEP`, advance the current time by the duration of the sleep. The driver
     // performs the actual sleep later, after the data plane has returned.
-    plane.outbox.pass_time(plane.timing.take_sleep());
+    plane.outbox.pass_time(plane.telemetry.timing.take_sleep());
     plane.clients.count_error_at(client, start);
     let Some(session) = plane.clients.get_mut(client) else {
         return true;
@@ -367,4 +378,14 @@ pub(crate) fn finish_command(plane: &mut DataPlane, client: ClientId, start: usi
             .clients
             .flags_of(client)
             .contains(Flags::DISCARD_OUTPUT)
+}
+
+/// Executes one request from a connection to the Sentinel port.
+#[cold]
+pub(crate) fn execute_sentinel(plane: &mut DataPlane, client: ClientId, args: Args<'_>) -> Flow {
+    let start = plane.clients.get(client).map_or(0, |it| it.output.len());
+    let outcome = (plane.executor.handlers.sentinel)(plane, client, args);
+    let flow = plane.clients.respond(client, outcome);
+    let closed = finish_command(plane, client, start);
+    if closed { Flow::Stop } else { flow }
 }

@@ -28,7 +28,6 @@ use crate::data_plane::clients::transactions::{Queued, Transaction};
 use crate::data_plane::clients::{Blocked, Flags, Notifier};
 use crate::data_plane::gate::RunningTransaction;
 use crate::data_plane::persistence::snapshots::CowLimiter;
-use crate::data_plane::replication::lineage::mark_diverged;
 use crate::data_plane::services::propagation::{Propagator, note_offset};
 use crate::data_plane::services::reconcile::reconcile_clients;
 use crate::data_plane::services::routing::Router;
@@ -36,7 +35,7 @@ use crate::data_plane::services::routing::Router;
 fn begin(plane: &DataPlane, transaction: Box<Transaction>, is_split: bool) -> RunningTransaction {
     RunningTransaction {
         transaction,
-        offset: plane.primary.offset(),
+        offset: plane.replication.primary.offset(),
         unix_micros: plane.outbox.now.unix_micros,
         began_as_primary: !plane.is_replica(),
         is_split,
@@ -57,6 +56,7 @@ pub(crate) fn exec(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     };
     let expired = transaction.watches_expired_key(&plane.keyspace, call.now.unix());
     plane
+        .registry
         .watched_keys
         .forget(client, &mut transaction, &mut plane.keyspace);
     if transaction.failed {
@@ -80,7 +80,7 @@ fn execute_queued(
     client: ClientId,
     mut running: RunningTransaction,
 ) -> Flow {
-    plane.stream.begin_unit();
+    plane.replication.stream.begin_unit();
     let asking = running.transaction.asking;
     while let Some(queued) = running.transaction.queue.pop_front() {
         let spec = queued.request.spec;
@@ -101,7 +101,11 @@ fn execute_queued(
             }
         }
         // A closed client is no longer blocked, but its script goes on.
-        let script = plane.scripts.is_running().then_some(Blocked::Script);
+        let script = plane
+            .executor
+            .scripts
+            .is_running()
+            .then_some(Blocked::Script);
         let Some(blocked) = script.or_else(|| plane.clients.get(client)?.blocked) else {
             continue;
         };
@@ -134,11 +138,15 @@ fn execute_queued(
 
 fn end_writes(plane: &mut DataPlane, client: ClientId, running: &RunningTransaction) {
     // A replica produces no stream, so these writes never get an offset.
-    if running.began_as_primary && plane.is_replica() && plane.stream.has_buffered_writes() {
-        mark_diverged(
-            plane,
-            "a transaction has both written and made this node a replica",
-        );
+    if running.began_as_primary
+        && plane.is_replica()
+        && plane.replication.stream.has_buffered_writes()
+    {
+        // The transaction has created the link to the primary, so that is not up and has no events.
+        let reason = "a transaction has both written and made this node a replica";
+        plane
+            .replication
+            .diverge(reason, &mut plane.persistence.aof, &mut plane.outbox);
     }
     end_unit_of(plane, client, running.offset);
 }
@@ -149,14 +157,19 @@ fn end_writes(plane: &mut DataPlane, client: ClientId, running: &RunningTransact
 /// `offset` is the replication offset before the writes. If the offset has grown since then,
 /// the client's next `WAIT` waits for the new offset.
 pub(crate) fn end_unit_of(plane: &mut DataPlane, client: ClientId, offset: ReplOffset) {
-    if plane.gate.holds_demotion() && plane.stream.has_buffered_writes() {
+    if plane.gate.holds_demotion() && plane.replication.stream.has_buffered_writes() {
         // The new primary lacks these writes, so they must not be acknowledged. They put this
         // node's offset beyond the shared history, which forces a full resync.
         plane.clients.close_now(client, &mut plane.outbox);
     }
     Propagator::of(plane).end_unit();
-    if plane.primary.offset() > offset {
-        note_offset(&mut plane.clients, client, &plane.primary, &plane.aof);
+    if plane.replication.primary.offset() > offset {
+        note_offset(
+            &mut plane.clients,
+            client,
+            &plane.replication.primary,
+            &plane.persistence.aof,
+        );
     }
 }
 
@@ -182,8 +195,8 @@ fn execute_one(plane: &mut DataPlane, client: ClientId, queued: &Queued, asking:
         plane.clients.error(client, &text);
         return plane.clients.count_error_at(client, start);
     }
-    plane.stats.commands += 1;
-    plane.scripts.clear_current_sha();
+    plane.telemetry.stats.commands += 1;
+    plane.executor.scripts.clear_current_sha();
     CowLimiter::of(plane).enforce_hard_limit();
     feed_monitors(plane, CommandSource::Client(client), false, spec, args);
     match spec.handler {

@@ -7,23 +7,23 @@ use shoal_migration::Message;
 use shoal_resp::Args;
 use shoal_slots::{ClusterView, Slot};
 
-use crate::data_plane::DataPlane;
 use crate::data_plane::base::{ClientId, Followup, Outbox};
 use crate::data_plane::clients::{Clients, Flags};
 use crate::data_plane::dataset::large_payloads::LargePayloads;
-use crate::data_plane::replication::migration::Migrations;
-use crate::data_plane::replication::slot_changes::SlotChanges;
-use crate::data_plane::replication::slot_migration::SlotMigrations;
+use crate::data_plane::resharding::key_migration::KeyMigrations;
+use crate::data_plane::resharding::slot_changes::SlotChanges;
+use crate::data_plane::resharding::slot_migration::SlotMigrations;
 
-context! {
-    /// Decides whether a command must wait, and starts the work that it waits for.
-    pub(super) struct Holds from DataPlane {
-        mut {
-            slot_changes: SlotChanges, large_payloads: LargePayloads, keyspace: Keyspace,
-            outbox: Outbox,
-        }
-        ref { view: ClusterView, clients: Clients, migrations: Migrations, slot_migrations: SlotMigrations }
-    }
+/// Decides whether a command must wait, and starts the work that it waits for.
+pub(crate) struct Holds<'a> {
+    pub(crate) slot_changes: &'a mut SlotChanges,
+    pub(crate) large_payloads: &'a mut LargePayloads,
+    pub(crate) keyspace: &'a mut Keyspace,
+    pub(crate) outbox: &'a mut Outbox,
+    pub(crate) view: &'a ClusterView,
+    pub(crate) clients: &'a Clients,
+    pub(crate) key_migrations: &'a KeyMigrations,
+    pub(crate) slot_migrations: &'a SlotMigrations,
 }
 
 impl Holds<'_> {
@@ -71,10 +71,10 @@ impl Holds<'_> {
         spec: &CommandSpec,
         args: Args<'_>,
     ) -> bool {
-        if !self.migrations.holds_keys() {
+        if !self.key_migrations.holds_keys() {
             return false;
         }
-        let moves = |spec, args| self.migrations.holds_back(spec, args);
+        let moves = |spec, args| self.key_migrations.holds_back(spec, args);
         match self.clients.transaction_to_execute(client, spec) {
             Some(transaction) => {
                 transaction
@@ -82,7 +82,7 @@ impl Holds<'_> {
                     .any(|kept| moves(kept.spec, kept.args()))
                     || transaction
                         .watched_keys()
-                        .any(|key| self.migrations.holds_key(key))
+                        .any(|key| self.key_migrations.holds_key(key))
             }
             // Inside `MULTI` the command is only queued, so it need not wait.
             None if self.clients.flags_of(client).contains(Flags::MULTI) => false,

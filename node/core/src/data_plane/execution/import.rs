@@ -15,7 +15,7 @@ use crate::data_plane::base::{ClientId, Flow, Request, parse_i64};
 use crate::data_plane::clients::Blocked;
 use crate::data_plane::clients::acl::Permissions;
 use crate::data_plane::persistence::snapshots::CowLimiter;
-use crate::data_plane::replication::slot_migration::may_be_in_minority;
+use crate::data_plane::resharding::slot_migration::may_be_in_minority;
 use crate::data_plane::services::maxmemory::is_out_of_memory;
 use crate::data_plane::services::propagation::Propagator;
 use crate::data_plane::services::scheduler;
@@ -26,10 +26,10 @@ const KEY_SHOWN_MAX: usize = 128;
 
 fn apply(plane: &mut DataPlane, client: ClientId, request: Request<'_>) -> Result<Flow, Failure> {
     let (args, now) = (request.args, plane.outbox.now);
-    let resolved = plane.names.resolve(args);
+    let resolved = plane.env.names.resolve(args);
     let (Some(session), Some(job)) = (
         plane.clients.get_mut(client),
-        plane.slot_migrations.import_of(client),
+        plane.resharding.slot_migrations.import_of(client),
     ) else {
         return Ok(Flow::Stop);
     };
@@ -61,7 +61,7 @@ fn apply(plane: &mut DataPlane, client: ClientId, request: Request<'_>) -> Resul
         _ if spec.name == "select" => {
             let db = args.get(1).and_then(parse_i64);
             let db = db.and_then(|db| usize::try_from(db).ok());
-            session.db = db.filter(|db| *db < plane.settings.databases).ok_or(
+            session.db = db.filter(|db| *db < plane.env.settings.databases).ok_or(
                 "The slots have keys in a database that the target lacks. Raise \
                  cluster-databases on the target",
             )?;
@@ -90,7 +90,7 @@ fn write(
     if let Some(denial) = Permissions::of(plane).denial_reply(client, spec, args) {
         return Err(describe(spec, args, &denial));
     }
-    if may_be_in_minority(&plane.view) {
+    if may_be_in_minority(&plane.env.view) {
         return Err("CLUSTERDOWN The cluster is down".into());
     }
     if !plane.slow_path.is_empty() {
@@ -109,7 +109,10 @@ fn write(
             return Err(describe(spec, args, error.as_ref()));
         }
     }
-    let (mut reply, dirty) = (core::mem::take(&mut plane.clients.sink), plane.dirty);
+    let (mut reply, dirty) = (
+        core::mem::take(&mut plane.clients.sink),
+        plane.persistence.dirty,
+    );
     reply.clear();
     let writer = ReplyWriter::new(&mut reply, Version::Resp2);
     apply_on_keyspace(plane, db, args, run, Blocking::Forbidden, writer);
@@ -117,8 +120,8 @@ fn write(
     let error =
         error.map(|text| describe(spec, args, &String::from_utf8_lossy(text.trim_ascii_end())));
     plane.clients.sink = reply;
-    plane.timing.count_untimed(spec, error.is_some());
-    if plane.dirty > dirty {
+    plane.telemetry.timing.count_untimed(spec, error.is_some());
+    if plane.persistence.dirty > dirty {
         Propagator::of(plane).verbatim(db, request);
     }
     error.map_or(Ok(Flow::Next), Err)
@@ -146,7 +149,7 @@ pub(crate) fn execute_import(
     let result = match request
         .args
         .first()
-        .and_then(|it| plane.names.new_name_of(it))
+        .and_then(|it| plane.env.names.new_name_of(it))
     {
         None => apply(plane, client, request),
         Some(name) => {
@@ -156,7 +159,7 @@ pub(crate) fn execute_import(
             apply(plane, client, Request { args, raw })
         }
     };
-    let Some(job) = plane.slot_migrations.import_of(client) else {
+    let Some(job) = plane.resharding.slot_migrations.import_of(client) else {
         return Flow::Stop;
     };
     match result {

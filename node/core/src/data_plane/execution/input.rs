@@ -73,9 +73,9 @@ fn request<'a>(parser: &'a RequestParser, input: &'a [u8], consumed: usize) -> R
 /// Appends `bytes` to a client's input, and executes the complete requests.
 pub(crate) fn process_input(plane: &mut DataPlane, client: ClientId, bytes: &[u8]) {
     let now = plane.outbox.now;
-    plane.stats.net_input += bytes.len() as u64;
-    plane.stats.reads += 1;
-    let executed = plane.stats.undelayed_commands();
+    plane.telemetry.stats.net_input += bytes.len() as u64;
+    plane.telemetry.stats.reads += 1;
+    let executed = plane.telemetry.stats.undelayed_commands();
     let session = plane.clients.get_mut(client);
     if let Some(session) = session.filter(|session| !session.is_closing()) {
         session.last_active = now.instant;
@@ -83,16 +83,16 @@ pub(crate) fn process_input(plane: &mut DataPlane, client: ClientId, bytes: &[u8
         if session.is_replica() {
             // Any input from a replica resets its timeout. A replica sends empty lines as
             // keepalives while it loads a snapshot.
-            plane.primary.touch(now, key_of(client));
+            plane.replication.primary.touch(now, key_of(client));
         }
         if session.blocked.is_some() || session.pending.is_some() || session.has_stored_command() {
             plane
                 .clients
-                .buffer_input(client, bytes, &plane.settings, &mut plane.outbox);
+                .buffer_input(client, bytes, &plane.env.settings, &mut plane.outbox);
             run_pending(plane, client);
         } else {
-            let limits = session.limits(&plane.settings.limits);
-            let mut parser = core::mem::replace(&mut plane.parser, fresh_parser());
+            let limits = session.limits(&plane.env.settings.limits);
+            let mut parser = core::mem::replace(&mut plane.executor.parser, fresh_parser());
             *parser.limits_mut() = limits;
             let done = run_requests(plane, client, bytes, &mut parser);
             let rest = bytes.get(done..).unwrap_or_default();
@@ -101,7 +101,7 @@ pub(crate) fn process_input(plane: &mut DataPlane, client: ClientId, bytes: &[u8
             // stuck in the middle of a request and must not be reused.
             if let Some(session) = session.filter(|session| !session.is_closing()) {
                 if rest.is_empty() {
-                    plane.parser = parser;
+                    plane.executor.parser = parser;
                 } else {
                     session.pending = Some(Box::new(Pending::new(parser, rest)));
                 }
@@ -110,7 +110,11 @@ pub(crate) fn process_input(plane: &mut DataPlane, client: ClientId, bytes: &[u8
     }
     let mut kept = 0;
     if let Some(session) = plane.clients.get_mut(client) {
-        session.traffic.commands += plane.stats.undelayed_commands().saturating_sub(executed);
+        session.traffic.commands += plane
+            .telemetry
+            .stats
+            .undelayed_commands()
+            .saturating_sub(executed);
         kept = session.unread();
     }
     let inputs = &mut plane.clients.memory.inputs;
@@ -122,7 +126,7 @@ pub(crate) fn process_input(plane: &mut DataPlane, client: ClientId, bytes: &[u8
     // Skip this if an I/O thread has left commands for the data thread to run. Evicting a
     // client now could drop those commands, although they would already have run on a node
     // without I/O threads.
-    if plane.inline != Inline::Stopped {
+    if plane.executor.inline != Inline::Stopped {
         plane.clients.evict(&mut plane.outbox);
     }
 }
@@ -133,7 +137,7 @@ pub(crate) fn run_pending(plane: &mut DataPlane, client: ClientId) {
     let Some(session) = plane.clients.get_mut(client).filter(can_run) else {
         return;
     };
-    if plane.inline != Inline::Off && session.has_stored_command() {
+    if plane.executor.inline != Inline::Off && session.has_stored_command() {
         plane.clients.resume_later(client);
         return;
     }
@@ -153,7 +157,7 @@ pub(crate) fn run_pending(plane: &mut DataPlane, client: ClientId) {
     let Some(mut pending) = session.pending.take() else {
         return;
     };
-    *pending.parser.limits_mut() = session.limits(&plane.settings.limits);
+    *pending.parser.limits_mut() = session.limits(&plane.env.settings.limits);
     let is_large = pending.buffer.len() >= LARGE_ARGUMENT && pending.missing() == 0;
     let mut parser = core::mem::replace(&mut pending.parser, fresh_parser());
     let done = if is_large {
@@ -217,7 +221,7 @@ fn run_requests(
     input: &[u8],
     parser: &mut RequestParser,
 ) -> usize {
-    let mut batch = core::mem::take(&mut plane.batch);
+    let mut batch = core::mem::take(&mut plane.executor.batch);
     let mut done = 0;
     let mut step = Step::Continue(0);
     while let Step::Continue(taken) = step {
@@ -229,7 +233,7 @@ fn run_requests(
             run_batch(plane, client, rest, parser, &mut batch)
         };
     }
-    plane.batch = batch;
+    plane.executor.batch = batch;
     done + step.taken()
 }
 
@@ -245,23 +249,34 @@ fn run_batch(
     parser: &mut RequestParser,
     batch: &mut Batch,
 ) -> Step {
-    let executed = plane.stats.commands;
-    if input.len() >= plane.timing.large_request() || plane.hot_keys.is_sample_due(executed) {
+    let executed = plane.telemetry.stats.commands;
+    if input.len() >= plane.telemetry.timing.large_request()
+        || plane.telemetry.hot_keys.is_sample_due(executed)
+    {
         return run_next(plane, client, input, &[], parser);
     }
     let session = plane.clients.get(client);
     let (db, mut start) = session.map_or((0, 0), |it| (it.db, it.unsent()));
-    if !plane.prepared.take(input, parser, &plane.keyspace, batch) {
-        batch.find(parser, input, db, &plane.names, &plane.keyspace);
-    } else if !plane.prepared.are_prefetched() {
+    if !plane
+        .executor
+        .prepared
+        .take(input, parser, &plane.keyspace, batch)
+    {
+        batch.find(parser, input, db, &plane.env.names, &plane.keyspace);
+    } else if !plane.executor.prepared.are_prefetched() {
         batch.prefetch_pipeline(input, db, &plane.keyspace);
     }
-    if plane.hot_keys.is_sample_due(executed + batch.len() as u64) {
+    if plane
+        .telemetry
+        .hot_keys
+        .is_sample_due(executed + batch.len() as u64)
+    {
         // `HOTKEYS` is due to sample one request of this batch. Cut the batch off before that
         // request, so that its cost can be measured separately.
-        batch.shorten(plane.hot_keys.distance(executed));
+        batch.shorten(plane.telemetry.hot_keys.distance(executed));
     }
-    let check_interval = OUTPUT_CHECK_INTERVAL.min(plane.timing.large_reply().saturating_sub(1));
+    let check_interval =
+        OUTPUT_CHECK_INTERVAL.min(plane.telemetry.timing.large_reply().saturating_sub(1));
     let (mut done, mut next_check) = (0, check_interval);
     for (request, resolved) in batch.iter(input) {
         let len = request.bytes.len();
@@ -278,7 +293,7 @@ fn run_batch(
             return Step::End(input.len());
         };
         let (output, buffered) = (session.unsent(), session.output.len());
-        let limits_changed = session.update_parser_limits(parser, &plane.settings.limits);
+        let limits_changed = session.update_parser_limits(parser, &plane.env.settings.limits);
         if output > next_check {
             Recorder::of(plane).record_reply_len(
                 client,
@@ -336,7 +351,7 @@ fn run_next(
                 }
                 (request.args, request.raw) = (Args::from_slices(&args), None);
             }
-            let resolved = Resolved::of(request.args, &plane.names, &plane.keyspace);
+            let resolved = Resolved::of(request.args, &plane.env.names, &plane.keyspace);
             match execute_and_record(plane, client, request, resolved) {
                 Flow::Next => Step::Continue(consumed),
                 Flow::Stop => return Step::End(consumed),
@@ -346,7 +361,11 @@ fn run_next(
         Ok(Progress::Skipped { consumed }) => Step::Continue(consumed),
         Ok(Progress::Incomplete) => return Step::End(0),
         Err(error) => {
-            if !plane.slot_migrations.handle_protocol_error(client, error) {
+            if !plane
+                .resharding
+                .slot_migrations
+                .handle_protocol_error(client, error)
+            {
                 plane
                     .clients
                     .reject_protocol_error(client, error, &mut plane.outbox);
@@ -355,7 +374,7 @@ fn run_next(
         }
     };
     if let Some(session) = plane.clients.get(client) {
-        session.update_parser_limits(parser, &plane.settings.limits);
+        session.update_parser_limits(parser, &plane.env.settings.limits);
     }
     step
 }
@@ -369,11 +388,14 @@ fn execute_and_record(
 ) -> Flow {
     let output = |plane: &DataPlane| plane.clients.get(client).map_or(0, Session::unsent);
     let start = output(plane);
-    let sampled = plane.hot_keys.is_sample_due(plane.stats.commands);
+    let sampled = plane
+        .telemetry
+        .hot_keys
+        .is_sample_due(plane.telemetry.stats.commands);
     let sampled = sampled.then(|| {
         (
             Recorder::of(plane).sample(client, request.args),
-            plane.timing.read(),
+            plane.telemetry.timing.read(),
         )
     });
     let flow = execute_request(plane, client, request, resolved);
@@ -381,27 +403,28 @@ fn execute_and_record(
         return flow;
     }
     let reply_len = output(plane).saturating_sub(start);
-    if request.len() >= plane.timing.large_request() {
+    if request.len() >= plane.telemetry.timing.large_request() {
         Recorder::of(plane).log_large(client, request.args, LogKind::LargeRequest, request.len());
     }
     Recorder::of(plane).record_reply_len(client, request.args, reply_len);
     if let Some((mut sample, began)) = sampled {
-        sample.nanos = plane.timing.since(began);
+        sample.nanos = plane.telemetry.timing.since(began);
         sample.bytes = (request.len() + reply_len) as u64;
-        let (executed, keyspace) = (plane.stats.commands, &plane.keyspace);
+        let (executed, keyspace) = (plane.telemetry.stats.commands, &plane.keyspace);
         plane
+            .telemetry
             .hot_keys
-            .add(&sample, executed, keyspace, &mut plane.rng);
+            .add(&sample, executed, keyspace, &mut plane.env.rng);
     }
     flow
 }
 
 pub(crate) fn process_inputs(plane: &mut DataPlane, buffer: &[u8], inputs: &[ClientInput]) {
     for inputs in inputs.chunks(RequestBatch::CAPACITY) {
-        if !plane.prepared.are_prefetched() {
-            let (clients, names) = (&plane.clients, &plane.names);
-            plane.batch.prefetch(
-                &plane.parser,
+        if !plane.executor.prepared.are_prefetched() {
+            let (clients, names) = (&plane.clients, &plane.env.names);
+            plane.executor.batch.prefetch(
+                &plane.executor.parser,
                 buffer,
                 inputs,
                 clients,

@@ -24,17 +24,19 @@ pub(crate) mod replicated;
 pub(crate) mod run;
 pub(crate) mod scripts;
 pub(crate) mod slot_deletion;
+pub(crate) mod slots_cache;
+pub(crate) mod sync_checks;
 
 use shoal_keyspace::command::{
     Attributes, BeginSearch, CommandFlags, CommandSpec, FindKeys, Handler, KeyspaceHandler,
     attributes, lookup,
 };
 use shoal_keyspace::{HashedKey, KeyHashing, Keyspace, PrefetchHint};
-use shoal_resp::Args;
+use shoal_resp::{Args, Limits, RequestParser};
 use shoal_slots::{ClusterView, Slot, fast_path_slot};
 
 use super::DataPlane;
-use super::base::{ClientId, Flow, Names, Request, SlowPath};
+use super::base::{Call, ClientId, Flow, Names, Outcome, Request, SlowPath};
 use super::clients::acl::Permissions;
 use super::clients::{Flags, Notifier};
 use super::dataset::large_payloads::LARGE;
@@ -42,7 +44,61 @@ use super::services::reconcile::reconcile_clients;
 use super::services::state_checks::StateChecks;
 use blocked::serve_ready;
 use checks::execute_slow;
+use prefetch::Batch;
+use prepared::PreparedRequests;
 use run::run_on_keyspace;
+use scripts::Scripting;
+use slots_cache::SlotsCache;
+
+/// The state of parsing and executing commands.
+pub(crate) struct Executor {
+    pub(crate) scripts: Scripting,
+    /// The request parser shared by all clients that have no partial request. It is taken out of
+    /// this field while in use.
+    pub(crate) parser: RequestParser,
+    /// Scratch space for parsing a pipeline before executing it. It is taken out of this field
+    /// while in use.
+    pub(crate) batch: Batch,
+    /// The requests that an I/O thread has parsed. Empty outside of `with_prepared`.
+    pub(crate) prepared: PreparedRequests,
+    pub(crate) inline: Inline,
+    pub(crate) slots_cache: SlotsCache,
+    pub(crate) handlers: Handlers,
+}
+
+impl Executor {
+    pub(crate) fn new(handlers: Handlers) -> Self {
+        Self {
+            scripts: Scripting::default(),
+            parser: RequestParser::new(Limits::default()),
+            batch: Batch::default(),
+            prepared: PreparedRequests::default(),
+            inline: Inline::Off,
+            slots_cache: SlotsCache::default(),
+            handlers,
+        }
+    }
+}
+
+/// The entry points of the `commands` layer. Handlers call workflows, which execute commands in
+/// turn, so this layer receives the handlers instead of importing them.
+pub(crate) struct Handlers {
+    /// Runs a node command that has passed its checks.
+    pub(crate) node: fn(&mut DataPlane, &Call<'_>) -> Flow,
+    /// Checks and runs a request on the Sentinel port.
+    pub(crate) sentinel: fn(&mut DataPlane, ClientId, Args<'_>) -> Outcome,
+}
+
+/// The state of inline execution, in which an I/O thread runs commands instead of the data thread.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(crate) enum Inline {
+    Off,
+    Running,
+    /// The I/O thread has stopped running commands, because it has left a command or a blocked
+    /// client to the data thread. Any later command must wait for that work, to preserve the
+    /// execution order.
+    Stopped,
+}
 
 /// A request's command table entry and key hash, looked up before execution. A request needs this
 /// to take the fast path, which skips most checks.
@@ -158,7 +214,7 @@ pub(crate) fn execute_request(
     // - Large requests, because only the slow path can process a large `RESTORE` in steps.
     // - Commands without keys, if this is an I/O thread.
     let may_use_fast_path = |resolved: &Resolved| {
-        let may_run = match plane.inline {
+        let may_run = match plane.executor.inline {
             Inline::Off => true,
             Inline::Running => !resolved.spec.key_specs.is_empty(),
             Inline::Stopped => false,
@@ -168,12 +224,12 @@ pub(crate) fn execute_request(
     let done = resolved
         .filter(may_use_fast_path)
         .and_then(|resolved| execute_fast(plane, client, request, resolved));
-    done.unwrap_or_else(|| match plane.inline {
+    done.unwrap_or_else(|| match plane.executor.inline {
         Inline::Off => execute_slow(plane, client, request),
         Inline::Running | Inline::Stopped => {
             // This command needs the slow path, which only the data thread runs. Leave the
             // command in the client's input, for `catch_up` to execute.
-            plane.inline = Inline::Stopped;
+            plane.executor.inline = Inline::Stopped;
             plane.clients.resume_later(client);
             Flow::Hold
         }
@@ -225,11 +281,11 @@ fn execute_fast(
         slot: None,
         hash: key.map(|key| key.hash()),
     };
-    if plane.settings.cluster_enabled {
+    if plane.env.settings.cluster_enabled {
         let replica_reads = reads && caller.reads_from_replicas();
-        keys.slot = Some(resolved.plain_slot(&plane.view, args, replica_reads)?);
+        keys.slot = Some(resolved.plain_slot(&plane.env.view, args, replica_reads)?);
     }
-    plane.stats.commands += 1;
+    plane.telemetry.stats.commands += 1;
     if let Some(start) = run_on_keyspace(plane, client, spec, run, request, keys) {
         if plane.clients.flags_of(client).contains(Flags::CLOSING) {
             serve_ready(plane);
@@ -242,15 +298,4 @@ fn execute_fast(
     }
     serve_ready(plane);
     Some(Flow::Next)
-}
-
-/// The state of inline execution, in which an I/O thread runs commands instead of the data thread.
-#[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub(crate) enum Inline {
-    Off,
-    Running,
-    /// The I/O thread has stopped running commands, because it has left a command or a blocked
-    /// client to the data thread. Any later command must wait for that work, to preserve the
-    /// execution order.
-    Stopped,
 }

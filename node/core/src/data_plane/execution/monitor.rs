@@ -52,9 +52,10 @@ pub(crate) fn feed_monitors(
         && !(executed && spec.flags.contains(CommandFlags::ADMIN))
         && !plane.is_loading()
     {
-        let upstream = plane.upstream.as_deref();
+        let upstream = plane.replication.upstream.as_deref();
         if let Some(origin) = source.origin(&plane.clients, upstream) {
             plane
+                .registry
                 .monitors
                 .show(origin, spec, args, &mut plane.clients, &mut plane.outbox);
         }

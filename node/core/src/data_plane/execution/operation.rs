@@ -12,7 +12,7 @@ pub(crate) fn suspend_operation(plane: &mut DataPlane, client: ClientId, awaited
     plane
         .gate
         .suspend(client, awaited, plane.slow_path, plane.outbox.now.instant);
-    if plane.stream.has_buffered_writes() {
+    if plane.replication.stream.has_buffered_writes() {
         plane.clients.submit_output(client);
         plane.clients.park_submitted();
     }

@@ -180,11 +180,11 @@ impl DataPlane {
         execute: impl FnOnce(&mut Self) -> R,
     ) -> R {
         prepared.requests.base = buffer.as_ptr().addr();
-        core::mem::swap(&mut self.prepared, &mut prepared.requests);
+        core::mem::swap(&mut self.executor.prepared, &mut prepared.requests);
         let result = execute(self);
-        core::mem::swap(&mut self.prepared, &mut prepared.requests);
-        prepared.latest = self.names.are_default().then(|| Rules {
-            limits: self.settings.limits,
+        core::mem::swap(&mut self.executor.prepared, &mut prepared.requests);
+        prepared.latest = self.env.names.are_default().then(|| Rules {
+            limits: self.env.settings.limits,
             hashing: self.keyspace.key_hashing(),
         });
         result

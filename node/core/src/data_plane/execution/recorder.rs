@@ -3,18 +3,17 @@
 use shoal_keyspace::command::CommandSpec;
 use shoal_resp::Args;
 
-use crate::data_plane::DataPlane;
 use crate::data_plane::base::{ClientId, Names, Outbox};
 use crate::data_plane::clients::{Clients, Flags};
 use crate::data_plane::stats::hot_keys::Sample;
 use crate::data_plane::stats::timing::{CommandTimer, LogKind, Timing};
 
-context! {
-    /// Records the cost of commands.
-    pub(crate) struct Recorder from DataPlane {
-        mut { timing: Timing }
-        ref { clients: Clients, names: Names, outbox: Outbox }
-    }
+/// Records the cost of commands.
+pub(crate) struct Recorder<'a> {
+    pub(crate) timing: &'a mut Timing,
+    pub(crate) clients: &'a Clients,
+    pub(crate) names: &'a Names,
+    pub(crate) outbox: &'a Outbox,
 }
 
 impl Recorder<'_> {

@@ -12,11 +12,12 @@ use super::slot_deletion::replay_slot_deletion;
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::printable;
 use crate::data_plane::clients::Notifier;
-use crate::data_plane::clients::pubsub::{Publisher, Topic};
+use crate::data_plane::clients::pubsub::Topic;
 use crate::data_plane::persistence::shutdown::requested_failover;
-use crate::data_plane::replication::slot_migration::SlotMigrator;
 use crate::data_plane::replication::unapplied::ApplyError;
+use crate::data_plane::resharding::slot_migration::SlotMigrator;
 use crate::data_plane::services::maxmemory::check_maxmemory;
+use crate::data_plane::services::publisher::Publisher;
 use crate::data_plane::services::reconcile::reconcile_clients;
 use crate::data_plane::services::routing::is_shard_pubsub;
 use crate::data_plane::services::scheduler;
@@ -38,18 +39,25 @@ pub(crate) fn apply_replicated(
         // keepalives that it receives from the source.
         let message = Message::parse(args).ok().filter(|it| *it != Message::Ack);
         if let Some(Message::Departed(slots)) = &message {
-            plane.slot_migrations.departures.add(slots, &plane.view);
-        } else if let Some(message) = message.filter(|_| plane.settings.cluster_enabled) {
-            plane.slot_migrations.replay(plane.outbox.now, &message);
+            plane
+                .resharding
+                .slot_migrations
+                .departures
+                .add(slots, &plane.env.view);
+        } else if let Some(message) = message.filter(|_| plane.env.settings.cluster_enabled) {
+            plane
+                .resharding
+                .slot_migrations
+                .replay(plane.outbox.now, &message);
             SlotMigrator::of(plane).hide_copies();
             // Count a change, so that a replica appends the message to its AOF.
-            plane.dirty += 1;
+            plane.persistence.dirty += 1;
         }
         return Ok(());
     }
-    let spec = plane.names.resolve(args).map_err(ApplyError::unknown)?;
-    plane.last_applied = Some(spec);
-    if db >= plane.settings.databases {
+    let spec = plane.env.names.resolve(args).map_err(ApplyError::unknown)?;
+    plane.replication.last_applied = Some(spec);
+    if db >= plane.env.settings.databases {
         return Err(ApplyError::unknown("ERR DB index is out of range"));
     }
     for executed in [false, true] {
@@ -69,16 +77,17 @@ pub(crate) fn apply_replicated(
         return Ok(());
     }
     if attributes.contains(Attributes::STARTS_FAILOVER) {
-        if let Some(message) = requested_failover(args, plane.view.me().id) {
+        if let Some(message) = requested_failover(args, plane.env.view.me().id) {
             plane.outbox.send_to_control(message);
         }
         return Ok(());
     }
     if attributes.contains(Attributes::SETS_SLOT) {
         plane
+            .resharding
             .slot_migrations
             .departures
-            .handle_set_slot(args, &plane.view);
+            .handle_set_slot(args, &plane.env.view);
         let args = args.iter().skip(2).map(Bytes::copy_from_slice).collect();
         plane.outbox.send_to_control(ToControl::SlotChange { args });
         return Ok(());
@@ -88,7 +97,7 @@ pub(crate) fn apply_replicated(
         return replay_slot_deletion(plane, args, is_subcommand).map_err(ApplyError::answered);
     }
     if attributes.contains(Attributes::MANAGES_FUNCTIONS) {
-        plane.dirty += 1;
+        plane.persistence.dirty += 1;
         if !spec.flags.contains(CommandFlags::WRITE) {
             return Err(ApplyError::answered("ERR syntax error".into()));
         }
@@ -109,7 +118,7 @@ pub(crate) fn apply_replicated(
         _ => return Err(ApplyError::for_clients(spec)),
     }
     let error = plane.clients.sink.strip_prefix(b"-");
-    plane.timing.count_untimed(spec, error.is_some());
+    plane.telemetry.timing.count_untimed(spec, error.is_some());
     match error {
         Some(text) => {
             let text = String::from_utf8_lossy(text).trim_end().to_owned();
@@ -133,7 +142,7 @@ pub(crate) fn apply_on_keyspace(
     reply: ReplyWriter<'_>,
 ) {
     let mut effects = Effects::new(false);
-    effects.wanted_events = plane.effects.wanted_events;
+    effects.wanted_events = plane.dataset.effects.wanted_events;
     plane.keyspace.set_no_touch(false);
     run(&mut Ctx {
         keyspace: &mut plane.keyspace,
@@ -148,10 +157,10 @@ pub(crate) fn apply_on_keyspace(
         blocking,
         effects: &mut effects,
     });
-    plane.dirty += effects.dirty;
+    plane.persistence.dirty += effects.dirty;
     if plane.keyspace.options().tracks_modification
         && effects.dirty > 0
-        && let Ok(spec) = plane.names.resolve(args)
+        && let Ok(spec) = plane.env.names.resolve(args)
     {
         let now = plane.outbox.now.unix();
         plane.keyspace.record_modification(db, spec, args, now);
@@ -160,7 +169,7 @@ pub(crate) fn apply_on_keyspace(
         scheduler::save_flushed(plane);
     }
     check_maxmemory(plane);
-    plane.stats.commands += 1;
+    plane.telemetry.stats.commands += 1;
     if !effects.events.is_empty() {
         Notifier::of(plane).publish_events(&effects.events);
     }

@@ -7,13 +7,13 @@ use shoal_resp::{Args, ReplyWriter, Version};
 
 use super::KnownKeys;
 use super::recorder::Recorder;
+use crate::data_plane::DataPlane;
 use crate::data_plane::base::{Call, ClientId, Flow, OwnedRequest, Request};
 use crate::data_plane::clients::blocking::{Attempt, Waiter};
 use crate::data_plane::clients::{Flags, Notifier};
 use crate::data_plane::services::import_mode::apply_import_mode;
 use crate::data_plane::services::propagation::propagate_effects;
 use crate::data_plane::services::slow_path::update_slow_path;
-use crate::data_plane::{DataPlane, commands};
 
 /// Upper bound on the bytes that RESP adds to a bulk string.
 const BULK_FRAMING_MAX: usize = 32;
@@ -47,6 +47,7 @@ pub(crate) fn run_on_keyspace(
     keys: KnownKeys,
 ) -> Option<usize> {
     let began = plane
+        .telemetry
         .timing
         .begin(plane.outbox.now.instant, spec, request.len());
     let mut ctx = keyspace_context(plane, client, spec, request, keys)?;
@@ -77,6 +78,7 @@ pub(crate) fn run_blocking(
     attempt: Attempt,
 ) -> Flow {
     let began = plane
+        .telemetry
         .timing
         .begin(plane.outbox.now.instant, spec, request.len());
     let Some(mut ctx) = keyspace_context(plane, client, spec, request, KnownKeys::default()) else {
@@ -99,6 +101,7 @@ pub(crate) fn run_blocking(
         let waiter = Waiter::new(request, &on, attempt, plane.outbox.now.instant);
         let (clients, keyspace) = (&mut plane.clients, &mut plane.keyspace);
         plane
+            .registry
             .blocked_clients
             .block(client, waiter, &on.keys, clients, keyspace);
         return Flow::Stop;
@@ -127,7 +130,7 @@ fn keyspace_context<'a>(
     let session = plane.clients.get_with_buffer(client)?;
     let as_7_0 = plane.keyspace.options().encodings_of_7_0;
     let all_keys = !session.flags.contains(Flags::ACL_RESTRICTED) || {
-        let (selected, count) = (session.db, plane.settings.databases);
+        let (selected, count) = (session.db, plane.env.settings.databases);
         let databases = Databases { selected, count };
         reads_all_keys(&session.user, databases, spec, request.args)
     };
@@ -152,7 +155,7 @@ fn keyspace_context<'a>(
         from_primary: false,
         all_keys,
         blocking: Blocking::Forbidden,
-        effects: &mut plane.effects,
+        effects: &mut plane.dataset.effects,
     })
 }
 
@@ -178,7 +181,7 @@ pub(crate) fn run_without_reply(
         from_primary: false,
         all_keys: true,
         blocking: Blocking::Forbidden,
-        effects: &mut plane.effects,
+        effects: &mut plane.dataset.effects,
     });
     after_handler(plane, client, spec, request, db);
 }
@@ -192,13 +195,13 @@ pub(crate) fn after_handler(
     request: Request<'_>,
     db: usize,
 ) {
-    if !plane.effects.events.is_empty() {
-        let events = core::mem::take(&mut plane.effects.events);
+    if !plane.dataset.effects.events.is_empty() {
+        let events = core::mem::take(&mut plane.dataset.effects.events);
         Notifier::of(plane).publish_events(&events);
     }
-    if plane.effects.dirty > 0
-        || !plane.effects.expired.is_empty()
-        || !matches!(plane.effects.propagation, Propagation::Verbatim)
+    if plane.dataset.effects.dirty > 0
+        || !plane.dataset.effects.expired.is_empty()
+        || !matches!(plane.dataset.effects.propagation, Propagation::Verbatim)
         || plane.keyspace.has_interests()
     {
         propagate_effects(plane, client, db, spec, request);
@@ -212,7 +215,10 @@ pub(crate) fn run_server_command(
     spec: &'static CommandSpec,
     args: Args<'_>,
 ) -> Flow {
-    let began = plane.timing.begin(plane.outbox.now.instant, spec, 0);
+    let began = plane
+        .telemetry
+        .timing
+        .begin(plane.outbox.now.instant, spec, 0);
     let start = plane.clients.get(client).map_or(0, |it| it.output.len());
     let call = Call {
         now: plane.outbox.now,
@@ -220,7 +226,7 @@ pub(crate) fn run_server_command(
         spec,
         args,
     };
-    let flow = commands::run(plane, &call);
+    let flow = run_handler(plane, &call);
     update_slow_path(plane);
     let reply = plane
         .clients
@@ -229,4 +235,10 @@ pub(crate) fn run_server_command(
     let failed = reply.and_then(<[u8]>::first) == Some(&b'-');
     Recorder::of(plane).end_timing(client, spec, args, began, failed);
     flow
+}
+
+/// Calls the handler of a node command, without statistics.
+#[inline]
+pub(crate) fn run_handler(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+    (plane.executor.handlers.node)(plane, call)
 }

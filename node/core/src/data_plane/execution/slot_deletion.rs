@@ -33,7 +33,7 @@ pub(crate) fn flushslot(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
 /// `TRIMSLOTS RANGES numranges startslot endslot [startslot endslot ...]`.
 pub(crate) fn trimslots(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
     let slots = parse_ranges(call.args)?;
-    if let Some(slot) = slots.iter().find(|slot| plane.view.is_mine(*slot)) {
+    if let Some(slot) = slots.iter().find(|slot| plane.env.view.is_mine(*slot)) {
         return Err(format!("ERR the slot {slot} is served by this node"));
     }
     for slot in slots.iter() {
@@ -51,7 +51,7 @@ pub(crate) fn replay_slot_deletion(
     args: Args<'_>,
     is_subcommand: bool,
 ) -> Result<(), String> {
-    if !plane.settings.cluster_enabled {
+    if !plane.env.settings.cluster_enabled {
         return Err(NO_CLUSTER.into());
     }
     let dropped = if is_subcommand {
@@ -59,18 +59,21 @@ pub(crate) fn replay_slot_deletion(
     } else {
         plane.keyspace.drop_slots(parse_ranges(args)?.iter())
     };
-    plane.dirty += dropped as u64;
+    plane.persistence.dirty += dropped as u64;
     Ok(())
 }
 
 /// Deletes the keys of `slot` by running the command `name`, which is `del` or `unlink`.
 fn delete_keys(plane: &mut DataPlane, call: &Call<'_>, slot: Slot, name: &[u8]) {
-    plane.slot_migrations.fail_import(slot, "Data was flushed");
+    plane
+        .resharding
+        .slot_migrations
+        .fail_import(slot, "Data was flushed");
     let spec = lookup(name).expect("DEL and UNLINK are in the command table");
     let Handler::Keyspace(run) = spec.handler else {
         unreachable!("DEL and UNLINK are keyspace commands");
     };
-    for db in 0..plane.settings.databases {
+    for db in 0..plane.env.settings.databases {
         let keys = plane.keyspace.keys_of(db, slot, usize::MAX);
         for keys in keys.chunks(KEYS_PER_COMMAND) {
             let keys = keys.iter().map(Vec::as_slice);

@@ -6,3 +6,42 @@ pub(crate) mod lost_data;
 pub(crate) mod position;
 pub(crate) mod shutdown;
 pub(crate) mod snapshots;
+
+use shoal_config::Config;
+use shoal_slots::Now;
+
+use aof::Aof;
+use loading::Loading;
+use lost_data::LostData;
+use shutdown::Shutdown;
+use snapshots::Snapshots;
+
+/// The components that write and load the data files.
+pub(crate) struct Persistence {
+    pub(crate) aof: Aof,
+    pub(crate) snapshots: Snapshots,
+    pub(crate) loading: Loading,
+    /// Recovery state for a node that owns slots but started without their keys.
+    pub(crate) lost_data: LostData,
+    pub(crate) shutdown: Shutdown,
+    /// The number of changes to the dataset since the last snapshot.
+    pub(crate) dirty: u64,
+}
+
+impl Persistence {
+    pub(crate) fn new(config: &Config, now: Now) -> Self {
+        Self {
+            aof: Aof::new(config.append_only(), config.dir()),
+            snapshots: Snapshots::new(now),
+            loading: Loading::default(),
+            lost_data: LostData::default(),
+            shutdown: Shutdown::default(),
+            dirty: 0,
+        }
+    }
+
+    /// Returns whether the node is starting, or is loading an RDB file or the AOF.
+    pub(crate) fn is_loading(&self) -> bool {
+        self.loading.is_loading() || self.aof.is_loading()
+    }
+}

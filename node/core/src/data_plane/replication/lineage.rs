@@ -6,14 +6,14 @@
 use shoal_replication::{History, Primary, ShardState};
 use shoal_slots::{Epoch, ReplOffset};
 
-use super::offset;
 use super::primary_link::PrimaryLink;
 use super::sync::SyncReplication;
-use crate::data_plane::DataPlane;
-use crate::data_plane::base::{LogLevel, Outbox};
+use super::{Replication, offset};
+use crate::data_plane::base::{LogLevel, Outbox, Settings};
+use crate::data_plane::clients::Clients;
+use crate::data_plane::persistence::Persistence;
 use crate::data_plane::persistence::aof::Aof;
 use crate::data_plane::persistence::position::{CopyVersion, ReplPosition};
-use crate::data_plane::workflows::link::poll_link_events;
 
 /// The relation between this node's dataset and its shard's replication stream.
 #[derive(Debug, Default)]
@@ -122,80 +122,89 @@ impl Lineage {
     }
 }
 
-/// Records that the dataset no longer equals its replication offset. Drops the replication
-/// history, and takes a new incarnation, which clears the claim (rule S7).
-///
-/// Call this before the change is appended to the AOF. A replica then needs a full resync. A
-/// primary that keeps serving starts a new history, and rewrites its AOF.
-pub(crate) fn mark_diverged(plane: &mut DataPlane, reason: &str) {
-    let (sync, outbox) = (plane.sync.as_deref_mut(), &mut plane.outbox);
-    plane
-        .lineage
-        .diverge(reason, &mut plane.primary, &mut plane.aof, sync, outbox);
-    if let Some(upstream) = &mut plane.upstream {
-        upstream.link.discard_history();
-        if upstream.is_up() {
-            upstream.refuse(format!("The data has diverged: {reason}"), plane.outbox.now);
-            poll_link_events(plane);
-        }
-    }
-}
+impl Replication {
+    /// Does the work of `mark_diverged` in `workflows/role.rs`. Returns whether that has made the link
+    /// to the primary disconnect, whose events the caller must then handle.
 
-/// Records that this replica lacks a write, but keeps applying its stream. With synchronous
-/// replication, it is not electable until its next full resync.
-pub(crate) fn note_skipped_command(plane: &mut DataPlane) {
-    if plane.lineage.is_diverged() {
-        return;
-    }
-    let (sync, outbox) = (plane.sync.as_deref_mut(), &mut plane.outbox);
-    let reason = "a replicated command has failed";
-    plane
-        .lineage
-        .diverge(reason, &mut plane.primary, &mut plane.aof, sync, outbox);
-    if let Some(sync) = &mut plane.sync {
-        sync.finish_resync(false, &mut plane.clients, outbox);
-    }
-}
-
-/// Returns `copy_epoch` and `copy_offset`: the data has all writes that this shard committed
-/// before that primary epoch, and the stream at least up to that offset.
-pub(crate) fn copy_version(plane: &DataPlane) -> Option<(Epoch, ReplOffset)> {
-    let (version, sync) = (plane.lineage.version?, plane.sync.as_ref()?);
-    let (shard, epoch) = version.epoch?;
-    (shard == sync.node.shard().id).then_some((epoch, version.offset))
-}
-
-/// Updates the position of the data, and appends it to the AOF. `is_final` is set for a shutdown.
-pub(crate) fn record_position(plane: &mut DataPlane, is_final: bool) {
-    let is_serving = plane.is_serving_primary();
-    let (lineage, upstream) = (&mut plane.lineage, plane.upstream.as_deref());
-    lineage.is_yielding = plane.lost_data.is_lost();
-    if is_serving {
-        lineage.restored = None;
-        // This data now defines the shard's history, but the AOF may hold other data.
-        if core::mem::take(&mut lineage.state) != State::Intact {
-            plane.aof.replace_diverged();
-        }
-    }
-    if lineage.state != State::Intact || plane.stream.has_buffered_writes() {
-        return;
-    }
-    if plane.settings.cluster_enabled && (is_serving || upstream.is_some_and(PrimaryLink::is_up)) {
-        let epoch = plane.sync.as_ref().and_then(|sync| {
-            let shard = sync.node.shard();
-            // A replica outside the sync set may still be catching up with an earlier epoch.
-            let is_current = is_serving || sync.node.is_member() && !shard.is_vacant;
-            if is_current && shard.epoch != ShardState::NO_SLOTS {
-                Some((shard.id, shard.epoch))
-            } else {
-                lineage.version?.epoch
+    pub(crate) fn diverge(&mut self, reason: &str, aof: &mut Aof, outbox: &mut Outbox) -> bool {
+        let sync = self.sync.as_deref_mut();
+        self.lineage
+            .diverge(reason, &mut self.primary, aof, sync, outbox);
+        if let Some(upstream) = &mut self.upstream {
+            upstream.link.discard_history();
+            if upstream.is_up() {
+                upstream.refuse(format!("The data has diverged: {reason}"), outbox.now);
+                return true;
             }
-        });
-        let offset = offset(&plane.primary, upstream);
-        lineage.version = Some(CopyVersion { offset, epoch });
+        }
+        false
     }
-    if plane.aof.is_appending() && !plane.aof.is_loading() {
-        let position = lineage.position(&plane.primary, upstream);
-        plane.aof.annotate(position, is_final);
+
+    /// Records that this replica lacks a write, but keeps applying its stream. With synchronous
+    /// replication, it is not electable until its next full resync.
+    pub(crate) fn note_skipped_command(
+        &mut self,
+        aof: &mut Aof,
+        clients: &mut Clients,
+        outbox: &mut Outbox,
+    ) {
+        if self.lineage.is_diverged() {
+            return;
+        }
+        let sync = self.sync.as_deref_mut();
+        let reason = "a replicated command has failed";
+        self.lineage
+            .diverge(reason, &mut self.primary, aof, sync, outbox);
+        if let Some(sync) = &mut self.sync {
+            sync.finish_resync(false, clients, outbox);
+        }
+    }
+
+    /// Returns `copy_epoch` and `copy_offset`: the data has all writes that this shard committed
+    /// before that primary epoch, and the stream at least up to that offset.
+    pub(crate) fn copy_version(&self) -> Option<(Epoch, ReplOffset)> {
+        let (version, sync) = (self.lineage.version?, self.sync.as_ref()?);
+        let (shard, epoch) = version.epoch?;
+        (shard == sync.node.shard().id).then_some((epoch, version.offset))
+    }
+
+    /// Updates the position of the data, and appends it to the AOF. `is_final` is set for a shutdown.
+    pub(crate) fn record_position(
+        &mut self,
+        persistence: &mut Persistence,
+        settings: &Settings,
+        is_final: bool,
+    ) {
+        let is_serving = self.is_serving_primary(persistence);
+        let (lineage, upstream) = (&mut self.lineage, self.upstream.as_deref());
+        lineage.is_yielding = persistence.lost_data.is_lost();
+        if is_serving {
+            lineage.restored = None;
+            // This data now defines the shard's history, but the AOF may hold other data.
+            if core::mem::take(&mut lineage.state) != State::Intact {
+                persistence.aof.replace_diverged();
+            }
+        }
+        if lineage.state != State::Intact || self.stream.has_buffered_writes() {
+            return;
+        }
+        if settings.cluster_enabled && (is_serving || upstream.is_some_and(PrimaryLink::is_up)) {
+            let epoch = self.sync.as_ref().and_then(|sync| {
+                let shard = sync.node.shard();
+                // A replica outside the sync set may still be catching up with an earlier epoch.
+                let is_current = is_serving || sync.node.is_member() && !shard.is_vacant;
+                if is_current && shard.epoch != ShardState::NO_SLOTS {
+                    Some((shard.id, shard.epoch))
+                } else {
+                    lineage.version?.epoch
+                }
+            });
+            let offset = offset(&self.primary, upstream);
+            lineage.version = Some(CopyVersion { offset, epoch });
+        }
+        if persistence.aof.is_appending() && !persistence.aof.is_loading() {
+            let position = lineage.position(&self.primary, upstream);
+            persistence.aof.annotate(position, is_final);
+        }
     }
 }

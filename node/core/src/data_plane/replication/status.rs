@@ -7,7 +7,6 @@ use shoal_replication::{Primary, ReplicaInfo, ReplicaStage};
 use shoal_slots::{ClusterView, Instant, ReplOffset, Role};
 
 use super::primary_link::PrimaryLink;
-use crate::data_plane::DataPlane;
 use crate::data_plane::base::{Outbox, Settings};
 use crate::messages::{PrimaryLinkStatus, ReplicationStatus, ToControl};
 
@@ -15,16 +14,15 @@ use crate::messages::{PrimaryLinkStatus, ReplicationStatus, ToControl};
 /// changed.
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
-context! {
-    /// Sends the replication status to the control plane. Borrows the `DataPlane` fields needed for
-    /// that.
-    pub(crate) struct StatusReporter from DataPlane {
-        mut { reported: Option<(ReplicationStatus, Instant)>, outbox: Outbox }
-        ref {
-            primary: Primary, upstream: Option<Box<PrimaryLink>>, view: ClusterView,
-            keyspace: Keyspace, settings: Settings,
-        }
-    }
+/// Sends the replication status to the control plane.
+pub(crate) struct StatusReporter<'a> {
+    pub(crate) reported: &'a mut Option<(ReplicationStatus, Instant)>,
+    pub(crate) outbox: &'a mut Outbox,
+    pub(crate) primary: &'a Primary,
+    pub(crate) upstream: &'a Option<Box<PrimaryLink>>,
+    pub(crate) view: &'a ClusterView,
+    pub(crate) keyspace: &'a Keyspace,
+    pub(crate) settings: &'a Settings,
 }
 
 impl StatusReporter<'_> {

@@ -10,7 +10,6 @@ use shoal_replication::Primary;
 use shoal_resp::{write_args, write_command};
 use shoal_slots::UnixMillis;
 
-use super::slot_migration::SlotMigrations;
 use crate::data_plane::base::Request;
 use crate::data_plane::persistence::aof::Aof;
 use crate::data_plane::stats::slot_stats::SlotStats;
@@ -34,6 +33,12 @@ impl Default for Destinations {
     }
 }
 
+/// The slot migrations that forward this node's writes to their targets.
+pub(crate) trait Exports {
+    /// Passes a propagated command to the exports.
+    fn record(&mut self, keyspace: &Keyspace, db: usize, command: &[u8]);
+}
+
 /// The receivers of propagated commands, borrowed for one call.
 pub(crate) struct Listeners<'a> {
     pub(crate) primary: &'a mut Primary,
@@ -41,8 +46,8 @@ pub(crate) struct Listeners<'a> {
     /// The per-slot statistics, which count the bytes sent to replicas. `None` if they are
     /// disabled.
     pub(crate) slot_stats: Option<&'a mut SlotStats>,
-    /// The atomic slot migrations, whose exports receive each command as soon as it has run.
-    pub(crate) slot_migrations: &'a mut SlotMigrations,
+    /// The running slot exports, if any. They receive each command as soon as it has run.
+    pub(crate) exports: Option<&'a mut dyn Exports>,
     pub(crate) keyspace: &'a Keyspace,
     pub(crate) now: UnixMillis,
 }
@@ -65,8 +70,8 @@ impl Listeners<'_> {
     /// Passes a command that the server has generated to the running slot exports.
     #[inline]
     fn export(&mut self, db: usize, command: &[u8]) {
-        if self.slot_migrations.has_exports() {
-            self.slot_migrations.record(self.keyspace, db, command);
+        if let Some(exports) = &mut self.exports {
+            exports.record(self.keyspace, db, command);
         }
     }
 
@@ -200,7 +205,7 @@ impl Stream {
             match &effects.propagation {
                 Propagation::Nothing => {}
                 Propagation::Verbatim => {
-                    if to.slot_migrations.has_exports() {
+                    if to.exports.is_some() {
                         to.export_request(db, spec, request);
                     }
                     self.feed_request(db, request, to);

@@ -7,20 +7,17 @@ use shoal_slots::EndpointType;
 
 use super::fields::Describer;
 use super::topology::{Addresses, Kind};
-use super::{SEVERAL_SHARDS, SentinelUpdater};
-use crate::data_plane::DataPlane;
+use super::{SEVERAL_SHARDS, SentinelContext};
 use crate::data_plane::base::{Call, Flow, NOT_AN_INTEGER, Outcome, Reply, ReplyWriterExt, lines};
 use crate::data_plane::clients::Blocked;
-use crate::data_plane::commands::help;
 use crate::messages::ToControl;
 
 #[derive(Clone, Copy, Eq, PartialEq)]
-pub(super) enum Subcommand {
+pub(crate) enum Subcommand {
     CheckQuorum,
     Config,
     Failover,
     FlushConfig,
-    Help,
     IsMasterDown,
     Master,
     MasterAddress,
@@ -32,26 +29,13 @@ pub(super) enum Subcommand {
     Sentinels,
 }
 
-#[rustfmt::skip]
-const HELP: help::Lines = &[
-    ("CKQUORUM <master-name>", "Check that this node reaches a majority of the voters."),
-    ("CONFIG GET <pattern> [<pattern> ...]", "Return the options that correspond to Sentinel's."),
-    ("FAILOVER <master-name> [COORDINATED]", "Promote this node if it is a suitable replica, and otherwise the best replica."),
-    ("FLUSHCONFIG", "Do nothing, because each change of the cluster is saved at once."),
-    ("GET-MASTER-ADDR-BY-NAME <master-name>", "Return the host and port of the primary."),
-    ("IS-MASTER-DOWN-BY-ADDR <host> <port> <epoch> <runid>", "Return whether the primary has this address and is down."),
-    ("MASTER <master-name>", "Describe the primary."),
-    ("MASTERS", "Describe the primary, as a list with one element."),
-    ("MYID", "Return the ID of this node."),
-    ("PENDING-SCRIPTS", "Return an empty list, because no scripts are run."),
-    ("REPLICAS <master-name>", "Describe the replicas."),
-    ("RESET <pattern>", "Stop listing the replicas that are down, until they return."),
-    ("SENTINELS <master-name>", "Describe the other voters."),
-];
-
 /// `SENTINEL subcommand [argument ...]`.
-pub(super) fn sentinel(plane: &mut DataPlane, call: &Call<'_>, subcommand: Subcommand) -> Outcome {
-    let (Some(sentinel), Some(session)) = (&plane.sentinel, plane.clients.get(call.client)) else {
+pub(crate) fn sentinel(
+    cx: SentinelContext<'_>,
+    call: &Call<'_>,
+    subcommand: Subcommand,
+) -> Outcome {
+    let (Some(sentinel), Some(session)) = (&*cx.sentinel, cx.clients.get(call.client)) else {
         return Flow::Stop.into();
     };
     let peer = session.info.peer.clone();
@@ -59,19 +43,18 @@ pub(super) fn sentinel(plane: &mut DataPlane, call: &Call<'_>, subcommand: Subco
         sentinel,
         now: call.now.instant,
         addresses: Addresses {
-            view: &plane.view,
-            config: &plane.config,
+            view: cx.view,
+            config: cx.config,
             peer: &peer,
         },
     };
     let topology = &sentinel.topology;
     let is_named = call.arg(2) == Some(sentinel.name.as_bytes());
     let master = topology.master.as_ref().filter(|_| is_named);
-    let mut reply = plane.clients.reply(call.client);
+    let mut reply = cx.clients.reply(call.client);
     match (subcommand, master) {
-        (Subcommand::Help, _) => return help::show(&mut plane.clients, call, HELP).into(),
-        (Subcommand::MyId, _) => reply.bulk(plane.view.me().id.as_bytes()),
-        (Subcommand::Config, _) => return config(&plane.config, call, &mut reply),
+        (Subcommand::MyId, _) => reply.bulk(cx.view.me().id.as_bytes()),
+        (Subcommand::Config, _) => return config(cx.config, call, &mut reply),
         (Subcommand::FlushConfig, _) => reply.ok(),
         (Subcommand::PendingScripts, _) => reply.array(0),
         _ if topology.shards > 1 => return Err(format!("ERR {SEVERAL_SHARDS}")),
@@ -82,7 +65,7 @@ pub(super) fn sentinel(plane: &mut DataPlane, call: &Call<'_>, subcommand: Subco
             let matches =
                 topology.master.is_some() && glob_matches(pattern, sentinel.name.as_bytes());
             if matches {
-                SentinelUpdater::of(plane).reset();
+                cx.reset();
             }
             return Ok(Reply::Integer(matches.into()));
         }
@@ -106,11 +89,11 @@ pub(super) fn sentinel(plane: &mut DataPlane, call: &Call<'_>, subcommand: Subco
             describer.write_all(&topology.sentinels, Kind::Sentinel, &mut reply);
         }
         (Subcommand::CheckQuorum, _) => {
-            let is_voter = plane.voters.contains(&plane.view.me().id);
+            let is_voter = cx.voters.contains(&cx.view.me().id);
             let others = topology.sentinels.iter().filter(|it| !it.is_down());
             return check_quorum(usize::from(is_voter) + others.count(), topology.quorum);
         }
-        (Subcommand::Failover, _) => return failover(plane, call),
+        (Subcommand::Failover, _) => return failover(cx, call),
     }
     Flow::Next.into()
 }
@@ -178,26 +161,26 @@ fn check_quorum(usable: usize, quorum: usize) -> Outcome {
 }
 
 /// `SENTINEL FAILOVER name [COORDINATED]`, which the control plane executes.
-fn failover(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
+fn failover(cx: SentinelContext<'_>, call: &Call<'_>) -> Outcome {
     let is_coordinated = match call.args.len() {
         3 => false,
         4 if call.arg_is(3, "COORDINATED") => true,
         4 => return Err("ERR Unknown failover option specified".into()),
-        _ => return plane.clients.wrong_arity(call).into(),
+        _ => return cx.clients.wrong_arity(call).into(),
     };
-    let ticket = plane.outbox.new_ticket();
-    plane.outbox.send_to_control(ToControl::SentinelFailover {
+    let ticket = cx.outbox.new_ticket();
+    cx.outbox.send_to_control(ToControl::SentinelFailover {
         ticket,
         is_coordinated,
     });
-    plane.clients.block(call.client, Blocked::Admin(ticket));
+    cx.clients.block(call.client, Blocked::Admin(ticket));
     Flow::Stop.into()
 }
 
 /// `ROLE`.
-pub(super) fn role(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
-    let names = Vec::from_iter(plane.sentinel.iter().map(|it| &it.name));
-    let mut reply = plane.clients.reply(call.client);
+pub(crate) fn role(cx: SentinelContext<'_>, call: &Call<'_>) -> Outcome {
+    let names = Vec::from_iter(cx.sentinel.iter().map(|it| &it.name));
+    let mut reply = cx.clients.reply(call.client);
     reply.array(2);
     reply.bulk(b"sentinel");
     reply.bulks(&names);

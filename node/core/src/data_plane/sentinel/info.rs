@@ -1,11 +1,11 @@
 //! The sections of `INFO` that describe the Sentinel port. They reveal nothing about the data or
 //! the clients of the data port.
 
+use super::Sentinel;
 use super::topology::{Addresses, Kind};
-use crate::data_plane::DataPlane;
-use crate::data_plane::base::{Lines, PeerInfo, lines};
+use crate::data_plane::base::{Env, Lines, PeerInfo, Settings, lines};
 use crate::data_plane::clients::pubsub::Topic;
-use crate::data_plane::clients::{Flags, Session};
+use crate::data_plane::clients::{Clients, Flags, Session};
 
 /// The counters of `INFO stats`.
 #[derive(Debug, Default)]
@@ -15,16 +15,16 @@ pub(super) struct Stats {
     pub(super) commands: u64,
 }
 
-pub(crate) fn clients(plane: &DataPlane) -> Lines {
+pub(crate) fn clients(clients: &Clients, settings: &Settings) -> Lines {
     let with = |flags: Flags| {
-        let sessions = plane.clients.iter();
+        let sessions = clients.iter();
         sessions.filter(move |it| it.flags.contains(Flags::SENTINEL | flags))
     };
     let outputs = with(Flags::empty()).map(Session::limited_output_len);
     lines! {
         "connected_clients": with(Flags::empty()).count(),
         "cluster_connections": 0,
-        "maxclients": plane.settings.clients_max,
+        "maxclients": settings.clients_max,
         "client_recent_max_input_buffer": 0,
         "client_recent_max_output_buffer": outputs.max().unwrap_or(0),
         "blocked_clients": 0,
@@ -41,8 +41,8 @@ pub(crate) fn clients(plane: &DataPlane) -> Lines {
     }
 }
 
-pub(crate) fn stats(plane: &DataPlane) -> Lines {
-    let Some(sentinel) = &plane.sentinel else {
+pub(crate) fn stats(sentinel: Option<&Sentinel>) -> Lines {
+    let Some(sentinel) = sentinel else {
         return Lines::new();
     };
     let (stats, denials) = (&sentinel.stats, sentinel.access.denials());
@@ -60,11 +60,11 @@ pub(crate) fn stats(plane: &DataPlane) -> Lines {
 }
 
 /// Returns the lines of `INFO sentinel` for the client at `peer`.
-pub(crate) fn sentinel(plane: &DataPlane, peer: &PeerInfo) -> Lines {
-    let Some(sentinel) = &plane.sentinel else {
+pub(crate) fn sentinel(sentinel: Option<&Sentinel>, env: &Env, peer: &PeerInfo) -> Lines {
+    let Some(sentinel) = sentinel else {
         return Lines::new();
     };
-    let (view, config, topology) = (&*plane.view, &plane.config, &sentinel.topology);
+    let (view, config, topology) = (&*env.view, &env.config, &sentinel.topology);
     let mut lines = lines! {
         "sentinel_masters": topology.master.iter().count(),
         "sentinel_tilt": 0,

@@ -3,25 +3,22 @@
 //!
 //! The interface monitors nothing and decides nothing. It describes the cluster view in the terms
 //! of Sentinel: the owner of the slots is the master, and the voters are the Sentinels.
+//! `commands/sentinel` dispatches the requests of the port.
 //!
 //! | Module | Contents |
 //! | --- | --- |
 //! | `topology` | the master, replicas and Sentinels of a cluster view, and their addresses |
 //! | `events` | Pub/Sub events, such as `+switch-master`, derived from two topologies |
-//! | `table` | the commands of the Sentinel port |
-//! | `dispatch` | authentication, permissions and execution of those commands |
 //! | `command` | `SENTINEL` and `ROLE` |
 //! | `fields` | the description of a master, replica or Sentinel |
 //! | `info` | the sections of `INFO` |
 //! | `standalone` | the data port, which behaves like that of a standalone server |
 
-mod command;
-pub(crate) mod dispatch;
+pub(crate) mod command;
 mod events;
 mod fields;
 pub(crate) mod info;
 pub(crate) mod standalone;
-mod table;
 mod topology;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -30,15 +27,12 @@ use std::sync::Arc;
 use shoal_config::{Config, options};
 use shoal_slots::{ClusterView, NodeId};
 
-use super::DataPlane;
 use super::base::{LogLevel, Outbox};
 use super::clients::acl::Access;
 use super::clients::pubsub::PubSub;
 use super::clients::{Clients, Flags};
 use crate::sentinel::SentinelReport;
 use topology::{Instance, Topology, is_down};
-
-pub(crate) use table::is_extra;
 
 /// The state of the Sentinel port.
 ///
@@ -62,12 +56,17 @@ pub(crate) struct Sentinel {
 }
 
 impl Sentinel {
-    /// Returns `None` if `sentinel-port` is not set.
-    pub(crate) fn new(config: &Config, seed: u64) -> Option<Box<Self>> {
+    /// Returns `None` if `sentinel-port` is not set. `extra_names` are the commands that only the
+    /// Sentinel port has, for ACL rules.
+    pub(crate) fn new(
+        config: &Config,
+        extra_names: &'static [&'static str],
+        seed: u64,
+    ) -> Option<Box<Self>> {
         (config.sentinel_port() != 0).then(|| {
             Box::new(Self {
                 name: config.read(options::SENTINEL_MASTER_NAME),
-                access: Access::for_sentinel_port(config, &table::EXTRA_NAMES, seed),
+                access: Access::for_sentinel_port(config, extra_names, seed),
                 pubsub: PubSub::default(),
                 stats: info::Stats::default(),
                 report: SentinelReport::default(),
@@ -98,6 +97,10 @@ impl Sentinel {
         self.stats.connections += u64::from(is_admitted);
         self.stats.rejected_connections += u64::from(!is_admitted);
     }
+
+    pub(crate) const fn count_command(&mut self) {
+        self.stats.commands += 1;
+    }
 }
 
 /// Returns the users of the port that a client with the flags `caller` is connected to.
@@ -110,15 +113,17 @@ pub(crate) fn access_of<'a>(
     sentinel.map_or(data_port, |it| &it.access)
 }
 
-context! {
-    /// Applies changes of the cluster to the Sentinel interface.
-    pub(crate) struct SentinelUpdater from DataPlane {
-        mut { sentinel: Option<Box<Sentinel>>, clients: Clients, outbox: Outbox }
-        ref { view: Arc<ClusterView>, voters: Vec<NodeId>, config: Config }
-    }
+/// The state that the Sentinel interface needs to follow the cluster and to describe it.
+pub(crate) struct SentinelContext<'a> {
+    pub(crate) sentinel: &'a mut Option<Box<Sentinel>>,
+    pub(crate) clients: &'a mut Clients,
+    pub(crate) outbox: &'a mut Outbox,
+    pub(crate) view: &'a Arc<ClusterView>,
+    pub(crate) voters: &'a Vec<NodeId>,
+    pub(crate) config: &'a Config,
 }
 
-impl SentinelUpdater<'_> {
+impl SentinelContext<'_> {
     pub(crate) fn handle_report(self, report: SentinelReport) {
         if let Some(sentinel) = self.sentinel {
             sentinel.report = report;

@@ -13,38 +13,44 @@ use crate::data_plane::dataset::expire::ExpireCycle;
 /// Runs one step of active expiry.
 pub(crate) fn expire_keys(plane: &mut DataPlane, cycle: ExpireCycle) {
     if let ExpireCycle::Slow = cycle {
-        plane.expiry.end_period();
+        plane.dataset.expiry.end_period();
         // A writable replica expires the keys to which its own clients gave a TTL.
-        if plane.replica_ttl_keys.len() > 0
-            && plane.expiry.is_enabled()
+        if plane.dataset.replica_ttl_keys.len() > 0
+            && plane.dataset.expiry.is_enabled()
             && !plane.pause.is_active()
             && !plane.is_loading()
         {
-            plane.effects.clear();
+            plane.dataset.effects.clear();
             let now = plane.outbox.now.unix();
-            plane
-                .replica_ttl_keys
-                .expire(now, &mut plane.keyspace, &mut plane.effects);
+            plane.dataset.replica_ttl_keys.expire(
+                now,
+                &mut plane.keyspace,
+                &mut plane.dataset.effects,
+            );
             propagate_background_effects(plane);
         }
     }
-    if !plane.expiry.is_enabled() || plane.is_replica() || plane.pause.is_active() {
-        return plane.expiry.cancel_fast_cycle();
+    if !plane.dataset.expiry.is_enabled() || plane.is_replica() || plane.pause.is_active() {
+        return plane.dataset.expiry.cancel_fast_cycle();
     }
-    plane.effects.clear();
-    let (now, effort) = (plane.outbox.now, plane.settings.expire_effort);
-    let (keyspace, effects) = (&mut plane.keyspace, &mut plane.effects);
+    plane.dataset.effects.clear();
+    let (now, effort) = (plane.outbox.now, plane.env.settings.expire_effort);
+    let (keyspace, effects) = (&mut plane.keyspace, &mut plane.dataset.effects);
     let mut work = plane
+        .dataset
         .expiry
         .expire_keys(cycle, effort, now, keyspace, effects);
     propagate_background_effects(plane);
-    while let Some(db) =
-        plane
-            .expiry
-            .expire_fields(&mut work, now, &mut plane.keyspace, &mut plane.effects)
-    {
-        plane.dirty += plane.effects.dirty;
-        if let Propagation::Instead(commands) = core::mem::take(&mut plane.effects.propagation) {
+    while let Some(db) = plane.dataset.expiry.expire_fields(
+        &mut work,
+        now,
+        &mut plane.keyspace,
+        &mut plane.dataset.effects,
+    ) {
+        plane.persistence.dirty += plane.dataset.effects.dirty;
+        if let Propagation::Instead(commands) =
+            core::mem::take(&mut plane.dataset.effects.propagation)
+        {
             for args in &commands {
                 let args: Vec<&[u8]> = args.iter().map(Vec::as_slice).collect();
                 Propagator::of(plane).command(db, &args);
@@ -57,7 +63,7 @@ pub(crate) fn expire_keys(plane: &mut DataPlane, cycle: ExpireCycle) {
 
 /// Runs the slow expiry cycle, if a cron tick has requested one since the last.
 pub(crate) fn run_slow_expiry(plane: &mut DataPlane) {
-    if plane.expiry.take_slow_cycle() {
+    if plane.dataset.expiry.take_slow_cycle() {
         expire_keys(plane, ExpireCycle::Slow);
     }
 }

@@ -16,7 +16,7 @@ use crate::data_plane::clients::Flags;
 /// Returns whether `import-mode` applies. A replica ignores the option.
 #[inline]
 pub(crate) const fn is_in_import_mode(plane: &DataPlane) -> bool {
-    plane.settings.import_mode && !plane.is_replica()
+    plane.env.settings.import_mode && !plane.is_replica()
 }
 
 /// Selects how the keyspace command that is about to run treats expired keys.
@@ -46,6 +46,7 @@ pub(crate) fn apply_import_mode(plane: &mut DataPlane, client: ClientId, spec: &
 /// Ends the import lease if its deadline has passed.
 pub(crate) fn expire_import_lease(plane: &mut DataPlane, now: Instant) {
     if plane
+        .dataset
         .import_lease
         .take_if(|it| it.deadline() <= now)
         .is_some()
@@ -60,11 +61,11 @@ pub(crate) fn expire_import_lease(plane: &mut DataPlane, now: Instant) {
 
 /// Ends the lease of a demoted primary, because the new primary is not in import mode.
 pub(crate) fn end_import_lease(plane: &mut DataPlane) {
-    plane.import_lease = None;
+    plane.dataset.import_lease = None;
     update_import_mode(plane);
 }
 
 pub(crate) fn update_import_mode(plane: &mut DataPlane) {
-    plane.settings.import_mode =
-        plane.config.read(options::IMPORT_MODE) || plane.import_lease.is_some();
+    plane.env.settings.import_mode =
+        plane.env.config.read(options::IMPORT_MODE) || plane.dataset.import_lease.is_some();
 }

@@ -13,7 +13,7 @@ use crate::data_plane::dataset::memory::MemoryUsage;
 
 /// Returns the memory that each component reports.
 pub(crate) fn memory_usage(plane: &DataPlane) -> MemoryUsage {
-    let backlog = plane.primary.backlog();
+    let backlog = plane.replication.primary.backlog();
     let stream = backlog.map_or(0, |backlog| backlog.memory() as u64);
     let kept = backlog.map_or(0, shoal_replication::Backlog::size);
     let copies = plane.clients.memory.stream();
@@ -21,25 +21,26 @@ pub(crate) fn memory_usage(plane: &DataPlane) -> MemoryUsage {
     MemoryUsage {
         keyspace: plane.keyspace.memory_used() as u64,
         lazy_free: plane.keyspace.lazy_free_queue().pending_bytes(),
-        snapshot: plane.snapshots.memory(&plane.keyspace) + plane.slot_migrations.memory(),
+        snapshot: plane.persistence.snapshots.memory(&plane.keyspace)
+            + plane.resharding.slot_migrations.memory(),
         stream,
         surplus,
-        replicas: match plane.primary.replicas().count() {
+        replicas: match plane.replication.primary.replicas().count() {
             0 => 0,
             _ => surplus,
         },
         clients: plane.clients.memory.held(),
         eviction_output: plane.clients.eviction_output.memory(),
         delayed_output: plane.clients.delayed_memory(),
-        aof: plane.aof.memory(),
-        timing: plane.timing.commands().memory(),
+        aof: plane.persistence.aof.memory(),
+        timing: plane.telemetry.timing.commands().memory(),
     }
 }
 
 /// Compares the used memory with `maxmemory`.
 #[inline]
 pub(crate) fn check_maxmemory(plane: &mut DataPlane) {
-    let has_limit = plane.settings.maxmemory > 0 || plane.evictor.is_over();
+    let has_limit = plane.env.settings.maxmemory > 0 || plane.dataset.evictor.is_over();
     if has_limit && has_crossed_limit(plane) {
         update_slow_path(plane);
     }
@@ -57,11 +58,11 @@ pub(crate) fn is_out_of_memory(
     spec: &CommandSpec,
     flags: CommandFlags,
 ) -> bool {
-    if !plane.evictor.is_over() {
+    if !plane.dataset.evictor.is_over() {
         return false;
     }
     let result = evict_keys(plane);
-    plane.evictor.has_failed = result == EvictResult::Failed;
+    plane.dataset.evictor.has_failed = result == EvictResult::Failed;
     // Send the tracking invalidations for evicted keys before this command's reply begins.
     plane.clients.eviction_output.set_share(Some((1, 1)));
     plane.clients.send_pending(client, &mut plane.outbox);
@@ -81,27 +82,30 @@ pub(crate) fn evict_keys(plane: &mut DataPlane) -> EvictResult {
     if plane.clients.evict(&mut plane.outbox) {
         check_maxmemory(plane);
     }
-    if !plane.evictor.is_over() || !may_evict(plane) {
+    if !plane.dataset.evictor.is_over() || !may_evict(plane) {
         return EvictResult::Done;
     }
     if is_in_import_mode(plane) {
         plane
+            .dataset
             .evictor
             .finish_step(EvictResult::Failed, plane.outbox.now.instant);
         return EvictResult::Failed;
     }
     // Compute the amount to free once, before evicting. The notifications that eviction
     // produces use memory too, and must not cause further eviction.
-    let excess = plane.memory.limited(&memory_usage(plane));
-    let excess = excess.saturating_sub(plane.settings.maxmemory);
-    let (now, tenacity) = (plane.outbox.now, plane.settings.eviction_tenacity);
-    let (keyspace, effects) = (&mut plane.keyspace, &mut plane.effects);
+    let excess = plane.dataset.memory.limited(&memory_usage(plane));
+    let excess = excess.saturating_sub(plane.env.settings.maxmemory);
+    let (now, tenacity) = (plane.outbox.now, plane.env.settings.eviction_tenacity);
+    let (keyspace, effects) = (&mut plane.keyspace, &mut plane.dataset.effects);
     let mut evicted = Vec::new();
-    let result = plane
-        .evictor
-        .evict(tenacity, excess, now, keyspace, effects, &mut evicted);
-    plane.dirty += evicted.len() as u64;
-    let lazy = plane.settings.lazy_eviction;
+    let result =
+        plane
+            .dataset
+            .evictor
+            .evict(tenacity, excess, now, keyspace, effects, &mut evicted);
+    plane.persistence.dirty += evicted.len() as u64;
+    let lazy = plane.env.settings.lazy_eviction;
     for (db, key) in &evicted {
         Propagator::of(plane).delete(*db, key, lazy);
     }
@@ -111,7 +115,7 @@ pub(crate) fn evict_keys(plane: &mut DataPlane) -> EvictResult {
     if result == EvictResult::Done {
         check_maxmemory(plane);
     }
-    plane.evictor.finish_step(result, now.instant);
+    plane.dataset.evictor.finish_step(result, now.instant);
     result
 }
 
@@ -119,10 +123,11 @@ pub(crate) fn evict_keys(plane: &mut DataPlane) -> EvictResult {
 /// usage has crossed the limit in either direction since the last check.
 #[inline]
 fn has_crossed_limit(plane: &mut DataPlane) -> bool {
-    let limit = plane.settings.maxmemory;
-    let over = limit > 0 && plane.memory.limited(&memory_usage(plane)) > limit;
+    let limit = plane.env.settings.maxmemory;
+    let over = limit > 0 && plane.dataset.memory.limited(&memory_usage(plane)) > limit;
     let may_evict = over && may_evict(plane);
     plane
+        .dataset
         .evictor
         .note(over, may_evict, plane.outbox.now.instant)
 }
@@ -131,6 +136,10 @@ fn has_crossed_limit(plane: &mut DataPlane) -> bool {
 /// loading, on a restarted primary that waits for its replicas, and on a replica with
 /// `replica-ignore-maxmemory yes`.
 fn may_evict(plane: &DataPlane) -> bool {
-    let ignores = plane.upstream.is_some() && plane.settings.replica_ignore_maxmemory;
-    !ignores && !plane.lost_data.is_lost() && !plane.pause.is_active() && !plane.is_loading()
+    let ignores =
+        plane.replication.upstream.is_some() && plane.env.settings.replica_ignore_maxmemory;
+    !ignores
+        && !plane.persistence.lost_data.is_lost()
+        && !plane.pause.is_active()
+        && !plane.is_loading()
 }

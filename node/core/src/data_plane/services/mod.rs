@@ -4,6 +4,7 @@ pub(crate) mod expiry;
 pub(crate) mod import_mode;
 pub(crate) mod maxmemory;
 pub(crate) mod propagation;
+pub(crate) mod publisher;
 pub(crate) mod reconcile;
 pub(crate) mod resync;
 pub(crate) mod routing;

@@ -11,24 +11,21 @@ use crate::data_plane::DataPlane;
 use crate::data_plane::base::{ClientId, LogLevel, Outbox, Request, Settings, SlowPath};
 use crate::data_plane::clients::{Clients, Notifier};
 use crate::data_plane::persistence::aof::Aof;
-use crate::data_plane::replication::primary_link::PrimaryLink;
-use crate::data_plane::replication::slot_migration::SlotMigrations;
+use crate::data_plane::replication::Replication;
 use crate::data_plane::replication::stream::{Listeners, Stream};
+use crate::data_plane::resharding::slot_migration::SlotMigrations;
 use crate::data_plane::stats::slot_stats::SlotStats;
 
-context! {
-    /// Propagates commands to the replicas and the AOF. Borrows the `DataPlane` fields needed for
-    /// that.
-    pub(crate) struct Propagator from DataPlane {
-        mut {
-            stream: Stream, primary: Primary, aof: Aof, slot_stats: SlotStats,
-            slot_migrations: SlotMigrations,
-        }
-        ref {
-            effects: Effects, upstream: Option<Box<PrimaryLink>>, keyspace: Keyspace,
-            settings: Settings, outbox: Outbox,
-        }
-    }
+/// Propagates commands to the replicas and the AOF.
+pub(crate) struct Propagator<'a> {
+    pub(crate) replication: &'a mut Replication,
+    pub(crate) aof: &'a mut Aof,
+    pub(crate) slot_stats: &'a mut SlotStats,
+    pub(crate) slot_migrations: &'a mut SlotMigrations,
+    pub(crate) effects: &'a Effects,
+    pub(crate) keyspace: &'a Keyspace,
+    pub(crate) settings: &'a Settings,
+    pub(crate) outbox: &'a Outbox,
 }
 
 impl<'a> Propagator<'a> {
@@ -37,7 +34,7 @@ impl<'a> Propagator<'a> {
     pub(crate) fn is_recorded(&self) -> bool {
         self.aof.is_appending()
             || self.slot_migrations.has_exports()
-            || (self.upstream.is_none() && self.primary.has_backlog())
+            || (self.replication.upstream.is_none() && self.replication.primary.has_backlog())
     }
 
     /// Propagates a command that the server itself generated, such as the `DEL` of an evicted key.
@@ -88,15 +85,16 @@ impl<'a> Propagator<'a> {
 
     #[inline]
     fn split(self) -> (&'a mut Stream, Listeners<'a>) {
+        let has_exports = self.slot_migrations.has_exports();
         let to = Listeners {
-            primary: self.primary,
+            primary: &mut self.replication.primary,
             aof: self.aof,
             slot_stats: self.settings.slot_stats.then_some(self.slot_stats),
-            slot_migrations: self.slot_migrations,
+            exports: has_exports.then_some(self.slot_migrations),
             keyspace: self.keyspace,
             now: self.outbox.now.unix(),
         };
-        (self.stream, to)
+        (&mut self.replication.stream, to)
     }
 }
 
@@ -118,8 +116,8 @@ pub(crate) fn propagate_effects(
     spec: &CommandSpec,
     request: Request<'_>,
 ) {
-    let changed = plane.effects.dirty > 0;
-    plane.dirty += plane.effects.dirty;
+    let changed = plane.dataset.effects.dirty > 0;
+    plane.persistence.dirty += plane.dataset.effects.dirty;
     check_maxmemory(plane);
     if plane.keyspace.options().tracks_modification && changed {
         let now = plane.outbox.now.unix();
@@ -129,51 +127,58 @@ pub(crate) fn propagate_effects(
     }
     if changed && plane.slow_path.contains(SlowPath::REPLICA) {
         plane
+            .dataset
             .replica_ttl_keys
             .remember(db, spec, request.args, &plane.keyspace);
     }
     // In a cluster, only `FLUSHDB` and `FLUSHALL` change keys without naming them.
-    if changed && plane.slot_migrations.is_running() && spec.key_specs.is_empty() {
+    if changed && plane.resharding.slot_migrations.is_running() && spec.key_specs.is_empty() {
         plane
+            .resharding
             .slot_migrations
             .fail_all(plane.outbox.now, "Data was flushed");
     }
-    if plane.effects.flushed_all {
+    if plane.dataset.effects.flushed_all {
         scheduler::save_flushed(plane);
         // Update the flag that makes commands check for a running snapshot. `FLUSHALL` has just
         // canceled any background save, which may have allowed a snapshot for waiting replicas
         // to start.
         update_slow_path(plane);
     }
-    if plane.effects.enabled && (changed || !plane.effects.expired.is_empty()) {
+    if plane.dataset.effects.enabled && (changed || !plane.dataset.effects.expired.is_empty()) {
         Propagator::of(plane).effects(db, spec, request);
-        if !plane.stream.is_open() {
-            note_offset(&mut plane.clients, client, &plane.primary, &plane.aof);
+        if !plane.replication.stream.is_open() {
+            note_offset(
+                &mut plane.clients,
+                client,
+                &plane.replication.primary,
+                &plane.persistence.aof,
+            );
         }
     }
     if plane.keyspace.has_interests() {
         Notifier::of(plane).touched_keys(changed, Some(client));
     }
-    if let Some(damage) = plane.effects.damaged.take() {
+    if let Some(damage) = plane.dataset.effects.damaged.take() {
         let text = format!("Internal error in RDB reading -> {damage}");
         plane.outbox.log(LogLevel::Verbose, text);
     }
-    plane.effects.clear();
+    plane.dataset.effects.clear();
 }
 
 /// Propagates the deletions made by background expiry or eviction, and sends the resulting
 /// notifications to clients.
 pub(crate) fn propagate_background_effects(plane: &mut DataPlane) {
-    if !plane.effects.events.is_empty() {
-        let events = core::mem::take(&mut plane.effects.events);
+    if !plane.dataset.effects.events.is_empty() {
+        let events = core::mem::take(&mut plane.dataset.effects.events);
         Notifier::of(plane).publish_events(&events);
     }
-    plane.dirty += plane.effects.expired.len() as u64;
-    if plane.effects.enabled {
+    plane.persistence.dirty += plane.dataset.effects.expired.len() as u64;
+    if plane.dataset.effects.enabled {
         Propagator::of(plane).expired();
     }
     if plane.keyspace.has_interests() {
         Notifier::of(plane).touched_keys(true, None);
     }
-    plane.effects.clear();
+    plane.dataset.effects.clear();
 }

@@ -18,42 +18,52 @@ fn apply_client_changes(plane: &mut DataPlane) {
     while let Some(ended) = plane.clients.next_ended() {
         let (client, keyspace) = (ended.client, &mut plane.keyspace);
         if plane.clients.get(client).is_none_or(|it| it.is_closing()) {
-            plane.slot_migrations.handle_closed(client);
+            plane.resharding.slot_migrations.handle_closed(client);
         }
         if let Some(mut waiter) = ended.waiter {
-            plane.blocked_clients.forget(&mut waiter, keyspace);
+            plane.registry.blocked_clients.forget(&mut waiter, keyspace);
         }
         if let Some(mut transaction) = ended.transaction {
             plane
+                .registry
                 .watched_keys
                 .forget(client, &mut transaction, keyspace);
         }
         if let Some(subscriptions) = ended.subscriptions {
             match plane.sentinel.as_mut().filter(|_| ended.sentinel) {
                 Some(sentinel) => sentinel.pubsub.forget(&subscriptions),
-                None => plane.pubsub.forget(&subscriptions),
+                None => plane.registry.pubsub.forget(&subscriptions),
             }
         }
         if let Some(tracking) = ended.tracking {
-            plane.tracking.forget(client, &tracking, keyspace);
+            plane.registry.tracking.forget(client, &tracking, keyspace);
         }
         if ended.monitors {
-            plane.monitors.forget(client);
+            plane.registry.monitors.forget(client);
         }
         if ended.replica {
-            plane.primary.detach(plane.outbox.now, key_of(client));
+            plane
+                .replication
+                .primary
+                .detach(plane.outbox.now, key_of(client));
         }
     }
     // Do not release replies that wait for an AOF sync while a transaction or script is
     // executing. Its writes enter the AOF only when it ends, so the AOF position that new
     // replies must wait for is not known yet.
-    if plane.stream.is_open() && !plane.gate.has_waiting_operation() {
+    if plane.replication.stream.is_open() && !plane.gate.has_waiting_operation() {
         plane.clients.postpone_reconciling();
     } else {
         if plane.clients.reconciles_barrier() {
-            let progress = plane.aof.progress(plane.snapshots.is_busy());
+            let progress = plane
+                .persistence
+                .aof
+                .progress(plane.persistence.snapshots.is_busy());
             plane.clients.advance_barrier(progress, &mut plane.outbox);
-            plane.aof.set_waiting_clients(plane.clients.held_clients());
+            plane
+                .persistence
+                .aof
+                .set_waiting_clients(plane.clients.held_clients());
         }
         plane.clients.finish_reconciling(&mut plane.outbox);
     }

@@ -15,15 +15,15 @@ use crate::data_plane::persistence::loading::{
     Accepted, Duplicates, IncomingSnapshot, LoadError, LoadFor, RdbLoader, ResyncPlan, ResyncStep,
     log_loading,
 };
-use crate::data_plane::replication::slot_changes::open_slots;
+use crate::data_plane::resharding::slot_changes::open_slots;
 use crate::disk::{FileKey, Lane};
 use crate::messages::ToControl;
 
 /// Prepares to receive a snapshot of `len` bytes. If `len` is `None`, an EOF marker ends it.
 pub(crate) fn begin(plane: &mut DataPlane, len: Option<u64>, history: Option<History>) {
     let empty =
-        plane.keyspace.total_keys() == 0 && plane.scripts.functions.sources().next().is_none();
-    let mode = match plane.config.repl_diskless_load() {
+        plane.keyspace.total_keys() == 0 && plane.dataset.functions.sources().next().is_none();
+    let mode = match plane.env.config.repl_diskless_load() {
         DisklessLoad::OnEmptyDb if !empty => DisklessLoad::Disabled,
         mode => mode,
     };
@@ -37,23 +37,24 @@ pub(crate) fn begin(plane: &mut DataPlane, len: Option<u64>, history: Option<His
     };
     let text = format!("MASTER <-> REPLICA sync: receiving {what} {goal}");
     plane.outbox.log(LogLevel::Notice, text);
-    let (now, pid) = (plane.outbox.now, plane.process.pid);
+    let (now, pid) = (plane.outbox.now, plane.env.process.pid);
     let incoming = IncomingSnapshot::new(ResyncPlan {
         len,
         started: now,
         mode,
-        same_history: history.is_some_and(|history| history.replid == plane.primary.replid()),
-        accepted: Accepted::new(&plane.keyspace, &plane.settings, &plane.config),
-        databases: plane.settings.databases,
-        keyspace: settings::keyspace_config(&plane.config),
-        seed: plane.rng.next_u64(),
+        same_history: history
+            .is_some_and(|history| history.replid == plane.replication.primary.replid()),
+        accepted: Accepted::new(&plane.keyspace, &plane.env.settings, &plane.env.config),
+        databases: plane.env.settings.databases,
+        keyspace: settings::keyspace_config(&plane.env.config),
+        seed: plane.env.rng.next_u64(),
         temp_path: path_of(
-            &plane.config,
+            &plane.env.config,
             &format!("temp-{}.{pid}.rdb", now.unix().secs()),
         ),
-        target: rdb_path(&plane.config),
+        target: rdb_path(&plane.env.config),
     });
-    if let Some(upstream) = &mut plane.upstream {
+    if let Some(upstream) = &mut plane.replication.upstream {
         upstream.incoming = Some(Box::new(incoming));
     }
 }
@@ -65,7 +66,7 @@ pub(crate) fn file_step_done(
     step: SnapshotStep,
     result: &DiskResult,
 ) -> bool {
-    let upstream = plane.upstream.as_mut();
+    let upstream = plane.replication.upstream.as_mut();
     let incoming = upstream.and_then(|upstream| upstream.incoming.as_mut());
     let handled = incoming
         .is_some_and(|incoming| incoming.file_step_done(file, step, result, &mut plane.outbox));
@@ -78,15 +79,15 @@ pub(crate) fn file_step_done(
 /// Loads or stores the snapshot bytes received from the primary. Returns when further progress
 /// needs more bytes, a disk result or a timer.
 pub(crate) fn advance(plane: &mut DataPlane) {
-    while let Some(link) = &mut plane.upstream
+    while let Some(link) = &mut plane.replication.upstream
         && let Some(incoming) = &mut link.incoming
     {
-        let (saving, outbox) = (&plane.settings.saving, &mut plane.outbox);
+        let (saving, outbox) = (&plane.env.settings.saving, &mut plane.outbox);
         match incoming.advance(&mut plane.keyspace, saving, outbox) {
             ResyncStep::Wait => return,
             ResyncStep::DiscardDataset => discard_dataset(plane),
             ResyncStep::ValidateFunctions(sources, offset) => {
-                match plane.scripts.functions.try_all(&sources, outbox) {
+                match plane.dataset.functions.try_all(&sources, outbox) {
                     Ok(()) => incoming.functions_accepted(outbox),
                     Err(reason) => {
                         let error = LoadError::Function { offset, reason };
@@ -96,11 +97,15 @@ pub(crate) fn advance(plane: &mut DataPlane) {
             }
             ResyncStep::LoadFile(path) => {
                 discard_dataset(plane);
-                let accepted = Accepted::new(&plane.keyspace, &plane.settings, &plane.config);
+                let accepted =
+                    Accepted::new(&plane.keyspace, &plane.env.settings, &plane.env.config);
                 let loader = RdbLoader::new(accepted, Duplicates::Refused);
-                plane
-                    .loading
-                    .open_rdb(path, LoadFor::Primary, loader, &mut plane.outbox);
+                plane.persistence.loading.open_rdb(
+                    path,
+                    LoadFor::Primary,
+                    loader,
+                    &mut plane.outbox,
+                );
             }
             ResyncStep::Complete => install(plane),
             ResyncStep::Fail(why) => fail(plane, &why),
@@ -110,12 +115,12 @@ pub(crate) fn advance(plane: &mut DataPlane) {
 
 /// Discards the dataset and its replication history before the primary's snapshot is loaded.
 pub(crate) fn discard_dataset(plane: &mut DataPlane) {
-    if let Some(sync) = &mut plane.sync {
+    if let Some(sync) = &mut plane.replication.sync {
         sync.node.begin_resync();
     }
-    plane.lineage.begin_resync();
-    plane.primary.abandon_history();
-    if let Some(upstream) = &mut plane.upstream {
+    plane.replication.lineage.begin_resync();
+    plane.replication.primary.abandon_history();
+    if let Some(upstream) = &mut plane.replication.upstream {
         upstream.link.discard_history();
     }
     scheduler::stop_background_save(plane);
@@ -128,23 +133,26 @@ pub(crate) fn discard_dataset(plane: &mut DataPlane) {
 fn empty_data(plane: &mut DataPlane) {
     plane.keyspace.flush(None);
     plane.keyspace.set_replica(true);
-    plane.scripts.functions.forget();
-    plane.replica_ttl_keys.clear();
-    plane.slot_migrations.clear_journal(plane.outbox.now);
+    plane.dataset.functions.forget();
+    plane.dataset.replica_ttl_keys.clear();
+    plane
+        .resharding
+        .slot_migrations
+        .clear_journal(plane.outbox.now);
 }
 
 /// Replaces the dataset with the snapshot that has been loaded from the primary.
 fn install(plane: &mut DataPlane) {
-    let Some(link) = &mut plane.upstream else {
+    let Some(link) = &mut plane.replication.upstream else {
         return;
     };
     let incoming = link.incoming.as_mut();
     let Some(loader) = incoming.and_then(|incoming| incoming.loader()) else {
         return;
     };
-    plane.loading.note_loaded(loader.counts);
+    plane.persistence.loading.note_loaded(loader.counts);
     // If one of the new function libraries fails to load, the current ones are restored.
-    let (functions, outbox) = (&mut plane.scripts.functions, &mut plane.outbox);
+    let (functions, outbox) = (&mut plane.dataset.functions, &mut plane.outbox);
     let previous: Vec<Vec<u8>> = functions.sources().map(<[u8]>::to_vec).collect();
     functions.forget();
     if let Err(error) = loader.load_functions(functions, outbox) {
@@ -171,7 +179,7 @@ fn install(plane: &mut DataPlane) {
         if !incoming.streamed {
             log_loading(&mut plane.outbox);
         }
-        if let Some(link) = &mut plane.upstream {
+        if let Some(link) = &mut plane.replication.upstream {
             link.link.discard_history();
         }
         scheduler::stop_background_save(plane);
@@ -181,9 +189,12 @@ fn install(plane: &mut DataPlane) {
             plane.outbox.log(LogLevel::Notice, text);
         }
     }
-    if plane.settings.cluster_enabled {
+    if plane.env.settings.cluster_enabled {
         let journal = &incoming.loader.metadata.journal;
-        plane.slot_migrations.restore(plane.outbox.now, journal);
+        plane
+            .resharding
+            .slot_migrations
+            .restore(plane.outbox.now, journal);
     }
     finish(plane, &mut incoming.loader);
     if let Some(path) = incoming.file {
@@ -193,7 +204,11 @@ fn install(plane: &mut DataPlane) {
 
 /// Swaps in `keyspace`, and frees the old one lazily.
 fn replace_keyspace(plane: &mut DataPlane, mut keyspace: Keyspace) {
-    if plane.large_payloads.forget(None, &mut plane.keyspace) {
+    if plane
+        .dataset
+        .large_payloads
+        .forget(None, &mut plane.keyspace)
+    {
         plane.outbox.then(Followup::ReleaseHeld);
     }
     // `CONFIG SET` may have changed the keyspace options since the new keyspace was created.
@@ -201,14 +216,17 @@ fn replace_keyspace(plane: &mut DataPlane, mut keyspace: Keyspace) {
     let mut old = core::mem::replace(&mut plane.keyspace, keyspace);
     plane.keyspace.inherit_signals(&mut old);
     plane.keyspace.take_over_from(old);
-    plane.slot_migrations.clear_journal(plane.outbox.now);
-    plane.replica_ttl_keys.clear();
+    plane
+        .resharding
+        .slot_migrations
+        .clear_journal(plane.outbox.now);
+    plane.dataset.replica_ttl_keys.clear();
 }
 
 /// Completes the full resync after the snapshot is loaded: rebuilds the AOF, and adopts the
 /// primary's replication ID and offset.
 pub(crate) fn finish(plane: &mut DataPlane, loader: &mut RdbLoader) {
-    if let Some(link) = &mut plane.upstream {
+    if let Some(link) = &mut plane.replication.upstream {
         link.incoming = None;
         link.has_skipped_keys = loader.counts.left_out > 0;
         let created = loader.metadata.created;
@@ -216,41 +234,47 @@ pub(crate) fn finish(plane: &mut DataPlane, loader: &mut RdbLoader) {
             plane.outbox.log(LogLevel::Warning, text);
         }
     }
-    let context = AofContext::new(&plane.snapshots, plane.upstream.is_some());
-    plane.aof.restart(context, &mut plane.outbox);
-    let Some(link) = &mut plane.upstream else {
+    let context = AofContext::new(
+        &plane.persistence.snapshots,
+        plane.replication.upstream.is_some(),
+    );
+    plane.persistence.aof.restart(context, &mut plane.outbox);
+    let Some(link) = &mut plane.replication.upstream else {
         return;
     };
     link.link
         .snapshot_loaded(plane.outbox.now, loader.metadata.stream_db);
     match link.link.history() {
-        Some(history) => plane.primary.adopt(history),
+        Some(history) => plane.replication.primary.adopt(history),
         // A legacy `SYNC` does not report the primary's replication ID.
-        None => plane.primary.adopt_without_replid(),
+        None => plane.replication.primary.adopt_without_replid(),
     }
-    plane.lineage.finish_resync(loader.position().version);
+    plane
+        .replication
+        .lineage
+        .finish_resync(loader.position().version);
     if link.has_skipped_keys {
         // The link stays up, because another full resync would skip the same keys.
         let (reason, sync) = (
             "the full resync has skipped keys",
-            plane.sync.as_deref_mut(),
+            plane.replication.sync.as_deref_mut(),
         );
-        plane.lineage.diverge(
+        plane.replication.lineage.diverge(
             reason,
-            &mut plane.primary,
-            &mut plane.aof,
+            &mut plane.replication.primary,
+            &mut plane.persistence.aof,
             sync,
             &mut plane.outbox,
         );
     }
-    if let Some(sync) = &mut plane.sync {
+    if let Some(sync) = &mut plane.replication.sync {
         sync.finish_resync(
             !link.has_skipped_keys,
             &mut plane.clients,
             &mut plane.outbox,
         );
     }
-    if plane.settings.cluster_enabled {
+    if plane.env.settings.cluster_enabled {
         // Notify the control plane that the full resync is complete, and send it the primary's
         // migrating and importing slots. Only Valkey lists those slots in its RDB file. Other
         // primaries send them in the replication stream.
@@ -259,7 +283,7 @@ pub(crate) fn finish(plane: &mut DataPlane, loader: &mut RdbLoader) {
             plane.outbox.send_to_control(ToControl::SlotChange { args });
         }
     }
-    plane.dirty += 1;
+    plane.persistence.dirty += 1;
     let text = "MASTER <-> REPLICA sync: Finished with success";
     plane.outbox.log(LogLevel::Notice, text);
 }
@@ -274,7 +298,7 @@ pub(crate) fn remove_file(plane: &mut DataPlane, path: String) {
 /// Discards a snapshot that cannot be stored or loaded, and restarts the replication handshake.
 pub(crate) fn fail(plane: &mut DataPlane, why: &str) {
     abort(plane, why);
-    if let Some(link) = &mut plane.upstream {
+    if let Some(link) = &mut plane.replication.upstream {
         link.failure = Some(format!(
             "Cannot load the full resync snapshot from the primary: {why}"
         ));
@@ -284,12 +308,15 @@ pub(crate) fn fail(plane: &mut DataPlane, why: &str) {
 
 /// Discards the snapshot that is being received from the primary, if there is one.
 pub(crate) fn abort(plane: &mut DataPlane, why: &str) {
-    let link = plane.upstream.as_mut();
+    let link = plane.replication.upstream.as_mut();
     let Some(incoming) = link.and_then(|link| link.incoming.take()) else {
         return;
     };
     if incoming.discard(why, &mut plane.keyspace, &mut plane.outbox) {
-        plane.loading.cancel_resync_load(&mut plane.outbox);
+        plane
+            .persistence
+            .loading
+            .cancel_resync_load(&mut plane.outbox);
         // Part of the snapshot may already be in the keyspace, so flush it.
         empty_data(plane);
     }

@@ -10,22 +10,23 @@ use shoal_keyspace::command::{Attributes, CommandFlags, CommandSpec, attributes}
 use shoal_resp::Args;
 use shoal_slots::{ClusterView, CommandKind, Route, RouteRequest, Slot, fast_path_slot, route};
 
-use crate::data_plane::DataPlane;
 use crate::data_plane::base::{ClientId, Outbox, OwnedRequest, Settings};
 use crate::data_plane::clients::transactions::Transaction;
 use crate::data_plane::clients::{Clients, Flags, Session};
-use crate::data_plane::replication::slot_migration::SlotMigrations;
+use crate::data_plane::resharding::slot_migration::SlotMigrations;
 use crate::data_plane::sentinel::{Sentinel, standalone};
 
-context! {
-    /// Routes requests according to the current cluster view and the keys that exist.
-    pub(crate) struct Router from DataPlane {
-        ref {
-            view: ClusterView, keyspace: Keyspace, clients: Clients,
-            settings: Settings, config: Config, outbox: Outbox, slot_migrations: SlotMigrations,
-            sentinel: Option<Box<Sentinel>>,
-        }
-    }
+/// Routes requests according to the current cluster view and the keys that exist.
+#[derive(Clone, Copy)]
+pub(crate) struct Router<'a> {
+    pub(crate) view: &'a ClusterView,
+    pub(crate) keyspace: &'a Keyspace,
+    pub(crate) clients: &'a Clients,
+    pub(crate) settings: &'a Settings,
+    pub(crate) config: &'a Config,
+    pub(crate) outbox: &'a Outbox,
+    pub(crate) slot_migrations: &'a SlotMigrations,
+    pub(crate) sentinel: &'a Option<Box<Sentinel>>,
 }
 
 impl<'a> Router<'a> {

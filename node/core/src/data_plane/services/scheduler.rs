@@ -15,8 +15,8 @@ use crate::disk::{DiskOperation, Lane};
 
 /// Starts a snapshot, or queues it if another one is running or the dataset is being loaded.
 pub(crate) fn want_snapshot(plane: &mut DataPlane, purpose: Purpose) {
-    if plane.snapshots.is_busy() || plane.is_loading() {
-        plane.snapshots.enqueue(purpose);
+    if plane.persistence.snapshots.is_busy() || plane.is_loading() {
+        plane.persistence.snapshots.enqueue(purpose);
     } else {
         begin_snapshot(plane, purpose);
     }
@@ -25,28 +25,38 @@ pub(crate) fn want_snapshot(plane: &mut DataPlane, purpose: Purpose) {
 /// Returns whether a snapshot would contain only a part of a load, a script or a transaction.
 /// The AOF and the replicas would also apply the writes of the latter two a second time.
 fn must_wait(plane: &DataPlane) -> bool {
-    plane.stream.is_open() || plane.is_loading()
+    plane.replication.stream.is_open() || plane.is_loading()
 }
 
 fn begin_snapshot(plane: &mut DataPlane, purpose: Purpose) {
-    let pid = plane.process.pid;
+    let pid = plane.env.process.pid;
     let paths = match purpose {
         Purpose::Sync(_) => None,
         // No target path is needed, because the AOF rewrite renames the temporary file itself.
-        Purpose::Rewrite => Some((path_of(&plane.config, &plane.aof.rewrite_file()), None)),
+        Purpose::Rewrite => Some((
+            path_of(&plane.env.config, &plane.persistence.aof.rewrite_file()),
+            None,
+        )),
         _ => {
-            let target = rdb_path(&plane.config);
+            let target = rdb_path(&plane.env.config);
             Some((
-                path_of(&plane.config, &format!("temp-{pid}.rdb")),
+                path_of(&plane.env.config, &format!("temp-{pid}.rdb")),
                 Some(target),
             ))
         }
     };
     let file = paths.map(|(temp_path, target)| {
-        SnapshotFile::create(temp_path, target, &plane.settings.saving, &mut plane.outbox)
+        SnapshotFile::create(
+            temp_path,
+            target,
+            &plane.env.settings.saving,
+            &mut plane.outbox,
+        )
     });
-    let writer = if purpose == Purpose::Rewrite && plane.aof.base_form() == BaseFormat::Commands {
-        let with_time = plane.aof.writes_timestamps();
+    let writer = if purpose == Purpose::Rewrite
+        && plane.persistence.aof.base_form() == BaseFormat::Commands
+    {
+        let with_time = plane.persistence.aof.writes_timestamps();
         SnapshotWriter::Commands(snapshot_header(plane).commands(with_time))
     } else {
         SnapshotWriter::Rdb(rdb_writer(plane, purpose))
@@ -55,10 +65,11 @@ fn begin_snapshot(plane: &mut DataPlane, purpose: Purpose) {
         purpose,
         writer,
         file,
-        unsaved: plane.dirty,
+        unsaved: plane.persistence.dirty,
         pid,
     };
     plane
+        .persistence
         .snapshots
         .begin(new, &mut plane.keyspace, &mut plane.outbox);
     // Run the first step at once, which is enough to serialize a small dataset completely.
@@ -67,30 +78,31 @@ fn begin_snapshot(plane: &mut DataPlane, purpose: Purpose) {
 
 /// Returns an RDB writer that has written everything that precedes the keys.
 pub(crate) fn rdb_writer(plane: &DataPlane, purpose: Purpose) -> Writer {
-    snapshot_header(plane).rdb(purpose, &plane.settings.saving)
+    snapshot_header(plane).rdb(purpose, &plane.env.settings.saving)
 }
 
 fn snapshot_header(plane: &DataPlane) -> Header<'_> {
     Header {
-        is_from_cluster: plane.settings.cluster_enabled,
+        is_from_cluster: plane.env.settings.cluster_enabled,
         now: plane.outbox.now,
         memory: plane.keyspace.memory_used(),
         timed_fields: (plane.keyspace.has_field_ttls()).then_some(plane.keyspace.options().family),
-        position: plane
-            .lineage
-            .position(&plane.primary, plane.upstream.as_deref()),
-        functions: plane.scripts.functions.sources().collect(),
-        journal: plane.slot_migrations.journal(),
+        position: plane.replication.lineage.position(
+            &plane.replication.primary,
+            plane.replication.upstream.as_deref(),
+        ),
+        functions: plane.dataset.functions.sources().collect(),
+        journal: plane.resharding.slot_migrations.journal(),
     }
 }
 
 /// Serializes the next few keys of the running snapshot, if a step is due and the disk or the
 /// replicas can accept more.
 pub(crate) fn advance_snapshot(plane: &mut DataPlane) {
-    let ended = plane.snapshots.advance(
+    let ended = plane.persistence.snapshots.advance(
         &mut plane.keyspace,
-        &mut plane.primary,
-        &plane.settings.saving,
+        &mut plane.replication.primary,
+        &plane.env.settings.saving,
         &mut plane.outbox,
     );
     if let Some(ended) = ended {
@@ -107,7 +119,7 @@ pub(crate) fn snapshot_ended(plane: &mut DataPlane, ended: SnapshotResult) {
         saved,
     } = ended;
     plane.keyspace.abort_snapshot();
-    plane.dirty = plane.dirty.saturating_sub(saved);
+    plane.persistence.dirty = plane.persistence.dirty.saturating_sub(saved);
     match purpose {
         Purpose::Background | Purpose::Flush => {}
         // Return early for `DEBUG RELOAD` and shutdown, so that the next queued snapshot does
@@ -121,21 +133,22 @@ pub(crate) fn snapshot_ended(plane: &mut DataPlane, ended: SnapshotResult) {
             plane.outbox.answer(ticket, reply);
         }
         Purpose::Sync(_) | Purpose::SyncByFile(_) if !done => {
-            plane.primary.snapshot_failed(plane.outbox.now);
+            plane.replication.primary.snapshot_failed(plane.outbox.now);
         }
         Purpose::Sync(_) => {
-            let receivers = plane.primary.receivers();
+            let receivers = plane.replication.primary.receivers();
             let text = format!(
                 "Diskless rdb transfer, done reading from pipe, {receivers} replicas still up."
             );
             plane.outbox.log(LogLevel::Notice, text);
-            plane.primary.snapshot_done(plane.outbox.now);
+            plane.replication.primary.snapshot_done(plane.outbox.now);
         }
         // Send the file only if a replica is still waiting for it. All of them may have
         // disconnected during the save.
-        Purpose::SyncByFile(_) if plane.primary.snapshot_running() => {
-            let path = rdb_path(&plane.config);
+        Purpose::SyncByFile(_) if plane.replication.primary.snapshot_running() => {
+            let path = rdb_path(&plane.env.config);
             plane
+                .persistence
                 .snapshots
                 .transfer
                 .begin(path.clone(), &mut plane.outbox);
@@ -143,7 +156,10 @@ pub(crate) fn snapshot_ended(plane: &mut DataPlane, ended: SnapshotResult) {
             remove_sync_file(plane, path, Lane::Snapshot, text);
         }
         Purpose::SyncByFile(_) => {}
-        Purpose::Rewrite => plane.aof.snapshot_ended(done, &mut plane.outbox),
+        Purpose::Rewrite => plane
+            .persistence
+            .aof
+            .snapshot_ended(done, &mut plane.outbox),
     }
     begin_next_job(plane);
 }
@@ -151,8 +167,8 @@ pub(crate) fn snapshot_ended(plane: &mut DataPlane, ended: SnapshotResult) {
 /// Deletes the RDB file of a full resync and logs `text`, but only if `rdb-del-sync-files` is
 /// set and persistence is off (no save points and no AOF).
 pub(crate) fn remove_sync_file(plane: &mut DataPlane, path: String, lane: Lane, text: &str) {
-    let saving = &plane.settings.saving;
-    if saving.delete_sync_files && saving.points.is_empty() && !plane.config.appendonly() {
+    let saving = &plane.env.settings.saving;
+    if saving.delete_sync_files && saving.points.is_empty() && !plane.env.config.appendonly() {
         plane.outbox.log(LogLevel::Notice, text);
         let remove = DiskOperation::Remove { path };
         plane
@@ -167,10 +183,10 @@ pub(crate) fn begin_next_job(plane: &mut DataPlane) {
     if must_wait(plane) {
         return;
     }
-    if let Some(purpose) = plane.snapshots.dequeue() {
+    if let Some(purpose) = plane.persistence.snapshots.dequeue() {
         begin_snapshot(plane, purpose);
     }
-    if !plane.snapshots.is_busy() {
+    if !plane.persistence.snapshots.is_busy() {
         begin_queued_rewrite(plane);
     }
     begin_sync_if_wanted(plane);
@@ -183,10 +199,12 @@ pub(crate) fn begin_due_snapshots(plane: &mut DataPlane) {
         return;
     }
     begin_next_job(plane);
-    if !plane.aof.is_rewriting()
-        && plane
-            .snapshots
-            .is_save_due(plane.dirty, &plane.settings.saving, &mut plane.outbox)
+    if !plane.persistence.aof.is_rewriting()
+        && plane.persistence.snapshots.is_save_due(
+            plane.persistence.dirty,
+            &plane.env.settings.saving,
+            &mut plane.outbox,
+        )
     {
         want_snapshot(plane, Purpose::Background);
     }
@@ -195,15 +213,15 @@ pub(crate) fn begin_due_snapshots(plane: &mut DataPlane) {
 /// Starts a snapshot for replicas that wait for a full resync, unless one is running.
 pub(crate) fn begin_sync_if_wanted(plane: &mut DataPlane) {
     let now = plane.outbox.now;
-    if plane.snapshots.is_busy() || must_wait(plane) {
+    if plane.persistence.snapshots.is_busy() || must_wait(plane) {
         return;
     }
     let timed_fields = plane.keyspace.has_field_ttls();
-    plane.primary.set_has_field_ttls(timed_fields);
-    if plane.primary.snapshot_wanted(now).is_none() {
+    plane.replication.primary.set_has_field_ttls(timed_fields);
+    if plane.replication.primary.snapshot_wanted(now).is_none() {
         return;
     }
-    let Some(sync) = plane.primary.full_sync_started(now) else {
+    let Some(sync) = plane.replication.primary.full_sync_started(now) else {
         return;
     };
     let (target, purpose) = match sync.request.form {
@@ -220,8 +238,12 @@ pub(crate) fn begin_sync_if_wanted(plane: &mut DataPlane) {
 
 /// Stops sending a snapshot whose last receiver has disconnected.
 pub(crate) fn sync_abandoned(plane: &mut DataPlane) {
-    plane.snapshots.transfer.stop(&mut plane.outbox);
-    if plane.snapshots.is_only_for_replicas(&plane.settings.saving) {
+    plane.persistence.snapshots.transfer.stop(&mut plane.outbox);
+    if plane
+        .persistence
+        .snapshots
+        .is_only_for_replicas(&plane.env.settings.saving)
+    {
         let text = "Diskless rdb transfer, last replica dropped, killing fork child.";
         plane.outbox.log(LogLevel::Notice, text);
         cancel_job(plane);
@@ -231,19 +253,22 @@ pub(crate) fn sync_abandoned(plane: &mut DataPlane) {
 
 /// Cancels the running snapshot and returns its purpose.
 pub(crate) fn cancel_job(plane: &mut DataPlane) -> Option<Purpose> {
-    plane.snapshots.stop(&mut plane.keyspace, &mut plane.outbox)
+    plane
+        .persistence
+        .snapshots
+        .stop(&mut plane.keyspace, &mut plane.outbox)
 }
 
 /// Cancels a background save, if one is running. This does not count as a failure.
 pub(crate) fn stop_background_save(plane: &mut DataPlane) {
-    if plane.snapshots.background_since().is_none() {
+    if plane.persistence.snapshots.background_since().is_none() {
         return;
     }
     let purpose = cancel_job(plane);
     let text = "Background saving terminated by signal 10";
     plane.outbox.log(LogLevel::Warning, text);
     if matches!(purpose, Some(Purpose::Sync(_) | Purpose::SyncByFile(_))) {
-        plane.primary.snapshot_failed(plane.outbox.now);
+        plane.replication.primary.snapshot_failed(plane.outbox.now);
     }
     begin_next_job(plane);
 }
@@ -251,7 +276,7 @@ pub(crate) fn stop_background_save(plane: &mut DataPlane) {
 /// Replaces the RDB file after `FLUSHALL`, so that a restart does not restore the keys.
 pub(crate) fn save_flushed(plane: &mut DataPlane) {
     stop_background_save(plane);
-    if !plane.settings.saving.points.is_empty() && !plane.is_loading() {
+    if !plane.env.settings.saving.points.is_empty() && !plane.is_loading() {
         want_snapshot(plane, Purpose::Flush);
     }
 }
@@ -259,25 +284,28 @@ pub(crate) fn save_flushed(plane: &mut DataPlane) {
 /// Starts the snapshot that an AOF rewrite waits for, unless another one is running or a full
 /// resync has discarded the data.
 pub(crate) fn begin_queued_rewrite(plane: &mut DataPlane) {
-    if plane.lineage.is_discarded() {
+    if plane.replication.lineage.is_discarded() {
         return;
     }
-    if plane.aof.wants_snapshot() && !plane.snapshots.is_busy() && !must_wait(plane) {
+    if plane.persistence.aof.wants_snapshot()
+        && !plane.persistence.snapshots.is_busy()
+        && !must_wait(plane)
+    {
         want_snapshot(plane, Purpose::Rewrite);
-        plane.aof.cut(&mut plane.outbox);
+        plane.persistence.aof.cut(&mut plane.outbox);
         // After `appendonly yes`, the AOF starts to accept commands here, when its first
         // rewrite begins. Enable the recording of writes at once, so that the AOF misses none.
-        plane.effects.enabled |= plane.aof.is_appending();
+        plane.dataset.effects.enabled |= plane.persistence.aof.is_appending();
     }
 }
 
 /// Cancels the snapshot of an abandoned AOF rewrite, and removes its file.
 pub(crate) fn drop_rewrite_snapshot(plane: &mut DataPlane) {
-    if plane.snapshots.is_rewriting() {
+    if plane.persistence.snapshots.is_rewriting() {
         cancel_job(plane);
         begin_next_job(plane);
     }
-    let path = path_of(&plane.config, &plane.aof.rewrite_file());
+    let path = path_of(&plane.env.config, &plane.persistence.aof.rewrite_file());
     let remove = DiskOperation::Remove { path };
     plane
         .outbox
@@ -307,7 +335,7 @@ pub(crate) fn end_aborted_snapshot(plane: &mut DataPlane) {
         // Restart the save instead of reporting a failure. After a failed save, writes would be
         // refused (`stop-writes-on-bgsave-error`) until the next save point.
         Some(purpose) => {
-            plane.snapshots.retry(purpose);
+            plane.persistence.snapshots.retry(purpose);
             begin_next_job(plane);
         }
     }

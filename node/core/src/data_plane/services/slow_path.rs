@@ -8,10 +8,10 @@ use crate::data_plane::DataPlane;
 use crate::data_plane::base::SlowPath;
 
 pub(crate) fn update_slow_path(plane: &mut DataPlane) {
-    let upstream = plane.upstream.as_ref();
+    let upstream = plane.replication.upstream.as_ref();
     let (replica, paused) = (upstream.is_some(), plane.pause.is_active());
     let link_is_down = upstream.is_some_and(|upstream| !upstream.is_up());
-    let settings = &plane.settings;
+    let settings = &plane.env.settings;
     let stale = link_is_down && !settings.replica_serve_stale_data;
     let mut slow = SlowPath::empty();
     slow.set(SlowPath::PAUSED, paused);
@@ -20,30 +20,33 @@ pub(crate) fn update_slow_path(plane: &mut DataPlane) {
     slow.set(SlowPath::STALE, stale);
     slow.set(
         SlowPath::DEPARTED,
-        !plane.slot_migrations.departures.is_empty(),
+        !plane.resharding.slot_migrations.departures.is_empty(),
     );
-    slow.set(SlowPath::YIELDING, plane.lost_data.is_lost());
+    slow.set(SlowPath::YIELDING, plane.persistence.lost_data.is_lost());
     slow.set(SlowPath::REPLICA, replica);
     let wants_replicas = settings.wants_replicas() && !replica;
     slow.set(SlowPath::MIN_REPLICAS, wants_replicas);
-    slow.set(SlowPath::MEMORY, plane.evictor.is_over());
-    slow.set(SlowPath::MOVING, plane.migrations.holds_keys());
+    slow.set(SlowPath::MEMORY, plane.dataset.evictor.is_over());
+    slow.set(
+        SlowPath::MOVING,
+        plane.resharding.key_migrations.holds_keys(),
+    );
     slow.set(
         SlowPath::DISK,
         StateChecks::of(plane).disk_error().is_some(),
     );
-    slow.set(SlowPath::MONITORED, !plane.monitors.is_empty());
+    slow.set(SlowPath::MONITORED, !plane.registry.monitors.is_empty());
     slow.set(SlowPath::GATE, plane.gate.is_closed());
-    slow.set(SlowPath::SNAPSHOT, plane.snapshots.is_writing());
+    slow.set(SlowPath::SNAPSHOT, plane.persistence.snapshots.is_writing());
     slow.set(SlowPath::SLOT_STATS, settings.slot_stats);
-    if let Some(sync) = &plane.sync {
+    if let Some(sync) = &plane.replication.sync {
         slow.set(
             SlowPath::SYNC,
-            sync.refusal().is_some() || plane.slot_migrations.pauses_writes(),
+            sync.refusal().is_some() || plane.resharding.slot_migrations.pauses_writes(),
         );
     }
     plane.slow_path = slow;
-    plane.effects.enabled = Propagator::of(plane).is_recorded();
+    plane.dataset.effects.enabled = Propagator::of(plane).is_recorded();
     // `set_replica(true)` stops the keyspace from deleting expired keys. Besides a replica,
     // these cases need this:
     //
@@ -58,9 +61,10 @@ pub(crate) fn update_slow_path(plane: &mut DataPlane) {
         .conditions()
         .unwrap_or(slow)
         .contains(SlowPath::PAUSED);
-    let is_passive = !plane.is_serving_primary() || slow.contains(SlowPath::LOADING);
+    let is_passive = !plane.replication.is_serving_primary(&plane.persistence)
+        || slow.contains(SlowPath::LOADING);
     plane
         .keyspace
-        .set_replica(is_passive || paused || plane.settings.import_mode);
+        .set_replica(is_passive || paused || plane.env.settings.import_mode);
     plane.keyspace.set_expired_keys(ExpiredKeys::ByRole);
 }

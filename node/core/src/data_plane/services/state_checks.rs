@@ -7,7 +7,6 @@ use shoal_keyspace::command::{Attributes, CommandFlags, CommandSpec, attributes}
 use shoal_replication::Primary;
 use shoal_script::ScriptFlags;
 
-use crate::data_plane::DataPlane;
 use crate::data_plane::base::{MAY_WRITE, Outbox, READ_ONLY, Settings, SlowPath};
 use crate::data_plane::clients::Flags;
 use crate::data_plane::persistence::aof::Aof;
@@ -24,14 +23,16 @@ const NOT_SAVED: &str = "MISCONF Redis is configured to save RDB snapshots, but 
      during writes if RDB snapshotting fails (stop-writes-on-bgsave-error option). Please check the Redis logs for \
      details about the RDB error.";
 
-context! {
-    /// Decides whether the state of the node allows a command or a script.
-    pub(crate) struct StateChecks from DataPlane {
-        ref {
-            slow_path: SlowPath, settings: Settings, upstream: Option<Box<PrimaryLink>>,
-            primary: Primary, snapshots: Snapshots, aof: Aof, outbox: Outbox,
-        }
-    }
+/// Decides whether the state of the node allows a command or a script.
+#[derive(Clone, Copy)]
+pub(crate) struct StateChecks<'a> {
+    pub(crate) slow_path: &'a SlowPath,
+    pub(crate) settings: &'a Settings,
+    pub(crate) upstream: &'a Option<Box<PrimaryLink>>,
+    pub(crate) primary: &'a Primary,
+    pub(crate) snapshots: &'a Snapshots,
+    pub(crate) aof: &'a Aof,
+    pub(crate) outbox: &'a Outbox,
 }
 
 impl StateChecks<'_> {

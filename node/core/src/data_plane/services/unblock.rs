@@ -7,8 +7,8 @@ use shoal_slots::{RouteRequest, Slot, route_blocked};
 use super::routing::{Router, kind_of};
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::ClientId;
+use crate::data_plane::clients::wait::{Count, NO_AOF, Wait};
 use crate::data_plane::clients::{Blocked, Flags};
-use crate::data_plane::replication::waits::{NO_AOF, Wait};
 
 /// The error for blocked clients when this node becomes a replica.
 pub(crate) const ROLE_CHANGED: &str =
@@ -17,9 +17,11 @@ pub(crate) const ROLE_CHANGED: &str =
 /// Ends a client's blocking command. Replies with `error` if it is given, and otherwise as if
 /// the command had timed out.
 pub(crate) fn end_wait(plane: &mut DataPlane, client: ClientId, error: Option<&str>) {
-    let waiter = plane
-        .blocked_clients
-        .release(client, &mut plane.clients, &mut plane.keyspace);
+    let waiter =
+        plane
+            .registry
+            .blocked_clients
+            .release(client, &mut plane.clients, &mut plane.keyspace);
     let now = plane.outbox.now;
     let Some(blocked) = plane.clients.unblock(client, now.instant) else {
         return;
@@ -39,12 +41,15 @@ pub(crate) fn end_wait(plane: &mut DataPlane, client: ClientId, error: Option<&s
     // Add the blocked command to the statistics now. A command is normally counted when its
     // retry completes, but this one will not be retried.
     if let Some(waiter) = waiter {
-        plane.stats.commands += 1;
+        plane.telemetry.stats.commands += 1;
         count_delayed(plane, client);
         let (spec, args) = (waiter.request.spec, waiter.request.args());
-        if let Some(slow) = plane.timing.count(now, spec, 0, error.is_some()) {
+        if let Some(slow) = plane.telemetry.timing.count(now, spec, 0, error.is_some()) {
             let session = plane.clients.get(client);
-            plane.timing.log_slow(now, session, spec, args, slow);
+            plane
+                .telemetry
+                .timing
+                .log_slow(now, session, spec, args, slow);
         }
     }
 }
@@ -70,7 +75,7 @@ pub(crate) fn unblock_all(plane: &mut DataPlane, redirect: &str) {
             continue;
         }
         let follows =
-            session.flags.contains(Flags::CAPA_REDIRECT) && !plane.settings.cluster_enabled;
+            session.flags.contains(Flags::CAPA_REDIRECT) && !plane.env.settings.cluster_enabled;
         if follows && waiter.is_some() {
             end_wait(plane, client, Some(redirect));
         } else {
@@ -82,7 +87,7 @@ pub(crate) fn unblock_all(plane: &mut DataPlane, redirect: &str) {
 
 /// Redirects the clients that are blocked on keys in slots that this node no longer serves.
 pub(crate) fn redirect_blocked(plane: &mut DataPlane) {
-    for client in plane.blocked_clients.clients() {
+    for client in plane.registry.blocked_clients.clients() {
         let session = plane.clients.get(client);
         let waiter = session.and_then(|session| session.waiter.as_ref());
         let (Some(session), Some(waiter)) = (session, waiter) else {
@@ -96,7 +101,7 @@ pub(crate) fn redirect_blocked(plane: &mut DataPlane) {
         let router = Router::of(plane);
         let route = (waiter.keys().map(Slot::of_key))
             .filter(|slot| !router.is_stale_read(&request, *slot))
-            .find_map(|slot| route_blocked(&plane.view, &request, slot));
+            .find_map(|slot| route_blocked(&plane.env.view, &request, slot));
         if let Some(text) = route.and_then(|route| router.route_error(session, &route)) {
             end_wait(plane, client, Some(&text));
         }
@@ -110,16 +115,16 @@ pub(crate) fn poll_waits(plane: &mut DataPlane) {
         let Some(Blocked::Wait(wait)) = session.and_then(|session| session.blocked) else {
             continue;
         };
-        if wait.needs_local_aof() && !plane.config.appendonly() {
+        if wait.needs_local_aof() && !plane.env.config.appendonly() {
             end_wait(plane, client, Some(NO_AOF));
-        } else if wait.is_met(wait.count(&plane.clients, client, &plane.primary, &plane.aof)) {
+        } else if wait.is_met(count_acks(plane, client, wait)) {
             end_wait(plane, client, None);
         }
     }
 }
 
 fn answer_wait(plane: &mut DataPlane, client: ClientId, wait: Wait) {
-    let count = wait.count(&plane.clients, client, &plane.primary, &plane.aof);
+    let count = count_acks(plane, client, wait);
     let start = plane.clients.get(client).map_or(0, |it| it.output.len());
     plane
         .clients
@@ -131,8 +136,19 @@ fn answer_wait(plane: &mut DataPlane, client: ClientId, wait: Wait) {
 
 /// Counts a command that completed after its client had blocked.
 pub(crate) fn count_delayed(plane: &mut DataPlane, client: ClientId) {
-    plane.stats.delayed_commands += 1;
+    plane.telemetry.stats.delayed_commands += 1;
     if let Some(session) = plane.clients.get_mut(client) {
         session.traffic.commands += 1;
     }
+}
+
+/// Returns the progress of the last write of `client`, as `wait` measures it.
+pub(crate) fn count_acks(plane: &DataPlane, client: ClientId, wait: Wait) -> Count {
+    let has_synced = |position| plane.persistence.aof.has_synced(position);
+    wait.count(
+        &plane.clients,
+        client,
+        &plane.replication.primary,
+        has_synced,
+    )
 }

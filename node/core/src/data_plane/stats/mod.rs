@@ -5,8 +5,32 @@ pub(crate) mod slot_stats;
 pub(crate) mod timing;
 
 use core::time::Duration;
+
+use shoal_config::Config;
 use shoal_slots::Instant;
-use timing::Iterations;
+
+use hot_keys::{HotKeyOptions, HotKeys};
+use slot_stats::SlotStats;
+use timing::{Iterations, Timing};
+
+/// The counters and measurements that `INFO`, `SLOWLOG`, `LATENCY` and `HOTKEYS` report.
+pub(crate) struct Telemetry {
+    pub(crate) stats: Stats,
+    pub(crate) timing: Timing,
+    pub(crate) slot_stats: SlotStats,
+    pub(crate) hot_keys: HotKeys,
+}
+
+impl Telemetry {
+    pub(crate) fn new(config: &Config, now: Instant) -> Self {
+        Self {
+            stats: Stats::default(),
+            timing: Timing::default(),
+            slot_stats: SlotStats::default(),
+            hot_keys: HotKeys::new(HotKeyOptions::of(config), now),
+        }
+    }
+}
 
 /// The counters since startup or the last `CONFIG RESETSTAT`.
 #[derive(Debug, Default)]

@@ -3,19 +3,18 @@
 use super::followup::pause_changed;
 use super::link::{close_primary_link, serve_link};
 use super::load::slots_with_keys;
-use super::migrations::drop_slots;
-use super::role::{become_primary, follow};
+use super::migrations::{advance_slot_migrations, drop_slots};
+use super::role::{become_primary, follow, mark_diverged};
 use super::shutdown::poll_shutdown;
+use super::sync::handle_sync_view;
 use crate::data_plane::DataPlane;
 use crate::data_plane::clients::Notifier;
-use crate::data_plane::clients::pubsub::{Publisher, Topic};
-use crate::data_plane::replication::lineage::mark_diverged;
-use crate::data_plane::replication::slot_changes::SlotReplicator;
-use crate::data_plane::replication::slot_migration::SlotMigrator;
-use crate::data_plane::replication::sync::role::handle_sync_view;
+use crate::data_plane::clients::pubsub::Topic;
 use crate::data_plane::replication::{StatusReporter, has_lost_primary, offset};
-use crate::data_plane::sentinel::{SentinelUpdater, standalone};
+use crate::data_plane::resharding::slot_changes::SlotReplicator;
+use crate::data_plane::sentinel::{SentinelContext, standalone};
 use crate::data_plane::services::propagation::Propagator;
+use crate::data_plane::services::publisher::Publisher;
 use crate::data_plane::services::reconcile::reconcile_clients;
 use crate::data_plane::services::slow_path::update_slow_path;
 use crate::data_plane::services::{scheduler, unblock};
@@ -27,7 +26,7 @@ pub(crate) fn apply_control(plane: &mut DataPlane, message: ToData) {
 }
 
 fn dispatch_control(plane: &mut DataPlane, message: ToData) {
-    plane.slots_cache.handle_control(&message);
+    plane.executor.slots_cache.handle_control(&message);
     match message {
         ToData::Topology(topology) => {
             for message in topology.into_messages() {
@@ -37,50 +36,54 @@ fn dispatch_control(plane: &mut DataPlane, message: ToData) {
             }
         }
         ToData::View(view) => {
-            let previous = core::mem::replace(&mut plane.view, view);
+            let previous = core::mem::replace(&mut plane.env.view, view);
             plane
+                .replication
                 .primary
-                .set_origin(plane.view.me().id, plane.outbox.now);
-            if has_lost_primary(&plane.view) && !has_lost_primary(&previous) {
+                .set_origin(plane.env.view.me().id, plane.outbox.now);
+            if has_lost_primary(&plane.env.view) && !has_lost_primary(&previous) {
                 // Reconnect to the primary, so that the handshake checks its node ID again. The
                 // node table has just lost the primary's address, which can mean that the
                 // primary ran `CLUSTER RESET`. That command changes the node ID but keeps
                 // connections open.
                 close_primary_link(plane);
             }
-            if plane.is_replica() && plane.pause.end_if_demoted(&plane.view) {
+            if plane.is_replica() && plane.pause.end_if_demoted(&plane.env.view) {
                 pause_changed(plane);
             }
-            if plane.settings.has_sentinel_port {
-                standalone::close_if_deposed(&previous, &plane.view, &mut plane.clients);
+            if plane.env.settings.has_sentinel_port {
+                standalone::close_if_deposed(&previous, &plane.env.view, &mut plane.clients);
                 reconcile_clients(plane);
-                SentinelUpdater::of(plane).update();
+                SentinelContext::of(plane).update();
             }
-            if let Some(sync) = &mut plane.sync {
-                sync.handle_view(&plane.view);
+            if let Some(sync) = &mut plane.replication.sync {
+                sync.handle_view(&plane.env.view);
             }
             Notifier::of(plane).leaving_keys(&previous);
             unblock::redirect_blocked(plane);
+            plane.registry.pubsub.unsubscribe_lost_slots(
+                &plane.env.view,
+                &mut plane.clients,
+                &mut plane.outbox,
+            );
             plane
-                .pubsub
-                .unsubscribe_lost_slots(&plane.view, &mut plane.clients, &mut plane.outbox);
-            plane
+                .resharding
                 .slot_migrations
-                .handle_view(plane.outbox.now, &plane.view);
-            SlotMigrator::of(plane).advance();
-            if plane.slot_migrations.pauses_writes() {
+                .handle_view(plane.outbox.now, &plane.env.view);
+            advance_slot_migrations(plane);
+            if plane.resharding.slot_migrations.pauses_writes() {
                 // Delayed writes must fail instead of waiting if the cluster is now down.
                 plane.pause.release(&mut plane.clients, &plane.outbox);
             }
-            plane.slot_stats.clear_lost_slots(&plane.view);
-            if plane.loading.role_known() {
-                plane.aof.find(&mut plane.outbox);
+            plane.telemetry.slot_stats.clear_lost_slots(&plane.env.view);
+            if plane.persistence.loading.role_known() {
+                plane.persistence.aof.find(&mut plane.outbox);
             }
         }
         ToData::BecomePrimary => become_primary(plane),
         // The control plane asks which slots contain keys. Ignore the question during loading
         // at startup, because the answer is sent anyway when loading completes.
-        ToData::NameSlots if plane.loading.is_starting() => {}
+        ToData::NameSlots if plane.persistence.loading.is_starting() => {}
         ToData::NameSlots => {
             let slots = Box::new(slots_with_keys(&plane.keyspace));
             plane.outbox.send_to_control(ToControl::Loaded { slots });
@@ -91,12 +94,12 @@ fn dispatch_control(plane: &mut DataPlane, message: ToData) {
             port,
         } => {
             follow(plane, &host, port);
-            if let Some(upstream) = &mut plane.upstream {
+            if let Some(upstream) = &mut plane.replication.upstream {
                 upstream.set_node(primary);
             }
         }
         ToData::PrimaryConfirmed(ticket) => {
-            if let Some(upstream) = &mut plane.upstream {
+            if let Some(upstream) = &mut plane.replication.upstream {
                 upstream.confirm(ticket);
                 serve_link(plane);
             }
@@ -104,29 +107,33 @@ fn dispatch_control(plane: &mut DataPlane, message: ToData) {
         // Ignore a replica's request for a manual failover if this primary is shutting down and
         // has already chosen a replica to promote. The requesting replica will follow the new
         // primary or retry.
-        ToData::PauseWrites { .. } if plane.shutdown.is_handing_over() => {}
-        ToData::PauseWrites { until } if plane.slot_migrations.defer_failover(until) => {}
+        ToData::PauseWrites { .. } if plane.persistence.shutdown.is_handing_over() => {}
+        ToData::PauseWrites { until } if plane.resharding.slot_migrations.defer_failover(until) => {
+        }
         ToData::PauseWrites { until } => {
             plane.pause.by_failover(until);
-            plane.primary.begin_stream();
-            plane.stream.note_growth();
-            plane.primary.set_paused(true);
+            plane.replication.primary.begin_stream();
+            plane.replication.stream.note_growth();
+            plane.replication.primary.set_paused(true);
             // Report the replication offset at once. It is already final, because writes are
             // now paused and no command is in progress.
             // With synchronous replication, first let the withheld replies leave.
-            let offset = offset(&plane.primary, plane.upstream.as_deref());
-            match &mut plane.sync {
+            let offset = offset(
+                &plane.replication.primary,
+                plane.replication.upstream.as_deref(),
+            );
+            match &mut plane.replication.sync {
                 Some(sync) => sync.is_draining = true,
                 None => plane.outbox.send_to_control(ToControl::PausedAt { offset }),
             }
         }
         ToData::ResumeWrites => {
-            plane.slot_migrations.cancel_deferred_failover();
+            plane.resharding.slot_migrations.cancel_deferred_failover();
             plane.pause.end_by_failover();
             pause_changed(plane);
         }
         ToData::AwaitOffset(offset) => {
-            if let Some(upstream) = &mut plane.upstream {
+            if let Some(upstream) = &mut plane.replication.upstream {
                 upstream.await_offset(offset);
                 if upstream.reached_awaited_offset() {
                     StatusReporter::of(plane).report();
@@ -136,21 +143,25 @@ fn dispatch_control(plane: &mut DataPlane, message: ToData) {
         ToData::DropSlots(slots) => drop_slots(plane, &slots),
         ToData::ImportEnded { name, failure } => {
             plane
+                .resharding
                 .slot_migrations
                 .handle_takeover(plane.outbox.now, &name, failure);
         }
-        ToData::TargetFenced(id) => plane.slot_migrations.handle_fenced(plane.outbox.now, id),
-        ToData::MayReceiveSlots(may) => plane.slot_migrations.may_receive_slots = may,
-        ToData::MovesUnsaved => plane.slot_changes.note_saved(false),
+        ToData::TargetFenced(id) => plane
+            .resharding
+            .slot_migrations
+            .handle_fenced(plane.outbox.now, id),
+        ToData::MayReceiveSlots(may) => plane.resharding.slot_migrations.may_receive_slots = may,
+        ToData::MovesUnsaved => plane.resharding.slot_changes.note_saved(false),
         ToData::MovesSaved => {
-            plane.slot_changes.note_saved(true);
+            plane.resharding.slot_changes.note_saved(true);
             plane.pause.release(&mut plane.clients, &plane.outbox);
         }
         ToData::Sync(view) => handle_sync_view(plane, view.map(|view| *view)),
         ToData::FlushAll => {
             mark_diverged(plane, "the node was reset");
             plane.keyspace.flush(None);
-            plane.dirty += 1;
+            plane.persistence.dirty += 1;
             scheduler::save_flushed(plane);
             Propagator::of(plane).command(0, &[b"FLUSHALL"]);
         }
@@ -164,17 +175,20 @@ fn dispatch_control(plane: &mut DataPlane, message: ToData) {
         }
         ToData::OpenSlots(open) => SlotReplicator::of(plane).replicate_open_slots(&open),
         ToData::Voters(voters) => {
-            plane.slot_migrations.set_voter_mode(!voters.is_empty());
-            plane.voters = voters;
-            SentinelUpdater::of(plane).update();
+            plane
+                .resharding
+                .slot_migrations
+                .set_voter_mode(!voters.is_empty());
+            plane.env.voters = voters;
+            SentinelContext::of(plane).update();
         }
-        ToData::Sentinel(report) => SentinelUpdater::of(plane).handle_report(*report),
+        ToData::Sentinel(report) => SentinelContext::of(plane).handle_report(*report),
         ToData::Forgotten(is_forgotten) => {
             if let Some(sentinel) = &mut plane.sentinel {
                 sentinel.is_forgotten = is_forgotten;
             }
         }
-        ToData::BusBuffers(bytes) => plane.bus_buffers = bytes,
+        ToData::BusBuffers(bytes) => plane.env.bus_buffers = bytes,
         ToData::Published {
             channel,
             message,

@@ -10,7 +10,7 @@ use super::followup::{follow_up, pause_changed};
 use super::gate::abort_obstructing_script;
 use super::link::serve_link;
 use super::load::advance_load;
-use super::migrations::advance_migrations;
+use super::migrations::advance_key_migrations;
 use super::shutdown::{begin_shutdown, poll_shutdown};
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::Settings;
@@ -26,8 +26,8 @@ use crate::data_plane::persistence::snapshots::{CowGauge, CowLimiter};
 use crate::data_plane::replication::StatusReporter;
 use crate::data_plane::replication::handover::synced_replicas;
 use crate::data_plane::replication::primary_link::PrimaryLink;
-use crate::data_plane::replication::slot_changes::SlotReplicator;
-use crate::data_plane::replication::slot_migration::SlotMigrator;
+use crate::data_plane::resharding::slot_changes::SlotReplicator;
+use crate::data_plane::resharding::slot_migration::SlotMigrator;
 use crate::data_plane::services::expiry::{expire_keys, run_slow_expiry};
 use crate::data_plane::services::import_mode::expire_import_lease;
 use crate::data_plane::services::maxmemory::{evict_keys, memory_usage};
@@ -92,72 +92,72 @@ timers! { |plane, now|
     Gated: next_ready_key(&plane.keyspace, plane.outbox.now) => {
         plane.keyspace.mark_due_keys_ready(plane.outbox.now.unix());
     },
-    Gated: plane.migrations.due() => {
-        plane.migrations.handle_timeout(plane.outbox.now);
-        advance_migrations(plane);
+    Gated: plane.resharding.key_migrations.due() => {
+        plane.resharding.key_migrations.handle_timeout(plane.outbox.now);
+        advance_key_migrations(plane);
     },
-    Gated: plane.slot_migrations.due(plane.settings.saving.key_delay) => SlotMigrator::of(plane).step(),
+    Gated: plane.resharding.slot_migrations.due(plane.env.settings.saving.key_delay) => SlotMigrator::of(plane).step(),
     // This timer ends the write pause that a snapshot causes when it has too much unwritten data.
     // It precedes the replication timers, so that they can resume applying the primary's stream at
     // once.
     Always: CowGauge::of(plane).due(now) => check_cow_buffer(plane),
     ForLoads: (CowGauge::of(plane).is_aborted_and_idle() && !plane.is_loading())
         .then_some(now) => scheduler::end_aborted_snapshot(plane),
-    Always: plane.primary.poll_timeout() => {
-        plane.primary.handle_timeout(plane.outbox.now);
-        plane.stream.note_growth();
+    Always: plane.replication.primary.poll_timeout() => {
+        plane.replication.primary.handle_timeout(plane.outbox.now);
+        plane.replication.stream.note_growth();
     },
-    Gated: plane.upstream.as_ref().filter(|_| !plane.loading.is_starting()).and_then(|it| it.poll_timeout()) => {
-        if let Some(upstream) = plane.upstream.as_mut().filter(|_| !plane.loading.is_starting()) {
+    Gated: plane.replication.upstream.as_ref().filter(|_| !plane.persistence.loading.is_starting()).and_then(|it| it.poll_timeout()) => {
+        if let Some(upstream) = plane.replication.upstream.as_mut().filter(|_| !plane.persistence.loading.is_starting()) {
             upstream.link.handle_timeout(plane.outbox.now);
             serve_link(plane);
         }
     },
-    Always: plane.scripts.due() => if advance_script(plane) { abort_obstructing_script(plane) },
-    Gated: plane.large_payloads.due() => if plane.large_payloads.advance(&mut plane.keyspace, now) {
+    Always: plane.executor.scripts.due() => if advance_script(plane) { abort_obstructing_script(plane) },
+    Gated: plane.dataset.large_payloads.due() => if plane.dataset.large_payloads.advance(&mut plane.keyspace, now) {
         plane.pause.release(&mut plane.clients, &plane.outbox);
     },
-    Gated: plane.import_lease.as_ref().map(ImportLease::deadline) => expire_import_lease(plane, now),
-    Gated: plane.expiry.due() => {
-        if is_due(plane.expiry.due(), now) {
+    Gated: plane.dataset.import_lease.as_ref().map(ImportLease::deadline) => expire_import_lease(plane, now),
+    Gated: plane.dataset.expiry.due() => {
+        if is_due(plane.dataset.expiry.due(), now) {
             expire_keys(plane, ExpireCycle::Fast);
         }
     },
-    Gated: plane.evictor.due() => {
-        if is_due(plane.evictor.due(), now) {
-            plane.evictor.cancel_step();
+    Gated: plane.dataset.evictor.due() => {
+        if is_due(plane.dataset.evictor.due(), now) {
+            plane.dataset.evictor.cancel_step();
             evict_keys(plane);
         }
     },
-    Gated: plane.defrag.due() => plane.defrag.advance(&mut plane.keyspace, &mut plane.timing, plane.outbox.now),
-    Always: plane.snapshots.due(&plane.primary, &plane.settings.saving) => scheduler::advance_snapshot(plane),
-    Always: plane.snapshots.transfer.due(&plane.primary, now) => {
-        plane.snapshots.transfer.advance(&mut plane.primary, &mut plane.outbox);
+    Gated: plane.dataset.defrag.due() => plane.dataset.defrag.advance(&mut plane.keyspace, &mut plane.telemetry.timing, plane.outbox.now),
+    Always: plane.persistence.snapshots.due(&plane.replication.primary, &plane.env.settings.saving) => scheduler::advance_snapshot(plane),
+    Always: plane.persistence.snapshots.transfer.due(&plane.replication.primary, now) => {
+        plane.persistence.snapshots.transfer.advance(&mut plane.replication.primary, &mut plane.outbox);
     },
-    ForLoads: plane.loading.due(&plane.settings.saving) => advance_load(plane),
-    Gated: resync_due(plane.upstream.as_deref(), &plane.settings) => {
-        if is_due(resync_due(plane.upstream.as_deref(), &plane.settings), now) {
+    ForLoads: plane.persistence.loading.due(&plane.env.settings.saving) => advance_load(plane),
+    Gated: resync_due(plane.replication.upstream.as_deref(), &plane.env.settings) => {
+        if is_due(resync_due(plane.replication.upstream.as_deref(), &plane.env.settings), now) {
             resync::advance(plane);
             serve_link(plane);
         }
     },
-    Always: plane.shutdown.due() => poll_shutdown(plane),
-    Gated: plane.handover.due() => if plane.handover.is_waiting() {
-        plane.handover.advance(synced_replicas(&plane.primary, &plane.clients), &mut plane.outbox);
+    Always: plane.persistence.shutdown.due() => poll_shutdown(plane),
+    Gated: plane.replication.handover.due() => if plane.replication.handover.is_waiting() {
+        plane.replication.handover.advance(synced_replicas(&plane.replication.primary, &plane.clients), &mut plane.outbox);
         follow_up(plane);
     },
     // The next three timers have empty actions, because they only need to wake the data plane. Every
     // call into the data plane ends by advancing synchronous replication, flushing the AOF and
     // resuming the writes that waited for replicas (`pending_work.rs`).
-    Always: plane.sync.as_ref().and_then(|sync| sync.due(&plane.pause)) => {},
-    Always: plane.aof.deadline() => {},
-    Always: (plane.pause.for_replicas() && plane.primary.can_resume_writers(plane.outbox.now)).then_some(now) => {},
-    Always: Some(plane.next_cron) => if plane.next_cron <= now {
-        plane.next_cron = now + plane.settings.cron_period;
-        if !plane.cron_paused {
-            let began = plane.timing.read();
+    Always: plane.replication.sync.as_ref().and_then(|sync| sync.due(&plane.pause)) => {},
+    Always: plane.persistence.aof.deadline() => {},
+    Always: (plane.pause.for_replicas() && plane.replication.primary.can_resume_writers(plane.outbox.now)).then_some(now) => {},
+    Always: Some(plane.schedule.next_cron) => if plane.schedule.next_cron <= now {
+        plane.schedule.next_cron = now + plane.env.settings.cron_period;
+        if !plane.schedule.cron_paused {
+            let began = plane.telemetry.timing.read();
             cron(plane);
-            plane.timing.end_cron(began);
+            plane.telemetry.timing.end_cron(began);
         }
     },
 }
@@ -184,20 +184,30 @@ pub(crate) fn check_cow_buffer(plane: &mut DataPlane) {
 
 fn cron(plane: &mut DataPlane) {
     let now = plane.outbox.now;
-    if let Some(request) = plane.shutdown.take_wanted() {
+    if let Some(request) = plane.persistence.shutdown.take_wanted() {
         begin_shutdown(plane, request);
     }
-    plane.stats.sample(now.instant, plane.timing.iterations());
-    plane.timing.resume_grouping(now.instant, &plane.settings);
-    let totals = Totals::of(&plane.timing, &plane.stats, &plane.process);
-    plane.hot_keys.expire(now.instant, totals);
-    let ticks_per_second = 1_000_000 / plane.settings.cron_period.as_micros().max(1);
+    plane
+        .telemetry
+        .stats
+        .sample(now.instant, plane.telemetry.timing.iterations());
+    plane
+        .telemetry
+        .timing
+        .resume_grouping(now.instant, &plane.env.settings);
+    let totals = Totals::of(
+        &plane.telemetry.timing,
+        &plane.telemetry.stats,
+        &plane.env.process,
+    );
+    plane.telemetry.hot_keys.expire(now.instant, totals);
+    let ticks_per_second = 1_000_000 / plane.env.settings.cron_period.as_micros().max(1);
     let ticks_per_second = usize::try_from(ticks_per_second).unwrap_or(10).max(1);
-    let timeout = plane.settings.timeout;
+    let timeout = plane.env.settings.timeout;
     plane
         .clients
         .check_timeouts_and_limits(ticks_per_second, timeout, &mut plane.outbox);
-    plane.expiry.request_slow_cycle();
+    plane.dataset.expiry.request_slow_cycle();
     if !plane.gate.is_closed() {
         run_slow_expiry(plane);
     }
@@ -205,30 +215,41 @@ fn cron(plane: &mut DataPlane) {
         .keyspace
         .compact(COMPACTION_BYTES_PER_SECOND / ticks_per_second);
     Notifier::of(plane).limit_tracking_table();
-    plane.tracking.clean_up_disconnected(&mut plane.keyspace);
+    plane
+        .registry
+        .tracking
+        .clean_up_disconnected(&mut plane.keyspace);
     LargePayloads::discard_unused_results(&mut plane.keyspace);
     let usage = memory_usage(plane);
-    plane.memory.update_peak(&usage);
-    plane.migrations.close_idle_links(&mut plane.outbox);
-    let aof_context = AofContext::new(&plane.snapshots, plane.is_replica());
+    plane.dataset.memory.update_peak(&usage);
     plane
+        .resharding
+        .key_migrations
+        .close_idle_links(&mut plane.outbox);
+    let aof_context = AofContext::new(&plane.persistence.snapshots, plane.is_replica());
+    plane
+        .persistence
         .aof
         .cron(plane.is_loading(), aof_context, &mut plane.outbox);
     plane
+        .persistence
         .snapshots
         .poll_held(&plane.keyspace, &mut plane.outbox);
-    let timeout = plane.settings.lost_data_timeout;
-    let (primary, outbox) = (&mut plane.primary, &mut plane.outbox);
-    plane.lost_data.poll(&plane.view, timeout, primary, outbox);
-    if let Some(sync) = &mut plane.sync {
+    let timeout = plane.env.settings.lost_data_timeout;
+    let (primary, outbox) = (&mut plane.replication.primary, &mut plane.outbox);
+    plane
+        .persistence
+        .lost_data
+        .poll(&plane.env.view, timeout, primary, outbox);
+    if let Some(sync) = &mut plane.replication.sync {
         sync.discard_overdue(&mut plane.clients, &mut plane.outbox);
     }
     scheduler::begin_due_snapshots(plane);
-    if plane.settings.cluster_enabled {
+    if plane.env.settings.cluster_enabled {
         SlotReplicator::of(plane).poll();
         let is_busy =
             plane.gate.is_closed() || plane.pause.for_client() || plane.pause.for_full_buffer();
-        if is_busy && plane.sync.is_some() && plane.is_replica() {
+        if is_busy && plane.replication.sync.is_some() && plane.is_replica() {
             plane.outbox.send_to_control(ToControl::ReplicaBusy);
         }
         StatusReporter::of(plane).report_if_changed();

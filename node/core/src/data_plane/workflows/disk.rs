@@ -8,7 +8,6 @@ use crate::data_plane::DataPlane;
 use crate::data_plane::base::{DiskPurpose, rdb_path};
 use crate::data_plane::clients::acl::AclFile;
 use crate::data_plane::persistence::aof::AofContext;
-use crate::data_plane::replication::lineage::record_position;
 use crate::data_plane::services::{resync, scheduler, unblock};
 use crate::disk::DiskAnswer;
 
@@ -22,27 +21,29 @@ pub(crate) fn apply_disk_result(plane: &mut DataPlane, purpose: DiskPurpose, ans
             is_sentinel_port,
         } => {
             let sentinel = plane.sentinel.as_mut().filter(|_| is_sentinel_port);
-            let access = sentinel.map_or(&mut plane.access, |it| &mut it.access);
-            let path = access.file_path(&plane.config).unwrap_or_default();
-            let file = AclFile::new(access, path, plane.process.pid, ticket);
+            let access = sentinel.map_or(&mut plane.registry.access, |it| &mut it.access);
+            let path = access.file_path(&plane.env.config).unwrap_or_default();
+            let file = AclFile::new(access, path, plane.env.process.pid, ticket);
             let (clients, outbox) = (&mut plane.clients, &mut plane.outbox);
             file.step_done(step, result, access, clients, outbox);
         }
         DiskPurpose::Aof(purpose) => {
-            let context = AofContext::new(&plane.snapshots, plane.is_replica());
+            let context = AofContext::new(&plane.persistence.snapshots, plane.is_replica());
             plane
+                .persistence
                 .aof
                 .handle_result(purpose, result, took, context, &mut plane.outbox);
         }
         DiskPurpose::Incarnation(step) => {
-            if let Some(sync) = &mut plane.sync {
+            if let Some(sync) = &mut plane.replication.sync {
                 sync.file.handle_result(step, result, &mut plane.outbox);
             }
         }
         DiskPurpose::IgnoredFile(what) => {
             let empty = plane.keyspace.total_keys() == 0 && !plane.is_replica();
-            let (path, outbox) = (rdb_path(&plane.config), &mut plane.outbox);
+            let (path, outbox) = (rdb_path(&plane.env.config), &mut plane.outbox);
             plane
+                .persistence
                 .aof
                 .report_ignored_file(what, &result, &path, empty, outbox);
         }
@@ -50,8 +51,9 @@ pub(crate) fn apply_disk_result(plane: &mut DataPlane, purpose: DiskPurpose, ans
             if resync::file_step_done(plane, file, step, &result) {
                 return serve_link(plane);
             }
-            let (config, outbox) = (&plane.config, &mut plane.outbox);
+            let (config, outbox) = (&plane.env.config, &mut plane.outbox);
             if let Some(ended) = plane
+                .persistence
                 .snapshots
                 .step_done(file, step, result, config, outbox)
             {
@@ -59,15 +61,20 @@ pub(crate) fn apply_disk_result(plane: &mut DataPlane, purpose: DiskPurpose, ans
             }
         }
         DiskPurpose::Transfer { file, step } => {
-            let (primary, outbox) = (&mut plane.primary, &mut plane.outbox);
+            let (primary, outbox) = (&mut plane.replication.primary, &mut plane.outbox);
             plane
+                .persistence
                 .snapshots
                 .transfer
                 .step_done(file, step, result, primary, outbox);
         }
         DiskPurpose::Load { file, step } => {
-            let (saving, outbox) = (&plane.settings.saving, &mut plane.outbox);
-            if let Some(file) = plane.loading.step_done(file, step, result, saving, outbox) {
+            let (saving, outbox) = (&plane.env.settings.saving, &mut plane.outbox);
+            if let Some(file) = plane
+                .persistence
+                .loading
+                .step_done(file, step, result, saving, outbox)
+            {
                 file_loaded(plane, file);
             }
         }
@@ -78,22 +85,27 @@ pub(crate) fn apply_disk_result(plane: &mut DataPlane, purpose: DiskPurpose, ans
 /// every call that the I/O driver makes into the data plane.
 #[inline]
 pub(crate) fn flush_aof(plane: &mut DataPlane) {
-    record_position(plane, false);
-    if plane.aof.wants_flush() {
-        let context = AofContext::new(&plane.snapshots, plane.is_replica());
-        plane.aof.flush(context, &mut plane.outbox);
+    plane
+        .replication
+        .record_position(&mut plane.persistence, &plane.env.settings, false);
+    if plane.persistence.aof.wants_flush() {
+        let context = AofContext::new(&plane.persistence.snapshots, plane.is_replica());
+        plane.persistence.aof.flush(context, &mut plane.outbox);
         if plane.outbox.has_followups() {
             follow_up(plane);
         }
     }
-    if let Some(upstream) = &mut plane.upstream {
-        let synced = plane.aof.synced_offset(upstream.offset());
+    if let Some(upstream) = &mut plane.replication.upstream {
+        let synced = plane.persistence.aof.synced_offset(upstream.offset());
         upstream.link.set_fsynced(synced);
-    } else if plane.sync.is_some() {
+    } else if plane.replication.sync.is_some() {
         // Record the offset that the next fsync will cover, because the commit waits for it.
-        plane.aof.synced_offset(plane.primary.offset());
+        plane
+            .persistence
+            .aof
+            .synced_offset(plane.replication.primary.offset());
     }
-    if plane.aof.take_sync_progress() {
+    if plane.persistence.aof.take_sync_progress() {
         unblock::poll_waits(plane);
     }
 }

@@ -3,7 +3,7 @@
 use super::control::apply_control;
 use super::gate::submit;
 use super::load::{begin_service, note_empty_start, reload_snapshot};
-use super::migrations::advance_migrations;
+use super::migrations::advance_key_migrations;
 use super::role::{become_primary, follow};
 use super::shutdown::run_shutdown_step;
 use crate::data_plane::DataPlane;
@@ -17,7 +17,6 @@ use crate::data_plane::persistence::loading::{Accepted, Content, Duplicates, Loa
 use crate::data_plane::persistence::shutdown::ShutdownStep;
 use crate::data_plane::persistence::snapshots::Purpose;
 use crate::data_plane::replication::sync::LoadedData;
-use crate::data_plane::replication::sync::role::restore_incarnation;
 use crate::data_plane::services::maxmemory::check_maxmemory;
 use crate::data_plane::services::scheduler;
 use crate::data_plane::services::slow_path::update_slow_path;
@@ -27,9 +26,9 @@ use crate::messages::ToData;
 /// migrations and commands that were waiting.
 pub(crate) fn pause_changed(plane: &mut DataPlane) {
     // A `PING` during the final save would put the replicas ahead of the files.
-    let is_frozen = plane.pause.for_failover() || plane.shutdown.is_saving();
-    plane.primary.set_paused(is_frozen);
-    advance_migrations(plane);
+    let is_frozen = plane.pause.for_failover() || plane.persistence.shutdown.is_saving();
+    plane.replication.primary.set_paused(is_frozen);
+    advance_key_migrations(plane);
     plane.pause.release(&mut plane.clients, &plane.outbox);
 }
 
@@ -45,9 +44,9 @@ pub(crate) fn follow_up(plane: &mut DataPlane) {
 pub(crate) fn apply_followup(plane: &mut DataPlane, followup: Followup) {
     match followup {
         Followup::Answer { ticket, reply } => {
-            plane.slot_changes.note_answered(ticket);
+            plane.resharding.slot_changes.note_answered(ticket);
             plane.gate.note_answered(ticket);
-            if plane.scripts.awaits(ticket).is_some() {
+            if plane.executor.scripts.awaits(ticket).is_some() {
                 return resume_script(plane, Some(&reply));
             }
             if let Some(client) = plane.clients.waiting().client_for(ticket) {
@@ -85,18 +84,25 @@ pub(crate) fn apply_followup(plane: &mut DataPlane, followup: Followup) {
         Followup::BeginRewriteSnapshot => scheduler::begin_queued_rewrite(plane),
         Followup::DropRewriteSnapshot => scheduler::drop_rewrite_snapshot(plane),
         Followup::LoadAofFile { path, old, part } => {
-            let accepted = Accepted::new(&plane.keyspace, &plane.settings, &plane.config);
-            let loader = AofLoader::new(accepted, plane.settings.databases, old, plane.aof.loaded);
+            let accepted = Accepted::new(&plane.keyspace, &plane.env.settings, &plane.env.config);
+            let loader = AofLoader::new(
+                accepted,
+                plane.env.settings.databases,
+                old,
+                plane.persistence.aof.loaded,
+            );
             let content = Content::Aof(Box::new(loader));
             plane
+                .persistence
                 .loading
                 .open(path, LoadFor::Aof, content, part, &mut plane.outbox);
         }
         Followup::LoadSavedSnapshot => {
-            let accepted = Accepted::new(&plane.keyspace, &plane.settings, &plane.config);
+            let accepted = Accepted::new(&plane.keyspace, &plane.env.settings, &plane.env.config);
             let loader = RdbLoader::new(accepted, Duplicates::Refused);
-            let path = rdb_path(&plane.config);
+            let path = rdb_path(&plane.env.config);
             plane
+                .persistence
                 .loading
                 .open_rdb(path, LoadFor::Start, loader, &mut plane.outbox);
         }
@@ -105,32 +111,34 @@ pub(crate) fn apply_followup(plane: &mut DataPlane, followup: Followup) {
             scheduler::begin_next_job(plane);
         }
         Followup::FinalSnapshotEnded { done } => {
-            let step = plane.shutdown.saved(done, &mut plane.outbox);
+            let step = plane.persistence.shutdown.saved(done, &mut plane.outbox);
             run_shutdown_step(plane, step);
             scheduler::begin_next_job(plane);
         }
         Followup::OpenAof => {
             // Opening creates missing files, which must not pass for the complete data.
-            let loaded = plane.aof.loaded_size().map(LoadedData::Aof);
-            restore_incarnation(plane, loaded);
+            let loaded = plane.persistence.aof.loaded_size().map(LoadedData::Aof);
+            if let Some(sync) = &mut plane.replication.sync {
+                sync.restore_incarnation(loaded, &mut plane.outbox);
+            }
             let empty = scheduler::rdb_writer(plane, Purpose::Rewrite).finish();
-            plane.aof.open(empty, &mut plane.outbox);
+            plane.persistence.aof.open(empty, &mut plane.outbox);
         }
         Followup::BeginService { empty } => {
             if empty {
                 note_empty_start(plane);
             }
             begin_service(plane, None);
-            plane.aof.remove_history(&mut plane.outbox);
+            plane.persistence.aof.remove_history(&mut plane.outbox);
         }
         Followup::ReloadAof => {
             plane.keyspace.flush(None);
-            plane.scripts.functions.forget();
-            plane.aof.begin_reload(&mut plane.outbox);
+            plane.dataset.functions.forget();
+            plane.persistence.aof.begin_reload(&mut plane.outbox);
         }
         Followup::AofReloaded { loaded } => {
             if loaded {
-                plane.dirty = 0;
+                plane.persistence.dirty = 0;
             }
             check_maxmemory(plane);
         }

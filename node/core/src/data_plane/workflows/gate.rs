@@ -6,7 +6,7 @@ use super::disk::apply_disk_result;
 use super::followup::apply_followup;
 use super::link::apply_link_input;
 use super::pending_work::propagate;
-use super::role::follow;
+use super::role::{follow, mark_diverged};
 use super::shutdown::begin_shutdown;
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{ClientId, LogLevel};
@@ -15,7 +15,6 @@ use crate::data_plane::execution::blocked::serve_ready;
 use crate::data_plane::execution::scripts::busy::kill_script;
 use crate::data_plane::gate::Input;
 use crate::data_plane::replication::StatusReporter;
-use crate::data_plane::replication::lineage::mark_diverged;
 use crate::data_plane::services::expiry::run_slow_expiry;
 use crate::data_plane::services::slow_path::update_slow_path;
 use crate::data_plane::services::{resync, scheduler};
@@ -26,14 +25,14 @@ pub(crate) fn submit(plane: &mut DataPlane, input: Input) {
     if plane.gate.is_closed()
         && !plane
             .gate
-            .admits(&input, &plane.clients, plane.is_resyncing())
+            .admits(&input, &plane.clients, plane.replication.is_resyncing())
     {
         if let Input::Closed(client) = input {
             plane.clients.note_disconnected(client);
         }
         plane.gate.enqueue(input);
         if plane.gate.is_link_full()
-            && let Some(upstream) = &mut plane.upstream
+            && let Some(upstream) = &mut plane.replication.upstream
         {
             upstream.pause(&mut plane.outbox);
         }
@@ -59,7 +58,7 @@ pub(crate) fn open_gate(plane: &mut DataPlane) {
     let (inputs, closed_at) = plane.gate.open();
     if let Some(since) = closed_at {
         let stall = plane.outbox.now.instant.since(since);
-        plane.migrations.extend_deadlines(stall);
+        plane.resharding.key_migrations.extend_deadlines(stall);
     }
     plane.clients.unpark_submitted(&mut plane.outbox);
     update_slow_path(plane);
@@ -69,8 +68,8 @@ pub(crate) fn open_gate(plane: &mut DataPlane) {
         submit(plane, input);
         propagate(plane);
     }
-    if !plane.cron_paused
-        && let Some(request) = plane.shutdown.take_wanted()
+    if !plane.schedule.cron_paused
+        && let Some(request) = plane.persistence.shutdown.take_wanted()
     {
         begin_shutdown(plane, request);
     }
@@ -92,6 +91,7 @@ pub(crate) fn open_gate(plane: &mut DataPlane) {
 /// many other inputs. Such a script may never end.
 pub(crate) fn abort_obstructing_script(plane: &mut DataPlane) {
     let Some(script) = plane
+        .executor
         .scripts
         .slow_script()
         .filter(|it| !it.from_replication)
@@ -101,7 +101,7 @@ pub(crate) fn abort_obstructing_script(plane: &mut DataPlane) {
     let (wrote, is_full) = (script.wrote, plane.gate.is_full());
     match plane.gate.next_role().cloned() {
         Some(NewRole::ReplicaOf { host, port, .. })
-            if wrote || plane.stream.has_buffered_writes() =>
+            if wrote || plane.replication.stream.has_buffered_writes() =>
         {
             abort_writes(plane, &host, port);
         }
@@ -124,7 +124,7 @@ fn abort_writes(plane: &mut DataPlane, host: &str, port: u16) {
     if let Some(client) = plane.gate.abandon_operation() {
         plane.clients.close_now(client, &mut plane.outbox);
     }
-    plane.stream.discard_unit();
+    plane.replication.stream.discard_unit();
     kill_script(plane);
     mark_diverged(
         plane,
@@ -138,18 +138,22 @@ fn remove_client(plane: &mut DataPlane, client: ClientId) {
     let Some(session) = plane.clients.disconnect(client) else {
         return;
     };
-    plane.tracking.schedule_cleanup(client);
-    if let Some(lease) = &mut plane.import_lease {
+    plane.registry.tracking.schedule_cleanup(client);
+    if let Some(lease) = &mut plane.dataset.import_lease {
         lease.handle_closed(client, plane.outbox.now.instant);
     }
     if plane
+        .dataset
         .large_payloads
         .forget(Some(client), &mut plane.keyspace)
     {
         plane.pause.release(&mut plane.clients, &plane.outbox);
     }
     if session.is_replica() {
-        plane.primary.detach(plane.outbox.now, key_of(client));
+        plane
+            .replication
+            .primary
+            .detach(plane.outbox.now, key_of(client));
         let text = format!(
             "Connection with replica client id #{} lost.",
             session.number

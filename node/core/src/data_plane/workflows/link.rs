@@ -6,16 +6,15 @@ use shoal_resp::Args;
 use shoal_slots::{ReplId, ReplOffset, Slot};
 
 use super::followup::follow_up;
-use super::role::complete_failover;
+use super::role::{complete_failover, mark_diverged};
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{DataEvent, LogLevel, PrimaryLinkInput};
 use crate::data_plane::execution::blocked::serve_ready;
 use crate::data_plane::execution::replicated::apply_replicated;
 use crate::data_plane::persistence::snapshots::CowLimiter;
 use crate::data_plane::replication::StatusReporter;
-use crate::data_plane::replication::lineage::{mark_diverged, note_skipped_command};
-use crate::data_plane::replication::slot_migration::SlotMigrator;
 use crate::data_plane::replication::unapplied::ErrorAction;
+use crate::data_plane::resharding::slot_migration::SlotMigrator;
 use crate::data_plane::services::propagation::Propagator;
 use crate::data_plane::services::{resync, scheduler};
 
@@ -24,9 +23,9 @@ pub(super) const CONNECTION_ENDED: &str = "the connection to the primary was clo
 
 impl ReplicaEventHandler for DataPlane {
     fn connect(&mut self) {
-        if let Some(upstream) = &mut self.upstream {
-            let expected = self.view.my_primary().map(|primary| primary.id);
-            let declines = crate::sentinel::declines_failover(&self.config);
+        if let Some(upstream) = &mut self.replication.upstream {
+            let expected = self.env.view.my_primary().map(|primary| primary.id);
+            let declines = crate::sentinel::declines_failover(&self.env.config);
             upstream.link.announce_no_failover(declines);
             upstream.connect(expected, &mut self.outbox);
         }
@@ -40,11 +39,13 @@ impl ReplicaEventHandler for DataPlane {
         ) {
             mark_diverged(self, "the replication stream cannot be applied");
         }
-        if let Some(upstream) = &mut self.upstream {
+        if let Some(upstream) = &mut self.replication.upstream {
             upstream.disconnect(&reason, &mut self.outbox);
         }
         if matches!(reason, DisconnectReason::HandOverRefused(_)) {
-            self.handover.note_answer(false, &mut self.outbox);
+            self.replication
+                .handover
+                .note_answer(false, &mut self.outbox);
         }
     }
 
@@ -61,21 +62,31 @@ impl ReplicaEventHandler for DataPlane {
     }
 
     fn snapshot_start(&mut self, len: Option<u64>, history: Option<History>) {
-        if let Some(upstream) = &mut self.upstream {
+        if let Some(upstream) = &mut self.replication.upstream {
             upstream.snapshot_begins(self.outbox.now);
         }
         resync::begin(self, len, history);
     }
 
     fn snapshot_bytes(&mut self, bytes: Bytes) {
-        if let Some(payload) = self.upstream.as_mut().and_then(|it| it.incoming.as_mut()) {
+        if let Some(payload) = self
+            .replication
+            .upstream
+            .as_mut()
+            .and_then(|it| it.incoming.as_mut())
+        {
             payload.push(bytes);
             resync::advance(self);
         }
     }
 
     fn snapshot_done(&mut self) {
-        if let Some(payload) = self.upstream.as_mut().and_then(|it| it.incoming.as_mut()) {
+        if let Some(payload) = self
+            .replication
+            .upstream
+            .as_mut()
+            .and_then(|it| it.incoming.as_mut())
+        {
             payload.end();
             resync::advance(self);
         }
@@ -91,8 +102,8 @@ impl ReplicaEventHandler for DataPlane {
             let text = format!("Master replication ID changed to {renamed}");
             self.outbox.log(LogLevel::Notice, text);
             // After a divergence, the forwarded stream has other offsets than the primary's.
-            if !self.lineage.is_diverged() {
-                self.primary.switch_replid(renamed);
+            if !self.replication.lineage.is_diverged() {
+                self.replication.primary.switch_replid(renamed);
             }
             SlotMigrator::of(self).handle_new_primary();
         }
@@ -105,18 +116,18 @@ impl ReplicaEventHandler for DataPlane {
     }
 
     fn link_up(&mut self) {
-        if let Some(upstream) = &mut self.upstream {
+        if let Some(upstream) = &mut self.replication.upstream {
             upstream.note_up();
         }
     }
 }
 
 pub(crate) fn apply_link_input(plane: &mut DataPlane, input: PrimaryLinkInput<'_>) {
-    let Some(upstream) = &mut plane.upstream else {
+    let Some(upstream) = &mut plane.replication.upstream else {
         return;
     };
     if let PrimaryLinkInput::Bytes(bytes) = input {
-        plane.stats.repl_input += bytes.len() as u64;
+        plane.telemetry.stats.repl_input += bytes.len() as u64;
     }
     upstream.handle_input(input, &mut plane.outbox);
     serve_link(plane);
@@ -125,8 +136,8 @@ pub(crate) fn apply_link_input(plane: &mut DataPlane, input: PrimaryLinkInput<'_
 /// Closes the connection to the primary, if there is one. The link then reconnects.
 pub(crate) fn close_primary_link(plane: &mut DataPlane) {
     // While the dataset is being loaded at startup, there is no connection to close yet.
-    if let Some(upstream) = &mut plane.upstream
-        && !plane.loading.is_starting()
+    if let Some(upstream) = &mut plane.replication.upstream
+        && !plane.persistence.loading.is_starting()
     {
         plane.outbox.push(DataEvent::ClosePrimaryLink);
         upstream.handle_input(PrimaryLinkInput::Closed, &mut plane.outbox);
@@ -137,11 +148,11 @@ pub(crate) fn close_primary_link(plane: &mut DataPlane) {
 /// Handles the pending events of the link to the primary and applies the received commands,
 /// until neither is left.
 pub(crate) fn serve_link(plane: &mut DataPlane) {
-    let Some(was_up) = plane.upstream.as_ref().map(|link| link.is_up()) else {
+    let Some(was_up) = plane.replication.upstream.as_ref().map(|link| link.is_up()) else {
         return;
     };
     while poll_link_events(plane) | apply_stream(plane) {}
-    let Some(upstream) = &mut plane.upstream else {
+    let Some(upstream) = &mut plane.replication.upstream else {
         return;
     };
     upstream.pace(&mut plane.outbox);
@@ -158,11 +169,16 @@ pub(crate) fn serve_link(plane: &mut DataPlane) {
 /// there was an event.
 pub(crate) fn poll_link_events(plane: &mut DataPlane) -> bool {
     let mut any = false;
-    while let Some(event) = plane.upstream.as_mut().and_then(|link| link.poll_event()) {
+    while let Some(event) = plane
+        .replication
+        .upstream
+        .as_mut()
+        .and_then(|link| link.poll_event())
+    {
         any = true;
         event.dispatch(plane);
     }
-    if let Some(upstream) = &mut plane.upstream {
+    if let Some(upstream) = &mut plane.replication.upstream {
         upstream.send(&mut plane.outbox);
     }
     any
@@ -175,19 +191,20 @@ fn apply_stream(plane: &mut DataPlane) -> bool {
     }
     let mut any = false;
     let lent = plane
+        .replication
         .upstream
         .as_mut()
         .and_then(|link| link.lend_received());
     if let Some(mut received) = lent {
         any = apply_received(plane, &mut received);
-        if let Some(upstream) = &mut plane.upstream {
+        if let Some(upstream) = &mut plane.replication.upstream {
             upstream.link.take_back(received);
         }
     }
-    if let Some(upstream) = &mut plane.upstream {
+    if let Some(upstream) = &mut plane.replication.upstream {
         while let Some(raw) = upstream.link.poll_stream() {
-            plane.primary.feed_stream(&raw);
-            plane.stream.note_growth();
+            plane.replication.primary.feed_stream(&raw);
+            plane.replication.stream.note_growth();
         }
         upstream.send(&mut plane.outbox);
     }
@@ -204,9 +221,10 @@ fn stream_waits_for_snapshot(
     last_offset: Option<ReplOffset>,
 ) -> bool {
     let Some(upstream) = plane
+        .replication
         .upstream
         .as_mut()
-        .filter(|_| plane.snapshots.is_writing())
+        .filter(|_| plane.persistence.snapshots.is_writing())
     else {
         return false;
     };
@@ -218,7 +236,7 @@ fn stream_waits_for_snapshot(
         return false;
     }
     let waits = |db: u32, args: Args<'_>| {
-        let spec = plane.names.resolve(args).ok()?;
+        let spec = plane.env.names.resolve(args).ok()?;
         CowLimiter::of(plane)
             .holds_command(db as usize, spec, args)
             .then_some(())
@@ -230,7 +248,7 @@ fn apply_received(plane: &mut DataPlane, received: &mut Received) -> bool {
     let (mut any, mut in_unit, mut last_offset) = (false, false, None);
     while !plane.pause.for_client()
         && !stream_waits_for_snapshot(plane, received, last_offset)
-        && let Some(upstream) = &mut plane.upstream
+        && let Some(upstream) = &mut plane.replication.upstream
         && let Some(command) = received.next_command(&mut upstream.link, plane.outbox.now)
     {
         // Stop applying the replication stream if a running snapshot has buffered too much
@@ -253,12 +271,12 @@ fn apply_received(plane: &mut DataPlane, received: &mut Received) -> bool {
         if in_unit && alone {
             Propagator::of(plane).end_unit();
         } else if !in_unit && !alone {
-            plane.stream.begin_unit();
+            plane.replication.stream.begin_unit();
         }
         in_unit = !alone;
-        let dirty = plane.dirty;
-        let counts = plane.slot_stats.is_on();
-        let began = counts.then(|| plane.timing.read()).flatten();
+        let dirty = plane.persistence.dirty;
+        let counts = plane.telemetry.slot_stats.is_on();
+        let began = counts.then(|| plane.telemetry.timing.read()).flatten();
         if let Err(error) = apply_replicated(plane, db, command.args) {
             let name = command.args.first().unwrap_or_default().escape_ascii();
             let shown = plane.outbox.redaction.error(&error);
@@ -266,12 +284,16 @@ fn apply_received(plane: &mut DataPlane, received: &mut Received) -> bool {
                 "== CRITICAL == This replica is sending an error to its master: '{shown}' after processing the command '{name}'"
             );
             plane.outbox.log(LogLevel::Warning, text);
-            let settings = &plane.settings;
+            let settings = &plane.env.settings;
             let has_local_changes = !settings.replica_read_only
                 || (settings.maxmemory > 0 && !settings.replica_ignore_maxmemory);
             match settings.on_error.on_replica(&error, has_local_changes) {
                 ErrorAction::Resume if error.implies_replica_divergence(has_local_changes) => {
-                    note_skipped_command(plane);
+                    plane.replication.note_skipped_command(
+                        &mut plane.persistence.aof,
+                        &mut plane.clients,
+                        &mut plane.outbox,
+                    );
                 }
                 ErrorAction::Resume => {}
                 ErrorAction::Panic => {
@@ -282,25 +304,25 @@ fn apply_received(plane: &mut DataPlane, received: &mut Received) -> bool {
                 }
                 ErrorAction::Resync => {
                     let why = format!("The command '{name}' cannot be applied: {shown}");
-                    if let Some(upstream) = &mut plane.upstream {
+                    if let Some(upstream) = &mut plane.replication.upstream {
                         upstream.refuse(why, plane.outbox.now);
                     }
                     break;
                 }
             }
         }
-        if counts && let Ok(spec) = plane.names.resolve(command.args) {
+        if counts && let Ok(spec) = plane.env.names.resolve(command.args) {
             let slot = spec
                 .keys(command.args)
                 .next()
                 .map(|it| Slot::of_key(it.key));
-            let (len, nanos) = (command.raw.len(), plane.timing.since(began));
-            plane.slot_stats.count_applied(slot, len, nanos);
+            let (len, nanos) = (command.raw.len(), plane.telemetry.timing.since(began));
+            plane.telemetry.slot_stats.count_applied(slot, len, nanos);
         }
-        if plane.dirty > dirty && plane.aof.is_appending() {
+        if plane.persistence.dirty > dirty && plane.persistence.aof.is_appending() {
             Propagator::of(plane).raw(command.db, command.raw);
         }
-        if let Some(upstream) = &mut plane.upstream {
+        if let Some(upstream) = &mut plane.replication.upstream {
             received.applied(&mut upstream.link);
         }
         if alone && plane.keyspace.has_interests() {

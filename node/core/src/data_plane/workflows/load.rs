@@ -6,6 +6,8 @@ use shoal_replication::History;
 use shoal_slots::{Slot, SlotSet};
 
 use super::link::serve_link;
+use super::role::mark_diverged;
+use super::sync::update_sync_role;
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{LogLevel, ReloadOptions, rdb_path};
 use crate::data_plane::execution::aof::{replay_chunk, replay_commands};
@@ -14,12 +16,10 @@ use crate::data_plane::persistence::loading::{
 };
 use crate::data_plane::persistence::lost_data::LoadedCopy;
 use crate::data_plane::persistence::position::ReplPosition;
-use crate::data_plane::replication::lineage::mark_diverged;
 use crate::data_plane::replication::primary_link::PrimaryLink;
-use crate::data_plane::replication::slot_migration::SlotMigrator;
 use crate::data_plane::replication::sync::LoadedData;
-use crate::data_plane::replication::sync::role::{restore_incarnation, update_sync_role};
 use crate::data_plane::replication::{StatusReporter, link_config};
+use crate::data_plane::resharding::slot_migration::SlotMigrator;
 use crate::data_plane::services::maxmemory::check_maxmemory;
 use crate::data_plane::services::propagation::propagate_background_effects;
 use crate::data_plane::services::resync;
@@ -40,19 +40,20 @@ pub(crate) fn reload_snapshot(plane: &mut DataPlane, ticket: Ticket, options: Re
     SlotMigrator::of(plane).end_for_reload();
     if options.flush {
         plane.keyspace.flush(None);
-        plane.scripts.functions.forget();
+        plane.dataset.functions.forget();
     }
     let duplicates = if options.merge {
         Duplicates::Replace
     } else {
         Duplicates::Refused
     };
-    let accepted = Accepted::new(&plane.keyspace, &plane.settings, &plane.config);
+    let accepted = Accepted::new(&plane.keyspace, &plane.env.settings, &plane.env.config);
     let (path, loader) = (
-        rdb_path(&plane.config),
+        rdb_path(&plane.env.config),
         RdbLoader::new(accepted, duplicates),
     );
     plane
+        .persistence
         .loading
         .open_rdb(path, LoadFor::Reload(ticket), loader, &mut plane.outbox);
 }
@@ -61,8 +62,9 @@ pub(crate) fn reload_snapshot(plane: &mut DataPlane, ticket: Ticket, options: Re
 pub(crate) fn advance_load(plane: &mut DataPlane) {
     let now = plane.outbox.now;
     let Some(piece) = plane
+        .persistence
         .loading
-        .next_chunk(now.instant, &plane.settings.saving)
+        .next_chunk(now.instant, &plane.env.settings.saving)
     else {
         return;
     };
@@ -74,7 +76,7 @@ pub(crate) fn advance_load(plane: &mut DataPlane) {
     let more = match &mut content {
         Content::Rdb(loader) => {
             loader.feed(&bytes);
-            let (keyspace, functions) = (&mut plane.keyspace, &mut plane.scripts.functions);
+            let (keyspace, functions) = (&mut plane.keyspace, &mut plane.dataset.functions);
             loader
                 .load(keyspace, functions, budget, &mut plane.outbox)
                 .map_err(LoadOutcome::Damaged)
@@ -83,8 +85,12 @@ pub(crate) fn advance_load(plane: &mut DataPlane) {
             replay_chunk(plane, loader, &bytes, budget).map_err(LoadOutcome::Aof)
         }
     };
-    let (saving, outbox) = (&plane.settings.saving, &mut plane.outbox);
-    if let Some(file) = plane.loading.chunk_loaded(content, more, saving, outbox) {
+    let (saving, outbox) = (&plane.env.settings.saving, &mut plane.outbox);
+    if let Some(file) = plane
+        .persistence
+        .loading
+        .chunk_loaded(content, more, saving, outbox)
+    {
         file_loaded(plane, file);
     }
 }
@@ -93,9 +99,9 @@ pub(crate) fn advance_load(plane: &mut DataPlane) {
 pub(crate) fn file_loaded(plane: &mut DataPlane, file: LoadedFile) {
     let end = match file.content {
         Ok(Content::Rdb(mut loader)) => {
-            if !plane.is_replica() && !plane.settings.import_mode {
+            if !plane.is_replica() && !plane.env.settings.import_mode {
                 loader.count_expired();
-                plane.loading.note_loaded(loader.counts);
+                plane.persistence.loading.note_loaded(loader.counts);
             }
             let finished = loader.finish();
             loader.log_lines(&mut plane.outbox);
@@ -111,14 +117,17 @@ pub(crate) fn file_loaded(plane: &mut DataPlane, file: LoadedFile) {
             loader.begin_commands();
             let replayed = replay_commands(plane, &mut loader, usize::MAX);
             let outcome = replayed.map_or_else(Into::into, |_| loader.finish());
-            plane.aof.loaded = loader.positions;
+            plane.persistence.aof.loaded = loader.positions;
             LoadOutcome::Aof(outcome)
         }
         Err(end) => end,
     };
     check_maxmemory(plane);
     match (file.purpose, end) {
-        (LoadFor::Aof, end) => plane.aof.file_ended(end, file.took, &mut plane.outbox),
+        (LoadFor::Aof, end) => plane
+            .persistence
+            .aof
+            .file_ended(end, file.took, &mut plane.outbox),
         (LoadFor::Start, LoadOutcome::Missing) => {
             note_empty_start(plane);
             begin_service(plane, None);
@@ -165,12 +174,13 @@ pub(crate) fn note_empty_start(plane: &mut DataPlane) {
 /// Makes a restarted primary wait for replicas that are ahead of `loaded`, unless a registered
 /// sync set already protects them.
 fn protect_replicas(plane: &mut DataPlane, loaded: Option<LoadedCopy>) {
-    let sync = plane.sync.as_ref();
+    let sync = plane.replication.sync.as_ref();
     if !plane.is_replica() && sync.is_none_or(|sync| sync.node.shard().members.is_empty()) {
-        let timeout = plane.settings.lost_data_timeout;
+        let timeout = plane.env.settings.lost_data_timeout;
         plane
+            .persistence
             .lost_data
-            .begin(loaded, &plane.view, timeout, &mut plane.outbox);
+            .begin(loaded, &plane.env.view, timeout, &mut plane.outbox);
     }
 }
 
@@ -179,28 +189,35 @@ fn protect_replicas(plane: &mut DataPlane, loaded: Option<LoadedCopy>) {
 fn restore_position(plane: &mut DataPlane, position: ReplPosition) {
     if let Some(history) = position.history {
         let is_replica = plane.is_replica();
-        plane.primary.restore(plane.outbox.now, history, is_replica);
-        if let Some(upstream) = plane.upstream.take() {
-            let config = link_config(&plane.config, &plane.view);
+        plane
+            .replication
+            .primary
+            .restore(plane.outbox.now, history, is_replica);
+        if let Some(upstream) = plane.replication.upstream.take() {
+            let config = link_config(&plane.env.config, &plane.env.view);
             let (host, port, now) = (&upstream.host, upstream.port, plane.outbox.now);
             let mut fresh = PrimaryLink::new(host, port, config, Some(history), now);
             fresh.link.select_db(position.stream_db);
             if let Some(node) = upstream.node() {
                 fresh.set_node(node);
             }
-            plane.upstream = Some(Box::new(fresh));
+            plane.replication.upstream = Some(Box::new(fresh));
         }
     } else if let Some(offset) = position
         .offset()
         .filter(|it| it.0 > 0 && !plane.is_replica())
     {
         // Keep the offsets of the new history comparable with those of the old one.
-        let replid = plane.primary.replid();
+        let replid = plane.replication.primary.replid();
         plane
+            .replication
             .primary
             .restore(plane.outbox.now, History { replid, offset }, false);
     }
-    plane.lineage.restore(position, &plane.primary);
+    plane
+        .replication
+        .lineage
+        .restore(position, &plane.replication.primary);
 }
 
 /// Deletes the expired keys that `loader` has kept, if this node expires keys now.
@@ -209,7 +226,9 @@ fn delete_expired(plane: &mut DataPlane, loader: &RdbLoader) {
     if !plane.keyspace.is_replica() {
         let now = plane.outbox.now.unix();
         for (db, key) in &loader.expired {
-            plane.keyspace.expire_key(*db, key, now, &mut plane.effects);
+            plane
+                .keyspace
+                .expire_key(*db, key, now, &mut plane.dataset.effects);
         }
         propagate_background_effects(plane);
     }
@@ -217,8 +236,8 @@ fn delete_expired(plane: &mut DataPlane, loader: &RdbLoader) {
 
 /// Completes startup. `loader` is present if the dataset came from an RDB file.
 pub(crate) fn begin_service(plane: &mut DataPlane, loader: Option<Box<RdbLoader>>) {
-    plane.loading.end_start();
-    let aof = plane.aof.loaded;
+    plane.persistence.loading.end_start();
+    let aof = plane.persistence.aof.loaded;
     let position = loader
         .as_ref()
         .map_or_else(|| aof.position(), |it| it.position());
@@ -233,16 +252,17 @@ pub(crate) fn begin_service(plane: &mut DataPlane, loader: Option<Box<RdbLoader>
             Some(LoadedCopy {
                 replid: history.map(|it| it.replid),
                 offset: history.map_or(offset, |it| it.offset.max(offset)),
-                report_timeout: plane.config.cluster_node_timeout(),
+                report_timeout: plane.env.config.cluster_node_timeout(),
             }),
         );
-    } else if plane.keyspace.total_keys() == 0 && !plane.lost_data.is_lost() {
+    } else if plane.keyspace.total_keys() == 0 && !plane.persistence.lost_data.is_lost() {
         // A previous start without data may have created these files.
         note_empty_start(plane);
     }
     check_maxmemory(plane);
-    restore_incarnation(plane, position.history.map(LoadedData::Rdb));
-    if let Some(sync) = &mut plane.sync {
+    if let Some(sync) = &mut plane.replication.sync {
+        let loaded = position.history.map(LoadedData::Rdb);
+        sync.restore_incarnation(loaded, &mut plane.outbox);
         sync.file.keeper.finish_startup();
     }
     update_sync_role(plane);
@@ -251,8 +271,8 @@ pub(crate) fn begin_service(plane: &mut DataPlane, loader: Option<Box<RdbLoader>
     } else if let Some(loader) = &loader {
         delete_expired(plane, loader);
     }
-    plane.dirty = 0;
-    if plane.settings.cluster_enabled {
+    plane.persistence.dirty = 0;
+    if plane.env.settings.cluster_enabled {
         let slots = Box::new(slots_with_keys(&plane.keyspace));
         if !slots.is_empty() && loader.is_none_or(|it| it.metadata.is_from_cluster) {
             plane.outbox.send_to_control(ToControl::LoadedMemberData);
@@ -261,8 +281,9 @@ pub(crate) fn begin_service(plane: &mut DataPlane, loader: Option<Box<RdbLoader>
     }
     StatusReporter::of(plane).report();
     plane.outbox.send_to_control(ToControl::Heartbeat);
-    plane.loading.accept_clients(&mut plane.outbox);
+    plane.persistence.loading.accept_clients(&mut plane.outbox);
     plane
+        .persistence
         .aof
-        .check_ignored_files(rdb_path(&plane.config), &mut plane.outbox);
+        .check_ignored_files(rdb_path(&plane.env.config), &mut plane.outbox);
 }

@@ -8,16 +8,16 @@ use super::followup::follow_up;
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{LogLevel, Request};
 use crate::data_plane::execution::run::run_without_reply;
-use crate::data_plane::replication::slot_migration::SlotMigrator;
+use crate::data_plane::resharding::slot_migration::SlotMigrator;
 use crate::data_plane::services::propagation::Propagator;
 
 /// Advances all migrations, and deletes migrated keys unless writes are paused.
-pub(crate) fn advance_migrations(plane: &mut DataPlane) {
+pub(crate) fn advance_key_migrations(plane: &mut DataPlane) {
     if plane.gate.is_closed() {
         return;
     }
     while !plane.pause.is_active()
-        && let Some(migrated) = plane.migrations.next_migrated()
+        && let Some(migrated) = plane.resharding.key_migrations.next_migrated()
     {
         let mut args: Vec<&[u8]> = vec![b"DEL"];
         args.extend(migrated.keys.iter().map(Vec::as_slice));
@@ -31,7 +31,10 @@ pub(crate) fn advance_migrations(plane: &mut DataPlane) {
             run_without_reply(plane, migrated.client, migrated.db, spec, run, request);
         }
     }
-    plane.migrations.advance(&plane.keyspace, &mut plane.outbox);
+    plane
+        .resharding
+        .key_migrations
+        .advance(&plane.keyspace, &mut plane.outbox);
     follow_up(plane);
 }
 
@@ -39,7 +42,7 @@ pub(crate) fn advance_migrations(plane: &mut DataPlane) {
 pub(crate) fn drop_slots(plane: &mut DataPlane, slots: &SlotSet) {
     // A deletion during the load would be missing from the stream that the loaded offset refers
     // to. The control plane repeats its request once it knows which slots have keys.
-    if plane.loading.is_starting() {
+    if plane.persistence.loading.is_starting() {
         return;
     }
     let slots = SlotMigrator::of(plane).delete_journaled(slots);
@@ -55,11 +58,19 @@ pub(crate) fn drop_slots(plane: &mut DataPlane, slots: &SlotSet) {
         }
     }
     let dropped = plane.keyspace.drop_slots(slots.iter());
-    plane.dirty += dropped as u64;
+    plane.persistence.dirty += dropped as u64;
     if dropped > 0 {
         plane.outbox.log(
             LogLevel::Notice,
             format!("Deleted {dropped} keys in slots that this node does not own."),
         );
+    }
+}
+
+/// Advances the atomic slot migrations, unless the gate is closed.
+#[inline]
+pub(crate) fn advance_slot_migrations(plane: &mut DataPlane) {
+    if !plane.resharding.slot_migrations.is_idle() && !plane.gate.is_closed() {
+        SlotMigrator::of(plane).advance();
     }
 }

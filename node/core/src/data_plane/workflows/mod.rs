@@ -12,4 +12,6 @@ pub(crate) mod options;
 pub(crate) mod pending_work;
 pub(crate) mod replicas;
 pub(crate) mod role;
+pub(crate) mod schedule;
 pub(crate) mod shutdown;
+pub(crate) mod sync;

@@ -18,15 +18,16 @@ use crate::messages::ToControl;
 
 /// Recomputes the cached options.
 pub(crate) fn load_settings(plane: &mut DataPlane) {
-    plane.settings = Settings::of(&plane.config);
+    plane.env.settings = Settings::of(&plane.env.config);
     update_import_mode(plane);
-    if let Some(sync) = &mut plane.sync {
-        plane.settings.keep_replicas_exact();
-        sync.reconfigure(&plane.config);
+    if let Some(sync) = &mut plane.replication.sync {
+        plane.env.settings.keep_replicas_exact();
+        sync.reconfigure(&plane.env.config);
     }
     plane
+        .resharding
         .slot_migrations
-        .reconfigure(&plane.config, plane.sync.is_some());
+        .reconfigure(&plane.env.config, plane.replication.sync.is_some());
 }
 
 /// Applies changed configuration options to the data plane, and forwards those that the control
@@ -35,55 +36,71 @@ pub(crate) fn options_changed(plane: &mut DataPlane, changes: &[Update]) {
     if changes.is_empty() {
         return;
     }
-    resolve_dir(&mut plane.config, changes);
+    resolve_dir(&mut plane.env.config, changes);
     load_settings(plane);
     plane
+        .dataset
         .defrag
-        .reconfigure(&plane.config, plane.outbox.now.instant);
-    plane.timing.reconfigure(&plane.config, &plane.settings);
+        .reconfigure(&plane.env.config, plane.outbox.now.instant);
     plane
-        .hot_keys
-        .reconfigure(HotKeyOptions::of(&plane.config), plane.outbox.now.instant);
-    plane.clients.reconfigure(&plane.config, &plane.settings);
-    plane.access.reconfigure(&plane.config);
-    plane.scripts.reconfigure(&plane.config);
-    plane.outbox.redaction = Redaction::of(&plane.config);
-    plane.effects.wanted_events = plane.settings.notifications.classes();
+        .telemetry
+        .timing
+        .reconfigure(&plane.env.config, &plane.env.settings);
+    plane.telemetry.hot_keys.reconfigure(
+        HotKeyOptions::of(&plane.env.config),
+        plane.outbox.now.instant,
+    );
     plane
+        .clients
+        .reconfigure(&plane.env.config, &plane.env.settings);
+    plane.registry.access.reconfigure(&plane.env.config);
+    plane
+        .executor
+        .scripts
+        .reconfigure(&plane.env.config, &mut plane.dataset.functions);
+    plane.outbox.redaction = Redaction::of(&plane.env.config);
+    plane.dataset.effects.wanted_events = plane.env.settings.notifications.classes();
+    plane
+        .replication
         .primary
-        .set_config(settings::primary_config(&plane.config));
-    let config = link_config(&plane.config, &plane.view);
-    if let Some(upstream) = &mut plane.upstream {
+        .set_config(settings::primary_config(&plane.env.config));
+    let config = link_config(&plane.env.config, &plane.env.view);
+    if let Some(upstream) = &mut plane.replication.upstream {
         upstream.set_config(config);
     }
-    settings::tune_keyspace(&plane.config, plane.keyspace.options_mut());
-    plane.slot_stats.set_enabled(plane.settings.slot_stats);
+    settings::tune_keyspace(&plane.env.config, plane.keyspace.options_mut());
+    plane
+        .telemetry
+        .slot_stats
+        .set_enabled(plane.env.settings.slot_stats);
     check_maxmemory(plane);
     Notifier::of(plane).limit_tracking_table();
-    let aof_context = AofContext::new(&plane.snapshots, plane.is_replica());
-    let (options, dir) = (plane.config.append_only(), plane.config.dir());
-    let starting = plane.loading.is_starting();
+    let aof_context = AofContext::new(&plane.persistence.snapshots, plane.is_replica());
+    let (options, dir) = (plane.env.config.append_only(), plane.env.config.dir());
+    let starting = plane.persistence.loading.is_starting();
     plane
+        .persistence
         .aof
         .set_options(options, dir, starting, aof_context, &mut plane.outbox);
     follow_up(plane);
     for change in changes {
         if change.id == Id::REQUIREPASS {
-            let password = plane.config.requirepass();
+            let password = plane.env.config.requirepass();
             let (clients, outbox) = (&mut plane.clients, &mut plane.outbox);
             plane
+                .registry
                 .access
                 .set_default_password(password.as_deref(), clients, outbox);
         }
         if change.id == Id::REPLICA_READ_ONLY {
-            warn_about_writable_replica(&plane.settings, &mut plane.outbox);
+            warn_about_writable_replica(&plane.env.settings, &mut plane.outbox);
         }
         let spec = change.id.definition();
         if concerns_control(change.id, spec.name) {
-            plane.slots_cache.clear();
+            plane.executor.slots_cache.clear();
             plane.outbox.send_to_control(ToControl::Option {
                 name: spec.name,
-                value: raw_text::from_bytes(&plane.config.display(change.id)).into_owned(),
+                value: raw_text::from_bytes(&plane.env.config.display(change.id)).into_owned(),
             });
         }
     }

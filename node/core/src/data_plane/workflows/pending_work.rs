@@ -13,13 +13,13 @@ use shoal_slots::Now;
 use super::disk::flush_aof;
 use super::followup::follow_up;
 use super::gate::open_gate;
+use super::migrations::advance_slot_migrations;
 use super::replicas::serve_replicas;
+use super::sync::advance_sync;
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::DataEvent;
 use crate::data_plane::execution::blocked::serve_ready;
 use crate::data_plane::execution::input::run_pending;
-use crate::data_plane::replication::slot_migration::SlotMigrator;
-use crate::data_plane::replication::sync::commit::advance_sync;
 use crate::data_plane::services::reconcile::reconcile_clients;
 use crate::data_plane::services::slow_path::update_slow_path;
 
@@ -89,9 +89,12 @@ impl Step {
             Self::ReadyKeys => plane.keyspace.has_ready(),
             Self::ResumedClients => plane.clients.has_resumed(),
             Self::Gate => plane.gate.is_opening(),
-            Self::SlotMigrations => plane.slot_migrations.is_running() && plane.stream.has_grown(),
-            Self::Replicas => plane.stream.has_grown(),
-            Self::Broadcasts => plane.tracking.has_broadcasts(),
+            Self::SlotMigrations => {
+                plane.resharding.slot_migrations.is_running()
+                    && plane.replication.stream.has_grown()
+            }
+            Self::Replicas => plane.replication.stream.has_grown(),
+            Self::Broadcasts => plane.registry.tracking.has_broadcasts(),
             // An I/O thread never leaves client eviction to the data thread. It enforces
             // `maxmemory-clients` itself, after each client's input.
             Self::ClientEviction => false,
@@ -100,7 +103,7 @@ impl Step {
             Self::Barrier => false,
             // An I/O thread executes no commands with synchronous replication.
             Self::Sync => false,
-            Self::Aof => plane.aof.has_unwritten(),
+            Self::Aof => plane.persistence.aof.has_unwritten(),
             Self::LazyFree => !plane.keyspace.lazy_free_queue().is_empty(),
             Self::Buffers => plane.clients.sink.capacity() > SCRATCH_CAPACITY_MAX,
         }
@@ -123,18 +126,18 @@ impl Step {
                     open_gate(plane);
                 }
             }
-            Self::SlotMigrations => SlotMigrator::of(plane).advance(),
+            Self::SlotMigrations => advance_slot_migrations(plane),
             Self::Replicas => serve_replicas(plane),
             Self::Broadcasts => {
                 let (clients, outbox) = (&mut plane.clients, &mut plane.outbox);
-                plane.tracking.send_broadcasts(clients, outbox);
+                plane.registry.tracking.send_broadcasts(clients, outbox);
             }
             Self::ClientEviction => {
                 plane.clients.evict(&mut plane.outbox);
             }
             Self::Barrier => plane.clients.recheck_barrier(),
             Self::Sync => {
-                if plane.sync.is_some() {
+                if plane.replication.sync.is_some() {
                     advance_sync(plane);
                 }
             }
@@ -146,7 +149,7 @@ impl Step {
                 }
             }
             Self::Buffers => {
-                plane.stream.shrink_buffer(SCRATCH_CAPACITY_MAX);
+                plane.replication.stream.shrink_buffer(SCRATCH_CAPACITY_MAX);
                 if self.is_pending(plane) {
                     plane.clients.sink = Vec::new();
                 }
@@ -188,7 +191,7 @@ pub(crate) fn find_pending_work(plane: &DataPlane) -> PendingWork {
 
 /// Runs `work` as one call into the data plane on the data thread, and then all pending work.
 pub(crate) fn run_call(plane: &mut DataPlane, now: Now, work: impl FnOnce(&mut DataPlane)) {
-    if plane.deferred == PendingWork::Execute {
+    if plane.schedule.deferred == PendingWork::Execute {
         plane.catch_up(now);
     }
     plane.outbox.now = now;
@@ -200,13 +203,16 @@ pub(crate) fn run_call(plane: &mut DataPlane, now: Now, work: impl FnOnce(&mut D
 /// Like [`run_call`], and counts the call in the event-loop statistics.
 pub(crate) fn run_timed_call(plane: &mut DataPlane, now: Now, work: impl FnOnce(&mut DataPlane)) {
     run_call(plane, now, |plane| {
-        plane.timing.begin_iteration(plane.stats.commands);
+        plane
+            .telemetry
+            .timing
+            .begin_iteration(plane.telemetry.stats.commands);
         work(plane);
     });
 }
 
 fn finish_call(plane: &mut DataPlane) {
-    plane.deferred = PendingWork::None;
+    plane.schedule.deferred = PendingWork::None;
     reconcile_clients(plane);
     // This loop condition deliberately omits `Step::ReadyKeys`. While the gate is closed,
     // clients blocked on keys cannot be served. Their keys would stay ready, and the loop would
@@ -234,7 +240,10 @@ fn finish_call(plane: &mut DataPlane) {
         step.run(plane);
     }
     let now = plane.outbox.now.instant;
-    plane.timing.end_iteration(now, plane.stats.commands);
+    plane
+        .telemetry
+        .timing
+        .end_iteration(now, plane.telemetry.stats.commands);
 }
 
 /// Performs the steps that end a call, except those that execute the commands of clients.
@@ -250,10 +259,14 @@ pub(crate) fn propagate(plane: &mut DataPlane) {
 fn run_resumed_clients(plane: &mut DataPlane) {
     while let Some(client) = plane.clients.next_resumed() {
         update_slow_path(plane);
-        let executed = plane.stats.undelayed_commands();
+        let executed = plane.telemetry.stats.undelayed_commands();
         run_pending(plane, client);
         plane.clients.count_memory_of(client);
-        let executed = plane.stats.undelayed_commands().saturating_sub(executed);
+        let executed = plane
+            .telemetry
+            .stats
+            .undelayed_commands()
+            .saturating_sub(executed);
         if let Some(session) = plane.clients.get_mut(client) {
             session.traffic.commands += executed;
             if session.unsent() > 0 {

@@ -12,7 +12,7 @@ use crate::data_plane::services::scheduler;
 impl PrimaryEventHandler for DataPlane {
     fn close(&mut self, replica: ReplicaKey, reason: CloseReason) {
         let client = client_of(replica);
-        let name = replica_name(&self.primary, &self.clients, client);
+        let name = replica_name(&self.replication.primary, &self.clients, client);
         let text = match reason {
             CloseReason::Timeout => Some(format!(
                 "Disconnecting timedout replica (streaming sync): {name}"
@@ -43,11 +43,11 @@ impl PrimaryEventHandler for DataPlane {
         } else {
             self.clients.close_now(client, &mut self.outbox);
         }
-        self.primary.detach(self.outbox.now, replica);
+        self.replication.primary.detach(self.outbox.now, replica);
     }
 
     fn online(&mut self, replica: ReplicaKey) {
-        let name = replica_name(&self.primary, &self.clients, client_of(replica));
+        let name = replica_name(&self.replication.primary, &self.clients, client_of(replica));
         let text = format!("Synchronization with replica {name} succeeded");
         self.outbox.log(LogLevel::Notice, text);
         self.clients.announce(client_of(replica), &mut self.outbox);
@@ -73,18 +73,21 @@ impl PrimaryEventHandler for DataPlane {
 /// Handles the pending events of the primary's replication state machine, and notifies the I/O
 /// driver which replica connections have new output.
 pub(crate) fn serve_replicas(plane: &mut DataPlane) {
-    while let Some(event) = plane.primary.poll_event() {
+    while let Some(event) = plane.replication.primary.poll_event() {
         event.dispatch(plane);
     }
-    if plane.stream.take_new_output() {
-        let writable: Vec<ReplicaKey> = plane.primary.writable().collect();
+    if plane.replication.stream.take_new_output() {
+        let writable: Vec<ReplicaKey> = plane.replication.primary.writable().collect();
         for key in writable {
             plane.clients.announce(client_of(key), &mut plane.outbox);
         }
     }
     // Pause client writes while a replica is at risk of being disconnected for exceeding its
     // output buffer limit. The pause lets the replica catch up (`repl-lag-patience`).
-    let slow = plane.primary.should_pause_writers(plane.outbox.now);
+    let slow = plane
+        .replication
+        .primary
+        .should_pause_writers(plane.outbox.now);
     if slow != plane.pause.for_replicas() {
         plane.pause.by_replicas(slow);
         pause_changed(plane);

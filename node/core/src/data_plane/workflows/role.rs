@@ -2,50 +2,59 @@
 
 use super::followup::pause_changed;
 use super::link::{CONNECTION_ENDED, poll_link_events, serve_link};
+use super::sync::update_sync_role;
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{DataEvent, LogLevel};
-use crate::data_plane::replication::lineage::mark_diverged;
 use crate::data_plane::replication::primary_link::PrimaryLink;
-use crate::data_plane::replication::slot_migration::SlotMigrator;
-use crate::data_plane::replication::sync::role::update_sync_role;
 use crate::data_plane::replication::{StatusReporter, link_config};
+use crate::data_plane::resharding::slot_migration::SlotMigrator;
 use crate::data_plane::services::import_mode::end_import_lease;
 use crate::data_plane::services::unblock::ROLE_CHANGED;
 use crate::data_plane::services::{resync, unblock};
 
 /// Makes this node a replica of the given primary.
 pub(crate) fn follow(plane: &mut DataPlane, host: &str, port: u16) {
-    let old = plane.upstream.as_ref();
+    let old = plane.replication.upstream.as_ref();
     if old.is_some_and(|old| old.is_at(host, port)) {
         return;
     }
     let last_up_at = old.and_then(|old| old.last_up_at(plane.outbox.now));
-    plane.lost_data.end(&mut plane.primary, &mut plane.outbox);
-    let loaded_db = plane.lineage.rewind(&mut plane.primary);
+    plane
+        .persistence
+        .lost_data
+        .end(&mut plane.replication.primary, &mut plane.outbox);
+    let loaded_db = plane
+        .replication
+        .lineage
+        .rewind(&mut plane.replication.primary);
     let old = leave_primary(plane);
     let history = match &old {
         // This node was a primary, so send its own replication ID and offset in `PSYNC`. If the
         // new primary used to replicate this node, it knows that ID and can grant a partial
         // resync.
-        None => Some(plane.primary.history()),
+        None => Some(plane.replication.primary.history()),
         Some(old) => old.history(),
     };
     if old.is_none() {
-        if !plane.handover.is_offered() {
+        if !plane.replication.handover.is_offered() {
             unblock::unblock_all(plane, &format!("REDIRECT {host}:{port}"));
         }
-        plane.migrations.abandon(ROLE_CHANGED, &mut plane.outbox);
+        plane
+            .resharding
+            .key_migrations
+            .abandon(ROLE_CHANGED, &mut plane.outbox);
         end_import_lease(plane);
-        plane.primary.become_replica();
+        plane.replication.primary.become_replica();
         plane.outbox.log(LogLevel::Notice, "Before turning into a replica, using my own master parameters to synthesize a cached master: I may be able to synchronize with the new master with just a partial transfer.");
         plane
             .outbox
             .push(DataEvent::RoleChanged { is_replica: true });
     }
     plane
+        .env
         .config
-        .set_primary(Some((host.as_bytes(), port)).filter(|_| !plane.settings.cluster_enabled));
-    let config = link_config(&plane.config, &plane.view);
+        .set_primary(Some((host.as_bytes(), port)).filter(|_| !plane.env.settings.cluster_enabled));
+    let config = link_config(&plane.env.config, &plane.env.view);
     let mut link = PrimaryLink::new(host, port, config, history, plane.outbox.now);
     if let Some(db) = old.as_ref().map(|old| old.stream_db()).or(loaded_db) {
         // After a partial resync the stream continues without a new `SELECT`, so keep the
@@ -55,17 +64,17 @@ pub(crate) fn follow(plane: &mut DataPlane, host: &str, port: u16) {
     if let Some(until) = last_up_at {
         link.link.set_down_since(until);
     }
-    if plane.handover.is_offered() {
+    if plane.replication.handover.is_offered() {
         link.link.hand_over();
     }
-    plane.upstream = Some(Box::new(link));
+    plane.replication.upstream = Some(Box::new(link));
     update_sync_role(plane);
-    if plane.pause.end_if_demoted(&plane.view) {
+    if plane.pause.end_if_demoted(&plane.env.view) {
         pause_changed(plane);
     }
     // During startup, do not connect yet. The replication ID and offset for `PSYNC` are unknown
     // until the dataset is loaded.
-    if !plane.loading.is_starting() {
+    if !plane.persistence.loading.is_starting() {
         serve_link(plane);
     }
     StatusReporter::of(plane).report();
@@ -74,21 +83,24 @@ pub(crate) fn follow(plane: &mut DataPlane, host: &str, port: u16) {
 /// Completes the `FAILOVER` command in progress, if any. Called when the new primary has
 /// accepted this node's `PSYNC`.
 pub(crate) fn complete_failover(plane: &mut DataPlane) {
-    if plane.handover.is_offered()
-        && let Some(upstream) = &plane.upstream
+    if plane.replication.handover.is_offered()
+        && let Some(upstream) = &plane.replication.upstream
     {
         let text = format!("REDIRECT {}:{}", upstream.host, upstream.port);
         unblock::unblock_all(plane, &text);
     }
-    plane.handover.note_answer(true, &mut plane.outbox);
+    plane
+        .replication
+        .handover
+        .note_answer(true, &mut plane.outbox);
 }
 
 /// Closes the link to the primary without reconnecting, and returns it.
 fn leave_primary(plane: &mut DataPlane) -> Option<Box<PrimaryLink>> {
-    plane.upstream.as_mut()?.link.stop();
+    plane.replication.upstream.as_mut()?.link.stop();
     poll_link_events(plane);
     resync::abort(plane, CONNECTION_ENDED);
-    plane.upstream.take()
+    plane.replication.upstream.take()
 }
 
 /// Promotes this replica to primary. It gets a new replication ID, and keeps the old one as its
@@ -100,28 +112,49 @@ pub(crate) fn become_primary(plane: &mut DataPlane) {
     plane
         .outbox
         .push(DataEvent::RoleChanged { is_replica: false });
-    plane.config.set_primary(None);
+    plane.env.config.set_primary(None);
     plane.outbox.log(
         LogLevel::Notice,
         "Discarding previously cached master state.",
     );
-    plane.primary.become_primary(plane.outbox.now);
-    let (id, second) = (plane.primary.replid(), plane.primary.replid2());
-    let offset = plane.primary.offset();
+    plane.replication.primary.become_primary(plane.outbox.now);
+    let (id, second) = (
+        plane.replication.primary.replid(),
+        plane.replication.primary.replid2(),
+    );
+    let offset = plane.replication.primary.offset();
     plane.outbox.log(
         LogLevel::Notice,
         format!("Setting secondary replication ID to {second}, valid up to offset: {}. New replication ID is {id}", offset.0 + 1),
     );
-    plane.replica_ttl_keys.clear();
+    plane.dataset.replica_ttl_keys.clear();
     // A full resync can discard the data while the election is under way.
-    if plane.lineage.is_discarded() && plane.settings.cluster_enabled && plane.sync.is_none() {
+    if plane.replication.lineage.is_discarded()
+        && plane.env.settings.cluster_enabled
+        && plane.replication.sync.is_none()
+    {
         mark_diverged(plane, "this node was promoted during a full resync");
-        let timeout = plane.settings.lost_data_timeout;
+        let timeout = plane.env.settings.lost_data_timeout;
         plane
+            .persistence
             .lost_data
             .begin_after_promotion(timeout, &mut plane.outbox);
     }
     update_sync_role(plane);
     SlotMigrator::of(plane).handle_promotion();
     StatusReporter::of(plane).report();
+}
+
+/// Records that the dataset no longer equals its replication offset. Drops the replication
+/// history, and takes a new incarnation, which clears the claim (rule S7).
+///
+/// Call this before the change is appended to the AOF. A replica then needs a full resync. A
+/// primary that keeps serving starts a new history, and rewrites its AOF.
+pub(crate) fn mark_diverged(plane: &mut DataPlane, reason: &str) {
+    if plane
+        .replication
+        .diverge(reason, &mut plane.persistence.aof, &mut plane.outbox)
+    {
+        poll_link_events(plane);
+    }
 }

@@ -10,14 +10,13 @@ use crate::data_plane::clients::{Blocked, client_of, replica_address, replica_na
 use crate::data_plane::persistence::aof::{AofContext, AofShutdown};
 use crate::data_plane::persistence::shutdown::{ShutdownOptions, ShutdownStep};
 use crate::data_plane::persistence::snapshots::Purpose;
-use crate::data_plane::replication::lineage::record_position;
 use crate::data_plane::replication::stream::Stream;
-use crate::data_plane::replication::sync::role::note_final_data;
+use crate::data_plane::replication::sync::LoadedData;
 use crate::data_plane::services::{scheduler, unblock};
 
 /// Starts the shutdown, unless it is in progress.
 pub(crate) fn begin_shutdown(plane: &mut DataPlane, mut options: ShutdownOptions) {
-    if plane.shutdown.has_begun() {
+    if plane.persistence.shutdown.has_begun() {
         return;
     }
     let request = &mut options.request;
@@ -26,33 +25,40 @@ pub(crate) fn begin_shutdown(plane: &mut DataPlane, mut options: ShutdownOptions
         // file.
         request.save = Some(false);
     }
-    let saves = (request.save).unwrap_or(!plane.settings.saving.points.is_empty());
-    let may_end_soon = plane.scripts.slow_script().is_none();
-    if plane.stream.is_open() && (saves || may_end_soon) {
+    let saves = (request.save).unwrap_or(!plane.env.settings.saving.points.is_empty());
+    let may_end_soon = plane.executor.scripts.slow_script().is_none();
+    if plane.replication.stream.is_open() && (saves || may_end_soon) {
         // Postpone the shutdown, because the final files must not contain half of a script or
         // transaction.
-        return plane.shutdown.want(options);
+        return plane.persistence.shutdown.want(options);
     }
-    request.failover &= plane.settings.cluster_enabled && !plane.is_replica();
+    request.failover &= plane.env.settings.cluster_enabled && !plane.is_replica();
     // Do not pause writes for lagging replicas if `SAFE` is going to cancel the shutdown.
     request.now |= options.safe && !request.force && !request.failover && serves_slots(plane);
-    let timeout = plane.settings.saving.shutdown_timeout;
-    let members = plane.sync.as_ref().map(|sync| &sync.node.shard().members);
-    plane.shutdown.electable = members
+    let timeout = plane.env.settings.saving.shutdown_timeout;
+    let members = plane
+        .replication
+        .sync
+        .as_ref()
+        .map(|sync| &sync.node.shard().members);
+    plane.persistence.shutdown.electable = members
         .into_iter()
         .flatten()
         .map(|(node, _)| *node)
         .collect();
     let priorities = plane.sentinel.as_ref().map(|it| it.replica_priorities());
-    plane.shutdown.priorities = priorities.unwrap_or_default();
-    plane
-        .shutdown
-        .begin(options, timeout, &plane.primary, &mut plane.outbox);
+    plane.persistence.shutdown.priorities = priorities.unwrap_or_default();
+    plane.persistence.shutdown.begin(
+        options,
+        timeout,
+        &plane.replication.primary,
+        &mut plane.outbox,
+    );
     plane.pause.by_shutdown();
     poll_shutdown(plane);
-    if plane.shutdown.due().is_some() {
-        plane.primary.request_acks();
-        plane.stream.note_growth();
+    if plane.persistence.shutdown.due().is_some() {
+        plane.replication.primary.request_acks();
+        plane.replication.stream.note_growth();
         let text = "Waiting for replicas before shutting down.";
         plane.outbox.log(LogLevel::Notice, text);
     }
@@ -60,7 +66,7 @@ pub(crate) fn begin_shutdown(plane: &mut DataPlane, mut options: ShutdownOptions
 
 /// Returns whether this node is a cluster primary that owns at least one slot.
 fn serves_slots(plane: &DataPlane) -> bool {
-    !plane.is_replica() && !plane.view.my_slots().is_empty()
+    !plane.is_replica() && !plane.env.view.my_slots().is_empty()
 }
 
 /// Advances the shutdown after an acknowledgment, a role change or a timeout.
@@ -72,9 +78,12 @@ pub(crate) fn poll_shutdown(plane: &mut DataPlane) {
     //   which must be the last command in the replication stream.
     let may_fail_over = !plane.pause.for_failover() && !plane.gate.is_closed();
     let (is_replica, outbox) = (plane.is_replica(), &mut plane.outbox);
-    let step = plane
-        .shutdown
-        .poll(&plane.primary, is_replica, may_fail_over, outbox);
+    let step = plane.persistence.shutdown.poll(
+        &plane.replication.primary,
+        is_replica,
+        may_fail_over,
+        outbox,
+    );
     run_shutdown_step(plane, step);
 }
 
@@ -83,13 +92,17 @@ pub(crate) fn run_shutdown_step(plane: &mut DataPlane, step: ShutdownStep) {
     match step {
         ShutdownStep::Wait => {}
         ShutdownStep::OrderFailover(id, replica, kind) => {
-            let name = replica_name(&plane.primary, &plane.clients, client_of(replica));
+            let name = replica_name(
+                &plane.replication.primary,
+                &plane.clients,
+                client_of(replica),
+            );
             send_failover_command(
                 id,
                 kind,
                 &name,
-                &mut plane.stream,
-                &mut plane.primary,
+                &mut plane.replication.stream,
+                &mut plane.replication.primary,
                 &mut plane.outbox,
             );
             plane.pause.by_handover(true);
@@ -103,55 +116,64 @@ pub(crate) fn run_shutdown_step(plane: &mut DataPlane, step: ShutdownStep) {
         }
         ShutdownStep::Save => {
             if serves_slots(plane)
-                && let Some(step) = plane.shutdown.refuse_if_safe(&mut plane.outbox)
+                && let Some(step) = plane.persistence.shutdown.refuse_if_safe(&mut plane.outbox)
             {
                 return run_shutdown_step(plane, step);
             }
-            let replicas = plane.primary.replicas().filter(|_| !plane.is_replica());
+            let replicas = plane
+                .replication
+                .primary
+                .replicas()
+                .filter(|_| !plane.is_replica());
             let addresses: Vec<_> = replicas
                 .map(|info| replica_address(&plane.clients, &info))
                 .collect();
             let outbox = &mut plane.outbox;
-            let step = plane
-                .shutdown
-                .begin_saving(&plane.primary, &addresses, outbox);
+            let step = plane.persistence.shutdown.begin_saving(
+                &plane.replication.primary,
+                &addresses,
+                outbox,
+            );
             run_shutdown_step(plane, step);
         }
         ShutdownStep::FinishAof { force } => {
-            plane.primary.set_paused(true);
-            record_position(plane, true);
+            plane.replication.primary.set_paused(true);
+            plane
+                .replication
+                .record_position(&mut plane.persistence, &plane.env.settings, true);
             // Without data, there is no first rewrite to wait for.
-            let force = force || plane.lineage.is_discarded();
-            let context = AofContext::new(&plane.snapshots, plane.is_replica());
-            let end = plane.aof.end(force, context, &mut plane.outbox);
+            let force = force || plane.replication.lineage.is_discarded();
+            let context = AofContext::new(&plane.persistence.snapshots, plane.is_replica());
+            let end = plane.persistence.aof.end(force, context, &mut plane.outbox);
             follow_up(plane);
             let step = match end {
                 AofShutdown::Safe => ShutdownStep::SaveSnapshot,
                 AofShutdown::Waits => ShutdownStep::Wait,
-                AofShutdown::Unfinished => plane.shutdown.refuse(&mut plane.outbox),
+                AofShutdown::Unfinished => plane.persistence.shutdown.refuse(&mut plane.outbox),
             };
             run_shutdown_step(plane, step);
         }
-        ShutdownStep::SaveSnapshot if !plane.shutdown.has_begun() => {}
+        ShutdownStep::SaveSnapshot if !plane.persistence.shutdown.has_begun() => {}
         ShutdownStep::SaveSnapshot => {
             note_final_data(plane);
-            if plane.snapshots.background_since().is_some() {
+            if plane.persistence.snapshots.background_since().is_some() {
                 let text = "There is a child saving an .rdb. Killing it!";
                 plane.outbox.log(LogLevel::Warning, text);
                 scheduler::stop_background_save(plane);
             }
-            let has_points = !plane.settings.saving.points.is_empty();
-            if plane.shutdown.wants_snapshot(has_points) {
+            let has_points = !plane.env.settings.saving.points.is_empty();
+            if plane.persistence.shutdown.wants_snapshot(has_points) {
                 let text = "Saving the final RDB snapshot before exiting.";
                 plane.outbox.log(LogLevel::Notice, text);
                 scheduler::want_snapshot(plane, Purpose::Shutdown);
             } else {
-                let step = plane.shutdown.saved(true, &mut plane.outbox);
+                let step = plane.persistence.shutdown.saved(true, &mut plane.outbox);
                 run_shutdown_step(plane, step);
             }
         }
         ShutdownStep::Exit(request) => {
             if !plane
+                .replication
                 .sync
                 .as_mut()
                 .is_some_and(|sync| sync.file.delay_exit(request))
@@ -160,8 +182,8 @@ pub(crate) fn run_shutdown_step(plane: &mut DataPlane, step: ShutdownStep) {
             }
         }
         ShutdownStep::Resume => {
-            plane.aof.resume();
-            if let Some(sync) = &mut plane.sync {
+            plane.persistence.aof.resume();
+            if let Some(sync) = &mut plane.replication.sync {
                 sync.file.cancel_shutdown();
             }
             plane.pause.end_by_shutdown();
@@ -194,4 +216,19 @@ pub(crate) fn send_failover_command(
     words.extend(["REPLICAID", id.as_str()]);
     let command: Vec<&[u8]> = words.into_iter().map(str::as_bytes).collect();
     stream.feed_replicas(0, &command, primary);
+}
+
+/// Records what the data files will hold after the shutdown in progress.
+pub(crate) fn note_final_data(plane: &mut DataPlane) {
+    let is_changing = plane.is_loading() || plane.gate.may_change_data();
+    if let Some(sync) = plane.replication.sync.as_mut().filter(|_| !is_changing) {
+        let aof = plane.persistence.aof.synced_size().map(LoadedData::Aof);
+        let position = plane.replication.lineage.position(
+            &plane.replication.primary,
+            plane.replication.upstream.as_deref(),
+        );
+        if let Some(data) = aof.or(position.history.map(LoadedData::Rdb)) {
+            sync.file.keeper.begin_shutdown(data, &sync.node);
+        }
+    }
 }

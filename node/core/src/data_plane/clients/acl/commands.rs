@@ -6,7 +6,6 @@ use shoal_keyspace::command::{AclCategories, CommandSpec, commands, find};
 
 use super::permissions::check;
 use super::{Access, AclFile, reply, users_removed};
-use crate::data_plane::DataPlane;
 use crate::data_plane::base::{
     Call, Flow, Outbox, Outcome, ProcessInfo, Reply, ReplyWriterExt, Settings,
 };
@@ -23,12 +22,14 @@ const NO_FILE: &str = "ERR This Redis instance is not configured to use an ACL f
 
 const NO_SENTINEL_FILE: &str = "ERR The Sentinel port has no ACL file. Set sentinel-aclfile";
 
-context! {
-    /// The state needed to inspect ACL users, and to update users and their connections.
-    pub(crate) struct AclContext from DataPlane {
-        mut { access: Access, clients: Clients, outbox: Outbox }
-        ref { settings: Settings, config: Config, process: ProcessInfo }
-    }
+/// The state needed to inspect ACL users, and to update users and their connections.
+pub(crate) struct AclContext<'a> {
+    pub(crate) access: &'a mut Access,
+    pub(crate) clients: &'a mut Clients,
+    pub(crate) outbox: &'a mut Outbox,
+    pub(crate) settings: &'a Settings,
+    pub(crate) config: &'a Config,
+    pub(crate) process: &'a ProcessInfo,
 }
 
 /// Handles `ACL LOAD` and `ACL SAVE`. Starts the file operation and blocks the client until it

@@ -21,7 +21,7 @@ use super::{Clients, Flags, Session};
 use crate::data_plane::base::{Call, ClientId, LogLevel, Outbox, Redaction, encoded_len, path_of};
 
 pub(crate) use file::AclFile;
-pub(crate) use permissions::Permissions;
+pub(crate) use permissions::{Permissions, is_extra};
 
 const USERS_AND_ACLFILE_ERROR: &str = "Configuring Shoal with users defined in redis.conf and at the same setting an ACL file path is \
      invalid. This setup is very likely to lead to configuration errors and security holes, please define either an \

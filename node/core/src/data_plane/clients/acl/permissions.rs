@@ -9,14 +9,13 @@ use shoal_resp::Args;
 use super::{Access, context_of};
 use crate::data_plane::base::{ClientId, Outbox, Settings, encoded_len};
 use crate::data_plane::clients::{Clients, Flags};
-use crate::data_plane::{DataPlane, sentinel};
 
-context! {
-    /// The state needed to check a command's permissions and to log a denial.
-    pub(crate) struct Permissions from DataPlane {
-        mut { access: Access }
-        ref { clients: Clients, settings: Settings, outbox: Outbox }
-    }
+/// The state needed to check a command's permissions and to log a denial.
+pub(crate) struct Permissions<'a> {
+    pub(crate) access: &'a mut Access,
+    pub(crate) clients: &'a Clients,
+    pub(crate) settings: &'a Settings,
+    pub(crate) outbox: &'a Outbox,
 }
 
 impl<'a> Permissions<'a> {
@@ -99,11 +98,17 @@ pub(super) fn check(
     spec: &CommandSpec,
     args: Args<'_>,
 ) -> Result<(), Denied> {
-    if !sentinel::is_extra(spec) {
+    if !is_extra(spec) {
         return user.check_in(databases, spec, args);
     }
     user.allows_extra_command(spec).then_some(()).ok_or(Denied {
         reason: Reason::Command,
         index: 0,
     })
+}
+
+/// Returns whether `spec` is `SENTINEL` or one of its subcommands, which have no number and no
+/// attributes because the command table lacks them.
+pub(crate) fn is_extra(spec: &CommandSpec) -> bool {
+    spec.name.starts_with("sentinel")
 }

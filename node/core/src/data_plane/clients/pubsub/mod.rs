@@ -4,7 +4,6 @@
 //! each matching pattern. In a cluster, the bus also carries it to all nodes, or for `SPUBLISH` to
 //! the nodes of the shard.
 
-pub(crate) mod commands;
 mod message;
 mod notifications;
 
@@ -17,7 +16,6 @@ use shoal_slots::{ClusterView, Slot};
 use super::{Clients, Flags, Session};
 use crate::data_plane::base::{ClientId, Outbox, PeerInfo};
 
-pub(crate) use commands::Publisher;
 pub(crate) use message::Message;
 
 /// The kind of a subscription.
@@ -32,7 +30,7 @@ pub(crate) enum Topic {
 }
 
 impl Topic {
-    const fn subscribed(self) -> &'static [u8] {
+    pub(crate) const fn subscribed(self) -> &'static [u8] {
         match self {
             Self::Channel => b"subscribe",
             Self::Pattern => b"psubscribe",
@@ -40,7 +38,7 @@ impl Topic {
         }
     }
 
-    const fn unsubscribed(self) -> &'static [u8] {
+    pub(crate) const fn unsubscribed(self) -> &'static [u8] {
         match self {
             Self::Channel => b"unsubscribe",
             Self::Pattern => b"punsubscribe",
@@ -90,7 +88,7 @@ impl PubSub {
     }
 
     /// Subscribes a client if it is not subscribed yet. Returns its subscription count.
-    fn subscribe(&mut self, session: &mut Session, topic: Topic, name: &[u8]) -> usize {
+    pub(crate) fn subscribe(&mut self, session: &mut Session, topic: Topic, name: &[u8]) -> usize {
         let subscriptions = session.subscriptions.get_or_insert_default();
         if !subscriptions.of(topic).contains_key(name) {
             self.last_number += 1;
@@ -104,7 +102,12 @@ impl PubSub {
     }
 
     /// Removes a subscription if it exists. Returns the client's remaining subscription count.
-    fn unsubscribe(&mut self, session: &mut Session, topic: Topic, name: &[u8]) -> usize {
+    pub(crate) fn unsubscribe(
+        &mut self,
+        session: &mut Session,
+        topic: Topic,
+        name: &[u8],
+    ) -> usize {
         let Some(subscriptions) = &mut session.subscriptions else {
             return 0;
         };
@@ -233,7 +236,12 @@ impl PubSub {
 }
 
 /// Writes a subscribe or unsubscribe confirmation with the client's subscription count.
-fn write_confirmation(reply: &mut ReplyWriter<'_>, kind: &[u8], name: Option<&[u8]>, count: usize) {
+pub(crate) fn write_confirmation(
+    reply: &mut ReplyWriter<'_>,
+    kind: &[u8],
+    name: Option<&[u8]>,
+    count: usize,
+) {
     reply.push(3);
     reply.bulk(kind);
     match name {
@@ -289,7 +297,7 @@ impl Subscriptions {
 
     /// Returns the subscription count to include in a subscribe or unsubscribe reply. Channels and
     /// patterns are counted together, and shard channels separately.
-    fn count_for(&self, topic: Topic) -> usize {
+    pub(crate) fn count_for(&self, topic: Topic) -> usize {
         match topic {
             Topic::Channel | Topic::Pattern => self.channels.len() + self.patterns.len(),
             Topic::Shard => self.shard.len(),

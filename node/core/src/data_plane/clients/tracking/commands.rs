@@ -4,18 +4,17 @@ use shoal_keyspace::Keyspace;
 
 use super::prefixes::{Prefixes, overlap};
 use super::{ClientTracking, Mode, Tracking};
-use crate::data_plane::DataPlane;
 use crate::data_plane::base::{
     Call, ClientId, Flow, NOT_AN_INTEGER, Outcome, Reply, ReplyWriterExt, SYNTAX, is_word,
     parse_i64,
 };
 use crate::data_plane::clients::{Clients, Flags, Session};
 
-context! {
-    /// The state that `CLIENT TRACKING` changes.
-    pub(crate) struct TrackingContext from DataPlane {
-        mut { clients: Clients, tracking: Tracking, keyspace: Keyspace }
-    }
+/// The state that `CLIENT TRACKING` changes.
+pub(crate) struct TrackingContext<'a> {
+    pub(crate) clients: &'a mut Clients,
+    pub(crate) tracking: &'a mut Tracking,
+    pub(crate) keyspace: &'a mut Keyspace,
 }
 
 /// The options of `CLIENT TRACKING`.

@@ -4,7 +4,7 @@
 //! one invalidation and removes the record. In broadcast mode, no keys are recorded, and the client
 //! is notified of every changed key that matches one of its prefixes.
 
-mod commands;
+pub(crate) mod commands;
 mod prefixes;
 
 use std::collections::{BTreeMap, BTreeSet};

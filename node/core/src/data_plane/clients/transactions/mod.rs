@@ -4,7 +4,7 @@
 //! the queue without interleaving other clients ([`exec`]). The keyspace reports every change to a
 //! watched key ([`watch`]), including expiry, eviction, flushes, `SWAPDB` and a reload.
 
-mod watch;
+pub(crate) mod watch;
 
 use std::collections::VecDeque;
 

@@ -10,7 +10,6 @@ use shoal_keyspace::{Interest, KeyName, Keyspace};
 use shoal_slots::UnixMillis;
 
 use super::Transaction;
-use crate::data_plane::DataPlane;
 use crate::data_plane::base::{Call, ClientId, Flow};
 use crate::data_plane::clients::leaving_keys::LeavingKeys;
 use crate::data_plane::clients::{Clients, Flags, Session};
@@ -141,11 +140,11 @@ impl WatchedKeys {
     }
 }
 
-context! {
-    /// The state that `WATCH` and `UNWATCH` change.
-    pub(crate) struct WatchContext from DataPlane {
-        mut { clients: Clients, watched_keys: WatchedKeys, keyspace: Keyspace }
-    }
+/// The state that `WATCH` and `UNWATCH` change.
+pub(crate) struct WatchContext<'a> {
+    pub(crate) clients: &'a mut Clients,
+    pub(crate) watched_keys: &'a mut WatchedKeys,
+    pub(crate) keyspace: &'a mut Keyspace,
 }
 
 /// Handles `WATCH key [key ...]`.

@@ -9,7 +9,7 @@ use crate::data_plane::commands::cluster::ask_control;
 /// all for -2.
 pub(super) fn packet_filter(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
     call.arg_i64(2).ok_or(NOT_AN_INTEGER)?;
-    if !plane.settings.cluster_enabled {
+    if !plane.env.settings.cluster_enabled {
         return Ok(Reply::Ok);
     }
     let request = ClusterRequest::drop_packets(call.args.slice(2..));
@@ -18,7 +18,7 @@ pub(super) fn packet_filter(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
 
 /// `DEBUG CLUSTERLINK KILL to|from|all id`.
 pub(super) fn cut_links(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
-    if !plane.settings.cluster_enabled {
+    if !plane.env.settings.cluster_enabled {
         return Err("ERR Debug option only available for cluster mode enabled setup!".into());
     }
     let request = ClusterRequest::cut_links(call.args.slice(2..))?;

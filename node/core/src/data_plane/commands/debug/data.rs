@@ -49,7 +49,7 @@ pub(super) fn loadaof(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
     let Some(ticket) = begin_reload(plane, call)? else {
         return Flow::Hold.into();
     };
-    plane.aof.reload(ticket, &mut plane.outbox);
+    plane.persistence.aof.reload(ticket, &mut plane.outbox);
     follow_up(plane);
     Flow::Stop.into()
 }
@@ -60,12 +60,12 @@ fn begin_reload(plane: &mut DataPlane, call: &Call<'_>) -> Result<Option<Ticket>
     if plane.gate.is_reloading() {
         return Ok(None);
     }
-    if plane.is_loading() || plane.is_resyncing() {
+    if plane.is_loading() || plane.replication.is_resyncing() {
         return Err("ERR Cannot reload the dataset during a load or a full resync");
     }
     // The command splits a transaction, whose earlier writes must reach the AOF first.
-    end_unit_of(plane, call.client, plane.primary.offset());
-    plane.slot_migrations.fail_for_reload(call.now);
+    end_unit_of(plane, call.client, plane.replication.primary.offset());
+    plane.resharding.slot_migrations.fail_for_reload(call.now);
     let ticket = plane.outbox.new_ticket();
     plane.clients.block(call.client, Blocked::Job(ticket));
     plane.gate.begin_reload(ticket, call.now.instant);
@@ -101,7 +101,7 @@ pub(super) fn populate(plane: &mut DataPlane, db: usize, call: &Call<'_>) -> Out
     let (prefix, now) = (call.arg(3).unwrap_or(b"key"), call.now.unix());
     plane.keyspace.populate(db, count, prefix, size, now);
     let reason = "DEBUG POPULATE created keys that are not propagated";
-    plane.slot_migrations.fail_all(call.now, reason);
+    plane.resharding.slot_migrations.fail_all(call.now, reason);
     check_maxmemory(plane);
     Ok(Reply::Ok)
 }

@@ -20,7 +20,7 @@ const NOT_ALLOWED: &str = "ERR DEBUG command not allowed. If the enable-debug-co
 
 /// Handles `DEBUG` by dispatching to the subcommand, if `enable-debug-command` allows it.
 pub(crate) fn debug(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
-    if !is_allowed(plane.settings.debug_command, &plane.clients, call) {
+    if !is_allowed(plane.env.settings.debug_command, &plane.clients, call) {
         return Err(NOT_ALLOWED.into());
     }
     let name = call.arg(1).unwrap_or_default().to_ascii_uppercase();
@@ -28,9 +28,9 @@ pub(crate) fn debug(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
     let (keyspace, outbox) = (&mut plane.keyspace, &mut plane.outbox);
     // The patterns match the subcommand and the number of arguments that follow it.
     match (name.as_slice(), call.args.len().saturating_sub(2)) {
-        (b"AOF-FLUSH-SLEEP", 1) => switches::flush_sleep(&mut plane.aof, call),
+        (b"AOF-FLUSH-SLEEP", 1) => switches::flush_sleep(&mut plane.persistence.aof, call),
         (b"ASSERT" | b"OOM" | b"PANIC" | b"SEGFAULT", _) => process::crash(outbox, &name),
-        (b"CHANGE-REPL-ID", 0) => data::change_repl_id(&mut plane.primary, outbox),
+        (b"CHANGE-REPL-ID", 0) => data::change_repl_id(&mut plane.replication.primary, outbox),
         (b"CLIENT-EVICTION", 0) => clients::client_eviction(&plane.clients),
         (b"CLUSTERLINK", 3) if call.arg_is(2, "KILL") => bus::cut_links(plane, call),
         (b"CONFIG-REWRITE-FORCE-ALL", 0) => rewrite(plane.into(), call),
@@ -49,34 +49,39 @@ pub(crate) fn debug(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
         (b"MALLCTL", 1..) => process::mallctl(plane.into(), call),
         (b"MALLCTL-STR", 1..) => process::mallctl_str(plane.into(), call),
         (b"OBJECT", 1) => keys::object(keyspace, db, call),
-        (b"PAUSE-CRON", 1) => switch(call, |on| plane.cron_paused = on),
+        (b"PAUSE-CRON", 1) => switch(call, |on| plane.schedule.cron_paused = on),
         (b"POPULATE", 1..=3) => data::populate(plane, db, call),
         (b"PROTOCOL", 1) => protocol::protocol(&mut plane.clients, call),
         (b"QUICKLIST", 1..=2) => keys::describe("Quicklist", keyspace, outbox, db, call),
         (b"QUICKLIST-PACKED-THRESHOLD", 1) => switches::packed_threshold(keyspace, call),
         (b"RELOAD", _) => data::reload(plane, call),
-        (b"REPLICATE", 1..) => data::replicate(&mut plane.stream, &mut plane.primary, db, call),
+        (b"REPLICATE", 1..) => data::replicate(
+            &mut plane.replication.stream,
+            &mut plane.replication.primary,
+            db,
+            call,
+        ),
         // Accept the subcommand without effect. Shoal keeps no reply buffer for an idle client, so
         // there is nothing to resize.
         (b"REPLYBUFFER", 2) if call.arg_is(2, "RESIZING") => Ok(Reply::Ok),
         (b"REPLYBUFFER", 2) if call.arg_is(2, "PEAK-RESET-TIME") => switches::peak_reset_time(call),
         (b"RESTART", _) => process::restart(plane, call),
         (b"SDSLEN", 1) => keys::sdslen(keyspace, db, call),
-        (b"SET-ACTIVE-EXPIRE", 1) => switch(call, |on| plane.expiry.enable(on)),
-        (b"SET-DISABLE-DENY-SCRIPTS", 1) => {
-            switch(call, |on| plane.scripts.allow_noscript_commands(on))
-        }
+        (b"SET-ACTIVE-EXPIRE", 1) => switch(call, |on| plane.dataset.expiry.enable(on)),
+        (b"SET-DISABLE-DENY-SCRIPTS", 1) => switch(call, |on| {
+            plane.executor.scripts.allow_noscript_commands(on)
+        }),
         (b"SET-SKIP-CHECKSUM-VALIDATION", 1) => {
             switch(call, |on| keyspace.options_mut().skip_checksums = on)
         }
-        (b"SLEEP", 1) => process::sleep(&mut plane.timing, outbox, call),
-        (b"SLOTMIGRATION", 2) if call.arg_is(2, "PREVENT-PAUSE") => {
-            switch_at(3, call, |on| plane.slot_migrations.breakpoints.pause = on)
-        }
-        (b"SLOTMIGRATION", 2) if call.arg_is(2, "PREVENT-FAILOVER") => switch_at(3, call, |on| {
-            plane.slot_migrations.breakpoints.takeover = on
+        (b"SLEEP", 1) => process::sleep(&mut plane.telemetry.timing, outbox, call),
+        (b"SLOTMIGRATION", 2) if call.arg_is(2, "PREVENT-PAUSE") => switch_at(3, call, |on| {
+            plane.resharding.slot_migrations.breakpoints.pause = on
         }),
-        (b"STRINGMATCH-TEST", 0) => switches::stringmatch_test(&mut plane.rng),
+        (b"SLOTMIGRATION", 2) if call.arg_is(2, "PREVENT-FAILOVER") => switch_at(3, call, |on| {
+            plane.resharding.slot_migrations.breakpoints.takeover = on
+        }),
+        (b"STRINGMATCH-TEST", 0) => switches::stringmatch_test(&mut plane.env.rng),
         (b"STRUCTSIZE", 0) => keys::structsize(),
         _ => unknown(&mut plane.clients, call),
     }

@@ -7,12 +7,12 @@ use crate::data_plane::commands::memory::{Overhead, ratio};
 use crate::data_plane::services::maxmemory::memory_usage;
 
 pub(super) fn memory(plane: &DataPlane) -> Lines {
-    let (overhead, memory_stats) = (Overhead::of(plane), plane.memory.allocator_stats());
-    let system = plane.process.system_memory_bytes;
-    let scripts = plane.scripts.stats();
+    let (overhead, memory_stats) = (Overhead::of(plane), plane.dataset.memory.allocator_stats());
+    let system = plane.env.process.system_memory_bytes;
+    let scripts = plane.executor.scripts.stats(&plane.dataset.functions);
     let (eval, fcall) = (scripts.eval_memory as u64, scripts.fcall_memory as u64);
     let cached = (scripts.scripts_memory + scripts.functions_memory) as u64;
-    let max = plane.settings.maxmemory;
+    let max = plane.env.settings.maxmemory;
 
     let share = |a: u64, b: u64| format!("{:.2}", ratio(a, b));
     let more = |a: u64, b: u64| i128::from(a) - i128::from(b);
@@ -49,7 +49,7 @@ pub(super) fn memory(plane: &DataPlane) -> Lines {
         "used_memory_scripts_human": human(cached),
         "maxmemory": max,
         "maxmemory_human": human(max),
-        "maxmemory_policy": plane.config.read(shoal_config::options::MAXMEMORY_POLICY),
+        "maxmemory_policy": plane.env.config.read(shoal_config::options::MAXMEMORY_POLICY),
         "allocator_frag_ratio": share(memory_stats.active, memory_stats.allocated),
         "allocator_frag_bytes": more(memory_stats.active, memory_stats.allocated),
         "allocator_rss_ratio": share(memory_stats.resident, memory_stats.active),
@@ -64,9 +64,9 @@ pub(super) fn memory(plane: &DataPlane) -> Lines {
         "mem_clients_slaves": overhead.replicas,
         "mem_clients_normal": overhead.clients,
         "mem_cluster_links": overhead.cluster_links,
-        "mem_aof_buffer": plane.aof.buffered(),
-        "mem_allocator": plane.process.allocator,
-        "active_defrag_running": plane.defrag.effort(),
+        "mem_aof_buffer": plane.persistence.aof.buffered(),
+        "mem_allocator": plane.env.process.allocator,
+        "active_defrag_running": plane.dataset.defrag.effort(),
         "lazyfree_pending_objects": lazyfree.pending_objects(),
         "lazyfreed_objects": lazyfree.freed_objects(),
     }

@@ -48,24 +48,24 @@ static SECTIONS: &[Section] = &[
     ("Persistence", Group::Default, |plane, _| persistence::persistence(plane)),
     ("Stats", Group::Default, |plane, _| stats::stats(plane)),
     ("Replication", Group::Default, |plane, caller| replication::replication(plane, caller.flags)),
-    ("CPU", Group::Default, |plane, _| server::cpu(&plane.process, &plane.timing)),
+    ("CPU", Group::Default, |plane, _| server::cpu(&plane.env.process, &plane.telemetry.timing)),
     ("Modules", Group::Default, |_, _| Lines::new()),
-    ("Commandstats", Group::All, |plane, _| stats::commandstats(&plane.timing)),
+    ("Commandstats", Group::All, |plane, _| stats::commandstats(&plane.telemetry.timing)),
     ("Errorstats", Group::Default, |plane, _| stats::errorstats(&plane.clients)),
-    ("Latencystats", Group::All, |plane, _| stats::latencystats(&plane.timing, &plane.settings)),
+    ("Latencystats", Group::All, |plane, _| stats::latencystats(&plane.telemetry.timing, &plane.env.settings)),
     ("Cluster", Group::Default, |plane, caller| server::cluster(plane, caller.mode)),
-    ("Keyspace", Group::Default, |plane, _| server::keyspace(&plane.keyspace, &plane.settings)),
-    ("Debug", Group::None, |plane, _| stats::debug(&plane.timing)),
+    ("Keyspace", Group::Default, |plane, _| server::keyspace(&plane.keyspace, &plane.env.settings)),
+    ("Debug", Group::None, |plane, _| stats::debug(&plane.telemetry.timing)),
 ];
 
 /// The sections for a connection to the Sentinel port.
 #[rustfmt::skip]
 static SENTINEL_SECTIONS: &[Section] = &[
     ("Server", Group::Default, |plane, caller| server::server(plane, caller.mode)),
-    ("Clients", Group::Default, |plane, _| sentinel::info::clients(plane)),
-    ("Stats", Group::Default, |plane, _| sentinel::info::stats(plane)),
-    ("CPU", Group::Default, |plane, _| server::cpu(&plane.process, &plane.timing)),
-    ("Sentinel", Group::Default, |plane, caller| sentinel::info::sentinel(plane, caller.peer)),
+    ("Clients", Group::Default, |plane, _| sentinel::info::clients(&plane.clients, &plane.env.settings)),
+    ("Stats", Group::Default, |plane, _| sentinel::info::stats(plane.sentinel.as_deref())),
+    ("CPU", Group::Default, |plane, _| server::cpu(&plane.env.process, &plane.telemetry.timing)),
+    ("Sentinel", Group::Default, |plane, caller| sentinel::info::sentinel(plane.sentinel.as_deref(), &plane.env, caller.peer)),
 ];
 
 /// `INFO [section ...]`.
@@ -79,7 +79,7 @@ pub(crate) fn info(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
     let flags = plane.clients.flags_of(call.client);
     let caller = Caller {
         flags,
-        mode: Mode::of(flags, &plane.settings),
+        mode: Mode::of(flags, &plane.env.settings),
         peer: session.map_or(&unknown, |session| &session.info.peer),
     };
     let sections = match caller.mode {

@@ -8,14 +8,14 @@ use crate::data_plane::base::{Lines, lines};
 use crate::data_plane::persistence::loading::LoadProgress;
 
 pub(super) fn persistence(plane: &DataPlane) -> Lines {
-    let (snapshots, now) = (&plane.snapshots, plane.outbox.now.instant);
+    let (snapshots, now) = (&plane.persistence.snapshots, plane.outbox.now.instant);
     let status = snapshots.status();
     let progress = plane.keyspace.snapshot_progress().unwrap_or_default();
     // Shoal does not fork, so the copy-on-write fields report the extra memory that the running
     // snapshot uses instead.
     let retained = snapshots.memory(&plane.keyspace);
     let began = snapshots.background_since();
-    let last = plane.loading.last();
+    let last = plane.persistence.loading.last();
     let mut lines = lines! {
         "loading": u8::from(plane.is_loading()),
         "async_loading": u8::from(plane.is_async_loading()),
@@ -25,7 +25,7 @@ pub(super) fn persistence(plane: &DataPlane) -> Lines {
         "current_fork_perc": percent(progress.done, progress.total),
         "current_save_keys_processed": progress.done,
         "current_save_keys_total": progress.total,
-        "rdb_changes_since_last_save": snapshots.unsaved(plane.dirty),
+        "rdb_changes_since_last_save": snapshots.unsaved(plane.persistence.dirty),
         "rdb_bgsave_in_progress": u8::from(snapshots.is_saving_in_background()),
         "rdb_last_save_time": status.last_save,
         "rdb_last_bgsave_status": if status.failed { "err" } else { "ok" },
@@ -39,14 +39,22 @@ pub(super) fn persistence(plane: &DataPlane) -> Lines {
     if last.left_out > 0 {
         lines.extend(lines! { "rdb_last_load_keys_left_out": last.left_out });
     }
-    lines.extend(plane.aof.lines(now, status.last_rewrite_memory));
+    lines.extend(plane.persistence.aof.lines(now, status.last_rewrite_memory));
     lines.extend(lines! {
         "module_fork_in_progress": 0,
         "module_fork_last_cow_size": 0,
     });
-    lines.extend(plane.aof.size_lines());
-    let full_resync = || plane.upstream.as_ref()?.incoming.as_ref()?.load_progress();
-    if let Some(progress) = plane.loading.progress().or_else(full_resync) {
+    lines.extend(plane.persistence.aof.size_lines());
+    let full_resync = || {
+        plane
+            .replication
+            .upstream
+            .as_ref()?
+            .incoming
+            .as_ref()?
+            .load_progress()
+    };
+    if let Some(progress) = plane.persistence.loading.progress().or_else(full_resync) {
         lines.extend(loading(&progress, now));
     }
     lines

@@ -8,20 +8,23 @@ use super::{percent, seconds};
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{Lines, Settings, lines};
 use crate::data_plane::clients::{Flags, replica_address};
-use crate::data_plane::commands::role::{ReportedRole, Roles};
+use crate::data_plane::commands::role::ReportedRole;
 use crate::data_plane::replication::primary_link::PrimaryLink;
 use crate::data_plane::replication::{offset, sync};
 
 pub(super) fn replication(plane: &DataPlane, caller: Flags) -> Lines {
-    let (primary, now) = (&plane.primary, plane.outbox.now);
-    let mut lines = match Roles::of(plane).seen_by(caller) {
+    let (primary, now) = (&plane.replication.primary, plane.outbox.now);
+    let role = ReportedRole::seen_by(caller, &plane.replication, &plane.env.view, plane.slow_path);
+    let mut lines = match role {
         ReportedRole::Primary => lines! { "role": "master" },
-        ReportedRole::Replica(upstream) => replica(upstream, &plane.config, &plane.settings, now),
+        ReportedRole::Replica(upstream) => {
+            replica(upstream, &plane.env.config, &plane.env.settings, now)
+        }
         ReportedRole::Sentinel => lines! { "role": "sentinel" },
     };
     lines.extend(lines! { "connected_slaves": primary.replicas().count() });
-    if plane.settings.wants_replicas() {
-        let good = primary.count_good(now, plane.settings.min_replicas_lag);
+    if plane.env.settings.wants_replicas() {
+        let good = primary.count_good(now, plane.env.settings.min_replicas_lag);
         lines.extend(lines! { "min_slaves_good_slaves": good });
     }
     for (n, info) in primary.replicas().enumerate() {
@@ -40,17 +43,21 @@ pub(super) fn replication(plane: &DataPlane, caller: Flags) -> Lines {
     let second = primary.second_offset().map(|offset| offset.to_string());
     let backlog = primary.backlog();
     lines.extend(lines! {
-        "master_failover_state": plane.handover.as_str(),
+        "master_failover_state": plane.replication.handover.as_str(),
         "master_replid": primary.replid(),
         "master_replid2": primary.replid2(),
-        "master_repl_offset": offset(primary, plane.upstream.as_deref()),
+        "master_repl_offset": offset(primary, plane.replication.upstream.as_deref()),
         "second_repl_offset": second.as_deref().unwrap_or("-1"),
         "repl_backlog_active": u8::from(backlog.is_some()),
         "repl_backlog_size": primary.config().backlog_size,
         "repl_backlog_first_byte_offset": backlog.map_or(0, |backlog| backlog.start().0 + 1),
         "repl_backlog_histlen": backlog.map_or(0, Backlog::len),
     });
-    lines.extend(sync::info_lines(plane));
+    lines.extend(sync::info_lines(
+        &plane.replication,
+        &plane.clients,
+        plane.outbox.now.instant,
+    ));
     lines
 }
 

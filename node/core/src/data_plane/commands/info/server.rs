@@ -15,16 +15,16 @@ pub(super) fn server(plane: &DataPlane, mode: Mode) -> Lines {
         .outbox
         .now
         .instant
-        .since(plane.started.instant)
+        .since(plane.env.started.instant)
         .as_secs();
-    let hz = 1_000_000 / plane.settings.cron_period.as_micros().max(1);
-    let process = &plane.process;
+    let hz = 1_000_000 / plane.env.settings.cron_period.as_micros().max(1);
+    let process = &plane.env.process;
     let mut lines = lines! {
         "redis_version": REDIS_VERSION,
         "server_name": "shoal",
         "shoal_version": SHOAL_VERSION,
-        "redis_git_sha1": plane.commit.id,
-        "redis_git_dirty": u8::from(plane.commit.is_dirty),
+        "redis_git_sha1": plane.env.commit.id,
+        "redis_git_dirty": u8::from(plane.env.commit.is_dirty),
         "redis_build_id": "0",
         "redis_mode": mode.name(),
         "os": process.os,
@@ -36,22 +36,22 @@ pub(super) fn server(plane: &DataPlane, mode: Mode) -> Lines {
         "gcc_version": "0.0.0",
         "process_id": process.pid,
         "process_supervised": process.supervised,
-        "run_id": plane.run_id,
+        "run_id": plane.env.run_id,
         "tcp_port": match mode {
-            Mode::Sentinel => plane.config.sentinel_port(),
-            Mode::Standalone | Mode::Cluster => plane.config.port(),
+            Mode::Sentinel => plane.env.config.sentinel_port(),
+            Mode::Standalone | Mode::Cluster => plane.env.config.port(),
         },
         "server_time_usec": plane.outbox.now.unix_micros,
         "uptime_in_seconds": uptime,
         "uptime_in_days": uptime / 86_400,
         "hz": hz,
-        "configured_hz": plane.config.hz(),
+        "configured_hz": plane.env.config.hz(),
         "lru_clock": (plane.outbox.now.unix_micros / 1_000_000) & 0x00ff_ffff,
         "executable": process.executable,
         "config_file": process.config_file,
-        "io_threads_active": u8::from(plane.config.io_threads().unwrap_or(plane.io_threads) > 1),
+        "io_threads_active": u8::from(plane.env.config.io_threads().unwrap_or(plane.env.io_threads) > 1),
     };
-    if let Some(due) = plane.shutdown.due() {
+    if let Some(due) = plane.persistence.shutdown.due() {
         let left = due.since(plane.outbox.now.instant).as_millis();
         lines.extend(lines! { "shutdown_in_milliseconds": left });
     }
@@ -60,6 +60,7 @@ pub(super) fn server(plane: &DataPlane, mode: Mode) -> Lines {
     }
     // Replace control characters, because a line break in the zone would start another field.
     let zone = plane
+        .env
         .config
         .read(options::AVAILABILITY_ZONE)
         .unwrap_or_default();
@@ -71,9 +72,9 @@ pub(super) fn clients(plane: &DataPlane) -> Lines {
     let blocked = |session: &&Session| session.blocked.is_some_and(|blocked| blocked.is_shown());
     let outputs = plane.clients.iter().map(Session::limited_output_len);
     let largest_output = outputs.max().unwrap_or(0) as u64;
-    let upstream = plane.upstream.as_ref();
+    let upstream = plane.replication.upstream.as_ref();
     let primary = usize::from(upstream.is_some_and(|primary| primary.is_up()));
-    let replicas = plane.primary.replicas().count();
+    let replicas = plane.replication.primary.replicas().count();
     let subscribes = |session: &&Session| session.flags.contains(Flags::SUBSCRIBED);
     let watches = |session: &&Session| {
         session
@@ -85,21 +86,21 @@ pub(super) fn clients(plane: &DataPlane) -> Lines {
         "connected_clients": (plane.clients.len() + primary).saturating_sub(replicas),
         // This is an estimate: one inbound and one outbound cluster bus link for each other known
         // node.
-        "cluster_connections": 2 * plane.view.nodes().len().saturating_sub(1),
-        "maxclients": plane.settings.clients_max,
+        "cluster_connections": 2 * plane.env.view.nodes().len().saturating_sub(1),
+        "maxclients": plane.env.settings.clients_max,
         "client_recent_max_input_buffer": plane.clients.memory.inputs.get(),
         "client_recent_max_output_buffer": plane.clients.memory.outputs.get().max(largest_output),
         "blocked_clients": plane.clients.iter().filter(blocked).count(),
-        "tracking_clients": plane.tracking.clients(),
+        "tracking_clients": plane.registry.tracking.clients(),
         "clients_in_timeout_table": plane.clients.waiting().deadlines(),
-        "total_blocking_keys": plane.blocked_clients.keys(),
-        "total_blocking_keys_on_nokey": plane.blocked_clients.keys_even_if_deleted(),
+        "total_blocking_keys": plane.registry.blocked_clients.keys(),
+        "total_blocking_keys_on_nokey": plane.registry.blocked_clients.keys_even_if_deleted(),
         "pubsub_clients": plane.clients.iter().filter(subscribes).count(),
         "watching_clients": plane.clients.iter().filter(watches).count(),
-        "total_watched_keys": plane.watched_keys.keys(),
+        "total_watched_keys": plane.registry.watched_keys.keys(),
     };
     lines.extend(pause(plane));
-    if plane.import_lease.is_some() {
+    if plane.dataset.import_lease.is_some() {
         lines.extend(lines! { "import_lease": 1 });
     }
     lines
@@ -108,6 +109,7 @@ pub(super) fn clients(plane: &DataPlane) -> Lines {
 /// Returns the `paused_*` fields of Valkey.
 fn pause(plane: &DataPlane) -> Lines {
     let migration = plane
+        .resharding
         .slot_migrations
         .pauses_writes()
         .then_some(PauseStatus {
@@ -150,12 +152,12 @@ pub(super) fn cluster(plane: &DataPlane, mode: Mode) -> Lines {
         Mode::Standalone | Mode::Sentinel => lines! { "cluster_enabled": 0 },
         Mode::Cluster => lines! {
             "cluster_enabled": 1,
-            "slot_exports": plane.slot_migrations.export_summary(&plane.keyspace),
-            "slot_imports": plane.slot_migrations.import_summary(&plane.keyspace),
+            "slot_exports": plane.resharding.slot_migrations.export_summary(&plane.keyspace),
+            "slot_imports": plane.resharding.slot_migrations.import_summary(&plane.keyspace),
         },
     };
-    if plane.settings.has_sentinel_port {
-        lines.extend(lines! { "sentinel_port": plane.config.sentinel_port() });
+    if plane.env.settings.has_sentinel_port {
+        lines.extend(lines! { "sentinel_port": plane.env.config.sentinel_port() });
     }
     lines
 }

@@ -43,11 +43,11 @@ pub(crate) fn doctor(plane: &mut DataPlane, _: &Call<'_>) -> Outcome {
     if overhead.used < USED_MIN {
         return Ok(Reply::Text(EMPTY.into()));
     }
-    let memory_stats = plane.memory.allocator_stats();
+    let memory_stats = plane.dataset.memory.allocator_stats();
     let above = |a: u64, b: u64, limit: f64| {
         b > 0 && ratio(a, b) > limit && a.saturating_sub(b) > OVERHEAD_MIN
     };
-    let replicas = plane.primary.replicas().count() as u64;
+    let replicas = plane.replication.primary.replicas().count() as u64;
     let clients = (plane.clients.len() as u64).saturating_sub(replicas);
     let checks = [
         (ratio(overhead.peak, overhead.used) > 1.5, PEAK),

@@ -4,7 +4,6 @@ mod doctor;
 mod overhead;
 mod stats;
 
-use crate::data_plane::DataPlane;
 use crate::data_plane::base::{AllocatorRequest, Call, DataEvent, Flow, Outbox};
 use crate::data_plane::clients::{Blocked, Clients};
 
@@ -12,11 +11,10 @@ pub(super) use doctor::doctor;
 pub(crate) use overhead::{Overhead, ratio};
 pub(super) use stats::stats;
 
-context! {
-    /// The parts of the data plane needed to send a request to the memory allocator.
-    pub(crate) struct AllocatorContext from DataPlane {
-        mut { clients: Clients, outbox: Outbox }
-    }
+/// The parts of the data plane needed to send a request to the memory allocator.
+pub(crate) struct AllocatorContext<'a> {
+    pub(crate) clients: &'a mut Clients,
+    pub(crate) outbox: &'a mut Outbox,
 }
 
 /// Asks the I/O driver to query or control the memory allocator, and blocks the client until the

@@ -33,26 +33,26 @@ impl Overhead {
     pub(crate) fn of(plane: &DataPlane) -> Self {
         let keyspace = &plane.keyspace;
         let usage = memory_usage(plane);
-        let used = plane.memory.used(&usage);
+        let used = plane.dataset.memory.used(&usage);
         let clients = plane
             .clients
             .iter()
             .map(|session| session.memory() as u64)
             .sum();
-        let startup = plane.memory.startup().min(used);
+        let startup = plane.dataset.memory.startup().min(used);
         let tables: u64 = (0..keyspace.database_count())
             .filter(|db| keyspace.db_size(*db) > 0)
             .map(|db| keyspace.table_memory(db) as u64)
             .sum();
-        let log = plane.aof.buffered() as u64;
-        let cluster_links = plane.bus_buffers + plane.outbox.queued_publish_bytes();
-        let caches = plane.scripts.stats();
+        let log = plane.persistence.aof.buffered() as u64;
+        let cluster_links = plane.env.bus_buffers + plane.outbox.queued_publish_bytes();
+        let caches = plane.executor.scripts.stats(&plane.dataset.functions);
         let (scripts, functions) = (caches.scripts_memory as u64, caches.functions_memory as u64);
         let buffers = usage.stream + clients + log + cluster_links + usage.snapshot;
         let known = startup + buffers + tables + scripts + functions;
         Self {
             used,
-            peak: plane.memory.peak().max(used),
+            peak: plane.dataset.memory.peak().max(used),
             startup,
             backlog: usage.stream - usage.replicas,
             replicas: usage.replicas,

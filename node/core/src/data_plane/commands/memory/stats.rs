@@ -8,7 +8,7 @@ use crate::data_plane::base::{Call, Flow, ReplyWriterExt};
 pub(crate) fn stats(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let (overhead, memory_stats, keyspace) = (
         Overhead::of(plane),
-        plane.memory.allocator_stats(),
+        plane.dataset.memory.allocator_stats(),
         &plane.keyspace,
     );
     let totals = [

@@ -130,15 +130,20 @@ pub(crate) fn begin_script(
 ) -> Flow {
     let client = script.state.client;
     if script.opens_unit {
-        plane.stream.begin_unit();
+        plane.replication.stream.begin_unit();
     }
     if let Some(session) = plane.clients.get(client) {
         let limit = plane.clients.reply_limits.of_reply(session.flags);
         execution.limit_reply(limit);
     }
     // A function may have changed its library's variables, and a transaction cannot be undone.
-    let is_eval = plane.scripts.running.as_ref().is_some_and(|it| it.is_eval);
-    if plane.snapshots.is_writing() && is_eval && script.opens_unit {
+    let is_eval = plane
+        .executor
+        .scripts
+        .running
+        .as_ref()
+        .is_some_and(|it| it.is_eval);
+    if plane.persistence.snapshots.is_writing() && is_eval && script.opens_unit {
         script.state.restart = Restart::Possible;
     }
     let finished = execution.resume(&mut Host::new(plane, &mut script.state));
@@ -163,9 +168,9 @@ pub(crate) fn begin_script(
             Flow::Next
         }
         None => {
-            plane.scripts.suspended = Some((execution.park(), script));
+            plane.executor.scripts.suspended = Some((execution.park(), script));
             plane.clients.block(client, Blocked::Script);
-            suspend_operation(plane, client, plane.scripts.awaited.map(|it| it.0));
+            suspend_operation(plane, client, plane.executor.scripts.awaited.map(|it| it.0));
             Flow::Stop
         }
     }
@@ -174,16 +179,23 @@ pub(crate) fn begin_script(
 /// Runs the next slice of the suspended script, if one is due. Returns whether it was.
 pub(crate) fn advance_script(plane: &mut DataPlane) -> bool {
     let now = plane.outbox.now.instant;
-    if plane.scripts.due().is_none_or(|due| due > now) {
+    if plane.executor.scripts.due().is_none_or(|due| due > now) {
         return false;
     }
-    if plane.scripts.awaited.is_none() {
+    if plane.executor.scripts.awaited.is_none() {
         resume_script(plane, None);
-    } else if plane.scripts.running.as_ref().is_some_and(|it| it.killed) {
+    } else if plane
+        .executor
+        .scripts
+        .running
+        .as_ref()
+        .is_some_and(|it| it.killed)
+    {
         kill_script(plane);
     } else if plane
+        .executor
         .scripts
-        .update_running_time(&plane.settings, &mut plane.outbox)
+        .update_running_time(&plane.env.settings, &mut plane.outbox)
     {
         plane.pause.release(&mut plane.clients, &plane.outbox);
     }
@@ -192,21 +204,24 @@ pub(crate) fn advance_script(plane: &mut DataPlane) -> bool {
 
 /// Ends the suspended script with an error. It cannot call any further command.
 pub(crate) fn kill_script(plane: &mut DataPlane) {
-    if let Some(running) = &mut plane.scripts.running {
+    if let Some(running) = &mut plane.executor.scripts.running {
         running.killed = true;
         let answer = format!("-ERR {KILLED}\r\n");
-        resume_script(plane, plane.scripts.awaited.map(|_| answer.as_bytes()));
+        resume_script(
+            plane,
+            plane.executor.scripts.awaited.map(|_| answer.as_bytes()),
+        );
     }
 }
 
 /// Runs the next time slice of an unfinished script. If the script called a command that could
 /// not reply at once, `answer` is the reply to that command.
 pub(crate) fn resume_script(plane: &mut DataPlane, answer: Option<&[u8]>) {
-    plane.scripts.awaited = None;
+    plane.executor.scripts.awaited = None;
     if let Some([b'-', error @ ..]) = answer {
         plane.clients.errors.count(error);
     }
-    let Some((parked, mut script)) = plane.scripts.suspended.take() else {
+    let Some((parked, mut script)) = plane.executor.scripts.suspended.take() else {
         return;
     };
     plane.gate.resume();
@@ -225,18 +240,19 @@ pub(crate) fn resume_script(plane: &mut DataPlane, answer: Option<&[u8]>) {
     });
     plane.outbox.now = now;
     let Some(finished) = finished else {
-        plane.scripts.suspended = execution.map(|execution| (execution.park(), script));
-        suspend_operation(plane, client, plane.scripts.awaited.map(|it| it.0));
+        plane.executor.scripts.suspended = execution.map(|execution| (execution.park(), script));
+        suspend_operation(plane, client, plane.executor.scripts.awaited.map(|it| it.0));
         if plane
+            .executor
             .scripts
-            .update_running_time(&plane.settings, &mut plane.outbox)
+            .update_running_time(&plane.env.settings, &mut plane.outbox)
         {
             plane.pause.release(&mut plane.clients, &plane.outbox);
         }
         return;
     };
     end_script(plane, execution, script, finished.outcome.error_counted);
-    plane.stats.commands += 1;
+    plane.telemetry.stats.commands += 1;
     if client.is_replay() {
         log_replay_error(&mut plane.outbox, &finished.reply);
     } else {
@@ -263,6 +279,7 @@ fn end_script(
 ) {
     let client = script.state.client;
     let is_eval = plane
+        .executor
         .scripts
         .running
         .take()
@@ -275,11 +292,12 @@ fn end_script(
         session.db = script.saved_db;
     }
     plane
+        .telemetry
         .slot_stats
         .count_script_for(script.state.restrictions.only_slot());
     match execution {
-        Some(execution) if is_eval => plane.scripts.scripts.recycle(execution),
-        Some(execution) => plane.scripts.functions.libraries.recycle(execution),
+        Some(execution) if is_eval => plane.executor.scripts.scripts.recycle(execution),
+        Some(execution) => plane.dataset.functions.libraries.recycle(execution),
         None => {}
     }
     plane.clients.errors.set_counted(error_counted);

@@ -21,13 +21,13 @@ const NO_SCRIPT: &str = "NOSCRIPT No matching script. Please use EVAL.";
 /// Handles `EVAL script numkeys [key ...] [arg ...]` and `EVAL_RO`.
 pub(crate) fn eval(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let text = call.arg(1).unwrap_or_default();
-    let known = plane.scripts.current_sha.take();
+    let known = plane.executor.scripts.current_sha.take();
     let keys = match parse_numkeys(call, "ERR value is not an integer or out of range") {
         Ok(keys) => keys,
         Err(text) => return plane.clients.error(call.client, text),
     };
     let sha = known.unwrap_or_else(|| sha1_hex(text));
-    let scripts = &mut plane.scripts.scripts;
+    let scripts = &mut plane.executor.scripts.scripts;
     let loaded = if call.client.is_replay() {
         // Keep a script from the primary or the AOF in the script cache permanently. Before version
         // 7, Redis sends a script's text once and then propagates only `EVALSHA`. If the script
@@ -35,7 +35,7 @@ pub(crate) fn eval(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         scripts.load(sha, text)
     } else {
         let evicted = scripts.load_evictable(sha, text);
-        evicted.map(|evicted| plane.stats.evicted_scripts += evicted as u64)
+        evicted.map(|evicted| plane.telemetry.stats.evicted_scripts += evicted as u64)
     };
     if let Err(error) = loaded {
         let text = [b"ERR ", &error.0[..]].concat();
@@ -60,7 +60,7 @@ pub(crate) fn evalsha(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
 /// Handles `FCALL function numkeys [key ...] [arg ...]` and `FCALL_RO`.
 pub(crate) fn fcall(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let name = call.arg(1).unwrap_or_default();
-    let function = plane.scripts.functions.libraries.function(name);
+    let function = plane.dataset.functions.libraries.function(name);
     let Some((name, flags)) = function.map(|(name, function)| (name.to_vec(), function.flags))
     else {
         return plane.clients.error(call.client, "ERR Function not found");
@@ -94,7 +94,7 @@ enum Code<'a> {
 /// argument.
 fn execute(plane: &mut DataPlane, call: &Call<'_>, code: Code<'_>, keys: usize) -> Flow {
     let (name, flags) = match code {
-        Code::Script(sha) => (&sha[..], plane.scripts.scripts.flags(sha)),
+        Code::Script(sha) => (&sha[..], plane.executor.scripts.scripts.flags(sha)),
         Code::Function(name, flags) => (name, Some(flags)),
     };
     let Some(flags) = flags else {
@@ -104,9 +104,9 @@ fn execute(plane: &mut DataPlane, call: &Call<'_>, code: Code<'_>, keys: usize) 
     let mut out_of_memory = false;
     if !call.client.is_replay() {
         // No key may be evicted in the middle of a transaction.
-        out_of_memory = match plane.stream.is_open() {
-            true => plane.evictor.has_failed,
-            false => plane.evictor.is_over() && evict_keys(plane) == EvictResult::Failed,
+        out_of_memory = match plane.replication.stream.is_open() {
+            true => plane.dataset.evictor.has_failed,
+            false => plane.dataset.evictor.is_over() && evict_keys(plane) == EvictResult::Failed,
         };
         let caller = plane.clients.flags_of(call.client);
         if let Some(text) =
@@ -117,19 +117,23 @@ fn execute(plane: &mut DataPlane, call: &Call<'_>, code: Code<'_>, keys: usize) 
     }
     let (version, saved_flags, saved_db) = match plane.clients.get(call.client) {
         Some(session) => (session.version, session.flags, session.db),
-        None => (Version::Resp2, Flags::empty(), plane.scripts.replay_db),
+        None => (
+            Version::Resp2,
+            Flags::empty(),
+            plane.executor.scripts.replay_db,
+        ),
     };
     let args: SmallVec<[&[u8]; 8]> = call.args.iter().skip(3).collect();
     let (keys, argv) = args.split_at_checked(keys).unwrap_or((&args, &[]));
     let mut restrictions = Restrictions {
         read_only,
-        flags: if plane.settings.cross_slot_keys {
+        flags: if plane.env.settings.cross_slot_keys {
             flags | ScriptFlags::ALLOW_CROSS_SLOT_KEYS
         } else {
             flags
         },
         out_of_memory,
-        asking: plane.scripts.asking,
+        asking: plane.executor.scripts.asking,
         slot: None,
     };
     if !restrictions.may_cross_slots() {
@@ -141,15 +145,15 @@ fn execute(plane: &mut DataPlane, call: &Call<'_>, code: Code<'_>, keys: usize) 
         version,
     };
     let started = match code {
-        Code::Script(sha) => plane.scripts.scripts.start(sha, &run),
-        Code::Function(name, _) => plane.scripts.functions.libraries.start(name, &run),
+        Code::Script(sha) => plane.executor.scripts.scripts.start(sha, &run),
+        Code::Function(name, _) => plane.dataset.functions.libraries.start(name, &run),
     };
     let execution = match started {
         Some(Ok(execution)) => execution,
         Some(Err(error)) => return plane.clients.error(call.client, &format!("ERR {error}")),
         None => return plane.clients.error(call.client, NO_SCRIPT),
     };
-    plane.scripts.running = Some(Running::new(call, saved_flags));
+    plane.executor.scripts.running = Some(Running::new(call, saved_flags));
     let flow = begin_script(
         plane,
         execution,
@@ -157,12 +161,12 @@ fn execute(plane: &mut DataPlane, call: &Call<'_>, code: Code<'_>, keys: usize) 
             state: State::new(call.client, restrictions, saved_db),
             saved_flags,
             saved_db,
-            opens_unit: !call.client.is_replay() && !plane.stream.is_open(),
-            offset: plane.primary.offset(),
+            opens_unit: !call.client.is_replay() && !plane.replication.stream.is_open(),
+            offset: plane.replication.primary.offset(),
             now: call.now,
         },
     );
-    if let Some(running) = &mut plane.scripts.running {
+    if let Some(running) = &mut plane.executor.scripts.running {
         running.describe(call, name);
     }
     flow

@@ -43,13 +43,18 @@ pub(crate) fn change(
         *payload = &portable;
     }
     let mut host = LoadHost::new(&mut plane.outbox, replayed);
-    let libraries = &mut plane.scripts.functions.libraries;
+    let libraries = &mut plane.dataset.functions.libraries;
     let changed = apply(libraries, Args::from_slices(&args), &mut host);
     if changed.is_ok() && !replayed {
-        plane.dirty += 1;
+        plane.persistence.dirty += 1;
         Propagator::of(plane).command(0, &args);
-        if !plane.stream.is_open() {
-            note_offset(&mut plane.clients, call.client, &plane.primary, &plane.aof);
+        if !plane.replication.stream.is_open() {
+            note_offset(
+                &mut plane.clients,
+                call.client,
+                &plane.replication.primary,
+                &plane.persistence.aof,
+            );
         }
     }
     let mut reply = plane.clients.reply(call.client);
@@ -128,7 +133,7 @@ pub(crate) fn restore(
 }
 
 pub(crate) fn dump(cx: ScriptsContext<'_>, call: &Call<'_>) -> Flow {
-    let payload = dump_functions::write(VERSION_MAX.min(11), true, cx.scripts.functions.sources());
+    let payload = dump_functions::write(VERSION_MAX.min(11), true, cx.functions.sources());
     cx.clients.reply(call.client).bulk(&payload);
     Flow::Next
 }
@@ -152,7 +157,7 @@ pub(crate) fn list(cx: ScriptsContext<'_>, call: &Call<'_>) -> Flow {
             return Flow::Next;
         }
     }
-    let libraries = &cx.scripts.functions.libraries;
+    let libraries = &cx.functions.libraries;
     let wanted = |library: &&Library| {
         pattern.is_none_or(|pattern| {
             let (name, pattern) = (
@@ -202,7 +207,7 @@ fn show(reply: &mut ReplyWriter<'_>, library: &Library, with_code: bool) {
 }
 
 pub(crate) fn stats(cx: ScriptsContext<'_>, call: &Call<'_>) -> Flow {
-    let stats = cx.scripts.stats();
+    let stats = cx.scripts.stats(cx.functions);
     if cx.scripts.running.as_ref().is_some_and(|it| it.is_eval) {
         return cx.clients.error(call.client, super::BUSY_SCRIPT);
     }

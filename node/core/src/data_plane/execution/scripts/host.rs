@@ -132,7 +132,7 @@ impl<'a> Host<'a> {
             && !attributes.contains(Attributes::OPTIONAL_BLOCKING);
         let as_7_0 = self.plane.keyspace.options().encodings_of_7_0;
         let denied = spec.flags.contains(CommandFlags::NOSCRIPT)
-            && !self.plane.scripts.allow_noscript_commands;
+            && !self.plane.executor.scripts.allow_noscript_commands;
         let unsupported = attributes.contains(Attributes::DENY_SCRIPT)
             || self.state.client.is_replay()
                 && attributes.contains(Attributes::DENY_REPLAYED_SCRIPT);
@@ -145,7 +145,7 @@ impl<'a> Host<'a> {
         let (client, lua) = (self.state.client, Context::Lua);
         let denied = Permissions::of(self.plane).denied(client, self.state.db, spec, args, lua);
         if let Some((user, denied)) = denied {
-            let policy = self.plane.access.users().policy();
+            let policy = self.plane.registry.access.users().policy();
             return Err(denied.text_in_script(&user, spec, policy).into());
         }
         let stale = self.plane.slow_path.contains(SlowPath::STALE);
@@ -156,7 +156,7 @@ impl<'a> Host<'a> {
         // Fail the command if it would modify a key that is being migrated, because a running
         // script cannot wait. This affects only undeclared keys: a script waits for its declared
         // keys before it starts.
-        if self.plane.migrations.holds_back(spec, args) {
+        if self.plane.resharding.key_migrations.holds_back(spec, args) {
             // Clients repeat a command after `TRYAGAIN`, which is safe only if it had no effect.
             let code = if self.state.wrote { "ERR" } else { "TRYAGAIN" };
             let text = "A key that the script did not declare is being migrated";
@@ -176,7 +176,7 @@ impl<'a> Host<'a> {
         }
         if spec.flags.contains(CommandFlags::WRITE) {
             self.state.wrote = true;
-            if let Some(running) = &mut self.plane.scripts.running {
+            if let Some(running) = &mut self.plane.executor.scripts.running {
                 running.wrote = true;
             }
         }
@@ -214,14 +214,14 @@ impl<'a> Host<'a> {
     /// Checks that this node serves the command's keys, and returns their slot. Unless the script
     /// allows cross-slot access, the keys must also be in the script's slot.
     fn route(&mut self, spec: &CommandSpec, args: Args<'_>) -> Result<Option<Slot>, &'static str> {
-        if !self.plane.settings.cluster_enabled || spec.key_specs.is_empty() {
+        if !self.plane.env.settings.cluster_enabled || spec.key_specs.is_empty() {
             return Ok(None);
         }
         let plane = &*self.plane;
         let keys = || spec.keys(args).map(|position| position.key);
         let mut slot = match only_key(spec) {
-            Some(index) => fast_path_slot(&plane.view, args.get(index).into_iter()),
-            None => fast_path_slot(&plane.view, keys()),
+            Some(index) => fast_path_slot(&plane.env.view, args.get(index).into_iter()),
+            None => fast_path_slot(&plane.env.view, keys()),
         };
         if slot.is_none() {
             let flags = plane.clients.flags_of(self.state.client);
@@ -269,16 +269,19 @@ impl<'a> Host<'a> {
             );
         }
         if !(call.to_replicas && call.to_log)
-            && plane.sync.is_some()
+            && plane.replication.sync.is_some()
             && spec.flags.contains(CommandFlags::WRITE)
         {
             let text = "ERR Synchronous replication allows writes only with redis.REPL_ALL";
             return ReplyWriter::new(reply, call.version).error(text);
         }
-        let estimate = plane.timing.estimate(spec);
-        let began = estimate
-            .is_none()
-            .then(|| plane.timing.begin_individual(plane.outbox.now.instant));
+        let estimate = plane.telemetry.timing.estimate(spec);
+        let began = estimate.is_none().then(|| {
+            plane
+                .telemetry
+                .timing
+                .begin_individual(plane.outbox.now.instant)
+        });
         let permissions = Permissions::of(plane);
         let caller = permissions.clients.get(self.state.client);
         let user = permissions.user_of(self.state.client);
@@ -306,16 +309,16 @@ impl<'a> Host<'a> {
             from_primary: false,
             all_keys,
             blocking: Blocking::Scripted,
-            effects: &mut plane.effects,
+            effects: &mut plane.dataset.effects,
         });
         if reply.len() > limit {
             reply.clear();
             ReplyWriter::new(reply, call.version).error(REPLY_TOO_LARGE);
         }
         if !call.to_replicas && !call.to_log {
-            plane.effects.propagation = Propagation::Nothing;
+            plane.dataset.effects.propagation = Propagation::Nothing;
         }
-        plane.stream.set_destinations(Destinations {
+        plane.replication.stream.set_destinations(Destinations {
             replicas: call.to_replicas,
             log: call.to_log,
         });
@@ -325,12 +328,15 @@ impl<'a> Host<'a> {
         };
         after_handler(plane, self.state.client, spec, request, self.state.db);
         Notifier::of(plane).track_reads(self.state.client, Some(self.state.db), spec, call.args);
-        plane.stream.set_destinations(Destinations::default());
+        plane
+            .replication
+            .stream
+            .set_destinations(Destinations::default());
         let failed = reply.first() == Some(&b'-');
         if let Some(began) = began {
             Recorder::of(plane).end_timing(self.state.client, spec, call.args, began, failed);
         } else if let Some(nanos) = estimate {
-            plane.timing.count_estimated(spec, nanos, failed);
+            plane.telemetry.timing.count_estimated(spec, nanos, failed);
         }
     }
 
@@ -377,7 +383,7 @@ impl<'a> Host<'a> {
         if let Some(before) = before {
             self.plane.clients.block(client, before);
         }
-        self.plane.scripts.awaited = Some((ticket, version));
+        self.plane.executor.scripts.awaited = Some((ticket, version));
     }
 
     /// Decides whether the script must be restarted instead of calling this command.
@@ -399,7 +405,7 @@ impl<'a> Host<'a> {
         let counted = text.strip_prefix('-').unwrap_or("ERR");
         self.plane.clients.errors.count(counted.as_bytes());
         if let Some(spec) = spec {
-            self.plane.timing.count_rejected(spec);
+            self.plane.telemetry.timing.count_rejected(spec);
         }
         Refused::new(text)
     }
@@ -414,6 +420,7 @@ impl ScriptHost for Host<'_> {
         // A killed script runs until its next tick, and must not begin to write in that time.
         if self
             .plane
+            .executor
             .scripts
             .running
             .as_ref()
@@ -421,7 +428,7 @@ impl ScriptHost for Host<'_> {
         {
             return Err(self.refuse(None, KILLED));
         }
-        let spec = match self.plane.names.resolve(call.args) {
+        let spec = match self.plane.env.names.resolve(call.args) {
             Ok(spec) => spec,
             Err(error) => {
                 let text = match *error {
@@ -451,7 +458,7 @@ impl ScriptHost for Host<'_> {
             Handler::Keyspace(run) => self.run_on_keyspace(spec, run, call, slot, reply),
             _ => self.run_server_command(spec, call, reply),
         }
-        self.plane.stats.commands += 1;
+        self.plane.telemetry.stats.commands += 1;
         if let Some([b'-', text @ ..]) = reply.get(start..) {
             self.plane.clients.errors.count(text);
         }
@@ -459,7 +466,7 @@ impl ScriptHost for Host<'_> {
     }
 
     fn waits(&mut self) -> bool {
-        self.plane.scripts.awaited.is_some()
+        self.plane.executor.scripts.awaited.is_some()
     }
 
     fn log(&mut self, level: LogLevel, text: &[u8]) {
@@ -475,12 +482,12 @@ impl ScriptHost for Host<'_> {
     }
 
     fn clock(&mut self) -> Duration {
-        if let Some(nanos) = self.plane.timing.read() {
+        if let Some(nanos) = self.plane.telemetry.timing.read() {
             return Duration::from_nanos(nanos);
         }
         // The driver has not provided a real-time clock. Use the event loop's time from the
         // script's previous time slice (or its start), which does not advance while Lua code runs.
-        let running = self.plane.scripts.running.as_ref();
+        let running = self.plane.executor.scripts.running.as_ref();
         Duration::from_micros(running.map_or(0, |running| running.last_checked.as_micros()))
     }
 
@@ -489,7 +496,7 @@ impl ScriptHost for Host<'_> {
         if self.state.restart == Restart::Required {
             return Tick::Kill(RESTARTING);
         }
-        let Some(running) = &self.plane.scripts.running else {
+        let Some(running) = &self.plane.executor.scripts.running else {
             return Tick::Continue;
         };
         if running.killed {
@@ -497,7 +504,7 @@ impl ScriptHost for Host<'_> {
             self.plane.outbox.log(LogLevel::Notice, text);
             return Tick::Kill(KILLED);
         }
-        let never_yields = self.plane.settings.busy_reply_threshold.is_zero()
+        let never_yields = self.plane.env.settings.busy_reply_threshold.is_zero()
             || self.state.client.is_replay() && !self.plane.is_loading();
         if !never_yields && self.state.ticks.is_multiple_of(TICKS_PER_SLICE) {
             Tick::Pause

@@ -17,7 +17,6 @@ use shoal_resp::{Args, Version};
 use shoal_script::{ParkedExecution, ScriptFlags, Scripts, sha1_hex};
 use shoal_slots::Instant;
 
-use crate::data_plane::DataPlane;
 use crate::data_plane::base::Call;
 use crate::data_plane::clients::{Clients, Flags};
 use crate::data_plane::dataset::functions::Functions;
@@ -36,14 +35,13 @@ pub(crate) const BUSY_FUNCTION: &str = "BUSY Redis is busy running a script. You
 /// The SHA1 of a script, in lowercase hexadecimal.
 pub(crate) type Sha = [u8; 40];
 
-/// The script cache, the function libraries and the running script.
+/// The script cache and the running script.
 ///
 /// Scripts never run on I/O threads. The Lua state is bound to one thread, so it would have to be
 /// rebuilt each time another thread ran a script.
 #[derive(Debug)]
 pub(crate) struct Scripting {
     scripts: Scripts,
-    pub(crate) functions: Functions,
     /// The SHA1 of the current request's script, cached to avoid hashing it twice.
     current_sha: Option<Sha>,
     running: Option<Running>,
@@ -59,18 +57,17 @@ pub(crate) struct Scripting {
     allow_noscript_commands: bool,
 }
 
-context! {
-    /// The state that the subcommands of `SCRIPT` and `FUNCTION` need.
-    pub(crate) struct ScriptsContext from DataPlane {
-        mut { clients: Clients, scripts: Scripting }
-    }
+/// The state that the subcommands of `SCRIPT` and `FUNCTION` need.
+pub(crate) struct ScriptsContext<'a> {
+    pub(crate) clients: &'a mut Clients,
+    pub(crate) scripts: &'a mut Scripting,
+    pub(crate) functions: &'a mut Functions,
 }
 
 impl Default for Scripting {
     fn default() -> Self {
         Self {
             scripts: Scripts::new(REDIS_VERSION),
-            functions: Functions::default(),
             current_sha: None,
             running: None,
             suspended: None,
@@ -145,10 +142,10 @@ impl Running {
 
 impl Scripting {
     /// Applies `lua-enable-insecure-api`.
-    pub(crate) fn reconfigure(&mut self, config: &Config) {
+    pub(crate) fn reconfigure(&mut self, config: &Config, functions: &mut Functions) {
         let enabled = config.read(options::LUA_ENABLE_INSECURE_API);
         self.scripts.enable_insecure_api(enabled);
-        self.functions.libraries.enable_insecure_api(enabled);
+        functions.libraries.enable_insecure_api(enabled);
     }
 
     /// Returns the microseconds to add to a script's start time when the script calls `TIME`.
@@ -202,6 +199,7 @@ impl Scripting {
         &mut self,
         spec: &CommandSpec,
         args: Args<'_>,
+        functions: &Functions,
     ) -> Option<CommandFlags> {
         let (attributes, word) = (attributes(spec), args.get(1)?);
         let declared = if attributes.contains(Attributes::RUNS_SCRIPT) {
@@ -211,7 +209,7 @@ impl Scripting {
         } else if attributes.contains(Attributes::RUNS_CACHED_SCRIPT) {
             self.scripts.flags(&sha_of(word)?)?
         } else if attributes.contains(Attributes::RUNS_FUNCTION) {
-            self.functions.libraries.function(word)?.1.flags
+            functions.libraries.function(word)?.1.flags
         } else {
             return None;
         };
@@ -219,15 +217,15 @@ impl Scripting {
         (!undeclared).then(|| with_declared(spec.flags, declared))
     }
 
-    pub(crate) fn stats(&self) -> ScriptStats {
+    pub(crate) fn stats(&self, functions: &Functions) -> ScriptStats {
         ScriptStats {
             scripts: self.scripts.len(),
             scripts_memory: self.scripts.cache_memory(),
             eval_memory: self.scripts.lua_memory(),
-            libraries: self.functions.libraries.len(),
-            functions: self.functions.libraries.functions(),
-            functions_memory: self.functions.libraries.cache_memory(),
-            fcall_memory: self.functions.libraries.lua_memory(),
+            libraries: functions.libraries.len(),
+            functions: functions.libraries.functions(),
+            functions_memory: functions.libraries.cache_memory(),
+            fcall_memory: functions.libraries.lua_memory(),
         }
     }
 }

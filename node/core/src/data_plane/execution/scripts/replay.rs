@@ -10,10 +10,10 @@ use shoal_resp::{Args, ReplyWriter};
 use shoal_script::HostCall;
 
 use super::host::Host;
+use crate::data_plane::DataPlane;
 use crate::data_plane::base::{Call, ClientId, LogLevel, Outbox, parse_i64};
 use crate::data_plane::execution::replicated::apply_replicated;
-use crate::data_plane::execution::run::run_server_command;
-use crate::data_plane::{DataPlane, commands};
+use crate::data_plane::execution::run::{run_handler, run_server_command};
 
 /// Executes a scripting command from the primary or the AOF. If the command finishes in its first
 /// time slice, its reply is left in the scratch buffer `Clients::sink`. Otherwise it closes the
@@ -25,17 +25,17 @@ pub(crate) fn replay_script(
     args: Args<'_>,
 ) {
     plane.clients.sink.clear();
-    plane.scripts.replay_db = db;
+    plane.executor.scripts.replay_db = db;
     // The cached SHA1 may belong to another script: a client's `EVAL` leaves it behind when it is
     // rejected or queued.
-    plane.scripts.clear_current_sha();
+    plane.executor.scripts.clear_current_sha();
     let call = Call {
         now: plane.outbox.now,
         client: ClientId::REPLAY,
         spec,
         args,
     };
-    commands::run(plane, &call);
+    run_handler(plane, &call);
 }
 
 /// Logs `reply` if it is an error. `reply` is the result of a script from the AOF that took several
@@ -64,7 +64,7 @@ impl Host<'_> {
             let chosen = call.args.get(1).and_then(parse_i64);
             let chosen = chosen.and_then(|db| usize::try_from(db).ok());
             let mut reply = ReplyWriter::new(reply, call.version);
-            match chosen.filter(|db| *db < self.plane.settings.databases) {
+            match chosen.filter(|db| *db < self.plane.env.settings.databases) {
                 Some(db) => {
                     self.state.db = db;
                     reply.ok();

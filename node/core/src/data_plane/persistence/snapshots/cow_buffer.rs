@@ -19,7 +19,6 @@ use shoal_resp::Args;
 use shoal_slots::{Instant, Now};
 
 use super::{Job, OUTPUT_LEN_MIN, Snapshots};
-use crate::data_plane::DataPlane;
 use crate::data_plane::base::{ClientId, LogLevel, MAY_WRITE, Outbox, Settings, SlowPath};
 use crate::data_plane::clients::{Clients, Flags, client_of, replica_name};
 
@@ -127,12 +126,14 @@ struct Wait {
     deadline: Instant,
 }
 
-context! {
-    /// A borrowed view of the data plane that measures how many bytes of old values are buffered
-    /// for the running snapshot.
-    pub(crate) struct CowGauge from DataPlane, CowLimiter<'_> {
-        ref { snapshots: Snapshots, keyspace: Keyspace, primary: Primary, settings: Settings }
-    }
+/// Measures how many bytes of old values are buffered
+/// for the running snapshot.
+#[derive(Clone, Copy)]
+pub(crate) struct CowGauge<'a> {
+    pub(crate) snapshots: &'a Snapshots,
+    pub(crate) keyspace: &'a Keyspace,
+    pub(crate) primary: &'a Primary,
+    pub(crate) settings: &'a Settings,
 }
 
 impl<'a> CowGauge<'a> {
@@ -194,16 +195,15 @@ impl<'a> CowGauge<'a> {
     }
 }
 
-context! {
-    /// Limits the memory used by old values that writes have saved for the running snapshot.
-    /// Borrows the data plane fields that it needs.
-    pub(crate) struct CowLimiter from DataPlane {
-        mut {
-            snapshots: Snapshots, keyspace: Keyspace, primary: Primary, clients: Clients,
-            outbox: Outbox,
-        }
-        ref { slow_path: SlowPath, settings: Settings }
-    }
+/// Limits the memory used by old values that writes have saved for the running snapshot.
+pub(crate) struct CowLimiter<'a> {
+    pub(crate) snapshots: &'a mut Snapshots,
+    pub(crate) keyspace: &'a mut Keyspace,
+    pub(crate) primary: &'a mut Primary,
+    pub(crate) clients: &'a mut Clients,
+    pub(crate) outbox: &'a mut Outbox,
+    pub(crate) slow_path: &'a SlowPath,
+    pub(crate) settings: &'a Settings,
 }
 
 impl CowLimiter<'_> {
@@ -224,11 +224,11 @@ impl CowLimiter<'_> {
         let Some(wait) = self.snapshots.throttle.wait else {
             return false;
         };
-        if CowGauge::of(self).has_drained() {
+        if self.gauge().has_drained() {
             self.snapshots.throttle.wait = None;
             return true;
         }
-        if CowGauge::of(self).has_consumer_advanced(wait) {
+        if self.gauge().has_consumer_advanced(wait) {
             self.restart_stall_timer();
         } else if wait.deadline <= self.outbox.now.instant {
             self.drop_stalled_consumer();
@@ -268,10 +268,7 @@ impl CowLimiter<'_> {
             job.queue_output(bytes, self.primary, self.outbox);
         }
         job.queued_memory = job.queued(self.primary);
-        let (len, memory) = (
-            CowGauge::of(self).len(),
-            self.snapshots.memory(self.keyspace),
-        );
+        let (len, memory) = (self.gauge().len(), self.snapshots.memory(self.keyspace));
         let Some(job) = &mut self.snapshots.job else {
             return false;
         };
@@ -286,7 +283,7 @@ impl CowLimiter<'_> {
     }
 
     fn restart_stall_timer(&mut self) {
-        self.snapshots.throttle.wait = CowGauge::of(self).writing_job().map(|job| Wait {
+        self.snapshots.throttle.wait = self.gauge().writing_job().map(|job| Wait {
             consumed: job.consumed(self.primary),
             deadline: self.outbox.now.instant + STALL_TIMEOUT,
         });
@@ -298,7 +295,8 @@ impl CowLimiter<'_> {
     /// - If the snapshot is written to a file, aborts the snapshot.
     fn drop_stalled_consumer(&mut self) {
         self.snapshots.throttle.overflows = 0;
-        let diskless = CowGauge::of(self)
+        let diskless = self
+            .gauge()
             .writing_job()
             .is_some_and(|job| job.file.is_none());
         let Some((replica, _)) = self.primary.slowest_receiver().filter(|_| diskless) else {
@@ -365,6 +363,15 @@ impl CowLimiter<'_> {
             self.snapshots.hold(db, key, self.keyspace, self.outbox.now);
         }
         key.is_some()
+    }
+
+    const fn gauge(&self) -> CowGauge<'_> {
+        CowGauge {
+            snapshots: self.snapshots,
+            keyspace: self.keyspace,
+            primary: self.primary,
+            settings: self.settings,
+        }
     }
 }
 

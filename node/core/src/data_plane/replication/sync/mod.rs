@@ -16,11 +16,11 @@
 //! | `status.rs` | the fields of `INFO` |
 
 mod checks;
-pub(crate) mod commit;
+mod commit;
 mod incarnation_file;
 mod local_copy;
 mod publishes;
-pub(crate) mod role;
+mod role;
 mod status;
 mod succession;
 
@@ -39,7 +39,8 @@ use publishes::HeldPublishes;
 use role::SyncRole;
 use succession::Succession;
 
-pub(crate) use checks::{NOT_PROMOTED, SyncChecks, Verdict, accesses_data};
+pub(crate) use checks::{NOT_PROMOTED, RUNS_SCRIPT, accesses_data};
+pub(crate) use commit::Committer;
 pub(crate) use incarnation_file::LoadedData;
 pub(crate) use status::info_lines;
 

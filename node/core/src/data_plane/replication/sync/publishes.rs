@@ -43,7 +43,7 @@ impl HeldPublishes {
         });
     }
 
-    pub(super) const fn is_full(&self) -> bool {
+    pub(crate) const fn is_full(&self) -> bool {
         self.size > QUEUED_MAX
     }
 

@@ -10,7 +10,6 @@ use shoal_slots::{ClusterView, SlotSet};
 
 use super::top::Top;
 use super::{COUNTERS_PER_KEY, HotKeyOptions, HotKeySession, HotKeys, Sampler, Totals};
-use crate::data_plane::DataPlane;
 use crate::data_plane::base::{
     Call, Flow, INVALID_SLOT, Outcome, ProcessInfo, Reply, ReplyWriterExt, SYNTAX, Settings,
     is_word,
@@ -23,18 +22,16 @@ use crate::data_plane::stats::timing::Timing;
 const COUNT: usize = 10;
 const COUNT_MAX: i64 = 64;
 
-context! {
-    /// The state that `HOTKEYS` controls and reports.
-    pub(crate) struct HotKeysContext from DataPlane {
-        mut { hot_keys: HotKeys, clients: Clients }
-        ref {
-            timing: Timing,
-            stats: Stats,
-            process: ProcessInfo,
-            config: Config, settings: Settings,
-            view: Arc<ClusterView>,
-        }
-    }
+/// The state that `HOTKEYS` controls and reports.
+pub(crate) struct HotKeysContext<'a> {
+    pub(crate) hot_keys: &'a mut HotKeys,
+    pub(crate) clients: &'a mut Clients,
+    pub(crate) timing: &'a Timing,
+    pub(crate) stats: &'a Stats,
+    pub(crate) process: &'a ProcessInfo,
+    pub(crate) config: &'a Config,
+    pub(crate) settings: &'a Settings,
+    pub(crate) view: &'a Arc<ClusterView>,
 }
 
 impl HotKeysContext<'_> {

@@ -7,7 +7,6 @@ use shoal_keyspace::Keyspace;
 use shoal_slots::{ClusterView, SLOT_COUNT, Slot};
 
 use super::{SlotStats, Usage};
-use crate::data_plane::DataPlane;
 use crate::data_plane::base::{
     Call, Flow, INVALID_SLOT, Outcome, ReplyWriterExt, SYNTAX, Settings,
 };
@@ -19,12 +18,13 @@ const TWICE: &str = "ERR Multiple filters of the same type are disallowed.";
 /// A slot's metrics, with their names in the reply.
 type Metrics = [(&'static str, u64); 4];
 
-context! {
-    /// The state that `CLUSTER SLOT-STATS` reports.
-    pub(crate) struct SlotStatsContext from DataPlane {
-        mut { clients: Clients }
-        ref { slot_stats: SlotStats, keyspace: Keyspace, view: Arc<ClusterView>, settings: Settings }
-    }
+/// The state that `CLUSTER SLOT-STATS` reports.
+pub(crate) struct SlotStatsContext<'a> {
+    pub(crate) clients: &'a mut Clients,
+    pub(crate) slot_stats: &'a SlotStats,
+    pub(crate) keyspace: &'a Keyspace,
+    pub(crate) view: &'a Arc<ClusterView>,
+    pub(crate) settings: &'a Settings,
 }
 
 /// Handles `CLUSTER SLOT-STATS`. Reports the slots of this node's shard.

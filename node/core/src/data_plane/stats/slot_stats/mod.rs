@@ -7,7 +7,7 @@
 //! individually. Without it there is no overhead, because the option is one bit in a set of flags
 //! that every command checks anyway.
 
-mod command;
+pub(crate) mod command;
 
 use shoal_keyspace::command::CommandSpec;
 use shoal_slots::{ClusterView, SLOT_COUNT, Slot};

@@ -26,7 +26,6 @@ use shoal_keyspace::command::{Attributes, CommandFlags, CommandSpec, attributes}
 use shoal_resp::Args;
 use shoal_slots::{Instant, Now};
 
-use crate::data_plane::DataPlane;
 use crate::data_plane::base::Settings;
 use crate::data_plane::clients::redact::redacted;
 use crate::data_plane::clients::{Clients, Session};
@@ -36,12 +35,11 @@ use commands::CommandStats;
 pub(crate) use command_log::LogKind;
 pub(crate) use latency::percentiles;
 
-context! {
-    /// The state that `LATENCY`, `SLOWLOG` and `COMMANDLOG` report.
-    pub(crate) struct TimingContext from DataPlane {
-        mut { timing: Timing, clients: Clients }
-        ref { settings: Settings }
-    }
+/// The state that `LATENCY`, `SLOWLOG` and `COMMANDLOG` report.
+pub(crate) struct TimingContext<'a> {
+    pub(crate) timing: &'a mut Timing,
+    pub(crate) clients: &'a mut Clients,
+    pub(crate) settings: &'a Settings,
 }
 
 /// A monotonic clock that the driver supplies. Returns nanoseconds since an arbitrary origin.

@@ -14,14 +14,13 @@ use shoal_replication::{Primary, ReplicaInfo, ReplicaStage};
 use shoal_resp::Version;
 use shoal_slots::{ClusterView, Instant, ReplOffset, Slot, SlotSet};
 
-use super::primary_link::PrimaryLink;
-use super::status;
-use super::stream::Stream;
 use crate::cluster_request;
 use crate::cluster_request::{ClusterCall, ClusterRequest};
-use crate::data_plane::DataPlane;
 use crate::data_plane::base::{Outbox, parse_i64};
 use crate::data_plane::clients::pause::Pause;
+use crate::data_plane::replication::primary_link::PrimaryLink;
+use crate::data_plane::replication::status;
+use crate::data_plane::replication::stream::Stream;
 use crate::messages::{Ticket, ToControl};
 
 /// The first major version of Valkey whose replicas accept `CLUSTER SETSLOT`.
@@ -206,13 +205,16 @@ fn open_slot(text: &[u8]) -> Option<Vec<Bytes>> {
     Some([slot, word, id].map(Bytes::copy_from_slice).to_vec())
 }
 
-context! {
-    /// Sends `CLUSTER SETSLOT` to the replicas before the command takes effect on this node.
-    /// Borrows the `DataPlane` fields needed for that.
-    pub(crate) struct SlotReplicator from DataPlane {
-        mut { slot_changes: SlotChanges, primary: Primary, stream: Stream, outbox: Outbox }
-        ref { upstream: Option<Box<PrimaryLink>>, pause: Pause, view: ClusterView, keyspace: Keyspace }
-    }
+/// Sends `CLUSTER SETSLOT` to the replicas before the command takes effect on this node.
+pub(crate) struct SlotReplicator<'a> {
+    pub(crate) slot_changes: &'a mut SlotChanges,
+    pub(crate) primary: &'a mut Primary,
+    pub(crate) stream: &'a mut Stream,
+    pub(crate) outbox: &'a mut Outbox,
+    pub(crate) upstream: &'a Option<Box<PrimaryLink>>,
+    pub(crate) pause: &'a Pause,
+    pub(crate) view: &'a ClusterView,
+    pub(crate) keyspace: &'a Keyspace,
 }
 
 impl SlotReplicator<'_> {

@@ -10,7 +10,7 @@ use crate::data_plane::base::ClientId;
 
 /// The progress of an [`ImportEvent::Replicate`](shoal_migration::ImportEvent::Replicate).
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub(super) enum Replication {
+pub(super) enum ReplicationWait {
     Idle,
     /// The wait begins as soon as this node may append to its replication stream.
     Requested {
@@ -30,7 +30,7 @@ pub(crate) struct ImportJob {
     pub(crate) plan: Plan,
     /// The source's connection.
     pub(super) client: ClientId,
-    pub(super) replication: Replication,
+    pub(super) replication: ReplicationWait,
     pub(super) entry: Entry,
     /// With synchronous replication, the version of the cluster record when the import began.
     pub(super) record_version: Option<u64>,
@@ -49,7 +49,7 @@ impl ImportJob {
             machine: Import::new(now, config),
             plan,
             client,
-            replication: Replication::Idle,
+            replication: ReplicationWait::Idle,
             entry,
             record_version,
         }

@@ -3,22 +3,24 @@
 //! Like a separate Sentinel process, the port ignores the ACL, `rename-command`, pauses, loading
 //! and running scripts of the data port. Its commands do not appear in `MONITOR` or the slow log.
 
+pub(crate) mod table;
+
 use shoal_acl::Context;
 use shoal_keyspace::command::{Attributes, CommandFlags, CommandSpec, attributes, resolve_with};
 use shoal_resp::{Args, is_cross_protocol};
 
-use super::table::Handler;
-use super::{command, table};
+use super::connection::ConnectionContext;
+use super::pubsub::SubscriptionContext;
+use crate::data_plane::DataPlane;
 use crate::data_plane::base::{Call, ClientId, Flow, Outcome};
 use crate::data_plane::clients::Flags;
-use crate::data_plane::clients::acl::Permissions;
 use crate::data_plane::clients::acl::commands::AclContext;
-use crate::data_plane::clients::pubsub::commands::SubscriptionContext;
-use crate::data_plane::commands::connection::ConnectionContext;
-use crate::data_plane::execution::checks::{NO_AUTH, finish_command, subscriber_mode_error};
-use crate::data_plane::{DataPlane, commands};
+use crate::data_plane::clients::acl::{Permissions, is_extra};
+use crate::data_plane::execution::checks::{NO_AUTH, subscriber_mode_error};
+use crate::data_plane::sentinel::command;
+use table::Handler;
 
-fn execute(plane: &mut DataPlane, client: ClientId, args: Args<'_>) -> Outcome {
+pub(crate) fn execute(plane: &mut DataPlane, client: ClientId, args: Args<'_>) -> Outcome {
     if is_cross_protocol(args) {
         plane
             .clients
@@ -45,22 +47,22 @@ fn execute(plane: &mut DataPlane, client: ClientId, args: Args<'_>) -> Outcome {
     let (Some(sentinel), Some(handler)) = (&mut plane.sentinel, table::handler_of(spec)) else {
         return Flow::Stop.into();
     };
-    sentinel.stats.commands += 1;
+    sentinel.count_command();
     let (clients, outbox, access) = (&mut plane.clients, &mut plane.outbox, &mut sentinel.access);
-    let (config, settings) = (&plane.config, &plane.settings);
+    let (config, settings) = (&plane.env.config, &plane.env.settings);
     match handler {
-        Handler::Shared => commands::run(plane, &call).into(),
+        Handler::Shared => super::run(plane, &call).into(),
         Handler::Own(run) => run(plane, &call),
         Handler::Login(run) => {
             let cx = ConnectionContext {
-                view: &plane.view,
+                view: &plane.env.view,
                 slow_path: &plane.slow_path,
-                sync: &plane.sync,
+
                 clients,
                 access,
                 config,
                 settings,
-                upstream: &plane.upstream,
+                replication: &plane.replication,
             };
             run(cx, &call)
         }
@@ -71,7 +73,7 @@ fn execute(plane: &mut DataPlane, client: ClientId, args: Args<'_>) -> Outcome {
                 outbox,
                 settings,
                 config,
-                process: &plane.process,
+                process: &plane.env.process,
             };
             run(cx, &call)
         }
@@ -84,7 +86,7 @@ fn execute(plane: &mut DataPlane, client: ClientId, args: Args<'_>) -> Outcome {
             };
             change(cx, &call, topic).into()
         }
-        Handler::Sentinel(subcommand) => command::sentinel(plane, &call, subcommand),
+        Handler::Sentinel(subcommand) => command::sentinel(plane.into(), &call, subcommand),
         Handler::Refused(reason) => Err(format!(
             "ERR {} is not supported on the Sentinel port. {reason}",
             display_name(spec)
@@ -106,7 +108,7 @@ fn check(plane: &mut DataPlane, call: &Call<'_>) -> Result<(), String> {
     let mut permissions = Permissions {
         access: &mut sentinel.access,
         clients: &plane.clients,
-        settings: &plane.settings,
+        settings: &plane.env.settings,
         outbox: &plane.outbox,
     };
     if let Some((user, denied)) = permissions.denied(client, 0, spec, call.args, Context::Toplevel)
@@ -117,7 +119,7 @@ fn check(plane: &mut DataPlane, call: &Call<'_>) -> Result<(), String> {
     // then neither cause a failover nor create a user that could.
     if is_privileged(spec)
         && session.user.accepts_any_password()
-        && plane.access.users().must_authenticate()
+        && plane.registry.access.users().must_authenticate()
     {
         return Err(format!(
             "NOPERM The data port has a password, so {} needs one too. Set sentinel-requirepass or \
@@ -125,8 +127,7 @@ fn check(plane: &mut DataPlane, call: &Call<'_>) -> Result<(), String> {
             display_name(spec)
         ));
     }
-    let is_allowed =
-        !table::is_extra(spec) && attributes(spec).contains(Attributes::ALLOW_SUBSCRIBED);
+    let is_allowed = !is_extra(spec) && attributes(spec).contains(Attributes::ALLOW_SUBSCRIBED);
     if session.is_in_subscriber_mode() && !is_allowed {
         return Err(subscriber_mode_error(spec.name));
     }
@@ -143,14 +144,4 @@ fn is_privileged(spec: &CommandSpec) -> bool {
 
 fn display_name(spec: &CommandSpec) -> String {
     spec.name.replace('|', " ").to_ascii_uppercase()
-}
-
-/// Executes one request from a connection to the Sentinel port.
-#[cold]
-pub(crate) fn execute_sentinel(plane: &mut DataPlane, client: ClientId, args: Args<'_>) -> Flow {
-    let start = plane.clients.get(client).map_or(0, |it| it.output.len());
-    let outcome = execute(plane, client, args);
-    let flow = plane.clients.respond(client, outcome);
-    let closed = finish_command(plane, client, start);
-    if closed { Flow::Stop } else { flow }
 }

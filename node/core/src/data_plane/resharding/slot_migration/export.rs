@@ -9,7 +9,7 @@ use shoal_slots::{ClusterState, ClusterView, Instant, NodeId, Now, Role};
 use super::ExportRequest;
 use super::status::{Entry, Progress};
 use crate::data_plane::persistence::snapshots::Pace;
-use crate::data_plane::replication::migration::{Credentials, Migrations};
+use crate::data_plane::resharding::key_migration::{Credentials, KeyMigrations};
 use crate::link::{DataLinkId, LinkInput};
 use crate::messages::Ticket;
 
@@ -174,7 +174,7 @@ impl ExportJob {
 
     /// Locks the keys that the exporter must send without concurrent writes, and unlocks the rest.
     /// Returns `true` if that changed any lock.
-    pub(super) fn update_locks(&mut self, migrations: &mut Migrations) -> bool {
+    pub(super) fn update_locks(&mut self, migrations: &mut KeyMigrations) -> bool {
         let is_sending = self.machine.wants_changes();
         let wanted = || self.exporter.locked_keys().take_while(|_| is_sending);
         if wanted().eq(self.locked.iter().map(Vec::as_slice)) {

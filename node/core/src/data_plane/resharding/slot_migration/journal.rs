@@ -23,48 +23,62 @@ const KEYS_PER_STEP: usize = 2048;
 impl SlotMigrator<'_> {
     /// Applies `message` to the journal, and appends it to the replication stream and the AOF.
     pub(super) fn journal(&mut self, message: &Message) {
-        let (now, migrations) = (self.outbox.now, &mut *self.slot_migrations);
+        let (now, migrations) = (self.outbox.now, &mut self.resharding.slot_migrations);
         match message {
             Message::Finish { .. } => migrations.replay(now, message),
             _ => drop(migrations.copies.apply(message)),
         }
         let mut command = Vec::new();
         message.encode(&mut command);
-        self.aof.command(now.unix(), 0, &command);
+        self.persistence.aof.command(now.unix(), 0, &command);
         // Redis replicas log an error for each message. Spare them those of an export, without
         // which a promoted replica merely reports leftover keys as an open slot.
         let is_optional = matches!(message, Message::ExportBegin { .. } | Message::ExportEnd(_));
         if !is_optional || self.replicas_accept_syncslots() {
-            self.stream.feed_replicas_encoded(0, &command, self.primary);
+            self.replication.stream.feed_replicas_encoded(
+                0,
+                &command,
+                &mut self.replication.primary,
+            );
         }
     }
 
     fn replicas_accept_syncslots(&self) -> bool {
-        let mut versions = self.primary.replicas().map(|it| it.major_version());
+        let mut versions = self
+            .replication
+            .primary
+            .replicas()
+            .map(|it| it.major_version());
         versions.all(|major| major >= Some(SYNCSLOTS_MAJOR_MIN))
     }
 
     /// Notifies the replicas that the keys of `slots` are about to be deleted because another shard
     /// owns them.
     pub(crate) fn announce_departure(&mut self, slots: &SlotSet) {
-        let slots = slots.difference(&self.view.my_slots());
+        let slots = slots.difference(&self.env.view.my_slots());
         let has_keys = |slot| self.keyspace.count_keys_in_slot(slot) > 0;
         if self.is_primary() && self.replicas_accept_syncslots() && slots.iter().any(has_keys) {
             let mut command = Vec::new();
             Message::Departed(Box::new(slots)).encode(&mut command);
-            self.stream.feed_replicas_encoded(0, &command, self.primary);
+            self.replication.stream.feed_replicas_encoded(
+                0,
+                &command,
+                &mut self.replication.primary,
+            );
         }
     }
 
     /// Treats the imports in the journal as complete, because this replica has a new primary.
     pub(crate) fn handle_new_primary(&mut self) {
-        let records = self.slot_migrations.journal().records();
+        let records = self.resharding.slot_migrations.journal().records();
         let incomplete = records.iter().filter(|record| !record.complete);
         for message in Vec::from_iter(incomplete.map(|record| Message::Complete(record.id))) {
-            self.slot_migrations.copies.apply(&message);
+            self.resharding.slot_migrations.copies.apply(&message);
             let mut command = Vec::new();
             message.encode(&mut command);
-            self.aof.command(self.outbox.now.unix(), 0, &command);
+            self.persistence
+                .aof
+                .command(self.outbox.now.unix(), 0, &command);
         }
     }
 
@@ -78,14 +92,18 @@ impl SlotMigrator<'_> {
     /// until the target's claim, if there is one, has arrived.
     pub(crate) fn handle_promotion(&mut self) {
         let reason = "A failover occurred during slot import";
-        self.slot_migrations.set_interruption(reason);
-        let exported = self.slot_migrations.copies.slots(Direction::Export);
+        self.resharding.slot_migrations.set_interruption(reason);
+        let exported = self
+            .resharding
+            .slot_migrations
+            .copies
+            .slots(Direction::Export);
         if !exported.is_empty() {
             let until = self.outbox.now.instant + CLAIM_DELAY;
-            self.slot_migrations.inherited = Some((Box::new(exported), until));
+            self.resharding.slot_migrations.inherited = Some((Box::new(exported), until));
         }
-        let owned = self.view.my_slots();
-        let mut records = self.slot_migrations.journal().records().iter();
+        let owned = self.env.view.my_slots();
+        let mut records = self.resharding.slot_migrations.journal().records().iter();
         if let Some(record) = records.find(|it| {
             it.direction == Direction::Import && it.complete && !it.slots.intersects(&owned)
         }) {
@@ -100,7 +118,7 @@ impl SlotMigrator<'_> {
         if !self.is_primary() {
             return slots.clone();
         }
-        let copies = &mut self.slot_migrations.copies;
+        let copies = &mut self.resharding.slot_migrations.copies;
         let journaled = (copies.slots(Direction::Export)).union(&copies.slots(Direction::Import));
         copies.delete(&slots.intersection(&journaled));
         slots.difference(&journaled)
@@ -109,58 +127,68 @@ impl SlotMigrator<'_> {
     /// Fails all migrations and deletes their copies at once, before an RDB file replaces the
     /// dataset. The file may lack the copies, in which case the replicas would keep theirs.
     pub(crate) fn end_for_reload(&mut self) {
-        self.slot_migrations.fail_for_reload(self.outbox.now);
+        self.resharding
+            .slot_migrations
+            .fail_for_reload(self.outbox.now);
         // The reload itself has closed the gate.
-        if !self.slot_migrations.is_idle() {
-            self.advance_all();
+        if !self.resharding.slot_migrations.is_idle() {
+            self.advance();
         }
-        if self.slot_migrations.is_deleting() && self.may_propagate() {
-            let rest = self.delete_keys(self.slot_migrations.copies.deleting(), usize::MAX);
-            self.slot_migrations.copies.set_deleting(rest);
+        if self.resharding.slot_migrations.is_deleting() && self.may_propagate() {
+            let rest = self.delete_keys(
+                self.resharding.slot_migrations.copies.deleting(),
+                usize::MAX,
+            );
+            self.resharding.slot_migrations.copies.set_deleting(rest);
             self.outbox.then(Followup::ReleaseHeld);
         }
     }
 
     /// Applies the journal of an RDB file that has been loaded.
     pub(crate) fn restore(&mut self, journal: &Journal) {
-        if self.settings.cluster_enabled {
-            self.slot_migrations.restore(self.outbox.now, journal);
+        if self.env.settings.cluster_enabled {
+            self.resharding
+                .slot_migrations
+                .restore(self.outbox.now, journal);
             self.hide_copies();
         }
     }
 
     /// Hides the keys that the journal identifies as copies.
     pub(crate) fn hide_copies(&mut self) {
-        self.slot_migrations.copies.hide(self.view, self.keyspace);
+        self.resharding
+            .slot_migrations
+            .copies
+            .hide(&self.env.view, self.keyspace);
     }
 
     /// Ends the records of finished and interrupted migrations, and hides the remaining copies.
     pub(super) fn clean_up(&mut self) {
-        if self.is_primary() && !self.is_loading() {
+        if self.is_primary() && !self.persistence.is_loading() {
             let SlotMigrations {
                 exports,
                 imports,
                 copies,
                 may_receive_slots,
                 ..
-            } = &mut *self.slot_migrations;
+            } = &mut self.resharding.slot_migrations;
             if !*may_receive_slots {
-                copies.end_interrupted(self.view, |id| {
+                copies.end_interrupted(&self.env.view, |id| {
                     let mut exports = exports.iter().map(|job| job.machine.plan());
                     exports.any(|plan| plan.id == id) || imports.iter().any(|job| job.plan.id == id)
                 });
             }
             // Hide the keys first, which invalidates them in client-side caches.
-            copies.hide(self.view, self.keyspace);
+            copies.hide(&self.env.view, self.keyspace);
             if copies.is_deleting() {
                 self.delete_served_copies();
             }
-            if self.slot_migrations.copies.due().is_none() {
+            if self.resharding.slot_migrations.copies.due().is_none() {
                 self.delete_copies();
             }
         }
         while self.may_propagate()
-            && let Some(message) = self.slot_migrations.copies.next_end()
+            && let Some(message) = self.resharding.slot_migrations.copies.next_end()
         {
             self.journal(&message);
         }
@@ -170,35 +198,39 @@ impl SlotMigrator<'_> {
     /// Deletes at once the copies in slots that clients can access, which happens only if an
     /// operator has forced the slots onto this node, or after a failover to a stale replica.
     fn delete_served_copies(&mut self) {
-        let deleting = self.slot_migrations.copies.deleting();
-        let is_served = |slot: &Slot| self.view.is_mine(*slot);
+        let deleting = self.resharding.slot_migrations.copies.deleting();
+        let is_served = |slot: &Slot| self.env.view.is_mine(*slot);
         let served: SlotSet = deleting.iter().filter(is_served).collect();
         if !served.is_empty() {
             self.delete_keys(served.clone(), usize::MAX);
             let rest = deleting.difference(&served);
-            self.slot_migrations.copies.set_deleting(rest);
+            self.resharding.slot_migrations.copies.set_deleting(rest);
         }
     }
 
     /// Deletes a bounded number of copies, unless the replicas or the disk must catch up first.
     pub(super) fn delete_copies(&mut self) {
         let is_lagging = self.pause.for_replicas() || self.pause.for_full_buffer();
-        let may_delete = self.slot_migrations.is_deleting() && self.may_propagate() && !is_lagging;
+        let may_delete =
+            self.resharding.slot_migrations.is_deleting() && self.may_propagate() && !is_lagging;
         if may_delete {
-            let rest = self.delete_keys(self.slot_migrations.copies.deleting(), KEYS_PER_STEP);
+            let rest = self.delete_keys(
+                self.resharding.slot_migrations.copies.deleting(),
+                KEYS_PER_STEP,
+            );
             if rest.is_empty() {
                 self.outbox.then(Followup::ReleaseHeld);
             }
-            self.slot_migrations.copies.set_deleting(rest);
+            self.resharding.slot_migrations.copies.set_deleting(rest);
         }
-        self.slot_migrations.copies.more_to_delete =
-            may_delete && self.slot_migrations.is_deleting();
+        self.resharding.slot_migrations.copies.more_to_delete =
+            may_delete && self.resharding.slot_migrations.is_deleting();
     }
 
     /// Deletes about `budget` keys of `slots`, and propagates that. Returns the remaining slots.
     fn delete_keys(&mut self, mut slots: SlotSet, mut budget: usize) -> SlotSet {
-        if !self.aof.is_appending() && !self.primary.has_backlog() {
-            *self.dirty += self.keyspace.drop_slots(slots.iter()) as u64;
+        if !self.persistence.aof.is_appending() && !self.replication.primary.has_backlog() {
+            self.persistence.dirty += self.keyspace.drop_slots(slots.iter()) as u64;
             return SlotSet::new();
         }
         // Repeat this in each step, for the replicas that have attached since the last one.
@@ -219,11 +251,15 @@ impl SlotMigrator<'_> {
                     writer.array(1 + count);
                     writer.bulk(b"UNLINK");
                     writer.raw(&keys);
-                    self.aof
+                    self.persistence
+                        .aof
                         .command(self.outbox.now.unix(), db as u32, &command);
-                    self.stream
-                        .feed_replicas_encoded(db, &command, self.primary);
-                    *self.dirty += count as u64;
+                    self.replication.stream.feed_replicas_encoded(
+                        db,
+                        &command,
+                        &mut self.replication.primary,
+                    );
+                    self.persistence.dirty += count as u64;
                     budget = budget.saturating_sub(count);
                 }
             }

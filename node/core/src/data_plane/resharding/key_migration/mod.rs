@@ -47,14 +47,14 @@ pub(crate) use sender::RestoreOptions;
 /// After each event, the caller deletes the keys from [`Self::next_migrated`] and calls
 /// [`Self::advance`].
 #[derive(Debug, Default)]
-pub(crate) struct Migrations {
+pub(crate) struct KeyMigrations {
     keys: BTreeMap<DataLinkId, KeyMigration>,
     idle: IdleLinks,
     held: HeldKeys,
     next_link: u64,
 }
 
-impl Migrations {
+impl KeyMigrations {
     /// Returns the number of `MIGRATE` connections, for `INFO`.
     pub(crate) fn links(&self) -> usize {
         self.keys.len() + self.idle.len()

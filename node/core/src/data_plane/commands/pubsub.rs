@@ -2,50 +2,13 @@
 
 use bytes::Bytes;
 use shoal_keyspace::glob_matches;
-use shoal_replication::Primary;
-use shoal_slots::{ClusterView, Slot};
 
-use super::{PubSub, Topic, write_confirmation};
-use crate::data_plane::DataPlane;
-use crate::data_plane::base::{
-    Call, ClientId, Flow, Outbox, Outcome, Reply, ReplyWriterExt, Settings,
-};
+use crate::data_plane::base::{Call, ClientId, Flow, Outbox, Outcome, Reply, ReplyWriterExt};
 use crate::data_plane::clients::Clients;
-use crate::data_plane::replication::stream::Stream;
-use crate::data_plane::replication::sync::SyncReplication;
-use crate::data_plane::sentinel::{Sentinel, standalone};
-use crate::data_plane::stats::slot_stats::SlotStats;
+use crate::data_plane::clients::pubsub::{PubSub, Topic, write_confirmation};
+use crate::data_plane::sentinel::standalone;
+use crate::data_plane::services::publisher::Publisher;
 use crate::messages::ToControl;
-
-context! {
-    /// The state needed to deliver a message to local subscribers and to other nodes.
-    pub(crate) struct Publisher from DataPlane {
-        mut {
-            pubsub: PubSub,
-            clients: Clients,
-            outbox: Outbox,
-            slot_stats: SlotStats,
-            stream: Stream,
-            primary: Primary,
-            sync: Option<Box<SyncReplication>>,
-        }
-        ref { settings: Settings, view: ClusterView, sentinel: Option<Box<Sentinel>> }
-    }
-}
-
-impl Publisher<'_> {
-    /// Delivers a message to the subscribers on this node, and returns their number.
-    pub(crate) fn deliver(&mut self, topic: Topic, channel: &[u8], message: &[u8]) -> i64 {
-        let delivered = self
-            .pubsub
-            .deliver(topic, channel, message, self.clients, self.outbox);
-        if topic == Topic::Shard && self.settings.slot_stats {
-            let slot = Slot::of_key(channel);
-            self.slot_stats.count_sent(Some(slot), delivered.bytes);
-        }
-        delivered.receivers
-    }
-}
 
 /// Handles `PUBLISH channel message` and `SPUBLISH shardchannel message`.
 pub(crate) fn publish(mut cx: Publisher<'_>, call: &Call<'_>, topic: Topic) -> Outcome {
@@ -54,8 +17,8 @@ pub(crate) fn publish(mut cx: Publisher<'_>, call: &Call<'_>, topic: Topic) -> O
     let receivers = cx.deliver(topic, channel, message);
     let shard = topic == Topic::Shard;
     let caller = cx.clients.flags_of(call.client);
-    if cx.settings.cluster_enabled
-        && !standalone::replicates_messages(caller, cx.sentinel.as_deref(), cx.view)
+    if cx.env.settings.cluster_enabled
+        && !standalone::replicates_messages(caller, cx.sentinel.as_deref(), &cx.env.view)
     {
         // The cluster bus delivers the message to the replicas too, so it need not be added to the
         // replication stream.
@@ -64,7 +27,7 @@ pub(crate) fn publish(mut cx: Publisher<'_>, call: &Call<'_>, topic: Topic) -> O
             message: Bytes::copy_from_slice(message),
             shard,
         };
-        match cx.sync {
+        match &mut cx.replication.sync {
             Some(sync) if sync.is_leading() && cx.clients.waits_for_commit(call.client) => {
                 sync.publishes
                     .push(call.now.instant, publish, channel.len() + message.len());
@@ -74,17 +37,20 @@ pub(crate) fn publish(mut cx: Publisher<'_>, call: &Call<'_>, topic: Topic) -> O
     } else {
         let name: &[u8] = if shard { b"SPUBLISH" } else { b"PUBLISH" };
         let db = cx.clients.db_of(call.client);
-        cx.stream
-            .feed_message(db, &[name, channel, message], cx.primary);
+        cx.replication.stream.feed_message(
+            db,
+            &[name, channel, message],
+            &mut cx.replication.primary,
+        );
     }
     Ok(Reply::Integer(receivers))
 }
 
-context! {
-    /// The state needed to change and list subscriptions.
-    pub(crate) struct SubscriptionContext from DataPlane {
-        mut { pubsub: PubSub, clients: Clients, outbox: Outbox }
-    }
+/// The state needed to change and list subscriptions.
+pub(crate) struct SubscriptionContext<'a> {
+    pub(crate) pubsub: &'a mut PubSub,
+    pub(crate) clients: &'a mut Clients,
+    pub(crate) outbox: &'a mut Outbox,
 }
 
 impl SubscriptionContext<'_> {

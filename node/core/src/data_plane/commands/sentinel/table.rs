@@ -7,16 +7,16 @@ use shoal_keyspace::command::{
 };
 use shoal_resp::Args;
 
-use super::command;
-use super::command::Subcommand;
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{Call, Flow, Outcome, is_word};
 use crate::data_plane::clients::acl::commands::AclContext;
 use crate::data_plane::clients::acl::{Access, AclFile, commands as acl};
-use crate::data_plane::clients::pubsub::{Topic, commands as pubsub};
+use crate::data_plane::clients::pubsub::Topic;
 use crate::data_plane::commands::command::describe;
-use crate::data_plane::commands::connection;
 use crate::data_plane::commands::connection::ConnectionContext;
+use crate::data_plane::commands::{connection, help, pubsub};
+use crate::data_plane::sentinel::command;
+use crate::data_plane::sentinel::command::Subcommand;
 
 /// How the Sentinel port executes a command.
 #[derive(Clone, Copy)]
@@ -50,6 +50,26 @@ const DESCRIBE: Handler = Handler::Own(|plane, call| {
     })
     .into()
 });
+
+const SHOW_HELP: Handler =
+    Handler::Own(|plane, call| help::show(&mut plane.clients, call, HELP).into());
+
+#[rustfmt::skip]
+const HELP: help::Lines = &[
+    ("CKQUORUM <master-name>", "Check that this node reaches a majority of the voters."),
+    ("CONFIG GET <pattern> [<pattern> ...]", "Return the options that correspond to Sentinel's."),
+    ("FAILOVER <master-name> [COORDINATED]", "Promote this node if it is a suitable replica, and otherwise the best replica."),
+    ("FLUSHCONFIG", "Do nothing, because each change of the cluster is saved at once."),
+    ("GET-MASTER-ADDR-BY-NAME <master-name>", "Return the host and port of the primary."),
+    ("IS-MASTER-DOWN-BY-ADDR <host> <port> <epoch> <runid>", "Return whether the primary has this address and is down."),
+    ("MASTER <master-name>", "Describe the primary."),
+    ("MASTERS", "Describe the primary, as a list with one element."),
+    ("MYID", "Return the ID of this node."),
+    ("PENDING-SCRIPTS", "Return an empty list, because no scripts are run."),
+    ("REPLICAS <master-name>", "Describe the replicas."),
+    ("RESET <pattern>", "Stop listing the replicas that are down, until they return."),
+    ("SENTINELS <master-name>", "Describe the other voters."),
+];
 
 /// The commands that the data port has too. Each subcommand follows its container.
 #[rustfmt::skip]
@@ -102,7 +122,7 @@ static COMMON: &[(&str, Handler)] = &[
     ("publish", Handler::Refused("Sentinel processes cannot join a Shoal cluster")),
     ("punsubscribe", Handler::Subscription(pubsub::unsubscribe, Topic::Pattern)),
     ("quit", Handler::Shared),
-    ("role", Handler::Own(command::role)),
+    ("role", Handler::Own(|plane, call| command::role(plane.into(), call))),
     ("shutdown", Handler::Refused("It would stop the whole node, so send it to the data port")),
     ("subscribe", Handler::Subscription(pubsub::subscribe, Topic::Channel)),
     ("unsubscribe", Handler::Subscription(pubsub::unsubscribe, Topic::Channel)),
@@ -115,7 +135,7 @@ static SENTINEL: &[(&str, i8, Handler, &str)] = {
     use Subcommand::*;
     const UNSUPPORTED: &str = "Not supported.";
     &[
-        ("sentinel", -2, Run(Help), "A container for Sentinel commands."),
+        ("sentinel", -2, SHOW_HELP, "A container for Sentinel commands."),
         ("sentinel|ckquorum", 3, Run(CheckQuorum), "Checks that this node reaches a majority of the voters."),
         ("sentinel|config", -4, Run(Config), "Returns the options that correspond to Sentinel's."),
         ("sentinel|debug", -2, NO_MONITORING, UNSUPPORTED),
@@ -123,7 +143,7 @@ static SENTINEL: &[(&str, i8, Handler, &str)] = {
         ("sentinel|flushconfig", 2, Run(FlushConfig), "Does nothing, because each change of the cluster is saved at once."),
         ("sentinel|get-master-addr-by-name", 3, Run(MasterAddress), "Returns the host and port of the primary."),
         ("sentinel|get-primary-addr-by-name", 3, Run(MasterAddress), "Returns the host and port of the primary."),
-        ("sentinel|help", 2, Run(Help), "Lists the subcommands."),
+        ("sentinel|help", 2, SHOW_HELP, "Lists the subcommands."),
         ("sentinel|info-cache", -3, Handler::Refused("Send INFO to the data ports"), UNSUPPORTED),
         ("sentinel|is-master-down-by-addr", 6, Run(IsMasterDown), "Returns whether an address is that of a primary that is down."),
         ("sentinel|is-primary-down-by-addr", 6, Run(IsMasterDown), "Returns whether an address is that of a primary that is down."),
@@ -145,7 +165,7 @@ static SENTINEL: &[(&str, i8, Handler, &str)] = {
 };
 
 /// The full names of `SENTINEL` and its subcommands, for ACL rules.
-pub(super) static EXTRA_NAMES: LazyLock<Vec<&str>> =
+pub(crate) static EXTRA_NAMES: LazyLock<Vec<&str>> =
     LazyLock::new(|| SENTINEL.iter().map(|(name, ..)| *name).collect());
 
 /// The top-level commands. A container lists only the subcommands that the port has.
@@ -180,12 +200,6 @@ pub(super) fn handler_of(spec: &CommandSpec) -> Option<Handler> {
         .map(|(name, _, handler, _)| (*name, *handler));
     let mut all = COMMON.iter().copied().chain(own);
     all.find_map(|(name, handler)| (name == spec.name).then_some(handler))
-}
-
-/// Returns whether `spec` is `SENTINEL` or one of its subcommands, which have no number and no
-/// attributes because the command table lacks them.
-pub(crate) fn is_extra(spec: &CommandSpec) -> bool {
-    spec.name.starts_with("sentinel")
 }
 
 /// Returns the command or subcommand that a request names, without checking its arity.

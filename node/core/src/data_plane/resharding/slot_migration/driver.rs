@@ -4,95 +4,75 @@ use shoal_keyspace::Keyspace;
 use shoal_migration::{
     Direction, ExportEvent, Failure, ImportEvent, Message, Outcome, Plan, SourceStatus,
 };
-use shoal_replication::Primary;
 use shoal_resp::{ReplyWriter, Version};
-use shoal_slots::{ClusterState, ClusterView, Role, SlotSet};
+use shoal_slots::{ClusterState, Role, SlotSet};
 
-use super::SlotMigrations;
 use super::export::ExportJob;
-use super::import::{ImportJob, Replication, replicas_have};
-use crate::data_plane::DataPlane;
-use crate::data_plane::base::{ClientId, DataEvent, Followup, LogLevel, Outbox, Settings};
+use super::import::{ImportJob, ReplicationWait, replicas_have};
+use crate::data_plane::base::{ClientId, DataEvent, Env, Followup, LogLevel, Outbox};
 use crate::data_plane::clients::Clients;
 use crate::data_plane::clients::pause::Pause;
-use crate::data_plane::gate::Gate;
-use crate::data_plane::persistence::aof::Aof;
-use crate::data_plane::persistence::loading::Loading;
-use crate::data_plane::replication::migration::Migrations;
-use crate::data_plane::replication::primary_link::PrimaryLink;
-use crate::data_plane::replication::stream::Stream;
-use crate::data_plane::replication::sync::SyncReplication;
+use crate::data_plane::persistence::Persistence;
+use crate::data_plane::replication::Replication;
+use crate::data_plane::resharding::Resharding;
 use crate::messages::ToControl;
 use crate::slot_migration::ranges;
 
-context! {
-    /// The parts of the data plane that slot migrations act on.
-    pub(crate) struct SlotMigrator from DataPlane {
-        mut {
-            slot_migrations: SlotMigrations, migrations: Migrations, keyspace: Keyspace,
-            clients: Clients, stream: Stream, primary: Primary, aof: Aof, dirty: u64,
-            outbox: Outbox,
-        }
-        ref {
-            view: ClusterView, pause: Pause, gate: Gate, loading: Loading,
-            upstream: Option<Box<PrimaryLink>>, settings: Settings,
-            sync: Option<Box<SyncReplication>>,
-        }
-    }
+/// The parts of the data plane that slot migrations act on.
+pub(crate) struct SlotMigrator<'a> {
+    pub(crate) resharding: &'a mut Resharding,
+    pub(crate) keyspace: &'a mut Keyspace,
+    pub(crate) clients: &'a mut Clients,
+    pub(crate) replication: &'a mut Replication,
+    pub(crate) persistence: &'a mut Persistence,
+    pub(crate) outbox: &'a mut Outbox,
+    pub(crate) env: &'a Env,
+    pub(crate) pause: &'a Pause,
 }
 
 impl SlotMigrator<'_> {
-    /// Acts on the inputs since the previous call, and on timeouts.
-    #[inline]
-    pub(crate) fn advance(&mut self) {
-        if !self.slot_migrations.is_idle() && !self.gate.is_closed() {
-            self.advance_all();
-        }
-    }
-
     /// Performs one step of the work that does not wait for input: sending and deleting keys.
     pub(crate) fn step(&mut self) {
-        let (now, key_delay) = (self.outbox.now, self.settings.saving.key_delay);
-        for job in &mut self.slot_migrations.exports {
+        let (now, key_delay) = (self.outbox.now, self.env.settings.saving.key_delay);
+        for job in &mut self.resharding.slot_migrations.exports {
             job.send_keys(now, self.keyspace, key_delay);
         }
-        if self.slot_migrations.copies.due().is_some() {
+        if self.resharding.slot_migrations.copies.due().is_some() {
             self.delete_copies();
         }
     }
 
+    /// Acts on the inputs since the previous call, and on timeouts.
     #[inline(never)]
-    pub(super) fn advance_all(&mut self) {
-        if !self.is_primary() || self.is_loading() {
-            self.slot_migrations.copies.stop();
+    pub(crate) fn advance(&mut self) {
+        if !self.is_primary() || self.persistence.is_loading() {
+            self.resharding.slot_migrations.copies.stop();
         }
         let mut index = 0;
-        while index < self.slot_migrations.exports.len() {
-            let mut job = self.slot_migrations.exports.remove(index);
+        while index < self.resharding.slot_migrations.exports.len() {
+            let mut job = self.resharding.slot_migrations.exports.remove(index);
             if self.advance_export(&mut job) {
-                self.slot_migrations.exports.insert(index, job);
+                self.resharding.slot_migrations.exports.insert(index, job);
                 index += 1;
             }
         }
-        let mut imports = core::mem::take(&mut self.slot_migrations.imports);
+        let mut imports = core::mem::take(&mut self.resharding.slot_migrations.imports);
         imports.retain_mut(|job| self.advance_import(job));
-        self.slot_migrations.imports = imports;
+        self.resharding.slot_migrations.imports = imports;
         self.clean_up();
         self.update_pause();
     }
 
     /// Returns `true` if both planes consider this node a primary.
     pub(super) fn is_primary(&self) -> bool {
-        self.upstream.is_none() && self.view.my_role() == Role::Primary
-    }
-
-    pub(super) fn is_loading(&self) -> bool {
-        self.loading.is_loading() || self.aof.is_loading()
+        self.replication.upstream.is_none() && self.env.view.my_role() == Role::Primary
     }
 
     /// Returns `true` if commands may be appended to the replication stream and the AOF now.
     pub(crate) fn may_propagate(&self) -> bool {
-        self.is_primary() && !self.is_loading() && !self.pause.for_handover_or_shutdown()
+        self.is_primary()
+            && !self.persistence.is_loading()
+            && !self.pause.for_handover_or_shutdown()
     }
 
     /// Advances an export that is not in the list. Returns `false` if it can be dropped.
@@ -104,16 +84,17 @@ impl SlotMigrator<'_> {
         job.send_changes(self.keyspace);
         let mut status = SourceStatus::default();
         status.all_sent = job.is_all_sent();
-        status.may_pause = self.may_propagate() && !self.slot_migrations.breakpoints.pause;
+        status.may_pause =
+            self.may_propagate() && !self.resharding.slot_migrations.breakpoints.pause;
         status.failing_over = self.pause.for_handover_or_shutdown();
-        status.cluster_ok = self.view.state() == ClusterState::Ok;
+        status.cluster_ok = self.env.view.state() == ClusterState::Ok;
         let was_copying = job.machine.wants_changes();
         job.machine.advance(now, status);
         if !was_copying && job.machine.wants_changes() {
             let plan = Box::new(job.machine.plan().clone());
             self.outbox.send_to_control(ToControl::ExportAccepted(plan));
         }
-        if job.take_target_failover(self.view) {
+        if job.take_target_failover(&self.env.view) {
             let id = job.machine.plan().id;
             self.outbox.send_to_control(ToControl::FenceTarget(id));
         }
@@ -130,7 +111,7 @@ impl SlotMigrator<'_> {
                 _ => {}
             }
         }
-        if job.update_locks(self.migrations) {
+        if job.update_locks(&mut self.resharding.key_migrations) {
             self.outbox.then(Followup::ReleaseHeld);
         }
         if let Some(entry) = &mut job.entry {
@@ -142,7 +123,7 @@ impl SlotMigrator<'_> {
         {
             self.end(job.machine.plan(), Direction::Export, outcome);
             let progress = job.progress(self.keyspace);
-            let history = &mut self.slot_migrations.history;
+            let history = &mut self.resharding.slot_migrations.history;
             history.finish(entry, outcome, progress);
         }
         !job.machine.is_finished()
@@ -152,7 +133,7 @@ impl SlotMigrator<'_> {
     fn connect(&mut self, job: &mut ExportJob) {
         let plan = job.machine.plan();
         // The target refuses the slots until it has closed the connection of an earlier attempt.
-        let mut others = self.slot_migrations.exports.iter();
+        let mut others = self.resharding.slot_migrations.exports.iter();
         let is_retry = others.any(|other| other.machine.plan().slots.intersects(&plan.slots));
         if is_retry || !self.may_propagate() {
             return;
@@ -162,7 +143,11 @@ impl SlotMigrator<'_> {
         let (slots, target) = (ranges(&plan.slots), plan.target);
         let text = format!("Slot migration {id} started: slots {slots} to node {target}");
         self.outbox.log(LogLevel::Notice, text);
-        let (link, host, port) = (self.migrations.next_link_id(), job.host.clone(), job.port);
+        let (link, host, port) = (
+            self.resharding.key_migrations.next_link_id(),
+            job.host.clone(),
+            job.port,
+        );
         self.outbox
             .push(DataEvent::LinkConnect { link, host, port });
         job.link = Some(link);
@@ -190,7 +175,15 @@ impl SlotMigrator<'_> {
                     "ERR Cannot migrate slots {slots} to node {target}: {reason}"
                 ));
             }
-            _ if self.slot_migrations.exports.iter().any(is_sibling) => return,
+            _ if self
+                .resharding
+                .slot_migrations
+                .exports
+                .iter()
+                .any(is_sibling) =>
+            {
+                return;
+            }
             _ => writer.ok(),
         }
         self.outbox.answer(ticket, reply);
@@ -202,8 +195,13 @@ impl SlotMigrator<'_> {
         let text = format!("Slot import {id} from {source} started");
         self.outbox.log(LogLevel::Notice, text);
         self.journal(&Message::Establish { id, source, slots });
-        let record_version = self.sync.as_ref().map(|sync| sync.record_version);
-        self.slot_migrations
+        let record_version = self
+            .replication
+            .sync
+            .as_ref()
+            .map(|sync| sync.record_version);
+        self.resharding
+            .slot_migrations
             .begin_import(self.outbox.now, client, plan, record_version);
         self.hide_copies();
     }
@@ -214,7 +212,8 @@ impl SlotMigrator<'_> {
         if let Some(session) = self.clients.get(job.client) {
             job.machine.handle_activity(session.last_active);
         }
-        let may_take_over = self.may_propagate() && !self.slot_migrations.breakpoints.takeover;
+        let may_take_over =
+            self.may_propagate() && !self.resharding.slot_migrations.breakpoints.takeover;
         job.machine.advance(now, may_take_over);
         let mut is_open = true;
         loop {
@@ -226,12 +225,16 @@ impl SlotMigrator<'_> {
                     self.clients.reply_late(job.client, self.outbox, write);
                 }
                 Some(ImportEvent::Replicate { complete }) => {
-                    job.replication = Replication::Requested { complete };
+                    job.replication = ReplicationWait::Requested { complete };
                 }
                 Some(ImportEvent::TakeOver { deadline }) => {
                     let plan = Box::new(job.plan.clone());
                     // An import that began before the mode was turned on has no version, and fails.
-                    let version = self.sync.as_ref().map(|_| job.record_version.unwrap_or(0));
+                    let version = self
+                        .replication
+                        .sync
+                        .as_ref()
+                        .map(|_| job.record_version.unwrap_or(0));
                     self.outbox.send_to_control(match version {
                         Some(record_version) => ToControl::TakeOverSlotsSince {
                             plan,
@@ -251,11 +254,15 @@ impl SlotMigrator<'_> {
         job.entry.update(now, state, last_received);
         match job.machine.outcome() {
             // The new primary decides the outcome of an interrupted import, and reports it here.
-            _ if !self.is_primary() => self.slot_migrations.history.follow(job.entry.clone()),
+            _ if !self.is_primary() => self
+                .resharding
+                .slot_migrations
+                .history
+                .follow(job.entry.clone()),
             Some(outcome) if !is_open => {
                 self.end(&job.plan, Direction::Import, outcome);
                 let (entry, progress) = (job.entry.clone(), job.progress(self.keyspace));
-                let history = &mut self.slot_migrations.history;
+                let history = &mut self.resharding.slot_migrations.history;
                 history.finish(entry, outcome, progress);
             }
             _ => return true,
@@ -267,28 +274,31 @@ impl SlotMigrator<'_> {
     /// Advances an import's wait for the replicas and the AOF. Returns `true` if the wait has just
     /// ended.
     fn is_replicated(&mut self, job: &mut ImportJob) -> bool {
-        if let Replication::Requested { complete } = job.replication
+        if let ReplicationWait::Requested { complete } = job.replication
             && self.may_propagate()
         {
             if complete {
                 self.journal(&Message::Complete(job.plan.id));
             }
-            let (offset, position) = (self.primary.offset(), self.aof.position());
-            job.replication = Replication::Waiting { offset, position };
-            self.aof.request_sync();
-            self.primary.request_acks();
-            self.stream.note_growth();
+            let (offset, position) = (
+                self.replication.primary.offset(),
+                self.persistence.aof.position(),
+            );
+            job.replication = ReplicationWait::Waiting { offset, position };
+            self.persistence.aof.request_sync();
+            self.replication.primary.request_acks();
+            self.replication.stream.note_growth();
         }
-        let Replication::Waiting { offset, position } = job.replication else {
+        let ReplicationWait::Waiting { offset, position } = job.replication else {
             return false;
         };
-        let is_replicated = match self.sync {
+        let is_replicated = match &self.replication.sync {
             Some(sync) => sync.has_committed(offset),
-            None => replicas_have(offset, self.primary, self.view),
+            None => replicas_have(offset, &self.replication.primary, &self.env.view),
         };
-        let done = is_replicated && !self.aof.awaits_sync(position);
+        let done = is_replicated && !self.persistence.aof.awaits_sync(position);
         if done {
-            job.replication = Replication::Idle;
+            job.replication = ReplicationWait::Idle;
         }
         done
     }
@@ -319,14 +329,17 @@ impl SlotMigrator<'_> {
         };
         let text = format!("Slot {kind} {id} has ended: {state}{reason}");
         self.outbox.log(level, text);
-        if self.is_primary() && !self.is_loading() {
-            self.slot_migrations.copies.end(id, failure, self.view);
+        if self.is_primary() && !self.persistence.is_loading() {
+            self.resharding
+                .slot_migrations
+                .copies
+                .end(id, failure, &self.env.view);
         }
     }
 
     /// Updates the set of slots to which writes are delayed.
     fn update_pause(&mut self) {
-        let migrations = &mut *self.slot_migrations;
+        let migrations = &mut self.resharding.slot_migrations;
         let exports = migrations.exports.iter().map(|job| &job.machine);
         let exports = exports.filter(|it| it.pauses_writes()).map(|it| it.plan());
         let imports = migrations.imports.iter();
@@ -338,7 +351,7 @@ impl SlotMigrator<'_> {
         let now = self.outbox.now.instant;
         migrations.inherited.take_if(|(_, until)| *until <= now);
         if let Some((slots, _)) = &migrations.inherited {
-            let owned = slots.intersection(&self.view.my_slots());
+            let owned = slots.intersection(&self.env.view.my_slots());
             if !owned.is_empty() {
                 paused.get_or_insert_default().union_with(&owned);
             }
@@ -347,7 +360,9 @@ impl SlotMigrator<'_> {
             // An evicted key would return when the target takes over.
             let exempt = paused.as_deref().cloned().unwrap_or_default();
             self.keyspace.exempt_from_eviction(exempt);
-            self.migrations.set_paused_slots(paused.clone());
+            self.resharding
+                .key_migrations
+                .set_paused_slots(paused.clone());
             migrations.paused = paused;
             self.outbox.then(Followup::ReleaseHeld);
         }

@@ -31,8 +31,9 @@ use shoal_migration::{Direction, Failure, Journal, Message, MigrationConfig, Mig
 use shoal_resp::RequestError;
 use shoal_slots::{ClusterView, Instant, Now, Role, Slot, SlotSet};
 
-use super::migration::Credentials;
+use super::key_migration::Credentials;
 use crate::data_plane::base::ClientId;
+use crate::data_plane::replication::stream::Exports;
 use crate::link::{DataLinkId, LinkInput};
 use crate::messages::Ticket;
 use copies::Copies;
@@ -208,14 +209,6 @@ impl SlotMigrations {
         self.imports.push(job);
     }
 
-    /// Passes a propagated command to the exports.
-    #[cold]
-    pub(crate) fn record(&mut self, keyspace: &Keyspace, db: usize, command: &[u8]) {
-        for job in &mut self.exports {
-            job.record(keyspace, db, command);
-        }
-    }
-
     /// Handles an event of an export's connection. Returns `false` if no export uses `link`.
     pub(crate) fn handle_link(&mut self, now: Now, link: DataLinkId, input: LinkInput<'_>) -> bool {
         let job = self.exports.iter_mut().find(|job| job.link == Some(link));
@@ -356,5 +349,14 @@ impl SlotMigrations {
 
     pub(crate) fn import_of(&mut self, client: ClientId) -> Option<&mut ImportJob> {
         self.imports.iter_mut().find(|job| job.client == client)
+    }
+}
+
+impl Exports for SlotMigrations {
+    #[cold]
+    fn record(&mut self, keyspace: &Keyspace, db: usize, command: &[u8]) {
+        for job in &mut self.exports {
+            job.record(keyspace, db, command);
+        }
     }
 }

@@ -1,0 +1,35 @@
+//! Delivers Pub/Sub messages from clients, the primary and the cluster bus.
+
+use shoal_slots::Slot;
+
+use crate::data_plane::base::{Env, Outbox};
+use crate::data_plane::clients::Clients;
+use crate::data_plane::clients::pubsub::{PubSub, Topic};
+use crate::data_plane::replication::Replication;
+use crate::data_plane::sentinel::Sentinel;
+use crate::data_plane::stats::slot_stats::SlotStats;
+
+/// The state needed to deliver a message to local subscribers and to other nodes.
+pub(crate) struct Publisher<'a> {
+    pub(crate) pubsub: &'a mut PubSub,
+    pub(crate) clients: &'a mut Clients,
+    pub(crate) outbox: &'a mut Outbox,
+    pub(crate) slot_stats: &'a mut SlotStats,
+    pub(crate) replication: &'a mut Replication,
+    pub(crate) env: &'a Env,
+    pub(crate) sentinel: &'a Option<Box<Sentinel>>,
+}
+
+impl Publisher<'_> {
+    /// Delivers a message to the subscribers on this node, and returns their number.
+    pub(crate) fn deliver(&mut self, topic: Topic, channel: &[u8], message: &[u8]) -> i64 {
+        let delivered = self
+            .pubsub
+            .deliver(topic, channel, message, self.clients, self.outbox);
+        if topic == Topic::Shard && self.env.settings.slot_stats {
+            let slot = Slot::of_key(channel);
+            self.slot_stats.count_sent(Some(slot), delivered.bytes);
+        }
+        delivered.receivers
+    }
+}

@@ -1,0 +1,33 @@
+//! The times at which the data plane has to run next.
+
+use core::cell::Cell;
+
+use shoal_slots::Instant;
+
+use super::pending_work::PendingWork;
+
+/// The work that is due, and the deadline that the driver knows.
+pub(crate) struct Schedule {
+    /// Work that an I/O thread has left for the data thread after executing commands itself.
+    pub(crate) deferred: PendingWork,
+    pub(crate) next_cron: Instant,
+    /// The last result of `poll_timeout`. The driver calls `handle_timeout` by that time.
+    pub(crate) polled_timeout: Cell<Option<Instant>>,
+    /// Whether `poll_timeout` may now return an earlier time. Set after output is written to a
+    /// replica, because a snapshot or paused writes may be waiting for that buffer space.
+    pub(crate) timeout_changed: bool,
+    /// Set by `DEBUG PAUSE-CRON 1`.
+    pub(crate) cron_paused: bool,
+}
+
+impl Schedule {
+    pub(crate) const fn new(now: Instant) -> Self {
+        Self {
+            deferred: PendingWork::None,
+            next_cron: now,
+            polled_timeout: Cell::new(Some(now)),
+            timeout_changed: false,
+            cron_paused: false,
+        }
+    }
+}
