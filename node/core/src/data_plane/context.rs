@@ -7,12 +7,15 @@
 //! Passing a context to a function that is not inlined writes each of its references to the stack.
 //! Methods that run for every command and usually return at once are therefore `#[inline(always)]`.
 
-use super::clients::Notifier;
-use super::clients::acl::Permissions;
+use super::DataPlane;
 use super::clients::acl::commands::AclContext;
+use super::clients::acl::{Access, Permissions};
 use super::clients::monitor::MonitorContext;
+use super::clients::pause::Pause;
+use super::clients::pubsub::PubSub;
 use super::clients::tracking::commands::TrackingContext;
 use super::clients::transactions::watch::WatchContext;
+use super::clients::{Clients, Notifier};
 use super::commands::client::ListContext;
 use super::commands::cluster::SlotContext;
 use super::commands::config::ConfigContext;
@@ -23,30 +26,18 @@ use super::commands::module::ModuleContext;
 use super::commands::pubsub::SubscriptionContext;
 use super::commands::replication::ReplicationContext;
 use super::commands::server::ServerContext;
-use super::execution::admission::Admission;
-use super::execution::holds::Holds;
-use super::execution::recorder::Recorder;
 use super::execution::scripts::ScriptsContext;
-use super::execution::sync_checks::SyncChecks;
+use super::execution::{Admission, Holds, Recorder, SyncChecks};
 use super::persistence::snapshots::{CowGauge, CowLimiter};
 use super::replication::StatusReporter;
 use super::replication::sync::Committer;
 use super::resharding::slot_changes::SlotReplicator;
 use super::resharding::slot_migration::SlotMigrator;
 use super::sentinel::SentinelContext;
-use super::services::propagation::Propagator;
-use super::services::publisher::Publisher;
-use super::services::routing::Router;
-use super::services::state_checks::StateChecks;
+use super::services::{Propagator, Publisher, Router, StateChecks};
 use super::stats::hot_keys::command::HotKeysContext;
 use super::stats::slot_stats::command::SlotStatsContext;
-use super::stats::timing::TimingContext;
-use crate::data_plane::DataPlane;
-use crate::data_plane::clients::Clients;
-use crate::data_plane::clients::acl::Access;
-use crate::data_plane::clients::pause::Pause;
-use crate::data_plane::clients::pubsub::PubSub;
-use crate::data_plane::stats::timing::Timing;
+use super::stats::timing::{Timing, TimingContext};
 
 /// Implements `From<&mut DataPlane>` for references to single components, so that a command handler
 /// that needs only one can take it directly as its parameter.

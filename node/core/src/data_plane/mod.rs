@@ -1,30 +1,40 @@
 //! The data plane: clients, commands, the keyspace and replication as one state machine.
 //!
-//! This file holds the state and the public interface. Each call with an input records the time,
-//! does a bounded amount of work, and then resumes unblocked clients and propagates new writes
-//! (`pending_work.rs`). A blocked client's input stays unparsed, so its replies keep their order.
-//!
-//! | Module | Contents |
-//! | --- | --- |
-//! | `execution` | parsing input, checks, routing, and calling a command's handler |
-//! | `commands` | the dispatch table and handlers of commands that do not operate on keys |
-//! | `clients` | sessions, the reply barrier, ACL, Pub/Sub, tracking, blocking, transactions |
-//! | `dataset` | expiry, eviction, memory accounting, scripts |
-//! | `persistence` | the AOF, snapshots, loading, shutdown |
-//! | `replication` | roles, the stream, both ends of a link, the sync set, migrations |
-//! | `sentinel` | the Sentinel interface |
-//! | `stats` | counters, latency, the slow log, hot keys |
-//! | `gate` | the inputs that wait for a long script, a transaction or a reload |
-//! | `control`, `cron` | messages from the control plane; timers |
-//!
-//! Each field of [`DataPlane`] is a *component* that owns its state and borrows the other
-//! components that it needs. Code that coordinates several components borrows them together as a
-//! context struct (`context.rs`). A component that needs work from code above it queues a request
-//! in the outbox (`followup.rs`). Only code that executes commands or sequences the components is a
-//! method of [`DataPlane`].
+//! Each call with an input records the time, does a bounded amount of work, and then resumes
+//! unblocked clients and propagates new writes (`workflows/pending_work.rs`). A blocked client's
+//! input stays unparsed, so its replies keep their order.
 //!
 //! The *data thread* is the thread that normally calls the data plane. In *inline execution*, an
 //! I/O thread runs simple commands itself instead of waking the data thread.
+//!
+//! # Layers
+//!
+//! The private modules form a stack, in which each imports only those below it. The test
+//! `layers.rs` enforces the order in this drawing.
+//!
+//! ```text
+//! api           the public methods of DataPlane
+//! context       borrows the contexts from DataPlane
+//! commands      the dispatch table, and the handlers of commands that do not operate on keys
+//! workflows     reacts to control messages, timers, the disk and links: role changes, startup
+//! execution     runs the commands of clients, transactions, scripts, the primary and the AOF
+//! services      propagation, expiry, eviction, snapshots, full resyncs; never runs a command
+//! ------------- above: functions of the whole DataPlane; below: components -------------
+//! sentinel      the state of the Sentinel interface
+//! resharding    key migration (MIGRATE), atomic slot migration, CLUSTER SETSLOT
+//! replication   the stream, both ends of a link, synchronous replication
+//! persistence   the AOF, snapshots, loading, shutdown
+//! gate          the inputs that wait for a long script, a transaction or a reload
+//! dataset       expiry, eviction, defragmentation, memory accounting, function libraries
+//! stats         counters, latency, the slow log, hot keys
+//! clients       sessions, the reply barrier, ACL, Pub/Sub, tracking, blocking, transactions
+//! base          requests, replies, options, and the outbox with all output queues
+//! ```
+//!
+//! A *component* is a type that owns its state, and borrows the other components that it needs,
+//! singly or as a *context* (`context.rs`). The components of a module are grouped in one field of
+//! [`DataPlane`], which the modules below the line cannot name. A component that needs work from a
+//! higher layer returns a value, or queues a request in the outbox (`base/followup.rs`).
 
 mod api;
 mod base;
@@ -50,7 +60,7 @@ use shoal_replication::Primary;
 use shoal_slots::{Now, ReplId};
 
 use crate::messages::ToControl;
-use base::{Env, Outbox, Redaction, SlowPath, settings};
+use base::{Env, Outbox, SlowPath, settings};
 use clients::Clients;
 use clients::acl::Access;
 use clients::pause::Pause;
@@ -59,12 +69,12 @@ use dataset::Dataset;
 use execution::Executor;
 use gate::Gate;
 use persistence::Persistence;
+use persistence::aof::AofContext;
 use replication::Replication;
 use resharding::Resharding;
 use sentinel::Sentinel;
 use stats::Telemetry;
-use workflows::role::follow;
-use workflows::schedule::Schedule;
+use workflows::{Schedule, configure_components, follow, load_settings};
 
 #[doc(hidden)]
 #[expect(deprecated, reason = "kept for compatibility")]
@@ -75,7 +85,7 @@ pub use base::{
     ProcessInfo, Rejected, ShutdownRequest,
 };
 
-pub use execution::prepared::PreparedInputs;
+pub use execution::PreparedInputs;
 pub use stats::timing::Stopwatch;
 
 pub(crate) use base::{is_word, parse_i64};
@@ -219,31 +229,8 @@ impl DataPlane {
             schedule: Schedule::new(now.instant),
             env: Env::new(config, run_id, rng, now),
         };
-        plane.dataset.effects.wanted_events = plane.env.settings.notifications.classes();
-        plane
-            .telemetry
-            .timing
-            .reconfigure(&plane.env.config, &plane.env.settings);
-        plane
-            .clients
-            .reconfigure(&plane.env.config, &plane.env.settings);
-        plane
-            .executor
-            .scripts
-            .reconfigure(&plane.env.config, &mut plane.dataset.functions);
-        plane.outbox.redaction = Redaction::of(&plane.env.config);
-        plane
-            .resharding
-            .slot_migrations
-            .reconfigure(&plane.env.config, false);
-        plane
-            .dataset
-            .defrag
-            .reconfigure(&plane.env.config, now.instant);
-        plane
-            .telemetry
-            .slot_stats
-            .set_enabled(plane.env.settings.slot_stats);
+        load_settings(&mut plane);
+        configure_components(&mut plane);
         sentinel::standalone::warn_about_writable_replica(&plane.env.settings, &mut plane.outbox);
         let in_cluster = plane.env.settings.cluster_enabled;
         if from_disk {
@@ -269,5 +256,9 @@ impl DataPlane {
     /// Returns whether a full resync is being loaded while the old dataset is still served.
     fn is_async_loading(&self) -> bool {
         self.replication.serves_old_data() == Some(true)
+    }
+
+    fn aof_context(&self) -> AofContext {
+        AofContext::new(&self.persistence.snapshots, self.is_replica())
     }
 }

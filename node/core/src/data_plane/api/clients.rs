@@ -10,11 +10,10 @@ use crate::data_plane::DataPlane;
 use crate::data_plane::base::{ClientId, ClientInput, PeerInfo, Rejected, Settings};
 use crate::data_plane::clients::pending::Pending;
 use crate::data_plane::clients::{Flags, Written, key_of};
-use crate::data_plane::execution::input::{process_input, process_inputs};
+use crate::data_plane::execution::{process_input, process_inputs};
 use crate::data_plane::gate::Input;
-use crate::data_plane::services::reconcile::reconcile_clients;
-use crate::data_plane::workflows::gate::submit;
-use crate::data_plane::workflows::pending_work::{run_call, run_timed_call};
+use crate::data_plane::services::reconcile_clients;
+use crate::data_plane::workflows::{run_call, run_timed_call, submit};
 
 const PROTECTED_MODE: &str = "DENIED Shoal is running in protected mode because protected mode is enabled and no \
      password is set for the default user. In this mode connections are only accepted from the loopback interface. If \
@@ -86,9 +85,8 @@ impl DataPlane {
     /// `names` are the values of that field in the client's verified certificate.
     pub fn authenticate_certificate(&mut self, client: ClientId, names: &[Vec<u8>]) {
         let (clients, outbox) = (&mut self.clients, &mut self.outbox);
-        self.registry
-            .access
-            .authenticate_certificate(clients, client, names, outbox);
+        let access = &mut self.registry.access;
+        access.authenticate_certificate(clients, client, names, outbox);
     }
 
     /// Creates a session with `flags`, unless `maxclients` or protected mode forbids it.
@@ -217,9 +215,8 @@ impl DataPlane {
             Some(Written::Replies) => self.telemetry.stats.net_output += n as u64,
             Some(Written::Stream) => {
                 self.telemetry.stats.repl_output += n as u64;
-                self.replication
-                    .primary
-                    .output_written(now, key_of(client), n);
+                let primary = &mut self.replication.primary;
+                primary.output_written(now, key_of(client), n);
                 self.schedule.timeout_changed |=
                     self.replication.primary.snapshot_running() || self.pause.for_replicas();
             }

@@ -12,13 +12,10 @@ use crate::data_plane::clients::Flags;
 use crate::data_plane::commands::config::answer_set;
 use crate::data_plane::gate::Input;
 use crate::data_plane::persistence::shutdown;
-use crate::data_plane::workflows::cron::{fire_timers, next_timer};
-use crate::data_plane::workflows::gate::submit;
-use crate::data_plane::workflows::link::apply_link_input;
-use crate::data_plane::workflows::migrations::advance_key_migrations;
-use crate::data_plane::workflows::options::options_changed;
-use crate::data_plane::workflows::pending_work::{run_call, run_timed_call};
-use crate::data_plane::workflows::shutdown::begin_shutdown;
+use crate::data_plane::workflows::{
+    advance_key_migrations, apply_link_input, begin_shutdown, fire_timers, next_timer,
+    options_changed, run_call, run_timed_call, submit,
+};
 use crate::disk::DiskAnswer;
 use crate::link::{DataLinkId, LinkInput};
 use crate::messages::{Ticket, ToControl, ToData};
@@ -40,11 +37,8 @@ impl DataPlane {
     /// Handles an event on a connection requested by [`DataEvent::LinkConnect`].
     pub fn handle_link(&mut self, now: Now, link: DataLinkId, input: LinkInput<'_>) {
         run_call(self, now, |plane| {
-            if !plane
-                .resharding
-                .slot_migrations
-                .handle_link(now, link, input)
-            {
+            let migrations = &mut plane.resharding.slot_migrations;
+            if !migrations.handle_link(now, link, input) {
                 plane
                     .resharding
                     .key_migrations
@@ -101,11 +95,8 @@ impl DataPlane {
     /// an error, the driver must have left its own state unchanged; the options are reverted.
     pub fn options_applied(&mut self, now: Now, ticket: Ticket, result: Result<(), NotApplied>) {
         run_call(self, now, |plane| {
-            let changes = plane
-                .env
-                .pending_options
-                .remove(&ticket)
-                .unwrap_or_default();
+            let pending_options = &mut plane.env.pending_options;
+            let changes = pending_options.remove(&ticket).unwrap_or_default();
             let mut reply = Vec::new();
             let mut writer = ReplyWriter::new(&mut reply, Version::Resp2);
             match result {

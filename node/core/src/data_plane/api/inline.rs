@@ -5,12 +5,9 @@ use shoal_slots::Now;
 
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{ClientId, ClientInput, SlowPath};
-use crate::data_plane::execution::Inline;
-use crate::data_plane::execution::input::process_inputs;
-use crate::data_plane::services::reconcile::reconcile_clients;
-use crate::data_plane::services::slow_path::update_slow_path;
-use crate::data_plane::workflows::cron::next_timer;
-use crate::data_plane::workflows::pending_work::{PendingWork, find_pending_work, run_timed_call};
+use crate::data_plane::execution::{Inline, process_inputs};
+use crate::data_plane::services::{reconcile_clients, update_slow_path};
+use crate::data_plane::workflows::{PendingWork, find_pending_work, next_timer, run_timed_call};
 
 impl DataPlane {
     /// Returns `true` if an I/O thread may execute commands itself now, by calling
@@ -46,16 +43,12 @@ impl DataPlane {
         // may do.
         self.outbox.now = now;
         update_slow_path(self);
-        self.telemetry
-            .timing
-            .begin_iteration(self.telemetry.stats.commands);
+        self.telemetry.begin_iteration();
         self.executor.inline = Inline::Running;
         process_inputs(self, buffer, inputs);
         self.executor.inline = Inline::Off;
         reconcile_clients(self);
-        self.telemetry
-            .timing
-            .end_iteration(now.instant, self.telemetry.stats.commands);
+        self.telemetry.end_iteration(now.instant);
         self.schedule.deferred = find_pending_work(self);
         // Commands on keys can advance a timer, such as that of eviction, only by changing data.
         let is_earlier = |next| {

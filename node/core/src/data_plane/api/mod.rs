@@ -1,4 +1,4 @@
-//! The public methods of `DataPlane`.
+//! The public methods of [`DataPlane`](super::DataPlane), which forward to the lower layers.
 
 mod clients;
 mod events;

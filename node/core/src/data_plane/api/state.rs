@@ -10,7 +10,7 @@ use shoal_slots::ClusterView;
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{CertificateInfo, MemoryStats, ProcessInfo};
 use crate::data_plane::replication::status;
-use crate::data_plane::services::maxmemory::{check_maxmemory, memory_usage};
+use crate::data_plane::services::{check_maxmemory, memory_usage};
 use crate::data_plane::stats::timing::Stopwatch;
 use crate::messages::ReplicationStatus;
 
@@ -24,9 +24,8 @@ impl DataPlane {
     pub fn load_acl_users(&mut self, file: Option<Result<Vec<u8>, String>>) -> Result<(), String> {
         let lines = &self.env.config.directives().users;
         let path = self.acl_path();
-        self.registry
-            .access
-            .start(lines, path, file, &mut self.outbox)
+        let access = &mut self.registry.access;
+        access.start(lines, path, file, &mut self.outbox)
     }
 
     /// Creates the users of the Sentinel port from `sentinel-aclfile`, which `read` reads given its
@@ -69,16 +68,14 @@ impl DataPlane {
         self.persistence.snapshots.call_took(time);
         if self.dataset.expiry.record_duration(time) {
             let nanos = u64::try_from(time.as_nanos()).unwrap_or(u64::MAX);
-            self.telemetry
-                .timing
-                .record_spike(self.outbox.now, "expire-cycle", nanos);
+            let timing = &mut self.telemetry.timing;
+            timing.record_spike(self.outbox.now, "expire-cycle", nanos);
         }
     }
     /// Records a sample of the allocator's statistics. Call this a few times per second.
     pub fn set_memory_stats(&mut self, mut stats: MemoryStats) {
-        self.dataset
-            .defrag
-            .handle_sample(stats, self.outbox.now.instant);
+        let defrag = &mut self.dataset.defrag;
+        defrag.handle_sample(stats, self.outbox.now.instant);
         // Memory reserved for arguments that have not arrived yet must not cause eviction.
         stats.allocated = stats
             .allocated

@@ -963,4 +963,10 @@ impl Clients {
         self.finish_closing(outbox);
         self.changed = false;
     }
+
+    /// Returns the length of a client's output buffer, which is the offset of its next reply.
+    #[inline]
+    pub(crate) fn output_len(&self, client: ClientId) -> usize {
+        self.get(client).map_or(0, |it| it.output.len())
+    }
 }

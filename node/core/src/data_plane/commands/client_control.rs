@@ -12,8 +12,7 @@ use crate::data_plane::clients::pause::{Pause, PauseKind};
 use crate::data_plane::replication::primary_link::PrimaryLink;
 use crate::data_plane::sentinel::access_of;
 use crate::data_plane::services::unblock;
-use crate::data_plane::workflows::followup::pause_changed;
-use crate::data_plane::workflows::link::close_primary_link;
+use crate::data_plane::workflows::{close_primary_link, pause_changed};
 
 /// `CLIENT KILL addr` and `CLIENT KILL filter value ...`.
 pub(crate) fn kill(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {

@@ -75,10 +75,8 @@ const OTHER_DATABASES: &str = "ERR This slot is being migrated and also has keys
 /// Handles `CLUSTER GETSLOTMIGRATIONS`.
 pub(crate) fn getslotmigrations(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let mut reply = plane.clients.reply(call.client);
-    plane
-        .resharding
-        .slot_migrations
-        .write_status(&plane.keyspace, &mut reply);
+    let migrations = &plane.resharding.slot_migrations;
+    migrations.write_status(&plane.keyspace, &mut reply);
     Flow::Next
 }
 

@@ -7,7 +7,7 @@ use crate::cluster_request::ClusterRequest;
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{Call, Flow};
 use crate::data_plane::clients::Blocked;
-use crate::data_plane::execution::slots_cache::Variant;
+use crate::data_plane::execution::Variant;
 
 /// `CLUSTER SLOTS`.
 pub(crate) fn slots(plane: &mut DataPlane, call: &Call<'_>) -> Flow {

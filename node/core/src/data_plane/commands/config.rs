@@ -8,7 +8,7 @@ use crate::data_plane::base::{
     driver_option_names, is_word,
 };
 use crate::data_plane::clients::{Blocked, Clients, Flags};
-use crate::data_plane::workflows::options::{concerns_control, options_changed};
+use crate::data_plane::workflows::{concerns_control, options_changed};
 use crate::messages::{Ticket, ToControl};
 
 /// The parts of the data plane that `CONFIG GET` and `CONFIG REWRITE` use.

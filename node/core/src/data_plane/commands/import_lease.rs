@@ -5,7 +5,7 @@ use core::time::Duration;
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{Call, Outcome, READ_ONLY, Reply, SYNTAX};
 use crate::data_plane::dataset::import_lease::ImportLease;
-use crate::data_plane::services::import_mode::update_import_mode;
+use crate::data_plane::services::update_import_mode;
 
 const MILLIS_MAX: u64 = 3_600_000;
 const NAME_LEN_MAX: usize = 128;

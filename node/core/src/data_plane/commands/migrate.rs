@@ -16,8 +16,8 @@ use crate::data_plane::resharding::key_migration::{
 use crate::data_plane::resharding::slot_migration::{ExportRequest, SlotMigrator, check_import};
 use crate::data_plane::sentinel::Sentinel;
 use crate::data_plane::sentinel::standalone::check_slot_move;
-use crate::data_plane::services::propagation::propagate_background_effects;
-use crate::data_plane::workflows::migrations::advance_key_migrations;
+use crate::data_plane::services::propagate_background_effects;
+use crate::data_plane::workflows::advance_key_migrations;
 
 /// `MIGRATE host port key|"" db timeout [COPY] [REPLACE] [AUTH password | AUTH2 user password]
 /// [KEYS key …]`
@@ -68,10 +68,8 @@ pub(crate) fn migrate(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         keys,
         restore,
     };
-    plane
-        .resharding
-        .key_migrations
-        .send_keys(spec, &mut plane.outbox);
+    let migrations = &mut plane.resharding.key_migrations;
+    migrations.send_keys(spec, &mut plane.outbox);
     advance_key_migrations(plane);
     Flow::Stop
 }
@@ -145,11 +143,8 @@ pub(crate) fn syncslots(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
             return Err(format!("ERR CLUSTER SYNCSLOTS {name} {text}"));
         }
     };
-    if plane
-        .env
-        .config
-        .read(shoal_config::options::CLUSTER_ARBITER)
-    {
+    let config = &mut plane.env.config;
+    if config.read(shoal_config::options::CLUSTER_ARBITER) {
         return Err("ERR The target is an arbiter, which holds no data".into());
     }
     if plane

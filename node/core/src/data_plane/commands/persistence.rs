@@ -3,7 +3,6 @@
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{Call, Flow, LogLevel};
 use crate::data_plane::clients::{Blocked, Flags};
-use crate::data_plane::persistence::aof::AofContext;
 use crate::data_plane::persistence::snapshots::Purpose;
 use crate::data_plane::services::scheduler;
 
@@ -86,10 +85,7 @@ pub(crate) fn bgrewriteaof(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         let text = "ERR Background append only file rewriting already in progress";
         return plane.clients.error(call.client, text);
     }
-    let aof_context = AofContext::new(
-        &plane.persistence.snapshots,
-        plane.replication.upstream.is_some(),
-    );
+    let aof_context = plane.aof_context();
     let done = if plane.persistence.snapshots.is_saving_in_background() || executing {
         plane.persistence.aof.schedule_rewrite();
         "scheduled"

@@ -7,7 +7,7 @@ use crate::data_plane::base::{Call, ClientId, Flow, Outbox, Outcome, Reply, Repl
 use crate::data_plane::clients::Clients;
 use crate::data_plane::clients::pubsub::{PubSub, Topic, write_confirmation};
 use crate::data_plane::sentinel::standalone;
-use crate::data_plane::services::publisher::Publisher;
+use crate::data_plane::services::Publisher;
 use crate::messages::ToControl;
 
 /// Handles `PUBLISH channel message` and `SPUBLISH shardchannel message`.

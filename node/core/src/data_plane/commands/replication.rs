@@ -21,9 +21,9 @@ use crate::data_plane::replication::{Replication, offset};
 use crate::data_plane::resharding::slot_changes::SlotReplicator;
 use crate::data_plane::services::unblock;
 use crate::data_plane::stats::Stats;
-use crate::data_plane::workflows::followup::follow_up;
-use crate::data_plane::workflows::role::{become_primary, follow};
-use crate::data_plane::workflows::shutdown::{poll_shutdown, send_failover_command};
+use crate::data_plane::workflows::{
+    become_primary, follow, follow_up, poll_shutdown, send_failover_command,
+};
 
 const NOT_A_NUMBER: &str = "ERR value is not an integer or out of range";
 const PENDING_OUTPUT: &str = "ERR SYNC and PSYNC are invalid with pending output";
@@ -118,9 +118,8 @@ pub(crate) fn role(cx: ReplicationContext<'_>, call: &Call<'_>) -> Flow {
         reply.integer(offset);
         return Flow::Next;
     }
-    let replicas: Vec<(String, u16, u64)> = cx
-        .replication
-        .primary
+    let primary = &cx.replication.primary;
+    let replicas: Vec<(String, u16, u64)> = primary
         .replicas()
         .filter(|info| info.stage == ReplicaStage::Online)
         .map(|info| (replica_address(cx.clients, &info), info.port, info.acked.0))
@@ -147,11 +146,8 @@ pub(crate) fn replconf(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
             .clients
             .set_flag(call.client, Flags::STANDALONE, false);
     }
-    match plane
-        .replication
-        .primary
-        .replconf(call.now, key_of(call.client), call.args.slice(1..))
-    {
+    let primary = &mut plane.replication.primary;
+    match primary.replconf(call.now, key_of(call.client), call.args.slice(1..)) {
         ReplconfReply::Ok => plane.clients.reply(call.client).ok(),
         ReplconfReply::Silent => {}
         ReplconfReply::Acked => {
@@ -282,10 +278,8 @@ pub(crate) fn sync(cx: ReplicationContext<'_>, call: &Call<'_>) -> Flow {
     let source = upstream_state(&cx);
     let timed_fields = cx.keyspace.has_field_ttls();
     cx.replication.primary.set_has_field_ttls(timed_fields);
-    let answer = cx
-        .replication
-        .primary
-        .sync(call.now, key_of(call.client), source);
+    let primary = &mut cx.replication.primary;
+    let answer = primary.sync(call.now, key_of(call.client), source);
     register_replica(cx, call, answer)
 }
 
@@ -418,9 +412,8 @@ fn begin_failover(cx: ReplicationContext<'_>, call: &Call<'_>) -> Result<(), &'s
         if !cx.replication.handover.is_active() {
             return Err("ERR No failover in progress.");
         }
-        cx.replication
-            .handover
-            .abort("Failover manually aborted", cx.outbox);
+        let handover = &mut cx.replication.handover;
+        handover.abort("Failover manually aborted", cx.outbox);
         return Ok(());
     }
     let request = FailoverRequest::parse(call)?;

@@ -7,7 +7,7 @@ use crate::data_plane::base::{Call, ClientId, Flow, ShutdownRequest};
 use crate::data_plane::clients::{Blocked, Clients};
 use crate::data_plane::execution::scripts::Scripting;
 use crate::data_plane::persistence::shutdown::ShutdownOptions;
-use crate::data_plane::workflows::shutdown::{begin_shutdown, run_shutdown_step};
+use crate::data_plane::workflows::{begin_shutdown, run_shutdown_step};
 use crate::data_plane::{DataPlane, REDIS_VERSION, SHOAL_VERSION};
 
 /// The parts of the data plane that `TIME` and `LOLWUT` use.

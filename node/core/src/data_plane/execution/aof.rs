@@ -3,7 +3,7 @@
 use shoal_keyspace::command::{Attributes, CommandError, Handler, attributes};
 use shoal_resp::Args;
 
-use super::replicated::apply_replicated;
+use super::apply_replicated;
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{DataEvent, LogLevel, MAY_WRITE, OnError, Outbox};
 use crate::data_plane::persistence::aof::{Aof, AofItem, AofLoadError, AofLoader, AofOutcome};

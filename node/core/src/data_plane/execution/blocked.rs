@@ -5,21 +5,19 @@
 //! serving repeats until no key is ready. The loop terminates because a served client leaves its
 //! wait queues, and a client that blocks again is not retried until its key becomes ready again.
 
-use super::Inline;
 use super::checks::{check_and_run, finish_command};
-use super::recorder::Recorder;
+use super::{Inline, Recorder};
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{ClientId, Flow};
 use crate::data_plane::clients::blocking::{Waiter, Wake};
 use crate::data_plane::clients::{Blocked, Notifier};
-use crate::data_plane::services::reconcile::reconcile_clients;
-use crate::data_plane::services::unblock;
+use crate::data_plane::services::{reconcile_clients, unblock};
 
 const STREAM_GONE: &str = "UNBLOCKED the stream key no longer exists";
 
 /// Runs `execute` as a command of `client`. Push messages for that client, such as Pub/Sub
 /// messages, are deferred until after the command's reply.
-pub(crate) fn execute_for<T>(
+pub(super) fn execute_for<T>(
     plane: &mut DataPlane,
     client: ClientId,
     execute: impl FnOnce(&mut DataPlane) -> T,
@@ -61,10 +59,8 @@ fn serve_ready_keys(plane: &mut DataPlane) {
             Wake::StreamGone(client) => unblock::end_wait(plane, client, Some(STREAM_GONE)),
             Wake::Retry(client) => {
                 let (clients, keyspace) = (&mut plane.clients, &mut plane.keyspace);
-                let waiter = plane
-                    .registry
-                    .blocked_clients
-                    .release(client, clients, keyspace);
+                let blocked = &mut plane.registry.blocked_clients;
+                let waiter = blocked.release(client, clients, keyspace);
                 if let Some(waiter) = waiter {
                     plane.clients.clear_blocked(client);
                     retry_blocked(plane, client, waiter);
@@ -75,7 +71,7 @@ fn serve_ready_keys(plane: &mut DataPlane) {
 }
 
 /// Executes a blocked command again. The client may block again.
-pub(crate) fn retry_blocked(plane: &mut DataPlane, client: ClientId, waiter: Box<Waiter>) {
+pub(super) fn retry_blocked(plane: &mut DataPlane, client: ClientId, waiter: Box<Waiter>) {
     reconcile_clients(plane);
     let Some(session) = plane.clients.get(client) else {
         return;

@@ -11,15 +11,13 @@ use shoal_keyspace::command::{
 };
 use shoal_resp::{Args, is_cross_protocol};
 
-use super::KnownKeys;
-use super::admission::Admission;
-use super::blocked::{execute_for, serve_ready};
-use super::holds::Holds;
+use super::blocked::execute_for;
 use super::import::execute_import;
 use super::internal_queries::execute_internal_query;
 use super::monitor::{CommandSource, feed_monitors};
 use super::run::{run_blocking, run_on_keyspace, run_server_command};
-use super::sync_checks::{SyncChecks, Verdict};
+use super::sync_checks::Verdict;
+use super::{Admission, Holds, KnownKeys, SyncChecks, serve_ready};
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{ClientId, Flow, MAY_WRITE, OwnedRequest, Request, SlowPath};
 use crate::data_plane::clients::acl::Permissions;
@@ -30,10 +28,7 @@ use crate::data_plane::dataset::evict::OUT_OF_MEMORY;
 use crate::data_plane::gate::Busy;
 use crate::data_plane::persistence::snapshots::CowLimiter;
 use crate::data_plane::replication::sync::accesses_data;
-use crate::data_plane::services::maxmemory::is_out_of_memory;
-use crate::data_plane::services::routing::Router;
-use crate::data_plane::services::scheduler;
-use crate::data_plane::services::state_checks::StateChecks;
+use crate::data_plane::services::{Router, StateChecks, is_out_of_memory, scheduler};
 
 /// The flags of commands that may read or write keys. A primary refuses such commands on a
 /// replica's connection. That connection is exempt from client pauses, so the commands could bypass
@@ -59,7 +54,7 @@ fn command_with_wrong_arity(error: &CommandError) -> Option<&'static CommandSpec
     }
 }
 
-pub(crate) fn execute_slow(plane: &mut DataPlane, client: ClientId, request: Request<'_>) -> Flow {
+pub(super) fn execute_slow(plane: &mut DataPlane, client: ClientId, request: Request<'_>) -> Flow {
     if plane.clients.flags_of(client).contains(Flags::INTERNAL)
         && let Some(flow) = execute_internal_query(plane, client, request.args)
     {
@@ -125,7 +120,7 @@ pub(crate) fn execute_slow(plane: &mut DataPlane, client: ClientId, request: Req
 }
 
 /// Checks a command, and executes or queues it if all checks pass.
-pub(crate) fn check_and_run(
+pub(super) fn check_and_run(
     plane: &mut DataPlane,
     client: ClientId,
     attempt: Attempt,
@@ -173,11 +168,8 @@ pub(crate) fn check_and_run(
     }
     let is_gated = plane.gate.is_closed();
     if is_gated {
-        let busy_text = plane
-            .executor
-            .scripts
-            .slow_script()
-            .map(|it| it.busy_text());
+        let scripts = &plane.executor.scripts;
+        let busy_text = scripts.slow_script().map(|it| it.busy_text());
         match plane
             .gate
             .check_command(spec, caller, busy_text, plane.is_loading())
@@ -312,16 +304,15 @@ pub(crate) fn check_and_run(
 ///
 /// # Errors
 /// Returns the command's error reply if this node can no longer execute it.
-pub(crate) fn recheck_queued(
+pub(super) fn recheck_queued(
     plane: &mut DataPlane,
     client: ClientId,
     request: &OwnedRequest,
     asking: bool,
 ) -> Result<bool, Cow<'static, str>> {
     let (spec, args) = (request.spec, request.args());
-    let flags = plane
-        .executor
-        .scripts
+    let scripts = &mut plane.executor.scripts;
+    let flags = scripts
         .declared_flags(spec, args, &plane.dataset.functions)
         .unwrap_or(spec.flags);
     if !accesses_data(spec, flags) {
@@ -353,7 +344,7 @@ pub(crate) fn recheck_queued(
 /// enforces output limits. Returns whether the client was closed.
 ///
 /// `start` is the offset of the command's reply in the client's output buffer.
-pub(crate) fn finish_command(plane: &mut DataPlane, client: ClientId, start: usize) -> bool {
+pub(super) fn finish_command(plane: &mut DataPlane, client: ClientId, start: usize) -> bool {
     plane.telemetry.stats.commands += 1;
     // After `DEBUG SLEEP`, advance the current time by the duration of the sleep. The driver
     // performs the actual sleep later, after the data plane has returned.
@@ -382,8 +373,8 @@ pub(crate) fn finish_command(plane: &mut DataPlane, client: ClientId, start: usi
 
 /// Executes one request from a connection to the Sentinel port.
 #[cold]
-pub(crate) fn execute_sentinel(plane: &mut DataPlane, client: ClientId, args: Args<'_>) -> Flow {
-    let start = plane.clients.get(client).map_or(0, |it| it.output.len());
+fn execute_sentinel(plane: &mut DataPlane, client: ClientId, args: Args<'_>) -> Flow {
+    let start = plane.clients.output_len(client);
     let outcome = (plane.executor.handlers.sentinel)(plane, client, args);
     let flow = plane.clients.respond(client, outcome);
     let closed = finish_command(plane, client, start);

@@ -14,13 +14,12 @@ use shoal_acl::Context;
 use shoal_keyspace::command::{Attributes, Handler, attributes};
 use shoal_slots::ReplOffset;
 
-use super::KnownKeys;
-use super::blocked::{execute_for, serve_ready};
+use super::blocked::execute_for;
 use super::checks::{finish_command, recheck_queued};
 use super::monitor::{CommandSource, feed_monitors};
 use super::operation::suspend_operation;
-use super::recorder::Recorder;
 use super::run::{run_on_keyspace, run_server_command};
+use super::{KnownKeys, Recorder, serve_ready};
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{Call, ClientId, Flow};
 use crate::data_plane::clients::acl::Permissions;
@@ -28,9 +27,7 @@ use crate::data_plane::clients::transactions::{Queued, Transaction};
 use crate::data_plane::clients::{Blocked, Flags, Notifier};
 use crate::data_plane::gate::RunningTransaction;
 use crate::data_plane::persistence::snapshots::CowLimiter;
-use crate::data_plane::services::propagation::{Propagator, note_offset};
-use crate::data_plane::services::reconcile::reconcile_clients;
-use crate::data_plane::services::routing::Router;
+use crate::data_plane::services::{Propagator, Router, note_offset, reconcile_clients};
 
 fn begin(plane: &DataPlane, transaction: Box<Transaction>, is_split: bool) -> RunningTransaction {
     RunningTransaction {
@@ -55,10 +52,8 @@ pub(crate) fn exec(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         return Flow::Stop;
     };
     let expired = transaction.watches_expired_key(&plane.keyspace, call.now.unix());
-    plane
-        .registry
-        .watched_keys
-        .forget(client, &mut transaction, &mut plane.keyspace);
+    let watched_keys = &mut plane.registry.watched_keys;
+    watched_keys.forget(client, &mut transaction, &mut plane.keyspace);
     if transaction.failed {
         plane.clients.end_transaction(client);
         let text = "EXECABORT Transaction discarded because of previous errors.";
@@ -101,11 +96,8 @@ fn execute_queued(
             }
         }
         // A closed client is no longer blocked, but its script goes on.
-        let script = plane
-            .executor
-            .scripts
-            .is_running()
-            .then_some(Blocked::Script);
+        let scripts = &plane.executor.scripts;
+        let script = scripts.is_running().then_some(Blocked::Script);
         let Some(blocked) = script.or_else(|| plane.clients.get(client)?.blocked) else {
             continue;
         };
@@ -211,7 +203,7 @@ fn execute_one(plane: &mut DataPlane, client: ClientId, queued: &Queued, asking:
     }
     feed_monitors(plane, CommandSource::Client(client), true, spec, args);
     plane.clients.count_error_at(client, start);
-    let output = plane.clients.get(client).map_or(0, |it| it.output.len());
+    let output = plane.clients.output_len(client);
     Recorder::of(plane).record_reply_len(client, args, output.saturating_sub(start));
     plane
         .clients
@@ -219,7 +211,7 @@ fn execute_one(plane: &mut DataPlane, client: ClientId, queued: &Queued, asking:
 }
 
 /// Continues a transaction after the command that split it has completed.
-pub(crate) fn resume_split_transaction(plane: &mut DataPlane, client: ClientId) {
+pub(super) fn resume_split_transaction(plane: &mut DataPlane, client: ClientId) {
     if plane.gate.is_closed() {
         plane.clients.block(client, Blocked::Paused);
         return plane.pause.hold(client);
@@ -233,13 +225,13 @@ pub(crate) fn resume_split_transaction(plane: &mut DataPlane, client: ClientId) 
 }
 
 /// Executes the remaining commands of a transaction that has waited.
-pub(crate) fn resume_transaction(
+pub(super) fn resume_transaction(
     plane: &mut DataPlane,
     client: ClientId,
     running: RunningTransaction,
 ) {
     plane.clients.set_flag(client, Flags::EXECUTING, false);
-    let start = plane.clients.get(client).map_or(0, |it| it.output.len());
+    let start = plane.clients.output_len(client);
     let now = core::mem::replace(&mut plane.outbox.now.unix_micros, running.unix_micros);
     execute_for(plane, client, |plane| {
         execute_queued(plane, client, running)

@@ -16,10 +16,7 @@ use crate::data_plane::clients::Blocked;
 use crate::data_plane::clients::acl::Permissions;
 use crate::data_plane::persistence::snapshots::CowLimiter;
 use crate::data_plane::resharding::slot_migration::may_be_in_minority;
-use crate::data_plane::services::maxmemory::is_out_of_memory;
-use crate::data_plane::services::propagation::Propagator;
-use crate::data_plane::services::scheduler;
-use crate::data_plane::services::state_checks::StateChecks;
+use crate::data_plane::services::{Propagator, StateChecks, is_out_of_memory, scheduler};
 
 /// A failure message quotes at most this many bytes of a key.
 const KEY_SHOWN_MAX: usize = 128;
@@ -140,7 +137,7 @@ fn describe(spec: &CommandSpec, args: Args<'_>, error: &str) -> Failure {
 }
 
 /// Executes a request on the connection of an import.
-pub(crate) fn execute_import(
+pub(super) fn execute_import(
     plane: &mut DataPlane,
     client: ClientId,
     request: Request<'_>,

@@ -10,8 +10,7 @@ use shoal_resp::{Args, Limits, Progress, RequestBatch, RequestParser};
 use super::blocked::retry_blocked;
 use super::exec::resume_split_transaction;
 use super::prefetch::Batch;
-use super::recorder::Recorder;
-use super::{Inline, Resolved, execute_request};
+use super::{Inline, Recorder, Resolved, execute_request};
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{ClientId, ClientInput, Flow, Request};
 use crate::data_plane::clients::pending::{LARGE_ARGUMENT, Pending};
@@ -250,27 +249,18 @@ fn run_batch(
     batch: &mut Batch,
 ) -> Step {
     let executed = plane.telemetry.stats.commands;
-    if input.len() >= plane.telemetry.timing.large_request()
-        || plane.telemetry.hot_keys.is_sample_due(executed)
-    {
+    if input.len() >= plane.telemetry.timing.large_request() || plane.telemetry.is_sample_due(0) {
         return run_next(plane, client, input, &[], parser);
     }
     let session = plane.clients.get(client);
     let (db, mut start) = session.map_or((0, 0), |it| (it.db, it.unsent()));
-    if !plane
-        .executor
-        .prepared
-        .take(input, parser, &plane.keyspace, batch)
-    {
+    let prepared = &mut plane.executor.prepared;
+    if !prepared.take(input, parser, &plane.keyspace, batch) {
         batch.find(parser, input, db, &plane.env.names, &plane.keyspace);
     } else if !plane.executor.prepared.are_prefetched() {
         batch.prefetch_pipeline(input, db, &plane.keyspace);
     }
-    if plane
-        .telemetry
-        .hot_keys
-        .is_sample_due(executed + batch.len() as u64)
-    {
+    if plane.telemetry.is_sample_due(batch.len() as u64) {
         // `HOTKEYS` is due to sample one request of this batch. Cut the batch off before that
         // request, so that its cost can be measured separately.
         batch.shorten(plane.telemetry.hot_keys.distance(executed));
@@ -361,11 +351,8 @@ fn run_next(
         Ok(Progress::Skipped { consumed }) => Step::Continue(consumed),
         Ok(Progress::Incomplete) => return Step::End(0),
         Err(error) => {
-            if !plane
-                .resharding
-                .slot_migrations
-                .handle_protocol_error(client, error)
-            {
+            let migrations = &mut plane.resharding.slot_migrations;
+            if !migrations.handle_protocol_error(client, error) {
                 plane
                     .clients
                     .reject_protocol_error(client, error, &mut plane.outbox);
@@ -388,10 +375,7 @@ fn execute_and_record(
 ) -> Flow {
     let output = |plane: &DataPlane| plane.clients.get(client).map_or(0, Session::unsent);
     let start = output(plane);
-    let sampled = plane
-        .telemetry
-        .hot_keys
-        .is_sample_due(plane.telemetry.stats.commands);
+    let sampled = plane.telemetry.is_sample_due(0);
     let sampled = sampled.then(|| {
         (
             Recorder::of(plane).sample(client, request.args),
@@ -411,10 +395,8 @@ fn execute_and_record(
         sample.nanos = plane.telemetry.timing.since(began);
         sample.bytes = (request.len() + reply_len) as u64;
         let (executed, keyspace) = (plane.telemetry.stats.commands, &plane.keyspace);
-        plane
-            .telemetry
-            .hot_keys
-            .add(&sample, executed, keyspace, &mut plane.env.rng);
+        let hot_keys = &mut plane.telemetry.hot_keys;
+        hot_keys.add(&sample, executed, keyspace, &mut plane.env.rng);
     }
     flow
 }

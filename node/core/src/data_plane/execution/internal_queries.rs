@@ -11,11 +11,11 @@ use super::run::run_handler;
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{Call, ClientId, Flow};
 use crate::data_plane::clients::Flags;
-use crate::data_plane::services::state_checks::StateChecks;
+use crate::data_plane::services::StateChecks;
 
 /// Executes a monitoring query, such as `INFO`, from the node's internal metrics client.
 /// Returns `None` if the request must be executed like any other client's.
-pub(crate) fn execute_internal_query(
+pub(super) fn execute_internal_query(
     plane: &mut DataPlane,
     client: ClientId,
     args: Args<'_>,
@@ -29,12 +29,8 @@ pub(crate) fn execute_internal_query(
     // The readiness probe sends `PING`, and must get the same `BUSY`, `LOADING` or other error
     // that a client would.
     if attributes(spec).contains(Attributes::HEALTH_CHECK) {
-        if let Some(script) = plane
-            .executor
-            .scripts
-            .slow_script()
-            .filter(|_| !plane.is_loading())
-        {
+        let scripts = &plane.executor.scripts;
+        if let Some(script) = scripts.slow_script().filter(|_| !plane.is_loading()) {
             return Some(plane.clients.error(client, script.busy_text()));
         }
         if let Some(text) = StateChecks::of(plane).of_command(caller, spec, spec.flags) {

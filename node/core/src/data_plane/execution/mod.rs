@@ -1,31 +1,34 @@
-//! Command execution, from the bytes of a client to the handler.
+//! Command execution, from the bytes of a request to the handler.
 //!
-//! `input.rs` parses requests and passes each to `execute_request`. A command on keys
+//! `input.rs` parses a client's requests and passes each to [`execute_request`]. A command on keys
 //! takes the *fast path* in this file, which skips most checks, if neither the client nor the node
-//! is in a special state. All other commands take the *slow path* through the checks in
-//! `checks.rs`, which use `routing.rs`, `state_checks.rs` and `holds.rs`. Both paths end in
-//! `run.rs`, which calls the handler and propagates its effects.
+//! is in a special state. All other commands take the *slow path* through `checks.rs`. Both paths
+//! end in `run.rs`, which calls the handler and propagates its effects.
+//!
+//! The other sources of commands are transactions (`exec.rs`), scripts (`scripts/`), woken clients
+//! (`blocked.rs`), the primary (`replicated.rs`), the AOF (`aof.rs`) and the source of a slot
+//! migration (`import.rs`).
 
-pub(crate) mod admission;
-pub(crate) mod aof;
-pub(crate) mod blocked;
-pub(crate) mod checks;
+mod admission;
+mod aof;
+mod blocked;
+mod checks;
 pub(crate) mod exec;
-pub(crate) mod holds;
-pub(crate) mod import;
-pub(crate) mod input;
-pub(crate) mod internal_queries;
-pub(crate) mod monitor;
-pub(crate) mod operation;
-pub(crate) mod prefetch;
-pub(crate) mod prepared;
-pub(crate) mod recorder;
-pub(crate) mod replicated;
-pub(crate) mod run;
+mod holds;
+mod import;
+mod input;
+mod internal_queries;
+mod monitor;
+mod operation;
+mod prefetch;
+mod prepared;
+mod recorder;
+mod replicated;
+mod run;
 pub(crate) mod scripts;
 pub(crate) mod slot_deletion;
-pub(crate) mod slots_cache;
-pub(crate) mod sync_checks;
+mod slots_cache;
+mod sync_checks;
 
 use shoal_keyspace::command::{
     Attributes, BeginSearch, CommandFlags, CommandSpec, FindKeys, Handler, KeyspaceHandler,
@@ -40,9 +43,7 @@ use super::base::{Call, ClientId, Flow, Names, Outcome, Request, SlowPath};
 use super::clients::acl::Permissions;
 use super::clients::{Flags, Notifier};
 use super::dataset::large_payloads::LARGE;
-use super::services::reconcile::reconcile_clients;
-use super::services::state_checks::StateChecks;
-use blocked::serve_ready;
+use super::services::{StateChecks, reconcile_clients};
 use checks::execute_slow;
 use prefetch::Batch;
 use prepared::PreparedRequests;
@@ -50,20 +51,35 @@ use run::run_on_keyspace;
 use scripts::Scripting;
 use slots_cache::SlotsCache;
 
+pub(crate) use admission::Admission;
+pub(crate) use aof::{replay_chunk, replay_commands};
+pub(crate) use blocked::serve_ready;
+pub(crate) use checks::{NO_AUTH, subscriber_mode_error};
+pub(crate) use exec::end_unit_of;
+pub(crate) use holds::Holds;
+pub(crate) use input::{process_input, process_inputs, run_pending};
+pub(crate) use operation::continue_operation;
+pub use prepared::PreparedInputs;
+pub(crate) use recorder::Recorder;
+pub(crate) use replicated::apply_replicated;
+pub(crate) use run::run_without_reply;
+pub(crate) use slots_cache::Variant;
+pub(crate) use sync_checks::SyncChecks;
+
 /// The state of parsing and executing commands.
 pub(crate) struct Executor {
     pub(crate) scripts: Scripting,
     /// The request parser shared by all clients that have no partial request. It is taken out of
     /// this field while in use.
-    pub(crate) parser: RequestParser,
+    parser: RequestParser,
     /// Scratch space for parsing a pipeline before executing it. It is taken out of this field
     /// while in use.
-    pub(crate) batch: Batch,
+    batch: Batch,
     /// The requests that an I/O thread has parsed. Empty outside of `with_prepared`.
-    pub(crate) prepared: PreparedRequests,
+    prepared: PreparedRequests,
     pub(crate) inline: Inline,
     pub(crate) slots_cache: SlotsCache,
-    pub(crate) handlers: Handlers,
+    handlers: Handlers,
 }
 
 impl Executor {
@@ -209,6 +225,7 @@ pub(crate) fn execute_request(
     resolved: Option<Resolved>,
 ) -> Flow {
     reconcile_clients(plane);
+
     // Two kinds of requests must take the slow path (the full checks):
     //
     // - Large requests, because only the slow path can process a large `RESTORE` in steps.

@@ -39,7 +39,7 @@ impl CommandSource {
 /// A command that calls other commands is shown before it executes, so that it precedes them in
 /// the output. All other commands are shown after they execute.
 #[inline]
-pub(crate) fn feed_monitors(
+pub(super) fn feed_monitors(
     plane: &mut DataPlane,
     source: CommandSource,
     executed: bool,
@@ -54,10 +54,8 @@ pub(crate) fn feed_monitors(
     {
         let upstream = plane.replication.upstream.as_deref();
         if let Some(origin) = source.origin(&plane.clients, upstream) {
-            plane
-                .registry
-                .monitors
-                .show(origin, spec, args, &mut plane.clients, &mut plane.outbox);
+            let monitors = &plane.registry.monitors;
+            monitors.show(origin, spec, args, &mut plane.clients, &mut plane.outbox);
         }
     }
 }

@@ -3,12 +3,12 @@
 use super::exec::resume_transaction;
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::ClientId;
-use crate::data_plane::services::slow_path::update_slow_path;
+use crate::data_plane::services::update_slow_path;
 use crate::messages::Ticket;
 
 /// Suspends the running script or transaction of `client`, and closes the gate. `awaited` is the
 /// request that the operation waits for, if any.
-pub(crate) fn suspend_operation(plane: &mut DataPlane, client: ClientId, awaited: Option<Ticket>) {
+pub(super) fn suspend_operation(plane: &mut DataPlane, client: ClientId, awaited: Option<Ticket>) {
     plane
         .gate
         .suspend(client, awaited, plane.slow_path, plane.outbox.now.instant);

@@ -16,11 +16,9 @@ use crate::data_plane::clients::pubsub::Topic;
 use crate::data_plane::persistence::shutdown::requested_failover;
 use crate::data_plane::replication::unapplied::ApplyError;
 use crate::data_plane::resharding::slot_migration::SlotMigrator;
-use crate::data_plane::services::maxmemory::check_maxmemory;
-use crate::data_plane::services::publisher::Publisher;
-use crate::data_plane::services::reconcile::reconcile_clients;
-use crate::data_plane::services::routing::is_shard_pubsub;
-use crate::data_plane::services::scheduler;
+use crate::data_plane::services::{
+    Publisher, check_maxmemory, is_shard_pubsub, reconcile_clients, scheduler,
+};
 use crate::messages::ToControl;
 
 /// Executes a command from the primary or the AOF, without client checks or a reply.
@@ -45,10 +43,8 @@ pub(crate) fn apply_replicated(
                 .departures
                 .add(slots, &plane.env.view);
         } else if let Some(message) = message.filter(|_| plane.env.settings.cluster_enabled) {
-            plane
-                .resharding
-                .slot_migrations
-                .replay(plane.outbox.now, &message);
+            let migrations = &mut plane.resharding.slot_migrations;
+            migrations.replay(plane.outbox.now, &message);
             SlotMigrator::of(plane).hide_copies();
             // Count a change, so that a replica appends the message to its AOF.
             plane.persistence.dirty += 1;
@@ -133,7 +129,7 @@ pub(crate) fn apply_replicated(
 
 /// Executes a data command that came from the primary or the AOF. Its effects are not
 /// propagated, because sub-replicas receive the primary's stream verbatim.
-pub(crate) fn apply_on_keyspace(
+pub(super) fn apply_on_keyspace(
     plane: &mut DataPlane,
     db: usize,
     args: Args<'_>,

@@ -5,15 +5,12 @@ use shoal_keyspace::command::{Attributes, CommandSpec, KeyspaceHandler, attribut
 use shoal_keyspace::{Blocking, Ctx, Propagation};
 use shoal_resp::{Args, ReplyWriter, Version};
 
-use super::KnownKeys;
-use super::recorder::Recorder;
+use super::{KnownKeys, Recorder};
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{Call, ClientId, Flow, OwnedRequest, Request};
 use crate::data_plane::clients::blocking::{Attempt, Waiter};
 use crate::data_plane::clients::{Flags, Notifier};
-use crate::data_plane::services::import_mode::apply_import_mode;
-use crate::data_plane::services::propagation::propagate_effects;
-use crate::data_plane::services::slow_path::update_slow_path;
+use crate::data_plane::services::{apply_import_mode, propagate_effects, update_slow_path};
 
 /// Upper bound on the bytes that RESP adds to a bulk string.
 const BULK_FRAMING_MAX: usize = 32;
@@ -22,7 +19,7 @@ const BULK_FRAMING_MAX: usize = 32;
 /// read keys not named in their arguments are checked, such as `SORT` with a `BY` or `GET` pattern.
 /// Returns `true` for all other commands.
 #[inline]
-pub(crate) fn reads_all_keys(
+pub(super) fn reads_all_keys(
     user: &User,
     databases: Databases,
     spec: &CommandSpec,
@@ -38,7 +35,7 @@ pub(crate) fn reads_all_keys(
 /// If the reply is an error or exceeds the client's output limit, returns the offset at which
 /// the reply starts in the client's output buffer. Returns `None` otherwise.
 #[inline]
-pub(crate) fn run_on_keyspace(
+pub(super) fn run_on_keyspace(
     plane: &mut DataPlane,
     client: ClientId,
     spec: &'static CommandSpec,
@@ -46,10 +43,8 @@ pub(crate) fn run_on_keyspace(
     request: Request<'_>,
     keys: KnownKeys,
 ) -> Option<usize> {
-    let began = plane
-        .telemetry
-        .timing
-        .begin(plane.outbox.now.instant, spec, request.len());
+    let timing = &mut plane.telemetry.timing;
+    let began = timing.begin(plane.outbox.now.instant, spec, request.len());
     let mut ctx = keyspace_context(plane, client, spec, request, keys)?;
     let (start, mark, db) = (ctx.reply.len(), ctx.reply.mark(), ctx.db);
     run(&mut ctx);
@@ -69,7 +64,7 @@ pub(crate) fn run_on_keyspace(
 }
 
 /// Like [`run_on_keyspace`], for a command that may block on keys.
-pub(crate) fn run_blocking(
+pub(super) fn run_blocking(
     plane: &mut DataPlane,
     client: ClientId,
     spec: &'static CommandSpec,
@@ -77,10 +72,8 @@ pub(crate) fn run_blocking(
     request: Request<'_>,
     attempt: Attempt,
 ) -> Flow {
-    let began = plane
-        .telemetry
-        .timing
-        .begin(plane.outbox.now.instant, spec, request.len());
+    let timing = &mut plane.telemetry.timing;
+    let began = timing.begin(plane.outbox.now.instant, spec, request.len());
     let Some(mut ctx) = keyspace_context(plane, client, spec, request, KnownKeys::default()) else {
         return Flow::Stop;
     };
@@ -100,10 +93,8 @@ pub(crate) fn run_blocking(
         };
         let waiter = Waiter::new(request, &on, attempt, plane.outbox.now.instant);
         let (clients, keyspace) = (&mut plane.clients, &mut plane.keyspace);
-        plane
-            .registry
-            .blocked_clients
-            .block(client, waiter, &on.keys, clients, keyspace);
+        let blocked = &mut plane.registry.blocked_clients;
+        blocked.block(client, waiter, &on.keys, clients, keyspace);
         return Flow::Stop;
     }
     Recorder::of(plane).end_timing(client, spec, request.args, began, failed);
@@ -188,7 +179,7 @@ pub(crate) fn run_without_reply(
 
 /// Publishes the keyspace notifications of a handler, and propagates its effects.
 #[inline(always)]
-pub(crate) fn after_handler(
+pub(super) fn after_handler(
     plane: &mut DataPlane,
     client: ClientId,
     spec: &'static CommandSpec,
@@ -209,17 +200,15 @@ pub(crate) fn after_handler(
 }
 
 /// Runs the handler of a non-keyspace command, such as a connection, server or cluster command.
-pub(crate) fn run_server_command(
+pub(super) fn run_server_command(
     plane: &mut DataPlane,
     client: ClientId,
     spec: &'static CommandSpec,
     args: Args<'_>,
 ) -> Flow {
-    let began = plane
-        .telemetry
-        .timing
-        .begin(plane.outbox.now.instant, spec, 0);
-    let start = plane.clients.get(client).map_or(0, |it| it.output.len());
+    let timing = &mut plane.telemetry.timing;
+    let began = timing.begin(plane.outbox.now.instant, spec, 0);
+    let start = plane.clients.output_len(client);
     let call = Call {
         now: plane.outbox.now,
         client,
@@ -239,6 +228,6 @@ pub(crate) fn run_server_command(
 
 /// Calls the handler of a node command, without statistics.
 #[inline]
-pub(crate) fn run_handler(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+pub(super) fn run_handler(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     (plane.executor.handlers.node)(plane, call)
 }

@@ -7,7 +7,7 @@ use shoal_keyspace::command::{Handler, lookup};
 use shoal_resp::Args;
 use shoal_slots::{Slot, SlotSet};
 
-use super::run::run_without_reply;
+use super::run_without_reply;
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{
     Call, INVALID_SLOT, NO_CLUSTER, NOT_AN_INTEGER, Outcome, OwnedRequest, Reply, SYNTAX,
@@ -65,10 +65,8 @@ pub(crate) fn replay_slot_deletion(
 
 /// Deletes the keys of `slot` by running the command `name`, which is `del` or `unlink`.
 fn delete_keys(plane: &mut DataPlane, call: &Call<'_>, slot: Slot, name: &[u8]) {
-    plane
-        .resharding
-        .slot_migrations
-        .fail_import(slot, "Data was flushed");
+    let migrations = &mut plane.resharding.slot_migrations;
+    migrations.fail_import(slot, "Data was flushed");
     let spec = lookup(name).expect("DEL and UNLINK are in the command table");
     let Handler::Keyspace(run) = spec.handler else {
         unreachable!("DEL and UNLINK are keyspace commands");

@@ -8,11 +8,12 @@
 //! | --- | --- |
 //! | Control messages, the link to the primary, disk results, follow-ups | Queued here, unless [`Gate::admits`] lists them |
 //! | Client commands | Postponed or refused by [`Gate::check_command`] |
-//! | Timers | Only those that `cron.rs` marks as `Always` run |
+//! | Timers | Only those that `workflows/cron.rs` marks as `Always` run |
 //! | Blocked clients and migrations | Not advanced |
 //!
 //! To the rest of the cluster, a closed gate therefore looks like a slow data thread, which every
-//! protocol tolerates. `driver.rs` suspends and ends operations, and applies the queued inputs.
+//! protocol tolerates. `execution/operation.rs` suspends and ends operations, and
+//! `workflows/gate.rs` applies the queued inputs.
 
 mod input;
 

@@ -10,6 +10,7 @@ pub(crate) mod snapshots;
 use shoal_config::Config;
 use shoal_slots::Now;
 
+use super::clients::replies::barrier::Progress;
 use aof::Aof;
 use loading::Loading;
 use lost_data::LostData;
@@ -43,5 +44,10 @@ impl Persistence {
     /// Returns whether the node is starting, or is loading an RDB file or the AOF.
     pub(crate) fn is_loading(&self) -> bool {
         self.loading.is_loading() || self.aof.is_loading()
+    }
+
+    /// Returns how far the AOF is written and synced, for the reply barrier.
+    pub(crate) fn progress(&self) -> Progress {
+        self.aof.progress(self.snapshots.is_busy())
     }
 }

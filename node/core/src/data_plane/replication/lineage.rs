@@ -123,8 +123,8 @@ impl Lineage {
 }
 
 impl Replication {
-    /// Does the work of `mark_diverged` in `workflows/role.rs`. Returns whether that has made the link
-    /// to the primary disconnect, whose events the caller must then handle.
+    /// Does the work of `mark_diverged` in `workflows/role.rs`. Returns `true` if the link to the
+    /// primary has been closed, so that the caller must handle its events.
 
     pub(crate) fn diverge(&mut self, reason: &str, aof: &mut Aof, outbox: &mut Outbox) -> bool {
         let sync = self.sync.as_deref_mut();

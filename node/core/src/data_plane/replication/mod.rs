@@ -1,7 +1,7 @@
-//! Replication: the role of this node, the link to its primary, its replicas, and migrations.
+//! Replication: the stream, the link to this node's primary, and synchronous replication.
 //!
-//! [`shoal_replication`] implements the protocol. This module connects its two state machines to
-//! the keyspace, the snapshots and the clients.
+//! [`shoal_replication`] implements the protocol. `link.rs` and `replicas.rs` in `workflows` handle
+//! the events of its two state machines, and `role.rs` there changes the role.
 
 pub(crate) mod handover;
 pub(crate) mod lineage;
@@ -11,13 +11,14 @@ pub(crate) mod stream;
 pub(crate) mod sync;
 pub(crate) mod unapplied;
 
-use shoal_config::Config;
 use shoal_keyspace::command::CommandSpec;
 use shoal_replication::{Primary, ReplicaConfig};
-use shoal_slots::{ClusterView, Instant};
+use shoal_slots::Instant;
 
-use super::base::settings;
+use super::base::{Env, settings};
 use super::persistence::Persistence;
+use super::persistence::loading::IncomingSnapshot;
+use super::persistence::position::ReplPosition;
 use crate::messages::ReplicationStatus;
 use handover::Handover;
 use lineage::Lineage;
@@ -79,10 +80,21 @@ impl Replication {
     pub(crate) fn serves_old_data(&self) -> Option<bool> {
         self.upstream.as_ref()?.incoming.as_ref()?.serves_old_data()
     }
+
+    pub(crate) fn incoming(&mut self) -> Option<&mut IncomingSnapshot> {
+        self.upstream.as_mut()?.incoming.as_deref_mut()
+    }
+
+    /// Returns the position to store with the current dataset.
+    pub(crate) fn position(&self) -> ReplPosition {
+        self.lineage
+            .position(&self.primary, self.upstream.as_deref())
+    }
 }
 
 /// Returns the configuration of a link to a primary.
-pub(crate) fn link_config(config: &Config, view: &ClusterView) -> ReplicaConfig {
+pub(crate) fn link_config(env: &Env) -> ReplicaConfig {
+    let (config, view) = (&env.config, &env.view);
     let mut link = settings::replica_config(config);
     link.node_id = config.cluster_enabled().then(|| view.me().id);
     link

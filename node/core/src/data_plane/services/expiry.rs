@@ -5,8 +5,7 @@
 
 use shoal_keyspace::Propagation;
 
-use super::maxmemory::check_maxmemory;
-use super::propagation::{Propagator, propagate_background_effects};
+use super::{Propagator, check_maxmemory, propagate_background_effects};
 use crate::data_plane::DataPlane;
 use crate::data_plane::dataset::expire::ExpireCycle;
 
@@ -36,10 +35,8 @@ pub(crate) fn expire_keys(plane: &mut DataPlane, cycle: ExpireCycle) {
     plane.dataset.effects.clear();
     let (now, effort) = (plane.outbox.now, plane.env.settings.expire_effort);
     let (keyspace, effects) = (&mut plane.keyspace, &mut plane.dataset.effects);
-    let mut work = plane
-        .dataset
-        .expiry
-        .expire_keys(cycle, effort, now, keyspace, effects);
+    let expiry = &mut plane.dataset.expiry;
+    let mut work = expiry.expire_keys(cycle, effort, now, keyspace, effects);
     propagate_background_effects(plane);
     while let Some(db) = plane.dataset.expiry.expire_fields(
         &mut work,

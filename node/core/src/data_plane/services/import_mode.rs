@@ -8,14 +8,14 @@ use shoal_keyspace::ExpiredKeys;
 use shoal_keyspace::command::{CommandFlags, CommandSpec};
 use shoal_slots::Instant;
 
-use super::slow_path::update_slow_path;
+use super::update_slow_path;
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{ClientId, LogLevel};
 use crate::data_plane::clients::Flags;
 
 /// Returns whether `import-mode` applies. A replica ignores the option.
 #[inline]
-pub(crate) const fn is_in_import_mode(plane: &DataPlane) -> bool {
+pub(super) const fn is_in_import_mode(plane: &DataPlane) -> bool {
     plane.env.settings.import_mode && !plane.is_replica()
 }
 
@@ -45,12 +45,8 @@ pub(crate) fn apply_import_mode(plane: &mut DataPlane, client: ClientId, spec: &
 
 /// Ends the import lease if its deadline has passed.
 pub(crate) fn expire_import_lease(plane: &mut DataPlane, now: Instant) {
-    if plane
-        .dataset
-        .import_lease
-        .take_if(|it| it.deadline() <= now)
-        .is_some()
-    {
+    let import_lease = &mut plane.dataset.import_lease;
+    if import_lease.take_if(|it| it.deadline() <= now).is_some() {
         let text =
             "The import lease has ended, because its client disconnected or did not renew it.";
         plane.outbox.log(LogLevel::Warning, text);

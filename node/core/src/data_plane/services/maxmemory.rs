@@ -3,8 +3,7 @@
 use shoal_keyspace::command::{Attributes, CommandFlags, CommandSpec, attributes};
 
 use super::import_mode::is_in_import_mode;
-use super::propagation::{Propagator, propagate_background_effects};
-use super::slow_path::update_slow_path;
+use super::{Propagator, propagate_background_effects, update_slow_path};
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::ClientId;
 use crate::data_plane::clients::Flags;
@@ -86,10 +85,8 @@ pub(crate) fn evict_keys(plane: &mut DataPlane) -> EvictResult {
         return EvictResult::Done;
     }
     if is_in_import_mode(plane) {
-        plane
-            .dataset
-            .evictor
-            .finish_step(EvictResult::Failed, plane.outbox.now.instant);
+        let evictor = &mut plane.dataset.evictor;
+        evictor.finish_step(EvictResult::Failed, plane.outbox.now.instant);
         return EvictResult::Failed;
     }
     // Compute the amount to free once, before evicting. The notifications that eviction
@@ -99,11 +96,8 @@ pub(crate) fn evict_keys(plane: &mut DataPlane) -> EvictResult {
     let (now, tenacity) = (plane.outbox.now, plane.env.settings.eviction_tenacity);
     let (keyspace, effects) = (&mut plane.keyspace, &mut plane.dataset.effects);
     let mut evicted = Vec::new();
-    let result =
-        plane
-            .dataset
-            .evictor
-            .evict(tenacity, excess, now, keyspace, effects, &mut evicted);
+    let evictor = &mut plane.dataset.evictor;
+    let result = evictor.evict(tenacity, excess, now, keyspace, effects, &mut evicted);
     plane.persistence.dirty += evicted.len() as u64;
     let lazy = plane.env.settings.lazy_eviction;
     for (db, key) in &evicted {
@@ -126,10 +120,8 @@ fn has_crossed_limit(plane: &mut DataPlane) -> bool {
     let limit = plane.env.settings.maxmemory;
     let over = limit > 0 && plane.dataset.memory.limited(&memory_usage(plane)) > limit;
     let may_evict = over && may_evict(plane);
-    plane
-        .dataset
-        .evictor
-        .note(over, may_evict, plane.outbox.now.instant)
+    let evictor = &mut plane.dataset.evictor;
+    evictor.note(over, may_evict, plane.outbox.now.instant)
 }
 
 /// Returns whether keys may be evicted now. Eviction is disabled during a pause, during

@@ -1,14 +1,31 @@
-//! Services.
+//! Procedures that span several components, but never execute a command.
+//!
+//! They cannot re-enter the data plane, so a command handler may call them at any point.
 
-pub(crate) mod expiry;
-pub(crate) mod import_mode;
-pub(crate) mod maxmemory;
-pub(crate) mod propagation;
-pub(crate) mod publisher;
-pub(crate) mod reconcile;
+mod expiry;
+mod import_mode;
+mod maxmemory;
+mod propagation;
+mod publisher;
+mod reconcile;
 pub(crate) mod resync;
-pub(crate) mod routing;
+mod routing;
 pub(crate) mod scheduler;
-pub(crate) mod slow_path;
-pub(crate) mod state_checks;
+mod slow_path;
+mod state_checks;
 pub(crate) mod unblock;
+
+pub(crate) use expiry::{expire_keys, run_slow_expiry};
+pub(crate) use import_mode::{
+    apply_import_mode, end_import_lease, expire_import_lease, update_import_mode,
+};
+pub(crate) use maxmemory::{check_maxmemory, evict_keys, is_out_of_memory, memory_usage};
+pub(crate) use propagation::{
+    Propagator, note_offset, propagate_background_effects, propagate_effects,
+};
+pub(crate) use publisher::Publisher;
+pub(crate) use reconcile::reconcile_clients;
+pub(crate) use routing::{Router, is_shard_pubsub, kind_of};
+pub(crate) use slow_path::update_slow_path;
+pub(crate) use state_checks::StateChecks;
+pub(crate) use unblock::ROLE_CHANGED;

@@ -4,9 +4,7 @@ use shoal_keyspace::command::CommandSpec;
 use shoal_keyspace::{Effects, Keyspace};
 use shoal_replication::Primary;
 
-use super::maxmemory::check_maxmemory;
-use super::scheduler;
-use super::slow_path::update_slow_path;
+use super::{check_maxmemory, scheduler, update_slow_path};
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{ClientId, LogLevel, Outbox, Request, Settings, SlowPath};
 use crate::data_plane::clients::{Clients, Notifier};
@@ -126,17 +124,13 @@ pub(crate) fn propagate_effects(
             .record_modification(db, spec, request.args, now);
     }
     if changed && plane.slow_path.contains(SlowPath::REPLICA) {
-        plane
-            .dataset
-            .replica_ttl_keys
-            .remember(db, spec, request.args, &plane.keyspace);
+        let ttl_keys = &mut plane.dataset.replica_ttl_keys;
+        ttl_keys.remember(db, spec, request.args, &plane.keyspace);
     }
     // In a cluster, only `FLUSHDB` and `FLUSHALL` change keys without naming them.
     if changed && plane.resharding.slot_migrations.is_running() && spec.key_specs.is_empty() {
-        plane
-            .resharding
-            .slot_migrations
-            .fail_all(plane.outbox.now, "Data was flushed");
+        let migrations = &mut plane.resharding.slot_migrations;
+        migrations.fail_all(plane.outbox.now, "Data was flushed");
     }
     if plane.dataset.effects.flushed_all {
         scheduler::save_flushed(plane);

@@ -1,6 +1,6 @@
 //! Performs the cleanup that changes to clients have queued (`clients/reconcile.rs`).
 
-use super::maxmemory::check_maxmemory;
+use super::check_maxmemory;
 use crate::data_plane::DataPlane;
 use crate::data_plane::clients::key_of;
 
@@ -24,10 +24,8 @@ fn apply_client_changes(plane: &mut DataPlane) {
             plane.registry.blocked_clients.forget(&mut waiter, keyspace);
         }
         if let Some(mut transaction) = ended.transaction {
-            plane
-                .registry
-                .watched_keys
-                .forget(client, &mut transaction, keyspace);
+            let watched_keys = &mut plane.registry.watched_keys;
+            watched_keys.forget(client, &mut transaction, keyspace);
         }
         if let Some(subscriptions) = ended.subscriptions {
             match plane.sentinel.as_mut().filter(|_| ended.sentinel) {
@@ -42,10 +40,8 @@ fn apply_client_changes(plane: &mut DataPlane) {
             plane.registry.monitors.forget(client);
         }
         if ended.replica {
-            plane
-                .replication
-                .primary
-                .detach(plane.outbox.now, key_of(client));
+            let primary = &mut plane.replication.primary;
+            primary.detach(plane.outbox.now, key_of(client));
         }
     }
     // Do not release replies that wait for an AOF sync while a transaction or script is
@@ -55,15 +51,10 @@ fn apply_client_changes(plane: &mut DataPlane) {
         plane.clients.postpone_reconciling();
     } else {
         if plane.clients.reconciles_barrier() {
-            let progress = plane
-                .persistence
-                .aof
-                .progress(plane.persistence.snapshots.is_busy());
+            let progress = plane.persistence.progress();
             plane.clients.advance_barrier(progress, &mut plane.outbox);
-            plane
-                .persistence
-                .aof
-                .set_waiting_clients(plane.clients.held_clients());
+            let aof = &mut plane.persistence.aof;
+            aof.set_waiting_clients(plane.clients.held_clients());
         }
         plane.clients.finish_reconciling(&mut plane.outbox);
     }

@@ -10,7 +10,6 @@ use crate::data_plane::DataPlane;
 use crate::data_plane::base::{
     DiskResult, Followup, LogLevel, SnapshotStep, path_of, rdb_path, settings,
 };
-use crate::data_plane::persistence::aof::AofContext;
 use crate::data_plane::persistence::loading::{
     Accepted, Duplicates, IncomingSnapshot, LoadError, LoadFor, RdbLoader, ResyncPlan, ResyncStep,
     log_loading,
@@ -44,7 +43,7 @@ pub(crate) fn begin(plane: &mut DataPlane, len: Option<u64>, history: Option<His
         mode,
         same_history: history
             .is_some_and(|history| history.replid == plane.replication.primary.replid()),
-        accepted: Accepted::new(&plane.keyspace, &plane.env.settings, &plane.env.config),
+        accepted: Accepted::new(&plane.keyspace, &plane.env),
         databases: plane.env.settings.databases,
         keyspace: settings::keyspace_config(&plane.env.config),
         seed: plane.env.rng.next_u64(),
@@ -66,8 +65,7 @@ pub(crate) fn file_step_done(
     step: SnapshotStep,
     result: &DiskResult,
 ) -> bool {
-    let upstream = plane.replication.upstream.as_mut();
-    let incoming = upstream.and_then(|upstream| upstream.incoming.as_mut());
+    let incoming = plane.replication.incoming();
     let handled = incoming
         .is_some_and(|incoming| incoming.file_step_done(file, step, result, &mut plane.outbox));
     if handled {
@@ -97,15 +95,10 @@ pub(crate) fn advance(plane: &mut DataPlane) {
             }
             ResyncStep::LoadFile(path) => {
                 discard_dataset(plane);
-                let accepted =
-                    Accepted::new(&plane.keyspace, &plane.env.settings, &plane.env.config);
+                let accepted = Accepted::new(&plane.keyspace, &plane.env);
                 let loader = RdbLoader::new(accepted, Duplicates::Refused);
-                plane.persistence.loading.open_rdb(
-                    path,
-                    LoadFor::Primary,
-                    loader,
-                    &mut plane.outbox,
-                );
+                let loading = &mut plane.persistence.loading;
+                loading.open_rdb(path, LoadFor::Primary, loader, &mut plane.outbox);
             }
             ResyncStep::Complete => install(plane),
             ResyncStep::Fail(why) => fail(plane, &why),
@@ -135,10 +128,8 @@ fn empty_data(plane: &mut DataPlane) {
     plane.keyspace.set_replica(true);
     plane.dataset.functions.forget();
     plane.dataset.replica_ttl_keys.clear();
-    plane
-        .resharding
-        .slot_migrations
-        .clear_journal(plane.outbox.now);
+    let migrations = &mut plane.resharding.slot_migrations;
+    migrations.clear_journal(plane.outbox.now);
 }
 
 /// Replaces the dataset with the snapshot that has been loaded from the primary.
@@ -191,10 +182,8 @@ fn install(plane: &mut DataPlane) {
     }
     if plane.env.settings.cluster_enabled {
         let journal = &incoming.loader.metadata.journal;
-        plane
-            .resharding
-            .slot_migrations
-            .restore(plane.outbox.now, journal);
+        let migrations = &mut plane.resharding.slot_migrations;
+        migrations.restore(plane.outbox.now, journal);
     }
     finish(plane, &mut incoming.loader);
     if let Some(path) = incoming.file {
@@ -204,11 +193,8 @@ fn install(plane: &mut DataPlane) {
 
 /// Swaps in `keyspace`, and frees the old one lazily.
 fn replace_keyspace(plane: &mut DataPlane, mut keyspace: Keyspace) {
-    if plane
-        .dataset
-        .large_payloads
-        .forget(None, &mut plane.keyspace)
-    {
+    let payloads = &mut plane.dataset.large_payloads;
+    if payloads.forget(None, &mut plane.keyspace) {
         plane.outbox.then(Followup::ReleaseHeld);
     }
     // `CONFIG SET` may have changed the keyspace options since the new keyspace was created.
@@ -216,10 +202,8 @@ fn replace_keyspace(plane: &mut DataPlane, mut keyspace: Keyspace) {
     let mut old = core::mem::replace(&mut plane.keyspace, keyspace);
     plane.keyspace.inherit_signals(&mut old);
     plane.keyspace.take_over_from(old);
-    plane
-        .resharding
-        .slot_migrations
-        .clear_journal(plane.outbox.now);
+    let migrations = &mut plane.resharding.slot_migrations;
+    migrations.clear_journal(plane.outbox.now);
     plane.dataset.replica_ttl_keys.clear();
 }
 
@@ -234,10 +218,7 @@ pub(crate) fn finish(plane: &mut DataPlane, loader: &mut RdbLoader) {
             plane.outbox.log(LogLevel::Warning, text);
         }
     }
-    let context = AofContext::new(
-        &plane.persistence.snapshots,
-        plane.replication.upstream.is_some(),
-    );
+    let context = plane.aof_context();
     plane.persistence.aof.restart(context, &mut plane.outbox);
     let Some(link) = &mut plane.replication.upstream else {
         return;
@@ -249,30 +230,18 @@ pub(crate) fn finish(plane: &mut DataPlane, loader: &mut RdbLoader) {
         // A legacy `SYNC` does not report the primary's replication ID.
         None => plane.replication.primary.adopt_without_replid(),
     }
-    plane
-        .replication
-        .lineage
-        .finish_resync(loader.position().version);
+    let lineage = &mut plane.replication.lineage;
+    lineage.finish_resync(loader.position().version);
     if link.has_skipped_keys {
         // The link stays up, because another full resync would skip the same keys.
-        let (reason, sync) = (
-            "the full resync has skipped keys",
-            plane.replication.sync.as_deref_mut(),
-        );
-        plane.replication.lineage.diverge(
-            reason,
-            &mut plane.replication.primary,
-            &mut plane.persistence.aof,
-            sync,
-            &mut plane.outbox,
-        );
+        let reason = "the full resync has skipped keys";
+        let (primary, aof) = (&mut plane.replication.primary, &mut plane.persistence.aof);
+        let sync = plane.replication.sync.as_deref_mut();
+        lineage.diverge(reason, primary, aof, sync, &mut plane.outbox);
     }
     if let Some(sync) = &mut plane.replication.sync {
-        sync.finish_resync(
-            !link.has_skipped_keys,
-            &mut plane.clients,
-            &mut plane.outbox,
-        );
+        let is_complete = !link.has_skipped_keys;
+        sync.finish_resync(is_complete, &mut plane.clients, &mut plane.outbox);
     }
     if plane.env.settings.cluster_enabled {
         // Notify the control plane that the full resync is complete, and send it the primary's
@@ -313,10 +282,8 @@ pub(crate) fn abort(plane: &mut DataPlane, why: &str) {
         return;
     };
     if incoming.discard(why, &mut plane.keyspace, &mut plane.outbox) {
-        plane
-            .persistence
-            .loading
-            .cancel_resync_load(&mut plane.outbox);
+        let loading = &mut plane.persistence.loading;
+        loading.cancel_resync_load(&mut plane.outbox);
         // Part of the snapshot may already be in the keyspace, so flush it.
         empty_data(plane);
     }

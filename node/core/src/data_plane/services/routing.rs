@@ -253,7 +253,7 @@ impl<'a> Router<'a> {
     }
 }
 
-pub(crate) fn route_request_of(
+fn route_request_of(
     session: &Session,
     spec: &CommandSpec,
     flags: CommandFlags,

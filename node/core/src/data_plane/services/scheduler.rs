@@ -5,7 +5,7 @@ use shoal_keyspace::SnapshotWriter;
 use shoal_rdb::Writer;
 use shoal_replication::SnapshotFraming;
 
-use super::slow_path::update_slow_path;
+use super::update_slow_path;
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{DiskPurpose, Followup, LogLevel, path_of, rdb_path};
 use crate::data_plane::persistence::snapshots::{
@@ -68,10 +68,8 @@ fn begin_snapshot(plane: &mut DataPlane, purpose: Purpose) {
         unsaved: plane.persistence.dirty,
         pid,
     };
-    plane
-        .persistence
-        .snapshots
-        .begin(new, &mut plane.keyspace, &mut plane.outbox);
+    let snapshots = &mut plane.persistence.snapshots;
+    snapshots.begin(new, &mut plane.keyspace, &mut plane.outbox);
     // Run the first step at once, which is enough to serialize a small dataset completely.
     advance_snapshot(plane);
 }
@@ -87,10 +85,7 @@ fn snapshot_header(plane: &DataPlane) -> Header<'_> {
         now: plane.outbox.now,
         memory: plane.keyspace.memory_used(),
         timed_fields: (plane.keyspace.has_field_ttls()).then_some(plane.keyspace.options().family),
-        position: plane.replication.lineage.position(
-            &plane.replication.primary,
-            plane.replication.upstream.as_deref(),
-        ),
+        position: plane.replication.position(),
         functions: plane.dataset.functions.sources().collect(),
         journal: plane.resharding.slot_migrations.journal(),
     }
@@ -166,7 +161,7 @@ pub(crate) fn snapshot_ended(plane: &mut DataPlane, ended: SnapshotResult) {
 
 /// Deletes the RDB file of a full resync and logs `text`, but only if `rdb-del-sync-files` is
 /// set and persistence is off (no save points and no AOF).
-pub(crate) fn remove_sync_file(plane: &mut DataPlane, path: String, lane: Lane, text: &str) {
+pub(super) fn remove_sync_file(plane: &mut DataPlane, path: String, lane: Lane, text: &str) {
     let saving = &plane.env.settings.saving;
     if saving.delete_sync_files && saving.points.is_empty() && !plane.env.config.appendonly() {
         plane.outbox.log(LogLevel::Notice, text);
@@ -239,11 +234,8 @@ pub(crate) fn begin_sync_if_wanted(plane: &mut DataPlane) {
 /// Stops sending a snapshot whose last receiver has disconnected.
 pub(crate) fn sync_abandoned(plane: &mut DataPlane) {
     plane.persistence.snapshots.transfer.stop(&mut plane.outbox);
-    if plane
-        .persistence
-        .snapshots
-        .is_only_for_replicas(&plane.env.settings.saving)
-    {
+    let snapshots = &plane.persistence.snapshots;
+    if snapshots.is_only_for_replicas(&plane.env.settings.saving) {
         let text = "Diskless rdb transfer, last replica dropped, killing fork child.";
         plane.outbox.log(LogLevel::Notice, text);
         cancel_job(plane);
@@ -252,11 +244,9 @@ pub(crate) fn sync_abandoned(plane: &mut DataPlane) {
 }
 
 /// Cancels the running snapshot and returns its purpose.
-pub(crate) fn cancel_job(plane: &mut DataPlane) -> Option<Purpose> {
-    plane
-        .persistence
-        .snapshots
-        .stop(&mut plane.keyspace, &mut plane.outbox)
+fn cancel_job(plane: &mut DataPlane) -> Option<Purpose> {
+    let snapshots = &mut plane.persistence.snapshots;
+    snapshots.stop(&mut plane.keyspace, &mut plane.outbox)
 }
 
 /// Cancels a background save, if one is running. This does not count as a failure.

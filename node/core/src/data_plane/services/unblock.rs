@@ -4,7 +4,7 @@
 use shoal_keyspace::command::CommandFlags;
 use shoal_slots::{RouteRequest, Slot, route_blocked};
 
-use super::routing::{Router, kind_of};
+use super::{Router, kind_of};
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::ClientId;
 use crate::data_plane::clients::wait::{Count, NO_AOF, Wait};
@@ -46,10 +46,8 @@ pub(crate) fn end_wait(plane: &mut DataPlane, client: ClientId, error: Option<&s
         let (spec, args) = (waiter.request.spec, waiter.request.args());
         if let Some(slow) = plane.telemetry.timing.count(now, spec, 0, error.is_some()) {
             let session = plane.clients.get(client);
-            plane
-                .telemetry
-                .timing
-                .log_slow(now, session, spec, args, slow);
+            let timing = &mut plane.telemetry.timing;
+            timing.log_slow(now, session, spec, args, slow);
         }
     }
 }
@@ -125,7 +123,7 @@ pub(crate) fn poll_waits(plane: &mut DataPlane) {
 
 fn answer_wait(plane: &mut DataPlane, client: ClientId, wait: Wait) {
     let count = count_acks(plane, client, wait);
-    let start = plane.clients.get(client).map_or(0, |it| it.output.len());
+    let start = plane.clients.output_len(client);
     plane
         .clients
         .reply_late(client, &mut plane.outbox, |writer| {

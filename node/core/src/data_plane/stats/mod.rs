@@ -9,7 +9,8 @@ use core::time::Duration;
 use shoal_config::Config;
 use shoal_slots::Instant;
 
-use hot_keys::{HotKeyOptions, HotKeys};
+use super::base::Env;
+use hot_keys::{HotKeyOptions, HotKeys, Totals};
 use slot_stats::SlotStats;
 use timing::{Iterations, Timing};
 
@@ -29,6 +30,38 @@ impl Telemetry {
             slot_stats: SlotStats::default(),
             hot_keys: HotKeys::new(HotKeyOptions::of(config), now),
         }
+    }
+
+    pub(crate) fn reconfigure(&mut self, env: &Env, now: Instant) {
+        self.timing.reconfigure(&env.config, &env.settings);
+        let options = HotKeyOptions::of(&env.config);
+        self.hot_keys.reconfigure(options, now);
+        self.slot_stats.set_enabled(env.settings.slot_stats);
+    }
+
+    /// Starts to time a call into the data plane, which `INFO` reports as an event-loop iteration.
+    #[inline]
+    pub(crate) fn begin_iteration(&mut self) {
+        self.timing.begin_iteration(self.stats.commands);
+    }
+
+    #[inline]
+    pub(crate) fn end_iteration(&mut self, now: Instant) {
+        self.timing.end_iteration(now, self.stats.commands);
+    }
+
+    /// Returns whether `HOTKEYS` samples a command before `more` further ones have run.
+    #[inline]
+    pub(crate) fn is_sample_due(&self, more: u64) -> bool {
+        self.hot_keys.is_sample_due(self.stats.commands + more)
+    }
+
+    /// Performs the work of a cron tick.
+    pub(crate) fn cron(&mut self, env: &Env, now: Instant) {
+        self.stats.sample(now, self.timing.iterations());
+        self.timing.resume_grouping(now, &env.settings);
+        let totals = Totals::of(&self.timing, &self.stats, &env.process);
+        self.hot_keys.expire(now, totals);
     }
 }
 

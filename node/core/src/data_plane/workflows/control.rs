@@ -1,26 +1,23 @@
 //! Applies messages from the control plane.
 
-use super::followup::pause_changed;
-use super::link::{close_primary_link, serve_link};
+use super::link::serve_link;
 use super::load::slots_with_keys;
 use super::migrations::{advance_slot_migrations, drop_slots};
-use super::role::{become_primary, follow, mark_diverged};
-use super::shutdown::poll_shutdown;
+use super::role::mark_diverged;
 use super::sync::handle_sync_view;
+use super::{become_primary, close_primary_link, follow, pause_changed, poll_shutdown};
 use crate::data_plane::DataPlane;
 use crate::data_plane::clients::Notifier;
 use crate::data_plane::clients::pubsub::Topic;
 use crate::data_plane::replication::{StatusReporter, has_lost_primary, offset};
 use crate::data_plane::resharding::slot_changes::SlotReplicator;
 use crate::data_plane::sentinel::{SentinelContext, standalone};
-use crate::data_plane::services::propagation::Propagator;
-use crate::data_plane::services::publisher::Publisher;
-use crate::data_plane::services::reconcile::reconcile_clients;
-use crate::data_plane::services::slow_path::update_slow_path;
-use crate::data_plane::services::{scheduler, unblock};
+use crate::data_plane::services::{
+    Propagator, Publisher, reconcile_clients, scheduler, unblock, update_slow_path,
+};
 use crate::messages::{ToControl, ToData};
 
-pub(crate) fn apply_control(plane: &mut DataPlane, message: ToData) {
+pub(super) fn apply_control(plane: &mut DataPlane, message: ToData) {
     dispatch_control(plane, message);
     poll_shutdown(plane);
 }
@@ -66,10 +63,8 @@ fn dispatch_control(plane: &mut DataPlane, message: ToData) {
                 &mut plane.clients,
                 &mut plane.outbox,
             );
-            plane
-                .resharding
-                .slot_migrations
-                .handle_view(plane.outbox.now, &plane.env.view);
+            let migrations = &mut plane.resharding.slot_migrations;
+            migrations.handle_view(plane.outbox.now, &plane.env.view);
             advance_slot_migrations(plane);
             if plane.resharding.slot_migrations.pauses_writes() {
                 // Delayed writes must fail instead of waiting if the cluster is now down.
@@ -142,10 +137,8 @@ fn dispatch_control(plane: &mut DataPlane, message: ToData) {
         }
         ToData::DropSlots(slots) => drop_slots(plane, &slots),
         ToData::ImportEnded { name, failure } => {
-            plane
-                .resharding
-                .slot_migrations
-                .handle_takeover(plane.outbox.now, &name, failure);
+            let migrations = &mut plane.resharding.slot_migrations;
+            migrations.handle_takeover(plane.outbox.now, &name, failure);
         }
         ToData::TargetFenced(id) => plane
             .resharding
@@ -175,10 +168,8 @@ fn dispatch_control(plane: &mut DataPlane, message: ToData) {
         }
         ToData::OpenSlots(open) => SlotReplicator::of(plane).replicate_open_slots(&open),
         ToData::Voters(voters) => {
-            plane
-                .resharding
-                .slot_migrations
-                .set_voter_mode(!voters.is_empty());
+            let migrations = &mut plane.resharding.slot_migrations;
+            migrations.set_voter_mode(!voters.is_empty());
             plane.env.voters = voters;
             SentinelContext::of(plane).update();
         }

@@ -6,12 +6,10 @@
 
 use shoal_slots::Instant;
 
-use super::followup::{follow_up, pause_changed};
 use super::gate::abort_obstructing_script;
 use super::link::serve_link;
 use super::load::advance_load;
-use super::migrations::advance_key_migrations;
-use super::shutdown::{begin_shutdown, poll_shutdown};
+use super::{advance_key_migrations, begin_shutdown, follow_up, pause_changed, poll_shutdown};
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::Settings;
 use crate::data_plane::clients::Notifier;
@@ -21,19 +19,16 @@ use crate::data_plane::dataset::import_lease::ImportLease;
 use crate::data_plane::dataset::large_payloads::LargePayloads;
 use crate::data_plane::execution::scripts::busy::advance_script;
 use crate::data_plane::gate::Gate;
-use crate::data_plane::persistence::aof::AofContext;
 use crate::data_plane::persistence::snapshots::{CowGauge, CowLimiter};
 use crate::data_plane::replication::StatusReporter;
 use crate::data_plane::replication::handover::synced_replicas;
 use crate::data_plane::replication::primary_link::PrimaryLink;
 use crate::data_plane::resharding::slot_changes::SlotReplicator;
 use crate::data_plane::resharding::slot_migration::SlotMigrator;
-use crate::data_plane::services::expiry::{expire_keys, run_slow_expiry};
-use crate::data_plane::services::import_mode::expire_import_lease;
-use crate::data_plane::services::maxmemory::{evict_keys, memory_usage};
-use crate::data_plane::services::slow_path::update_slow_path;
-use crate::data_plane::services::{resync, scheduler, unblock};
-use crate::data_plane::stats::hot_keys::Totals;
+use crate::data_plane::services::{
+    evict_keys, expire_import_lease, expire_keys, memory_usage, resync, run_slow_expiry, scheduler,
+    unblock, update_slow_path,
+};
 use crate::messages::ToControl;
 
 /// Bytes per second that hash table compaction may move. This costs about 0.1% of a CPU core.
@@ -173,7 +168,7 @@ fn resync_due(upstream: Option<&PrimaryLink>, settings: &Settings) -> Option<Ins
 
 /// Pauses or resumes writes depending on how much snapshot data is buffered, and gives up on a
 /// disk or replica that has stopped accepting that data.
-pub(crate) fn check_cow_buffer(plane: &mut DataPlane) {
+fn check_cow_buffer(plane: &mut DataPlane) {
     scheduler::throttle_for_snapshot(plane);
     if CowLimiter::of(plane).poll_pause() {
         plane.pause.by_snapshot(false);
@@ -187,20 +182,7 @@ fn cron(plane: &mut DataPlane) {
     if let Some(request) = plane.persistence.shutdown.take_wanted() {
         begin_shutdown(plane, request);
     }
-    plane
-        .telemetry
-        .stats
-        .sample(now.instant, plane.telemetry.timing.iterations());
-    plane
-        .telemetry
-        .timing
-        .resume_grouping(now.instant, &plane.env.settings);
-    let totals = Totals::of(
-        &plane.telemetry.timing,
-        &plane.telemetry.stats,
-        &plane.env.process,
-    );
-    plane.telemetry.hot_keys.expire(now.instant, totals);
+    plane.telemetry.cron(&plane.env, now.instant);
     let ticks_per_second = 1_000_000 / plane.env.settings.cron_period.as_micros().max(1);
     let ticks_per_second = usize::try_from(ticks_per_second).unwrap_or(10).max(1);
     let timeout = plane.env.settings.timeout;
@@ -215,32 +197,20 @@ fn cron(plane: &mut DataPlane) {
         .keyspace
         .compact(COMPACTION_BYTES_PER_SECOND / ticks_per_second);
     Notifier::of(plane).limit_tracking_table();
-    plane
-        .registry
-        .tracking
-        .clean_up_disconnected(&mut plane.keyspace);
+    let tracking = &mut plane.registry.tracking;
+    tracking.clean_up_disconnected(&mut plane.keyspace);
     LargePayloads::discard_unused_results(&mut plane.keyspace);
     let usage = memory_usage(plane);
     plane.dataset.memory.update_peak(&usage);
-    plane
-        .resharding
-        .key_migrations
-        .close_idle_links(&mut plane.outbox);
-    let aof_context = AofContext::new(&plane.persistence.snapshots, plane.is_replica());
-    plane
-        .persistence
-        .aof
-        .cron(plane.is_loading(), aof_context, &mut plane.outbox);
-    plane
-        .persistence
-        .snapshots
-        .poll_held(&plane.keyspace, &mut plane.outbox);
-    let timeout = plane.env.settings.lost_data_timeout;
-    let (primary, outbox) = (&mut plane.replication.primary, &mut plane.outbox);
-    plane
-        .persistence
-        .lost_data
-        .poll(&plane.env.view, timeout, primary, outbox);
+    let migrations = &mut plane.resharding.key_migrations;
+    migrations.close_idle_links(&mut plane.outbox);
+    let (is_loading, aof_context) = (plane.is_loading(), plane.aof_context());
+    let (persistence, outbox) = (&mut plane.persistence, &mut plane.outbox);
+    persistence.aof.cron(is_loading, aof_context, outbox);
+    persistence.snapshots.poll_held(&plane.keyspace, outbox);
+    let (view, timeout) = (&plane.env.view, plane.env.settings.lost_data_timeout);
+    let primary = &mut plane.replication.primary;
+    persistence.lost_data.poll(view, timeout, primary, outbox);
     if let Some(sync) = &mut plane.replication.sync {
         sync.discard_overdue(&mut plane.clients, &mut plane.outbox);
     }

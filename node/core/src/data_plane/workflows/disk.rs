@@ -1,17 +1,16 @@
 //! Writes the AOF buffer, and routes the result of each disk operation to the component that
 //! requested it. Nothing is retried here.
 
-use super::followup::follow_up;
+use super::follow_up;
 use super::link::serve_link;
 use super::load::file_loaded;
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{DiskPurpose, rdb_path};
 use crate::data_plane::clients::acl::AclFile;
-use crate::data_plane::persistence::aof::AofContext;
 use crate::data_plane::services::{resync, scheduler, unblock};
 use crate::disk::DiskAnswer;
 
-pub(crate) fn apply_disk_result(plane: &mut DataPlane, purpose: DiskPurpose, answer: DiskAnswer) {
+pub(super) fn apply_disk_result(plane: &mut DataPlane, purpose: DiskPurpose, answer: DiskAnswer) {
     let (result, took) = (answer.result, answer.took);
     match purpose {
         DiskPurpose::Cleanup => {}
@@ -28,11 +27,9 @@ pub(crate) fn apply_disk_result(plane: &mut DataPlane, purpose: DiskPurpose, ans
             file.step_done(step, result, access, clients, outbox);
         }
         DiskPurpose::Aof(purpose) => {
-            let context = AofContext::new(&plane.persistence.snapshots, plane.is_replica());
-            plane
-                .persistence
-                .aof
-                .handle_result(purpose, result, took, context, &mut plane.outbox);
+            let context = plane.aof_context();
+            let aof = &mut plane.persistence.aof;
+            aof.handle_result(purpose, result, took, context, &mut plane.outbox);
         }
         DiskPurpose::Incarnation(step) => {
             if let Some(sync) = &mut plane.replication.sync {
@@ -42,21 +39,16 @@ pub(crate) fn apply_disk_result(plane: &mut DataPlane, purpose: DiskPurpose, ans
         DiskPurpose::IgnoredFile(what) => {
             let empty = plane.keyspace.total_keys() == 0 && !plane.is_replica();
             let (path, outbox) = (rdb_path(&plane.env.config), &mut plane.outbox);
-            plane
-                .persistence
-                .aof
-                .report_ignored_file(what, &result, &path, empty, outbox);
+            let aof = &plane.persistence.aof;
+            aof.report_ignored_file(what, &result, &path, empty, outbox);
         }
         DiskPurpose::Snapshot { file, step } => {
             if resync::file_step_done(plane, file, step, &result) {
                 return serve_link(plane);
             }
             let (config, outbox) = (&plane.env.config, &mut plane.outbox);
-            if let Some(ended) = plane
-                .persistence
-                .snapshots
-                .step_done(file, step, result, config, outbox)
-            {
+            let snapshots = &mut plane.persistence.snapshots;
+            if let Some(ended) = snapshots.step_done(file, step, result, config, outbox) {
                 scheduler::snapshot_ended(plane, ended);
             }
         }
@@ -70,11 +62,8 @@ pub(crate) fn apply_disk_result(plane: &mut DataPlane, purpose: DiskPurpose, ans
         }
         DiskPurpose::Load { file, step } => {
             let (saving, outbox) = (&plane.env.settings.saving, &mut plane.outbox);
-            if let Some(file) = plane
-                .persistence
-                .loading
-                .step_done(file, step, result, saving, outbox)
-            {
+            let loading = &mut plane.persistence.loading;
+            if let Some(file) = loading.step_done(file, step, result, saving, outbox) {
                 file_loaded(plane, file);
             }
         }
@@ -84,12 +73,12 @@ pub(crate) fn apply_disk_result(plane: &mut DataPlane, purpose: DiskPurpose, ans
 /// Writes the AOF buffer and updates the clients that wait for an fsync. Runs at the end of
 /// every call that the I/O driver makes into the data plane.
 #[inline]
-pub(crate) fn flush_aof(plane: &mut DataPlane) {
+pub(super) fn flush_aof(plane: &mut DataPlane) {
     plane
         .replication
         .record_position(&mut plane.persistence, &plane.env.settings, false);
     if plane.persistence.aof.wants_flush() {
-        let context = AofContext::new(&plane.persistence.snapshots, plane.is_replica());
+        let context = plane.aof_context();
         plane.persistence.aof.flush(context, &mut plane.outbox);
         if plane.outbox.has_followups() {
             follow_up(plane);
@@ -100,10 +89,8 @@ pub(crate) fn flush_aof(plane: &mut DataPlane) {
         upstream.link.set_fsynced(synced);
     } else if plane.replication.sync.is_some() {
         // Record the offset that the next fsync will cover, because the commit waits for it.
-        plane
-            .persistence
-            .aof
-            .synced_offset(plane.replication.primary.offset());
+        let aof = &mut plane.persistence.aof;
+        aof.synced_offset(plane.replication.primary.offset());
     }
     if plane.persistence.aof.take_sync_progress() {
         unblock::poll_waits(plane);

@@ -1,15 +1,14 @@
 //! Handles the requests that components queue for each other in the [`Outbox`](super::Outbox).
 
 use super::control::apply_control;
-use super::gate::submit;
-use super::load::{begin_service, note_empty_start, reload_snapshot};
-use super::migrations::advance_key_migrations;
-use super::role::{become_primary, follow};
-use super::shutdown::run_shutdown_step;
+use super::load::{begin_service, note_empty_start};
+use super::{
+    advance_key_migrations, become_primary, follow, reload_snapshot, run_shutdown_step, submit,
+};
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{Followup, Target, rdb_path};
 use crate::data_plane::clients::Blocked;
-use crate::data_plane::execution::operation::continue_operation;
+use crate::data_plane::execution::continue_operation;
 use crate::data_plane::execution::scripts::busy::resume_script;
 use crate::data_plane::gate::Input;
 use crate::data_plane::persistence::aof::AofLoader;
@@ -17,9 +16,7 @@ use crate::data_plane::persistence::loading::{Accepted, Content, Duplicates, Loa
 use crate::data_plane::persistence::shutdown::ShutdownStep;
 use crate::data_plane::persistence::snapshots::Purpose;
 use crate::data_plane::replication::sync::LoadedData;
-use crate::data_plane::services::maxmemory::check_maxmemory;
-use crate::data_plane::services::scheduler;
-use crate::data_plane::services::slow_path::update_slow_path;
+use crate::data_plane::services::{check_maxmemory, scheduler, update_slow_path};
 use crate::messages::ToData;
 
 /// Handles the start or end of a client pause: updates the replication state, and retries the
@@ -41,7 +38,7 @@ pub(crate) fn follow_up(plane: &mut DataPlane) {
     update_slow_path(plane);
 }
 
-pub(crate) fn apply_followup(plane: &mut DataPlane, followup: Followup) {
+pub(super) fn apply_followup(plane: &mut DataPlane, followup: Followup) {
     match followup {
         Followup::Answer { ticket, reply } => {
             plane.resharding.slot_changes.note_answered(ticket);
@@ -51,7 +48,7 @@ pub(crate) fn apply_followup(plane: &mut DataPlane, followup: Followup) {
             }
             if let Some(client) = plane.clients.waiting().client_for(ticket) {
                 let blocked = plane.clients.unblock(client, plane.outbox.now.instant);
-                let start = plane.clients.get(client).map_or(0, |it| it.output.len());
+                let start = plane.clients.output_len(client);
                 plane
                     .clients
                     .reply_late(client, &mut plane.outbox, |writer| writer.raw(&reply));
@@ -84,7 +81,7 @@ pub(crate) fn apply_followup(plane: &mut DataPlane, followup: Followup) {
         Followup::BeginRewriteSnapshot => scheduler::begin_queued_rewrite(plane),
         Followup::DropRewriteSnapshot => scheduler::drop_rewrite_snapshot(plane),
         Followup::LoadAofFile { path, old, part } => {
-            let accepted = Accepted::new(&plane.keyspace, &plane.env.settings, &plane.env.config);
+            let accepted = Accepted::new(&plane.keyspace, &plane.env);
             let loader = AofLoader::new(
                 accepted,
                 plane.env.settings.databases,
@@ -92,19 +89,15 @@ pub(crate) fn apply_followup(plane: &mut DataPlane, followup: Followup) {
                 plane.persistence.aof.loaded,
             );
             let content = Content::Aof(Box::new(loader));
-            plane
-                .persistence
-                .loading
-                .open(path, LoadFor::Aof, content, part, &mut plane.outbox);
+            let loading = &mut plane.persistence.loading;
+            loading.open(path, LoadFor::Aof, content, part, &mut plane.outbox);
         }
         Followup::LoadSavedSnapshot => {
-            let accepted = Accepted::new(&plane.keyspace, &plane.env.settings, &plane.env.config);
+            let accepted = Accepted::new(&plane.keyspace, &plane.env);
             let loader = RdbLoader::new(accepted, Duplicates::Refused);
             let path = rdb_path(&plane.env.config);
-            plane
-                .persistence
-                .loading
-                .open_rdb(path, LoadFor::Start, loader, &mut plane.outbox);
+            let loading = &mut plane.persistence.loading;
+            loading.open_rdb(path, LoadFor::Start, loader, &mut plane.outbox);
         }
         Followup::ReloadSnapshot(ticket, options) => {
             reload_snapshot(plane, ticket, options);

@@ -1,23 +1,19 @@
 //! Applies the inputs that pass the gate, and those that have waited when it opens.
 
 use super::control::apply_control;
-use super::cron::fire_timers;
 use super::disk::apply_disk_result;
 use super::followup::apply_followup;
-use super::link::apply_link_input;
 use super::pending_work::propagate;
-use super::role::{follow, mark_diverged};
-use super::shutdown::begin_shutdown;
+use super::role::mark_diverged;
+use super::{apply_link_input, begin_shutdown, fire_timers, follow};
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{ClientId, LogLevel};
 use crate::data_plane::clients::key_of;
-use crate::data_plane::execution::blocked::serve_ready;
 use crate::data_plane::execution::scripts::busy::kill_script;
+use crate::data_plane::execution::serve_ready;
 use crate::data_plane::gate::Input;
 use crate::data_plane::replication::StatusReporter;
-use crate::data_plane::services::expiry::run_slow_expiry;
-use crate::data_plane::services::slow_path::update_slow_path;
-use crate::data_plane::services::{resync, scheduler};
+use crate::data_plane::services::{resync, run_slow_expiry, scheduler, update_slow_path};
 use crate::topology::NewRole;
 
 /// Applies `input`, or queues it until the gate opens.
@@ -54,7 +50,7 @@ pub(crate) fn submit(plane: &mut DataPlane, input: Input) {
 /// Does everything that has waited for the gate. This precedes the next command, so that a
 /// series of long scripts cannot delay anything indefinitely.
 #[cold]
-pub(crate) fn open_gate(plane: &mut DataPlane) {
+pub(super) fn open_gate(plane: &mut DataPlane) {
     let (inputs, closed_at) = plane.gate.open();
     if let Some(since) = closed_at {
         let stall = plane.outbox.now.instant.since(since);
@@ -89,13 +85,9 @@ pub(crate) fn open_gate(plane: &mut DataPlane) {
 
 /// Gives up a script that has exceeded `busy-reply-threshold` if it delays a role change, or too
 /// many other inputs. Such a script may never end.
-pub(crate) fn abort_obstructing_script(plane: &mut DataPlane) {
-    let Some(script) = plane
-        .executor
-        .scripts
-        .slow_script()
-        .filter(|it| !it.from_replication)
-    else {
+pub(super) fn abort_obstructing_script(plane: &mut DataPlane) {
+    let scripts = &plane.executor.scripts;
+    let Some(script) = scripts.slow_script().filter(|it| !it.from_replication) else {
         return;
     };
     let (wrote, is_full) = (script.wrote, plane.gate.is_full());
@@ -142,18 +134,13 @@ fn remove_client(plane: &mut DataPlane, client: ClientId) {
     if let Some(lease) = &mut plane.dataset.import_lease {
         lease.handle_closed(client, plane.outbox.now.instant);
     }
-    if plane
-        .dataset
-        .large_payloads
-        .forget(Some(client), &mut plane.keyspace)
-    {
+    let payloads = &mut plane.dataset.large_payloads;
+    if payloads.forget(Some(client), &mut plane.keyspace) {
         plane.pause.release(&mut plane.clients, &plane.outbox);
     }
     if session.is_replica() {
-        plane
-            .replication
-            .primary
-            .detach(plane.outbox.now, key_of(client));
+        let primary = &mut plane.replication.primary;
+        primary.detach(plane.outbox.now, key_of(client));
         let text = format!(
             "Connection with replica client id #{} lost.",
             session.number

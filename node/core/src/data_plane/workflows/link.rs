@@ -5,18 +5,16 @@ use shoal_replication::{DisconnectReason, History, Received, ReplicaEventHandler
 use shoal_resp::Args;
 use shoal_slots::{ReplId, ReplOffset, Slot};
 
-use super::followup::follow_up;
+use super::follow_up;
 use super::role::{complete_failover, mark_diverged};
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{DataEvent, LogLevel, PrimaryLinkInput};
-use crate::data_plane::execution::blocked::serve_ready;
-use crate::data_plane::execution::replicated::apply_replicated;
+use crate::data_plane::execution::{apply_replicated, serve_ready};
 use crate::data_plane::persistence::snapshots::CowLimiter;
 use crate::data_plane::replication::StatusReporter;
 use crate::data_plane::replication::unapplied::ErrorAction;
 use crate::data_plane::resharding::slot_migration::SlotMigrator;
-use crate::data_plane::services::propagation::Propagator;
-use crate::data_plane::services::{resync, scheduler};
+use crate::data_plane::services::{Propagator, resync, scheduler};
 
 /// The reason that is logged when a disconnection aborts a full resync.
 pub(super) const CONNECTION_ENDED: &str = "the connection to the primary was closed";
@@ -43,9 +41,8 @@ impl ReplicaEventHandler for DataPlane {
             upstream.disconnect(&reason, &mut self.outbox);
         }
         if matches!(reason, DisconnectReason::HandOverRefused(_)) {
-            self.replication
-                .handover
-                .note_answer(false, &mut self.outbox);
+            let handover = &mut self.replication.handover;
+            handover.note_answer(false, &mut self.outbox);
         }
     }
 
@@ -69,24 +66,14 @@ impl ReplicaEventHandler for DataPlane {
     }
 
     fn snapshot_bytes(&mut self, bytes: Bytes) {
-        if let Some(payload) = self
-            .replication
-            .upstream
-            .as_mut()
-            .and_then(|it| it.incoming.as_mut())
-        {
+        if let Some(payload) = self.replication.incoming() {
             payload.push(bytes);
             resync::advance(self);
         }
     }
 
     fn snapshot_done(&mut self) {
-        if let Some(payload) = self
-            .replication
-            .upstream
-            .as_mut()
-            .and_then(|it| it.incoming.as_mut())
-        {
+        if let Some(payload) = self.replication.incoming() {
             payload.end();
             resync::advance(self);
         }
@@ -147,7 +134,7 @@ pub(crate) fn close_primary_link(plane: &mut DataPlane) {
 
 /// Handles the pending events of the link to the primary and applies the received commands,
 /// until neither is left.
-pub(crate) fn serve_link(plane: &mut DataPlane) {
+pub(super) fn serve_link(plane: &mut DataPlane) {
     let Some(was_up) = plane.replication.upstream.as_ref().map(|link| link.is_up()) else {
         return;
     };
@@ -167,7 +154,7 @@ pub(crate) fn serve_link(plane: &mut DataPlane) {
 
 /// Handles the pending events of the link to the primary and sends its output. Returns whether
 /// there was an event.
-pub(crate) fn poll_link_events(plane: &mut DataPlane) -> bool {
+pub(super) fn poll_link_events(plane: &mut DataPlane) -> bool {
     let mut any = false;
     while let Some(event) = plane
         .replication

@@ -10,7 +10,7 @@ use super::role::mark_diverged;
 use super::sync::update_sync_role;
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{LogLevel, ReloadOptions, rdb_path};
-use crate::data_plane::execution::aof::{replay_chunk, replay_commands};
+use crate::data_plane::execution::{replay_chunk, replay_commands};
 use crate::data_plane::persistence::loading::{
     Accepted, Content, Duplicates, LoadChunk, LoadFor, LoadOutcome, LoadedFile, RdbLoader,
 };
@@ -20,14 +20,13 @@ use crate::data_plane::replication::primary_link::PrimaryLink;
 use crate::data_plane::replication::sync::LoadedData;
 use crate::data_plane::replication::{StatusReporter, link_config};
 use crate::data_plane::resharding::slot_migration::SlotMigrator;
-use crate::data_plane::services::maxmemory::check_maxmemory;
-use crate::data_plane::services::propagation::propagate_background_effects;
-use crate::data_plane::services::resync;
-use crate::data_plane::services::slow_path::update_slow_path;
+use crate::data_plane::services::{
+    check_maxmemory, propagate_background_effects, resync, update_slow_path,
+};
 use crate::messages::{Ticket, ToControl};
 
 /// Returns the slots that contain at least one key, except those whose keys are only copies.
-pub(crate) fn slots_with_keys(keyspace: &Keyspace) -> SlotSet {
+pub(super) fn slots_with_keys(keyspace: &Keyspace) -> SlotSet {
     Slot::all()
         .filter(|slot| !keyspace.hidden_slots().contains(*slot))
         .filter(|slot| keyspace.count_keys_in_slot(*slot) > 0)
@@ -47,25 +46,20 @@ pub(crate) fn reload_snapshot(plane: &mut DataPlane, ticket: Ticket, options: Re
     } else {
         Duplicates::Refused
     };
-    let accepted = Accepted::new(&plane.keyspace, &plane.env.settings, &plane.env.config);
+    let accepted = Accepted::new(&plane.keyspace, &plane.env);
     let (path, loader) = (
         rdb_path(&plane.env.config),
         RdbLoader::new(accepted, duplicates),
     );
-    plane
-        .persistence
-        .loading
-        .open_rdb(path, LoadFor::Reload(ticket), loader, &mut plane.outbox);
+    let loading = &mut plane.persistence.loading;
+    loading.open_rdb(path, LoadFor::Reload(ticket), loader, &mut plane.outbox);
 }
 
 /// Loads the next chunk of the file, if a step is due.
-pub(crate) fn advance_load(plane: &mut DataPlane) {
+pub(super) fn advance_load(plane: &mut DataPlane) {
     let now = plane.outbox.now;
-    let Some(piece) = plane
-        .persistence
-        .loading
-        .next_chunk(now.instant, &plane.env.settings.saving)
-    else {
+    let loading = &mut plane.persistence.loading;
+    let Some(piece) = loading.next_chunk(now.instant, &plane.env.settings.saving) else {
         return;
     };
     let LoadChunk {
@@ -86,17 +80,14 @@ pub(crate) fn advance_load(plane: &mut DataPlane) {
         }
     };
     let (saving, outbox) = (&plane.env.settings.saving, &mut plane.outbox);
-    if let Some(file) = plane
-        .persistence
-        .loading
-        .chunk_loaded(content, more, saving, outbox)
-    {
+    let loading = &mut plane.persistence.loading;
+    if let Some(file) = loading.chunk_loaded(content, more, saving, outbox) {
         file_loaded(plane, file);
     }
 }
 
 /// Handles the end of a load, whether it succeeded or failed.
-pub(crate) fn file_loaded(plane: &mut DataPlane, file: LoadedFile) {
+pub(super) fn file_loaded(plane: &mut DataPlane, file: LoadedFile) {
     let end = match file.content {
         Ok(Content::Rdb(mut loader)) => {
             if !plane.is_replica() && !plane.env.settings.import_mode {
@@ -167,7 +158,7 @@ pub(crate) fn file_loaded(plane: &mut DataPlane, file: LoadedFile) {
 }
 
 /// Keeps a primary that has started without data from erasing its replicas.
-pub(crate) fn note_empty_start(plane: &mut DataPlane) {
+pub(super) fn note_empty_start(plane: &mut DataPlane) {
     protect_replicas(plane, None);
 }
 
@@ -177,10 +168,8 @@ fn protect_replicas(plane: &mut DataPlane, loaded: Option<LoadedCopy>) {
     let sync = plane.replication.sync.as_ref();
     if !plane.is_replica() && sync.is_none_or(|sync| sync.node.shard().members.is_empty()) {
         let timeout = plane.env.settings.lost_data_timeout;
-        plane
-            .persistence
-            .lost_data
-            .begin(loaded, &plane.env.view, timeout, &mut plane.outbox);
+        let lost_data = &mut plane.persistence.lost_data;
+        lost_data.begin(loaded, &plane.env.view, timeout, &mut plane.outbox);
     }
 }
 
@@ -189,12 +178,10 @@ fn protect_replicas(plane: &mut DataPlane, loaded: Option<LoadedCopy>) {
 fn restore_position(plane: &mut DataPlane, position: ReplPosition) {
     if let Some(history) = position.history {
         let is_replica = plane.is_replica();
-        plane
-            .replication
-            .primary
-            .restore(plane.outbox.now, history, is_replica);
+        let primary = &mut plane.replication.primary;
+        primary.restore(plane.outbox.now, history, is_replica);
         if let Some(upstream) = plane.replication.upstream.take() {
-            let config = link_config(&plane.env.config, &plane.env.view);
+            let config = link_config(&plane.env);
             let (host, port, now) = (&upstream.host, upstream.port, plane.outbox.now);
             let mut fresh = PrimaryLink::new(host, port, config, Some(history), now);
             fresh.link.select_db(position.stream_db);
@@ -209,15 +196,11 @@ fn restore_position(plane: &mut DataPlane, position: ReplPosition) {
     {
         // Keep the offsets of the new history comparable with those of the old one.
         let replid = plane.replication.primary.replid();
-        plane
-            .replication
-            .primary
-            .restore(plane.outbox.now, History { replid, offset }, false);
+        let primary = &mut plane.replication.primary;
+        primary.restore(plane.outbox.now, History { replid, offset }, false);
     }
-    plane
-        .replication
-        .lineage
-        .restore(position, &plane.replication.primary);
+    let lineage = &mut plane.replication.lineage;
+    lineage.restore(position, &plane.replication.primary);
 }
 
 /// Deletes the expired keys that `loader` has kept, if this node expires keys now.
@@ -235,7 +218,7 @@ fn delete_expired(plane: &mut DataPlane, loader: &RdbLoader) {
 }
 
 /// Completes startup. `loader` is present if the dataset came from an RDB file.
-pub(crate) fn begin_service(plane: &mut DataPlane, loader: Option<Box<RdbLoader>>) {
+pub(super) fn begin_service(plane: &mut DataPlane, loader: Option<Box<RdbLoader>>) {
     plane.persistence.loading.end_start();
     let aof = plane.persistence.aof.loaded;
     let position = loader

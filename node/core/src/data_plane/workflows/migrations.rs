@@ -4,12 +4,12 @@ use shoal_keyspace::command::{Handler, lookup};
 use shoal_resp::Args;
 use shoal_slots::SlotSet;
 
-use super::followup::follow_up;
+use super::follow_up;
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{LogLevel, Request};
-use crate::data_plane::execution::run::run_without_reply;
+use crate::data_plane::execution::run_without_reply;
 use crate::data_plane::resharding::slot_migration::SlotMigrator;
-use crate::data_plane::services::propagation::Propagator;
+use crate::data_plane::services::Propagator;
 
 /// Advances all migrations, and deletes migrated keys unless writes are paused.
 pub(crate) fn advance_key_migrations(plane: &mut DataPlane) {
@@ -31,15 +31,13 @@ pub(crate) fn advance_key_migrations(plane: &mut DataPlane) {
             run_without_reply(plane, migrated.client, migrated.db, spec, run, request);
         }
     }
-    plane
-        .resharding
-        .key_migrations
-        .advance(&plane.keyspace, &mut plane.outbox);
+    let migrations = &mut plane.resharding.key_migrations;
+    migrations.advance(&plane.keyspace, &mut plane.outbox);
     follow_up(plane);
 }
 
 /// Deletes the keys of `slots` on this node and its replicas.
-pub(crate) fn drop_slots(plane: &mut DataPlane, slots: &SlotSet) {
+pub(super) fn drop_slots(plane: &mut DataPlane, slots: &SlotSet) {
     // A deletion during the load would be missing from the stream that the loaded offset refers
     // to. The control plane repeats its request once it knows which slots have keys.
     if plane.persistence.loading.is_starting() {
@@ -69,7 +67,7 @@ pub(crate) fn drop_slots(plane: &mut DataPlane, slots: &SlotSet) {
 
 /// Advances the atomic slot migrations, unless the gate is closed.
 #[inline]
-pub(crate) fn advance_slot_migrations(plane: &mut DataPlane) {
+pub(super) fn advance_slot_migrations(plane: &mut DataPlane) {
     if !plane.resharding.slot_migrations.is_idle() && !plane.gate.is_closed() {
         SlotMigrator::of(plane).advance();
     }

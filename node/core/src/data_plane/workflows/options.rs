@@ -4,16 +4,13 @@ use shoal_config::options::Id;
 use shoal_config::{Config, Update, Value};
 use shoal_gossip::raw_text;
 
-use super::followup::follow_up;
+use super::follow_up;
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{Redaction, Settings, settings};
 use crate::data_plane::clients::Notifier;
-use crate::data_plane::persistence::aof::AofContext;
 use crate::data_plane::replication::link_config;
 use crate::data_plane::sentinel::standalone::warn_about_writable_replica;
-use crate::data_plane::services::import_mode::update_import_mode;
-use crate::data_plane::services::maxmemory::check_maxmemory;
-use crate::data_plane::stats::hot_keys::HotKeyOptions;
+use crate::data_plane::services::{check_maxmemory, update_import_mode};
 use crate::messages::ToControl;
 
 /// Recomputes the cached options.
@@ -24,10 +21,20 @@ pub(crate) fn load_settings(plane: &mut DataPlane) {
         plane.env.settings.keep_replicas_exact();
         sync.reconfigure(&plane.env.config);
     }
-    plane
-        .resharding
-        .slot_migrations
-        .reconfigure(&plane.env.config, plane.replication.sync.is_some());
+    let migrations = &mut plane.resharding.slot_migrations;
+    migrations.reconfigure(&plane.env.config, plane.replication.sync.is_some());
+}
+
+/// Passes the options to the components that are created without them.
+pub(crate) fn configure_components(plane: &mut DataPlane) {
+    let (env, dataset, now) = (&plane.env, &mut plane.dataset, plane.outbox.now.instant);
+    let (config, scripts) = (&env.config, &mut plane.executor.scripts);
+    plane.telemetry.reconfigure(env, now);
+    plane.clients.reconfigure(config, &env.settings);
+    plane.outbox.redaction = Redaction::of(config);
+    scripts.reconfigure(config, &mut dataset.functions);
+    dataset.defrag.reconfigure(config, now);
+    dataset.effects.wanted_events = env.settings.notifications.classes();
 }
 
 /// Applies changed configuration options to the data plane, and forwards those that the control
@@ -38,59 +45,29 @@ pub(crate) fn options_changed(plane: &mut DataPlane, changes: &[Update]) {
     }
     resolve_dir(&mut plane.env.config, changes);
     load_settings(plane);
-    plane
-        .dataset
-        .defrag
-        .reconfigure(&plane.env.config, plane.outbox.now.instant);
-    plane
-        .telemetry
-        .timing
-        .reconfigure(&plane.env.config, &plane.env.settings);
-    plane.telemetry.hot_keys.reconfigure(
-        HotKeyOptions::of(&plane.env.config),
-        plane.outbox.now.instant,
-    );
-    plane
-        .clients
-        .reconfigure(&plane.env.config, &plane.env.settings);
+    configure_components(plane);
     plane.registry.access.reconfigure(&plane.env.config);
-    plane
-        .executor
-        .scripts
-        .reconfigure(&plane.env.config, &mut plane.dataset.functions);
-    plane.outbox.redaction = Redaction::of(&plane.env.config);
-    plane.dataset.effects.wanted_events = plane.env.settings.notifications.classes();
-    plane
-        .replication
-        .primary
-        .set_config(settings::primary_config(&plane.env.config));
-    let config = link_config(&plane.env.config, &plane.env.view);
+    let primary = &mut plane.replication.primary;
+    primary.set_config(settings::primary_config(&plane.env.config));
+    let config = link_config(&plane.env);
     if let Some(upstream) = &mut plane.replication.upstream {
         upstream.set_config(config);
     }
     settings::tune_keyspace(&plane.env.config, plane.keyspace.options_mut());
-    plane
-        .telemetry
-        .slot_stats
-        .set_enabled(plane.env.settings.slot_stats);
     check_maxmemory(plane);
     Notifier::of(plane).limit_tracking_table();
-    let aof_context = AofContext::new(&plane.persistence.snapshots, plane.is_replica());
+    let aof_context = plane.aof_context();
     let (options, dir) = (plane.env.config.append_only(), plane.env.config.dir());
     let starting = plane.persistence.loading.is_starting();
-    plane
-        .persistence
-        .aof
-        .set_options(options, dir, starting, aof_context, &mut plane.outbox);
+    let aof = &mut plane.persistence.aof;
+    aof.set_options(options, dir, starting, aof_context, &mut plane.outbox);
     follow_up(plane);
     for change in changes {
         if change.id == Id::REQUIREPASS {
             let password = plane.env.config.requirepass();
             let (clients, outbox) = (&mut plane.clients, &mut plane.outbox);
-            plane
-                .registry
-                .access
-                .set_default_password(password.as_deref(), clients, outbox);
+            let access = &mut plane.registry.access;
+            access.set_default_password(password.as_deref(), clients, outbox);
         }
         if change.id == Id::REPLICA_READ_ONLY {
             warn_about_writable_replica(&plane.env.settings, &mut plane.outbox);

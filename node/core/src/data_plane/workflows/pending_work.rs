@@ -11,17 +11,15 @@
 use shoal_slots::Now;
 
 use super::disk::flush_aof;
-use super::followup::follow_up;
+use super::follow_up;
 use super::gate::open_gate;
 use super::migrations::advance_slot_migrations;
 use super::replicas::serve_replicas;
 use super::sync::advance_sync;
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::DataEvent;
-use crate::data_plane::execution::blocked::serve_ready;
-use crate::data_plane::execution::input::run_pending;
-use crate::data_plane::services::reconcile::reconcile_clients;
-use crate::data_plane::services::slow_path::update_slow_path;
+use crate::data_plane::execution::{run_pending, serve_ready};
+use crate::data_plane::services::{reconcile_clients, update_slow_path};
 
 /// Capacity, in bytes, that a scratch buffer may keep between calls.
 const SCRATCH_CAPACITY_MAX: usize = 256 * 1024;
@@ -203,10 +201,7 @@ pub(crate) fn run_call(plane: &mut DataPlane, now: Now, work: impl FnOnce(&mut D
 /// Like [`run_call`], and counts the call in the event-loop statistics.
 pub(crate) fn run_timed_call(plane: &mut DataPlane, now: Now, work: impl FnOnce(&mut DataPlane)) {
     run_call(plane, now, |plane| {
-        plane
-            .telemetry
-            .timing
-            .begin_iteration(plane.telemetry.stats.commands);
+        plane.telemetry.begin_iteration();
         work(plane);
     });
 }
@@ -240,14 +235,11 @@ fn finish_call(plane: &mut DataPlane) {
         step.run(plane);
     }
     let now = plane.outbox.now.instant;
-    plane
-        .telemetry
-        .timing
-        .end_iteration(now, plane.telemetry.stats.commands);
+    plane.telemetry.end_iteration(now);
 }
 
 /// Performs the steps that end a call, except those that execute the commands of clients.
-pub(crate) fn propagate(plane: &mut DataPlane) {
+pub(super) fn propagate(plane: &mut DataPlane) {
     follow_up(plane);
     reconcile_clients(plane);
     for step in Step::PROPAGATE {
@@ -262,11 +254,8 @@ fn run_resumed_clients(plane: &mut DataPlane) {
         let executed = plane.telemetry.stats.undelayed_commands();
         run_pending(plane, client);
         plane.clients.count_memory_of(client);
-        let executed = plane
-            .telemetry
-            .stats
-            .undelayed_commands()
-            .saturating_sub(executed);
+        let stats = &plane.telemetry.stats;
+        let executed = stats.undelayed_commands().saturating_sub(executed);
         if let Some(session) = plane.clients.get_mut(client) {
             session.traffic.commands += executed;
             if session.unsent() > 0 {

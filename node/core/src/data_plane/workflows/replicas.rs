@@ -2,7 +2,7 @@
 
 use shoal_replication::{CloseReason, PrimaryEventHandler, ReplicaKey};
 
-use super::followup::{follow_up, pause_changed};
+use super::{follow_up, pause_changed};
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::LogLevel;
 use crate::data_plane::clients::{client_of, replica_name};
@@ -72,7 +72,7 @@ impl PrimaryEventHandler for DataPlane {
 
 /// Handles the pending events of the primary's replication state machine, and notifies the I/O
 /// driver which replica connections have new output.
-pub(crate) fn serve_replicas(plane: &mut DataPlane) {
+pub(super) fn serve_replicas(plane: &mut DataPlane) {
     while let Some(event) = plane.replication.primary.poll_event() {
         event.dispatch(plane);
     }
@@ -84,10 +84,8 @@ pub(crate) fn serve_replicas(plane: &mut DataPlane) {
     }
     // Pause client writes while a replica is at risk of being disconnected for exceeding its
     // output buffer limit. The pause lets the replica catch up (`repl-lag-patience`).
-    let slow = plane
-        .replication
-        .primary
-        .should_pause_writers(plane.outbox.now);
+    let primary = &mut plane.replication.primary;
+    let slow = primary.should_pause_writers(plane.outbox.now);
     if slow != plane.pause.for_replicas() {
         plane.pause.by_replicas(slow);
         pause_changed(plane);

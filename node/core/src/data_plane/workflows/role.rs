@@ -1,16 +1,14 @@
 //! Role changes between primary and replica.
 
-use super::followup::pause_changed;
 use super::link::{CONNECTION_ENDED, poll_link_events, serve_link};
+use super::pause_changed;
 use super::sync::update_sync_role;
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{DataEvent, LogLevel};
 use crate::data_plane::replication::primary_link::PrimaryLink;
 use crate::data_plane::replication::{StatusReporter, link_config};
 use crate::data_plane::resharding::slot_migration::SlotMigrator;
-use crate::data_plane::services::import_mode::end_import_lease;
-use crate::data_plane::services::unblock::ROLE_CHANGED;
-use crate::data_plane::services::{resync, unblock};
+use crate::data_plane::services::{ROLE_CHANGED, end_import_lease, resync, unblock};
 
 /// Makes this node a replica of the given primary.
 pub(crate) fn follow(plane: &mut DataPlane, host: &str, port: u16) {
@@ -19,14 +17,10 @@ pub(crate) fn follow(plane: &mut DataPlane, host: &str, port: u16) {
         return;
     }
     let last_up_at = old.and_then(|old| old.last_up_at(plane.outbox.now));
-    plane
-        .persistence
-        .lost_data
-        .end(&mut plane.replication.primary, &mut plane.outbox);
-    let loaded_db = plane
-        .replication
-        .lineage
-        .rewind(&mut plane.replication.primary);
+    let lost_data = &mut plane.persistence.lost_data;
+    lost_data.end(&mut plane.replication.primary, &mut plane.outbox);
+    let lineage = &mut plane.replication.lineage;
+    let loaded_db = lineage.rewind(&mut plane.replication.primary);
     let old = leave_primary(plane);
     let history = match &old {
         // This node was a primary, so send its own replication ID and offset in `PSYNC`. If the
@@ -39,10 +33,8 @@ pub(crate) fn follow(plane: &mut DataPlane, host: &str, port: u16) {
         if !plane.replication.handover.is_offered() {
             unblock::unblock_all(plane, &format!("REDIRECT {host}:{port}"));
         }
-        plane
-            .resharding
-            .key_migrations
-            .abandon(ROLE_CHANGED, &mut plane.outbox);
+        let migrations = &mut plane.resharding.key_migrations;
+        migrations.abandon(ROLE_CHANGED, &mut plane.outbox);
         end_import_lease(plane);
         plane.replication.primary.become_replica();
         plane.outbox.log(LogLevel::Notice, "Before turning into a replica, using my own master parameters to synthesize a cached master: I may be able to synchronize with the new master with just a partial transfer.");
@@ -54,7 +46,7 @@ pub(crate) fn follow(plane: &mut DataPlane, host: &str, port: u16) {
         .env
         .config
         .set_primary(Some((host.as_bytes(), port)).filter(|_| !plane.env.settings.cluster_enabled));
-    let config = link_config(&plane.env.config, &plane.env.view);
+    let config = link_config(&plane.env);
     let mut link = PrimaryLink::new(host, port, config, history, plane.outbox.now);
     if let Some(db) = old.as_ref().map(|old| old.stream_db()).or(loaded_db) {
         // After a partial resync the stream continues without a new `SELECT`, so keep the
@@ -82,17 +74,15 @@ pub(crate) fn follow(plane: &mut DataPlane, host: &str, port: u16) {
 
 /// Completes the `FAILOVER` command in progress, if any. Called when the new primary has
 /// accepted this node's `PSYNC`.
-pub(crate) fn complete_failover(plane: &mut DataPlane) {
+pub(super) fn complete_failover(plane: &mut DataPlane) {
     if plane.replication.handover.is_offered()
         && let Some(upstream) = &plane.replication.upstream
     {
         let text = format!("REDIRECT {}:{}", upstream.host, upstream.port);
         unblock::unblock_all(plane, &text);
     }
-    plane
-        .replication
-        .handover
-        .note_answer(true, &mut plane.outbox);
+    let handover = &mut plane.replication.handover;
+    handover.note_answer(true, &mut plane.outbox);
 }
 
 /// Closes the link to the primary without reconnecting, and returns it.
@@ -135,10 +125,8 @@ pub(crate) fn become_primary(plane: &mut DataPlane) {
     {
         mark_diverged(plane, "this node was promoted during a full resync");
         let timeout = plane.env.settings.lost_data_timeout;
-        plane
-            .persistence
-            .lost_data
-            .begin_after_promotion(timeout, &mut plane.outbox);
+        let lost_data = &mut plane.persistence.lost_data;
+        lost_data.begin_after_promotion(timeout, &mut plane.outbox);
     }
     update_sync_role(plane);
     SlotMigrator::of(plane).handle_promotion();
@@ -150,7 +138,7 @@ pub(crate) fn become_primary(plane: &mut DataPlane) {
 ///
 /// Call this before the change is appended to the AOF. A replica then needs a full resync. A
 /// primary that keeps serving starts a new history, and rewrites its AOF.
-pub(crate) fn mark_diverged(plane: &mut DataPlane, reason: &str) {
+pub(super) fn mark_diverged(plane: &mut DataPlane, reason: &str) {
     if plane
         .replication
         .diverge(reason, &mut plane.persistence.aof, &mut plane.outbox)

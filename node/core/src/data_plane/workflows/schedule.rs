@@ -4,7 +4,7 @@ use core::cell::Cell;
 
 use shoal_slots::Instant;
 
-use super::pending_work::PendingWork;
+use super::PendingWork;
 
 /// The work that is due, and the deadline that the driver knows.
 pub(crate) struct Schedule {

@@ -3,11 +3,11 @@
 use shoal_replication::{ManualKind, Primary};
 use shoal_slots::NodeId;
 
-use super::followup::{follow_up, pause_changed};
+use super::{follow_up, pause_changed};
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{DataEvent, LogLevel, Outbox};
 use crate::data_plane::clients::{Blocked, client_of, replica_address, replica_name};
-use crate::data_plane::persistence::aof::{AofContext, AofShutdown};
+use crate::data_plane::persistence::aof::AofShutdown;
 use crate::data_plane::persistence::shutdown::{ShutdownOptions, ShutdownStep};
 use crate::data_plane::persistence::snapshots::Purpose;
 use crate::data_plane::replication::stream::Stream;
@@ -120,11 +120,8 @@ pub(crate) fn run_shutdown_step(plane: &mut DataPlane, step: ShutdownStep) {
             {
                 return run_shutdown_step(plane, step);
             }
-            let replicas = plane
-                .replication
-                .primary
-                .replicas()
-                .filter(|_| !plane.is_replica());
+            let primary = &plane.replication.primary;
+            let replicas = primary.replicas().filter(|_| !plane.is_replica());
             let addresses: Vec<_> = replicas
                 .map(|info| replica_address(&plane.clients, &info))
                 .collect();
@@ -143,7 +140,7 @@ pub(crate) fn run_shutdown_step(plane: &mut DataPlane, step: ShutdownStep) {
                 .record_position(&mut plane.persistence, &plane.env.settings, true);
             // Without data, there is no first rewrite to wait for.
             let force = force || plane.replication.lineage.is_discarded();
-            let context = AofContext::new(&plane.persistence.snapshots, plane.is_replica());
+            let context = plane.aof_context();
             let end = plane.persistence.aof.end(force, context, &mut plane.outbox);
             follow_up(plane);
             let step = match end {
@@ -219,14 +216,12 @@ pub(crate) fn send_failover_command(
 }
 
 /// Records what the data files will hold after the shutdown in progress.
-pub(crate) fn note_final_data(plane: &mut DataPlane) {
+fn note_final_data(plane: &mut DataPlane) {
     let is_changing = plane.is_loading() || plane.gate.may_change_data();
+    let position = plane.replication.position();
     if let Some(sync) = plane.replication.sync.as_mut().filter(|_| !is_changing) {
         let aof = plane.persistence.aof.synced_size().map(LoadedData::Aof);
-        let position = plane.replication.lineage.position(
-            &plane.replication.primary,
-            plane.replication.upstream.as_deref(),
-        );
+
         if let Some(data) = aof.or(position.history.map(LoadedData::Rdb)) {
             sync.file.keeper.begin_shutdown(data, &sync.node);
         }

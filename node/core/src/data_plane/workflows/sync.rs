@@ -5,22 +5,20 @@ use shoal_coordinator::SyncView;
 use shoal_replication::ShardState;
 use shoal_slots::{NodeId, SyncMode, SyncOptions};
 
-use super::followup::pause_changed;
 use super::link::serve_link;
 use super::load::note_empty_start;
 use super::migrations::advance_slot_migrations;
-use super::options::load_settings;
 use super::replicas::serve_replicas;
+use super::{load_settings, pause_changed};
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::LogLevel;
 use crate::data_plane::replication::sync::{Committer, SyncReplication};
-use crate::data_plane::services::slow_path::update_slow_path;
-use crate::data_plane::services::unblock;
+use crate::data_plane::services::{unblock, update_slow_path};
 
 /// Assigns the commit that this call's output waits for, and releases the output that no longer
 /// has to wait.
 #[inline(never)]
-pub(crate) fn advance_sync(plane: &mut DataPlane) {
+pub(super) fn advance_sync(plane: &mut DataPlane) {
     update_sync_role(plane);
     update_sync_identity(plane);
     let Some(mut sync) = plane.replication.sync.take() else {
@@ -29,9 +27,8 @@ pub(crate) fn advance_sync(plane: &mut DataPlane) {
     let has_committed = Committer::of(plane).advance(&mut sync);
     plane.replication.sync = Some(sync);
     let (is_loading, config) = (plane.is_loading(), &plane.env.config);
-    plane
-        .replication
-        .report_local_copy(&plane.keyspace, config, is_loading, &mut plane.outbox);
+    let replication = &mut plane.replication;
+    replication.report_local_copy(&plane.keyspace, config, is_loading, &mut plane.outbox);
     if has_committed {
         unblock::poll_waits(plane);
         if !plane.resharding.slot_migrations.is_idle() {
@@ -47,11 +44,8 @@ pub(crate) fn advance_sync(plane: &mut DataPlane) {
 
 /// Reconnects a replica whose epoch, incarnation or eligibility has changed (rule S4).
 fn update_sync_identity(plane: &mut DataPlane) {
-    if let Some((sync, upstream)) = plane
-        .replication
-        .sync
-        .as_ref()
-        .zip(plane.replication.upstream.as_mut())
+    if let Some(sync) = &plane.replication.sync
+        && let Some(upstream) = &mut plane.replication.upstream
         && let identity @ Some(_) = sync.changed_identity(&upstream.link)
     {
         upstream.link.set_sync_identity(plane.outbox.now, identity);
@@ -62,7 +56,7 @@ fn update_sync_identity(plane: &mut DataPlane) {
 }
 
 /// Handles [`ToData::Sync`](crate::messages::ToData::Sync).
-pub(crate) fn handle_sync_view(plane: &mut DataPlane, view: Option<SyncView>) {
+pub(super) fn handle_sync_view(plane: &mut DataPlane, view: Option<SyncView>) {
     let options = view
         .as_ref()
         .map_or_else(SyncOptions::default, |it| it.options);
@@ -94,18 +88,16 @@ fn start_sync(plane: &mut DataPlane, me: NodeId, shard: ShardState) {
     let sync = SyncReplication::start(me, shard, is_starting, &mut plane.env, &mut plane.outbox);
     plane.replication.sync = Some(Box::new(sync));
     load_settings(plane);
-    plane
-        .outbox
-        .log(LogLevel::Notice, "Synchronous replication is on");
+    let text = "Synchronous replication is on";
+    plane.outbox.log(LogLevel::Notice, text);
 }
 
 fn stop_sync(plane: &mut DataPlane) {
     let Some(sync) = plane.replication.sync.take() else {
         return;
     };
-    plane
-        .outbox
-        .log(LogLevel::Notice, "Synchronous replication is off");
+    let text = "Synchronous replication is off";
+    plane.outbox.log(LogLevel::Notice, text);
     let was_inactive = sync.stop(&mut plane.outbox);
     plane.clients.set_sync_mode(SyncMode::No);
     plane.replication.primary.keep_backlog(false);
@@ -127,26 +119,20 @@ fn stop_sync(plane: &mut DataPlane) {
 }
 
 /// Starts or stops leading after a change of the record, the role or the incarnation.
-pub(crate) fn update_sync_role(plane: &mut DataPlane) {
+pub(super) fn update_sync_role(plane: &mut DataPlane) {
     let Some(sync) = &mut plane.replication.sync else {
         return;
     };
     let is_ready =
         !plane.persistence.loading.is_starting() && !plane.persistence.lost_data.is_lost();
     let (clients, outbox) = (&mut plane.clients, &mut plane.outbox);
-    if !sync.update_role(
-        is_ready,
-        plane.replication.upstream.is_some(),
-        clients,
-        outbox,
-    ) {
+    let is_replica = plane.replication.upstream.is_some();
+    if !sync.update_role(is_ready, is_replica, clients, outbox) {
         return;
     }
     sync.handle_view(&plane.env.view);
-    plane
-        .replication
-        .primary
-        .keep_backlog(sync.node.set().is_some());
+    let primary = &mut plane.replication.primary;
+    primary.keep_backlog(sync.node.set().is_some());
     // Retry the `PSYNC` requests that have waited for this epoch.
     plane.pause.release(clients, outbox);
     update_slow_path(plane);

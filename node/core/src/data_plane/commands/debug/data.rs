@@ -6,13 +6,11 @@ use shoal_replication::Primary;
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{Call, Flow, LogLevel, Outbox, Outcome, ReloadOptions, Reply};
 use crate::data_plane::clients::{Blocked, Clients};
-use crate::data_plane::execution::exec::end_unit_of;
+use crate::data_plane::execution::end_unit_of;
 use crate::data_plane::persistence::snapshots::Purpose;
 use crate::data_plane::replication::stream::Stream;
-use crate::data_plane::services::maxmemory::check_maxmemory;
-use crate::data_plane::services::scheduler;
-use crate::data_plane::workflows::followup::follow_up;
-use crate::data_plane::workflows::load::reload_snapshot;
+use crate::data_plane::services::{check_maxmemory, scheduler};
+use crate::data_plane::workflows::{follow_up, reload_snapshot};
 use crate::messages::Ticket;
 
 const NOT_POSITIVE: &str = "ERR value is out of range, must be positive";

@@ -4,7 +4,7 @@ use super::human;
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{Lines, lines};
 use crate::data_plane::commands::memory::{Overhead, ratio};
-use crate::data_plane::services::maxmemory::memory_usage;
+use crate::data_plane::services::memory_usage;
 
 pub(super) fn memory(plane: &DataPlane) -> Lines {
     let (overhead, memory_stats) = (Overhead::of(plane), plane.dataset.memory.allocator_stats());

@@ -46,13 +46,8 @@ pub(super) fn persistence(plane: &DataPlane) -> Lines {
     });
     lines.extend(plane.persistence.aof.size_lines());
     let full_resync = || {
-        plane
-            .replication
-            .upstream
-            .as_ref()?
-            .incoming
-            .as_ref()?
-            .load_progress()
+        let upstream = plane.replication.upstream.as_ref();
+        upstream?.incoming.as_ref()?.load_progress()
     };
     if let Some(progress) = plane.persistence.loading.progress().or_else(full_resync) {
         lines.extend(loading(&progress, now));

@@ -59,11 +59,8 @@ pub(super) fn server(plane: &DataPlane, mode: Mode) -> Lines {
         lines.push((format!("listener{n}").into(), listener.clone()));
     }
     // Replace control characters, because a line break in the zone would start another field.
-    let zone = plane
-        .env
-        .config
-        .read(options::AVAILABILITY_ZONE)
-        .unwrap_or_default();
+    let config = &plane.env.config;
+    let zone = config.read(options::AVAILABILITY_ZONE).unwrap_or_default();
     lines.extend(lines! { "availability_zone": zone.replace(char::is_control, " ") });
     lines
 }
@@ -108,15 +105,12 @@ pub(super) fn clients(plane: &DataPlane) -> Lines {
 
 /// Returns the `paused_*` fields of Valkey.
 fn pause(plane: &DataPlane) -> Lines {
-    let migration = plane
-        .resharding
-        .slot_migrations
-        .pauses_writes()
-        .then_some(PauseStatus {
-            reason: "slot_migration_in_progress",
-            kind: PauseKind::Writes,
-            until: None,
-        });
+    let migrations = &plane.resharding.slot_migrations;
+    let migration = migrations.pauses_writes().then_some(PauseStatus {
+        reason: "slot_migration_in_progress",
+        kind: PauseKind::Writes,
+        until: None,
+    });
     let (now, status) = (plane.outbox.now, plane.pause.status().or(migration));
     let actions = match status.map(|status| status.kind) {
         None => "none",

@@ -1,7 +1,7 @@
 //! The memory breakdown for `INFO memory`, `MEMORY STATS` and `MEMORY DOCTOR`.
 
 use crate::data_plane::DataPlane;
-use crate::data_plane::services::maxmemory::memory_usage;
+use crate::data_plane::services::memory_usage;
 
 /// Memory usage by category, in bytes.
 #[derive(Clone, Copy, Debug, Default)]

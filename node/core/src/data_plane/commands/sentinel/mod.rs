@@ -16,7 +16,7 @@ use crate::data_plane::base::{Call, ClientId, Flow, Outcome};
 use crate::data_plane::clients::Flags;
 use crate::data_plane::clients::acl::commands::AclContext;
 use crate::data_plane::clients::acl::{Permissions, is_extra};
-use crate::data_plane::execution::checks::{NO_AUTH, subscriber_mode_error};
+use crate::data_plane::execution::{NO_AUTH, subscriber_mode_error};
 use crate::data_plane::sentinel::command;
 use table::Handler;
 

@@ -16,8 +16,8 @@ use crate::data_plane::DataPlane;
 use crate::data_plane::base::{Flow, LogLevel, Outbox, Settings, printable};
 use crate::data_plane::clients::{Blocked, Flags};
 use crate::data_plane::execution::blocked::execute_for;
-use crate::data_plane::execution::exec::end_unit_of;
-use crate::data_plane::execution::operation::{continue_operation, suspend_operation};
+use crate::data_plane::execution::operation::suspend_operation;
+use crate::data_plane::execution::{continue_operation, end_unit_of};
 
 /// The delay between two time slices of a long-running script, during which the event loop runs. It
 /// is several times shorter than a time slice.
@@ -123,7 +123,7 @@ impl Running {
 
 /// Runs the first time slice of a script. If the script does not finish, suspends it and blocks
 /// its client. Returns [`Flow::Hold`] if the script must be [restarted](Restart).
-pub(crate) fn begin_script(
+pub(super) fn begin_script(
     plane: &mut DataPlane,
     mut execution: Execution,
     mut script: Suspended,
@@ -242,11 +242,8 @@ pub(crate) fn resume_script(plane: &mut DataPlane, answer: Option<&[u8]>) {
     let Some(finished) = finished else {
         plane.executor.scripts.suspended = execution.map(|execution| (execution.park(), script));
         suspend_operation(plane, client, plane.executor.scripts.awaited.map(|it| it.0));
-        if plane
-            .executor
-            .scripts
-            .update_running_time(&plane.env.settings, &mut plane.outbox)
-        {
+        let scripts = &mut plane.executor.scripts;
+        if scripts.update_running_time(&plane.env.settings, &mut plane.outbox) {
             plane.pause.release(&mut plane.clients, &plane.outbox);
         }
         return;
@@ -256,7 +253,7 @@ pub(crate) fn resume_script(plane: &mut DataPlane, answer: Option<&[u8]>) {
     if client.is_replay() {
         log_replay_error(&mut plane.outbox, &finished.reply);
     } else {
-        let start = plane.clients.get(client).map_or(0, |it| it.output.len());
+        let start = plane.clients.output_len(client);
         plane
             .clients
             .reply_late(client, &mut plane.outbox, |reply| {
@@ -291,10 +288,8 @@ fn end_script(
         session.flags = (session.flags - RESTORED_FLAGS) | (script.saved_flags & RESTORED_FLAGS);
         session.db = script.saved_db;
     }
-    plane
-        .telemetry
-        .slot_stats
-        .count_script_for(script.state.restrictions.only_slot());
+    let slot_stats = &mut plane.telemetry.slot_stats;
+    slot_stats.count_script_for(script.state.restrictions.only_slot());
     match execution {
         Some(execution) if is_eval => plane.executor.scripts.scripts.recycle(execution),
         Some(execution) => plane.dataset.functions.libraries.recycle(execution),

@@ -13,8 +13,7 @@ use crate::data_plane::DataPlane;
 use crate::data_plane::base::{Call, Flow, parse_i64};
 use crate::data_plane::clients::Flags;
 use crate::data_plane::dataset::evict::EvictResult;
-use crate::data_plane::services::maxmemory::evict_keys;
-use crate::data_plane::services::state_checks::StateChecks;
+use crate::data_plane::services::{StateChecks, evict_keys};
 
 const NO_SCRIPT: &str = "NOSCRIPT No matching script. Please use EVAL.";
 

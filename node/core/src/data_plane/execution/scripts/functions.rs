@@ -10,7 +10,7 @@ use super::ScriptsContext;
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{Call, Flow, is_word};
 use crate::data_plane::dataset::functions::LoadHost;
-use crate::data_plane::services::propagation::{Propagator, note_offset};
+use crate::data_plane::services::{Propagator, note_offset};
 
 /// RDB version of a propagated `FUNCTION RESTORE` payload: the newest one that Redis 7.0 accepts.
 const PROPAGATED_RDB_VERSION: u16 = 10;

@@ -22,16 +22,14 @@ use crate::data_plane::clients::acl::Permissions;
 use crate::data_plane::clients::replies::reply_limit::REPLY_TOO_LARGE;
 use crate::data_plane::clients::{Blocked, Flags, Notifier};
 use crate::data_plane::execution::monitor::{CommandSource, feed_monitors};
-use crate::data_plane::execution::only_key;
-use crate::data_plane::execution::recorder::Recorder;
 use crate::data_plane::execution::replicated::apply_on_keyspace;
 use crate::data_plane::execution::run::{after_handler, reads_all_keys, run_server_command};
+use crate::data_plane::execution::{Recorder, only_key};
 use crate::data_plane::persistence::snapshots::CowLimiter;
 use crate::data_plane::replication::stream::Destinations;
-use crate::data_plane::services::import_mode::apply_import_mode;
-use crate::data_plane::services::reconcile::reconcile_clients;
-use crate::data_plane::services::routing::{Router, kind_of};
-use crate::data_plane::services::state_checks::StateChecks;
+use crate::data_plane::services::{
+    Router, StateChecks, apply_import_mode, kind_of, reconcile_clients,
+};
 
 /// The length of a script's time slice, in ticks of 100,000 Lua instructions each.
 const TICKS_PER_SLICE: u32 = 10;
@@ -277,10 +275,8 @@ impl<'a> Host<'a> {
         }
         let estimate = plane.telemetry.timing.estimate(spec);
         let began = estimate.is_none().then(|| {
-            plane
-                .telemetry
-                .timing
-                .begin_individual(plane.outbox.now.instant)
+            let timing = &mut plane.telemetry.timing;
+            timing.begin_individual(plane.outbox.now.instant)
         });
         let permissions = Permissions::of(plane);
         let caller = permissions.clients.get(self.state.client);
@@ -328,10 +324,8 @@ impl<'a> Host<'a> {
         };
         after_handler(plane, self.state.client, spec, request, self.state.db);
         Notifier::of(plane).track_reads(self.state.client, Some(self.state.db), spec, call.args);
-        plane
-            .replication
-            .stream
-            .set_destinations(Destinations::default());
+        let stream = &mut plane.replication.stream;
+        stream.set_destinations(Destinations::default());
         let failed = reply.first() == Some(&b'-');
         if let Some(began) = began {
             Recorder::of(plane).end_timing(self.state.client, spec, call.args, began, failed);

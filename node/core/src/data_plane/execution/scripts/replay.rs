@@ -12,7 +12,7 @@ use shoal_script::HostCall;
 use super::host::Host;
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{Call, ClientId, LogLevel, Outbox, parse_i64};
-use crate::data_plane::execution::replicated::apply_replicated;
+use crate::data_plane::execution::apply_replicated;
 use crate::data_plane::execution::run::{run_handler, run_server_command};
 
 /// Executes a scripting command from the primary or the AOF. If the command finishes in its first

@@ -1,7 +1,6 @@
 //! Loads an RDB file or a full resync payload into a keyspace.
 
 use bytes::Bytes;
-use shoal_config::Config;
 use shoal_keyspace::{Keyspace, Loaded};
 use shoal_migration::{Journal, Message, MigrationId};
 use shoal_rdb::{
@@ -11,7 +10,7 @@ use shoal_replication::History;
 use shoal_slots::{NodeId, Now, ReplId, ReplOffset, Slot};
 
 use super::prefetch::{Prefetched, ReadItem};
-use crate::data_plane::base::{LogLevel, Outbox, Redaction, Settings};
+use crate::data_plane::base::{Env, LogLevel, Outbox, Redaction};
 use crate::data_plane::dataset::functions::Functions;
 use crate::data_plane::persistence::position::{CopyVersion, ReplPosition, VERSION_AUX};
 use crate::data_plane::persistence::snapshots::{CLUSTER_AUX, JOURNAL_AUX};
@@ -40,7 +39,8 @@ pub(crate) struct Accepted {
 }
 
 impl Accepted {
-    pub(crate) fn new(keyspace: &Keyspace, settings: &Settings, config: &Config) -> Self {
+    pub(crate) fn new(keyspace: &Keyspace, env: &Env) -> Self {
+        let (settings, config) = (&env.settings, &env.config);
         let mut limits = Limits::default();
         let longest = keyspace.options().string_len_max as u64;
         limits.string_len_max = limits.string_len_max.max(longest);

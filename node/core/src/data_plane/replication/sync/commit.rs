@@ -47,9 +47,8 @@ impl Committer<'_> {
                 self.advance_output(sync, NEVER, ReplOffset(0));
             }
         }
-        self.persistence
-            .aof
-            .set_waiting_clients(self.clients.held_clients());
+        let aof = &mut self.persistence.aof;
+        aof.set_waiting_clients(self.clients.held_clients());
         if self.settings.maxmemory > 0 {
             self.clients.measure_delayed_output();
         }
@@ -65,10 +64,7 @@ impl Committer<'_> {
         let (now, start) = (self.outbox.now.instant, self.primary.offset());
         let is_serving = sync.is_leading();
         let required = if is_serving { start.advance(1) } else { NEVER };
-        let progress = self
-            .persistence
-            .aof
-            .progress(self.persistence.snapshots.is_busy());
+        let progress = self.persistence.progress();
         let offset = self.awaited_offset(sync, required);
         let has_output = self.clients.mark_output(progress, offset, self.outbox);
         let has_publishes = offset.is_some_and(|offset| sync.publishes.mark(offset));
@@ -163,10 +159,7 @@ impl Committer<'_> {
         required: ReplOffset,
         committed: ReplOffset,
     ) {
-        let progress = self
-            .persistence
-            .aof
-            .progress(self.persistence.snapshots.is_busy());
+        let progress = self.persistence.progress();
         self.clients
             .release_output(progress, committed, self.outbox);
         let offset = self.awaited_offset(sync, required);

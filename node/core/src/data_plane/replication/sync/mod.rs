@@ -8,7 +8,7 @@
 //! | --- | --- |
 //! | `role.rs` | follows the cluster record and the node's role |
 //! | `commit.rs` | appends markers, acknowledges, and releases output at the end of each call |
-//! | `checks.rs` | refuses or postpones commands |
+//! | `checks.rs` | identifies the commands that need a commit |
 //! | `incarnation_file.rs` | keeps the incarnation across a restart |
 //! | `succession.rs` | prefers another member to a primary that has crashed |
 //! | `local_copy.rs` | describes the data for the promotion of the newest copy |

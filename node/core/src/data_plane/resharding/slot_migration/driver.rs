@@ -200,9 +200,8 @@ impl SlotMigrator<'_> {
             .sync
             .as_ref()
             .map(|sync| sync.record_version);
-        self.resharding
-            .slot_migrations
-            .begin_import(self.outbox.now, client, plan, record_version);
+        let migrations = &mut self.resharding.slot_migrations;
+        migrations.begin_import(self.outbox.now, client, plan, record_version);
         self.hide_copies();
     }
 
@@ -230,11 +229,8 @@ impl SlotMigrator<'_> {
                 Some(ImportEvent::TakeOver { deadline }) => {
                     let plan = Box::new(job.plan.clone());
                     // An import that began before the mode was turned on has no version, and fails.
-                    let version = self
-                        .replication
-                        .sync
-                        .as_ref()
-                        .map(|_| job.record_version.unwrap_or(0));
+                    let sync = self.replication.sync.as_ref();
+                    let version = sync.map(|_| job.record_version.unwrap_or(0));
                     self.outbox.send_to_control(match version {
                         Some(record_version) => ToControl::TakeOverSlotsSince {
                             plan,

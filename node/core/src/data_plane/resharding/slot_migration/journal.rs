@@ -44,11 +44,8 @@ impl SlotMigrator<'_> {
     }
 
     fn replicas_accept_syncslots(&self) -> bool {
-        let mut versions = self
-            .replication
-            .primary
-            .replicas()
-            .map(|it| it.major_version());
+        let primary = &self.replication.primary;
+        let mut versions = primary.replicas().map(|it| it.major_version());
         versions.all(|major| major >= Some(SYNCSLOTS_MAJOR_MIN))
     }
 
@@ -76,9 +73,8 @@ impl SlotMigrator<'_> {
             self.resharding.slot_migrations.copies.apply(&message);
             let mut command = Vec::new();
             message.encode(&mut command);
-            self.persistence
-                .aof
-                .command(self.outbox.now.unix(), 0, &command);
+            let aof = &mut self.persistence.aof;
+            aof.command(self.outbox.now.unix(), 0, &command);
         }
     }
 
@@ -127,9 +123,8 @@ impl SlotMigrator<'_> {
     /// Fails all migrations and deletes their copies at once, before an RDB file replaces the
     /// dataset. The file may lack the copies, in which case the replicas would keep theirs.
     pub(crate) fn end_for_reload(&mut self) {
-        self.resharding
-            .slot_migrations
-            .fail_for_reload(self.outbox.now);
+        let migrations = &mut self.resharding.slot_migrations;
+        migrations.fail_for_reload(self.outbox.now);
         // The reload itself has closed the gate.
         if !self.resharding.slot_migrations.is_idle() {
             self.advance();
@@ -147,9 +142,8 @@ impl SlotMigrator<'_> {
     /// Applies the journal of an RDB file that has been loaded.
     pub(crate) fn restore(&mut self, journal: &Journal) {
         if self.env.settings.cluster_enabled {
-            self.resharding
-                .slot_migrations
-                .restore(self.outbox.now, journal);
+            let migrations = &mut self.resharding.slot_migrations;
+            migrations.restore(self.outbox.now, journal);
             self.hide_copies();
         }
     }
@@ -251,9 +245,8 @@ impl SlotMigrator<'_> {
                     writer.array(1 + count);
                     writer.bulk(b"UNLINK");
                     writer.raw(&keys);
-                    self.persistence
-                        .aof
-                        .command(self.outbox.now.unix(), db as u32, &command);
+                    let aof = &mut self.persistence.aof;
+                    aof.command(self.outbox.now.unix(), db as u32, &command);
                     self.replication.stream.feed_replicas_encoded(
                         db,
                         &command,

@@ -2,13 +2,13 @@
 //!
 //! [`shoal_migration`] implements the protocol, and [`shoal_keyspace::SlotExporter`] turns keys into
 //! commands. This module connects them to the links, the clients, the replication stream and the
-//! control plane. `node/docs/internals/migration.md` has the specification.
+//! control plane. `node/docs/internals/migration.md` has the specification, and
+//! `execution/import.rs` executes the commands that a source sends.
 //!
 //! | File | Job |
 //! | --- | --- |
 //! | `export.rs` | a migration from this node |
 //! | `import.rs` | a migration to this node |
-//! | `apply.rs` | executes the commands that a source sends |
 //! | `copies.rs` | tracks which keys are only copies |
 //! | `departures.rs` | tracks the slots whose keys leave a replica before its view changes |
 //! | `journal.rs` | writes the journal, and deletes the copies |

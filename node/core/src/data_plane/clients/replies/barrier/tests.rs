@@ -5,6 +5,7 @@ use rand_pcg::Pcg64Mcg;
 use shoal_acl::{Policy, User};
 use shoal_slots::Now;
 
+use super::*;
 use crate::data_plane::base::PeerInfo;
 
 /// One client whose replies are withheld until the AOF is synced.
