@@ -43,7 +43,7 @@ use super::base::{Call, ClientId, Flow, Names, Outcome, Request, SlowPath};
 use super::clients::acl::Permissions;
 use super::clients::{Flags, Notifier};
 use super::dataset::large_payloads::LARGE;
-use super::services::{StateChecks, reconcile_clients};
+use super::services::{StateChecks, debug_assert_slow_path, reconcile_clients};
 use checks::execute_slow;
 use prefetch::Batch;
 use prepared::PreparedRequests;
@@ -225,7 +225,7 @@ pub(crate) fn execute_request(
     resolved: Option<Resolved>,
 ) -> Flow {
     reconcile_clients(plane);
-
+    debug_assert_slow_path(plane);
     // Two kinds of requests must take the slow path (the full checks):
     //
     // - Large requests, because only the slow path can process a large `RESTORE` in steps.

@@ -26,6 +26,6 @@ pub(crate) use propagation::{
 pub(crate) use publisher::Publisher;
 pub(crate) use reconcile::reconcile_clients;
 pub(crate) use routing::{Router, is_shard_pubsub, kind_of};
-pub(crate) use slow_path::update_slow_path;
+pub(crate) use slow_path::{debug_assert_slow_path, update_slow_path};
 pub(crate) use state_checks::StateChecks;
 pub(crate) use unblock::ROLE_CHANGED;

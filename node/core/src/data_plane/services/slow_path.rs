@@ -27,6 +27,16 @@ pub(crate) fn update_slow_path(plane: &mut DataPlane) {
     plane.keyspace.set_expired_keys(ExpiredKeys::ByRole);
 }
 
+/// In debug builds, panics if a condition has changed without a call to [`update_slow_path`].
+#[inline]
+pub(crate) fn debug_assert_slow_path(plane: &DataPlane) {
+    debug_assert_eq!(
+        current_flags(plane),
+        plane.slow_path,
+        "stale `SlowPath` flags"
+    );
+}
+
 #[inline]
 fn current_flags(plane: &DataPlane) -> SlowPath {
     let (settings, resharding) = (&plane.env.settings, &plane.resharding);
