@@ -122,6 +122,10 @@ bitflags! {
         /// The command deletes all keys of some slots, like `CLUSTER FLUSHSLOT` and `TRIMSLOTS`.
         /// Valkey and Redis primaries send such commands in the replication stream.
         const DELETES_SLOTS = 1 << 41;
+        /// The reply depends on the function libraries, which are replicated like keys.
+        const READS_FUNCTIONS = 1 << 42;
+        /// The target of a slot migration skips the command in the source's stream.
+        const SKIPPED_BY_IMPORT = 1 << 43;
     }
 }
 

@@ -1205,11 +1205,11 @@ macro_rules! full_table {
     node Exec "EXEC" => exec::exec {
         group: Transactions, since: "1.2.0", cost: "The total cost of the queued commands",
         flags: "noscript loading stale skip_slowlog",
-    } with NOT_QUEUED | RUNS_TRANSACTION
+    } with NOT_QUEUED | RUNS_TRANSACTION | SKIPPED_BY_IMPORT
     /// Begins a transaction, in which commands are queued until EXEC.
     node Multi "MULTI" => transactions::multi {
         group: Transactions, since: "1.2.0", cost: "O(1)", flags: "noscript loading stale fast allow_busy",
-    } with NOT_QUEUED
+    } with NOT_QUEUED | SKIPPED_BY_IMPORT
     /// Stops watching all keys that this connection watches.
     node Unwatch "UNWATCH" => transactions::unwatch {
         group: Transactions, since: "2.2.0", cost: "O(1)", flags: "noscript loading stale fast allow_busy",
@@ -1238,7 +1238,7 @@ macro_rules! full_table {
     node Ping "PING [message]" => connection::ping {
         group: Connection, since: "1.0.0", cost: "O(1)", flags: "fast",
         tips: &["request_policy:all_shards", "response_policy:all_succeeded"],
-    } with ALLOW_SUBSCRIBED | INTERNAL_QUERY | HEALTH_CHECK
+    } with ALLOW_SUBSCRIBED | INTERNAL_QUERY | HEALTH_CHECK | SKIPPED_BY_IMPORT
     /// Replies OK and then closes this connection.
     node Quit "QUIT" => connection::quit {
         group: Connection, since: "1.0.0", cost: "O(1)", flags: "noscript loading stale fast no_auth allow_busy",
@@ -2149,7 +2149,7 @@ macro_rules! full_table {
     /// Serializes all function libraries into a payload for FUNCTION RESTORE.
     function Dump "FUNCTION DUMP" => functions::dump {
         group: Scripting, since: "7.0.0", cost: "O(N) where N is the number of functions", flags: "noscript",
-    }
+    } with READS_FUNCTIONS
     /// Deletes all function libraries.
     function Flush "FUNCTION FLUSH flush-type=[ASYNC | SYNC]" => functions::change(functions::flush) {
         group: Scripting, since: "7.0.0", cost: "O(N) where N is the number of functions deleted",
@@ -2168,7 +2168,7 @@ macro_rules! full_table {
     function List "FUNCTION LIST [LIBRARYNAME library-name-pattern] [WITHCODE]" => functions::list {
         group: Scripting, since: "7.0.0", cost: "O(N) where N is the number of functions", flags: "noscript",
         tips: &["nondeterministic_output_order"],
-    }
+    } with READS_FUNCTIONS
     /// Loads a function library from its source code.
     function Load "FUNCTION LOAD [REPLACE] function-code" => functions::change(functions::load) {
         group: Scripting, since: "7.0.0", cost: "O(1), plus the time to compile the library",

@@ -55,7 +55,7 @@ fn apply(plane: &mut DataPlane, client: ClientId, request: Request<'_>) -> Resul
             let db = session.db;
             write(plane, client, db, spec, run, request)
         }
-        _ if spec.name == "select" => {
+        _ if attributes(spec).contains(Attributes::SELECTS_DATABASE) => {
             let db = args.get(1).and_then(parse_i64);
             let db = db.and_then(|db| usize::try_from(db).ok());
             session.db = db.filter(|db| *db < plane.env.settings.databases).ok_or(
@@ -65,9 +65,7 @@ fn apply(plane: &mut DataPlane, client: ClientId, request: Request<'_>) -> Resul
             Ok(Flow::Next)
         }
         // Transactions need no atomicity while the keys are hidden. Subscribers stay with the source.
-        _ if matches!(spec.name, "multi" | "exec" | "ping")
-            || attributes(spec).contains(Attributes::PUBLISHES) =>
-        {
+        _ if attributes(spec).intersects(Attributes::SKIPPED_BY_IMPORT | Attributes::PUBLISHES) => {
             Ok(Flow::Next)
         }
         _ => Err(describe(spec, args, "not allowed in a slot migration")),

@@ -21,9 +21,7 @@ pub(crate) const RUNS_SCRIPT: Attributes = Attributes::RUNS_SCRIPT
 /// commands for `EXEC`, and the declared ones for a script.
 pub(crate) fn accesses_data(spec: &CommandSpec, flags: CommandFlags) -> bool {
     flags.intersects(MAY_WRITE | CommandFlags::READONLY)
-        || attributes(spec).intersects(RUNS_SCRIPT)
-        // Function libraries are replicated like keys, but these commands have no flag for that.
-        || matches!(spec.name, "function|list" | "function|dump")
+        || attributes(spec).intersects(RUNS_SCRIPT | Attributes::READS_FUNCTIONS)
         // The reply shows whether a watched key has changed.
         || Transaction::is_exec(spec)
 }

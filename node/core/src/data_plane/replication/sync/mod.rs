@@ -222,7 +222,7 @@ impl SyncReplication {
         }
     }
 
-    /// Returns the time at which `advance_sync`(crate::DataPlane::advance_sync) has work.
+    /// Returns the time at which [`Committer::advance`] has work.
     pub(crate) fn due(&self, pause: &Pause) -> Option<Instant> {
         let set = self.node.set()?;
         let announce_at = set
