@@ -4,5 +4,6 @@
 
 mod control_plane;
 mod data_plane;
+mod layers;
 mod monitoring;
 mod support;

@@ -1,0 +1,178 @@
+//! Checks the source of the data plane against the layers that `data_plane/mod.rs` draws.
+
+use std::fs;
+use std::path::Path;
+
+const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/src/data_plane");
+
+fn read(path: impl AsRef<Path>) -> String {
+    fs::read_to_string(Path::new(ROOT).join(path)).expect("the source is readable")
+}
+
+/// Returns the first word of each row of the drawing, from the top. The line is named `DataPlane`.
+fn layers() -> Vec<String> {
+    let text = read("mod.rs");
+    let rows = text.lines().skip_while(|row| *row != "//! ```text").skip(1);
+    let rows = rows.take_while(|row| *row != "//! ```");
+    let names = rows.filter_map(|row| row.split_whitespace().nth(1));
+    let rename = |name: &str| {
+        if name.starts_with('-') {
+            "DataPlane"
+        } else {
+            name
+        }
+        .to_owned()
+    };
+    names.map(rename).collect()
+}
+
+/// Returns the path and the code, without comment lines, of each file below `directory`.
+fn sources(directory: &Path) -> Vec<(String, String)> {
+    let mut all = Vec::new();
+    for entry in fs::read_dir(Path::new(ROOT).join(directory)).expect("the directory exists") {
+        let path = directory.join(entry.expect("the entry is readable").file_name());
+        if path.extension().is_none() {
+            all.extend(sources(&path));
+        } else if path != Path::new("mod.rs") {
+            let text = read(&path);
+            let code = text.lines().filter(|it| !it.trim_start().starts_with("//"));
+            all.push((path.display().to_string(), Vec::from_iter(code).join("\n")));
+        }
+    }
+    all
+}
+
+fn first_word(text: &str) -> &str {
+    let mut words = text
+        .trim_start()
+        .split(|c: char| !c.is_alphanumeric() && c != '_');
+    words.next().unwrap_or_default()
+}
+
+/// Returns the items of `data_plane` through which the paths in the file at `path` lead.
+fn imports<'a>(path: &str, code: &'a str) -> Vec<&'a str> {
+    let depth = path.trim_end_matches("/mod.rs").split('/').count();
+    let tests = code.find("\nmod tests {").unwrap_or(code.len());
+    let mut rests = Vec::from_iter(code.split("data_plane::").skip(1));
+    for (at, _) in code.match_indices("super::") {
+        let prefix = "super::".repeat(depth + usize::from(at > tests));
+        rests.extend(code[at..].strip_prefix(&prefix));
+    }
+    let names = rests
+        .into_iter()
+        .flat_map(|rest| match rest.strip_prefix('{') {
+            Some(list) => Vec::from_iter(list.split(';').take(1).flat_map(|it| it.split(','))),
+            None => vec![rest],
+        });
+    names.map(first_word).filter(|it| !it.is_empty()).collect()
+}
+
+/// Returns the modules, items and fields that a file uses although they are in a higher layer.
+fn violations<'a>(layers: &[String], path: &str, code: &'a str) -> Vec<&'a str> {
+    let rank = |name: &str| layers.iter().position(|layer| layer == name);
+    let own = rank(first_word(path)).expect("every module is in the drawing");
+    // The other items of `data_plane` are re-exports, which would hide their layer.
+    let line = rank("DataPlane").expect("the drawing has a line");
+    let mut found = imports(path, code);
+    found.retain(|name| rank(name).unwrap_or(line) < own);
+    for (word, layer) in [
+        ("DataPlane", "DataPlane"),
+        (".executor", "execution"),
+        (".schedule.", "workflows"),
+    ] {
+        if code.contains(word) && rank(layer) < Some(own) {
+            found.push(word);
+        }
+    }
+    found
+}
+
+#[test]
+fn every_module_imports_only_lower_layers() {
+    let (layers, sources) = (layers(), sources(Path::new("")));
+    for (path, code) in &sources {
+        let found = violations(&layers, path, code);
+        assert!(
+            found.is_empty(),
+            "{path} uses {found:?} from a higher layer"
+        );
+    }
+    for layer in layers.iter().filter(|it| *it != "DataPlane") {
+        assert!(
+            sources.iter().any(|(path, _)| first_word(path) == layer),
+            "{layer} does not exist"
+        );
+    }
+}
+
+#[test]
+fn upward_import_is_found_in_any_spelling() {
+    for (path, code, expected) in [
+        ("clients/a.rs", "use crate::data_plane::gate::Gate;", "gate"),
+        (
+            "clients/a.rs",
+            "use crate::data_plane::{base::Flow, gate};",
+            "gate",
+        ),
+        ("clients/mod.rs", "use super::gate::Gate;", "gate"),
+        (
+            "clients/a/b.rs",
+            "let x = super::super::super::gate::X;",
+            "gate",
+        ),
+        (
+            "clients/a.rs",
+            "use crate::data_plane::Stopwatch;",
+            "Stopwatch",
+        ),
+        ("gate/a.rs", "use crate::DataPlane;", "DataPlane"),
+        ("services/a.rs", "plane.executor.inline", ".executor"),
+    ] {
+        assert_eq!(violations(&layers(), path, code), [expected], "{code}");
+    }
+}
+
+/// A method needs no import, so one in another place would escape the check of the layers.
+#[test]
+fn data_plane_has_only_public_methods_outside_its_api() {
+    for (path, code) in sources(Path::new("")) {
+        let blocks = code.split("\nimpl DataPlane {").skip(1);
+        let blocks = blocks.filter_map(|rest| rest.split("\n}").next());
+        let internal = |block: &str| block.contains("pub(");
+        assert!(
+            !blocks.into_iter().any(internal),
+            "{path} must use a function instead"
+        );
+    }
+}
+
+#[test]
+fn data_plane_has_at_most_16_fields_and_a_context_at_most_8() {
+    let fields = |code: &str, header: &str| {
+        let body = code.split_once(header)?.1.split("\n}").next()?;
+        Some(
+            body.lines()
+                .filter(|it| it.ends_with(',') && !it.contains("//"))
+                .count(),
+        )
+    };
+    let count = fields(&read("mod.rs"), "struct DataPlane {");
+    assert!(
+        count.is_some_and(|count| count <= 16),
+        "add the field to a group"
+    );
+    let (table, sources) = (read("context.rs"), sources(Path::new("")));
+    let rows = Vec::from_iter(table.split("\ncontext! { &").skip(1));
+    assert!(!rows.is_empty());
+    for name in rows
+        .into_iter()
+        .map(|row| first_word(row.trim_start_matches("mut ")))
+    {
+        let header = format!("struct {name}<'a> {{");
+        let count = sources.iter().find_map(|(_, code)| fields(code, &header));
+        assert!(
+            count.is_some_and(|count| count <= 8),
+            "{name}: {count:?} fields"
+        );
+    }
+}
