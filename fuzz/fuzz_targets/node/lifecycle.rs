@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use libfuzzer_sys::fuzz_target;
 use shoal_lifecycle::{
-    Action, Address, Config, Force, Frame, Goal, Instant, Measure, NodeRef, Operation, Request,
+    Action, Address, Blueprint, Config, Force, Frame, Goal, Instant, Measure, NodeRef, Operation, Request,
     Response, Shards, Step,
 };
 
@@ -90,6 +90,11 @@ fn goal(line: &str) -> Option<Goal> {
             new,
             of: Some(member),
         },
+        "c" => {
+            let mut blueprint = Blueprint::default();
+            blueprint.nodes = vec![member.address()?, new, address(9)];
+            Goal::Create(blueprint)
+        }
         "b" => Goal::Rebalance(Measure::Slots),
         "k" => Goal::Rebalance(Measure::Keys),
         "d" => Goal::RemoveShard(member),

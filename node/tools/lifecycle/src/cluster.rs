@@ -8,7 +8,7 @@ use shoal_slots::{Address, NodeId, Slot, SlotSet};
 
 use crate::error::{Error, refuse};
 use crate::goal::{NodeRef, PREFIX_LEN_MIN};
-use crate::placement::failure_domains;
+use crate::placement::{Location, failure_domains, is_loopback};
 use crate::status::{Peer, Status};
 use crate::step::Name;
 
@@ -20,6 +20,8 @@ pub struct Cluster {
     pub(crate) nodes: Vec<Node>,
     /// The node that replied at each queried address.
     ids: BTreeMap<Address, Result<NodeId, Error>>,
+    /// Whether the nodes have the expected effects of steps, instead of surveyed ones.
+    pub(crate) is_predicted: bool,
 }
 
 /// A node of a [`Cluster`].
@@ -170,6 +172,19 @@ impl Node {
         &self.announced.host
     }
 
+    pub(crate) fn is_loopback(&self) -> bool {
+        is_loopback(self.host())
+    }
+
+    pub(crate) fn is_down(&self) -> bool {
+        self.state == State::Down
+    }
+
+    pub(crate) fn location(&self) -> Location<'_> {
+        let (zone, host) = (&*self.status.zone, self.host());
+        Location { zone, host }
+    }
+
     pub(crate) fn name(&self) -> Name {
         Name {
             id: self.id,
@@ -184,10 +199,6 @@ impl Cluster {
         mut nodes: Vec<Node>,
         ids: BTreeMap<Address, Result<NodeId, Error>>,
     ) -> Self {
-        let locations = Vec::from_iter(nodes.iter().map(|it| (&*it.status.zone, it.host())));
-        for (domain, node) in failure_domains(&locations).into_iter().zip(&mut nodes) {
-            node.domain = domain;
-        }
         let of_root = nodes.iter().find(|node| node.id == root);
         let voters = of_root
             .map(|it| it.status.voters.clone())
@@ -202,7 +213,20 @@ impl Cluster {
             node.is_voter = voters.is_voter(node.id.as_str());
             node.is_arbiter |= voters.is_arbiter(node.id.as_str());
         }
-        Self { root, nodes, ids }
+        Self {
+            root,
+            nodes,
+            ids,
+            is_predicted: false,
+        }
+    }
+
+    /// Derives the failure domains from the zones and the hosts.
+    pub(crate) fn assign_domains(&mut self) {
+        let locations = Vec::from_iter(self.nodes.iter().map(|it| (&*it.status.zone, it.host())));
+        for (domain, node) in failure_domains(&locations).into_iter().zip(&mut self.nodes) {
+            node.domain = domain;
+        }
     }
 
     /// Returns the nodes, ordered by address.

@@ -5,6 +5,7 @@ use core::time::Duration;
 
 use shoal_slots::{Address, NodeId, SlotSet};
 
+use crate::create::Blueprint;
 use crate::error::{Error, refuse};
 
 /// The minimum length of an abbreviated node ID.
@@ -68,6 +69,9 @@ pub enum Goal {
         /// Implies at least [`Force::Election`].
         unclean: bool,
     },
+    /// The nodes of the blueprint are in one cluster, which serves all slots. If some of them
+    /// already form a cluster, the others become its replicas.
+    Create(Blueprint),
 }
 
 /// The shards of a [`Goal::Failover`].
@@ -108,6 +112,7 @@ impl Goal {
                 [primary].into_iter().chain(replicas).cloned().collect()
             }
             Self::AddReplica { new, .. } | Self::Replace { new, .. } => vec![new.clone()],
+            Self::Create(blueprint) => blueprint.nodes.clone(),
             _ => Vec::new(),
         }
     }
@@ -115,7 +120,7 @@ impl Goal {
     /// Returns the member that the goal refers to.
     pub(crate) const fn member(&self) -> Option<&NodeRef> {
         match self {
-            Self::AddShard { .. } | Self::Rebalance(_) => None,
+            Self::AddShard { .. } | Self::Rebalance(_) | Self::Create(_) => None,
             Self::Failover { shards, .. } => match shards {
                 Shards::From(member) | Shards::To(member) => Some(member),
                 Shards::Stopped => None,

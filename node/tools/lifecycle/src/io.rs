@@ -2,17 +2,20 @@
 
 use core::fmt;
 use core::future::poll_fn;
+use core::net::IpAddr;
 use core::task::Poll;
 use core::time::Duration;
+use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use shoal_resp::{Frame, write_command};
 use shoal_slots::{Address, Instant};
 
+use crate::create::Summary;
 use crate::error::Error;
 use crate::step::{Plan, Step};
 
-/// The interval between two checks of a condition.
+/// The default interval between two checks of a condition.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The maximum number of characters that an error quotes from a reply.
 const QUOTE_LEN_MAX: usize = 600;
@@ -140,6 +143,9 @@ pub(crate) enum Effect {
     Confirm(Plan),
     Begin(Step),
     Progress(String, Counters),
+    Probe(Address),
+    Notice(String),
+    Created(Summary),
 }
 
 #[derive(Default)]
@@ -147,6 +153,8 @@ struct Mailbox {
     now: Instant,
     effect: Option<Effect>,
     responses: Vec<Response>,
+    probe: Option<io::Result<IpAddr>>,
+    poll_interval: Option<Duration>,
 }
 
 /// A handle to the mailbox. The lock is never contended; it only makes an operation `Send`.
@@ -168,6 +176,21 @@ impl Io {
 
     pub(crate) fn set_responses(&self, responses: Vec<Response>) {
         self.mailbox().responses = responses;
+    }
+
+    pub(crate) fn set_probe(&self, result: io::Result<IpAddr>) {
+        self.mailbox().probe = Some(result);
+    }
+
+    pub(crate) fn set_poll_interval(&self, interval: Duration) {
+        self.mailbox().poll_interval = Some(interval);
+    }
+
+    /// Returns the IP address that accepts a TCP connection to `address`.
+    pub(crate) async fn probe(&self, address: &Address) -> io::Result<IpAddr> {
+        self.perform(Effect::Probe(address.clone())).await;
+        let result = self.mailbox().probe.take();
+        result.unwrap_or_else(|| Err(io::ErrorKind::Unsupported.into()))
     }
 
     /// Suspends the procedure until the driver has performed `effect` and polls again.
@@ -281,7 +304,8 @@ impl<'a> Wait<'a> {
                 waiting_for: text,
             });
         }
-        self.io.sleep(POLL_INTERVAL).await;
+        let interval = self.io.mailbox().poll_interval;
+        self.io.sleep(interval.unwrap_or(POLL_INTERVAL)).await;
         Ok(())
     }
 }

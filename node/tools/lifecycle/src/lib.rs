@@ -2,6 +2,7 @@
 #![forbid(unsafe_code)]
 
 mod cluster;
+mod create;
 mod error;
 mod execute;
 mod fitness;
@@ -18,6 +19,7 @@ mod survey;
 mod weights;
 
 pub use cluster::{Cluster, Node, State};
+pub use create::{Blueprint, Summary};
 pub use error::Error;
 pub use goal::{Config, Force, Goal, Measure, NodeRef, Shards};
 pub use io::{Request, Response};

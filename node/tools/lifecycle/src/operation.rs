@@ -1,12 +1,14 @@
 //! The state machine that a driver runs.
 
 use core::fmt;
+use core::net::IpAddr;
 use core::pin::Pin;
 use core::task::{Context, Poll, Waker};
 
 use shoal_slots::{Address, Instant};
 
 use crate::cluster::Cluster;
+use crate::create::Summary;
 use crate::error::Error;
 use crate::goal::{Config, Goal};
 use crate::io::{Counters, Effect, Io, Request, Response};
@@ -46,20 +48,21 @@ pub enum Action<T = ()> {
     Progress(String),
     /// The operation has ended.
     Finished(Result<T, Error>),
+    /// Open a TCP connection to this address, unless one is open, and send nothing. Then pass the
+    /// result to [`Operation::handle_probe`]. Only [`Goal::Create`] has this and the next actions.
+    Probe(Address),
+    /// Show this text at once. It explains a delay that the operator may be able to end.
+    Notice(String),
+    /// The cluster is ready. The next action is [`Self::Finished`].
+    Created(Summary),
 }
 
 impl Operation {
     /// Creates an operation that brings a cluster to `goal`. `member` is the address of any node
-    /// that stays in the cluster.
+    /// that stays in the cluster. [`Goal::Create`] ignores it.
     #[must_use]
     pub fn new(member: Address, goal: Goal, config: Config) -> Self {
-        let io = Io::default();
-        let procedure = Box::pin(run(io.clone(), member, goal, config));
-        Self {
-            io,
-            procedure: Some(procedure),
-            counters: Counters::new(),
-        }
+        Self::start(|io| Box::pin(run(io, member, goal, config)))
     }
 }
 
@@ -67,18 +70,20 @@ impl Operation<Cluster> {
     /// Creates an operation that queries every node of the cluster of `member`, and changes nothing.
     #[must_use]
     pub fn survey(member: Address) -> Self {
-        let io = Io::default();
-        let mut surveyor = Surveyor::new(io.clone(), member, Vec::new());
-        let procedure = Box::pin(async move { surveyor.survey().await });
-        Self {
-            io,
-            procedure: Some(procedure),
-            counters: Counters::new(),
-        }
+        Self::start(|io| Box::pin(async { Surveyor::new(io, member, Vec::new()).survey().await }))
     }
 }
 
 impl<T> Operation<T> {
+    fn start(procedure: impl FnOnce(Io) -> Procedure<T>) -> Self {
+        let io = Io::default();
+        Self {
+            procedure: Some(procedure(io.clone())),
+            io,
+            counters: Counters::new(),
+        }
+    }
+
     /// Advances the operation to its next action.
     ///
     /// # Panics
@@ -96,6 +101,9 @@ impl<T> Operation<T> {
             Effect::Sleep(until) => Action::Sleep(until),
             Effect::Confirm(plan) => Action::Confirm(plan),
             Effect::Begin(step) => Action::Begin(step),
+            Effect::Probe(address) => Action::Probe(address),
+            Effect::Notice(text) => Action::Notice(text),
+            Effect::Created(summary) => Action::Created(summary),
             Effect::Progress(text, counters) => {
                 self.counters = counters;
                 Action::Progress(text)
@@ -114,6 +122,12 @@ impl<T> Operation<T> {
     /// response counts as a failed connection.
     pub fn handle_responses(&mut self, responses: Vec<Response>) {
         self.io.set_responses(responses);
+    }
+
+    /// Passes the result of the last [`Action::Probe`]: the IP address of the connection's peer. A
+    /// missing result counts as a failed connection.
+    pub fn handle_probe(&mut self, result: std::io::Result<IpAddr>) {
+        self.io.set_probe(result);
     }
 }
 

@@ -1,6 +1,14 @@
 //! Failure domains, over which primaries and the nodes of each shard are spread.
 
+use core::net::IpAddr;
 use std::collections::BTreeSet;
+
+/// The availability zone and the IP address of a node. Each is empty if it is unknown.
+#[derive(Clone, Copy)]
+pub(crate) struct Location<'a> {
+    pub(crate) zone: &'a str,
+    pub(crate) host: &'a str,
+}
 
 /// Returns the failure domain of each node, given its availability zone and its host.
 ///
@@ -23,4 +31,8 @@ pub fn failure_domains<S: AsRef<str>>(nodes: &[(S, S)]) -> Vec<String> {
         false => host.to_owned(),
     };
     nodes.map(domain).collect()
+}
+
+pub(crate) fn is_loopback(host: &str) -> bool {
+    host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
 }

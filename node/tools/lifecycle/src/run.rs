@@ -8,7 +8,8 @@ use std::collections::BTreeSet;
 
 use shoal_slots::Address;
 
-use crate::cluster::{Cluster, State};
+use crate::cluster::{Cluster, Node, State};
+use crate::create::{BusWatch, Summary};
 use crate::error::{Error, refuse};
 use crate::execute::Executor;
 use crate::fitness::{self, Report};
@@ -37,11 +38,15 @@ pub(crate) async fn run(io: Io, member: Address, goal: Goal, config: Config) -> 
     if let Some(name) = goal.member() {
         named.extend(address_to_survey(&io, &member, name).await?);
     }
+    let surveyor = match &goal {
+        Goal::Create(blueprint) => blueprint.contact(&io).await?,
+        _ => Surveyor::new(io.clone(), member, named),
+    };
     let mut run = Run {
         io: &io,
         goal: &goal,
         config: &config,
-        surveyor: Surveyor::new(io.clone(), member, named),
+        surveyor,
         expects_eviction: false,
         expects_empty_slots: false,
     };
@@ -118,40 +123,57 @@ impl Run<'_> {
     async fn execute(&mut self, planner: &Planner) -> Result<(), Error> {
         let (io, config) = (self.io, self.config);
         let mut wait = Wait::new(io, config.timeout);
-        let (mut begun, mut failures) = (Vec::<Step>::new(), 0);
+        let (mut begun, mut failures) = (Vec::<Vec<Step>>::new(), 0);
+        let mut bus = BusWatch::default();
         loop {
             let cluster = self.settled_survey(&mut wait).await?;
-            let step = match planner.next(&cluster)? {
-                Next::Done => match cluster.recovering() {
-                    Some(node) if self.goal.is_forced_failover() && !begun.is_empty() => {
+            let listed = match planner {
+                Planner::Create(creation) => creation.nodes(&cluster).unwrap_or_default(),
+                _ => Vec::new(),
+            };
+            bus.check(io, &listed, config.timeout).await?;
+            let steps = match planner.next(&cluster)? {
+                Next::Done => match (planner, cluster.recovering()) {
+                    (Planner::Create(creation), _) => {
+                        io.perform(Effect::Created(Summary::new(creation, &cluster)?))
+                            .await;
+                        return Ok(());
+                    }
+                    (_, Some(node)) if self.goal.is_forced_failover() && !begun.is_empty() => {
                         let text = format!("Waiting for cluster_state:ok on {}", node.name());
                         wait.pause(text).await?;
                         continue;
                     }
                     _ => return Ok(()),
                 },
-                Next::Step(step) => step,
+                Next::Step(step) => vec![step],
+                Next::Steps(steps) => steps,
                 Next::Wait(text) => {
                     wait.pause(text).await?;
                     continue;
                 }
             };
-            if drops_keys(&step) && !self.expects_empty_slots {
+            if steps.iter().any(drops_keys) && !self.expects_empty_slots {
                 refuse!(
                     "The shard has lost its last running node since the plan was made. Restart one \
                      of its nodes, or run the command again to serve its slots without their keys"
                 );
             }
-            let is_repeated = begun.last().is_some_and(|it| is_same(it, &step));
+            let is_repeated = begun.last().is_some_and(|it| is_same(it, &steps));
+            let step = &steps[0];
             if !is_repeated {
-                if begun.iter().filter(|it| is_same(it, &step)).count() == REPETITIONS_MAX {
+                // Nodes abandon a handshake after a timeout, so `CLUSTER MEET` recurs until `bus` fails.
+                let repetitions = begun.iter().filter(|it| is_same(it, &steps)).count();
+                if repetitions >= REPETITIONS_MAX && !bus.is_waiting() {
                     refuse!("Something keeps undoing this step: {step}");
                 }
-                begun.push(step.clone());
-                io.perform(Effect::Begin(step.clone())).await;
+                begun.push(steps.clone());
+                for step in &steps {
+                    io.perform(Effect::Begin(step.clone())).await;
+                }
             }
-            match self.perform(&cluster, &step).await {
-                Ok(()) if is_repeated && failures == 0 => wait.pause(awaited_effect(&step)).await?,
+            match self.perform(&cluster, &listed, &steps).await {
+                Ok(()) if is_repeated && failures == 0 => wait.pause(awaited_effect(step)).await?,
                 Ok(()) => (failures, wait) = (0, Wait::new(io, config.timeout)),
                 Err(error @ (Error::Refused(_) | Error::Unfit(_) | Error::Timeout { .. })) => {
                     return Err(error);
@@ -168,10 +190,16 @@ impl Run<'_> {
         }
     }
 
-    async fn perform(&self, cluster: &Cluster, step: &Step) -> Result<(), Error> {
+    async fn perform(
+        &self,
+        cluster: &Cluster,
+        listed: &[&Node],
+        steps: &[Step],
+    ) -> Result<(), Error> {
         // A node may have restarted with its old options since the plan was made.
         if self.refuses_differences() {
-            let handovers = BTreeSet::from_iter(fitness::handovers(cluster, self.goal, step));
+            let of_step = |step| fitness::handovers(cluster, self.goal, step);
+            let handovers = BTreeSet::from_iter(steps.iter().flat_map(of_step));
             let report = Report::collect(self.io, cluster, &handovers).await?;
             report.check()?;
         }
@@ -179,19 +207,26 @@ impl Run<'_> {
             io: self.io,
             config: self.config,
             cluster,
+            listed,
             expects_eviction: self.expects_eviction,
         };
-        executor.execute(step).await
+        executor.execute_all(steps).await
     }
 
     const fn refuses_differences(&self) -> bool {
-        !self.config.allow_differences && !self.goal.is_failover()
+        !self.config.allow_differences
+            && !self.goal.is_failover()
+            && !matches!(self.goal, Goal::Create(_))
     }
 
     /// Surveys the cluster until all members have replied or are down, and agree on its layout.
     async fn settled_survey(&mut self, wait: &mut Wait<'_>) -> Result<Cluster, Error> {
         loop {
             let cluster = self.surveyor.survey().await?;
+            // Nodes that do not form a cluster yet cannot agree. The planner has its own waits.
+            if let Goal::Create(_) = self.goal {
+                return Ok(cluster);
+            }
             for node in cluster.nodes() {
                 if let State::Unreachable(error) = &node.state
                     && ACCESS_ERRORS.iter().any(|code| error.is_reply_with(code))
@@ -218,10 +253,10 @@ const fn drops_keys(step: &Step) -> bool {
     matches!(step, Step::AssignSlots { .. })
 }
 
-/// Compares two steps, ignoring that a node can get a new ID when it joins.
-fn is_same(a: &Step, b: &Step) -> bool {
+/// Compares steps, ignoring that a node can get a new ID when it joins.
+fn is_same(a: &[Step], b: &[Step]) -> bool {
     match (a, b) {
-        (Step::Join(a), Step::Join(b)) => a.address == b.address,
+        ([Step::Join(a)], [Step::Join(b)]) => a.address == b.address,
         _ => a == b,
     }
 }

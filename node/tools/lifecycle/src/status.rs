@@ -14,6 +14,13 @@ use crate::io::Request;
 use crate::memory::Memory;
 
 pub(crate) const REPLICA_MIGRATION: &str = "cluster-allow-replica-migration";
+/// The options that a survey reads, with one command per line. A server ignores those that it lacks.
+/// It closes the connection instead of replying `NOAUTH` if a command has more than ten words.
+const OPTIONS: [&str; 3] = [
+    REPLICA_MIGRATION,
+    "cluster-auth cluster-name min-sync-replicas sentinel-port sync-replication tls-cluster",
+    "appendfsync appendonly no-appendfsync-on-rewrite save sync-eligible sync-promote-newest-copy",
+];
 
 /// One line of `CLUSTER NODES`. Slots are kept as ranges, because a survey holds one such line for
 /// every pair of nodes.
@@ -24,6 +31,7 @@ pub(crate) struct Peer {
     pub(crate) bus_port: u16,
     pub(crate) primary: Option<NodeId>,
     pub(crate) ranges: Vec<RangeInclusive<Slot>>,
+    pub(crate) is_connected: bool,
     /// Whether the peer is flagged PFAIL, FAIL or NOADDR.
     pub(crate) is_down: bool,
     /// Whether the peer has `cluster-replica-no-failover yes`.
@@ -48,6 +56,7 @@ impl From<&NodeLine> for Peer {
             bus_port: line.cport,
             primary: line.primary,
             ranges: line.slots.ranges().collect(),
+            is_connected: line.connected,
             is_down: line.flags.intersects(down),
             avoids_failover: line.flags.contains(NodeFlags::NOFAILOVER),
         }
@@ -59,7 +68,8 @@ impl From<&NodeLine> for Peer {
 pub(crate) struct Status {
     /// The nodes that have completed the handshake, including this one.
     pub(crate) view: BTreeMap<NodeId, Peer>,
-    has_handshakes: bool,
+    /// The nodes that this one is meeting.
+    pub(crate) handshakes: Vec<Peer>,
     pub(crate) open_slots: Vec<OpenSlot>,
     /// The IP address at which the node accepted the survey's connection.
     pub(crate) local_ip: Option<String>,
@@ -81,10 +91,11 @@ pub(crate) struct Status {
     pub(crate) has_zero_priority: bool,
     pub(crate) is_cluster_ok: bool,
     pub(crate) current_epoch: u64,
+    pub(crate) config_epoch: u64,
     /// The running atomic migrations, or `None` if the node lacks that feature.
     pub(crate) migrations: Option<Vec<Migration>>,
-    /// Whether the node is known to stay in its shard when the shard loses its last slot.
-    pub(crate) stays_in_shard: bool,
+    /// The values of [`OPTIONS`], as far as they can be read.
+    pub(crate) options: BTreeMap<String, String>,
     pub(crate) voters: Voters,
     /// Whether the node has left voter mode with `CLUSTER RESETVOTERS`.
     pub(crate) has_reset_voters: bool,
@@ -92,14 +103,16 @@ pub(crate) struct Status {
 
 impl Status {
     pub(crate) fn request(address: &Address) -> Request {
-        Request::to(address)
+        let request = Request::to(address)
             .with("CLUSTER NODES")
             .with("CLUSTER INFO")
             .with("INFO")
             .with("CLUSTER GETSLOTMIGRATIONS")
             .with("CLIENT INFO")
-            .with_args("CONFIG GET", [REPLICA_MIGRATION])
-            .with("CLUSTER VOTERS")
+            .with("CLUSTER VOTERS");
+        (OPTIONS.iter()).fold(request, |it, names| {
+            it.with_args("CONFIG GET", names.split(' '))
+        })
     }
 
     /// Parses the replies to [`Self::request`], and returns the node's ID with its status. Only the
@@ -117,21 +130,23 @@ impl Status {
         let mut next = || replies.next().unwrap_or(Ok(Frame::Null));
         let lines = parse_nodes(&text_of(&next()?)).map_err(|it| malformed(it.to_string()))?;
         let (cluster, info) = (Info::from(&next()?), Info::from(&next()?));
-        let (migrations, client, option) = (next().ok(), next().ok(), next().ok());
+        let (migrations, client, voters) = (next().ok(), next().ok(), next().ok());
+        let options = Vec::from_iter(replies.flatten());
 
-        let (count, lines) = (lines.len(), lines.iter());
-        let mut lines = lines.filter(|line| !line.flags.contains(NodeFlags::HANDSHAKE));
-        let view = BTreeMap::from_iter(lines.clone().map(|line| (line.id, line.into())));
-        let myself = lines.find(|line| line.flags.contains(NodeFlags::MYSELF));
+        let is_meeting = |line: &&NodeLine| line.flags.contains(NodeFlags::HANDSHAKE);
+        let (meeting, met): (Vec<_>, Vec<_>) = lines.iter().partition(is_meeting);
+        let myself = met
+            .iter()
+            .find(|line| line.flags.contains(NodeFlags::MYSELF));
         let myself = myself.ok_or_else(|| malformed("no line has the flag myself".into()))?;
         let running = |reply: Frame| {
             let rows = Migration::parse_all(&reply).into_iter();
             rows.filter(Migration::is_running).collect()
         };
-        let option = option.as_ref().and_then(|it| it.as_pairs()?.next());
+        let options = options.iter().filter_map(Frame::as_pairs).flatten();
         let status = Self {
-            has_handshakes: view.len() < count,
-            view,
+            view: met.iter().map(|line| (line.id, (*line).into())).collect(),
+            handshakes: meeting.into_iter().map(Peer::from).collect(),
             open_slots: myself.marks.clone(),
             local_ip: client.and_then(|reply| local_ip(&text_of(&reply))),
             zone: info.get("availability_zone").unwrap_or_default().into(),
@@ -147,17 +162,37 @@ impl Status {
             has_zero_priority: info.get("slave_priority") == Some("0"),
             is_cluster_ok: cluster.get("cluster_state") == Some("ok"),
             current_epoch: cluster.number("cluster_current_epoch").unwrap_or(0),
+            config_epoch: cluster.number("cluster_my_epoch").unwrap_or(0),
             has_reset_voters: cluster.get("cluster_voters_reset") == Some("1"),
             migrations: migrations.map(running),
-            stays_in_shard: option.is_some_and(|(_, value)| value.as_bytes() == Some(b"no")),
-            voters: next().map(|it| Voters::parse(&it)).unwrap_or_default(),
+            options: options.map(|it| (text_of(it.0), text_of(it.1))).collect(),
+            voters: voters.map(|it| Voters::parse(&it)).unwrap_or_default(),
         };
         Ok((myself.id, status))
     }
 
     /// Returns `true` if the node neither knows nor is meeting another node.
     pub(crate) fn is_alone(&self) -> bool {
-        self.view.len() == 1 && !self.has_handshakes
+        self.view.len() == 1 && self.handshakes.is_empty()
+    }
+
+    /// Returns the slots that have an owner in the node's view.
+    pub(crate) fn known_slots(&self) -> SlotSet {
+        (self.view.values()).fold(SlotSet::new(), |all, peer| all.union(&peer.slots()))
+    }
+
+    pub(crate) fn option(&self, name: &str) -> Option<&str> {
+        self.options.get(name).map(String::as_str)
+    }
+
+    /// Returns `true` if the node is known to stay in its shard when the shard loses its last slot.
+    pub(crate) fn stays_in_shard(&self) -> bool {
+        self.option(REPLICA_MIGRATION) == Some("no")
+    }
+
+    pub(crate) fn sentinel_port(&self) -> Option<u16> {
+        let port = self.option("sentinel-port")?.parse().ok();
+        port.filter(|port| *port != 0)
     }
 }
 
@@ -167,7 +202,7 @@ pub(crate) fn is_synced(info: &Info) -> bool {
     info.get("master_link_status") == Some("up") && !is_joining
 }
 
-fn text_of(reply: &Frame) -> String {
+pub(crate) fn text_of(reply: &Frame) -> String {
     String::from_utf8_lossy(reply.as_bytes().unwrap_or_default()).into_owned()
 }
 

@@ -7,6 +7,7 @@ use shoal_observer::{SyncState, Voters};
 use shoal_slots::{Address, NodeId, Slot, SlotSet};
 
 use crate::cluster::{Cluster, Node, State};
+use crate::status::REPLICA_MIGRATION;
 
 /// The number of slot ranges up to which a step's description lists them.
 const RANGES_SHOWN_MAX: usize = 4;
@@ -19,6 +20,8 @@ pub struct Plan {
     pub steps: Vec<Step>,
     /// The consequences that the operator should know before confirming.
     pub warnings: Vec<String>,
+    /// Sentences that introduce the plan of a [`Goal::Create`](crate::Goal::Create).
+    pub notes: Vec<String>,
     /// Whether a warning announces that a node will evict keys.
     pub(crate) expects_eviction: bool,
 }
@@ -100,6 +103,27 @@ pub enum Step {
     PromoteUnclean(Name),
     /// Turns voter mode off on every running member, without the agreement of the voters.
     ResetVoters,
+    /// Gives a node that knows no other node its first config epoch. A refusal is ignored.
+    SetEpoch {
+        /// The node.
+        node: Name,
+        /// The epoch.
+        epoch: u64,
+    },
+    /// Gives slots without an owner to an empty primary.
+    AddSlots {
+        /// The slots.
+        slots: Box<SlotSet>,
+        /// The new owner.
+        node: Name,
+    },
+    /// Sets an option of the whole cluster, with `CLUSTER CONFIG-SET`.
+    SetOption {
+        /// The name of the option.
+        name: &'static str,
+        /// Its new value.
+        value: String,
+    },
 }
 
 impl Step {
@@ -124,6 +148,9 @@ impl Step {
             Self::Elect(_) => "elect",
             Self::PromoteUnclean(_) => "promote-unclean",
             Self::ResetVoters => "reset-voters",
+            Self::SetEpoch { .. } => "set-epoch",
+            Self::AddSlots { .. } => "add-slots",
+            Self::SetOption { .. } => "set-option",
         }
     }
 
@@ -177,7 +204,14 @@ impl Step {
                 (status.voters, status.sync) = (Voters::default(), None);
                 (status.has_reset_voters, node.is_voter) = (true, false);
             }
-            Self::PinToShard(name) if name.id == id => status.stays_in_shard = true,
+            Self::PinToShard(name) if name.id == id => {
+                status.options.insert(REPLICA_MIGRATION.into(), "no".into());
+            }
+            Self::SetEpoch { node, epoch } if node.id == id => status.config_epoch = *epoch,
+            Self::AddSlots { slots, node: owner } if owner.id == id => node.slots.union_with(slots),
+            Self::SetOption { name, value } => {
+                status.options.insert((*name).into(), value.clone());
+            }
             Self::Reset(name) if name.id == id => {
                 (node.state, node.primary) = (State::Detached, None);
                 status.view.retain(|peer, _| *peer == id);
@@ -269,6 +303,9 @@ impl fmt::Display for Step {
             Self::Elect(node) => write!(f, "Promote {node} with a forced election"),
             Self::PromoteUnclean(node) => write!(f, "Promote {node}, ignoring the sync set"),
             Self::ResetVoters => f.write_str("Turn voter mode off on all running nodes"),
+            Self::SetEpoch { node, epoch } => write!(f, "Give {node} the config epoch {epoch}"),
+            Self::AddSlots { slots, node } => write!(f, "Assign slots {slots} to {node}"),
+            Self::SetOption { name, value } => write!(f, "Set {name} to {value} in the cluster"),
         }
     }
 }

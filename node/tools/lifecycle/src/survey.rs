@@ -1,5 +1,6 @@
 //! Discovers the members of a cluster, and queries each of them.
 
+use core::net::IpAddr;
 use std::collections::{BTreeMap, BTreeSet};
 
 use shoal_resp::Frame;
@@ -8,7 +9,7 @@ use shoal_slots::{Address, NodeId};
 use crate::cluster::{Cluster, Node, State};
 use crate::error::{Error, refuse};
 use crate::io::{Io, Request};
-use crate::status::{Peer, Status};
+use crate::status::{Peer, Status, text_of};
 
 /// The maximum number of addresses that one survey queries.
 const ADDRESSES_MAX: usize = 4096;
@@ -20,6 +21,8 @@ pub(crate) struct Surveyor {
     members: Vec<Address>,
     /// The other addresses that the operator has named.
     named: Vec<Address>,
+    /// If only the named nodes are queried, the IP address that each name has resolved to.
+    only_named: Option<BTreeMap<Address, IpAddr>>,
 }
 
 /// The replies that a survey has received so far.
@@ -36,7 +39,14 @@ impl Surveyor {
             io,
             members: vec![member],
             named,
+            only_named: None,
         }
+    }
+
+    /// Limits the surveys to the named nodes, which other nodes are to reach at `ips`.
+    pub(crate) fn only_named(mut self, ips: BTreeMap<Address, IpAddr>) -> Self {
+        self.only_named = Some(ips);
+        self
     }
 
     /// Returns the cluster's current state. Fails if no known member replies.
@@ -51,7 +61,7 @@ impl Surveyor {
             let missing = silent.map(|(_, peer)| peer.address.clone());
             let missing = missing.filter(|it| !it.host.is_empty() && !replies.ids.contains_key(it));
             let missing = Vec::from_iter(missing);
-            if missing.is_empty() {
+            if missing.is_empty() || self.only_named.is_some() {
                 break listed;
             }
             if replies.ids.len() + missing.len() > ADDRESSES_MAX {
@@ -60,24 +70,45 @@ impl Surveyor {
             self.query(missing, &mut replies).await;
         };
         let mut cluster = replies.into_cluster(root, listed, &self.named);
-        if cluster.nodes.iter().any(Node::may_be_replaced) {
-            self.find_successors(&mut cluster).await?;
+        let needs_shards = |node: &Node| node.may_be_replaced() || self.omits(node);
+        if cluster.nodes.iter().any(needs_shards) {
+            self.read_shards(&mut cluster).await?;
         }
+        for node in &mut cluster.nodes {
+            if let Some(ip) = self
+                .only_named
+                .as_ref()
+                .and_then(|it| it.get(&node.address))
+            {
+                node.announced = Address::new(ip.to_string(), node.address.port);
+            }
+        }
+        cluster.assign_domains();
         self.members.truncate(1);
         self.members
             .extend(cluster.up().map(|it| it.address.clone()));
         Ok(cluster)
     }
 
-    /// Finds the shards of the primaries that were failed over, which `CLUSTER NODES` omits.
-    async fn find_successors(&self, cluster: &mut Cluster) -> Result<(), Error> {
+    fn omits(&self, node: &Node) -> bool {
+        self.only_named.is_some() && !self.named.contains(&node.address)
+    }
+
+    /// Adds what `CLUSTER NODES` lacks: the shards of the primaries that were failed over, and the
+    /// zones of the nodes that the survey omits.
+    async fn read_shards(&self, cluster: &mut Cluster) -> Result<(), Error> {
         let root = cluster.node(cluster.root);
         let requests = root.map(|root| Request::to(&root.address).with("CLUSTER SHARDS"));
         for response in self.io.exchange(Vec::from_iter(requests)).await {
             for reply in response?.iter().flatten() {
                 let shards = reply.as_items().unwrap_or_default();
-                for nodes in shards.iter().filter_map(node_ids) {
-                    cluster.note_shard(&nodes);
+                for nodes in shards.iter().filter_map(zones) {
+                    cluster.note_shard(&Vec::from_iter(nodes.keys().copied()));
+                    for (id, zone) in nodes {
+                        if let Some(node) = cluster.node_mut(id).filter(|it| self.omits(it)) {
+                            node.status.zone = zone;
+                        }
+                    }
                 }
             }
         }
@@ -172,11 +203,16 @@ impl Replies {
     }
 }
 
-/// Returns the IDs of the nodes in one element of a `CLUSTER SHARDS` reply.
-fn node_ids(shard: &Frame) -> Option<Vec<NodeId>> {
+/// Returns the nodes in one element of a `CLUSTER SHARDS` reply, each with its zone.
+fn zones(shard: &Frame) -> Option<BTreeMap<NodeId, String>> {
     let nodes = field(shard, b"nodes")?.as_items()?.iter();
     let id = |node| NodeId::parse(field(node, b"id")?.as_bytes()?).ok();
-    nodes.map(id).collect()
+    let zone = |node| {
+        field(node, b"availability-zone")
+            .map(text_of)
+            .unwrap_or_default()
+    };
+    nodes.map(|node| Some((id(node)?, zone(node)))).collect()
 }
 
 fn field<'a>(map: &'a Frame, name: &[u8]) -> Option<&'a Frame> {

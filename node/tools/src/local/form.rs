@@ -6,7 +6,7 @@ use tokio::time::Instant;
 
 use super::nodes::{Node, Nodes, POLL};
 use super::{Options, print};
-use crate::create::{Member, appoint_voters, form_cluster, wait_until_up};
+use crate::create;
 use crate::remote::{Access, Address, may_retry};
 
 const START_MAX: Duration = Duration::from_secs(30);
@@ -21,30 +21,32 @@ pub(crate) async fn form(options: &Options, nodes: &mut Nodes) -> Result<(), Str
     formed.map_err(|why| nodes.0.iter_mut().find_map(Node::exit_error).unwrap_or(why))
 }
 
-async fn form_or_wait(options: &Options, nodes: &Nodes) -> Result<(), String> {
-    let mut members = Vec::new();
-    for node in &nodes.0 {
-        let address = Address::local(node.port);
-        members.push(Member::find(&Access::default(), &address, Instant::now()).await?);
+async fn form_or_wait(options: &Options, nodes: &mut Nodes) -> Result<(), String> {
+    let (mut blueprint, mut known) = (options.blueprint(), Vec::new());
+    blueprint.start_timeout = START_MAX;
+    for node in &mut nodes.0 {
+        blueprint.nodes.push(Address::local(node.port).into());
+        known.push(node.query(&["CLUSTER", "NODES"]).await?.lines().count());
     }
-    let known: Vec<usize> = members.iter().map(|member| member.nodes.len()).collect();
-    if known.iter().all(|known| *known == 1) {
+    let is_new = known.iter().all(|known| *known == 1);
+    if is_new {
         print("Connecting the nodes and assigning slots ...");
-        form_cluster(&mut members, usize::from(options.primaries), print).await?;
-    } else if known.iter().any(|known| *known != members.len()) {
+    } else if known.iter().any(|count| *count != known.len()) {
         let first_port = nodes.0.iter().map(|node| node.port).min();
         return Err(format!(
             "The files in {} belong to a different cluster (known nodes: {known:?}, expected: \
              {}).\nChoose another --dir, or remove that directory.",
             options.directory(first_port.unwrap_or_default()).display(),
-            members.len()
+            known.len()
         ));
     } else {
         print("Restarting the existing cluster; waiting for the nodes to reconnect ...");
     }
-    wait_until_up(&mut members).await?;
-    appoint_voters(&mut members, options.voters.into()).await?;
-    options.sync.apply(&mut members, print).await
+    // After a restart, a stored FAIL flag delays the connections without being a fault.
+    let print_notice = if is_new { print } else { |_: &str| {} };
+    let summary = create::form(Access::default(), blueprint, |_| {}, print_notice).await?;
+    summary.notes.iter().for_each(|note| print(note));
+    Ok(())
 }
 
 /// Waits until each node's child process answers on its port. Checks the process ID in `INFO`, so

@@ -19,6 +19,7 @@ use std::time::{Duration, Instant};
 
 use clap::Parser;
 use clap::builder::ArgPredicate::IsPresent;
+use shoal_lifecycle::Blueprint;
 
 use directory::Shape;
 use nodes::Nodes;
@@ -86,8 +87,8 @@ impl Options {
                 self.voters
             ));
         }
-        self.sync.check_voters(self.voters.into())?;
-        self.sync.check_replicas(self.replicas.into())?;
+        let checked = self.blueprint().check_sync(self.replicas.into());
+        checked.map_err(|error| error.to_string())?;
         if self.sentinel_port.is_some() && self.primaries > 1 {
             return Err("--sentinel-port supports only one primary".into());
         }
@@ -102,6 +103,10 @@ impl Options {
             ));
         }
         ports::range(base, count)
+    }
+
+    fn blueprint(&self) -> Blueprint {
+        self.sync.blueprint(Some(self.replicas), self.voters)
     }
 
     fn directory(&self, first_port: u16) -> PathBuf {

@@ -4,11 +4,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use shoal_gossip::nodes_conf::NodeLine;
-use shoal_observer::{Info, Voters};
+use shoal_observer::Info;
 
 use super::nodes::Nodes;
 use super::{Options, print};
-use crate::create::role_columns;
 
 /// Prints the nodes, their roles and slots, and how to connect.
 pub(crate) async fn show(options: &Options, nodes: &mut Nodes, took: Duration, page: &str) {
@@ -81,8 +80,9 @@ async fn sorted_view(nodes: &mut Nodes) -> Vec<NodeLine> {
 /// Formats the leading columns of a node's row in the startup and status tables: port, role, and
 /// slots or primary.
 fn first_columns(line: &NodeLine, view: &[NodeLine]) -> String {
-    let (role, about) = role_columns(line, view, &Voters::default(), |primary| {
-        primary.port.to_string()
-    });
+    let (role, about) = match view.iter().find(|other| Some(other.id) == line.primary) {
+        Some(primary) => ("replica", format!("of {}", primary.port)),
+        None => ("primary", line.slots.to_string()),
+    };
     format!("  {:<6} {role:<8} {about:<18}", line.port)
 }

@@ -12,7 +12,6 @@ use super::cut::Cut;
 use super::input::{HELP, UserCommand};
 use super::nodes::{Node, Nodes, POLL, State};
 use super::{print, table};
-use crate::create::has_shard_data;
 
 /// The polling interval while all slots are served.
 const IDLE: Duration = Duration::from_secs(1);
@@ -291,7 +290,8 @@ async fn is_healthy(nodes: &mut Nodes, view: &[NodeLine]) -> bool {
     for node in &mut nodes.0 {
         let info = node.info("replication").await;
         let is_joining = SyncStatus::parse(&info).is_some_and(|it| it.awaits_membership());
-        if !has_shard_data(&info) || is_joining {
+        let is_primary = info.get("role") == Some("master");
+        if !(is_primary || info.get("master_link_status") == Some("up")) || is_joining {
             return false;
         }
     }

@@ -1,17 +1,21 @@
 //! Network I/O and timers for an [`Operation`] of `shoal-lifecycle`.
 
 use std::collections::BTreeMap;
+use std::io;
+use std::net::IpAddr;
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use shoal_lifecycle::{Action, Address as NodeAddress, Cluster, Operation, Request, Response};
 use shoal_platform::clock::Clock;
+use tokio::net::TcpStream;
 use tokio::time::{sleep_until, timeout};
 
 use super::{Access, Address, Client, Failure};
 
 /// The timeout for the replies to a request that is not [slow](Request::is_slow).
 const REPLY_TIMEOUT: Duration = Duration::from_secs(5);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub(crate) struct OperationDriver<T = ()> {
     operation: Operation<T>,
@@ -38,6 +42,10 @@ impl<T> OperationDriver<T> {
                     let responses = self.send(&requests).await;
                     self.operation.handle_responses(responses);
                 }
+                Action::Probe(address) => {
+                    let result = self.probe(&address).await;
+                    self.operation.handle_probe(result);
+                }
                 Action::Sleep(until) => sleep_until(self.clock.deadline(Some(until))).await,
                 action @ Action::Confirm(_) => {
                     // The nodes may close idle connections while the operator reads the plan.
@@ -61,6 +69,15 @@ impl<T> OperationDriver<T> {
                 return result.map_err(|error| error.to_string());
             }
         }
+    }
+
+    async fn probe(&mut self, address: &NodeAddress) -> io::Result<IpAddr> {
+        if let Some(ip) = self.connections.get(address).and_then(Client::peer_ip) {
+            return Ok(ip);
+        }
+        let stream = TcpStream::connect((address.host.as_str(), address.port));
+        let peer = timeout(PROBE_TIMEOUT, stream).await??.peer_addr()?;
+        Ok(peer.ip().to_canonical())
     }
 
     async fn send(&mut self, requests: &[Request]) -> Vec<Response> {

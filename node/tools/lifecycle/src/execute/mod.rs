@@ -10,6 +10,7 @@ use shoal_observer::{Info, SyncState, SyncStatus};
 use shoal_slots::{NodeId, Slot, SlotSet};
 
 use crate::cluster::{Cluster, Node, State};
+use crate::create::Creation;
 use crate::error::{Error, refuse};
 use crate::goal::Config;
 use crate::io::{Io, Request, Wait};
@@ -26,15 +27,39 @@ pub(crate) struct Executor<'a> {
     pub(crate) config: &'a Config,
     /// The survey from which the step was chosen.
     pub(crate) cluster: &'a Cluster,
+    /// The nodes of a [`Creation`]. Empty for other goals.
+    pub(crate) listed: &'a [&'a Node],
     /// Whether the confirmed plan has warned of evictions.
     pub(crate) expects_eviction: bool,
 }
 
 impl Executor<'_> {
-    pub(crate) async fn execute(&self, step: &Step) -> Result<(), Error> {
+    pub(crate) async fn execute_all(&self, steps: &[Step]) -> Result<(), Error> {
+        // One command adds several voters, which saves a round of surveys for each.
+        let voters = Vec::from_iter(steps.iter().filter_map(|step| match step {
+            Step::AddVoter(node) => Some(node.id.as_str()),
+            _ => None,
+        }));
+        if voters.len() == steps.len() {
+            return self.propose("CLUSTER ADDVOTER", &voters).await;
+        }
+        for step in steps {
+            self.execute(step).await?;
+        }
+        Ok(())
+    }
+
+    async fn execute(&self, step: &Step) -> Result<(), Error> {
         let to = |node: &Name| Request::to(&node.address);
         let request = match step {
-            Step::Join(node) => self.join(self.node(node)),
+            Step::Join(node) => return self.send_all(self.join(self.node(node))).await,
+            Step::SetEpoch { node, epoch } => {
+                let request = to(node).with_args("CLUSTER SET-CONFIG-EPOCH", [epoch.to_string()]);
+                return self.io.exchange(vec![request]).await.remove(0).map(drop);
+            }
+            Step::AddSlots { slots, node } => {
+                to(node).with_args("CLUSTER ADDSLOTSRANGE", bounds(slots))
+            }
             Step::CopyFunctions { source, target } => {
                 let dump = self.io.query(to(source).with("FUNCTION DUMP")).await?;
                 let args = [dump[0].as_bytes().unwrap_or_default(), b"REPLACE"];
@@ -45,8 +70,7 @@ impl Executor<'_> {
             }
             Step::AssignSlots { slots, node } => {
                 // A node that joined after the old owner died has never learned of its slots.
-                let peers = self.node(node).status.view.values();
-                let known = peers.fold(SlotSet::new(), |all, peer| all.union(&peer.slots()));
+                let known = self.node(node).status.known_slots();
                 let (known, mut request) = (known.intersection(slots), to(node));
                 if !known.is_empty() {
                     request = request.with_args("CLUSTER DELSLOTSRANGE", bounds(&known));
@@ -66,11 +90,23 @@ impl Executor<'_> {
             Step::PromoteUnclean(node) => {
                 return self.promote(node, "CLUSTER FAILOVER UNCLEAN").await;
             }
-            Step::ResetVoters => return self.reset_voters().await,
+            Step::ResetVoters => {
+                let request = |it: &Node| Request::to(&it.address).with("CLUSTER RESETVOTERS");
+                return self
+                    .send_all(self.cluster.up().map(request).collect())
+                    .await;
+            }
             Step::CloseSlot { slot, node } => return self.close_slot(*slot, self.node(node)).await,
             Step::Forget(node) => return self.forget(node.id).await,
-            Step::AddVoter(node) => return self.change_voters("CLUSTER ADDVOTER", node).await,
-            Step::RemoveVoter(node) => return self.change_voters("CLUSTER DELVOTER", node).await,
+            Step::AddVoter(node) => {
+                return self.propose("CLUSTER ADDVOTER", &[node.id.as_str()]).await;
+            }
+            Step::RemoveVoter(node) => {
+                return self.propose("CLUSTER DELVOTER", &[node.id.as_str()]).await;
+            }
+            Step::SetOption { name, value } => {
+                return self.propose("CLUSTER CONFIG-SET", &[name, value]).await;
+            }
             Step::Migrate {
                 slots,
                 source,
@@ -95,19 +131,27 @@ impl Executor<'_> {
         node.expect("a step names only nodes of its survey")
     }
 
-    /// Returns the commands with which `new` meets every member.
-    fn join(&self, new: &Node) -> Request {
+    /// Returns the requests with which `new` meets every member.
+    fn join(&self, new: &Node) -> Vec<Request> {
+        let meet = |request: Request, peer: &Node| {
+            let (port, bus_port) = (peer.announced.port, peer.bus_port);
+            let args = [peer.host().into(), port.to_string(), bus_port.to_string()];
+            request.with_args("CLUSTER MEET", args)
+        };
+        // A node of a creation is met, so that the cluster lists it at the operator's address.
+        if !self.listed.is_empty() {
+            let members = Creation::introducers(self.listed, new).into_iter();
+            return members
+                .map(|it| meet(Request::to(&it.address), new))
+                .collect();
+        }
         let mut request = Request::to(&new.address);
         // A node that has been removed from a cluster needs a new ID, because members ignore the old
         // one for a minute. Its epochs must not influence this cluster either.
         if new.state == State::Outside && new.status.is_alone() && new.status.current_epoch > 0 {
             request = request.with("CLUSTER RESET HARD");
         }
-        self.cluster.up().fold(request, |request, member| {
-            let (port, bus_port) = (member.announced.port, member.bus_port);
-            let args = [member.host().into(), port.to_string(), bus_port.to_string()];
-            request.with_args("CLUSTER MEET", args)
-        })
+        vec![self.cluster.up().fold(request, meet)]
     }
 
     async fn migrate(
@@ -219,12 +263,12 @@ impl Executor<'_> {
         self.io.query(request.slow()).await.map(drop)
     }
 
-    /// Sends `command` for `node` to a member that stays, and repeats it while the voters cannot
-    /// decide yet.
-    async fn change_voters(&self, command: &'static str, node: &Name) -> Result<(), Error> {
+    /// Sends a command that changes the cluster record to a member that stays, and repeats it while
+    /// the voters cannot decide yet.
+    async fn propose(&self, command: &'static str, args: &[&str]) -> Result<(), Error> {
         let root = self.cluster.node(self.cluster.root);
-        let address = root.map_or(&node.address, |root| &root.address);
-        let request = Request::to(address).with_args(command, [node.id.as_str()]);
+        let root = root.expect("the root of a survey has replied");
+        let request = Request::to(&root.address).with_args(command, args);
         let mut wait = Wait::new(self.io, self.config.timeout);
         loop {
             match self.io.query(request.clone().slow()).await {
@@ -237,11 +281,10 @@ impl Executor<'_> {
         }
     }
 
-    async fn reset_voters(&self) -> Result<(), Error> {
-        let request = |it: &Node| Request::to(&it.address).with("CLUSTER RESETVOTERS");
-        let requests = self.cluster.up().map(request).collect();
+    /// Sends requests concurrently. Fails if any reply is an error.
+    async fn send_all(&self, requests: Vec<Request>) -> Result<(), Error> {
         for results in self.io.exchange(requests).await {
-            results?.remove(0)?;
+            results?.into_iter().try_for_each(|it| it.map(drop))?;
         }
         Ok(())
     }

@@ -1,7 +1,5 @@
 //! Adds shards and replicas.
 
-use core::net::IpAddr;
-
 use shoal_slots::{Address, NodeId};
 
 use super::{Next, await_sync, await_up, check_stores_data, first, has_slots, member};
@@ -114,8 +112,10 @@ pub(super) fn join(cluster: &Cluster, new: &Node) -> Result<Next, Error> {
         );
     }
     // A loopback address would make the other side connect to a node on its own machine.
-    let is_loopback = |node: &Node| node.host().parse().is_ok_and(|it: IpAddr| it.is_loopback());
-    if let Some(other) = cluster.up().find(|it| is_loopback(it) != is_loopback(new)) {
+    if let Some(other) = cluster
+        .up()
+        .find(|it| it.is_loopback() != new.is_loopback())
+    {
         refuse!(
             "{name} (at {}) and {} (at {}) cannot connect, because only one of them has a loopback \
              address. Specify an address that all nodes can reach",

@@ -18,6 +18,7 @@ use std::collections::BTreeSet;
 use shoal_slots::{Address, NodeId, SlotSet};
 
 use crate::cluster::{Cluster, Node, State};
+use crate::create::Creation;
 use crate::error::{Error, refuse};
 use crate::fitness::{self, Handover};
 use crate::goal::{Config, Force, Goal, NodeRef, Shards};
@@ -29,7 +30,7 @@ use failover::Failover;
 /// The maximum number of steps in a plan. A longer plan means that the prediction does not converge.
 const STEPS_MAX: usize = 20_000;
 /// The minimum number of voters, or else of primaries with slots, for a majority to remain after one fails.
-const VOTERS_MIN: usize = 3;
+pub(crate) const VOTERS_MIN: usize = 3;
 
 /// The result of choosing one step.
 #[derive(Debug, PartialEq)]
@@ -37,8 +38,21 @@ pub(crate) enum Next {
     /// The goal, or one part of it, is reached.
     Done,
     Step(Step),
+    /// Steps that need no survey between them. They move no data, so they have no warnings.
+    Steps(Vec<Step>),
     /// No step is possible until the described condition changes.
     Wait(String),
+}
+
+impl Next {
+    pub(crate) fn all(steps: impl IntoIterator<Item = Step>) -> Self {
+        let steps = Vec::from_iter(steps);
+        if steps.is_empty() {
+            Self::Done
+        } else {
+            Self::Steps(steps)
+        }
+    }
 }
 
 /// The result of planning all steps in advance.
@@ -58,7 +72,7 @@ macro_rules! first {
         }
     };
 }
-use first;
+pub(crate) use first;
 
 /// A [`Goal`] whose members are resolved to node IDs.
 ///
@@ -95,6 +109,7 @@ pub(crate) enum Planner {
     Promote(NodeId),
     Failover(Failover),
     RemoveReplica(Option<NodeId>),
+    Create(Creation),
 }
 
 impl Planner {
@@ -147,6 +162,7 @@ impl Planner {
                 remove::check_root_stays(cluster, &id.into_iter().collect())?;
                 Self::RemoveReplica(id)
             }
+            Goal::Create(blueprint) => Self::Create(Creation::new(&blueprint, cluster)?),
         })
     }
 
@@ -178,6 +194,7 @@ impl Planner {
             Self::Promote(id) => Ok(promote(cluster, member(cluster, *id)?)),
             Self::Failover(failover) => failover.next(cluster),
             Self::RemoveReplica(id) => remove_replica::next(cluster, *id),
+            Self::Create(creation) => creation.next(cluster),
         }
     }
 
@@ -200,15 +217,24 @@ impl Planner {
             Self::Rebalance { weights, .. } => weights,
             _ => &equal_weights,
         };
+        if let Self::Create(creation) = self {
+            plan.notes.clone_from(&creation.notes);
+        }
+        cluster.is_predicted = true;
         loop {
+            if plan.steps.len() > STEPS_MAX {
+                refuse!("The plan has more than {STEPS_MAX} steps");
+            }
             let step = match self.next(&cluster)? {
                 Next::Done => break,
                 Next::Step(step) => step,
+                Next::Steps(steps) => {
+                    steps.iter().for_each(|step| step.predict(&mut cluster));
+                    plan.steps.extend(steps);
+                    continue;
+                }
                 Next::Wait(text) => return Ok(Prediction::Wait(text)),
             };
-            if plan.steps.len() == STEPS_MAX {
-                refuse!("The plan has more than {STEPS_MAX} steps");
-            }
             plan.warnings.extend(warnings::of(&cluster, &step));
             handovers.extend(fitness::handovers(&cluster, goal, &step));
             if let Some(Shortage { text, evicts }) = memory::predict(&step, weights, &mut cluster) {
@@ -310,7 +336,7 @@ fn has_slots(node: &&Node) -> bool {
     !node.slots.is_empty()
 }
 
-fn member(cluster: &Cluster, id: NodeId) -> Result<&Node, Error> {
+pub(crate) fn member(cluster: &Cluster, id: NodeId) -> Result<&Node, Error> {
     match cluster.member_with_id(id) {
         Some(node) => Ok(node),
         None => refuse!("Node {id} is no longer a member of this cluster"),

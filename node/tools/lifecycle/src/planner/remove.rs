@@ -60,7 +60,7 @@ pub(super) fn next(
         // A node that followed its last slot to another shard would make the next run drain that
         // shard.
         let mut running = nodes.iter().filter(|node| node.is_up());
-        if let Some(node) = running.find(|node| !node.status.stays_in_shard) {
+        if let Some(node) = running.find(|node| !node.status.stays_in_shard()) {
             return Ok(Next::Step(Step::PinToShard(node.name())));
         }
         first!(slots::prepare(cluster)?);

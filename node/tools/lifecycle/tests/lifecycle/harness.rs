@@ -26,10 +26,11 @@ pub const Y: HostId = HostId(7);
 
 const TICK: Duration = Duration::from_millis(5);
 /// The parts of commands that change a cluster.
-const MUTATIONS: [&str; 12] = [
+const MUTATIONS: [&str; 13] = [
     "ADDSLOTS",
     "ADDVOTER",
     "DELVOTER",
+    "EPOCH",
     "MEET",
     "REPLICATE",
     "MIGRATE",
@@ -70,6 +71,7 @@ pub struct Trace {
     pub plan: Plan,
     pub steps: Vec<Step>,
     pub reports: Vec<Report>,
+    pub notices: Vec<String>,
     /// The number of requests that changed the cluster.
     pub mutations: usize,
     /// `None` if the operation was killed.
@@ -120,7 +122,14 @@ impl Harness {
             world.replace_disk(host, is_member.then(|| template.nodes_conf(host).unwrap()));
             world.restart(host).unwrap();
         }
-        let mut harness = Self {
+        let mut harness = Self::of(world);
+        harness.wait_until(|it| [D, E, F].iter().all(|host| it.world.is_in_sync(*host)));
+        harness.wait_until(|it| it.writer.acknowledged >= 64);
+        harness
+    }
+
+    pub fn of(world: World) -> Self {
+        Self {
             world,
             writer: Writer::new(),
             config: Config::default(),
@@ -128,10 +137,7 @@ impl Harness {
             dialed: BTreeSet::new(),
             before_confirmation: None,
             is_dry_run: false,
-        };
-        harness.wait_until(|it| [D, E, F].iter().all(|host| it.world.is_in_sync(*host)));
-        harness.wait_until(|it| it.writer.acknowledged >= 64);
-        harness
+        }
     }
 
     pub fn advance(&mut self, time: Duration) {
@@ -242,6 +248,8 @@ impl Harness {
                         disturb(self);
                     }
                 }
+                Action::Probe(address) => operation.handle_probe(Ok(address.host.parse().unwrap())),
+                Action::Notice(text) => trace.notices.push(text),
                 Action::Begin(step) => trace.steps.push(step),
                 Action::Finished(result) => {
                     trace.result = Some(result);

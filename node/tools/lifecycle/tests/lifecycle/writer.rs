@@ -15,6 +15,7 @@ pub struct Writer {
     /// The node for the next write, and whether it must be preceded by `ASKING`.
     route: (HostId, bool),
     pub acknowledged: u64,
+    pub is_paused: bool,
 }
 
 pub fn key(index: usize) -> String {
@@ -29,6 +30,7 @@ impl Writer {
             pending: None,
             route: (HostId(0), false),
             acknowledged: 0,
+            is_paused: false,
         }
     }
 
@@ -36,7 +38,7 @@ impl Writer {
     pub fn step(&mut self, world: &mut World) {
         let Some(connection) = self.pending else {
             let (host, is_asking) = core::mem::replace(&mut self.route, (HostId(0), false));
-            self.pending = world.connect(host);
+            self.pending = (!self.is_paused).then(|| world.connect(host)).flatten();
             if let Some(connection) = self.pending {
                 if is_asking {
                     world.request(connection, &["ASKING"]);
