@@ -14,6 +14,7 @@ use crate::message::sync::SyncStatus;
 use crate::message::voters::Voters;
 use crate::message::{self, Health, Move, Role};
 use crate::migration::{self, Migration};
+use crate::topology::Topology;
 use crate::when::When;
 
 /// The current state of the observed cluster.
@@ -21,7 +22,7 @@ use crate::when::When;
 pub(crate) struct ClusterView {
     /// The topology of the cluster: the parsed `CLUSTER NODES` reply of the one node that the
     /// observer uses as its reference.
-    pub(crate) lines: BTreeMap<NodeId, NodeLine>,
+    pub(crate) lines: Topology,
     /// The state collected by polling each known node directly.
     pub(crate) members: BTreeMap<NodeId, Member>,
     /// When a slot last changed its owner.
@@ -143,7 +144,7 @@ impl ClusterView {
         if self.is_down {
             return served;
         }
-        for (id, line) in &self.lines {
+        for (id, line) in self.lines.iter() {
             let gone = |member: &Member| member.has_stopped() || member.is_loading();
             let gone = self.members.get(id).is_some_and(gone);
             let refuses = self.sync(*id).is_some_and(SyncStatus::refuses_commands);
@@ -194,21 +195,16 @@ impl ClusterView {
         self.served().is_full() && self.lines.keys().all(healthy)
     }
 
-    pub(crate) fn replicas(&self, primary: NodeId) -> impl Iterator<Item = NodeId> + '_ {
-        let replicas = self.lines.values();
-        replicas
-            .filter(move |line| line.primary == Some(primary))
-            .map(|line| line.id)
+    pub(crate) fn replicas(&self, primary: NodeId) -> impl Iterator<Item = NodeId> {
+        self.lines.replicas(primary)
     }
 
-    /// Returns the primary of a node's shard, which may be the node itself.
     pub(crate) fn shard(&self, id: NodeId) -> NodeId {
-        let primary = self.lines.get(&id).and_then(|line| line.primary);
-        primary.unwrap_or(id)
+        self.lines.shard(id)
     }
 
     pub(crate) fn owners(&self) -> impl Iterator<Item = &NodeLine> {
-        self.lines.values().filter(|line| !line.slots.is_empty())
+        self.lines.owners()
     }
 
     /// Returns `true` if voters decide on failovers, even if the observer may not list them.

@@ -6,6 +6,7 @@ use shoal_resp::Frame;
 use shoal_slots::NodeId;
 
 use crate::message::{Command, Commands, HotKey};
+use crate::reply::field;
 use crate::request::CLIENT_NAME;
 
 const ROWS_MAX: usize = 30;
@@ -58,15 +59,10 @@ impl CommandStats {
     pub(crate) fn record_hot_keys(&mut self, node: NodeId, reply: &Frame) {
         let rows = reply.as_items().unwrap_or_default().iter().take(ROWS_MAX);
         let keys = rows.filter_map(|row| {
-            let field = |wanted: &[u8]| {
-                let mut pairs = row.as_pairs()?;
-                let (_, value) = pairs.find(|(name, _)| name.as_bytes() == Some(wanted))?;
-                Some(value)
-            };
             Some(HotKey {
                 node: node.to_string(),
-                key: text(field(b"key")?.as_bytes()?),
-                rate: field(b"qps")?.as_integer()? as f64,
+                key: text(field(row, "key")?.as_bytes()?),
+                rate: field(row, "qps")?.as_integer()? as f64,
             })
         });
         let keys: Vec<HotKey> = keys.collect();

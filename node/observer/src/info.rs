@@ -53,6 +53,20 @@ impl Info {
         })
     }
 
+    /// Returns the number of keys in all databases.
+    #[must_use]
+    pub fn key_count(&self) -> u64 {
+        (self.databases()).fold(0, |sum, (_, keys)| keys.saturating_add(sum))
+    }
+
+    /// Returns the value of each field such as `slave0:ip=10.0.0.1,port=7000,state=online`.
+    pub fn replicas(&self) -> impl Iterator<Item = &str> {
+        self.fields().filter_map(|(name, value)| {
+            name.strip_prefix("slave")?.parse::<u32>().ok()?;
+            Some(value)
+        })
+    }
+
     /// Returns the number of commands that the server has executed, without those for which
     /// [`is_monitoring_command`] is `true`.
     ///

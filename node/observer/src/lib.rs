@@ -15,6 +15,8 @@ mod migration;
 mod node_info;
 mod observer;
 pub mod readiness;
+#[doc(hidden)]
+pub mod reply;
 mod request;
 mod schedule;
 mod settings;
@@ -23,6 +25,7 @@ mod status;
 #[cfg(test)]
 mod tests;
 mod timeline;
+mod topology;
 mod when;
 
 #[doc(hidden)]

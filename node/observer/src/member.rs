@@ -12,6 +12,7 @@ use crate::migration::MigrationLog;
 use crate::node_info::NodeInfo;
 use crate::request::{HEALTH_CHECKS, Query};
 use crate::settings::Settings;
+use crate::topology::Topology;
 
 /// The number of `INFO` replies over which CPU usage is averaged. Shoal updates its CPU time only
 /// once per second, so two consecutive replies can have the same value.
@@ -177,10 +178,9 @@ impl Member {
 }
 
 impl SlotView {
-    pub(crate) fn of(at: Instant, nodes: &[NodeLine], mut seeds: Vec<NodeId>) -> Self {
-        seeds.retain(|seed| nodes.iter().all(|line| line.id != *seed));
-        let owners = nodes.iter().filter(|line| !line.slots.is_empty());
-        let myself = nodes.iter().find(|line| is(line, NodeFlags::MYSELF));
+    pub(crate) fn of(at: Instant, nodes: &Topology, mut seeds: Vec<NodeId>) -> Self {
+        seeds.retain(|seed| !nodes.contains_key(seed));
+        let (owners, myself) = (nodes.owners(), nodes.myself());
         Self {
             at,
             owners: owners

@@ -8,6 +8,7 @@ use shoal_slots::{Slot, SlotSet};
 
 use crate::member::ranges;
 use crate::message::NodeId;
+use crate::reply::field;
 
 /// The number of seconds for which a failed migration is reported.
 const FAILURE_AGE_MAX: u64 = 600;
@@ -179,10 +180,7 @@ impl Migration {
     }
 
     fn parse(row: &Frame) -> Option<Self> {
-        let field = |name: &str| {
-            let mut pairs = row.as_pairs().into_iter().flatten();
-            pairs.find_map(|(key, value)| (key.as_bytes()? == name.as_bytes()).then_some(value))
-        };
+        let field = |name| field(row, name);
         let text = |name| field(name)?.as_bytes().map(printable);
         let number = |name| u64::try_from(field(name)?.as_integer()?).ok();
         let (state, is_export) = (text("state")?, text("operation")? == "EXPORT");

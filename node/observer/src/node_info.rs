@@ -63,7 +63,6 @@ impl NodeInfo {
             Some(format!("{name} {version:.VERSION_MAX$}"))
         });
         let is_not = |name, value| info.get(name).is_some_and(|found| found != value);
-        let keys = info.databases().map(|(_, keys)| keys);
         let cpu = info
             .number("used_cpu_sys")
             .zip(info.number("used_cpu_user"));
@@ -84,7 +83,7 @@ impl NodeInfo {
             input: info.number("total_net_input_bytes"),
             output: info.number("total_net_output_bytes"),
             cpu: cpu.map(|(system, user): (f64, f64)| system + user),
-            keys: keys.fold(0, u64::saturating_add),
+            keys: info.key_count(),
             link_up: info.get("master_link_status").map(|link| link == "up"),
             offset: info.number("master_repl_offset"),
             sync: SyncStatus::parse(info),

@@ -9,11 +9,9 @@
 //! as soon as it is demoted to a replica. If `INFO` were sent first, its reply could predate the
 //! demotion and describe a primary. The node would then appear ready before it has synchronized.
 
-use shoal_gossip::nodes_conf::{NodeLine, parse_nodes};
-use shoal_gossip::wire::NodeFlags;
 use shoal_slots::Address;
 
-use crate::member::is;
+use crate::topology::Topology;
 use crate::{Info, SyncState, SyncStatus};
 
 /// Checks the replication, AOF and shutdown state in the reply to `INFO`.
@@ -85,11 +83,11 @@ pub fn is_cluster_node(info: &Info) -> bool {
 /// the members answer its pings and its `PSYNC`.
 #[must_use]
 pub fn witness(nodes: &str) -> Option<Address> {
-    let lines = parse_nodes(nodes).ok()?;
-    let myself = myself(&lines).filter(|it| it.slots.is_empty())?;
-    let down = NodeFlags::FAIL | NodeFlags::PFAIL | NodeFlags::NOADDR;
-    let owners = lines.iter().filter(|line| !line.slots.is_empty());
-    let owners = owners.filter(|line| line.connected && !line.flags.intersects(down));
+    let lines = Topology::parse(nodes).ok()?;
+    let myself = lines.myself().filter(|it| it.slots.is_empty())?;
+    let owners = lines
+        .owners()
+        .filter(|it| it.connected && !lines.is_down(it.id));
     let witness = owners.min_by_key(|line| Some(line.id) != myself.primary)?;
     Some(Address::new(witness.ip.as_str(), witness.port))
 }
@@ -100,17 +98,14 @@ pub fn witness(nodes: &str) -> Option<Address> {
 /// # Errors
 /// Returns a message if the witness does not list the node.
 pub fn check_membership(nodes: &str, witness_nodes: &str) -> Result<(), String> {
-    let [own, other] = [nodes, witness_nodes].map(|it| parse_nodes(it).unwrap_or_default());
-    let lists = |lines: &[NodeLine], node: &NodeLine| lines.iter().any(|it| it.id == node.id);
-    match myself(&own).zip(myself(&other)) {
-        Some((node, witness)) if lists(&own, witness) && !lists(&other, node) => Err(format!(
-            "is not a member (primary {} does not list it)",
-            witness.id
-        )),
+    let [own, other] = [nodes, witness_nodes].map(|it| Topology::parse(it).unwrap_or_default());
+    match own.myself().zip(other.myself()) {
+        Some((node, witness)) if own.contains_key(&witness.id) && !other.contains_key(&node.id) => {
+            Err(format!(
+                "is not a member (primary {} does not list it)",
+                witness.id
+            ))
+        }
         _ => Ok(()),
     }
-}
-
-fn myself(lines: &[NodeLine]) -> Option<&NodeLine> {
-    lines.iter().find(|line| is(line, NodeFlags::MYSELF))
 }

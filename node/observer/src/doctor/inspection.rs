@@ -6,6 +6,7 @@ use shoal_resp::Frame;
 
 use super::recovery::CopyStatus;
 use crate::Info;
+use crate::reply::field;
 use crate::request::{HEALTH_CHECKS, Query};
 use crate::settings::Checksum;
 
@@ -43,8 +44,8 @@ impl Inspection {
             Query::Info => self.record_info(&reply.into()),
             Query::Libraries => {
                 let library = |row| {
-                    let code = Checksum::of(field(row, "library_code")?);
-                    Some((text(field(row, "library_name")?), code))
+                    let code = Checksum::of(field(row, "library_code")?.as_bytes()?);
+                    Some((text(field(row, "library_name")?.as_bytes()?), code))
                 };
                 let rows = reply.as_items();
                 self.libraries = rows.map(|rows| rows.iter().filter_map(library).collect());
@@ -63,7 +64,7 @@ impl Inspection {
         self.zone = zone.map(Into::into);
         self.copy = CopyStatus::parse(info);
         self.has_import_lease = info.get("import_lease") == Some("1");
-        self.replicas = info.fields().filter_map(replica).collect();
+        self.replicas = info.replicas().filter_map(replica).collect();
         let has_any = |name| {
             let databases = info.fields().filter(|(field, _)| field.starts_with("db"));
             let mut counts = databases.filter_map(|(_, value)| Info::subfield(value, name));
@@ -86,19 +87,12 @@ pub(crate) fn certificate_lifetimes(info: &Info) -> impl Iterator<Item = (&'stat
     })
 }
 
-/// Parses a field such as `slave0:ip=10.0.0.1,port=7000,state=online`. A tool that follows the
-/// replication stream has port 0, and is skipped.
-fn replica((name, value): (&str, &str)) -> Option<(String, u16)> {
-    name.strip_prefix("slave")?.parse::<u32>().ok()?;
+/// Returns the address of an online replica. A tool that follows the replication stream has port 0,
+/// and is skipped.
+fn replica(value: &str) -> Option<(String, u16)> {
     let port = Info::subfield(value, "port")?.parse().ok()?;
     let is_server = port != 0 && Info::subfield(value, "state") == Some("online");
     Some((Info::subfield(value, "ip")?.into(), port)).filter(|_| is_server)
-}
-
-fn field<'a>(map: &'a Frame, name: &str) -> Option<&'a [u8]> {
-    let mut pairs = map.as_pairs()?;
-    let (_, value) = pairs.find(|(key, _)| key.as_bytes() == Some(name.as_bytes()))?;
-    value.as_bytes()
 }
 
 fn text(bytes: &[u8]) -> String {

@@ -1,6 +1,5 @@
 //! Checks whether enough primaries or voters remain for a failover.
 
-use shoal_gossip::wire::NodeFlags;
 use shoal_slots::NodeId;
 
 use super::voters::{lacks_majority, missing};
@@ -97,9 +96,7 @@ fn subject(cluster: &ClusterView, primary: NodeId) -> String {
 /// Returns `true` if a node is flagged and does not reply to the observer either. The flag alone
 /// may come from a reference node that is cut off.
 fn is_down(cluster: &ClusterView, id: NodeId) -> bool {
-    let flags = NodeFlags::FAIL | NodeFlags::PFAIL;
-    let line = cluster.lines.get(&id);
-    line.is_some_and(|line| line.flags.intersects(flags)) && !is_running(cluster, id)
+    cluster.lines.is_flagged(id) && !is_running(cluster, id)
 }
 
 fn is_running(cluster: &ClusterView, id: NodeId) -> bool {

@@ -27,10 +27,7 @@ impl CopyStatus {
     pub fn parse(info: &Info) -> Self {
         Self {
             version: info.number("copy_epoch").zip(info.number("copy_offset")),
-            keys: info
-                .databases()
-                .map(|(_, keys)| keys)
-                .fold(0, u64::saturating_add),
+            keys: info.key_count(),
             is_loading: info.get("loading") == Some("1"),
             loses_proof_in_crash: info.get("sync_survives_crash") == Some("0"),
             has_aof: info.get("aof_enabled") == Some("1"),

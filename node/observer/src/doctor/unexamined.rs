@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use serde::Serialize;
-use shoal_gossip::wire::NodeFlags;
 use shoal_slots::{Instant, NodeId};
 
 use super::{Findings, SET_PASSWORD, cli, finding, member_address};
@@ -105,9 +104,7 @@ fn gaps<'a>(cluster: &ClusterView, member: &'a Member) -> Vec<(Check, &'a str)> 
 pub(super) fn report(cluster: &ClusterView, _: Instant, findings: &mut Findings) {
     let mut groups: BTreeMap<(Check, &str), Vec<NodeId>> = BTreeMap::new();
     for (id, member) in &cluster.members {
-        let line = cluster.lines.get(id);
-        let is_flagged =
-            line.is_some_and(|it| it.flags.intersects(NodeFlags::FAIL | NodeFlags::PFAIL));
+        let is_flagged = cluster.lines.is_flagged(*id);
         match cluster.request_error(*id) {
             Some(why) if !is_flagged && error_code(why).is_none() => {
                 findings.push(unreachable(cluster, *id, member, why));

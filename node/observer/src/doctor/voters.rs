@@ -1,6 +1,5 @@
 //! Checks of whether the voters can decide on a failover, now and after another failure.
 
-use shoal_gossip::wire::NodeFlags;
 use shoal_slots::{Instant, NodeId};
 
 use super::{Findings, finding, member_address, names, plural, responsive};
@@ -99,13 +98,7 @@ pub(super) fn after_reset(cluster: &ClusterView, findings: &mut Findings) {
     if !responsive(cluster).any(|(_, member)| member.has_reset_voters) {
         return;
     }
-    let is_down = |id: &String| {
-        let line = id
-            .parse()
-            .ok()
-            .and_then(|id: NodeId| cluster.lines.get(&id));
-        line.is_some_and(|it| it.flags.intersects(NodeFlags::FAIL | NodeFlags::PFAIL))
-    };
+    let is_down = |id: &String| id.parse().is_ok_and(|id| cluster.lines.is_flagged(id));
     for finding in findings
         .iter_mut()
         .filter(|it| it.nodes.iter().any(is_down))

@@ -4,6 +4,7 @@ use serde::Serialize;
 use shoal_resp::Frame;
 
 use crate::message::NodeId;
+use crate::reply::field;
 
 /// The nodes that decide on failovers in place of the primaries, and the nodes without data.
 #[derive(Clone, Debug, Default, Eq, PartialEq, Serialize)]
@@ -107,11 +108,6 @@ impl Voters {
     pub fn is_arbiter(&self, node: &str) -> bool {
         self.arbiters.iter().any(|arbiter| arbiter == node)
     }
-}
-
-fn field<'a>(map: &'a Frame, name: &str) -> Option<&'a Frame> {
-    let mut pairs = map.as_pairs()?;
-    pairs.find_map(|(key, value)| (key.as_bytes() == Some(name.as_bytes())).then_some(value))
 }
 
 fn text(frame: &Frame) -> Option<String> {

@@ -13,8 +13,7 @@ mod sync;
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use shoal_gossip::nodes_conf::{NodeLine, parse_nodes};
-use shoal_gossip::wire::NodeFlags;
+use shoal_gossip::nodes_conf::NodeLine;
 use shoal_resp::Frame;
 use shoal_slots::{Instant, NodeId, Now};
 
@@ -24,11 +23,12 @@ use crate::doctor::{self, unexamined};
 use crate::events;
 use crate::heat::Heat;
 use crate::info::Info;
-use crate::member::{Contact, Member, SlotView, is};
+use crate::member::{Contact, Member, SlotView};
 use crate::message::voters::Voters;
 use crate::message::{Cluster, Findings, Message, Nodes, Standalone};
 use crate::migration::{Migration, MigrationLog, Migrations};
 use crate::node_info::NodeInfo;
+use crate::reply::{Topology, text_of};
 use crate::request::{Query, Request, Response};
 use crate::schedule::{NEVER, Schedule};
 use crate::timeline::Timeline;
@@ -467,9 +467,8 @@ impl Observer {
         frame: &Frame,
         took: Duration,
     ) {
-        let text = || String::from_utf8_lossy(frame.as_bytes().unwrap_or_default());
         match query {
-            Query::Nodes => match parse_nodes(&text()) {
+            Query::Nodes => match Topology::parse(&text_of(frame)) {
                 Ok(nodes) => self.handle_view(now, node, nodes),
                 Err(error) => self.last_error = Some(format!("CLUSTER NODES: {error}")),
             },
@@ -556,15 +555,14 @@ impl Observer {
     /// Handles the `CLUSTER NODES` reply from a seed address. The node at that address becomes the
     /// reference node, whose view of the topology the observer reports.
     fn handle_seed_view(&mut self, now: Now, address: &str, frame: &Frame) {
-        let text = String::from_utf8_lossy(frame.as_bytes().unwrap_or_default());
-        let nodes = match parse_nodes(&text) {
+        let nodes = match Topology::parse(&text_of(frame)) {
             Ok(nodes) => nodes,
             Err(error) => {
                 self.last_error = Some(format!("{address}: CLUSTER NODES: {error}"));
                 return;
             }
         };
-        let Some(myself) = nodes.iter().find(|line| is(line, NodeFlags::MYSELF)) else {
+        let Some(myself) = nodes.myself() else {
             self.last_error = Some(format!(
                 "{address}: CLUSTER NODES has no line with the myself flag"
             ));
@@ -612,12 +610,10 @@ impl Observer {
             member.address = address.into();
             member.has_confirmed_role = member.contact != Contact::None;
         }
-        self.apply_topology(now, owner, nodes, is_initial);
+        self.apply_topology(now, owner, Topology::new(nodes), is_initial);
     }
 
-    fn handle_view(&mut self, now: Now, by: NodeId, mut nodes: Vec<NodeLine>) {
-        // Nodes in the handshake state have temporary random IDs.
-        nodes.retain(|line| !is(line, NodeFlags::HANDSHAKE));
+    fn handle_view(&mut self, now: Now, by: NodeId, nodes: Topology) {
         let seeds = self.cluster.members.iter().filter(|(_, it)| it.is_seed);
         let seeds = seeds.map(|(id, _)| *id).collect();
         if let Some(member) = self.cluster.members.get_mut(&by) {
@@ -636,11 +632,9 @@ impl Observer {
         self.apply_topology(now, by, nodes, self.cluster.lines.is_empty());
     }
 
-    /// Replaces the topology with `nodes`, which node `by` has reported. Emits an event for each
+    /// Replaces the topology with `lines`, which node `by` has reported. Emits an event for each
     /// change, unless `is_initial` is set.
-    fn apply_topology(&mut self, now: Now, by: NodeId, nodes: Vec<NodeLine>, is_initial: bool) {
-        let lines: BTreeMap<NodeId, NodeLine> =
-            nodes.into_iter().map(|line| (line.id, line)).collect();
+    fn apply_topology(&mut self, now: Now, by: NodeId, lines: Topology, is_initial: bool) {
         let at = millis(now);
         let before = core::mem::take(&mut self.cluster.lines);
         if is_initial {
@@ -648,7 +642,7 @@ impl Observer {
         } else {
             self.timeline.compare(at, by, &before, &lines);
         }
-        for (id, line) in &lines {
+        for (id, line) in lines.iter() {
             let old = before.get(id);
             if old.is_some_and(|old| old.slots != line.slots) {
                 self.cluster.changed = Some(now.instant);
@@ -693,21 +687,21 @@ impl Observer {
     ///
     /// - It is in a minority partition: it flags most primaries as down, but they are reachable.
     /// - It has left the cluster: it lists fewer than half of the previously known nodes.
-    fn better_reference(&self, nodes: &[NodeLine]) -> Option<NodeId> {
+    fn better_reference(&self, nodes: &Topology) -> Option<NodeId> {
         let responds = |id: &NodeId| {
             let member = self.cluster.members.get(id);
             member.is_some_and(|member| member.contact == Contact::Responded)
         };
-        let owners = nodes.iter().filter(|line| !line.slots.is_empty());
-        let suspected = owners.clone().filter(|line| {
-            line.flags.intersects(NodeFlags::FAIL | NodeFlags::PFAIL) && responds(&line.id)
-        });
+        let owners = nodes.owners();
+        let suspected = owners
+            .clone()
+            .filter(|it| nodes.is_flagged(it.id) && responds(&it.id));
         let isolated = nodes.len() * 2 < self.cluster.lines.len();
         let missing = self
             .cluster
             .lines
             .keys()
-            .filter(|id| isolated && responds(id) && !nodes.iter().any(|line| line.id == **id));
+            .filter(|id| isolated && responds(id) && !nodes.contains_key(id));
         let in_minority = suspected.clone().count() * 2 > owners.count();
         let suspected = suspected.map(|line| &line.id).filter(|_| in_minority);
         suspected.chain(missing).next().copied()

@@ -268,10 +268,9 @@ impl Links {
             let port = port?.parse().ok().filter(|port| *port != 0)?;
             Some(join_address(host?, port))
         };
-        let replicas = info.fields().filter_map(|(name, value)| {
-            name.strip_prefix("slave")?.parse::<u32>().ok()?;
-            address(Info::subfield(value, "ip"), Info::subfield(value, "port"))
-        });
+        let replicas = info
+            .replicas()
+            .filter_map(|it| address(Info::subfield(it, "ip"), Info::subfield(it, "port")));
         Self {
             run_id: info.get("run_id").map(Into::into),
             primary: address(info.get("master_host"), info.get("master_port")),

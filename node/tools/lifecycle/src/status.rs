@@ -3,8 +3,9 @@
 use core::ops::RangeInclusive;
 use std::collections::BTreeMap;
 
-use shoal_gossip::nodes_conf::{NodeLine, OpenSlot, parse_nodes};
+use shoal_gossip::nodes_conf::{NodeLine, OpenSlot};
 use shoal_gossip::wire::NodeFlags;
+use shoal_observer::reply::{Topology, text_of};
 use shoal_observer::{CopyStatus, Info, Migration, SyncStatus, Voters};
 use shoal_resp::Frame;
 use shoal_slots::{Address, NodeId, Slot, SlotSet};
@@ -46,18 +47,15 @@ impl Peer {
         }
         slots
     }
-}
 
-impl From<&NodeLine> for Peer {
-    fn from(line: &NodeLine) -> Self {
-        let down = NodeFlags::PFAIL | NodeFlags::FAIL | NodeFlags::NOADDR;
+    fn new(line: &NodeLine, topology: &Topology) -> Self {
         Self {
             address: Address::new(line.ip.as_str(), line.port),
             bus_port: line.cport,
             primary: line.primary,
             ranges: line.slots.ranges().collect(),
             is_connected: line.connected,
-            is_down: line.flags.intersects(down),
+            is_down: topology.is_down(line.id),
             avoids_failover: line.flags.contains(NodeFlags::NOFAILOVER),
         }
     }
@@ -128,16 +126,12 @@ impl Status {
         };
         let mut replies = replies.into_iter();
         let mut next = || replies.next().unwrap_or(Ok(Frame::Null));
-        let lines = parse_nodes(&text_of(&next()?)).map_err(|it| malformed(it.to_string()))?;
+        let lines = Topology::parse(&text_of(&next()?)).map_err(malformed)?;
         let (cluster, info) = (Info::from(&next()?), Info::from(&next()?));
         let (migrations, client, voters) = (next().ok(), next().ok(), next().ok());
         let options = Vec::from_iter(replies.flatten());
 
-        let is_meeting = |line: &&NodeLine| line.flags.contains(NodeFlags::HANDSHAKE);
-        let (meeting, met): (Vec<_>, Vec<_>) = lines.iter().partition(is_meeting);
-        let myself = met
-            .iter()
-            .find(|line| line.flags.contains(NodeFlags::MYSELF));
+        let (myself, peer) = (lines.myself(), |line| Peer::new(line, &lines));
         let myself = myself.ok_or_else(|| malformed("no line has the flag myself".into()))?;
         let running = |reply: Frame| {
             let rows = Migration::parse_all(&reply).into_iter();
@@ -145,12 +139,12 @@ impl Status {
         };
         let options = options.iter().filter_map(Frame::as_pairs).flatten();
         let status = Self {
-            view: met.iter().map(|line| (line.id, (*line).into())).collect(),
-            handshakes: meeting.into_iter().map(Peer::from).collect(),
+            view: lines.values().map(|it| (it.id, peer(it))).collect(),
+            handshakes: lines.handshakes.iter().map(peer).collect(),
             open_slots: myself.marks.clone(),
             local_ip: client.and_then(|reply| local_ip(&text_of(&reply))),
             zone: info.get("availability_zone").unwrap_or_default().into(),
-            keys: (info.databases()).fold(0, |sum, (_, keys)| keys.saturating_add(sum)),
+            keys: info.key_count(),
             databases: info.databases().map(|(db, _)| db).collect(),
             function_libraries: info.number("number_of_libraries").unwrap_or(0),
             memory: Memory::from(&info),
@@ -200,10 +194,6 @@ impl Status {
 pub(crate) fn is_synced(info: &Info) -> bool {
     let is_joining = SyncStatus::parse(info).is_some_and(|it| it.awaits_membership());
     info.get("master_link_status") == Some("up") && !is_joining
-}
-
-pub(crate) fn text_of(reply: &Frame) -> String {
-    String::from_utf8_lossy(reply.as_bytes().unwrap_or_default()).into_owned()
 }
 
 /// Extracts the IP address from the `laddr` field of a `CLIENT INFO` reply.

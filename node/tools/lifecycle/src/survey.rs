@@ -3,13 +3,14 @@
 use core::net::IpAddr;
 use std::collections::{BTreeMap, BTreeSet};
 
+use shoal_observer::reply::{field, text_of};
 use shoal_resp::Frame;
 use shoal_slots::{Address, NodeId};
 
 use crate::cluster::{Cluster, Node, State};
 use crate::error::{Error, refuse};
 use crate::io::{Io, Request};
-use crate::status::{Peer, Status, text_of};
+use crate::status::{Peer, Status};
 
 /// The maximum number of addresses that one survey queries.
 const ADDRESSES_MAX: usize = 4096;
@@ -205,18 +206,12 @@ impl Replies {
 
 /// Returns the nodes in one element of a `CLUSTER SHARDS` reply, each with its zone.
 fn zones(shard: &Frame) -> Option<BTreeMap<NodeId, String>> {
-    let nodes = field(shard, b"nodes")?.as_items()?.iter();
-    let id = |node| NodeId::parse(field(node, b"id")?.as_bytes()?).ok();
+    let nodes = field(shard, "nodes")?.as_items()?.iter();
+    let id = |node| NodeId::parse(field(node, "id")?.as_bytes()?).ok();
     let zone = |node| {
-        field(node, b"availability-zone")
+        field(node, "availability-zone")
             .map(text_of)
             .unwrap_or_default()
     };
     nodes.map(|node| Some((id(node)?, zone(node)))).collect()
-}
-
-fn field<'a>(map: &'a Frame, name: &[u8]) -> Option<&'a Frame> {
-    let mut pairs = map.as_pairs()?;
-    let (_, value) = pairs.find(|(key, _)| key.as_bytes() == Some(name))?;
-    Some(value)
 }

@@ -187,7 +187,7 @@ fn parts(deployment: &Deployment) -> Result<Vec<Part>, String> {
             is_from_replica: deployment.is_replica(),
             offset: None,
             slots: SlotSet::full(),
-            keys: (info.databases()).fold(0, |sum, (_, keys)| keys.saturating_add(sum)),
+            keys: info.key_count(),
             file: "shard-1.rdb".into(),
             received: Cell::new(0),
         }]),

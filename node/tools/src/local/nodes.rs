@@ -6,8 +6,8 @@ use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
-use shoal_gossip::nodes_conf::{NodeLine, parse_nodes};
 use shoal_observer::Info;
+use shoal_observer::reply::Topology;
 use shoal_platform::fs::make_directories;
 use tokio::time::Instant;
 
@@ -85,17 +85,17 @@ impl Nodes {
 
     /// Returns the parsed `CLUSTER NODES` reply of the first node that responds. Also rotates that
     /// node to the front of the list, so that the next call queries it first.
-    pub(super) async fn view(&mut self) -> Vec<NodeLine> {
+    pub(super) async fn view(&mut self) -> Topology {
         for (index, node) in self.0.iter_mut().enumerate() {
             if node.state == State::Running
                 && let Ok(text) = node.query(&["CLUSTER", "NODES"]).await
-                && let Ok(view) = parse_nodes(&text)
+                && let Ok(view) = Topology::parse(&text)
             {
                 self.0.rotate_left(index);
                 return view;
             }
         }
-        Vec::new()
+        Topology::default()
     }
 
     /// Sends SIGTERM to all nodes, and kills those that are still running after `grace`.

@@ -72,7 +72,7 @@ pub(super) async fn show_state(nodes: &mut Nodes) {
 }
 
 async fn sorted_view(nodes: &mut Nodes) -> Vec<NodeLine> {
-    let mut view = nodes.view().await;
+    let mut view = Vec::from_iter(nodes.view().await.values().cloned());
     view.sort_by_key(|line| line.port);
     view
 }

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use shoal_gossip::nodes_conf::NodeLine;
-use shoal_observer::{Event, Kind, Snapshot, Status, SyncStatus};
+use shoal_observer::reply::Topology;
+use shoal_observer::{Event, Kind, Snapshot, SyncStatus};
 use shoal_slots::Slot;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::{Instant, sleep};
@@ -36,7 +37,7 @@ struct Watch {
     /// The time at which the cluster came up. Printed times are relative to it.
     began: Instant,
     /// The latest reply to `CLUSTER NODES`.
-    view: Vec<NodeLine>,
+    view: Topology,
     lost: Vec<Outage>,
     /// Whether a node has exited or changed its status since the cluster was last reported healthy.
     degraded: bool,
@@ -113,7 +114,7 @@ impl Watch {
     /// Starts tracking an outage if the stopped node at `port` owns slots.
     fn track_outage(&mut self, port: u16) {
         self.degraded = true;
-        if let Some(line) = self.view.iter().find(|line| line.port == port)
+        if let Some(line) = self.view.values().find(|line| line.port == port)
             && let Some(slot) = line.slots.iter().next()
             && self.lost.iter().all(|lost| lost.port != port)
         {
@@ -134,7 +135,10 @@ impl Watch {
     async fn report_failovers(&mut self, nodes: &mut Nodes) {
         for mut lost in std::mem::take(&mut self.lost) {
             let took = lost.at.elapsed();
-            let owner = self.view.iter().find(|line| line.slots.contains(lost.slot));
+            let owner = self
+                .view
+                .values()
+                .find(|line| line.slots.contains(lost.slot));
             let owner = owner.map(|line| line.port);
             if let Some(promoted) = owner.filter(|port| *port != lost.port)
                 && lost.promoted.is_none()
@@ -178,7 +182,7 @@ impl Watch {
             | UserCommand::Cut(port) => port,
         };
         let port = port.or_else(|| {
-            let owners = self.view.iter().filter(|line| !line.slots.is_empty());
+            let owners = self.view.owners();
             let mut ports = owners.map(|line| line.port);
             ports.find(|port| nodes.running(*port).is_some())
         });
@@ -213,8 +217,8 @@ impl Watch {
                 "Wait until the cluster is healthy. Type r to restart stopped nodes".into(),
             );
         }
-        let has_replica = |line: &&NodeLine| self.view.iter().any(|it| it.primary == Some(line.id));
-        let line = self.view.iter().find(|line| line.port == port);
+        let has_replica = |line: &&NodeLine| self.view.replicas(line.id).next().is_some();
+        let line = self.view.values().find(|line| line.port == port);
         let slot = line
             .filter(has_replica)
             .and_then(|it| it.slots.iter().next());
@@ -268,9 +272,9 @@ impl Outage {
 }
 
 /// Returns the status of each node, identified by its port.
-fn snapshot(view: &[NodeLine]) -> Snapshot<u16> {
+fn snapshot(view: &Topology) -> Snapshot<u16> {
     let mut snapshot = Snapshot::default();
-    snapshot.nodes = view.iter().map(|line| (line.port, line.into())).collect();
+    snapshot.nodes = view.values().map(|line| (line.port, line.into())).collect();
     snapshot
 }
 
@@ -282,9 +286,9 @@ fn key_in(slot: Slot) -> String {
 }
 
 /// Returns `true` if all nodes run, none is flagged PFAIL or FAIL, and all replicas are in sync.
-async fn is_healthy(nodes: &mut Nodes, view: &[NodeLine]) -> bool {
+async fn is_healthy(nodes: &mut Nodes, view: &Topology) -> bool {
     let runs = |node: &Node| node.state() == State::Running;
-    if view.iter().any(|line| Status::from(line).is_flagged()) || !nodes.0.iter().all(runs) {
+    if view.keys().any(|id| view.is_flagged(*id)) || !nodes.0.iter().all(runs) {
         return false;
     }
     for node in &mut nodes.0 {

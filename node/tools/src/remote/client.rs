@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use shoal_observer::Info;
+use shoal_observer::reply::text_of;
 use shoal_platform::error_text;
 use shoal_platform::tls::{self, Stream};
 use shoal_resp::{Decoder, Frame, Limits, write_command};
@@ -223,21 +224,6 @@ pub(crate) fn encode(args: &[impl AsRef<[u8]>]) -> Vec<u8> {
         &Vec::from_iter(args.iter().map(AsRef::as_ref)),
     );
     request
-}
-
-/// Returns the value of `name` in a map, or in an array of alternating names and values.
-pub(crate) fn field<'a>(map: &'a Frame, name: &str) -> Option<&'a Frame> {
-    let mut pairs = map.as_pairs()?;
-    pairs.find_map(|(key, value)| (key.as_bytes() == Some(name.as_bytes())).then_some(value))
-}
-
-/// Converts a string or integer reply to text. Returns an empty string for other types.
-pub(crate) fn text_of(frame: &Frame) -> String {
-    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-    match frame.as_integer() {
-        Some(number) => number.to_string(),
-        None => frame.as_bytes().map(text).unwrap_or_default(),
-    }
 }
 
 async fn dial(access: &Access, address: &Address) -> io::Result<Stream> {

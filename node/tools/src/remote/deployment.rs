@@ -152,8 +152,7 @@ fn has_same_history(one: &Info, other: &Info) -> bool {
 
 /// Returns the addresses of the replicas that the server at `primary` lists in `info`.
 fn replicas(primary: &Address, info: &Info) -> Vec<Address> {
-    let address = |(name, value): (&str, &str)| {
-        name.strip_prefix("slave")?.parse::<u32>().ok()?;
+    let address = |value: &str| {
         // A tool that reads the replication stream announces port 0.
         let port = Info::subfield(value, "port")?
             .parse()
@@ -168,7 +167,7 @@ fn replicas(primary: &Address, info: &Info) -> Vec<Address> {
         };
         Some(Address { host, port })
     };
-    info.fields()
+    info.replicas()
         .filter_map(address)
         .take(REPLICAS_MAX)
         .collect()

@@ -18,13 +18,14 @@ use tokio::time::{Instant, sleep};
 
 pub(crate) use access::{Access, Login, OTHER_PASSWORD, PASSWORD, SourceLogin, environment};
 pub(crate) use address::Address;
-pub(crate) use client::{Client, Failure, encode, field, text_of};
+pub(crate) use client::{Client, Failure, encode};
 pub(crate) use cluster::Cluster;
 pub(crate) use deployment::{Deployment, Role, Server, is_in_cluster};
 pub(crate) use endpoint::Endpoint;
 pub(crate) use member::parse_member;
 pub(crate) use operation::{OperationDriver, survey};
 pub(crate) use pasteable::LoginOptions;
+pub(crate) use shoal_observer::reply::{field, text_of};
 pub(crate) use watcher::{Seeds, Watcher};
 
 /// Returns whether there is time for another attempt before `deadline`. If there is, first sleeps

@@ -54,8 +54,9 @@ impl Executor<'_> {
     async fn prepares_snapshot(&self, replica: &Name) -> bool {
         let primary = self.cluster.primary_of(self.node(replica));
         let info = self.info(&primary.name()).await.unwrap_or_default();
-        let replicas = info.fields().filter(|(name, _)| name.starts_with("slave"));
-        let mut states = replicas.filter_map(|(_, value)| Info::subfield(value, "state"));
+        let mut states = info
+            .replicas()
+            .filter_map(|value| Info::subfield(value, "state"));
         states.any(|state| state != "online")
     }
 }

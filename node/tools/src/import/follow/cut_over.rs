@@ -122,8 +122,7 @@ impl Checkpoint {
 /// Returns the address of a replica that has not acknowledged `offset`, given the reply of its
 /// primary to `INFO replication`.
 pub(super) fn lagging_replica(info: &Info, offset: u64) -> Option<String> {
-    info.fields().find_map(|(name, line)| {
-        name.strip_prefix("slave")?.parse::<u32>().ok()?;
+    info.replicas().find_map(|line| {
         let field = |name| Info::subfield(line, name).unwrap_or_default();
         let has_all =
             field("state") == "online" && field("offset").parse().is_ok_and(|it: u64| it >= offset);

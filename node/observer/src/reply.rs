@@ -1,0 +1,19 @@
+//! The readers of replies that the observer shares with Shoal's other tools.
+
+use shoal_resp::Frame;
+
+pub use crate::topology::Topology;
+
+/// Returns the value of `name` in a map, or in an array of alternating names and values.
+pub fn field<'a>(map: &'a Frame, name: &str) -> Option<&'a Frame> {
+    let mut pairs = map.as_pairs()?;
+    pairs.find_map(|(key, value)| (key.as_bytes() == Some(name.as_bytes())).then_some(value))
+}
+
+/// Converts a string or integer reply to text. Returns an empty string for other types.
+pub fn text_of(frame: &Frame) -> String {
+    match frame.as_integer() {
+        Some(number) => number.to_string(),
+        None => String::from_utf8_lossy(frame.as_bytes().unwrap_or_default()).into_owned(),
+    }
+}
