@@ -17,3 +17,11 @@ pub fn text_of(frame: &Frame) -> String {
         None => String::from_utf8_lossy(frame.as_bytes().unwrap_or_default()).into_owned(),
     }
 }
+
+/// Splits a line of `ACL LIST` into the user's name and rules. Omits the rules that only some
+/// servers print, and that a new user has anyway.
+pub fn acl_user(line: &[u8]) -> Option<(&[u8], impl Iterator<Item = &[u8]>)> {
+    let mut words = line.strip_prefix(b"user ")?.split(|byte| *byte == b' ');
+    let is_needed = |rule: &&[u8]| !matches!(*rule, b"" | b"alldbs" | b"sanitize-payload");
+    Some((words.next()?, words.filter(is_needed)))
+}

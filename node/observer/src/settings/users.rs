@@ -5,9 +5,7 @@ use std::collections::BTreeSet;
 use shoal_resp::Frame;
 
 use super::Checksum;
-
-/// ACL rules that some servers list and others omit, with the same meaning.
-const IMPLIED_RULES: [&str; 3] = ["alldbs", "resetchannels", "sanitize-payload"];
+use crate::reply::acl_user;
 
 /// An ACL user, from its line in `ACL LIST`.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
@@ -28,10 +26,10 @@ pub(crate) struct Login {
 impl User {
     /// Parses a line such as `user app on #5e88… ~app:* +@read`, and returns the name and the user.
     pub(super) fn read(line: &Frame) -> Option<(String, Self)> {
-        let line = String::from_utf8_lossy(line.as_bytes()?);
-        let mut tokens = line.strip_prefix("user ")?.split(' ');
-        let (name, mut user) = (tokens.next()?, Self::default());
-        for token in tokens.filter(|token| !IMPLIED_RULES.contains(token)) {
+        let ((name, rules), mut user) = (acl_user(line.as_bytes()?)?, Self::default());
+        // Some servers omit `resetchannels`, with the same meaning.
+        for token in rules.filter(|rule| *rule != b"resetchannels") {
+            let token = &*String::from_utf8_lossy(token);
             match (token, token.strip_prefix('#')) {
                 (_, Some(hash)) => drop(user.login.passwords.insert(Checksum(hash.into()))),
                 ("on" | "off", _) => user.login.is_enabled = token == "on",
@@ -44,7 +42,7 @@ impl User {
         user.rules[..root_len].sort_by_cached_key(|rule| is_pattern(rule).then(|| rule.clone()));
         let runs = (user.rules).chunk_by_mut(|a, b| names_command(a) && names_command(b));
         runs.for_each(sort_commands);
-        Some((name.into(), user))
+        Some((String::from_utf8_lossy(name).into(), user))
     }
 
     /// Returns the key and channel patterns outside selectors, which all servers format alike.

@@ -10,6 +10,7 @@ use std::path::Path;
 use futures_util::future::join_all;
 use sha2::{Digest, Sha256};
 use shoal_config::{quote, split_args};
+use shoal_observer::reply::acl_user;
 use shoal_resp::Frame;
 
 use super::destination::Destination;
@@ -159,15 +160,12 @@ pub(super) async fn query_options(client: &mut Client) -> Result<Vec<u8>, Failur
     Ok(lines.concat())
 }
 
-/// Parses the lines of `ACL LIST`, without the rules that only some servers print and that a new
-/// user has anyway.
+/// Parses the lines of `ACL LIST`.
 pub(super) fn parse_users(text: &[u8]) -> Users {
     let user = |line: &[u8]| {
-        let mut words = line.strip_prefix(b"user ")?.split(|byte| *byte == b' ');
-        let name = words.next()?.to_vec();
-        let rules = words.filter(|rule| !matches!(*rule, b"" | b"alldbs" | b"sanitize-payload"));
+        let (name, rules) = acl_user(line)?;
         let rules = rules.map(<[u8]>::to_vec).collect();
-        Some((name, User { rules }))
+        Some((name.to_vec(), User { rules }))
     };
     text.split(|byte| *byte == b'\n').filter_map(user).collect()
 }
