@@ -9,6 +9,7 @@ use crate::database::Database;
 use crate::databases::Databases;
 use crate::defrag::DefragStats;
 use crate::effects::Effects;
+use crate::encodings::string::{SharedInput, SharedReply};
 use crate::entry::Entry;
 use crate::events::EventClass;
 use crate::expiry::ExpiredKeys;
@@ -20,7 +21,6 @@ use crate::options::Options;
 use crate::rdb::{IncrementalDump, IncrementalRestore};
 use crate::signals::Signals;
 use crate::table::{END, Position, Table, reverse_cursor_bits};
-use crate::text::{SharedInput, SharedReply};
 
 /// The configuration of a [`Keyspace`].
 #[derive(Clone, Debug)]

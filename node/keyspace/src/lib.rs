@@ -43,7 +43,6 @@ mod signals;
 mod snapshot;
 mod store;
 mod table;
-mod text;
 mod times;
 mod tracking;
 mod usage;

@@ -8,9 +8,9 @@ use shoal_rdb::dump as payload;
 use shoal_resp::write_command;
 use shoal_slots::UnixMillis;
 
+use crate::encodings::commands::Arguments;
 use crate::encodings::list::{Direction, ListRef};
 use crate::entry::Entry;
-use crate::export::Arguments;
 use crate::keyspace::{Access, Keyspace, is_expired};
 use crate::migrate::DumpedValue;
 use crate::rdb::{LargeValue, PORTABLE_VERSION, Part, PartCursor, PartWriter};

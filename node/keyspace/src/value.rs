@@ -7,10 +7,10 @@ use crate::encodings::list::List;
 use crate::encodings::pack::Pack;
 use crate::encodings::set::{Ints, Set};
 use crate::encodings::stream::Stream;
+use crate::encodings::string::Text;
 use crate::encodings::zset::Zset;
 use crate::entry::PackKind;
 use crate::options::Options;
-use crate::text::Text;
 
 /// An owned value that is stored outside of an entry.
 #[derive(Clone, Debug)]

@@ -32,7 +32,7 @@ use core::fmt;
 
 pub(crate) use raw::Entry;
 
-use crate::text::Text;
+use crate::encodings::string::Text;
 use crate::value::Value;
 
 /// Maximum length of a string that is stored inside its entry, in bytes.

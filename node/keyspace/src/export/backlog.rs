@@ -6,7 +6,7 @@ use super::ExportProgress;
 use super::encoder::{Encoder, Output};
 use super::key_set::KeySet;
 use super::scan::SlotScan;
-use super::transfer::{Source, Transfer};
+use crate::encodings::transfer::{Source, Transfer};
 use crate::entry::Entry;
 use crate::hashing::KeyHasher;
 use crate::keyspace::{Access, Keyspace};
@@ -246,7 +246,7 @@ impl Partial {
 }
 
 /// Looks up a key, even if it has expired.
-pub(super) fn lookup<'k>(keyspace: &'k Keyspace, db: usize, key: &[u8]) -> Option<&'k Entry> {
+pub(crate) fn lookup<'k>(keyspace: &'k Keyspace, db: usize, key: &[u8]) -> Option<&'k Entry> {
     keyspace.entry(keyspace.locate(Access::plain(db, UnixMillis(0)), key))
 }
 

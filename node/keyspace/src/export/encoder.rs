@@ -2,8 +2,8 @@
 
 use shoal_resp::{Args, write_args, write_command};
 
-use super::Arguments;
-use super::transfer::Transfer;
+use crate::encodings::commands::Arguments;
+use crate::encodings::transfer::Transfer;
 use crate::entry::Entry;
 use crate::hashing::KeyHasher;
 use crate::rdb;
@@ -43,12 +43,12 @@ struct Buffers {
 }
 
 /// A writer of commands for one database.
-pub(super) struct Output<'a> {
-    pub(super) bytes: &'a mut Vec<u8>,
+pub(crate) struct Output<'a> {
+    pub(crate) bytes: &'a mut Vec<u8>,
     /// The arguments of the next [variadic command](Self::variadic).
-    pub(super) arguments: &'a mut Arguments,
+    pub(crate) arguments: &'a mut Arguments,
     /// Complete commands that must follow the next variadic command.
-    pub(super) trailer: &'a mut Vec<u8>,
+    pub(crate) trailer: &'a mut Vec<u8>,
     /// The keys and values of the next `MSET`.
     strings: &'a mut Arguments,
     encoding: ExportEncoding,
@@ -56,7 +56,7 @@ pub(super) struct Output<'a> {
 
 impl Encoder {
     /// Selects database `db` on the target if necessary, and returns a writer for it.
-    pub(super) fn output<'a>(&'a mut self, db: usize, bytes: &'a mut Vec<u8>) -> Output<'a> {
+    pub(crate) fn output<'a>(&'a mut self, db: usize, bytes: &'a mut Vec<u8>) -> Output<'a> {
         if self.db != db {
             self.db = db;
             write_command(
@@ -74,7 +74,7 @@ impl Encoder {
     }
 
     /// Returns the size of a piece in bytes, for a call that may write `budget` bytes.
-    pub(super) fn piece_size(&self, budget: usize) -> usize {
+    pub(crate) fn piece_size(&self, budget: usize) -> usize {
         let max = match self.encoding {
             ExportEncoding::Commands => 16 * 1024,
             ExportEncoding::Compact => 64 * 1024,
@@ -85,26 +85,26 @@ impl Encoder {
 
 impl Output<'_> {
     /// Returns the number of bytes in the output, including those that are still buffered.
-    pub(super) fn size(&self) -> usize {
+    pub(crate) fn size(&self) -> usize {
         self.bytes.len() + self.arguments.size() + self.trailer.len() + self.strings.size()
     }
 
-    pub(super) fn command(&mut self, args: &[&[u8]]) {
+    pub(crate) fn command(&mut self, args: &[&[u8]]) {
         write_command(self.bytes, args);
     }
 
-    pub(super) fn forward(&mut self, args: Args<'_>) {
+    pub(crate) fn forward(&mut self, args: Args<'_>) {
         write_args(self.bytes, args);
     }
 
     /// Writes `name key` with the buffered arguments, if there are any, and then the trailer.
-    pub(super) fn variadic(&mut self, name: &[u8], key: &[u8]) {
+    pub(crate) fn variadic(&mut self, name: &[u8], key: &[u8]) {
         self.arguments.drain_into(self.bytes, &[name, key]);
         self.bytes.append(self.trailer);
     }
 
     /// Writes the expiry time of a key, if it has one.
-    pub(super) fn expiry(&mut self, entry: &Entry) {
+    pub(crate) fn expiry(&mut self, entry: &Entry) {
         if let Some(at) = entry.expiry() {
             let mut digits = itoa::Buffer::new();
             self.command(&[b"PEXPIREAT", entry.key(), digits.format(at).as_bytes()]);
@@ -116,7 +116,7 @@ impl Output<'_> {
     /// A string may stay buffered. Call [`Self::end_batch`] after the last key of a slot, because
     /// the keys of one `MSET` must share their slot.
     #[inline]
-    pub(super) fn small_key(&mut self, entry: &Entry, hasher: &KeyHasher) {
+    pub(crate) fn small_key(&mut self, entry: &Entry, hasher: &KeyHasher) {
         // `PXAT` and `RESTORE` accept only positive times.
         let is_compact = self.encoding == ExportEncoding::Compact
             && !entry.has_field_ttls()
@@ -129,7 +129,7 @@ impl Output<'_> {
     }
 
     /// Writes the buffered strings.
-    pub(super) fn end_batch(&mut self) {
+    pub(crate) fn end_batch(&mut self) {
         self.strings.drain_into(self.bytes, &[b"MSET"]);
     }
 

@@ -2,21 +2,17 @@
 //!
 //! A [scan] visits the slots once. Its position and a few queues give every key a
 //! [state](backlog::KeyState), and that state determines whether a write is [forwarded, translated
-//! or dropped](record). One large value at a time is sent [in pieces](transfer).
+//! or dropped](record). One large value at a time is sent [in pieces](crate::encodings::transfer).
 //!
 //! An export only reads the keyspace, so it can run together with a snapshot or other exports.
 
-mod arguments;
-mod backlog;
-mod encoder;
+pub(crate) mod backlog;
+pub(crate) mod encoder;
 mod key_set;
 mod record;
-mod scan;
-mod transfer;
+pub(crate) mod scan;
 
 pub use encoder::ExportEncoding;
-
-pub(crate) use arguments::Arguments;
 
 use shoal_resp::{Limits, Progress, RequestParser};
 use shoal_slots::SlotSet;

@@ -5,11 +5,11 @@ use shoal_slots::Slot;
 
 use super::backlog::{Backlog, KeyState, lookup};
 use super::encoder::Encoder;
-use super::transfer::Source;
 use crate::command::{self, CommandSpec, KeyFlags};
 use crate::commands::is_word;
 use crate::encodings::collection::Collection as _;
 use crate::encodings::list::{End, List};
+use crate::encodings::transfer::Source;
 use crate::keyspace::Keyspace;
 use crate::numbers::parse_int;
 

@@ -135,7 +135,7 @@ impl SlotScan {
 /// The scan stops after the step (about eight entries) in which `visit` returns `false`. Tables
 /// shrink as entries are removed, so a scan never passes many empty buckets in a row.
 #[inline]
-pub(super) fn scan_table<'t>(
+pub(crate) fn scan_table<'t>(
     table: &'t Table,
     mut position: u64,
     hasher: &KeyHasher,

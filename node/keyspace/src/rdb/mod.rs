@@ -1,17 +1,11 @@
 //! Conversion between entries and RDB: loading keys, writing keys, and `DUMP` payloads.
 
-mod hash;
 mod incremental_dump;
 mod incremental_restore;
-mod list;
-mod parts;
-mod set;
-mod stream;
-mod zset;
 
+pub(crate) use crate::encodings::parts::{LargeValue, Part, PartCursor, PartWriter};
 pub use incremental_dump::IncrementalDump;
 pub use incremental_restore::IncrementalRestore;
-pub(crate) use parts::{LargeValue, Part, PartCursor, PartWriter};
 
 use shoal_rdb::{Attributes, Family, Value as RdbValue, ValueWriter, Writer, dump as payload};
 use shoal_slots::UnixMillis;
@@ -35,7 +29,7 @@ pub(crate) const PORTABLE_VERSION: u16 = 10;
 
 /// Number of elements whose hash table cells are prefetched together while a large hash or set is
 /// loaded.
-const PREFETCHED: usize = 32;
+pub(crate) const PREFETCHED: usize = 32;
 
 /// The result of loading a key.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -171,7 +165,7 @@ pub(crate) fn write_entry(entry: &Entry, attributes: &Attributes, writer: &mut W
 }
 
 /// A collection that can be loaded from and saved to RDB.
-trait RdbCollection: Collection {
+pub(crate) trait RdbCollection: Collection {
     /// Adds the elements in `part` to the collection. The RDB reader delivers a large value in
     /// several parts, and this method is called for each.
     ///

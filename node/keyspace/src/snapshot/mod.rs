@@ -16,7 +16,6 @@ mod writer;
 pub use commands::CommandWriter;
 pub use writer::SnapshotWriter;
 
-pub(crate) use commands::stream as stream_commands;
 pub(crate) use marks::Marks;
 pub(crate) use output::Output;
 pub(crate) use walk::Snapshot;

@@ -4,7 +4,7 @@ use super::hash_of;
 use crate::commands::{Outcome, bulk_item};
 use crate::ctx::Ctx;
 use crate::encodings::hash::{Hash, HashRef};
-use crate::text::SHARED_LEN_MIN;
+use crate::encodings::string::SHARED_LEN_MIN;
 use shoal_rdb::listpack::Element;
 use shoal_resp::ReplyWriter;
 

@@ -4,8 +4,10 @@
 //! expiry times if any field has a TTL. A large hash is a hash table of the same type as the
 //! keyspace, so each field is stored like a key, with its own optional expiry time.
 
+pub(crate) mod data_type;
 mod random;
 mod timed;
+pub(crate) mod transfer;
 
 pub(crate) use random::Pair;
 pub(crate) use timed::{Field, TimedPack, TimedRef};

@@ -9,12 +9,14 @@
 //! listpack again once it is a single node of at most half that size. `list-compress-depth` has no
 //! effect.
 
+pub(crate) mod data_type;
 mod limits;
 mod loading;
 mod node;
 mod quicklist;
 #[cfg(test)]
 mod tests;
+pub(crate) mod transfer;
 mod view;
 
 use std::collections::VecDeque;

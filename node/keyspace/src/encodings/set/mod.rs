@@ -9,12 +9,14 @@
 //! sets.
 
 mod algebra;
+pub(crate) mod data_type;
 mod ints;
 mod iter;
 mod random;
 mod table;
 #[cfg(test)]
 mod tests;
+pub(crate) mod transfer;
 
 pub(crate) use algebra::{Combined, difference, intersect, intersection, smallest_first, union};
 pub(crate) use ints::{Ints, IntsRef};

@@ -4,6 +4,8 @@
 //! saving and loading only copy bytes. Appends go to the last node, and range queries use a
 //! [B-tree](nodes) of the other nodes.
 
+pub(crate) mod commands;
+pub(crate) mod data_type;
 mod entry;
 mod group;
 pub(crate) mod id;
@@ -17,6 +19,7 @@ mod range;
 mod rdb;
 #[cfg(test)]
 mod tests;
+pub(crate) mod transfer;
 mod trim;
 
 use core::ops::Bound;

@@ -3,9 +3,11 @@
 //! A small sorted set is a [`Pack`] (a compact form of listpack) of members and scores in ascending
 //! order. A large one is a [`ZsetTree`], which replaces the skiplist of Redis.
 
+pub(crate) mod data_type;
 mod range;
 mod score;
 mod small;
+pub(crate) mod transfer;
 mod tree;
 mod view;
 

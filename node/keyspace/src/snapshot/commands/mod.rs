@@ -5,7 +5,6 @@
 
 mod batcher;
 mod parts;
-pub(crate) mod stream;
 
 use shoal_resp::{ReplyWriter, Version};
 
@@ -13,7 +12,7 @@ use crate::encodings::collection::Collection as _;
 use crate::encodings::hash::{Field, Hash};
 use crate::encodings::list::{Direction, List};
 use crate::encodings::set::Set;
-use crate::encodings::stream::Stream;
+use crate::encodings::stream::{Stream, commands as stream};
 use crate::encodings::zset::Zset;
 use crate::entry::Entry;
 use crate::value::Kind;

@@ -5,19 +5,13 @@
 //! *piece* advances the cursor. A *patch* repeats the effect of a write on the part before the
 //! cursor. The key's TTL follows the last piece.
 
-mod hash;
-mod list;
-mod set;
-mod stream;
-mod string;
-mod zset;
-
 use shoal_resp::Args;
 
-use super::backlog::lookup;
-use super::encoder::Output;
+use super::{hash, list, set, stream, string, zset};
 use crate::encodings::collection::Collection;
 use crate::entry::Entry;
+use crate::export::backlog::lookup;
+pub(crate) use crate::export::encoder::Output;
 use crate::hashing::KeyHasher;
 use crate::keyspace::Keyspace;
 use crate::numbers::parse_int;
@@ -25,38 +19,38 @@ use crate::value::Kind;
 
 /// The cursor of a value in transit.
 #[derive(Debug)]
-pub(super) enum Transfer {
-    String(string::Cursor),
-    Hash(hash::Cursor),
-    List(list::Cursor),
-    Set(set::Cursor),
-    Zset(zset::Cursor),
-    Stream(stream::Cursor),
+pub(crate) enum Transfer {
+    String(string::transfer::Cursor),
+    Hash(hash::transfer::Cursor),
+    List(list::transfer::Cursor),
+    Set(set::transfer::Cursor),
+    Zset(zset::transfer::Cursor),
+    Stream(stream::transfer::Cursor),
 }
 
 /// The current state of a key on the source.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Source<'a> {
-    key: &'a [u8],
+pub(crate) struct Source<'a> {
+    pub(super) key: &'a [u8],
     /// `None` if a command has removed the last element.
-    entry: Option<&'a Entry>,
-    hasher: &'a KeyHasher,
+    pub(super) entry: Option<&'a Entry>,
+    pub(super) hasher: &'a KeyHasher,
 }
 
 impl Transfer {
-    pub(super) fn new(entry: &Entry) -> Self {
+    pub(crate) fn new(entry: &Entry) -> Self {
         match entry.kind() {
-            Kind::String => Self::String(string::Cursor::default()),
-            Kind::Hash => Self::Hash(hash::Cursor::default()),
-            Kind::List => Self::List(list::Cursor::default()),
-            Kind::Set => Self::Set(set::Cursor::default()),
-            Kind::Zset => Self::Zset(zset::Cursor::default()),
-            Kind::Stream => Self::Stream(stream::Cursor::default()),
+            Kind::String => Self::String(string::transfer::Cursor::default()),
+            Kind::Hash => Self::Hash(hash::transfer::Cursor::default()),
+            Kind::List => Self::List(list::transfer::Cursor::default()),
+            Kind::Set => Self::Set(set::transfer::Cursor::default()),
+            Kind::Zset => Self::Zset(zset::transfer::Cursor::default()),
+            Kind::Stream => Self::Stream(stream::transfer::Cursor::default()),
         }
     }
 
     /// Sends a key as a single piece.
-    pub(super) fn send_whole(entry: &Entry, hasher: &KeyHasher, out: &mut Output<'_>) {
+    pub(crate) fn send_whole(entry: &Entry, hasher: &KeyHasher, out: &mut Output<'_>) {
         let source = Source {
             key: entry.key(),
             entry: Some(entry),
@@ -68,7 +62,7 @@ impl Transfer {
     /// Sends a piece of about `size` bytes. Returns `true` if more pieces remain.
     ///
     /// Patches are possible only after the first piece.
-    pub(super) fn send_piece(
+    pub(crate) fn send_piece(
         &mut self,
         source: Source<'_>,
         size: usize,
@@ -94,7 +88,7 @@ impl Transfer {
 
     /// Sends the patch for a command that has modified the value. `name` is the command's name in
     /// the command table. Returns `None` if no patch is possible, so that the key must be resent.
-    pub(super) fn patch(
+    pub(crate) fn patch(
         &mut self,
         name: &str,
         args: Args<'_>,
@@ -114,7 +108,7 @@ impl Transfer {
 }
 
 impl<'a> Source<'a> {
-    pub(super) fn of(keyspace: &'a Keyspace, db: usize, key: &'a [u8]) -> Self {
+    pub(crate) fn of(keyspace: &'a Keyspace, db: usize, key: &'a [u8]) -> Self {
         Self {
             key,
             entry: lookup(keyspace, db, key),
@@ -122,16 +116,16 @@ impl<'a> Source<'a> {
         }
     }
 
-    fn view<C: Collection>(self) -> Option<C::View<'a>> {
+    pub(super) fn view<C: Collection>(self) -> Option<C::View<'a>> {
         self.entry.and_then(C::view)
     }
 }
 
-fn int_arg(args: Args<'_>, index: usize) -> Option<i64> {
+pub(super) fn int_arg(args: Args<'_>, index: usize) -> Option<i64> {
     parse_int(args.get(index)?)
 }
 
 /// Returns the count of a pop command such as `LPOP` or `ZPOPMIN`, which defaults to 1.
-fn pop_count(args: Args<'_>) -> Option<usize> {
+pub(super) fn pop_count(args: Args<'_>) -> Option<usize> {
     usize::try_from(args.get(2).map_or(Some(1), parse_int)?).ok()
 }

@@ -6,12 +6,12 @@ use hashbrown::hash_table::Entry;
 use shoal_rdb::listpack::{Element, ListpackRef, canonical_integer};
 use shoal_rdb::{Value as RdbValue, ValueWriter};
 
-use super::{LargeValue, PREFETCHED, RdbCollection};
 use crate::encodings::collection::Collection as _;
 use crate::encodings::context::EditContext;
 use crate::encodings::pack::Pack;
 use crate::encodings::set::{Ints, Set, SetRef, SetTable};
 use crate::hashing::KeyHasher;
+use crate::rdb::{LargeValue, PREFETCHED, RdbCollection};
 
 impl RdbCollection for Set {
     fn add(&mut self, part: RdbValue, context: EditContext<'_>) -> bool {

@@ -3,11 +3,11 @@
 use shoal_rdb::listpack::{Element, ListpackRef};
 use shoal_rdb::{Value as RdbValue, ValueWriter};
 
-use super::{LargeValue, RdbCollection};
 use crate::encodings::collection::Collection as _;
 use crate::encodings::context::EditContext;
 use crate::encodings::pack::Pack;
 use crate::encodings::zset::{Zset, ZsetRef, sort};
+use crate::rdb::{LargeValue, RdbCollection};
 
 impl RdbCollection for Zset {
     fn add(&mut self, part: RdbValue, context: EditContext<'_>) -> bool {

@@ -10,11 +10,11 @@ use std::collections::BinaryHeap;
 
 use shoal_resp::Args;
 
-use super::{Output, Source};
+use super::commands;
 use crate::commands::is_word;
 use crate::encodings::stream::id::{self, IdText};
 use crate::encodings::stream::{Group, Stream, StreamId};
-use crate::snapshot::stream_commands as commands;
+use crate::encodings::transfer::{Output, Source};
 
 /// The lowest valid entry ID.
 const FIRST_ID: StreamId = StreamId { ms: 0, seq: 1 };
@@ -34,7 +34,7 @@ pub(crate) enum Cursor {
 
 impl Cursor {
     /// Sends commands until the output has `end` bytes. Returns `true` if more remain.
-    pub(super) fn send_piece(
+    pub(crate) fn send_piece(
         &mut self,
         source: Source<'_>,
         end: usize,
@@ -74,7 +74,7 @@ impl Cursor {
         false
     }
 
-    pub(super) fn patch(
+    pub(crate) fn patch(
         &self,
         name: &str,
         args: Args<'_>,

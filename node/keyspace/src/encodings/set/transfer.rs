@@ -2,8 +2,8 @@
 
 use shoal_resp::Args;
 
-use super::{Output, Source};
 use crate::encodings::set::{Set, SetRef};
+use crate::encodings::transfer::{Output, Source};
 use crate::export::scan::scan_table;
 use crate::table::{END, position_of};
 
@@ -15,7 +15,7 @@ pub(crate) struct Cursor {
 
 impl Cursor {
     /// Sends members until the output has `end` bytes. Returns `true` if more remain.
-    pub(super) fn send_piece(
+    pub(crate) fn send_piece(
         &mut self,
         source: Source<'_>,
         end: usize,
@@ -40,7 +40,7 @@ impl Cursor {
     }
 
     /// Repeats `SADD` or `SREM` for the members before the cursor.
-    pub(super) fn patch(
+    pub(crate) fn patch(
         &self,
         name: &str,
         args: Args<'_>,

@@ -6,8 +6,8 @@ use core::ops::Range;
 
 use shoal_resp::Args;
 
-use super::{Output, Source, int_arg, pop_count};
 use crate::commands::is_word;
+use crate::encodings::transfer::{Output, Source, int_arg, pop_count};
 use crate::encodings::zset::{Zset, ZsetRef, ranks};
 
 #[derive(Debug)]
@@ -31,7 +31,7 @@ impl Default for Cursor {
 
 impl Cursor {
     /// Sends members until the output has `end` bytes. Returns `true` if more remain.
-    pub(super) fn send_piece(
+    pub(crate) fn send_piece(
         &mut self,
         source: Source<'_>,
         end: usize,
@@ -56,7 +56,7 @@ impl Cursor {
         true
     }
 
-    pub(super) fn patch(
+    pub(crate) fn patch(
         &mut self,
         name: &str,
         args: Args<'_>,

@@ -3,11 +3,11 @@
 use shoal_rdb::listpack::ListpackRef;
 use shoal_rdb::{Value as RdbValue, ValueWriter};
 
-use super::{LargeValue, PREFETCHED, RdbCollection};
 use crate::encodings::collection::Collection as _;
 use crate::encodings::context::EditContext;
 use crate::encodings::hash::{Hash, HashRef, PreviousState, TtlUpdate};
 use crate::encodings::pack::Pack;
+use crate::rdb::{LargeValue, PREFETCHED, RdbCollection};
 
 impl RdbCollection for Hash {
     fn add(&mut self, part: RdbValue, context: EditContext<'_>) -> bool {

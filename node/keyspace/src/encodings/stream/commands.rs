@@ -8,7 +8,7 @@ use crate::encodings::stream::{
     Consumer, Entry, Group, Idempotency, Pending, Retention, Stream, StreamId,
 };
 
-pub(super) fn write(stream: &Stream, key: &[u8], out: &mut Vec<u8>) {
+pub(crate) fn write(stream: &Stream, key: &[u8], out: &mut Vec<u8>) {
     let mut entries = stream.entries().range(id::MIN, id::MAX).peekable();
     if entries.peek().is_none() {
         empty(key, out);
@@ -17,7 +17,7 @@ pub(super) fn write(stream: &Stream, key: &[u8], out: &mut Vec<u8>) {
     write_rest(stream, key, out);
 }
 
-pub(super) fn write_node(stream: &Stream, node: StreamId, key: &[u8], out: &mut Vec<u8>) {
+pub(crate) fn write_node(stream: &Stream, node: StreamId, key: &[u8], out: &mut Vec<u8>) {
     let next = id::next(node).and_then(|id| stream.nodes_from(id).next());
     let end = next
         .and_then(|(next, _)| id::previous(next))
@@ -27,7 +27,7 @@ pub(super) fn write_node(stream: &Stream, node: StreamId, key: &[u8], out: &mut 
 }
 
 /// Writes the metadata, the consumer groups and the state of `XADD IDMP`, which follow the entries.
-pub(super) fn write_rest(stream: &Stream, key: &[u8], out: &mut Vec<u8>) {
+pub(crate) fn write_rest(stream: &Stream, key: &[u8], out: &mut Vec<u8>) {
     set_numbers(stream, key, out);
     for (name, group) in stream.groups() {
         write_group(key, name, group, out);

@@ -3,9 +3,9 @@
 use shoal_rdb::{PendingEntry, StreamGroup, StreamMetadata, StreamNode, StreamWriter};
 use shoal_rdb::{StreamIdempotency, Value as RdbValue, ValueWriter};
 
-use super::{LargeValue, RdbCollection};
 use crate::encodings::context::EditContext;
 use crate::encodings::stream::{Group, Idempotency, Metadata, Pending, Stream, id};
+use crate::rdb::{LargeValue, RdbCollection};
 
 impl RdbCollection for Stream {
     fn add(&mut self, part: RdbValue, _: EditContext<'_>) -> bool {
@@ -28,7 +28,7 @@ impl RdbCollection for Stream {
 }
 
 /// Writes the metadata, the consumer groups and the state of `XADD IDMP`, which follow the nodes.
-pub(super) fn save_rest(stream: &Stream, mut out: StreamWriter<'_>) {
+pub(crate) fn save_rest(stream: &Stream, mut out: StreamWriter<'_>) {
     let (groups, is_extended) = (stream.groups(), stream.is_extended());
     out.metadata(&numbers(stream), groups.len());
     for (name, group) in groups {

@@ -5,7 +5,7 @@
 
 use shoal_rdb::{CollectionWriter, StreamId, StreamWriter, ValueWriter, Writer};
 
-use super::stream;
+use super::stream::data_type as stream;
 use crate::encodings::hash::{Field, Hash, field_of};
 use crate::encodings::list::{ListRef, Node, Quicklist};
 use crate::encodings::set::Set;
@@ -121,7 +121,7 @@ impl<'a> LargeValue<'a> {
     }
 
     /// Writes the whole value in one step.
-    pub(super) fn save(self, out: ValueWriter<'_>) {
+    pub(crate) fn save(self, out: ValueWriter<'_>) {
         let mut out = PartWriter::begin(self, out);
         let mut next = Some(self.first());
         while let Some(at) = next {
@@ -187,7 +187,9 @@ impl<'w> PartWriter<'w> {
             }
             (Self::Elements(writer), Part::Member(member)) => writer.member(member),
             (Self::Elements(writer), Part::Scored(member, score)) => writer.scored(member, score),
-            (Self::Elements(writer), Part::ListNode(node)) => super::list::write_node(node, writer),
+            (Self::Elements(writer), Part::ListNode(node)) => {
+                super::list::data_type::write_node(node, writer)
+            }
             (Self::Stream(stream), Part::StreamNode(id, node)) => stream.node(id, node),
             (Self::Elements(_), Part::StreamNode(..))
             | (Self::TimedFields(_) | Self::Stream(_), _) => {

@@ -4,9 +4,9 @@ use core::ops::{ControlFlow, Range};
 
 use shoal_resp::Args;
 
-use super::{Output, Source, int_arg, pop_count};
 use crate::commands::lists::{absolute, span};
 use crate::encodings::list::{Direction, List};
+use crate::encodings::transfer::{Output, Source, int_arg, pop_count};
 
 #[derive(Debug, Default)]
 pub(crate) struct Cursor {
@@ -18,7 +18,7 @@ pub(crate) struct Cursor {
 
 impl Cursor {
     /// Sends elements until the output has `end` bytes. Returns `true` if more remain.
-    pub(super) fn send_piece(
+    pub(crate) fn send_piece(
         &mut self,
         source: Source<'_>,
         end: usize,
@@ -43,7 +43,7 @@ impl Cursor {
 
     /// Repeats a command that addresses elements by position. `LINSERT` and `LREM` have no patch,
     /// because their arguments do not reveal on which side of the cursor they acted.
-    pub(super) fn patch(
+    pub(crate) fn patch(
         &mut self,
         name: &str,
         args: Args<'_>,

@@ -1,5 +1,7 @@
 //! Storage for long string values.
 
+pub(crate) mod transfer;
+
 use core::fmt;
 use core::ops::Deref;
 

@@ -4,8 +4,8 @@ use core::ops::Range;
 
 use shoal_resp::Args;
 
-use super::{Output, Source, int_arg};
 use crate::commands::is_word;
+use crate::encodings::transfer::{Output, Source, int_arg};
 use crate::numbers::parse_int;
 
 #[derive(Debug, Default)]
@@ -16,7 +16,7 @@ pub(crate) struct Cursor {
 
 impl Cursor {
     /// Sends the next `size` bytes. Returns `true` if more remain.
-    pub(super) fn send_piece(
+    pub(crate) fn send_piece(
         &mut self,
         source: Source<'_>,
         size: usize,
@@ -36,7 +36,7 @@ impl Cursor {
         end < text.len()
     }
 
-    pub(super) fn patch(
+    pub(crate) fn patch(
         &self,
         name: &str,
         args: Args<'_>,

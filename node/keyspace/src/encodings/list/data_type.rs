@@ -3,9 +3,9 @@
 use shoal_rdb::listpack::{ListpackRef, framed};
 use shoal_rdb::{CollectionWriter, ListNode, Value as RdbValue, ValueWriter};
 
-use super::{LargeValue, RdbCollection};
 use crate::encodings::context::EditContext;
 use crate::encodings::list::{Limits, List, ListRef, Node};
+use crate::rdb::{LargeValue, RdbCollection};
 
 impl RdbCollection for List {
     fn add(&mut self, part: RdbValue, context: EditContext<'_>) -> bool {
@@ -35,7 +35,7 @@ impl RdbCollection for List {
     }
 }
 
-pub(super) fn write_node(node: &Node, row: &mut CollectionWriter<'_>) {
+pub(crate) fn write_node(node: &Node, row: &mut CollectionWriter<'_>) {
     if node.is_plain() {
         row.plain(node.as_bytes());
     } else {

@@ -3,8 +3,8 @@
 use shoal_rdb::listpack::Element;
 use shoal_resp::{Args, write_command};
 
-use super::{Output, Source};
 use crate::encodings::hash::{Field, Hash, HashRef, field_of};
+use crate::encodings::transfer::{Output, Source};
 use crate::export::scan::scan_table;
 use crate::table::{END, position_of};
 
@@ -16,7 +16,7 @@ pub(crate) struct Cursor {
 
 impl Cursor {
     /// Sends fields until the output has `end` bytes. Returns `true` if more remain.
-    pub(super) fn send_piece(
+    pub(crate) fn send_piece(
         &mut self,
         source: Source<'_>,
         end: usize,
@@ -43,7 +43,7 @@ impl Cursor {
     }
 
     /// Sends the current state of the fields that the command names.
-    pub(super) fn patch(
+    pub(crate) fn patch(
         &self,
         name: &str,
         args: Args<'_>,
