@@ -14,7 +14,6 @@
 use core::time::Duration;
 
 use crate::entry::Entry;
-use crate::value::Kind;
 
 /// The blocking state of the current command.
 ///
@@ -88,12 +87,7 @@ pub enum Awaited {
 impl Awaited {
     /// Returns the type of `entry`, or `None` if no command blocks on that type.
     pub(crate) fn of(entry: &Entry) -> Option<Self> {
-        match entry.kind() {
-            Kind::List => Some(Self::List),
-            Kind::Zset => Some(Self::Zset),
-            Kind::Stream => Some(Self::Stream),
-            Kind::String | Kind::Hash | Kind::Set => None,
-        }
+        entry.kind().awaited()
     }
 }
 

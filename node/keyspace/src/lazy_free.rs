@@ -5,16 +5,10 @@
 //! shared counters track the objects and bytes that remain to be freed.
 
 use core::fmt::Debug;
-use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::compaction::bytes_of;
-use crate::encodings::hash::Hash;
-use crate::encodings::list::Node;
-use crate::encodings::set::Set;
-use crate::encodings::stream::{Group, Stream};
-use crate::encodings::zset::{Zset, ZsetTree};
 use crate::entry::Entry;
 use crate::table::{Cells, Table};
 use crate::tracking::TrackingTable;
@@ -34,7 +28,7 @@ pub(crate) trait LazyFree: Debug + Send {
     fn free_some(&mut self, budget: usize) -> usize;
 
     /// Returns the number of elements that remain to be freed.
-    fn count(&self) -> usize;
+    fn free_cost(&self) -> usize;
 }
 
 impl LazyFreeQueue {
@@ -116,21 +110,7 @@ impl LazyFreeQueue {
 
     /// Frees a small value immediately, and queues a large one.
     pub(crate) fn lazy_free_value(&mut self, value: Value) {
-        let bytes = value.heap_bytes();
-        match value {
-            Value::Hash(Hash::Table(table)) => self.enqueue_if_large(table.into_table(), bytes),
-            Value::List(list) if list.is_large() => self.enqueue_if_large(list.into_nodes(), bytes),
-            Value::Set(Set::Table(table)) => self.enqueue_if_large(table.into_table(), bytes),
-            Value::Zset(Zset::Tree(tree)) => self.enqueue_if_large(*tree, bytes),
-            Value::Stream(stream) => self.enqueue_if_large(*stream, bytes),
-            _ => {}
-        }
-    }
-
-    /// Frees a small consumer group immediately, and queues a large one.
-    pub(crate) fn lazy_free_group(&mut self, group: Group) {
-        let bytes = group.heap_bytes();
-        self.enqueue_if_large(group, bytes);
+        value.free_lazily(self);
     }
 
     /// Queues the old bucket arrays of hash tables for freeing, after defragmentation has moved
@@ -149,7 +129,7 @@ impl LazyFreeQueue {
     /// is large. The table is not part of the dataset, so it is excluded from the lazy-free
     /// statistics.
     pub(crate) fn lazy_free_tracking(&mut self, table: TrackingTable) {
-        if table.count() > LARGE {
+        if table.free_cost() > LARGE {
             self.enqueue(Object::Value(Box::new(table)), Amount::default());
         }
     }
@@ -162,8 +142,8 @@ impl LazyFreeQueue {
     }
 
     /// Queues a value if it has more than [`LARGE`] elements, and otherwise frees it immediately.
-    fn enqueue_if_large(&mut self, value: impl LazyFree + 'static, bytes: usize) {
-        if value.count() > LARGE {
+    pub(crate) fn enqueue_if_large(&mut self, value: impl LazyFree + 'static, bytes: usize) {
+        if value.free_cost() > LARGE {
             let amount = Amount {
                 objects: 1,
                 bytes: bytes as u64,
@@ -219,7 +199,7 @@ impl Job {
                 1
             }),
             Object::Value(value) => {
-                let before = value.count().max(1) as u64;
+                let before = value.free_cost().max(1) as u64;
                 let left = value.free_some(budget);
                 freed.bytes = self.amount.bytes / before * (budget - left) as u64;
                 left
@@ -298,7 +278,7 @@ impl LazyFree for Table {
         })
     }
 
-    fn count(&self) -> usize {
+    fn free_cost(&self) -> usize {
         self.len()
     }
 }
@@ -312,53 +292,8 @@ impl LazyFree for Vec<Cells> {
         budget - freed
     }
 
-    fn count(&self) -> usize {
+    fn free_cost(&self) -> usize {
         self.len()
-    }
-}
-
-/// Frees a large list. One unit of the budget frees one node, which is a single allocation.
-impl LazyFree for VecDeque<Node> {
-    fn free_some(&mut self, budget: usize) -> usize {
-        let freed = budget.min(self.len());
-        self.drain(..freed);
-        budget - freed
-    }
-
-    fn count(&self) -> usize {
-        self.len()
-    }
-}
-
-/// Frees a large sorted set. One unit of the budget frees one allocation, which holds many members.
-impl LazyFree for ZsetTree {
-    fn free_some(&mut self, budget: usize) -> usize {
-        Self::free_some(self, budget)
-    }
-
-    fn count(&self) -> usize {
-        self.free_cost()
-    }
-}
-
-/// Frees a large stream, including the pending entries of its consumer groups.
-impl LazyFree for Stream {
-    fn free_some(&mut self, budget: usize) -> usize {
-        Self::free_some(self, budget)
-    }
-
-    fn count(&self) -> usize {
-        self.free_cost()
-    }
-}
-
-impl LazyFree for Group {
-    fn free_some(&mut self, budget: usize) -> usize {
-        Self::free_some(self, budget)
-    }
-
-    fn count(&self) -> usize {
-        self.free_cost()
     }
 }
 

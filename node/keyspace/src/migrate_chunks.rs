@@ -8,12 +8,12 @@ use shoal_rdb::dump as payload;
 use shoal_resp::write_command;
 use shoal_slots::UnixMillis;
 
-use crate::encodings::commands::Arguments;
-use crate::encodings::list::{Direction, ListRef};
+use crate::encodings::commands::{Batch, Commands};
+use crate::encodings::parts::{LargeValue, PartCursor, large_value};
 use crate::entry::Entry;
 use crate::keyspace::{Access, Keyspace, is_expired};
 use crate::migrate::DumpedValue;
-use crate::rdb::{LargeValue, PORTABLE_VERSION, Part, PartCursor, PartWriter};
+use crate::rdb::PORTABLE_VERSION;
 use crate::value::Kind;
 
 /// Minimum memory usage in bytes of a value that is migrated in chunks. Smaller values are sent
@@ -63,9 +63,11 @@ impl Keyspace {
         if !can_dump_in_chunks(entry) {
             return None;
         }
-        let (payload, next) = match entry.kind() {
-            Kind::String => first_text(entry),
-            _ => first_parts(LargeValue::large(entry)?)?,
+        let (payload, next) = if entry.kind() == Kind::String {
+            first_text(entry)
+        } else {
+            let (payload, next) = large_value(entry)?.first_chunk()?;
+            (payload, next.map(Next::Part))
         };
         let first_chunk = DumpedValue {
             payload,
@@ -78,7 +80,7 @@ impl Keyspace {
     #[must_use]
     pub fn can_dump_in_chunks(&self, db: usize, key: &[u8], now: UnixMillis) -> bool {
         self.unexpired_entry(db, key, now)
-            .is_some_and(|entry| can_dump_in_chunks(entry) && entry.kind() != Kind::Stream)
+            .is_some_and(can_dump_in_chunks)
     }
 
     /// Returns the next chunk of a value and advances the cursor.
@@ -104,10 +106,20 @@ impl Keyspace {
                 write_command(&mut out, &[b"APPEND", key, chunk]);
                 next
             }
-            Next::Part(at) => match LargeValue::large(entry) {
-                Some(whole) => add_parts(whole, at, key, &mut out),
-                None => return NextChunk::Gone,
-            },
+            Next::Part(at) => {
+                let whole = large_value(entry);
+                let Some((whole, name)) = whole.zip(whole.and_then(LargeValue::chunk_command))
+                else {
+                    return NextChunk::Gone;
+                };
+                let (bytes, batch) = (&mut out, &mut Batch::default());
+                let (mut out, mut next) = (Commands { bytes, key, batch }, Some(at));
+                while let Some(at) = next.filter(|_| out.size() < CHUNK_SIZE) {
+                    next = whole.write_step(at, &mut out);
+                }
+                out.variadic(name);
+                next.map(Next::Part)
+            }
         };
         if out.is_empty() {
             return NextChunk::End;
@@ -125,7 +137,7 @@ impl Keyspace {
 /// with field TTLs is never split: each chunk is one command, and no command can add fields with
 /// different TTLs.
 fn can_dump_in_chunks(entry: &Entry) -> bool {
-    entry.memory() >= SPLIT_MIN && !entry.has_field_ttls()
+    entry.memory() >= SPLIT_MIN && entry.kind().is_chunked() && !entry.has_field_ttls()
 }
 
 /// Returns the chunk of `text` that starts at byte `from`, and a cursor for the next chunk. The
@@ -140,71 +152,4 @@ fn first_text(entry: &Entry) -> (Vec<u8>, Option<Next>) {
     let mut digits = itoa::Buffer::new();
     let (chunk, next) = string_chunk(entry.string(&mut digits).unwrap_or_default(), 0);
     (payload::string(chunk, PORTABLE_VERSION, false), next)
-}
-
-/// Serializes the first chunk of a large collection as a `DUMP` payload. Also returns a cursor for
-/// the next chunk, if elements remain. Returns `None` for a stream, which is never split.
-fn first_parts(whole: LargeValue<'_>) -> Option<(Vec<u8>, Option<Next>)> {
-    let mut parts = Vec::new();
-    let mut next = Some(whole.first());
-    while let Some(at) = next.filter(|_| parts.is_empty()) {
-        next = whole.next_parts(at, &mut |part| parts.push(part));
-    }
-    if matches!(whole, LargeValue::Stream(_)) || parts.is_empty() {
-        return None;
-    }
-    let payload = payload::write(PORTABLE_VERSION, false, |out| {
-        let mut writer = PartWriter::Elements(match whole {
-            LargeValue::Hash(_) => out.hash(parts.len()),
-            LargeValue::Zset(_) => out.zset(parts.len()),
-            LargeValue::List(_) => out.list(parts.len()),
-            LargeValue::Set(_) | LargeValue::Stream(_) => out.set(parts.len()),
-        });
-        parts.iter().for_each(|part| writer.part(*part));
-    });
-    Some((payload, next.map(Next::Part)))
-}
-
-/// Writes the next chunk of a large collection to `out`, as a command such as `HSET` or `RPUSH`.
-/// Returns a cursor for the following chunk, or `None` after the last one.
-fn add_parts(
-    whole: LargeValue<'_>,
-    from: PartCursor,
-    key: &[u8],
-    out: &mut Vec<u8>,
-) -> Option<Next> {
-    let mut arguments = Arguments::default();
-    let mut next = Some(from);
-    while let Some(at) = next.filter(|_| arguments.size() < CHUNK_SIZE) {
-        next = whole.next_parts(at, &mut |part| add_part(&mut arguments, part));
-    }
-    let name: &[u8] = match whole {
-        LargeValue::Hash(_) => b"HSET",
-        LargeValue::Zset(_) => b"ZADD",
-        LargeValue::List(_) => b"RPUSH",
-        LargeValue::Set(_) | LargeValue::Stream(_) => b"SADD",
-    };
-    arguments.drain_into(out, &[name, key]);
-    next.map(Next::Part)
-}
-
-fn add_part(arguments: &mut Arguments, part: Part<'_>) {
-    match part {
-        Part::Field(name, field) => {
-            arguments.bulk(name);
-            arguments.element(field.value);
-        }
-        Part::Member(member) => arguments.bulk(member),
-        Part::Scored(member, score) => {
-            arguments.score(score);
-            arguments.bulk(member);
-        }
-        Part::ListNode(node) => {
-            let list = ListRef::Listpack(node);
-            list.for_each_in_range(0, node.len(), Direction::Forward, |item| {
-                arguments.element(item)
-            });
-        }
-        Part::StreamNode(..) => {}
-    }
 }

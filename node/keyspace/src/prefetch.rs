@@ -6,18 +6,17 @@
 //! the cache misses of all keys overlap. Prefetching changes no state and is not needed for
 //! correctness.
 
-mod value;
-
-use shoal_prefetch::prefetch;
+use shoal_prefetch::{prefetch, prefetch_all};
 use shoal_resp::Args;
 use shoal_slots::Slot;
 
 use crate::command::{CommandSpec, Group};
 use crate::ctx::Ctx;
-use crate::entry::Entry;
+use crate::entry::{Entry, View};
 use crate::hashing::KeyHasher;
 use crate::keyspace::{Access, Keyspace};
 use crate::table::Table;
+use crate::value::Value;
 
 /// Number of keys of a pipeline that are prefetched together.
 const PIPELINE_BATCH: usize = 64;
@@ -256,12 +255,12 @@ fn prefetch_collections(collections: &[Option<(&Entry, u64)>]) {
     let mut values = [None; PIPELINE_BATCH];
     let values = values.get_mut(..collections.len()).unwrap_or_default();
     for (target, &(entry, element)) in values.iter_mut().zip(collections.iter().flatten()) {
-        *target = value::prefetch_value(entry).map(|value| (value, element));
+        *target = prefetch_value(entry).map(|value| (value, element));
     }
     let mut step = 0;
     while values.iter().any(Option::is_some) {
         for target in &mut *values {
-            *target = target.filter(|&(value, element)| value::prefetch_step(value, element, step));
+            *target = target.filter(|&(value, element)| value.prefetch(element, step));
         }
         step += 1;
     }
@@ -321,5 +320,24 @@ impl Ctx<'_> {
             self.keyspace.prefetch_entry(self.db, key);
         }
         &group[..count]
+    }
+}
+
+/// Prefetches the value of `entry`. The entry itself should already be in the CPU cache.
+///
+/// Returns the value if it is boxed, so that the caller can prefetch its elements with
+/// [`Value::prefetch`].
+#[inline]
+fn prefetch_value(entry: &Entry) -> Option<&Value> {
+    match entry.view() {
+        View::Packed(_, elements) => {
+            prefetch_all(elements);
+            None
+        }
+        View::Boxed(value) => {
+            prefetch(core::ptr::from_ref(value));
+            Some(value)
+        }
+        View::Bytes(_) | View::Int(_) => None,
     }
 }

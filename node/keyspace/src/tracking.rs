@@ -241,7 +241,7 @@ impl LazyFree for TrackingTable {
         if self.table.is_empty() { left } else { 0 }
     }
 
-    fn count(&self) -> usize {
+    fn free_cost(&self) -> usize {
         self.table.len()
     }
 }

@@ -1,20 +1,147 @@
-//! Values that are stored separately from their key's hash table entry. This applies to values that
-//! are too large to store inline, and to collections while they are being modified.
+//! The list of data types, and the dispatch to their implementations of [`DataType`].
 
+use shoal_rdb::{Value as RdbValue, ValueWriter};
+
+use crate::blocking::Awaited;
 use crate::defrag::{Mover, ValueCursor};
+use crate::digest::Digest;
+use crate::encodings::commands::Commands;
+use crate::encodings::context::EditContext;
+use crate::encodings::data_type::DataType;
 use crate::encodings::hash::{Hash, TimedPack};
 use crate::encodings::list::List;
 use crate::encodings::pack::Pack;
+use crate::encodings::parts::LargeValue;
 use crate::encodings::set::{Ints, Set};
 use crate::encodings::stream::Stream;
 use crate::encodings::string::Text;
+use crate::encodings::transfer::TransferCursor;
 use crate::encodings::zset::Zset;
-use crate::entry::PackKind;
+use crate::entry::{Entry, PackKind};
+use crate::lazy_free::LazyFreeQueue;
 use crate::options::Options;
 
-/// An owned value that is stored outside of an entry.
-#[derive(Clone, Debug)]
-pub(crate) enum Value {
+/// Defines three enums with a variant per data type. Their methods forward to the items of
+/// [`DataType`] that have the same names, without dynamic dispatch.
+macro_rules! data_types {
+    ($($name:ident($type:ty),)*) => {
+        /// A value that is stored outside of its entry, because it is too large to be stored inline
+        /// or is being modified.
+        #[derive(Clone, Debug)]
+        pub(crate) enum Value { $($name($type),)* }
+
+        /// The type of a value.
+        #[derive(Clone, Copy, Debug, Eq, PartialEq)]
+        pub(crate) enum Kind { $($name,)* }
+
+        /// The cursor of a value that a slot export is sending.
+        #[derive(Debug)]
+        pub(crate) enum Transfer { $($name(<$type as DataType>::Cursor),)* }
+
+        impl Value {
+            pub(crate) const fn kind(&self) -> Kind {
+                match self { $(Self::$name(_) => Kind::$name,)* }
+            }
+
+            pub(crate) fn encoding(&self, options: &Options) -> &'static str {
+                match self.packed() {
+                    Some((kind, _)) => kind.encoding(options),
+                    None => match self { $(Self::$name(it) => it.encoding(options),)* },
+                }
+            }
+
+            #[inline]
+            pub(crate) fn is_empty(&self) -> bool {
+                match self { $(Self::$name(it) => it.is_empty(),)* }
+            }
+
+            pub(crate) fn heap_bytes(&self) -> usize {
+                match self { $(Self::$name(it) => it.heap_bytes(),)* }
+            }
+
+            pub(crate) fn defragment(&mut self, at: &mut ValueCursor, to: &mut Mover<'_>) -> bool {
+                match self { $(Self::$name(it) => it.defragment(at, to),)* }
+            }
+
+            pub(crate) fn load(&mut self, part: RdbValue, context: EditContext<'_>) -> bool {
+                match self { $(Self::$name(it) => it.load(part, context),)* }
+            }
+
+            pub(crate) fn packed(&self) -> Option<(PackKind, &[u8])> {
+                match self { $(Self::$name(it) => it.packed(),)* }
+            }
+
+            pub(crate) fn into_buffer(self) -> Vec<u8> {
+                match self { $(Self::$name(it) => it.into_buffer(),)* }
+            }
+
+            pub(crate) fn in_parts(&self) -> Option<&dyn LargeValue> {
+                match self { $(Self::$name(it) => it.in_parts(),)* }
+            }
+
+            pub(crate) fn is_large(&self) -> bool {
+                match self { $(Self::$name(it) => it.is_large(),)* }
+            }
+
+            pub(crate) fn free_lazily(self, queue: &mut LazyFreeQueue) {
+                let bytes = self.heap_bytes();
+                match self { $(Self::$name(it) => it.free_lazily(bytes, queue),)* }
+            }
+
+            pub(crate) fn prefetch(&self, element: u64, step: usize) -> bool {
+                if let Some((_, elements)) = self.packed() {
+                    shoal_prefetch::prefetch_all(elements);
+                    return false;
+                }
+                match self { $(Self::$name(it) => it.prefetch(element, step),)* }
+            }
+        }
+
+        impl Kind {
+            pub(crate) const fn name(self) -> &'static str {
+                match self { $(Self::$name => <$type>::NAME,)* }
+            }
+
+            pub(crate) const fn number(self) -> u32 {
+                match self { $(Self::$name => <$type>::NUMBER,)* }
+            }
+
+            pub(crate) const fn awaited(self) -> Option<Awaited> {
+                match self { $(Self::$name => <$type>::AWAITED,)* }
+            }
+
+            pub(crate) const fn is_chunked(self) -> bool {
+                match self { $(Self::$name => <$type>::CHUNKED,)* }
+            }
+        }
+
+        impl Entry {
+            pub(crate) fn save(&self, out: ValueWriter<'_>) {
+                match self.kind() { $(Kind::$name => <$type>::save(self, out),)* }
+            }
+
+            pub(crate) fn write_commands(&self, out: &mut Commands<'_>) {
+                match self.kind() { $(Kind::$name => <$type>::write_commands(self, out),)* }
+            }
+
+            pub(crate) fn digest(&self, options: &Options, digest: &mut Digest) {
+                match self.kind() { $(Kind::$name => <$type>::digest(self, options, digest),)* }
+            }
+        }
+
+        impl Transfer {
+            pub(crate) fn new(entry: &Entry) -> Self {
+                match entry.kind() { $(Kind::$name => Self::$name(Default::default()),)* }
+            }
+
+            pub(crate) fn cursor(&mut self) -> &mut dyn TransferCursor {
+                match self { $(Self::$name(cursor) => cursor,)* }
+            }
+        }
+    };
+}
+
+data_types! {
     String(Text),
     Hash(Hash),
     List(List),
@@ -37,145 +164,28 @@ impl Value {
         }
     }
 
-    /// Returns the encoding and the serialized elements of a small collection, which can be stored
-    /// inside an entry. Returns `None` for all other values.
-    pub(crate) fn packed(&self) -> Option<(PackKind, &[u8])> {
-        match self {
-            Self::Hash(Hash::Pack(pack)) => Some((PackKind::Hash, pack.as_bytes())),
-            Self::Hash(Hash::Timed(timed)) => Some((PackKind::TimedHash, timed.pack().as_bytes())),
-            Self::List(List::Pack(pack)) => Some((PackKind::List, pack.as_bytes())),
-            Self::Set(Set::Pack(pack)) => Some((PackKind::Set, pack.as_bytes())),
-            Self::Set(Set::Ints(ints)) => Some((PackKind::Ints, ints.as_bytes())),
-            Self::Zset(Zset::Pack(pack)) => Some((PackKind::Zset, pack.as_bytes())),
-            Self::Hash(_)
-            | Self::List(_)
-            | Self::Set(_)
-            | Self::Zset(_)
-            | Self::String(_)
-            | Self::Stream(_) => None,
-        }
-    }
-
-    /// Returns the element buffer of a small collection, so that its allocation can be reused.
-    /// Returns an empty vector for other values.
-    pub(crate) fn into_buffer(self) -> Vec<u8> {
-        match self {
-            Self::Hash(Hash::Pack(pack))
-            | Self::List(List::Pack(pack))
-            | Self::Set(Set::Pack(pack))
-            | Self::Zset(Zset::Pack(pack)) => pack.into_bytes(),
-            Self::Hash(Hash::Timed(timed)) => timed.into_pack().into_bytes(),
-            Self::Set(Set::Ints(ints)) => ints.into_bytes(),
-            Self::Hash(_)
-            | Self::List(_)
-            | Self::Set(_)
-            | Self::Zset(_)
-            | Self::String(_)
-            | Self::Stream(_) => Vec::new(),
-        }
-    }
-
-    pub(crate) fn heap_bytes(&self) -> usize {
-        match self {
-            Self::String(text) => text.heap_bytes(),
-            Self::Hash(hash) => hash.heap_bytes(),
-            Self::List(list) => list.heap_bytes(),
-            Self::Set(set) => set.heap_bytes(),
-            Self::Zset(zset) => zset.heap_bytes(),
-            Self::Stream(stream) => size_of::<Stream>() + stream.heap_bytes(),
-        }
-    }
-
-    /// Moves the value's allocations from `at` onward. Returns `false` if the budget ran out first.
-    pub(crate) fn defragment(&mut self, at: &mut ValueCursor, mover: &mut Mover<'_>) -> bool {
-        match self {
-            Self::String(text) => text.defragment(mover),
-            Self::Hash(Hash::Pack(pack))
-            | Self::List(List::Pack(pack))
-            | Self::Set(Set::Pack(pack))
-            | Self::Zset(Zset::Pack(pack)) => pack.defragment(mover),
-            Self::Hash(Hash::Timed(timed)) => timed.defragment(mover),
-            Self::Set(Set::Ints(ints)) => ints.defragment(mover),
-            Self::List(List::Listpack(node)) => node.defragment(mover),
-            Self::Hash(Hash::Table(table)) => return table.defragment(at, mover),
-            Self::Set(Set::Table(table)) => return table.defragment(at, mover),
-            Self::List(List::Quicklist(list)) => return list.defragment(at, mover),
-            Self::Zset(Zset::Tree(tree)) => {
-                mover.boxed(tree);
-                return tree.defragment(at, mover);
+    /// Creates a value from an RDB value, or from the first part of a large one. Returns `None` if
+    /// the value is invalid, has a duplicate element, or has an unknown type.
+    #[deny(clippy::wildcard_enum_match_arm)]
+    pub(crate) fn from_rdb(part: RdbValue, context: EditContext<'_>) -> Option<Self> {
+        use RdbValue as Rdb;
+        let mut value = match &part {
+            Rdb::String(text) => return Some(Self::String(Text::copy_of(text))),
+            Rdb::Hash(_) | Rdb::HashListpack(_) | Rdb::TimedHash(_) => Self::Hash(Hash::default()),
+            Rdb::List(_) => Self::List(List::default()),
+            Rdb::Set(_) | Rdb::SetIntset(_) | Rdb::SetListpack(_) => Self::Set(Set::default()),
+            Rdb::Zset(_) | Rdb::ZsetListpack(_) => Self::Zset(Zset::default()),
+            Rdb::Stream(_) | Rdb::StreamNodes(_) | Rdb::ExtendedStream(_) => {
+                Self::Stream(Box::default())
             }
-            Self::Stream(stream) => {
-                mover.boxed(stream);
-                return stream.defragment(at, mover);
-            }
-        }
-        true
-    }
-
-    /// Returns `true` if the value is large enough to be freed incrementally.
-    pub(crate) fn is_large(&self) -> bool {
-        match self {
-            Self::String(_) => false,
-            Self::Hash(hash) => hash.is_large(),
-            Self::List(list) => list.is_large(),
-            Self::Set(set) => set.is_large(),
-            Self::Zset(zset) => zset.is_large(),
-            Self::Stream(stream) => stream.is_large(),
-        }
+            _ => return None,
+        };
+        value.load(part, context).then_some(value)
     }
 
     /// Returns `true` if the value is a hash with field TTLs.
     pub(crate) const fn has_field_ttls(&self) -> bool {
         matches!(self, Self::Hash(hash) if hash.as_ref().has_ttls())
-    }
-
-    /// Returns the name that `OBJECT ENCODING` reports.
-    pub(crate) fn encoding(&self, options: &Options) -> &'static str {
-        if let Some((kind, _)) = self.packed() {
-            return kind.encoding(options);
-        }
-        match self {
-            Self::String(_) => "raw",
-            Self::Hash(_) | Self::Set(_) => "hashtable",
-            Self::List(list) => list.as_ref().encoding(options),
-            Self::Zset(_) => "skiplist",
-            Self::Stream(_) => "stream",
-        }
-    }
-
-    pub(crate) const fn kind(&self) -> Kind {
-        match self {
-            Self::String(_) => Kind::String,
-            Self::Hash(_) => Kind::Hash,
-            Self::List(_) => Kind::List,
-            Self::Set(_) => Kind::Set,
-            Self::Zset(_) => Kind::Zset,
-            Self::Stream(_) => Kind::Stream,
-        }
-    }
-}
-
-/// The types of values, with the names of the `TYPE` command.
-#[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub(crate) enum Kind {
-    String,
-    Hash,
-    List,
-    Set,
-    Zset,
-    Stream,
-}
-
-impl Kind {
-    pub(crate) const fn name(self) -> &'static str {
-        match self {
-            Self::String => "string",
-            Self::Hash => "hash",
-            Self::List => "list",
-            Self::Set => "set",
-            Self::Zset => "zset",
-            Self::Stream => "stream",
-        }
     }
 }
 

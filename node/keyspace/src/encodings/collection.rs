@@ -24,9 +24,6 @@ pub(crate) trait Collection: Default {
     fn of(value: &mut Value) -> Option<&mut Self>;
 
     fn into_value(self) -> Value;
-
-    /// Returns `true` if the collection is empty, so that its key must be deleted.
-    fn is_empty(&self) -> bool;
 }
 
 /// The result of [`Keyspace::update`].
@@ -109,9 +106,8 @@ impl Keyspace {
                 record_change(signals, location.hash, location.db, entry.key());
             }
             entry.update_value(&mut self.scratch, |value| {
-                let collection = C::of(value)?;
-                let result = change(collection, context);
-                Some((result, collection.is_empty()))
+                let result = change(C::of(value)?, context);
+                Some((result, value.is_empty()))
             })
         });
         // `changed` holds no result if the key is missing or has another type. Callers check both
@@ -153,9 +149,10 @@ impl Keyspace {
         };
         let mut collection = C::default();
         let result = change(&mut collection, context);
-        let created = !collection.is_empty();
+        let value = collection.into_value();
+        let created = !value.is_empty();
         if created {
-            let entry = Entry::of_value(key, collection.into_value(), None);
+            let entry = Entry::of_value(key, value, None);
             self.insert(location, access, entry);
         }
         Updated {
@@ -226,9 +223,10 @@ impl Ctx<'_> {
         let access = self.access();
         let old = self.keyspace.find_for_write(access, key, self.effects);
         let existed = self.keyspace.delete(old);
-        if !collection.is_empty() {
+        let value = collection.into_value();
+        if !value.is_empty() {
             let location = self.keyspace.locate(access, key);
-            let entry = Entry::of_value(key, collection.into_value(), None);
+            let entry = Entry::of_value(key, value, None);
             self.keyspace.insert(location, access, entry);
             if !existed {
                 self.notify(EventClass::NEW, "new", key);

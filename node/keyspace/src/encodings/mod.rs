@@ -1,8 +1,9 @@
-//! The in-memory encodings of collections.
+//! The data types, each in a directory of its own, and the parts that they share.
 
 pub(crate) mod collection;
 pub(crate) mod commands;
 pub(crate) mod context;
+pub(crate) mod data_type;
 pub(crate) mod hash;
 pub(crate) mod list;
 mod needle;
@@ -14,3 +15,7 @@ pub(crate) mod stream;
 pub(crate) mod string;
 pub(crate) mod transfer;
 pub(crate) mod zset;
+
+/// Number of elements whose hash table cells are prefetched together while a large hash or set is
+/// loaded.
+const PREFETCHED: usize = 32;

@@ -1,208 +1,130 @@
 //! Splits large collections into parts, so that they can be serialized incrementally.
 //!
-//! A *part* is one element of a hash, set or sorted set, or one node of a list or stream. A cursor
-//! records where to resume. It is valid only while the collection is unchanged.
+//! A *part* is one element of a hash, set or sorted set, or one node of a list or stream. A *step*
+//! writes a few parts, and returns the cursor of the next step, or `None` after the last.
 
-use shoal_rdb::{CollectionWriter, StreamId, StreamWriter, ValueWriter, Writer};
+use core::fmt::Debug;
 
-use super::stream::data_type as stream;
-use crate::encodings::hash::{Field, Hash, field_of};
-use crate::encodings::list::{ListRef, Node, Quicklist};
-use crate::encodings::set::Set;
-use crate::encodings::stream::{Stream, id};
-use crate::encodings::zset::{Zset, ZsetTree};
+use shoal_rdb::{CollectionWriter, ValueWriter, Writer, dump as payload};
+
+use super::commands::Commands;
 use crate::entry::{Entry, View};
+use crate::rdb::PORTABLE_VERSION;
 use crate::table::{END, Table};
-use crate::value::Value;
 
 /// Memory usage in bytes above which a value is written in parts.
 const LARGE: usize = 32 * 1024;
-/// Number of sorted set members that are serialized per step.
-const MEMBERS: usize = 16;
 
-/// A collection that can be serialized incrementally, a few elements or nodes at a time.
-#[derive(Clone, Copy, Debug)]
-pub(crate) enum LargeValue<'a> {
-    Hash(&'a Table),
-    Set(&'a Table),
-    Zset(&'a ZsetTree),
-    List(&'a Quicklist),
-    Stream(&'a Stream),
+/// The position of the next part of a large value. The first part is at 0, and each type defines
+/// the other positions. A cursor is valid only while the collection is unchanged.
+pub(crate) type PartCursor = u128;
+
+/// A collection that can be serialized in steps.
+pub(crate) trait LargeValue: Debug {
+    /// Writes the RDB header of the value.
+    fn begin_rdb(&self, out: ValueWriter<'_>);
+
+    /// Performs a step in RDB encoding. Nothing else may be written to `out` between the steps.
+    fn save_step(&self, at: PartCursor, out: &mut Writer) -> Option<PartCursor>;
+
+    /// Prepares to write the value to an AOF.
+    fn begin_aof(&self, out: &mut Commands<'_>);
+
+    /// Performs a step as commands, or as the arguments of a variadic command.
+    fn write_step(&self, at: PartCursor, out: &mut Commands<'_>) -> Option<PartCursor>;
+
+    /// Returns the `DUMP` payload of the first parts, and the cursor of the remaining ones. Returns
+    /// `None` if the type is not [chunked](super::data_type::DataType::CHUNKED).
+    fn first_chunk(&self) -> Option<(Vec<u8>, Option<PartCursor>)>;
+
+    /// Returns the command that appends a later chunk, or `None` if the type is not chunked.
+    fn chunk_command(&self) -> Option<&'static [u8]>;
 }
 
-#[derive(Clone, Copy, Debug)]
-pub(crate) enum Part<'a> {
-    Field(&'a [u8], Field<'a>),
-    Member(&'a [u8]),
-    Scored(&'a [u8], f64),
-    ListNode(&'a Node),
-    StreamNode(StreamId, &'a [u8]),
+/// Returns the value of `entry` if it is a collection that is large enough to be written in parts.
+pub(crate) fn large_value(entry: &Entry) -> Option<&dyn LargeValue> {
+    let View::Boxed(value) = entry.view() else {
+        return None;
+    };
+    value.in_parts().filter(|_| value.heap_bytes() > LARGE)
 }
 
-/// The position of the next part of a large value.
-#[derive(Clone, Copy, Debug)]
-pub(crate) enum PartCursor {
-    /// A scan position in a hash table.
-    Position(u64),
-    /// The number of sorted set members that remain to be written. Members are written in
-    /// descending order, so the remaining ones have the lowest ranks.
-    Remaining(usize),
-    /// The index of a list node.
-    Node(usize),
-    /// A stream ID. Writing resumes at the first node whose ID is at least this one.
-    Id(StreamId),
-}
+/// A [`LargeValue`] that is a plain sequence of parts, which one variadic command can add.
+pub(super) trait Parts: Debug {
+    /// The command that adds parts.
+    const COMMAND: &[u8];
 
-impl<'a> LargeValue<'a> {
-    /// Returns the value of `entry` if it is large enough to be serialized incrementally.
-    pub(crate) fn large(entry: &'a Entry) -> Option<Self> {
-        let View::Boxed(value) = entry.view() else {
-            return None;
-        };
-        let whole = match value {
-            Value::Hash(Hash::Table(hash)) => Self::Hash(hash.table()),
-            Value::Set(Set::Table(set)) => Self::Set(set.table()),
-            Value::Zset(Zset::Tree(tree)) => Self::Zset(tree),
-            Value::List(list) => match list.as_ref() {
-                ListRef::Quicklist(list) => Self::List(list),
-                ListRef::Pack(_) | ListRef::Listpack(_) => return None,
-            },
-            Value::Stream(stream) => Self::Stream(stream),
-            Value::String(_) | Value::Hash(_) | Value::Set(_) | Value::Zset(_) => return None,
-        };
-        (value.heap_bytes() > LARGE).then_some(whole)
-    }
+    type Part<'a>
+    where
+        Self: 'a;
 
-    /// Returns the cursor of the first part.
-    pub(crate) fn first(self) -> PartCursor {
-        match self {
-            Self::Hash(_) | Self::Set(_) => PartCursor::Position(0),
-            Self::Zset(tree) => PartCursor::Remaining(tree.len()),
-            Self::List(_) => PartCursor::Node(0),
-            Self::Stream(_) => PartCursor::Id(id::MIN),
-        }
-    }
+    fn part_count(&self) -> usize;
 
-    /// Calls `emit` for the next few elements or nodes, starting at the cursor `at`. Returns the
-    /// next cursor, or `None` at the end.
-    pub(crate) fn next_parts(
-        self,
-        at: PartCursor,
-        emit: &mut dyn FnMut(Part<'a>),
-    ) -> Option<PartCursor> {
-        match (self, at) {
-            (Self::Hash(table), PartCursor::Position(at)) => scan(table, at, &mut |entry| {
-                if let Some(field) = field_of(entry) {
-                    emit(Part::Field(entry.key(), field));
-                }
-            }),
-            (Self::Set(table), PartCursor::Position(at)) => {
-                scan(table, at, &mut |entry| emit(Part::Member(entry.key())))
-            }
-            (Self::Zset(tree), PartCursor::Remaining(left)) => {
-                let members = tree.walk(left.wrapping_sub(1), true);
-                for (member, score) in members.take(MEMBERS.min(left)) {
-                    emit(Part::Scored(member, score));
-                }
-                let left = left.saturating_sub(MEMBERS);
-                (left > 0).then_some(PartCursor::Remaining(left))
-            }
-            (Self::List(list), PartCursor::Node(at)) => {
-                emit(Part::ListNode(list.nodes().nth(at)?));
-                Some(PartCursor::Node(at + 1))
-            }
-            (Self::Stream(stream), PartCursor::Id(at)) => {
-                let (id, node) = stream.nodes_from(at).next()?;
-                emit(Part::StreamNode(id, node));
-                id::next(id).map(PartCursor::Id)
-            }
-            _ => None,
-        }
-    }
+    /// Calls `emit` for the parts of the step at `at`.
+    fn step<'a>(&'a self, at: PartCursor, emit: impl FnMut(Self::Part<'a>)) -> Option<PartCursor>;
 
-    /// Writes the whole value in one step.
-    pub(crate) fn save(self, out: ValueWriter<'_>) {
-        let mut out = PartWriter::begin(self, out);
-        let mut next = Some(self.first());
+    /// Writes the RDB header for `count` parts.
+    fn header<'w>(&self, count: usize, out: ValueWriter<'w>) -> CollectionWriter<'w>;
+
+    fn save_part(&self, part: Self::Part<'_>, out: &mut CollectionWriter<'_>);
+
+    /// [Plans](Commands::plan) the commands for all parts.
+    fn plan(&self, out: &mut Commands<'_>);
+
+    fn write_part(part: Self::Part<'_>, out: &mut Commands<'_>);
+
+    /// Writes the whole value in RDB encoding.
+    fn save_all(&self, out: ValueWriter<'_>) {
+        let (mut out, mut next) = (self.header(self.part_count(), out), Some(0));
         while let Some(at) = next {
-            next = self.next_parts(at, &mut |part| out.part(part));
+            next = self.step(at, |part| self.save_part(part, &mut out));
         }
-        out.end(self);
     }
 }
 
-fn scan<'t>(table: &'t Table, at: u64, emit: &mut dyn FnMut(&'t Entry)) -> Option<PartCursor> {
-    let next = table.scan(at, emit);
-    (next != END).then_some(PartCursor::Position(next))
+impl<T: Parts> LargeValue for T {
+    fn begin_rdb(&self, out: ValueWriter<'_>) {
+        let _ = self.header(self.part_count(), out);
+    }
+
+    fn save_step(&self, at: PartCursor, out: &mut Writer) -> Option<PartCursor> {
+        let mut out = out.resume_collection();
+        self.step(at, |part| self.save_part(part, &mut out))
+    }
+
+    fn begin_aof(&self, out: &mut Commands<'_>) {
+        self.plan(out);
+    }
+
+    fn write_step(&self, at: PartCursor, out: &mut Commands<'_>) -> Option<PartCursor> {
+        self.step(at, |part| Self::write_part(part, out))
+    }
+
+    fn first_chunk(&self) -> Option<(Vec<u8>, Option<PartCursor>)> {
+        let (mut parts, mut next) = (Vec::new(), Some(0));
+        while parts.is_empty() {
+            next = self.step(next?, |part| parts.push(part));
+        }
+        let payload = payload::write(PORTABLE_VERSION, false, |out| {
+            let mut out = self.header(parts.len(), out);
+            for part in parts {
+                self.save_part(part, &mut out);
+            }
+        });
+        Some((payload, next))
+    }
+
+    fn chunk_command(&self) -> Option<&'static [u8]> {
+        Some(Self::COMMAND)
+    }
 }
 
-/// Writes a value in RDB, part by part.
-pub(crate) enum PartWriter<'w> {
-    Elements(CollectionWriter<'w>),
-    /// The fields of a hash, with their expiry times.
-    TimedFields(CollectionWriter<'w>),
-    Stream(StreamWriter<'w>),
-}
-
-impl<'w> PartWriter<'w> {
-    /// Writes the header of a value.
-    pub(crate) fn begin(whole: LargeValue<'_>, out: ValueWriter<'w>) -> Self {
-        match whole {
-            LargeValue::Hash(table) if table.expiring() > 0 => {
-                Self::TimedFields(out.hash_with_ttls(table.len()))
-            }
-            LargeValue::Hash(table) => Self::Elements(out.hash(table.len())),
-            LargeValue::Set(table) => Self::Elements(out.set(table.len())),
-            LargeValue::Zset(tree) => Self::Elements(out.zset(tree.len())),
-            LargeValue::List(list) => Self::Elements(out.list(list.nodes().len())),
-            LargeValue::Stream(stream) if stream.is_extended() => {
-                Self::Stream(out.extended_stream(stream.node_count()))
-            }
-            LargeValue::Stream(stream) => Self::Stream(out.stream(stream.node_count())),
-        }
-    }
-
-    /// Resumes a partly written value. Nothing else may have been written to `out` in between.
-    pub(crate) fn resume(whole: LargeValue<'_>, out: &'w mut Writer) -> Self {
-        match whole {
-            LargeValue::Stream(stream) if stream.is_extended() => {
-                Self::Stream(out.resume_extended_stream())
-            }
-            LargeValue::Stream(_) => Self::Stream(out.resume_stream()),
-            LargeValue::Hash(table) if table.expiring() > 0 => {
-                Self::TimedFields(out.resume_collection())
-            }
-            _ => Self::Elements(out.resume_collection()),
-        }
-    }
-
-    pub(crate) fn part(&mut self, part: Part<'_>) {
-        match (self, part) {
-            (Self::Elements(writer), Part::Field(name, field)) => {
-                writer.pair(name, field.value.text(&mut itoa::Buffer::new()));
-            }
-            (Self::TimedFields(writer), Part::Field(name, field)) => {
-                let mut digits = itoa::Buffer::new();
-                writer.pair_with_ttl(name, field.value.text(&mut digits), field.expire_at);
-            }
-            (Self::Elements(writer), Part::Member(member)) => writer.member(member),
-            (Self::Elements(writer), Part::Scored(member, score)) => writer.scored(member, score),
-            (Self::Elements(writer), Part::ListNode(node)) => {
-                super::list::data_type::write_node(node, writer)
-            }
-            (Self::Stream(stream), Part::StreamNode(id, node)) => stream.node(id, node),
-            (Self::Elements(_), Part::StreamNode(..))
-            | (Self::TimedFields(_) | Self::Stream(_), _) => {
-                debug_assert!(false, "the part does not match the type of the value");
-            }
-        }
-    }
-
-    /// Writes the metadata and the consumer groups of a stream, which follow its last node. Does
-    /// nothing for other types.
-    pub(crate) fn end(self, whole: LargeValue<'_>) {
-        if let (Self::Stream(out), LargeValue::Stream(stream)) = (self, whole) {
-            stream::save_rest(stream, out);
-        }
-    }
+/// Performs a step in a hash table, whose cursor is a scan position.
+pub(super) fn scan<'t>(
+    table: &'t Table,
+    at: PartCursor,
+    mut emit: impl FnMut(&'t Entry),
+) -> Option<PartCursor> {
+    let next = table.scan(at as u64, &mut emit);
+    (next != END).then_some(next.into())
 }

@@ -7,58 +7,34 @@
 
 use shoal_resp::Args;
 
-use super::{hash, list, set, stream, string, zset};
-use crate::encodings::collection::Collection;
+use super::collection::Collection;
+use super::commands::Commands;
 use crate::entry::Entry;
-use crate::export::backlog::lookup;
-pub(crate) use crate::export::encoder::Output;
 use crate::hashing::KeyHasher;
-use crate::keyspace::Keyspace;
 use crate::numbers::parse_int;
-use crate::value::Kind;
+use crate::table::{END, Table};
+use crate::value::Transfer;
 
-/// The cursor of a value in transit.
-#[derive(Debug)]
-pub(crate) enum Transfer {
-    String(string::transfer::Cursor),
-    Hash(hash::transfer::Cursor),
-    List(list::transfer::Cursor),
-    Set(set::transfer::Cursor),
-    Zset(zset::transfer::Cursor),
-    Stream(stream::transfer::Cursor),
-}
+/// Number of scan steps by which prefetching runs ahead.
+const PREFETCHED_STEPS: usize = 2;
 
-/// The current state of a key on the source.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Source<'a> {
-    pub(super) key: &'a [u8],
-    /// `None` if a command has removed the last element.
-    pub(super) entry: Option<&'a Entry>,
-    pub(super) hasher: &'a KeyHasher,
+/// The position of a transfer within a value of one type.
+pub(crate) trait TransferCursor {
+    /// Sends commands until the output has `end` bytes. Returns `true` if more remain.
+    fn send_piece(&mut self, source: Source<'_>, end: usize, out: &mut Commands<'_>) -> bool;
+
+    /// Sends the patch for a command that has modified the value. `name` is the command's name in
+    /// the command table. Returns `None` if no patch is possible, so that the key must be resent.
+    fn patch(
+        &mut self,
+        name: &str,
+        args: Args<'_>,
+        source: Source<'_>,
+        out: &mut Commands<'_>,
+    ) -> Option<()>;
 }
 
 impl Transfer {
-    pub(crate) fn new(entry: &Entry) -> Self {
-        match entry.kind() {
-            Kind::String => Self::String(string::transfer::Cursor::default()),
-            Kind::Hash => Self::Hash(hash::transfer::Cursor::default()),
-            Kind::List => Self::List(list::transfer::Cursor::default()),
-            Kind::Set => Self::Set(set::transfer::Cursor::default()),
-            Kind::Zset => Self::Zset(zset::transfer::Cursor::default()),
-            Kind::Stream => Self::Stream(stream::transfer::Cursor::default()),
-        }
-    }
-
-    /// Sends a key as a single piece.
-    pub(crate) fn send_whole(entry: &Entry, hasher: &KeyHasher, out: &mut Output<'_>) {
-        let source = Source {
-            key: entry.key(),
-            entry: Some(entry),
-            hasher,
-        };
-        Self::new(entry).send_piece(source, usize::MAX, out);
-    }
-
     /// Sends a piece of about `size` bytes. Returns `true` if more pieces remain.
     ///
     /// Patches are possible only after the first piece.
@@ -66,56 +42,43 @@ impl Transfer {
         &mut self,
         source: Source<'_>,
         size: usize,
-        out: &mut Output<'_>,
+        out: &mut Commands<'_>,
     ) -> bool {
         let Some(entry) = source.entry else {
             return false;
         };
         let end = out.size().saturating_add(size);
-        let has_more = match self {
-            Self::String(cursor) => cursor.send_piece(source, size, out),
-            Self::Hash(cursor) => cursor.send_piece(source, end, out),
-            Self::List(cursor) => cursor.send_piece(source, end, out),
-            Self::Set(cursor) => cursor.send_piece(source, end, out),
-            Self::Zset(cursor) => cursor.send_piece(source, end, out),
-            Self::Stream(cursor) => cursor.send_piece(source, end, out),
-        };
+        let has_more = self.cursor().send_piece(source, end, out);
         if !has_more {
             out.expiry(entry);
         }
         has_more
     }
 
-    /// Sends the patch for a command that has modified the value. `name` is the command's name in
-    /// the command table. Returns `None` if no patch is possible, so that the key must be resent.
+    /// Calls [`TransferCursor::patch`], unless the command has changed only the key's TTL.
     pub(crate) fn patch(
         &mut self,
         name: &str,
         args: Args<'_>,
         source: Source<'_>,
-        out: &mut Output<'_>,
+        out: &mut Commands<'_>,
     ) -> Option<()> {
-        match self {
-            _ if matches!(name, "pexpireat" | "persist") => Some(()),
-            Self::String(cursor) => cursor.patch(name, args, source, out),
-            Self::Hash(cursor) => cursor.patch(name, args, source, out),
-            Self::List(cursor) => cursor.patch(name, args, source.key, out),
-            Self::Set(cursor) => cursor.patch(name, args, source, out),
-            Self::Zset(cursor) => cursor.patch(name, args, source, out),
-            Self::Stream(cursor) => cursor.patch(name, args, source, out),
+        if matches!(name, "pexpireat" | "persist") {
+            return Some(());
         }
+        self.cursor().patch(name, args, source, out)
     }
 }
 
-impl<'a> Source<'a> {
-    pub(crate) fn of(keyspace: &'a Keyspace, db: usize, key: &'a [u8]) -> Self {
-        Self {
-            key,
-            entry: lookup(keyspace, db, key),
-            hasher: &keyspace.hasher,
-        }
-    }
+/// The current state of a key on the source.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Source<'a> {
+    /// `None` if a command has removed the last element.
+    pub(crate) entry: Option<&'a Entry>,
+    pub(crate) hasher: &'a KeyHasher,
+}
 
+impl<'a> Source<'a> {
     pub(super) fn view<C: Collection>(self) -> Option<C::View<'a>> {
         self.entry.and_then(C::view)
     }
@@ -128,4 +91,25 @@ pub(super) fn int_arg(args: Args<'_>, index: usize) -> Option<i64> {
 /// Returns the count of a pop command such as `LPOP` or `ZPOPMIN`, which defaults to 1.
 pub(super) fn pop_count(args: Args<'_>) -> Option<usize> {
     usize::try_from(args.get(2).map_or(Some(1), parse_int)?).ok()
+}
+
+/// Visits the entries of `table` from `position` on, and returns the next position.
+///
+/// The scan stops after the step (about eight entries) in which `visit` returns `false`. Tables
+/// shrink as entries are removed, so a scan never passes many empty buckets in a row.
+#[inline]
+pub(crate) fn scan_table<'t>(
+    table: &'t Table,
+    mut position: u64,
+    hasher: &KeyHasher,
+    mut visit: impl FnMut(&'t Entry) -> bool,
+) -> u64 {
+    let prefetch = |from| table.scan(from, &mut Entry::prefetch);
+    let mut prefetched = (0..PREFETCHED_STEPS).fold(position, |from, _| prefetch(from));
+    let mut proceed = true;
+    while proceed && position < END {
+        prefetched = prefetch(prefetched);
+        position = table.scan_once(position, hasher, &mut |entry| proceed &= visit(entry));
+    }
+    position
 }

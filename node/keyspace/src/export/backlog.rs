@@ -6,10 +6,11 @@ use super::ExportProgress;
 use super::encoder::{Encoder, Output};
 use super::key_set::KeySet;
 use super::scan::SlotScan;
-use crate::encodings::transfer::{Source, Transfer};
+use crate::encodings::transfer::Source;
 use crate::entry::Entry;
 use crate::hashing::KeyHasher;
 use crate::keyspace::{Access, Keyspace};
+use crate::value::Transfer;
 
 /// Memory usage in bytes above which a key is sent in pieces.
 const LARGE: usize = 16 * 1024;
@@ -222,8 +223,11 @@ impl Backlog {
         out: &mut Output<'_>,
     ) {
         let before = out.size();
-        let source = Source::of(keyspace, partial.db, &partial.key);
-        if partial.transfer.send_piece(source, size, out) {
+        let source = source(keyspace, partial.db, &partial.key);
+        if partial
+            .transfer
+            .send_piece(source, size, &mut out.commands(&partial.key))
+        {
             partial.written += out.size() - before;
             self.partial = Some(partial);
         }
@@ -245,8 +249,15 @@ impl Partial {
     }
 }
 
+pub(super) fn source<'k>(keyspace: &'k Keyspace, db: usize, key: &[u8]) -> Source<'k> {
+    Source {
+        entry: lookup(keyspace, db, key),
+        hasher: &keyspace.hasher,
+    }
+}
+
 /// Looks up a key, even if it has expired.
-pub(crate) fn lookup<'k>(keyspace: &'k Keyspace, db: usize, key: &[u8]) -> Option<&'k Entry> {
+pub(super) fn lookup<'k>(keyspace: &'k Keyspace, db: usize, key: &[u8]) -> Option<&'k Entry> {
     keyspace.entry(keyspace.locate(Access::plain(db, UnixMillis(0)), key))
 }
 

@@ -1,12 +1,14 @@
 //! The encoding of keys as commands, and the state of the output stream.
 
-use shoal_resp::{Args, write_args, write_command};
+use shoal_rdb::listpack::Element;
+use shoal_resp::write_command;
 
-use crate::encodings::commands::Arguments;
-use crate::encodings::transfer::Transfer;
+use crate::encodings::commands::{Arguments, Batch, Commands};
+use crate::encodings::transfer::Source;
 use crate::entry::Entry;
 use crate::hashing::KeyHasher;
 use crate::rdb;
+use crate::value::Transfer;
 
 /// Minimum size of a piece in bytes, which applies if the caller's budget is smaller.
 const PIECE_MIN: usize = 1024;
@@ -31,24 +33,15 @@ pub(super) struct Encoder {
     pub(super) encoding: ExportEncoding,
     /// The database that is selected on the target.
     db: usize,
-    buffers: Buffers,
-}
-
-/// Reusable buffers, which are empty between calls.
-#[derive(Debug, Default)]
-struct Buffers {
-    arguments: Arguments,
-    trailer: Vec<u8>,
+    // Reusable buffers, which are empty between calls.
+    batch: Batch,
     strings: Arguments,
 }
 
 /// A writer of commands for one database.
-pub(crate) struct Output<'a> {
-    pub(crate) bytes: &'a mut Vec<u8>,
-    /// The arguments of the next [variadic command](Self::variadic).
-    pub(crate) arguments: &'a mut Arguments,
-    /// Complete commands that must follow the next variadic command.
-    pub(crate) trailer: &'a mut Vec<u8>,
+pub(super) struct Output<'a> {
+    pub(super) bytes: &'a mut Vec<u8>,
+    batch: &'a mut Batch,
     /// The keys and values of the next `MSET`.
     strings: &'a mut Arguments,
     encoding: ExportEncoding,
@@ -56,7 +49,7 @@ pub(crate) struct Output<'a> {
 
 impl Encoder {
     /// Selects database `db` on the target if necessary, and returns a writer for it.
-    pub(crate) fn output<'a>(&'a mut self, db: usize, bytes: &'a mut Vec<u8>) -> Output<'a> {
+    pub(super) fn output<'a>(&'a mut self, db: usize, bytes: &'a mut Vec<u8>) -> Output<'a> {
         if self.db != db {
             self.db = db;
             write_command(
@@ -66,15 +59,14 @@ impl Encoder {
         }
         Output {
             bytes,
-            arguments: &mut self.buffers.arguments,
-            trailer: &mut self.buffers.trailer,
-            strings: &mut self.buffers.strings,
+            batch: &mut self.batch,
+            strings: &mut self.strings,
             encoding: self.encoding,
         }
     }
 
     /// Returns the size of a piece in bytes, for a call that may write `budget` bytes.
-    pub(crate) fn piece_size(&self, budget: usize) -> usize {
+    pub(super) fn piece_size(&self, budget: usize) -> usize {
         let max = match self.encoding {
             ExportEncoding::Commands => 16 * 1024,
             ExportEncoding::Compact => 64 * 1024,
@@ -85,29 +77,20 @@ impl Encoder {
 
 impl Output<'_> {
     /// Returns the number of bytes in the output, including those that are still buffered.
-    pub(crate) fn size(&self) -> usize {
-        self.bytes.len() + self.arguments.size() + self.trailer.len() + self.strings.size()
+    pub(super) fn size(&self) -> usize {
+        self.bytes.len() + self.strings.size()
     }
 
-    pub(crate) fn command(&mut self, args: &[&[u8]]) {
+    pub(super) fn command(&mut self, args: &[&[u8]]) {
         write_command(self.bytes, args);
     }
 
-    pub(crate) fn forward(&mut self, args: Args<'_>) {
-        write_args(self.bytes, args);
-    }
-
-    /// Writes `name key` with the buffered arguments, if there are any, and then the trailer.
-    pub(crate) fn variadic(&mut self, name: &[u8], key: &[u8]) {
-        self.arguments.drain_into(self.bytes, &[name, key]);
-        self.bytes.append(self.trailer);
-    }
-
-    /// Writes the expiry time of a key, if it has one.
-    pub(crate) fn expiry(&mut self, entry: &Entry) {
-        if let Some(at) = entry.expiry() {
-            let mut digits = itoa::Buffer::new();
-            self.command(&[b"PEXPIREAT", entry.key(), digits.format(at).as_bytes()]);
+    /// Returns a writer for the value of `key`.
+    pub(super) fn commands<'w>(&'w mut self, key: &'w [u8]) -> Commands<'w> {
+        Commands {
+            bytes: self.bytes,
+            key,
+            batch: self.batch,
         }
     }
 
@@ -116,7 +99,7 @@ impl Output<'_> {
     /// A string may stay buffered. Call [`Self::end_batch`] after the last key of a slot, because
     /// the keys of one `MSET` must share their slot.
     #[inline]
-    pub(crate) fn small_key(&mut self, entry: &Entry, hasher: &KeyHasher) {
+    pub(super) fn small_key(&mut self, entry: &Entry, hasher: &KeyHasher) {
         // `PXAT` and `RESTORE` accept only positive times.
         let is_compact = self.encoding == ExportEncoding::Compact
             && !entry.has_field_ttls()
@@ -124,12 +107,16 @@ impl Output<'_> {
         if is_compact {
             self.compact_key(entry);
         } else {
-            Transfer::send_whole(entry, hasher, self);
+            let source = Source {
+                entry: Some(entry),
+                hasher,
+            };
+            Transfer::new(entry).send_piece(source, usize::MAX, &mut self.commands(entry.key()));
         }
     }
 
     /// Writes the buffered strings.
-    pub(crate) fn end_batch(&mut self) {
+    pub(super) fn end_batch(&mut self) {
         self.strings.drain_into(self.bytes, &[b"MSET"]);
     }
 
@@ -139,8 +126,8 @@ impl Output<'_> {
         let key = entry.key();
         match (entry.string(&mut digits), entry.expiry()) {
             (Some(text), None) => {
-                self.strings.bulk(key);
-                self.strings.bulk(text);
+                self.strings.push(Element::Str(key));
+                self.strings.push(Element::Str(text));
             }
             (Some(text), Some(at)) => {
                 self.command(&[b"SET", key, text, b"PXAT", time.format(at).as_bytes()]);

@@ -6,11 +6,11 @@
 //!
 //! An export only reads the keyspace, so it can run together with a snapshot or other exports.
 
-pub(crate) mod backlog;
-pub(crate) mod encoder;
+mod backlog;
+mod encoder;
 mod key_set;
 mod record;
-pub(crate) mod scan;
+mod scan;
 
 pub use encoder::ExportEncoding;
 

@@ -1,15 +1,14 @@
 //! The translation of a propagated command into commands for the target.
 
-use shoal_resp::Args;
+use shoal_resp::{Args, write_args};
 use shoal_slots::Slot;
 
-use super::backlog::{Backlog, KeyState, lookup};
+use super::backlog::{Backlog, KeyState, lookup, source};
 use super::encoder::Encoder;
 use crate::command::{self, CommandSpec, KeyFlags};
 use crate::commands::is_word;
 use crate::encodings::collection::Collection as _;
 use crate::encodings::list::{End, List};
-use crate::encodings::transfer::Source;
 use crate::keyspace::Keyspace;
 use crate::numbers::parse_int;
 
@@ -52,7 +51,7 @@ impl Recorder<'_> {
             return;
         }
         if can_forward {
-            self.encoder.output(self.db, self.out).forward(args);
+            write_args(self.encoder.output(self.db, self.out).bytes, args);
         } else if self.split(spec.name, args).is_none() {
             self.patch_or_queue(spec, args);
         }
@@ -148,21 +147,23 @@ impl Recorder<'_> {
             // Options such as `XX` and `KEEPTTL` depend on the old key, so they are dropped.
             out.command(&[b"SET", key.name, args.get(2)?]);
             if let Some(entry) = lookup(self.keyspace, key.db, key.name) {
-                out.expiry(entry);
+                out.commands(key.name).expiry(entry);
             }
         } else {
             out.command(&[b"UNLINK", key.name]);
             if name == "restore" {
-                out.forward(args);
+                write_args(out.bytes, args);
             }
         }
         Some(())
     }
 
     fn patch(&mut self, name: &str, args: Args<'_>, key: UsedKey<'_>) -> Option<()> {
-        let source = Source::of(self.keyspace, key.db, key.name);
+        let source = source(self.keyspace, key.db, key.name);
         let mut out = self.encoder.output(key.db, self.out);
-        self.backlog.transfer()?.patch(name, args, source, &mut out)
+        self.backlog
+            .transfer()?
+            .patch(name, args, source, &mut out.commands(key.name))
     }
 }
 

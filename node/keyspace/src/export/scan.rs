@@ -2,13 +2,11 @@
 
 use shoal_slots::{SLOT_COUNT, Slot, SlotSet};
 
+use crate::encodings::transfer::scan_table;
 use crate::entry::Entry;
 use crate::hashing::KeyHasher;
 use crate::keyspace::Keyspace;
 use crate::table::{END, Table, position_of};
-
-/// Number of scan steps by which prefetching runs ahead.
-const PREFETCHED_STEPS: usize = 2;
 
 /// The position of the traversal. Every possible key, whether or not it exists, is either before
 /// the position or not.
@@ -128,25 +126,4 @@ impl SlotScan {
             })
         })
     }
-}
-
-/// Visits the entries of `table` from `position` on, and returns the next position.
-///
-/// The scan stops after the step (about eight entries) in which `visit` returns `false`. Tables
-/// shrink as entries are removed, so a scan never passes many empty buckets in a row.
-#[inline]
-pub(crate) fn scan_table<'t>(
-    table: &'t Table,
-    mut position: u64,
-    hasher: &KeyHasher,
-    mut visit: impl FnMut(&'t Entry) -> bool,
-) -> u64 {
-    let prefetch = |from| table.scan(from, &mut Entry::prefetch);
-    let mut prefetched = (0..PREFETCHED_STEPS).fold(position, |from, _| prefetch(from));
-    let mut proceed = true;
-    while proceed && position < END {
-        prefetched = prefetch(prefetched);
-        position = table.scan_once(position, hasher, &mut |entry| proceed &= visit(entry));
-    }
-    position
 }

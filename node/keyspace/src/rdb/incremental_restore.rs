@@ -8,13 +8,7 @@ use bytes::Bytes;
 use shoal_rdb::dump::{DumpError, Parts};
 use shoal_rdb::{Limits, RdbErrorKind, Value as RdbValue, VersionCheck};
 
-use super::RdbCollection;
 use crate::encodings::context::EditContext;
-use crate::encodings::hash::Hash;
-use crate::encodings::list::List;
-use crate::encodings::set::Set;
-use crate::encodings::stream::Stream;
-use crate::encodings::zset::Zset;
 use crate::entry::{Entry, Payload};
 use crate::keyspace::Keyspace;
 use crate::numbers::parse_int;
@@ -80,7 +74,7 @@ impl IncrementalRestore {
                 self.value.is_some()
             }
             Some(PartialValue::Text(_)) => false,
-            Some(PartialValue::Collection(value)) => extend(value, part, context),
+            Some(PartialValue::Collection(value)) => value.load(part, context),
         };
         if added {
             Ok(!self.parts.is_empty())
@@ -172,42 +166,5 @@ fn from_first_part(part: RdbValue, context: EditContext<'_>) -> Option<PartialVa
     if let RdbValue::String(text) = part {
         return Some(PartialValue::Text(text));
     }
-    collection(part, context).map(PartialValue::Collection)
-}
-
-/// Creates a collection from an RDB value, or from the first part of a large one. Returns `None` if
-/// the value has a duplicate element or is not a collection.
-pub(super) fn collection(part: RdbValue, context: EditContext<'_>) -> Option<Value> {
-    fn loaded<C: RdbCollection>(part: RdbValue, context: EditContext<'_>) -> Option<Value> {
-        let mut collection = C::default();
-        collection
-            .add(part, context)
-            .then(|| collection.into_value())
-    }
-    match part {
-        RdbValue::Hash(_) | RdbValue::HashListpack(_) | RdbValue::TimedHash(_) => {
-            loaded::<Hash>(part, context)
-        }
-        RdbValue::List(_) => loaded::<List>(part, context),
-        RdbValue::Set(_) | RdbValue::SetIntset(_) | RdbValue::SetListpack(_) => {
-            loaded::<Set>(part, context)
-        }
-        RdbValue::Zset(_) | RdbValue::ZsetListpack(_) => loaded::<Zset>(part, context),
-        RdbValue::Stream(_) | RdbValue::StreamNodes(_) | RdbValue::ExtendedStream(_) => {
-            loaded::<Stream>(part, context)
-        }
-        _ => None,
-    }
-}
-
-/// Adds another part to a collection. Returns `false` on a duplicate element.
-fn extend(value: &mut Value, part: RdbValue, context: EditContext<'_>) -> bool {
-    match value {
-        Value::Hash(hash) => hash.add(part, context),
-        Value::List(list) => list.add(part, context),
-        Value::Set(set) => RdbCollection::add(set, part, context),
-        Value::Zset(zset) => zset.add(part, context),
-        Value::Stream(stream) => stream.add(part, context),
-        Value::String(_) => false,
-    }
+    Value::from_rdb(part, context).map(PartialValue::Collection)
 }

@@ -3,33 +3,22 @@
 mod incremental_dump;
 mod incremental_restore;
 
-pub(crate) use crate::encodings::parts::{LargeValue, Part, PartCursor, PartWriter};
 pub use incremental_dump::IncrementalDump;
 pub use incremental_restore::IncrementalRestore;
 
-use shoal_rdb::{Attributes, Family, Value as RdbValue, ValueWriter, Writer, dump as payload};
+use shoal_rdb::{Attributes, Family, Value as RdbValue, dump as payload};
 use shoal_slots::UnixMillis;
 
-use crate::encodings::collection::Collection;
 use crate::encodings::context::EditContext;
-use crate::encodings::hash::Hash;
-use crate::encodings::list::List;
-use crate::encodings::set::Set;
-use crate::encodings::stream::Stream;
-use crate::encodings::zset::Zset;
 use crate::entry::Entry;
-use crate::keyspace::{Access, Keyspace, Location};
+use crate::keyspace::{Access, Keyspace};
 use crate::prefetch::HashedKey;
-use crate::value::Kind;
+use crate::value::{Kind, Value};
 
 /// The RDB version that Shoal uses for `DUMP` payloads, so that Redis 7.0 can read them. This
 /// version has no listpack encoding for sets, and does not store the `active-time` of stream
 /// consumers.
 pub(crate) const PORTABLE_VERSION: u16 = 10;
-
-/// Number of elements whose hash table cells are prefetched together while a large hash or set is
-/// loaded.
-pub(crate) const PREFETCHED: usize = 32;
 
 /// The result of loading a key.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -119,30 +108,31 @@ impl Keyspace {
             // part of its value. Skip this part too.
             return Loaded::Expired;
         };
-        let fine = match entry.kind() {
-            Kind::String => false,
-            Kind::Hash => self.extend::<Hash>(access, key, location, part),
-            Kind::List => self.extend::<List>(access, key, location, part),
-            Kind::Set => self.extend::<Set>(access, key, location, part),
-            Kind::Zset => self.extend::<Zset>(access, key, location, part),
-            Kind::Stream => self.extend::<Stream>(access, key, location, part),
+        if entry.kind() == Kind::String {
+            return Loaded::Refused;
+        }
+        let context = EditContext {
+            hasher: &self.hasher,
+            options: &self.options,
+            now: access.now_for_fields(),
         };
+        let changed = self.databases.edit(location, |entry| {
+            if !self.signals.is_idle() {
+                self.signals.maybe_touched(location.hash, db, key);
+            }
+            entry.update_value(&mut self.scratch, |value| {
+                (value.load(part, context), value.is_empty())
+            })
+        });
+        let (fine, emptied) = changed.flatten().unwrap_or_default();
+        if emptied {
+            self.delete(location);
+        }
         if fine {
             Loaded::Inserted
         } else {
             Loaded::Refused
         }
-    }
-
-    fn extend<C: RdbCollection>(
-        &mut self,
-        access: Access,
-        key: &[u8],
-        location: Location,
-        part: RdbValue,
-    ) -> bool {
-        let add = |collection: &mut C, context: EditContext<'_>| collection.add(part, context);
-        self.update(access, key, location, add).result
     }
 
     /// Creates an entry from a value, or its first part, that `shoal_rdb` has parsed and validated.
@@ -155,42 +145,8 @@ impl Keyspace {
         if let RdbValue::String(text) = value {
             return Some(incremental_restore::entry_of_text(key, &text, expiry));
         }
-        let value = incremental_restore::collection(value, self.edit_context())?;
+        let value = Value::from_rdb(value, self.edit_context())?;
         Some(Entry::of_value(key, value, expiry))
-    }
-}
-
-pub(crate) fn write_entry(entry: &Entry, attributes: &Attributes, writer: &mut Writer) {
-    save(entry, writer.entry(attributes, entry.key()));
-}
-
-/// A collection that can be loaded from and saved to RDB.
-pub(crate) trait RdbCollection: Collection {
-    /// Adds the elements in `part` to the collection. The RDB reader delivers a large value in
-    /// several parts, and this method is called for each.
-    ///
-    /// Returns `false` if the part has the wrong type or contains a duplicate element. The reader
-    /// has validated each part, but cannot detect duplicates across parts.
-    fn add(&mut self, part: RdbValue, context: EditContext<'_>) -> bool;
-
-    /// Writes the collection in RDB encoding.
-    fn save(view: Self::View<'_>, out: ValueWriter<'_>);
-}
-
-fn save(entry: &Entry, out: ValueWriter<'_>) {
-    match entry.kind() {
-        Kind::String => out.string(entry.string(&mut itoa::Buffer::new()).unwrap_or_default()),
-        Kind::Hash => save_as::<Hash>(entry, out),
-        Kind::List => save_as::<List>(entry, out),
-        Kind::Set => save_as::<Set>(entry, out),
-        Kind::Zset => save_as::<Zset>(entry, out),
-        Kind::Stream => save_as::<Stream>(entry, out),
-    }
-}
-
-fn save_as<C: RdbCollection>(entry: &Entry, out: ValueWriter<'_>) {
-    if let Some(view) = C::view(entry) {
-        C::save(view, out);
     }
 }
 
@@ -205,13 +161,13 @@ pub(crate) fn dump(entry: &Entry, version: u16, family: Family) -> Vec<u8> {
     } else {
         version
     };
-    payload::write(version, true, |out| save(entry, out))
+    payload::write(version, true, |out| entry.save(out))
 }
 
 /// Returns the uncompressed `DUMP` payload of an entry in [`PORTABLE_VERSION`]. The entry must not
 /// have field TTLs.
 pub(crate) fn dump_uncompressed(entry: &Entry) -> Vec<u8> {
-    payload::write(PORTABLE_VERSION, false, |out| save(entry, out))
+    payload::write(PORTABLE_VERSION, false, |out| entry.save(out))
 }
 
 /// Converts a validated `DUMP` payload to [`PORTABLE_VERSION`], which Redis 7.0 can read. Returns
@@ -232,7 +188,7 @@ pub(crate) fn portable_payload(original: &[u8], entry: &Entry) -> Option<Vec<u8>
     Some(if *body.first()? <= LAST_PORTABLE_TYPE {
         payload::append_footer(body.to_vec(), PORTABLE_VERSION)
     } else {
-        payload::write(PORTABLE_VERSION, true, |out| save(entry, out))
+        payload::write(PORTABLE_VERSION, true, |out| entry.save(out))
     })
 }
 

@@ -3,9 +3,9 @@
 use shoal_rdb::{Attributes, StringParts, Writer};
 
 use super::CommandWriter;
-use super::commands::OpenCollection;
+use crate::encodings::commands::Batch;
+use crate::encodings::parts::{LargeValue, PartCursor, large_value};
 use crate::entry::{Entry, View};
-use crate::rdb::{self, LargeValue, PartCursor, PartWriter};
 use crate::value::Value;
 
 /// The writer of a snapshot, which determines its format.
@@ -51,37 +51,8 @@ impl SnapshotWriter {
     /// Writes a key and its value. The command format omits the LRU or LFU data.
     pub(super) fn entry(&mut self, entry: &Entry, attributes: &Attributes) {
         match self {
-            Self::Rdb(writer) => rdb::write_entry(entry, attributes, writer),
+            Self::Rdb(writer) => entry.save(writer.entry(attributes, entry.key())),
             Self::Commands(writer) => writer.entry(entry),
-        }
-    }
-
-    /// Writes the parts of a collection at the cursor `at`. Returns the next cursor, or `None` once
-    /// the collection is complete.
-    fn next_parts(
-        &mut self,
-        entry: &Entry,
-        whole: LargeValue<'_>,
-        at: PartCursor,
-        collection: &mut OpenCollection,
-    ) -> Option<PartCursor> {
-        match self {
-            Self::Rdb(writer) => {
-                let mut out = PartWriter::resume(whole, writer);
-                let next = whole.next_parts(at, &mut |part| out.part(part));
-                if next.is_none() {
-                    out.end(whole);
-                }
-                next
-            }
-            Self::Commands(writer) => {
-                let next =
-                    whole.next_parts(at, &mut |part| writer.part(entry, whole, collection, part));
-                if next.is_none() {
-                    writer.end(entry, whole);
-                }
-                next
-            }
         }
     }
 
@@ -131,7 +102,7 @@ impl SnapshotWriter {
 /// A value that a snapshot writes in parts.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Divisible<'a> {
-    Collection(LargeValue<'a>),
+    Collection(&'a dyn LargeValue),
     String(&'a [u8]),
 }
 
@@ -144,7 +115,7 @@ impl<'a> Divisible<'a> {
             View::Boxed(Value::String(text)) => {
                 (text.len() > Self::LONG_STRING).then_some(Self::String(text))
             }
-            _ => LargeValue::large(entry).map(Self::Collection),
+            _ => large_value(entry).map(Self::Collection),
         }
     }
 }
@@ -152,7 +123,7 @@ impl<'a> Divisible<'a> {
 /// The state of a partly written large value.
 #[derive(Debug)]
 pub(super) enum OpenValue {
-    Collection(PartCursor, OpenCollection),
+    Collection(PartCursor, Batch),
     RdbString(StringParts),
     /// The value of a `SET` command, of which this many bytes are written.
     CommandString(usize),
@@ -168,10 +139,14 @@ impl OpenValue {
     ) -> Self {
         match (whole, writer) {
             (Divisible::Collection(whole), writer) => {
-                if let SnapshotWriter::Rdb(writer) = writer {
-                    PartWriter::begin(whole, writer.entry(attributes, entry.key()));
+                let mut batch = Batch::default();
+                match writer {
+                    SnapshotWriter::Rdb(out) => whole.begin_rdb(out.entry(attributes, entry.key())),
+                    SnapshotWriter::Commands(out) => {
+                        whole.begin_aof(&mut out.commands(entry, &mut batch));
+                    }
                 }
-                Self::Collection(whole.first(), OpenCollection::new(whole))
+                Self::Collection(0, batch)
             }
             (Divisible::String(text), SnapshotWriter::Rdb(writer)) => {
                 Self::RdbString(writer.entry(attributes, entry.key()).string_in_parts(text))
@@ -191,8 +166,18 @@ impl OpenValue {
         writer: &mut SnapshotWriter,
     ) -> bool {
         match (self, whole, writer) {
-            (Self::Collection(at, collection), Divisible::Collection(whole), writer) => {
-                let next = writer.next_parts(entry, whole, *at, collection);
+            (Self::Collection(at, batch), Divisible::Collection(whole), writer) => {
+                let next = match writer {
+                    SnapshotWriter::Rdb(out) => whole.save_step(*at, out),
+                    SnapshotWriter::Commands(out) => {
+                        let mut out = out.commands(entry, batch);
+                        let next = whole.write_step(*at, &mut out);
+                        if next.is_none() {
+                            out.expiry(entry);
+                        }
+                        next
+                    }
+                };
                 *at = next.unwrap_or(*at);
                 next.is_some()
             }

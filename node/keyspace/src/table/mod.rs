@@ -159,6 +159,17 @@ impl Table {
         self.likely_entry(hash).inspect(|entry| entry.prefetch())
     }
 
+    /// Prefetches the cells for `hash` in step 0, and the entry in step 1. Returns `true` if a step
+    /// remains.
+    pub(crate) fn prefetch_step(&self, hash: u64, step: usize) -> bool {
+        if step == 0 {
+            self.prefetch_cells(hash);
+        } else {
+            self.prefetch_entry(hash);
+        }
+        step == 0
+    }
+
     /// Returns the entry that probably has the given `hash`, without reading it. Only the 16 stored
     /// hash bits are compared, so the entry may belong to another key.
     #[inline]

@@ -125,7 +125,8 @@ fn try_destroy(ctx: &mut Ctx<'_>) -> Outcome {
         .keyspace
         .update_metadata(location, |stream: &mut Stream| stream.remove_group(name));
     if let Some(group) = removed {
-        ctx.keyspace.lazy_free_queue.lazy_free_group(group);
+        let bytes = group.heap_bytes();
+        ctx.keyspace.lazy_free_queue.enqueue_if_large(group, bytes);
     }
     ctx.reply.integer(1);
     ctx.effects.changed(1);

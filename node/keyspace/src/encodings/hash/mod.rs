@@ -4,10 +4,10 @@
 //! expiry times if any field has a TTL. A large hash is a hash table of the same type as the
 //! keyspace, so each field is stored like a key, with its own optional expiry time.
 
-pub(crate) mod data_type;
+mod data_type;
 mod random;
 mod timed;
-pub(crate) mod transfer;
+mod transfer;
 
 pub(crate) use random::Pair;
 pub(crate) use timed::{Field, TimedPack, TimedRef};
@@ -18,8 +18,8 @@ use shoal_slots::UnixMillis;
 
 use super::collection::Collection;
 use super::context::{BEFORE_ANY_EXPIRY, EditContext};
+use super::data_type::DataType as _;
 use super::pack::{Pack, PackRef};
-use crate::defrag::{Mover, ValueCursor};
 use crate::entry::{Entry, PackKind, Payload, View};
 use crate::hashing::KeyHasher;
 use crate::table::Table;
@@ -29,10 +29,6 @@ use crate::value::Value;
 pub(crate) struct HashTable(Table);
 
 impl HashTable {
-    pub(crate) fn into_table(self) -> Table {
-        self.0
-    }
-
     pub(crate) const fn table(&self) -> &Table {
         &self.0
     }
@@ -63,11 +59,6 @@ impl HashTable {
             ),
         }
         before
-    }
-
-    /// Moves the fields from `at` onward. Returns `false` if the budget ran out first.
-    pub(crate) fn defragment(&mut self, at: &mut ValueCursor, mover: &mut Mover<'_>) -> bool {
-        self.0.defragment_elements(&mut at.table, mover)
     }
 }
 
@@ -165,14 +156,6 @@ impl Collection for Hash {
     fn into_value(self) -> Value {
         Value::Hash(self)
     }
-
-    fn is_empty(&self) -> bool {
-        match self {
-            Self::Pack(pack) => pack.is_empty(),
-            Self::Timed(timed) => timed.pack().is_empty(),
-            Self::Table(table) => table.0.is_empty(),
-        }
-    }
 }
 
 impl Hash {
@@ -182,19 +165,6 @@ impl Hash {
             Self::Timed(timed) => HashRef::Timed(timed.as_ref()),
             Self::Table(table) => HashRef::Table(table),
         }
-    }
-
-    pub(crate) fn heap_bytes(&self) -> usize {
-        match self {
-            Self::Pack(pack) => pack.heap_bytes(),
-            Self::Timed(timed) => timed.pack().heap_bytes(),
-            Self::Table(table) => table.0.bytes() + table.0.entry_bytes(),
-        }
-    }
-
-    /// Returns `true` if the hash is large enough to be freed incrementally.
-    pub(crate) fn is_large(&self) -> bool {
-        matches!(self, Self::Table(table) if table.0.len() > 64)
     }
 
     /// Prepares for a command that sets `count` fields: converts the hash to a hash table up front

@@ -1,7 +1,7 @@
 //! Building a list from validated nodes that were loaded from RDB.
 
 use super::{End, Limits, List, Node, Quicklist};
-use crate::encodings::collection::Collection as _;
+use crate::encodings::data_type::DataType as _;
 
 impl List {
     /// Appends a quicklist node loaded from RDB, given as `count` listpack-encoded elements. If the

@@ -9,17 +9,15 @@
 //! listpack again once it is a single node of at most half that size. `list-compress-depth` has no
 //! effect.
 
-pub(crate) mod data_type;
+mod data_type;
 mod limits;
 mod loading;
 mod node;
 mod quicklist;
 #[cfg(test)]
 mod tests;
-pub(crate) mod transfer;
+mod transfer;
 mod view;
-
-use std::collections::VecDeque;
 
 pub(crate) use limits::Limits;
 pub(crate) use node::Node;
@@ -78,14 +76,6 @@ impl List {
             Self::Pack(pack) => ListRef::Pack(pack.as_ref()),
             Self::Listpack(node) => ListRef::Listpack(node),
             Self::Quicklist(list) => ListRef::Quicklist(list),
-        }
-    }
-
-    /// Returns the nodes of a quicklist, so that they can be freed incrementally.
-    pub(crate) fn into_nodes(self) -> VecDeque<Node> {
-        match self {
-            Self::Quicklist(list) => list.into_nodes(),
-            Self::Pack(_) | Self::Listpack(_) => VecDeque::new(),
         }
     }
 
@@ -265,22 +255,6 @@ impl List {
             *self = Self::Pack(node.to_pack());
         }
     }
-
-    pub(crate) fn heap_bytes(&self) -> usize {
-        match self {
-            Self::Pack(pack) => pack.heap_bytes(),
-            Self::Listpack(node) => node.heap_bytes(),
-            Self::Quicklist(list) => list.heap_bytes(),
-        }
-    }
-
-    /// Returns `true` if the list is large enough to be freed incrementally.
-    pub(crate) fn is_large(&self) -> bool {
-        match self {
-            Self::Pack(_) | Self::Listpack(_) => false,
-            Self::Quicklist(list) => list.nodes().len() > 64,
-        }
-    }
 }
 
 fn remove_equal_in_pack(
@@ -330,13 +304,5 @@ impl Collection for List {
 
     fn into_value(self) -> Value {
         Value::List(self)
-    }
-
-    fn is_empty(&self) -> bool {
-        match self {
-            Self::Pack(pack) => pack.is_empty(),
-            Self::Listpack(node) => node.is_empty(),
-            Self::Quicklist(list) => list.len() == 0,
-        }
     }
 }

@@ -6,6 +6,7 @@ use std::collections::VecDeque;
 use proptest::prelude::*;
 
 use super::*;
+use crate::encodings::data_type::DataType as _;
 use crate::options::Options;
 
 type Model = VecDeque<Vec<u8>>;

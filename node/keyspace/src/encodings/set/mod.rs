@@ -9,14 +9,14 @@
 //! sets.
 
 mod algebra;
-pub(crate) mod data_type;
+mod data_type;
 mod ints;
 mod iter;
 mod random;
 mod table;
 #[cfg(test)]
 mod tests;
-pub(crate) mod transfer;
+mod transfer;
 
 pub(crate) use algebra::{Combined, difference, intersect, intersection, smallest_first, union};
 pub(crate) use ints::{Ints, IntsRef};
@@ -108,19 +108,6 @@ impl Set {
 
     pub(crate) fn len(&self) -> usize {
         self.as_ref().len()
-    }
-
-    pub(crate) fn heap_bytes(&self) -> usize {
-        match self {
-            Self::Ints(ints) => ints.heap_bytes(),
-            Self::Pack(pack) => pack.heap_bytes(),
-            Self::Table(table) => table.heap_bytes(),
-        }
-    }
-
-    /// Returns `true` if the set is large enough to be freed incrementally.
-    pub(crate) fn is_large(&self) -> bool {
-        matches!(self, Self::Table(table) if table.len() > 64)
     }
 
     /// Prepares for a command that adds `count` members, including duplicates. As in Redis, the set
@@ -284,13 +271,5 @@ impl Collection for Set {
 
     fn into_value(self) -> Value {
         Value::Set(self)
-    }
-
-    fn is_empty(&self) -> bool {
-        match self {
-            Self::Ints(ints) => ints.view().len() == 0,
-            Self::Pack(pack) => pack.is_empty(),
-            Self::Table(table) => table.len() == 0,
-        }
     }
 }

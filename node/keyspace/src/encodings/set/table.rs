@@ -3,13 +3,12 @@
 use rand_core::Rng;
 use shoal_rdb::listpack::Element;
 
-use crate::defrag::{Mover, ValueCursor};
 use crate::entry::{Entry, Payload};
 use crate::hashing::KeyHasher;
 use crate::table::Table;
 
 #[derive(Clone, Debug, Default)]
-pub(crate) struct SetTable(Table);
+pub(crate) struct SetTable(pub(super) Table);
 
 impl SetTable {
     pub(crate) fn with_capacity(members: usize) -> Self {
@@ -30,16 +29,8 @@ impl SetTable {
         &self.0
     }
 
-    pub(crate) fn into_table(self) -> Table {
-        self.0
-    }
-
     pub(crate) fn len(&self) -> usize {
         self.0.len()
-    }
-
-    pub(crate) fn heap_bytes(&self) -> usize {
-        self.0.bytes() + self.0.entry_bytes()
     }
 
     #[inline]
@@ -73,10 +64,5 @@ impl SetTable {
     pub(crate) fn take_random<R: Rng>(&mut self, rng: &mut R) -> Option<Entry> {
         let position = self.0.random_position(rng)?;
         self.0.remove_at(position)
-    }
-
-    /// Moves the members from `at` onward. Returns `false` if the budget ran out first.
-    pub(crate) fn defragment(&mut self, at: &mut ValueCursor, mover: &mut Mover<'_>) -> bool {
-        self.0.defragment_elements(&mut at.table, mover)
     }
 }

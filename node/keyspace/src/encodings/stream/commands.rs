@@ -1,23 +1,12 @@
 //! Serializes a stream as commands: its entries, metadata, consumer groups and pending entries.
 
-use shoal_rdb::listpack::Element;
-use shoal_resp::{ReplyWriter, Version, write_command};
+use shoal_resp::write_command;
 
-use crate::encodings::stream::id::{self, IdText};
-use crate::encodings::stream::{
-    Consumer, Entry, Group, Idempotency, Pending, Retention, Stream, StreamId,
-};
+use super::id::{self, IdText};
+use super::{Consumer, Entry, Group, Idempotency, Pending, Retention, Stream, StreamId};
+use crate::encodings::commands::{write_element, write_head};
 
-pub(crate) fn write(stream: &Stream, key: &[u8], out: &mut Vec<u8>) {
-    let mut entries = stream.entries().range(id::MIN, id::MAX).peekable();
-    if entries.peek().is_none() {
-        empty(key, out);
-    }
-    entries.for_each(|entry| add(key, entry, out));
-    write_rest(stream, key, out);
-}
-
-pub(crate) fn write_node(stream: &Stream, node: StreamId, key: &[u8], out: &mut Vec<u8>) {
+pub(super) fn write_node(stream: &Stream, node: StreamId, key: &[u8], out: &mut Vec<u8>) {
     let next = id::next(node).and_then(|id| stream.nodes_from(id).next());
     let end = next
         .and_then(|(next, _)| id::previous(next))
@@ -27,7 +16,7 @@ pub(crate) fn write_node(stream: &Stream, node: StreamId, key: &[u8], out: &mut 
 }
 
 /// Writes the metadata, the consumer groups and the state of `XADD IDMP`, which follow the entries.
-pub(crate) fn write_rest(stream: &Stream, key: &[u8], out: &mut Vec<u8>) {
+pub(super) fn write_rest(stream: &Stream, key: &[u8], out: &mut Vec<u8>) {
     set_numbers(stream, key, out);
     for (name, group) in stream.groups() {
         write_group(key, name, group, out);
@@ -41,7 +30,7 @@ pub(crate) fn write_rest(stream: &Stream, key: &[u8], out: &mut Vec<u8>) {
 
 /// Writes the `XCFGSET` that restores the stream's `XADD IDMP` settings, unless they are the
 /// defaults. The command removes all idempotent IDs, so it must precede them.
-pub(crate) fn retention(stream: &Stream, key: &[u8], out: &mut Vec<u8>) {
+pub(super) fn retention(stream: &Stream, key: &[u8], out: &mut Vec<u8>) {
     let retention = stream.idempotency().map(Idempotency::retention);
     let Some(retention) = retention.filter(|it| *it != Retention::default()) else {
         return;
@@ -62,14 +51,14 @@ pub(crate) fn retention(stream: &Stream, key: &[u8], out: &mut Vec<u8>) {
 }
 
 /// Writes the `XIDMPRECORD` that maps a producer's idempotent ID to the entry `id`.
-pub(crate) fn record(key: &[u8], pid: &[u8], iid: &[u8], id: StreamId, out: &mut Vec<u8>) {
+pub(super) fn record(key: &[u8], pid: &[u8], iid: &[u8], id: StreamId, out: &mut Vec<u8>) {
     let id = IdText::new(id);
     write_command(out, &[b"XIDMPRECORD", key, pid, iid, id.as_bytes()]);
 }
 
 /// Writes a command that creates an empty stream. `XADD` adds a dummy entry, which `MAXLEN 0`
 /// immediately trims.
-pub(crate) fn empty(key: &[u8], out: &mut Vec<u8>) {
+pub(super) fn empty(key: &[u8], out: &mut Vec<u8>) {
     let first = IdText::new(StreamId { ms: 0, seq: 1 });
     write_command(
         out,
@@ -78,22 +67,17 @@ pub(crate) fn empty(key: &[u8], out: &mut Vec<u8>) {
 }
 
 /// Writes the `XADD` that appends `entry`.
-pub(crate) fn add(key: &[u8], entry: Entry<'_>, out: &mut Vec<u8>) {
-    let mut args = ReplyWriter::new(out, Version::Resp2);
-    args.array(3 + 2 * entry.fields.len());
-    args.bulk(b"XADD");
-    args.bulk(key);
-    args.bulk(IdText::new(entry.id).as_bytes());
-    for part in entry.fields.flat_map(|(field, value)| [field, value]) {
-        match part {
-            Element::Str(text) => args.bulk(text),
-            Element::Int(number) => args.bulk_integer(number),
-        }
+pub(super) fn add(key: &[u8], entry: Entry<'_>, out: &mut Vec<u8>) {
+    let id = IdText::new(entry.id);
+    write_head(out, &[b"XADD", key, id.as_bytes()], 2 * entry.fields.len());
+    for (field, value) in entry.fields {
+        write_element(out, field);
+        write_element(out, value);
     }
 }
 
 /// Writes the `XSETID` that sets the last ID, `entries-added` and `max-deleted-entry-id`.
-pub(crate) fn set_numbers(stream: &Stream, key: &[u8], out: &mut Vec<u8>) {
+pub(super) fn set_numbers(stream: &Stream, key: &[u8], out: &mut Vec<u8>) {
     let numbers = stream.metadata();
     let added = numbers.entries_added.cast_signed();
     write_command(
@@ -131,7 +115,7 @@ fn write_group(key: &[u8], name: &[u8], group: &Group, out: &mut Vec<u8>) {
 
 /// Writes an `XGROUP` command with the group's last delivered ID and `entries-read` counter.
 /// `subcommand` is `CREATE` or `SETID`.
-pub(crate) fn group_position(
+pub(super) fn group_position(
     subcommand: &[u8],
     key: &[u8],
     name: &[u8],
@@ -153,7 +137,7 @@ pub(crate) fn group_position(
     );
 }
 
-pub(crate) fn create_consumer(key: &[u8], group: &[u8], consumer: &Consumer, out: &mut Vec<u8>) {
+pub(super) fn create_consumer(key: &[u8], group: &[u8], consumer: &Consumer, out: &mut Vec<u8>) {
     write_command(
         out,
         &[b"XGROUP", b"CREATECONSUMER", key, group, &consumer.name],
@@ -162,7 +146,7 @@ pub(crate) fn create_consumer(key: &[u8], group: &[u8], consumer: &Consumer, out
 
 /// Writes the `XCLAIM` that makes entry `id` pending. The command has no effect unless the stream
 /// contains that entry.
-pub(crate) fn claim(
+pub(super) fn claim(
     key: &[u8],
     group: &[u8],
     consumer: &Consumer,
@@ -193,7 +177,7 @@ pub(crate) fn claim(
 
 /// Writes the `XNACK` that makes entry `id` pending without an owner. The command has no effect
 /// unless the stream contains that entry.
-pub(crate) fn nack(key: &[u8], group: &[u8], id: StreamId, pending: Pending, out: &mut Vec<u8>) {
+pub(super) fn nack(key: &[u8], group: &[u8], id: StreamId, pending: Pending, out: &mut Vec<u8>) {
     write_command(
         out,
         &[

@@ -1,14 +1,48 @@
-//! RDB loading and saving of streams: nodes in their in-memory format, metadata and groups.
+//! Streams as a [`DataType`].
 
-use shoal_rdb::{PendingEntry, StreamGroup, StreamMetadata, StreamNode, StreamWriter};
-use shoal_rdb::{StreamIdempotency, Value as RdbValue, ValueWriter};
+use shoal_prefetch::prefetch_all;
+use shoal_rdb::{StreamIdempotency, StreamWriter, Value as RdbValue, ValueWriter, Writer};
 
+use super::rdb::{load_rest, push_nodes, save_rest};
+use super::{Idempotency, Stream, StreamId, commands, id};
+use crate::blocking::Awaited;
+use crate::defrag::{Mover, ValueCursor};
+use crate::digest::Digest;
+use crate::encodings::collection::Collection as _;
+use crate::encodings::commands::Commands;
 use crate::encodings::context::EditContext;
-use crate::encodings::stream::{Group, Idempotency, Metadata, Pending, Stream, id};
-use crate::rdb::{LargeValue, RdbCollection};
+use crate::encodings::data_type::DataType;
+use crate::encodings::parts::{LargeValue, PartCursor};
+use crate::entry::Entry;
+use crate::lazy_free::{LazyFree as _, LazyFreeQueue};
+use crate::options::Options;
 
-impl RdbCollection for Stream {
-    fn add(&mut self, part: RdbValue, _: EditContext<'_>) -> bool {
+impl DataType for Box<Stream> {
+    const NAME: &str = "stream";
+    const NUMBER: u32 = 6;
+    const AWAITED: Option<Awaited> = Some(Awaited::Stream);
+
+    type Cursor = super::transfer::Cursor;
+
+    fn encoding(&self, _: &Options) -> &'static str {
+        "stream"
+    }
+
+    /// A stream exists even without entries.
+    fn is_empty(&self) -> bool {
+        false
+    }
+
+    fn heap_bytes(&self) -> usize {
+        size_of::<Stream>() + Stream::heap_bytes(self)
+    }
+
+    fn defragment(&mut self, at: &mut ValueCursor, mover: &mut Mover<'_>) -> bool {
+        mover.boxed(self);
+        self.nodes.defragment(at, mover)
+    }
+
+    fn load(&mut self, part: RdbValue, _: EditContext<'_>) -> bool {
         match part {
             RdbValue::StreamNodes(nodes) => push_nodes(self, nodes),
             RdbValue::Stream(stream) => load_rest(self, *stream, &[]),
@@ -22,111 +56,118 @@ impl RdbCollection for Stream {
         }
     }
 
-    fn save(view: &Self, out: ValueWriter<'_>) {
-        LargeValue::Stream(view).save(out);
-    }
-}
-
-/// Writes the metadata, the consumer groups and the state of `XADD IDMP`, which follow the nodes.
-pub(crate) fn save_rest(stream: &Stream, mut out: StreamWriter<'_>) {
-    let (groups, is_extended) = (stream.groups(), stream.is_extended());
-    out.metadata(&numbers(stream), groups.len());
-    for (name, group) in groups {
-        save_group(name, group, &mut out);
-        if is_extended {
-            let pending = group.pending_from(id::MIN);
-            let unowned = pending.filter(|(_, pending)| pending.owner.is_none());
-            out.unowned(group.unowned_len(), unowned.map(|(id, _)| id));
-        }
-    }
-    if is_extended {
-        out.idempotency(
-            &stream
-                .idempotency()
-                .map(Idempotency::save)
-                .unwrap_or_default(),
-        );
-    }
-}
-
-/// Adds the last part of a saved stream. `unowned` has each group's pending entries that have no
-/// consumer. Returns `false` if the part is invalid.
-fn load_rest(stream: &mut Stream, saved: shoal_rdb::Stream, unowned: &[Vec<PendingEntry>]) -> bool {
-    stream.set_metadata(Metadata {
-        length: saved.length,
-        first_id: saved.first_id,
-        last_id: saved.last_id,
-        max_deleted_id: saved.max_deleted_id,
-        entries_added: saved.entries_added,
-    });
-    push_nodes(stream, saved.nodes)
-        && saved.groups.iter().enumerate().all(|(index, group)| {
-            let Some(mut loaded) = load_group(group) else {
-                return false;
-            };
-            for entry in unowned.get(index).into_iter().flatten() {
-                let count = entry.delivery_count.min(Pending::FATAL);
-                loaded.assign(entry.id, Pending::unowned(count));
+    fn save(entry: &Entry, out: ValueWriter<'_>) {
+        if let Some(stream) = Stream::view(entry) {
+            let mut out = header(stream, out);
+            for (id, node) in stream.nodes_from(id::MIN) {
+                out.node(id, node);
             }
-            stream.add_group(&group.name, loaded)
-        })
-}
-
-fn push_nodes(stream: &mut Stream, nodes: Vec<StreamNode>) -> bool {
-    nodes
-        .into_iter()
-        .all(|(id, node)| stream.push_node(id, node.to_vec()).is_ok())
-}
-
-/// Builds a consumer group from its RDB form. Returns `None` if two consumers have the same name,
-/// or if a consumer's pending entry is not in the group's pending entries list. The RDB reader
-/// already rejects both cases.
-fn load_group(group: &StreamGroup) -> Option<Group> {
-    let mut loaded = Group::new(group.last_id, group.entries_read);
-    for consumer in &group.consumers {
-        let owner = loaded.add_consumer(&consumer.name, consumer.seen_time_ms)?;
-        loaded.consumer_mut(owner)?.active = consumer.active_time_ms;
-        for id in &consumer.pending {
-            let index = group.pending.binary_search_by_key(id, |entry| entry.id);
-            let entry = group.pending.get(index.ok()?)?;
-            loaded.assign(
-                *id,
-                Pending {
-                    owner: Some(owner),
-                    time: entry.delivery_time_ms,
-                    count: entry.delivery_count,
-                },
-            );
+            save_rest(stream, out);
         }
     }
-    Some(loaded)
-}
 
-fn numbers(stream: &Stream) -> StreamMetadata {
-    let numbers = stream.metadata();
-    StreamMetadata {
-        length: numbers.length,
-        last_id: numbers.last_id,
-        first_id: numbers.first_id,
-        max_deleted_id: numbers.max_deleted_id,
-        entries_added: numbers.entries_added,
+    fn write_commands(entry: &Entry, out: &mut Commands<'_>) {
+        if let Some(stream) = Stream::view(entry) {
+            let mut entries = stream.entries().range(id::MIN, id::MAX).peekable();
+            if entries.peek().is_none() {
+                commands::empty(out.key, out.bytes);
+            }
+            entries.for_each(|entry| commands::add(out.key, entry, out.bytes));
+            commands::write_rest(stream, out.key, out.bytes);
+        }
+    }
+
+    /// Adds the entries of a stream. Consumer groups are not part of the digest.
+    fn digest(entry: &Entry, _: &Options, digest: &mut Digest) {
+        let entries = Stream::view(entry).map(|stream| stream.entries().range(id::MIN, id::MAX));
+        for entry in entries.into_iter().flatten() {
+            digest.mix(format!("{}.{}", entry.id.ms, entry.id.seq).as_bytes());
+            for (field, value) in entry.fields {
+                digest.mix_element(field);
+                digest.mix_element(value);
+            }
+        }
+    }
+
+    fn in_parts(&self) -> Option<&dyn LargeValue> {
+        Some(&**self)
+    }
+
+    fn is_large(&self) -> bool {
+        const MANY: usize = 64;
+        self.free_cost() > MANY
+    }
+
+    fn free_lazily(self, bytes: usize, queue: &mut LazyFreeQueue) {
+        queue.enqueue_if_large(*self, bytes);
+    }
+
+    /// Prefetches the memory that `XADD` will access into the CPU cache, in two calls. `step` 0
+    /// prefetches the `Stream` struct, and step 1 prefetches its last node. Returns `true` if
+    /// another step remains.
+    fn prefetch(&self, _: u64, step: usize) -> bool {
+        if step == 0 {
+            prefetch_all(&**self);
+            return true;
+        }
+        self.nodes.prefetch_last();
+        false
     }
 }
 
-fn save_group(name: &[u8], group: &Group, out: &mut StreamWriter<'_>) {
-    let pending = group.pending_len();
-    out.group(name, group.last_id, group.entries_read, pending);
-    for (id, delivery) in group.pending_from(id::MIN) {
-        out.pending(&PendingEntry {
-            id,
-            delivery_time_ms: delivery.time,
-            delivery_count: delivery.count,
+/// A step writes one node, and the last step writes the metadata and the consumer groups.
+impl LargeValue for Stream {
+    fn begin_rdb(&self, out: ValueWriter<'_>) {
+        let _ = header(self, out);
+    }
+
+    fn save_step(&self, at: PartCursor, out: &mut Writer) -> Option<PartCursor> {
+        let mut out = if self.is_extended() {
+            out.resume_extended_stream()
+        } else {
+            out.resume_stream()
+        };
+        let next = step(self, at, |id, node| out.node(id, node));
+        if next.is_none() {
+            save_rest(self, out);
+        }
+        next
+    }
+
+    fn begin_aof(&self, _: &mut Commands<'_>) {}
+
+    fn write_step(&self, at: PartCursor, out: &mut Commands<'_>) -> Option<PartCursor> {
+        let next = step(self, at, |id, _| {
+            commands::write_node(self, id, out.key, out.bytes)
         });
+        if next.is_none() {
+            commands::write_rest(self, out.key, out.bytes);
+        }
+        next
     }
-    out.consumers(group.consumer_len());
-    for consumer in group.consumers() {
-        let pending = consumer.pending_len();
-        out.consumer(&consumer.name, consumer.seen, consumer.active, pending);
-        consumer.pending_from(id::MIN).for_each(|id| out.owned(id));
+
+    fn first_chunk(&self) -> Option<(Vec<u8>, Option<PartCursor>)> {
+        None
     }
+
+    fn chunk_command(&self) -> Option<&'static [u8]> {
+        None
+    }
+}
+
+fn header<'w>(stream: &Stream, out: ValueWriter<'w>) -> StreamWriter<'w> {
+    if stream.is_extended() {
+        out.extended_stream(stream.node_count())
+    } else {
+        out.stream(stream.node_count())
+    }
+}
+
+/// Calls `emit` for the first node whose ID is at least `at`. The cursor is an ID with the
+/// milliseconds in its upper half.
+fn step(stream: &Stream, at: PartCursor, emit: impl FnOnce(StreamId, &[u8])) -> Option<PartCursor> {
+    let (ms, seq) = ((at >> 64) as u64, at as u64);
+    let (id, node) = stream.nodes_from(StreamId { ms, seq }).next()?;
+    emit(id, node);
+    id::next(id).map(|id| (PartCursor::from(id.ms) << 64) | PartCursor::from(id.seq))
 }

@@ -13,6 +13,7 @@ use super::id::StreamId;
 use super::idle_index::{IdleIndex, Position};
 use super::metadata::Metadata;
 use super::range::Entries;
+use crate::lazy_free::LazyFree;
 
 /// The index of a consumer in its group, plus one. Indexes of deleted consumers are reused.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -361,16 +362,26 @@ impl Group {
             + self.name_bytes
     }
 
-    /// Estimates the work of freeing the group, for incremental freeing. Each consumer counts as
-    /// one unit, and each pending entry as one for every index that lists it.
-    pub(crate) fn free_cost(&self) -> usize {
-        let indexed = self.consumers.iter().flatten().map(Consumer::pending_len);
-        self.pending.len() + self.idle.len() + indexed.sum::<usize>() + self.consumers.len() + 1
+    /// Asserts that the group's pending list and the consumers' indexes agree.
+    #[cfg(test)]
+    pub(super) fn check(&self) {
+        let indexed: usize = self.consumers().map(Consumer::pending_len).sum();
+        assert_eq!(indexed + self.unowned, self.pending.len());
+        for (id, pending) in &self.pending {
+            if let Some(owner) = pending.owner {
+                assert!(self.consumer(owner).unwrap().pending.contains(id));
+            }
+        }
+        for (name, key) in &self.names {
+            assert_eq!(&self.consumer(*key).unwrap().name, name);
+        }
     }
+}
 
+impl LazyFree for Group {
     /// Frees up to `budget` pending entries and consumers. Returns the unused budget, which is
     /// nonzero only if the group is completely freed.
-    pub(crate) fn free_some(&mut self, budget: usize) -> usize {
+    fn free_some(&mut self, budget: usize) -> usize {
         let mut left = budget;
         while left > 0 && (self.pending.pop_first().is_some() || self.idle.free_one()) {
             left -= 1;
@@ -389,18 +400,10 @@ impl Group {
         left
     }
 
-    /// Asserts that the group's pending list and the consumers' indexes agree.
-    #[cfg(test)]
-    pub(super) fn check(&self) {
-        let indexed: usize = self.consumers().map(Consumer::pending_len).sum();
-        assert_eq!(indexed + self.unowned, self.pending.len());
-        for (id, pending) in &self.pending {
-            if let Some(owner) = pending.owner {
-                assert!(self.consumer(owner).unwrap().pending.contains(id));
-            }
-        }
-        for (name, key) in &self.names {
-            assert_eq!(&self.consumer(*key).unwrap().name, name);
-        }
+    /// Estimates the work of freeing the group, for incremental freeing. Each consumer counts as
+    /// one unit, and each pending entry as one for every index that lists it.
+    fn free_cost(&self) -> usize {
+        let indexed = self.consumers.iter().flatten().map(Consumer::pending_len);
+        self.pending.len() + self.idle.len() + indexed.sum::<usize>() + self.consumers.len() + 1
     }
 }

@@ -4,8 +4,8 @@
 //! saving and loading only copy bytes. Appends go to the last node, and range queries use a
 //! [B-tree](nodes) of the other nodes.
 
-pub(crate) mod commands;
-pub(crate) mod data_type;
+mod commands;
+mod data_type;
 mod entry;
 mod group;
 pub(crate) mod id;
@@ -19,14 +19,13 @@ mod range;
 mod rdb;
 #[cfg(test)]
 mod tests;
-pub(crate) mod transfer;
+mod transfer;
 mod trim;
 
 use core::ops::Bound;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use shoal_prefetch::prefetch_all;
 use shoal_rdb::listpack::ListpackFull;
 
 pub(crate) use entry::Entry;
@@ -41,8 +40,8 @@ pub(crate) use trim::{Keep, Trim};
 use nodes::Nodes;
 
 use super::collection::Collection;
-use crate::defrag::{Mover, ValueCursor};
 use crate::entry::{Entry as KeyEntry, View};
+use crate::lazy_free::LazyFree;
 use crate::value::Value;
 
 /// Maximum total length of an entry's fields and values in bytes, so that they fit a listpack.
@@ -88,18 +87,6 @@ impl Stream {
     /// Returns `true` if the stream has state that only the RDB encoding of Redis 8.8 can store.
     pub(crate) fn is_extended(&self) -> bool {
         self.idempotency().is_some_and(Idempotency::is_in_use) || self.unowned > 0
-    }
-
-    /// Prefetches the memory that `XADD` will access into the CPU cache, in two calls. `step` 0
-    /// prefetches the `Stream` struct, and step 1 prefetches its last node. Returns `true` if
-    /// another step remains.
-    pub(crate) fn prefetch(&self, step: usize) -> bool {
-        if step == 0 {
-            prefetch_all(self);
-            return true;
-        }
-        self.nodes.prefetch_last();
-        false
     }
 
     pub(crate) const fn entries(&self) -> Entries<'_> {
@@ -264,10 +251,12 @@ impl Stream {
         self.unowned = self.unowned.saturating_sub(group.unowned_len());
         Some(group)
     }
+}
 
+impl LazyFree for Stream {
     /// Frees about `budget` nodes, pending entries and idempotent IDs. Returns the unused budget,
     /// which is nonzero only if the stream's contents are completely freed.
-    pub(crate) fn free_some(&mut self, budget: usize) -> usize {
+    fn free_some(&mut self, budget: usize) -> usize {
         let mut left = budget;
         while left > 0 && self.nodes.pop_first().is_some() {
             left -= 1;
@@ -286,21 +275,10 @@ impl Stream {
 
     /// Estimates the work of freeing the stream. This is about the budget that [`Self::free_some`]
     /// needs to free everything.
-    pub(crate) fn free_cost(&self) -> usize {
+    fn free_cost(&self) -> usize {
         let groups = self.groups.values();
         let records = self.idempotency().map_or(0, Idempotency::len);
         self.nodes.len() + groups.map(Group::free_cost).sum::<usize>() + records
-    }
-
-    /// Returns `true` if the stream is large enough to be freed incrementally.
-    pub(crate) fn is_large(&self) -> bool {
-        const MANY: usize = 64;
-        self.free_cost() > MANY
-    }
-
-    /// Moves the nodes from `at` onward. Returns `false` if the budget ran out first.
-    pub(crate) fn defragment(&mut self, at: &mut ValueCursor, mover: &mut Mover<'_>) -> bool {
-        self.nodes.defragment(at, mover)
     }
 }
 
@@ -323,11 +301,5 @@ impl Collection for Stream {
 
     fn into_value(self) -> Value {
         Value::Stream(Box::new(self))
-    }
-
-    /// Always returns `false`, so that the key of a stream without entries is not deleted. The
-    /// stream must still remember its last ID.
-    fn is_empty(&self) -> bool {
-        false
     }
 }

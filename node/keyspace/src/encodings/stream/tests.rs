@@ -7,6 +7,7 @@ use proptest::prelude::*;
 use shoal_rdb::listpack::Listpack;
 
 use super::*;
+use crate::encodings::data_type::DataType as _;
 
 type Fields = Vec<(Vec<u8>, Vec<u8>)>;
 
@@ -355,7 +356,7 @@ fn large_stream_is_freed_incrementally() {
         group.assign(StreamId { ms, seq: 0 }, delivery);
     }
     assert!(stream.add_group(b"g", group));
-    assert!(stream.is_large());
+    assert!(Box::new(stream.clone()).is_large());
     let mut calls = 0;
     while stream.free_some(50) == 0 {
         calls += 1;

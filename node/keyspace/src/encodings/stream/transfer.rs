@@ -8,13 +8,14 @@
 use core::cmp::Reverse;
 use std::collections::BinaryHeap;
 
-use shoal_resp::Args;
+use shoal_resp::{Args, write_args};
 
 use super::commands;
+use super::id::{self, IdText};
+use super::{Group, Stream, StreamId};
 use crate::commands::is_word;
-use crate::encodings::stream::id::{self, IdText};
-use crate::encodings::stream::{Group, Stream, StreamId};
-use crate::encodings::transfer::{Output, Source};
+use crate::encodings::commands::Commands;
+use crate::encodings::transfer::{Source, TransferCursor};
 
 /// The lowest valid entry ID.
 const FIRST_ID: StreamId = StreamId { ms: 0, seq: 1 };
@@ -32,18 +33,12 @@ pub(crate) enum Cursor {
     Entries(StreamId),
 }
 
-impl Cursor {
-    /// Sends commands until the output has `end` bytes. Returns `true` if more remain.
-    pub(crate) fn send_piece(
-        &mut self,
-        source: Source<'_>,
-        end: usize,
-        out: &mut Output<'_>,
-    ) -> bool {
+impl TransferCursor for Cursor {
+    fn send_piece(&mut self, source: Source<'_>, end: usize, out: &mut Commands<'_>) -> bool {
         let Some(stream) = source.view::<Stream>() else {
             return false;
         };
-        let key = source.key;
+        let key = out.key;
         match self {
             Self::Start => {
                 create(stream, key, out);
@@ -74,27 +69,27 @@ impl Cursor {
         false
     }
 
-    pub(crate) fn patch(
-        &self,
+    fn patch(
+        &mut self,
         name: &str,
         args: Args<'_>,
         source: Source<'_>,
-        out: &mut Output<'_>,
+        out: &mut Commands<'_>,
     ) -> Option<()> {
-        let (stream, key) = (source.view::<Stream>()?, source.key);
+        let (stream, key) = (source.view::<Stream>()?, out.key);
         match name {
             "xadd" if !may_trim(args) => {}
             "xadd" | "xtrim" => trim(stream, key, out),
-            "xdel" | "xack" | "xcfgset" => out.forward(args),
+            "xdel" | "xack" | "xcfgset" => write_args(out.bytes, args),
             "xidmprecord" => {
                 let id = id::parse(args.get(4)?)?.or_seq(0)?;
                 if matches!(self, Self::Entries(from) if id < *from) {
-                    out.forward(args);
+                    write_args(out.bytes, args);
                 }
             }
             "xclaim" | "xnack" => {
                 if self.has_group(args.get(2)?) {
-                    out.forward(args);
+                    write_args(out.bytes, args);
                 }
             }
             "xgroup|create" | "xgroup|setid" => {
@@ -113,14 +108,16 @@ impl Cursor {
             }
             "xgroup|destroy" | "xgroup|createconsumer" | "xgroup|delconsumer" => {
                 if self.has_group(args.get(3)?) {
-                    out.forward(args);
+                    write_args(out.bytes, args);
                 }
             }
             _ => return None,
         }
         Some(())
     }
+}
 
+impl Cursor {
     fn has_group(&self, name: &[u8]) -> bool {
         match self {
             Self::Start => false,
@@ -135,7 +132,7 @@ impl Cursor {
 /// Redis 8 and Shoal limit the `entries-read` counter of a group to `entries-added`, and the groups
 /// can advance during the transfer. `entries-added` is therefore far too high until the last piece
 /// corrects it.
-fn create(stream: &Stream, key: &[u8], out: &mut Output<'_>) {
+fn create(stream: &Stream, key: &[u8], out: &mut Commands<'_>) {
     let mut digits = itoa::Buffer::new();
     let added = stream.metadata().entries_added.max(1 << 62);
     let added = digits.format(added).as_bytes();
@@ -151,7 +148,7 @@ fn send_groups(
     key: &[u8],
     resume: Option<(&[u8], &[u8])>,
     end: usize,
-    out: &mut Output<'_>,
+    out: &mut Commands<'_>,
 ) -> Cursor {
     let stop_at = |group: &[u8], consumer: &[u8]| Cursor::Groups {
         group: group.to_vec(),
@@ -185,7 +182,7 @@ fn send_entries(
     key: &[u8],
     from: StreamId,
     end: usize,
-    out: &mut Output<'_>,
+    out: &mut Commands<'_>,
 ) -> Option<StreamId> {
     let mut entries = stream.entries().range(from, id::MAX).peekable();
     let mut pending = PendingIds::new(stream, from);
@@ -239,7 +236,7 @@ fn may_trim(args: Args<'_>) -> bool {
 }
 
 /// Removes the entries from the target that precede the source's first entry.
-fn trim(stream: &Stream, key: &[u8], out: &mut Output<'_>) {
+fn trim(stream: &Stream, key: &[u8], out: &mut Commands<'_>) {
     let metadata = stream.metadata();
     if metadata.length == 0 {
         out.command(&[b"XTRIM", key, b"MAXLEN", b"0"]);
@@ -277,7 +274,7 @@ impl<'a> PendingIds<'a> {
     }
 
     /// Sends the PEL records of `id`, which must not be greater than the next pending ID.
-    fn send(&mut self, id: StreamId, key: &[u8], out: &mut Output<'_>) {
+    fn send(&mut self, id: StreamId, key: &[u8], out: &mut Commands<'_>) {
         while self.peek() == Some(id)
             && let Some(Reverse((_, name))) = self.next.pop()
             && let Some(group) = self.stream.group(name)

@@ -1,6 +1,7 @@
 //! Storage for long string values.
 
-pub(crate) mod transfer;
+mod data_type;
+mod transfer;
 
 use core::fmt;
 use core::ops::Deref;
@@ -8,7 +9,6 @@ use core::ops::Deref;
 use bytes::Bytes;
 
 use crate::ctx::Ctx;
-use crate::defrag::Mover;
 use crate::entry::{Entry, View};
 use crate::keyspace::Keyspace;
 use crate::value::Value;
@@ -56,21 +56,6 @@ impl Text {
         };
         *self = Self::Shared(Box::new(Bytes::clone(&bytes)));
         bytes
-    }
-
-    pub(crate) fn heap_bytes(&self) -> usize {
-        match self {
-            Self::Own(text) => text.capacity(),
-            Self::Shared(bytes) => size_of::<Bytes>() + bytes.len(),
-        }
-    }
-
-    /// Moves the buffer, unless it is shared.
-    pub(crate) fn defragment(&mut self, mover: &mut Mover<'_>) {
-        match self {
-            Self::Own(text) => mover.vec(text),
-            Self::Shared(bytes) => mover.boxed(bytes),
-        }
     }
 }
 

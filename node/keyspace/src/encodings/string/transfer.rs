@@ -5,7 +5,8 @@ use core::ops::Range;
 use shoal_resp::Args;
 
 use crate::commands::is_word;
-use crate::encodings::transfer::{Output, Source, int_arg};
+use crate::encodings::commands::Commands;
+use crate::encodings::transfer::{Source, TransferCursor, int_arg};
 use crate::numbers::parse_int;
 
 #[derive(Debug, Default)]
@@ -14,34 +15,25 @@ pub(crate) struct Cursor {
     sent: usize,
 }
 
-impl Cursor {
-    /// Sends the next `size` bytes. Returns `true` if more remain.
-    pub(crate) fn send_piece(
-        &mut self,
-        source: Source<'_>,
-        size: usize,
-        out: &mut Output<'_>,
-    ) -> bool {
+impl TransferCursor for Cursor {
+    fn send_piece(&mut self, source: Source<'_>, end: usize, out: &mut Commands<'_>) -> bool {
         let mut digits = itoa::Buffer::new();
         let text = source.entry.and_then(|entry| entry.string(&mut digits));
         let text = text.unwrap_or_default();
+        let size = end.saturating_sub(out.size());
         let end = self.sent.saturating_add(size).min(text.len());
         let name: &[u8] = if self.sent == 0 { b"SET" } else { b"APPEND" };
-        out.command(&[
-            name,
-            source.key,
-            text.get(self.sent..end).unwrap_or_default(),
-        ]);
+        out.command(&[name, out.key, text.get(self.sent..end).unwrap_or_default()]);
         self.sent = end;
         end < text.len()
     }
 
-    pub(crate) fn patch(
-        &self,
+    fn patch(
+        &mut self,
         name: &str,
         args: Args<'_>,
         source: Source<'_>,
-        out: &mut Output<'_>,
+        out: &mut Commands<'_>,
     ) -> Option<()> {
         let offset = || usize::try_from(int_arg(args, 2)?).ok();
         match name {
@@ -67,20 +59,22 @@ impl Cursor {
             _ => None,
         }
     }
+}
 
+impl Cursor {
     /// Sends the current bytes in the part of `range` that the target has.
     fn send_range(
         &self,
         range: Range<usize>,
         source: Source<'_>,
-        out: &mut Output<'_>,
+        out: &mut Commands<'_>,
     ) -> Option<()> {
         if range.start < self.sent {
             let (mut digits, mut offset) = (itoa::Buffer::new(), itoa::Buffer::new());
             let text = source.entry?.string(&mut digits)?;
             let bytes = text.get(range.start..range.end.min(self.sent))?;
             let offset = offset.format(range.start).as_bytes();
-            out.command(&[b"SETRANGE", source.key, offset, bytes]);
+            out.command(&[b"SETRANGE", out.key, offset, bytes]);
         }
         Some(())
     }

@@ -3,11 +3,11 @@
 //! A small sorted set is a [`Pack`] (a compact form of listpack) of members and scores in ascending
 //! order. A large one is a [`ZsetTree`], which replaces the skiplist of Redis.
 
-pub(crate) mod data_type;
+mod data_type;
 mod range;
 mod score;
 mod small;
-pub(crate) mod transfer;
+mod transfer;
 mod tree;
 mod view;
 
@@ -19,6 +19,7 @@ use shoal_rdb::listpack::Element;
 
 use super::collection::Collection;
 use super::context::EditContext;
+use super::data_type::DataType as _;
 use super::pack::{Pack, PackRef};
 use crate::entry::{Entry, PackKind, View};
 use crate::hashing::KeyHasher;
@@ -68,13 +69,6 @@ impl Collection for Zset {
     fn into_value(self) -> Value {
         Value::Zset(self)
     }
-
-    fn is_empty(&self) -> bool {
-        match self {
-            Self::Pack(pack) => pack.is_empty(),
-            Self::Tree(tree) => tree.len() == 0,
-        }
-    }
 }
 
 impl Zset {
@@ -84,18 +78,6 @@ impl Zset {
             Self::Pack(pack) => ZsetRef::Pack(pack.as_ref()),
             Self::Tree(tree) => ZsetRef::Tree(tree),
         }
-    }
-
-    pub(crate) fn heap_bytes(&self) -> usize {
-        match self {
-            Self::Pack(pack) => pack.heap_bytes(),
-            Self::Tree(tree) => size_of::<ZsetTree>() + tree.heap_bytes(),
-        }
-    }
-
-    /// Returns `true` if the set is large enough to be freed incrementally.
-    pub(crate) fn is_large(&self) -> bool {
-        matches!(self, Self::Tree(tree) if tree.len() > 64)
     }
 
     /// Prepares for a command that adds `count` members, including duplicates. Converts the sorted

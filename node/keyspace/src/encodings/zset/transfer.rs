@@ -4,11 +4,13 @@
 
 use core::ops::Range;
 
-use shoal_resp::Args;
+use shoal_rdb::listpack::Element;
+use shoal_resp::{Args, write_args};
 
+use super::{Zset, ZsetRef, ranks};
 use crate::commands::is_word;
-use crate::encodings::transfer::{Output, Source, int_arg, pop_count};
-use crate::encodings::zset::{Zset, ZsetRef, ranks};
+use crate::encodings::commands::Commands;
+use crate::encodings::transfer::{Source, TransferCursor, int_arg, pop_count};
 
 #[derive(Debug)]
 pub(crate) struct Cursor {
@@ -29,14 +31,8 @@ impl Default for Cursor {
     }
 }
 
-impl Cursor {
-    /// Sends members until the output has `end` bytes. Returns `true` if more remain.
-    pub(crate) fn send_piece(
-        &mut self,
-        source: Source<'_>,
-        end: usize,
-        out: &mut Output<'_>,
-    ) -> bool {
+impl TransferCursor for Cursor {
+    fn send_piece(&mut self, source: Source<'_>, end: usize, out: &mut Commands<'_>) -> bool {
         let Some(zset) = source.view::<Zset>() else {
             return false;
         };
@@ -45,10 +41,9 @@ impl Cursor {
         while out.size() < end
             && let Some((member, score)) = members.next()
         {
-            out.arguments.score(score);
-            out.arguments.element(member);
+            out.scored(score, member);
         }
-        out.variadic(b"ZADD", source.key);
+        out.variadic(b"ZADD");
         let Some((member, score)) = members.next() else {
             return false;
         };
@@ -56,15 +51,14 @@ impl Cursor {
         true
     }
 
-    pub(crate) fn patch(
+    fn patch(
         &mut self,
         name: &str,
         args: Args<'_>,
         source: Source<'_>,
-        out: &mut Output<'_>,
+        out: &mut Commands<'_>,
     ) -> Option<()> {
         let zset = source.view::<Zset>();
-        let remove = |ranks, out| remove_ranks(ranks, source.key, out);
         match name {
             "zadd" => {
                 // The options precede the pairs of scores and members, and none of them is a score.
@@ -74,37 +68,40 @@ impl Cursor {
             }
             "zincrby" => self.send_members(args.iter().skip(3), source, out),
             "zrem" => self.send_members(args.iter().skip(2), source, out),
-            "zpopmin" => remove(0..pop_count(args)?.min(self.len), out),
-            "zpopmax" => remove(self.len.saturating_sub(pop_count(args)?)..self.len, out),
-            "zremrangebyrank" => remove(ranks(int_arg(args, 2)?, int_arg(args, 3)?, self.len), out),
-            "zremrangebyscore" => out.forward(args),
+            "zpopmin" => remove_ranks(0..pop_count(args)?.min(self.len), out),
+            "zpopmax" => remove_ranks(self.len.saturating_sub(pop_count(args)?)..self.len, out),
+            "zremrangebyrank" => {
+                remove_ranks(ranks(int_arg(args, 2)?, int_arg(args, 3)?, self.len), out)
+            }
+            "zremrangebyscore" => write_args(out.bytes, args),
             // A lexicographical range is defined only if all scores are equal.
-            "zremrangebylex" if zset.is_some_and(has_equal_scores) => out.forward(args),
+            "zremrangebylex" if zset.is_some_and(has_equal_scores) => write_args(out.bytes, args),
             _ => return None,
         }
         self.len = zset.map_or(0, ZsetRef::len);
         Some(())
     }
+}
 
+impl Cursor {
     /// Sends the current state of `members`. A member that is now after the cursor is removed from
     /// the target, because it may have been before the cursor.
     fn send_members<'a>(
         &self,
         members: impl Iterator<Item = &'a [u8]>,
         source: Source<'_>,
-        out: &mut Output<'_>,
+        out: &mut Commands<'_>,
     ) {
         let zset = source.view::<Zset>();
         for member in members {
             match zset.and_then(|zset| zset.score(member, source.hasher)) {
                 Some(score) if self.has_passed(score, member) => {
-                    out.arguments.score(score);
-                    out.arguments.bulk(member);
+                    out.scored(score, Element::Str(member))
                 }
-                _ => out.command(&[b"ZREM", source.key, member]),
+                _ => out.command(&[b"ZREM", out.key, member]),
             }
         }
-        out.variadic(b"ZADD", source.key);
+        out.variadic(b"ZADD");
     }
 
     fn has_passed(&self, score: f64, member: &[u8]) -> bool {
@@ -123,11 +120,16 @@ impl Cursor {
     }
 }
 
-fn remove_ranks(ranks: Range<usize>, key: &[u8], out: &mut Output<'_>) {
+fn remove_ranks(ranks: Range<usize>, out: &mut Commands<'_>) {
     if !ranks.is_empty() {
         let (mut first, mut last) = (itoa::Buffer::new(), itoa::Buffer::new());
         let (first, last) = (first.format(ranks.start), last.format(ranks.end - 1));
-        out.command(&[b"ZREMRANGEBYRANK", key, first.as_bytes(), last.as_bytes()]);
+        out.command(&[
+            b"ZREMRANGEBYRANK",
+            out.key,
+            first.as_bytes(),
+            last.as_bytes(),
+        ]);
     }
 }
 

@@ -19,6 +19,7 @@ use shoal_prefetch::prefetch_all;
 use super::Scored;
 use crate::defrag::{Mover, ValueCursor};
 use crate::hashing::KeyHasher;
+use crate::lazy_free::LazyFree;
 use index::Index;
 use members::{Handle, Members};
 use order::{Item, Order, Walk};
@@ -211,26 +212,6 @@ impl ZsetTree {
         })
     }
 
-    /// Estimates the work of freeing the set, as its approximate number of allocations.
-    pub(crate) const fn free_cost(&self) -> usize {
-        self.order.leaves() + self.members.pages() + self.index.segments()
-    }
-
-    /// Frees about `budget` allocations of at most a few kilobytes each, leaving the set unusable.
-    /// Returns the unused budget, which is nonzero only if the set is completely freed.
-    pub(crate) fn free_some(&mut self, budget: usize) -> usize {
-        let mut left = budget;
-        while left > 0 {
-            let freed =
-                self.order.free_leaf() || self.members.free_page() || self.index.free_segment();
-            if !freed {
-                return left;
-            }
-            left -= 1;
-        }
-        0
-    }
-
     /// Moves the allocations from `at` onward. Returns `false` if the budget ran out first.
     pub(crate) fn defragment(&mut self, at: &mut ValueCursor, mover: &mut Mover<'_>) -> bool {
         while at.index < self.members.pages().max(self.index.segments()) {
@@ -248,6 +229,28 @@ impl ZsetTree {
             }
         }
         true
+    }
+}
+
+impl LazyFree for ZsetTree {
+    /// Frees about `budget` allocations of at most a few kilobytes each, leaving the set unusable.
+    /// Returns the unused budget, which is nonzero only if the set is completely freed.
+    fn free_some(&mut self, budget: usize) -> usize {
+        let mut left = budget;
+        while left > 0 {
+            let freed =
+                self.order.free_leaf() || self.members.free_page() || self.index.free_segment();
+            if !freed {
+                return left;
+            }
+            left -= 1;
+        }
+        0
+    }
+
+    /// Estimates the work of freeing the set, as its approximate number of allocations.
+    fn free_cost(&self) -> usize {
+        self.order.leaves() + self.members.pages() + self.index.segments()
     }
 }
 
