@@ -113,7 +113,18 @@ impl ValueBuilder {
                 part.entries = core::mem::take(&mut all.entries);
                 *all = part;
             }
-            (value, first) => *value = first,
+            (
+                value,
+                first @ (None
+                | Some(
+                    Value::String(_)
+                    | Value::List(_)
+                    | Value::Set(_)
+                    | Value::SortedSet(_)
+                    | Value::Hash(_)
+                    | Value::Stream(_),
+                )),
+            ) => *value = first,
         }
         Ok(())
     }
@@ -139,7 +150,18 @@ impl Budget {
         Ok(())
     }
 
+    /// Deducts the memory that `elements` use, and returns them.
+    fn admit<T>(
+        &mut self,
+        elements: Option<Vec<T>>,
+        len: impl Fn(&T) -> usize,
+    ) -> Result<Option<Vec<T>>, TooLarge> {
+        self.charge(elements.as_deref().unwrap_or_default(), len)?;
+        Ok(elements)
+    }
+
     /// Deducts the memory that `part` uses without being decoded.
+    #[deny(clippy::wildcard_enum_match_arm)]
     fn charge_encoded(&mut self, part: &Encoded) -> Result<(), TooLarge> {
         let node_len = |(_, bytes): &StreamNode| bytes.len();
         match part {
@@ -153,43 +175,53 @@ impl Budget {
             Encoded::StreamNodes(nodes) => self.charge(nodes, node_len),
             Encoded::Stream(stream) => self.charge(&stream.nodes, node_len),
             Encoded::ExtendedStream(whole) => self.charge(&whole.stream.nodes, node_len),
-            // Any other value is a single string, whose length the reader limits.
-            _ => Ok(()),
+            // These values are a single string, whose length the reader limits.
+            Encoded::String(_)
+            | Encoded::SetIntset(_)
+            | Encoded::SetListpack(_)
+            | Encoded::ZsetListpack(_)
+            | Encoded::HashListpack(_) => Ok(()),
+            // The size of an unknown type cannot be limited.
+            _ => Err(TooLarge),
         }
     }
 }
 
+/// Decodes a part. Returns `None` for a type that is reported as unsupported.
+#[deny(clippy::wildcard_enum_match_arm)]
 fn decode(part: Encoded, budget: &mut Budget) -> Result<Option<Value>, TooLarge> {
-    Ok(Some(if let Some(elements) = part.list_elements() {
-        budget.charge(&elements, Bytes::len)?;
-        Value::List(elements)
-    } else if let Some(members) = part.set_members() {
-        budget.charge(&members, Bytes::len)?;
-        Value::Set(members)
-    } else if let Some(members) = part.zset_members() {
-        budget.charge(&members, |(member, _)| member.len())?;
-        Value::SortedSet(members)
-    } else if let Some(fields) = part.fields_with_ttls() {
-        budget.charge(&fields, |it| it.field.len() + it.value.len())?;
-        Value::Hash(fields)
-    } else {
-        match part {
-            // The reader limits the length of a string.
-            Encoded::String(text) => Value::String(text),
-            Encoded::StreamNodes(nodes) => Value::Stream(Box::new(Stream {
-                entries: stream_entries(&nodes, budget)?,
-                ..Stream::default()
-            })),
-            Encoded::Stream(stream) => Value::Stream(Box::new(Stream {
-                entries: stream_entries(&stream.nodes, budget)?,
-                last_id: stream.last_id,
-                max_deleted_id: stream.max_deleted_id,
-                entries_added: stream.entries_added,
-                groups: stream.groups,
-            })),
-            _ => return Ok(None),
-        }
-    }))
+    Ok(match part {
+        // The reader limits the length of a string.
+        Encoded::String(text) => Some(Value::String(text)),
+        Encoded::List(_) => budget
+            .admit(part.list_elements(), Bytes::len)?
+            .map(Value::List),
+        Encoded::Set(_) | Encoded::SetIntset(_) | Encoded::SetListpack(_) => budget
+            .admit(part.set_members(), Bytes::len)?
+            .map(Value::Set),
+        Encoded::Zset(_) | Encoded::ZsetListpack(_) => budget
+            .admit(part.zset_members(), |(member, _)| member.len())?
+            .map(Value::SortedSet),
+        Encoded::Hash(_) | Encoded::HashListpack(_) | Encoded::TimedHash(_) => budget
+            .admit(part.fields_with_ttls(), |it| {
+                it.field.len() + it.value.len()
+            })?
+            .map(Value::Hash),
+        Encoded::StreamNodes(nodes) => Some(Value::Stream(Box::new(Stream {
+            entries: stream_entries(&nodes, budget)?,
+            ..Stream::default()
+        }))),
+        Encoded::Stream(stream) => Some(Value::Stream(Box::new(Stream {
+            entries: stream_entries(&stream.nodes, budget)?,
+            last_id: stream.last_id,
+            max_deleted_id: stream.max_deleted_id,
+            entries_added: stream.entries_added,
+            groups: stream.groups,
+        }))),
+        // The reader returns this variant only if values are kept encoded.
+        Encoded::ExtendedStream(_) => None,
+        _ => None,
+    })
 }
 
 /// Decodes stream nodes that the reader has validated. Checks the budget after each entry, because

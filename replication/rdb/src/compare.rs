@@ -26,8 +26,8 @@ impl Value {
             elements.sort_unstable();
             elements
         }
-        fn same<T: PartialEq>(one: Option<T>, other: Option<T>) -> Option<bool> {
-            one.map(|one| Some(one) == other)
+        fn same<T: PartialEq>([one, other]: [Option<T>; 2]) -> bool {
+            one.is_some() && one == other
         }
         let scored = |value: &Self| {
             let mut members = value.zset_members()?;
@@ -35,29 +35,36 @@ impl Value {
             Some(members)
         };
         let both = [self, other];
-        match both {
-            [Self::String(one), Self::String(other)] => return one == other,
-            [Self::Stream(one), Self::Stream(other)] => return one.has_same_content(other),
-            [Self::ExtendedStream(one), Self::ExtendedStream(other)] => {
+        match self {
+            Self::String(_) => self == other,
+            Self::List(_) => same(both.map(Self::list_elements)),
+            Self::Set(_) | Self::SetIntset(_) | Self::SetListpack(_) => {
+                same(both.map(|value| value.set_members().map(in_order)))
+            }
+            Self::Zset(_) | Self::ZsetListpack(_) => same(both.map(scored)),
+            Self::Hash(_) | Self::HashListpack(_) | Self::TimedHash(_) => {
+                same(both.map(|value| value.fields_with_ttls().map(in_order)))
+            }
+            // An incomplete stream has no content to compare.
+            Self::StreamNodes(_) => false,
+            Self::Stream(one) => {
+                matches!(other, Self::Stream(other) if one.has_same_content(other))
+            }
+            Self::ExtendedStream(one) => {
                 let unowned = |whole: &ExtendedStream| -> Vec<Vec<StreamId>> {
                     let ids = |group: &Vec<PendingEntry>| group.iter().map(|it| it.id).collect();
                     whole.unowned.iter().map(ids).map(in_order).collect()
                 };
                 let producers =
                     |whole: &ExtendedStream| in_order(whole.idempotency.producers.clone());
-                return one.stream.has_same_content(&other.stream)
+                let Self::ExtendedStream(other) = other else {
+                    return false;
+                };
+                one.stream.has_same_content(&other.stream)
                     && unowned(one) == unowned(other)
-                    && producers(one) == producers(other);
+                    && producers(one) == producers(other)
             }
-            _ => {}
         }
-        let [hash, hashes] = both.map(|value| value.fields_with_ttls().map(in_order));
-        let [set, sets] = both.map(|value| value.set_members().map(in_order));
-        let [list, lists] = both.map(Self::list_elements);
-        let [zset, zsets] = both.map(scored);
-        let alike = same(hash, hashes).or_else(|| same(set, sets));
-        let alike = alike.or_else(|| same(list, lists));
-        alike.or_else(|| same(zset, zsets)).unwrap_or(false)
     }
 }
 

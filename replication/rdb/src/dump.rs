@@ -257,7 +257,16 @@ fn check_duplicates(value: &Value, unique: &mut Unique, ended: bool) -> Result<(
             unique.check(fields, |entry| &entry.field, ended),
             RdbErrorKind::DuplicateField,
         ),
-        _ => return Ok(()),
+        // These values allow duplicates, or were checked when they were decoded.
+        Value::String(_)
+        | Value::List(_)
+        | Value::SetIntset(_)
+        | Value::SetListpack(_)
+        | Value::ZsetListpack(_)
+        | Value::HashListpack(_)
+        | Value::StreamNodes(_)
+        | Value::Stream(_)
+        | Value::ExtendedStream(_) => return Ok(()),
     };
     if fine { Ok(()) } else { Err(kind) }
 }

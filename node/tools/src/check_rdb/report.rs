@@ -102,6 +102,7 @@ impl Report {
     }
 }
 
+#[deny(clippy::wildcard_enum_match_arm)]
 fn type_of(value: &Value) -> &'static str {
     match value {
         Value::String(_) => "string",
@@ -109,7 +110,7 @@ fn type_of(value: &Value) -> &'static str {
         Value::Set(_) | Value::SetIntset(_) | Value::SetListpack(_) => "set",
         Value::Zset(_) | Value::ZsetListpack(_) => "zset",
         Value::Hash(_) | Value::HashListpack(_) | Value::TimedHash(_) => "hash",
-        Value::Stream(_) | Value::StreamNodes(_) => "stream",
+        Value::Stream(_) | Value::StreamNodes(_) | Value::ExtendedStream(_) => "stream",
         _ => "unknown",
     }
 }

@@ -80,7 +80,22 @@ impl Assembly {
             ValueType::Stream3 => Self::Stream(Box::new(StreamAssembly::new(3, sequence))),
             ValueType::Stream4 => Self::Stream(Box::new(StreamAssembly::new(4, sequence))),
             ValueType::Stream5 => Self::Stream(Box::new(StreamAssembly::new(5, sequence))),
-            _ => return None,
+            ValueType::String
+            | ValueType::ModuleOld
+            | ValueType::Module
+            | ValueType::HashZipmap
+            | ValueType::ListZiplist
+            | ValueType::SetIntset
+            | ValueType::ZsetZiplist
+            | ValueType::HashZiplist
+            | ValueType::HashListpack
+            | ValueType::ZsetListpack
+            | ValueType::SetListpack
+            | ValueType::HashTimedListpack
+            | ValueType::HashNamedListpack
+            | ValueType::HashTemplateListpack
+            | ValueType::HashNamed
+            | ValueType::HashTemplate => return None,
         })
     }
 

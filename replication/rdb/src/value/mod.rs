@@ -155,7 +155,22 @@ impl Value {
                 whole.stream.nodes = both(a, core::mem::take(&mut whole.stream.nodes));
                 Self::ExtendedStream(whole)
             }
-            (_, next) => next,
+            (
+                Self::String(_)
+                | Self::List(_)
+                | Self::Set(_)
+                | Self::SetIntset(_)
+                | Self::SetListpack(_)
+                | Self::Zset(_)
+                | Self::ZsetListpack(_)
+                | Self::Hash(_)
+                | Self::HashListpack(_)
+                | Self::TimedHash(_)
+                | Self::StreamNodes(_)
+                | Self::Stream(_)
+                | Self::ExtendedStream(_),
+                next,
+            ) => next,
         }
     }
 
