@@ -5,7 +5,7 @@ use shoal_slots::Slot;
 
 use super::backlog::{Backlog, KeyState, lookup, source};
 use super::encoder::Encoder;
-use crate::command::{self, CommandSpec, KeyFlags};
+use crate::command::{self, Attributes, CommandSpec, KeyFlags};
 use crate::commands::is_word;
 use crate::encodings::collection::Collection as _;
 use crate::encodings::list::{End, List};
@@ -175,11 +175,12 @@ fn used_keys<'a>(
 ) -> impl Iterator<Item = UsedKey<'a>> + use<'a> {
     let number = |text| usize::try_from(parse_int(text)?).ok();
     // The key specs do not describe the destination database of `MOVE` and `COPY`.
-    let (copied_to, moved_to) = match spec.name {
-        "copy" => (last_db_option(args).and_then(number), None),
-        "move" => (None, args.get(2).and_then(number)),
-        _ => (None, None),
+    let target = |attribute, index: fn(Args<'a>) -> Option<&'a [u8]>| {
+        let has_target = command::attributes(spec).contains(attribute);
+        has_target.then(|| index(args).and_then(number))?
     };
+    let copied_to = target(Attributes::TARGET_DATABASE_OPTION, last_db_option);
+    let moved_to = target(Attributes::TARGET_DATABASE_ARG, |args| args.get(2));
     let keys = spec.keys(args);
     let keys = keys.filter(|found| !found.rule.flags.contains(KeyFlags::NOT_KEY));
     let named = keys.map(move |found| UsedKey {
@@ -204,5 +205,6 @@ fn last_db_option(args: Args<'_>) -> Option<&[u8]> {
 /// Returns `true` for a `SORT` that may read keys through a `BY` or `GET` pattern.
 fn reads_unnamed_keys(spec: &CommandSpec, args: Args<'_>) -> bool {
     let is_pattern_option = |word| is_word(word, "BY") || is_word(word, "GET");
-    spec.name == "sort" && args.iter().skip(2).any(is_pattern_option)
+    command::attributes(spec).contains(Attributes::READS_UNNAMED_KEYS)
+        && args.iter().skip(2).any(is_pattern_option)
 }
