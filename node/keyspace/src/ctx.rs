@@ -5,6 +5,7 @@ use core::time::Duration;
 use shoal_resp::{Args, ReplyWriter};
 use shoal_slots::{Slot, UnixMillis};
 
+use crate::access::{Access, Location};
 use crate::blocking::{BlockOn, Blocking, NullReply};
 use crate::commands::{Outcome, int_of};
 use crate::effects::Effects;
@@ -12,7 +13,7 @@ use crate::entry::Entry;
 use crate::error_reply::ErrorReply;
 use crate::events::EventClass;
 use crate::expiry::ExpiredKeys;
-use crate::keyspace::{Access, Keyspace, Location};
+use crate::keyspace::Keyspace;
 use crate::long_double::LongDouble;
 use crate::numbers::parse_int;
 

@@ -5,10 +5,10 @@
 
 use core::ops::Deref;
 
+use crate::access::Location;
 use crate::database::Database;
 use crate::entry::Entry;
 use crate::hashing::KeyHasher;
-use crate::keyspace::Location;
 use crate::lazy_free::LazyFreeQueue;
 use crate::snapshot::{Marks, Snapshot};
 

@@ -9,8 +9,9 @@ use sha1::{Digest as _, Sha1};
 use shoal_rdb::listpack::Element;
 use shoal_slots::UnixMillis;
 
+use crate::access::Access;
 use crate::entry::Entry;
-use crate::keyspace::{Access, Keyspace};
+use crate::keyspace::Keyspace;
 
 /// Bytes that are hashed into the digest if a key has a TTL. The expiry time itself is not hashed.
 const EXPIRES: &[u8] = b"!!expire!!";

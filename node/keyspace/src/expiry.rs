@@ -2,11 +2,12 @@
 
 use shoal_slots::UnixMillis;
 
+use crate::access::{Access, Location, is_expired};
 use crate::database::Database;
 use crate::effects::Effects;
 use crate::entry::Entry;
 use crate::key_counts::KeyFilter;
-use crate::keyspace::{Access, Keyspace, Location, is_expired};
+use crate::keyspace::Keyspace;
 use crate::table::END;
 
 /// Cost of deleting a key, in units of the expiry cycle's budget. Checking a key costs one unit.

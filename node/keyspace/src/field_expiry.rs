@@ -5,12 +5,13 @@
 
 use shoal_slots::UnixMillis;
 
+use crate::access::Access;
 use crate::effects::Effects;
 use crate::encodings::collection::Collection as _;
 use crate::encodings::hash::{Hash, HashRef, field_of};
 use crate::events::EventClass;
 use crate::key_counts::KeyFilter;
-use crate::keyspace::{Access, Keyspace};
+use crate::keyspace::Keyspace;
 use crate::table::END;
 
 /// Approximate number of fields of a large hash that are checked in one step.

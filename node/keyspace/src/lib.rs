@@ -1,7 +1,7 @@
 #![doc = include_str!("../README.md")]
 #![deny(unsafe_code)]
 
-mod audit;
+mod access;
 mod blocking;
 pub mod command;
 mod commands;
@@ -26,19 +26,14 @@ mod hashing;
 mod hidden;
 mod hyperloglog;
 mod idle_timers;
-mod inspect;
 mod interest;
 mod key_counts;
 mod keyspace;
 mod lazy_free;
 mod long_double;
-mod migrate;
-mod migrate_chunks;
 mod numbers;
 mod options;
-mod prefetch;
 mod rdb;
-mod reload;
 mod signals;
 mod snapshot;
 mod store;
@@ -60,15 +55,15 @@ pub use eviction::{Eviction, EvictionPolicy};
 pub use expiry::{CycleReport, ExpiredKeys};
 pub use export::{ExportEncoding, ExportProgress, SlotExporter};
 pub use field_expiry::FieldCycleReport;
-pub use inspect::{KeyInfo, QuicklistStats, StringInfo};
+pub use keyspace::inspect::{KeyInfo, QuicklistStats, StringInfo};
+pub use keyspace::migrate::DumpedValue;
+pub use keyspace::migrate_chunks::{ChunkCursor, NextChunk};
+pub use keyspace::prefetch::{HashedKey, KeyHashing, PrefetchAddress, PrefetchHint};
+pub use keyspace::reload::ReloadError;
 pub use keyspace::{Keyspace, KeyspaceConfig, KeyspaceStats};
 pub use lazy_free::LazyFreeQueue;
-pub use migrate::DumpedValue;
-pub use migrate_chunks::{ChunkCursor, NextChunk};
 pub use options::Options;
-pub use prefetch::{HashedKey, KeyHashing, PrefetchAddress, PrefetchHint};
 pub use rdb::{IncrementalDump, IncrementalRestore, Loaded};
-pub use reload::ReloadError;
 pub use signals::{Interest, KeyName};
 pub use snapshot::{
     CommandWriter, SnapshotBusy, SnapshotOptions, SnapshotProgress, SnapshotWriter,

@@ -8,12 +8,13 @@ use std::collections::VecDeque;
 
 use shoal_slots::UnixMillis;
 
+use crate::access::{Access, Location};
 use crate::blocking::Awaited;
 use crate::entry::Entry;
 use crate::hidden::ExcludedSlots;
 use crate::idle_timers::IdleTimers;
 use crate::interest::{InterestTable, KeyInterest};
-use crate::keyspace::{Access, Keyspace, Location};
+use crate::keyspace::Keyspace;
 use crate::tracking::TrackingTable;
 
 /// A key and its database.

@@ -8,9 +8,10 @@ use rand_core::Rng;
 use shoal_resp::Args;
 use shoal_slots::UnixMillis;
 
+use crate::access::Access;
 use crate::command::{CommandSpec, KeyFlags};
 use crate::entry::Entry;
-use crate::keyspace::{Access, Keyspace};
+use crate::keyspace::Keyspace;
 
 const CLOCK_MASK: u32 = 0x00ff_ffff;
 /// The largest backward jump of the wall clock that LRU and LFU tracking tolerates, in seconds.
@@ -55,7 +56,7 @@ impl Keyspace {
 
     /// Records an access in the entry's LRU or LFU clock.
     #[inline]
-    pub(crate) fn record_access(&mut self, location: crate::keyspace::Location, now: UnixMillis) {
+    pub(crate) fn record_access(&mut self, location: crate::access::Location, now: UnixMillis) {
         if self.no_touch | self.options.tracks_modification {
             return;
         }
@@ -96,7 +97,7 @@ impl Keyspace {
         }
     }
 
-    fn count_use(&mut self, location: crate::keyspace::Location, now: UnixMillis) {
+    fn count_use(&mut self, location: crate::access::Location, now: UnixMillis) {
         let random = self.rng.next_u32();
         let Some(entry) = self.entry(location) else {
             return;

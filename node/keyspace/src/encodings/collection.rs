@@ -3,11 +3,12 @@
 use shoal_slots::UnixMillis;
 
 use super::context::{BEFORE_ANY_EXPIRY, EditContext};
+use crate::access::{Access, Location};
 use crate::ctx::Ctx;
 use crate::entry::Entry;
 use crate::error_reply::ErrorReply;
 use crate::events::EventClass;
-use crate::keyspace::{Access, Keyspace, Location};
+use crate::keyspace::Keyspace;
 use crate::signals::Signals;
 use crate::value::Value;
 

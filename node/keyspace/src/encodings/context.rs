@@ -2,8 +2,9 @@
 
 use shoal_slots::UnixMillis;
 
+use crate::access::Access;
 use crate::hashing::KeyHasher;
-use crate::keyspace::{Access, Keyspace};
+use crate::keyspace::Keyspace;
 use crate::options::Options;
 
 /// The context that is needed to modify a collection: the hasher, the encoding limits and the

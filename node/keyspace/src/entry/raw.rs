@@ -16,7 +16,7 @@ use core::slice;
 use std::alloc::{Layout, alloc, dealloc, handle_alloc_error};
 
 use super::{PackKind, Payload, Repr, Shape, View};
-use crate::prefetch::PrefetchAddress;
+use crate::keyspace::prefetch::PrefetchAddress;
 use crate::value::Value;
 
 const _: () = assert!(

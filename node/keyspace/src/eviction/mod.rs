@@ -13,12 +13,13 @@ use shoal_slots::{SlotSet, UnixMillis};
 pub use policy::EvictionPolicy;
 pub(crate) use pool::Pool;
 
+use crate::access::Location;
 use crate::effects::Effects;
 use crate::entry::Entry;
 use crate::events::EventClass;
 use crate::hidden::{ExcludedSlots, Population};
 use crate::key_counts::KeyFilter;
-use crate::keyspace::{Keyspace, Location};
+use crate::keyspace::Keyspace;
 use crate::table::END;
 use crate::usage;
 use policy::Order;

@@ -6,10 +6,11 @@ use super::ExportProgress;
 use super::encoder::{Encoder, Output};
 use super::key_set::KeySet;
 use super::scan::SlotScan;
+use crate::access::Access;
 use crate::encodings::transfer::Source;
 use crate::entry::Entry;
 use crate::hashing::KeyHasher;
-use crate::keyspace::{Access, Keyspace};
+use crate::keyspace::Keyspace;
 use crate::value::Transfer;
 
 /// Memory usage in bytes above which a key is sent in pieces.

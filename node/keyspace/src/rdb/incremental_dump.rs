@@ -5,8 +5,9 @@ use shoal_rdb::dump::LongString;
 use shoal_slots::UnixMillis;
 
 use super::PORTABLE_VERSION;
+use crate::access::Access;
 use crate::entry::{Entry, View};
-use crate::keyspace::{Access, Keyspace};
+use crate::keyspace::Keyspace;
 use crate::value::Value;
 
 /// The partly built `DUMP` payload of a long string.

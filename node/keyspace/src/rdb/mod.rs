@@ -9,10 +9,11 @@ pub use incremental_restore::IncrementalRestore;
 use shoal_rdb::{Attributes, Family, Value as RdbValue, dump as payload};
 use shoal_slots::UnixMillis;
 
+use crate::access::Access;
 use crate::encodings::context::EditContext;
 use crate::entry::Entry;
-use crate::keyspace::{Access, Keyspace};
-use crate::prefetch::HashedKey;
+use crate::keyspace::Keyspace;
+use crate::keyspace::prefetch::HashedKey;
 use crate::value::{Kind, Value};
 
 /// The RDB version that Shoal uses for `DUMP` payloads, so that Redis 7.0 can read them. This

@@ -22,7 +22,8 @@ pub(crate) use walk::Snapshot;
 
 use shoal_slots::UnixMillis;
 
-use crate::keyspace::{Access, Keyspace};
+use crate::access::Access;
+use crate::keyspace::Keyspace;
 
 /// Maximum number of bytes that one batch of expiry or eviction may add to the snapshot's buffer.
 /// During a snapshot, deleting a key first serializes its old value.

@@ -5,10 +5,10 @@ use shoal_slots::UnixMillis;
 
 use super::writer::{Divisible, OpenValue};
 use super::{SnapshotOptions, SnapshotProgress, SnapshotWriter};
+use crate::access::is_expired;
 use crate::database::Database;
 use crate::entry::Entry;
 use crate::key_counts::KeyFilter;
-use crate::keyspace::is_expired;
 use crate::options::Options;
 use crate::usage;
 

@@ -26,7 +26,7 @@ pub(crate) use segment::Cells;
 use crate::entry::Entry;
 use crate::hashing::KeyHasher;
 use crate::key_counts::KeyFilter;
-use crate::prefetch::PrefetchAddress;
+use crate::keyspace::prefetch::PrefetchAddress;
 use leaves::Leaves;
 use segment::{MAX_ENTRIES, Segment};
 use volatile::VolatileCounts;

@@ -15,7 +15,7 @@ use super::volatile::VolatileCounts;
 use crate::defrag::Mover;
 use crate::entry::Entry;
 use crate::key_counts::KeyFilter;
-use crate::prefetch::PrefetchAddress;
+use crate::keyspace::prefetch::PrefetchAddress;
 
 /// Number of cells (buckets) that are probed together as a group. Eight pointers fill a cache line.
 const GROUP: usize = 8;

@@ -2,13 +2,13 @@
 
 use super::bit_offset;
 use super::field_ops::{Change, Field, Overflow};
+use crate::access::Location;
 use crate::commands::strings::zero_filled;
 use crate::commands::{Outcome, is_word, text_of};
 use crate::ctx::Ctx;
 use crate::entry::Entry;
 use crate::error_reply::ErrorReply;
 use crate::events::EventClass;
-use crate::keyspace::Location;
 use shoal_resp::ReplyWriter;
 
 /// One GET, SET or INCRBY subcommand of a BITFIELD command.

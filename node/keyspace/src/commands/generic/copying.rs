@@ -1,10 +1,10 @@
 //! The RENAME, RENAMENX, COPY and MOVE commands.
 
+use crate::access::Access;
 use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
 use crate::error_reply::ErrorReply;
 use crate::events::EventClass;
-use crate::keyspace::Access;
 
 /// Implements `RENAME key newkey`.
 pub(crate) fn rename(ctx: &mut Ctx<'_>) {

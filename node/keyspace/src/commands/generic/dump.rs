@@ -1,5 +1,6 @@
 //! DUMP and RESTORE, which serialize values in the RDB format.
 
+use crate::access::Location;
 use crate::commands::hashes::propagate_hash;
 use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
@@ -8,7 +9,6 @@ use crate::encodings::hash::Hash;
 use crate::entry::Entry;
 use crate::error_reply::ErrorReply;
 use crate::events::EventClass;
-use crate::keyspace::Location;
 use crate::numbers::parse_int;
 use crate::rdb::{PORTABLE_VERSION, portable_payload};
 use crate::times::{TimeForm, is_past};

@@ -1,12 +1,12 @@
 //! The KEYS, SCAN and RANDOMKEY commands.
 
+use crate::access::is_expired;
 use crate::commands::Outcome;
 use crate::commands::scanning::{Cursor, ScanOptions, Scanned};
 use crate::ctx::Ctx;
 use crate::entry::Entry;
 use crate::hidden::Population;
 use crate::key_counts::KeyFilter;
-use crate::keyspace::is_expired;
 use crate::table::{END, POSITION_BITS, reverse_cursor_bits};
 use rand_core::Rng;
 use shoal_commands::Glob;

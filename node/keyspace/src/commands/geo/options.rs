@@ -3,9 +3,9 @@
 use super::distance::Shape;
 use super::geohash::Point;
 use super::reader::Reader;
+use crate::access::Location;
 use crate::ctx::Ctx;
 use crate::error_reply::ErrorReply;
-use crate::keyspace::Location;
 
 /// The argument layout of a search command.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]

@@ -5,13 +5,13 @@ use super::geohash::Point;
 use super::options::{Form, Options, Order, Region, Target};
 use super::polygon::Polygon;
 use super::{point_arg, unit_arg};
+use crate::access::Location;
 use crate::commands::zsets::zset_at;
 use crate::commands::{int_of, is_word};
 use crate::ctx::Ctx;
 use crate::double;
 use crate::encodings::zset::ZsetRef;
 use crate::error_reply::ErrorReply;
-use crate::keyspace::Location;
 use crate::numbers::parse_int;
 
 pub(super) struct Reader<'c, 'a> {

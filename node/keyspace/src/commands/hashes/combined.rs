@@ -5,11 +5,11 @@ use shoal_resp::Args;
 use super::expiry::{persist_fields, record_deleted_by_expiry, record_expired, record_ttl_set};
 use super::fields::{fields_and_options, parse_fields};
 use super::propagate::propagate_fields;
+use crate::access::Location;
 use crate::commands::Outcome;
 use crate::ctx::Ctx;
 use crate::encodings::hash::{Field, Hash, PreviousState, TtlUpdate};
 use crate::events::EventClass;
-use crate::keyspace::Location;
 use crate::times::{SetOptions, Target, is_past};
 
 /// Implements `HGETEX key [EX seconds | PX milliseconds | EXAT time | PXAT time | PERSIST] FIELDS

@@ -4,6 +4,7 @@ use shoal_slots::UnixMillis;
 
 use super::fields::{fields_and_options, parse_fields};
 use super::propagate::propagate_expiry;
+use crate::access::Location;
 use crate::commands::Outcome;
 use crate::commands::generic::Conditions;
 use crate::ctx::Ctx;
@@ -11,7 +12,6 @@ use crate::encodings::hash::{Hash, HashRef};
 use crate::error_reply::ErrorReply;
 use crate::events::EventClass;
 use crate::hashing::KeyHasher;
-use crate::keyspace::Location;
 use crate::times::{TimeForm, is_past};
 
 /// Reply code for a field that does not exist.

@@ -2,12 +2,12 @@
 
 use super::expiry::record_expired;
 use super::propagate::propagate_fields;
+use crate::access::Location;
 use crate::commands::Outcome;
 use crate::ctx::Ctx;
 use crate::encodings::hash::{Hash, PreviousState, TtlUpdate};
 use crate::error_reply::ErrorReply;
 use crate::events::EventClass;
-use crate::keyspace::Location;
 use crate::long_double::LongDouble;
 use crate::numbers::parse_int;
 

@@ -1,12 +1,12 @@
 //! Commands that set and delete hash fields.
 
 use super::expiry::record_expired;
+use crate::access::Location;
 use crate::commands::Outcome;
 use crate::ctx::Ctx;
 use crate::encodings::hash::{Hash, HashRef, PreviousState, TtlUpdate};
 use crate::error_reply::ErrorReply;
 use crate::events::EventClass;
-use crate::keyspace::Location;
 
 /// While `HSET` stores one field, it prefetches the bucket of the field this many places ahead.
 const PREFETCH_DISTANCE: usize = 8;

@@ -3,11 +3,11 @@
 use core::fmt::Write as _;
 
 use super::{change, hll_of, make_raw};
+use crate::access::Location;
 use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
 use crate::error_reply::ErrorReply;
 use crate::hyperloglog::{Encoding, Registers};
-use crate::keyspace::Location;
 
 /// Implements `PFDEBUG GETREG | DECODE | ENCODING | TODENSE key`.
 pub(crate) fn pfdebug(ctx: &mut Ctx<'_>) {

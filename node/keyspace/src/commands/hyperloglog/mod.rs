@@ -12,11 +12,11 @@ pub(crate) use debug::pfdebug;
 pub(crate) use merge::pfmerge;
 pub(crate) use selftest::pfselftest;
 
+use crate::access::Location;
 use crate::ctx::Ctx;
 use crate::entry::{Entry, Payload, View};
 use crate::error_reply::ErrorReply;
 use crate::hyperloglog::{Corrupt, Hll, HllMut};
-use crate::keyspace::Location;
 use crate::value::Value;
 
 impl From<Corrupt> for ErrorReply {

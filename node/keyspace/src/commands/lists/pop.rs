@@ -1,11 +1,11 @@
 //! The LPOP, RPOP and LMPOP commands.
 
 use super::record_popped;
+use crate::access::Location;
 use crate::commands::{Outcome, bulk_item, is_word};
 use crate::ctx::Ctx;
 use crate::encodings::list::{Direction, End, Limits, List};
 use crate::error_reply::ErrorReply;
-use crate::keyspace::Location;
 use crate::numbers::parse_int;
 
 const COUNT_NOT_POSITIVE: ErrorReply = ErrorReply::Text("ERR count should be greater than 0");

@@ -1,11 +1,11 @@
 //! The LMOVE and RPOPLPUSH commands.
 
 use super::{end_arg, record_popped};
+use crate::access::Location;
 use crate::ctx::Ctx;
 use crate::encodings::list::{End, Limits, List};
 use crate::error_reply::ErrorReply;
 use crate::events::EventClass;
-use crate::keyspace::Location;
 
 /// Implements `LMOVE source destination LEFT|RIGHT LEFT|RIGHT`.
 pub(crate) fn lmove(ctx: &mut Ctx<'_>) {

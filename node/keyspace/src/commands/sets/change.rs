@@ -1,12 +1,12 @@
 //! The SADD, SREM and SMOVE commands.
 
+use crate::access::Location;
 use crate::commands::Outcome;
 use crate::ctx::Ctx;
 use crate::encodings::set::{Set, SetRef, fits_pack};
 use crate::entry::Entry;
 use crate::error_reply::ErrorReply;
 use crate::events::EventClass;
-use crate::keyspace::Location;
 use shoal_rdb::listpack::Element;
 
 /// Implements `SADD key member [member ...]`.

@@ -2,13 +2,14 @@
 
 use core::ops::ControlFlow;
 
+use crate::access::Location;
 use crate::commands::{Outcome, bulk_item, is_word};
 use crate::ctx::Ctx;
 use crate::encodings::collection::Collection as _;
 use crate::encodings::context::EditContext;
 use crate::encodings::set::{Combined, Set, SetRef, difference, intersect, smallest_first, union};
 use crate::error_reply::ErrorReply;
-use crate::keyspace::{Keyspace, Location};
+use crate::keyspace::Keyspace;
 use crate::numbers::parse_int;
 use crate::value::Value;
 use shoal_resp::Args;

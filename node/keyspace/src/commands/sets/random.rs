@@ -2,13 +2,13 @@
 
 use core::ops::ControlFlow;
 
+use crate::access::Location;
 use crate::commands::{Outcome, bulk_item};
 use crate::ctx::Ctx;
 use crate::encodings::collection::Collection as _;
 use crate::encodings::set::Set;
 use crate::error_reply::ErrorReply;
 use crate::events::EventClass;
-use crate::keyspace::Location;
 use crate::value::Value;
 
 /// SPOP is replicated as SREM commands. This is the maximum number of members in each of them.

@@ -1,9 +1,9 @@
 //! The BY and GET patterns of SORT, which map an element to a value in another key.
 
+use crate::access::Access;
 use crate::ctx::Ctx;
 use crate::encodings::collection::Collection;
 use crate::encodings::hash::Hash;
-use crate::keyspace::Access;
 
 /// A parsed BY or GET pattern of SORT: `#`, `prefix*suffix` or `prefix*suffix->field`. The `*` is
 /// replaced by the element to form a key name.

@@ -2,13 +2,13 @@
 
 use super::idempotency::{MessageId, initial_retention, propagate_retention};
 use super::trim::AddOrTrim;
+use crate::access::Location;
 use crate::commands::Outcome;
 use crate::ctx::Ctx;
 use crate::encodings::stream::id::{self, IdText, Parsed, Seq};
 use crate::encodings::stream::{NodeLimits, Retention, Stream, StreamId};
 use crate::error_reply::ErrorReply;
 use crate::events::EventClass;
-use crate::keyspace::Location;
 
 /// Implements `XADD key [NOMKSTREAM] [KEEPREF | DELREF | ACKED] [IDMPAUTO pid | IDMP pid iid]
 /// [MAXLEN | MINID [= | ~] threshold [LIMIT count]] * | id field value [field value ...]`.

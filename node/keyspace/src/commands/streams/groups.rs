@@ -2,13 +2,13 @@
 
 use super::args::{any_id, strict_id};
 use super::{no_group_of_key, usage_error};
+use crate::access::Location;
 use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
 use crate::encodings::stream::id::{self, until_nul};
 use crate::encodings::stream::{Group, Stream, StreamId};
 use crate::error_reply::ErrorReply;
 use crate::events::EventClass;
-use crate::keyspace::Location;
 
 const HELP: [&str; 14] = [
     "XGROUP <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",

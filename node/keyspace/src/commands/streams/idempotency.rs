@@ -12,13 +12,13 @@ use xxhash_rust::xxh3::{xxh3_128, xxh3_128_with_seed};
 
 use super::args::strict_id;
 use super::reply::write_id;
+use crate::access::Location;
 use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
 use crate::encodings::collection::Collection as _;
 use crate::encodings::stream::id::IdText;
 use crate::encodings::stream::{Idempotency, Retention, Stream, StreamId};
 use crate::error_reply::ErrorReply;
-use crate::keyspace::Location;
 
 /// The argument indexes of `IDMP pid iid` or `IDMPAUTO pid`.
 #[derive(Clone, Copy, Debug)]

@@ -39,6 +39,7 @@ pub(crate) use references::{xackdel, xdelex};
 pub(crate) use set_id::xsetid;
 pub(crate) use trim::xtrim;
 
+use crate::access::Location;
 use crate::commands::Outcome;
 use crate::ctx::Ctx;
 use crate::encodings::collection::Collection;
@@ -47,7 +48,6 @@ use crate::encodings::stream::{ConsumerKey, Group, Stream};
 use crate::entry::Entry;
 use crate::error_reply::ErrorReply;
 use crate::events::EventClass;
-use crate::keyspace::Location;
 
 /// Looks up a stream and checks its type. As in Redis, the lookup counts as a keyspace hit or miss
 /// even if the command goes on to modify the stream.

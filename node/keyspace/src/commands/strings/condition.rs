@@ -5,11 +5,11 @@ use core::mem;
 
 use xxhash_rust::xxh3::xxh3_64;
 
+use crate::access::Location;
 use crate::commands::{Outcome, is_word, text_of};
 use crate::ctx::Ctx;
 use crate::error_reply::ErrorReply;
 use crate::events::EventClass;
-use crate::keyspace::Location;
 
 /// An IFEQ, IFNE, IFDEQ or IFDNE option with its operand.
 #[derive(Clone, Copy, Debug)]

@@ -1,9 +1,10 @@
 //! Storage of string values, shared by the commands that create them.
 
+use crate::access::Location;
 use crate::ctx::Ctx;
 use crate::entry::{Entry, INLINE_MAX, Payload};
 use crate::events::EventClass;
-use crate::keyspace::{Keyspace, Location};
+use crate::keyspace::Keyspace;
 use crate::numbers::parse_int;
 use crate::value::Value;
 

@@ -2,12 +2,13 @@
 
 use super::algebra::{Aggregate, Source, difference, intersection, union};
 use super::{Layout, inputs};
+use crate::access::Location;
 use crate::commands::is_word;
 use crate::ctx::Ctx;
 use crate::double;
 use crate::encodings::zset::{Scored, sort};
 use crate::error_reply::ErrorReply;
-use crate::keyspace::{Keyspace, Location};
+use crate::keyspace::Keyspace;
 
 /// Implements `ZUNION numkeys key [key ...] [WEIGHTS weight [weight ...]] [AGGREGATE function]
 /// [WITHSCORES]`.

@@ -3,6 +3,7 @@
 use shoal_rdb::listpack::Element;
 use shoal_resp::Args;
 
+use crate::access::Location;
 use crate::ctx::Ctx;
 use crate::encodings::collection::Collection as _;
 use crate::encodings::set::{Set, SetIter, SetRef};
@@ -10,7 +11,7 @@ use crate::encodings::zset::{Scored, Zset, ZsetRef, ZsetWalk};
 use crate::entry::Entry;
 use crate::error_reply::ErrorReply;
 use crate::hashing::KeyHasher;
-use crate::keyspace::{Keyspace, Location};
+use crate::keyspace::Keyspace;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Input<'a> {

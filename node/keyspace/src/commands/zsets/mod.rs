@@ -32,12 +32,13 @@ pub(crate) use store::{
 use shoal_rdb::listpack::Element;
 use shoal_resp::{ReplyWriter, Version};
 
+use crate::access::Location;
 use crate::commands::bulk_item;
 use crate::ctx::Ctx;
 use crate::encodings::collection::Collection as _;
 use crate::encodings::zset::{Full, LexRange, ScoreRange, Zset, ZsetRef};
 use crate::error_reply::ErrorReply;
-use crate::keyspace::{Keyspace, Location};
+use crate::keyspace::Keyspace;
 
 const INVALID_SCORE_BOUND: ErrorReply = ErrorReply::Text("ERR min or max is not a float");
 /// The error for a lexicographic bound other than `-`, `+`, `[text` or `(text`.

@@ -3,12 +3,12 @@
 use shoal_resp::Version;
 
 use super::{Layout, zset_at};
+use crate::access::Location;
 use crate::commands::Outcome;
 use crate::ctx::Ctx;
 use crate::encodings::zset::Zset;
 use crate::error_reply::ErrorReply;
 use crate::events::EventClass;
-use crate::keyspace::Location;
 use crate::numbers::parse_int;
 
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]

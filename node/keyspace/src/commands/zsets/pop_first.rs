@@ -2,12 +2,12 @@
 
 use super::Layout;
 use super::pop::{End, pop, popped_count};
+use crate::access::Location;
 use crate::blocking::{Awaited, BlockOn};
 use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
 use crate::encodings::zset::Zset;
 use crate::error_reply::ErrorReply;
-use crate::keyspace::Location;
 use crate::numbers::parse_int;
 use shoal_resp::Args;
 

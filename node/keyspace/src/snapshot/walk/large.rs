@@ -16,9 +16,9 @@
 //! buffer](super::Output) until the value is complete.
 
 use super::Snapshot;
+use crate::access::Location;
 use crate::database::Database;
 use crate::entry::Entry;
-use crate::keyspace::Location;
 use crate::lazy_free::LazyFreeQueue;
 use crate::snapshot::writer::Divisible;
 use crate::table::Table;

@@ -8,11 +8,12 @@ use shoal_rdb::dump as payload;
 use shoal_resp::write_command;
 use shoal_slots::UnixMillis;
 
+use crate::access::{Access, is_expired};
 use crate::encodings::commands::{Batch, Commands};
 use crate::encodings::parts::{LargeValue, PartCursor, large_value};
 use crate::entry::Entry;
-use crate::keyspace::{Access, Keyspace, is_expired};
-use crate::migrate::DumpedValue;
+use crate::keyspace::Keyspace;
+use crate::keyspace::migrate::DumpedValue;
 use crate::rdb::PORTABLE_VERSION;
 use crate::value::Kind;
 

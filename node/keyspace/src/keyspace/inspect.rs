@@ -2,13 +2,14 @@
 
 use shoal_slots::UnixMillis;
 
+use crate::access::{Access, Location};
 use crate::encodings::collection::Collection;
 use crate::encodings::hash::Hash;
 use crate::encodings::list::{List, Quicklist};
 use crate::encodings::set::Set;
 use crate::encodings::zset::Zset;
 use crate::entry::{Entry, Payload, View};
-use crate::keyspace::{Access, Keyspace, Location};
+use crate::keyspace::Keyspace;
 use crate::usage;
 use crate::value::Value;
 

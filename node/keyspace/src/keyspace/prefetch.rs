@@ -10,11 +10,12 @@ use shoal_prefetch::{prefetch, prefetch_all};
 use shoal_resp::Args;
 use shoal_slots::Slot;
 
+use crate::access::Access;
 use crate::command::{CommandSpec, Group};
 use crate::ctx::Ctx;
 use crate::entry::{Entry, View};
 use crate::hashing::KeyHasher;
-use crate::keyspace::{Access, Keyspace};
+use crate::keyspace::Keyspace;
 use crate::table::Table;
 use crate::value::Value;
 

@@ -3,8 +3,9 @@
 use shoal_rdb::Family;
 use shoal_slots::UnixMillis;
 
+use crate::access::{Access, is_expired};
 use crate::effects::Effects;
-use crate::keyspace::{Access, Keyspace, is_expired};
+use crate::keyspace::Keyspace;
 use crate::rdb::{self, PORTABLE_VERSION};
 
 /// A serialized value and its expiry time, as arguments for `RESTORE`.

@@ -1,10 +1,18 @@
 //! The keyspace, and the single-key operations from which all commands are built.
 
+mod audit;
+pub(crate) mod inspect;
+pub(crate) mod migrate;
+pub(crate) mod migrate_chunks;
+pub(crate) mod prefetch;
+pub(crate) mod reload;
+
 use bytes::Bytes;
 use rand_core::SeedableRng;
 use rand_pcg::Pcg64Mcg;
 use shoal_slots::{SLOT_COUNT, Slot, SlotSet, UnixMillis};
 
+use crate::access::{Access, Location, is_expired};
 use crate::database::Database;
 use crate::databases::Databases;
 use crate::defrag::DefragStats;
@@ -20,7 +28,7 @@ use crate::lazy_free::LazyFreeQueue;
 use crate::options::Options;
 use crate::rdb::{IncrementalDump, IncrementalRestore};
 use crate::signals::Signals;
-use crate::table::{END, Position, Table, reverse_cursor_bits};
+use crate::table::{END, Table, reverse_cursor_bits};
 
 /// The configuration of a [`Keyspace`].
 #[derive(Clone, Debug)]
@@ -91,48 +99,6 @@ pub struct KeyspaceStats {
     pub evicted: u64,
     /// Hash fields deleted because they had expired.
     pub expired_fields: u64,
-}
-
-/// The context of a key lookup.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Access {
-    pub(crate) db: usize,
-    pub(crate) slot: Option<Slot>,
-    /// The hash of the key, if it was computed in advance. An `Access` with a hash must be used
-    /// only to look up that key.
-    pub(crate) hash: Option<u64>,
-    pub(crate) now: UnixMillis,
-    pub(crate) from_primary: bool,
-}
-
-/// The location of an existing key, or where a missing key would be inserted. Valid until the
-/// keyspace is modified.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Location {
-    pub(crate) db: usize,
-    pub(crate) table: usize,
-    pub(crate) hash: u64,
-    pub(crate) position: Option<Position>,
-}
-
-impl Access {
-    /// Returns the parameters for a key lookup outside of a command handler, such as one by active
-    /// expiry.
-    pub(crate) const fn plain(db: usize, now: UnixMillis) -> Self {
-        Self {
-            db,
-            slot: None,
-            hash: None,
-            now,
-            from_primary: false,
-        }
-    }
-}
-
-impl Location {
-    pub(crate) const fn exists(&self) -> bool {
-        self.position.is_some()
-    }
 }
 
 /// All keys of a node.
@@ -728,9 +694,4 @@ impl Keyspace {
             .delete(location, &mut self.lazy_free_queue, signal);
         deleted.is_some()
     }
-}
-
-#[inline]
-pub(crate) fn is_expired(entry: &Entry, now: UnixMillis) -> bool {
-    entry.expiry().is_some_and(|when| now.0 > when)
 }
