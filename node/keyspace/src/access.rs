@@ -29,6 +29,12 @@ impl Access {
             from_primary: false,
         }
     }
+
+    /// Returns `true` if the entry has expired and the lookup must treat it as missing.
+    #[inline]
+    pub(crate) fn treats_as_missing(&self, entry: &Entry) -> bool {
+        entry.has_expiry() && !self.from_primary && is_expired(entry, self.now)
+    }
 }
 
 /// The location of an existing key, or where a missing key would be inserted. Valid until the

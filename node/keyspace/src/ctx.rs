@@ -2,6 +2,7 @@
 
 use core::time::Duration;
 
+use bytes::Bytes;
 use shoal_resp::{Args, ReplyWriter};
 use shoal_slots::{Slot, UnixMillis};
 
@@ -75,7 +76,7 @@ impl<'a> Ctx<'a> {
     /// Returns whether expired keys and hash fields count as present for this command.
     #[inline]
     pub(crate) const fn sees_expired(&self) -> bool {
-        self.from_primary | matches!(self.keyspace.expired_keys, ExpiredKeys::Visible)
+        self.from_primary | matches!(self.keyspace.expired_keys(), ExpiredKeys::Visible)
     }
 
     /// Inserts a new key and emits the `new` keyspace event. `location` must come from a lookup
@@ -122,6 +123,14 @@ impl<'a> Ctx<'a> {
                 self.reply.error_bytes(shown.unwrap_or_default());
             }
             other => self.reply.error(&other.to_string()),
+        }
+    }
+
+    /// Writes `string`, which must be the command's whole reply, or leaves it to the caller.
+    #[cold]
+    pub(crate) fn reply_shared(&mut self, string: Bytes) {
+        if let Some(string) = self.keyspace.call.share_reply(string) {
+            self.reply.bulk(&string);
         }
     }
 
@@ -172,8 +181,7 @@ impl<'a> Ctx<'a> {
     /// already exists.
     pub(crate) fn signal(&mut self, key: &[u8]) {
         if self.keyspace.has_interests() {
-            let hash = self.keyspace.hasher.hash(key);
-            self.keyspace.signal(hash, self.db, key);
+            self.keyspace.signals.signal(self.db, key);
         }
     }
 

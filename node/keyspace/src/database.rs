@@ -1,8 +1,6 @@
 //! One database, which has a hash table per slot in cluster mode, and a single hash table
 //! otherwise.
 
-use shoal_slots::Slot;
-
 use crate::compaction::Compaction;
 use crate::defrag::Mover;
 use crate::entry::Entry;
@@ -210,18 +208,5 @@ impl Database {
             self.average_ttl = average;
         }
         self.average_ttl = self.average_ttl / 50 * 49 + average / 50;
-    }
-
-    /// Returns up to `max` keys of a slot.
-    pub(crate) fn keys_in(&self, slot: Slot, max: usize) -> Vec<Vec<u8>> {
-        self.tables
-            .get(slot.index())
-            .map_or_else(Vec::new, |table| {
-                table
-                    .iter()
-                    .take(max)
-                    .map(|entry| entry.key().to_vec())
-                    .collect()
-            })
     }
 }

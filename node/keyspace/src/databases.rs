@@ -12,6 +12,10 @@ use crate::hashing::KeyHasher;
 use crate::lazy_free::LazyFreeQueue;
 use crate::snapshot::{Marks, Snapshot};
 
+/// Maximum number of bytes that one batch of expiry or eviction may add to the snapshot's buffer.
+/// During a snapshot, deleting a key first serializes its old value.
+const BATCH_MAX: usize = 1024 * 1024;
+
 /// All databases. Dereferences to a slice for read access.
 #[derive(Debug)]
 pub(crate) struct Databases {
@@ -244,6 +248,17 @@ impl Databases {
 
     pub(crate) fn snapshot(&self) -> Option<&Snapshot> {
         self.snapshot.as_deref()
+    }
+
+    /// Returns the extra memory that the snapshot in progress holds, in bytes.
+    pub(crate) fn snapshot_memory(&self) -> usize {
+        self.snapshot().map_or(0, Snapshot::memory)
+    }
+
+    /// Returns the [snapshot memory](Self::snapshot_memory) at which a batch of deletions that
+    /// starts now must end.
+    pub(crate) fn snapshot_batch_limit(&self) -> usize {
+        self.snapshot_memory() + BATCH_MAX
     }
 
     /// Returns the snapshot in progress, and the databases that it reads.

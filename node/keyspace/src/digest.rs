@@ -7,11 +7,10 @@
 
 use sha1::{Digest as _, Sha1};
 use shoal_rdb::listpack::Element;
-use shoal_slots::UnixMillis;
 
-use crate::access::Access;
+use crate::database::Database;
 use crate::entry::Entry;
-use crate::keyspace::Keyspace;
+use crate::options::Options;
 
 /// Bytes that are hashed into the digest if a key has a TTL. The expiry time itself is not hashed.
 const EXPIRES: &[u8] = b"!!expire!!";
@@ -48,63 +47,34 @@ impl Digest {
     }
 }
 
-impl Keyspace {
-    /// Returns the digest of all databases (`DEBUG DIGEST`), which is all zeros if they are empty.
-    #[must_use]
-    pub fn digest(&self) -> [u8; 20] {
-        let mut whole = Digest::default();
-        for (number, database) in self.databases.iter().enumerate() {
-            let Some(mut next) = database.next_occupied(0) else {
-                continue;
-            };
+/// Returns the digest of all keys and values.
+pub(crate) fn of_databases(databases: &[Database], options: &Options) -> [u8; 20] {
+    let mut whole = Digest::default();
+    for (number, database) in databases.iter().enumerate() {
+        if database.len() > 0 {
             whole.mix(&(number as u32).to_be_bytes());
-            loop {
-                for entry in database
-                    .table(next)
-                    .into_iter()
-                    .flat_map(|table| table.iter())
-                {
-                    let mut digest = Digest::default();
-                    digest.mix(entry.key());
-                    self.mix_value(entry, &mut digest);
-                    whole.xor(&digest.0);
-                }
-                match database.next_occupied(next + 1) {
-                    Some(table) => next = table,
-                    None => break,
-                }
-            }
         }
-        whole.0
-    }
-
-    /// Returns the digest of a key's value (`DEBUG DIGEST-VALUE`), even if the key has expired. The
-    /// digest of a missing key is all zeros.
-    #[must_use]
-    pub fn digest_value(&self, db: usize, key: &[u8]) -> [u8; 20] {
-        let access = Access {
-            db,
-            slot: None,
-            hash: None,
-            now: UnixMillis(0),
-            from_primary: true,
-        };
-        let entry = self.entry(self.locate(access, key));
-        entry.map_or([0; 20], |entry| self.digest_of(entry))
-    }
-
-    /// Returns the digest of a value, without its key.
-    pub(crate) fn digest_of(&self, entry: &Entry) -> [u8; 20] {
-        let mut digest = Digest::default();
-        self.mix_value(entry, &mut digest);
-        digest.0
-    }
-
-    fn mix_value(&self, entry: &Entry, digest: &mut Digest) {
-        digest.mix(&entry.kind().number().to_be_bytes());
-        entry.digest(&self.options, digest);
-        if entry.has_expiry() {
-            digest.xor(EXPIRES);
+        for entry in database.entries() {
+            let mut digest = Digest::default();
+            digest.mix(entry.key());
+            mix_value(entry, options, &mut digest);
+            whole.xor(&digest.0);
         }
+    }
+    whole.0
+}
+
+/// Returns the digest of a value, without its key.
+pub(crate) fn of_value(entry: &Entry, options: &Options) -> [u8; 20] {
+    let mut digest = Digest::default();
+    mix_value(entry, options, &mut digest);
+    digest.0
+}
+
+fn mix_value(entry: &Entry, options: &Options, digest: &mut Digest) {
+    digest.mix(&entry.kind().number().to_be_bytes());
+    entry.digest(options, digest);
+    if entry.has_expiry() {
+        digest.xor(EXPIRES);
     }
 }

@@ -2,13 +2,15 @@
 
 use shoal_slots::UnixMillis;
 
-use crate::access::{Access, Location, is_expired};
-use crate::database::Database;
+use crate::access::{Location, is_expired};
 use crate::effects::Effects;
-use crate::entry::Entry;
+use crate::events::EventClass;
+use crate::field_expiry::{FieldCycle, FieldCycleReport};
 use crate::key_counts::KeyFilter;
-use crate::keyspace::Keyspace;
+use crate::options::Options;
+use crate::signals::Signals;
 use crate::table::END;
+use crate::tables::Tables;
 
 /// Cost of deleting a key, in units of the expiry cycle's budget. Checking a key costs one unit.
 const DELETION_COST: usize = 4;
@@ -20,22 +22,33 @@ pub enum ExpiredKeys {
     /// The keys count as missing. Reading one deletes it, except on a replica.
     #[default]
     ByRole,
-    /// The keys count as missing, and reading one deletes it even after [`Keyspace::set_replica`]
-    /// has disabled such deletions. Used for writes in import mode.
+    /// The keys count as missing, and reading one deletes it even after
+    /// [`set_replica`](crate::Keyspace::set_replica) has disabled such deletions. Used for writes
+    /// in import mode.
     Deleted,
     /// The keys, and expired hash fields, count as present (`CLIENT IMPORT-SOURCE`).
     Visible,
 }
 
+/// The rules by which keys and hash fields expire, and the progress of active expiry.
+#[derive(Debug, Default)]
+pub(crate) struct Expirer {
+    /// Whether deletions come from a primary instead of from this keyspace.
+    replica: bool,
+    expired_keys: ExpiredKeys,
+    cycle: CyclePosition,
+    field_cycle: FieldCycle,
+}
+
 /// The position at which the expiry cycle resumes.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct CyclePosition {
+struct CyclePosition {
     db: usize,
     table: usize,
     position: u64,
 }
 
-/// The result of one call of [`Keyspace::expire_cycle`].
+/// The result of one call of [`Keyspace::expire_cycle`](crate::Keyspace::expire_cycle).
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub struct CycleReport {
     /// Number of keys with a TTL that were checked.
@@ -69,90 +82,91 @@ impl TtlSamples {
     }
 }
 
-impl Keyspace {
-    /// Sets how the following commands treat expired keys.
-    pub const fn set_expired_keys(&mut self, expired_keys: ExpiredKeys) {
+impl Expirer {
+    pub(crate) const fn set_replica(&mut self, replica: bool) {
+        self.replica = replica;
+    }
+
+    #[inline]
+    pub(crate) const fn is_replica(&self) -> bool {
+        self.replica
+    }
+
+    #[inline]
+    pub(crate) const fn set_expired_keys(&mut self, expired_keys: ExpiredKeys) {
         self.expired_keys = expired_keys;
     }
 
-    /// Deletes expired keys, resuming a scan over all databases. Does nothing on a replica, and
-    /// skips hidden slots.
-    ///
-    /// One unit of `budget` pays for checking one key with a TTL or for one step of the scan. Keys
-    /// without a TTL are skipped, so the cost of a full pass does not depend on their number.
-    ///
-    /// If `effects` is enabled, the deleted keys are added to `effects.expired`.
-    pub fn expire_cycle(
+    #[inline]
+    pub(crate) const fn expired_keys(&self) -> ExpiredKeys {
+        self.expired_keys
+    }
+
+    /// Returns `true` if reading an expired key deletes it.
+    pub(crate) fn deletes_on_read(&self) -> bool {
+        !self.replica || self.expired_keys == ExpiredKeys::Deleted
+    }
+
+    pub(crate) fn expire_fields(
         &mut self,
+        tables: &mut Tables,
+        signals: &mut Signals,
+        options: &Options,
+        now: UnixMillis,
+        budget: usize,
+        effects: &mut Effects,
+    ) -> FieldCycleReport {
+        if self.replica {
+            return FieldCycleReport::default();
+        }
+        self.field_cycle
+            .run(tables, signals, options, now, budget, effects)
+    }
+
+    pub(crate) fn expire_keys(
+        &mut self,
+        tables: &mut Tables,
+        signals: &mut Signals,
         now: UnixMillis,
         budget: usize,
         effects: &mut Effects,
     ) -> CycleReport {
         let mut report = CycleReport::default();
-        if self.replica || (0..self.databases.len()).all(|db| self.visible_expiring(db) == 0) {
+        let databases = tables.databases().len();
+        if self.replica
+            || (0..databases).all(|db| tables.count_visible(db, KeyFilter::Expiring) == 0)
+        {
             return report;
         }
         let mut left = budget;
         let mut ttls = TtlSamples::default();
         // Stop after one pass over all databases, even if budget remains.
         let mut rounds = 0;
-        let snapshot_limit = self.snapshot_batch_limit();
-        while left > 0 && rounds <= self.databases.len() && self.snapshot_memory() <= snapshot_limit
+        let snapshot_limit = tables.databases().snapshot_batch_limit();
+        while left > 0
+            && rounds <= databases
+            && tables.databases().snapshot_memory() <= snapshot_limit
         {
-            let Some(table) = self.next_expiring_table() else {
+            let Some(table) = self.next_expiring_table(tables) else {
                 rounds += 1;
-                self.end_of_database(&mut ttls);
+                self.end_of_database(tables, &mut ttls);
                 continue;
             };
-            let step = self.expire_step(table, now, &mut ttls, effects);
+            let step = self.expire_step(tables, signals, table, now, &mut ttls, effects);
             left = left.saturating_sub(1 + step.checked + DELETION_COST * step.expired);
             report.checked += step.checked;
             report.expired += step.expired;
         }
-        self.record_ttls(ttls);
+        self.record_ttls(tables, ttls);
         report
-    }
-
-    /// Returns `true` if `key` has an expiry time, even one in the past.
-    #[must_use]
-    pub fn has_expiry(&self, db: usize, key: &[u8]) -> bool {
-        let location = self.locate(Access::plain(db, UnixMillis(0)), key);
-        self.entry(location).is_some_and(Entry::has_expiry)
-    }
-
-    /// Deletes `key` if it has expired, even on a replica.
-    ///
-    /// Returns `Some(true)` if the key was deleted, and `Some(false)` if it has not expired yet or
-    /// is hidden. Returns `None` if the key does not exist or has no TTL.
-    pub fn expire_key(
-        &mut self,
-        db: usize,
-        key: &[u8],
-        now: UnixMillis,
-        effects: &mut Effects,
-    ) -> Option<bool> {
-        let location = self.locate(Access::plain(db, now), key);
-        let entry = self.entry(location).filter(|entry| entry.has_expiry())?;
-        let expired = is_expired(entry, now) && !self.is_hidden(key);
-        if expired {
-            self.delete_expired(location, key, effects);
-        }
-        Some(expired)
-    }
-
-    /// Returns the average TTL in a database, in milliseconds, as estimated by the expiry cycle.
-    #[must_use]
-    pub fn average_ttl(&self, db: usize) -> i64 {
-        self.databases
-            .get(db)
-            .filter(|_| self.visible_expiring(db) > 0)
-            .map_or(0, Database::average_ttl)
     }
 
     /// Scans the next few keys with a TTL in a table, deletes those that have expired, and advances
     /// the expiry cycle's position.
     fn expire_step(
         &mut self,
+        tables: &mut Tables,
+        signals: &mut Signals,
         table: usize,
         now: UnixMillis,
         ttls: &mut TtlSamples,
@@ -161,7 +175,10 @@ impl Keyspace {
         let cycle = self.cycle;
         let mut checked = 0;
         let mut expired = Vec::new();
-        let entries = self.databases.get(cycle.db).and_then(|db| db.table(table));
+        let entries = tables
+            .databases()
+            .get(cycle.db)
+            .and_then(|db| db.table(table));
         let next = entries.map_or(END, |table| {
             table.scan_filtered(cycle.position, KeyFilter::Expiring, &mut |entry| {
                 let Some(when) = entry.expiry() else {
@@ -183,7 +200,8 @@ impl Keyspace {
             position => CyclePosition { position, ..cycle },
         };
         for key in &expired {
-            self.delete_in(cycle.db, table, key, effects);
+            let location = tables.locate_in(cycle.db, table, tables.hasher().hash(key), key);
+            delete_expired(tables, signals, location, key, effects);
         }
         CycleReport {
             checked,
@@ -193,8 +211,8 @@ impl Keyspace {
 
     /// Advances the active expiry cycle past any hash tables that have no key with a TTL. Returns
     /// the index of the table to scan, or `None` at the end of the current database.
-    fn next_expiring_table(&mut self) -> Option<usize> {
-        let db = self.visible(self.cycle.db)?;
+    fn next_expiring_table(&mut self, tables: &Tables) -> Option<usize> {
+        let db = tables.visible(self.cycle.db)?;
         let table = db.next_with(self.cycle.table, KeyFilter::Expiring)?;
         if table != self.cycle.table {
             self.cycle.table = table;
@@ -205,35 +223,33 @@ impl Keyspace {
 
     /// Advances the active expiry cycle to the next database. First updates the finished database's
     /// average TTL from the samples in `ttls`.
-    fn end_of_database(&mut self, ttls: &mut TtlSamples) {
-        self.record_ttls(core::mem::take(ttls));
+    fn end_of_database(&mut self, tables: &mut Tables, ttls: &mut TtlSamples) {
+        self.record_ttls(tables, core::mem::take(ttls));
         self.cycle = CyclePosition {
-            db: (self.cycle.db + 1) % self.databases.len(),
+            db: (self.cycle.db + 1) % tables.databases().len(),
             table: 0,
             position: 0,
         };
     }
 
-    fn record_ttls(&mut self, seen: TtlSamples) {
+    fn record_ttls(&self, tables: &mut Tables, seen: TtlSamples) {
         if seen.keys > 0 {
             let average = seen.sum / seen.keys;
-            self.databases.note_average_ttl(self.cycle.db, average);
+            let (databases, _) = tables.for_maintenance();
+            databases.note_average_ttl(self.cycle.db, average);
         }
     }
+}
 
-    fn delete_in(&mut self, db: usize, table: usize, key: &[u8], effects: &mut Effects) {
-        let hash = self.hasher.hash(key);
-        let position = self
-            .databases
-            .get(db)
-            .and_then(|db| db.table(table))
-            .and_then(|table| table.find(hash, key));
-        let location = Location {
-            db,
-            table,
-            hash,
-            position,
-        };
-        self.delete_expired(location, key, effects);
-    }
+/// Deletes an expired key, and records the deletion for notifications and for replicas.
+pub(crate) fn delete_expired(
+    tables: &mut Tables,
+    signals: &mut Signals,
+    location: Location,
+    key: &[u8],
+    effects: &mut Effects,
+) {
+    tables.expel(signals, location, key);
+    effects.event(EventClass::EXPIRED, "expired", location.db, key);
+    effects.expired(location.db, key);
 }

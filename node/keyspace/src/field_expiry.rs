@@ -8,11 +8,14 @@ use shoal_slots::UnixMillis;
 use crate::access::Access;
 use crate::effects::Effects;
 use crate::encodings::collection::Collection as _;
+use crate::encodings::context::BEFORE_ANY_EXPIRY;
 use crate::encodings::hash::{Hash, HashRef, field_of};
 use crate::events::EventClass;
 use crate::key_counts::KeyFilter;
-use crate::keyspace::Keyspace;
+use crate::options::Options;
+use crate::signals::Signals;
 use crate::table::END;
+use crate::tables::Tables;
 
 /// Approximate number of fields of a large hash that are checked in one step.
 const FIELDS_PER_STEP: usize = 64;
@@ -33,8 +36,9 @@ pub(crate) struct FieldCycle {
     position_in_hash: u64,
 }
 
-/// The result of one call of [`Keyspace::expire_fields`]. Each call works on a single database,
-/// `db`, so that all its deletions can be propagated under one `SELECT`.
+/// The result of one call of [`Keyspace::expire_fields`](crate::Keyspace::expire_fields). Each call
+/// works on a single database, `db`, so that all its deletions can be propagated under one
+/// `SELECT`.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 #[non_exhaustive]
 pub struct FieldCycleReport {
@@ -56,54 +60,36 @@ impl FieldCycleReport {
     }
 }
 
-impl Keyspace {
-    /// Returns the number of hashes with field TTLs in a database.
-    #[must_use]
-    pub fn hashes_with_field_ttls(&self, db: usize) -> usize {
-        self.databases
-            .get(db)
-            .map_or(0, |db| db.count(KeyFilter::FieldTtls))
-    }
-
-    /// Returns `true` if any hash in any database has a field with a TTL.
-    #[must_use]
-    pub fn has_field_ttls(&self) -> bool {
-        (0..self.databases.len()).any(|db| self.hashes_with_field_ttls(db) > 0)
-    }
-
-    /// Removes expired hash fields. Each call continues an incremental scan over all hashes with
-    /// field TTLs, and does about `budget` units of work.
-    ///
-    /// The caller must propagate the deletions in `effects` to replicas and the AOF, in the
-    /// database given by [`FieldCycleReport::db`].
-    ///
-    /// Does nothing on a replica, which receives the deletions from its primary. Skips hidden
-    /// slots.
-    pub fn expire_fields(
+impl FieldCycle {
+    pub(crate) fn run(
         &mut self,
+        tables: &mut Tables,
+        signals: &mut Signals,
+        options: &Options,
         now: UnixMillis,
         budget: usize,
         effects: &mut Effects,
     ) -> FieldCycleReport {
-        let databases = self.databases.len();
-        if self.replica || (0..databases).all(|db| self.visible_hashes_with_field_ttls(db) == 0) {
+        let databases = tables.databases().len();
+        let is_idle = |db| tables.count_visible(db, KeyFilter::FieldTtls) == 0;
+        if (0..databases).all(is_idle) {
             return FieldCycleReport::default();
         }
-        while self.visible_hashes_with_field_ttls(self.field_cycle.db) == 0 {
-            self.field_cycle = FieldCycle {
-                db: (self.field_cycle.db + 1) % databases,
-                ..FieldCycle::default()
+        while is_idle(self.db) {
+            *self = Self {
+                db: (self.db + 1) % databases,
+                ..Self::default()
             };
         }
         let mut report = FieldCycleReport {
-            db: self.field_cycle.db,
+            db: self.db,
             ..FieldCycleReport::default()
         };
-        let snapshot_limit = self.snapshot_batch_limit();
-        while report.checked < budget && self.snapshot_memory() <= snapshot_limit {
-            let (checked, expired) = match self.field_cycle.hashes.pop() {
-                Some(key) => self.expire_fields_of(key, now, effects),
-                None if self.find_hashes_with_field_ttls() => (1, 0),
+        let snapshot_limit = tables.databases().snapshot_batch_limit();
+        while report.checked < budget && tables.databases().snapshot_memory() <= snapshot_limit {
+            let (checked, expired) = match self.hashes.pop() {
+                Some(key) => self.expire_fields_of(tables, signals, options, key, now, effects),
+                None if self.find_hashes_with_field_ttls(tables) => (1, 0),
                 None => break,
             };
             report.checked += checked + expired;
@@ -114,27 +100,26 @@ impl Keyspace {
 
     /// Scans for the next few hashes with field TTLs, and queues their keys for expiry. If the
     /// current database has no more, advances the scan to the next database and returns `false`.
-    fn find_hashes_with_field_ttls(&mut self) -> bool {
-        let cycle = &mut self.field_cycle;
-        let db = self.databases.get(cycle.db).map(|db| self.hidden.view(db));
-        let next = db.and_then(|db| Some((db, db.next_with(cycle.table, KeyFilter::FieldTtls)?)));
+    fn find_hashes_with_field_ttls(&mut self, tables: &Tables) -> bool {
+        let db = tables.visible(self.db);
+        let next = db.and_then(|db| Some((db, db.next_with(self.table, KeyFilter::FieldTtls)?)));
         let Some((db, table)) = next else {
-            *cycle = FieldCycle {
-                db: (cycle.db + 1) % self.databases.len(),
-                ..FieldCycle::default()
+            *self = Self {
+                db: (self.db + 1) % tables.databases().len(),
+                ..Self::default()
             };
             return false;
         };
-        if table != cycle.table {
-            (cycle.table, cycle.position) = (table, 0);
+        if table != self.table {
+            (self.table, self.position) = (table, 0);
         }
-        let hashes = &mut cycle.hashes;
+        let hashes = &mut self.hashes;
         let next = db.table(table).map_or(END, |table| {
-            table.scan_filtered(cycle.position, KeyFilter::FieldTtls, &mut |entry| {
+            table.scan_filtered(self.position, KeyFilter::FieldTtls, &mut |entry| {
                 hashes.push(entry.key().to_vec());
             })
         });
-        (cycle.table, cycle.position) = match next {
+        (self.table, self.position) = match next {
             END => (table + 1, 0),
             position => (table, position),
         };
@@ -147,21 +132,21 @@ impl Keyspace {
     /// checked.
     fn expire_fields_of(
         &mut self,
+        tables: &mut Tables,
+        signals: &mut Signals,
+        options: &Options,
         key: Vec<u8>,
         now: UnixMillis,
         effects: &mut Effects,
     ) -> (usize, usize) {
-        let access = Access {
-            // Expired fields must be visible here, so that they can be removed. A normal lookup
-            // hides them, but a lookup for a command from the primary does not.
-            from_primary: true,
-            ..Access::plain(self.field_cycle.db, now)
-        };
-        let location = self.locate(access, &key);
-        let mut at = core::mem::take(&mut self.field_cycle.position_in_hash);
+        let location = tables.locate(Access::plain(self.db, now), &key);
+        let mut at = core::mem::take(&mut self.position_in_hash);
         let (mut checked, mut expired) = (0, Vec::new());
         // The slot may have been hidden after the key was queued.
-        let entry = self.entry(location).filter(|_| !self.is_hidden(&key));
+        let entry = tables
+            .databases()
+            .entry(location)
+            .filter(|_| !tables.hidden().contains_key(&key));
         match entry.and_then(Hash::view) {
             None => return (1, 0),
             Some(HashRef::Table(table)) => {
@@ -196,41 +181,46 @@ impl Keyspace {
                 at = END;
             }
         }
-        if !expired.is_empty() && self.databases.must_write_first(location) {
+        if !expired.is_empty() && tables.databases().must_write_first(location) {
             // Commands already ignore these fields. A later scan removes them, once the snapshot
             // has written the hash in steps.
-            self.databases.prioritize(location);
+            tables.for_maintenance().0.prioritize(location);
             return (checked, 0);
         }
         if !expired.is_empty() {
-            let updated = self.update(access, &key, location, |hash: &mut Hash, context| {
-                hash.remove_all(expired.iter().map(Vec::as_slice), context)
-            });
-            self.note_expired_fields(access.db, &key, &expired, updated.emptied, effects);
+            let names = expired.iter().map(Vec::as_slice);
+            let changed = tables.edit_value(
+                signals,
+                location,
+                Signals::maybe_touched,
+                // Expired fields must be visible here, so that they can be removed.
+                (options, BEFORE_ANY_EXPIRY),
+                |value, context| Some(Hash::of(value)?.remove_all(names, context)),
+            );
+            let emptied = changed.is_some_and(|(_, emptied)| emptied);
+            note_expired_fields(self.db, &key, &expired, emptied, effects);
         }
         if at != END {
-            self.field_cycle.hashes.push(key);
-            self.field_cycle.position_in_hash = at;
+            self.hashes.push(key);
+            self.position_in_hash = at;
         }
         (checked, expired.len())
     }
+}
 
-    fn note_expired_fields(
-        &mut self,
-        db: usize,
-        key: &[u8],
-        names: &[Vec<u8>],
-        emptied: bool,
-        effects: &mut Effects,
-    ) {
-        self.stats.expired_fields += names.len() as u64;
-        effects.changed(names.len() as u64);
-        effects.event(EventClass::HASH, "hexpired", db, key);
-        let mut command: Vec<&[u8]> = vec![b"HDEL", key];
-        command.extend(names.iter().map(Vec::as_slice));
-        effects.instead(&command);
-        if emptied {
-            effects.event(EventClass::GENERIC, "del", db, key);
-        }
+fn note_expired_fields(
+    db: usize,
+    key: &[u8],
+    names: &[Vec<u8>],
+    emptied: bool,
+    effects: &mut Effects,
+) {
+    effects.changed(names.len() as u64);
+    effects.event(EventClass::HASH, "hexpired", db, key);
+    let mut command: Vec<&[u8]> = vec![b"HDEL", key];
+    command.extend(names.iter().map(Vec::as_slice));
+    effects.instead(&command);
+    if emptied {
+        effects.event(EventClass::GENERIC, "del", db, key);
     }
 }

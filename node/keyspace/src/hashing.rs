@@ -7,7 +7,7 @@ use core::hash::{BuildHasher, Hasher};
 
 use foldhash::quality::FixedState;
 
-#[derive(Clone, Debug, Eq, PartialEq)]
+#[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub(crate) struct KeyHasher {
     seed: u64,
 }
@@ -15,6 +15,10 @@ pub(crate) struct KeyHasher {
 impl KeyHasher {
     pub(crate) const fn new(seed: u64) -> Self {
         Self { seed }
+    }
+
+    pub(crate) const fn seed(&self) -> u64 {
+        self.seed
     }
 
     #[inline]

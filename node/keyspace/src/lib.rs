@@ -3,6 +3,7 @@
 
 mod access;
 mod blocking;
+mod call_state;
 pub mod command;
 mod commands;
 mod compaction;
@@ -38,6 +39,7 @@ mod signals;
 mod snapshot;
 mod store;
 mod table;
+mod tables;
 mod times;
 mod tracking;
 mod usage;
@@ -56,6 +58,7 @@ pub use expiry::{CycleReport, ExpiredKeys};
 pub use export::{ExportEncoding, ExportProgress, SlotExporter};
 pub use field_expiry::FieldCycleReport;
 pub use keyspace::inspect::{KeyInfo, QuicklistStats, StringInfo};
+pub use keyspace::loading::Loaded;
 pub use keyspace::migrate::DumpedValue;
 pub use keyspace::migrate_chunks::{ChunkCursor, NextChunk};
 pub use keyspace::prefetch::{HashedKey, KeyHashing, PrefetchAddress, PrefetchHint};
@@ -63,7 +66,7 @@ pub use keyspace::reload::ReloadError;
 pub use keyspace::{Keyspace, KeyspaceConfig, KeyspaceStats};
 pub use lazy_free::LazyFreeQueue;
 pub use options::Options;
-pub use rdb::{IncrementalDump, IncrementalRestore, Loaded};
+pub use rdb::{IncrementalDump, IncrementalRestore};
 pub use signals::{Interest, KeyName};
 pub use snapshot::{
     CommandWriter, SnapshotBusy, SnapshotOptions, SnapshotProgress, SnapshotWriter,

@@ -8,13 +8,13 @@ use std::collections::VecDeque;
 
 use shoal_slots::UnixMillis;
 
-use crate::access::{Access, Location};
+use crate::access::Location;
 use crate::blocking::Awaited;
 use crate::entry::Entry;
+use crate::hashing::KeyHasher;
 use crate::hidden::ExcludedSlots;
 use crate::idle_timers::IdleTimers;
 use crate::interest::{InterestTable, KeyInterest};
-use crate::keyspace::Keyspace;
 use crate::tracking::TrackingTable;
 
 /// A key and its database.
@@ -39,15 +39,17 @@ pub enum Interest {
 /// caller has not yet collected.
 #[derive(Debug, Default)]
 pub(crate) struct Signals {
-    pub(crate) interests: InterestTable,
+    /// A copy of the keyspace's hasher.
+    hasher: KeyHasher,
+    interests: InterestTable,
     pub(crate) idle_timers: IdleTimers,
     pub(crate) tracking: TrackingTable,
     /// Whether changes of all keys are recorded, as `CLIENT TRACKING` with `BCAST` requires.
     tracks_all: bool,
     /// Whether keys are being migrated to another server.
     migrating: bool,
-    /// The keyspace's hidden slots, in which changes are not recorded.
-    pub(crate) muted: ExcludedSlots,
+    /// A copy of the keyspace's hidden slots, in which changes are not recorded.
+    muted: ExcludedSlots,
     /// Whether a database was flushed.
     flushed: bool,
     ready: VecDeque<KeyName>,
@@ -63,6 +65,14 @@ pub(crate) struct Signals {
 }
 
 impl Signals {
+    pub(crate) fn new(hasher: KeyHasher, muted: ExcludedSlots) -> Self {
+        Self {
+            hasher,
+            muted,
+            ..Self::default()
+        }
+    }
+
     /// Returns `true` if no changes need to be recorded.
     #[inline]
     pub(crate) fn is_idle(&self) -> bool {
@@ -162,116 +172,68 @@ impl Signals {
         }
         result
     }
-}
 
-/// Appends a key unless it equals the last one, because a command may modify a key repeatedly.
-fn push_deduplicated(names: &mut Vec<KeyName>, name: KeyName) {
-    if names.last() != Some(&name) {
-        names.push(name);
-    }
-}
-
-impl Keyspace {
-    /// Registers an interest in `key`, so that its changes are reported. Registrations are counted;
-    /// each needs a matching call of [`Keyspace::unregister_interest`].
-    pub fn register_interest(&mut self, db: usize, key: &[u8], interest: Interest) {
+    pub(crate) fn register_interest(&mut self, db: usize, key: &[u8], interest: Interest) {
         let hash = self.hasher.hash(key);
-        self.signals.interests.register(hash, db, key, interest);
+        self.interests.register(hash, db, key, interest);
     }
 
-    /// Removes one registration made by [`Keyspace::register_interest`].
-    pub fn unregister_interest(&mut self, db: usize, key: &[u8], interest: Interest) {
+    pub(crate) fn unregister_interest(&mut self, db: usize, key: &[u8], interest: Interest) {
         let hash = self.hasher.hash(key);
-        self.signals.interests.unregister(hash, db, key, interest);
+        self.interests.unregister(hash, db, key, interest);
         if interest == Interest::Blocked {
-            let record = self.signals.interests.find(hash, db, key);
+            let record = self.interests.find(hash, db, key);
             if !record.is_some_and(KeyInterest::has_blocked_clients) {
-                self.signals.idle_timers.cancel(db, key);
+                self.idle_timers.cancel(db, key);
             }
         }
     }
 
-    /// Returns the time at which to call [`Keyspace::mark_due_keys_ready`] next. The time may be in
-    /// the past, and any command can change it.
-    #[inline]
-    #[must_use]
-    pub fn next_ready_time(&self) -> Option<UnixMillis> {
-        self.signals.idle_timers.next_due()
-    }
-
-    /// Queues the keys that have become ready through the passage of time, for
-    /// [`Keyspace::next_ready`]. These are the streams in which a client that is blocked in
-    /// `XREADGROUP CLAIM` may now find an idle entry.
-    pub fn mark_due_keys_ready(&mut self, now: UnixMillis) {
-        while let Some(KeyName { db, key }) = self.signals.idle_timers.pop_due(now) {
-            self.signal(self.hasher.hash(&key), db, &key);
+    pub(crate) fn mark_due_keys_ready(&mut self, now: UnixMillis) {
+        while let Some(KeyName { db, key }) = self.idle_timers.pop_due(now) {
+            self.signal(db, &key);
         }
     }
 
-    /// Sets whether changes of all keys are reported, as `CLIENT TRACKING` with `BCAST` requires.
-    pub fn set_report_all_changes(&mut self, on: bool) {
-        self.signals.tracks_all = on;
-    }
-
-    /// Sets whether keys are being migrated to another server. During a migration, the keyspace
-    /// reports every change of a key or its metadata, so that the caller can forward the change to
-    /// that server.
-    pub fn set_migrating(&mut self, on: bool) {
-        self.signals.migrating = on;
-    }
-
-    /// Returns `true` if a database was flushed since the last call.
-    pub fn take_flushed(&mut self) -> bool {
-        core::mem::take(&mut self.signals.flushed)
-    }
-
-    /// Returns `true` if any key is blocked on, watched, tracked or being migrated.
     #[inline]
-    #[must_use]
-    pub fn has_interests(&self) -> bool {
-        !self.signals.is_idle()
+    pub(crate) fn has_ready(&self) -> bool {
+        !self.ready.is_empty()
     }
 
-    /// Returns `true` if [`Keyspace::next_ready`] would return a key.
-    #[must_use]
-    pub fn has_ready(&self) -> bool {
-        !self.signals.ready.is_empty()
-    }
-
-    /// Dequeues the oldest key that may have new data for the clients that are blocked on it. A
-    /// later change can queue the key again.
-    pub fn next_ready(&mut self) -> Option<KeyName> {
-        let name = self.signals.ready.pop_front()?;
+    pub(crate) fn next_ready(&mut self) -> Option<KeyName> {
+        let name = self.ready.pop_front()?;
         let hash = self.hasher.hash(&name.key);
-        let interests = &mut self.signals.interests;
+        let interests = &mut self.interests;
         if let Some(record) = interests.find_mut(hash, name.db, &name.key) {
             record.is_ready = false;
         }
         Some(name)
     }
 
-    /// Returns the watched and tracked keys that were modified since the last call, possibly with
-    /// duplicates.
-    ///
-    /// Call this after every command. Set `changed` if the command changed data. If `changed` is
-    /// false, keys that the command merely accessed for writing are left out.
-    pub fn take_touched(&mut self, changed: bool) -> Vec<KeyName> {
-        let signals = &mut self.signals;
-        let maybe_touched = core::mem::take(&mut signals.maybe_touched);
-        let mut touched = core::mem::take(&mut signals.touched);
+    pub(crate) fn take_touched(&mut self, changed: bool) -> Vec<KeyName> {
+        let maybe_touched = core::mem::take(&mut self.maybe_touched);
+        let mut touched = core::mem::take(&mut self.touched);
         if changed {
             touched.extend(maybe_touched);
         }
         touched
     }
 
-    /// Returns the streams whose consumer groups have changed since the last call. Such changes are
-    /// recorded only while keys are being migrated.
-    ///
-    /// Call this after every command. Set `changed` if the command changed data. If `changed` is
-    /// false, the result is empty.
-    pub fn take_metadata_touched(&mut self, changed: bool) -> Vec<KeyName> {
-        let metadata_touched = core::mem::take(&mut self.signals.metadata_touched);
+    pub(crate) fn set_report_all_changes(&mut self, on: bool) {
+        self.tracks_all = on;
+    }
+
+    pub(crate) fn set_migrating(&mut self, on: bool) {
+        self.migrating = on;
+    }
+
+    #[inline]
+    pub(crate) fn take_flushed(&mut self) -> bool {
+        core::mem::take(&mut self.flushed)
+    }
+
+    pub(crate) fn take_metadata_touched(&mut self, changed: bool) -> Vec<KeyName> {
+        let metadata_touched = core::mem::take(&mut self.metadata_touched);
         if changed {
             metadata_touched
         } else {
@@ -279,21 +241,15 @@ impl Keyspace {
         }
     }
 
-    /// Returns `true` if `key` holds a value of the type `awaited`. The caller uses this to decide
-    /// whether to retry a blocked command.
-    ///
-    /// An expired key counts as present. The retried command then deletes the key and propagates
-    /// the deletion.
-    #[must_use]
-    pub fn holds(&self, db: usize, key: &[u8], awaited: Awaited) -> bool {
-        let location = self.locate(Access::plain(db, UnixMillis(0)), key);
-        self.entry(location).and_then(Awaited::of) == Some(awaited)
+    #[inline]
+    pub(crate) fn next_ready_time(&self) -> Option<UnixMillis> {
+        self.idle_timers.next_due()
     }
 
     /// Queues an existing key as ready, because it may have new data for blocked clients.
-    pub(crate) fn signal(&mut self, hash: u64, db: usize, key: &[u8]) {
-        if !self.signals.is_idle() {
-            self.signals.ready(hash, db, key);
+    pub(crate) fn signal(&mut self, db: usize, key: &[u8]) {
+        if !self.is_idle() {
+            self.ready(self.hasher.hash(key), db, key);
         }
     }
 
@@ -302,50 +258,69 @@ impl Keyspace {
     ///
     /// Call this before and after the operation, because a key may exist at only one of these
     /// times.
-    pub(crate) fn signal_all(&mut self, filter: impl Fn(usize, &[u8]) -> bool) {
-        if !self.signals.tracking.is_empty() {
-            for name in self.signals.tracking.names(&filter) {
-                let location = self.locate(Access::plain(name.db, UnixMillis(0)), &name.key);
-                if location.exists() && !self.is_hidden(&name.key) {
-                    push_deduplicated(&mut self.signals.touched, name);
+    pub(crate) fn signal_all<'e>(
+        &mut self,
+        filter: impl Fn(usize, &[u8]) -> bool,
+        entry_of: impl Fn(usize, &[u8]) -> Option<&'e Entry>,
+    ) {
+        if !self.tracking.is_empty() {
+            for name in self.tracking.names(&filter) {
+                if entry_of(name.db, &name.key).is_some() && !self.muted.contains_key(&name.key) {
+                    push_deduplicated(&mut self.touched, name);
                 }
             }
         }
-        self.signal_waiting(filter);
+        self.signal_waiting(filter, entry_of);
     }
 
     /// Like [`Self::signal_all`], but notifies only blocked clients and `WATCH` clients. Used when
     /// a database is flushed. Clients with `CLIENT TRACKING` need no per-key message then, because
     /// they get one invalidation for the whole flush.
-    pub(crate) fn signal_waiting(&mut self, filter: impl Fn(usize, &[u8]) -> bool) {
-        if self.signals.is_idle() {
+    pub(crate) fn signal_waiting<'e>(
+        &mut self,
+        filter: impl Fn(usize, &[u8]) -> bool,
+        entry_of: impl Fn(usize, &[u8]) -> Option<&'e Entry>,
+    ) {
+        if self.is_idle() {
             return;
         }
-        for name in self.signals.interests.names(filter) {
+        for name in self.interests.names(filter) {
             let hash = self.hasher.hash(&name.key);
-            let access = Access::plain(name.db, UnixMillis(0));
-            let location = self.locate(access, &name.key);
-            let Some(awaited) = self.entry(location).map(Awaited::of) else {
+            let Some(awaited) = entry_of(name.db, &name.key).map(Awaited::of) else {
                 continue;
             };
-            self.signals.touched(hash, name.db, &name.key);
+            self.touched(hash, name.db, &name.key);
             if awaited.is_some() {
-                self.signals.ready(hash, name.db, &name.key);
+                self.ready(hash, name.db, &name.key);
             }
         }
     }
 
-    /// Moves the registrations of blocked, watching and tracking clients from `old` to this
-    /// keyspace, which replaces `old`. All keys are reported as modified.
-    pub fn inherit_signals(&mut self, old: &mut Self) {
-        old.signal_waiting(|_, _| true);
-        old.signals.note_flush();
-        let signals = core::mem::take(&mut old.signals);
-        self.signals = Signals {
-            interests: signals.interests.rehashed(&self.hasher),
-            muted: self.hidden.clone(),
-            ..signals
+    /// Takes over the registrations and the unreported changes of `old`.
+    pub(crate) fn inherit(&mut self, old: &mut Self) {
+        let empty = Self::new(old.hasher.clone(), old.muted.clone());
+        let old = core::mem::replace(old, empty);
+        *self = Self {
+            interests: old.interests.rehashed(&self.hasher),
+            hasher: self.hasher.clone(),
+            muted: self.muted.clone(),
+            ..old
         };
-        self.signal_waiting(|_, _| true);
+    }
+
+    pub(crate) fn mute(&mut self, hidden: ExcludedSlots) {
+        self.muted = hidden;
+    }
+
+    /// Returns `true` if the copies of the hasher and the hidden slots are current.
+    pub(crate) fn mirrors(&self, hasher: &KeyHasher, hidden: &ExcludedSlots) -> bool {
+        self.hasher == *hasher && self.muted == *hidden
+    }
+}
+
+/// Appends a key unless it equals the last one, because a command may modify a key repeatedly.
+fn push_deduplicated(names: &mut Vec<KeyName>, name: KeyName) {
+    if names.last() != Some(&name) {
+        names.push(name);
     }
 }

@@ -169,8 +169,13 @@ impl Store {
             keep_expired: false,
             ..SnapshotOptions::new(now)
         };
-        let mut output = Output::new(writer, options, &keyspace.options, &keyspace.databases);
-        for (db, database) in keyspace.databases.iter().enumerate() {
+        let mut output = Output::new(
+            writer,
+            options,
+            &keyspace.options,
+            keyspace.tables.databases(),
+        );
+        for (db, database) in keyspace.tables.databases().iter().enumerate() {
             for entry in database.entries() {
                 output.write(db, entry);
             }

@@ -9,8 +9,7 @@ use hashbrown::HashTable;
 use hashbrown::hash_table::Entry;
 
 use crate::hashing::KeyHasher;
-use crate::keyspace::Keyspace;
-use crate::lazy_free::LazyFree;
+use crate::lazy_free::{LazyFree, LazyFreeQueue};
 use crate::signals::KeyName;
 
 /// The IDs of the clients that have cached a key, in ascending order. The common case of a single
@@ -151,7 +150,7 @@ impl TrackingTable {
         found.is_some()
     }
 
-    fn track(&mut self, db: usize, key: &[u8], client: u64, hasher: &KeyHasher) {
+    pub(crate) fn track(&mut self, db: usize, key: &[u8], client: u64, hasher: &KeyHasher) {
         let found = self.table.entry(
             hasher.hash(key),
             |tracked| tracked.is(db, key),
@@ -167,7 +166,7 @@ impl TrackingTable {
         self.counts.readers += usize::from(is_new);
     }
 
-    fn untrack(&mut self, hash: u64, db: usize, key: &[u8]) -> TrackingClients {
+    pub(crate) fn untrack(&mut self, hash: u64, db: usize, key: &[u8]) -> TrackingClients {
         let found = self.table.find_entry(hash, |tracked| tracked.is(db, key));
         let readers = found.map_or_else(
             |_| TrackingClients::default(),
@@ -180,7 +179,7 @@ impl TrackingTable {
 
     /// Returns the next tracked key. Resumes after the previous result, so that repeated calls do
     /// not rescan the same empty buckets.
-    fn next(&mut self) -> Option<KeyName> {
+    pub(crate) fn next(&mut self) -> Option<KeyName> {
         let buckets = self.table.num_buckets();
         let after = self.cursor..buckets;
         let mut indexes = after.chain(0..self.cursor.min(buckets));
@@ -191,7 +190,11 @@ impl TrackingTable {
 
     /// Removes disconnected clients from about `budget` buckets of the table. Returns `true` if
     /// buckets remain to be scanned.
-    fn remove_disconnected(&mut self, budget: usize, is_connected: impl Fn(u64) -> bool) -> bool {
+    pub(crate) fn remove_disconnected(
+        &mut self,
+        budget: usize,
+        is_connected: impl Fn(u64) -> bool,
+    ) -> bool {
         let buckets = self.table.num_buckets();
         if self.sweep.buckets != buckets {
             // The table was resized and its entries have moved, so restart the scan.
@@ -215,6 +218,16 @@ impl TrackingTable {
             self.sweep = Sweep::default();
         }
         end < buckets
+    }
+
+    pub(crate) const fn stats(&self) -> TrackingStats {
+        self.counts
+    }
+
+    /// Empties the table, and passes its memory to `queue`.
+    pub(crate) fn clear(&mut self, queue: &mut LazyFreeQueue) {
+        self.cursor = 0;
+        queue.lazy_free_tracking(core::mem::take(self));
     }
 
     /// Returns the keys that match the predicate, sorted.
@@ -253,72 +266,6 @@ pub struct TrackingStats {
     pub keys: usize,
     /// Number of (key, client) pairs. A key that two clients have cached counts twice.
     pub readers: usize,
-}
-
-impl Keyspace {
-    /// Records that the client with the ID `client` has cached `key`. [`Self::take_touched`] then
-    /// reports changes of the key.
-    ///
-    /// ```
-    /// use shoal_keyspace::{Keyspace, KeyspaceConfig};
-    ///
-    /// let mut keyspace = Keyspace::new(KeyspaceConfig::standalone(1), 0);
-    /// keyspace.track_key(0, b"session:1", 42);
-    /// assert_eq!(keyspace.tracking_stats().keys, 1);
-    /// // When the key changes, each client that has cached it is returned once.
-    /// let clients = keyspace.untrack_key(0, b"session:1");
-    /// assert!(clients.iter().eq([42]));
-    /// assert!(keyspace.untrack_key(0, b"session:1").is_empty());
-    /// ```
-    pub fn track_key(&mut self, db: usize, key: &[u8], client: u64) {
-        let tracking = &mut self.signals.tracking;
-        tracking.track(db, key, client, &self.hasher);
-    }
-
-    /// Stops tracking `key`, and returns the clients that had cached it.
-    pub fn untrack_key(&mut self, db: usize, key: &[u8]) -> TrackingClients {
-        let hash = self.hasher.hash(key);
-        self.signals.tracking.untrack(hash, db, key)
-    }
-
-    /// Clears the tracking table. Its memory goes to the [lazy-free queue](Self::lazy_free_queue).
-    pub fn clear_tracking(&mut self) {
-        let tracking = core::mem::take(&mut self.signals.tracking);
-        self.lazy_free_queue.lazy_free_tracking(TrackingTable {
-            cursor: 0,
-            ..tracking
-        });
-    }
-
-    /// Scans about `budget` buckets of the tracking table and removes the clients for which
-    /// `is_connected` returns `false`. Returns `true` if the scan is incomplete.
-    pub fn untrack_disconnected_clients(
-        &mut self,
-        budget: usize,
-        is_connected: impl Fn(u64) -> bool,
-    ) -> bool {
-        self.signals
-            .tracking
-            .remove_disconnected(budget, is_connected)
-    }
-
-    /// Returns the tracked keys for whose database and name `filter` returns `true`, whether or not
-    /// they exist.
-    #[doc(hidden)]
-    pub fn tracked_keys(&self, filter: impl Fn(usize, &[u8]) -> bool) -> Vec<KeyName> {
-        self.signals.tracking.names(filter)
-    }
-
-    /// Returns a tracked key. Successive calls cycle through all tracked keys.
-    pub fn next_tracked_key(&mut self) -> Option<KeyName> {
-        self.signals.tracking.next()
-    }
-
-    /// Returns the size of the tracking table.
-    #[must_use]
-    pub const fn tracking_stats(&self) -> TrackingStats {
-        self.signals.tracking.counts
-    }
 }
 
 #[cfg(test)]

@@ -4,14 +4,10 @@
 //! With LFU, it holds the time of the last decay in minutes (16 bits) and a probabilistic,
 //! logarithmic access counter (8 bits).
 
-use rand_core::Rng;
-use shoal_resp::Args;
 use shoal_slots::UnixMillis;
 
-use crate::access::Access;
-use crate::command::{CommandSpec, KeyFlags};
 use crate::entry::Entry;
-use crate::keyspace::Keyspace;
+use crate::options::Options;
 
 const CLOCK_MASK: u32 = 0x00ff_ffff;
 /// The largest backward jump of the wall clock that LRU and LFU tracking tolerates, in seconds.
@@ -36,106 +32,53 @@ const fn minutes(now: UnixMillis) -> u32 {
     (now.0 / 60_000) as u32 & 0xffff
 }
 
-impl Keyspace {
-    /// Initializes the LRU or LFU clock of a new entry.
-    #[inline]
-    pub(crate) fn init_clock(&self, entry: &Entry, now: UnixMillis) {
-        let clock = if self.options.policy.is_lfu() {
-            (minutes(now) << 8) | LFU_INIT
-        } else {
-            lru_clock(now)
-        };
-        entry.set_clock(clock);
-    }
+/// Initializes the LRU or LFU clock of a new entry.
+#[inline]
+pub(crate) fn init_clock(entry: &Entry, options: &Options, now: UnixMillis) {
+    let clock = if options.policy.is_lfu() {
+        (minutes(now) << 8) | LFU_INIT
+    } else {
+        lru_clock(now)
+    };
+    entry.set_clock(clock);
+}
 
-    /// Sets whether accesses leave the LRU or LFU data of keys unchanged (`CLIENT NO-TOUCH`).
-    #[inline]
-    pub const fn set_no_touch(&mut self, no_touch: bool) {
-        self.no_touch = no_touch;
-    }
+/// Records an access in the entry's LRU clock.
+#[inline]
+pub(crate) fn touch(entry: &Entry, now: UnixMillis) {
+    entry.set_clock(lru_clock(now));
+}
 
-    /// Records an access in the entry's LRU or LFU clock.
-    #[inline]
-    pub(crate) fn record_access(&mut self, location: crate::access::Location, now: UnixMillis) {
-        if self.no_touch | self.options.tracks_modification {
-            return;
-        }
-        if self.options.policy.is_lfu() {
-            self.count_use(location, now);
-        } else if let Some(entry) = self.entry(location) {
-            entry.set_clock(lru_clock(now));
-        }
+/// Records an access in the entry's LFU counter, which `random` may increment.
+pub(crate) fn count_use(entry: &Entry, options: &Options, random: u32, now: UnixMillis) {
+    let mut counter = frequency(entry, now, options.lfu_decay_minutes);
+    if counter < 255 {
+        let steps = counter
+            .saturating_sub(LFU_INIT)
+            .saturating_mul(options.lfu_log_factor)
+            .saturating_add(1);
+        counter += u32::from(random < u32::MAX / steps);
     }
+    entry.set_clock((minutes(now) << 8) | counter);
+}
 
-    /// Records the time in the keys that a command writes. Call this after a command that changed
-    /// data, if [`Options::tracks_modification`](crate::Options::tracks_modification) is set.
-    #[cold]
-    pub fn record_modification(
-        &mut self,
-        db: usize,
-        spec: &CommandSpec,
-        args: Args<'_>,
-        now: UnixMillis,
-    ) {
-        // `RESTORE` sets the clock itself, from its `IDLETIME` argument.
-        if spec.name.starts_with("restore") {
-            return;
+/// Sets an entry's LRU or LFU data from the values in an RDB file or a `RESTORE` command. An
+/// LFU policy uses `freq`, and any other policy uses `idle_secs`.
+pub(crate) fn restore_clock(
+    entry: &Entry,
+    options: &Options,
+    now: UnixMillis,
+    idle_secs: Option<u64>,
+    freq: Option<u8>,
+) {
+    init_clock(entry, options, now);
+    match (options.policy.is_lfu(), idle_secs, freq) {
+        (true, _, Some(freq)) => entry.set_clock((minutes(now) << 8) | u32::from(freq)),
+        (false, Some(secs), _) => {
+            let idle = u32::try_from(secs).unwrap_or(u32::MAX).min(IDLE_MAX_SECS);
+            entry.set_clock(lru_clock(now).wrapping_sub(idle) & CLOCK_MASK);
         }
-        let access = Access {
-            db,
-            slot: None,
-            hash: None,
-            now,
-            from_primary: false,
-        };
-        for position in spec.keys(args) {
-            if position.rule.flags.intersects(KeyFlags::RW | KeyFlags::OW)
-                && let Some(entry) = self.entry(self.locate(access, position.key))
-            {
-                self.init_clock(entry, now);
-            }
-        }
-    }
-
-    fn count_use(&mut self, location: crate::access::Location, now: UnixMillis) {
-        let random = self.rng.next_u32();
-        let Some(entry) = self.entry(location) else {
-            return;
-        };
-        let mut counter = self.frequency(entry, now);
-        if counter < 255 {
-            let steps = counter
-                .saturating_sub(LFU_INIT)
-                .saturating_mul(self.options.lfu_log_factor)
-                .saturating_add(1);
-            counter += u32::from(random < u32::MAX / steps);
-        }
-        entry.set_clock((minutes(now) << 8) | counter);
-    }
-
-    /// Returns the entry's LFU counter after decay.
-    pub(crate) fn frequency(&self, entry: &Entry, now: UnixMillis) -> u32 {
-        frequency(entry, now, self.options.lfu_decay_minutes)
-    }
-
-    /// Sets an entry's LRU or LFU data from the values in an RDB file or a `RESTORE` command. An
-    /// LFU policy uses `freq`, and any other policy uses `idle_secs`.
-    pub(crate) fn restore_clock(
-        &self,
-        entry: &Entry,
-        now: UnixMillis,
-        idle_secs: Option<u64>,
-        freq: Option<u8>,
-    ) {
-        self.init_clock(entry, now);
-        match (self.options.policy.is_lfu(), idle_secs, freq) {
-            (true, _, Some(freq)) => entry.set_clock((minutes(now) << 8) | u32::from(freq)),
-            (false, Some(secs), _) => {
-                let idle = u32::try_from(secs).unwrap_or(u32::MAX).min(IDLE_MAX_SECS);
-                entry.set_clock(lru_clock(now).wrapping_sub(idle) & CLOCK_MASK);
-            }
-            _ => {}
-        }
+        _ => {}
     }
 }
 

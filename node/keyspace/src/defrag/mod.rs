@@ -16,9 +16,9 @@ pub use mover::{Allocation, DefragHint};
 pub(crate) use mover::Mover;
 
 use crate::database::Database;
+use crate::databases::Databases;
 use crate::encodings::stream::{StreamId, id};
 use crate::entry::Entry;
-use crate::keyspace::Keyspace;
 use crate::table::TableCursor;
 
 /// The progress of a defragmentation pass. The default value starts a new pass.
@@ -74,40 +74,21 @@ pub struct DefragStats {
     pub moved_bytes: u64,
 }
 
-impl Keyspace {
-    /// Continues the defragmentation pass at `cursor`, and moves the allocations that `hint`
-    /// selects. Returns `true` if the pass is unfinished.
-    ///
-    /// One unit of `budget` pays for visiting one key or element, checking one allocation, or
-    /// copying 1 KiB. A call may exceed the budget by the cost of 256 allocations. No command can
-    /// observe a move, and the memory usage does not change. [`Self::defrag_stats`] counts the work.
-    pub fn defragment(
-        &mut self,
-        cursor: &mut DefragCursor,
-        budget: usize,
-        hint: &mut dyn DefragHint,
-    ) -> bool {
-        let mut mover = Mover::new(hint, budget, &mut self.defrag_stats);
-        while let Some(database) = self.databases.for_relocation(cursor.db) {
-            if !cursor.visit_database(database, &mut mover) {
+impl DefragCursor {
+    /// Continues the pass. Returns `true` if the budget ran out before its end.
+    pub(crate) fn advance(&mut self, databases: &mut Databases, mover: &mut Mover<'_>) -> bool {
+        while let Some(database) = databases.for_relocation(self.db) {
+            if !self.visit_database(database, mover) {
                 return true;
             }
-            *cursor = DefragCursor {
-                db: cursor.db + 1,
-                ..DefragCursor::default()
+            *self = Self {
+                db: self.db + 1,
+                ..Self::default()
             };
         }
         false
     }
 
-    /// Returns the counters of [`Self::defragment`].
-    #[must_use]
-    pub const fn defrag_stats(&self) -> DefragStats {
-        self.defrag_stats
-    }
-}
-
-impl DefragCursor {
     /// Visits the remaining tables of a database. Returns `false` if the budget ran out first.
     fn visit_database(&mut self, database: &mut Database, mover: &mut Mover<'_>) -> bool {
         while let Some(index) = database.next_occupied(self.table) {

@@ -61,7 +61,7 @@ pub(crate) struct Mover<'a> {
 }
 
 impl<'a> Mover<'a> {
-    pub(super) fn new(
+    pub(crate) fn new(
         hint: &'a mut dyn DefragHint,
         budget: usize,
         stats: &'a mut DefragStats,

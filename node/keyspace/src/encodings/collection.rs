@@ -1,15 +1,11 @@
 //! Operations common to all collection types: lookup, and the creation and deletion of their keys.
 
-use shoal_slots::UnixMillis;
-
-use super::context::{BEFORE_ANY_EXPIRY, EditContext};
-use crate::access::{Access, Location};
+use super::context::EditContext;
+use crate::access::Location;
 use crate::ctx::Ctx;
 use crate::entry::Entry;
 use crate::error_reply::ErrorReply;
 use crate::events::EventClass;
-use crate::keyspace::Keyspace;
-use crate::signals::Signals;
 use crate::value::Value;
 
 /// A value type that contains elements: a hash, list, set, sorted set or stream.
@@ -27,141 +23,13 @@ pub(crate) trait Collection: Default {
     fn into_value(self) -> Value;
 }
 
-/// The result of [`Keyspace::update`].
+/// The result of `Keyspace::update`.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Updated<R> {
     pub(crate) result: R,
     pub(crate) created: bool,
     /// Whether the key was deleted because the collection became empty.
     pub(crate) emptied: bool,
-}
-
-impl Keyspace {
-    /// Calls `change` to modify the collection stored at `key`. `location` must be the result of
-    /// looking up `key`, which must not hold a value of another type.
-    ///
-    /// If the key does not exist, `change` receives an empty collection, and the key is created
-    /// only if `change` adds elements. If an existing collection becomes empty, its key is deleted.
-    /// `location` must not be used after this call.
-    pub(crate) fn update<C: Collection, R: Default>(
-        &mut self,
-        access: Access,
-        key: &[u8],
-        location: Location,
-        change: impl FnOnce(&mut C, EditContext<'_>) -> R,
-    ) -> Updated<R> {
-        if !location.exists() {
-            return self.create(access, key, location, change);
-        }
-        let now = access.now_for_fields();
-        let (result, emptied) = self.edit_collection(location, now, Signals::maybe_touched, change);
-        if emptied {
-            self.delete(location);
-        }
-        Updated {
-            result,
-            created: false,
-            emptied,
-        }
-    }
-
-    /// Modifies the metadata of an existing collection, such as the consumer groups of a stream.
-    ///
-    /// Unlike a normal write, this neither aborts transactions that `WATCH` the key nor invalidates
-    /// client-side caches. The key is recorded as modified only for a key migration in progress.
-    pub(crate) fn update_metadata<C: Collection, R: Default>(
-        &mut self,
-        location: Location,
-        change: impl FnOnce(&mut C) -> R,
-    ) -> R {
-        let change = |collection: &mut C, _: EditContext<'_>| change(collection);
-        self.edit_collection(
-            location,
-            BEFORE_ANY_EXPIRY,
-            Signals::metadata_touched,
-            change,
-        )
-        .0
-    }
-
-    /// Calls `change` to modify an existing collection. Returns `(result of change, whether the
-    /// collection is now empty)`.
-    ///
-    /// `record_change` is called first, to record the key as modified, unless nothing is observing
-    /// key changes.
-    fn edit_collection<C: Collection, R: Default>(
-        &mut self,
-        location: Location,
-        now: UnixMillis,
-        record_change: impl FnOnce(&mut Signals, u64, usize, &[u8]),
-        change: impl FnOnce(&mut C, EditContext<'_>) -> R,
-    ) -> (R, bool) {
-        let context = EditContext {
-            hasher: &self.hasher,
-            options: &self.options,
-            now,
-        };
-        let signals = &mut self.signals;
-        let changed = self.databases.edit(location, |entry| {
-            if !signals.is_idle() {
-                record_change(signals, location.hash, location.db, entry.key());
-            }
-            entry.update_value(&mut self.scratch, |value| {
-                let result = change(C::of(value)?, context);
-                Some((result, value.is_empty()))
-            })
-        });
-        // `changed` holds no result if the key is missing or has another type. Callers check both
-        // first, so the default should never be returned.
-        changed.flatten().flatten().unwrap_or_default()
-    }
-
-    /// Lets `change` edit the bytes of a small collection that is stored inline with its key.
-    ///
-    /// Returns `true` if `change` made the edit. Otherwise, the caller must fall back to the
-    /// general [`Keyspace::update`]. Either way, `location` remains valid.
-    pub(crate) fn edit_inline(
-        &mut self,
-        location: Location,
-        change: impl FnOnce(&mut Entry) -> bool,
-    ) -> bool {
-        let signals = &mut self.signals;
-        let changed = self.databases.edit(location, |entry| {
-            let done = change(entry);
-            if done && !signals.is_idle() {
-                signals.maybe_touched(location.hash, location.db, entry.key());
-            }
-            done
-        });
-        changed.unwrap_or(false)
-    }
-
-    fn create<C: Collection, R>(
-        &mut self,
-        access: Access,
-        key: &[u8],
-        location: Location,
-        change: impl FnOnce(&mut C, EditContext<'_>) -> R,
-    ) -> Updated<R> {
-        let context = EditContext {
-            hasher: &self.hasher,
-            options: &self.options,
-            now: access.now_for_fields(),
-        };
-        let mut collection = C::default();
-        let result = change(&mut collection, context);
-        let value = collection.into_value();
-        let created = !value.is_empty();
-        if created {
-            let entry = Entry::of_value(key, value, None);
-            self.insert(location, access, entry);
-        }
-        Updated {
-            result,
-            created,
-            emptied: false,
-        }
-    }
 }
 
 impl Ctx<'_> {
@@ -201,7 +69,7 @@ impl Ctx<'_> {
         self.keyspace.entry(location).and_then(C::view)
     }
 
-    /// Modifies the collection at `key` with [`Keyspace::update`]. If that creates the key, also
+    /// Modifies the collection at `key` with `Keyspace::update`. If that creates the key, also
     /// emits the `new` keyspace notification.
     #[inline]
     pub(crate) fn update<C: Collection, R: Default>(

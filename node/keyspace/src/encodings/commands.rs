@@ -1,11 +1,12 @@
-//! The writer of the commands that recreate a value, for an AOF rewrite, `MIGRATE` and slot exports.
+//! The writer of the commands that recreate a value, for an AOF rewrite, `MIGRATE` and slot
+//! exports.
 //!
 //! The header of a variadic command such as `SADD` needs the number of arguments:
 //!
 //! - An AOF rewrite [plans](Commands::plan) commands with a fixed number of elements, as Redis
 //!   does, and writes each element at once.
-//! - `MIGRATE` and slot exports limit commands by size. Their elements are buffered until the caller
-//!   [ends the command](Commands::variadic).
+//! - `MIGRATE` and slot exports limit commands by size. Their elements are buffered until the
+//!   caller [ends the command](Commands::variadic).
 
 use shoal_rdb::listpack::Element;
 use shoal_resp::{ReplyWriter, Version, push_double, push_shortest_double, write_command};

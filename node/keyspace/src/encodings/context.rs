@@ -4,7 +4,6 @@ use shoal_slots::UnixMillis;
 
 use crate::access::Access;
 use crate::hashing::KeyHasher;
-use crate::keyspace::Keyspace;
 use crate::options::Options;
 
 /// The context that is needed to modify a collection: the hasher, the encoding limits and the
@@ -29,18 +28,6 @@ impl Access {
             BEFORE_ANY_EXPIRY
         } else {
             self.now
-        }
-    }
-}
-
-impl Keyspace {
-    /// Returns the hasher and the encoding limits for building a collection that is not yet stored
-    /// under a key. No hash field counts as expired in this context.
-    pub(crate) const fn edit_context(&self) -> EditContext<'_> {
-        EditContext {
-            hasher: &self.hasher,
-            options: &self.options,
-            now: BEFORE_ANY_EXPIRY,
         }
     }
 }

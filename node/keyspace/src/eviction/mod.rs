@@ -1,6 +1,6 @@
 //! Eviction: choosing keys to delete when the memory limit is exceeded.
 //!
-//! The caller monitors the memory usage and calls [`Keyspace::evict`] until it is within the limit.
+//! The caller monitors the memory usage and calls `Keyspace::evict` until it is within the limit.
 //! As in Redis, the order is approximate: each eviction samples a few random keys, adds them to a
 //! pool of the best candidates, and deletes the best key in the pool.
 
@@ -8,19 +8,19 @@ mod policy;
 mod pool;
 mod sampling;
 
+use rand_pcg::Pcg64Mcg;
 use shoal_slots::{SlotSet, UnixMillis};
 
 pub use policy::EvictionPolicy;
 pub(crate) use pool::Pool;
 
 use crate::access::Location;
-use crate::effects::Effects;
 use crate::entry::Entry;
-use crate::events::EventClass;
 use crate::hidden::{ExcludedSlots, Population};
 use crate::key_counts::KeyFilter;
-use crate::keyspace::Keyspace;
+use crate::options::Options;
 use crate::table::END;
+use crate::tables::Tables;
 use crate::usage;
 use policy::Order;
 use pool::Candidate;
@@ -32,7 +32,7 @@ const ROUNDS: usize = 4;
 /// tables only if random sampling finds no evictable key.
 const SWEEP_STEPS: usize = 1024;
 
-/// The result of one call of [`Keyspace::evict`].
+/// The result of one call of [`Keyspace::evict`](crate::Keyspace::evict).
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub enum Eviction {
     /// A key was deleted.
@@ -51,7 +51,7 @@ pub enum Eviction {
 
 /// The position at which the fallback scan for evictable keys resumes.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Sweep {
+struct Sweep {
     db: usize,
     table: usize,
     position: u64,
@@ -65,124 +65,99 @@ pub(crate) struct Evictor {
     /// The policy under which the candidates in `pool` were scored. The pool is cleared when the
     /// policy changes.
     policy: EvictionPolicy,
-    /// The slots that were passed to [`Keyspace::exempt_from_eviction`].
+    /// The slots that were passed to `Keyspace::exempt_from_eviction`.
     exempt: ExcludedSlots,
     /// The slots whose keys must not be evicted: the exempt slots and the hidden slots.
     excluded: ExcludedSlots,
 }
 
 impl Evictor {
+    pub(crate) fn set_exempt(&mut self, slots: SlotSet, hidden: &ExcludedSlots) {
+        self.exempt = ExcludedSlots::new(slots);
+        self.update_excluded(hidden);
+    }
+
     /// Recomputes the excluded slots after the exempt or the hidden slots have changed.
     pub(crate) fn update_excluded(&mut self, hidden: &ExcludedSlots) {
         self.excluded = ExcludedSlots::new(self.exempt.slots().union(hidden.slots()));
         self.pool.clear();
     }
-}
 
-impl Keyspace {
-    /// Excludes the keys of `slots` from [`Keyspace::evict`], replacing the previous set. Has no
-    /// effect outside of cluster mode. [Hidden](Self::set_hidden_slots) slots are always excluded.
-    pub fn exempt_from_eviction(&mut self, slots: SlotSet) {
-        if self.cluster {
-            self.evictor.exempt = ExcludedSlots::new(slots);
-            self.evictor.update_excluded(&self.hidden);
-        }
-    }
-
-    /// Evicts one key according to `maxmemory-policy`. The caller must propagate the deletion.
-    pub fn evict(&mut self, now: UnixMillis, effects: &mut Effects) -> Eviction {
-        let Some((filter, order)) = self.options.policy.rule() else {
-            return Eviction::Nothing;
+    /// Returns the location of the next key to evict. The error is the reason why there is none.
+    pub(crate) fn choose(
+        &mut self,
+        tables: &Tables,
+        options: &Options,
+        rng: &mut Pcg64Mcg,
+        now: UnixMillis,
+    ) -> Result<Location, Eviction> {
+        debug_assert!(*self.excluded.slots() == self.exempt.slots().union(tables.hidden().slots()));
+        let (filter, order) = options.policy.rule().ok_or(Eviction::Nothing)?;
+        let rule = Rule {
+            filter,
+            order,
+            lfu_decay_minutes: options.lfu_decay_minutes,
+            now,
         };
-        if self.evictor.policy != self.options.policy {
-            self.evictor.policy = self.options.policy;
-            self.evictor.pool.clear();
+        if self.policy != options.policy {
+            self.policy = options.policy;
+            self.pool.clear();
         }
         let samples = match order {
             Order::Random => 1,
-            _ => self.options.eviction_samples.max(1),
+            _ => options.eviction_samples.max(1),
         };
         for _ in 0..ROUNDS {
-            if !self.sample_keys(samples, filter, order, now) {
-                return Eviction::Nothing;
+            if !self.sample_keys(samples, rng, tables, rule) {
+                return Err(Eviction::Nothing);
             }
-            if let Some(victim) = self.best_candidate(filter, order, now) {
-                return self.evict_candidate(victim, effects);
+            if let Some(victim) = self.best_candidate(tables, rule) {
+                return Ok(victim);
             }
         }
-        self.sweep(filter, order, now);
-        match self.best_candidate(filter, order, now) {
-            Some(victim) => self.evict_candidate(victim, effects),
-            None => Eviction::Searching,
-        }
+        self.sweep(tables, rule);
+        self.best_candidate(tables, rule).ok_or(Eviction::Searching)
     }
 
     /// Offers `count` random keys to the pool. Returns `false` if no key is evictable.
     fn sample_keys(
         &mut self,
         count: usize,
-        filter: KeyFilter,
-        order: Order,
-        now: UnixMillis,
+        rng: &mut Pcg64Mcg,
+        tables: &Tables,
+        rule: Rule,
     ) -> bool {
-        let population = Population::new(&self.databases, &self.evictor.excluded, filter);
+        let population = Population::new(tables.databases(), &self.excluded, rule.filter);
         if population.total() == 0 {
             return false;
         }
-        let mut pool = core::mem::take(&mut self.evictor.pool);
         for first in (0..count).step_by(BATCH_SIZE) {
             let batch = BATCH_SIZE.min(count - first);
-            let samples = sampling::sample(&population, filter, &mut self.rng, batch);
+            let samples = sampling::sample(&population, rule.filter, rng, batch);
             for found in samples.into_iter().flatten() {
-                let score = self.score(found.entry, order, now);
-                if pool.wants(score) {
+                let score = rule.score(found.entry);
+                if self.pool.wants(score) {
                     let key = found.entry.key();
-                    pool.add(Candidate {
+                    self.pool.add(Candidate {
                         score,
                         db: found.db,
                         table: found.table,
-                        hash: self.hasher.hash(key),
+                        hash: tables.hasher().hash(key),
                         key: key.to_vec(),
                     });
                 }
             }
         }
-        self.evictor.pool = pool;
         true
-    }
-
-    /// Returns the eviction score of an entry. The highest score is evicted first.
-    fn score(&self, entry: &Entry, order: Order, now: UnixMillis) -> u64 {
-        match order {
-            Order::LeastRecent => usage::idle_millis(entry, now),
-            Order::LeastFrequent => u64::from(255 - self.frequency(entry, now).min(255)),
-            Order::SoonestExpiry => u64::MAX - entry.expiry().unwrap_or_default().max(0) as u64,
-            Order::Random => 0,
-        }
     }
 
     /// Pops the best eviction candidate that is still valid. A candidate is discarded if its key
     /// was deleted, accessed or made persistent after it entered the pool.
-    fn best_candidate(
-        &mut self,
-        filter: KeyFilter,
-        order: Order,
-        now: UnixMillis,
-    ) -> Option<Location> {
-        while let Some(best) = self.evictor.pool.take_best() {
-            let position = self
-                .databases
-                .get(best.db)
-                .and_then(|db| db.table(best.table))
-                .and_then(|table| table.find(best.hash, &best.key));
-            let location = Location {
-                db: best.db,
-                table: best.table,
-                hash: best.hash,
-                position,
-            };
-            let is_valid = self.entry(location).is_some_and(|entry| {
-                filter.includes(entry) && self.score(entry, order, now) >= best.score
+    fn best_candidate(&mut self, tables: &Tables, rule: Rule) -> Option<Location> {
+        while let Some(best) = self.pool.take_best() {
+            let location = tables.locate_in(best.db, best.table, best.hash, &best.key);
+            let is_valid = tables.databases().entry(location).is_some_and(|entry| {
+                rule.filter.includes(entry) && rule.score(entry) >= best.score
             });
             if is_valid {
                 return Some(location);
@@ -191,39 +166,23 @@ impl Keyspace {
         None
     }
 
-    fn evict_candidate(&mut self, location: Location, effects: &mut Effects) -> Eviction {
-        let Some(key) = self.entry(location).map(|entry| entry.key().to_vec()) else {
-            return Eviction::Searching;
-        };
-        self.delete(location);
-        if !self.signals.is_idle() {
-            self.signals.touched(location.hash, location.db, &key);
-        }
-        self.stats.evicted += 1;
-        effects.event(EventClass::EVICTED, "evicted", location.db, &key);
-        Eviction::Evicted {
-            db: location.db,
-            key,
-        }
-    }
-
     /// Scans the tables for an evictable key, for a bounded number of steps, and adds that key to
     /// the candidate pool. This is the fallback when random sampling finds none.
-    fn sweep(&mut self, filter: KeyFilter, order: Order, now: UnixMillis) {
+    fn sweep(&mut self, tables: &Tables, rule: Rule) {
         let mut found = None;
         for _ in 0..SWEEP_STEPS {
             let Sweep {
                 db,
                 table,
                 position,
-            } = self.evictor.sweep;
-            let Some(database) = self.databases.get(db) else {
-                self.evictor.sweep = Sweep::default();
+            } = self.sweep;
+            let Some(database) = tables.databases().get(db) else {
+                self.sweep = Sweep::default();
                 continue;
             };
-            let database = self.evictor.excluded.view(database);
-            let Some(next) = database.next_with(table, filter) else {
-                self.evictor.sweep = Sweep {
+            let database = self.excluded.view(database);
+            let Some(next) = database.next_with(table, rule.filter) else {
+                self.sweep = Sweep {
                     db: db + 1,
                     ..Sweep::default()
                 };
@@ -233,11 +192,11 @@ impl Keyspace {
             let Some(entries) = database.table(next) else {
                 return;
             };
-            let after = entries.scan_filtered(position, filter, &mut |entry| {
-                let score = self.score(entry, order, now);
+            let after = entries.scan_filtered(position, rule.filter, &mut |entry| {
+                let score = rule.score(entry);
                 found = Some((db, next, entry.key().to_vec(), score));
             });
-            self.evictor.sweep = match after {
+            self.sweep = match after {
                 END => Sweep {
                     db,
                     table: next + 1,
@@ -254,14 +213,37 @@ impl Keyspace {
             }
         }
         if let Some((db, table, key, score)) = found {
-            let hash = self.hasher.hash(&key);
-            self.evictor.pool.add(Candidate {
+            let hash = tables.hasher().hash(&key);
+            self.pool.add(Candidate {
                 score,
                 db,
                 table,
                 hash,
                 key,
             });
+        }
+    }
+}
+
+/// The keys that are evictable, and their order at the time `now`.
+#[derive(Clone, Copy, Debug)]
+struct Rule {
+    filter: KeyFilter,
+    order: Order,
+    lfu_decay_minutes: u32,
+    now: UnixMillis,
+}
+
+impl Rule {
+    /// Returns the eviction score of an entry. The highest score is evicted first.
+    fn score(self, entry: &Entry) -> u64 {
+        match self.order {
+            Order::LeastRecent => usage::idle_millis(entry, self.now),
+            Order::LeastFrequent => {
+                u64::from(255 - usage::frequency(entry, self.now, self.lfu_decay_minutes).min(255))
+            }
+            Order::SoonestExpiry => u64::MAX - entry.expiry().unwrap_or_default().max(0) as u64,
+            Order::Random => 0,
         }
     }
 }

@@ -1,12 +1,11 @@
 //! The keys that the target lacks, and the order in which they are sent.
 
-use shoal_slots::{Slot, SlotSet, UnixMillis};
+use shoal_slots::{Slot, SlotSet};
 
 use super::ExportProgress;
 use super::encoder::{Encoder, Output};
 use super::key_set::KeySet;
 use super::scan::SlotScan;
-use crate::access::Access;
 use crate::encodings::transfer::Source;
 use crate::entry::Entry;
 use crate::hashing::KeyHasher;
@@ -112,7 +111,7 @@ impl Backlog {
     /// Resends the changed keys that are small, and defers the others.
     pub(super) fn flush(&mut self, keyspace: &Keyspace, encoder: &mut Encoder, out: &mut Vec<u8>) {
         while let Some((db, key)) = self.changed.pop() {
-            let entry = lookup(keyspace, db, &key);
+            let entry = keyspace.tables.get(db, &key);
             if entry.is_some_and(is_large) {
                 self.deferred.insert(db, key);
                 continue;
@@ -120,7 +119,7 @@ impl Backlog {
             let mut out = encoder.output(db, out);
             out.command(&[b"UNLINK", &key]);
             if let Some(entry) = entry {
-                out.small_key(entry, &keyspace.hasher);
+                out.small_key(entry, keyspace.hasher());
                 out.end_batch();
             }
         }
@@ -145,12 +144,12 @@ impl Backlog {
         } else if let Some((db, table)) = self.scan.seek(keyspace) {
             let mut out = encoder.output(db, out);
             let end = out.size().saturating_add(size.scan);
-            self.scan.visit(table, &keyspace.hasher, |entry| {
+            self.scan.visit(table, keyspace.hasher(), |entry| {
                 if is_large(entry) {
                     self.found.insert(db, entry.key().into());
                     return false;
                 }
-                out.small_key(entry, &keyspace.hasher);
+                out.small_key(entry, keyspace.hasher());
                 out.size() < end
             });
             out.end_batch();
@@ -169,7 +168,7 @@ impl Backlog {
     }
 
     pub(super) fn progress(&self, keyspace: &Keyspace) -> ExportProgress {
-        let memory = |db, key| lookup(keyspace, db, key).map_or(0, Entry::memory);
+        let memory = |db, key| keyspace.tables.get(db, key).map_or(0, Entry::memory);
         let (mut keys, mut bytes) = self.scan.remaining(keyspace);
         for (db, key) in self.queues().into_iter().flat_map(KeySet::iter) {
             keys += 1;
@@ -205,7 +204,7 @@ impl Backlog {
         size: usize,
         out: &mut Output<'_>,
     ) {
-        if let Some(entry) = lookup(keyspace, db, &key) {
+        if let Some(entry) = keyspace.tables.get(db, &key) {
             let partial = Partial {
                 db,
                 key,
@@ -252,14 +251,9 @@ impl Partial {
 
 pub(super) fn source<'k>(keyspace: &'k Keyspace, db: usize, key: &[u8]) -> Source<'k> {
     Source {
-        entry: lookup(keyspace, db, key),
-        hasher: &keyspace.hasher,
+        entry: keyspace.tables.get(db, key),
+        hasher: keyspace.hasher(),
     }
-}
-
-/// Looks up a key, even if it has expired.
-pub(super) fn lookup<'k>(keyspace: &'k Keyspace, db: usize, key: &[u8]) -> Option<&'k Entry> {
-    keyspace.entry(keyspace.locate(Access::plain(db, UnixMillis(0)), key))
 }
 
 #[inline]

@@ -3,7 +3,7 @@
 use shoal_resp::{Args, write_args};
 use shoal_slots::Slot;
 
-use super::backlog::{Backlog, KeyState, lookup, source};
+use super::backlog::{Backlog, KeyState, source};
 use super::encoder::Encoder;
 use crate::command::{self, Attributes, CommandSpec, KeyFlags};
 use crate::commands::is_word;
@@ -42,7 +42,7 @@ impl Recorder<'_> {
             let slot = Slot::of_key(key.name);
             let state = self
                 .backlog
-                .state(slot, key.db, key.name, &self.keyspace.hasher);
+                .state(slot, key.db, key.name, self.keyspace.hasher());
             is_relevant |= key.is_written && state != KeyState::Unsent;
             // The target may assume that all keys of a command share one slot.
             can_forward &= state == KeyState::Sent && *first_slot.get_or_insert(slot) == slot;
@@ -97,7 +97,7 @@ impl Recorder<'_> {
     /// moved element is still at the destination's end.
     fn split_list_move(&mut self, args: Args<'_>, from: End, to: End) -> Option<()> {
         let (source, destination) = (args.get(1)?, args.get(2)?);
-        let list = List::view(lookup(self.keyspace, self.db, destination)?)?;
+        let list = List::view(self.keyspace.tables.get(self.db, destination)?)?;
         let mut digits = itoa::Buffer::new();
         let element = list.peek(to)?.text(&mut digits);
         let pop = if from == End::Left { b"LPOP" } else { b"RPOP" };
@@ -117,7 +117,7 @@ impl Recorder<'_> {
             let slot = Slot::of_key(key.name);
             let state = self
                 .backlog
-                .state(slot, key.db, key.name, &self.keyspace.hasher);
+                .state(slot, key.db, key.name, self.keyspace.hasher());
             if state == KeyState::Unsent {
                 continue;
             }
@@ -146,7 +146,7 @@ impl Recorder<'_> {
         if name == "set" {
             // Options such as `XX` and `KEEPTTL` depend on the old key, so they are dropped.
             out.command(&[b"SET", key.name, args.get(2)?]);
-            if let Some(entry) = lookup(self.keyspace, key.db, key.name) {
+            if let Some(entry) = self.keyspace.tables.get(key.db, key.name) {
                 out.commands(key.name).expiry(entry);
             }
         } else {

@@ -118,7 +118,7 @@ impl SlotScan {
             } else {
                 0
             };
-            let databases = keyspace.databases.iter().enumerate().skip(skipped);
+            let databases = keyspace.tables.databases().iter().enumerate().skip(skipped);
             let occupied = databases.filter(|(_, database)| database.len() > 0);
             occupied.filter_map(move |(db, database)| {
                 let table = database.table(slot.index())?;

@@ -22,7 +22,7 @@ impl Keyspace {
     /// Returns a description of the first inconsistency.
     #[doc(hidden)]
     pub fn audit(&self) -> Result<(), String> {
-        for (number, database) in self.databases.iter().enumerate() {
+        for (number, database) in self.tables.databases().iter().enumerate() {
             let recorded = Totals {
                 keys: database.len(),
                 expiring: database.expiring(),
@@ -48,14 +48,14 @@ impl Keyspace {
                 totals.keys += 1;
                 totals.expiring += usize::from(entry.has_expiry());
                 totals.memory += entry.memory();
-                if entry.mark() != 0 && !self.databases.may_have_marks() {
+                if entry.mark() != 0 && !self.tables.databases().may_have_marks() {
                     let key = entry.key().escape_ascii();
                     return Err(format!(
                         "key {key} has a snapshot mark, but no snapshot is in progress"
                     ));
                 }
-                let found = table.find(self.hasher.hash(entry.key()), entry.key());
-                let misplaced = self.cluster && Slot::of_key(entry.key()).index() != index;
+                let found = table.find(self.hasher().hash(entry.key()), entry.key());
+                let misplaced = self.is_cluster() && Slot::of_key(entry.key()).index() != index;
                 if found.is_none() || misplaced {
                     let key = entry.key().escape_ascii();
                     return Err(format!(

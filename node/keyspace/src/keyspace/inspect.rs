@@ -2,7 +2,7 @@
 
 use shoal_slots::UnixMillis;
 
-use crate::access::{Access, Location};
+use crate::access::Access;
 use crate::encodings::collection::Collection;
 use crate::encodings::hash::Hash;
 use crate::encodings::list::{List, Quicklist};
@@ -10,8 +10,8 @@ use crate::encodings::set::Set;
 use crate::encodings::zset::Zset;
 use crate::entry::{Entry, Payload, View};
 use crate::keyspace::Keyspace;
-use crate::usage;
 use crate::value::Value;
+use crate::{digest, usage};
 
 /// Bytes that `DUMP` adds to a value for its type, the RDB version and the checksum.
 const DUMP_FRAME: usize = 11;
@@ -61,13 +61,30 @@ pub struct StringInfo {
 }
 
 impl Keyspace {
+    /// Returns the digest of all databases (`DEBUG DIGEST`), which is all zeros if they are empty.
+    #[must_use]
+    pub fn digest(&self) -> [u8; 20] {
+        digest::of_databases(self.tables.databases(), &self.options)
+    }
+
+    /// Returns the digest of a key's value (`DEBUG DIGEST-VALUE`), even if the key has expired. The
+    /// digest of a missing key is all zeros.
+    #[must_use]
+    pub fn digest_value(&self, db: usize, key: &[u8]) -> [u8; 20] {
+        let entry = self.tables.get(db, key);
+        entry.map_or([0; 20], |entry| digest::of_value(entry, &self.options))
+    }
+}
+
+#[doc(hidden)]
+impl Keyspace {
     /// Returns the sizes of a string key and its value, for `DEBUG SDSLEN`.
     ///
     /// Returns `None` if the key does not exist. Returns `Some(None)` if the value is a collection,
     /// an integer-encoded string, or a string so long that it has its own allocation.
     #[must_use]
     pub fn string_info(&self, db: usize, key: &[u8]) -> Option<Option<StringInfo>> {
-        let entry = self.raw_entry(db, key)?;
+        let entry = self.tables.get(db, key)?;
         let View::Bytes(value) = entry.view() else {
             return Some(None);
         };
@@ -81,7 +98,7 @@ impl Keyspace {
     /// Returns information about a key, even if it has expired.
     #[must_use]
     pub fn key_info(&self, db: usize, key: &[u8], now: UnixMillis) -> Option<KeyInfo> {
-        let entry = self.raw_entry(db, key)?;
+        let entry = self.tables.get(db, key)?;
         let version = shoal_rdb::VERSION_MAX;
         Some(KeyInfo {
             address: core::ptr::from_ref(entry) as usize,
@@ -101,7 +118,7 @@ impl Keyspace {
     /// neither `hashtable` nor `skiplist`.
     #[must_use]
     pub fn inspect_table(&self, db: usize, key: &[u8]) -> Option<Option<String>> {
-        let entry = self.raw_entry(db, key)?;
+        let entry = self.tables.get(db, key)?;
         if !matches!(entry.encoding(&self.options), "hashtable" | "skiplist") {
             return Some(None);
         }
@@ -115,7 +132,7 @@ impl Keyspace {
     /// Returns the hash table statistics of a database, or `None` if `db` is out of range.
     #[must_use]
     pub fn inspect_database(&self, db: usize) -> Option<String> {
-        let database = self.databases.get(db)?;
+        let database = self.tables.databases().get(db)?;
         let mut text = "[Dictionary HT]\n".to_owned();
         text.push_str(&table_report(database.len(), database.overhead()));
         // Redis reports a second hash table for expiry times. Shoal stores them in the entries, so
@@ -136,13 +153,7 @@ impl Keyspace {
             if len > 0 {
                 value.resize(len, 0);
             }
-            let access = Access {
-                db,
-                slot: None,
-                hash: None,
-                now,
-                from_primary: true,
-            };
+            let access = Access::plain(db, now);
             let location = self.locate(access, &key);
             if !location.exists() {
                 self.insert(
@@ -152,18 +163,6 @@ impl Keyspace {
                 );
             }
         }
-    }
-
-    fn raw_entry(&self, db: usize, key: &[u8]) -> Option<&Entry> {
-        let access = Access {
-            db,
-            slot: None,
-            hash: None,
-            now: UnixMillis(0),
-            from_primary: true,
-        };
-        let location: Location = self.locate(access, key);
-        self.entry(location)
     }
 }
 

@@ -3,7 +3,7 @@
 use shoal_rdb::Family;
 use shoal_slots::UnixMillis;
 
-use crate::access::{Access, is_expired};
+use crate::access::Access;
 use crate::effects::Effects;
 use crate::keyspace::Keyspace;
 use crate::rdb::{self, PORTABLE_VERSION};
@@ -46,8 +46,8 @@ impl Keyspace {
         key: &[u8],
         now: UnixMillis,
     ) -> Option<DumpedValue> {
-        let entry = self.entry(self.locate(Access::plain(db, now), key))?;
-        (!is_expired(entry, now)).then(|| DumpedValue {
+        let entry = self.unexpired_entry(db, key, now)?;
+        Some(DumpedValue {
             payload: rdb::dump(entry, PORTABLE_VERSION, family),
             expire_at: entry.expiry(),
         })

@@ -8,7 +8,6 @@ use shoal_rdb::dump as payload;
 use shoal_resp::write_command;
 use shoal_slots::UnixMillis;
 
-use crate::access::{Access, is_expired};
 use crate::encodings::commands::{Batch, Commands};
 use crate::encodings::parts::{LargeValue, PartCursor, large_value};
 use crate::entry::Entry;
@@ -47,6 +46,7 @@ pub enum NextChunk {
     Gone,
 }
 
+#[doc(hidden)]
 impl Keyspace {
     /// Starts serializing a large value in chunks. Returns the first chunk as a `RESTORE` payload,
     /// and a cursor for [`Self::dump_next_chunk`].
@@ -126,11 +126,6 @@ impl Keyspace {
             return NextChunk::End;
         }
         NextChunk::Command(out)
-    }
-
-    fn unexpired_entry(&self, db: usize, key: &[u8], now: UnixMillis) -> Option<&Entry> {
-        let entry = self.entry(self.locate(Access::plain(db, now), key))?;
-        (!is_expired(entry, now)).then_some(entry)
     }
 }
 

@@ -110,14 +110,17 @@ impl Keyspace {
     pub fn hash_key(&self, key: &[u8]) -> HashedKey {
         self.key_hashing().hash_key(key)
     }
+}
 
+#[doc(hidden)]
+impl Keyspace {
     /// Returns the parameters of [`Self::hash_key`].
     #[inline(always)]
     #[must_use]
     pub fn key_hashing(&self) -> KeyHashing {
         KeyHashing {
-            hasher: self.hasher.clone(),
-            cluster: self.cluster,
+            hasher: self.hasher().clone(),
+            cluster: self.is_cluster(),
         }
     }
 
@@ -127,7 +130,7 @@ impl Keyspace {
     #[must_use]
     pub fn table_address(&self, db: usize, key: HashedKey) -> Option<PrefetchAddress> {
         let table = self.table_of(db, key)?;
-        if self.cluster {
+        if self.is_cluster() {
             Some(PrefetchAddress::of(table))
         } else {
             table.segment_address(key.hash)
@@ -153,7 +156,7 @@ impl Keyspace {
 
     #[inline]
     fn slot_of(&self, key: &[u8]) -> Option<Slot> {
-        self.cluster.then(|| Slot::of_key(key))
+        self.is_cluster().then(|| Slot::of_key(key))
     }
 
     /// Prefetches the header of the hash table that `key` belongs to. This is the first round of
@@ -194,7 +197,7 @@ impl Keyspace {
             Group::List | Group::Stream => Some(&[][..]),
             _ => None,
         };
-        let element = element.map(|element| self.hasher.hash(element));
+        let element = element.map(|element| self.hasher().hash(element));
         PrefetchHint { db, key, element }
     }
 
@@ -246,7 +249,7 @@ impl Keyspace {
     #[inline]
     fn table_of(&self, db: usize, key: HashedKey) -> Option<&Table> {
         let index = key.slot.map_or(0, Slot::index);
-        self.databases.get(db)?.table(index)
+        self.tables.databases().get(db)?.table(index)
     }
 }
 
@@ -309,7 +312,7 @@ impl Ctx<'_> {
             // In cluster mode, all keys of a command are in the same slot. Reuse the slot that was
             // computed when the command was routed.
             hashed.slot = self.slot.or_else(|| self.keyspace.slot_of(key));
-            hashed.hash = self.keyspace.hasher.hash(key);
+            hashed.hash = self.keyspace.hasher().hash(key);
             (access.slot, access.hash) = (hashed.slot, Some(hashed.hash));
             count += 1;
         }

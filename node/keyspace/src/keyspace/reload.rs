@@ -1,11 +1,10 @@
 //! `DEBUG RELOAD`: serializes the dataset as RDB, loads it back in chunks, and replaces the
 //! original. A test that calls it thereby checks that all its data survives saving and loading.
 
-use shoal_rdb::{Item, Limits, RdbError, Reader, VERSION_MAX, Writer, WriterConfig};
+use shoal_rdb::{Limits, RdbError, Reader, VERSION_MAX, Writer, WriterConfig};
 use shoal_slots::UnixMillis;
 
 use crate::keyspace::{Keyspace, KeyspaceConfig};
-use crate::rdb::Loaded;
 use crate::snapshot::{Output, SnapshotOptions, SnapshotWriter};
 
 /// Number of bytes that are buffered before they are passed to the reader.
@@ -49,9 +48,9 @@ impl Keyspace {
             ..SnapshotOptions::new(now)
         };
         let writer = SnapshotWriter::Rdb(writer);
-        let mut output = Output::new(writer, options, &self.options, &self.databases);
+        let mut output = Output::new(writer, options, &self.options, self.tables.databases());
         let mut db = 0;
-        for (number, database) in self.databases.iter().enumerate() {
+        for (number, database) in self.tables.databases().iter().enumerate() {
             for entry in database.entries() {
                 output.write(number, entry);
                 if output.buffered() >= CHUNK_SIZE {
@@ -63,23 +62,20 @@ impl Keyspace {
         reader.feed(&output.finish());
         fresh.load_parsed_items(&mut reader, &mut db, now)?;
         reader.finish()?;
-        self.flush(None);
-        fresh.databases.take_over_from(&mut self.databases);
-        self.databases = fresh.databases;
+        self.tables.replace_keys(&mut self.signals, fresh.tables);
         Ok(())
     }
 
     /// Returns an empty keyspace with the same configuration, hasher, role and hidden slots.
     fn empty_clone(&self) -> Self {
         let config = KeyspaceConfig {
-            cluster: self.cluster,
-            databases: u16::try_from(self.databases.len()).unwrap_or(u16::MAX),
+            cluster: self.is_cluster(),
+            databases: u16::try_from(self.tables.databases().len()).unwrap_or(u16::MAX),
             options: self.options.clone(),
-            hash_seed: None,
+            hash_seed: Some(self.hasher().seed()),
         };
         let mut empty = Self::new(config, 0);
-        empty.hasher = self.hasher.clone();
-        empty.replica = self.replica;
+        empty.set_replica(self.is_replica());
         empty.set_hidden_slots(self.hidden_slots().clone());
         empty
     }
@@ -96,33 +92,5 @@ impl Keyspace {
             loaded.map_err(|key| ReloadError::Key { db: *db, key })?;
         }
         Ok(())
-    }
-
-    /// Loads one item of an RDB file. `db` is the database that the file last selected.
-    ///
-    /// The error is the item's key, if that key is repeated or its value is corrupt.
-    pub(crate) fn load_item(
-        &mut self,
-        db: &mut usize,
-        item: Item,
-        now: UnixMillis,
-    ) -> Result<(), Vec<u8>> {
-        let (loaded, key) = match item {
-            Item::SelectDb(number) => {
-                *db = number as usize;
-                return Ok(());
-            }
-            Item::Entry {
-                key,
-                value,
-                attributes,
-            } => (self.insert_loaded(*db, &key, value, &attributes, now), key),
-            Item::More { key, value } => (self.extend_loaded(*db, &key, value, now), key),
-            _ => return Ok(()),
-        };
-        match loaded {
-            Loaded::Inserted | Loaded::Expired => Ok(()),
-            Loaded::Duplicate | Loaded::Refused => Err(key.to_vec()),
-        }
     }
 }

@@ -6,12 +6,12 @@
 
 use bytes::Bytes;
 use shoal_rdb::dump::{DumpError, Parts};
-use shoal_rdb::{Limits, RdbErrorKind, Value as RdbValue, VersionCheck};
+use shoal_rdb::{Limits, RdbErrorKind, Value as RdbValue};
 
 use crate::encodings::context::EditContext;
 use crate::entry::{Entry, Payload};
-use crate::keyspace::Keyspace;
 use crate::numbers::parse_int;
+use crate::options::Options;
 use crate::value::Value;
 
 /// A partly deserialized `DUMP` payload. Valid only for the keyspace that created it.
@@ -37,8 +37,12 @@ enum PartialValue {
 }
 
 impl IncrementalRestore {
-    fn new(payload: &[u8], limits: &Limits, check: VersionCheck) -> Result<Self, DumpError> {
-        let mut parts = Parts::with_version_check(payload, limits, check)?;
+    pub(crate) fn new(payload: &[u8], options: &Options) -> Result<Self, DumpError> {
+        let limits = Limits {
+            string_len_max: options.string_len_max as u64,
+            verify_checksum: !options.skip_checksums,
+        };
+        let mut parts = Parts::with_version_check(payload, &limits, options.version_check)?;
         parts.keep_extended_streams();
         Ok(Self {
             parts,
@@ -50,7 +54,7 @@ impl IncrementalRestore {
 
     /// Deserializes up to about 1000 more elements, or the whole value if it has a compact encoding
     /// such as a listpack. Returns `true` if more may remain.
-    fn advance(&mut self, context: EditContext<'_>) -> bool {
+    pub(crate) fn advance(&mut self, context: EditContext<'_>) -> bool {
         match self.take(context) {
             Ok(more) => more,
             Err(error) => {
@@ -83,8 +87,29 @@ impl IncrementalRestore {
         }
     }
 
-    /// Converts the completely deserialized value to an entry.
-    fn into_entry(self, key: &[u8], expiry: Option<i64>) -> Result<Entry, DumpError> {
+    /// Returns `true` if `payload` is the payload that is being deserialized.
+    pub(crate) fn is_of(&self, payload: &[u8]) -> bool {
+        self.fingerprint == fingerprint_of(payload)
+    }
+
+    /// Returns the elements that were deserialized so far, unless the value is a string.
+    pub(crate) fn into_collection(self) -> Option<Value> {
+        match self.value? {
+            PartialValue::Collection(value) => Some(value),
+            PartialValue::Text(_) => None,
+        }
+    }
+
+    /// Deserializes the rest of the value, and converts it to an entry.
+    pub(crate) fn finish(
+        mut self,
+        key: &[u8],
+        expiry: Option<i64>,
+        context: EditContext<'_>,
+    ) -> Result<Entry, DumpError> {
+        while self.failure.is_none() && !self.parts.is_empty() {
+            self.advance(context);
+        }
         match (self.failure, self.value) {
             (Some(error), _) => Err(error),
             (None, Some(PartialValue::Text(text))) => Ok(entry_of_text(key, &text, expiry)),
@@ -101,63 +126,8 @@ fn fingerprint_of(payload: &[u8]) -> ([u8; FOOTER_LEN], usize) {
     (fingerprint.unwrap_or_default(), payload.len())
 }
 
-impl Keyspace {
-    /// Starts deserializing a `DUMP` payload for an upcoming `RESTORE`. Returns `None` if the
-    /// payload is invalid; `RESTORE` then reports the error.
-    #[must_use]
-    pub fn begin_restore(&self, payload: &[u8]) -> Option<IncrementalRestore> {
-        IncrementalRestore::new(payload, &self.payload_limits(), self.options.version_check).ok()
-    }
-
-    /// Deserializes about 1000 more elements. Returns `true` if more may remain.
-    pub fn advance_restore(&self, restore: &mut IncrementalRestore) -> bool {
-        restore.advance(self.edit_context())
-    }
-
-    /// Provides a value that was deserialized in advance, which the next `RESTORE` of the same
-    /// payload then uses. `None` discards the stored value.
-    pub fn set_prepared_restore(&mut self, restore: Option<IncrementalRestore>) {
-        let old = core::mem::replace(&mut self.prepared_restore, restore);
-        if let Some(PartialValue::Collection(value)) = old.and_then(|old| old.value) {
-            self.lazy_free_queue.lazy_free_value(value);
-        }
-    }
-
-    /// Creates an entry from a `DUMP` payload. If the same payload was deserialized in advance and
-    /// passed to [`Self::set_prepared_restore`], uses that result.
-    pub(crate) fn restore_entry(
-        &mut self,
-        key: &[u8],
-        payload: &[u8],
-        expiry: Option<i64>,
-    ) -> Result<Entry, DumpError> {
-        let mut restore = match self
-            .prepared_restore
-            .take_if(|it| it.fingerprint == fingerprint_of(payload))
-        {
-            Some(prepared_restore) => prepared_restore,
-            None => IncrementalRestore::new(
-                payload,
-                &self.payload_limits(),
-                self.options.version_check,
-            )?,
-        };
-        while restore.failure.is_none() && !restore.parts.is_empty() {
-            restore.advance(self.edit_context());
-        }
-        restore.into_entry(key, expiry)
-    }
-
-    const fn payload_limits(&self) -> Limits {
-        Limits {
-            string_len_max: self.options.string_len_max as u64,
-            verify_checksum: !self.options.skip_checksums,
-        }
-    }
-}
-
 /// Creates a string entry, which is integer-encoded if possible.
-pub(super) fn entry_of_text(key: &[u8], text: &[u8], expiry: Option<i64>) -> Entry {
+pub(crate) fn entry_of_text(key: &[u8], text: &[u8], expiry: Option<i64>) -> Entry {
     let payload = parse_int(text).map_or(Payload::Bytes(text), Payload::Int);
     Entry::new(key, payload, expiry)
 }

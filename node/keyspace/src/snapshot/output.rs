@@ -148,8 +148,8 @@ impl Output {
         self.open.is_some()
     }
 
-    /// Returns `true` if a string is partly written as RDB. A part of such a string may take long to
-    /// compress, although it adds nothing to the output.
+    /// Returns `true` if a string is partly written as RDB. A part of such a string may take long
+    /// to compress, although it adds nothing to the output.
     pub(super) fn is_in_rdb_string(&self) -> bool {
         let open = self.open.as_ref();
         open.is_some_and(|open| matches!(open.value, OpenValue::RdbString(_)))

@@ -5,8 +5,7 @@ use shoal_rdb::{Attributes, StringParts, Writer};
 use super::CommandWriter;
 use crate::encodings::commands::Batch;
 use crate::encodings::parts::{LargeValue, PartCursor, large_value};
-use crate::entry::{Entry, View};
-use crate::value::Value;
+use crate::entry::Entry;
 
 /// The writer of a snapshot, which determines its format.
 #[derive(Debug)]
@@ -111,11 +110,9 @@ impl<'a> Divisible<'a> {
     const LONG_STRING: usize = 2 << 20;
 
     pub(super) fn of(entry: &'a Entry) -> Option<Self> {
-        match entry.view() {
-            View::Boxed(Value::String(text)) => {
-                (text.len() > Self::LONG_STRING).then_some(Self::String(text))
-            }
-            _ => large_value(entry).map(Self::Collection),
+        match entry.long_string() {
+            Some(text) => (text.len() > Self::LONG_STRING).then_some(Self::String(text)),
+            None => large_value(entry).map(Self::Collection),
         }
     }
 }

@@ -142,7 +142,7 @@ pub(crate) fn r#move(ctx: &mut Ctx<'_>) {
 }
 
 fn try_move(ctx: &mut Ctx<'_>) -> Outcome {
-    if ctx.keyspace.cluster && ctx.keyspace.database_count() == 1 {
+    if ctx.keyspace.is_cluster() && ctx.keyspace.database_count() == 1 {
         return Err(ErrorReply::Text("ERR MOVE is not allowed in cluster mode"));
     }
     let (access, key) = (ctx.access(), ctx.arg(1));

@@ -45,7 +45,7 @@ pub(crate) fn swapdb(ctx: &mut Ctx<'_>) {
 }
 
 fn try_swapdb(ctx: &mut Ctx<'_>) -> Outcome {
-    if ctx.keyspace.cluster && !ctx.keyspace.options().single_shard {
+    if ctx.keyspace.is_cluster() && !ctx.keyspace.options().single_shard {
         return Err(ErrorReply::Text(
             "ERR SWAPDB is not allowed in cluster mode",
         ));

@@ -17,7 +17,7 @@ use crate::times::{TimeForm, is_past};
 pub(crate) fn dump(ctx: &mut Ctx<'_>) {
     let (access, key) = (ctx.access(), ctx.arg(1));
     let family = ctx.keyspace.options().family;
-    let packed = ctx.keyspace.prepared_dump.take();
+    let packed = ctx.keyspace.call.dump.take();
     let Some(entry) = ctx.keyspace.read(access, key, ctx.effects) else {
         return ctx.reply.null();
     };
@@ -101,8 +101,13 @@ fn try_restore(ctx: &mut Ctx<'_>) -> Outcome {
         ctx.reply.ok();
         return Ok(());
     }
-    ctx.keyspace
-        .restore_clock(&entry, access.now, options.idle_secs, options.freq);
+    crate::usage::restore_clock(
+        &entry,
+        ctx.keyspace.options(),
+        access.now,
+        options.idle_secs,
+        options.freq,
+    );
     let location = ctx.keyspace.locate(access, key);
     ctx.keyspace.insert_with_clock(location, entry);
     ctx.notify(EventClass::NEW, "new", key);
@@ -126,7 +131,7 @@ fn is_migrate_retry(ctx: &mut Ctx<'_>, location: Location) -> Result<bool, Error
     let arrived = entry(ctx, when)?;
     let known = ctx.keyspace.entry(location);
     Ok(known.is_some_and(|known| {
-        let digest = |entry| ctx.keyspace.digest_of(entry);
+        let digest = |entry| crate::digest::of_value(entry, ctx.keyspace.options());
         digest(known) == digest(&arrived)
     }))
 }

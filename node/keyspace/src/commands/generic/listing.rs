@@ -19,7 +19,7 @@ pub(crate) fn keys(ctx: &mut Ctx<'_>) {
     let pattern = Glob::new(ctx.arg(1));
     let mark = ctx.reply.mark();
     let (mut count, mut table) = (0, 0);
-    while let Some(entries) = ctx.keyspace.visible(ctx.db).and_then(|db| {
+    while let Some(entries) = ctx.keyspace.tables.visible(ctx.db).and_then(|db| {
         table = db.next_with(table, KeyFilter::All)?;
         db.table(table)
     }) {
@@ -64,7 +64,7 @@ fn try_scan(ctx: &mut Ctx<'_>) -> Outcome {
     let (mut found, mut expired) = (Vec::new(), Vec::new());
     let mut examined = 0;
     let mut next = 0;
-    while let Some(db) = ctx.keyspace.visible(ctx.db) {
+    while let Some(db) = ctx.keyspace.tables.visible(ctx.db) {
         let Some(occupied) = db.next_with(table, KeyFilter::All) else {
             break;
         };
@@ -131,8 +131,8 @@ pub(crate) fn randomkey(ctx: &mut Ctx<'_>) {
 
 fn random_key(ctx: &mut Ctx<'_>) -> Option<Vec<u8>> {
     let keyspace = &mut *ctx.keyspace;
-    let db = core::slice::from_ref(keyspace.databases.get(ctx.db)?);
-    let keys = Population::new(db, &keyspace.hidden, KeyFilter::All);
+    let db = core::slice::from_ref(keyspace.tables.databases().get(ctx.db)?);
+    let keys = Population::new(db, keyspace.tables.hidden(), KeyFilter::All);
     let nth = keyspace.rng.next_u64().checked_rem(keys.total() as u64)?;
     let (_, _, table) = keys.table_of_nth(nth as usize)?;
     table

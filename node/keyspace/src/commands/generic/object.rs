@@ -108,7 +108,8 @@ fn try_freq(ctx: &mut Ctx<'_>) -> Outcome {
              switching between policies at runtime LRU and LFU data will take some time to adjust.",
         ));
     }
-    let frequency = ctx.keyspace.frequency(entry, access.now);
+    let frequency =
+        crate::usage::frequency(entry, access.now, ctx.keyspace.options.lfu_decay_minutes);
     ctx.reply.integer(frequency.into());
     Ok(())
 }

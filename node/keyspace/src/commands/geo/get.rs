@@ -25,7 +25,7 @@ fn try_geodist(ctx: &mut Ctx<'_>) -> Outcome {
     let location = read_location(ctx, ctx.arg(1))?;
     let zset = zset_at(ctx.keyspace, location);
     let point = |at| {
-        let score = zset?.score(ctx.arg(at), &ctx.keyspace.hasher)?;
+        let score = zset?.score(ctx.arg(at), ctx.keyspace.hasher())?;
         Some(Point::of_score(score))
     };
     if let (Some(from), Some(to)) = (point(2), point(3)) {
@@ -61,7 +61,7 @@ fn for_members(ctx: &mut Ctx<'_>, each: fn(&mut ReplyWriter<'_>, Option<Point>))
     let members = ctx.args.slice(2..);
     ctx.reply.array(members.len());
     for member in members {
-        let score = zset.and_then(|zset| zset.score(member, &ctx.keyspace.hasher));
+        let score = zset.and_then(|zset| zset.score(member, ctx.keyspace.hasher()));
         each(&mut ctx.reply, score.map(Point::of_score));
     }
     Ok(())

@@ -66,7 +66,7 @@ impl<'a> Reader<'_, 'a> {
         let Some(zset) = self.zset() else {
             return Ok(None);
         };
-        let score = zset.score(self.ctx.arg(at), &self.ctx.keyspace.hasher);
+        let score = zset.score(self.ctx.arg(at), self.ctx.keyspace.hasher());
         let text = "ERR could not decode requested zset member";
         let score = score.ok_or(ErrorReply::Text(text))?;
         Ok(Some(Point::of_score(score)))

@@ -74,7 +74,7 @@ fn try_hgetex(ctx: &mut Ctx<'_>) -> Outcome {
 fn field_at<'c>(ctx: &'c Ctx<'_>, location: Location, name: &[u8]) -> Option<Field<'c>> {
     let now = ctx.access().now_for_fields();
     let hash = ctx.view_at::<Hash>(location)?;
-    let field = hash.find(name, &ctx.keyspace.hasher)?;
+    let field = hash.find(name, ctx.keyspace.hasher())?;
     field.is_alive(now).then_some(field)
 }
 

@@ -68,7 +68,7 @@ fn set_expiry(ctx: &mut Ctx<'_>, form: TimeForm, command: &'static str) -> Outco
         }
     };
     let hash = ctx.view_at::<Hash>(location);
-    let code_of = |name| hash.map_or(MISSING, |hash| code(hash, name, &ctx.keyspace.hasher));
+    let code_of = |name| hash.map_or(MISSING, |hash| code(hash, name, ctx.keyspace.hasher()));
     let mut codes: Vec<i64> = fields.iter().map(code_of).collect();
     if codes.iter().any(|code| *code > 0) {
         let updated = ctx.update(key, location, |hash: &mut Hash, context| {
@@ -107,7 +107,7 @@ fn try_hpersist(ctx: &mut Ctx<'_>) -> Outcome {
     let location = ctx.locate_for_write::<Hash>(key)?;
     let now = ctx.access().now_for_fields();
     let hash = ctx.view_at::<Hash>(location);
-    let expiry_of = |name| expiry(hash, name, &ctx.keyspace.hasher, now);
+    let expiry_of = |name| expiry(hash, name, ctx.keyspace.hasher(), now);
     let mut codes: Vec<i64> = fields.iter().map(expiry_of).collect();
     let mut persisted: Vec<&[u8]> = Vec::new();
     for (code, name) in codes
@@ -170,7 +170,7 @@ fn try_reply_times(ctx: &mut Ctx<'_>, form: fn(i64, i64) -> i64) -> Outcome {
         .transpose()?;
     ctx.reply.array(fields.len());
     for name in fields.iter() {
-        let code = expiry(hash, name, &ctx.keyspace.hasher, access.now_for_fields());
+        let code = expiry(hash, name, ctx.keyspace.hasher(), access.now_for_fields());
         let code = if code < 0 {
             code
         } else {

@@ -18,7 +18,7 @@ fn try_hget(ctx: &mut Ctx<'_>) -> Outcome {
     let (access, key, field) = (ctx.access(), ctx.arg(1), ctx.arg(2));
     let location = ctx.keyspace.read_location(access, key, ctx.effects);
     let hash = ctx.keyspace.entry(location).map(hash_of).transpose()?;
-    let (hasher, now) = (&ctx.keyspace.hasher, access.now_for_fields());
+    let (hasher, now) = (ctx.keyspace.hasher(), access.now_for_fields());
     let value = hash.and_then(|hash| hash.get(field, hasher, now));
     let is_long = matches!(value, Some(Element::Str(text)) if text.len() >= SHARED_LEN_MIN);
     let shared = hash
@@ -57,7 +57,7 @@ fn with_field(
     let location = ctx.keyspace.read_location(access, key, ctx.effects);
     let hash = ctx.keyspace.entry(location).map(hash_of).transpose()?;
     let now = access.now_for_fields();
-    let value = hash.and_then(|hash| hash.get(field, &ctx.keyspace.hasher, now));
+    let value = hash.and_then(|hash| hash.get(field, ctx.keyspace.hasher(), now));
     reply(&mut ctx.reply, value);
     Ok(())
 }
@@ -75,7 +75,7 @@ fn try_hmget(ctx: &mut Ctx<'_>) -> Outcome {
     let now = access.now_for_fields();
     ctx.reply.array(ctx.args.len().saturating_sub(2));
     for field in ctx.args.iter().skip(2) {
-        match hash.and_then(|hash| hash.get(field, &ctx.keyspace.hasher, now)) {
+        match hash.and_then(|hash| hash.get(field, ctx.keyspace.hasher(), now)) {
             Some(value) => bulk_item(&mut ctx.reply, value),
             None => ctx.reply.null(),
         }

@@ -79,7 +79,7 @@ impl OldField {
         let location = ctx.locate_for_write::<Hash>(key)?;
         let now = ctx.access().now_for_fields();
         let hash = ctx.view_at::<Hash>(location);
-        let field = hash.and_then(|hash| hash.find(name, &ctx.keyspace.hasher));
+        let field = hash.and_then(|hash| hash.find(name, ctx.keyspace.hasher()));
         let field = field.filter(|field| field.is_alive(now));
         Ok(Self {
             location,

@@ -96,7 +96,7 @@ fn try_hsetnx(ctx: &mut Ctx<'_>) -> Outcome {
     let location = ctx.locate_for_write::<Hash>(key)?;
     let hash = ctx.view_at::<Hash>(location);
     let now = ctx.access().now_for_fields();
-    let taken = hash.is_some_and(|hash| hash.get(field, &ctx.keyspace.hasher, now).is_some());
+    let taken = hash.is_some_and(|hash| hash.get(field, ctx.keyspace.hasher(), now).is_some());
     if !taken {
         let updated = ctx.update(key, location, |hash: &mut Hash, context| {
             let before = hash.put(field, value, TtlUpdate::Remove, context);
@@ -155,7 +155,7 @@ fn omit_expired_fields(ctx: &mut Ctx<'_>) {
     let Some(hash) = ctx.view_at::<Hash>(location).filter(|hash| hash.has_ttls()) else {
         return;
     };
-    let is_gone = |name: &&[u8]| hash.find(name, &ctx.keyspace.hasher).is_none();
+    let is_gone = |name: &&[u8]| hash.find(name, ctx.keyspace.hasher()).is_none();
     let mut command = vec![ctx.arg(0), ctx.arg(1)];
     command.extend(ctx.args.iter().skip(2).filter(is_gone));
     if command.len() < ctx.args.len() {

@@ -120,7 +120,7 @@ fn try_smove(ctx: &mut Ctx<'_>) -> Result<bool, ErrorReply> {
     target?;
     if from == to {
         let set = ctx.view_at::<Set>(source);
-        return Ok(set.is_some_and(|set| set.contains(member, &ctx.keyspace.hasher)));
+        return Ok(set.is_some_and(|set| set.contains(member, ctx.keyspace.hasher())));
     }
     let removed = ctx.update(from, source, |set: &mut Set, context| {
         set.remove(member, context.hasher)
@@ -141,7 +141,7 @@ fn try_smove(ctx: &mut Ctx<'_>) -> Result<bool, ErrorReply> {
 fn add_moved(ctx: &mut Ctx<'_>, to: &[u8], member: Element<'_>) {
     let location = ctx.keyspace.locate(ctx.access(), to);
     let target = ctx.view_at::<Set>(location);
-    if target.is_some_and(|set| set.contains(member, &ctx.keyspace.hasher)) {
+    if target.is_some_and(|set| set.contains(member, ctx.keyspace.hasher())) {
         // The destination already has the member. Return without opening it for writing, which
         // would abort transactions that WATCH it.
         return;

@@ -24,7 +24,7 @@ fn try_sinter(ctx: &mut Ctx<'_>) -> Outcome {
     let locations = find_sets(ctx, ctx.args.slice(1..))?;
     let (mark, mut count) = (ctx.reply.mark(), 0);
     if let Some(sets) = smallest_first(sets_at(ctx.keyspace, &locations)) {
-        intersect(&sets, &ctx.keyspace.hasher, |member| {
+        intersect(&sets, ctx.keyspace.hasher(), |member| {
             bulk_item(&mut ctx.reply, member);
             count += 1;
             ControlFlow::Continue(())
@@ -45,7 +45,7 @@ fn try_sintercard(ctx: &mut Ctx<'_>) -> Result<i64, ErrorReply> {
     let locations = find_sets(ctx, keys)?;
     let mut count = 0;
     if let Some(sets) = smallest_first(sets_at(ctx.keyspace, &locations)) {
-        intersect(&sets, &ctx.keyspace.hasher, |_| {
+        intersect(&sets, ctx.keyspace.hasher(), |_| {
             count += 1;
             if count == limit {
                 return ControlFlow::Break(());
@@ -108,7 +108,7 @@ fn reply_combined(ctx: &mut Ctx<'_>, combine: Combine) -> Outcome {
             for member in set.as_ref().iter() {
                 bulk_item(&mut ctx.reply, member);
             }
-            let queue = &mut ctx.keyspace.lazy_free_queue;
+            let queue = ctx.keyspace.lazy_free_queue_mut();
             queue.lazy_free_value(Value::Set(set));
         }
     }

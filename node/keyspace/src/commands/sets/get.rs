@@ -65,7 +65,8 @@ fn reply_membership(ctx: &mut Ctx<'_>, begin: impl FnOnce(&mut Ctx<'_>)) -> Outc
     begin(ctx);
     let set = ctx.keyspace.entry(location).and_then(Set::view);
     for member in ctx.args.iter().skip(2) {
-        let found = set.is_some_and(|set| set.contains(Element::Str(member), &ctx.keyspace.hasher));
+        let found =
+            set.is_some_and(|set| set.contains(Element::Str(member), ctx.keyspace.hasher()));
         ctx.reply.integer(found.into());
     }
     Ok(())

@@ -99,7 +99,7 @@ fn pop_some(ctx: &mut Ctx<'_>, count: usize) {
     ctx.keyspace.rng = rng;
     if let Some(table) = popped.result {
         ctx.keyspace
-            .lazy_free_queue
+            .lazy_free_queue_mut()
             .lazy_free_value(Value::Set(Set::Table(table)));
     }
     for members in removed.chunks(MEMBERS_PER_SREM) {

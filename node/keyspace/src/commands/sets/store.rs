@@ -37,7 +37,7 @@ pub(crate) fn sdiffstore(ctx: &mut Ctx<'_>) {
 fn store_combined(ctx: &mut Ctx<'_>, combine: Combine, event: &'static str) -> Outcome {
     let locations = find_sets(ctx, ctx.args.slice(2..))?;
     let sets: Vec<_> = sets_at(ctx.keyspace, &locations).collect();
-    let set = combine(&sets, ctx.keyspace.edit_context()).into_set(&ctx.keyspace.hasher);
+    let set = combine(&sets, ctx.keyspace.edit_context()).into_set(ctx.keyspace.hasher());
     store(ctx, set, event);
     Ok(())
 }

@@ -61,8 +61,11 @@ impl<'a> Pattern<'a> {
         let entry = ctx.keyspace.entry(location)?;
         match *self {
             Self::Field { field, .. } => {
-                let value =
-                    Hash::view(entry)?.get(field, &ctx.keyspace.hasher, access.now_for_fields())?;
+                let value = Hash::view(entry)?.get(
+                    field,
+                    ctx.keyspace.hasher(),
+                    access.now_for_fields(),
+                )?;
                 Some(value.to_vec())
             }
             _ => entry.string(&mut itoa::Buffer::new()).map(<[u8]>::to_vec),

@@ -126,7 +126,9 @@ fn try_destroy(ctx: &mut Ctx<'_>) -> Outcome {
         .update_metadata(location, |stream: &mut Stream| stream.remove_group(name));
     if let Some(group) = removed {
         let bytes = group.heap_bytes();
-        ctx.keyspace.lazy_free_queue.enqueue_if_large(group, bytes);
+        ctx.keyspace
+            .lazy_free_queue_mut()
+            .enqueue_if_large(group, bytes);
     }
     ctx.reply.integer(1);
     ctx.effects.changed(1);

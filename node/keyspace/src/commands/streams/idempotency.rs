@@ -121,7 +121,8 @@ impl MessageId<'_> {
 }
 
 /// Returns the settings that a stream adopts from the `stream-idmp-*` options when it first uses
-/// idempotent IDs. Returns `None` if the stream has settings, or if the options have their defaults.
+/// idempotent IDs. Returns `None` if the stream has settings, or if the options have their
+/// defaults.
 ///
 /// Replicas and the AOF get the settings from [`propagate_retention`], whatever their own options.
 pub(super) fn initial_retention(ctx: &Ctx<'_>, location: Location) -> Option<Retention> {
@@ -236,7 +237,7 @@ fn try_xcfgset(ctx: &mut Ctx<'_>) -> Outcome {
                 stream.idempotency_mut().reset(wanted)
             });
         ctx.keyspace
-            .lazy_free_queue
+            .lazy_free_queue_mut()
             .lazy_free_value(garbage.into_value());
         ctx.effects.changed(1);
     }

@@ -29,7 +29,7 @@ pub(super) fn store(
     when: Option<i64>,
     keep_ttl: bool,
 ) {
-    let payload = match ctx.keyspace.shared_input.keep(text) {
+    let payload = match ctx.keyspace.call.keep(text) {
         None => payload_of(text),
         Some(kept) => Payload::Boxed(Box::new(Value::String(kept))),
     };
@@ -84,7 +84,7 @@ fn overwrite(
         entry.replace(payload, when)
     });
     if let Some(value) = old.flatten() {
-        keyspace.lazy_free_queue.lazy_free_value(*value);
+        keyspace.lazy_free_queue_mut().lazy_free_value(*value);
     }
 }
 

@@ -159,7 +159,7 @@ impl Request {
 
     /// Computes the union, intersection or difference, in ascending order.
     pub(super) fn combine<'k>(&self, keyspace: &'k Keyspace) -> Vec<Scored<'k>> {
-        let (mut sources, hasher) = (self.sources(keyspace), &keyspace.hasher);
+        let (mut sources, hasher) = (self.sources(keyspace), keyspace.hasher());
         if self.form.operation != Operation::Difference {
             // Process the inputs from smallest to largest, as Redis does. Floating-point addition
             // is not associative, so another order could round the scores differently.
@@ -176,7 +176,7 @@ impl Request {
 
     /// Returns the cardinality of the intersection, capped at the LIMIT.
     fn count(&self, ctx: &Ctx<'_>) -> usize {
-        let (mut sources, hasher) = (self.sources(ctx.keyspace), &ctx.keyspace.hasher);
+        let (mut sources, hasher) = (self.sources(ctx.keyspace), ctx.keyspace.hasher());
         sources.sort_by_key(|source| source.len());
         let Some((first, others)) = sources.split_first() else {
             return 0;

@@ -19,7 +19,7 @@ pub(crate) fn zcard(ctx: &mut Ctx<'_>) {
 pub(crate) fn zscore(ctx: &mut Ctx<'_>) {
     let outcome = read_location(ctx, ctx.arg(1)).map(|location| {
         let zset = zset_at(ctx.keyspace, location);
-        match zset.and_then(|zset| zset.score(ctx.arg(2), &ctx.keyspace.hasher)) {
+        match zset.and_then(|zset| zset.score(ctx.arg(2), ctx.keyspace.hasher())) {
             Some(score) => ctx.reply.double(score),
             None => ctx.reply.null(),
         }
@@ -33,7 +33,7 @@ pub(crate) fn zmscore(ctx: &mut Ctx<'_>) {
         let (zset, members) = (zset_at(ctx.keyspace, location), ctx.args.slice(2..));
         ctx.reply.array(members.len());
         for member in members {
-            match zset.and_then(|zset| zset.score(member, &ctx.keyspace.hasher)) {
+            match zset.and_then(|zset| zset.score(member, ctx.keyspace.hasher())) {
                 Some(score) => ctx.reply.double(score),
                 None => ctx.reply.null(),
             }
@@ -68,7 +68,7 @@ fn reply_rank(
     let location = read_location(ctx, ctx.arg(1))?;
     let zset = zset_at(ctx.keyspace, location);
     let found = zset.and_then(|zset| {
-        let (rank, score) = zset.rank(ctx.arg(2), &ctx.keyspace.hasher)?;
+        let (rank, score) = zset.rank(ctx.arg(2), ctx.keyspace.hasher())?;
         Some((from(rank, zset.len()), score))
     });
     match found {

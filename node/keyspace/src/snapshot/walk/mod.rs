@@ -79,7 +79,7 @@ pub(crate) struct Snapshot {
 }
 
 impl Snapshot {
-    pub(super) fn new(output: Output, databases: usize, mark: u8, hasher: KeyHasher) -> Self {
+    pub(crate) fn new(output: Output, databases: usize, mark: u8, hasher: KeyHasher) -> Self {
         Self {
             output,
             mark,
@@ -99,29 +99,29 @@ impl Snapshot {
         }
     }
 
-    pub(super) const fn output(&self) -> &Output {
+    pub(crate) const fn output(&self) -> &Output {
         &self.output
     }
 
-    pub(super) fn into_output(self) -> Output {
+    pub(crate) fn into_output(self) -> Output {
         self.output
     }
 
-    pub(super) const fn output_mut(&mut self) -> &mut Output {
+    pub(crate) const fn output_mut(&mut self) -> &mut Output {
         &mut self.output
     }
 
     /// Returns the extra memory that the snapshot holds, in bytes: its buffered output, and the
     /// removed tables that it has yet to write.
-    pub(super) fn memory(&self) -> usize {
+    pub(crate) fn memory(&self) -> usize {
         self.output.memory() + self.detached_bytes
     }
 
-    pub(super) const fn detached_bytes(&self) -> usize {
+    pub(crate) const fn detached_bytes(&self) -> usize {
         self.detached_bytes
     }
 
-    pub(super) const fn large_done(&self) -> u64 {
+    pub(crate) const fn large_done(&self) -> u64 {
         self.large_done
     }
 
@@ -204,8 +204,9 @@ impl Snapshot {
         self.cursor.db = usize::MAX;
     }
 
-    /// Moves the removed tables and keys that the snapshot has not yet written to the lazy-free queue.
-    pub(super) fn release_tables(&mut self, lazy_free_queue: &mut LazyFreeQueue) {
+    /// Moves the removed tables and keys that the snapshot has not yet written to the lazy-free
+    /// queue.
+    pub(crate) fn release_tables(&mut self, lazy_free_queue: &mut LazyFreeQueue) {
         self.detached_bytes = 0;
         for kept in self.detached.drain(..) {
             lazy_free_queue.lazy_free_table(kept.table);
@@ -218,7 +219,7 @@ impl Snapshot {
     }
 
     /// Writes about `budget` bytes. Returns `true` if more remain.
-    pub(super) fn advance(
+    pub(crate) fn advance(
         &mut self,
         databases: &[Database],
         now: UnixMillis,

@@ -19,7 +19,7 @@ const GROUPS_PER_BLOCK: usize = BLOCK / GROUP;
 const _: () = assert!(GROUP == u8::BITS as usize);
 
 /// A set of slots that an operation must skip. Checking the empty set costs a single branch.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub(crate) struct ExcludedSlots(Option<Box<SlotSet>>);
 
 impl ExcludedSlots {

@@ -1,0 +1,210 @@
+//! The background work: expiry, eviction, defragmentation and lazy freeing.
+
+use shoal_slots::{SlotSet, UnixMillis};
+
+use super::Keyspace;
+use crate::access::{Access, is_expired};
+use crate::database::Database;
+use crate::defrag::{DefragCursor, DefragHint, DefragStats, Mover};
+use crate::effects::Effects;
+use crate::entry::Entry;
+use crate::events::EventClass;
+use crate::eviction::Eviction;
+use crate::expiry::{CycleReport, ExpiredKeys};
+use crate::field_expiry::FieldCycleReport;
+use crate::key_counts::KeyFilter;
+use crate::lazy_free::LazyFreeQueue;
+
+impl Keyspace {
+    /// Sets whether this node is a replica. A replica does not expire keys on its own; it receives
+    /// the deletions from its primary.
+    pub const fn set_replica(&mut self, replica: bool) {
+        self.expirer.set_replica(replica);
+    }
+
+    /// Returns `true` if this node is a replica.
+    #[inline]
+    #[must_use]
+    pub const fn is_replica(&self) -> bool {
+        self.expirer.is_replica()
+    }
+
+    /// Sets how the following commands treat expired keys.
+    #[inline]
+    pub const fn set_expired_keys(&mut self, expired_keys: ExpiredKeys) {
+        self.expirer.set_expired_keys(expired_keys);
+    }
+
+    #[inline]
+    pub(crate) const fn expired_keys(&self) -> ExpiredKeys {
+        self.expirer.expired_keys()
+    }
+
+    /// Deletes expired keys, resuming a scan over all databases. Does nothing on a replica, and
+    /// skips hidden slots.
+    ///
+    /// One unit of `budget` pays for checking one key with a TTL or for one step of the scan. Keys
+    /// without a TTL are skipped, so the cost of a full pass does not depend on their number.
+    ///
+    /// If `effects` is enabled, the deleted keys are added to `effects.expired`.
+    pub fn expire_cycle(
+        &mut self,
+        now: UnixMillis,
+        budget: usize,
+        effects: &mut Effects,
+    ) -> CycleReport {
+        let report =
+            self.expirer
+                .expire_keys(&mut self.tables, &mut self.signals, now, budget, effects);
+        self.stats.expired += report.expired as u64;
+        report
+    }
+
+    /// Returns `true` if `key` has an expiry time, even one in the past.
+    #[must_use]
+    pub fn has_expiry(&self, db: usize, key: &[u8]) -> bool {
+        self.tables.get(db, key).is_some_and(Entry::has_expiry)
+    }
+
+    /// Deletes `key` if it has expired, even on a replica.
+    ///
+    /// Returns `Some(true)` if the key was deleted, and `Some(false)` if it has not expired yet or
+    /// is hidden. Returns `None` if the key does not exist or has no TTL.
+    pub fn expire_key(
+        &mut self,
+        db: usize,
+        key: &[u8],
+        now: UnixMillis,
+        effects: &mut Effects,
+    ) -> Option<bool> {
+        let location = self.locate(Access::plain(db, now), key);
+        let entry = self.entry(location).filter(|entry| entry.has_expiry())?;
+        let expired = is_expired(entry, now) && !self.is_hidden(key);
+        if expired {
+            self.delete_expired(location, key, effects);
+        }
+        Some(expired)
+    }
+
+    /// Returns the average TTL in a database, in milliseconds, as estimated by the expiry cycle.
+    #[must_use]
+    pub fn average_ttl(&self, db: usize) -> i64 {
+        self.tables
+            .databases()
+            .get(db)
+            .filter(|_| self.visible_expiring(db) > 0)
+            .map_or(0, Database::average_ttl)
+    }
+
+    /// Returns the number of hashes with field TTLs in a database.
+    #[must_use]
+    pub fn hashes_with_field_ttls(&self, db: usize) -> usize {
+        self.tables
+            .databases()
+            .get(db)
+            .map_or(0, |db| db.count(KeyFilter::FieldTtls))
+    }
+
+    /// Returns `true` if any hash in any database has a field with a TTL.
+    #[must_use]
+    pub fn has_field_ttls(&self) -> bool {
+        (0..self.tables.databases().len()).any(|db| self.hashes_with_field_ttls(db) > 0)
+    }
+
+    /// Removes expired hash fields. Each call continues an incremental scan over all hashes with
+    /// field TTLs, and does about `budget` units of work.
+    ///
+    /// The caller must propagate the deletions in `effects` to replicas and the AOF, in the
+    /// database given by [`FieldCycleReport::db`].
+    ///
+    /// Does nothing on a replica, which receives the deletions from its primary. Skips hidden
+    /// slots.
+    pub fn expire_fields(
+        &mut self,
+        now: UnixMillis,
+        budget: usize,
+        effects: &mut Effects,
+    ) -> FieldCycleReport {
+        let (tables, signals) = (&mut self.tables, &mut self.signals);
+        let report =
+            self.expirer
+                .expire_fields(tables, signals, &self.options, now, budget, effects);
+        self.stats.expired_fields += report.expired as u64;
+        report
+    }
+
+    /// Evicts one key according to `maxmemory-policy`. The caller must propagate the deletion.
+    pub fn evict(&mut self, now: UnixMillis, effects: &mut Effects) -> Eviction {
+        let (tables, options) = (&self.tables, &self.options);
+        let location = match self.evictor.choose(tables, options, &mut self.rng, now) {
+            Ok(location) => location,
+            Err(outcome) => return outcome,
+        };
+        let Some(key) = self.entry(location).map(|entry| entry.key().to_vec()) else {
+            return Eviction::Searching;
+        };
+        let db = location.db;
+        self.tables.expel(&mut self.signals, location, &key);
+        self.stats.evicted += 1;
+        effects.event(EventClass::EVICTED, "evicted", db, &key);
+        Eviction::Evicted { db, key }
+    }
+
+    /// Continues the defragmentation pass at `cursor`, and moves the allocations that `hint`
+    /// selects. Returns `true` if the pass is unfinished.
+    ///
+    /// One unit of `budget` pays for visiting one key or element, checking one allocation, or
+    /// copying 1 KiB. A call may exceed the budget by the cost of 256 allocations. No command can
+    /// observe a move, and the memory usage does not change. [`Self::defrag_stats`] counts the
+    /// work.
+    pub fn defragment(
+        &mut self,
+        cursor: &mut DefragCursor,
+        budget: usize,
+        hint: &mut dyn DefragHint,
+    ) -> bool {
+        let mut mover = Mover::new(hint, budget, &mut self.defrag_stats);
+        let (databases, _) = self.tables.for_maintenance();
+        cursor.advance(databases, &mut mover)
+    }
+
+    /// Returns the counters of [`Self::defragment`].
+    #[must_use]
+    pub const fn defrag_stats(&self) -> DefragStats {
+        self.defrag_stats
+    }
+
+    /// Defragments about `budget` bytes of hash table memory, if the tables have grown or shrunk.
+    /// Call this periodically. The old memory goes to the [lazy-free queue](Self::lazy_free_queue).
+    pub fn compact(&mut self, budget: usize) {
+        let (databases, queue) = self.tables.for_maintenance();
+        databases.compact(budget, queue);
+    }
+
+    /// Frees about `budget` removed keys or elements. Returns `true` if more remain. Call this once
+    /// per event-loop iteration until it returns `false`.
+    pub fn free_some(&mut self, budget: usize) -> bool {
+        self.lazy_free_queue_mut().free_some(budget)
+    }
+
+    /// Returns the lazy-free queue.
+    #[inline]
+    #[must_use]
+    pub const fn lazy_free_queue(&self) -> &LazyFreeQueue {
+        self.tables.lazy_free_queue()
+    }
+
+    /// Returns the lazy-free queue, whose contents can be [taken](LazyFreeQueue::take) and dropped
+    /// on another thread.
+    pub const fn lazy_free_queue_mut(&mut self) -> &mut LazyFreeQueue {
+        self.tables.for_maintenance().1
+    }
+
+    /// Excludes the keys of `slots` from [`Keyspace::evict`], replacing the previous set. Has no
+    /// effect outside of cluster mode. [Hidden](Self::set_hidden_slots) slots are always excluded.
+    pub fn exempt_from_eviction(&mut self, slots: SlotSet) {
+        if self.is_cluster() {
+            self.evictor.set_exempt(slots, self.tables.hidden());
+        }
+    }
+}
