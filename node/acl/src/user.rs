@@ -314,6 +314,7 @@ impl User {
     /// Returns whether this user may execute a command that is not in the command table, and takes
     /// no keys or channels. See [`Users::with_extra_commands`](crate::Users::with_extra_commands).
     #[must_use]
+    #[doc(hidden)]
     pub fn allows_extra_command(&self, spec: &Command<impl Sized>) -> bool {
         self.all_selectors().any(|it| it.allows_extra_command(spec))
     }
@@ -346,6 +347,7 @@ impl User {
     /// Channel patterns are compared literally. For example, the result is `false` if this user has
     /// `&a*` and `other` has `&ab`, although `a*` matches `ab`.
     #[must_use]
+    #[doc(hidden)]
     pub fn allows_all_channels_of(&self, other: &Self) -> bool {
         if self.all_selectors().any(Selector::allows_all_channels) {
             return true;

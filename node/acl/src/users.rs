@@ -46,6 +46,7 @@ impl Users {
     ///
     /// Check these commands with [`User::allows_extra_command`], even for an unrestricted user.
     #[must_use]
+    #[doc(hidden)]
     pub fn with_extra_commands(policy: Policy, names: &'static [&'static str]) -> Self {
         let default = Arc::new(User::default_user(policy).knowing(names));
         let all = BTreeMap::from([(default.name().to_vec(), Arc::clone(&default))]);

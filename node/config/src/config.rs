@@ -108,6 +108,7 @@ impl Config {
     /// Returns whether `shutdown-on-sigterm` or `shutdown-on-sigint` includes the keyword `safe`,
     /// for which [`ShutdownFlags`] has no field.
     #[must_use]
+    #[doc(hidden)]
     pub fn has_safe_flag(&self, key: Key<ShutdownFlags>) -> bool {
         self.raw(key.id()).keyword() & SHUTDOWN_SAFE != 0
     }
@@ -157,6 +158,7 @@ impl Config {
     }
 
     /// Records the absolute path of the process's working directory in the `dir` option.
+    #[doc(hidden)]
     pub fn set_working_dir(&mut self, dir: &[u8]) {
         self.put(Id::DIR, Value::Text(Some(dir.to_vec())));
     }
@@ -170,6 +172,7 @@ impl Config {
     }
 
     /// Records the options in the cluster record, for CONFIG GET and CONFIG REWRITE.
+    #[doc(hidden)]
     pub fn set_sync_options(&mut self, options: SyncOptions) {
         let keyword = match options.mode {
             SyncMode::Yes => 1,
@@ -272,6 +275,7 @@ impl Config {
     /// assert_eq!(config.proc_title(b"shoal", None).unwrap(), b"shoal *:6379");
     /// ```
     #[must_use]
+    #[doc(hidden)]
     pub fn proc_title(&self, program: &[u8], file: Option<&[u8]>) -> Option<Vec<u8>> {
         title::title(self, program, file)
     }

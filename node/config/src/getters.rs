@@ -96,6 +96,7 @@ impl Config {
 
     /// Returns the AOF options.
     #[must_use]
+    #[doc(hidden)]
     pub fn append_only(&self) -> AppendOnly {
         self.into()
     }
@@ -133,6 +134,7 @@ impl Config {
     /// Returns the configured values for the process's Linux `oom_score_adj`, or `None` if
     /// `oom-score-adj` is `no`.
     #[must_use]
+    #[doc(hidden)]
     pub fn oom_scores(&self) -> Option<OomScores> {
         let mode = self.read(options::OOM_SCORE_ADJ);
         // The third value of `oom-score-adj-values` is for forked child processes. Shoal does not
@@ -147,6 +149,7 @@ impl Config {
 
     /// Returns the syslog options, or `None` if syslog is disabled.
     #[must_use]
+    #[doc(hidden)]
     pub fn syslog(&self) -> Option<Syslog> {
         self.read(options::SYSLOG_ENABLED).then(|| Syslog {
             ident: self.read(options::SYSLOG_IDENT),
@@ -157,6 +160,7 @@ impl Config {
     /// Returns the CPU affinity list of the thread that writes snapshots and AOF base files. Uses
     /// `bgsave_cpulist` if it is set, and falls back to `aof_rewrite_cpulist`.
     #[must_use]
+    #[doc(hidden)]
     pub fn snapshot_cpulist(&self) -> Option<String> {
         let bgsave = self.read(options::BGSAVE_CPULIST);
         bgsave.or_else(|| self.read(options::AOF_REWRITE_CPULIST))

@@ -30,20 +30,26 @@ mod text;
 mod title;
 mod value;
 
-pub use append_only::{AppendFsync, AppendOnly};
+pub use append_only::AppendFsync;
+#[doc(hidden)]
+pub use append_only::AppendOnly;
 pub use args::CommandLine;
+#[doc(hidden)]
 pub use commit::Commit;
 #[expect(deprecated, reason = "existing programs use them")]
 pub use compat::{
     Change, NamedPlace, OptionId, OptionSpec, Seed, TABLE, lookup, processors, split_words,
 };
 pub use config::{Config, Directives, is_sensitive};
-pub use error::{FatalError, NO_SENTINEL, REDIS_VERSION, SetError};
+pub use error::{FatalError, SetError};
+#[doc(hidden)]
+pub use error::{NO_SENTINEL, REDIS_VERSION};
 pub use getters::{Allowed, DisklessLoad, LogLevel, ShutdownFlags, Supervised, TlsAuthClients};
 pub use kind::{Check, Flags, Kind};
 pub use line::{quote, split_args};
 pub use load::{Host, LINE_LEN_MAX};
 pub use number::memory;
+#[doc(hidden)]
 pub use process::{OomScores, Syslog, parse_cpu_list};
 pub use set::{SetContext, Update};
 pub use shoal_slots::{ClusterAuth, EndpointType, UnresolvedAddress};

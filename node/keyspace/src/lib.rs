@@ -46,6 +46,7 @@ mod usage;
 mod value;
 
 pub use blocking::{Awaited, BlockOn, Blocking, NullReply};
+#[doc(hidden)]
 pub use commands::streams::idmpauto_id;
 #[doc(hidden)]
 pub use compat::*;
@@ -57,21 +58,28 @@ pub use eviction::{Eviction, EvictionPolicy};
 pub use expiry::{CycleReport, ExpiredKeys};
 pub use export::{ExportEncoding, ExportProgress, SlotExporter};
 pub use field_expiry::FieldCycleReport;
+#[doc(hidden)]
 pub use keyspace::inspect::{KeyInfo, QuicklistStats, StringInfo};
 pub use keyspace::loading::Loaded;
 pub use keyspace::migrate::DumpedValue;
+#[doc(hidden)]
 pub use keyspace::migrate_chunks::{ChunkCursor, NextChunk};
-pub use keyspace::prefetch::{HashedKey, KeyHashing, PrefetchAddress, PrefetchHint};
+pub use keyspace::prefetch::HashedKey;
+#[doc(hidden)]
+pub use keyspace::prefetch::{KeyHashing, PrefetchAddress, PrefetchHint};
+#[doc(hidden)]
 pub use keyspace::reload::ReloadError;
 pub use keyspace::{Keyspace, KeyspaceConfig, KeyspaceStats};
 pub use lazy_free::LazyFreeQueue;
 pub use options::Options;
+#[doc(hidden)]
 pub use rdb::{IncrementalDump, IncrementalRestore};
 pub use signals::{Interest, KeyName};
 pub use snapshot::{
     CommandWriter, SnapshotBusy, SnapshotOptions, SnapshotProgress, SnapshotWriter,
 };
 pub use store::{CallError, LoadError, Store};
+#[doc(hidden)]
 pub use tracking::{TrackingClients, TrackingStats};
 
 // The crates that appear in the public API, and their most used types.

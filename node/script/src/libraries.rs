@@ -337,6 +337,7 @@ impl Libraries {
 
     /// Returns the approximate size of the sources and metadata, in bytes.
     #[must_use]
+    #[doc(hidden)]
     pub fn cache_memory(&self) -> usize {
         self.iter().map(Library::memory).sum()
     }

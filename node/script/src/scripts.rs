@@ -95,6 +95,7 @@ impl Scripts {
 
     /// Returns the flags of a script, cached or not. Returns `None` if its shebang is invalid.
     #[must_use]
+    #[doc(hidden)]
     pub fn flags_of_text(&self, sha: &[u8; 40], text: &[u8]) -> Option<ScriptFlags> {
         self.flags(sha)
             .or_else(|| of_script(text).ok().map(|(flags, _)| flags))
@@ -261,6 +262,7 @@ impl Scripts {
 
     /// Returns the approximate size of the cached sources, in bytes.
     #[must_use]
+    #[doc(hidden)]
     pub const fn cache_memory(&self) -> usize {
         self.bytes
     }

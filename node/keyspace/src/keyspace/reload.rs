@@ -26,6 +26,7 @@ pub enum ReloadError {
     },
 }
 
+#[doc(hidden)]
 impl Keyspace {
     /// Serializes all data as RDB and replaces it with the result of loading it back. Expired keys
     /// are dropped unless this node is a replica or their slot is hidden.
