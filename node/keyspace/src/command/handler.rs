@@ -3,6 +3,7 @@
 use shoal_commands::{COMMAND_COUNT, Table};
 
 use super::compat;
+use crate::commands::Outcome;
 use crate::ctx::Ctx;
 
 /// A function that executes a command on the keyspace.
@@ -40,9 +41,25 @@ mod functions {
     };
 }
 
+/// The result of a handler function: an [`Outcome`], or `()` if the function writes every reply.
+trait Finish: Sized {
+    /// Writes the error reply, if the command has failed.
+    #[inline]
+    fn finish(self, _: &mut Ctx<'_>) {}
+}
+
+impl Finish for () {}
+
+impl Finish for Outcome {
+    #[inline]
+    fn finish(self, ctx: &mut Ctx<'_>) {
+        ctx.reply_if_error(self);
+    }
+}
+
 macro_rules! handler {
     (fn $function:ident) => {
-        Handler::Keyspace(functions::$function)
+        Handler::Keyspace(|ctx| functions::$function(ctx).finish(ctx))
     };
     (container $name:ident) => {
         Handler::Container

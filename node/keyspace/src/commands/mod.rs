@@ -22,7 +22,7 @@ use crate::error_reply::ErrorReply;
 use crate::numbers::parse_int;
 use crate::value::Value;
 
-/// The result of a handler. The caller writes an `Err` as the error reply.
+/// The result of a handler. The handler table writes an `Err` as the error reply.
 pub(crate) type Outcome = Result<(), ErrorReply>;
 
 /// Writes an element of a collection as a bulk string.

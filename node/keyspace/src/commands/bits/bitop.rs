@@ -25,12 +25,7 @@ enum Operation {
 }
 
 /// Implements `BITOP AND | OR | XOR | NOT | DIFF | DIFF1 | ANDOR | ONE destination key [key ...]`.
-pub(crate) fn bitop(ctx: &mut Ctx<'_>) {
-    let outcome = try_bitop(ctx);
-    ctx.reply_if_error(outcome);
-}
-
-fn try_bitop(ctx: &mut Ctx<'_>) -> Outcome {
+pub(crate) fn bitop(ctx: &mut Ctx<'_>) -> Outcome {
     let (access, key) = (ctx.access(), ctx.arg(2));
     let operation = parse(ctx.arg(1))?;
     if operation == Operation::Not && ctx.args.len() != 4 {

@@ -8,12 +8,7 @@ use crate::error_reply::ErrorReply;
 use shoal_resp::Args;
 
 /// Implements `BITCOUNT key [start [end [BYTE | BIT]]]`.
-pub(crate) fn bitcount(ctx: &mut Ctx<'_>) {
-    let outcome = try_bitcount(ctx);
-    ctx.reply_if_error(outcome);
-}
-
-fn try_bitcount(ctx: &mut Ctx<'_>) -> Outcome {
+pub(crate) fn bitcount(ctx: &mut Ctx<'_>) -> Outcome {
     let (access, args) = (ctx.access(), ctx.args);
     let Some(entry) = ctx.keyspace.read(access, ctx.arg(1), ctx.effects) else {
         // BITCOUNT replies 0 for a missing key without validating the range arguments.

@@ -21,24 +21,22 @@ struct Subcommand {
 
 /// Implements `BITFIELD key [GET type offset | [OVERFLOW WRAP | SAT | FAIL] SET type offset value |
 /// INCRBY type offset by ...]`.
-pub(crate) fn bitfield(ctx: &mut Ctx<'_>) {
-    let outcome = parse(ctx).and_then(|subcommands| match end_of_writes(&subcommands) {
+pub(crate) fn bitfield(ctx: &mut Ctx<'_>) -> Outcome {
+    parse(ctx).and_then(|subcommands| match end_of_writes(&subcommands) {
         Some(end) => write(ctx, &subcommands, end),
         None => read(ctx, &subcommands),
-    });
-    ctx.reply_if_error(outcome);
+    })
 }
 
 /// Implements `BITFIELD_RO key [GET type offset ...]`.
-pub(crate) fn bitfield_ro(ctx: &mut Ctx<'_>) {
-    let outcome = parse(ctx).and_then(|subcommands| {
+pub(crate) fn bitfield_ro(ctx: &mut Ctx<'_>) -> Outcome {
+    parse(ctx).and_then(|subcommands| {
         if end_of_writes(&subcommands).is_some() {
             let text = "ERR BITFIELD_RO only supports the GET subcommand";
             return Err(ErrorReply::Text(text));
         }
         read(ctx, &subcommands)
-    });
-    ctx.reply_if_error(outcome);
+    })
 }
 
 fn parse(ctx: &Ctx<'_>) -> Result<Vec<Subcommand>, ErrorReply> {

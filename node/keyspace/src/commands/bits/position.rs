@@ -8,12 +8,7 @@ use crate::error_reply::ErrorReply;
 use shoal_resp::Args;
 
 /// Implements `BITPOS key bit [start [end [BYTE | BIT]]]`.
-pub(crate) fn bitpos(ctx: &mut Ctx<'_>) {
-    let outcome = try_bitpos(ctx);
-    ctx.reply_if_error(outcome);
-}
-
-fn try_bitpos(ctx: &mut Ctx<'_>) -> Outcome {
+pub(crate) fn bitpos(ctx: &mut Ctx<'_>) -> Outcome {
     let (access, args) = (ctx.access(), ctx.args);
     let set = match ctx.int_arg(2)? {
         0 => false,

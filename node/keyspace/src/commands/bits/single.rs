@@ -9,12 +9,7 @@ use crate::events::EventClass;
 use crate::numbers::parse_int;
 
 /// Implements `SETBIT key offset value`.
-pub(crate) fn setbit(ctx: &mut Ctx<'_>) {
-    let outcome = try_setbit(ctx);
-    ctx.reply_if_error(outcome);
-}
-
-fn try_setbit(ctx: &mut Ctx<'_>) -> Outcome {
+pub(crate) fn setbit(ctx: &mut Ctx<'_>) -> Outcome {
     let (access, key) = (ctx.access(), ctx.arg(1));
     let offset = bit_offset(ctx, ctx.arg(2), None)?;
     let set = match parse_int(ctx.arg(3)) {
@@ -55,12 +50,7 @@ fn try_setbit(ctx: &mut Ctx<'_>) -> Outcome {
 }
 
 /// Implements `GETBIT key offset`.
-pub(crate) fn getbit(ctx: &mut Ctx<'_>) {
-    let outcome = try_getbit(ctx);
-    ctx.reply_if_error(outcome);
-}
-
-fn try_getbit(ctx: &mut Ctx<'_>) -> Outcome {
+pub(crate) fn getbit(ctx: &mut Ctx<'_>) -> Outcome {
     let (access, key) = (ctx.access(), ctx.arg(1));
     let offset = bit_offset(ctx, ctx.arg(2), None)?;
     let mut digits = itoa::Buffer::new();

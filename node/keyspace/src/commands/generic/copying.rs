@@ -7,33 +7,12 @@ use crate::error_reply::ErrorReply;
 use crate::events::EventClass;
 
 /// Implements `RENAME key newkey`.
-pub(crate) fn rename(ctx: &mut Ctx<'_>) {
-    let outcome = try_rename(ctx).map(|_| ctx.reply.ok());
-    ctx.reply_if_error(outcome);
+pub(crate) fn rename(ctx: &mut Ctx<'_>) -> Outcome {
+    try_rename(ctx).map(|_| ctx.reply.ok())
 }
 
 /// Implements `RENAMENX key newkey`.
-pub(crate) fn renamenx(ctx: &mut Ctx<'_>) {
-    let outcome = try_renamenx(ctx);
-    ctx.reply_if_error(outcome);
-}
-
-fn try_rename(ctx: &mut Ctx<'_>) -> Outcome {
-    let (access, from, to) = (ctx.access(), ctx.arg(1), ctx.arg(2));
-    let source = ctx.keyspace.find_for_write(access, from, ctx.effects);
-    if !source.exists() {
-        return Err(ErrorReply::NoSuchKey);
-    }
-    if from != to {
-        let target = ctx.keyspace.find_for_write(access, to, ctx.effects);
-        ctx.keyspace.delete(target);
-        relocate(ctx, access, from, access, to);
-        notify_rename(ctx, from, to);
-    }
-    Ok(())
-}
-
-fn try_renamenx(ctx: &mut Ctx<'_>) -> Outcome {
+pub(crate) fn renamenx(ctx: &mut Ctx<'_>) -> Outcome {
     let (access, from, to) = (ctx.access(), ctx.arg(1), ctx.arg(2));
     if !ctx
         .keyspace
@@ -55,6 +34,21 @@ fn try_renamenx(ctx: &mut Ctx<'_>) -> Outcome {
     Ok(())
 }
 
+fn try_rename(ctx: &mut Ctx<'_>) -> Outcome {
+    let (access, from, to) = (ctx.access(), ctx.arg(1), ctx.arg(2));
+    let source = ctx.keyspace.find_for_write(access, from, ctx.effects);
+    if !source.exists() {
+        return Err(ErrorReply::NoSuchKey);
+    }
+    if from != to {
+        let target = ctx.keyspace.find_for_write(access, to, ctx.effects);
+        ctx.keyspace.delete(target);
+        relocate(ctx, access, from, access, to);
+        notify_rename(ctx, from, to);
+    }
+    Ok(())
+}
+
 fn notify_rename(ctx: &mut Ctx<'_>, from: &[u8], to: &[u8]) {
     ctx.effects.changed(1);
     ctx.notify(EventClass::GENERIC, "rename_from", from);
@@ -73,12 +67,7 @@ fn relocate(ctx: &mut Ctx<'_>, from_access: Access, from: &[u8], to_access: Acce
 }
 
 /// Implements `COPY source destination [DB destination-db] [REPLACE]`.
-pub(crate) fn copy(ctx: &mut Ctx<'_>) {
-    let outcome = try_copy(ctx);
-    ctx.reply_if_error(outcome);
-}
-
-fn try_copy(ctx: &mut Ctx<'_>) -> Outcome {
+pub(crate) fn copy(ctx: &mut Ctx<'_>) -> Outcome {
     let (access, from, to) = (ctx.access(), ctx.arg(1), ctx.arg(2));
     let (db, replace) = copy_options(ctx)?;
     if db == access.db && from == to {
@@ -136,12 +125,7 @@ fn database_arg(ctx: &Ctx<'_>, index: usize) -> Result<usize, ErrorReply> {
 }
 
 /// Implements `MOVE key db`.
-pub(crate) fn r#move(ctx: &mut Ctx<'_>) {
-    let outcome = try_move(ctx);
-    ctx.reply_if_error(outcome);
-}
-
-fn try_move(ctx: &mut Ctx<'_>) -> Outcome {
+pub(crate) fn r#move(ctx: &mut Ctx<'_>) -> Outcome {
     if ctx.keyspace.is_cluster() && ctx.keyspace.database_count() == 1 {
         return Err(ErrorReply::Text("ERR MOVE is not allowed in cluster mode"));
     }

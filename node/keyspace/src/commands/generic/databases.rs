@@ -39,12 +39,7 @@ fn flush(ctx: &mut Ctx<'_>, db: Option<usize>) {
 }
 
 /// Implements `SWAPDB index1 index2`.
-pub(crate) fn swapdb(ctx: &mut Ctx<'_>) {
-    let outcome = try_swapdb(ctx);
-    ctx.reply_if_error(outcome);
-}
-
-fn try_swapdb(ctx: &mut Ctx<'_>) -> Outcome {
+pub(crate) fn swapdb(ctx: &mut Ctx<'_>) -> Outcome {
     if ctx.keyspace.is_cluster() && !ctx.keyspace.options().single_shard {
         return Err(ErrorReply::Text(
             "ERR SWAPDB is not allowed in cluster mode",

@@ -31,48 +31,7 @@ pub(crate) fn dump(ctx: &mut Ctx<'_>) {
 
 /// Implements `RESTORE key ttl serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds]
 /// [FREQ frequency]` and RESTORE-ASKING.
-pub(crate) fn restore(ctx: &mut Ctx<'_>) {
-    let outcome = try_restore(ctx);
-    ctx.reply_if_error(outcome);
-}
-
-#[derive(Clone, Copy, Debug, Default)]
-struct Options {
-    replace: bool,
-    absolute: bool,
-    idle_secs: Option<u64>,
-    freq: Option<u8>,
-}
-
-impl Options {
-    fn parse(ctx: &Ctx<'_>) -> Result<Self, ErrorReply> {
-        let mut options = Self::default();
-        let mut args = ctx.args.iter().skip(4);
-        while let Some(word) = args.next() {
-            let followed = args.len() > 0;
-            if is_word(word, "REPLACE") {
-                options.replace = true;
-            } else if is_word(word, "ABSTTL") {
-                options.absolute = true;
-            } else if is_word(word, "IDLETIME") && followed && options.freq.is_none() {
-                let secs =
-                    parse_int(args.next().unwrap_or_default()).ok_or(ErrorReply::NotInteger)?;
-                let error = ErrorReply::Text("ERR Invalid IDLETIME value, must be >= 0");
-                options.idle_secs = Some(u64::try_from(secs).map_err(|_| error)?);
-            } else if is_word(word, "FREQ") && followed && options.idle_secs.is_none() {
-                let freq =
-                    parse_int(args.next().unwrap_or_default()).ok_or(ErrorReply::NotInteger)?;
-                let error = ErrorReply::Text("ERR Invalid FREQ value, must be >= 0 and <= 255");
-                options.freq = Some(u8::try_from(freq).map_err(|_| error)?);
-            } else {
-                return Err(ErrorReply::Syntax);
-            }
-        }
-        Ok(options)
-    }
-}
-
-fn try_restore(ctx: &mut Ctx<'_>) -> Outcome {
+pub(crate) fn restore(ctx: &mut Ctx<'_>) -> Outcome {
     let (access, key) = (ctx.access(), ctx.arg(1));
     let options = Options::parse(ctx)?;
     let location = ctx.keyspace.find_for_write(access, key, ctx.effects);
@@ -116,6 +75,42 @@ fn try_restore(ctx: &mut Ctx<'_>) -> Outcome {
     ctx.notify(EventClass::GENERIC, "restore", key);
     ctx.reply.ok();
     Ok(())
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct Options {
+    replace: bool,
+    absolute: bool,
+    idle_secs: Option<u64>,
+    freq: Option<u8>,
+}
+
+impl Options {
+    fn parse(ctx: &Ctx<'_>) -> Result<Self, ErrorReply> {
+        let mut options = Self::default();
+        let mut args = ctx.args.iter().skip(4);
+        while let Some(word) = args.next() {
+            let followed = args.len() > 0;
+            if is_word(word, "REPLACE") {
+                options.replace = true;
+            } else if is_word(word, "ABSTTL") {
+                options.absolute = true;
+            } else if is_word(word, "IDLETIME") && followed && options.freq.is_none() {
+                let secs =
+                    parse_int(args.next().unwrap_or_default()).ok_or(ErrorReply::NotInteger)?;
+                let error = ErrorReply::Text("ERR Invalid IDLETIME value, must be >= 0");
+                options.idle_secs = Some(u64::try_from(secs).map_err(|_| error)?);
+            } else if is_word(word, "FREQ") && followed && options.idle_secs.is_none() {
+                let freq =
+                    parse_int(args.next().unwrap_or_default()).ok_or(ErrorReply::NotInteger)?;
+                let error = ErrorReply::Text("ERR Invalid FREQ value, must be >= 0 and <= 255");
+                options.freq = Some(u8::try_from(freq).map_err(|_| error)?);
+            } else {
+                return Err(ErrorReply::Syntax);
+            }
+        }
+        Ok(options)
+    }
 }
 
 /// Returns `true` if the command is RESTORE-ASKING and the key already holds the same value.

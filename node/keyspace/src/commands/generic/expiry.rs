@@ -7,27 +7,23 @@ use crate::events::EventClass;
 use crate::times::{TimeForm, is_past};
 
 /// Implements `EXPIRE key seconds [NX | XX | GT | LT]`.
-pub(crate) fn expire(ctx: &mut Ctx<'_>) {
-    let outcome = set_expiry(ctx, TimeForm::SECONDS, "expire");
-    ctx.reply_if_error(outcome);
+pub(crate) fn expire(ctx: &mut Ctx<'_>) -> Outcome {
+    set_expiry(ctx, TimeForm::SECONDS, "expire")
 }
 
 /// Implements `PEXPIRE key milliseconds [NX | XX | GT | LT]`.
-pub(crate) fn pexpire(ctx: &mut Ctx<'_>) {
-    let outcome = set_expiry(ctx, TimeForm::MILLIS, "pexpire");
-    ctx.reply_if_error(outcome);
+pub(crate) fn pexpire(ctx: &mut Ctx<'_>) -> Outcome {
+    set_expiry(ctx, TimeForm::MILLIS, "pexpire")
 }
 
 /// Implements `EXPIREAT key unix-time-seconds [NX | XX | GT | LT]`.
-pub(crate) fn expireat(ctx: &mut Ctx<'_>) {
-    let outcome = set_expiry(ctx, TimeForm::UNIX_SECONDS, "expireat");
-    ctx.reply_if_error(outcome);
+pub(crate) fn expireat(ctx: &mut Ctx<'_>) -> Outcome {
+    set_expiry(ctx, TimeForm::UNIX_SECONDS, "expireat")
 }
 
 /// Implements `PEXPIREAT key unix-time-milliseconds [NX | XX | GT | LT]`.
-pub(crate) fn pexpireat(ctx: &mut Ctx<'_>) {
-    let outcome = set_expiry(ctx, TimeForm::UNIX_MILLIS, "pexpireat");
-    ctx.reply_if_error(outcome);
+pub(crate) fn pexpireat(ctx: &mut Ctx<'_>) -> Outcome {
+    set_expiry(ctx, TimeForm::UNIX_MILLIS, "pexpireat")
 }
 
 /// The NX, XX, GT and LT options of the EXPIRE and HEXPIRE commands.

@@ -46,17 +46,11 @@ pub(crate) fn keys(ctx: &mut Ctx<'_>) {
 }
 
 /// Implements `SCAN cursor [MATCH pattern] [COUNT count] [TYPE type]`.
-pub(crate) fn scan(ctx: &mut Ctx<'_>) {
-    let outcome = try_scan(ctx);
-    ctx.reply_if_error(outcome);
-}
-
-/// Runs SCAN.
 ///
 /// In cluster mode, each slot has its own hash table, so the cursor has two parts. The upper bits
 /// select the table. The lower bits hold the position in that table, which is a bit-reversed prefix
 /// of the key hash.
-fn try_scan(ctx: &mut Ctx<'_>) -> Outcome {
+pub(crate) fn scan(ctx: &mut Ctx<'_>) -> Outcome {
     let cursor = Cursor::parse(ctx.arg(1))?.0;
     let options = ScanOptions::parse(ctx.args.slice(2..), Scanned::Keys)?;
     let mut table = (cursor >> POSITION_BITS) as usize;

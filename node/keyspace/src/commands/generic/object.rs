@@ -66,12 +66,7 @@ pub(crate) fn object_refcount(ctx: &mut Ctx<'_>) {
 }
 
 /// Implements `OBJECT IDLETIME key`.
-pub(crate) fn object_idletime(ctx: &mut Ctx<'_>) {
-    let outcome = try_idletime(ctx);
-    ctx.reply_if_error(outcome);
-}
-
-fn try_idletime(ctx: &mut Ctx<'_>) -> Outcome {
+pub(crate) fn object_idletime(ctx: &mut Ctx<'_>) -> Outcome {
     let (access, key) = (ctx.access(), ctx.arg(2));
     let location = ctx.keyspace.find(access, key, ctx.effects);
     let Some(entry) = ctx.keyspace.entry(location) else {
@@ -90,12 +85,7 @@ fn try_idletime(ctx: &mut Ctx<'_>) -> Outcome {
 }
 
 /// Implements `OBJECT FREQ key`.
-pub(crate) fn object_freq(ctx: &mut Ctx<'_>) {
-    let outcome = try_freq(ctx);
-    ctx.reply_if_error(outcome);
-}
-
-fn try_freq(ctx: &mut Ctx<'_>) -> Outcome {
+pub(crate) fn object_freq(ctx: &mut Ctx<'_>) -> Outcome {
     let (access, key) = (ctx.access(), ctx.arg(2));
     let location = ctx.keyspace.find(access, key, ctx.effects);
     let Some(entry) = ctx.keyspace.entry(location) else {

@@ -10,12 +10,7 @@ use crate::error_reply::ErrorReply;
 const WIDTH: usize = 3;
 
 /// Implements `GEOADD key [NX|XX] [CH] longitude latitude member [longitude latitude member ...]`.
-pub(crate) fn geoadd(ctx: &mut Ctx<'_>) {
-    let outcome = try_geoadd(ctx);
-    ctx.reply_if_error(outcome);
-}
-
-fn try_geoadd(ctx: &mut Ctx<'_>) -> Outcome {
+pub(crate) fn geoadd(ctx: &mut Ctx<'_>) -> Outcome {
     let (flags, first) = options(ctx);
     let count = ctx.args.len() - first;
     if count == 0 || !count.is_multiple_of(WIDTH) || (flags.new_only && flags.old_only) {

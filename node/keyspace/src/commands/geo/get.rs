@@ -11,12 +11,7 @@ use crate::double;
 use crate::error_reply::ErrorReply;
 
 /// Implements `GEODIST key member1 member2 [unit]`.
-pub(crate) fn geodist(ctx: &mut Ctx<'_>) {
-    let outcome = try_geodist(ctx);
-    ctx.reply_if_error(outcome);
-}
-
-fn try_geodist(ctx: &mut Ctx<'_>) -> Outcome {
+pub(crate) fn geodist(ctx: &mut Ctx<'_>) -> Outcome {
     let unit = match ctx.args.len() {
         0..=4 => 1.0,
         5 => unit_arg(ctx, 4)?,
@@ -38,21 +33,19 @@ fn try_geodist(ctx: &mut Ctx<'_>) -> Outcome {
 }
 
 /// Implements `GEOHASH key [member [member ...]]`.
-pub(crate) fn geohash(ctx: &mut Ctx<'_>) {
-    let outcome = for_members(ctx, |reply, point| match point {
+pub(crate) fn geohash(ctx: &mut Ctx<'_>) -> Outcome {
+    for_members(ctx, |reply, point| match point {
         Some(point) => reply.bulk(&point.standard_geohash()),
         None => reply.null(),
-    });
-    ctx.reply_if_error(outcome);
+    })
 }
 
 /// Implements `GEOPOS key [member [member ...]]`.
-pub(crate) fn geopos(ctx: &mut Ctx<'_>) {
-    let outcome = for_members(ctx, |reply, point| match point {
+pub(crate) fn geopos(ctx: &mut Ctx<'_>) -> Outcome {
+    for_members(ctx, |reply, point| match point {
         Some(point) => reply_point(reply, point),
         None => reply.null_array(),
-    });
-    ctx.reply_if_error(outcome);
+    })
 }
 
 fn for_members(ctx: &mut Ctx<'_>, each: fn(&mut ReplyWriter<'_>, Option<Point>)) -> Outcome {

@@ -18,34 +18,34 @@ use crate::encodings::zset::{Range, ScoreRange, Zset, ZsetRef};
 use crate::error_reply::ErrorReply;
 
 /// Implements `GEORADIUS key longitude latitude radius unit [options]`.
-pub(crate) fn georadius(ctx: &mut Ctx<'_>) {
-    search(ctx, Form::Around { may_store: true });
+pub(crate) fn georadius(ctx: &mut Ctx<'_>) -> Outcome {
+    search(ctx, Form::Around { may_store: true })
 }
 
 /// Implements `GEORADIUS_RO key longitude latitude radius unit [options]`.
-pub(crate) fn georadius_ro(ctx: &mut Ctx<'_>) {
-    search(ctx, Form::Around { may_store: false });
+pub(crate) fn georadius_ro(ctx: &mut Ctx<'_>) -> Outcome {
+    search(ctx, Form::Around { may_store: false })
 }
 
 /// Implements `GEORADIUSBYMEMBER key member radius unit [options]`.
-pub(crate) fn georadiusbymember(ctx: &mut Ctx<'_>) {
-    search(ctx, Form::AroundMember { may_store: true });
+pub(crate) fn georadiusbymember(ctx: &mut Ctx<'_>) -> Outcome {
+    search(ctx, Form::AroundMember { may_store: true })
 }
 
 /// Implements `GEORADIUSBYMEMBER_RO key member radius unit [options]`.
-pub(crate) fn georadiusbymember_ro(ctx: &mut Ctx<'_>) {
-    search(ctx, Form::AroundMember { may_store: false });
+pub(crate) fn georadiusbymember_ro(ctx: &mut Ctx<'_>) -> Outcome {
+    search(ctx, Form::AroundMember { may_store: false })
 }
 
 /// Implements `GEOSEARCH key FROMMEMBER member|FROMLONLAT longitude latitude BYRADIUS …|BYBOX …
 /// [options]` and `GEOSEARCH key BYPOLYGON … [options]`.
-pub(crate) fn geosearch(ctx: &mut Ctx<'_>) {
-    search(ctx, Form::Search);
+pub(crate) fn geosearch(ctx: &mut Ctx<'_>) -> Outcome {
+    search(ctx, Form::Search)
 }
 
 /// Implements `GEOSEARCHSTORE destination source FROMMEMBER … BYRADIUS … [options]`.
-pub(crate) fn geosearchstore(ctx: &mut Ctx<'_>) {
-    search(ctx, Form::SearchStore);
+pub(crate) fn geosearchstore(ctx: &mut Ctx<'_>) -> Outcome {
+    search(ctx, Form::SearchStore)
 }
 
 /// A member inside the search area.
@@ -60,12 +60,7 @@ struct Found<'z> {
     index: usize,
 }
 
-fn search(ctx: &mut Ctx<'_>, form: Form) {
-    let outcome = try_search(ctx, form);
-    ctx.reply_if_error(outcome);
-}
-
-fn try_search(ctx: &mut Ctx<'_>, form: Form) -> Outcome {
+fn search(ctx: &mut Ctx<'_>, form: Form) -> Outcome {
     let location = read_location(ctx, ctx.arg(form.key_at()))?;
     let options = Options::parse(ctx, form, location)?;
     let zset = zset_at(ctx.keyspace, location);

@@ -14,12 +14,7 @@ use crate::times::{SetOptions, Target, is_past};
 
 /// Implements `HGETEX key [EX seconds | PX milliseconds | EXAT time | PXAT time | PERSIST] FIELDS
 /// numfields field [field ...]`.
-pub(crate) fn hgetex(ctx: &mut Ctx<'_>) {
-    let outcome = try_hgetex(ctx);
-    ctx.reply_if_error(outcome);
-}
-
-fn try_hgetex(ctx: &mut Ctx<'_>) -> Outcome {
+pub(crate) fn hgetex(ctx: &mut Ctx<'_>) -> Outcome {
     let mut buffer = Vec::new();
     let (fields, options) = fields_and_options(ctx.args.slice(2..), 1, &mut buffer, |words| {
         SetOptions::parse(words, Target::Get)
@@ -79,12 +74,7 @@ fn field_at<'c>(ctx: &'c Ctx<'_>, location: Location, name: &[u8]) -> Option<Fie
 }
 
 /// Implements `HGETDEL key FIELDS numfields field [field ...]`.
-pub(crate) fn hgetdel(ctx: &mut Ctx<'_>) {
-    let outcome = try_hgetdel(ctx);
-    ctx.reply_if_error(outcome);
-}
-
-fn try_hgetdel(ctx: &mut Ctx<'_>) -> Outcome {
+pub(crate) fn hgetdel(ctx: &mut Ctx<'_>) -> Outcome {
     let fields = parse_fields(ctx.args.slice(2..))?;
     let key = ctx.arg(1);
     let location = ctx.locate_for_write::<Hash>(key)?;
@@ -121,12 +111,7 @@ fn try_hgetdel(ctx: &mut Ctx<'_>) -> Outcome {
 
 /// Implements `HSETEX key [NX | XX] [FNX | FXX] [EX seconds | PX milliseconds | EXAT time | PXAT
 /// time | KEEPTTL] FIELDS numfields field value [field value ...]`.
-pub(crate) fn hsetex(ctx: &mut Ctx<'_>) {
-    let outcome = try_hsetex(ctx);
-    ctx.reply_if_error(outcome);
-}
-
-fn try_hsetex(ctx: &mut Ctx<'_>) -> Outcome {
+pub(crate) fn hsetex(ctx: &mut Ctx<'_>) -> Outcome {
     let mut buffer = Vec::new();
     let (fields, options) = fields_and_options(ctx.args.slice(2..), 2, &mut buffer, |words| {
         SetOptions::parse(words, Target::Fields)

@@ -20,29 +20,25 @@ const MISSING: i64 = -2;
 const NO_TTL: i64 = -1;
 
 /// Implements `HEXPIRE key seconds [NX | XX | GT | LT] FIELDS numfields field [field ...]`.
-pub(crate) fn hexpire(ctx: &mut Ctx<'_>) {
-    let outcome = set_expiry(ctx, TimeForm::SECONDS, "hexpire");
-    ctx.reply_if_error(outcome);
+pub(crate) fn hexpire(ctx: &mut Ctx<'_>) -> Outcome {
+    set_expiry(ctx, TimeForm::SECONDS, "hexpire")
 }
 
 /// Implements `HPEXPIRE key milliseconds [NX | XX | GT | LT] FIELDS numfields field [field ...]`.
-pub(crate) fn hpexpire(ctx: &mut Ctx<'_>) {
-    let outcome = set_expiry(ctx, TimeForm::MILLIS, "hpexpire");
-    ctx.reply_if_error(outcome);
+pub(crate) fn hpexpire(ctx: &mut Ctx<'_>) -> Outcome {
+    set_expiry(ctx, TimeForm::MILLIS, "hpexpire")
 }
 
 /// Implements `HEXPIREAT key unix-time-seconds [NX | XX | GT | LT] FIELDS numfields field
 /// [field ...]`.
-pub(crate) fn hexpireat(ctx: &mut Ctx<'_>) {
-    let outcome = set_expiry(ctx, TimeForm::UNIX_SECONDS, "hexpireat");
-    ctx.reply_if_error(outcome);
+pub(crate) fn hexpireat(ctx: &mut Ctx<'_>) -> Outcome {
+    set_expiry(ctx, TimeForm::UNIX_SECONDS, "hexpireat")
 }
 
 /// Implements `HPEXPIREAT key unix-time-milliseconds [NX | XX | GT | LT] FIELDS numfields field
 /// [field ...]`.
-pub(crate) fn hpexpireat(ctx: &mut Ctx<'_>) {
-    let outcome = set_expiry(ctx, TimeForm::UNIX_MILLIS, "hpexpireat");
-    ctx.reply_if_error(outcome);
+pub(crate) fn hpexpireat(ctx: &mut Ctx<'_>) -> Outcome {
+    set_expiry(ctx, TimeForm::UNIX_MILLIS, "hpexpireat")
 }
 
 fn set_expiry(ctx: &mut Ctx<'_>, form: TimeForm, command: &'static str) -> Outcome {
@@ -96,12 +92,7 @@ fn set_expiry(ctx: &mut Ctx<'_>, form: TimeForm, command: &'static str) -> Outco
 }
 
 /// Implements `HPERSIST key FIELDS numfields field [field ...]`.
-pub(crate) fn hpersist(ctx: &mut Ctx<'_>) {
-    let outcome = try_hpersist(ctx);
-    ctx.reply_if_error(outcome);
-}
-
-fn try_hpersist(ctx: &mut Ctx<'_>) -> Outcome {
+pub(crate) fn hpersist(ctx: &mut Ctx<'_>) -> Outcome {
     let fields = parse_fields(ctx.args.slice(2..))?;
     let key = ctx.arg(1);
     let location = ctx.locate_for_write::<Hash>(key)?;
@@ -128,33 +119,28 @@ fn try_hpersist(ctx: &mut Ctx<'_>) -> Outcome {
 }
 
 /// Implements `HTTL key FIELDS numfields field [field ...]`.
-pub(crate) fn httl(ctx: &mut Ctx<'_>) {
+pub(crate) fn httl(ctx: &mut Ctx<'_>) -> Outcome {
     reply_times(ctx, |when, now| {
         (when.saturating_sub(now).max(0) + 500) / 1000
-    });
+    })
 }
 
 /// Implements `HPTTL key FIELDS numfields field [field ...]`.
-pub(crate) fn hpttl(ctx: &mut Ctx<'_>) {
-    reply_times(ctx, |when, now| when.saturating_sub(now).max(0));
+pub(crate) fn hpttl(ctx: &mut Ctx<'_>) -> Outcome {
+    reply_times(ctx, |when, now| when.saturating_sub(now).max(0))
 }
 
 /// Implements `HEXPIRETIME key FIELDS numfields field [field ...]`.
-pub(crate) fn hexpiretime(ctx: &mut Ctx<'_>) {
-    reply_times(ctx, |when, _| when / 1000);
+pub(crate) fn hexpiretime(ctx: &mut Ctx<'_>) -> Outcome {
+    reply_times(ctx, |when, _| when / 1000)
 }
 
 /// Implements `HPEXPIRETIME key FIELDS numfields field [field ...]`.
-pub(crate) fn hpexpiretime(ctx: &mut Ctx<'_>) {
-    reply_times(ctx, |when, _| when);
+pub(crate) fn hpexpiretime(ctx: &mut Ctx<'_>) -> Outcome {
+    reply_times(ctx, |when, _| when)
 }
 
-fn reply_times(ctx: &mut Ctx<'_>, form: fn(i64, i64) -> i64) {
-    let outcome = try_reply_times(ctx, form);
-    ctx.reply_if_error(outcome);
-}
-
-fn try_reply_times(ctx: &mut Ctx<'_>, form: fn(i64, i64) -> i64) -> Outcome {
+fn reply_times(ctx: &mut Ctx<'_>, form: fn(i64, i64) -> i64) -> Outcome {
     // HTTL and the other TTL read commands report a wrong `numfields` as a plain syntax error,
     // whereas the write commands have a specific message.
     let fields = parse_fields(ctx.args.slice(2..)).map_err(|error| match error {

@@ -9,12 +9,7 @@ use shoal_rdb::listpack::Element;
 use shoal_resp::ReplyWriter;
 
 /// Implements `HGET key field`.
-pub(crate) fn hget(ctx: &mut Ctx<'_>) {
-    let outcome = try_hget(ctx);
-    ctx.reply_if_error(outcome);
-}
-
-fn try_hget(ctx: &mut Ctx<'_>) -> Outcome {
+pub(crate) fn hget(ctx: &mut Ctx<'_>) -> Outcome {
     let (access, key, field) = (ctx.access(), ctx.arg(1), ctx.arg(2));
     let location = ctx.keyspace.read_location(access, key, ctx.effects);
     let hash = ctx.keyspace.entry(location).map(hash_of).transpose()?;
@@ -33,17 +28,15 @@ fn try_hget(ctx: &mut Ctx<'_>) -> Outcome {
 }
 
 /// Implements `HEXISTS key field`.
-pub(crate) fn hexists(ctx: &mut Ctx<'_>) {
-    let outcome = with_field(ctx, |reply, value| reply.integer(value.is_some().into()));
-    ctx.reply_if_error(outcome);
+pub(crate) fn hexists(ctx: &mut Ctx<'_>) -> Outcome {
+    with_field(ctx, |reply, value| reply.integer(value.is_some().into()))
 }
 
 /// Implements `HSTRLEN key field`.
-pub(crate) fn hstrlen(ctx: &mut Ctx<'_>) {
-    let outcome = with_field(ctx, |reply, value| {
+pub(crate) fn hstrlen(ctx: &mut Ctx<'_>) -> Outcome {
+    with_field(ctx, |reply, value| {
         reply.integer(value.map_or(0, |value| value.text(&mut itoa::Buffer::new()).len() as i64));
-    });
-    ctx.reply_if_error(outcome);
+    })
 }
 
 /// Looks up the field of a `COMMAND key field` request, and calls `reply` with its value, or with
@@ -63,12 +56,7 @@ fn with_field(
 }
 
 /// Implements `HMGET key field [field ...]`.
-pub(crate) fn hmget(ctx: &mut Ctx<'_>) {
-    let outcome = try_hmget(ctx);
-    ctx.reply_if_error(outcome);
-}
-
-fn try_hmget(ctx: &mut Ctx<'_>) -> Outcome {
+pub(crate) fn hmget(ctx: &mut Ctx<'_>) -> Outcome {
     let (access, key) = (ctx.access(), ctx.arg(1));
     let location = ctx.keyspace.read_location(access, key, ctx.effects);
     let hash = ctx.keyspace.entry(location).map(hash_of).transpose()?;
@@ -94,28 +82,25 @@ pub(crate) fn hlen(ctx: &mut Ctx<'_>) {
 }
 
 /// Implements `HGETALL key`.
-pub(crate) fn hgetall(ctx: &mut Ctx<'_>) {
-    let outcome = list(ctx, ReplyWriter::map, |reply, field, value| {
+pub(crate) fn hgetall(ctx: &mut Ctx<'_>) -> Outcome {
+    list(ctx, ReplyWriter::map, |reply, field, value| {
         bulk_item(reply, field);
         bulk_item(reply, value);
-    });
-    ctx.reply_if_error(outcome);
+    })
 }
 
 /// Implements `HKEYS key`.
-pub(crate) fn hkeys(ctx: &mut Ctx<'_>) {
-    let outcome = list(ctx, ReplyWriter::array, |reply, field, _| {
+pub(crate) fn hkeys(ctx: &mut Ctx<'_>) -> Outcome {
+    list(ctx, ReplyWriter::array, |reply, field, _| {
         bulk_item(reply, field)
-    });
-    ctx.reply_if_error(outcome);
+    })
 }
 
 /// Implements `HVALS key`.
-pub(crate) fn hvals(ctx: &mut Ctx<'_>) {
-    let outcome = list(ctx, ReplyWriter::array, |reply, _, value| {
+pub(crate) fn hvals(ctx: &mut Ctx<'_>) -> Outcome {
+    list(ctx, ReplyWriter::array, |reply, _, value| {
         bulk_item(reply, value)
-    });
-    ctx.reply_if_error(outcome);
+    })
 }
 
 fn list<'a>(

@@ -12,12 +12,7 @@ use crate::long_double::LongDouble;
 use crate::numbers::parse_int;
 
 /// Implements `HINCRBY key field increment`.
-pub(crate) fn hincrby(ctx: &mut Ctx<'_>) {
-    let outcome = try_hincrby(ctx);
-    ctx.reply_if_error(outcome);
-}
-
-fn try_hincrby(ctx: &mut Ctx<'_>) -> Outcome {
+pub(crate) fn hincrby(ctx: &mut Ctx<'_>) -> Outcome {
     let by = ctx.int_arg(3)?;
     let old = OldField::find(ctx)?;
     let value = match &old.text {
@@ -39,12 +34,7 @@ fn try_hincrby(ctx: &mut Ctx<'_>) -> Outcome {
 }
 
 /// Implements `HINCRBYFLOAT key field increment`.
-pub(crate) fn hincrbyfloat(ctx: &mut Ctx<'_>) {
-    let outcome = try_hincrbyfloat(ctx);
-    ctx.reply_if_error(outcome);
-}
-
-fn try_hincrbyfloat(ctx: &mut Ctx<'_>) -> Outcome {
+pub(crate) fn hincrbyfloat(ctx: &mut Ctx<'_>) -> Outcome {
     let by = LongDouble::parse(ctx.arg(3)).ok_or(ErrorReply::NotFloat)?;
     if !by.is_finite() {
         return Err(ErrorReply::NotFinite);

@@ -11,13 +11,12 @@ use crate::encodings::hash::Pair;
 use crate::error_reply::ErrorReply;
 
 /// Implements `HRANDFIELD key [count [WITHVALUES]]`.
-pub(crate) fn hrandfield(ctx: &mut Ctx<'_>) {
-    let outcome = if ctx.args.len() > 2 {
+pub(crate) fn hrandfield(ctx: &mut Ctx<'_>) -> Outcome {
+    if ctx.args.len() > 2 {
         random_fields(ctx)
     } else {
         random_field(ctx)
-    };
-    ctx.reply_if_error(outcome);
+    }
 }
 
 fn random_field(ctx: &mut Ctx<'_>) -> Outcome {

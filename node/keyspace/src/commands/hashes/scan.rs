@@ -9,12 +9,7 @@ use shoal_rdb::listpack::Element;
 use shoal_slots::UnixMillis;
 
 /// Implements `HSCAN key cursor [MATCH pattern] [COUNT count] [NOVALUES]`.
-pub(crate) fn hscan(ctx: &mut Ctx<'_>) {
-    let outcome = try_hscan(ctx);
-    ctx.reply_if_error(outcome);
-}
-
-fn try_hscan(ctx: &mut Ctx<'_>) -> Outcome {
+pub(crate) fn hscan(ctx: &mut Ctx<'_>) -> Outcome {
     let cursor = Cursor::parse(ctx.arg(2))?;
     let (access, key) = (ctx.access(), ctx.arg(1));
     let Some(entry) = ctx.keyspace.read(access, key, ctx.effects) else {

@@ -12,15 +12,13 @@ use crate::events::EventClass;
 const PREFETCH_DISTANCE: usize = 8;
 
 /// Implements `HSET key field value [field value ...]`.
-pub(crate) fn hset(ctx: &mut Ctx<'_>) {
-    let outcome = set_all(ctx, "hset").map(|created| ctx.reply.integer(created));
-    ctx.reply_if_error(outcome);
+pub(crate) fn hset(ctx: &mut Ctx<'_>) -> Outcome {
+    set_all(ctx, "hset").map(|created| ctx.reply.integer(created))
 }
 
 /// Implements `HMSET key field value [field value ...]`.
-pub(crate) fn hmset(ctx: &mut Ctx<'_>) {
-    let outcome = set_all(ctx, "hmset").map(|_| ctx.reply.ok());
-    ctx.reply_if_error(outcome);
+pub(crate) fn hmset(ctx: &mut Ctx<'_>) -> Outcome {
+    set_all(ctx, "hmset").map(|_| ctx.reply.ok())
 }
 
 fn set_all(ctx: &mut Ctx<'_>, command: &'static str) -> Result<i64, ErrorReply> {
@@ -86,12 +84,7 @@ fn set_in_place(ctx: &mut Ctx<'_>, location: Location) -> Option<bool> {
 }
 
 /// Implements `HSETNX key field value`.
-pub(crate) fn hsetnx(ctx: &mut Ctx<'_>) {
-    let outcome = try_hsetnx(ctx);
-    ctx.reply_if_error(outcome);
-}
-
-fn try_hsetnx(ctx: &mut Ctx<'_>) -> Outcome {
+pub(crate) fn hsetnx(ctx: &mut Ctx<'_>) -> Outcome {
     let (key, field, value) = (ctx.arg(1), ctx.arg(2), ctx.arg(3));
     let location = ctx.locate_for_write::<Hash>(key)?;
     let hash = ctx.view_at::<Hash>(location);
@@ -116,12 +109,7 @@ fn try_hsetnx(ctx: &mut Ctx<'_>) -> Outcome {
 }
 
 /// Implements `HDEL key field [field ...]`.
-pub(crate) fn hdel(ctx: &mut Ctx<'_>) {
-    let outcome = try_hdel(ctx);
-    ctx.reply_if_error(outcome);
-}
-
-fn try_hdel(ctx: &mut Ctx<'_>) -> Outcome {
+pub(crate) fn hdel(ctx: &mut Ctx<'_>) -> Outcome {
     let key = ctx.arg(1);
     let location = ctx.locate_for_write::<Hash>(key)?;
     if !location.exists() {

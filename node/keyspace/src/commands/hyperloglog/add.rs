@@ -7,12 +7,7 @@ use crate::error_reply::ErrorReply;
 use crate::events::EventClass;
 
 /// Implements `PFADD key [element ...]`.
-pub(crate) fn pfadd(ctx: &mut Ctx<'_>) {
-    let outcome = try_pfadd(ctx);
-    ctx.reply_if_error(outcome);
-}
-
-fn try_pfadd(ctx: &mut Ctx<'_>) -> Outcome {
+pub(crate) fn pfadd(ctx: &mut Ctx<'_>) -> Outcome {
     let (access, key, elements) = (ctx.access(), ctx.arg(1), ctx.args.slice(2..));
     let location = ctx.keyspace.find_for_write(access, key, ctx.effects);
     if let Some(entry) = ctx.keyspace.entry(location) {

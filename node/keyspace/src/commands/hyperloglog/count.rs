@@ -6,13 +6,12 @@ use crate::ctx::Ctx;
 use crate::hyperloglog::{AT_CARDINALITY, Registers};
 
 /// Implements `PFCOUNT key [key ...]`.
-pub(crate) fn pfcount(ctx: &mut Ctx<'_>) {
-    let outcome = if ctx.args.len() > 2 {
+pub(crate) fn pfcount(ctx: &mut Ctx<'_>) -> Outcome {
+    if ctx.args.len() > 2 {
         count_union(ctx)
     } else {
         count_one(ctx)
-    };
-    ctx.reply_if_error(outcome);
+    }
 }
 
 fn count_union(ctx: &mut Ctx<'_>) -> Outcome {

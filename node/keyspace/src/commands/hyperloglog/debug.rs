@@ -10,12 +10,7 @@ use crate::error_reply::ErrorReply;
 use crate::hyperloglog::{Encoding, Registers};
 
 /// Implements `PFDEBUG GETREG | DECODE | ENCODING | TODENSE key`.
-pub(crate) fn pfdebug(ctx: &mut Ctx<'_>) {
-    let outcome = try_pfdebug(ctx);
-    ctx.reply_if_error(outcome);
-}
-
-fn try_pfdebug(ctx: &mut Ctx<'_>) -> Outcome {
+pub(crate) fn pfdebug(ctx: &mut Ctx<'_>) -> Outcome {
     let (access, word, key) = (ctx.access(), ctx.arg(1), ctx.arg(2));
     let location = ctx.keyspace.find_for_write(access, key, ctx.effects);
     let Some(entry) = ctx.keyspace.entry(location) else {

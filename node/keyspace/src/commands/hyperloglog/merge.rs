@@ -7,12 +7,7 @@ use crate::events::EventClass;
 use crate::hyperloglog::{Encoding, Registers};
 
 /// Implements `PFMERGE destination [source ...]`.
-pub(crate) fn pfmerge(ctx: &mut Ctx<'_>) {
-    let outcome = try_pfmerge(ctx);
-    ctx.reply_if_error(outcome);
-}
-
-fn try_pfmerge(ctx: &mut Ctx<'_>) -> Outcome {
+pub(crate) fn pfmerge(ctx: &mut Ctx<'_>) -> Outcome {
     let (access, key) = (ctx.access(), ctx.arg(1));
     let (mut union, mut dense) = (Registers::new(), false);
     // Start at the destination key, because PFMERGE includes its existing contents in the union.

@@ -16,12 +16,9 @@ const ELEMENTS: u64 = 100_000;
 const ERROR_MAX: u64 = 48_750;
 
 /// Implements `PFSELFTEST`.
-pub(crate) fn pfselftest(ctx: &mut Ctx<'_>) {
-    let outcome = check_registers(ctx).and_then(|()| check_estimates(ctx));
-    if outcome.is_ok() {
-        ctx.reply.ok();
-    }
-    ctx.reply_if_error(outcome);
+pub(crate) fn pfselftest(ctx: &mut Ctx<'_>) -> Outcome {
+    check_registers(ctx)?;
+    check_estimates(ctx).map(|()| ctx.reply.ok())
 }
 
 fn check_registers(ctx: &mut Ctx<'_>) -> Outcome {

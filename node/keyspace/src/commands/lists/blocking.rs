@@ -9,15 +9,13 @@ use crate::encodings::list::{End, List};
 use crate::error_reply::ErrorReply;
 
 /// Implements `BLPOP key [key ...] timeout`.
-pub(crate) fn blpop(ctx: &mut Ctx<'_>) {
-    let outcome = pop_first(ctx, End::Left);
-    ctx.reply_if_error(outcome);
+pub(crate) fn blpop(ctx: &mut Ctx<'_>) -> Outcome {
+    pop_first(ctx, End::Left)
 }
 
 /// Implements `BRPOP key [key ...] timeout`.
-pub(crate) fn brpop(ctx: &mut Ctx<'_>) {
-    let outcome = pop_first(ctx, End::Right);
-    ctx.reply_if_error(outcome);
+pub(crate) fn brpop(ctx: &mut Ctx<'_>) -> Outcome {
+    pop_first(ctx, End::Right)
 }
 
 fn pop_first(ctx: &mut Ctx<'_>, end: End) -> Outcome {
@@ -39,12 +37,7 @@ fn pop_first(ctx: &mut Ctx<'_>, end: End) -> Outcome {
 }
 
 /// Implements `BLMPOP timeout numkeys key [key ...] LEFT|RIGHT [COUNT count]`.
-pub(crate) fn blmpop(ctx: &mut Ctx<'_>) {
-    let outcome = try_blmpop(ctx);
-    ctx.reply_if_error(outcome);
-}
-
-fn try_blmpop(ctx: &mut Ctx<'_>) -> Outcome {
+pub(crate) fn blmpop(ctx: &mut Ctx<'_>) -> Outcome {
     let request = PopRequest::parse(ctx, 2)?;
     let timeout = ctx.timeout_arg(1)?;
     if !request.pop_first(ctx)? {
@@ -54,12 +47,7 @@ fn try_blmpop(ctx: &mut Ctx<'_>) -> Outcome {
 }
 
 /// Implements `BLMOVE source destination LEFT|RIGHT LEFT|RIGHT timeout`.
-pub(crate) fn blmove(ctx: &mut Ctx<'_>) {
-    let outcome = try_blmove(ctx);
-    ctx.reply_if_error(outcome);
-}
-
-fn try_blmove(ctx: &mut Ctx<'_>) -> Outcome {
+pub(crate) fn blmove(ctx: &mut Ctx<'_>) -> Outcome {
     let ends = Ends::parse(ctx)?;
     if transfer_or_block(ctx, ends, 5)? == Moved::Element {
         let (source, destination) = (ctx.arg(1), ctx.arg(2));
@@ -71,12 +59,7 @@ fn try_blmove(ctx: &mut Ctx<'_>) -> Outcome {
 }
 
 /// Implements `BRPOPLPUSH source destination timeout`.
-pub(crate) fn brpoplpush(ctx: &mut Ctx<'_>) {
-    let outcome = try_brpoplpush(ctx);
-    ctx.reply_if_error(outcome);
-}
-
-fn try_brpoplpush(ctx: &mut Ctx<'_>) -> Outcome {
+pub(crate) fn brpoplpush(ctx: &mut Ctx<'_>) -> Outcome {
     if transfer_or_block(ctx, Ends::RIGHT_TO_LEFT, 3)? == Moved::Element {
         let (source, destination) = (ctx.arg(1), ctx.arg(2));
         ctx.effects.instead(&[b"RPOPLPUSH", source, destination]);

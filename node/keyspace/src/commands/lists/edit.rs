@@ -11,12 +11,7 @@ use crate::error_reply::ErrorReply;
 use crate::events::EventClass;
 
 /// Implements `LSET key index element`.
-pub(crate) fn lset(ctx: &mut Ctx<'_>) {
-    let outcome = try_lset(ctx);
-    ctx.reply_if_error(outcome);
-}
-
-fn try_lset(ctx: &mut Ctx<'_>) -> Outcome {
+pub(crate) fn lset(ctx: &mut Ctx<'_>) -> Outcome {
     let (key, text) = (ctx.arg(1), ctx.arg(3));
     let location = ctx.locate_for_write::<List>(key)?;
     if !location.exists() {
@@ -44,12 +39,7 @@ fn try_lset(ctx: &mut Ctx<'_>) -> Outcome {
 }
 
 /// Implements `LINSERT key BEFORE|AFTER pivot element`.
-pub(crate) fn linsert(ctx: &mut Ctx<'_>) {
-    let outcome = try_linsert(ctx);
-    ctx.reply_if_error(outcome);
-}
-
-fn try_linsert(ctx: &mut Ctx<'_>) -> Outcome {
+pub(crate) fn linsert(ctx: &mut Ctx<'_>) -> Outcome {
     let side = match ctx.arg(2) {
         word if is_word(word, "AFTER") => End::Right,
         word if is_word(word, "BEFORE") => End::Left,
@@ -94,12 +84,7 @@ fn index_of(list: ListRef<'_>, text: &[u8]) -> Option<usize> {
 }
 
 /// Implements `LREM key count element`.
-pub(crate) fn lrem(ctx: &mut Ctx<'_>) {
-    let outcome = try_lrem(ctx);
-    ctx.reply_if_error(outcome);
-}
-
-fn try_lrem(ctx: &mut Ctx<'_>) -> Outcome {
+pub(crate) fn lrem(ctx: &mut Ctx<'_>) -> Outcome {
     let count = ctx.int_arg(2)?;
     let direction = if count < 0 {
         Direction::Backward

@@ -11,15 +11,13 @@ use crate::numbers::parse_int;
 const COUNT_NOT_POSITIVE: ErrorReply = ErrorReply::Text("ERR count should be greater than 0");
 
 /// Implements `LPOP key [count]`.
-pub(crate) fn lpop(ctx: &mut Ctx<'_>) {
-    let outcome = pop(ctx, End::Left);
-    ctx.reply_if_error(outcome);
+pub(crate) fn lpop(ctx: &mut Ctx<'_>) -> Outcome {
+    pop(ctx, End::Left)
 }
 
 /// Implements `RPOP key [count]`.
-pub(crate) fn rpop(ctx: &mut Ctx<'_>) {
-    let outcome = pop(ctx, End::Right);
-    ctx.reply_if_error(outcome);
+pub(crate) fn rpop(ctx: &mut Ctx<'_>) -> Outcome {
+    pop(ctx, End::Right)
 }
 
 fn pop(ctx: &mut Ctx<'_>, end: End) -> Outcome {
@@ -57,12 +55,7 @@ fn pop_several(ctx: &mut Ctx<'_>, end: End) -> Outcome {
 }
 
 /// Implements `LMPOP numkeys key [key ...] LEFT|RIGHT [COUNT count]`.
-pub(crate) fn lmpop(ctx: &mut Ctx<'_>) {
-    let outcome = try_lmpop(ctx);
-    ctx.reply_if_error(outcome);
-}
-
-fn try_lmpop(ctx: &mut Ctx<'_>) -> Outcome {
+pub(crate) fn lmpop(ctx: &mut Ctx<'_>) -> Outcome {
     let request = PopRequest::parse(ctx, 1)?;
     if !request.pop_first(ctx)? {
         ctx.reply.null_array();

@@ -11,12 +11,7 @@ use crate::error_reply::ErrorReply;
 use crate::numbers::parse_int;
 
 /// Implements `LPOS key element [RANK rank] [COUNT num-matches] [MAXLEN len]`.
-pub(crate) fn lpos(ctx: &mut Ctx<'_>) {
-    let outcome = try_lpos(ctx);
-    ctx.reply_if_error(outcome);
-}
-
-fn try_lpos(ctx: &mut Ctx<'_>) -> Outcome {
+pub(crate) fn lpos(ctx: &mut Ctx<'_>) -> Outcome {
     let options = Options::parse(ctx)?;
     let (access, key, text) = (ctx.access(), ctx.arg(1), ctx.arg(2));
     let entry = ctx.keyspace.read(access, key, ctx.effects);

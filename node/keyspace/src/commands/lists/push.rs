@@ -6,27 +6,23 @@ use crate::encodings::list::{End, Limits, List};
 use crate::events::EventClass;
 
 /// Implements `LPUSH key element [element ...]`.
-pub(crate) fn lpush(ctx: &mut Ctx<'_>) {
-    let outcome = push(ctx, End::Left, Missing::Create);
-    ctx.reply_if_error(outcome);
+pub(crate) fn lpush(ctx: &mut Ctx<'_>) -> Outcome {
+    push(ctx, End::Left, Missing::Create)
 }
 
 /// Implements `RPUSH key element [element ...]`.
-pub(crate) fn rpush(ctx: &mut Ctx<'_>) {
-    let outcome = push(ctx, End::Right, Missing::Create);
-    ctx.reply_if_error(outcome);
+pub(crate) fn rpush(ctx: &mut Ctx<'_>) -> Outcome {
+    push(ctx, End::Right, Missing::Create)
 }
 
 /// Implements `LPUSHX key element [element ...]`.
-pub(crate) fn lpushx(ctx: &mut Ctx<'_>) {
-    let outcome = push(ctx, End::Left, Missing::Leave);
-    ctx.reply_if_error(outcome);
+pub(crate) fn lpushx(ctx: &mut Ctx<'_>) -> Outcome {
+    push(ctx, End::Left, Missing::Leave)
 }
 
 /// Implements `RPUSHX key element [element ...]`.
-pub(crate) fn rpushx(ctx: &mut Ctx<'_>) {
-    let outcome = push(ctx, End::Right, Missing::Leave);
-    ctx.reply_if_error(outcome);
+pub(crate) fn rpushx(ctx: &mut Ctx<'_>) -> Outcome {
+    push(ctx, End::Right, Missing::Leave)
 }
 
 /// The action to take if the key does not exist.

@@ -6,12 +6,7 @@ use crate::ctx::Ctx;
 use crate::encodings::list::{Direction, Limits, List, ListRef};
 
 /// Implements `LLEN key`.
-pub(crate) fn llen(ctx: &mut Ctx<'_>) {
-    let outcome = try_llen(ctx);
-    ctx.reply_if_error(outcome);
-}
-
-fn try_llen(ctx: &mut Ctx<'_>) -> Outcome {
+pub(crate) fn llen(ctx: &mut Ctx<'_>) -> Outcome {
     let key = ctx.arg(1);
     let len = ctx.read_as::<List>(key)?.map_or(0, ListRef::len);
     ctx.reply.integer(len as i64);
@@ -19,12 +14,7 @@ fn try_llen(ctx: &mut Ctx<'_>) -> Outcome {
 }
 
 /// Implements `LINDEX key index`.
-pub(crate) fn lindex(ctx: &mut Ctx<'_>) {
-    let outcome = try_lindex(ctx);
-    ctx.reply_if_error(outcome);
-}
-
-fn try_lindex(ctx: &mut Ctx<'_>) -> Outcome {
+pub(crate) fn lindex(ctx: &mut Ctx<'_>) -> Outcome {
     let (access, key, index) = (ctx.access(), ctx.arg(1), ctx.int_arg(2));
     let entry = ctx.keyspace.read(access, key, ctx.effects);
     let Some(list) = entry.map(list_of).transpose()? else {
@@ -39,12 +29,7 @@ fn try_lindex(ctx: &mut Ctx<'_>) -> Outcome {
 }
 
 /// Implements `LRANGE key start stop`.
-pub(crate) fn lrange(ctx: &mut Ctx<'_>) {
-    let outcome = try_lrange(ctx);
-    ctx.reply_if_error(outcome);
-}
-
-fn try_lrange(ctx: &mut Ctx<'_>) -> Outcome {
+pub(crate) fn lrange(ctx: &mut Ctx<'_>) -> Outcome {
     let (start, end) = (ctx.int_arg(2)?, ctx.int_arg(3)?);
     let (access, key) = (ctx.access(), ctx.arg(1));
     let entry = ctx.keyspace.read(access, key, ctx.effects);
@@ -61,12 +46,7 @@ fn try_lrange(ctx: &mut Ctx<'_>) -> Outcome {
 }
 
 /// Implements `LTRIM key start stop`.
-pub(crate) fn ltrim(ctx: &mut Ctx<'_>) {
-    let outcome = try_ltrim(ctx);
-    ctx.reply_if_error(outcome);
-}
-
-fn try_ltrim(ctx: &mut Ctx<'_>) -> Outcome {
+pub(crate) fn ltrim(ctx: &mut Ctx<'_>) -> Outcome {
     let (start, end) = (ctx.int_arg(2)?, ctx.int_arg(3)?);
     let key = ctx.arg(1);
     let location = ctx.locate_for_write::<List>(key)?;

@@ -6,14 +6,10 @@ use crate::ctx::Ctx;
 use crate::error_reply::ErrorReply;
 
 /// Implements `MEMORY USAGE key [SAMPLES count]`.
-pub(crate) fn memory_usage(ctx: &mut Ctx<'_>) {
-    let outcome = try_usage(ctx);
-    ctx.reply_if_error(outcome);
-}
-
-/// Runs MEMORY USAGE. The SAMPLES option is validated but ignored: every value keeps track of its
+///
+/// The SAMPLES option is validated but ignored: every value keeps track of its
 /// own size, so no sampling is needed.
-fn try_usage(ctx: &mut Ctx<'_>) -> Outcome {
+pub(crate) fn memory_usage(ctx: &mut Ctx<'_>) -> Outcome {
     let mut at = 3;
     while at < ctx.args.len() {
         if !is_word(ctx.arg(at), "SAMPLES") || at + 1 == ctx.args.len() {

@@ -10,12 +10,7 @@ use crate::events::EventClass;
 use shoal_rdb::listpack::Element;
 
 /// Implements `SADD key member [member ...]`.
-pub(crate) fn sadd(ctx: &mut Ctx<'_>) {
-    let outcome = try_sadd(ctx);
-    ctx.reply_if_error(outcome);
-}
-
-fn try_sadd(ctx: &mut Ctx<'_>) -> Outcome {
+pub(crate) fn sadd(ctx: &mut Ctx<'_>) -> Outcome {
     let key = ctx.arg(1);
     let location = ctx.locate_for_write::<Set>(key)?;
     let added = match add_in_place(ctx, location) {
@@ -70,12 +65,7 @@ fn add_all(ctx: &mut Ctx<'_>, key: &[u8], location: Location) -> usize {
 }
 
 /// Implements `SREM key member [member ...]`.
-pub(crate) fn srem(ctx: &mut Ctx<'_>) {
-    let outcome = try_srem(ctx);
-    ctx.reply_if_error(outcome);
-}
-
-fn try_srem(ctx: &mut Ctx<'_>) -> Outcome {
+pub(crate) fn srem(ctx: &mut Ctx<'_>) -> Outcome {
     let key = ctx.arg(1);
     let location = ctx.locate_for_write::<Set>(key)?;
     let members = ctx.args.slice(2..);
@@ -98,9 +88,8 @@ fn try_srem(ctx: &mut Ctx<'_>) -> Outcome {
 }
 
 /// Implements `SMOVE source destination member`.
-pub(crate) fn smove(ctx: &mut Ctx<'_>) {
-    let outcome = try_smove(ctx).map(|moved| ctx.reply.integer(moved.into()));
-    ctx.reply_if_error(outcome);
+pub(crate) fn smove(ctx: &mut Ctx<'_>) -> Outcome {
+    try_smove(ctx).map(|moved| ctx.reply.integer(moved.into()))
 }
 
 fn try_smove(ctx: &mut Ctx<'_>) -> Result<bool, ErrorReply> {

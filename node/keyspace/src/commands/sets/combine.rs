@@ -15,12 +15,7 @@ use crate::value::Value;
 use shoal_resp::Args;
 
 /// Implements `SINTER key [key ...]`.
-pub(crate) fn sinter(ctx: &mut Ctx<'_>) {
-    let outcome = try_sinter(ctx);
-    ctx.reply_if_error(outcome);
-}
-
-fn try_sinter(ctx: &mut Ctx<'_>) -> Outcome {
+pub(crate) fn sinter(ctx: &mut Ctx<'_>) -> Outcome {
     let locations = find_sets(ctx, ctx.args.slice(1..))?;
     let (mark, mut count) = (ctx.reply.mark(), 0);
     if let Some(sets) = smallest_first(sets_at(ctx.keyspace, &locations)) {
@@ -35,9 +30,8 @@ fn try_sinter(ctx: &mut Ctx<'_>) -> Outcome {
 }
 
 /// Implements `SINTERCARD numkeys key [key ...] [LIMIT limit]`.
-pub(crate) fn sintercard(ctx: &mut Ctx<'_>) {
-    let outcome = try_sintercard(ctx).map(|count| ctx.reply.integer(count));
-    ctx.reply_if_error(outcome);
+pub(crate) fn sintercard(ctx: &mut Ctx<'_>) -> Outcome {
+    try_sintercard(ctx).map(|count| ctx.reply.integer(count))
 }
 
 fn try_sintercard(ctx: &mut Ctx<'_>) -> Result<i64, ErrorReply> {
@@ -79,15 +73,13 @@ fn card_args<'a>(ctx: &Ctx<'a>) -> Result<(Args<'a>, i64), ErrorReply> {
 }
 
 /// Implements `SUNION key [key ...]`.
-pub(crate) fn sunion(ctx: &mut Ctx<'_>) {
-    let outcome = reply_combined(ctx, union);
-    ctx.reply_if_error(outcome);
+pub(crate) fn sunion(ctx: &mut Ctx<'_>) -> Outcome {
+    reply_combined(ctx, union)
 }
 
 /// Implements `SDIFF key [key ...]`.
-pub(crate) fn sdiff(ctx: &mut Ctx<'_>) {
-    let outcome = reply_combined(ctx, difference);
-    ctx.reply_if_error(outcome);
+pub(crate) fn sdiff(ctx: &mut Ctx<'_>) -> Outcome {
+    reply_combined(ctx, difference)
 }
 
 /// A function that computes the union or the difference of sets. A `None` input is a missing key.

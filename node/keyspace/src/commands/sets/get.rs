@@ -22,12 +22,7 @@ pub(crate) fn scard(ctx: &mut Ctx<'_>) {
 }
 
 /// Implements `SMEMBERS key`.
-pub(crate) fn smembers(ctx: &mut Ctx<'_>) {
-    let outcome = try_smembers(ctx);
-    ctx.reply_if_error(outcome);
-}
-
-fn try_smembers(ctx: &mut Ctx<'_>) -> Outcome {
+pub(crate) fn smembers(ctx: &mut Ctx<'_>) -> Outcome {
     let (access, key) = (ctx.access(), ctx.arg(1));
     let entry = ctx.keyspace.read(access, key, ctx.effects);
     let set = entry.map(|entry| Set::view(entry).ok_or(ErrorReply::WrongType));
@@ -40,15 +35,13 @@ fn try_smembers(ctx: &mut Ctx<'_>) -> Outcome {
 }
 
 /// Implements `SISMEMBER key member`.
-pub(crate) fn sismember(ctx: &mut Ctx<'_>) {
-    let outcome = reply_membership(ctx, |_| {});
-    ctx.reply_if_error(outcome);
+pub(crate) fn sismember(ctx: &mut Ctx<'_>) -> Outcome {
+    reply_membership(ctx, |_| {})
 }
 
 /// Implements `SMISMEMBER key member [member ...]`.
-pub(crate) fn smismember(ctx: &mut Ctx<'_>) {
-    let outcome = reply_membership(ctx, |ctx| ctx.reply.array(ctx.args.len().saturating_sub(2)));
-    ctx.reply_if_error(outcome);
+pub(crate) fn smismember(ctx: &mut Ctx<'_>) -> Outcome {
+    reply_membership(ctx, |ctx| ctx.reply.array(ctx.args.len().saturating_sub(2)))
 }
 
 /// Replies 1 or 0 for each member argument, depending on whether the set contains it.

@@ -15,13 +15,12 @@ use crate::value::Value;
 const MEMBERS_PER_SREM: usize = 1024;
 
 /// Implements `SPOP key [count]`.
-pub(crate) fn spop(ctx: &mut Ctx<'_>) {
-    let outcome = match ctx.args.len() {
+pub(crate) fn spop(ctx: &mut Ctx<'_>) -> Outcome {
+    match ctx.args.len() {
         2 => pop_one(ctx),
         3 => pop_many(ctx),
         _ => Err(ErrorReply::Syntax),
-    };
-    ctx.reply_if_error(outcome);
+    }
 }
 
 fn pop_one(ctx: &mut Ctx<'_>) -> Outcome {
@@ -110,13 +109,12 @@ fn pop_some(ctx: &mut Ctx<'_>, count: usize) {
 }
 
 /// Implements `SRANDMEMBER key [count]`.
-pub(crate) fn srandmember(ctx: &mut Ctx<'_>) {
-    let outcome = match ctx.args.len() {
+pub(crate) fn srandmember(ctx: &mut Ctx<'_>) -> Outcome {
+    match ctx.args.len() {
         2 => random_member(ctx),
         3 => random_members(ctx),
         _ => Err(ErrorReply::Syntax),
-    };
-    ctx.reply_if_error(outcome);
+    }
 }
 
 fn random_member(ctx: &mut Ctx<'_>) -> Outcome {

@@ -9,12 +9,7 @@ use crate::error_reply::ErrorReply;
 use shoal_rdb::listpack::Element;
 
 /// Implements `SSCAN key cursor [MATCH pattern] [COUNT count]`.
-pub(crate) fn sscan(ctx: &mut Ctx<'_>) {
-    let outcome = try_sscan(ctx);
-    ctx.reply_if_error(outcome);
-}
-
-fn try_sscan(ctx: &mut Ctx<'_>) -> Outcome {
+pub(crate) fn sscan(ctx: &mut Ctx<'_>) -> Outcome {
     let cursor = Cursor::parse(ctx.arg(2))?;
     let (access, key) = (ctx.access(), ctx.arg(1));
     let Some(entry) = ctx.keyspace.read(access, key, ctx.effects) else {

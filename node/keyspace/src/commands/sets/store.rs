@@ -7,12 +7,7 @@ use crate::encodings::set::{Set, difference, intersection, smallest_first, union
 use crate::events::EventClass;
 
 /// Implements `SINTERSTORE destination key [key ...]`.
-pub(crate) fn sinterstore(ctx: &mut Ctx<'_>) {
-    let outcome = try_sinterstore(ctx);
-    ctx.reply_if_error(outcome);
-}
-
-fn try_sinterstore(ctx: &mut Ctx<'_>) -> Outcome {
+pub(crate) fn sinterstore(ctx: &mut Ctx<'_>) -> Outcome {
     let locations = find_sets(ctx, ctx.args.slice(2..))?;
     let set = match smallest_first(sets_at(ctx.keyspace, &locations)) {
         Some(sets) => intersection(&sets, ctx.keyspace.edit_context()),
@@ -23,15 +18,13 @@ fn try_sinterstore(ctx: &mut Ctx<'_>) -> Outcome {
 }
 
 /// Implements `SUNIONSTORE destination key [key ...]`.
-pub(crate) fn sunionstore(ctx: &mut Ctx<'_>) {
-    let outcome = store_combined(ctx, union, "sunionstore");
-    ctx.reply_if_error(outcome);
+pub(crate) fn sunionstore(ctx: &mut Ctx<'_>) -> Outcome {
+    store_combined(ctx, union, "sunionstore")
 }
 
 /// Implements `SDIFFSTORE destination key [key ...]`.
-pub(crate) fn sdiffstore(ctx: &mut Ctx<'_>) {
-    let outcome = store_combined(ctx, difference, "sdiffstore");
-    ctx.reply_if_error(outcome);
+pub(crate) fn sdiffstore(ctx: &mut Ctx<'_>) -> Outcome {
+    store_combined(ctx, difference, "sdiffstore")
 }
 
 fn store_combined(ctx: &mut Ctx<'_>, combine: Combine, event: &'static str) -> Outcome {

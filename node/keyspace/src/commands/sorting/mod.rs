@@ -18,15 +18,13 @@ use crate::events::EventClass;
 
 /// Implements `SORT key [BY pattern] [LIMIT offset count] [GET pattern ...] [ASC|DESC] [ALPHA]
 /// [STORE destination]`.
-pub(crate) fn sort(ctx: &mut Ctx<'_>) {
-    let outcome = Request::parse(ctx, true).and_then(|request| run(ctx, request));
-    ctx.reply_if_error(outcome);
+pub(crate) fn sort(ctx: &mut Ctx<'_>) -> Outcome {
+    Request::parse(ctx, true).and_then(|request| run(ctx, request))
 }
 
 /// Implements `SORT_RO key [BY pattern] [LIMIT offset count] [GET pattern ...] [ASC|DESC] [ALPHA]`.
-pub(crate) fn sort_ro(ctx: &mut Ctx<'_>) {
-    let outcome = Request::parse(ctx, false).and_then(|request| run(ctx, request));
-    ctx.reply_if_error(outcome);
+pub(crate) fn sort_ro(ctx: &mut Ctx<'_>) -> Outcome {
+    Request::parse(ctx, false).and_then(|request| run(ctx, request))
 }
 
 fn run(ctx: &mut Ctx<'_>, mut request: Request<'_>) -> Outcome {

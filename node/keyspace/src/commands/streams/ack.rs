@@ -10,12 +10,7 @@ use crate::error_reply::ErrorReply;
 use crate::numbers::parse_int;
 
 /// Implements `XACK key group id [id ...]`.
-pub(crate) fn xack(ctx: &mut Ctx<'_>) {
-    let outcome = try_xack(ctx);
-    ctx.reply_if_error(outcome);
-}
-
-fn try_xack(ctx: &mut Ctx<'_>) -> Outcome {
+pub(crate) fn xack(ctx: &mut Ctx<'_>) -> Outcome {
     let (key, name) = (ctx.arg(1), ctx.arg(2));
     let location = stream_location(ctx, key)?;
     let stream = ctx.view_at::<Stream>(location);
@@ -40,12 +35,7 @@ fn try_xack(ctx: &mut Ctx<'_>) -> Outcome {
 /// Implements `XNACK key group SILENT | FAIL | FATAL IDS numids id [id ...] [RETRYCOUNT count]
 /// [FORCE]`, which takes pending entries from their consumers so that any consumer can claim them
 /// immediately.
-pub(crate) fn xnack(ctx: &mut Ctx<'_>) {
-    let outcome = try_xnack(ctx);
-    ctx.reply_if_error(outcome);
-}
-
-fn try_xnack(ctx: &mut Ctx<'_>) -> Outcome {
+pub(crate) fn xnack(ctx: &mut Ctx<'_>) -> Outcome {
     let (key, name) = (ctx.arg(1), ctx.arg(2));
     let location = group_location(ctx, key, name)?;
     let nack = Nack::parse(ctx)?;

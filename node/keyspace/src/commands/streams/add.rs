@@ -12,12 +12,7 @@ use crate::events::EventClass;
 
 /// Implements `XADD key [NOMKSTREAM] [KEEPREF | DELREF | ACKED] [IDMPAUTO pid | IDMP pid iid]
 /// [MAXLEN | MINID [= | ~] threshold [LIMIT count]] * | id field value [field value ...]`.
-pub(crate) fn xadd(ctx: &mut Ctx<'_>) {
-    let outcome = try_xadd(ctx);
-    ctx.reply_if_error(outcome);
-}
-
-fn try_xadd(ctx: &mut Ctx<'_>) -> Outcome {
+pub(crate) fn xadd(ctx: &mut Ctx<'_>) -> Outcome {
     let options = AddOrTrim::parse(ctx, true)?;
     let fields = ctx.args.len().saturating_sub(options.end + 1);
     if fields < 2 || !fields.is_multiple_of(2) {

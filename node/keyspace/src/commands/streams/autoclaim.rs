@@ -13,30 +13,7 @@ use crate::error_reply::ErrorReply;
 use crate::numbers::parse_int;
 
 /// Implements `XAUTOCLAIM key group consumer min-idle-time start [COUNT count] [JUSTID]`.
-pub(crate) fn xautoclaim(ctx: &mut Ctx<'_>) {
-    let outcome = try_xautoclaim(ctx);
-    ctx.reply_if_error(outcome);
-}
-
-/// The parsed arguments of XAUTOCLAIM.
-#[derive(Debug)]
-struct Search {
-    min_idle: i64,
-    start: StreamId,
-    count: i64,
-    just_id: bool,
-}
-
-/// The result of one scan of the pending entries list (PEL).
-#[derive(Debug, Default)]
-struct Found {
-    changes: Vec<(StreamId, PelChange)>,
-    /// The cursor for the next call, or 0-0 if the scan is complete.
-    next: StreamId,
-    last_id: StreamId,
-}
-
-fn try_xautoclaim(ctx: &mut Ctx<'_>) -> Outcome {
+pub(crate) fn xautoclaim(ctx: &mut Ctx<'_>) -> Outcome {
     let (key, name, consumer) = (ctx.arg(1), ctx.arg(2), ctx.arg(3));
     // Look up the key before parsing the arguments, so that the keyspace hit or miss is counted
     // even if an argument is invalid.
@@ -73,6 +50,24 @@ fn try_xautoclaim(ctx: &mut Ctx<'_>) -> Outcome {
         );
     }
     Ok(())
+}
+
+/// The parsed arguments of XAUTOCLAIM.
+#[derive(Debug)]
+struct Search {
+    min_idle: i64,
+    start: StreamId,
+    count: i64,
+    just_id: bool,
+}
+
+/// The result of one scan of the pending entries list (PEL).
+#[derive(Debug, Default)]
+struct Found {
+    changes: Vec<(StreamId, PelChange)>,
+    /// The cursor for the next call, or 0-0 if the scan is complete.
+    next: StreamId,
+    last_id: StreamId,
 }
 
 fn write_reply(ctx: &mut Ctx<'_>, found: &Found, just_id: bool) {

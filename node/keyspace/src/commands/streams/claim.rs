@@ -15,9 +15,36 @@ use crate::numbers::parse_int;
 
 /// Implements `XCLAIM key group consumer min-idle-time id [id ...] [IDLE ms]
 /// [TIME unix-time-milliseconds] [RETRYCOUNT count] [FORCE] [JUSTID] [LASTID id]`.
-pub(crate) fn xclaim(ctx: &mut Ctx<'_>) {
-    let outcome = try_xclaim(ctx);
-    ctx.reply_if_error(outcome);
+pub(crate) fn xclaim(ctx: &mut Ctx<'_>) -> Outcome {
+    let (key, name, consumer) = (ctx.arg(1), ctx.arg(2), ctx.arg(3));
+    let location = group_location(ctx, key, name)?;
+    let claim = Claim::parse(ctx)?;
+    let Some(owner) = touch_consumer(ctx, key, location, name, consumer) else {
+        return Ok(());
+    };
+    let now = ctx.now.0;
+    let location = ctx.keyspace.locate(ctx.access(), key);
+    let changed = ctx
+        .keyspace
+        .update_metadata(location, |stream: &mut Stream| {
+            stream.edit_group(name, |group, entries, _| {
+                let moved = claim.last_id > group.last_id;
+                group.last_id = group.last_id.max(claim.last_id);
+                let changes: Vec<_> = claim
+                    .ids
+                    .iter()
+                    .map(|id| claim.claim_one(*id, group, entries, owner.key, now))
+                    .collect();
+                (moved, changes)
+            })
+        });
+    let (moved, changes) = changed.unwrap_or_default();
+    if changes.iter().flatten().any(PelChange::is_claim) {
+        note_pending(ctx, key, claim.time);
+    }
+    write_reply(ctx, &claim, &changes);
+    propagate(ctx, &changes, moved, owner.new);
+    Ok(())
 }
 
 /// The parsed arguments of XCLAIM.
@@ -54,38 +81,6 @@ impl PelChange {
     pub(super) const fn is_claim(&self) -> bool {
         matches!(self, Self::Claimed(_))
     }
-}
-
-fn try_xclaim(ctx: &mut Ctx<'_>) -> Outcome {
-    let (key, name, consumer) = (ctx.arg(1), ctx.arg(2), ctx.arg(3));
-    let location = group_location(ctx, key, name)?;
-    let claim = Claim::parse(ctx)?;
-    let Some(owner) = touch_consumer(ctx, key, location, name, consumer) else {
-        return Ok(());
-    };
-    let now = ctx.now.0;
-    let location = ctx.keyspace.locate(ctx.access(), key);
-    let changed = ctx
-        .keyspace
-        .update_metadata(location, |stream: &mut Stream| {
-            stream.edit_group(name, |group, entries, _| {
-                let moved = claim.last_id > group.last_id;
-                group.last_id = group.last_id.max(claim.last_id);
-                let changes: Vec<_> = claim
-                    .ids
-                    .iter()
-                    .map(|id| claim.claim_one(*id, group, entries, owner.key, now))
-                    .collect();
-                (moved, changes)
-            })
-        });
-    let (moved, changes) = changed.unwrap_or_default();
-    if changes.iter().flatten().any(PelChange::is_claim) {
-        note_pending(ctx, key, claim.time);
-    }
-    write_reply(ctx, &claim, &changes);
-    propagate(ctx, &changes, moved, owner.new);
-    Ok(())
 }
 
 fn write_reply(ctx: &mut Ctx<'_>, claim: &Claim, changes: &[Option<PelChange>]) {

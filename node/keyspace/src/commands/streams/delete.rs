@@ -7,12 +7,7 @@ use crate::encodings::stream::Stream;
 use crate::events::EventClass;
 
 /// Implements `XDEL key id [id ...]`.
-pub(crate) fn xdel(ctx: &mut Ctx<'_>) {
-    let outcome = try_xdel(ctx);
-    ctx.reply_if_error(outcome);
-}
-
-fn try_xdel(ctx: &mut Ctx<'_>) -> Outcome {
+pub(crate) fn xdel(ctx: &mut Ctx<'_>) -> Outcome {
     let key = ctx.arg(1);
     let location = ctx.locate_for_write::<Stream>(key)?;
     if !location.exists() {

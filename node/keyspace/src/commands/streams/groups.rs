@@ -38,12 +38,7 @@ pub(crate) fn xgroup_help(ctx: &mut Ctx<'_>) {
 }
 
 /// Implements `XGROUP CREATE key group id | $ [MKSTREAM] [ENTRIESREAD entries-read]`.
-pub(crate) fn xgroup_create(ctx: &mut Ctx<'_>) {
-    let outcome = try_create(ctx);
-    ctx.reply_if_error(outcome);
-}
-
-fn try_create(ctx: &mut Ctx<'_>) -> Outcome {
+pub(crate) fn xgroup_create(ctx: &mut Ctx<'_>) -> Outcome {
     let options = Options::parse(ctx, true)?;
     let (key, name) = (ctx.arg(2), ctx.arg(3));
     let location = ctx.locate_for_write::<Stream>(key)?;
@@ -79,12 +74,7 @@ fn try_create(ctx: &mut Ctx<'_>) -> Outcome {
 }
 
 /// Implements `XGROUP SETID key group id | $ [ENTRIESREAD entries-read]`.
-pub(crate) fn xgroup_setid(ctx: &mut Ctx<'_>) {
-    let outcome = try_setid(ctx);
-    ctx.reply_if_error(outcome);
-}
-
-fn try_setid(ctx: &mut Ctx<'_>) -> Outcome {
+pub(crate) fn xgroup_setid(ctx: &mut Ctx<'_>) -> Outcome {
     let options = Options::parse(ctx, false)?;
     let (key, name) = (ctx.arg(2), ctx.arg(3));
     let location = existing_group(ctx)?;
@@ -108,12 +98,7 @@ fn try_setid(ctx: &mut Ctx<'_>) -> Outcome {
 }
 
 /// Implements `XGROUP DESTROY key group`.
-pub(crate) fn xgroup_destroy(ctx: &mut Ctx<'_>) {
-    let outcome = try_destroy(ctx);
-    ctx.reply_if_error(outcome);
-}
-
-fn try_destroy(ctx: &mut Ctx<'_>) -> Outcome {
+pub(crate) fn xgroup_destroy(ctx: &mut Ctx<'_>) -> Outcome {
     let (key, name) = (ctx.arg(2), ctx.arg(3));
     let location = ctx.locate_for_write::<Stream>(key)?;
     let stream = ctx.view_at::<Stream>(location).ok_or(NO_KEY)?;
@@ -139,12 +124,7 @@ fn try_destroy(ctx: &mut Ctx<'_>) -> Outcome {
 }
 
 /// Implements `XGROUP CREATECONSUMER key group consumer`.
-pub(crate) fn xgroup_createconsumer(ctx: &mut Ctx<'_>) {
-    let outcome = try_createconsumer(ctx);
-    ctx.reply_if_error(outcome);
-}
-
-fn try_createconsumer(ctx: &mut Ctx<'_>) -> Outcome {
+pub(crate) fn xgroup_createconsumer(ctx: &mut Ctx<'_>) -> Outcome {
     let (key, name, consumer) = (ctx.arg(2), ctx.arg(3), ctx.arg(4));
     let location = existing_group(ctx)?;
     let now = ctx.now.0;
@@ -165,12 +145,7 @@ fn try_createconsumer(ctx: &mut Ctx<'_>) -> Outcome {
 }
 
 /// Implements `XGROUP DELCONSUMER key group consumer`.
-pub(crate) fn xgroup_delconsumer(ctx: &mut Ctx<'_>) {
-    let outcome = try_delconsumer(ctx);
-    ctx.reply_if_error(outcome);
-}
-
-fn try_delconsumer(ctx: &mut Ctx<'_>) -> Outcome {
+pub(crate) fn xgroup_delconsumer(ctx: &mut Ctx<'_>) -> Outcome {
     let (key, name, consumer) = (ctx.arg(2), ctx.arg(3), ctx.arg(4));
     let location = existing_group(ctx)?;
     let removed = ctx

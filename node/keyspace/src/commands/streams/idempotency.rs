@@ -156,12 +156,7 @@ fn count_duplicate(stream: &mut Stream) {
 }
 
 /// Implements `XIDMPRECORD key pid iid stream-id`.
-pub(crate) fn xidmprecord(ctx: &mut Ctx<'_>) {
-    let outcome = try_xidmprecord(ctx);
-    ctx.reply_if_error(outcome);
-}
-
-fn try_xidmprecord(ctx: &mut Ctx<'_>) -> Outcome {
+pub(crate) fn xidmprecord(ctx: &mut Ctx<'_>) -> Outcome {
     let (pid, iid, id) = (ctx.arg(2), ctx.arg(3), strict_id(ctx.arg(4))?);
     if pid.is_empty() {
         return Err(ErrorReply::Text("ERR producer ID must be non-empty"));
@@ -210,12 +205,7 @@ fn try_xidmprecord(ctx: &mut Ctx<'_>) -> Outcome {
 
 /// Implements `XCFGSET key [IDMP-DURATION seconds] [IDMP-MAXSIZE count]`. A change of either
 /// setting removes all idempotent IDs of the stream.
-pub(crate) fn xcfgset(ctx: &mut Ctx<'_>) {
-    let outcome = try_xcfgset(ctx);
-    ctx.reply_if_error(outcome);
-}
-
-fn try_xcfgset(ctx: &mut Ctx<'_>) -> Outcome {
+pub(crate) fn xcfgset(ctx: &mut Ctx<'_>) -> Outcome {
     let location = ctx.locate_for_write::<Stream>(ctx.arg(1))?;
     let stream = ctx
         .view_at::<Stream>(location)

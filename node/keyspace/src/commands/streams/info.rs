@@ -28,21 +28,18 @@ pub(crate) fn xinfo_help(ctx: &mut Ctx<'_>) {
 }
 
 /// Implements `XINFO STREAM key [FULL [COUNT count]]`.
-pub(crate) fn xinfo_stream(ctx: &mut Ctx<'_>) {
-    let outcome = with_stream(ctx, stream);
-    ctx.reply_if_error(outcome);
+pub(crate) fn xinfo_stream(ctx: &mut Ctx<'_>) -> Outcome {
+    with_stream(ctx, stream)
 }
 
 /// Implements `XINFO GROUPS key`.
-pub(crate) fn xinfo_groups(ctx: &mut Ctx<'_>) {
-    let outcome = with_stream(ctx, groups);
-    ctx.reply_if_error(outcome);
+pub(crate) fn xinfo_groups(ctx: &mut Ctx<'_>) -> Outcome {
+    with_stream(ctx, groups)
 }
 
 /// Implements `XINFO CONSUMERS key group`.
-pub(crate) fn xinfo_consumers(ctx: &mut Ctx<'_>) {
-    let outcome = with_stream(ctx, consumers);
-    ctx.reply_if_error(outcome);
+pub(crate) fn xinfo_consumers(ctx: &mut Ctx<'_>) -> Outcome {
+    with_stream(ctx, consumers)
 }
 
 /// A function that writes the reply of one XINFO subcommand.

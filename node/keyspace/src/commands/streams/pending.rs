@@ -11,22 +11,7 @@ use crate::encodings::stream::{Group, Pending, StreamId};
 use crate::error_reply::ErrorReply;
 
 /// Implements `XPENDING key group [[IDLE min-idle-time] start end count [consumer]]`.
-pub(crate) fn xpending(ctx: &mut Ctx<'_>) {
-    let outcome = try_xpending(ctx);
-    ctx.reply_if_error(outcome);
-}
-
-/// The parsed arguments of the extended form of XPENDING.
-#[derive(Debug)]
-struct Filter<'a> {
-    min_idle: i64,
-    start: StreamId,
-    end: StreamId,
-    count: usize,
-    consumer: Option<&'a [u8]>,
-}
-
-fn try_xpending(ctx: &mut Ctx<'_>) -> Outcome {
+pub(crate) fn xpending(ctx: &mut Ctx<'_>) -> Outcome {
     let filter = match ctx.args.len() {
         3 => None,
         6..=9 => Some(parse(ctx)?),
@@ -42,6 +27,16 @@ fn try_xpending(ctx: &mut Ctx<'_>) -> Outcome {
         }
     }
     Ok(())
+}
+
+/// The parsed arguments of the extended form of XPENDING.
+#[derive(Debug)]
+struct Filter<'a> {
+    min_idle: i64,
+    start: StreamId,
+    end: StreamId,
+    count: usize,
+    consumer: Option<&'a [u8]>,
 }
 
 fn parse<'a>(ctx: &Ctx<'a>) -> Result<Filter<'a>, ErrorReply> {

@@ -9,12 +9,7 @@ use crate::encodings::stream::Stream;
 use crate::error_reply::ErrorReply;
 
 /// Implements `XLEN key`.
-pub(crate) fn xlen(ctx: &mut Ctx<'_>) {
-    let outcome = try_xlen(ctx);
-    ctx.reply_if_error(outcome);
-}
-
-fn try_xlen(ctx: &mut Ctx<'_>) -> Outcome {
+pub(crate) fn xlen(ctx: &mut Ctx<'_>) -> Outcome {
     let location = stream_location(ctx, ctx.arg(1))?;
     let length = ctx
         .view_at::<Stream>(location)
@@ -24,15 +19,13 @@ fn try_xlen(ctx: &mut Ctx<'_>) -> Outcome {
 }
 
 /// Implements `XRANGE key start end [COUNT count]`.
-pub(crate) fn xrange(ctx: &mut Ctx<'_>) {
-    let outcome = list(ctx, false);
-    ctx.reply_if_error(outcome);
+pub(crate) fn xrange(ctx: &mut Ctx<'_>) -> Outcome {
+    list(ctx, false)
 }
 
 /// Implements `XREVRANGE key end start [COUNT count]`.
-pub(crate) fn xrevrange(ctx: &mut Ctx<'_>) {
-    let outcome = list(ctx, true);
-    ctx.reply_if_error(outcome);
+pub(crate) fn xrevrange(ctx: &mut Ctx<'_>) -> Outcome {
+    list(ctx, true)
 }
 
 fn list(ctx: &mut Ctx<'_>, backwards: bool) -> Outcome {

@@ -18,17 +18,15 @@ use crate::error_reply::ErrorReply;
 use crate::numbers::parse_int;
 
 /// Implements `XREAD [COUNT count] [BLOCK milliseconds] STREAMS key [key ...] id [id ...]`.
-pub(crate) fn xread(ctx: &mut Ctx<'_>) {
-    let outcome = Options::parse(ctx, false).and_then(|options| read(ctx, &options));
-    ctx.reply_if_error(outcome);
+pub(crate) fn xread(ctx: &mut Ctx<'_>) -> Outcome {
+    Options::parse(ctx, false).and_then(|options| read(ctx, &options))
 }
 
 /// Implements `XREADGROUP GROUP group consumer [COUNT count] [BLOCK milliseconds]
 /// [CLAIM min-idle-time] [NOACK] STREAMS key [key ...] id [id ...]`.
-pub(crate) fn xreadgroup(ctx: &mut Ctx<'_>) {
+pub(crate) fn xreadgroup(ctx: &mut Ctx<'_>) -> Outcome {
     suppress_verbatim(ctx);
-    let outcome = Options::parse(ctx, true).and_then(|options| read(ctx, &options));
-    ctx.reply_if_error(outcome);
+    Options::parse(ctx, true).and_then(|options| read(ctx, &options))
 }
 
 /// The parsed options of XREAD or XREADGROUP, and the position of the keys among the arguments.

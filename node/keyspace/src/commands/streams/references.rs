@@ -39,15 +39,13 @@ impl References {
 }
 
 /// Implements `XDELEX key [KEEPREF | DELREF | ACKED] IDS count id [id ...]`.
-pub(crate) fn xdelex(ctx: &mut Ctx<'_>) {
-    let outcome = delete(ctx, 2, None);
-    ctx.reply_if_error(outcome);
+pub(crate) fn xdelex(ctx: &mut Ctx<'_>) -> Outcome {
+    delete(ctx, 2, None)
 }
 
 /// Implements `XACKDEL key group [KEEPREF | DELREF | ACKED] IDS count id [id ...]`.
-pub(crate) fn xackdel(ctx: &mut Ctx<'_>) {
-    let outcome = delete(ctx, 3, Some(ctx.arg(2)));
-    ctx.reply_if_error(outcome);
+pub(crate) fn xackdel(ctx: &mut Ctx<'_>) -> Outcome {
+    delete(ctx, 3, Some(ctx.arg(2)))
 }
 
 fn delete(ctx: &mut Ctx<'_>, options: usize, group: Option<&[u8]>) -> Outcome {

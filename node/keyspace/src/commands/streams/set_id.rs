@@ -9,18 +9,7 @@ use crate::error_reply::ErrorReply;
 use crate::events::EventClass;
 
 /// Implements `XSETID key last-id [ENTRIESADDED entries-added] [MAXDELETEDID max-deleted-id]`.
-pub(crate) fn xsetid(ctx: &mut Ctx<'_>) {
-    let outcome = try_xsetid(ctx);
-    ctx.reply_if_error(outcome);
-}
-
-struct Request {
-    last_id: StreamId,
-    entries_added: Option<u64>,
-    max_deleted_id: StreamId,
-}
-
-fn try_xsetid(ctx: &mut Ctx<'_>) -> Outcome {
+pub(crate) fn xsetid(ctx: &mut Ctx<'_>) -> Outcome {
     let request = parse(ctx)?;
     let key = ctx.arg(1);
     let location = ctx.locate_for_write::<Stream>(key)?;
@@ -36,6 +25,12 @@ fn try_xsetid(ctx: &mut Ctx<'_>) -> Outcome {
     ctx.effects.changed(1);
     ctx.notify(EventClass::STREAM, "xsetid", key);
     Ok(())
+}
+
+struct Request {
+    last_id: StreamId,
+    entries_added: Option<u64>,
+    max_deleted_id: StreamId,
 }
 
 fn parse(ctx: &Ctx<'_>) -> Result<Request, ErrorReply> {

@@ -12,12 +12,7 @@ use crate::events::EventClass;
 
 /// Implements `XTRIM key MAXLEN | MINID [= | ~] threshold [LIMIT count]
 /// [KEEPREF | DELREF | ACKED]`.
-pub(crate) fn xtrim(ctx: &mut Ctx<'_>) {
-    let outcome = try_xtrim(ctx);
-    ctx.reply_if_error(outcome);
-}
-
-fn try_xtrim(ctx: &mut Ctx<'_>) -> Outcome {
+pub(crate) fn xtrim(ctx: &mut Ctx<'_>) -> Outcome {
     let options = AddOrTrim::parse(ctx, false)?;
     let key = ctx.arg(1);
     let location = ctx.locate_for_write::<Stream>(key)?;

@@ -90,12 +90,7 @@ fn parse_digest(text: &[u8]) -> Result<u64, ErrorReply> {
 }
 
 /// Implements `DIGEST key`.
-pub(crate) fn digest(ctx: &mut Ctx<'_>) {
-    let outcome = try_digest(ctx);
-    ctx.reply_if_error(outcome);
-}
-
-fn try_digest(ctx: &mut Ctx<'_>) -> Outcome {
+pub(crate) fn digest(ctx: &mut Ctx<'_>) -> Outcome {
     let (access, mut digits) = (ctx.access(), itoa::Buffer::new());
     match ctx.keyspace.read(access, ctx.arg(1), ctx.effects) {
         Some(entry) => {
@@ -108,12 +103,7 @@ fn try_digest(ctx: &mut Ctx<'_>) -> Outcome {
 }
 
 /// Implements `DELIFEQ key value`.
-pub(crate) fn delifeq(ctx: &mut Ctx<'_>) {
-    let outcome = try_delifeq(ctx);
-    ctx.reply_if_error(outcome);
-}
-
-fn try_delifeq(ctx: &mut Ctx<'_>) -> Outcome {
+pub(crate) fn delifeq(ctx: &mut Ctx<'_>) -> Outcome {
     let condition = Condition {
         operand: Operand::Text(ctx.arg(2)),
         equal: true,
@@ -125,12 +115,7 @@ fn try_delifeq(ctx: &mut Ctx<'_>) -> Outcome {
 }
 
 /// Implements `DELEX key [IFEQ value | IFNE value | IFDEQ digest | IFDNE digest]`.
-pub(crate) fn delex(ctx: &mut Ctx<'_>) {
-    let outcome = try_delex(ctx);
-    ctx.reply_if_error(outcome);
-}
-
-fn try_delex(ctx: &mut Ctx<'_>) -> Outcome {
+pub(crate) fn delex(ctx: &mut Ctx<'_>) -> Outcome {
     let conditional = match ctx.args.len() {
         2 => false,
         4 => true,

@@ -9,30 +9,26 @@ use crate::long_double::LongDouble;
 use crate::numbers::parse_int;
 
 /// Implements `INCR key`.
-pub(crate) fn incr(ctx: &mut Ctx<'_>) {
-    let outcome = add(ctx, 1);
-    ctx.reply_if_error(outcome);
+pub(crate) fn incr(ctx: &mut Ctx<'_>) -> Outcome {
+    add(ctx, 1)
 }
 
 /// Implements `DECR key`.
-pub(crate) fn decr(ctx: &mut Ctx<'_>) {
-    let outcome = add(ctx, -1);
-    ctx.reply_if_error(outcome);
+pub(crate) fn decr(ctx: &mut Ctx<'_>) -> Outcome {
+    add(ctx, -1)
 }
 
 /// Implements `INCRBY key increment`.
-pub(crate) fn incrby(ctx: &mut Ctx<'_>) {
-    let outcome = ctx.int_arg(2).and_then(|by| add(ctx, by));
-    ctx.reply_if_error(outcome);
+pub(crate) fn incrby(ctx: &mut Ctx<'_>) -> Outcome {
+    ctx.int_arg(2).and_then(|by| add(ctx, by))
 }
 
 /// Implements `DECRBY key decrement`.
-pub(crate) fn decrby(ctx: &mut Ctx<'_>) {
+pub(crate) fn decrby(ctx: &mut Ctx<'_>) -> Outcome {
     let by = ctx
         .int_arg(2)
         .and_then(|by| by.checked_neg().ok_or(ErrorReply::DecrementOverflow));
-    let outcome = by.and_then(|by| add(ctx, by));
-    ctx.reply_if_error(outcome);
+    by.and_then(|by| add(ctx, by))
 }
 
 fn add(ctx: &mut Ctx<'_>, by: i64) -> Outcome {
@@ -65,12 +61,7 @@ fn add(ctx: &mut Ctx<'_>, by: i64) -> Outcome {
 }
 
 /// Implements `INCRBYFLOAT key increment`.
-pub(crate) fn incrbyfloat(ctx: &mut Ctx<'_>) {
-    let outcome = try_incrbyfloat(ctx);
-    ctx.reply_if_error(outcome);
-}
-
-fn try_incrbyfloat(ctx: &mut Ctx<'_>) -> Outcome {
+pub(crate) fn incrbyfloat(ctx: &mut Ctx<'_>) -> Outcome {
     let (access, key) = (ctx.access(), ctx.arg(1));
     let location = ctx.keyspace.find_for_write(access, key, ctx.effects);
     let old = match ctx.keyspace.entry(location) {

@@ -62,12 +62,7 @@ pub(crate) fn strlen(ctx: &mut Ctx<'_>) {
 }
 
 /// Implements `GETDEL key`.
-pub(crate) fn getdel(ctx: &mut Ctx<'_>) {
-    let outcome = try_getdel(ctx);
-    ctx.reply_if_error(outcome);
-}
-
-fn try_getdel(ctx: &mut Ctx<'_>) -> Outcome {
+pub(crate) fn getdel(ctx: &mut Ctx<'_>) -> Outcome {
     let key = ctx.arg(1);
     reply_value(ctx, key)?;
     let location = ctx.keyspace.find(ctx.access(), key, ctx.effects);
@@ -80,12 +75,7 @@ fn try_getdel(ctx: &mut Ctx<'_>) -> Outcome {
 }
 
 /// Implements `GETEX key [EX seconds | PX milliseconds | EXAT time | PXAT time | PERSIST]`.
-pub(crate) fn getex(ctx: &mut Ctx<'_>) {
-    let outcome = try_getex(ctx);
-    ctx.reply_if_error(outcome);
-}
-
-fn try_getex(ctx: &mut Ctx<'_>) -> Outcome {
+pub(crate) fn getex(ctx: &mut Ctx<'_>) -> Outcome {
     let key = ctx.arg(1);
     let options = SetOptions::parse(ctx.args.slice(2..), Target::Get)?;
     let access = ctx.access();

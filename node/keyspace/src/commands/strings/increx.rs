@@ -12,12 +12,11 @@ use crate::times::{SetOptions, Target};
 
 /// Implements `INCREX key [NX | XX] [BYINT number | BYFLOAT number] [LBOUND number] [UBOUND number]
 /// [SATURATE] [EX seconds | PX milliseconds | EXAT time | PXAT time | PERSIST] [ENX]`.
-pub(crate) fn increx(ctx: &mut Ctx<'_>) {
-    let outcome = Request::parse(ctx).and_then(|request| match request.by {
+pub(crate) fn increx(ctx: &mut Ctx<'_>) -> Outcome {
+    Request::parse(ctx).and_then(|request| match request.by {
         (by, false) => request.run::<i64>(ctx, by),
         (by, true) => request.run::<LongDouble>(ctx, by),
-    });
-    ctx.reply_if_error(outcome);
+    })
 }
 
 struct Request<'a> {

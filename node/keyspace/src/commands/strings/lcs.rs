@@ -15,12 +15,7 @@ use crate::numbers::parse_int;
 const REDIS_CELL_BYTES: u64 = 4;
 
 /// Implements `LCS key1 key2 [LEN] [IDX] [MINMATCHLEN min-match-len] [WITHMATCHLEN]`.
-pub(crate) fn lcs(ctx: &mut Ctx<'_>) {
-    let outcome = try_lcs(ctx);
-    ctx.reply_if_error(outcome);
-}
-
-fn try_lcs(ctx: &mut Ctx<'_>) -> Outcome {
+pub(crate) fn lcs(ctx: &mut Ctx<'_>) -> Outcome {
     let (a, b) = (text_at(ctx, 1), text_at(ctx, 2));
     let (Some(a), Some(b)) = (a, b) else {
         return Err(ErrorReply::Text(

@@ -49,12 +49,7 @@ pub(crate) fn msetnx(ctx: &mut Ctx<'_>) {
 
 /// Implements `MSETEX count key value [key value ...] [NX | XX] [EX seconds | PX milliseconds |
 /// EXAT time | PXAT time | KEEPTTL]`.
-pub(crate) fn msetex(ctx: &mut Ctx<'_>) {
-    let outcome = try_msetex(ctx);
-    ctx.reply_if_error(outcome);
-}
-
-fn try_msetex(ctx: &mut Ctx<'_>) -> Outcome {
+pub(crate) fn msetex(ctx: &mut Ctx<'_>) -> Outcome {
     let count = ctx
         .int_arg(1)
         .ok()

@@ -8,12 +8,7 @@ use crate::error_reply::ErrorReply;
 use crate::events::EventClass;
 
 /// Implements `APPEND key value`.
-pub(crate) fn append(ctx: &mut Ctx<'_>) {
-    let outcome = try_append(ctx);
-    ctx.reply_if_error(outcome);
-}
-
-fn try_append(ctx: &mut Ctx<'_>) -> Outcome {
+pub(crate) fn append(ctx: &mut Ctx<'_>) -> Outcome {
     let (key, data) = (ctx.arg(1), ctx.arg(2));
     let access = ctx.access();
     let location = ctx.keyspace.find_for_write(access, key, ctx.effects);
@@ -46,12 +41,7 @@ fn checked_len(ctx: &Ctx<'_>, at: usize, len: usize) -> Result<usize, ErrorReply
 }
 
 /// Implements `SETRANGE key offset value`.
-pub(crate) fn setrange(ctx: &mut Ctx<'_>) {
-    let outcome = try_setrange(ctx);
-    ctx.reply_if_error(outcome);
-}
-
-fn try_setrange(ctx: &mut Ctx<'_>) -> Outcome {
+pub(crate) fn setrange(ctx: &mut Ctx<'_>) -> Outcome {
     let (key, data) = (ctx.arg(1), ctx.arg(3));
     let offset = usize::try_from(ctx.int_arg(2)?).map_err(|_| ErrorReply::Offset)?;
     let access = ctx.access();
@@ -79,17 +69,7 @@ fn try_setrange(ctx: &mut Ctx<'_>) -> Outcome {
 }
 
 /// Implements `GETRANGE key start end`.
-pub(crate) fn getrange(ctx: &mut Ctx<'_>) {
-    let outcome = try_getrange(ctx);
-    ctx.reply_if_error(outcome);
-}
-
-/// Implements `SUBSTR key start end`, the old name of GETRANGE.
-pub(crate) fn substr(ctx: &mut Ctx<'_>) {
-    getrange(ctx);
-}
-
-fn try_getrange(ctx: &mut Ctx<'_>) -> Outcome {
+pub(crate) fn getrange(ctx: &mut Ctx<'_>) -> Outcome {
     let (start, end) = (ctx.int_arg(2)?, ctx.int_arg(3)?);
     let (access, key) = (ctx.access(), ctx.arg(1));
     let mut digits = itoa::Buffer::new();
@@ -100,6 +80,11 @@ fn try_getrange(ctx: &mut Ctx<'_>) -> Outcome {
     let range = resolve_range(start, end, text.len()).and_then(|(from, to)| text.get(from..to));
     ctx.reply.bulk(range.unwrap_or_default());
     Ok(())
+}
+
+/// Implements `SUBSTR key start end`, the old name of GETRANGE.
+pub(crate) fn substr(ctx: &mut Ctx<'_>) -> Outcome {
+    getrange(ctx)
 }
 
 /// Converts inclusive offsets, which count from the end if negative, to a half-open range in a

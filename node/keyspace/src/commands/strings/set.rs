@@ -103,15 +103,13 @@ pub(crate) fn setnx(ctx: &mut Ctx<'_>) {
 }
 
 /// Implements `SETEX key seconds value`.
-pub(crate) fn setex(ctx: &mut Ctx<'_>) {
-    let outcome = set_expiring(ctx, TimeForm::SECONDS, "setex");
-    ctx.reply_if_error(outcome);
+pub(crate) fn setex(ctx: &mut Ctx<'_>) -> Outcome {
+    set_expiring(ctx, TimeForm::SECONDS, "setex")
 }
 
 /// Implements `PSETEX key milliseconds value`.
-pub(crate) fn psetex(ctx: &mut Ctx<'_>) {
-    let outcome = set_expiring(ctx, TimeForm::MILLIS, "psetex");
-    ctx.reply_if_error(outcome);
+pub(crate) fn psetex(ctx: &mut Ctx<'_>) -> Outcome {
+    set_expiring(ctx, TimeForm::MILLIS, "psetex")
 }
 
 fn set_expiring(ctx: &mut Ctx<'_>, form: TimeForm, command: &'static str) -> Outcome {

@@ -9,15 +9,13 @@ use crate::error_reply::ErrorReply;
 use crate::events::EventClass;
 
 /// Implements `ZADD key [NX|XX] [GT|LT] [CH] [INCR] score member [score member ...]`.
-pub(crate) fn zadd(ctx: &mut Ctx<'_>) {
-    let outcome = parse_and_add(ctx, false);
-    ctx.reply_if_error(outcome);
+pub(crate) fn zadd(ctx: &mut Ctx<'_>) -> Outcome {
+    parse_and_add(ctx, false)
 }
 
 /// Implements `ZINCRBY key increment member`.
-pub(crate) fn zincrby(ctx: &mut Ctx<'_>) {
-    let outcome = parse_and_add(ctx, true);
-    ctx.reply_if_error(outcome);
+pub(crate) fn zincrby(ctx: &mut Ctx<'_>) -> Outcome {
+    parse_and_add(ctx, true)
 }
 
 #[derive(Clone, Copy, Debug, Default)]

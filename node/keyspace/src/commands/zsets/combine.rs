@@ -3,7 +3,7 @@
 use super::algebra::{Aggregate, Source, difference, intersection, union};
 use super::{Layout, inputs};
 use crate::access::Location;
-use crate::commands::is_word;
+use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
 use crate::double;
 use crate::encodings::zset::{Scored, sort};
@@ -12,22 +12,22 @@ use crate::keyspace::Keyspace;
 
 /// Implements `ZUNION numkeys key [key ...] [WEIGHTS weight [weight ...]] [AGGREGATE function]
 /// [WITHSCORES]`.
-pub(crate) fn zunion(ctx: &mut Ctx<'_>) {
-    reply_combined(ctx, "zunion", Operation::Union);
+pub(crate) fn zunion(ctx: &mut Ctx<'_>) -> Outcome {
+    reply_combined(ctx, "zunion", Operation::Union)
 }
 
 /// Implements `ZINTER numkeys key [key ...] [WEIGHTS weight [weight ...]] [AGGREGATE function]
 /// [WITHSCORES]`.
-pub(crate) fn zinter(ctx: &mut Ctx<'_>) {
-    reply_combined(ctx, "zinter", Operation::Intersection);
+pub(crate) fn zinter(ctx: &mut Ctx<'_>) -> Outcome {
+    reply_combined(ctx, "zinter", Operation::Intersection)
 }
 
 /// Implements `ZDIFF numkeys key [key ...] [WITHSCORES]`.
-pub(crate) fn zdiff(ctx: &mut Ctx<'_>) {
-    reply_combined(ctx, "zdiff", Operation::Difference);
+pub(crate) fn zdiff(ctx: &mut Ctx<'_>) -> Outcome {
+    reply_combined(ctx, "zdiff", Operation::Difference)
 }
 
-fn reply_combined(ctx: &mut Ctx<'_>, name: &'static str, operation: Operation) {
+fn reply_combined(ctx: &mut Ctx<'_>, name: &'static str, operation: Operation) -> Outcome {
     let form = Form {
         name,
         operation,
@@ -35,15 +35,14 @@ fn reply_combined(ctx: &mut Ctx<'_>, name: &'static str, operation: Operation) {
         replies: true,
         counts: false,
     };
-    let outcome = Request::parse(ctx, form).map(|request| {
+    Request::parse(ctx, form).map(|request| {
         let layout = Layout::new(request.with_scores, &ctx.reply);
         layout.write(&mut ctx.reply, request.combine(ctx.keyspace).into_iter());
-    });
-    ctx.reply_if_error(outcome);
+    })
 }
 
 /// Implements `ZINTERCARD numkeys key [key ...] [LIMIT limit]`.
-pub(crate) fn zintercard(ctx: &mut Ctx<'_>) {
+pub(crate) fn zintercard(ctx: &mut Ctx<'_>) -> Outcome {
     let form = Form {
         name: "zintercard",
         operation: Operation::Intersection,
@@ -51,11 +50,10 @@ pub(crate) fn zintercard(ctx: &mut Ctx<'_>) {
         replies: false,
         counts: true,
     };
-    let outcome = Request::parse(ctx, form).map(|request| {
+    Request::parse(ctx, form).map(|request| {
         let count = request.count(ctx);
         ctx.reply.integer(count as i64);
-    });
-    ctx.reply_if_error(outcome);
+    })
 }
 
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]

@@ -7,29 +7,27 @@ use crate::encodings::zset::Range;
 use crate::error_reply::ErrorReply;
 
 /// Implements `ZCARD key`.
-pub(crate) fn zcard(ctx: &mut Ctx<'_>) {
-    let outcome = read_location(ctx, ctx.arg(1)).map(|location| {
+pub(crate) fn zcard(ctx: &mut Ctx<'_>) -> Outcome {
+    read_location(ctx, ctx.arg(1)).map(|location| {
         let len = zset_at(ctx.keyspace, location).map_or(0, |zset| zset.len());
         ctx.reply.integer(len as i64);
-    });
-    ctx.reply_if_error(outcome);
+    })
 }
 
 /// Implements `ZSCORE key member`.
-pub(crate) fn zscore(ctx: &mut Ctx<'_>) {
-    let outcome = read_location(ctx, ctx.arg(1)).map(|location| {
+pub(crate) fn zscore(ctx: &mut Ctx<'_>) -> Outcome {
+    read_location(ctx, ctx.arg(1)).map(|location| {
         let zset = zset_at(ctx.keyspace, location);
         match zset.and_then(|zset| zset.score(ctx.arg(2), ctx.keyspace.hasher())) {
             Some(score) => ctx.reply.double(score),
             None => ctx.reply.null(),
         }
-    });
-    ctx.reply_if_error(outcome);
+    })
 }
 
 /// Implements `ZMSCORE key member [member ...]`.
-pub(crate) fn zmscore(ctx: &mut Ctx<'_>) {
-    let outcome = read_location(ctx, ctx.arg(1)).map(|location| {
+pub(crate) fn zmscore(ctx: &mut Ctx<'_>) -> Outcome {
+    read_location(ctx, ctx.arg(1)).map(|location| {
         let (zset, members) = (zset_at(ctx.keyspace, location), ctx.args.slice(2..));
         ctx.reply.array(members.len());
         for member in members {
@@ -38,20 +36,17 @@ pub(crate) fn zmscore(ctx: &mut Ctx<'_>) {
                 None => ctx.reply.null(),
             }
         }
-    });
-    ctx.reply_if_error(outcome);
+    })
 }
 
 /// Implements `ZRANK key member [WITHSCORE]`.
-pub(crate) fn zrank(ctx: &mut Ctx<'_>) {
-    let outcome = reply_rank(ctx, "zrank", |rank, _| rank);
-    ctx.reply_if_error(outcome);
+pub(crate) fn zrank(ctx: &mut Ctx<'_>) -> Outcome {
+    reply_rank(ctx, "zrank", |rank, _| rank)
 }
 
 /// Implements `ZREVRANK key member [WITHSCORE]`.
-pub(crate) fn zrevrank(ctx: &mut Ctx<'_>) {
-    let outcome = reply_rank(ctx, "zrevrank", |rank, len| len - 1 - rank);
-    ctx.reply_if_error(outcome);
+pub(crate) fn zrevrank(ctx: &mut Ctx<'_>) -> Outcome {
+    reply_rank(ctx, "zrevrank", |rank, len| len - 1 - rank)
 }
 
 fn reply_rank(
@@ -88,17 +83,15 @@ fn reply_rank(
 }
 
 /// Implements `ZCOUNT key min max`.
-pub(crate) fn zcount(ctx: &mut Ctx<'_>) {
+pub(crate) fn zcount(ctx: &mut Ctx<'_>) -> Outcome {
     let range = score_range(ctx.arg(2), ctx.arg(3)).map(Range::Scores);
-    let outcome = range.and_then(|range| reply_count(ctx, &range));
-    ctx.reply_if_error(outcome);
+    range.and_then(|range| reply_count(ctx, &range))
 }
 
 /// Implements `ZLEXCOUNT key min max`.
-pub(crate) fn zlexcount(ctx: &mut Ctx<'_>) {
+pub(crate) fn zlexcount(ctx: &mut Ctx<'_>) -> Outcome {
     let range = lex_range(ctx.arg(2), ctx.arg(3)).map(Range::Lex);
-    let outcome = range.and_then(|range| reply_count(ctx, &range));
-    ctx.reply_if_error(outcome);
+    range.and_then(|range| reply_count(ctx, &range))
 }
 
 fn reply_count(ctx: &mut Ctx<'_>, range: &Range<'_>) -> Outcome {

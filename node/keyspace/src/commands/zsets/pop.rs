@@ -36,18 +36,16 @@ impl End {
 }
 
 /// Implements `ZPOPMIN key [count]`.
-pub(crate) fn zpopmin(ctx: &mut Ctx<'_>) {
-    let outcome = try_pop(ctx, End::Min);
-    ctx.reply_if_error(outcome);
+pub(crate) fn zpopmin(ctx: &mut Ctx<'_>) -> Outcome {
+    pop_end(ctx, End::Min)
 }
 
 /// Implements `ZPOPMAX key [count]`.
-pub(crate) fn zpopmax(ctx: &mut Ctx<'_>) {
-    let outcome = try_pop(ctx, End::Max);
-    ctx.reply_if_error(outcome);
+pub(crate) fn zpopmax(ctx: &mut Ctx<'_>) -> Outcome {
+    pop_end(ctx, End::Max)
 }
 
-fn try_pop(ctx: &mut Ctx<'_>, end: End) -> Outcome {
+fn pop_end(ctx: &mut Ctx<'_>, end: End) -> Outcome {
     let count = match ctx.args.len() {
         2 => None,
         3 => {

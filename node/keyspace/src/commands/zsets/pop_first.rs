@@ -12,15 +12,13 @@ use crate::numbers::parse_int;
 use shoal_resp::Args;
 
 /// Implements `BZPOPMIN key [key ...] timeout`.
-pub(crate) fn bzpopmin(ctx: &mut Ctx<'_>) {
-    let outcome = pop_or_wait(ctx, End::Min);
-    ctx.reply_if_error(outcome);
+pub(crate) fn bzpopmin(ctx: &mut Ctx<'_>) -> Outcome {
+    pop_or_wait(ctx, End::Min)
 }
 
 /// Implements `BZPOPMAX key [key ...] timeout`.
-pub(crate) fn bzpopmax(ctx: &mut Ctx<'_>) {
-    let outcome = pop_or_wait(ctx, End::Max);
-    ctx.reply_if_error(outcome);
+pub(crate) fn bzpopmax(ctx: &mut Ctx<'_>) -> Outcome {
+    pop_or_wait(ctx, End::Max)
 }
 
 fn pop_or_wait(ctx: &mut Ctx<'_>, end: End) -> Outcome {
@@ -39,12 +37,7 @@ fn pop_or_wait(ctx: &mut Ctx<'_>, end: End) -> Outcome {
 }
 
 /// Implements `ZMPOP numkeys key [key ...] MIN|MAX [COUNT count]`.
-pub(crate) fn zmpop(ctx: &mut Ctx<'_>) {
-    let outcome = try_zmpop(ctx);
-    ctx.reply_if_error(outcome);
-}
-
-fn try_zmpop(ctx: &mut Ctx<'_>) -> Outcome {
+pub(crate) fn zmpop(ctx: &mut Ctx<'_>) -> Outcome {
     let request = Request::parse(ctx, 1)?;
     match first_of(ctx, request.keys)? {
         Some((key, location)) => pop_some(ctx, key, location, &request),
@@ -54,12 +47,7 @@ fn try_zmpop(ctx: &mut Ctx<'_>) -> Outcome {
 }
 
 /// Implements `BZMPOP timeout numkeys key [key ...] MIN|MAX [COUNT count]`.
-pub(crate) fn bzmpop(ctx: &mut Ctx<'_>) {
-    let outcome = try_bzmpop(ctx);
-    ctx.reply_if_error(outcome);
-}
-
-fn try_bzmpop(ctx: &mut Ctx<'_>) -> Outcome {
+pub(crate) fn bzmpop(ctx: &mut Ctx<'_>) -> Outcome {
     let request = Request::parse(ctx, 2)?;
     let timeout = ctx.timeout_arg(1)?;
     match first_of(ctx, request.keys)? {

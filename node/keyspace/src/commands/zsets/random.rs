@@ -11,13 +11,12 @@ use crate::error_reply::ErrorReply;
 use shoal_resp::ReplyWriter;
 
 /// Implements `ZRANDMEMBER key [count [WITHSCORES]]`.
-pub(crate) fn zrandmember(ctx: &mut Ctx<'_>) {
-    let outcome = if ctx.args.len() > 2 {
+pub(crate) fn zrandmember(ctx: &mut Ctx<'_>) -> Outcome {
+    if ctx.args.len() > 2 {
         random_members(ctx)
     } else {
         random_member(ctx)
-    };
-    ctx.reply_if_error(outcome);
+    }
 }
 
 fn random_member(ctx: &mut Ctx<'_>) -> Outcome {

@@ -6,41 +6,36 @@ use crate::commands::Outcome;
 use crate::ctx::Ctx;
 
 /// Implements `ZRANGE key start stop [BYSCORE|BYLEX] [REV] [LIMIT offset count] [WITHSCORES]`.
-pub(crate) fn zrange(ctx: &mut Ctx<'_>) {
-    reply_range(ctx, None, None);
+pub(crate) fn zrange(ctx: &mut Ctx<'_>) -> Outcome {
+    reply_range(ctx, None, None)
 }
 
 /// Implements `ZREVRANGE key start stop [WITHSCORES]`.
-pub(crate) fn zrevrange(ctx: &mut Ctx<'_>) {
-    reply_range(ctx, Some(By::Rank), Some(true));
+pub(crate) fn zrevrange(ctx: &mut Ctx<'_>) -> Outcome {
+    reply_range(ctx, Some(By::Rank), Some(true))
 }
 
 /// Implements `ZRANGEBYSCORE key min max [WITHSCORES] [LIMIT offset count]`.
-pub(crate) fn zrangebyscore(ctx: &mut Ctx<'_>) {
-    reply_range(ctx, Some(By::Score), Some(false));
+pub(crate) fn zrangebyscore(ctx: &mut Ctx<'_>) -> Outcome {
+    reply_range(ctx, Some(By::Score), Some(false))
 }
 
 /// Implements `ZREVRANGEBYSCORE key max min [WITHSCORES] [LIMIT offset count]`.
-pub(crate) fn zrevrangebyscore(ctx: &mut Ctx<'_>) {
-    reply_range(ctx, Some(By::Score), Some(true));
+pub(crate) fn zrevrangebyscore(ctx: &mut Ctx<'_>) -> Outcome {
+    reply_range(ctx, Some(By::Score), Some(true))
 }
 
 /// Implements `ZRANGEBYLEX key min max [LIMIT offset count]`.
-pub(crate) fn zrangebylex(ctx: &mut Ctx<'_>) {
-    reply_range(ctx, Some(By::Lex), Some(false));
+pub(crate) fn zrangebylex(ctx: &mut Ctx<'_>) -> Outcome {
+    reply_range(ctx, Some(By::Lex), Some(false))
 }
 
 /// Implements `ZREVRANGEBYLEX key max min [LIMIT offset count]`.
-pub(crate) fn zrevrangebylex(ctx: &mut Ctx<'_>) {
-    reply_range(ctx, Some(By::Lex), Some(true));
+pub(crate) fn zrevrangebylex(ctx: &mut Ctx<'_>) -> Outcome {
+    reply_range(ctx, Some(By::Lex), Some(true))
 }
 
-fn reply_range(ctx: &mut Ctx<'_>, by: Option<By>, reverse: Option<bool>) {
-    let outcome = try_reply_range(ctx, by, reverse);
-    ctx.reply_if_error(outcome);
-}
-
-fn try_reply_range(ctx: &mut Ctx<'_>, by: Option<By>, reverse: Option<bool>) -> Outcome {
+fn reply_range(ctx: &mut Ctx<'_>, by: Option<By>, reverse: Option<bool>) -> Outcome {
     let form = Form {
         key_at: 1,
         by,

@@ -8,12 +8,7 @@ use crate::encodings::zset::{Range, Zset};
 use crate::events::EventClass;
 
 /// Implements `ZREM key member [member ...]`.
-pub(crate) fn zrem(ctx: &mut Ctx<'_>) {
-    let outcome = try_zrem(ctx);
-    ctx.reply_if_error(outcome);
-}
-
-fn try_zrem(ctx: &mut Ctx<'_>) -> Outcome {
+pub(crate) fn zrem(ctx: &mut Ctx<'_>) -> Outcome {
     let key = ctx.arg(1);
     let location = ctx.locate_for_write::<Zset>(key)?;
     let members = ctx.args.slice(2..);
@@ -28,25 +23,22 @@ fn try_zrem(ctx: &mut Ctx<'_>) -> Outcome {
 }
 
 /// Implements `ZREMRANGEBYRANK key start stop`.
-pub(crate) fn zremrangebyrank(ctx: &mut Ctx<'_>) {
+pub(crate) fn zremrangebyrank(ctx: &mut Ctx<'_>) -> Outcome {
     let first = ctx.int_arg(2);
     let range = first.and_then(|first| Ok(Range::Ranks(first, ctx.int_arg(3)?)));
-    let outcome = range.and_then(|range| remove_range(ctx, &range, "zremrangebyrank"));
-    ctx.reply_if_error(outcome);
+    range.and_then(|range| remove_range(ctx, &range, "zremrangebyrank"))
 }
 
 /// Implements `ZREMRANGEBYSCORE key min max`.
-pub(crate) fn zremrangebyscore(ctx: &mut Ctx<'_>) {
+pub(crate) fn zremrangebyscore(ctx: &mut Ctx<'_>) -> Outcome {
     let range = score_range(ctx.arg(2), ctx.arg(3)).map(Range::Scores);
-    let outcome = range.and_then(|range| remove_range(ctx, &range, "zremrangebyscore"));
-    ctx.reply_if_error(outcome);
+    range.and_then(|range| remove_range(ctx, &range, "zremrangebyscore"))
 }
 
 /// Implements `ZREMRANGEBYLEX key min max`.
-pub(crate) fn zremrangebylex(ctx: &mut Ctx<'_>) {
+pub(crate) fn zremrangebylex(ctx: &mut Ctx<'_>) -> Outcome {
     let range = lex_range(ctx.arg(2), ctx.arg(3)).map(Range::Lex);
-    let outcome = range.and_then(|range| remove_range(ctx, &range, "zremrangebylex"));
-    ctx.reply_if_error(outcome);
+    range.and_then(|range| remove_range(ctx, &range, "zremrangebylex"))
 }
 
 fn remove_range(ctx: &mut Ctx<'_>, range: &Range<'_>, event: &'static str) -> Outcome {

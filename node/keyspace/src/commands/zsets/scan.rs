@@ -10,12 +10,7 @@ use crate::encodings::zset::{END, ZsetRef, ZsetTree};
 use shoal_resp::ReplyWriter;
 
 /// Implements `ZSCAN key cursor [MATCH pattern] [COUNT count] [NOSCORES]`.
-pub(crate) fn zscan(ctx: &mut Ctx<'_>) {
-    let outcome = try_zscan(ctx);
-    ctx.reply_if_error(outcome);
-}
-
-fn try_zscan(ctx: &mut Ctx<'_>) -> Outcome {
+pub(crate) fn zscan(ctx: &mut Ctx<'_>) -> Outcome {
     let cursor = Cursor::parse(ctx.arg(2))?.0;
     let location = read_location(ctx, ctx.arg(1))?;
     let Some(zset) = zset_at(ctx.keyspace, location) else {

@@ -13,12 +13,7 @@ use crate::events::EventClass;
 const MEMBERS_PER_COMMAND: usize = 1024;
 
 /// Implements `ZRANGESTORE dst src min max [BYSCORE|BYLEX] [REV] [LIMIT offset count]`.
-pub(crate) fn zrangestore(ctx: &mut Ctx<'_>) {
-    let outcome = try_zrangestore(ctx);
-    ctx.reply_if_error(outcome);
-}
-
-fn try_zrangestore(ctx: &mut Ctx<'_>) -> Outcome {
+pub(crate) fn zrangestore(ctx: &mut Ctx<'_>) -> Outcome {
     let form = Form {
         key_at: 2,
         by: None,
@@ -49,22 +44,19 @@ fn try_zrangestore(ctx: &mut Ctx<'_>) -> Outcome {
 
 /// Implements `ZUNIONSTORE destination numkeys key [key ...] [WEIGHTS weight [weight ...]]
 /// [AGGREGATE function]`.
-pub(crate) fn zunionstore(ctx: &mut Ctx<'_>) {
-    let outcome = store_combined(ctx, "zunionstore", Operation::Union);
-    ctx.reply_if_error(outcome);
+pub(crate) fn zunionstore(ctx: &mut Ctx<'_>) -> Outcome {
+    store_combined(ctx, "zunionstore", Operation::Union)
 }
 
 /// Implements `ZINTERSTORE destination numkeys key [key ...] [WEIGHTS weight [weight ...]]
 /// [AGGREGATE function]`.
-pub(crate) fn zinterstore(ctx: &mut Ctx<'_>) {
-    let outcome = store_combined(ctx, "zinterstore", Operation::Intersection);
-    ctx.reply_if_error(outcome);
+pub(crate) fn zinterstore(ctx: &mut Ctx<'_>) -> Outcome {
+    store_combined(ctx, "zinterstore", Operation::Intersection)
 }
 
 /// Implements `ZDIFFSTORE destination numkeys key [key ...]`.
-pub(crate) fn zdiffstore(ctx: &mut Ctx<'_>) {
-    let outcome = store_combined(ctx, "zdiffstore", Operation::Difference);
-    ctx.reply_if_error(outcome);
+pub(crate) fn zdiffstore(ctx: &mut Ctx<'_>) -> Outcome {
+    store_combined(ctx, "zdiffstore", Operation::Difference)
 }
 
 fn store_combined(ctx: &mut Ctx<'_>, name: &'static str, operation: Operation) -> Outcome {
