@@ -1,5 +1,7 @@
 //! Operations common to all collection types: lookup, and the creation and deletion of their keys.
 
+use shoal_resp::Args;
+
 use super::context::EditContext;
 use crate::access::Location;
 use crate::ctx::Ctx;
@@ -45,6 +47,45 @@ impl Ctx<'_> {
             Some(entry) => C::view(entry).map(Some).ok_or(ErrorReply::WrongType),
             None => Ok(None),
         }
+    }
+
+    /// Like [`Self::read_as`], but returns the key's location, even if the key does not exist.
+    #[inline]
+    pub(crate) fn locate_for_read<C: Collection>(
+        &mut self,
+        key: &[u8],
+    ) -> Result<Location, ErrorReply> {
+        let location = self
+            .keyspace
+            .read_location(self.access(), key, self.effects);
+        match self.keyspace.entry(location).map(C::view) {
+            Some(None) => Err(ErrorReply::WrongType),
+            _ => Ok(location),
+        }
+    }
+
+    /// Looks up `keys` for a read command. Fails with `WRONGTYPE` if `accepts` rejects a value.
+    pub(crate) fn locate_all(
+        &mut self,
+        keys: Args<'_>,
+        accepts: impl Fn(&Entry) -> bool,
+    ) -> Result<Vec<Location>, ErrorReply> {
+        let (access, expired) = (self.access(), self.keyspace.stats.expired);
+        let mut locations = Vec::with_capacity(keys.len());
+        for key in keys.iter() {
+            let location = self.keyspace.read_location(access, key, self.effects);
+            if !self.keyspace.entry(location).is_none_or(&accepts) {
+                return Err(ErrorReply::WrongType);
+            }
+            locations.push(location);
+        }
+        if self.keyspace.stats.expired != expired {
+            // One of the lookups deleted an expired key, which can move other entries in the hash
+            // table. The locations found earlier may be stale, so look them all up again.
+            let locate = |key| self.keyspace.locate(access, key);
+            locations = keys.iter().map(locate).collect();
+        }
+        Ok(locations)
     }
 
     /// Looks up `key` for a write command and returns its location, even if the key does not exist

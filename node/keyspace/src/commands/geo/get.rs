@@ -5,9 +5,10 @@ use shoal_resp::ReplyWriter;
 use super::geohash::Point;
 use super::{distance, reply_point, unit_arg};
 use crate::commands::Outcome;
-use crate::commands::zsets::{read_location, zset_at};
+use crate::commands::zsets::zset_at;
 use crate::ctx::Ctx;
 use crate::double;
+use crate::encodings::zset::Zset;
 use crate::error_reply::ErrorReply;
 
 /// Implements `GEODIST key member1 member2 [unit]`.
@@ -17,7 +18,7 @@ pub(crate) fn geodist(ctx: &mut Ctx<'_>) -> Outcome {
         5 => unit_arg(ctx, 4)?,
         _ => return Err(ErrorReply::Syntax),
     };
-    let location = read_location(ctx, ctx.arg(1))?;
+    let location = ctx.locate_for_read::<Zset>(ctx.arg(1))?;
     let zset = zset_at(ctx.keyspace, location);
     let point = |at| {
         let score = zset?.score(ctx.arg(at), ctx.keyspace.hasher())?;
@@ -49,7 +50,7 @@ pub(crate) fn geopos(ctx: &mut Ctx<'_>) -> Outcome {
 }
 
 fn for_members(ctx: &mut Ctx<'_>, each: fn(&mut ReplyWriter<'_>, Option<Point>)) -> Outcome {
-    let location = read_location(ctx, ctx.arg(1))?;
+    let location = ctx.locate_for_read::<Zset>(ctx.arg(1))?;
     let zset = zset_at(ctx.keyspace, location);
     let members = ctx.args.slice(2..);
     ctx.reply.array(members.len());

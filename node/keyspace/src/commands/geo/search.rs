@@ -10,7 +10,7 @@ use super::distance::Shape;
 use super::geohash::Point;
 use super::options::{Form, Options, Order, Target};
 use super::reply_point;
-use crate::commands::zsets::{propagate_result, read_location, store_result, zset_at};
+use crate::commands::zsets::{propagate_result, store_result, zset_at};
 use crate::commands::{Outcome, bulk_item};
 use crate::ctx::Ctx;
 use crate::double;
@@ -61,7 +61,7 @@ struct Found<'z> {
 }
 
 fn search(ctx: &mut Ctx<'_>, form: Form) -> Outcome {
-    let location = read_location(ctx, ctx.arg(form.key_at()))?;
+    let location = ctx.locate_for_read::<Zset>(ctx.arg(form.key_at()))?;
     let options = Options::parse(ctx, form, location)?;
     let zset = zset_at(ctx.keyspace, location);
     let found = zset.map_or(Vec::new(), |zset| find(zset, &options));

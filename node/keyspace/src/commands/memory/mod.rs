@@ -7,8 +7,8 @@ use crate::error_reply::ErrorReply;
 
 /// Implements `MEMORY USAGE key [SAMPLES count]`.
 ///
-/// The SAMPLES option is validated but ignored: every value keeps track of its
-/// own size, so no sampling is needed.
+/// The SAMPLES option is validated but ignored: every value keeps track of its own size, so no
+/// sampling is needed.
 pub(crate) fn memory_usage(ctx: &mut Ctx<'_>) -> Outcome {
     let mut at = 3;
     while at < ctx.args.len() {

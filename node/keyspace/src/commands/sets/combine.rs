@@ -109,24 +109,7 @@ fn reply_combined(ctx: &mut Ctx<'_>, combine: Combine) -> Outcome {
 
 /// Looks up `keys` for reading, and checks that each existing key holds a set.
 pub(super) fn find_sets(ctx: &mut Ctx<'_>, keys: Args<'_>) -> Result<Vec<Location>, ErrorReply> {
-    let (access, expired) = (ctx.access(), ctx.keyspace.stats.expired);
-    let mut locations = Vec::with_capacity(keys.len());
-    for key in keys.iter() {
-        let location = ctx.keyspace.read_location(access, key, ctx.effects);
-        if let Some(entry) = ctx.keyspace.entry(location) {
-            Set::view(entry).ok_or(ErrorReply::WrongType)?;
-        }
-        locations.push(location);
-    }
-    if ctx.keyspace.stats.expired != expired {
-        // One of the lookups deleted an expired key, which can move other entries in the hash
-        // table. The locations found earlier may be stale, so look them all up again.
-        locations = keys
-            .iter()
-            .map(|key| ctx.keyspace.locate(access, key))
-            .collect();
-    }
-    Ok(locations)
+    ctx.locate_all(keys, |entry| Set::view(entry).is_some())
 }
 
 /// Returns the set at each location, or `None` for a missing key.

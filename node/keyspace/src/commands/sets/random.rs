@@ -2,7 +2,6 @@
 
 use core::ops::ControlFlow;
 
-use crate::access::Location;
 use crate::commands::{Outcome, bulk_item};
 use crate::ctx::Ctx;
 use crate::encodings::collection::Collection as _;
@@ -118,7 +117,7 @@ pub(crate) fn srandmember(ctx: &mut Ctx<'_>) -> Outcome {
 }
 
 fn random_member(ctx: &mut Ctx<'_>) -> Outcome {
-    let location = read_location(ctx)?;
+    let location = ctx.locate_for_read::<Set>(ctx.arg(1))?;
     let mut rng = ctx.keyspace.rng.clone();
     let set = ctx.keyspace.entry(location).and_then(Set::view);
     match set.and_then(|set| set.random(&mut rng)) {
@@ -131,7 +130,7 @@ fn random_member(ctx: &mut Ctx<'_>) -> Outcome {
 
 fn random_members(ctx: &mut Ctx<'_>) -> Outcome {
     let count = ctx.random_count_arg(2)?;
-    let location = read_location(ctx)?;
+    let location = ctx.locate_for_read::<Set>(ctx.arg(1))?;
     let mut rng = ctx.keyspace.rng.clone();
     let Some(set) = ctx.keyspace.entry(location).and_then(Set::view) else {
         ctx.reply.array(0);
@@ -156,13 +155,4 @@ fn random_members(ctx: &mut Ctx<'_>) -> Outcome {
     }
     ctx.keyspace.rng = rng;
     Ok(())
-}
-
-fn read_location(ctx: &mut Ctx<'_>) -> Result<Location, ErrorReply> {
-    let (access, key) = (ctx.access(), ctx.arg(1));
-    let location = ctx.keyspace.read_location(access, key, ctx.effects);
-    match ctx.keyspace.entry(location).map(Set::view) {
-        Some(None) => Err(ErrorReply::WrongType),
-        _ => Ok(location),
-    }
 }

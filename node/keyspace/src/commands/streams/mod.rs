@@ -52,12 +52,7 @@ use crate::events::EventClass;
 /// Looks up a stream and checks its type. As in Redis, the lookup counts as a keyspace hit or miss
 /// even if the command goes on to modify the stream.
 fn stream_location(ctx: &mut Ctx<'_>, key: &[u8]) -> Result<Location, ErrorReply> {
-    let access = ctx.access();
-    let location = ctx.keyspace.read_location(access, key, ctx.effects);
-    match ctx.keyspace.entry(location) {
-        Some(entry) if stream_in(entry).is_none() => Err(ErrorReply::WrongType),
-        _ => Ok(location),
-    }
+    ctx.locate_for_read::<Stream>(key)
 }
 
 /// Looks up a stream and checks its type. Fails with NOGROUP unless both the stream and its

@@ -1,14 +1,14 @@
 //! Commands that read scores, ranks and member counts.
 
-use super::{lex_range, read_location, score_range, zset_at};
+use super::{lex_range, score_range, zset_at};
 use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
-use crate::encodings::zset::Range;
+use crate::encodings::zset::{Range, Zset};
 use crate::error_reply::ErrorReply;
 
 /// Implements `ZCARD key`.
 pub(crate) fn zcard(ctx: &mut Ctx<'_>) -> Outcome {
-    read_location(ctx, ctx.arg(1)).map(|location| {
+    ctx.locate_for_read::<Zset>(ctx.arg(1)).map(|location| {
         let len = zset_at(ctx.keyspace, location).map_or(0, |zset| zset.len());
         ctx.reply.integer(len as i64);
     })
@@ -16,7 +16,7 @@ pub(crate) fn zcard(ctx: &mut Ctx<'_>) -> Outcome {
 
 /// Implements `ZSCORE key member`.
 pub(crate) fn zscore(ctx: &mut Ctx<'_>) -> Outcome {
-    read_location(ctx, ctx.arg(1)).map(|location| {
+    ctx.locate_for_read::<Zset>(ctx.arg(1)).map(|location| {
         let zset = zset_at(ctx.keyspace, location);
         match zset.and_then(|zset| zset.score(ctx.arg(2), ctx.keyspace.hasher())) {
             Some(score) => ctx.reply.double(score),
@@ -27,7 +27,7 @@ pub(crate) fn zscore(ctx: &mut Ctx<'_>) -> Outcome {
 
 /// Implements `ZMSCORE key member [member ...]`.
 pub(crate) fn zmscore(ctx: &mut Ctx<'_>) -> Outcome {
-    read_location(ctx, ctx.arg(1)).map(|location| {
+    ctx.locate_for_read::<Zset>(ctx.arg(1)).map(|location| {
         let (zset, members) = (zset_at(ctx.keyspace, location), ctx.args.slice(2..));
         ctx.reply.array(members.len());
         for member in members {
@@ -60,7 +60,7 @@ fn reply_rank(
         4 => return Err(ErrorReply::Syntax),
         _ => return Err(ErrorReply::Arity(command)),
     };
-    let location = read_location(ctx, ctx.arg(1))?;
+    let location = ctx.locate_for_read::<Zset>(ctx.arg(1))?;
     let zset = zset_at(ctx.keyspace, location);
     let found = zset.and_then(|zset| {
         let (rank, score) = zset.rank(ctx.arg(2), ctx.keyspace.hasher())?;
@@ -95,7 +95,7 @@ pub(crate) fn zlexcount(ctx: &mut Ctx<'_>) -> Outcome {
 }
 
 fn reply_count(ctx: &mut Ctx<'_>, range: &Range<'_>) -> Outcome {
-    let location = read_location(ctx, ctx.arg(1))?;
+    let location = ctx.locate_for_read::<Zset>(ctx.arg(1))?;
     let ranks = zset_at(ctx.keyspace, location).map(|zset| zset.ranks(range));
     ctx.reply
         .integer(ranks.map_or(0, |ranks| ranks.len() as i64));

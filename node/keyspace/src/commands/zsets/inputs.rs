@@ -69,22 +69,7 @@ impl<'a> Iterator for InputIter<'a> {
 
 /// Looks up `keys` for reading, and checks that each existing key holds a set or sorted set.
 pub(super) fn find(ctx: &mut Ctx<'_>, keys: Args<'_>) -> Result<Vec<Location>, ErrorReply> {
-    let (access, expired) = (ctx.access(), ctx.keyspace.stats.expired);
-    let mut locations = Vec::with_capacity(keys.len());
-    for key in keys.iter() {
-        let location = ctx.keyspace.read_location(access, key, ctx.effects);
-        if let Some(entry) = ctx.keyspace.entry(location) {
-            Input::of(entry).ok_or(ErrorReply::WrongType)?;
-        }
-        locations.push(location);
-    }
-    if ctx.keyspace.stats.expired != expired {
-        // One of the lookups deleted an expired key, which can move other entries in the hash
-        // table. The locations found earlier may be stale, so look them all up again.
-        let locate = |key| ctx.keyspace.locate(access, key);
-        locations = keys.iter().map(locate).collect();
-    }
-    Ok(locations)
+    ctx.locate_all(keys, |entry| Input::of(entry).is_some())
 }
 
 pub(super) fn at(keyspace: &Keyspace, location: Location) -> Option<Input<'_>> {

@@ -34,7 +34,6 @@ use shoal_resp::{ReplyWriter, Version};
 
 use crate::access::Location;
 use crate::commands::bulk_item;
-use crate::ctx::Ctx;
 use crate::encodings::collection::Collection as _;
 use crate::encodings::zset::{Full, LexRange, ScoreRange, Zset, ZsetRef};
 use crate::error_reply::ErrorReply;
@@ -48,17 +47,6 @@ const INVALID_LEX_BOUND: ErrorReply =
 impl From<Full> for ErrorReply {
     fn from(_: Full) -> Self {
         Self::Text("ERR the sorted set has too many members")
-    }
-}
-
-/// Looks up `key` for reading, and checks that it holds a sorted set if it exists.
-#[inline]
-pub(crate) fn read_location(ctx: &mut Ctx<'_>, key: &[u8]) -> Result<Location, ErrorReply> {
-    let access = ctx.access();
-    let location = ctx.keyspace.read_location(access, key, ctx.effects);
-    match ctx.keyspace.entry(location).map(Zset::view) {
-        Some(None) => Err(ErrorReply::WrongType),
-        _ => Ok(location),
     }
 }
 

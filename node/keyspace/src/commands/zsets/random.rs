@@ -2,11 +2,11 @@
 
 use rand_core::Rng;
 
-use super::{Layout, read_location, zset_at};
+use super::{Layout, zset_at};
 use crate::commands::{Outcome, bulk_item, is_word};
 use crate::ctx::Ctx;
 use crate::encodings::random::{below, distinct_below};
-use crate::encodings::zset::ZsetRef;
+use crate::encodings::zset::{Zset, ZsetRef};
 use crate::error_reply::ErrorReply;
 use shoal_resp::ReplyWriter;
 
@@ -20,7 +20,7 @@ pub(crate) fn zrandmember(ctx: &mut Ctx<'_>) -> Outcome {
 }
 
 fn random_member(ctx: &mut Ctx<'_>) -> Outcome {
-    let location = read_location(ctx, ctx.arg(1))?;
+    let location = ctx.locate_for_read::<Zset>(ctx.arg(1))?;
     let mut rng = ctx.keyspace.rng.clone();
     match zset_at(ctx.keyspace, location).and_then(|zset| zset.random(&mut rng)) {
         Some((member, _)) => bulk_item(&mut ctx.reply, member),
@@ -40,7 +40,7 @@ fn random_members(ctx: &mut Ctx<'_>) -> Outcome {
     if with_scores && count.unsigned_abs() > (i64::MAX / 2) as u64 {
         return Err(ErrorReply::OutOfRange);
     }
-    let location = read_location(ctx, ctx.arg(1))?;
+    let location = ctx.locate_for_read::<Zset>(ctx.arg(1))?;
     let mut rng = ctx.keyspace.rng.clone();
     let Some(zset) = zset_at(ctx.keyspace, location) else {
         ctx.reply.array(0);

@@ -1,9 +1,10 @@
 //! ZRANGE and its older forms.
 
 use super::query::{By, Form, Query};
-use super::{Layout, read_location, zset_at};
+use super::{Layout, zset_at};
 use crate::commands::Outcome;
 use crate::ctx::Ctx;
+use crate::encodings::zset::Zset;
 
 /// Implements `ZRANGE key start stop [BYSCORE|BYLEX] [REV] [LIMIT offset count] [WITHSCORES]`.
 pub(crate) fn zrange(ctx: &mut Ctx<'_>) -> Outcome {
@@ -43,7 +44,7 @@ fn reply_range(ctx: &mut Ctx<'_>, by: Option<By>, reverse: Option<bool>) -> Outc
         may_have_scores: true,
     };
     let query = Query::parse(ctx, form)?;
-    let location = read_location(ctx, ctx.arg(1))?;
+    let location = ctx.locate_for_read::<Zset>(ctx.arg(1))?;
     let Some(zset) = zset_at(ctx.keyspace, location) else {
         ctx.reply.array(0);
         return Ok(());

@@ -2,17 +2,17 @@
 
 use shoal_rdb::listpack::Element;
 
-use super::{read_location, zset_at};
+use super::zset_at;
 use crate::commands::scanning::{Cursor, ScanOptions, Scanned};
 use crate::commands::{Outcome, bulk_item};
 use crate::ctx::Ctx;
-use crate::encodings::zset::{END, ZsetRef, ZsetTree};
+use crate::encodings::zset::{END, Zset, ZsetRef, ZsetTree};
 use shoal_resp::ReplyWriter;
 
 /// Implements `ZSCAN key cursor [MATCH pattern] [COUNT count] [NOSCORES]`.
 pub(crate) fn zscan(ctx: &mut Ctx<'_>) -> Outcome {
     let cursor = Cursor::parse(ctx.arg(2))?.0;
-    let location = read_location(ctx, ctx.arg(1))?;
+    let location = ctx.locate_for_read::<Zset>(ctx.arg(1))?;
     let Some(zset) = zset_at(ctx.keyspace, location) else {
         ctx.reply.array(2);
         ctx.reply.bulk(b"0");

@@ -3,7 +3,7 @@
 use super::algebra::Aggregate;
 use super::combine::{Form as CombineForm, Operation, Request};
 use super::query::{Form, Query};
-use super::{read_location, zset_at};
+use super::zset_at;
 use crate::commands::Outcome;
 use crate::ctx::Ctx;
 use crate::encodings::zset::{Scored, Zset, sort};
@@ -21,7 +21,7 @@ pub(crate) fn zrangestore(ctx: &mut Ctx<'_>) -> Outcome {
         may_have_scores: false,
     };
     let query = Query::parse(ctx, form)?;
-    let location = read_location(ctx, ctx.arg(2))?;
+    let location = ctx.locate_for_read::<Zset>(ctx.arg(2))?;
     let mut result = Zset::default();
     if let Some(zset) = zset_at(ctx.keyspace, location) {
         let (context, mut digits) = (ctx.keyspace.edit_context(), itoa::Buffer::new());
