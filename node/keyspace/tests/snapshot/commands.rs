@@ -50,3 +50,17 @@ fn aof_rewrite_writes_at_most_64_elements_per_command() {
     let expiry: Vec<_> = after_list.skip(3).take(1).flatten().collect();
     assert_eq!(expiry, [&b"PEXPIREAT"[..], b"list", b"9999999999999"]);
 }
+
+#[test]
+fn aof_rewrite_keeps_empty_stream_with_large_consumer_group() {
+    let mut node = Node::new(keyspace());
+    node.send("XGROUP CREATE stream group 0 MKSTREAM", NOW.0);
+    // The consumers make the stream large enough to be written in parts.
+    for n in 0..1000 {
+        node.send(&format!("XGROUP CREATECONSUMER stream group {n}"), NOW.0);
+    }
+    let mut replayed = Node::new(keyspace());
+    replayed.replay(&commands_of(&mut node.keyspace), NOW.0);
+    let groups = "XINFO GROUPS stream";
+    assert_eq!(replayed.send(groups, NOW.0), node.send(groups, NOW.0));
+}

@@ -68,10 +68,8 @@ impl DataType for Box<Stream> {
 
     fn write_commands(entry: &Entry, out: &mut Commands<'_>) {
         if let Some(stream) = Stream::view(entry) {
-            let mut entries = stream.entries().range(id::MIN, id::MAX).peekable();
-            if entries.peek().is_none() {
-                commands::empty(out.key, out.bytes);
-            }
+            stream.begin_aof(out);
+            let entries = stream.entries().range(id::MIN, id::MAX);
             entries.for_each(|entry| commands::add(out.key, entry, out.bytes));
             commands::write_rest(stream, out.key, out.bytes);
         }
@@ -134,7 +132,12 @@ impl LargeValue for Stream {
         next
     }
 
-    fn begin_aof(&self, _: &mut Commands<'_>) {}
+    /// Creates the key if no entry does. Consumer groups can make even an empty stream large.
+    fn begin_aof(&self, out: &mut Commands<'_>) {
+        if self.entries().range(id::MIN, id::MAX).next().is_none() {
+            commands::empty(out.key, out.bytes);
+        }
+    }
 
     fn write_step(&self, at: PartCursor, out: &mut Commands<'_>) -> Option<PartCursor> {
         let next = step(self, at, |id, _| {
