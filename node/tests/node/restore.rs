@@ -12,7 +12,7 @@ const KEY: &str = "b";
 
 /// Runs the recipe's commands for one node. The second command applies only with an AOF.
 fn install_backup(node: &Node, backup: &Path, appendonly: bool) {
-    let manual = include_str!("../../docs/operating.md").lines();
+    let manual = include_str!("../../docs/backups.md").lines();
     let steps: Vec<&str> = manual.filter(|line| line.contains("\"$backup\"")).collect();
     assert_eq!(steps.len(), 2);
     for step in &steps[..=usize::from(appendonly)] {
