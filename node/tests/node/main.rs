@@ -70,6 +70,7 @@ mod simulate;
 mod single;
 mod slot_migration;
 mod standalone;
+mod subcommands;
 mod sync_replication;
 mod tls;
 mod use_cases;
