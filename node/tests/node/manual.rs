@@ -356,13 +356,12 @@ fn front_pages() -> Vec<(String, String, String)> {
 
 #[test]
 fn front_pages_have_a_dependency_line_and_an_example_without_hidden_lines() {
-    let (version, _) = env!("CARGO_PKG_VERSION").rsplit_once('.').unwrap();
-    for (name, _, text) in front_pages() {
-        let dependency = format!("{name} = \"{version}\"");
-        assert!(
-            lines(&text, Some("toml")).contains(&dependency.as_str()),
-            "{name}: no dependency line"
-        );
+    for (name, manifest, text) in front_pages() {
+        let line = text.split_once(&format!("\n{name} = {{ path = \"../shoal/"));
+        let (_, rest) = line.unwrap_or_else(|| panic!("{name}: no dependency line"));
+        let (path, _) = rest.split_once('"').unwrap();
+        let found = std::fs::read_to_string(root().join(path).join("Cargo.toml"));
+        assert!(found.is_ok_and(|it| it == manifest), "{name}: wrong path");
         let kinds = text.lines().filter_map(|line| line.strip_prefix("```"));
         let kinds = kinds.filter(|kind| kind.starts_with("rust"));
         let code: Vec<&str> = kinds.flat_map(|kind| lines(&text, Some(kind))).collect();
