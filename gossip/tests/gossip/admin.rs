@@ -2,36 +2,28 @@
 
 use shoal_gossip::{Event, Gossip, SetSlot};
 use shoal_simnet::Faults;
-use shoal_slots::{Now, Slot};
+use shoal_slots::Now;
 
-use crate::common::Cluster;
+use crate::common::{Cluster, slot};
 
 const UNKNOWN_ID: &str = "5555555555555555555555555555555555555555";
-
-fn slot(n: u16) -> Slot {
-    Slot::new(n).unwrap()
-}
 
 /// Returns a cluster of two primaries (0, 1) and their replicas (2, 3).
 fn cluster() -> Cluster {
     Cluster::with_replicas(1, 2, Faults::default())
 }
 
-/// Asserts that `call` fails on node `n` with the error `text` and leaves nodes.conf unchanged.
+/// Returns the error of `call` on node `n`. Asserts that it fails and leaves nodes.conf unchanged.
 #[track_caller]
-fn assert_rejected<E: ToString>(
+fn rejection<E: ToString>(
     cluster: &mut Cluster,
     n: usize,
-    text: &str,
     call: impl FnOnce(&mut Gossip, Now) -> Result<(), E>,
-) {
+) -> String {
     let before = cluster.gossip(n).nodes_conf();
-    let result = cluster.call(n, call);
-    assert_eq!(
-        result.err().map(|error| error.to_string()).as_deref(),
-        Some(text)
-    );
+    let error = cluster.call(n, call).expect_err("the command must fail");
     assert_eq!(cluster.gossip(n).nodes_conf(), before);
+    error.to_string()
 }
 
 #[test]
@@ -48,10 +40,10 @@ fn meet_rejects_invalid_addresses() {
         ("::1::2", 6379, None),
     ] {
         let text = format!("Invalid node address specified: {host}:{port}");
-        assert_rejected(&mut c, 0, &text, |g, now| g.meet(now, host, port, bus));
+        let error = rejection(&mut c, 0, |g, now| g.meet(now, host, port, bus));
+        assert_eq!(error, text);
     }
-    c.call(0, |g, now| g.meet(now, "::0001", 6379, Some(7)))
-        .unwrap();
+    c.command(0, |g, now| g.meet(now, "::0001", 6379, Some(7)));
     assert!(
         c.gossip(0)
             .nodes()
@@ -63,137 +55,69 @@ fn meet_rejects_invalid_addresses() {
 fn forget_rejects_unknown_node_self_and_own_primary() {
     let mut c = cluster();
     let (me, primary) = (c.id(2).to_string(), c.id(0).to_string());
-    assert_rejected(
-        &mut c,
-        2,
-        &format!("Unknown node {UNKNOWN_ID}"),
-        |g, now| g.forget(now, UNKNOWN_ID),
-    );
-    assert_rejected(&mut c, 2, "Unknown node x", |g, now| g.forget(now, "x"));
-    assert_rejected(
-        &mut c,
-        2,
-        "I tried hard but I can't forget myself...",
-        |g, now| g.forget(now, &me),
-    );
-    assert_rejected(&mut c, 2, "Can't forget my master!", |g, now| {
-        g.forget(now, &primary)
-    });
+    let error = rejection(&mut c, 2, |g, now| g.forget(now, UNKNOWN_ID));
+    assert_eq!(error, format!("Unknown node {UNKNOWN_ID}"));
+    let error = rejection(&mut c, 2, |g, now| g.forget(now, "x"));
+    assert_eq!(error, "Unknown node x");
+    let error = rejection(&mut c, 2, |g, now| g.forget(now, &me));
+    assert_eq!(error, "I tried hard but I can't forget myself...");
+    let error = rejection(&mut c, 2, |g, now| g.forget(now, &primary));
+    assert_eq!(error, "Can't forget my master!");
     let other = c.id(3).to_string();
-    c.call(2, |g, now| g.forget(now, &other)).unwrap();
-    c.call(2, |g, now| g.forget(now, &other)).unwrap();
+    c.command(2, |g, now| g.forget(now, &other));
+    c.command(2, |g, now| g.forget(now, &other));
 }
 
 #[test]
 fn addslots_delslots_and_flushslots_reject_invalid_requests() {
     let mut c = cluster();
-    assert_rejected(&mut c, 0, "Slot 0 is already busy", |g, now| {
-        g.add_slots(now, &[slot(0)])
-    });
-    c.call(0, |g, now| g.del_slots(now, &[slot(0), slot(1)]))
-        .unwrap();
-    assert_rejected(&mut c, 0, "Slot 0 is already unassigned", |g, now| {
-        g.del_slots(now, &[slot(5), slot(0)])
-    });
-    assert_rejected(&mut c, 0, "Slot 5 specified multiple times", |g, now| {
-        g.del_slots(now, &[slot(5), slot(5)])
-    });
-    assert_rejected(&mut c, 0, "Slot 1 specified multiple times", |g, now| {
-        g.add_slots(now, &[slot(1), slot(1)])
-    });
-    c.call(0, |g, now| g.add_slots(now, &[slot(1), slot(0)]))
-        .unwrap();
-    assert_rejected(
-        &mut c,
-        0,
-        "DB must be empty to perform CLUSTER FLUSHSLOTS.",
-        |g, now| g.flush_slots(now, 1),
-    );
-    assert_rejected(&mut c, 2, "Slot 0 is already busy", |g, now| {
-        g.add_slots(now, &[slot(0)])
-    });
-    c.call(2, |g, now| g.del_slots(now, &[slot(0)])).unwrap();
-    assert_rejected(
-        &mut c,
-        2,
-        "Please use ADDSLOTS only with masters.",
-        |g, now| g.add_slots(now, &[slot(0)]),
-    );
-    c.call(0, |g, now| g.flush_slots(now, 0)).unwrap();
+    let error = rejection(&mut c, 0, |g, now| g.add_slots(now, &[slot(0)]));
+    assert_eq!(error, "Slot 0 is already busy");
+    c.command(0, |g, now| g.del_slots(now, &[slot(0), slot(1)]));
+    let error = rejection(&mut c, 0, |g, now| g.del_slots(now, &[slot(5), slot(0)]));
+    assert_eq!(error, "Slot 0 is already unassigned");
+    let error = rejection(&mut c, 0, |g, now| g.del_slots(now, &[slot(5), slot(5)]));
+    assert_eq!(error, "Slot 5 specified multiple times");
+    let error = rejection(&mut c, 0, |g, now| g.add_slots(now, &[slot(1), slot(1)]));
+    assert_eq!(error, "Slot 1 specified multiple times");
+    c.command(0, |g, now| g.add_slots(now, &[slot(1), slot(0)]));
+    let error = rejection(&mut c, 0, |g, now| g.flush_slots(now, 1));
+    assert_eq!(error, "DB must be empty to perform CLUSTER FLUSHSLOTS.");
+    let error = rejection(&mut c, 2, |g, now| g.add_slots(now, &[slot(0)]));
+    assert_eq!(error, "Slot 0 is already busy");
+    c.command(2, |g, now| g.del_slots(now, &[slot(0)]));
+    let error = rejection(&mut c, 2, |g, now| g.add_slots(now, &[slot(0)]));
+    assert_eq!(error, "Please use ADDSLOTS only with masters.");
+    c.command(0, |g, now| g.flush_slots(now, 0));
     assert_eq!(c.gossip(0).slot_counts().assigned, 8192);
 }
 
 #[test]
 fn setslot_rejects_invalid_requests_and_saves_migrating_state() {
     let mut c = cluster();
-    let (a, b, replica) = (
-        c.id(0).to_string(),
-        c.id(1).to_string(),
-        c.id(2).to_string(),
-    );
+    let [a, b, replica] = [0, 1, 2].map(|n| c.id(n).to_string());
+    let assign = |id, keys_here| SetSlot::Node { id, keys_here };
     let set = |action| move |g: &mut Gossip, now: Now| g.set_slot(now, slot(0), action);
-    assert_rejected(
-        &mut c,
-        2,
-        "Please use SETSLOT only with masters.",
-        set(SetSlot::Stable),
-    );
-    assert_rejected(
-        &mut c,
-        1,
-        "I'm not the owner of hash slot 0",
-        set(SetSlot::Migrating(&a)),
-    );
-    assert_rejected(
-        &mut c,
-        0,
-        "I'm already the owner of hash slot 0",
-        set(SetSlot::Importing(&b)),
-    );
-    assert_rejected(
-        &mut c,
-        0,
-        "I don't know about node x",
-        set(SetSlot::Migrating("x")),
-    );
-    assert_rejected(
-        &mut c,
-        1,
-        &format!("I don't know about node {UNKNOWN_ID}"),
-        set(SetSlot::Importing(UNKNOWN_ID)),
-    );
-    assert_rejected(
-        &mut c,
-        0,
-        "Target node is not a master",
-        set(SetSlot::Migrating(&replica)),
-    );
-    assert_rejected(
-        &mut c,
-        0,
-        "Unknown node x",
-        set(SetSlot::Node {
-            id: "x",
-            keys_here: 0,
-        }),
-    );
-    assert_rejected(
-        &mut c,
-        0,
-        "Target node is not a master",
-        set(SetSlot::Node {
-            id: &replica,
-            keys_here: 0,
-        }),
-    );
-    assert_rejected(
-        &mut c,
-        0,
-        "Can't assign hashslot 0 to a different node while I still hold keys for this hash slot.",
-        set(SetSlot::Node {
-            id: &b,
-            keys_here: 1,
-        }),
+    let error = rejection(&mut c, 2, set(SetSlot::Stable));
+    assert_eq!(error, "Please use SETSLOT only with masters.");
+    let error = rejection(&mut c, 1, set(SetSlot::Migrating(&a)));
+    assert_eq!(error, "I'm not the owner of hash slot 0");
+    let error = rejection(&mut c, 0, set(SetSlot::Importing(&b)));
+    assert_eq!(error, "I'm already the owner of hash slot 0");
+    let error = rejection(&mut c, 0, set(SetSlot::Migrating("x")));
+    assert_eq!(error, "I don't know about node x");
+    let error = rejection(&mut c, 1, set(SetSlot::Importing(UNKNOWN_ID)));
+    assert_eq!(error, format!("I don't know about node {UNKNOWN_ID}"));
+    let error = rejection(&mut c, 0, set(SetSlot::Migrating(&replica)));
+    assert_eq!(error, "Target node is not a master");
+    let error = rejection(&mut c, 0, set(assign("x", 0)));
+    assert_eq!(error, "Unknown node x");
+    let error = rejection(&mut c, 0, set(assign(&replica, 0)));
+    assert_eq!(error, "Target node is not a master");
+    let error = rejection(&mut c, 0, set(assign(&b, 1)));
+    assert_eq!(
+        error,
+        "Can't assign hashslot 0 to a different node while I still hold keys for this hash slot."
     );
     c.call(0, set(SetSlot::Migrating(&b))).unwrap();
     assert!(c.nodes[0].saved.contains(&format!("[0->-{b}]")));
@@ -204,31 +128,20 @@ fn setslot_rejects_invalid_requests_and_saves_migrating_state() {
 #[test]
 fn replicate_rejects_invalid_targets_and_switches_replica_to_valid_primary() {
     let mut c = cluster();
-    let (a, b, replica) = (
-        c.id(0).to_string(),
-        c.id(1).to_string(),
-        c.id(2).to_string(),
-    );
-    assert_rejected(&mut c, 2, "Unknown node x", |g, now| {
-        g.replicate(now, "x", false)
-    });
-    assert_rejected(&mut c, 2, "Can't replicate myself", |g, now| {
-        g.replicate(now, &replica, false)
-    });
-    assert_rejected(
-        &mut c,
-        3,
-        "I can only replicate a master, not a replica.",
-        |g, now| g.replicate(now, &replica, false),
-    );
-    assert_rejected(
-        &mut c,
-        0,
-        "To set a master the node must be empty and without assigned slots.",
-        |g, now| g.replicate(now, &b, false),
+    let [a, b, replica] = [0, 1, 2].map(|n| c.id(n).to_string());
+    let error = rejection(&mut c, 2, |g, now| g.replicate(now, "x", false));
+    assert_eq!(error, "Unknown node x");
+    let error = rejection(&mut c, 2, |g, now| g.replicate(now, &replica, false));
+    assert_eq!(error, "Can't replicate myself");
+    let error = rejection(&mut c, 3, |g, now| g.replicate(now, &replica, false));
+    assert_eq!(error, "I can only replicate a master, not a replica.");
+    let error = rejection(&mut c, 0, |g, now| g.replicate(now, &b, false));
+    assert_eq!(
+        error,
+        "To set a master the node must be empty and without assigned slots."
     );
     // A replica may have keys, because they are only a copy of its primary's.
-    c.call(3, |g, now| g.replicate(now, &a, true)).unwrap();
+    c.command(3, |g, now| g.replicate(now, &a, true));
     assert_eq!(c.gossip(3).my_shard(), c.gossip(0).my_shard());
     c.run_until("seen", |c| c.gossip(0).myself().replicas.len() == 2);
     let replicas: Vec<_> = c
@@ -253,30 +166,23 @@ fn replicate_rejects_invalid_targets_and_switches_replica_to_valid_primary() {
 #[test]
 fn cluster_reset_and_set_config_epoch_reject_invalid_requests() {
     let mut c = cluster();
-    assert_rejected(
-        &mut c,
-        0,
-        "CLUSTER RESET can't be called with master nodes containing keys",
-        |g, now| g.reset(now, true, true),
+    let error = rejection(&mut c, 0, |g, now| g.reset(now, true, true));
+    assert_eq!(
+        error,
+        "CLUSTER RESET can't be called with master nodes containing keys"
     );
-    assert_rejected(&mut c, 0, "Invalid config epoch specified: -1", |g, now| {
-        g.set_config_epoch(now, -1)
-    });
-    assert_rejected(
-        &mut c,
-        0,
-        "The user can assign a config epoch only when the node does not know any other node.",
-        |g, now| g.set_config_epoch(now, 7),
+    let error = rejection(&mut c, 0, |g, now| g.set_config_epoch(now, -1));
+    assert_eq!(error, "Invalid config epoch specified: -1");
+    let error = rejection(&mut c, 0, |g, now| g.set_config_epoch(now, 7));
+    assert_eq!(
+        error,
+        "The user can assign a config epoch only when the node does not know any other node."
     );
     // A replica can be reset even if it has keys, and becomes an empty primary.
-    c.call(2, |g, now| g.reset(now, false, true)).unwrap();
+    c.command(2, |g, now| g.reset(now, false, true));
     assert!(c.nodes[2].happened(|event| *event == Event::BecomePrimary));
     assert!(c.gossip(2).myself().is_primary());
-    c.call(2, |g, now| g.set_config_epoch(now, 7)).unwrap();
-    assert_rejected(
-        &mut c,
-        2,
-        "Node config epoch is already non-zero",
-        |g, now| g.set_config_epoch(now, 8),
-    );
+    c.command(2, |g, now| g.set_config_epoch(now, 7));
+    let error = rejection(&mut c, 2, |g, now| g.set_config_epoch(now, 8));
+    assert_eq!(error, "Node config epoch is already non-zero");
 }

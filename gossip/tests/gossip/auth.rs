@@ -29,9 +29,7 @@ fn cluster_of(configs: Vec<Config>) -> Cluster {
         cluster.add_node(config);
     }
     cluster.share_slots(3);
-    for n in 1..cluster.nodes.len() {
-        cluster.meet(n, 0);
-    }
+    cluster.meet_all();
     cluster
 }
 
@@ -40,10 +38,7 @@ fn nodes_with_same_secret_form_cluster_and_detect_failure() {
     let mut cluster = cluster_of(vec![with(ClusterAuth::Require, &["s"]); 4]);
     cluster.run_until("formed", Cluster::is_formed);
     cluster.kill(1);
-    let dead = cluster.id(1);
-    cluster.run_until("failed", |c| {
-        c.all(|c, n| c.gossip(n).node(&dead).is_some_and(|node| node.is_failed()))
-    });
+    cluster.run_until("failed", |c| c.all(|c, n| c.sees_fail(n, 1)));
 }
 
 #[test]
@@ -126,8 +121,7 @@ fn tcp_proxy_in_front_of_a_node_is_never_recorded_as_that_nodes_address() {
             while cluster.step(end) {
                 for n in (0..4).filter(|n| cluster.nodes[*n].alive) {
                     for other in 0..3 {
-                        let id = cluster.id(other);
-                        let ip = &cluster.gossip(n).node(&id).unwrap().address.ip;
+                        let ip = &cluster.peer(n, other).address.ip;
                         assert_ne!(
                             *ip,
                             old.to_string(),

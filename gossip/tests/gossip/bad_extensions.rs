@@ -7,6 +7,18 @@ use shoal_slots::ShardId;
 
 use crate::crafted::*;
 
+fn extensions(bytes: &[u8], dialect: Dialect) -> Vec<Extension> {
+    let packet = Packet::parse(bytes, dialect).unwrap();
+    packet.body.heartbeat().unwrap().extensions.clone()
+}
+
+/// Like [`extensions`], and asserts that the packet is encoded as the same bytes again.
+#[track_caller]
+fn round_trip(bytes: &[u8], dialect: Dialect) -> Vec<Extension> {
+    assert_eq!(Packet::parse(bytes, dialect).unwrap().encode(), bytes);
+    extensions(bytes, dialect)
+}
+
 #[test]
 fn invalid_extension_length_is_rejected() {
     let lengths = [
@@ -82,40 +94,32 @@ fn extension_with_invalid_data_parses_as_unknown_and_packet_is_accepted() {
         let raw = [extension(kind, data), shard.clone()].concat();
         let mut bytes = ping_with_raw_extension(&raw);
         set16(&mut bytes, 2214, 2);
-        let packet = Packet::parse(&bytes, Dialect::Valkey8).unwrap();
-        let extensions = &packet.body.heartbeat().unwrap().extensions;
+        let extensions = round_trip(&bytes, Dialect::Valkey8);
         let unknown = Extension::Unknown {
             kind,
             data: Bytes::copy_from_slice(data),
         };
         let shard = Extension::ShardId(ShardId::parse(&[b'5'; 40]).unwrap());
-        assert_eq!(*extensions, [unknown, shard], "type {kind}");
-        assert_eq!(packet.encode(), bytes, "type {kind}");
+        assert_eq!(extensions, [unknown, shard], "type {kind}");
     }
 }
 
 #[test]
 fn nodename_in_latin_1_is_parsed_and_encoded_unchanged() {
     let bytes = ping_with_raw_extension(&extension(1, b"Z\xfcrich\0\0"));
-    let packet = Packet::parse(&bytes, Dialect::Valkey8).unwrap();
     let name = Name::human(&shoal_gossip::raw_text::from_bytes(b"Z\xfcrich")).unwrap();
-    let extensions = &packet.body.heartbeat().unwrap().extensions;
-    assert_eq!(*extensions, [Extension::HumanNodename(name)]);
-    assert_eq!(packet.encode(), bytes);
+    let extensions = round_trip(&bytes, Dialect::Valkey8);
+    assert_eq!(extensions, [Extension::HumanNodename(name)]);
 }
 
 #[test]
 fn hostname_and_nodename_extensions_end_at_first_nul() {
     let bytes = ping_with_raw_extension(&extension(0, b"ab\0cd\0\0\0"));
-    let packet = Packet::parse(&bytes, Dialect::Redis70).unwrap();
     let expected = [Extension::Hostname(Name::host("ab").unwrap())];
-    assert_eq!(packet.body.heartbeat().unwrap().extensions, expected);
+    assert_eq!(extensions(&bytes, Dialect::Redis70), expected);
     let empty = ping_with_raw_extension(&extension(1, &[0; 8]));
-    let packet = Packet::parse(&empty, Dialect::Redis72).unwrap();
-    assert_eq!(
-        packet.body.heartbeat().unwrap().extensions,
-        [Extension::HumanNodename(Name::default())]
-    );
+    let expected = [Extension::HumanNodename(Name::default())];
+    assert_eq!(extensions(&empty, Dialect::Redis72), expected);
 }
 
 #[test]
@@ -129,13 +133,11 @@ fn hostname_with_separator_or_non_ascii_is_rejected() {
 #[test]
 fn unknown_extension_without_data_round_trips() {
     let unknown = ping_with_raw_extension(&extension(77, &[]));
-    let packet = Packet::parse(&unknown, Dialect::Valkey8).unwrap();
     let expected = [Extension::Unknown {
         kind: 77,
         data: Bytes::new(),
     }];
-    assert_eq!(packet.body.heartbeat().unwrap().extensions, expected);
-    assert_eq!(packet.encode(), unknown);
+    assert_eq!(round_trip(&unknown, Dialect::Valkey8), expected);
 }
 
 #[test]
@@ -170,20 +172,16 @@ fn packet_that_lists_its_sender_or_a_duplicate_id_as_a_forgotten_node_round_trip
         Vec::new(),
         vec![forgotten(id('a')), forgotten(id('b')), forgotten(id('b'))],
     );
-    let packet = Packet::parse(&bytes, Dialect::Redis72).unwrap();
-    assert_eq!(packet.body.heartbeat().unwrap().extensions.len(), 3);
-    assert_eq!(packet.encode(), bytes);
+    assert_eq!(round_trip(&bytes, Dialect::Redis72).len(), 3);
 }
 
 #[test]
 fn malformed_id_in_gossip_entry_or_extension_does_not_reject_packet() {
     let bytes = ping_with_raw_extension(&extension(2, &[b'!'; 48]));
-    let packet = Packet::parse(&bytes, Dialect::Redis72).unwrap();
     assert!(matches!(
-        packet.body.heartbeat().unwrap().extensions[..],
+        round_trip(&bytes, Dialect::Redis72)[..],
         [Extension::Unknown { kind: 2, .. }]
     ));
-    assert_eq!(packet.encode(), bytes);
 
     let mut bytes = ping(vec![entry('b'), entry('c'), entry('d')], Vec::new());
     bytes[HEADER_LEN] = b'!';
@@ -199,20 +197,10 @@ fn malformed_id_in_gossip_entry_or_extension_does_not_reject_packet() {
 #[test]
 fn extension_type_4_parses_as_internal_secret_only_in_redis_8_protocol() {
     let bytes = ping_with_raw_extension(&extension(4, &[0xee; 40]));
-    let of = |dialect| {
-        Packet::parse(&bytes, dialect)
-            .map(|packet| packet.body.heartbeat().unwrap().extensions.clone())
-    };
-    assert_eq!(
-        of(Dialect::Redis8),
-        Ok(vec![Extension::InternalSecret([0xee; 40])])
-    );
-    assert!(matches!(
-        of(Dialect::Redis72).unwrap()[..],
-        [Extension::Unknown { kind: 4, .. }]
-    ));
-    assert!(matches!(
-        of(Dialect::Valkey8).unwrap()[..],
-        [Extension::Unknown { kind: 4, .. }]
-    ));
+    let secret = Extension::InternalSecret([0xee; 40]);
+    assert_eq!(extensions(&bytes, Dialect::Redis8), [secret]);
+    for dialect in [Dialect::Redis72, Dialect::Valkey8] {
+        let parsed = extensions(&bytes, dialect);
+        assert!(matches!(parsed[..], [Extension::Unknown { kind: 4, .. }]));
+    }
 }

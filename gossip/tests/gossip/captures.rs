@@ -5,7 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use bytes::{Bytes, BytesMut};
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 use shoal_gossip::wire::{
     Body, Dialect, Extension, Framer, GossipEntry, Header, LightMessage, Message, NodeFlags,
     Packet, Publication,
@@ -140,27 +140,21 @@ fn describe_light(light: &LightMessage, total: usize) -> Value {
         "totlen": total, "ver": 1, "type": kind, "type_name": name,
         "light": true, "notused1": 0, "notused2": 0,
     });
-    describe_publication(publication, fields.as_object_mut().unwrap());
+    describe_publication(publication, &mut fields);
     fields
 }
 
 fn describe_full(packet: &Packet, total: usize) -> Value {
     let (kind, name) = (packet.body.kind(), type_name(&packet.body));
     let mut fields = describe_header(&packet.header);
-    let fields = fields.as_object_mut().unwrap();
+
     let heartbeat = packet.body.heartbeat();
-    fields.insert("totlen".into(), json!(total));
-    fields.insert("ver".into(), json!(1));
-    fields.insert("type".into(), json!(kind));
-    fields.insert("type_name".into(), json!(name));
-    fields.insert(
-        "count".into(),
-        json!(heartbeat.map_or(0, |body| body.gossip.len())),
-    );
-    fields.insert(
-        "extensions".into(),
-        json!(heartbeat.map_or(0, |body| body.extensions.len())),
-    );
+    fields["totlen"] = json!(total);
+    fields["ver"] = json!(1);
+    fields["type"] = json!(kind);
+    fields["type_name"] = json!(name);
+    fields["count"] = json!(heartbeat.map_or(0, |body| body.gossip.len()));
+    fields["extensions"] = json!(heartbeat.map_or(0, |body| body.extensions.len()));
     match &packet.body {
         Body::Ping(heartbeat) | Body::Pong(heartbeat) | Body::Meet(heartbeat) => {
             assert_eq!(heartbeat.malformed, 0);
@@ -170,14 +164,14 @@ fn describe_full(packet: &Packet, total: usize) -> Value {
                 .iter()
                 .map(describe_extension)
                 .collect();
-            fields.insert("gossip".into(), json!(gossip));
-            fields.insert("ext".into(), json!(extensions));
+            fields["gossip"] = json!(gossip);
+            fields["ext"] = json!(extensions);
         }
         Body::Fail(node) => {
-            fields.insert("about".into(), json!(node.as_str()));
+            fields["about"] = json!(node.as_str());
         }
         Body::Publish(publication) | Body::PublishShard(publication) => {
-            describe_publication(publication, fields)
+            describe_publication(publication, &mut fields)
         }
         Body::Update(update) => {
             let update = json!({
@@ -185,7 +179,7 @@ fn describe_full(packet: &Packet, total: usize) -> Value {
                 "nodename": update.node.as_str(),
                 "slots": ranges(&update.slots),
             });
-            fields.insert("update".into(), update);
+            fields["update"] = update;
         }
         Body::Module(module) => {
             let id: String = module
@@ -197,11 +191,11 @@ fn describe_full(packet: &Packet, total: usize) -> Value {
                 "module_id_hex": id, "len": module.payload.len(), "type": module.kind,
                 "payload": latin(&module.payload),
             });
-            fields.insert("module".into(), module);
+            fields["module"] = module;
         }
         _ => {}
     }
-    Value::Object(fields.clone())
+    fields
 }
 
 fn describe_header(header: &Header) -> Value {
@@ -246,9 +240,9 @@ fn describe_extension(extension: &Extension) -> Value {
     fields
 }
 
-fn describe_publication(publication: &Publication, fields: &mut Map<String, Value>) {
-    fields.insert("channel".into(), json!(latin(&publication.channel)));
-    fields.insert("message".into(), json!(latin(&publication.message)));
+fn describe_publication(publication: &Publication, fields: &mut Value) {
+    fields["channel"] = json!(latin(&publication.channel));
+    fields["message"] = json!(latin(&publication.message));
 }
 
 fn type_name(body: &Body) -> &'static str {

@@ -2,10 +2,10 @@
 
 use shoal_gossip::nodes_conf::NodesConf;
 use shoal_gossip::wire::{Body, Dialect, Extension, Name, NodeFlags, Packet};
-use shoal_gossip::{Gossip, LinkChange, LinkId, Peer};
+use shoal_gossip::{Gossip, LinkId, Peer};
 use shoal_slots::Now;
 
-use crate::common::config;
+use crate::common::{accept, config};
 
 const PONG: &[u8] = include_bytes!("../data/bus/valkey-9.1.0/01-pong-client-info.bin");
 
@@ -27,8 +27,7 @@ fn receive(packet: &Packet) -> (Peer, String) {
         1
     );
     let mut gossip = Gossip::restore(config(), NodesConf::parse(&text).unwrap(), 1, now).unwrap();
-    let (peer_ip, local_ip) = ("10.0.0.2".into(), "10.0.0.1".into());
-    gossip.handle_link(now, link, LinkChange::Accepted { peer_ip, local_ip });
+    accept(&mut gossip, now, link, "10.0.0.2");
     gossip.handle_packet(now, link, &packet.encode()).unwrap();
     let peer = gossip.node(&sender).unwrap().clone();
     (peer, gossip.text_to_save(Dialect::Redis72))

@@ -1,14 +1,12 @@
 //! `cluster-name` keeps a MEET to a wrong address from merging two clusters.
 
-use crate::common;
-
 use std::time::Duration;
 
-use common::{Cluster, T, config};
 use shoal_gossip::wire::ClusterTag;
 use shoal_gossip::{Config, Event, Notice};
 use shoal_simnet::Faults;
-use shoal_slots::ClusterState;
+
+use crate::common::{Cluster, T, config, slots_of_share};
 
 /// Enough time for gossip to merge the two clusters if nothing prevented it.
 const LONG: Duration = Duration::from_secs(60);
@@ -25,28 +23,20 @@ fn two_clusters(seed: u64, names: [&str; 2]) -> Cluster {
     for n in 0..6 {
         let node = cluster.add_node(named(names[n / 3]));
         let epoch = i64::try_from(n).unwrap() + 1;
-        cluster
-            .call(node, |g, now| g.set_config_epoch(now, epoch))
-            .unwrap();
+        cluster.command(node, |g, now| g.set_config_epoch(now, epoch));
     }
     for first in [0, 3] {
         for n in 0..3 {
-            let slots: Vec<_> = common::slots_of_share(n, 3).iter().collect();
+            let slots: Vec<_> = slots_of_share(n, 3).iter().collect();
             let node = first + n as usize;
-            cluster
-                .call(node, |g, now| g.add_slots(now, &slots))
-                .unwrap();
+            cluster.command(node, |g, now| g.add_slots(now, &slots));
         }
         cluster.meet(first + 1, first);
         cluster.meet(first + 2, first);
     }
-    cluster.run_until("two clusters", |c| are_apart(c) && is_ok(c));
+    cluster.run_until("two clusters", |c| are_apart(c) && c.is_ok());
     cluster.run_for(T);
     cluster
-}
-
-fn is_ok(cluster: &Cluster) -> bool {
-    cluster.all(|c, n| c.state(n) == ClusterState::Ok)
 }
 
 fn are_apart(cluster: &Cluster) -> bool {
@@ -61,8 +51,7 @@ fn are_apart(cluster: &Cluster) -> bool {
 }
 
 fn refused_a_node(cluster: &Cluster, n: usize) -> bool {
-    let kept_out = |(_, event): &(_, Event)| matches!(event, Event::Notice(Notice::KeptOut { .. }));
-    cluster.nodes[n].events.iter().any(kept_out)
+    cluster.nodes[n].happened(|event| matches!(event, Event::Notice(Notice::KeptOut { .. })))
 }
 
 #[test]

@@ -17,7 +17,7 @@ fn dropping_meet_packets_prevents_joining() {
     assert!(!cluster.knows_all(1));
     cluster.call(1, |gossip, _| gossip.drop_packets(None));
     cluster.meet(0, 1);
-    cluster.run_until("both know each other", |c| c.all(Cluster::knows_all));
+    cluster.run_until("both know each other", Cluster::is_meshed);
 }
 
 #[test]

@@ -1,15 +1,14 @@
 //! Failure detection: setting and clearing PFAIL and FAIL.
 
-use crate::common;
-
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use common::{Cluster, T, lossy};
 use shoal_gossip::Event;
 use shoal_gossip::wire::Dialect;
 use shoal_simnet::Faults;
-use shoal_slots::{ClusterState, Epoch, Instant};
+use shoal_slots::{Epoch, Instant};
+
+use crate::common::{Cluster, T, config, lossy};
 
 #[test]
 fn isolated_node_is_flagged_fail_by_all_others() {
@@ -31,7 +30,7 @@ fn isolated_node_is_flagged_fail_by_all_others() {
             }
         }
         assert!(
-            !cluster.nodes[0].happened(|e| matches!(e, Event::NodeFailed(_))),
+            !cluster.nodes[0].has_flagged_fail(),
             "an isolated node must not flag any node FAIL"
         );
     }
@@ -43,10 +42,7 @@ fn five_percent_packet_loss_causes_no_false_failures() {
         let mut cluster = Cluster::of_primaries(seed, 6, lossy(5));
         cluster.run_for(Duration::from_secs(120));
         for node in &cluster.nodes {
-            assert!(
-                !node.happened(|e| matches!(e, Event::NodeFailed(_))),
-                "seed {seed}"
-            );
+            assert!(!node.has_flagged_fail(), "seed {seed}");
         }
     }
 }
@@ -65,9 +61,7 @@ fn node_refusing_connections_is_flagged_fail_after_cluster_refused_timeout() {
     let timeout = Duration::from_millis(300);
     for seed in 0..20 {
         let mut cluster = Cluster::of_primaries(seed, 4, Faults::default());
-        for node in &mut cluster.nodes {
-            node.gossip.config_mut().refused_timeout = Some(timeout);
-        }
+        cluster.configure_all(|config| config.refused_timeout = Some(timeout));
         cluster.kill(0);
         let took = cluster.run_until("failed", |c| (1..4).all(|n| c.sees_fail(n, 0)));
         assert!(
@@ -81,17 +75,14 @@ fn node_refusing_connections_is_flagged_fail_after_cluster_refused_timeout() {
 fn node_that_restarts_within_cluster_refused_timeout_is_not_flagged_fail() {
     for seed in 0..20 {
         let mut cluster = Cluster::of_primaries(seed, 4, lossy(5));
-        for node in &mut cluster.nodes {
-            node.gossip.config_mut().refused_timeout = Some(Duration::from_millis(300));
-        }
+        cluster.configure_all(|config| config.refused_timeout = Some(Duration::from_millis(300)));
         // The node restarts within the refused timeout, so it must not be flagged.
         cluster.kill(0);
         cluster.run_for(Duration::from_millis(150));
         cluster.restart(0);
         cluster.run_for(Duration::from_secs(20));
         for (n, node) in cluster.nodes.iter().enumerate() {
-            let failed = node.happened(|e| matches!(e, Event::NodeFailed(_)));
-            assert!(!failed, "node {n}, seed {seed}");
+            assert!(!node.has_flagged_fail(), "node {n}, seed {seed}");
         }
     }
 }
@@ -123,15 +114,13 @@ fn recovered_primary_stays_flagged_fail_for_two_node_timeouts_but_replica_does_n
         let took = cluster.now - failed_at;
         assert!(took >= least && took < least + 2 * T, "node {n}: {took:?}");
     }
-    cluster.run_until("ok", |c| c.all(|c, n| c.state(n) == ClusterState::Ok));
+    cluster.run_until("ok", Cluster::is_ok);
 }
 
 #[test]
 fn primary_of_a_single_shard_cluster_flags_a_dead_node_as_fail_on_its_own() {
     let mut cluster = Cluster::of_primaries(1, 1, Faults::default());
-    let replica = cluster.add_node(common::config());
-    cluster.meet(replica, 0);
-    cluster.run_until("known", |c| c.all(|c, n| c.knows_all(n)));
+    let replica = cluster.join(config());
     cluster.kill(replica);
     cluster.run_until("failed", |c| c.sees_fail(0, replica));
 }
@@ -142,15 +131,11 @@ fn failure_reports_are_counted_and_expire() {
     let victim = cluster.id(0);
     // Two of five voters suspect the node, which produces reports but no quorum.
     for n in [1, 2] {
-        let (a, b) = (cluster.nodes[n].host, cluster.nodes[0].host);
-        cluster.net.cut(b, a);
-        cluster.net.cut(a, b);
+        cluster.separate(0, n);
     }
     cluster.run_for(3 * T);
-    let count = |c: &mut Cluster| {
-        c.call(4, |g, now| g.count_failure_reports(now, victim.as_str()))
-            .unwrap()
-    };
+    let count =
+        |c: &mut Cluster| c.command(4, |g, now| g.count_failure_reports(now, victim.as_str()));
     assert_eq!(count(&mut cluster), 2);
     assert!(!cluster.sees_fail(4, 0));
     cluster.heal();
@@ -224,10 +209,8 @@ fn saved_nodes_conf_shows_peer_as_disconnected_only_while_it_is_down() {
         text.matches(" disconnected").count()
     };
     assert_eq!(disconnected(&mut cluster), 0);
-    let id = cluster.id(0);
-    let is_linked = |cluster: &Cluster| cluster.gossip(1).node(&id).unwrap().outbound.is_some();
     cluster.kill(0);
-    cluster.run_until("closed", |cluster| !is_linked(cluster));
+    cluster.run_until("closed", |c| c.peer(1, 0).outbound.is_none());
     assert_eq!(disconnected(&mut cluster), 1);
     cluster.restart(0);
     cluster.run_for(T);

@@ -3,21 +3,19 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use shoal_gossip::{Bump, Event};
+use shoal_gossip::{Bump, Event, Output};
 use shoal_simnet::{Faults, Transport};
 use shoal_slots::Epoch;
 
-use crate::common::{Cluster, lossy};
+use crate::common::{Cluster, lossy, take_outputs};
 
 #[test]
 fn config_epoch_collisions_resolve_and_node_with_greatest_id_keeps_its_epoch() {
     for seed in 0..50 {
         let mut cluster = Cluster::unconnected(seed, 5, lossy(2));
         cluster.transport = Transport::Stream;
-        for n in 1..5 {
-            cluster.meet(n, 0);
-        }
-        cluster.run_until("known", |c| c.all(|c, n| c.knows_all(n)));
+        cluster.meet_all();
+        cluster.run_until("known", Cluster::is_meshed);
         cluster.run_for(Duration::from_secs(30));
         let epochs: BTreeSet<_> = (0..5).map(|n| cluster.gossip(n).config_epoch()).collect();
         assert_eq!(epochs.len(), 5, "seed {seed}: {epochs:?}");
@@ -57,14 +55,13 @@ fn bumpepoch_increments_the_epoch_unless_the_node_already_has_the_greatest_one()
 
 #[test]
 fn new_epoch_is_fsynced_to_nodes_conf_before_vote_request_is_sent() {
-    use shoal_gossip::{Event, Output};
     let mut cluster = Cluster::of_primaries(1, 3, Faults::default());
     let now = cluster.clock();
     let gossip = &mut cluster.nodes[0].gossip;
     gossip.raise_current_epoch();
     let epoch = gossip.current_epoch();
     gossip.broadcast_vote_request(now, epoch, false);
-    let outputs: Vec<_> = core::iter::from_fn(|| gossip.poll_output()).collect();
+    let outputs = take_outputs(gossip);
     let durable =
         |output: &Output| matches!(output, Output::Event(Event::ConfigChanged { fsync: true }));
     assert!(outputs.first().is_some_and(durable), "{outputs:?}");
@@ -83,12 +80,11 @@ fn new_epoch_is_fsynced_to_nodes_conf_before_vote_request_is_sent() {
 
 #[test]
 fn failover_vote_is_fsynced_to_nodes_conf_before_it_is_sent() {
-    use shoal_gossip::{Event, Output};
     let mut cluster = Cluster::of_primaries(1, 3, Faults::default());
     let (now, to) = (cluster.clock(), cluster.id(1));
     let gossip = &mut cluster.nodes[0].gossip;
     gossip.send_vote(now, to);
-    let outputs: Vec<_> = core::iter::from_fn(|| gossip.poll_output()).collect();
+    let outputs = take_outputs(gossip);
     assert!(matches!(
         &outputs[..],
         [

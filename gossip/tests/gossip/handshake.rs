@@ -3,14 +3,13 @@
 use std::time::Duration;
 
 use shoal_gossip::nodes_conf::NodesConf;
-use shoal_gossip::wire::{
-    Body, Capabilities, Dialect, Extension, Heartbeat, MessageFlags, Name, Packet,
-};
+use shoal_gossip::wire::{Capabilities, Dialect, Extension, MessageFlags, Name, Packet};
 use shoal_gossip::{ClusterAuth, Config, Event, Gossip, LinkChange, LinkId, Notice, Output};
 use shoal_simnet::{Faults, HostId, Transport};
-use shoal_slots::{ClusterState, Instant, Now, ShardId};
+use shoal_slots::{Now, ShardId};
 
-use crate::common::{Cluster, T, config, lossy};
+use crate::common::{self, Cluster, T, accept, config, first_packet, lossy, take_outputs};
+use crate::crafted::ping_with;
 
 #[test]
 fn node_added_is_emitted_once_per_member_and_not_after_restart() {
@@ -40,12 +39,8 @@ fn six_nodes_form_a_cluster_from_five_meets() {
     for seed in 0..50 {
         let mut cluster = Cluster::unconnected(seed, 6, Faults::default());
         cluster.share_slots(3);
-        for n in 1..6 {
-            cluster.meet(n, 0);
-        }
-        let took = cluster.run_until("formed", |c| {
-            c.all(|c, n| c.knows_all(n) && c.state(n) == ClusterState::Ok)
-        });
+        cluster.meet_all();
+        let took = cluster.run_until("formed", Cluster::is_formed);
         assert!(took < Duration::from_secs(6), "{took:?}, seed {seed}");
         assert!(
             cluster.all(|c, n| c.gossip(n).nodes().len() == 6),
@@ -68,9 +63,7 @@ fn nodes_meet_with_one_millisecond_node_timeout() {
             cluster.run_for(Duration::from_millis(17));
         }
         cluster.share_slots(3);
-        for n in 1..5 {
-            cluster.meet(n, 0);
-        }
+        cluster.meet_all();
         let knows = |c: &Cluster, n: usize| {
             let owned = |other| c.gossip(n).slots_of(&c.id(other)).len();
             c.knows_all(n) && (0..3).all(|other| owned(other) > 5000)
@@ -86,21 +79,15 @@ fn cluster_forms_despite_packet_loss() {
         let mut cluster = Cluster::unconnected(seed, 6, lossy(10));
         cluster.transport = Transport::Stream;
         cluster.share_slots(3);
-        for n in 1..6 {
-            cluster.meet(n, 0);
-        }
-        cluster.run_until("formed", |c| {
-            c.all(|c, n| c.knows_all(n) && c.state(n) == ClusterState::Ok)
-        });
+        cluster.meet_all();
+        cluster.run_until("formed", Cluster::is_formed);
     }
 }
 
 #[test]
 fn unanswered_meet_times_out_and_removes_handshake_node() {
     let mut cluster = Cluster::unconnected(1, 1, Faults::default());
-    cluster
-        .call(0, |g, now| g.meet(now, "10.0.9.9", 6379, None))
-        .unwrap();
+    cluster.command(0, |g, now| g.meet(now, "10.0.9.9", 6379, None));
     cluster.run_for(Duration::from_secs(1));
     assert_eq!(cluster.gossip(0).nodes().len(), 2);
     cluster.run_for(Duration::from_millis(1300));
@@ -124,7 +111,7 @@ fn repeated_meet_adds_no_duplicate_node() {
     }
     cluster.run_for(Duration::from_secs(10));
     assert!(cluster.all(|c, n| c.gossip(n).nodes().len() == 3));
-    assert!(cluster.all(|c, n| c.knows_all(n)));
+    assert!(cluster.is_meshed());
 }
 
 #[test]
@@ -152,12 +139,12 @@ fn restarted_node_is_found_at_new_address() {
         cluster.restart_at(2, HostId(77));
         cluster.run_until("at its new address", |c| {
             c.all(|c, n| {
-                let peer = c.gossip(n).node(&c.id(2)).unwrap();
+                let peer = c.peer(n, 2);
                 // The moved node also learns its own address, from the first PING.
                 peer.address.ip == HostId(77).to_string() && peer.is_alive() && c.knows_all(n)
             })
         });
-        cluster.run_until("ok", |c| c.all(|c, n| c.state(n) == ClusterState::Ok));
+        cluster.run_until("ok", Cluster::is_ok);
     }
 }
 
@@ -165,10 +152,8 @@ fn restarted_node_is_found_at_new_address() {
 fn nodes_discover_each_other_over_tcp_with_packet_loss() {
     let mut cluster = Cluster::unconnected(3, 5, lossy(5));
     cluster.transport = Transport::Stream;
-    for n in 1..5 {
-        cluster.meet(n, 0);
-    }
-    cluster.run_until("known", |c| c.all(|c, n| c.knows_all(n)));
+    cluster.meet_all();
+    cluster.run_until("known", Cluster::is_meshed);
 }
 
 #[test]
@@ -190,30 +175,17 @@ fn same_random_seed_produces_same_cluster_events() {
 fn second_inbound_link_from_same_node_closes_the_first_link() {
     let mut cluster = Cluster::of_primaries(1, 2, Faults::default());
     // Deliver a packet from node 1 on a new inbound connection.
-    let before = cluster
-        .gossip(0)
-        .node(&cluster.id(1))
-        .unwrap()
-        .inbound
-        .unwrap();
+    let before = cluster.peer(0, 1).inbound.unwrap();
     let link = LinkId::inbound(1 << 40);
     let now = cluster.clock();
     let packet = packet_of(&mut cluster.nodes[1].gossip, now);
     let gossip = &mut cluster.nodes[0].gossip;
-    gossip.handle_link(
-        now,
-        link,
-        LinkChange::Accepted {
-            peer_ip: "10.0.0.2".into(),
-            local_ip: "10.0.0.1".into(),
-        },
-    );
+    accept(gossip, now, link, "10.0.0.2");
     gossip.handle_packet(now, link, &packet).unwrap();
     let closes =
         |output: &Output| matches!(output, Output::Event(Event::Close { link }) if *link == before);
     assert!(core::iter::from_fn(|| gossip.poll_output()).any(|output| closes(&output)));
-    let id = cluster.id(1);
-    assert_eq!(cluster.gossip(0).node(&id).unwrap().inbound, Some(link));
+    assert_eq!(cluster.peer(0, 1).inbound, Some(link));
 }
 
 /// Returns the bytes of a PONG from `gossip`.
@@ -231,17 +203,10 @@ fn packet_of(gossip: &mut Gossip, now: Now) -> Vec<u8> {
 fn inbound_connection_over_the_limit_is_closed() {
     let mut config = config();
     config.limits.inbound_links_max = 2;
-    let now = Now {
-        instant: Instant::ORIGIN,
-        unix_micros: 0,
-    };
+    let now = Now::default();
     let mut gossip = Gossip::new(config, 1, now);
     for n in 0..3 {
-        let change = LinkChange::Accepted {
-            peer_ip: "10.0.0.9".into(),
-            local_ip: "10.0.0.1".into(),
-        };
-        gossip.handle_link(now, LinkId::inbound(n), change);
+        accept(&mut gossip, now, LinkId::inbound(n), "10.0.0.9");
     }
     let closed: Vec<_> = core::iter::from_fn(|| gossip.poll_output())
         .filter(|output| matches!(output, Output::Event(Event::Close { .. })))
@@ -307,12 +272,7 @@ fn dial_self(config: Config, copy: bool, known: bool) -> Vec<Event> {
     let handshakes = gossip.nodes().filter(|node| node.handshake).count();
     assert_eq!(handshakes, usize::from(copy && !known));
     if copy {
-        events = core::iter::from_fn(|| twin.poll_output())
-            .filter_map(|output| match output {
-                Output::Event(event) => Some(event),
-                Output::Transmit(_) => None,
-            })
-            .collect();
+        events = common::events(&take_outputs(&mut twin)).cloned().collect();
     }
     events.retain(|event| {
         matches!(
@@ -395,18 +355,11 @@ fn peer_that_supports_only_hostname_extension_is_sent_no_other_extension() {
     for (mflags, extensions, expected) in cases {
         packet.header.mflags = mflags;
         packet.header.abilities = Capabilities::empty();
-        packet.body = Body::Ping(Heartbeat {
-            extensions,
-            ..Heartbeat::new()
-        });
+        packet.body = ping_with(Vec::new(), extensions);
         let gossip = &mut cluster.nodes[0].gossip;
         let link = gossip.node(&packet.header.sender).unwrap().inbound.unwrap();
         gossip.handle_packet(now, link, &packet.encode()).unwrap();
-        let answer = core::iter::from_fn(|| gossip.poll_output()).find_map(|output| match output {
-            Output::Transmit(transmit) => Packet::parse(&transmit.packet, Dialect::Redis72).ok(),
-            Output::Event(_) => None,
-        });
-        let answer = answer.unwrap();
+        let answer = first_packet(&take_outputs(gossip), Dialect::Redis72).unwrap();
         let received = &answer.body.heartbeat().unwrap().extensions;
         assert_eq!(received.len(), expected, "{mflags:?}: {received:?}");
         assert!(matches!(received[0], Extension::Hostname(_)));
@@ -423,9 +376,7 @@ fn meet_is_repeated_after_peer_restarts_during_handshake() {
         cluster.run_until("one knows the other", |cluster| cluster.knows_all(0));
         cluster.restart(1);
         assert!(!cluster.knows_all(1), "seed {seed}");
-        cluster.run_until("both know each other", |cluster| {
-            cluster.knows_all(0) && cluster.knows_all(1)
-        });
+        cluster.run_until("both know each other", Cluster::is_meshed);
     }
 }
 
@@ -441,7 +392,7 @@ fn meet_is_repeated_after_handshake_of_peer_times_out() {
         cluster.run_for(T * 5 / 2);
         assert!(cluster.knows_all(0) && !cluster.knows_all(1), "seed {seed}");
         cluster.call(1, |gossip, _| gossip.drop_packets(None));
-        cluster.run_until("both know each other", |c| c.all(Cluster::knows_all));
+        cluster.run_until("both know each other", Cluster::is_meshed);
     }
 }
 
@@ -468,13 +419,7 @@ fn meet_is_not_repeated_after_peer_forgets_the_sender() {
 #[test]
 fn link_over_send_buffer_limit_is_closed_and_reopened() {
     let mut cluster = Cluster::of_primaries(1, 2, Faults::default());
-    let other = cluster.id(1);
-    let link = |cluster: &Cluster| {
-        cluster
-            .gossip(0)
-            .node(&other)
-            .and_then(|node| node.outbound)
-    };
+    let link = |cluster: &Cluster| cluster.peer(0, 1).outbound;
     let first = link(&cluster).expect("the nodes must be connected");
     for (bytes, stays) in [(1000, true), (1001, false)] {
         cluster.call(0, |gossip, now| {

@@ -4,12 +4,12 @@
 use shoal_gossip::wire::{
     Body, Extension, Framer, GossipEntry, Header, Heartbeat, IpText, NodeFlags, Packet, Update,
 };
-use shoal_gossip::{ClusterAuth, Event, LinkChange, LinkId, Notice, Output, Prefetch};
+use shoal_gossip::{ClusterAuth, Event, LinkId, Notice, Output, Prefetch};
 use shoal_simnet::Faults;
 use shoal_slots::{ClusterState, Epoch, NodeId, ReplOffset, Role, Slot, SlotSet};
 
-use crate::common::{Cluster, T};
-use crate::crafted::{self, encode};
+use crate::common::{Cluster, T, accept, events, first_packet, take_outputs};
+use crate::crafted::{self, encode, ping_with};
 
 const LINK: LinkId = LinkId::inbound(1 << 50);
 
@@ -40,15 +40,16 @@ fn ping() -> Body {
 fn deliver(cluster: &mut Cluster, header: Header, body: Body) -> Vec<Output> {
     let now = cluster.clock();
     let gossip = &mut cluster.nodes[0].gossip;
-    let change = LinkChange::Accepted {
-        peer_ip: "10.0.0.2".into(),
-        local_ip: "10.0.0.1".into(),
-    };
-    gossip.handle_link(now, LINK, change);
+    accept(gossip, now, LINK, "10.0.0.2");
     gossip
         .handle_packet(now, LINK, &encode(header, body))
         .unwrap();
-    std::iter::from_fn(|| gossip.poll_output()).collect()
+    take_outputs(gossip)
+}
+
+/// Like [`deliver`], with the valid header of node 1.
+fn deliver_from_member(cluster: &mut Cluster, body: Body) -> Vec<Output> {
+    deliver(cluster, header(cluster, 1), body)
 }
 
 #[test]
@@ -95,14 +96,6 @@ fn prefetching_for_a_valid_or_malformed_packet_does_not_change_node_state() {
     assert_eq!(cluster.gossip(0).state(), ClusterState::Ok);
 }
 
-fn events(outputs: &[Output]) -> Vec<&Event> {
-    let events = outputs.iter().filter_map(|output| match output {
-        Output::Event(event) => Some(event),
-        Output::Transmit(_) => None,
-    });
-    events.collect()
-}
-
 fn three_primaries(seed: u64) -> Cluster {
     Cluster::of_primaries(seed, 3, Faults::default())
 }
@@ -123,17 +116,8 @@ fn gossip_cannot_make_a_node_forget_itself_or_the_sender() {
         .map(forget)
         .to_vec();
     let before = cluster.gossip(0).nodes_conf();
-    let heartbeat = Heartbeat {
-        extensions,
-        ..Heartbeat::new()
-    };
-    let bad = header(&cluster, 1);
-    let outputs = deliver(&mut cluster, bad, Body::Ping(heartbeat));
-    assert!(
-        !events(&outputs)
-            .iter()
-            .any(|event| matches!(event, Event::NodeRemoved(_)))
-    );
+    let outputs = deliver_from_member(&mut cluster, ping_with(Vec::new(), extensions));
+    assert!(!events(&outputs).any(|event| matches!(event, Event::NodeRemoved(_))));
     assert_eq!(
         cluster.gossip(0).nodes_conf().nodes.len(),
         before.nodes.len()
@@ -144,15 +128,8 @@ fn gossip_cannot_make_a_node_forget_itself_or_the_sender() {
 fn repeated_forgotten_node_extension_removes_node_once() {
     let mut cluster = three_primaries(1);
     let extensions = vec![forget(cluster.id(2)); 3];
-    let heartbeat = Heartbeat {
-        extensions,
-        ..Heartbeat::new()
-    };
-    let bad = header(&cluster, 1);
-    let outputs = deliver(&mut cluster, bad, Body::Ping(heartbeat));
-    let removed = events(&outputs)
-        .into_iter()
-        .filter(|event| matches!(event, Event::NodeRemoved(_)));
+    let outputs = deliver_from_member(&mut cluster, ping_with(Vec::new(), extensions));
+    let removed = events(&outputs).filter(|event| matches!(event, Event::NodeRemoved(_)));
     assert_eq!(removed.count(), 1);
     // The node's slots are now unassigned, and gossip does not add the node back.
     assert_eq!(cluster.gossip(0).slot_counts().assigned, 16384 - 5462);
@@ -203,10 +180,7 @@ fn replaying_old_heartbeat_does_not_undo_failover() {
     let mut cluster = Cluster::with_replicas(1, 3, Faults::default());
     let (old, new) = (cluster.id(1), cluster.id(4));
     let replayed = header(&cluster, 1);
-    cluster.call(4, |g, now| {
-        let epoch = g.raise_current_epoch();
-        g.promote_self(now, epoch)
-    });
+    cluster.promote(4);
     cluster.run_until("followed", |c| {
         c.all(|c, n| c.gossip(n).node(&old).unwrap().primary == Some(new))
     });
@@ -275,8 +249,8 @@ fn packet_with_epoch_near_u64_max_is_ignored() {
         forged.slots = SlotSet::full().into();
         let outputs = deliver(&mut cluster, forged, ping());
         let noticed =
-            |event: &&Event| matches!(event, Event::Notice(Notice::EpochImplausible { .. }));
-        assert!(events(&outputs).iter().any(noticed));
+            |event: &Event| matches!(event, Event::Notice(Notice::EpochImplausible { .. }));
+        assert!(events(&outputs).any(noticed));
         assert_eq!(cluster.gossip(0).current_epoch(), Epoch(3));
         assert_eq!(cluster.gossip(0).slot_count_of(&cluster.id(0)), 5461);
         // An UPDATE message with a valid header must also be ignored if the epoch in its body is
@@ -286,8 +260,7 @@ fn packet_with_epoch_near_u64_max_is_ignored() {
             node: cluster.id(2),
             slots: SlotSet::full(),
         };
-        let honest = header(&cluster, 1);
-        deliver(&mut cluster, honest, Body::Update(Box::new(update)));
+        deliver_from_member(&mut cluster, Body::Update(Box::new(update)));
         assert_eq!(cluster.gossip(0).slot_count_of(&cluster.id(0)), 5461);
     }
 }
@@ -319,7 +292,7 @@ fn cluster_recovers_from_forged_heartbeats_with_impossible_replica_roles() {
     deliver(&mut cluster, cyclic, ping());
     assert_eq!(cluster.gossip(0).node(&b).unwrap().primary, Some(a));
     // The next real heartbeats restore the correct state.
-    cluster.run_until("healed", |c| c.all(|c, n| c.state(n) == ClusterState::Ok));
+    cluster.run_until("healed", Cluster::is_ok);
 }
 
 #[test]
@@ -350,12 +323,7 @@ fn unknown_node_gossiped_with_contradictory_flags_is_added_as_a_failed_replica()
         flags: NodeFlags::all() - NodeFlags::NOADDR - NodeFlags::HANDSHAKE,
         pport: 0,
     };
-    let heartbeat = Heartbeat {
-        gossip: vec![entry],
-        ..Heartbeat::new()
-    };
-    let honest = header(&cluster, 1);
-    deliver(&mut cluster, honest, Body::Ping(heartbeat));
+    deliver_from_member(&mut cluster, ping_with(vec![entry], Vec::new()));
     let peer = cluster.gossip(0).node(&unknown_id()).unwrap();
     assert!(peer.is_replica() && peer.is_failed() && !peer.is_suspected() && !peer.handshake);
     assert_eq!(cluster.gossip(0).myself().id, cluster.id(0));
@@ -365,8 +333,7 @@ fn unknown_node_gossiped_with_contradictory_flags_is_added_as_a_failed_replica()
 fn fail_message_about_receiver_is_ignored() {
     let mut cluster = three_primaries(1);
     let me = cluster.id(0);
-    let honest = header(&cluster, 1);
-    deliver(&mut cluster, honest, Body::Fail(me));
+    deliver_from_member(&mut cluster, Body::Fail(me));
     assert!(cluster.gossip(0).myself().is_alive());
 }
 
@@ -380,12 +347,8 @@ fn meet_flood_starts_no_more_handshakes_than_the_limit() {
         meet.sender = NodeId::parse(format!("{n:040}").as_bytes()).unwrap();
         meet.cport = 1000 + u16::try_from(n).unwrap();
         let link = LinkId::inbound(1000 + n);
-        let change = LinkChange::Accepted {
-            peer_ip: "10.9.9.9".into(),
-            local_ip: "10.0.0.1".into(),
-        };
         let gossip = &mut cluster.nodes[0].gossip;
-        gossip.handle_link(now, link, change);
+        accept(gossip, now, link, "10.9.9.9");
         let packet = encode(meet, Body::Meet(Heartbeat::new()));
         gossip.handle_packet(now, link, &packet).unwrap();
     }
@@ -441,16 +404,9 @@ fn vote_request_with_stale_config_epoch_is_answered_with_update_message() {
     request.slots = cluster.gossip(0).slots_of(&primary).into();
     request.config_epoch = Epoch(1);
     let outputs = deliver(&mut cluster, request, Body::AuthRequest);
-    assert!(
-        events(&outputs)
-            .iter()
-            .any(|event| matches!(event, Event::VoteRequested(_)))
-    );
-    let update = outputs.iter().find_map(|output| match output {
-        Output::Transmit(transmit) => Packet::parse(&transmit.packet, Default::default()).ok(),
-        Output::Event(_) => None,
-    });
-    let Some(Body::Update(update)) = update.map(|packet| packet.body) else {
+    assert!(events(&outputs).any(|event| matches!(event, Event::VoteRequested(_))));
+    let Some(Body::Update(update)) = first_packet(&outputs, Default::default()).map(|it| it.body)
+    else {
         panic!("{outputs:?}")
     };
     assert_eq!((update.node, update.config_epoch), (primary, Epoch(2)));
@@ -467,7 +423,7 @@ fn node_learns_the_new_primary_of_a_replica_from_that_replicas_failover_request(
         let outputs = deliver(&mut cluster, head, request.clone());
         let replica = cluster.gossip(0).node(&replica).unwrap();
         assert_eq!(replica.primary, Some(primary));
-        let reported = events(&outputs).iter().any(|event| match event {
+        let reported = events(&outputs).any(|event| match event {
             Event::VoteRequested(_) => request == Body::AuthRequest,
             Event::ManualFailoverRequested { from } => *from == replica.id,
             _ => false,

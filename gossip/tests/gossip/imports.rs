@@ -17,18 +17,14 @@ fn all_nodes_learn_the_new_slot_owner_after_an_atomic_migration_commits() {
     for seed in 0..20 {
         let mut cluster = Cluster::of_primaries(seed, 3, Faults::default());
         let (source, slots) = (cluster.id(1), some_slots());
-        cluster
-            .call(0, |g, now| g.begin_import(now, &slots, &source))
-            .unwrap();
+        cluster.command(0, |g, now| g.begin_import(now, &slots, &source));
         let file = cluster.gossip(0).nodes_conf().to_string();
         assert!(
             !file.contains("-<-"),
             "an atomic import must not be saved: {file}"
         );
         let epochs: Vec<Epoch> = (0..3).map(|n| cluster.gossip(n).config_epoch()).collect();
-        let epoch = cluster
-            .call(0, |g, now| g.commit_import(now, &slots, &source))
-            .unwrap();
+        let epoch = cluster.command(0, |g, now| g.commit_import(now, &slots, &source));
         assert!(epochs.iter().skip(1).all(|other| epoch > *other));
         cluster.run_for(Duration::from_millis(300));
         let me = cluster.id(0);
@@ -54,12 +50,10 @@ fn atomic_slot_migration_rejects_invalid_begin_and_commit_requests() {
     let myself = cluster.call(1, |g, now| g.begin_import(now, &slots, &source));
     assert_eq!(myself, Err(ImportError::UnknownSource(source)));
     // Half of the slots lose their owner during the import.
-    cluster
-        .call(0, |g, now| g.begin_import(now, &slots, &source))
-        .unwrap();
+    cluster.command(0, |g, now| g.begin_import(now, &slots, &source));
     assert!(cluster.gossip(0).can_import(&slots, &source));
     let gone: Vec<Slot> = slots.iter().skip(50).collect();
-    cluster.call(0, |g, now| g.del_slots(now, &gone)).unwrap();
+    cluster.command(0, |g, now| g.del_slots(now, &gone));
     assert!(!cluster.gossip(0).can_import(&slots, &source));
     let late = cluster.call(0, |g, now| g.commit_import(now, &slots, &source));
     assert_eq!(late, Err(ImportError::NotOfSource(gone[0])));

@@ -3,7 +3,7 @@
 use core::time::Duration;
 
 use shoal_gossip::Event;
-use shoal_gossip::wire::{IpText, NodeFlags};
+use shoal_gossip::wire::NodeFlags;
 use shoal_simnet::Faults;
 use shoal_slots::NodeId;
 
@@ -12,7 +12,7 @@ use crate::common::{Cluster, T};
 /// Gives node `n` a new ID at the same address, and returns the old ID.
 fn replace(cluster: &mut Cluster, n: usize) -> NodeId {
     let old = cluster.id(n);
-    cluster.call(n, |g, now| g.reset(now, true, false)).unwrap();
+    cluster.command(n, |g, now| g.reset(now, true, false));
     old
 }
 
@@ -21,11 +21,7 @@ fn replace(cluster: &mut Cluster, n: usize) -> NodeId {
 fn restart_without_address(cluster: &mut Cluster, pairs: &[(usize, usize)], flags: NodeFlags) {
     for &(observer, lost) in pairs {
         cluster.kill(observer);
-        let (mut conf, id) = (cluster.gossip(observer).nodes_conf(), cluster.id(lost));
-        let line = conf.nodes.iter_mut().find(|line| line.id == id).unwrap();
-        (line.ip, line.port, line.cport) = (IpText::EMPTY, 0, 0);
-        line.flags.insert(flags);
-        cluster.nodes[observer].saved = conf.to_string();
+        cluster.erase_saved_address(observer, lost, flags);
     }
     for &(observer, _) in pairs {
         cluster.restart(observer);
@@ -48,9 +44,7 @@ fn old_id_of_hard_reset_node_is_flagged_fail_after_node_timeout() {
     for (seed, rosters) in (0..10).zip([true, false].into_iter().cycle()) {
         for replaced in [0, 3] {
             let mut cluster = Cluster::with_replicas(seed, 3, Faults::default());
-            for n in 0..6 {
-                cluster.call(n, |g, _| g.config_mut().rosters = rosters);
-            }
+            cluster.configure_all(|config| config.rosters = rosters);
             let old = replace(&mut cluster, replaced);
             let took = run_until_failed(&mut cluster, replaced, old);
             assert!(T / 2 < took && took < T * 3 / 2, "{took:?}, seed {seed}");
@@ -88,9 +82,7 @@ fn dead_member_without_address_in_nodes_conf_is_flagged_fail() {
 fn node_with_no_known_address_is_not_flagged_fail_while_other_nodes_can_reach_it() {
     for seed in 0..10 {
         let mut cluster = Cluster::of_primaries(seed, 5, Faults::default());
-        let (lost, observer) = (cluster.nodes[0].host, cluster.nodes[1].host);
-        cluster.net.cut(lost, observer);
-        cluster.net.cut(observer, lost);
+        cluster.separate(0, 1);
         restart_without_address(&mut cluster, &[(1, 0)], NodeFlags::NOADDR);
         cluster.run_for(5 * T);
         assert!(

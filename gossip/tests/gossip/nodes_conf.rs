@@ -280,26 +280,15 @@ fn invalid_node_fields_are_rejected() {
         line(&format!("{A} :0@0 myself,king - 0 0 0 connected")),
         (1, Some(54), Kind::BadFlag)
     );
-    assert_eq!(
-        line(&format!("{A} :0@0 myself,master,slave - 0 0 0 connected")).2,
-        Kind::BadRole
-    );
-    assert_eq!(
-        line(&format!("{A} :0@0 myself,slave {A} 0 0 0 connected")).2,
-        Kind::BadRole
-    );
-    assert_eq!(
-        line(&format!("{A} :0@0 myself,slave xyz 0 0 0 connected")).2,
-        Kind::BadId
-    );
-    assert_eq!(
-        line(&format!("{A} :0@0 myself,master - 0 0 0 undecided")).2,
-        Kind::BadLinkState
-    );
-    assert_eq!(
-        line(&format!("{A} :0@0 myself,master - 0 0 x connected")).2,
-        Kind::BadNumber
-    );
+    for (fields, kind) in [
+        ("myself,master,slave - 0 0 0 connected", Kind::BadRole),
+        (&format!("myself,slave {A} 0 0 0 connected"), Kind::BadRole),
+        ("myself,slave xyz 0 0 0 connected", Kind::BadId),
+        ("myself,master - 0 0 0 undecided", Kind::BadLinkState),
+        ("myself,master - 0 0 x connected", Kind::BadNumber),
+    ] {
+        assert_eq!(line(&format!("{A} :0@0 {fields}")).2, kind, "{fields}");
+    }
 }
 
 #[test]

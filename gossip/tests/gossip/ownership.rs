@@ -1,47 +1,24 @@
 //! Slot ownership: claims, UPDATE, resharding, FORGET and RESET.
 
-use crate::common;
-
 use std::time::Duration;
 
-use common::{Cluster, T, lossy, slots_of_share};
 use shoal_gossip::{Event, SetSlot};
 use shoal_simnet::Faults;
-use shoal_slots::{Epoch, NodeId, Role, Slot, SlotSet};
+use shoal_slots::{Epoch, NodeId, Role, SlotSet};
 
-fn slot(n: u16) -> Slot {
-    Slot::new(n).unwrap()
-}
+use crate::common::{Cluster, T, config, lossy, slot, slots_of_share};
 
 /// Starts migrating slot `n` as redis-cli does: SETSLOT IMPORTING on the target, then SETSLOT
 /// MIGRATING on the source.
 fn open_slot(cluster: &mut Cluster, n: u16, from: usize, to: usize) {
     let target = cluster.id(to);
     set_importing(cluster, n, from, to);
-    cluster
-        .call(from, |g, now| {
-            g.set_slot(now, slot(n), SetSlot::Migrating(target.as_str()))
-        })
-        .unwrap();
+    cluster.set_slot(from, slot(n), SetSlot::Migrating(target.as_str()));
 }
 
 fn set_importing(cluster: &mut Cluster, n: u16, from: usize, to: usize) {
     let source = cluster.id(from);
-    let action = SetSlot::Importing(source.as_str());
-    cluster
-        .call(to, |g, now| g.set_slot(now, slot(n), action))
-        .unwrap();
-}
-
-fn set_owner(cluster: &mut Cluster, n: u16, at: usize, to: usize) {
-    let id = cluster.id(to);
-    let action = SetSlot::Node {
-        id: id.as_str(),
-        keys_here: 0,
-    };
-    cluster
-        .call(at, |g, now| g.set_slot(now, slot(n), action))
-        .unwrap();
+    cluster.set_slot(to, slot(n), SetSlot::Importing(source.as_str()));
 }
 
 #[test]
@@ -52,10 +29,8 @@ fn all_nodes_learn_new_owner_of_migrated_slot() {
         let mut cluster = Cluster::of_primaries(seed, 4, lossy(3));
         let moved = slot(16383);
         open_slot(&mut cluster, 16383, 3, 0);
-        set_owner(&mut cluster, 16383, 0, 0);
-        cluster.run_until("moved", |c| {
-            c.all(|c, n| c.gossip(n).slot_owner(moved) == Some(c.id(0)))
-        });
+        cluster.set_owner(slot(16383), 0, 0);
+        cluster.run_until("moved", |c| c.agrees_on_owner(moved, 0));
         let lost = |e: &Event| matches!(e, Event::SlotsLost(slots) if slots.to_string() == "16383");
         assert!(cluster.nodes[3].happened(lost));
         assert!(cluster.gossip(0).importing().next().is_none());
@@ -69,7 +44,7 @@ fn all_nodes_learn_new_owner_of_migrated_slot() {
             "the source must clear its migrating state"
         );
         // redis-cli still sends SETSLOT NODE to the source, which must succeed.
-        set_owner(&mut cluster, 16383, 3, 0);
+        cluster.set_owner(slot(16383), 3, 0);
     }
 }
 
@@ -83,22 +58,10 @@ fn setslot_node_gives_a_slot_to_the_target_even_if_the_target_was_not_importing_
     let epochs: Vec<_> = (0..3).map(|n| cluster.gossip(n).config_epoch()).collect();
     let source = (0..3).max_by_key(|n| epochs[*n]).unwrap();
     let target = (source + 1) % 3;
-    let first = cluster.gossip(source).slots_of(&cluster.id(source)).first();
-    let moved = first.unwrap();
-    set_owner(
-        &mut cluster,
-        u16::try_from(moved.index()).unwrap(),
-        target,
-        target,
-    );
+    let moved = cluster.first_slot(source);
+    cluster.set_owner(moved, target, target);
     cluster.run_for(2 * T);
-    for n in 0..3 {
-        assert_eq!(
-            cluster.gossip(n).slot_owner(moved),
-            Some(cluster.id(target)),
-            "node {n}"
-        );
-    }
+    cluster.assert_owner(moved, target);
 }
 
 /// SETSLOT NODE must take a new epoch even if DELSLOTS has first removed the slot's owner.
@@ -108,15 +71,10 @@ fn slot_removed_with_delslots_can_be_claimed_with_setslot_node() {
     let mut cluster = Cluster::of_primaries(1, 3, Faults::default());
     let moved = slot(16383);
     assert_eq!(cluster.gossip(0).slot_owner(moved), Some(cluster.id(2)));
-    cluster
-        .call(0, |g, now| g.del_slots(now, &[moved]))
-        .unwrap();
-    set_owner(&mut cluster, 16383, 0, 0);
+    cluster.command(0, |g, now| g.del_slots(now, &[moved]));
+    cluster.set_owner(slot(16383), 0, 0);
     cluster.run_for(2 * T);
-    for node in 0..3 {
-        let owner = cluster.gossip(node).slot_owner(moved);
-        assert_eq!(owner, Some(cluster.id(0)), "node {node}");
-    }
+    cluster.assert_owner(moved, 0);
 }
 
 /// The old owner of a migrated slot imports another slot, and so takes a new epoch, before it
@@ -132,15 +90,9 @@ fn importing_a_slot_does_not_make_a_node_win_back_a_slot_that_it_just_gave_away(
         (2, 1, 0),
     ] {
         let mut cluster = Cluster::of_primaries(5, 3, Faults::default());
-        let first = |n: usize| cluster.gossip(n).slots_of(&cluster.id(n)).first().unwrap();
-        let moves = [(first(over), to), (first(from), over)];
+        let moves = [(over, to), (from, over)].map(|(n, target)| (cluster.first_slot(n), target));
         for (slot, target) in moves {
-            set_owner(
-                &mut cluster,
-                u16::try_from(slot.index()).unwrap(),
-                target,
-                target,
-            );
+            cluster.set_owner(slot, target, target);
         }
         cluster.run_for(2 * T);
         for (slot, target) in moves {
@@ -161,8 +113,8 @@ fn importing_a_slot_does_not_make_a_node_win_back_a_slot_that_it_just_gave_away(
 #[test]
 fn migrated_slot_stays_with_target_when_source_fails_over() {
     let mut cluster = Cluster::with_replicas(7, 3, Faults::default());
-    let moved = cluster.gossip(1).slots_of(&cluster.id(1)).first().unwrap();
-    set_owner(&mut cluster, u16::try_from(moved.index()).unwrap(), 0, 0);
+    let moved = cluster.first_slot(1);
+    cluster.set_owner(moved, 0, 0);
     cluster.call(4, |g, now| {
         let epoch = Epoch(g.raise_current_epoch().0 + 5);
         g.promote_self(now, epoch)
@@ -184,10 +136,8 @@ fn slot_migration_completes_even_if_setslot_node_is_sent_only_to_the_source() {
         let mut cluster = Cluster::of_primaries(seed, 4, lossy(3));
         open_slot(&mut cluster, 16383, 3, 0);
         // Only the source gets SETSLOT NODE, so source and target redirect clients to each other.
-        set_owner(&mut cluster, 16383, 3, 0);
-        cluster.run_until("taken", |c| {
-            c.all(|c, n| c.gossip(n).slot_owner(slot(16383)) == Some(c.id(0)))
-        });
+        cluster.set_owner(slot(16383), 3, 0);
+        cluster.run_until("taken", |c| c.agrees_on_owner(slot(16383), 0));
         assert_eq!(cluster.gossip(0).importing().count(), 0);
     }
 }
@@ -201,24 +151,17 @@ fn restarted_migration_target_claims_the_slot_if_a_failover_left_it_without_an_o
         let mut cluster = Cluster::with_replicas(seed, 3, lossy(3));
         open_slot(&mut cluster, 0, 0, 1);
         let file = cluster.nodes[1].saved.clone();
-        set_owner(&mut cluster, 0, 1, 1);
-        set_owner(&mut cluster, 0, 0, 1);
-        cluster.run_until("moved", |c| {
-            c.all(|c, n| c.gossip(n).slot_owner(slot(0)) == Some(c.id(1)))
-        });
+        cluster.set_owner(slot(0), 1, 1);
+        cluster.set_owner(slot(0), 0, 1);
+        cluster.run_until("moved", |c| c.agrees_on_owner(slot(0), 1));
         cluster.kill(1);
         cluster.nodes[1].saved = file;
         let new = cluster.id(3);
-        cluster.call(3, |g, now| {
-            let epoch = g.raise_current_epoch();
-            g.promote_self(now, epoch)
-        });
+        cluster.promote(3);
         cluster.run_until("replaced", |c| c.gossip(0).myself().primary == Some(new));
         cluster.restart(1);
         assert_eq!(cluster.gossip(1).importing().count(), 1);
-        cluster.run_until("taken again", |c| {
-            c.all(|c, n| c.gossip(n).slot_owner(slot(0)) == Some(c.id(1)))
-        });
+        cluster.run_until("taken again", |c| c.agrees_on_owner(slot(0), 1));
         assert_eq!(cluster.gossip(1).importing().count(), 0);
     }
 }
@@ -228,12 +171,12 @@ fn importing_node_does_not_claim_a_slot_that_was_assigned_to_a_third_node() {
     for seed in 0..20 {
         let mut cluster = Cluster::of_primaries(seed, 4, lossy(3));
         open_slot(&mut cluster, 16383, 3, 0);
-        set_owner(&mut cluster, 16383, 3, 1);
+        cluster.set_owner(slot(16383), 3, 1);
         cluster.run_for(T / 2);
         set_importing(&mut cluster, 16383, 3, 1);
-        set_owner(&mut cluster, 16383, 1, 1);
+        cluster.set_owner(slot(16383), 1, 1);
         cluster.run_for(5 * T);
-        assert!(cluster.all(|c, n| c.gossip(n).slot_owner(slot(16383)) == Some(c.id(1))));
+        assert!(cluster.agrees_on_owner(slot(16383), 1));
         // Node 0 keeps the slot in the importing state, now with the new owner as its source, so
         // that the keys that it has already imported stay reachable.
         let open: Vec<_> = cluster.gossip(0).importing().collect();
@@ -245,11 +188,7 @@ fn importing_node_does_not_claim_a_slot_that_was_assigned_to_a_third_node() {
 fn slot_stays_importing_after_the_source_node_bumps_its_epoch() {
     let mut cluster = Cluster::of_primaries(1, 3, Faults::default());
     let source = cluster.id(0);
-    cluster
-        .call(2, |g, now| {
-            g.set_slot(now, slot(0), SetSlot::Importing(source.as_str()))
-        })
-        .unwrap();
+    set_importing(&mut cluster, 0, 0, 2);
     cluster.call(0, |g, _| g.bump_epoch());
     cluster.run_for(2 * T);
     assert_eq!(cluster.gossip(2).slot_owner(slot(0)), Some(source));
@@ -262,21 +201,19 @@ fn primary_losing_last_slot_by_resharding_becomes_replica() {
     let shares = ["0", "1-8000", "8001-16383"];
     for (n, share) in shares.iter().enumerate() {
         let slots: Vec<_> = share.parse::<SlotSet>().unwrap().iter().collect();
-        cluster.call(n, |g, now| g.add_slots(now, &slots)).unwrap();
-        cluster
-            .call(n, |g, now| g.set_config_epoch(now, n as i64 + 1))
-            .unwrap();
+        cluster.command(n, |g, now| g.add_slots(now, &slots));
+        cluster.command(n, |g, now| g.set_config_epoch(now, n as i64 + 1));
         cluster.meet(n, 0);
     }
     cluster.run_until("ok", Cluster::is_formed);
     open_slot(&mut cluster, 0, 0, 1);
-    set_owner(&mut cluster, 0, 1, 1);
+    cluster.set_owner(slot(0), 1, 1);
     cluster.run_until("followed", |c| {
         c.gossip(0).myself().primary == Some(c.id(1))
     });
     assert!(cluster.nodes[0].happened(|e| matches!(e, Event::BecomeReplicaOf { .. })));
     cluster.run_until("known", |c| {
-        c.all(|c, n| c.gossip(n).node(&c.id(0)).unwrap().role == Role::Replica)
+        c.all(|c, n| c.peer(n, 0).role == Role::Replica)
     });
 }
 
@@ -288,10 +225,7 @@ fn failed_over_primary_learns_of_its_successor_from_update_message() {
         cluster.isolate(0);
         cluster.run_for(3 * T);
         // Promote without an election, like CLUSTER FAILOVER TAKEOVER.
-        cluster.call(3, |g, now| {
-            let epoch = g.raise_current_epoch();
-            g.promote_self(now, epoch)
-        });
+        cluster.promote(3);
         cluster.run_for(T);
         // Block packets from the new owner to the old owner, so that the old owner can learn of the
         // failover only from a third node's UPDATE message.
@@ -306,9 +240,7 @@ fn failed_over_primary_learns_of_its_successor_from_update_message() {
 /// Returns a cluster of five primaries plus an empty node, with that node's index and ID.
 fn with_extra_node() -> (Cluster, usize, NodeId) {
     let mut cluster = Cluster::of_primaries(2, 5, Faults::default());
-    let gone = cluster.add_node(common::config());
-    cluster.meet(gone, 0);
-    cluster.run_until("joined", |c| c.all(|c, n| c.knows_all(n)));
+    let gone = cluster.join(config());
     let id = cluster.id(gone);
     (cluster, gone, id)
 }
@@ -316,9 +248,7 @@ fn with_extra_node() -> (Cluster, usize, NodeId) {
 #[test]
 fn forgotten_node_is_removed_on_all_nodes_and_stays_out_after_blacklist_expires() {
     let (mut cluster, gone, id) = with_extra_node();
-    cluster
-        .call(1, |g, now| g.forget(now, id.as_str()))
-        .unwrap();
+    cluster.command(1, |g, now| g.forget(now, id.as_str()));
     let knows = |c: &Cluster, n: usize| c.gossip(n).node(&id).is_some();
     cluster.run_until("forgotten", |c| (0..5).all(|n| !knows(c, n)));
     // The forgotten node keeps pinging, but is not added back even after the blacklist expires.
@@ -331,12 +261,8 @@ fn forgotten_node_is_removed_on_all_nodes_and_stays_out_after_blacklist_expires(
 #[test]
 fn forgotten_node_added_again_by_meet_is_not_removed_again() {
     let (mut cluster, gone, id) = with_extra_node();
-    cluster
-        .call(gone, |g, now| g.reset(now, false, false))
-        .unwrap();
-    cluster
-        .call(1, |g, now| g.forget(now, id.as_str()))
-        .unwrap();
+    cluster.command(gone, |g, now| g.reset(now, false, false));
+    cluster.command(1, |g, now| g.forget(now, id.as_str()));
     let knows = |c: &Cluster, n: usize| c.gossip(n).node(&id).is_some();
     cluster.run_until("forgotten", |c| (0..5).all(|n| !knows(c, n)));
     cluster.run_for(Duration::from_secs(2));
@@ -346,16 +272,14 @@ fn forgotten_node_added_again_by_meet_is_not_removed_again() {
         cluster.run_for(Duration::from_secs(1));
         assert!(knows(&cluster, 0));
     }
-    assert!(cluster.all(|c, n| c.knows_all(n)));
+    assert!(cluster.is_meshed());
 }
 
 #[test]
 fn replica_keeps_its_primary_when_another_node_forgets_that_primary() {
     let mut cluster = Cluster::with_replicas(2, 3, Faults::default());
     let primary = cluster.id(0);
-    cluster
-        .call(1, |g, now| g.forget(now, primary.as_str()))
-        .unwrap();
+    cluster.command(1, |g, now| g.forget(now, primary.as_str()));
     cluster.run_for(2 * T);
     assert!(cluster.gossip(3).node(&primary).is_some());
     assert!(cluster.gossip(2).node(&primary).is_none());
@@ -369,7 +293,7 @@ fn replica_keeps_its_primary_when_another_node_forgets_that_primary() {
 fn after_a_hard_reset_of_a_node_its_peers_mark_its_old_id_as_having_no_address() {
     let mut cluster = Cluster::of_primaries(2, 4, Faults::default());
     let old = cluster.id(3);
-    cluster.call(3, |g, now| g.reset(now, true, false)).unwrap();
+    cluster.command(3, |g, now| g.reset(now, true, false));
     assert_ne!(cluster.id(3), old);
     cluster.run_until("noticed", |c| {
         (0..3).all(|n| c.gossip(n).node(&old).is_some_and(|p| p.noaddr))
@@ -379,16 +303,14 @@ fn after_a_hard_reset_of_a_node_its_peers_mark_its_old_id_as_having_no_address()
     assert_eq!(cluster.gossip(3).nodes().len(), 1);
     // The node can join again under its new ID.
     cluster.meet(3, 0);
-    cluster.run_until("joined", |c| c.all(|c, n| c.knows_all(n)));
+    cluster.run_until("joined", Cluster::is_meshed);
 }
 
 #[test]
 fn soft_reset_keeps_id_and_epoch() {
     let mut cluster = Cluster::of_primaries(2, 3, Faults::default());
     let (id, epoch) = (cluster.id(1), cluster.gossip(1).config_epoch());
-    cluster
-        .call(1, |g, now| g.reset(now, false, false))
-        .unwrap();
+    cluster.command(1, |g, now| g.reset(now, false, false));
     assert_eq!(
         (cluster.id(1), cluster.gossip(1).config_epoch()),
         (id, epoch)
@@ -418,11 +340,9 @@ fn all_nodes_agree_that_a_replica_has_left_its_shard_after_cluster_reset_soft() 
             let dialect = shoal_gossip::wire::Dialect::Redis70;
             cluster.call(3, |g, _| g.config_mut().dialect = dialect);
         }
-        cluster
-            .call(3, |g, now| g.reset(now, false, false))
-            .unwrap();
+        cluster.command(3, |g, now| g.reset(now, false, false));
         cluster.run_for(T);
-        let shard_at = |n, of| cluster.gossip(n).node(&cluster.id(of)).unwrap().shard;
+        let shard_at = |n, of| cluster.peer(n, of).shard;
         let authority = if sends_shard_id { 3 } else { 0 };
         for n in [0, 1, 2, 4, 5] {
             assert_ne!(shard_at(n, 3), shard_at(n, 0), "node {n}");
@@ -468,9 +388,7 @@ fn restarted_node_restores_state_from_nodes_conf() {
 #[test]
 fn node_that_loads_keys_of_a_slot_it_does_not_own_claims_or_imports_the_slot() {
     let mut cluster = Cluster::unconnected(1, 1, Faults::default());
-    cluster
-        .call(0, |g, now| g.add_slots(now, &[slot(5)]))
-        .unwrap();
+    cluster.command(0, |g, now| g.add_slots(now, &[slot(5)]));
     cluster.call(0, |g, now| {
         g.adopt_loaded_slots(now, &"5-6".parse().unwrap())
     });
@@ -489,8 +407,8 @@ fn node_that_loads_keys_of_a_slot_it_does_not_own_claims_or_imports_the_slot() {
 fn claim_to_a_slot_that_moves_straight_back_wins_if_it_is_expected() {
     for (is_expected, winner) in [(true, 1), (false, 0)] {
         let mut cluster = Cluster::of_primaries(5, 3, Faults::default());
-        let (other, winner) = (cluster.id(1), cluster.id(winner));
-        let slot = cluster.gossip(1).slots_of(&other).first().unwrap();
+        let other = cluster.id(1);
+        let slot = cluster.first_slot(1);
         let slots = core::iter::once(slot).collect();
         cluster.call(0, |gossip, now| {
             gossip.begin_import(now, &slots, &other).unwrap();
@@ -502,8 +420,6 @@ fn claim_to_a_slot_that_moves_straight_back_wins_if_it_is_expected() {
         // The other node claims the slot with a greater epoch before it learns of the import.
         cluster.call(1, |gossip, now| gossip.outbid_unseen_claim(now).unwrap());
         cluster.run_for(2 * T);
-        for n in 0..3 {
-            assert_eq!(cluster.gossip(n).slot_owner(slot), Some(winner), "node {n}");
-        }
+        cluster.assert_owner(slot, winner);
     }
 }

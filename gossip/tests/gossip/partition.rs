@@ -27,16 +27,14 @@ fn minority_partition_stops_serving_after_node_timeout_and_recovers_when_healed(
             "the majority must be down because the minority's slots are uncovered"
         );
         cluster.heal();
-        cluster.run_until("healed", |c| c.all(|c, n| c.state(n) == Healthy));
+        cluster.run_until("healed", Cluster::is_ok);
     }
 }
 
 #[test]
 fn majority_keeps_serving_without_require_full_coverage() {
     let mut cluster = Cluster::of_primaries(1, 5, Faults::default());
-    for n in 0..5 {
-        cluster.nodes[n].gossip.config_mut().require_full_coverage = false;
-    }
+    cluster.configure_all(|config| config.require_full_coverage = false);
     cluster.net.partition(&[&hosts(0..2), &hosts(2..5)]);
     cluster.run_for(3 * T);
     assert_eq!(
@@ -131,7 +129,7 @@ fn node_that_stops_sending_is_flagged_fail_and_recovers() {
     cluster.nodes[0].gossip.set_silent(true);
     cluster.run_until("failed", |c| (1..4).all(|n| c.sees_fail(n, 0)));
     cluster.nodes[0].gossip.set_silent(false);
-    cluster.run_until("back", |c| c.all(|c, n| c.state(n) == Healthy));
+    cluster.run_until("back", Cluster::is_ok);
     assert!(
         (1..4).all(|n| !cluster.sees_fail(0, n)),
         "a node that stopped sending must not flag its peers FAIL"

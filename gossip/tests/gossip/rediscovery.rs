@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use shoal_gossip::wire::{IpText, NodeFlags};
+use shoal_gossip::wire::NodeFlags;
 use shoal_gossip::{ClusterAuth, Event, UnresolvedAddress};
 use shoal_simnet::{Faults, HostId};
 use shoal_slots::ClusterState;
@@ -25,12 +25,7 @@ fn with_names(seed: u64) -> Cluster {
         cluster.names.insert(name_of(n), vec![HostId(n as u32)]);
     }
     cluster.run_until("names known", |c| {
-        c.all(|c, n| {
-            let known = |other| {
-                c.gossip(n).node(&c.id(other)).expect("a member").hostname == name_of(other)
-            };
-            (0..COUNT).all(known)
-        })
+        c.all(|c, n| (0..COUNT).all(|other| c.peer(n, other).hostname == name_of(other)))
     });
     cluster
 }
@@ -46,11 +41,19 @@ fn move_all(cluster: &mut Cluster, host_of: impl Fn(usize) -> u32) {
     }
 }
 
+/// Moves all nodes to new addresses, and updates their DNS records.
+fn move_all_with_names(cluster: &mut Cluster) {
+    move_all(cluster, |n| 100 + n as u32);
+    for (n, node) in cluster.nodes.iter().enumerate() {
+        cluster.names.insert(name_of(n), vec![node.host]);
+    }
+}
+
 fn run_until_serving(cluster: &mut Cluster) -> Duration {
     cluster.run_until("serving again", |c| {
         c.all(|c, n| {
             let in_touch = |other| {
-                let peer = c.gossip(n).node(&c.id(other)).expect("a member");
+                let peer = c.peer(n, other);
                 n == other || peer.address.ip == c.nodes[other].host.to_string()
             };
             c.state(n) == ClusterState::Ok && (0..COUNT).all(in_touch)
@@ -62,12 +65,7 @@ fn run_until_serving(cluster: &mut Cluster) -> Duration {
 fn nodes_restarted_at_new_ips_find_each_other_by_announced_hostname() {
     for seed in 0..20 {
         let mut cluster = with_names(seed);
-        move_all(&mut cluster, |n| 100 + n as u32);
-        for n in 0..COUNT {
-            cluster
-                .names
-                .insert(name_of(n), vec![HostId(100 + n as u32)]);
-        }
+        move_all_with_names(&mut cluster);
         let took = run_until_serving(&mut cluster);
         assert!(took < 3 * T, "{took:?}, seed {seed}");
     }
@@ -84,11 +82,7 @@ fn nodes_restarted_at_new_ips_find_each_other_with_cluster_auth_required() {
         });
     }
     cluster.run_for(4 * T);
-    move_all(&mut cluster, |n| 100 + n as u32);
-    for n in 0..COUNT {
-        let host = HostId(100 + n as u32);
-        cluster.names.insert(name_of(n), vec![host]);
-    }
+    move_all_with_names(&mut cluster);
     run_until_serving(&mut cluster);
 }
 
@@ -127,13 +121,7 @@ fn members_that_lost_each_others_address_learn_it_from_peers() {
         let mut cluster = Cluster::of_primaries(seed, COUNT as u32, Faults::default());
         for (n, other) in [(0, 1), (1, 0)] {
             cluster.kill(n);
-            let mut conf = cluster.gossip(n).nodes_conf();
-            let id = cluster.id(other);
-            for line in conf.nodes.iter_mut().filter(|line| line.id == id) {
-                (line.ip, line.port, line.cport) = (IpText::EMPTY, 0, 0);
-                line.flags.insert(NodeFlags::NOADDR);
-            }
-            cluster.nodes[n].saved = conf.to_string();
+            cluster.erase_saved_address(n, other, NodeFlags::NOADDR);
         }
         (0..2).for_each(|n| cluster.restart(n));
         let took = run_until_serving(&mut cluster);

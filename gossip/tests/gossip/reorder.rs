@@ -50,10 +50,7 @@ fn recorded() -> (Gossip, Now, Vec<(LinkId, Bytes)>) {
     cluster.run_for(T);
     let observer = cluster.gossip(0).clone();
     cluster.record(0);
-    cluster.call(4, |g, now| {
-        let epoch = g.raise_current_epoch();
-        g.promote_self(now, epoch)
-    });
+    cluster.promote(4);
     cluster.run_for(2 * T);
     let packets = cluster.recorded();
     (observer, cluster.clock(), packets)

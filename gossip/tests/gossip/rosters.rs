@@ -3,8 +3,7 @@
 
 use core::time::Duration;
 
-use crate::common::{Cluster, T, config};
-use shoal_gossip::Event;
+use crate::common::{Cluster, Node, T, config};
 use shoal_simnet::{Faults, Transport};
 
 fn sent(cluster: &Cluster) -> u64 {
@@ -15,9 +14,7 @@ fn sent(cluster: &Cluster) -> u64 {
 /// Returns the number of packets that an idle cluster sends in ten node timeouts.
 fn traffic(seed: u64, size: u32, rosters: bool) -> u64 {
     let mut cluster = Cluster::of_primaries(seed, size, Faults::default());
-    for node in &mut cluster.nodes {
-        node.gossip.config_mut().rosters = rosters;
-    }
+    cluster.configure_all(|config| config.rosters = rosters);
     cluster.run_for(3 * T);
     let before = sent(&cluster);
     cluster.run_for(10 * T);
@@ -34,9 +31,7 @@ fn idle_cluster_sends_under_a_third_as_many_packets_when_nodes_share_last_seen_t
 fn node_in_an_idle_cluster_wakes_up_only_once_per_second_to_send_a_ping() {
     let mut cluster = Cluster::of_primaries(1, 24, Faults::default());
     let timeout = Duration::from_secs(15);
-    for node in &mut cluster.nodes {
-        node.gossip.config_mut().node_timeout = timeout;
-    }
+    cluster.configure_all(|config| config.node_timeout = timeout);
     cluster.run_for(2 * timeout);
     let wakes = |cluster: &Cluster| cluster.nodes.iter().map(|node| node.wakes).sum::<u64>();
     let before = (wakes(&cluster), sent(&cluster));
@@ -77,9 +72,7 @@ fn stream_cluster(seed: u64, size: u32) -> Cluster {
     let mut cluster = Cluster::unconnected(seed, size, Faults::default());
     cluster.transport = Transport::Stream;
     cluster.share_slots(size);
-    for n in 1..size as usize {
-        cluster.meet(n, 0);
-    }
+    cluster.meet_all();
     cluster.run_until("formed", Cluster::is_formed);
     cluster.run_for(2 * T);
     cluster
@@ -96,10 +89,7 @@ fn node_isolated_for_less_than_node_timeout_is_not_flagged_fail() {
         cluster.run_for(T * 9 / 10);
         cluster.heal();
         cluster.run_for(3 * T);
-        let failed = cluster
-            .nodes
-            .iter()
-            .any(|node| node.happened(|e| matches!(e, Event::NodeFailed(_))));
+        let failed = cluster.nodes.iter().any(Node::has_flagged_fail);
         assert!(!failed, "seed {seed}");
     }
 }
@@ -109,9 +99,7 @@ fn node_with_cluster_rosters_disabled_is_pinged_as_often_as_in_redis() {
     let mut cluster = Cluster::of_primaries(4, 5, Faults::default());
     let mut plain = config();
     plain.rosters = false;
-    let other = cluster.add_node(plain);
-    cluster.meet(other, 0);
-    cluster.run_until("joined", |c| c.all(|c, n| c.knows_all(n)));
+    let other = cluster.join(plain);
     cluster.run_for(2 * T);
     let before = cluster.gossip(other).stats().received[0];
     cluster.run_for(10 * T);

@@ -13,7 +13,7 @@ use crate::common::{Cluster, T};
 #[test]
 fn replica_ignores_setslot_from_its_primary_that_assigns_a_slot_to_a_replica() {
     let mut cluster = Cluster::with_replicas(1, 3, Faults::default());
-    let slot = cluster.gossip(0).slots_of(&cluster.id(0)).first().unwrap();
+    let slot = cluster.first_slot(0);
     let (owner, promoted) = (cluster.id(0), cluster.id(4).to_string());
     let action = SetSlot::Node {
         id: &promoted,
@@ -28,7 +28,7 @@ fn replica_ignores_setslot_from_its_primary_that_assigns_a_slot_to_a_replica() {
 #[test]
 fn setslot_migrating_requests_fsync_of_nodes_conf() {
     let mut cluster = Cluster::of_primaries(1, 3, Faults::default());
-    let slot = cluster.gossip(0).slots_of(&cluster.id(0)).first().unwrap();
+    let slot = cluster.first_slot(0);
     let target = cluster.id(1).to_string();
     let durable = cluster.call(0, |g, now| {
         g.set_slot(now, slot, SetSlot::Migrating(&target)).unwrap();
@@ -48,18 +48,13 @@ fn node_fsyncs_nodes_conf_when_it_loses_a_slot_other_than_by_a_planned_migration
         // causes an fsync, which would hide the behavior under test.
         cluster.call(1, |g, _| g.bump_epoch());
         cluster.run_for(Duration::from_secs(5));
-        let slot = cluster.gossip(0).slots_of(&cluster.id(0)).first().unwrap();
+        let slot = cluster.first_slot(0);
         if let Some(node) = migrating_to.map(|node| cluster.id(node).to_string()) {
-            let action = SetSlot::Migrating(&node);
-            cluster.call(0, |g, now| g.set_slot(now, slot, action).unwrap());
+            cluster.set_slot(0, slot, SetSlot::Migrating(&node));
         }
         cluster.nodes[0].events.clear();
-        let (target, id) = (cluster.id(1), cluster.id(1).to_string());
-        let take = SetSlot::Node {
-            id: &id,
-            keys_here: 0,
-        };
-        cluster.call(1, |g, now| g.set_slot(now, slot, take).unwrap());
+        let target = cluster.id(1);
+        cluster.set_owner(slot, 1, 1);
         cluster.run_until("the source sees the new owner", |cluster| {
             cluster.gossip(0).slot_owner(slot) == Some(target)
         });
@@ -73,26 +68,17 @@ fn node_fsyncs_nodes_conf_when_it_loses_a_slot_other_than_by_a_planned_migration
 /// unassigned with DELSLOTS. Node 3 is the dead primary's replica.
 fn with_unowned_slot(seed: u64) -> (Cluster, Slot) {
     let mut cluster = Cluster::with_replicas(seed, 3, Faults::default());
-    let slot = cluster.gossip(0).slots_of(&cluster.id(0)).first().unwrap();
+    let slot = cluster.first_slot(0);
     cluster.kill(0);
-    cluster.call(1, |g, now| g.del_slots(now, &[slot])).unwrap();
+    cluster.command(1, |g, now| g.del_slots(now, &[slot]));
     (cluster, slot)
-}
-
-fn take_slot(cluster: &mut Cluster, n: usize, slot: Slot) {
-    let id = cluster.id(n).to_string();
-    let take = SetSlot::Node {
-        id: &id,
-        keys_here: 0,
-    };
-    cluster.call(n, |g, now| g.set_slot(now, slot, take).unwrap());
 }
 
 #[test]
 fn claiming_an_unassigned_slot_with_setslot_node_bumps_the_config_epoch() {
     let (mut cluster, slot) = with_unowned_slot(1);
     let before = cluster.gossip(1).current_epoch();
-    take_slot(&mut cluster, 1, slot);
+    cluster.set_owner(slot, 1, 1);
     assert!(cluster.gossip(1).config_epoch() > before);
 }
 
@@ -107,10 +93,9 @@ fn node_keeps_a_slot_claimed_with_setslot_despite_a_concurrent_failover() {
             let epoch = g.raise_current_epoch();
             g.promote_self(now, epoch);
         });
-        take_slot(&mut cluster, 1, slot);
+        cluster.set_owner(slot, 1, 1);
         cluster.run_for(2 * T);
-        let owner = Some(cluster.id(1));
-        let agree = cluster.all(|c, n| c.gossip(n).slot_owner(slot) == owner);
+        let agree = cluster.agrees_on_owner(slot, 1);
         assert!(agree, "seed {seed}:\n{}", cluster.dump_nodes());
     }
 }

@@ -10,14 +10,15 @@
 )]
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Debug;
 use std::time::Duration;
 
 use bytes::Bytes;
 use shoal_gossip::nodes_conf::NodesConf;
-use shoal_gossip::wire::Dialect;
-use shoal_gossip::{Config, Event, Gossip, LinkChange, LinkId, Output};
+use shoal_gossip::wire::{Dialect, IpText, NodeFlags, Packet};
+use shoal_gossip::{Config, Event, Gossip, LinkChange, LinkId, Output, Peer, SetSlot};
 use shoal_simnet::{Arrival, ConnId, Faults, HostId, Network, Transport};
-use shoal_slots::{ClusterState, Epoch, Instant, NodeId, Now, SlotSet};
+use shoal_slots::{ClusterState, Epoch, Instant, NodeId, Now, Slot, SlotSet};
 
 /// The node timeout of all tests.
 pub const T: Duration = Duration::from_secs(2);
@@ -108,9 +109,7 @@ impl Cluster {
     pub fn of_primaries(seed: u64, count: u32, faults: Faults) -> Self {
         let mut cluster = Self::unconnected(seed, count, Faults::default());
         cluster.share_slots(count);
-        for n in 1..count as usize {
-            cluster.meet(n, 0);
-        }
+        cluster.meet_all();
         cluster.run_until("formed", Self::is_formed);
         cluster.run_for(T);
         *cluster.net.faults_mut() = faults;
@@ -125,9 +124,7 @@ impl Cluster {
             cluster.meet(replica, 0);
             let primary = cluster.id(n);
             cluster.run_until("joined", |c| c.knows_all(replica));
-            cluster
-                .call(replica, |g, now| g.replicate(now, primary.as_str(), false))
-                .unwrap();
+            cluster.command(replica, |g, now| g.replicate(now, primary.as_str(), false));
         }
         let expected: Vec<_> = (0..primaries as usize)
             .map(|n| (cluster.id(n), 1))
@@ -149,12 +146,10 @@ impl Cluster {
     pub fn share_slots(&mut self, count: u32) {
         for n in 0..count {
             let slots: Vec<_> = slots_of_share(n, count).iter().collect();
-            self.call(n as usize, |g, now| g.add_slots(now, &slots))
-                .unwrap();
-            self.call(n as usize, |g, now| {
+            self.command(n as usize, |g, now| g.add_slots(now, &slots));
+            self.command(n as usize, |g, now| {
                 g.set_config_epoch(now, i64::from(n) + 1)
-            })
-            .unwrap();
+            });
         }
     }
 
@@ -187,6 +182,15 @@ impl Cluster {
         self.gossip(n).my_id()
     }
 
+    /// Returns the entry of node `about` in the table of node `n`.
+    pub fn peer(&self, n: usize, about: usize) -> &Peer {
+        self.gossip(n).node(&self.id(about)).expect("a known node")
+    }
+
+    pub fn first_slot(&self, n: usize) -> Slot {
+        self.gossip(n).slots_of(&self.id(n)).first().unwrap()
+    }
+
     pub fn state(&self, n: usize) -> ClusterState {
         self.gossip(n).state()
     }
@@ -199,7 +203,27 @@ impl Cluster {
 
     /// Whether every live node is connected to all others and reports `cluster_state:ok`.
     pub fn is_formed(&self) -> bool {
-        self.all(|c, n| c.state(n) == ClusterState::Ok && c.knows_all(n))
+        self.is_ok() && self.is_meshed()
+    }
+
+    /// Whether every live node reports `cluster_state:ok`.
+    pub fn is_ok(&self) -> bool {
+        self.all(|c, n| c.state(n) == ClusterState::Ok)
+    }
+
+    /// Whether every live node is connected to all others.
+    pub fn is_meshed(&self) -> bool {
+        self.all(Self::knows_all)
+    }
+
+    /// Whether every live node has assigned `slot` to node `owner`.
+    pub fn agrees_on_owner(&self, slot: Slot, owner: usize) -> bool {
+        self.all(|c, n| c.gossip(n).slot_owner(slot) == Some(c.id(owner)))
+    }
+
+    #[track_caller]
+    pub fn assert_owner(&self, slot: Slot, owner: usize) {
+        assert!(self.agrees_on_owner(slot, owner), "{}", self.dump_nodes());
     }
 
     pub fn knows_all(&self, n: usize) -> bool {
@@ -236,16 +260,70 @@ impl Cluster {
         result
     }
 
+    /// Like [`Self::call`], for an operator command that must succeed.
+    #[track_caller]
+    pub fn command<R, E: Debug>(
+        &mut self,
+        n: usize,
+        call: impl FnOnce(&mut Gossip, Now) -> Result<R, E>,
+    ) -> R {
+        self.call(n, call).unwrap()
+    }
+
+    pub fn set_slot(&mut self, n: usize, slot: Slot, action: SetSlot<'_>) {
+        self.command(n, |g, now| g.set_slot(now, slot, action));
+    }
+
+    /// Sends `SETSLOT NODE` to node `at`, to assign `slot` to node `to`.
+    pub fn set_owner(&mut self, slot: Slot, at: usize, to: usize) {
+        let id = &self.id(to).to_string();
+        self.set_slot(at, slot, SetSlot::Node { id, keys_here: 0 });
+    }
+
+    /// Promotes replica `n` in a new epoch, without an election.
+    pub fn promote(&mut self, n: usize) {
+        self.call(n, |g, now| {
+            let epoch = g.raise_current_epoch();
+            g.promote_self(now, epoch)
+        });
+    }
+
+    pub fn configure_all(&mut self, change: impl Fn(&mut Config)) {
+        for node in &mut self.nodes {
+            change(node.gossip.config_mut());
+        }
+    }
+
+    /// Adds a node, and runs until it is connected to all others.
+    pub fn join(&mut self, config: Config) -> usize {
+        let n = self.add_node(config);
+        self.meet(n, 0);
+        self.run_until("joined", Self::is_meshed);
+        n
+    }
+
+    /// Makes every other node meet node 0.
+    pub fn meet_all(&mut self) {
+        for n in 1..self.nodes.len() {
+            self.meet(n, 0);
+        }
+    }
+
     pub fn meet(&mut self, from: usize, to: usize) {
         let ip = self.nodes[to].host.to_string();
-        self.call(from, |g, now| g.meet(now, &ip, i64::from(PORT), None))
-            .unwrap();
+        self.command(from, |g, now| g.meet(now, &ip, i64::from(PORT), None));
     }
 
     /// Cuts node `n` off from the network, while it keeps running.
     pub fn isolate(&mut self, n: usize) {
         let hosts: Vec<_> = self.nodes.iter().map(|node| node.host).collect();
         self.net.isolate(self.nodes[n].host, hosts);
+    }
+
+    /// Blocks the traffic between two nodes in both directions.
+    pub fn separate(&mut self, a: usize, b: usize) {
+        self.net.cut(self.nodes[a].host, self.nodes[b].host);
+        self.net.cut(self.nodes[b].host, self.nodes[a].host);
     }
 
     pub fn heal(&mut self) {
@@ -259,6 +337,15 @@ impl Cluster {
         node.alive = false;
         node.conns.clear();
         node.links.clear();
+    }
+
+    /// Saves a nodes.conf for node `n` in which node `lost` has no address and the extra `flags`.
+    pub fn erase_saved_address(&mut self, n: usize, lost: usize, flags: NodeFlags) {
+        let (mut conf, id) = (self.gossip(n).nodes_conf(), self.id(lost));
+        let line = conf.nodes.iter_mut().find(|line| line.id == id).unwrap();
+        (line.ip, line.port, line.cport) = (IpText::EMPTY, 0, 0);
+        line.flags.insert(flags);
+        self.nodes[n].saved = conf.to_string();
     }
 
     /// Restarts node `n` from its nodes.conf at `host`.
@@ -603,6 +690,10 @@ impl Node {
         }
     }
 
+    pub fn has_flagged_fail(&self) -> bool {
+        self.happened(|event| matches!(event, Event::NodeFailed(_)))
+    }
+
     pub fn happened(&self, wanted: impl Fn(&Event) -> bool) -> bool {
         self.events.iter().any(|(_, event)| wanted(event))
     }
@@ -613,4 +704,32 @@ pub fn slots_of_share(n: u32, count: u32) -> SlotSet {
     let start = 16384 * n / count;
     let end = 16384 * (n + 1) / count - 1;
     format!("{start}-{end}").parse().unwrap()
+}
+
+pub fn slot(n: u16) -> Slot {
+    Slot::new(n).unwrap()
+}
+
+/// Reports an inbound connection from `peer_ip` to the address of node 0.
+pub fn accept(gossip: &mut Gossip, now: Now, link: LinkId, peer_ip: &str) {
+    let (peer_ip, local_ip) = (peer_ip.into(), "10.0.0.1".into());
+    gossip.handle_link(now, link, LinkChange::Accepted { peer_ip, local_ip });
+}
+
+pub fn take_outputs(gossip: &mut Gossip) -> Vec<Output> {
+    std::iter::from_fn(|| gossip.poll_output()).collect()
+}
+
+pub fn events(outputs: &[Output]) -> impl Iterator<Item = &Event> {
+    outputs.iter().filter_map(|output| match output {
+        Output::Event(event) => Some(event),
+        Output::Transmit(_) => None,
+    })
+}
+
+pub fn first_packet(outputs: &[Output], dialect: Dialect) -> Option<Packet> {
+    outputs.iter().find_map(|output| match output {
+        Output::Transmit(transmit) => Packet::parse(&transmit.packet, dialect).ok(),
+        Output::Event(_) => None,
+    })
 }

@@ -61,11 +61,15 @@ pub(crate) fn packet(body: Body) -> Vec<u8> {
 }
 
 pub(crate) fn ping(gossip: Vec<GossipEntry>, extensions: Vec<Extension>) -> Vec<u8> {
-    packet(Body::Ping(Heartbeat {
+    packet(ping_with(gossip, extensions))
+}
+
+pub(crate) fn ping_with(gossip: Vec<GossipEntry>, extensions: Vec<Extension>) -> Body {
+    Body::Ping(Heartbeat {
         gossip,
         extensions,
         malformed: 0,
-    }))
+    })
 }
 
 pub(crate) fn ping_with_raw_extension(raw: &[u8]) -> Vec<u8> {
