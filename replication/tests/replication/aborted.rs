@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use shoal_replication::{LinkState, Now, Replica, ReplicaConfig};
 
+use crate::support::sent;
+
 const FULL_RESYNC: &str = "+FULLRESYNC 0123456789abcdef0123456789abcdef01234567 7\r\n";
 
 /// Completes the handshake, replies to PSYNC with `reply`, and returns the reported version.
@@ -11,10 +13,7 @@ fn attempt(replica: &mut Replica, now: Now, reply: &str) -> Option<String> {
     replica.handle_timeout(now);
     replica.handle_connected(now);
     replica.handle_bytes(now, &mut "+PONG\r\n".into());
-    let sent: Vec<u8> = std::iter::from_fn(|| replica.poll_transmit())
-        .flatten()
-        .collect();
-    let sent = String::from_utf8(sent).unwrap();
+    let sent = sent(replica);
     let replies = "+OK\r\n".repeat(sent.matches("REPLCONF").count()) + reply;
     replica.handle_bytes(now, &mut replies.as_str().into());
     let mut version = sent.lines().skip_while(|line| *line != "version");

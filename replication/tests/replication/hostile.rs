@@ -6,57 +6,41 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use shoal_replication::{
-    DisconnectReason, EofMark, History, LineError, LinkState, PayloadHeader, PsyncReply, Replica,
+    DisconnectReason, EofMark, LineError, LinkState, PayloadHeader, PsyncReply, Replica,
     ReplicaConfig, ReplicaEvent, StreamError,
 };
 use shoal_slots::{ReplId, ReplOffset};
 
-use crate::support::at;
-
-const ID: &str = "0123456789abcdef0123456789abcdef01234567";
-
-fn history() -> History {
-    History {
-        replid: ID.parse().unwrap(),
-        offset: ReplOffset(100),
-    }
-}
+use crate::support::{ID, assert_disconnects, at, disconnect_reason, events, history, sent};
 
 fn awaiting_psync() -> Replica {
     let mut replica = Replica::new(ReplicaConfig::new(7000), Some(history()), at(0));
     replica.handle_connected(at(0));
     feed(&mut replica, b"+PONG\r\n+OK\r\n+OK\r\n");
     while replica.poll_transmit().is_some() {}
-    while replica.poll_event().is_some() {}
+    events(&mut replica);
     replica
 }
 
-fn feed(replica: &mut Replica, bytes: &[u8]) {
-    replica.handle_bytes(at(1), &mut BytesMut::from(bytes));
+fn feed(replica: &mut Replica, bytes: impl AsRef<[u8]>) {
+    replica.handle_bytes(at(1), &mut BytesMut::from(bytes.as_ref()));
 }
 
 fn streaming() -> Replica {
     let mut replica = awaiting_psync();
     feed(&mut replica, b"+CONTINUE\r\n");
     assert_eq!(replica.link(), LinkState::Up);
-    while replica.poll_event().is_some() {}
+    events(&mut replica);
     replica
 }
 
-fn disconnect_reason(replica: &mut Replica) -> Option<DisconnectReason> {
-    std::iter::from_fn(|| replica.poll_event()).find_map(|event| match event {
-        ReplicaEvent::Disconnect(reason) => Some(reason),
-        _ => None,
-    })
-}
-
-fn line_error(line: &str) -> LineError {
+/// Asserts that a replica disconnects with `error` if the reply to its PSYNC is `line`.
+#[track_caller]
+fn assert_rejects(line: &str, error: LineError) {
     let mut replica = awaiting_psync();
-    feed(&mut replica, format!("{line}\r\n").as_bytes());
-    match disconnect_reason(&mut replica) {
-        Some(DisconnectReason::Line(error)) => error,
-        other => panic!("{line}: {other:?}"),
-    }
+    feed(&mut replica, format!("{line}\r\n"));
+    let reason = disconnect_reason(&mut replica);
+    assert_eq!(reason, Some(DisconnectReason::Line(error)), "{line}");
 }
 
 #[test]
@@ -70,23 +54,15 @@ fn invalid_replication_id_is_rejected() {
         &ID.to_uppercase(),
         &ID.replace('0', "/"),
     ] {
-        assert_eq!(
-            line_error(&format!("+FULLRESYNC {id} 1")),
-            LineError::BadFullResync,
-            "{id}"
-        );
+        assert_rejects(&format!("+FULLRESYNC {id} 1"), LineError::BadFullResync);
         if !id.is_empty() {
-            assert_eq!(
-                line_error(&format!("+CONTINUE {id}")),
-                LineError::BadContinue,
-                "{id}"
-            );
+            assert_rejects(&format!("+CONTINUE {id}"), LineError::BadContinue);
         }
     }
-    assert_eq!(line_error("+CONTINUEX"), LineError::BadContinue);
-    assert_eq!(line_error("+FULLRESYNC"), LineError::BadFullResync);
-    assert_eq!(line_error("+DUALCHANNELSYNC"), LineError::Unexpected);
-    assert_eq!(line_error(":1"), LineError::Unexpected);
+    assert_rejects("+CONTINUEX", LineError::BadContinue);
+    assert_rejects("+FULLRESYNC", LineError::BadFullResync);
+    assert_rejects("+DUALCHANNELSYNC", LineError::Unexpected);
+    assert_rejects(":1", LineError::Unexpected);
 }
 
 #[test]
@@ -100,37 +76,30 @@ fn replica_rejects_a_negative_malformed_or_overflowing_replication_offset() {
         ("1 ", LineError::BadFullResync),
         ("0x10", LineError::BadFullResync),
     ] {
-        assert_eq!(
-            line_error(&format!("+FULLRESYNC {ID} {offset}")),
-            error,
-            "{offset}"
-        );
+        assert_rejects(&format!("+FULLRESYNC {ID} {offset}"), error);
     }
     // `+FULLRESYNC` with offset `i64::MAX` is accepted, but the first command after the snapshot
     // would overflow the offset.
     let mut replica = awaiting_psync();
     feed(
         &mut replica,
-        format!("+FULLRESYNC {ID} {}\r\n$1\r\nR*1\r\n$1\r\nX\r\n", i64::MAX).as_bytes(),
+        format!("+FULLRESYNC {ID} {}\r\n$1\r\nR*1\r\n$1\r\nX\r\n", i64::MAX),
     );
     replica.snapshot_loaded(at(1), None);
     assert!(replica.next_command(at(1)).is_none());
     let exhausted = StreamError::OffsetExhausted(ReplOffset(i64::MAX as u64));
-    assert_eq!(
-        disconnect_reason(&mut replica),
-        Some(DisconnectReason::Stream(exhausted))
-    );
+    assert_disconnects(&mut replica, DisconnectReason::Stream(exhausted));
 }
 
 #[test]
 fn overlong_psync_reply_line_disconnects_replica() {
     let mut replica = awaiting_psync();
     for _ in 0..1000 {
-        feed(&mut replica, &[b'+'; 100]);
+        feed(&mut replica, [b'+'; 100]);
     }
-    assert_eq!(
-        disconnect_reason(&mut replica),
-        Some(DisconnectReason::Line(LineError::TooLong { max: 4096 }))
+    assert_disconnects(
+        &mut replica,
+        DisconnectReason::Line(LineError::TooLong { max: 4096 }),
     );
     assert_eq!(replica.link(), LinkState::Down);
     assert_eq!(
@@ -143,7 +112,7 @@ fn overlong_psync_reply_line_disconnects_replica() {
 #[test]
 fn malformed_snapshot_length_header_disconnects_replica() {
     let mut replica = awaiting_psync();
-    feed(&mut replica, format!("+FULLRESYNC {ID} 7\r\n").as_bytes());
+    feed(&mut replica, format!("+FULLRESYNC {ID} 7\r\n"));
     assert_eq!(
         replica.history(),
         Some(history()),
@@ -164,10 +133,7 @@ fn malformed_snapshot_length_header_disconnects_replica() {
     ] {
         assert!(PayloadHeader::parse(header.as_bytes()).is_err(), "{header}");
         let mut replica = awaiting_psync();
-        feed(
-            &mut replica,
-            format!("+FULLRESYNC {ID} 7\r\n{header}\r\n").as_bytes(),
-        );
+        feed(&mut replica, format!("+FULLRESYNC {ID} 7\r\n{header}\r\n"));
         assert!(
             matches!(
                 disconnect_reason(&mut replica),
@@ -177,7 +143,7 @@ fn malformed_snapshot_length_header_disconnects_replica() {
         );
     }
     feed(&mut replica, b"$EOF:");
-    feed(&mut replica, &[b'm'; 41]);
+    feed(&mut replica, [b'm'; 41]);
     feed(&mut replica, b"\r\n");
     assert!(matches!(
         disconnect_reason(&mut replica),
@@ -190,9 +156,9 @@ fn huge_announced_snapshot_or_bulk_length_is_not_preallocated() {
     let mut replica = awaiting_psync();
     feed(
         &mut replica,
-        format!("+FULLRESYNC {ID} 7\r\n${}\r\nabc", i64::MAX).as_bytes(),
+        format!("+FULLRESYNC {ID} 7\r\n${}\r\nabc", i64::MAX),
     );
-    let got: Vec<_> = std::iter::from_fn(|| replica.poll_event()).collect();
+    let got = events(&mut replica);
     assert!(matches!(got.last(), Some(ReplicaEvent::SnapshotBytes(bytes)) if &bytes[..] == b"abc"));
     replica.handle_closed(at(2));
     assert_eq!(replica.poll_event(), Some(ReplicaEvent::SnapshotAborted));
@@ -271,18 +237,12 @@ fn replica_disconnects_if_it_asks_for_a_full_resync_and_is_offered_a_partial_one
     let mut replica = Replica::new(ReplicaConfig::new(7000), None, at(0));
     replica.handle_connected(at(0));
     feed(&mut replica, b"+PONG\r\n+OK\r\n+OK\r\n");
-    let sent: Vec<u8> = std::iter::from_fn(|| replica.poll_transmit())
-        .flatten()
-        .collect();
-    assert!(sent.ends_with(b"*3\r\n$5\r\nPSYNC\r\n$1\r\n?\r\n$2\r\n-1\r\n"));
+    assert!(sent(&mut replica).ends_with("*3\r\n$5\r\nPSYNC\r\n$1\r\n?\r\n$2\r\n-1\r\n"));
     feed(
         &mut replica,
-        format!("+CONTINUE {ID}\r\n*1\r\n$7\r\nFLUSHDB\r\n").as_bytes(),
+        format!("+CONTINUE {ID}\r\n*1\r\n$7\r\nFLUSHDB\r\n"),
     );
-    assert_eq!(
-        disconnect_reason(&mut replica),
-        Some(DisconnectReason::Line(LineError::Unexpected))
-    );
+    assert_disconnects(&mut replica, DisconnectReason::Line(LineError::Unexpected));
     assert!(replica.next_command(at(1)).is_none());
 }
 
@@ -328,20 +288,14 @@ fn psync_replies_and_payload_headers_round_trip() {
 #[test]
 fn replica_stops_reading_when_buffer_fills_during_snapshot_load() {
     let mut replica = awaiting_psync();
-    feed(
-        &mut replica,
-        format!("+FULLRESYNC {ID} 7\r\n$3\r\nRDB").as_bytes(),
-    );
+    feed(&mut replica, format!("+FULLRESYNC {ID} 7\r\n$3\r\nRDB"));
     assert!(replica.wants_bytes());
     while replica.wants_bytes() {
-        feed(&mut replica, &[b'\n'; 100_000]);
+        feed(&mut replica, [b'\n'; 100_000]);
     }
     replica.discard_history();
     replica.snapshot_failed(at(5));
-    assert_eq!(
-        disconnect_reason(&mut replica),
-        Some(DisconnectReason::LoadFailed)
-    );
+    assert_disconnects(&mut replica, DisconnectReason::LoadFailed);
     assert_eq!(replica.history(), None);
 }
 
@@ -378,10 +332,7 @@ fn replica_that_fails_to_apply_a_command_does_a_full_resync_after_a_growing_dela
         assert!(replica.next_command(at(1)).is_some());
         replica.command_failed(at(1));
         assert!(replica.next_command(at(1)).is_none());
-        assert_eq!(
-            disconnect_reason(&mut replica),
-            Some(DisconnectReason::NotApplicable)
-        );
+        assert_disconnects(&mut replica, DisconnectReason::NotApplicable);
         assert_eq!((replica.link(), replica.history()), (LinkState::Down, None));
         // The delay before the next full resync doubles each time.
         assert_eq!(
@@ -393,9 +344,9 @@ fn replica_that_fails_to_apply_a_command_does_a_full_resync_after_a_growing_dela
         replica.handle_timeout(at(1_000_000));
         replica.handle_connected(at(1_000_000));
         let answers = format!("+PONG\r\n+OK\r\n+OK\r\n+FULLRESYNC {ID} 7\r\n$1\r\nx");
-        feed(&mut replica, answers.as_bytes());
+        feed(&mut replica, answers);
         replica.snapshot_loaded(at(1), None);
         assert_eq!(replica.link(), LinkState::Up);
-        while replica.poll_event().is_some() {}
+        events(&mut replica);
     }
 }

@@ -1,10 +1,9 @@
 //! A replica in a cluster identifies the server at its primary's address before it sends PSYNC.
 
-use bytes::BytesMut;
-use shoal_replication::{
-    Credentials, DisconnectReason, History, Replica, ReplicaConfig, ReplicaEvent,
-};
-use shoal_slots::{NodeId, Now, ReplOffset};
+use shoal_replication::{Credentials, DisconnectReason, Replica, ReplicaConfig};
+use shoal_slots::{NodeId, Now};
+
+use crate::support::{assert_disconnects, disconnect_reason, feed, history, sent};
 
 const PRIMARY: &str = "aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa";
 const OTHER: &str = "bbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbb";
@@ -13,29 +12,6 @@ const NOPERM: &str =
 
 fn id(text: &str) -> NodeId {
     text.parse().unwrap()
-}
-
-fn history() -> History {
-    History {
-        replid: "0123456789abcdef0123456789abcdef01234567".parse().unwrap(),
-        offset: ReplOffset(100),
-    }
-}
-
-fn feed(replica: &mut Replica, text: &str) {
-    replica.handle_bytes(Now::default(), &mut BytesMut::from(text));
-}
-
-fn sent(replica: &mut Replica) -> String {
-    let bytes = std::iter::from_fn(|| replica.poll_transmit()).flatten();
-    String::from_utf8(bytes.collect()).unwrap()
-}
-
-fn disconnect_reason(replica: &mut Replica) -> Option<DisconnectReason> {
-    std::iter::from_fn(|| replica.poll_event()).find_map(|event| match event {
-        ReplicaEvent::Disconnect(reason) => Some(reason),
-        _ => None,
-    })
 }
 
 fn connected(config: ReplicaConfig) -> Replica {
@@ -69,8 +45,7 @@ fn replica_disconnects_without_syncing_if_the_server_is_not_its_expected_primary
         let mut replica = awaiting_id();
         feed(&mut replica, &reply);
         assert_eq!(sent(&mut replica), "");
-        let reason = DisconnectReason::WrongPrimary { found };
-        assert_eq!(disconnect_reason(&mut replica), Some(reason));
+        assert_disconnects(&mut replica, DisconnectReason::WrongPrimary { found });
         assert_eq!(replica.history(), Some(history()));
     }
 }
@@ -111,8 +86,7 @@ fn replica_disconnects_if_it_times_out_waiting_to_verify_the_node_id_of_its_prim
         instant: replica.poll_timeout().unwrap(),
         unix_micros: 0,
     });
-    let reason = DisconnectReason::PrimaryUnconfirmed;
-    assert_eq!(disconnect_reason(&mut replica), Some(reason));
+    assert_disconnects(&mut replica, DisconnectReason::PrimaryUnconfirmed);
     assert_eq!(replica.history(), Some(history()));
 }
 

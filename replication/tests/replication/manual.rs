@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use shoal_replication::ManualAction::*;
 use shoal_replication::*;
 use shoal_slots::{Epoch, Instant, NodeId, ReplOffset, Slot};
 
@@ -15,6 +16,11 @@ fn id(letter: char) -> NodeId {
 
 fn actions(manual: &mut ManualFailover) -> Vec<ManualAction> {
     std::iter::from_fn(|| manual.poll_action()).collect()
+}
+
+#[track_caller]
+fn assert_actions(manual: &mut ManualFailover, expected: &[ManualAction]) {
+    assert_eq!(actions(manual), expected);
 }
 
 fn replica_context() -> ManualFailoverContext {
@@ -51,24 +57,34 @@ fn election_context() -> ElectionContext {
     }
 }
 
+fn primary_alive(manual: bool) -> ElectionContext {
+    ElectionContext {
+        primary_failed: false,
+        failed_since: None,
+        manual,
+        ..election_context()
+    }
+}
+
+/// Returns a replica that has received a plain `CLUSTER FAILOVER`, and its primary.
+fn requested_failover() -> (ManualFailover, ManualFailover) {
+    let [mut replica, primary] = [Timing::redis(T); 2].map(ManualFailover::new);
+    let requested = replica.request(at(0), ManualKind::Plain, &replica_context());
+    assert_eq!(requested, Ok(()));
+    (replica, primary)
+}
+
 #[test]
 fn manual_failover_starts_election_once_replica_reaches_offset_of_paused_primary() {
-    let timing = Timing::redis(T);
-    let (mut replica, mut primary) = (ManualFailover::new(timing), ManualFailover::new(timing));
-    replica
-        .request(at(0), ManualKind::Plain, &replica_context())
-        .unwrap();
-    assert_eq!(
-        actions(&mut replica),
-        [ManualAction::SendMfStart { to: id('p') }]
-    );
+    let (mut replica, mut primary) = requested_failover();
+    assert_actions(&mut replica, &[SendMfStart { to: id('p') }]);
 
     primary.mfstart_received(at(1), id('r'), &PAUSE).unwrap();
-    assert_eq!(
-        actions(&mut primary),
-        [ManualAction::PauseWrites {
-            until: at(10_001).instant
-        }]
+    assert_actions(
+        &mut primary,
+        &[PauseWrites {
+            until: at(10_001).instant,
+        }],
     );
     assert_eq!(
         primary.paused_offset(),
@@ -76,15 +92,12 @@ fn manual_failover_starts_election_once_replica_reaches_offset_of_paused_primary
         "no offset may be announced before the write pause is confirmed"
     );
     primary.paused_at(at(2), ReplOffset(100));
-    assert_eq!(
-        actions(&mut primary),
-        [ManualAction::PingReplica { to: id('r') }]
-    );
+    assert_actions(&mut primary, &[PingReplica { to: id('r') }]);
     assert_eq!(primary.paused_offset(), Some(ReplOffset(100)));
     primary.handle_timeout(at(102));
     assert_eq!(
         actions(&mut primary),
-        [ManualAction::PingReplica { to: id('r') }],
+        [PingReplica { to: id('r') }],
         "the paused primary must ping the replica every 100 ms"
     );
 
@@ -100,17 +113,12 @@ fn manual_failover_starts_election_once_replica_reaches_offset_of_paused_primary
     assert!(!replica.may_start());
     replica.processed(ReplOffset(100));
     assert!(replica.may_start());
-    assert_eq!(actions(&mut replica), [ManualAction::StartElection]);
+    assert_actions(&mut replica, &[StartElection]);
 
     // In a manual failover, the replica requests votes immediately. It sets FORCEACK, because the
     // voters would otherwise refuse to replace a primary that has not failed.
-    let mut election = Election::new(timing, 1);
-    let context = ElectionContext {
-        primary_failed: false,
-        failed_since: None,
-        manual: true,
-        ..election_context()
-    };
+    let mut election = Election::new(Timing::redis(T), 1);
+    let context = primary_alive(true);
     election.handle_timeout(at(10), &context);
     let got: Vec<_> = std::iter::from_fn(|| election.poll_action()).collect();
     assert_eq!(
@@ -138,17 +146,8 @@ fn manual_failover_starts_election_once_replica_reaches_offset_of_paused_primary
     assert_eq!(election.poll_action(), None);
     replica.end(ManualEnd::Done);
     primary.end(ManualEnd::Done);
-    assert_eq!(
-        actions(&mut replica),
-        [ManualAction::Ended(ManualEnd::Done)]
-    );
-    assert_eq!(
-        actions(&mut primary),
-        [
-            ManualAction::ResumeWrites,
-            ManualAction::Ended(ManualEnd::Done)
-        ]
-    );
+    assert_actions(&mut replica, &[Ended(ManualEnd::Done)]);
+    assert_actions(&mut primary, &[ResumeWrites, Ended(ManualEnd::Done)]);
 }
 
 #[test]
@@ -160,16 +159,10 @@ fn force_and_takeover_do_not_contact_primary() {
         ..replica_context()
     };
     manual.request(at(0), ManualKind::Force, &down).unwrap();
-    assert_eq!(actions(&mut manual), [ManualAction::StartElection]);
+    assert_actions(&mut manual, &[StartElection]);
     assert!(manual.may_start());
     manual.request(at(1), ManualKind::Takeover, &down).unwrap();
-    assert_eq!(
-        actions(&mut manual),
-        [
-            ManualAction::Ended(ManualEnd::Aborted),
-            ManualAction::TakeOver
-        ]
-    );
+    assert_actions(&mut manual, &[Ended(ManualEnd::Aborted), TakeOver]);
     assert!(!manual.is_active());
 }
 
@@ -182,7 +175,7 @@ fn cluster_failover_without_options_has_no_effect_during_a_forced_failover() {
     manual.request(at(0), ManualKind::Force, &context).unwrap();
     actions(&mut manual);
     manual.request(at(1), ManualKind::Plain, &context).unwrap();
-    assert_eq!(actions(&mut manual), []);
+    assert_actions(&mut manual, &[]);
     assert!(manual.may_start());
     // If the plain `CLUSTER FAILOVER` comes first, a later `FORCE` does replace it.
     manual.end(ManualEnd::Done);
@@ -239,11 +232,7 @@ fn manual_failover_errors_match_redis() {
 
 #[test]
 fn manual_failover_times_out_on_both_sides() {
-    let timing = Timing::redis(T);
-    let (mut replica, mut primary) = (ManualFailover::new(timing), ManualFailover::new(timing));
-    replica
-        .request(at(0), ManualKind::Plain, &replica_context())
-        .unwrap();
+    let (mut replica, mut primary) = requested_failover();
     primary.mfstart_received(at(0), id('r'), &PAUSE).unwrap();
     let _ = (actions(&mut replica), actions(&mut primary));
     assert_eq!(replica.poll_timeout(), Some(at(5000).instant));
@@ -253,37 +242,23 @@ fn manual_failover_times_out_on_both_sides() {
         manual.handle_timeout(at(5000));
         assert!(!manual.is_active());
     }
-    assert_eq!(
-        actions(&mut replica),
-        [ManualAction::Ended(ManualEnd::TimedOut)]
-    );
-    assert_eq!(
-        actions(&mut primary),
-        [
-            ManualAction::ResumeWrites,
-            ManualAction::Ended(ManualEnd::TimedOut)
-        ]
-    );
+    assert_actions(&mut replica, &[Ended(ManualEnd::TimedOut)]);
+    assert_actions(&mut primary, &[ResumeWrites, Ended(ManualEnd::TimedOut)]);
 }
 
 #[test]
 fn second_manual_failover_after_timeout_requests_votes_immediately() {
     let mut election = Election::new(Timing::redis(Duration::from_secs(15)), 1);
-    let alive = |manual| ElectionContext {
-        primary_failed: false,
-        failed_since: None,
-        manual,
-        ..election_context()
-    };
+
     let requests = |election: &mut Election| {
         std::iter::from_fn(|| election.poll_action())
             .filter(|action| matches!(action, ElectionAction::RequestVotes { .. }))
             .count()
     };
-    election.handle_timeout(at(0), &alive(true));
+    election.handle_timeout(at(0), &primary_alive(true));
     assert_eq!(requests(&mut election), 1);
-    election.handle_timeout(at(5001), &alive(false));
-    election.handle_timeout(at(5100), &alive(true));
+    election.handle_timeout(at(5001), &primary_alive(false));
+    election.handle_timeout(at(5100), &primary_alive(true));
     assert_eq!(
         requests(&mut election),
         1,

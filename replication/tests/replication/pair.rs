@@ -19,6 +19,13 @@ fn worlds(nodes: usize) -> impl Iterator<Item = World> {
     })
 }
 
+fn close_reason(event: &PrimaryEvent) -> Option<CloseReason> {
+    match event {
+        PrimaryEvent::Close { reason, .. } => Some(*reason),
+        _ => None,
+    }
+}
+
 #[test]
 fn replica_follows_stream_after_full_resync() {
     for mut world in worlds(2) {
@@ -72,8 +79,7 @@ fn disk_based_sync_sends_length_prefixed_snapshot() {
 #[test]
 fn broken_link_resumes_with_partial_resync() {
     for mut world in worlds(2) {
-        world.follow(1, 0);
-        world.catch_up(1);
+        world.sync(1, 0);
         for i in 0..30 {
             world.write(0, 0, &format!("key{i}"), "value");
             if i % 10 == 5 {
@@ -94,8 +100,7 @@ fn broken_link_resumes_with_partial_resync() {
 #[test]
 fn transaction_interrupted_by_disconnect_is_applied_once_after_exec_arrives() {
     for mut world in worlds(2) {
-        world.follow(1, 0);
-        world.catch_up(1);
+        world.sync(1, 0);
         let before = world.nodes[1].primary.offset();
         let mut transaction = Vec::new();
         write_command(&mut transaction, &[b"MULTI"]);
@@ -165,12 +170,10 @@ fn old_primary_and_other_replicas_need_only_a_partial_resync_after_a_promotion()
         world.promote(1);
         assert_eq!(world.nodes[1].primary.replid2(), old);
         world.write(1, 0, "b", "2");
-        world.follow(2, 1);
-        world.catch_up(2);
+        world.sync(2, 1);
         // The old primary rejoins as a replica. It accepted no writes after the promotion, so a
         // partial resync is enough.
-        world.follow(0, 1);
-        world.catch_up(0);
+        world.sync(0, 1);
         // Node 3 still replicates the old primary and has the old replication ID. It also needs
         // only a partial resync.
         world.catch_up(3);
@@ -200,8 +203,7 @@ fn old_primary_with_unreplicated_writes_needs_full_resync_to_rejoin() {
         world.promote(1);
         world.write(0, 0, "lost", "x");
         world.write(1, 0, "kept", "y");
-        world.follow(0, 1);
-        world.catch_up(0);
+        world.sync(0, 1);
         world.assert_same(1, 0);
         assert_eq!(world.full_syncs(0), 1);
         assert_eq!(world.nodes[1].primary.stats().partial_refused, 1);
@@ -234,8 +236,7 @@ fn waiting_replicas_share_one_snapshot() {
 #[test]
 fn replica_without_link_to_primary_rejects_psync_with_nomasterlink() {
     let mut world = World::new(1, 3, quick_config());
-    world.follow(1, 0);
-    world.catch_up(1);
+    world.sync(1, 0);
     // Make nodes 0 and 2 replicas of each other. Neither has a working link to a primary, so each
     // rejects the other's PSYNC.
     world.follow(0, 2);
@@ -263,8 +264,7 @@ fn value_larger_than_backlog_and_output_buffer_limit_causes_no_resync_loop() {
     let mut world = World::new(3, 2, config);
     world.chunk = 4096;
     world.window = 4096;
-    world.follow(1, 0);
-    world.catch_up(1);
+    world.sync(1, 0);
     let value = "x".repeat(1_000_000);
     world.write(0, 0, "big", &value);
     for i in 0..50 {
@@ -301,8 +301,7 @@ fn replica_over_lag_limit_is_disconnected_and_resyncs() {
         soft_for: Duration::ZERO,
     };
     let mut world = World::new(4, 2, config);
-    world.follow(1, 0);
-    world.catch_up(1);
+    world.sync(1, 0);
     for i in 0..2000 {
         world.write(0, 0, &format!("key{i}"), &"v".repeat(100));
     }
@@ -312,24 +311,15 @@ fn replica_over_lag_limit_is_disconnected_and_resyncs() {
     world.catch_up(1);
     world.assert_same(0, 1);
     assert_eq!(world.full_syncs(1), 2);
-    let cut = |event: &PrimaryEvent| {
-        matches!(
-            event,
-            PrimaryEvent::Close {
-                reason: CloseReason::LagLimit { .. },
-                ..
-            }
-        )
-    };
-    assert!(world.nodes[0].events.iter().any(cut));
+    let mut reasons = world.nodes[0].events.iter().filter_map(close_reason);
+    assert!(reasons.any(|reason| matches!(reason, CloseReason::LagLimit { .. })));
 }
 
 /// Also checks that a paused primary sends neither PING nor GETACK, so its offset stays constant.
 #[test]
 fn replica_acknowledges_immediately_when_the_primary_sends_getack() {
     let mut world = World::new(5, 2, quick_config());
-    world.follow(1, 0);
-    world.catch_up(1);
+    world.sync(1, 0);
     world.write(0, 0, "a", "1");
     let target = world.nodes[0].primary.offset();
     assert_eq!(world.nodes[0].primary.count_acked(target), 0);
@@ -380,8 +370,7 @@ fn backlog_is_freed_after_ttl_without_replicas() {
 #[test]
 fn stalled_link_times_out_on_both_sides() {
     let mut world = World::new(7, 2, quick_config());
-    world.follow(1, 0);
-    world.catch_up(1);
+    world.sync(1, 0);
     world.chunk = 0;
     world.window = 0;
     // With no bytes delivered, both sides disconnect after `repl-timeout`.
@@ -392,15 +381,8 @@ fn stalled_link_times_out_on_both_sides() {
         world.nodes[0].primary.handle_timeout(now);
         world.nodes[1].replica.as_mut().unwrap().handle_timeout(now);
     }
-    let closed = std::iter::from_fn(|| world.nodes[0].primary.poll_event()).any(|e| {
-        matches!(
-            e,
-            PrimaryEvent::Close {
-                reason: CloseReason::Timeout,
-                ..
-            }
-        )
-    });
+    let closed = std::iter::from_fn(|| world.nodes[0].primary.poll_event())
+        .any(|event| close_reason(&event) == Some(CloseReason::Timeout));
     let replica = world.nodes[1].replica.as_mut().unwrap();
     let left = std::iter::from_fn(|| replica.poll_event())
         .any(|e| e == ReplicaEvent::Disconnect(DisconnectReason::Timeout));

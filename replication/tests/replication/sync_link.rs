@@ -1,6 +1,5 @@
 //! The wire protocol of synchronous replication: the identity, markers and acknowledgments.
 
-use bytes::BytesMut;
 use shoal_replication::{
     DisconnectReason, History, Primary, PrimaryConfig, PsyncOutcome, PsyncRequest, ReplconfReply,
     Replica, ReplicaConfig, ReplicaEvent, ReplicaKey, SyncIdentity, Upstream,
@@ -8,7 +7,7 @@ use shoal_replication::{
 use shoal_resp::{Args, write_command};
 use shoal_slots::{Epoch, Incarnation};
 
-use crate::support::{at, offset};
+use crate::support::{at, events, feed, offset, sent};
 
 const ID: &str = "bbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbb";
 const IDENTITY: &str = "set-cluster-node-id bbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbb epoch 7 incarnation 00000000000000ab";
@@ -30,10 +29,6 @@ fn ack(offset: usize) -> String {
     command(&format!("REPLCONF ACK {offset}"))
 }
 
-fn feed(replica: &mut Replica, text: &str) {
-    replica.handle_bytes(at(0), &mut BytesMut::from(text));
-}
-
 /// Feeds and applies commands, and returns their length.
 fn apply(replica: &mut Replica, commands: &[&str]) -> usize {
     let text: String = commands.iter().map(|it| command(it)).collect();
@@ -42,15 +37,6 @@ fn apply(replica: &mut Replica, commands: &[&str]) -> usize {
         replica.applied();
     }
     text.len()
-}
-
-fn sent(replica: &mut Replica) -> String {
-    let bytes = std::iter::from_fn(|| replica.poll_transmit()).flatten();
-    String::from_utf8(bytes.collect()).unwrap()
-}
-
-fn events(replica: &mut Replica) -> Vec<ReplicaEvent> {
-    std::iter::from_fn(|| replica.poll_event()).collect()
 }
 
 /// Returns a replica at offset 100 that waits for the reply to its identity.

@@ -7,11 +7,10 @@ use shoal_rdb::{
     WriterConfig, ZiplistError, ZipmapError, dump,
 };
 
-use crate::common::{listpack, read};
+use crate::common::{listpack, read, reader_of};
 
 fn items(stream: &[u8]) -> Result<Vec<Item>, RdbError> {
-    let mut reader = Reader::new(Limits::default());
-    reader.feed(stream);
+    let mut reader = reader_of(stream);
     let mut items = Vec::new();
     while let Some(item) = reader.next()? {
         items.push(item);
@@ -397,8 +396,7 @@ fn empty_hash_is_skipped_in_rdb_file_and_rejected_in_dump_payload() {
     let stream = with_body(
         b"\x04\x01a\x00\x10\x01b\x07\x07\0\0\0\0\0\xff\0\x01c\xc0\x05\xff\0\0\0\0\0\0\0\0",
     );
-    let mut reader = Reader::new(Limits::default());
-    reader.feed(&stream);
+    let mut reader = reader_of(&stream);
     for empty in ["a", "b"] {
         assert!(matches!(reader.next(), Ok(Some(Item::Empty { key })) if key == empty));
     }
@@ -421,8 +419,7 @@ fn trailing_bytes_are_rejected_after_a_dump_payload_but_allowed_after_an_rdb_fil
     let refused = Err(RdbErrorKind::TrailingBytes);
     assert_eq!(read(&dump::append_footer(body, 10)), refused);
 
-    let mut reader = Reader::new(Limits::default());
-    reader.feed(&sample());
+    let mut reader = reader_of(&sample());
     reader.feed(b"*1\r\n$4\r\nPING\r\n");
     while let Some(_item) = reader.next().unwrap() {}
     assert!(reader.is_done());
@@ -433,8 +430,7 @@ fn trailing_bytes_are_rejected_after_a_dump_payload_but_allowed_after_an_rdb_fil
 /// Also checks the error messages for invalid DUMP payloads, which match Redis.
 #[test]
 fn reader_keeps_returning_the_same_error_after_an_unsupported_rdb_version() {
-    let mut reader = Reader::new(Limits::default());
-    reader.feed(b"REDIS0018");
+    let mut reader = reader_of(b"REDIS0018");
     let error = reader.next().unwrap_err();
     reader.feed(&sample());
     assert_eq!(reader.next(), Err(error));

@@ -2,11 +2,12 @@
 
 use std::sync::{Arc, Mutex};
 
-use crate::common::{blob, intset, listpack, read, read_body};
+use crate::common::{assert_rejected, blob, intset, listpack, read, read_body};
 use shoal_rdb::intset::IntsetError;
 use shoal_rdb::listpack::ListpackError;
 use shoal_rdb::{
-    Item, Limits, ListNode, RdbErrorKind, Reader, Value, Writer, WriterConfig, ZiplistError, dump,
+    Item, Limits, ListNode, RdbErrorKind as Kind, Reader, Value, Writer, WriterConfig,
+    ZiplistError, dump,
 };
 
 /// Returns one payload for each collection encoding that the writer produces.
@@ -72,7 +73,7 @@ fn truncated_collections_are_rejected() {
     for payload in samples() {
         let body = dump::strip_footer(&payload).unwrap();
         for len in 1..body.len() {
-            let refused = Err(RdbErrorKind::UnexpectedEnd);
+            let refused = Err(Kind::UnexpectedEnd);
             assert_eq!(read_body(&body[..len]), refused, "{len} of {body:?}");
         }
     }
@@ -84,23 +85,17 @@ fn invalid_list_nodes_are_rejected() {
         let blob = blob(kind, bytes);
         read_body(&[&[18, 1], &blob[..]].concat())
     };
-    assert_eq!(node(0, b"x"), Err(RdbErrorKind::BadListNode(0)));
-    assert_eq!(node(3, b"x"), Err(RdbErrorKind::BadListNode(3)));
-    assert_eq!(node(1, b""), Err(RdbErrorKind::EmptyListNode));
+    assert_eq!(node(0, b"x"), Err(Kind::BadListNode(0)));
+    assert_eq!(node(3, b"x"), Err(Kind::BadListNode(3)));
+    assert_eq!(node(1, b""), Err(Kind::EmptyListNode));
     let plain = Value::List(vec![ListNode::Plain("x".into())]);
     assert_eq!(node(1, b"x"), Ok(plain));
-    let not = Err(RdbErrorKind::Listpack(ListpackError::WrongSize));
+    let not = Err(Kind::Listpack(ListpackError::WrongSize));
     assert_eq!(node(2, b"x"), not);
     // Empty nodes are dropped, which leaves an empty list.
-    assert_eq!(
-        node(2, &listpack::<&str>(&[])),
-        Err(RdbErrorKind::EmptyAggregate)
-    );
+    assert_eq!(node(2, &listpack::<&str>(&[])), Err(Kind::EmptyAggregate));
     let ziplist = blob(14, b"\x0b\0\0\0\x0a\0\0\0\0\0\xff");
-    assert_eq!(
-        read_body(&[&[14, 1], &ziplist[1..]].concat()),
-        Err(RdbErrorKind::EmptyAggregate)
-    );
+    assert_rejected(&[&[14, 1], &ziplist[1..]].concat(), Kind::EmptyAggregate);
 }
 
 #[test]
@@ -122,7 +117,7 @@ fn corrupt_ziplists_are_rejected_for_every_type() {
         let mut bytes = good;
         bytes[index] = byte;
         for kind in [10, 12, 13] {
-            let refused = Err(RdbErrorKind::Ziplist(error));
+            let refused = Err(Kind::Ziplist(error));
             assert_eq!(read_body(&blob(kind, &bytes)), refused, "type {kind}");
         }
     }
@@ -133,13 +128,9 @@ fn sorted_set_listpack_is_rejected_if_it_is_unsorted_or_has_a_bad_score_or_dupli
     let zset = |texts: &[&str]| read_body(&blob(17, &listpack(texts)));
     assert!(zset(&["b", "-inf", "a", "1", "b2", "1", "c", "1.5", "d", "inf"]).is_ok());
     for score in ["nan", "-nan", "NaN", "", "x", "1x", " 1", "1 "] {
-        assert_eq!(
-            zset(&["a", score]),
-            Err(RdbErrorKind::BadScore),
-            "{score:?}"
-        );
+        assert_eq!(zset(&["a", score]), Err(Kind::BadScore), "{score:?}");
     }
-    assert_eq!(zset(&["a", "1", "b"]), Err(RdbErrorKind::OddZset));
+    assert_eq!(zset(&["a", "1", "b"]), Err(Kind::OddZset));
     for unsorted in [
         &["a", "2", "b", "1"][..],
         &["b", "1", "a", "1"],
@@ -147,11 +138,7 @@ fn sorted_set_listpack_is_rejected_if_it_is_unsorted_or_has_a_bad_score_or_dupli
         // Members compare as text, so "10" sorts before "9".
         &["9", "1", "10", "1"],
     ] {
-        assert_eq!(
-            zset(unsorted),
-            Err(RdbErrorKind::UnsortedZset),
-            "{unsorted:?}"
-        );
+        assert_eq!(zset(unsorted), Err(Kind::UnsortedZset), "{unsorted:?}");
     }
     assert!(zset(&["10", "1", "9", "1"]).is_ok());
     for twice in [
@@ -159,7 +146,7 @@ fn sorted_set_listpack_is_rejected_if_it_is_unsorted_or_has_a_bad_score_or_dupli
         &["a", "1", "b", "2", "a", "3"],
         &["7", "1", "7", "2"],
     ] {
-        assert_eq!(zset(twice), Err(RdbErrorKind::DuplicateMember), "{twice:?}");
+        assert_eq!(zset(twice), Err(Kind::DuplicateMember), "{twice:?}");
     }
 }
 
@@ -177,10 +164,10 @@ fn non_listpack_sorted_set_with_nan_score_or_duplicate_is_rejected() {
     assert!(binary(&[("a", 1.0), ("b", 2.0)]).is_ok());
     assert_eq!(
         binary(&[("a", 1.0), ("a", 2.0)]),
-        Err(RdbErrorKind::DuplicateMember)
+        Err(Kind::DuplicateMember)
     );
-    assert_eq!(binary(&[("a", f64::NAN)]), Err(RdbErrorKind::BadScore));
-    assert_eq!(binary(&[("a", -f64::NAN)]), Err(RdbErrorKind::BadScore));
+    assert_eq!(binary(&[("a", f64::NAN)]), Err(Kind::BadScore));
+    assert_eq!(binary(&[("a", -f64::NAN)]), Err(Kind::BadScore));
 
     let text = |score: &[u8]| read_body(&[b"\x03\x01\x01a", score].concat());
     assert_eq!(text(b"\x03-1."), Ok(Value::Zset(vec![("a".into(), -1.0)])));
@@ -189,37 +176,25 @@ fn non_listpack_sorted_set_with_nan_score_or_duplicate_is_rejected() {
         Ok(Value::Zset(vec![("a".into(), f64::INFINITY)]))
     );
     for bad in [&b"\xfd"[..], b"\x03nan", b"\0", b"\x02x1"] {
-        assert_eq!(text(bad), Err(RdbErrorKind::BadScore), "{bad:?}");
+        assert_eq!(text(bad), Err(Kind::BadScore), "{bad:?}");
     }
     // A sorted set ziplist that contains the member "f", with score 1, twice.
     let ziplist = b"\x15\0\0\0\x12\0\0\0\x04\0\0\x01f\x03\xf2\x02\x01f\x03\xf2\xff";
-    assert_eq!(
-        read_body(&blob(12, ziplist)),
-        Err(RdbErrorKind::DuplicateMember)
-    );
+    assert_rejected(&blob(12, ziplist), Kind::DuplicateMember);
 }
 
 #[test]
 fn sets_with_duplicate_members_are_rejected() {
     let set = |texts: &[&str]| read_body(&blob(20, &listpack(texts)));
     assert!(set(&["b", "a", "1"]).is_ok());
-    assert_eq!(set(&["a", "b", "a"]), Err(RdbErrorKind::DuplicateMember));
-    assert_eq!(set(&["1", "2", "1"]), Err(RdbErrorKind::DuplicateMember));
+    assert_eq!(set(&["a", "b", "a"]), Err(Kind::DuplicateMember));
+    assert_eq!(set(&["1", "2", "1"]), Err(Kind::DuplicateMember));
     // The same member, encoded once as an integer and once as a string.
     let mixed = b"\x0c\0\0\0\x02\0\x07\x01\x81\x37\x02\xff";
-    assert_eq!(
-        read_body(&blob(20, mixed)),
-        Err(RdbErrorKind::DuplicateMember)
-    );
-    assert_eq!(
-        read_body(b"\x02\x02\x01a\x01a"),
-        Err(RdbErrorKind::DuplicateMember)
-    );
-    assert_eq!(
-        read_body(b"\x02\x02\xc0\x07\x017"),
-        Err(RdbErrorKind::DuplicateMember)
-    );
-    assert_eq!(read_body(b"\x02\0"), Err(RdbErrorKind::EmptyAggregate));
+    assert_rejected(&blob(20, mixed), Kind::DuplicateMember);
+    assert_rejected(b"\x02\x02\x01a\x01a", Kind::DuplicateMember);
+    assert_rejected(b"\x02\x02\xc0\x07\x017", Kind::DuplicateMember);
+    assert_rejected(b"\x02\0", Kind::EmptyAggregate);
 }
 
 #[test]
@@ -230,7 +205,7 @@ fn malformed_intsets_are_rejected() {
         read(&good).unwrap().set_members().unwrap(),
         ["-5", "0", "7"]
     );
-    let refused = |error| Err(RdbErrorKind::Intset(error));
+    let refused = |error| Err(Kind::Intset(error));
     for width in [0_u8, 1, 3, 16, 0xff] {
         let mut bytes = good.clone();
         bytes[0] = width;
@@ -256,7 +231,7 @@ fn malformed_intsets_are_rejected() {
         read(&intset(8, &[i64::MAX, i64::MIN])),
         refused(IntsetError::Unsorted)
     );
-    assert_eq!(read(&intset(2, &[])), Err(RdbErrorKind::EmptyAggregate));
+    assert_eq!(read(&intset(2, &[])), Err(Kind::EmptyAggregate));
 }
 
 #[test]
@@ -264,11 +239,7 @@ fn huge_declared_element_count_returns_unexpected_end_error() {
     // A huge element count must not cause allocation, and fails at the end of the input.
     for kind in [1, 2, 3, 4, 5, 14, 18, 15, 19, 21] {
         let body = [&[kind, 0x81], &u64::MAX.to_be_bytes()[..], b"\x05a"].concat();
-        assert_eq!(
-            read_body(&body),
-            Err(RdbErrorKind::UnexpectedEnd),
-            "type {kind}"
-        );
+        assert_eq!(read_body(&body), Err(Kind::UnexpectedEnd), "type {kind}");
     }
 }
 
@@ -276,7 +247,7 @@ fn huge_declared_element_count_returns_unexpected_end_error() {
 fn set_of_a_million_duplicates_is_rejected() {
     // A million copies of one member, which the reader detects long before the end.
     let body = [&[2, 0x80, 0, 0x10, 0, 0][..], &vec![0; 1 << 20]].concat();
-    assert_eq!(read_body(&body), Err(RdbErrorKind::DuplicateMember));
+    assert_rejected(&body, Kind::DuplicateMember);
 }
 
 /// Reads a file in chunks of `chunk_len` bytes. Returns the total number of elements, the number in

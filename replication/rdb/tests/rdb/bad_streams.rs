@@ -1,10 +1,10 @@
 //! Tests of corrupt stream values. Row numbers refer to `fuzz/bad-input.md`.
 
-use crate::common::{listpack, read, read_body};
+use crate::common::{assert_rejected, listpack, read, read_body, reader_of};
 use shoal_rdb::stream_node::{StreamNodeError, StreamNodeRef};
 use shoal_rdb::{
-    Item, Limits, PendingEntry, RdbErrorKind, Reader, Stream, StreamConsumer, StreamError,
-    StreamGroup, StreamId, Value, dump,
+    Item, PendingEntry, RdbErrorKind, Stream, StreamConsumer, StreamError, StreamGroup, StreamId,
+    Value, dump,
 };
 
 const fn id(ms: u64, seq: u64) -> StreamId {
@@ -106,10 +106,7 @@ fn stream_payload_with_one_corrupted_byte_is_rejected_or_loads_as_a_valid_value(
     let payload = write(&valid_stream(), 11);
     let body = dump::strip_footer(&payload).unwrap();
     for index in 0..body.len() {
-        assert_eq!(
-            read_body(&body[..index.max(1)]),
-            Err(RdbErrorKind::UnexpectedEnd)
-        );
+        assert_rejected(&body[..index.max(1)], RdbErrorKind::UnexpectedEnd);
         for change in 1..=255 {
             let mut damaged = body.to_vec();
             damaged[index] ^= change;
@@ -193,35 +190,21 @@ fn stream_is_rejected_if_its_nodes_are_out_of_order_but_repaired_if_its_length_i
 
 #[test]
 fn inconsistent_pending_lists_are_rejected() {
-    let group = |change: fn(&mut StreamGroup)| read_after(|stream| change(&mut stream.groups[0]));
-    assert_eq!(
-        group(|g| g.pending.swap(0, 1)),
-        refused(StreamError::PendingUnordered)
-    );
-    assert_eq!(
-        group(|g| g.pending[1] = g.pending[0]),
-        refused(StreamError::PendingUnordered)
-    );
-    assert_eq!(
-        group(|g| g.consumers[0].pending.reverse()),
-        refused(StreamError::PendingUnordered)
-    );
-    assert_eq!(
-        group(|g| g.consumers[2].pending.push(id(40, 0))),
-        refused(StreamError::PendingUnknown)
-    );
-    assert_eq!(
-        group(|g| g.consumers[1].pending.clear()),
-        refused(StreamError::PendingUnowned)
-    );
-    assert_eq!(
-        group(|g| g.consumers.clear()),
-        refused(StreamError::PendingUnowned)
-    );
-    let named = group(|g| g.consumers[1].name = "a".into());
-    assert_eq!(named, refused(StreamError::DuplicateConsumer));
+    use StreamError::*;
+
+    let check = |change: fn(&mut StreamGroup), error| {
+        let result = read_after(|stream| change(&mut stream.groups[0]));
+        assert_eq!(result, refused(error));
+    };
+    check(|g| g.pending.swap(0, 1), PendingUnordered);
+    check(|g| g.pending[1] = g.pending[0], PendingUnordered);
+    check(|g| g.consumers[0].pending.reverse(), PendingUnordered);
+    check(|g| g.consumers[2].pending.push(id(40, 0)), PendingUnknown);
+    check(|g| g.consumers[1].pending.clear(), PendingUnowned);
+    check(|g| g.consumers.clear(), PendingUnowned);
+    check(|g| g.consumers[1].name = "a".into(), DuplicateConsumer);
     let named = read_after(|stream| stream.groups[1].name = "g".into());
-    assert_eq!(named, refused(StreamError::DuplicateGroup));
+    assert_eq!(named, refused(DuplicateGroup));
 }
 
 #[test]
@@ -279,8 +262,7 @@ fn wrong_stream_length_in_an_rdb_file_is_corrected_and_reported() {
     let file = b"REDIS0010\xfe\0\x13\x01s\x01\x10\0\0\0\0\0\0\0\x01\0\0\0\0\0\0\0\x01\x1d\
         \x1d\0\0\0\x0a\0\x01\x01\0\x01\x01\x01\x81a\x02\0\x01\x02\x01\0\x01\0\x01\x81b\x02\x04\x01\xff\
         \x02\x01\x01\x01\x01\0\0\x01\0\xff\0\0\0\0\0\0\0\0";
-    let mut reader = Reader::new(Limits::default());
-    reader.feed(file);
+    let mut reader = reader_of(file);
     let items: Vec<Item> = core::iter::from_fn(|| reader.next().unwrap()).collect();
     let [_, Item::Entry { value, .. }, notice, Item::Eof(_)] = &items[..] else {
         panic!("{items:?}");

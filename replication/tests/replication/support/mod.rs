@@ -126,6 +126,12 @@ impl World {
         ));
     }
 
+    /// Makes `node` a replica of `primary`, and runs until it has caught up.
+    pub fn sync(&mut self, node: usize, primary: usize) {
+        self.follow(node, primary);
+        self.catch_up(node);
+    }
+
     /// Promotes `node` to a primary, like `REPLICAOF NO ONE`.
     pub fn promote(&mut self, node: usize) {
         self.remove_link(node);
@@ -530,4 +536,41 @@ pub fn at(millis: u64) -> Now {
         instant: Instant::from_micros(millis * 1000),
         unix_micros: 0,
     }
+}
+
+/// The replication ID of [`history`].
+pub const ID: &str = "0123456789abcdef0123456789abcdef01234567";
+
+pub fn history() -> History {
+    History {
+        replid: ID.parse().unwrap(),
+        offset: ReplOffset(100),
+    }
+}
+
+/// Delivers `text` from the primary at time 0.
+pub fn feed(replica: &mut Replica, text: &str) {
+    replica.handle_bytes(at(0), &mut BytesMut::from(text));
+}
+
+/// Takes the bytes that `replica` has queued for its primary.
+pub fn sent(replica: &mut Replica) -> String {
+    let bytes = std::iter::from_fn(|| replica.poll_transmit()).flatten();
+    String::from_utf8(bytes.collect()).unwrap()
+}
+
+pub fn events(replica: &mut Replica) -> Vec<ReplicaEvent> {
+    std::iter::from_fn(|| replica.poll_event()).collect()
+}
+
+pub fn disconnect_reason(replica: &mut Replica) -> Option<DisconnectReason> {
+    std::iter::from_fn(|| replica.poll_event()).find_map(|event| match event {
+        ReplicaEvent::Disconnect(reason) => Some(reason),
+        _ => None,
+    })
+}
+
+#[track_caller]
+pub fn assert_disconnects(replica: &mut Replica, reason: DisconnectReason) {
+    assert_eq!(disconnect_reason(replica), Some(reason));
 }

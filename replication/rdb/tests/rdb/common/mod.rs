@@ -11,6 +11,11 @@ pub(crate) fn read_body(body: &[u8]) -> Result<Value, RdbErrorKind> {
     read(&dump::append_footer(body.to_vec(), 11))
 }
 
+#[track_caller]
+pub(crate) fn assert_rejected(body: &[u8], error: RdbErrorKind) {
+    assert_eq!(read_body(body), Err(error));
+}
+
 /// Decodes a payload whose footer is known to be valid.
 pub(crate) fn read(payload: &[u8]) -> Result<Value, RdbErrorKind> {
     match dump::read(payload, &Limits::default()) {
@@ -45,11 +50,17 @@ pub(crate) fn intset(width: u32, numbers: &[i64]) -> Vec<u8> {
     bytes
 }
 
+/// Returns a reader with the default limits that has received `bytes`.
+pub(crate) fn reader_of(bytes: &[u8]) -> Reader {
+    let mut reader = Reader::new(Limits::default());
+    reader.feed(bytes);
+    reader
+}
+
 /// Returns the keys of an RDB file as sorted `Item::Entry` items. The `Item::More` items of a large
 /// value are merged into its entry.
 pub(crate) fn entries(file: &[u8]) -> Vec<Item> {
-    let mut reader = Reader::new(Limits::default());
-    reader.feed(file);
+    let mut reader = reader_of(file);
     let mut entries: Vec<Item> = Vec::new();
     while let Some(item) = reader.next().unwrap() {
         match item {
