@@ -2,9 +2,8 @@
 
 mod common;
 
-use common::{Host, reply_of};
-use shoal_resp::Version;
-use shoal_script::{Execution, Run, Scripts, sha1_hex};
+use common::{Host, NO_ARGUMENTS, reply_of};
+use shoal_script::{Execution, Scripts, sha1_hex};
 
 /// Adds a script as `EVAL` does, and returns the number of evicted scripts.
 fn add(scripts: &mut Scripts, text: &str) -> usize {
@@ -13,12 +12,7 @@ fn add(scripts: &mut Scripts, text: &str) -> usize {
 }
 
 fn start(scripts: &Scripts, text: &str) -> Option<Execution> {
-    let run = Run {
-        keys: &[],
-        argv: &[],
-        version: Version::Resp2,
-    };
-    let started = scripts.start(&sha1_hex(text.as_bytes()), &run)?;
+    let started = scripts.start(&sha1_hex(text.as_bytes()), &NO_ARGUMENTS)?;
     Some(started.expect("memory is available"))
 }
 
@@ -27,10 +21,7 @@ fn script_cache_does_not_evict_running_script() {
     let mut scripts = Scripts::new("7.2.4");
     let slow = "for i = 1, 300000 do end return 7";
     add(&mut scripts, slow);
-    let mut host = Host {
-        ticks: Some(10),
-        ..Host::default()
-    };
+    let mut host = Host::killing_after(10);
     let mut execution = start(&scripts, slow).expect("cached");
     assert!(execution.resume(&mut host).is_none());
     for n in 0..510 {
@@ -65,10 +56,7 @@ fn script_fails_with_an_error_while_another_script_is_still_running() {
     let mut scripts = Scripts::new("7.2.4");
     let slow = "for i = 1, 300000 do end return redis.call('ping')";
     add(&mut scripts, slow);
-    let mut host = Host {
-        ticks: Some(10),
-        ..Host::default()
-    };
+    let mut host = Host::killing_after(10);
     let [mut first, second, third] = [(); 3].map(|()| start(&scripts, slow).expect("cached"));
     assert!(first.resume(&mut host).is_none());
     let refused = reply_of(second, &mut host);

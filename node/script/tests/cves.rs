@@ -2,22 +2,20 @@
 
 mod common;
 
-use common::{fails, run};
+use common::{fails, replies, run};
 
 /// In Redis, scripts could load bytecode and escape the sandbox.
 #[test]
 fn loading_lua_bytecode_is_rejected_cve_2015_4335() {
-    assert_eq!(
-        run("return type(loadstring(string.dump(function() end)))"),
-        "$3|nil|"
+    replies(
+        "return type(loadstring(string.dump(function() end)))",
+        "$3|nil|",
     );
-    assert_eq!(
-        run(
-            "local parts = {'\\27', 'Lua'} local i = 0 return type(load(function() i = i + 1 return parts[i] end))"
-        ),
-        "$3|nil|"
+    replies(
+        "local parts = {'\\27', 'Lua'} local i = 0 return type(load(function() i = i + 1 return parts[i] end))",
+        "$3|nil|",
     );
-    assert_eq!(run("return loadstring('return 1 + 1')()"), ":2|");
+    replies("return loadstring('return 1 + 1')()", ":2|");
     fails("return loadstring('return a')()", "nonexistent global");
     assert!(run("\x1bLua").contains("Error compiling script"));
 }
@@ -155,19 +153,14 @@ fn script_with_unbalanced_end_fails_to_compile_cve_2022_24736() {
 /// makes it several times longer.
 #[test]
 fn cjson_and_cmsgpack_encode_large_strings_to_correct_length_cve_2022_24834() {
-    assert_eq!(
-        run("return #cjson.encode(string.rep('\\1', 1e6))"),
-        ":6000002|"
+    replies("return #cjson.encode(string.rep('\\1', 1e6))", ":6000002|");
+    replies(
+        "cjson.encode_keep_buffer(false) return #cjson.encode({string.rep('\"', 1e6), 1, string.rep('/', 1e6)})",
+        ":4000009|",
     );
-    assert_eq!(
-        run(
-            "cjson.encode_keep_buffer(false) return #cjson.encode({string.rep('\"', 1e6), 1, string.rep('/', 1e6)})"
-        ),
-        ":4000009|"
-    );
-    assert_eq!(
-        run("return #cmsgpack.pack(string.rep('x', 1e6), string.rep('y', 70000))"),
-        ":1070010|"
+    replies(
+        "return #cmsgpack.pack(string.rep('x', 1e6), string.rep('y', 70000))",
+        ":1070010|",
     );
     fails(
         "return #cjson.decode(string.rep('[', 100000))",
@@ -178,7 +171,7 @@ fn cjson_and_cmsgpack_encode_large_strings_to_correct_length_cve_2022_24834() {
 /// In Redis, `bit.tohex` overflowed the stack for a digit count of `INT_MIN`.
 #[test]
 fn bit_tohex_with_int_min_digit_count_returns_eight_digits_cve_2024_31449() {
-    assert_eq!(run("return bit.tohex(65535, -2147483648)"), "$8|0000FFFF|");
+    replies("return bit.tohex(65535, -2147483648)", "$8|0000FFFF|");
 }
 
 /// In Redis, a script's finalizers ran while its Lua state was being closed.
@@ -194,12 +187,10 @@ fn script_cannot_register_gc_finalizers_cve_2024_46981() {
     fails(text, "readonly table");
     assert_eq!(run(&text.replace("kept = nil", "")), ":0|");
     // Leave suspended coroutines behind. Closing the Lua state must not crash on them.
-    assert_eq!(
-        run(
-            "local all = {} for i = 1, 100 do all[i] = coroutine.wrap(function() coroutine.yield(all) end) all[i]() end \
-             return #all"
-        ),
-        ":100|"
+    replies(
+        "local all = {} for i = 1, 100 do all[i] = coroutine.wrap(function() coroutine.yield(all) end) all[i]() end \
+             return #all",
+        ":100|",
     );
 }
 
@@ -218,7 +209,7 @@ fn unpack_with_huge_range_returns_error_cve_2025_46817() {
             "too many results to unpack",
         );
     }
-    assert_eq!(run("return {unpack({1, 2, 3}, 2)}"), "*2|:2|:3|");
+    replies("return {unpack({1, 2, 3}, 2)}", "*2|:2|:3|");
 }
 
 /// In Redis, all users shared writable metatables for strings, numbers and other basic types.
@@ -286,12 +277,12 @@ fn complex_patterns_do_not_overflow_stack() {
         "return ('x'):gsub(string.rep('a-', 1e5), '')",
         "pattern too complex",
     );
-    assert_eq!(
-        run("return (string.find(string.rep('a', 1e5), string.rep('a', 5e4)))"),
-        ":1|"
+    replies(
+        "return (string.find(string.rep('a', 1e5), string.rep('a', 5e4)))",
+        ":1|",
     );
-    assert_eq!(
-        run("return (string.find('-' .. string.rep('?', 5e4), string.rep('?', 5e4), 1, true))"),
-        ":2|"
+    replies(
+        "return (string.find('-' .. string.rep('?', 5e4), string.rep('?', 5e4), 1, true))",
+        ":2|",
     );
 }

@@ -2,7 +2,7 @@
 
 mod common;
 
-use common::{Host, fails, run, run_with};
+use common::{Host, fails, replies, run, run_with};
 use shoal_script::Scripts;
 
 #[track_caller]
@@ -76,15 +76,15 @@ fn number_given_as_a_string_argument_is_formatted_like_tostring() {
         let packed = format!("struct.pack('c0', {number}) == tostring({number})");
         assert_eq!(run(&format!("return {packed}")), ":1|", "{number}");
     }
-    assert_eq!(run("return cjson.decode(2^53)"), ":9007199254741000|");
+    replies("return cjson.decode(2^53)", ":9007199254741000|");
 }
 
 /// The results of Redis come from C operations whose behavior is undefined.
 #[test]
 fn struct_unpack_keeps_wide_integers_and_refuses_huge_lengths() {
-    assert_eq!(
-        run("return (struct.unpack('i9', struct.pack('i9', 128)))"),
-        ":128|"
+    replies(
+        "return (struct.unpack('i9', struct.pack('i9', 128)))",
+        ":128|",
     );
     fails(
         "return struct.unpack('dc0', struct.pack('d', 2^64))",

@@ -2,10 +2,10 @@
 
 mod common;
 
-use common::{Host, fails, reply_of, run, run_as, run_in, run_with};
+use common::{Host, NO_ARGUMENTS, fails, replies, reply_of, run, run_as, run_in, run_with};
 use proptest::prelude::*;
 use shoal_resp::Version;
-use shoal_script::{Libraries, Run, Scripts, sha1_hex};
+use shoal_script::{Libraries, Scripts, sha1_hex};
 
 #[test]
 fn modifying_globals_or_library_tables_returns_readonly_error() {
@@ -113,18 +113,16 @@ fn reading_undefined_or_removed_global_returns_error() {
 
 #[test]
 fn script_cannot_modify_a_read_only_table_through_the_values_that_pairs_returns() {
-    assert_eq!(
-        run(
-            "for k, v in pairs(_G) do if k == 'redis' then return rawget(v, 'call') ~= nil end end"
-        ),
-        ":1|"
+    replies(
+        "for k, v in pairs(_G) do if k == 'redis' then return rawget(v, 'call') ~= nil end end",
+        ":1|",
     );
-    assert_eq!(
-        run("local f, s = pairs(redis); s.call = 1; return type(redis.call)"),
-        "$8|function|"
+    replies(
+        "local f, s = pairs(redis); s.call = 1; return type(redis.call)",
+        "$8|function|",
     );
-    assert_eq!(run("return #{next(_G)} > 0"), ":1|");
-    assert_eq!(run("return getmetatable(redis)"), "$-1|");
+    replies("return #{next(_G)} > 0", ":1|");
+    replies("return getmetatable(redis)", "$-1|");
 }
 
 #[test]
@@ -137,10 +135,7 @@ fn infinite_loop_can_be_killed_despite_pcall() {
         "local f f = function() pcall(f) end while true do f() end",
         "while true do pcall(error) end",
     ] {
-        let mut host = Host {
-            ticks: Some(3),
-            ..Host::default()
-        };
+        let mut host = Host::killing_after(3);
         let reply = run_as(&mut host, Version::Resp2, text, &[]);
         assert!(reply.contains("Script killed by user"), "{text}\n{reply}");
     }
@@ -150,64 +145,63 @@ fn infinite_loop_can_be_killed_despite_pcall() {
 fn script_error_reply_includes_sha1_and_line_number() {
     let sha =
         |text: &str| String::from_utf8(shoal_script::sha1_hex(text.as_bytes()).to_vec()).unwrap();
-    for (text, words, line) in [
-        (
-            "return redis.call('refuse', '-WRONGTYPE bad')",
-            "WRONGTYPE bad",
-            1,
-        ),
-        ("\n\nredis.call('refuse', 'bad')", "ERR bad", 3),
-        (
-            "return redis.call()",
-            "ERR Please specify at least one argument for this redis lib call",
-            1,
-        ),
-        (
-            "local x = nil + 1",
-            "ERR user_script:1: attempt to perform arithmetic on a nil value",
-            1,
-        ),
-        ("error('mine')", "ERR user_script:1: mine", 1),
-        ("error({err = 'MINE own'})", "MINE own", 1),
-        (
-            "local ok, e = pcall(redis.call, 'refuse', '-X y') error(e, 0)",
-            "ERR X y",
-            1,
-        ),
-        (
-            "string.find(nil, 'a')",
-            "ERR user_script:1: bad argument #1 to 'find' (string expected, got nil)",
-            1,
-        ),
-        (
-            "pairs(nil)",
-            "ERR user_script:1: bad argument #1 to 'pairs' (table expected, got nil)",
-            1,
-        ),
-        (
-            "table.insert(nil, 1)",
-            "ERR user_script:1: bad argument #1 to 'insert' (table expected, got nil)",
-            1,
-        ),
-        (
-            "table.concat({{}})",
-            "ERR user_script:1: invalid value (table) at index 1 in table for 'concat'",
-            1,
-        ),
-        (
-            "cjson.decode('{')",
-            "ERR user_script:1: Expected object key string but found T_END at character 2",
-            1,
-        ),
-        (
-            "bit.band('x')",
-            "ERR user_script:1: bad argument #1 to 'band' (number expected, got string)",
-            1,
-        ),
-    ] {
+    let fails_at = |line: u32, text: &str, words: &str| {
         let wanted = format!("-{words} script: {}, on @user_script:{line}.|", sha(text));
         assert_eq!(run(text), wanted, "{text}");
-    }
+    };
+    fails_at(
+        1,
+        "return redis.call('refuse', '-WRONGTYPE bad')",
+        "WRONGTYPE bad",
+    );
+    fails_at(
+        1,
+        "return redis.call()",
+        "ERR Please specify at least one argument for this redis lib call",
+    );
+    fails_at(
+        1,
+        "local x = nil + 1",
+        "ERR user_script:1: attempt to perform arithmetic on a nil value",
+    );
+    fails_at(1, "error('mine')", "ERR user_script:1: mine");
+    fails_at(1, "error({err = 'MINE own'})", "MINE own");
+    fails_at(
+        1,
+        "local ok, e = pcall(redis.call, 'refuse', '-X y') error(e, 0)",
+        "ERR X y",
+    );
+    fails_at(
+        1,
+        "string.find(nil, 'a')",
+        "ERR user_script:1: bad argument #1 to 'find' (string expected, got nil)",
+    );
+    fails_at(
+        1,
+        "pairs(nil)",
+        "ERR user_script:1: bad argument #1 to 'pairs' (table expected, got nil)",
+    );
+    fails_at(
+        1,
+        "table.insert(nil, 1)",
+        "ERR user_script:1: bad argument #1 to 'insert' (table expected, got nil)",
+    );
+    fails_at(
+        1,
+        "table.concat({{}})",
+        "ERR user_script:1: invalid value (table) at index 1 in table for 'concat'",
+    );
+    fails_at(
+        1,
+        "cjson.decode('{')",
+        "ERR user_script:1: Expected object key string but found T_END at character 2",
+    );
+    fails_at(
+        1,
+        "bit.band('x')",
+        "ERR user_script:1: bad argument #1 to 'band' (number expected, got string)",
+    );
+    fails_at(3, "\n\nredis.call('refuse', 'bad')", "ERR bad");
 }
 
 #[test]
@@ -250,13 +244,9 @@ fn function_libraries_can_register_20000_functions_in_total() {
         }
     }
     assert_eq!(libraries.functions(), 20_000);
-    let run = Run {
-        keys: &[],
-        argv: &[],
-        version: Version::Resp2,
-    };
+
     let started = libraries
-        .start(b"f7_123", &run)
+        .start(b"f7_123", &NO_ARGUMENTS)
         .expect("the function exists");
     let started = started.expect("memory is available");
     assert_eq!(reply_of(started, &mut host), ":123|");
@@ -269,18 +259,14 @@ fn script_still_runs_after_the_script_cache_was_flushed_during_an_earlier_run() 
     let (mut scripts, mut host) = (Scripts::new("7.2.4"), Host::default());
     let text = "return redis.call('GET', 'a key')";
     let sha = sha1_hex(text.as_bytes());
-    let run = Run {
-        keys: &[],
-        argv: &[],
-        version: Version::Resp2,
-    };
+
     scripts.load(sha, text.as_bytes()).unwrap();
-    let mut old = scripts.start(&sha, &run).unwrap().unwrap();
+    let mut old = scripts.start(&sha, &NO_ARGUMENTS).unwrap().unwrap();
     assert!(old.resume(&mut host).is_some());
     scripts.flush();
     scripts.load(sha, text.as_bytes()).unwrap();
     scripts.recycle(old);
-    let mut new = scripts.start(&sha, &run).unwrap().unwrap();
+    let mut new = scripts.start(&sha, &NO_ARGUMENTS).unwrap().unwrap();
     assert_eq!(new.resume(&mut host).unwrap().reply, b"+OK\r\n");
 }
 
@@ -321,15 +307,15 @@ fn function_cannot_use_a_reference_to_redis_call_that_it_saved_in_an_earlier_run
     libraries
         .load(&mut host, library.as_bytes(), false)
         .unwrap();
-    let run = Run {
-        keys: &[],
-        argv: &[],
-        version: Version::Resp2,
-    };
+
     // Do not recycle the first execution. The second then gets a new `redis.call`, and the one that
     // the library saved is no longer valid.
-    let [first, second] =
-        [(); 2].map(|()| reply_of(libraries.start(b"f", &run).unwrap().unwrap(), &mut host));
+    let [first, second] = [(); 2].map(|()| {
+        reply_of(
+            libraries.start(b"f", &NO_ARGUMENTS).unwrap().unwrap(),
+            &mut host,
+        )
+    });
     assert_eq!(first, "+OK|");
     assert!(
         second.contains("only be called inside a script"),
@@ -341,7 +327,7 @@ fn function_cannot_use_a_reference_to_redis_call_that_it_saved_in_an_earlier_run
 fn lua_os_library_is_read_only_and_contains_only_the_clock_function() {
     let names = "local t = {} for name in pairs(os) do t[#t + 1] = name end return t";
     assert_eq!(run(names), "*1|$5|clock|");
-    assert_eq!(run("return os.clock()"), ":0|");
+    replies("return os.clock()", ":0|");
     fails("os.clock = nil", "readonly table");
     fails("rawset(os, 'exit', 1)", "readonly table");
     fails("setfenv(os.clock, {})", "cannot change environment");

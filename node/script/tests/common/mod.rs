@@ -6,6 +6,12 @@ use shoal_script::{
     Execution, HostCall, LogLevel, Refused, Run, ScriptHost, Scripts, Tick, sha1_hex,
 };
 
+pub(crate) const NO_ARGUMENTS: Run<'_> = Run {
+    keys: &[],
+    argv: &[],
+    version: Version::Resp2,
+};
+
 /// A mock host that replies as the command's arguments specify, and records all calls.
 #[derive(Debug, Default)]
 pub(crate) struct Host {
@@ -18,6 +24,16 @@ pub(crate) struct Host {
     pub(crate) ticks: Option<u32>,
     /// The number of times that a script was paused.
     pub(crate) pauses: u32,
+}
+
+impl Host {
+    /// Returns a host that pauses a script `pauses` times, and then kills it.
+    pub(crate) fn killing_after(pauses: u32) -> Self {
+        Self {
+            ticks: Some(pauses),
+            ..Self::default()
+        }
+    }
 }
 
 impl ScriptHost for Host {
@@ -109,6 +125,12 @@ pub(crate) fn reply_of(mut execution: Execution, host: &mut Host) -> String {
 /// Runs a script and returns its RESP2 reply, with `|` in place of CRLF.
 pub(crate) fn run(text: &str) -> String {
     run_as(&mut Host::default(), Version::Resp2, text, &[])
+}
+
+/// Asserts that the script's reply, as [`run`] formats it, is `expected`.
+#[track_caller]
+pub(crate) fn replies(text: &str, expected: &str) {
+    assert_eq!(run(text), expected, "{text}");
 }
 
 /// Asserts that the script fails with an error that contains `expected`.
