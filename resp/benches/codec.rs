@@ -51,21 +51,15 @@ fn requests(criterion: &mut Criterion) {
     for commands in [1, 16, 256] {
         let input = Bytes::from(pipeline(commands));
         group.throughput(Throughput::Bytes(input.len() as u64));
-        group.bench_with_input(
-            BenchmarkId::new("shoal RequestParser", commands),
-            &input,
-            |b, input| {
-                let mut parser = RequestParser::new(Limits::default());
-                b.iter(|| parse_all(&mut parser, black_box(input)));
-            },
-        );
-        group.bench_with_input(
-            BenchmarkId::new("shoal Decoder", commands),
-            &input,
-            |b, input| {
-                b.iter(|| decode_all(black_box(input)));
-            },
-        );
+        let id = BenchmarkId::new("shoal RequestParser", commands);
+        group.bench_with_input(id, &input, |b, input| {
+            let mut parser = RequestParser::new(Limits::default());
+            b.iter(|| parse_all(&mut parser, black_box(input)));
+        });
+        let id = BenchmarkId::new("shoal Decoder", commands);
+        group.bench_with_input(id, &input, |b, input| {
+            b.iter(|| decode_all(black_box(input)));
+        });
         other_crates(&mut group, commands, &input);
     }
     group.finish();
@@ -79,63 +73,51 @@ fn other_crates(
     input: &Bytes,
 ) {
     use redis_protocol::resp2::decode;
-    group.bench_with_input(
-        BenchmarkId::new("redis-protocol decode_range", commands),
-        input,
-        |b, input| {
-            b.iter(|| {
-                let mut rest = black_box(&input[..]);
-                while let Ok(Some((frame, taken))) = decode::decode_range(rest) {
-                    black_box(&frame);
-                    rest = &rest[taken..];
-                }
-            });
-        },
-    );
-    group.bench_with_input(
-        BenchmarkId::new("redis-protocol decode", commands),
-        input,
-        |b, input| {
-            b.iter(|| {
-                let mut rest = black_box(&input[..]);
-                while let Ok(Some((frame, taken))) = decode::decode(rest) {
-                    black_box(&frame);
-                    rest = &rest[taken..];
-                }
-            });
-        },
-    );
-    group.bench_with_input(
-        BenchmarkId::new("redis-protocol decode_bytes_mut", commands),
-        input,
-        |b, input| {
-            b.iter(|| {
-                let mut buffer = BytesMut::from(black_box(&input[..]));
-                while let Ok(Some((frame, _, _))) = decode::decode_bytes_mut(&mut buffer) {
-                    black_box(&frame);
-                }
-            });
-        },
-    );
-    group.bench_with_input(
-        BenchmarkId::new("redis Parser", commands),
-        input,
-        |b, input| {
-            b.iter(|| {
-                let mut rest = black_box(&input[..]);
-                let mut parser = redis::Parser::new();
-                // `redis::Parser` copies input into its own buffer, so `rest` can be empty before
-                // all commands are parsed. Count the commands instead.
-                for _ in 0..commands {
-                    black_box(
-                        &parser
-                            .parse_value(&mut rest)
-                            .expect("the input holds another command"),
-                    );
-                }
-            });
-        },
-    );
+    let id = BenchmarkId::new("redis-protocol decode_range", commands);
+    group.bench_with_input(id, input, |b, input| {
+        b.iter(|| {
+            let mut rest = black_box(&input[..]);
+            while let Ok(Some((frame, taken))) = decode::decode_range(rest) {
+                black_box(&frame);
+                rest = &rest[taken..];
+            }
+        });
+    });
+    let id = BenchmarkId::new("redis-protocol decode", commands);
+    group.bench_with_input(id, input, |b, input| {
+        b.iter(|| {
+            let mut rest = black_box(&input[..]);
+            while let Ok(Some((frame, taken))) = decode::decode(rest) {
+                black_box(&frame);
+                rest = &rest[taken..];
+            }
+        });
+    });
+    let id = BenchmarkId::new("redis-protocol decode_bytes_mut", commands);
+    group.bench_with_input(id, input, |b, input| {
+        b.iter(|| {
+            let mut buffer = BytesMut::from(black_box(&input[..]));
+            while let Ok(Some((frame, _, _))) = decode::decode_bytes_mut(&mut buffer) {
+                black_box(&frame);
+            }
+        });
+    });
+    let id = BenchmarkId::new("redis Parser", commands);
+    group.bench_with_input(id, input, |b, input| {
+        b.iter(|| {
+            let mut rest = black_box(&input[..]);
+            let mut parser = redis::Parser::new();
+            // `redis::Parser` copies input into its own buffer, so `rest` can be empty before
+            // all commands are parsed. Count the commands instead.
+            for _ in 0..commands {
+                black_box(
+                    &parser
+                        .parse_value(&mut rest)
+                        .expect("the input holds another command"),
+                );
+            }
+        });
+    });
 }
 
 /// Benchmarks a 1 MiB bulk string that arrives in reads of 16 KiB.

@@ -85,7 +85,7 @@ fn assert_requests(input: &[u8], requests: &[&[&str]]) {
 }
 
 /// Asserts that parsing `input` with `limits` fails with the protocol error `text`.
-fn assert_error(limits: Limits, input: &[u8], text: &str) {
+fn assert_error_with(limits: Limits, input: &[u8], text: &str) {
     let parsed = parse_all_ways(limits, input);
     let error = parsed
         .error
@@ -96,6 +96,11 @@ fn assert_error(limits: Limits, input: &[u8], text: &str) {
         "{}",
         input.escape_ascii()
     );
+}
+
+/// Like [`assert_error_with`], with the default limits.
+fn assert_error(input: impl AsRef<[u8]>, text: &str) {
+    assert_error_with(Limits::default(), input.as_ref(), text);
 }
 
 #[test]
@@ -137,10 +142,10 @@ fn requests_captured_from_real_replicas_parse_and_round_trip() {
 #[test]
 fn unauthenticated_request_is_limited_to_10_arguments_of_16384_bytes() {
     let limits = Limits::unauthenticated();
-    assert_error(limits, b"*11\r\n", "unauthenticated multibulk length");
-    assert_error(limits, b"*10\r\n$16385\r\n", "unauthenticated bulk length");
-    assert_error(limits, b"*2147483648\r\n", "invalid multibulk length");
-    assert_error(limits, b"*1\r\n$600000000\r\n", "invalid bulk length");
+    assert_error_with(limits, b"*11\r\n", "unauthenticated multibulk length");
+    assert_error_with(limits, b"*10\r\n$16385\r\n", "unauthenticated bulk length");
+    assert_error_with(limits, b"*2147483648\r\n", "invalid multibulk length");
+    assert_error_with(limits, b"*1\r\n$600000000\r\n", "invalid bulk length");
     let mut allowed = b"*2\r\n$4\r\nAUTH\r\n$16384\r\n".to_vec();
     allowed.extend_from_slice(&[b'p'; 16384]);
     allowed.extend_from_slice(b"\r\n");
@@ -196,16 +201,12 @@ fn malformed_headers_return_redis_error_messages() {
         "99999999999999999999",
         "1.0",
     ] {
-        assert_error(
-            Limits::default(),
-            format!("*{count}\r\n").as_bytes(),
-            "invalid multibulk length",
-        );
+        assert_error(format!("*{count}\r\n"), "invalid multibulk length");
     }
-    assert_error(Limits::default(), b"*1\r\nfoo\r\n", "expected '$', got 'f'");
-    assert_error(Limits::default(), b"*1\r\n\r\n", "expected '$', got ' '");
-    assert_error(Limits::default(), b"*1\r\n\n\r\n", "expected '$', got ' '");
-    assert_error(Limits::default(), b"*1\r\n*1\r\n", "expected '$', got '*'");
+    assert_error(b"*1\r\nfoo\r\n", "expected '$', got 'f'");
+    assert_error(b"*1\r\n\r\n", "expected '$', got ' '");
+    assert_error(b"*1\r\n\n\r\n", "expected '$', got ' '");
+    assert_error(b"*1\r\n*1\r\n", "expected '$', got '*'");
     let mut reply = Vec::new();
     let error = parse(Limits::default(), b"*1\r\n\xff\r\n", [])
         .error
@@ -230,11 +231,7 @@ fn out_of_range_bulk_lengths_are_rejected_without_overflow() {
         .into_iter()
         .chain(["-1", "-0", "+5", " 5", "05", "", "0x1", "00"])
     {
-        assert_error(
-            Limits::default(),
-            format!("*1\r\n${length}\r\n").as_bytes(),
-            "invalid bulk length",
-        );
+        assert_error(format!("*1\r\n${length}\r\n"), "invalid bulk length");
     }
     // `Limits::primary_link` allows bulk strings of up to `i64::MAX` bytes. The parser must accept
     // these lengths and wait for the payload without an arithmetic overflow.
@@ -274,17 +271,9 @@ fn unterminated_lines_over_limit_are_rejected() {
 #[test]
 fn request_with_other_bytes_in_place_of_crlf_is_rejected_by_default() {
     let hidden = b"*1\r\n$4\r\nPINGxx*1\r\n$4\r\nPING\r\n";
-    assert_error(Limits::default(), hidden, "invalid bulk length");
-    assert_error(
-        Limits::default(),
-        b"*1\rX$4\r\nPING\r\n",
-        "invalid multibulk length",
-    );
-    assert_error(
-        Limits::default(),
-        b"*1\r\n$4\rYPING\r\n",
-        "invalid bulk length",
-    );
+    assert_error(hidden, "invalid bulk length");
+    assert_error(b"*1\rX$4\r\nPING\r\n", "invalid multibulk length");
+    assert_error(b"*1\r\n$4\rYPING\r\n", "invalid bulk length");
     let mut limits = Limits::default();
     limits.check_line_ends = false;
     for lenient in [&hidden[..], b"*1\rX$4\rYPINGzz*1\r\n$4\r\nPING\r\n"] {
@@ -331,11 +320,7 @@ fn inline_quotes_and_escapes_parse_as_in_redis() {
         "echo \"a\\\"",
         "\"",
     ] {
-        assert_error(
-            Limits::default(),
-            format!("{line}\r\n").as_bytes(),
-            "unbalanced quotes in request",
-        );
+        assert_error(format!("{line}\r\n"), "unbalanced quotes in request");
     }
 }
 

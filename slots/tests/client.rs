@@ -2,11 +2,15 @@
 #![cfg(feature = "client")]
 #![allow(clippy::unwrap_used, clippy::panic)]
 
-use shoal_slots::topology::{Health, TopologyError, parse_nodes};
+use shoal_slots::topology::{Health, Topology, TopologyError, TopologyNode, parse_nodes};
 use shoal_slots::{Address, Host, Patch, Role, Slot, SlotMap};
 
 fn slot(number: u16) -> Slot {
     Slot::new(number).unwrap()
+}
+
+fn replicas(topology: &Topology) -> impl Iterator<Item = &TopologyNode> {
+    topology.shards.iter().flat_map(|shard| &shard.replicas)
 }
 
 /// Formats the map as one `from-to port` line per range.
@@ -62,33 +66,16 @@ mod nodes {
     fn host_names_and_nofailover_flag_are_parsed() {
         for text in each_server!("07-hostnames-and-nofailover") {
             let topology = parse_nodes(text).unwrap();
-            let names: Vec<_> = topology
-                .shards
-                .iter()
-                .flat_map(|s| &s.replicas)
-                .map(|n| &n.hostname)
-                .collect();
-            assert_eq!(
-                names
-                    .iter()
-                    .filter(|n| n.as_deref() == Some("node-d.example"))
-                    .count(),
-                1
-            );
+            let named =
+                replicas(&topology).filter(|n| n.hostname.as_deref() == Some("node-d.example"));
+            assert_eq!(named.count(), 1);
             assert!(
                 topology
                     .shards
                     .iter()
                     .all(|s| s.primary.as_ref().unwrap().role == Role::Primary)
             );
-            assert_eq!(
-                topology
-                    .shards
-                    .iter()
-                    .map(|s| s.replicas.len())
-                    .sum::<usize>(),
-                3
-            );
+            assert_eq!(replicas(&topology).count(), 3);
         }
     }
 
@@ -209,7 +196,7 @@ mod replies {
 
     use serde_json::Value;
     use shoal_resp::{Decoder, Frame, Limits};
-    use shoal_slots::topology::{Topology, parse_shards, parse_slots};
+    use shoal_slots::topology::{parse_shards, parse_slots};
 
     /// Returns the captured replies to `command`. The JSON strings hold one character per byte.
     fn captured(command: &str) -> Vec<(String, Frame)> {
@@ -279,13 +266,8 @@ mod replies {
         for (label, reply) in captured("CLUSTER SLOTS") {
             let topology = parse_slots(&reply).unwrap();
             check(&label, &topology);
-            let replicas = topology
-                .shards
-                .iter()
-                .map(|s| s.replicas.len())
-                .sum::<usize>();
             assert_eq!(
-                replicas,
+                replicas(&topology).count(),
                 usize::from(!label.contains("fresh") && !label.contains("offset still 0"))
             );
         }
@@ -296,11 +278,7 @@ mod replies {
         for (label, reply) in captured("CLUSTER SHARDS") {
             let topology = parse_shards(&reply).unwrap();
             check(&label, &topology);
-            let loading = topology
-                .shards
-                .iter()
-                .flat_map(|s| &s.replicas)
-                .filter(|n| n.health == Health::Loading);
+            let loading = replicas(&topology).filter(|n| n.health == Health::Loading);
             assert_eq!(
                 loading.count(),
                 usize::from(label.contains("health loading")),
