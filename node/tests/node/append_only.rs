@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use crate::harness::{Client, Server, shoal, tool};
+use crate::harness::{Client, Server, shoal, tool, words};
 
 const AOF_OPTIONS: &[&str] = &[
     "--appendonly",
@@ -27,31 +27,21 @@ fn fill(client: &mut Client) {
         client.text(&["XADD", "stream", &format!("1-{n}1"), "field", &n]);
         client.text(&["PFADD", "hll", &n]);
     }
-    for args in [
-        &["SET", "late", "x", "PX", "100000000"][..],
-        &["XGROUP", "CREATE", "stream", "group", "0"],
-        &[
-            "XREADGROUP",
-            "GROUP",
-            "group",
-            "me",
-            "COUNT",
-            "3",
-            "STREAMS",
-            "stream",
-            ">",
-        ],
-        &["HSET", "small", "a", "1"],
-        &["ZADD", "small:zset", "1.5", "a", "inf", "b"],
-        &["SELECT", "3"],
-        &["SET", "elsewhere", "1"],
-        &["MULTI"],
-        &["INCR", "elsewhere"],
-        &["LPUSH", "other", "a"],
-        &["EXEC"],
-        &["SELECT", "0"],
+    for line in [
+        "SET late x PX 100000000",
+        "XGROUP CREATE stream group 0",
+        "XREADGROUP GROUP group me COUNT 3 STREAMS stream >",
+        "HSET small a 1",
+        "ZADD small:zset 1.5 a inf b",
+        "SELECT 3",
+        "SET elsewhere 1",
+        "MULTI",
+        "INCR elsewhere",
+        "LPUSH other a",
+        "EXEC",
+        "SELECT 0",
     ] {
-        client.text(args);
+        client.text(&words(line));
     }
 }
 

@@ -3,7 +3,9 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::harness::{copy_of, run_with_input, shoal_command, tool};
+use crate::harness::{
+    copy_of, expect_failure, expect_success, run_with_input, shoal_command, tool,
+};
 use tempfile::TempDir;
 
 fn capture(name: &str) -> PathBuf {
@@ -36,8 +38,7 @@ fn aofs_written_by_redis_are_valid() {
         "08-history",
         "09-rewrite-in-progress",
     ] {
-        let (valid, text) = check(&[], &manifest(&capture(name)), "");
-        assert!(valid, "{text}");
+        let text = expect_success(check(&[], &manifest(&capture(name)), ""));
         for part in [
             "Start checking Multi Part AOF",
             "All AOF files and manifest are valid",
@@ -55,18 +56,10 @@ fn fix_flag_truncates_incomplete_aof_only_after_confirmation() {
     ] {
         let home = copy(before);
         let path = manifest(home.path());
-        let (valid, text) = check(&[], &path, "");
-        assert!(
-            !valid && text.contains("is not valid. Use the --fix option"),
-            "{text}"
-        );
-        let (valid, text) = check(&["--fix"], &path, "n\n");
-        assert!(!valid && text.contains("Aborting..."), "{text}");
-        let (valid, text) = check(&["--fix"], &path, "y\n");
-        assert!(
-            valid && text.contains("Successfully truncated AOF"),
-            "{text}"
-        );
+        expect_failure(check(&[], &path, ""), "is not valid. Use the --fix option");
+        expect_failure(check(&["--fix"], &path, "n\n"), "Aborting...");
+        let text = expect_success(check(&["--fix"], &path, "y\n"));
+        assert_contains!(text, "Successfully truncated AOF");
         let file = "appendonly.aof.1.incr.aof";
         let (ours, theirs) = (home.path().join(file), capture(after).join(file));
         assert_eq!(std::fs::read(ours).unwrap(), std::fs::read(theirs).unwrap());
@@ -78,16 +71,13 @@ fn fix_flag_truncates_incomplete_aof_only_after_confirmation() {
 fn truncate_to_timestamp_removes_later_commands() {
     let home = copy("06-timestamps");
     let path = manifest(home.path());
-    let (valid, text) = check(&["--truncate-to-timestamp", "1795158589"], &path, "");
-    assert!(valid && text.contains("to timestamp 1795158589"), "{text}");
+    let text = expect_success(check(&["--truncate-to-timestamp", "1795158589"], &path, ""));
+    assert_contains!(text, "to timestamp 1795158589");
     let file = std::fs::read(home.path().join("appendonly.aof.1.incr.aof")).unwrap();
     let text = String::from_utf8(file).unwrap();
     assert!(text.contains("#TS:1795158589") && !text.contains("#TS:1795158590"));
-    let (valid, text) = check(&["--truncate-to-timestamp", "1"], &path, "");
-    assert!(
-        !valid && text.contains("nothing before timestamp 1"),
-        "{text}"
-    );
+    let result = check(&["--truncate-to-timestamp", "1"], &path, "");
+    expect_failure(result, "nothing before timestamp 1");
 }
 
 #[test]
@@ -98,11 +88,8 @@ fn fix_flag_refuses_to_truncate_any_aof_file_but_the_last() {
     let mut bytes = std::fs::read(&file).unwrap();
     bytes.extend_from_slice(b"*1\r\n$4\r\nPI");
     std::fs::write(&file, bytes).unwrap();
-    let (valid, text) = check(&["--fix"], &path, "y\n");
-    assert!(
-        !valid && text.contains("because it is not the last file"),
-        "{text}"
-    );
+    let result = check(&["--fix"], &path, "y\n");
+    expect_failure(result, "because it is not the last file");
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Basic cluster behavior with real processes.
 
 use crate::harness::local::Local;
-use crate::harness::{Client, NODE_OPTIONS, Server, free_ports, redis_cli, shoal, tool};
+use crate::harness::{Client, NODE_OPTIONS, Server, free_ports, path_of, redis_cli, shoal, tool};
 
 const NO_SYNC_DELAY: [&str; 2] = ["--repl-diskless-sync-delay", "0"];
 
@@ -53,14 +53,7 @@ fn key_of_another_node_gets_moved_redirection() {
     if let Some(answer) = redis_cli(nodes[0].port, &["-c", "GET", "user:1"]) {
         assert_eq!(answer, "Alice");
     }
-    if let Some(answer) = redis_cli(
-        nodes[0].port,
-        &[
-            "--cluster",
-            "check",
-            &format!("127.0.0.1:{}", nodes[0].port),
-        ],
-    ) {
+    if let Some(answer) = redis_cli(nodes[0].port, &["--cluster", "check", &nodes[0].address()]) {
         assert_contains!(answer, "[OK] All 16384 slots covered.");
     }
 }
@@ -147,13 +140,7 @@ fn local_cluster_fails_if_port_is_in_use() {
     let port = free_ports(6);
     let _foreign = std::net::TcpListener::bind(("127.0.0.1", port)).unwrap();
     let port = port.to_string();
-    let args = [
-        "local",
-        "--base-port",
-        &port,
-        "--dir",
-        directory.path().to_str().unwrap(),
-    ];
+    let args = ["local", "--base-port", &port, "--dir", path_of(&directory)];
     let output = crate::harness::run(&shoal(), &args);
     assert!(!output.status.success());
     let printed = String::from_utf8_lossy(&output.stderr).into_owned();
@@ -164,10 +151,7 @@ fn local_cluster_fails_if_port_is_in_use() {
 fn redis_cli_creates_a_cluster() {
     let Some(cli) = tool("redis-cli") else { return };
     let nodes: Vec<Server> = (0..6).map(|_| Server::start_node(&NO_SYNC_DELAY)).collect();
-    let addresses: Vec<String> = nodes
-        .iter()
-        .map(|node| format!("127.0.0.1:{}", node.port))
-        .collect();
+    let addresses: Vec<String> = nodes.iter().map(Server::address).collect();
     let mut args = vec!["--cluster", "create"];
     args.extend(addresses.iter().map(String::as_str));
     args.extend(["--cluster-replicas", "1", "--cluster-yes"]);

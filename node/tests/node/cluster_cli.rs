@@ -6,7 +6,7 @@ use std::process::Command;
 
 use crate::harness::cli::{cluster_command, create, reshard, try_cluster_command};
 use crate::harness::cluster::{Cluster, Node, View, alternating, run_to_end, wait_long};
-use crate::harness::{Server, run, run_with_input, shoal, tool, tools};
+use crate::harness::{Server, expect_success, run, run_with_input, shoal, tool, tools};
 
 const CONF: [&str; 3] = [
     // No node fails here, so a long timeout keeps a stalled machine from causing a failover.
@@ -179,8 +179,7 @@ impl Fixture {
             all.all(|without| without)
         });
         // `fix` prints an error before repairing the slot, so check only its exit status.
-        let (succeeded, stdout) = fix(&self.cli, &first);
-        assert!(succeeded, "{stdout}");
+        expect_success(fix(&self.cli, &first));
         self.verify();
         let checked = self.command(&["check", &first]);
         assert_contains!(checked, "[OK] All 16384 slots covered.");
@@ -194,7 +193,7 @@ impl Fixture {
         for key in &foreign {
             client.text(&["SET", key, key]);
         }
-        let (first, from) = (self.first(), format!("127.0.0.1:{}", source.port));
+        let (first, from) = (self.first(), source.address());
         let import = ["import", &first, "--cluster-from", &from];
         self.command(&[&import[..], &["--cluster-copy"]].concat());
         assert_eq!(client.text(&["DBSIZE"]), "50");

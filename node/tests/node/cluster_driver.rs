@@ -9,7 +9,7 @@ use shoal_client::{
 use shoal_examples::cluster::Client;
 
 use crate::harness::cluster::{AGREEMENT_TIMEOUT, Cluster, Node, wait_long};
-use crate::harness::{shoal, tool};
+use crate::harness::{shoal, tool, words};
 
 /// The hash tags of the keys. `b` belongs to node 0, `c` to node 1 and `a` to node 2.
 const TAGS: [&str; 3] = ["a", "b", "c"];
@@ -197,9 +197,7 @@ fn pipelines_during_a_failover_get_no_wrong_or_misordered_reply() {
 fn handshake_pushes_and_replica_reads_work_with_real_nodes() {
     let cluster = Cluster::start(&["cluster-node-timeout 30000", "cluster-databases 2"]);
     for node in &cluster.nodes {
-        node.ok(&[
-            "ACL", "SETUSER", "app", "on", ">secret", "~*", "&*", "+@all",
-        ]);
+        node.ok(&words("ACL SETUSER app on >secret ~* &* +@all"));
     }
     let (primary, replica) = cluster.shard_of(0);
     let (primary, replica) = (&cluster.nodes[primary], &cluster.nodes[replica]);

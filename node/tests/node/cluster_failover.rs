@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use crate::harness::cluster::{Cluster, Node, View, wait_for_agreement, wait_long};
 use crate::harness::load::{Kept, Load, Report, keys_in};
 use crate::harness::netns::Host;
-use crate::harness::{peers, shoal};
+use crate::harness::{all_programs, shoal};
 
 const CONF: [&str; 2] = ["cluster-node-timeout 2000", "appendonly no"];
 /// Limit on the median failover time: the goal of 3.5 seconds, plus a margin for a busy machine.
@@ -300,8 +300,7 @@ fn replica_with_minimal_acl_permissions_takes_over_when_its_primary_restarts_emp
         "masteruser repl",
         "masterauth secret",
     ];
-    let others = peers().iter().map(|peer| peer.program.clone());
-    for program in others.chain([shoal()]) {
+    for program in all_programs() {
         assert_replaced_primary_fails_over(&program, &lines, "");
     }
 }

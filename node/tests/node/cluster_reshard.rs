@@ -6,7 +6,7 @@ use std::path::Path;
 use crate::harness::cli::{cluster_command, reshard, try_cluster_command};
 use crate::harness::cluster::{Cluster, alternating, wait_long};
 use crate::harness::load::{Kept, Load, Report, keys_in};
-use crate::harness::{shoal, text_of, tool, tools};
+use crate::harness::{expect_success, shoal, text_of, tool, tools};
 use shoal_slots::Slot;
 
 const CONF: [&str; 4] = [
@@ -42,11 +42,7 @@ fn static_keys() -> Vec<(String, Vec<String>, Vec<String>)> {
         ),
         ("long", &["SET", &long], &["STRLEN"]),
     ];
-    let with_key = |args: &[&str], key: &String| {
-        let mut args: Vec<String> = args.iter().map(ToString::to_string).collect();
-        args.insert(1, key.clone());
-        args
-    };
+
     let mut all = Vec::new();
     for (prefix, make, read) in forms {
         for key in keys_in(prefix, 0..=SLOTS - 1, KEYS) {
@@ -55,6 +51,13 @@ fn static_keys() -> Vec<(String, Vec<String>, Vec<String>)> {
         }
     }
     all
+}
+
+/// Inserts `key` after the command name.
+pub(crate) fn with_key(args: &[&str], key: &str) -> Vec<String> {
+    let mut args: Vec<String> = args.iter().map(ToString::to_string).collect();
+    args.insert(1, key.to_owned());
+    args
 }
 
 /// Creates the static keys and returns their values.
@@ -203,8 +206,7 @@ fn assert_fix_closes_open_slot(cli: &Path, cluster: &Cluster) {
     assert!(several.starts_with("-TRYAGAIN "), "{several}");
     assert_eq!(source.text(&["CLUSTER", "COUNTKEYSINSLOT", &slot]), "12");
     // `fix` prints an error before closing the open slot, so check only its exit status.
-    let (succeeded, text) = try_cluster_command(cli, &["fix", &first]);
-    assert!(succeeded, "{text}");
+    expect_success(try_cluster_command(cli, &["fix", &first]));
     cluster.wait_until_healthy();
     let checked = cluster_command(cli, &["check", &first]);
     assert_contains!(checked, "[OK] All 16384 slots covered.");

@@ -5,7 +5,7 @@ use std::fs::Permissions;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
-use crate::harness::{Server, peers, run, shoal, tool};
+use crate::harness::{Server, mode_of, peers, run, shoal, tool, words};
 use shoal_resp::Frame;
 
 const INVALID_COMMAND_LINES: &[&str] = &[
@@ -66,7 +66,7 @@ fn invalid_command_line_errors_match_redis() {
         return;
     };
     for line in INVALID_COMMAND_LINES {
-        let args: Vec<&str> = line.split(' ').collect();
+        let args = words(line);
         assert_eq!(
             startup_error(&shoal(), &args),
             startup_error(&real, &args),
@@ -196,10 +196,7 @@ fn config_set_and_get_replies_match_redis() {
         "repl-timeout 0",
         "appendfsync sometimes",
     ] {
-        let args: Vec<&str> = ["CONFIG", "SET"]
-            .into_iter()
-            .chain(line.split(' '))
-            .collect();
+        let args = [vec!["CONFIG", "SET"], words(line)].concat();
         let (real, ours) = (real.text(&args), ours.text(&args));
         // Skip the `loglevel` error, which lists the valid levels: Redis 7.2 has more of them than
         // 7.0.
@@ -291,7 +288,7 @@ fn config_rewrite_output_matches_redis() {
 fn rewritten_files_keep_mode_and_new_files_are_not_world_writable() {
     let directory = tempfile::tempdir().unwrap();
     let at = |name: &str| directory.path().join(name);
-    let mode = |path: &Path| std::fs::metadata(path).unwrap().permissions().mode() & 0o777;
+    let mode = |path: &Path| mode_of(path) & 0o777;
     let write = |name: &str, text: &str, mode: u32| {
         std::fs::write(at(name), text).unwrap();
         std::fs::set_permissions(at(name), Permissions::from_mode(mode)).unwrap();

@@ -46,9 +46,7 @@ fn fatal_signal_logs_a_report_and_ends_the_process() {
 #[test]
 fn fatal_signal_with_crash_log_disabled_logs_one_line() {
     let mut server = Server::start(&[]);
-    server
-        .client()
-        .ok(&["CONFIG", "SET", "crash-log-enabled", "no"]);
+    server.ok(&["CONFIG", "SET", "crash-log-enabled", "no"]);
     server.signal("SEGV");
     assert_eq!(server.wait_for_exit().signal(), Some(11));
     let log = server.log();

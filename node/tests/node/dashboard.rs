@@ -314,7 +314,7 @@ fn slot_move_to_node_with_fewer_databases_is_refused() {
 #[test]
 fn cross_site_requests_are_rejected() {
     let node = Server::start_node(&[]);
-    let dashboard = Dashboard::start(&[&format!("127.0.0.1:{}", node.port)]);
+    let dashboard = Dashboard::start(&[&node.address()]);
     // DNS rebinding: another site's host name resolves to this machine.
     let rebound = dashboard.ask("GET", "/", &[("Host", "evil.example")], "");
     assert_eq!(status(&rebound), 403, "{rebound}");
@@ -341,7 +341,7 @@ fn cross_site_requests_are_rejected() {
 #[test]
 fn dashboard_for_password_protected_cluster_requires_token() {
     let node = Server::start_node(&["--requirepass", "secret"]);
-    let address = format!("127.0.0.1:{}", node.port);
+    let address = node.address();
     let dashboard = Dashboard::start(&[&address, "-a", "secret"]);
     assert!(dashboard.path.starts_with("/?token="), "{}", dashboard.path);
     for path in ["/", "/feed", "/?token=0"] {
@@ -355,7 +355,7 @@ fn dashboard_for_password_protected_cluster_requires_token() {
 #[test]
 fn dashboard_keeps_serving_requests_when_it_is_flooded_with_idle_connections() {
     let node = crate::harness::Server::start_node(&[]);
-    let dashboard = Dashboard::start(&[&format!("127.0.0.1:{}", node.port)]);
+    let dashboard = Dashboard::start(&[&node.address()]);
     let address: std::net::SocketAddr = dashboard.host.parse().unwrap();
     let mut feed = dashboard.send("GET", "/feed", &[], "");
     let mut idle = flood(address.port(), 8, &HTTP_PREFIXES);

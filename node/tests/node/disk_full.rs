@@ -91,6 +91,15 @@ fn wait_for_fsync(client: &mut Client) {
     });
 }
 
+/// Asserts that the data is unchanged after the AOF is synced and the server killed and restarted.
+fn assert_survives_crash(server: &mut Server, mut client: Client) {
+    let before = digest(&mut client);
+    wait_for_fsync(&mut client);
+    server.kill();
+    server.restart();
+    assert_eq!(digest(&mut server.client()), before);
+}
+
 #[test]
 fn failed_bgsave_rejects_writes_until_next_successful_save() {
     let Some(disk) = SmallDisk::mount() else {
@@ -152,11 +161,7 @@ fn failed_aof_write_rejects_writes_until_space_is_freed() {
     disk.free_space();
     client.wait_for_text(&["INFO", "persistence"], "aof_last_write_status:ok");
     client.ok(&["SET", "new", "value"]);
-    let before = digest(&mut client);
-    wait_for_fsync(&mut client);
-    server.kill();
-    server.restart();
-    assert_eq!(digest(&mut server.client()), before);
+    assert_survives_crash(&mut server, client);
 }
 
 #[test]
@@ -176,12 +181,8 @@ fn failed_aof_rewrite_keeps_existing_aof() {
     client.wait_for_text(&["INFO", "persistence"], "aof_last_bgrewrite_status:err");
     client.ok(&["SET", "small", "value"]);
     assert!(!disk.contains("appendonlydir/appendonly.aof.2.base.rdb"));
-    let before = digest(&mut client);
-    wait_for_fsync(&mut client);
-    server.kill();
-    server.restart();
+    assert_survives_crash(&mut server, client);
     let mut client = server.client();
-    assert_eq!(digest(&mut client), before);
     disk.free_space();
     assert!(!client.text(&["BGREWRITEAOF"]).starts_with('-'));
     client.wait_until(&["INFO", "persistence"], |info| {

@@ -67,9 +67,7 @@ fn node_flooded_on_bus_and_metrics_ports_keeps_working() {
     client.ok(&["CLUSTER", "ADDSLOTSRANGE", "0", "16383"]);
 
     let member = Server::start(&["--cluster-enabled", "yes"]);
-    member
-        .client()
-        .ok(&["CLUSTER", "MEET", "127.0.0.1", &node.port.to_string()]);
+    member.ok(&["CLUSTER", "MEET", "127.0.0.1", &node.port.to_string()]);
     let links = client.wait_for_text(&["CLUSTER", "LINKS"], "direction from");
 
     let mut idle = flood(node.port + 10_000, LIMIT, &["", "RCmb"]);
@@ -163,7 +161,7 @@ fn tls_port_still_accepts_clients_when_it_is_flooded_with_stalled_handshakes() {
             !idle.is_empty(),
             "older handshakes are evicted before newer ones time out"
         );
-        server.client().ok(&["SAVE"]);
+        server.ok(&["SAVE"]);
         let address = format!(":{port}");
         let ping = ["ping", "--wait", "20", "--tls", "--cacert", &cert, &address];
         assert!(run(&shoal(), &ping).status.success());

@@ -35,11 +35,10 @@ impl Cluster {
         let nodes = [(); 2].map(|()| Server::start_program(program, &options));
         let [one, other] = &nodes;
         for (node, slots) in [(one, ["0", "8191"]), (other, ["8192", "16383"])] {
-            node.client()
-                .ok(&["CLUSTER", "ADDSLOTSRANGE", slots[0], slots[1]]);
+            node.ok(&["CLUSTER", "ADDSLOTSRANGE", slots[0], slots[1]]);
         }
         let port = other.port.to_string();
-        one.client().ok(&["CLUSTER", "MEET", "127.0.0.1", &port]);
+        one.ok(&["CLUSTER", "MEET", "127.0.0.1", &port]);
         for node in &nodes {
             node.client().wait_until(&["CLUSTER", "INFO"], |info| {
                 info.contains("cluster_state:ok") && info.contains("cluster_slots_ok:16384")
@@ -49,7 +48,7 @@ impl Cluster {
     }
 
     fn address(&self) -> String {
-        format!("127.0.0.1:{}", self.0[1].port)
+        self.0[1].address()
     }
 
     /// Sends a command to each node in turn, and returns the first reply that is not MOVED.
@@ -58,6 +57,15 @@ impl Cluster {
             Some(node.client().text(args)).filter(|text| !text.starts_with("-MOVED"))
         };
         self.0.iter().find_map(ask).unwrap()
+    }
+
+    /// Imports from `source`. All imports into this cluster share one state file.
+    fn import(&self, source: &str, args: &[&str]) -> Output {
+        import(source, self, self.0[0].home.path(), args)
+    }
+
+    fn ports(&self) -> [u16; 2] {
+        self.0.each_ref().map(|node| node.port)
     }
 
     fn size(&self) -> u64 {
@@ -105,10 +113,9 @@ fn import_from_redis_and_valkey_copies_and_verifies_keys() {
         let library = "#!lua name=lib\nredis.register_function('f', function() return 7 end)";
         client.text(&["FUNCTION", "LOAD", library]);
         client.text(&["PEXPIRE", "many:19999", "1000000"]);
-        let (cluster, home) = (Cluster::start(), tempfile::tempdir().unwrap());
-        let address = format!("127.0.0.1:{}", source.port);
-
-        let refused = import(&address, &cluster, home.path(), &[]);
+        let cluster = Cluster::start();
+        let address = source.address();
+        let refused = cluster.import(&address, &[]);
         let text = output_text(&refused);
         assert!(!refused.status.success(), "{}: {text}", peer.name);
         assert!(
@@ -116,12 +123,7 @@ fn import_from_redis_and_valkey_copies_and_verifies_keys() {
             "{text}"
         );
 
-        let text = succeeded(&import(
-            &address,
-            &cluster,
-            home.path(),
-            &["--databases", "prefix"],
-        ));
+        let text = succeeded(&cluster.import(&address, &["--databases", "prefix"]));
         let all = client.number(&["DBSIZE"]) + 10_001;
         assert_eq!(cluster.size(), all, "{}: {text}", peer.name);
         assert_contains!(text, " keys verified in ");
@@ -134,9 +136,9 @@ fn import_from_redis_and_valkey_copies_and_verifies_keys() {
 
         // Existing keys are overwritten only with `--replace`.
         client.text(&["SET", "many:19998", "changed"]);
-        let refused = output_text(&import(&address, &cluster, home.path(), &[]));
+        let refused = output_text(&cluster.import(&address, &[]));
         assert_contains!(refused, "--replace overwrites");
-        let text = succeeded(&import(&address, &cluster, home.path(), &["--replace"]));
+        let text = succeeded(&cluster.import(&address, &["--replace"]));
         assert_contains!(text, "Copied 1 key that differed from the source");
         assert_eq!(cluster.text(&["GET", "many:19998"]), "changed");
     }
@@ -153,7 +155,7 @@ fn import_copies_keys_from_a_cluster_and_from_an_rdb_file() {
         }
     }
     let (cluster, home) = (Cluster::start(), tempfile::tempdir().unwrap());
-    succeeded(&import(&source.address(), &cluster, home.path(), &[]));
+    succeeded(&cluster.import(&source.address(), &[]));
     assert_eq!(cluster.size(), 2000);
 
     let server = Server::start(&["--save", ""]);
@@ -166,12 +168,7 @@ fn import_copies_keys_from_a_cluster_and_from_an_rdb_file() {
     client.ok(&["SAVE"]);
     let file = server.file("dump.rdb");
     let file = file.to_str().unwrap();
-    let text = succeeded(&import(
-        file,
-        &cluster,
-        home.path(),
-        &["--keep", "--databases", "merge"],
-    ));
+    let text = succeeded(&cluster.import(file, &["--keep", "--databases", "merge"]));
     assert_contains!(text, "Skipped 2 keys whose name is already used");
     assert_eq!(cluster.text(&["GET", "key:7"]), "old");
     assert_eq!(cluster.size(), 6000);
@@ -195,7 +192,7 @@ fn interrupted_import_resumes() {
     let source = Server::start(&["--save", ""]);
     add_many(&mut source.client(), 200_000);
     let (cluster, home) = (Cluster::start(), tempfile::tempdir().unwrap());
-    let address = format!("127.0.0.1:{}", source.port);
+    let address = source.address();
     let args = ["--databases", "merge"];
     let state = home.path().join("state");
     let mut command = import_command(&address, &cluster, home.path(), &args);
@@ -219,9 +216,9 @@ fn import_keeps_database_numbers_if_cluster_has_enough_databases() {
     add_many(&mut client, 2000);
     client.text(&["SELECT", "3"]);
     client.text(&["SET", "many:1999", "another one"]);
-    let (cluster, home) = (Cluster::start_with("4"), tempfile::tempdir().unwrap());
-    let address = format!("127.0.0.1:{}", source.port);
-    let text = succeeded(&import(&address, &cluster, home.path(), &[]));
+    let cluster = Cluster::start_with("4");
+    let address = source.address();
+    let text = succeeded(&cluster.import(&address, &[]));
     assert_contains!(text, "2,001 keys verified");
     let mut found = Vec::new();
     for node in &cluster.0 {

@@ -8,7 +8,9 @@ use std::process::Command;
 use shoal_observer::metrics::{COMMANDS, page};
 
 use crate::harness::cluster::{Cluster, wait_long};
-use crate::harness::{Client, Server, WAIT_TIMEOUT, free_port, run_with_input, tool, wait_for};
+use crate::harness::{
+    Client, Server, WAIT_TIMEOUT, free_port, run_with_input, tool, wait_for, words,
+};
 
 /// The names that `promtool` objects to, and that are kept because redis_exporter uses them.
 const UNCONVENTIONAL_NAMES: [&str; 20] = [
@@ -44,6 +46,18 @@ pub(crate) fn get(port: u16, path: &str) -> (u16, String) {
     let status = answer.split(' ').nth(1).unwrap().parse().unwrap();
     let (_, body) = answer.split_once("\r\n\r\n").unwrap();
     (status, body.to_owned())
+}
+
+/// Returns the page of `/metrics`, which must be served with status 200.
+#[track_caller]
+pub(crate) fn scrape(port: u16) -> String {
+    let (status, page) = get(port, "/metrics");
+    assert_eq!(status, 200);
+    page
+}
+
+pub(crate) fn start_with_metrics(port: u16, options: &[&str]) -> Server {
+    Server::start(&[options, &["--metrics-port", &port.to_string()]].concat())
 }
 
 /// Returns the name and label names of every series, without label values.
@@ -90,12 +104,9 @@ fn metrics_endpoint_exports_every_metric_that_is_available_for_redis() {
     assert!(wanted.len() > 150, "{}", wanted.len());
 
     let port = free_port();
-    let port_text = port.to_string();
-    let options = [&options[..], &["--metrics-port", &port_text]].concat();
-    let server = Server::start(&options);
+    let server = start_with_metrics(port, &options);
     generate_activity(&mut server.client());
-    let (status, page) = get(port, "/metrics");
-    assert_eq!(status, 200);
+    let page = scrape(port);
     let missing: Vec<_> = wanted.difference(&series(&page)).cloned().collect();
     assert_eq!(missing, [""; 0], "{page}");
     for sample in [
@@ -114,12 +125,7 @@ fn metrics_endpoint_exports_every_metric_that_is_available_for_redis() {
 #[test]
 fn grafana_dashboard_uses_only_exported_series() {
     let port = free_port();
-    let replica = Server::start(&[
-        "--replicaof",
-        "127.0.0.1 1",
-        "--metrics-port",
-        &port.to_string(),
-    ]);
+    let replica = start_with_metrics(port, &["--replicaof", "127.0.0.1 1"]);
     generate_activity(&mut replica.client());
     let (_, page) = get(port, "/metrics");
     let panels = include_str!("../../packaging/grafana/shoal.json");
@@ -145,8 +151,7 @@ fn cluster_metrics_are_served_despite_requirepass_and_maxclients() {
     client.ask(&["AUTH", "secret"]);
     // Metrics must stay available when `maxclients` is reached.
     client.ok(&["CONFIG", "SET", "maxclients", "1"]);
-    let (status, page) = get(port, "/metrics");
-    assert_eq!(status, 200);
+    let page = scrape(port);
     for sample in [
         "redis_cluster_enabled 1",
         "redis_cluster_state 0",
@@ -274,8 +279,7 @@ fn metrics_page_stays_valid_after_a_failover_a_slot_migration_and_script_errors(
         }
         let port = free_port();
         node.ok(&["CONFIG", "SET", "metrics-port", &port.to_string()]);
-        let (status, page) = get(port, "/metrics");
-        assert_eq!(status, 200);
+        let page = scrape(port);
         assert_valid(&page);
         assert_contains!(page, "\nredis_errors_total{err=\"a_b_c\"} 1\n");
         pages += &page;
@@ -305,19 +309,11 @@ fn every_metric_has_help_and_promtool_objects_only_to_names_of_redis_exporter() 
 #[test]
 fn metrics_are_served_even_if_info_is_renamed_clients_are_paused_or_a_script_is_busy() {
     let port = free_port();
-    let server = Server::start(&[
-        "--metrics-port",
-        &port.to_string(),
-        "--busy-reply-threshold",
-        "1",
-        "--rename-command",
-        "INFO",
-        "HIDDEN",
-    ]);
+    let options = words("--busy-reply-threshold 1 --rename-command INFO HIDDEN");
+    let server = start_with_metrics(port, &options);
     let assert_complete = || {
         assert_eq!(get(port, "/health").0, 200);
-        let (status, page) = get(port, "/metrics");
-        assert_eq!(status, 200);
+        let page = scrape(port);
         assert_valid(&page);
         for series in ["\nredis_total_error_replies 0\n", "{role=\"master\","] {
             assert!(page.contains(series), "{series}\n{page}");

@@ -7,7 +7,7 @@
 use std::fs;
 use std::path::Path;
 
-use crate::harness::{Server, free_port, request, run, shoal, text_of, wait_for};
+use crate::harness::{Server, free_port, run, shoal, text_of, wait_for};
 
 const OPTIONS: [&str; 6] = [
     "--appendonly",
@@ -105,13 +105,8 @@ fn name_and_zone_that_are_not_utf_8_survive_gossip_save_and_load() {
         ("cluster-announce-human-nodename", name),
         ("availability-zone", zone),
     ] {
-        client.send(&request(&[
-            &b"CONFIG"[..],
-            b"SET",
-            option.as_bytes(),
-            value,
-        ]));
-        assert_eq!(text_of(&client.receive()), "OK");
+        let reply = client.ask_bytes(&[b"CONFIG", b"SET", option.as_bytes(), value]);
+        assert_eq!(text_of(&reply), "OK");
     }
     client.ok(&["CLUSTER", "ADDSLOTS", "0"]);
     client.ok(&["CLUSTER", "MEET", "127.0.0.1", &other.port.to_string()]);
@@ -122,10 +117,8 @@ fn name_and_zone_that_are_not_utf_8_survive_gossip_save_and_load() {
     wait_for("both nodes to save the names", || {
         is_saved(&named) && is_saved(&other)
     });
-    other
-        .client()
-        .wait_for_text(&["CLUSTER", "INFO"], "cluster_slots_assigned:1");
-    other.client().ok(&["CLUSTER", "SAVECONFIG"]);
+    other.wait_for_text(&["CLUSTER", "INFO"], "cluster_slots_assigned:1");
+    other.ok(&["CLUSTER", "SAVECONFIG"]);
 
     // After the restart, nodes.conf is the only source of the names.
     named.kill();

@@ -4,8 +4,9 @@ use serde_json::{Value, json};
 
 use crate::harness::cluster::Cluster;
 use crate::harness::{
-    Server, free_port, output_text, peers, python, shoal, shoal_command, wait_for,
+    Server, free_port, output_text, peers, python, shoal, shoal_command, wait_for, words,
 };
+use crate::lifecycle::events;
 
 /// Runs a subcommand, and returns its exit code and output.
 pub(crate) fn run(args: &[&str]) -> (Option<i32>, String) {
@@ -13,14 +14,18 @@ pub(crate) fn run(args: &[&str]) -> (Option<i32>, String) {
     (output.status.code(), output_text(&output))
 }
 
+/// Runs a subcommand that must exit with `code`, and returns its output.
+#[track_caller]
+fn expect_exit(code: i32, args: &[&str]) -> String {
+    let (actual, output) = run(args);
+    assert_eq!(actual, Some(code), "{output}");
+    output
+}
+
 /// Runs a subcommand with `--json`, and returns its exit code and the objects that it printed.
 fn run_json(args: &[&str]) -> (Option<i32>, Vec<Value>) {
     let (code, output) = run(&[args, &["--json"]].concat());
-    let lines = output.lines().filter(|line| line.starts_with('{'));
-    (
-        code,
-        lines.map(|it| serde_json::from_str(it).unwrap()).collect(),
-    )
+    (code, events(&output))
 }
 
 #[test]
@@ -32,8 +37,7 @@ fn doctor_reports_a_failed_replica_and_the_primary_that_is_left_without_one() {
     let user = ["ACL", "SETUSER", "doctor", "on", ">secret"].into_iter();
     let user = Vec::from_iter(user.chain(rules.unwrap().split(' ')));
     cluster.nodes.iter().for_each(|node| node.ok(&user));
-    let (code, output) = run(&["doctor", &first, "--user", "doctor", "-a", "secret"]);
-    assert_eq!(code, Some(0), "{output}");
+    let output = expect_exit(0, &["doctor", &first, "--user", "doctor", "-a", "secret"]);
     assert_contains!(output, "No problems found");
 
     let unreplicated = cluster.nodes[2].address();
@@ -53,8 +57,7 @@ fn doctor_reports_a_failed_replica_and_the_primary_that_is_left_without_one() {
 #[test]
 fn doctor_reports_why_it_cannot_query_a_node() {
     let unbound = format!("127.0.0.1:{}", free_port());
-    let (code, output) = run(&["doctor", &unbound]);
-    assert_eq!(code, Some(2), "{output}");
+    let output = expect_exit(2, &["doctor", &unbound]);
     assert_contains!(output, &format!("{unbound}: "));
 
     let (code, events) = run_json(&["doctor", &unbound]);
@@ -62,11 +65,9 @@ fn doctor_reports_why_it_cannot_query_a_node() {
     assert_eq!(run(&["top", &unbound]).0, Some(1));
 
     let closed = Server::start_node(&["--requirepass", "secret"]);
-    let (code, output) = run(&["doctor", &format!(":{}", closed.port)]);
-    assert_eq!(code, Some(2), "{output}");
+    let output = expect_exit(2, &["doctor", &format!(":{}", closed.port)]);
     assert_contains!(output, "REDISCLI_AUTH");
-    let (code, output) = run(&["doctor", &format!(":{}", closed.port), "-a", "secret"]);
-    assert_eq!(code, Some(1), "{output}");
+    let output = expect_exit(1, &["doctor", &format!(":{}", closed.port), "-a", "secret"]);
     assert_contains!(output, "16384 slots have no owner");
 }
 
@@ -99,7 +100,7 @@ fn doctor_and_top_show_a_standalone_server_with_its_replica() {
         let mut primary = Server::start_program(&program, &["--repl-diskless-sync-delay", "0"]);
         let port = primary.port.to_string();
         let replica = Server::start_program(&program, &["--replicaof", "127.0.0.1", &port]);
-        (replica.client()).wait_for_text(&["INFO"], "master_link_status:up");
+        replica.wait_for_text(&["INFO"], "master_link_status:up");
         let seed = format!("localhost:{}", replica.port);
         let (code, output) = run(&["doctor", &seed]);
         assert_eq!(code, Some(0), "{program:?}: {output}");
@@ -117,7 +118,7 @@ fn doctor_and_top_show_a_standalone_server_with_its_replica() {
         assert!(events[0]["cpu_percent"].is_number() && events[0]["latency_usec"].is_number());
 
         primary.kill();
-        (replica.client()).wait_for_text(&["INFO"], "master_link_status:down");
+        replica.wait_for_text(&["INFO"], "master_link_status:down");
         let (code, output) = run(&["doctor", &seed, "--fail-on", "error"]);
         assert_eq!(code, Some(1), "{program:?}: {output}");
         assert_contains!(output, &format!("127.0.0.1:{port} appears to be down"));
@@ -175,21 +176,15 @@ fn doctor_finds_faults_that_take_effect_after_a_failover() {
     let library = "#!lua name=lib\nredis.register_function('one', function() return 1 end)";
     assert_eq!(nodes[1].text(&["FUNCTION", "LOAD", library]), "lib");
     nodes[3].ok(&["CONFIG", "SET", "masterauth", "secret"]);
-    nodes[2].ok(&[
-        "CONFIG",
-        "SET",
-        "maxmemory",
-        "1",
-        "maxmemory-policy",
-        "volatile-lru",
-    ]);
+    nodes[2].ok(&words(
+        "CONFIG SET maxmemory 1 maxmemory-policy volatile-lru",
+    ));
     assert_contains!(nodes[2].text(&["SET", "a", "1"]), "OOM");
     for node in [&nodes[0], &nodes[3]] {
         node.ok(&["CONFIG", "SET", "availability-zone", "east"]);
     }
     let seed = format!("localhost:{}", nodes[2].port);
-    let (code, output) = run(&["doctor", &seed]);
-    assert_eq!(code, Some(1), "{output}");
+    let output = expect_exit(1, &["doctor", &seed]);
     for expected in [
         "ACL user 'app' is missing on",
         "Function library 'lib' is missing on",
@@ -232,9 +227,7 @@ fn doctor_finds_no_difference_between_equal_users_and_libraries_of_all_servers()
     for server in [&primary].into_iter().chain(&replicas) {
         let mut client = server.client();
         client.ok(&["AUTH", "secret"]);
-        client.ok(&[
-            "ACL", "SETUSER", "app", "on", ">a", ">b", "~app:*", "+@read", "-keys",
-        ]);
+        client.ok(&words("ACL SETUSER app on >a >b ~app:* +@read -keys"));
         if server.port == primary.port {
             client.text(&["FUNCTION", "LOAD", library]);
         } else {
@@ -242,8 +235,7 @@ fn doctor_finds_no_difference_between_equal_users_and_libraries_of_all_servers()
             client.wait_for_text(&["FUNCTION", "LIST"], "lib");
         }
     }
-    let (code, output) = run(&["doctor", &port, "-a", "secret"]);
-    assert_eq!(code, Some(0), "{output}");
+    let output = expect_exit(0, &["doctor", &port, "-a", "secret"]);
     assert_contains!(output, "Nodes run different versions");
 }
 

@@ -7,7 +7,7 @@ use std::process::Command;
 use serde_json::{Value, json};
 
 use crate::harness::cluster::run_to_end;
-use crate::harness::{shoal, tool};
+use crate::harness::{expect_success, shoal, tool};
 
 #[test]
 fn entrypoint_runs_shoal_without_protected_mode_unless_a_file_sets_it() {
@@ -48,8 +48,7 @@ fn debian_package_has_its_generated_files_and_a_changelog_of_this_version() {
     std::os::unix::fs::symlink(shoal(), dir.path().join("shoal")).unwrap();
     let mut command = Command::new(format!("{root}/packaging/debian/generate"));
     command.arg(dir.path());
-    let (ok, output) = run_to_end(command);
-    assert!(ok, "{output}");
+    expect_success(run_to_end(command));
     let assets = include_str!("../../Cargo.toml")
         .split("[\"target/release/")
         .skip(1);
@@ -115,6 +114,5 @@ fn grafana_queries_are_valid_and_percentiles_are_correct_for_nodes_with_differen
     command
         .args(["test", "rules", "tests.json"])
         .current_dir(&dir);
-    let (ok, output) = run_to_end(command);
-    assert!(ok, "{output}");
+    expect_success(run_to_end(command));
 }

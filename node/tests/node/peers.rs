@@ -8,6 +8,7 @@ mod older_replicas;
 
 use std::path::{Path, PathBuf};
 
+use crate::cluster_reshard::with_key;
 use crate::harness::cli::reshard;
 use crate::harness::cluster::{Cluster, Line, Node, wait_long};
 use crate::harness::dataset::{change, change_field_ttls, contents, fill, fill_field_ttls};
@@ -127,8 +128,7 @@ fn round_trip(peer: &Peer) {
     assert_equal(&theirs, &copy);
     if is_valkey(peer) {
         // Shoal cannot detect which server will read its files, so the format must be configured.
-        copy.client()
-            .ok(&["CONFIG", "SET", "encoding-version", "9.0"]);
+        copy.ok(&["CONFIG", "SET", "encoding-version", "9.0"]);
     }
     std::thread::scope(|scope| {
         scope.spawn(|| run_transfers(&format!("{} to ours", peer.name), &theirs, &ours));
@@ -169,11 +169,7 @@ fn static_keys(peer: &Peer) -> Vec<[Vec<String>; 2]> {
     let knows_timed = peer.name != "Redis 7";
     for (prefix, make, read) in forms.into_iter().chain(knows_timed.then_some(timed)) {
         for key in keys_in(prefix, 0..=SLOTS - 1, 40) {
-            all.push([make, read].map(|args| {
-                let mut args: Vec<String> = args.iter().map(ToString::to_string).collect();
-                args.insert(1, key.clone());
-                args
-            }));
+            all.push([make, read].map(|args| with_key(args, &key)));
         }
     }
     all

@@ -6,7 +6,7 @@ use std::fs::File;
 use std::path::Path;
 
 use crate::harness::faults::start_with;
-use crate::harness::{Server, run, shoal, tool, wait_for};
+use crate::harness::{Server, run, shoal, tool, wait_for, words};
 
 fn read(server: &Server, file: &str) -> String {
     std::fs::read_to_string(format!("/proc/{}/{file}", server.pid())).unwrap()
@@ -76,7 +76,7 @@ fn oom_score_adj_matches_redis() {
             "CONFIG SET oom-score-adj absolute",
             "CONFIG SET oom-score-adj no",
         ] {
-            let mut args: Vec<&str> = line.split(' ').collect();
+            let mut args = words(line);
             if line.ends_with("values") {
                 args.push("10 20 30");
             }

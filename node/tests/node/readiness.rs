@@ -5,8 +5,10 @@ use std::process::Command;
 
 use crate::harness::cluster::{Cluster, Node, run_to_end, wait_long};
 use crate::harness::load::{Kept, Load, keys_in};
-use crate::harness::{Server, free_port, run_shoal, wait_for};
-use crate::metrics::get;
+use crate::harness::{
+    Server, expect_failure, expect_success, free_port, path_of, run_shoal, wait_for, words,
+};
+use crate::metrics::{get, start_with_metrics};
 
 fn ping(port: u16, options: &[&str]) -> (bool, String) {
     run_shoal(&[&["ping", &format!(":{port}")], options].concat())
@@ -16,27 +18,17 @@ fn ping(port: u16, options: &[&str]) -> (bool, String) {
 fn replica_without_data_or_link_is_not_ready() {
     let mut primary = Server::start(&["--repl-diskless-sync-delay", "1000"]);
     let metrics = free_port();
-    let replica = Server::start(&[
-        "--replicaof",
-        &format!("127.0.0.1 {}", primary.port),
-        "--metrics-port",
-        &metrics.to_string(),
-    ]);
+    let address = format!("127.0.0.1 {}", primary.port);
+    let replica = start_with_metrics(metrics, &["--replicaof", &address]);
     let assert_only_alive = || {
-        let (ready, reason) = ping(replica.port, &[]);
-        assert!(
-            !ready && reason.contains("master_link_status:down"),
-            "{reason}"
-        );
+        expect_failure(ping(replica.port, &[]), "master_link_status:down");
         assert_eq!(get(metrics, "/ready").0, 503);
         assert!(ping(replica.port, &["--alive"]).0);
         assert_eq!(get(metrics, "/health").0, 200);
     };
     assert_only_alive();
 
-    primary
-        .client()
-        .ok(&["CONFIG", "SET", "repl-diskless-sync-delay", "0"]);
+    primary.ok(&["CONFIG", "SET", "repl-diskless-sync-delay", "0"]);
     assert!(ping(replica.port, &["--wait", "60"]).0);
     assert_eq!(get(metrics, "/ready").0, 200);
 
@@ -56,8 +48,7 @@ fn replica_writing_its_first_aof_is_not_ready() {
     let mut client = replica.client();
     client.text(&["REPLICAOF", "127.0.0.1", &primary.port.to_string()]);
     client.wait_for_text(&["INFO"], "master_link_status:up");
-    let (is_ready, output) = ping(replica.port, &[]);
-    assert!(!is_ready && output.contains("the AOF"), "{output}");
+    expect_failure(ping(replica.port, &[]), "the AOF");
 
     client.text(&["CONFIG", "SET", "rdb-key-save-delay", "0"]);
     assert!(ping(replica.port, &["--wait", "60"]).0);
@@ -88,12 +79,7 @@ fn node_is_not_ready_until_all_slots_are_assigned() {
 
 #[test]
 fn node_shutting_down_is_not_ready() {
-    let options = [
-        "--repl-diskless-sync-delay",
-        "0",
-        "--shutdown-timeout",
-        "1000",
-    ];
+    let options = words("--repl-diskless-sync-delay 0 --shutdown-timeout 1000");
     let primary = Server::start(&options);
     let replica = Server::start(&["--replicaof", &format!("127.0.0.1 {}", primary.port)]);
     assert!(ping(replica.port, &["--wait", "60"]).0);
@@ -102,18 +88,15 @@ fn node_shutting_down_is_not_ready() {
     client.ok(&["SET", "unacknowledged", "1"]);
     primary.signal("TERM");
     client.wait_for_text(&["INFO"], "shutdown_in_milliseconds");
-    let (ready, reason) = ping(primary.port, &[]);
-    assert!(!ready && reason.contains("shutting down"), "{reason}");
+    expect_failure(ping(primary.port, &[]), "shutting down");
 }
 
 #[test]
 fn ping_tool_succeeds_with_a_warning_if_its_user_may_not_run_info() {
     let server = Server::start(&[]);
-    server
-        .client()
-        .ok(&["ACL", "SETUSER", "probe", "on", ">secret", "+ping"]);
-    let (ready, output) = ping(server.port, &["--user", "probe", "-a", "secret"]);
-    assert!(ready && output.contains("not fully checked"), "{output}");
+    server.ok(&["ACL", "SETUSER", "probe", "on", ">secret", "+ping"]);
+    let output = expect_success(ping(server.port, &["--user", "probe", "-a", "secret"]));
+    assert_contains!(output, "not fully checked");
 }
 
 #[test]
@@ -136,8 +119,7 @@ fn rolling_restart_gated_on_readiness_causes_no_clusterdown() {
         node.signal("TERM");
         node.wait_for_exit();
         node.restart();
-        let (ready, reason) = ping(node.port, &["--wait", "60"]);
-        assert!(ready, "{reason}");
+        expect_success(ping(node.port, &["--wait", "60"]));
     }
     let report = load.stop();
     assert_eq!(report.refused, 0, "CLUSTERDOWN replies");
@@ -150,8 +132,7 @@ fn rolling_restart_gated_on_readiness_causes_no_clusterdown() {
     cluster.nodes.iter_mut().for_each(|node| node.kill());
     cluster.nodes.iter_mut().for_each(Node::restart);
     for node in &cluster.nodes {
-        let (ready, reason) = ping(node.port, &["--cluster", "--wait", "60"]);
-        assert!(ready, "{reason}");
+        expect_success(ping(node.port, &["--cluster", "--wait", "60"]));
     }
 }
 
@@ -174,8 +155,8 @@ fn debian_package_upgrade_starts_stopped_services_and_does_not_restart_running_o
     "#;
     let script = include_str!("../../packaging/debian/postinst")
         .replace("update-alternatives", "alternatives")
-        .replace("/run/systemd/system", root.path().to_str().unwrap())
-        .replace("/etc/systemd/system", root.path().to_str().unwrap());
+        .replace("/run/systemd/system", path_of(&root))
+        .replace("/etc/systemd/system", path_of(&root));
     let mut command = Command::new("sh");
     command.args([
         "-c",
@@ -184,8 +165,7 @@ fn debian_package_upgrade_starts_stopped_services_and_does_not_restart_running_o
         "configure",
         "0.1.0",
     ]);
-    let (succeeded, output) = run_to_end(command);
-    assert!(succeeded, "{output}");
+    let output = expect_success(run_to_end(command));
     let calls = output
         .lines()
         .filter_map(|line| line.strip_prefix("systemctl "));

@@ -257,7 +257,7 @@ fn redis_cli_can_download_rdb_and_follow_the_replication_stream() {
     let args = ["--rdb", file.to_str().unwrap()];
     let output = cli(&program, ours.port, &args).output().unwrap();
     assert!(output.status.success(), "{output:?}");
-    copy.client().ok(&["DEBUG", "RELOAD", "NOSAVE", "NOFLUSH"]);
+    copy.ok(&["DEBUG", "RELOAD", "NOSAVE", "NOFLUSH"]);
     assert_eq!(copy.client().text(&["DEBUG", "DIGEST"]), digest);
 
     let mut follower = Process::spawn(&mut cli(&program, ours.port, &["--replica"]));

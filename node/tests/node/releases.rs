@@ -70,7 +70,7 @@ fn cluster_record_incarnation_and_backup_of_an_earlier_release_load() {
     assert_eq!(client.info("sync_incarnation"), "1fabb2319e9080b3");
 
     client.ok(&["FLUSHALL"]);
-    let (backup, address) = (files.join("backup"), format!("127.0.0.1:{}", server.port));
+    let (backup, address) = (files.join("backup"), server.address());
     let args = ["restore", backup.to_str().unwrap(), &address, "--yes"];
     let output = run(&shoal(), &args);
     assert!(output.status.success(), "{}", output_text(&output));

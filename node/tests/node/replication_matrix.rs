@@ -116,7 +116,7 @@ fn chain(programs: [&PathBuf; 3], files: &TempDir, diskless: bool) -> Chain {
         what: names.join(" > "),
         servers,
     };
-    let address = format!("127.0.0.1:{}", chain.servers[0].port);
+    let address = chain.servers[0].address();
     let load = Load::start(
         vec![address.clone()],
         (0..500).map(|n| format!("load:{n}")).collect(),

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::Command;
 
 use crate::harness::cluster::{Cluster, Node, run_to_end, wait_long};
-use crate::harness::shoal;
+use crate::harness::{expect_success, shoal};
 
 /// A key in the slots of the first shard.
 const KEY: &str = "b";
@@ -22,8 +22,7 @@ fn install_backup(node: &Node, backup: &Path, appendonly: bool) {
             .env("program", shoal())
             .env("dir", node.file(""))
             .env("backup", backup);
-        let (succeeded, output) = run_to_end(command);
-        assert!(succeeded, "{output}");
+        expect_success(run_to_end(command));
     }
 }
 

@@ -7,7 +7,8 @@ use std::process::Command;
 use std::time::Duration;
 
 use crate::harness::{
-    Client, Server, free_port, redis_cli, request, run, shoal, text_of, wait_for,
+    Client, Server, free_port, mode_of, path_of, redis_cli, request, run, serve_all_slots, shoal,
+    text_of, wait_for, words,
 };
 use crate::nodes_conf::failed_node_start;
 
@@ -19,8 +20,7 @@ fn redis_cli_sets_and_gets_on_a_node_with_all_slots() {
         client.text(&["SET", "k", "v"]),
         "-CLUSTERDOWN Hash slot not served"
     );
-    client.ok(&["CLUSTER", "ADDSLOTSRANGE", "0", "16383"]);
-    client.wait_for_text(&["CLUSTER", "INFO"], "cluster_state:ok");
+    serve_all_slots(&mut client);
     for (args, expected) in [
         (&["-c", "SET", "user:1", "Alice"][..], "OK"),
         (&["-c", "GET", "user:1"], "Alice"),
@@ -161,9 +161,7 @@ fn unix_socket_serves_with_configured_permissions() {
     let mut answer = [0; 7];
     stream.read_exact(&mut answer).unwrap();
     assert_eq!(&answer, b"+PONG\r\n");
-    let mode =
-        std::os::unix::fs::PermissionsExt::mode(&std::fs::metadata(&path).unwrap().permissions());
-    assert_eq!(mode & 0o777, 0o700);
+    assert_eq!(mode_of(&path) & 0o777, 0o700);
 }
 
 #[test]
@@ -224,9 +222,7 @@ fn corrupt_nodes_conf_fails_startup() {
 fn node_keeps_id_and_slots_after_kill() {
     let mut server = Server::start_node(&[]);
     let id = server.client().text(&["CLUSTER", "MYID"]);
-    server
-        .client()
-        .text(&["CLUSTER", "ADDSLOTSRANGE", "0", "5"]);
+    server.text(&["CLUSTER", "ADDSLOTSRANGE", "0", "5"]);
     server.kill();
     server.restart();
     let mut client = server.client();
@@ -249,20 +245,9 @@ fn config_set_port_moves_the_listener() {
 fn daemonized_server_serves_until_shutdown() {
     let directory = tempfile::tempdir().unwrap();
     let port = free_port();
-    let home = directory.path().to_str().unwrap();
-    let args = [
-        "--daemonize",
-        "yes",
-        "--dir",
-        home,
-        "--pidfile",
-        "p.pid",
-        "--logfile",
-        "log.txt",
-        "--port",
-    ];
-    let port_text = port.to_string();
-    let output = run(&shoal(), &[&args[..], &[port_text.as_str()]].concat());
+    let options = format!("--daemonize yes --pidfile p.pid --logfile log.txt --port {port}");
+    let args = [vec!["--dir", path_of(&directory)], words(&options)].concat();
+    let output = run(&shoal(), &args);
     assert!(output.status.success());
     let mut client = wait_for("the background process", || Client::try_connect(port));
     assert_eq!(client.text(&["PING"]), "PONG");

@@ -1,6 +1,6 @@
 //! Test data of every type and encoding, created with commands that all supported servers have.
 
-use super::{Client, request, text_of};
+use super::{Client, request, text_of, words};
 
 /// Writes keys of every type and encoding.
 pub(crate) fn fill(client: &mut Client) {
@@ -62,30 +62,16 @@ const YEAR_2100_MS: &str = "4102444800000";
 
 /// Adds hashes with field TTLs, if the server supports them.
 pub(crate) fn fill_field_ttls(client: &mut Client) {
-    let args = [
-        "HPEXPIREAT",
-        "hash:many",
-        YEAR_2100_MS,
-        "FIELDS",
-        "2",
-        "1",
-        "2999",
-    ];
-    if client.ask(&args).as_error().is_some() {
+    let expire = format!("HPEXPIREAT hash:many {YEAR_2100_MS} FIELDS 2 1 2999");
+    if client.ask(&words(&expire)).as_error().is_some() {
         return;
     }
-    let fields = ["FIELDS", "4", "a", "1", "b", "2", "c", "3", "d", "4"];
     for key in ["timed", "timed:emptied"] {
-        ok(
-            client,
-            &[&["HSETEX", key, "PXAT", YEAR_2100_MS][..], &fields].concat(),
-        );
+        let set = format!("HSETEX {key} PXAT {YEAR_2100_MS} FIELDS 4 a 1 b 2 c 3 d 4");
+        ok(client, &words(&set));
     }
     ok(client, &["HSET", "timed", "lasting", "1"]);
-    ok(
-        client,
-        &["HPEXPIREAT", "timed", "70368744177663", "FIELDS", "1", "d"],
-    );
+    ok(client, &words("HPEXPIREAT timed 70368744177663 FIELDS 1 d"));
 }
 
 /// Runs write commands that are newer than Redis 7.2, including all that change field TTLs.
@@ -104,67 +90,26 @@ pub(crate) fn change_field_ttls(client: &mut Client, name: &str) {
     if client.text(&["EXISTS", "timed"]) != "1" {
         return;
     }
-    for args in [
-        &["HSET", "timed", "fresh", name, "late", name][..],
-        &[
-            "HPEXPIRE", "timed", "99999999", "FIELDS", "2", "fresh", "no",
-        ],
-        &[
-            "HEXPIREAT",
-            "timed",
-            "4102444801",
-            "NX",
-            "FIELDS",
-            "1",
-            "late",
-        ],
-        &[
-            "HSETEX", "timed", "EX", "90000", "FIELDS", "2", "x", name, "y", name,
-        ],
-        &[
-            "HSETEX", "timed", "FXX", "KEEPTTL", "FIELDS", "1", "x", "kept",
-        ],
-        &["HINCRBY", "timed", "a", "7"],
-        &["HINCRBYFLOAT", "timed", "b", "0.5"],
-        &["HPERSIST", "timed", "FIELDS", "1", "c"],
-        &["HGETEX", "timed", "PERSIST", "FIELDS", "1", "late"],
-        &[
-            "HGETEX",
-            "timed",
-            "PXAT",
-            "4102444802000",
-            "FIELDS",
-            "1",
-            "c",
-        ],
-        &["HGETDEL", "timed", "FIELDS", "2", "y", "no"],
-        &["COPY", "timed", "timed:copied", "REPLACE"],
-        &["HEXPIRE", "timed:copied", "0", "FIELDS", "1", "a"],
+    for line in [
+        &format!("HSET timed fresh {name} late {name}"),
+        "HPEXPIRE timed 99999999 FIELDS 2 fresh no",
+        "HEXPIREAT timed 4102444801 NX FIELDS 1 late",
+        &format!("HSETEX timed EX 90000 FIELDS 2 x {name} y {name}"),
+        "HSETEX timed FXX KEEPTTL FIELDS 1 x kept",
+        "HINCRBY timed a 7",
+        "HINCRBYFLOAT timed b 0.5",
+        "HPERSIST timed FIELDS 1 c",
+        "HGETEX timed PERSIST FIELDS 1 late",
+        "HGETEX timed PXAT 4102444802000 FIELDS 1 c",
+        "HGETDEL timed FIELDS 2 y no",
+        "COPY timed timed:copied REPLACE",
+        "HEXPIRE timed:copied 0 FIELDS 1 a",
         // The first command expires two fields, and the second expires a whole hash.
-        &["HPEXPIRE", "timed:copied", "1", "FIELDS", "2", "x", "d"],
-        &[
-            "HPEXPIRE",
-            "timed:emptied",
-            "1",
-            "FIELDS",
-            "4",
-            "a",
-            "b",
-            "c",
-            "d",
-        ],
-        &[
-            "HSETEX",
-            "timed:emptied",
-            "PXAT",
-            YEAR_2100_MS,
-            "FIELDS",
-            "1",
-            name,
-            "1",
-        ],
+        "HPEXPIRE timed:copied 1 FIELDS 2 x d",
+        "HPEXPIRE timed:emptied 1 FIELDS 4 a b c d",
+        &format!("HSETEX timed:emptied PXAT {YEAR_2100_MS} FIELDS 1 {name} 1"),
     ] {
-        ok(client, args);
+        ok(client, &words(line));
     }
 }
 
@@ -264,10 +209,7 @@ fn collections(client: &mut Client) {
         }
     }
     ok(client, &["RPUSH", "list:plain", &"b".repeat(20_000)]);
-    ok(
-        client,
-        &["ZADD", "zset:ends", "inf", "last", "-inf", "first"],
-    );
+    ok(client, &words("ZADD zset:ends inf last -inf first"));
     ok(client, &["PEXPIREAT", "hash:few", "4102444800000"]);
 }
 

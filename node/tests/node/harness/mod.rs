@@ -10,6 +10,7 @@ pub(crate) mod local;
 pub(crate) mod netns;
 
 use std::ops::{Deref, DerefMut};
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
@@ -48,6 +49,14 @@ impl Server {
         server
     }
 
+    /// Starts a Sentinel that monitors the port `primary`, with `more` in its configuration.
+    pub(crate) fn start_sentinel(program: &Path, primary: u16, more: &str) -> Self {
+        let files = tempfile::tempdir().unwrap();
+        let conf = format!("sentinel monitor mymaster 127.0.0.1 {primary} 2\n{more}\n");
+        std::fs::write(files.path().join("sentinel.conf"), conf).unwrap();
+        Self::start_on(program, &["sentinel.conf", "--sentinel"], files.path())
+    }
+
     pub(crate) fn start_on_without_waiting(program: &Path, args: &[&str], files: &Path) -> Self {
         let home = copy_of(files);
         let _ = std::fs::remove_file(home.path().join("log.txt"));
@@ -56,6 +65,27 @@ impl Server {
 
     pub(crate) fn start_without_waiting(program: &Path, args: &[&str]) -> Self {
         Self::start_in(program, args, tempfile::tempdir().unwrap())
+    }
+
+    /// Returns `127.0.0.1:port`.
+    pub(crate) fn address(&self) -> String {
+        format!("127.0.0.1:{}", self.port)
+    }
+
+    /// Sends a command that must be answered with `OK`, over a new connection.
+    #[track_caller]
+    pub(crate) fn ok(&self, args: &[&str]) {
+        self.client().ok(args);
+    }
+
+    /// Sends a command over a new connection, and returns the reply as text.
+    pub(crate) fn text(&self, args: &[&str]) -> String {
+        self.client().text(args)
+    }
+
+    /// Repeats a command until its reply contains `part`.
+    pub(crate) fn wait_for_text(&self, args: &[&str], part: &str) {
+        self.client().wait_for_text(args, part);
     }
 
     fn start_in(program: &Path, args: &[&str], home: TempDir) -> Self {
@@ -121,6 +151,50 @@ pub(crate) fn run_shoal_with(args: &[&str], environment: &[(&str, &str)]) -> (bo
     command.env("XDG_STATE_HOME", state.path());
     command.envs(environment.iter().copied());
     cluster::run_to_end(command)
+}
+
+/// Asserts that a subcommand has succeeded, and returns its output.
+#[track_caller]
+pub(crate) fn expect_success((succeeded, output): (bool, String)) -> String {
+    assert!(succeeded, "{output}");
+    output
+}
+
+/// Asserts that a subcommand has failed with `reason` in its output, and returns the output.
+#[track_caller]
+pub(crate) fn expect_failure((succeeded, output): (bool, String), reason: &str) -> String {
+    assert!(!succeeded && output.contains(reason), "{output}");
+    output
+}
+
+/// Parses output in which every line must be JSON.
+pub(crate) fn json_lines(output: &str) -> Vec<serde_json::Value> {
+    output.lines().map(|line| line.parse().unwrap()).collect()
+}
+
+/// Splits a command line at spaces.
+pub(crate) fn words(line: &str) -> Vec<&str> {
+    line.split(' ').collect()
+}
+
+pub(crate) fn path_of(directory: &TempDir) -> &str {
+    directory.path().to_str().unwrap()
+}
+
+pub(crate) fn mode_of(file: &Path) -> u32 {
+    file.metadata().unwrap().permissions().mode()
+}
+
+/// Assigns all slots to the client's node, and waits until it serves them.
+pub(crate) fn serve_all_slots(client: &mut Client) {
+    client.ok(&["CLUSTER", "ADDSLOTSRANGE", "0", "16383"]);
+    client.wait_for_text(&["CLUSTER", "INFO"], "cluster_state:ok");
+}
+
+/// Returns the installed Redis and Valkey servers, followed by Shoal.
+pub(crate) fn all_programs() -> impl Iterator<Item = PathBuf> {
+    let others = peers().iter().map(|peer| peer.program.clone());
+    others.chain([shoal()])
 }
 
 /// Finds and requires Valkey 9.

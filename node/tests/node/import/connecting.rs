@@ -1,7 +1,9 @@
 //! The source and the target of an import have separate passwords and TLS settings.
 
 use super::Cluster;
-use crate::harness::{Server, run_shoal_with, shoal};
+use crate::harness::{
+    Server, expect_failure, expect_success, run_shoal_with, serve_all_slots, shoal, words,
+};
 use crate::tls::Authority;
 
 /// Runs `shoal import`. Returns whether it succeeded, and its output.
@@ -33,17 +35,16 @@ fn import_reads_a_tls_source_into_a_plain_target() {
     let (ca, other) = (authority.path("ca", "crt"), Authority::new());
 
     let wrong_ca = other.path("ca", "crt");
-    let (ok, output) = import(
+    let result = import(
         &[&args[..], &["--from-cacert", &wrong_ca]].concat(),
         &[password],
     );
-    assert!(!ok && output.contains("certificate"), "{output}");
+    expect_failure(result, "certificate");
     // The certificate is for the name `node`, which matters only with the system's CAs.
-    let (ok, output) = import(&args, &[password, ("SSL_CERT_FILE", &ca)]);
-    assert!(!ok && output.contains("not valid for name"), "{output}");
+    let result = import(&args, &[password, ("SSL_CERT_FILE", &ca)]);
+    expect_failure(result, "not valid for name");
     let args = [&args[..], &["--from-cacert", &ca]].concat();
-    let (ok, output) = import(&args, &[]);
-    assert!(!ok && output.contains("NOAUTH"), "{output}");
+    expect_failure(import(&args, &[]), "NOAUTH");
     let (ok, output) = import(&args, &[password]);
     assert!(ok && cluster.size() == 1, "{output}");
 }
@@ -55,17 +56,8 @@ fn follow_uses_separate_urls_and_authorities_for_the_source_and_the_target() {
     let options = ["--cluster-enabled", "yes", "--tls-cluster", "yes"];
     let (target, target_port) = new.start(&shoal(), &options);
     let mut client = target.client();
-    client.ok(&["CLUSTER", "ADDSLOTSRANGE", "0", "16383"]);
-    client.wait_for_text(&["CLUSTER", "INFO"], "cluster_state:ok");
-    client.ok(&[
-        "ACL",
-        "SETUSER",
-        "app",
-        "on",
-        ">target-secret",
-        "~*",
-        "+@all",
-    ]);
+    serve_all_slots(&mut client);
+    client.ok(&words("ACL SETUSER app on >target-secret ~* +@all"));
     client.ok(&["CONFIG", "SET", "requirepass", "other-secret"]);
 
     let mut args = vec![
@@ -79,7 +71,7 @@ fn follow_uses_separate_urls_and_authorities_for_the_source_and_the_target() {
         args.extend([format!("{prefix}cert"), authority.path("node", "crt")]);
         args.extend([format!("{prefix}key"), authority.path("node", "key")]);
     }
-    let (ok, output) = import(&Vec::from_iter(args.iter().map(String::as_str)), &[]);
-    assert!(ok, "{output}");
+    let args = Vec::from_iter(args.iter().map(String::as_str));
+    expect_success(import(&args, &[]));
     assert_eq!(client.text(&["GET", "key"]), "1");
 }

@@ -2,13 +2,14 @@
 
 use std::path::Path;
 
-use serde_json::Value;
-
 use super::Cluster;
 use super::follower::{ACROSS_SLOTS, Follower, WITHIN_SLOTS, Writer, assert_identical};
 use crate::harness::cluster::{self, Node, wait_long};
 use crate::harness::dataset::{change, change_field_ttls, fill, fill_field_ttls};
-use crate::harness::{REDIS_8, Server, output_text, peers, python, run, shoal, valkey, wait_for};
+use crate::harness::{
+    REDIS_8, Server, json_lines, output_text, peers, python, run, serve_all_slots, shoal, valkey,
+    wait_for, words,
+};
 
 const SOURCE_OPTIONS: [&str; 6] = [
     "--save",
@@ -34,8 +35,17 @@ impl Setup {
         }
     }
 
+    fn redis_8() -> Option<Self> {
+        REDIS_8.require().map(Self::new)
+    }
+
     fn follow(&self, options: &[&str]) -> Follower {
         Follower::start(self.source.port, self.cluster.0[0].port, options)
+    }
+
+    /// Like [`Self::follow`], and waits until the import is ready for the cut-over.
+    fn follow_until_ready(&self, options: &[&str]) -> Follower {
+        Follower::start_until_ready(self.source.port, self.cluster.0[0].port, options)
     }
 
     fn write(&self) -> Writer {
@@ -48,7 +58,7 @@ impl Setup {
     fn run(&self, commands: &[&str]) {
         let mut client = self.source.client();
         for command in commands {
-            let reply = client.text(&Vec::from_iter(command.split(' ')));
+            let reply = client.text(&words(command));
             assert!(!reply.starts_with('-'), "{command}: {reply}");
         }
     }
@@ -65,10 +75,6 @@ impl Setup {
 }
 
 impl Cluster {
-    fn ports(&self) -> [u16; 2] {
-        self.0.each_ref().map(|node| node.port)
-    }
-
     fn assert_import_mode_is_off(&self) {
         for node in &self.0 {
             let mode = node.client().text(&["CONFIG", "GET", "import-mode"]);
@@ -152,20 +158,18 @@ fn follow_deletes_only_the_keys_of_a_flushed_shard_and_stops_at_a_resharding() {
     let source = Cluster::start_program(valkey, &SOURCE_OPTIONS[2..]);
     let target = Server::start_node(&["--save", ""]);
     let mut client = target.client();
-    client.ok(&["CLUSTER", "ADDSLOTSRANGE", "0", "16383"]);
-    client.wait_for_text(&["CLUSTER", "INFO"], "cluster_state:ok");
+    serve_all_slots(&mut client);
     // Key `b` is in the first shard, and `a` in the second.
     for key in ["a", "b"] {
         assert_eq!(source.text(&["SET", key, "1"]), "OK");
     }
-    let mut follower = Follower::start(source.0[0].port, target.port, &[]);
-    follower.wait_until_ready();
-    source.0[0].client().ok(&["FLUSHALL"]);
+    let mut follower = Follower::start_until_ready(source.0[0].port, target.port, &[]);
+    source.0[0].ok(&["FLUSHALL"]);
     client.wait_for_reply(&["KEYS", "*"], "a");
 
     let id = source.0[1].client().text(&["CLUSTER", "MYID"]);
     for node in source.0.iter().rev() {
-        node.client().ok(&["CLUSTER", "SETSLOT", "0", "NODE", &id]);
+        node.ok(&["CLUSTER", "SETSLOT", "0", "NODE", &id]);
     }
     assert_contains!(follower.expect_exit(1), "has moved slots");
     let mode = client.text(&["CONFIG", "GET", "import-mode"]);
@@ -186,8 +190,7 @@ fn follow_replays_flushes_swapped_databases_and_functions_and_reports_in_json() 
     };
     load("old");
     setup.run(&["MSET a 1 b 2"]);
-    let mut follower = setup.follow(&["--json"]);
-    follower.wait_until_ready();
+    let mut follower = setup.follow_until_ready(&["--json"]);
     assert_eq!(setup.cluster.text(&["FCALL", "old", "1", "a"]), "7");
     setup.run(&["SELECT 3", "SET swapped 1", "SWAPDB 0 3"]);
     setup.wait_for_copy("swapped", "1");
@@ -199,7 +202,7 @@ fn follow_replays_flushes_swapped_databases_and_functions_and_reports_in_json() 
     assert_eq!(setup.cluster.text(&["FCALL", "new", "1", "a"]), "7");
     assert_contains!(setup.cluster.text(&["FCALL", "old", "1", "a"]), "not found");
 
-    let events = Vec::from_iter(output.lines().map(|it| it.parse::<Value>().unwrap()));
+    let events = json_lines(&output);
     assert!(
         events
             .iter()
@@ -212,12 +215,10 @@ fn follow_replays_flushes_swapped_databases_and_functions_and_reports_in_json() 
 
 #[test]
 fn follow_keeps_a_key_whose_persist_arrives_after_its_expiry_time() {
-    let Some(program) = REDIS_8.require() else {
+    let Some(setup) = Setup::redis_8() else {
         return;
     };
-    let setup = Setup::new(program);
-    let mut follower = setup.follow(&[]);
-    follower.wait_until_ready();
+    let mut follower = setup.follow_until_ready(&[]);
     setup.run(&["SET lease 5 PX 3000"]);
     setup.wait_for_copy("lease", "5");
     follower.signal("STOP");
@@ -231,10 +232,9 @@ fn follow_keeps_a_key_whose_persist_arrives_after_its_expiry_time() {
 
 #[test]
 fn follow_keeps_a_key_and_a_field_that_expire_during_the_transfer_of_the_snapshot() {
-    let Some(program) = REDIS_8.require() else {
+    let Some(setup) = Setup::redis_8() else {
         return;
     };
-    let setup = Setup::new(program);
     setup.run(&[
         "CONFIG SET rdb-key-save-delay 1700000",
         "SET lease 5 PX 3000",
@@ -250,10 +250,9 @@ fn follow_keeps_a_key_and_a_field_that_expire_during_the_transfer_of_the_snapsho
 
 #[test]
 fn follow_resumes_after_a_disconnect_and_deletes_missed_keys_after_a_full_resync() {
-    let Some(program) = REDIS_8.require() else {
+    let Some(setup) = Setup::redis_8() else {
         return;
     };
-    let setup = Setup::new(program);
     setup.run(&["SET revoked 1", "CONFIG SET repl-backlog-size 64mb"]);
     let (writer, mut follower) = (setup.write(), setup.follow(&[]));
     follower.wait_until_ready();
@@ -285,8 +284,7 @@ fn follow_starts_over_after_a_failover_of_the_target_and_applies_each_write_once
     let nodes = Vec::from_iter((0..4).map(|_| Node::start(shoal(), &NODE_CONF)));
     let mut target = cluster::Cluster::form(nodes).nodes;
     let writer = Writer::start(vec![source.port], WITHIN_SLOTS.into());
-    let mut follower = Follower::start(source.port, target[0].port, &[]);
-    follower.wait_until_ready();
+    let mut follower = Follower::start_until_ready(source.port, target[0].port, &[]);
     writer.wait_for_more_writes();
     target[0].kill();
     target[2].ok(&["CLUSTER", "FAILOVER", "TAKEOVER"]);
@@ -301,8 +299,7 @@ fn follow_starts_over_after_a_failover_of_the_target_and_applies_each_write_once
 fn keys_expire_again_after_follow_is_killed() {
     let setup = Setup::new(&shoal());
     setup.run(&["DEBUG SET-ACTIVE-EXPIRE 0"]);
-    let mut follower = setup.follow(&[]);
-    follower.wait_until_ready();
+    let follower = setup.follow_until_ready(&[]);
     setup.run(&["SET brief 1 PX 1", "SET kept 1"]);
     wait_for("both keys", || setup.cluster.size() == 2);
     drop(follower);
@@ -337,12 +334,11 @@ fn follow_starts_over_if_import_mode_is_interrupted() {
     ] {
         let setup = Setup::new(&shoal());
         for node in &setup.cluster.0 {
-            node.client().ok(&["ACL", "SETUSER", "default", permission]);
+            node.ok(&["ACL", "SETUSER", "default", permission]);
         }
         setup.run(&["MSET a 1 b 2"]);
-        let mut follower = setup.follow(&[]);
-        follower.wait_until_ready();
-        (setup.cluster.0[1].client()).ok(&Vec::from_iter(interruption.split(' ')));
+        let mut follower = setup.follow_until_ready(&[]);
+        setup.cluster.0[1].ok(&words(interruption));
         follower.press_enter();
         assert_contains!(follower.expect_exit(0), "Import mode was interrupted");
         setup.assert_identical(2);
@@ -353,15 +349,12 @@ fn follow_starts_over_if_import_mode_is_interrupted() {
 fn killed_follow_starts_over_only_with_flush() {
     let setup = Setup::new(&shoal());
     setup.run(&["MSET kept 1 revoked 1"]);
-    let mut follower = setup.follow(&[]);
-    follower.wait_until_ready();
-    drop(follower);
+    drop(setup.follow_until_ready(&[]));
     setup.run(&["DEL revoked", "INCR kept"]);
     assert_contains!(setup.follow(&[]).expect_exit(1), "add --flush");
     assert_eq!(setup.cluster.size(), 2);
 
-    let mut follower = setup.follow(&["--flush"]);
-    follower.wait_until_ready();
+    let mut follower = setup.follow_until_ready(&["--flush"]);
     follower.signal("INT");
     assert_contains!(follower.expect_exit(1), "Stopped");
     setup.cluster.assert_import_mode_is_off();
@@ -406,14 +399,8 @@ subprocess.run(sys.argv[3:], stdin=terminal, timeout=120)
             answer,
             program.to_str().unwrap(),
         ];
-        let import = [
-            "import",
-            &source,
-            &target,
-            "--follow",
-            "--auto-cut-over",
-            "--flush",
-        ];
+        let import = format!("import {source} {target} --follow --auto-cut-over --flush");
+        let import = words(&import);
         let output = output_text(&run(&python, &[&script[..], &import, options].concat()));
         assert_contains!(output, "Delete 1 key");
         assert_eq!(output.contains("Proceed?"), options.is_empty(), "{output}");
@@ -424,8 +411,7 @@ subprocess.run(sys.argv[3:], stdin=terminal, timeout=120)
 #[test]
 fn follow_fails_if_a_client_writes_to_the_cluster_before_or_to_the_source_after_the_cut_over() {
     let setup = Setup::new(&shoal());
-    let mut follower = setup.follow(&[]);
-    follower.wait_until_ready();
+    let mut follower = setup.follow_until_ready(&[]);
     assert_eq!(setup.cluster.text(&["SET", "early", "1"]), "OK");
     follower.press_enter();
     assert_contains!(follower.expect_exit(1), "Do not switch");
@@ -457,8 +443,7 @@ fn deletion_after_the_cut_over_fails_the_import_but_expiry_does_not() {
 fn second_follow_into_the_same_cluster_is_refused_and_leaves_the_first_intact() {
     let setup = Setup::new(&shoal());
     setup.run(&["SET key 1"]);
-    let mut first = setup.follow(&["--quiet-period", "50"]);
-    first.wait_until_ready();
+    let mut first = setup.follow_until_ready(&["--quiet-period", "50"]);
     assert_contains!(setup.follow(&["--flush"]).expect_exit(1), "Another import");
     assert_contains!(setup.cluster.text(&["INFO"]), "import_lease:1");
     first.cut_over();
@@ -473,7 +458,7 @@ fn cut_over_waits_for_the_replicas_of_the_cluster() {
     Follower::spawn(&["create", "--replicas", "1", &addresses[0], &addresses[1]]).expect_exit(0);
     nodes[1].wait_until_synced();
     nodes[1].signal("STOP");
-    source.client().ok(&["SET", "key", "1"]);
+    source.ok(&["SET", "key", "1"]);
     let mut follower = Follower::start(source.port, nodes[0].port, &["--auto-cut-over", "--json"]);
     follower.wait_for("waiting for the cluster's replica");
     assert!(!follower.output().contains("Clients may switch"));
@@ -484,17 +469,15 @@ fn cut_over_waits_for_the_replicas_of_the_cluster() {
 
 #[test]
 fn follow_reports_keys_of_an_unsupported_type_and_copies_the_others() {
-    let Some(program) = REDIS_8.require() else {
+    let Some(setup) = Setup::redis_8() else {
         return;
     };
-    let setup = Setup::new(program);
     setup.run(&[
         "SET plain 1",
         "VADD before VALUES 1 1 x",
         "VADD deleted VALUES 1 1 x",
     ]);
-    let mut follower = setup.follow(&[]);
-    follower.wait_until_ready();
+    let mut follower = setup.follow_until_ready(&[]);
     setup.run(&["VADD after VALUES 1 1 x", "DEL deleted"]);
     follower.press_enter();
     let output = follower.expect_exit(3);
@@ -506,14 +489,9 @@ fn follow_reports_keys_of_an_unsupported_type_and_copies_the_others() {
 
 #[test]
 fn cached_scripts_are_not_copied_and_the_closing_message_says_so() {
-    let (setup, home) = (Setup::new(&shoal()), tempfile::tempdir().unwrap());
+    let setup = Setup::new(&shoal());
     let hash = setup.source.client().text(&["SCRIPT", "LOAD", "return 1"]);
-    let plain = super::import(
-        &setup.source.port.to_string(),
-        &setup.cluster,
-        home.path(),
-        &[],
-    );
+    let plain = setup.cluster.import(&setup.source.port.to_string(), &[]);
     for output in [output_text(&plain), setup.follow(&[]).cut_over()] {
         assert_contains!(
             output.lines().last().unwrap(),
@@ -532,7 +510,7 @@ fn follow_explains_that_the_source_forbids_psync() {
             "--user default on nopass ~* +@all -psync -sync",
             "--user default on nopass ~* +@all -psync -acl",
         ] {
-            let options = [&SOURCE_OPTIONS[..], &Vec::from_iter(options.split(' '))].concat();
+            let options = [&SOURCE_OPTIONS[..], &words(options)].concat();
             let source = Server::start_program(&peer.program, &options);
             let output = Follower::start(source.port, cluster.0[0].port, &[]).expect_exit(1);
             assert_contains!(output, "forbids replication");

@@ -26,6 +26,13 @@ impl Follower {
         Self::spawn(&[&["import", &source, &target, "--follow"], options].concat())
     }
 
+    /// Like [`Self::start`], and waits until the import is ready for the cut-over.
+    pub(crate) fn start_until_ready(source: u16, target: u16, options: &[&str]) -> Self {
+        let mut follower = Self::start(source, target, options);
+        follower.wait_until_ready();
+        follower
+    }
+
     /// Runs the command of a section of the manual, with the given ports in place of its addresses.
     pub(super) fn start_example(heading: &str, source: u16, target: u16) -> Self {
         let (_, section) = MANUAL.split_once(&format!("## {heading}\n")).unwrap();

@@ -5,7 +5,7 @@ use std::path::Path;
 use super::Cluster;
 use super::follower::{Follower, Writer};
 use crate::harness::cluster::{self, Node};
-use crate::harness::{Server, peers, request, shoal};
+use crate::harness::{Server, all_programs, peers, request, shoal};
 
 const OPTIONS: [&str; 4] = ["--save", "", "--repl-diskless-sync-delay", "0"];
 
@@ -13,8 +13,7 @@ fn cut_over_during_a_manual_failover(program: &Path) {
     let conf = ["cluster-node-timeout 15000", "repl-diskless-sync-delay 0"];
     let nodes = Vec::from_iter((0..4).map(|_| Node::start(program.into(), &conf)));
     let (source, target) = (cluster::Cluster::form(nodes).nodes, Cluster::start());
-    let mut follower = Follower::start(source[0].port, target.0[0].port, &[]);
-    follower.wait_until_ready();
+    let mut follower = Follower::start_until_ready(source[0].port, target.0[0].port, &[]);
     // The paused replica cannot catch up, so the failover lasts until its timeout.
     source[2].ok(&["CLIENT", "PAUSE", "600000", "WRITE"]);
     source[0].ok(&["SET", "b", "before"]);
@@ -40,13 +39,11 @@ fn cut_over_during_a_manual_failover_of_a_peer_waits_for_the_postponed_write() {
 
 #[test]
 fn cut_over_during_client_pause_completes_despite_a_postponed_write() {
-    let programs = peers().iter().map(|peer| peer.program.clone());
-    for program in programs.chain([shoal()]) {
+    for program in all_programs() {
         let (source, target) = (Server::start_program(&program, &OPTIONS), Cluster::start());
         let mut client = source.client();
         client.ok(&["SET", "key", "before"]);
-        let mut follower = Follower::start(source.port, target.0[0].port, &[]);
-        follower.wait_until_ready();
+        let mut follower = Follower::start_until_ready(source.port, target.0[0].port, &[]);
         client.ok(&["CLIENT", "PAUSE", "600000", "WRITE"]);
         client.send(&request(&["SET", "key", "postponed"]));
         follower.cut_over();
@@ -57,7 +54,7 @@ fn cut_over_during_client_pause_completes_despite_a_postponed_write() {
 #[test]
 fn refused_writes_delay_the_automatic_cut_over_but_not_a_requested_one() {
     let (source, target) = (Server::start(&OPTIONS), Cluster::start());
-    (source.client()).ok(&["CONFIG", "SET", "min-replicas-to-write", "9"]);
+    source.ok(&["CONFIG", "SET", "min-replicas-to-write", "9"]);
     let writer = Writer::start(vec![source.port], vec!["INCR counter"]);
     writer.wait_for_more_writes();
     let options = ["--auto-cut-over", "--json", "--quiet-period", "1000"];
@@ -70,13 +67,12 @@ fn refused_writes_delay_the_automatic_cut_over_but_not_a_requested_one() {
 fn follow_of_a_source_that_restarts_empty_warns_or_fails_and_keeps_the_copy() {
     for (keeps, starts_over) in [(true, false), (true, true), (false, false)] {
         let (mut source, target) = (Server::start(&OPTIONS), Cluster::start());
-        (source.client()).ok(&["MSET", "a", "1", "b", "2", "c", "3"]);
+        source.ok(&["MSET", "a", "1", "b", "2", "c", "3"]);
         let options: &[&str] = if keeps { &["--keep-copy"] } else { &[] };
-        let mut follower = Follower::start(source.port, target.0[0].port, options);
-        follower.wait_until_ready();
+        let mut follower = Follower::start_until_ready(source.port, target.0[0].port, options);
         source.kill();
         if starts_over {
-            (target.0[0].client()).ok(&["CLIENT", "IMPORT-LEASE", "ACQUIRE", "other", "0"]);
+            target.0[0].ok(&["CLIENT", "IMPORT-LEASE", "ACQUIRE", "other", "0"]);
             follower.wait_for("Copying all data again");
         }
         let _ = std::fs::remove_file(source.file("dump.rdb"));
@@ -97,8 +93,7 @@ fn second_copy_of_a_shard_reports_each_verified_key_once() {
     let (source, target) = (Server::start(&options), Cluster::start());
     let mut client = source.client();
     client.ok(&["MSET", "a", "1", "b", "2"]);
-    let mut follower = Follower::start(source.port, target.0[0].port, &[]);
-    follower.wait_until_ready();
+    let mut follower = Follower::start_until_ready(source.port, target.0[0].port, &[]);
     client.ok(&["DEBUG", "CHANGE-REPL-ID"]);
     client.text(&["CLIENT", "KILL", "TYPE", "replica"]);
     follower.wait_for("Copying it again");
@@ -110,9 +105,8 @@ fn second_copy_of_a_shard_reports_each_verified_key_once() {
 fn lost_target_node_causes_a_warning_only_if_it_had_the_import_mode_option() {
     for (permission, warns) in [("+client", false), ("-client|import-lease", true)] {
         let (source, mut target) = (Server::start(&OPTIONS), Cluster::start());
-        (target.0[1].client()).ok(&["ACL", "SETUSER", "default", permission]);
-        let mut follower = Follower::start(source.port, target.0[0].port, &[]);
-        follower.wait_until_ready();
+        target.0[1].ok(&["ACL", "SETUSER", "default", permission]);
+        let mut follower = Follower::start_until_ready(source.port, target.0[0].port, &[]);
         target.0[1].kill();
         follower.signal("INT");
         let output = follower.expect_exit(1);

@@ -8,8 +8,8 @@ use std::thread;
 use shoal_resp::Frame;
 
 use super::follower::Follower;
-use super::{Cluster, import, succeeded};
-use crate::harness::{Connection, Server, free_port, output_text, shoal};
+use super::{Cluster, succeeded};
+use crate::harness::{Connection, Server, free_port, output_text, serve_all_slots, shoal};
 
 /// Starts a proxy for `port` that removes the lines of `INFO` that start with one of `omitted`.
 /// Returns its address.
@@ -64,11 +64,11 @@ fn start_source() -> Server {
 fn databases_that_info_omits_are_checked_copied_and_verified() {
     let source = start_source();
     for omitted in [KEYSPACE, &["db"], &["db3"]] {
-        let (cluster, home) = (Cluster::start(), tempfile::tempdir().unwrap());
+        let cluster = Cluster::start();
         let proxy = start_proxy(source.port, omitted);
         let run = |more: &[&str]| {
             let args = [&["--databases", "prefix"], more].concat();
-            succeeded(&import(&proxy, &cluster, home.path(), &args))
+            succeeded(&cluster.import(&proxy, &args))
         };
         assert_contains!(run(&["--check"]), "2 keys and 0 function libraries");
         assert_contains!(run(&[]), "2 keys verified");
@@ -80,35 +80,27 @@ fn databases_that_info_omits_are_checked_copied_and_verified() {
 
 #[test]
 fn source_without_keyspace_section_and_select_needs_databases_skip() {
-    let (source, cluster, home) = (
-        start_source(),
-        Cluster::start(),
-        tempfile::tempdir().unwrap(),
-    );
-    (source.client()).ok(&["ACL", "SETUSER", "default", "-select", "-dbsize"]);
+    let (source, cluster) = (start_source(), Cluster::start());
+    source.ok(&["ACL", "SETUSER", "default", "-select", "-dbsize"]);
     let proxy = start_proxy(source.port, &["# Keyspace", "db", "evicted_keys"]);
     for args in [&[][..], &["--check"]] {
-        let output = import(&proxy, &cluster, home.path(), args);
+        let output = cluster.import(&proxy, args);
         assert!(!output.status.success());
         assert_contains!(output_text(&output), "Cannot list the databases");
     }
-    let output = import(&proxy, &cluster, home.path(), &["--databases", "skip"]);
+    let output = cluster.import(&proxy, &["--databases", "skip"]);
     assert_contains!(succeeded(&output), "INFO has no evicted_keys");
     assert_eq!(cluster.size(), 1);
 }
 
 #[test]
 fn cluster_whose_info_omits_cluster_enabled_is_copied_completely() {
-    let (source, cluster, home) = (
-        Cluster::start(),
-        Cluster::start(),
-        tempfile::tempdir().unwrap(),
-    );
+    let (source, cluster) = (Cluster::start(), Cluster::start());
     for key in ["a", "b"] {
         assert_eq!(source.text(&["SET", key, "1"]), "OK");
     }
     let proxy = start_proxy(source.0[0].port, &["cluster_enabled"]);
-    succeeded(&import(&proxy, &cluster, home.path(), &[]));
+    succeeded(&cluster.import(&proxy, &[]));
     assert_eq!(cluster.size(), 2);
 }
 
@@ -127,12 +119,7 @@ fn cluster_whose_info_omits_cluster_enabled_is_backed_up_completely() {
 fn unsynced_replica_whose_info_omits_its_role_is_refused() {
     let source = Server::start(&["--replicaof", "127.0.0.1", &free_port().to_string()]);
     let proxy = start_proxy(source.port, &["role", "master_link"]);
-    let output = import(
-        &proxy,
-        &Cluster::start(),
-        tempfile::tempdir().unwrap().path(),
-        &[],
-    );
+    let output = Cluster::start().import(&proxy, &[]);
     assert!(!output.status.success());
     assert_contains!(output_text(&output), "is a replica that is not in sync");
 }
@@ -149,8 +136,7 @@ fn target_without_keyspace_section_is_not_taken_for_empty() {
         "cluster-announce-port",
         proxy.rsplit(':').next().unwrap(),
     ]);
-    client.ok(&["CLUSTER", "ADDSLOTSRANGE", "0", "16383"]);
-    client.wait_for_text(&["CLUSTER", "INFO"], "cluster_state:ok");
+    serve_all_slots(&mut client);
     client.wait_for_text(&["CLUSTER", "SLOTS"], proxy.rsplit(':').next().unwrap());
     client.ok(&["SELECT", "3"]);
     client.ok(&["SET", "key", "newer"]);
@@ -161,7 +147,7 @@ fn target_without_keyspace_section_is_not_taken_for_empty() {
 #[test]
 fn follow_refuses_to_start_without_key_counts_or_the_function_list_of_the_target() {
     let (source, cluster) = (start_source(), Cluster::start_with("4"));
-    (cluster.0[0].client()).ok(&["ACL", "SETUSER", "default", "-function|list"]);
+    cluster.0[0].ok(&["ACL", "SETUSER", "default", "-function|list"]);
     let proxy = start_proxy(source.port, KEYSPACE);
     let output =
         Follower::spawn(&["import", &proxy, &cluster.address(), "--follow"]).expect_exit(1);

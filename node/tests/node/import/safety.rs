@@ -31,7 +31,7 @@ impl Setup {
     }
 
     fn import(&self, args: &[&str]) -> Output {
-        let address = format!("127.0.0.1:{}", self.source.port);
+        let address = self.source.address();
         import(&address, &self.cluster, self.home.path(), args)
     }
 
@@ -245,9 +245,7 @@ fn import_fails_if_the_source_cluster_has_no_slots_or_is_migrating_a_slot() {
 
     let source = Cluster::start();
     let id = source.0[1].client().text(&["CLUSTER", "MYID"]);
-    source.0[0]
-        .client()
-        .ok(&["CLUSTER", "SETSLOT", "0", "MIGRATING", &id]);
+    source.0[0].ok(&["CLUSTER", "SETSLOT", "0", "MIGRATING", &id]);
     let output = import(&source.address(), &setup.cluster, setup.home.path(), &[]);
     assert_fails(&output, "is migrating a slot");
 }

@@ -3,23 +3,12 @@
 use std::path::Path;
 
 use super::follower::{Follower, WITHIN_SLOTS, Writer, assert_identical};
-use super::{Cluster, import, succeeded};
+use super::{Cluster, succeeded};
 use crate::harness::cluster::wait_long;
-use crate::harness::{Server, output_text, valkey};
+use crate::harness::{Server, output_text, valkey, words};
 
 const OPTIONS: [&str; 4] = ["--save", "", "--repl-diskless-sync-delay", "0"];
 const MASTER: [&str; 3] = ["SENTINEL", "MASTER", "mymaster"];
-
-/// Starts a Sentinel that monitors `primary`, with `more` in its configuration.
-fn start_sentinel(program: &Path, primary: &Server, more: &str) -> Server {
-    let files = tempfile::tempdir().unwrap();
-    let conf = format!(
-        "sentinel monitor mymaster 127.0.0.1 {} 2\n{more}\n",
-        primary.port
-    );
-    std::fs::write(files.path().join("sentinel.conf"), conf).unwrap();
-    Server::start_on(program, &["sentinel.conf", "--sentinel"], files.path())
-}
 
 struct Deployment {
     primary: Server,
@@ -33,16 +22,13 @@ impl Deployment {
         let port = primary.port.to_string();
         let options = [&OPTIONS[..], &["--replicaof", "127.0.0.1", &port]].concat();
         let replica = Server::start_program(program, &options);
-        replica
-            .client()
-            .wait_for_text(&["INFO"], "master_link_status:up");
+        replica.wait_for_text(&["INFO"], "master_link_status:up");
         let timeouts = "sentinel down-after-milliseconds mymaster 3000\n\
                         sentinel failover-timeout mymaster 5000";
-        let sentinels = [(); 3].map(|()| start_sentinel(program, &primary, timeouts));
+        let sentinels = [(); 3].map(|()| Server::start_sentinel(program, primary.port, timeouts));
         for sentinel in &sentinels {
             wait_long("the Sentinels to meet", || {
                 sentinel
-                    .client()
                     .text(&MASTER)
                     .contains("num-slaves 1 num-other-sentinels 2")
             });
@@ -98,19 +84,14 @@ fn follow_survives_the_loss_of_its_sentinel_and_of_the_primary_with_a_partial_re
         "{output}"
     );
     assert_eq!(target.text(&["GET", "checked"]), "201");
-    assert_identical(
-        &[source.replica.port],
-        &target.0.each_ref().map(|it| it.port),
-        300,
-    );
+    assert_identical(&[source.replica.port], &target.ports(), 300);
 }
 
 #[test]
 fn cut_over_during_a_failover_takes_the_data_of_the_successor_of_a_running_primary() {
     let Some(valkey) = valkey() else { return };
     let (source, target) = (Deployment::start(valkey), Cluster::start());
-    let mut follower = Follower::start(source.sentinels[0].port, target.0[0].port, &[]);
-    follower.wait_until_ready();
+    let mut follower = Follower::start_until_ready(source.sentinels[0].port, target.0[0].port, &[]);
     let mut old = source.primary.client();
     // The Sentinels cannot demote the old primary, so it keeps accepting writes.
     old.ok(&["ACL", "SETUSER", "default", "-replicaof", "-slaveof"]);
@@ -125,7 +106,7 @@ fn cut_over_during_a_failover_takes_the_data_of_the_successor_of_a_running_prima
         info.is_some_and(|info| info.contains("role:master"))
     });
     old.ok(&["SET", "discarded", "1"]);
-    source.replica.client().ok(&["SET", "kept", "1"]);
+    source.replica.ok(&["SET", "kept", "1"]);
     follower.signal("USR1");
     follower.signal("CONT");
     assert_contains!(follower.expect_exit(0), "has failed over to");
@@ -141,17 +122,10 @@ fn import_and_check_take_a_master_name_and_a_separate_login_for_the_sentinel() {
     client.ok(&["SET", "key", "1"]);
     client.ok(&["ACL", "SETUSER", "app", "on", ">data-secret", "~*", "+@all"]);
     let second = format!("sentinel monitor other 127.0.0.1 {} 2", other.port);
-    let sentinel = start_sentinel(valkey, &primary, &second);
-    let (cluster, home) = (Cluster::start(), tempfile::tempdir().unwrap());
+    let sentinel = Server::start_sentinel(valkey, primary.port, &second);
+    let cluster = Cluster::start();
     let url = format!("redis://app:data-secret@127.0.0.1:{}", sentinel.port);
-    let run = |args: &str| {
-        import(
-            &url,
-            &cluster,
-            home.path(),
-            &Vec::from_iter(args.split(' ')),
-        )
-    };
+    let run = |args: &str| cluster.import(&url, &words(args));
     assert_contains!(output_text(&run("--check")), "with --master-name: ");
     let check = "--check --master-name mymaster";
     assert_contains!(succeeded(&run(check)), "1 key and 0 function libraries");
@@ -159,7 +133,7 @@ fn import_and_check_take_a_master_name_and_a_separate_login_for_the_sentinel() {
     let user = "ACL SETUSER watcher on >p@ss/word -@all +role +sentinel|master +sentinel|myid \
                 +sentinel|replicas +sentinel|sentinels +sentinel|get-master-addr-by-name";
     let mut admin = sentinel.client();
-    admin.ok(&Vec::from_iter(user.split(' ')));
+    admin.ok(&words(user));
     admin.ok(&["ACL", "SETUSER", "default", "resetpass", ">admin"]);
     assert_contains!(output_text(&run(check)), "--sentinel-pass");
     succeeded(&run(
@@ -167,18 +141,13 @@ fn import_and_check_take_a_master_name_and_a_separate_login_for_the_sentinel() {
     ));
     assert_eq!(cluster.text(&["GET", "key"]), "1");
 
-    let output = import(
-        &other.port.to_string(),
-        &cluster,
-        home.path(),
-        &["--master-name", "other"],
-    );
+    let output = cluster.import(&other.port.to_string(), &["--master-name", "other"]);
     assert_contains!(output_text(&output), "is not a Sentinel");
 }
 
 /// Starts a Sentinel, and waits until it has read the `INFO` of `primary`.
 fn start_informed_sentinel(program: &Path, primary: &Server) -> Server {
-    let sentinel = start_sentinel(program, primary, "");
+    let sentinel = Server::start_sentinel(program, primary.port, "");
     let run_id = primary.client().info("run_id");
     sentinel.client().wait_for_text(&MASTER, &run_id);
     sentinel
@@ -191,8 +160,7 @@ fn import_from_a_monitored_primary_warns_about_its_sentinels() {
     let _sentinel = start_informed_sentinel(valkey, &primary);
     let mut client = primary.client();
     client.wait_for_text(&["PUBSUB", "NUMSUB", "__sentinel__:hello"], " 1");
-    let mut follower = Follower::start(primary.port, target.0[0].port, &[]);
-    follower.wait_until_ready();
+    let mut follower = Follower::start_until_ready(primary.port, target.0[0].port, &[]);
     let output = follower.cut_over();
     assert_contains!(output, "name a Sentinel");
     assert_contains!(output, "until SENTINEL RESET");
@@ -203,8 +171,7 @@ fn import_that_a_sentinel_registers_prints_the_reset_command() {
     let Some(valkey) = valkey() else { return };
     let (primary, target) = (Server::start_program(valkey, &OPTIONS), Cluster::start());
     let sentinel = start_informed_sentinel(valkey, &primary);
-    let mut follower = Follower::start(sentinel.port, target.0[0].port, &[]);
-    follower.wait_until_ready();
+    let mut follower = Follower::start_until_ready(sentinel.port, target.0[0].port, &[]);
     let mut client = sentinel.client();
     client.text(&["SENTINEL", "RESET", "mymaster"]);
     client.wait_for_text(&MASTER, "num-slaves 1");
@@ -224,12 +191,12 @@ fn cut_over_waits_for_a_new_confirmation_and_the_reset_commands_cover_all_sentin
     let Some(valkey) = valkey() else { return };
     let (mut source, target) = (Deployment::start(valkey), Cluster::start());
     for sentinel in &source.sentinels {
-        (sentinel.client()).ok(&["ACL", "SETUSER", "watcher", "on", ">secret", "+@all"]);
+        sentinel.ok(&["ACL", "SETUSER", "watcher", "on", ">secret", "+@all"]);
     }
     let options = "--json --sentinel-user watcher --sentinel-pass secret";
-    let options = Vec::from_iter(options.split(' '));
-    let mut follower = Follower::start(source.sentinels[0].port, target.0[0].port, &options);
-    follower.wait_until_ready();
+    let options = words(options);
+    let mut follower =
+        Follower::start_until_ready(source.sentinels[0].port, target.0[0].port, &options);
     wait_long("the Sentinel to list the import", || {
         (source.sentinels[0].client().text(&MASTER)).contains("num-slaves 2")
     });

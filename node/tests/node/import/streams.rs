@@ -8,7 +8,7 @@ use tempfile::{TempDir, tempdir};
 
 use super::follower::Follower;
 use super::{Cluster, succeeded};
-use crate::harness::{Server, output_text, shoal, tool, valkey};
+use crate::harness::{Server, output_text, shoal, tool, valkey, words};
 
 const OPTIONS: [&str; 4] = ["--save", "", "--repl-diskless-sync-delay", "0"];
 
@@ -24,13 +24,9 @@ const FIXTURE: [&str; 8] = [
     "XNACK KEY g FAIL IDS 1 1-0",
 ];
 
-fn split(command: &str) -> Vec<&str> {
-    command.split(' ').collect()
-}
-
 fn create_stream(key: &str, mut send: impl FnMut(&[&str]) -> String) {
     for command in FIXTURE {
-        let reply = send(&split(&command.replace("KEY", key)));
+        let reply = send(&words(&command.replace("KEY", key)));
         assert!(!reply.starts_with('-'), "{command}: {reply}");
     }
 }
@@ -38,7 +34,7 @@ fn create_stream(key: &str, mut send: impl FnMut(&[&str]) -> String) {
 /// Asserts that `cluster` has the stream of [`FIXTURE`] as `key`.
 #[track_caller]
 fn assert_stream_is_intact(cluster: &Cluster, key: &str) {
-    let send = |command: &str| cluster.text(&split(&command.replace("KEY", key)));
+    let send = |command: &str| cluster.text(&words(&command.replace("KEY", key)));
     assert_contains!(send("XINFO STREAM KEY"), "idmp-duration 900");
     assert_contains!(send("XINFO STREAM KEY FULL"), "nacked-count 1");
     assert!(!send("XINFO CONSUMERS KEY g").contains("XNACK"));
@@ -85,14 +81,13 @@ fn import_from_redis_8_8_keeps_extended_stream_state() {
         assert_stream_is_intact(&cluster, "s");
     }
 
-    let mut follower = Follower::start(source.port, cluster.0[0].port, &["--flush"]);
-    follower.wait_until_ready();
+    let mut follower = Follower::start_until_ready(source.port, cluster.0[0].port, &["--flush"]);
     create_stream("later", |args| client.text(args));
     follower.cut_over();
     assert_stream_is_intact(&cluster, "s");
     assert_stream_is_intact(&cluster, "later");
     // The cluster recognizes this retry only if the add was replayed, and not copied from Redis.
-    cluster.text(&split("XADD later IDMPAUTO p * f auto"));
+    cluster.text(&words("XADD later IDMPAUTO p * f auto"));
     assert_eq!(cluster.text(&["XLEN", "later"]), "3");
 }
 
@@ -117,8 +112,8 @@ fn import_into_valkey_reports_an_extended_stream_instead_of_changing_it() {
     let mut follower = Follower::start(source.port, cluster.0[0].port, &["--auto-cut-over"]);
     assert_reported(&follower.expect_exit(3));
 
-    source.client().ok(&["ACL", "SETUSER", "app"]);
-    source.client().ok(&["SET", "plain", "1"]);
+    source.ok(&["ACL", "SETUSER", "app"]);
+    source.ok(&["SET", "plain", "1"]);
     cluster.text(&["SET", "existing", "1"]);
     let output = shoal_in(&home, &["import", &port, &target, "--check", "--json"]);
     let events = serde_json::Deserializer::from_slice(&output.stdout).into_iter::<Value>();
@@ -151,15 +146,15 @@ fn array_of_redis_8_is_reported_with_its_type_and_key() {
         return;
     };
     let source = Server::start_program(&program, &["--save", ""]);
-    let (cluster, home) = (Cluster::start(), tempdir().unwrap());
+    let cluster = Cluster::start();
     assert_eq!(source.client().text(&["ARSET", "arr", "0", "x"]), "1");
-    source.client().ok(&["SAVE"]);
+    source.ok(&["SAVE"]);
     for from in [
         source.port.to_string(),
         source.file("dump.rdb").display().to_string(),
     ] {
         assert_contains!(
-            output_text(&super::import(&from, &cluster, home.path(), &[])),
+            output_text(&cluster.import(&from, &[])),
             "key 'arr' in database 0: unsupported value type: Redis 8 array"
         );
     }

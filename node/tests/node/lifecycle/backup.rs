@@ -1,10 +1,9 @@
 //! `shoal backup` and `shoal restore`.
 
-use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 
 use super::*;
-use crate::harness::Server;
+use crate::harness::{Server, all_programs, mode_of, path_of};
 
 const LIBRARY: &str = "#!lua name=lib\nredis.register_function('one', function() return 1 end)";
 
@@ -16,8 +15,7 @@ fn single_shard(lines: &[&str]) -> Node {
 
 #[test]
 fn backup_of_shoal_redis_or_valkey_restores_keys_ttls_and_functions() {
-    let programs = peers().iter().map(|peer| peer.program.clone());
-    for program in programs.chain([shoal()]) {
+    for program in all_programs() {
         let source = Cluster::form(start(&program, 4));
         let (member, keys) = (source.nodes[0].address(), keys_in("key", 0..=16383, 100));
         let mut client = source.client();
@@ -29,13 +27,7 @@ fn backup_of_shoal_redis_or_valkey_restores_keys_ttls_and_functions() {
         let path = dir.path().join("new/backup");
         let output = execute(&["backup", &member, path.to_str().unwrap()]);
         assert!(!output.contains("from the primary"), "{output}");
-        let mode = path
-            .join("shard-2.rdb")
-            .metadata()
-            .unwrap()
-            .permissions()
-            .mode();
-        assert_eq!(mode & 0o077, 0);
+        assert_eq!(mode_of(&path.join("shard-2.rdb")) & 0o077, 0);
 
         let target = single_shard(&[]);
         execute(&["restore", path.to_str().unwrap(), &target.address()]);
@@ -59,7 +51,7 @@ fn backup_during_an_atomic_migration_restores_only_the_keys_of_the_owner() {
             .then_some(())
     });
     let dir = tempfile::tempdir().unwrap();
-    let dir = dir.path().to_str().unwrap();
+    let dir = path_of(&dir);
     execute(&["backup", &nodes[0].address(), dir]);
     let target = single_shard(&[]);
     assert_contains!(execute(&["restore", dir, &target.address()]), "Copy 1 key ");
@@ -68,11 +60,9 @@ fn backup_during_an_atomic_migration_restores_only_the_keys_of_the_owner() {
 
 #[test]
 fn backup_is_not_overwritten_and_a_damaged_one_is_not_restored() {
-    let (node, dir) = (
-        single_shard(&["cluster-databases 3"]),
-        tempfile::tempdir().unwrap(),
-    );
-    let (member, path) = (node.address(), dir.path().to_str().unwrap());
+    let node = single_shard(&["cluster-databases 3"]);
+    let dir = tempfile::tempdir().unwrap();
+    let (member, path) = (node.address(), path_of(&dir));
     let mut client = node.client();
     client.ok(&["SELECT", "2"]);
     client.ok(&["SET", "a", "saved"]);
@@ -111,17 +101,10 @@ fn backup_is_not_overwritten_and_a_damaged_one_is_not_restored() {
 
 #[test]
 fn backup_is_refused_while_a_slot_is_open() {
-    let (nodes, dir) = (
-        Cluster::form(start(&shoal(), 4)).nodes,
-        tempfile::tempdir().unwrap(),
-    );
+    let nodes = Cluster::form(start(&shoal(), 4)).nodes;
+    let dir = tempfile::tempdir().unwrap();
     nodes[1].ok(&["CLUSTER", "SETSLOT", "0", "IMPORTING", &nodes[0].id()]);
-    let args = [
-        "backup",
-        &nodes[0].address(),
-        dir.path().to_str().unwrap(),
-        "--yes",
-    ];
+    let args = ["backup", &nodes[0].address(), path_of(&dir), "--yes"];
     assert_fails(&args, "is migrating slots");
 }
 
@@ -176,7 +159,7 @@ fn backup_needs_only_the_documented_rights() {
     let node = single_shard(&[&format!("user backup on >secret {rights}")]);
     let dir = tempfile::tempdir().unwrap();
     let url = format!("redis://backup:secret@{}", node.address());
-    let dir = dir.path().to_str().unwrap();
+    let dir = path_of(&dir);
     let output = execute(&["backup", &url, dir]);
     assert_contains!(output, "Warning: The backup has no ACL users");
     assert_contains!(output, "Warning: The backup has no options");
@@ -187,27 +170,18 @@ fn backup_needs_only_the_documented_rights() {
 
     let more = "+acl|list +config|get";
     assert_contains!(MANUAL, more);
-    execute(&[
-        "call",
-        &node.address(),
-        "ACL",
-        "SETUSER",
-        "backup",
-        "+acl|list",
-        "+config|get",
-    ]);
+    call(&node.address(), &format!("ACL SETUSER backup {more}"));
     let output = execute(&["backup", &url, &format!("{dir}/full")]);
     assert!(!output.contains("Warning"), "{output}");
 }
 
 #[test]
 fn standalone_shoal_redis_or_valkey_is_backed_up_restored_and_called() {
-    let programs = peers().iter().map(|peer| peer.program.clone());
-    for program in programs.chain([shoal()]) {
+    for program in all_programs() {
         let start = || Server::start_program(&program, &["--repl-diskless-sync-delay", "0"]);
         let (source, target, dir) = (start(), start(), tempfile::tempdir().unwrap());
         let [from, to] = [source.port, target.port].map(|port| port.to_string());
-        let (mut client, dir) = (source.client(), dir.path().to_str().unwrap());
+        let (mut client, dir) = (source.client(), path_of(&dir));
         client.ok(&["MSET", "a", "1", "b", "2"]);
         client.ok(&["SELECT", "9"]);
         client.ok(&["SET", "a", "nine"]);
@@ -265,13 +239,7 @@ fn backup_with_keep_deletes_only_the_old_backups_of_its_source() {
     let (node, other) = (single_shard(&CONF), single_shard(&CONF));
     let home = tempfile::tempdir().unwrap();
     let back_up = |node: &Node| {
-        let args = [
-            "backup",
-            &node.address(),
-            home.path().to_str().unwrap(),
-            "--keep",
-            "2",
-        ];
+        let args = ["backup", &node.address(), path_of(&home), "--keep", "2"];
         let output = execute(&args);
         PathBuf::from(output.trim_end().rsplit(" to ").next().unwrap())
     };
@@ -286,7 +254,7 @@ fn backup_with_keep_deletes_only_the_old_backups_of_its_source() {
 #[test]
 fn backup_that_cannot_be_written_names_the_file_and_prunes_nothing() {
     let (node, home) = (single_shard(&CONF), tempfile::tempdir().unwrap());
-    let path = home.path().to_str().unwrap();
+    let path = path_of(&home);
     let args = ["backup", &node.address(), path, "--keep", "1", "--yes"];
     assert!(run(&args).0);
     let mut command = Command::new("sh");
@@ -308,8 +276,8 @@ fn option_keyword_that_the_target_lacks_is_skipped_with_a_warning() {
     let (source, dir) = (Server::start(&[]), tempfile::tempdir().unwrap());
     let target = Server::start_program(&peer.program, &[]);
     let [from, to] = [source.port, target.port].map(|port| port.to_string());
-    let dir = dir.path().to_str().unwrap();
-    source.client().ok(&["CONFIG", "SET", "hz", "17"]);
+    let dir = path_of(&dir);
+    source.ok(&["CONFIG", "SET", "hz", "17"]);
     execute(&["backup", &from, dir]);
     let output = execute(&["restore", dir, &to, "--options"]);
     assert_contains!(output, "An option is not restored");
@@ -321,10 +289,6 @@ fn option_keyword_that_the_target_lacks_is_skipped_with_a_warning() {
 fn call_with_a_whole_command_in_one_argument_does_not_print_it() {
     let server = Server::start(&[]);
     let args = ["call", &server.port.to_string(), "AUTH hunter2", "--yes"];
-    let output = crate::harness::run(&shoal(), &args);
-    let text = crate::harness::output_text(&output);
-    assert!(
-        !output.status.success() && !text.contains("hunter2"),
-        "{text}"
-    );
+    let (ok, output) = run(&args);
+    assert!(!ok && !output.contains("hunter2"), "{output}");
 }

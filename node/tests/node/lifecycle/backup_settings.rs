@@ -1,11 +1,9 @@
 //! The ACL users and the options in a backup.
 
-use std::os::unix::fs::PermissionsExt;
-
 use tempfile::TempDir;
 
 use super::*;
-use crate::harness::Server;
+use crate::harness::{Server, mode_of, path_of, words};
 
 /// Sends the commands `configure` to a standalone server with one key, and backs it up as `login`.
 fn back_up(login: &str, configure: &[&str]) -> TempDir {
@@ -13,10 +11,10 @@ fn back_up(login: &str, configure: &[&str]) -> TempDir {
     let (mut client, dir) = (source.client(), tempfile::tempdir().unwrap());
     client.ok(&["SET", "b", "saved"]);
     for line in configure {
-        client.ok(&Vec::from_iter(line.split(' ')));
+        client.ok(&words(line));
     }
     let url = format!("redis://{login}@127.0.0.1:{}", source.port);
-    execute(&["backup", &url, dir.path().to_str().unwrap()]);
+    execute(&["backup", &url, path_of(&dir)]);
     dir
 }
 
@@ -39,18 +37,11 @@ fn restore_applies_users_and_options_to_every_node_only_on_request() {
     ];
     let dir = back_up("db-secret", &configure);
     for name in ["backup-users.acl", "backup-options.conf"] {
-        let mode = dir
-            .path()
-            .join(name)
-            .metadata()
-            .unwrap()
-            .permissions()
-            .mode();
-        assert_eq!(mode & 0o777, 0o600);
+        assert_eq!(mode_of(&dir.path().join(name)) & 0o777, 0o600);
     }
     let mut nodes = Cluster::form(start(&shoal(), 2)).nodes;
     let member = nodes[0].address();
-    let restore = ["restore", dir.path().to_str().unwrap(), &member];
+    let restore = ["restore", path_of(&dir), &member];
     let output = execute(&restore);
     assert_contains!(output, "has ACL users that the target lacks: app");
     assert_contains!(output, "The target needs no password");
@@ -98,7 +89,7 @@ fn restore_that_disables_the_default_user_switches_the_replicas_first() {
     ];
     let dir = back_up("admin:a", &configure);
     let nodes = Cluster::form(start(&shoal(), 2)).nodes;
-    let (dir, member) = (dir.path().to_str().unwrap(), nodes[0].address());
+    let (dir, member) = (path_of(&dir), nodes[0].address());
     let output = execute(&["restore", dir, &member, "--users"]);
     assert_contains!(output, "the user default keeps its current rights");
     assert_replicates(&nodes[0], &nodes[1], &["AUTH", "admin", "a"]);
@@ -123,7 +114,7 @@ fn restore_does_not_apply_a_memory_limit_that_would_evict_keys() {
     let target = Server::start(&[]);
     let mut client = target.client();
     client.ask(&["SETRANGE", "large", "40000000", "x"]);
-    let (dir, port) = (dir.path().to_str().unwrap(), target.port.to_string());
+    let (dir, port) = (path_of(&dir), target.port.to_string());
     assert_fails(
         &["restore", dir, &port, "--options", "--keep", "--yes"],
         "maxmemory is not set",
@@ -139,7 +130,7 @@ fn restore_names_the_hidden_options_of_the_backup_that_need_a_restart() {
     for node in [&source, &target] {
         create(std::slice::from_ref(node));
     }
-    let dir = dir.path().to_str().unwrap();
+    let dir = path_of(&dir);
     execute(&["backup", &source.address(), dir]);
     assert_contains!(
         execute(&["restore", dir, &target.address(), "--options"]),

@@ -1,7 +1,7 @@
 //! `shoal call`: the selection of nodes, confirmation, and a password change with a node down.
 
 use super::*;
-use crate::harness::Server;
+use crate::harness::{Server, expect_success, words};
 
 /// Runs a shell script in which `shoal` is the binary under test.
 fn shell(script: &str, variables: &[(&str, &str)]) -> (bool, String) {
@@ -16,17 +16,8 @@ fn shell(script: &str, variables: &[(&str, &str)]) -> (bool, String) {
 fn password_change_of_the_manual_completes_after_nodes_were_down() {
     let mut nodes = Cluster::form(start(&shoal(), 4)).nodes;
     let (member, old) = (nodes[0].address(), "old-secret");
-    execute(&[
-        "call",
-        &member,
-        "CONFIG",
-        "SET",
-        "masterauth",
-        old,
-        "requirepass",
-        old,
-        "--save",
-    ]);
+    let set_password = format!("CONFIG SET masterauth {old} requirepass {old} --save");
+    call(&member, &set_password);
     let page = include_str!("../../../docs/security.md").replace("127.0.0.1:7000", &member);
     let page = page.replace("127.0.0.1:7003", &nodes[3].address());
     let example = |start| {
@@ -55,8 +46,7 @@ fn password_change_of_the_manual_completes_after_nodes_were_down() {
     nodes[2].restart();
     nodes[3].restart();
 
-    let (ok, output) = shell(&by_hand, &[login]);
-    assert!(ok && output.contains("from 1 node"), "{output}");
+    assert_contains!(expect_success(shell(&by_hand, &[login])), "from 1 node");
     assert!(!shell(printed, &[login]).0, "the variable is unset");
     assert_eq!(nodes[2].text(&["AUTH", old]), "OK");
     let (ok, output) = shell(printed, &[login, ("SECRET", "new-secret")]);
@@ -70,18 +60,8 @@ fn password_change_of_the_manual_completes_after_nodes_were_down() {
         client.ok(&["AUTH", "new-secret"]);
         client.wait_for_text(&["INFO", "replication"], "master_link_status:up");
     }
-    assert!(
-        run(&[
-            "call",
-            &member,
-            "PING",
-            "-a",
-            old,
-            "--other-pass",
-            "new-secret"
-        ])
-        .0
-    );
+    let ping = format!("call {member} PING -a {old} --other-pass new-secret");
+    expect_success(run(&words(&ping)));
 }
 
 #[test]
@@ -105,12 +85,10 @@ fn call_on_a_standalone_server_includes_its_replicas_and_asks_only_before_change
     let primary = Server::start(&["--repl-diskless-sync-delay", "0"]);
     let port = primary.port.to_string();
     let replica = Server::start(&["--replicaof", "127.0.0.1", &port]);
-    replica
-        .client()
-        .wait_for_text(&["INFO"], "master_link_status:up");
+    replica.wait_for_text(&["INFO"], "master_link_status:up");
     for query in [&["INFO"][..], &["CONFIG", "GET", "hz"]] {
-        let (ok, output) = run(&[&["call", &port], query].concat());
-        assert!(ok && output.contains("from 2 nodes"), "{output}");
+        let output = expect_success(run(&[&["call", &port], query].concat()));
+        assert_contains!(output, "from 2 nodes");
     }
     assert_fails(&["call", &port, "CONFIG", "SET", "hz", "20"], "add --yes");
     assert_fails(&["call", &port, "INFO", "--save"], "add --yes");

@@ -1,7 +1,7 @@
 //! Help, suggestions, completions and exit codes.
 
 use super::run;
-use crate::harness::{self, free_port, shoal};
+use crate::harness::{self, expect_success, free_port, shoal};
 
 fn exit_code(args: &[&str]) -> Option<i32> {
     harness::run(&shoal(), args).status.code()
@@ -18,11 +18,7 @@ fn every_listed_subcommand_has_help_a_manual_page_and_completion() {
     let scripts = ["bash", "zsh", "fish"].map(|shell| run(&["completions", shell]).1);
     for name in names {
         for args in [["help", name], [name, "--help"]] {
-            let (ok, help) = run(&args);
-            assert!(
-                ok && help.contains(&format!("Usage: shoal {name} ")),
-                "{help}"
-            );
+            assert_contains!(expect_success(run(&args)), &format!("Usage: shoal {name} "));
         }
         assert_contains!(run(&["man", name]).1, &format!(".TH shoal-{name} 1"));
         assert!(scripts.iter().all(|script| script.contains(name)));
@@ -63,11 +59,8 @@ fn manual_page_has_exit_status_environment_and_examples() {
 
 #[test]
 fn node_timeout_with_a_unit_is_accepted() {
-    let (ok, output) = run(&["simulate", "--node-timeout", "4s"]);
-    assert!(
-        ok && output.contains("cluster-node-timeout 4000"),
-        "{output}"
-    );
+    let output = expect_success(run(&["simulate", "--node-timeout", "4s"]));
+    assert_contains!(output, "cluster-node-timeout 4000");
     // The voters are checked after the arguments are parsed, and before a node starts.
     assert_eq!(
         exit_code(&["local", "--node-timeout", "4s", "--voters", "99"]),

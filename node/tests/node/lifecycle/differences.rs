@@ -1,6 +1,7 @@
 //! New nodes that were started without the cluster's users or options.
 
 use super::*;
+use crate::harness::words;
 
 const PASSWORD: [&str; 2] = ["requirepass secret", "masterauth secret"];
 
@@ -19,7 +20,7 @@ fn layout(node: &Node) -> Vec<String> {
     client.text(&["AUTH", "secret"]);
     let nodes = client.text(&["CLUSTER", "NODES"]);
     let line = |line: &str| {
-        let fields = Vec::from_iter(line.split(' '));
+        let fields = words(line);
         [&fields[..1], &fields[3..4], &fields[8..]]
             .concat()
             .join(" ")
@@ -74,7 +75,7 @@ fn node_without_users_password_aof_databases_or_masterauth_gets_no_data_until_it
         };
         let remedy = remedy.lines().next().unwrap().replace("PASSWORD", "secret");
         let remedy = remedy.replace("--save", "--save --yes").replace('\'', "");
-        let (ok, output) = run_as_admin(&Vec::from_iter(remedy.split(' ')));
+        let (ok, output) = run_as_admin(&words(&remedy));
         assert!(ok, "{remedy}: {output}");
         let (ok, output) = run_as_admin(&[&replace[..], &["--dry-run"]].concat());
         assert!(ok && !output.contains("differs"), "{output}");

@@ -1,7 +1,7 @@
 //! The messages for a refused login, and for a mismatch in the use of TLS.
 
 use super::*;
-use crate::harness::Server;
+use crate::harness::{Server, path_of};
 use crate::tls::Authority;
 
 #[test]
@@ -13,7 +13,7 @@ fn refused_login_names_the_user_and_the_options_in_every_tool() {
     create(&open);
     let (node, open) = (server.port.to_string(), open[0].address());
     let dir = tempfile::tempdir().unwrap();
-    let dir = dir.path().to_str().unwrap();
+    let dir = path_of(&dir);
     execute(&["backup", &open, dir]);
     let remedy = "Set the password with REDISCLI_AUTH or --pass, and the user with --user";
     for args in [

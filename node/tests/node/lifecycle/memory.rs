@@ -1,6 +1,7 @@
 //! Nodes whose `maxmemory` is too small for the data that they would receive.
 
 use super::*;
+use crate::harness::words;
 
 /// Stores 10 MB in `slots`.
 fn fill(node: &Node, slots: std::ops::RangeInclusive<u16>) {
@@ -14,14 +15,8 @@ fn fill(node: &Node, slots: std::ops::RangeInclusive<u16>) {
 fn limit(node: &Node, headroom: u64) {
     let used = node.info_field(&["INFO", "memory"], "used_memory").unwrap();
     let limit = (used.parse::<u64>().unwrap() + headroom).to_string();
-    node.ok(&[
-        "CONFIG",
-        "SET",
-        "maxmemory",
-        &limit,
-        "maxmemory-policy",
-        "allkeys-lru",
-    ]);
+    let line = format!("CONFIG SET maxmemory {limit} maxmemory-policy allkeys-lru");
+    node.ok(&words(&line));
 }
 
 #[test]

@@ -16,7 +16,9 @@ use serde_json::Value;
 
 use crate::harness::cluster::{Cluster, Node, run_to_end, wait_long};
 use crate::harness::load::{ClusterClient, Kept, Load, keys_in};
-use crate::harness::{peers, run_shoal as run, run_shoal_with, shoal};
+use crate::harness::{
+    expect_success, json_lines, path_of, peers, run_shoal as run, run_shoal_with, shoal, words,
+};
 
 const MANUAL: &str = include_str!("../../../docs/lifecycle.md");
 const CONF: [&str; 3] = [
@@ -33,6 +35,12 @@ fn execute(args: &[&str]) -> String {
     output
 }
 
+/// Runs `shoal call` on the cluster of `member`, with the words of `line` as its other arguments.
+#[track_caller]
+fn call(member: &str, line: &str) -> String {
+    execute(&[&["call", member], &words(line)[..]].concat())
+}
+
 #[track_caller]
 fn assert_fails(args: &[&str], reason: &str) {
     let (ok, output) = run(args);
@@ -40,7 +48,7 @@ fn assert_fails(args: &[&str], reason: &str) {
 }
 
 /// Parses the JSON objects in the output of a subcommand.
-fn events(output: &str) -> Vec<Value> {
+pub(crate) fn events(output: &str) -> Vec<Value> {
     let lines = output.lines().filter(|line| line.starts_with('{'));
     lines.map(|line| line.parse().unwrap()).collect()
 }
@@ -71,8 +79,8 @@ fn start(program: &Path, count: usize) -> Vec<Node> {
 fn create(nodes: &[Node]) {
     let addresses = Vec::from_iter(nodes.iter().map(Node::address));
     let addresses = addresses.iter().map(String::as_str);
-    let (ok, output) = run(&Vec::from_iter(["create"].into_iter().chain(addresses)));
-    assert!(ok, "{output}");
+    let args = Vec::from_iter(["create"].into_iter().chain(addresses));
+    expect_success(run(&args));
 }
 
 /// Returns the number of slots of each primary in descending order, and the number of nodes.
@@ -153,7 +161,7 @@ fn cluster_under_writes_grows_heals_shrinks_and_is_restored_without_losing_a_wri
     assert_nothing_lost(&report, &nodes[0]);
 
     let dir = tempfile::tempdir().unwrap();
-    let dir = dir.path().to_str().unwrap();
+    let dir = path_of(&dir);
     execute(&["backup", &address[0], dir]);
     let removed = [nodes.remove(8), nodes.remove(7), nodes.remove(6)];
     create(&removed);
@@ -209,16 +217,13 @@ fn plan_is_executed_only_with_confirmation() {
     create(&nodes[..1]);
     let (member, new) = (nodes[0].address(), nodes[1].address());
     assert_fails(&["add-replica", &member, &new], "add --yes");
-    let (ok, output) = run(&["add-replica", &member, &new, "--dry-run", "--yes"]);
-    assert!(ok && output.contains(&format!("1. Join {new}")), "{output}");
+    let output = expect_success(run(&["add-replica", &member, &new, "--dry-run", "--yes"]));
+    assert_contains!(output, &format!("1. Join {new}"));
     assert_eq!(shape(&nodes[0]).1, 1);
 
     let output = execute(&["add-replica", &member, &new, "--json"]);
-    let events = Vec::from_iter(output.lines().map(|it| it.parse::<Value>().unwrap()));
-    let plan = events
-        .iter()
-        .find(|event| event["event"] == "plan")
-        .unwrap();
+    let events = json_lines(&output);
+    let plan = events.iter().find(|it| it["event"] == "plan").unwrap();
     assert_eq!(plan["steps"][1]["kind"], "replicate");
     assert_eq!(plan["steps"][1]["node"], new);
     assert_eq!(events.last().unwrap()["event"], "done");
@@ -233,15 +238,7 @@ fn call_reports_differences_and_changes_users_and_the_password_on_all_nodes() {
         execute_example("maxmemory", &nodes),
         "The same reply from 4 nodes"
     );
-    execute(&[
-        "call",
-        &member,
-        "CONFIG",
-        "SET",
-        "maxmemory",
-        "1gb",
-        "--replicas",
-    ]);
+    call(&member, "CONFIG SET maxmemory 1gb --replicas");
     assert_contains!(
         execute_example("maxmemory", &nodes),
         "2 different replies from 4 nodes"
@@ -273,16 +270,10 @@ fn call_reports_differences_and_changes_users_and_the_password_on_all_nodes() {
 fn password_rotation_of_the_manual_accepts_both_passwords_in_between() {
     let nodes = Cluster::form(start(&shoal(), 2)).nodes;
     let (member, old) = (nodes[0].address(), "old-secret");
-    execute(&[
-        "call",
+    call(
         &member,
-        "CONFIG",
-        "SET",
-        "masterauth",
-        old,
-        "requirepass",
-        old,
-    ]);
+        &format!("CONFIG SET masterauth {old} requirepass {old}"),
+    );
     let page = include_str!("../../../docs/security.md");
     let page = page.replace("shoal call ", "shoal call -a old-secret ");
     let accepts = |password| nodes.iter().all(|it| it.text(&["AUTH", password]) == "OK");
@@ -306,8 +297,8 @@ fn create_adds_new_nodes_through_one_member_to_the_shard_with_a_dead_replica() {
         nodes[0].view()?.0[&dead].is_failed().then_some(())
     });
     let new = start(&shoal(), 1);
-    let (ok, output) = run(&["create", &nodes[0].address(), &new[0].address()]);
-    assert!(ok && output.contains("(down)"), "{output}");
+    let output = expect_success(run(&["create", &nodes[0].address(), &new[0].address()]));
+    assert_contains!(output, "(down)");
     assert_eq!(
         new[0].view().unwrap().0[&new[0].id()].primary,
         nodes[1].id()
@@ -373,12 +364,6 @@ fn call_on_primaries_skips_a_dead_primary_that_has_been_replaced() {
     let mut nodes = Cluster::start(&CONF).nodes;
     nodes[1].kill();
     nodes[4].wait_until_promoted();
-    let args = [
-        "call",
-        &nodes[4].address(),
-        "FUNCTION",
-        "FLUSH",
-        "--primaries",
-    ];
-    assert_contains!(execute(&args), "Run FUNCTION FLUSH on 3 nodes");
+    let output = call(&nodes[4].address(), "FUNCTION FLUSH --primaries");
+    assert_contains!(output, "Run FUNCTION FLUSH on 3 nodes");
 }

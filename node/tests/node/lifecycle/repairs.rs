@@ -1,6 +1,7 @@
 //! Failovers, and the removal of single nodes.
 
 use super::*;
+use crate::harness::json_lines;
 
 #[test]
 fn replica_is_promoted_and_the_former_primary_is_removed_by_the_beginning_of_its_id() {
@@ -22,7 +23,7 @@ fn replica_is_promoted_and_the_former_primary_is_removed_by_the_beginning_of_its
     assert_fails(&args, "is not a member");
 
     let output = execute(&["replace", &member, &nodes[2].id(), &old, "--json"]);
-    let events = Vec::from_iter(output.lines().map(|it| it.parse::<Value>().unwrap()));
+    let events = json_lines(&output);
     let plan = events.iter().find(|it| it["event"] == "plan").unwrap();
     for step in events.iter().filter(|it| it["event"] == "step") {
         let planned = step["number"]

@@ -5,19 +5,13 @@ mod audit;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-use crate::harness::{Server, run, shoal, valkey};
+use crate::harness::{Server, run, shoal, valkey, words};
 
 /// Returns the last line of the log that contains `DEBUG LOG`, with every digit replaced by `0`.
 fn logged_shape(server: &Server, format: &str, timestamp: &str) -> String {
     let mut client = server.client();
-    client.ok(&[
-        "CONFIG",
-        "SET",
-        "log-format",
-        format,
-        "log-timestamp-format",
-        timestamp,
-    ]);
+    let set = format!("CONFIG SET log-format {format} log-timestamp-format {timestamp}");
+    client.ok(&words(&set));
     client.ok(&["DEBUG", "LOG", "some text"]);
     let log = server.log();
     let line = log
@@ -96,12 +90,7 @@ fn unknown_unixsocketgroup_logs_a_warning_and_keeps_the_group() {
 
 #[test]
 fn best_effort_node_outlives_an_unwritable_nodes_conf_and_saves_it_later() {
-    let args = [
-        "--cluster-enabled",
-        "yes",
-        "--cluster-config-save-behavior",
-        "best-effort",
-    ];
+    let args = words("--cluster-enabled yes --cluster-config-save-behavior best-effort");
     let server = Server::start_program(&shoal(), &args);
     let (mut client, path) = (server.client(), server.file("nodes.conf"));
     client.ok(&["CLUSTER", "SAVECONFIG"]);

@@ -8,7 +8,7 @@ use redis::sentinel::{SentinelClient, SentinelServerType};
 use super::{Deployment, MASTER_ADDRESS, REPLICAS};
 use crate::harness::cluster::{AGREEMENT_TIMEOUT, wait_long};
 use crate::harness::javascript::javascript;
-use crate::harness::{Process, output_text, python, require, run, text_of, tool};
+use crate::harness::{Process, output_text, python, require, run, text_of, tool, words};
 
 fn script(name: &str) -> PathBuf {
     let scripts = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/clients/sentinel");
@@ -153,7 +153,7 @@ fn handshake_and_replica_selection_of_rueidis_work_after_a_failover() {
         "SUBSCRIBE +switch-master",
         "SENTINEL SENTINELS mymaster",
     ] {
-        let reply = sentinel.ask(&Vec::from_iter(command.split(' ')));
+        let reply = sentinel.ask(&words(command));
         assert_eq!(reply.as_error(), None, "{command}");
     }
     let replicas = sentinel.ask(&REPLICAS);

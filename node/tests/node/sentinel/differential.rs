@@ -7,7 +7,7 @@ use shoal_resp::Frame;
 
 use super::{Deployment, start_node};
 use crate::harness::cluster::wait_long;
-use crate::harness::{Client, Server, text_of, valkey};
+use crate::harness::{Client, Server, text_of, valkey, words};
 
 /// The fields whose values must be equal. The others are times, counters and IDs.
 const COMPARED: [&str; 12] = [
@@ -40,24 +40,13 @@ impl Valkey {
         let primary = start(&[]);
         let port = primary.port.to_string();
         let replica = |priority| {
-            start(&[
-                "--replicaof",
-                "127.0.0.1",
-                &port,
-                "--replica-priority",
-                priority,
-            ])
+            let line = format!("--replicaof 127.0.0.1 {port} --replica-priority {priority}");
+            start(&words(&line))
         };
         let servers = vec![primary, replica("10"), replica("100")];
-        let files = tempfile::tempdir().unwrap();
-        let conf = format!(
-            "sentinel monitor mymaster 127.0.0.1 {port} 2\n\
-             sentinel down-after-milliseconds mymaster 2000\n\
-             sentinel failover-timeout mymaster 5000\n"
-        );
-        std::fs::write(files.path().join("sentinel.conf"), conf).unwrap();
-        let sentinel =
-            |_| Server::start_on(program, &["sentinel.conf", "--sentinel"], files.path());
+        let timeouts = "sentinel down-after-milliseconds mymaster 2000\n\
+                        sentinel failover-timeout mymaster 5000";
+        let sentinel = |_| Server::start_sentinel(program, servers[0].port, timeouts);
         let sentinels = Vec::from_iter((0..3).map(sentinel));
         sentinels.iter().for_each(speed_up);
         Self { servers, sentinels }
@@ -80,7 +69,7 @@ impl Valkey {
 fn speed_up(sentinel: &Server) {
     let command =
         "SENTINEL DEBUG info-period 500 publish-period 300 ask-period 300 tilt-trigger 60000";
-    sentinel.client().ok(&Vec::from_iter(command.split(' ')));
+    sentinel.ok(&words(command));
 }
 
 /// Returns one line per instance that `sentinel` lists, with all field names in their order. `ports`

@@ -10,7 +10,10 @@ use std::process::Command;
 
 use crate::harness::cluster::{Node, run_to_end, wait_long};
 use crate::harness::netns::Host;
-use crate::harness::{Client, Server, free_port, free_ports, output_text, run, shoal, text_of};
+use crate::harness::{
+    Client, Server, expect_success, free_port, free_ports, output_text, run, serve_all_slots,
+    shoal, text_of, words,
+};
 use crate::import::follower::Follower;
 use crate::tls::Authority;
 
@@ -52,8 +55,7 @@ impl Deployment {
         let addresses = deployment.nodes.iter().map(Node::address);
         let mut create = Command::new(shoal());
         create.args(["create", "--voters", "3"]).args(addresses);
-        let (succeeded, output) = run_to_end(create);
-        assert!(succeeded, "{output}");
+        expect_success(run_to_end(create));
         let expected = format!("num-slaves {replicas} num-other-sentinels 2");
         for index in 0..3 {
             deployment
@@ -135,7 +137,7 @@ fn sentinel_aclfile_is_loaded_at_startup_saved_and_reloaded() {
 fn sentinel_aclfile_with_sentinel_requirepass_prevents_startup() {
     let options = "--port 0 --cluster-enabled yes --sentinel-port 1 --sentinel-aclfile a \
                    --sentinel-requirepass b";
-    let output = run(&shoal(), &Vec::from_iter(options.split(' ')));
+    let output = run(&shoal(), &words(options));
     assert!(!output.status.success());
     assert_contains!(output_text(&output), "cannot be combined");
 }
@@ -185,8 +187,7 @@ fn import_follow_copies_all_databases_and_the_tools_see_the_cluster() {
 fn import_follows_a_failover_behind_a_sentinel_port_and_refuses_one_as_the_target() {
     let (mut deployment, target) = (Deployment::start(), Server::start_node(&[]));
     let (mut client, sentinel_port) = (target.client(), deployment.nodes[0].port + 1);
-    client.ok(&["CLUSTER", "ADDSLOTSRANGE", "0", "16383"]);
-    client.wait_for_text(&["CLUSTER", "INFO"], "cluster_state:ok");
+    serve_all_slots(&mut client);
     let mut refused = Follower::start(target.port, sentinel_port, &[]);
     refused.wait_for(&format!(
         "data port of a node instead, such as {}",
@@ -213,8 +214,7 @@ fn sentinel_port_uses_tls_and_reports_tls_ports_with_tls_replication() {
     );
     let mut client = server.client();
     client.ok(&["CLIENT", "CAPA", "cluster"]);
-    client.ok(&["CLUSTER", "ADDSLOTSRANGE", "0", "16383"]);
-    client.wait_for_text(&["CLUSTER", "INFO"], "cluster_state:ok");
+    serve_all_slots(&mut client);
     if let Some(reply) = authority.cli(port, Some("node"), &MASTER_ADDRESS) {
         assert_eq!(reply, format!("127.0.0.1\n{tls_port}"));
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use shoal_resp::Frame;
 
 use super::{Deployment, MASTER_ADDRESS};
-use crate::harness::{Client, Server, text_of, valkey};
+use crate::harness::{Client, Server, text_of, valkey, words};
 
 /// Returns the fields of each instance in a reply, by the name of the instance.
 fn instances(reply: &Frame) -> BTreeMap<String, BTreeMap<String, String>> {
@@ -65,13 +65,9 @@ fn info_layout(client: &mut Client) -> Vec<String> {
 #[test]
 fn replies_match_a_real_sentinel_that_monitors_the_same_nodes() {
     let Some(valkey) = valkey() else { return };
-    let (deployment, files) = (Deployment::start(), tempfile::tempdir().unwrap());
-    let conf = format!(
-        "sentinel monitor mymaster 127.0.0.1 {} 2\nsentinel down-after-milliseconds mymaster 2000\n",
-        deployment.nodes[0].port
-    );
-    std::fs::write(files.path().join("sentinel.conf"), conf).unwrap();
-    let real = Server::start_on(valkey, &["sentinel.conf", "--sentinel"], files.path());
+    let deployment = Deployment::start();
+    let timeout = "sentinel down-after-milliseconds mymaster 2000";
+    let real = Server::start_sentinel(valkey, deployment.nodes[0].port, timeout);
     let (mut ours, mut theirs) = (deployment.sentinel(1), real.client());
     theirs.wait_until(&["SENTINEL", "REPLICAS", "mymaster"], |reply| {
         reply.matches("master-link-status ok").count() == 2
@@ -86,65 +82,52 @@ fn replies_match_a_real_sentinel_that_monitors_the_same_nodes() {
         }
         assert_same_addresses(&mut ours, &mut theirs, &["SENTINEL", "MASTERS"]);
         assert_same_addresses(&mut ours, &mut theirs, &["SENTINEL", "SLAVES", "mymaster"]);
-        for args in [
-            &MASTER_ADDRESS[..],
-            &["SENTINEL", "GET-MASTER-ADDR-BY-NAME", "other"],
-            &["SENTINEL", "MASTER", "other"],
-            &["SENTINEL", "FAILOVER", "other"],
-            &["SENTINEL", "FAILOVER", "mymaster", "foo"],
-            &["SENTINEL", "CONFIG", "GET", "*"],
-            &["SENTINEL", "CONFIG", "GET", "Announce-*"],
-            &["SENTINEL", "FLUSHCONFIG"],
-            &[
-                "SENTINEL",
-                "IS-MASTER-DOWN-BY-ADDR",
-                "127.0.0.1",
-                "1",
-                "0",
-                "*",
-            ],
-            &[
-                "SENTINEL",
-                "IS-MASTER-DOWN-BY-ADDR",
-                "127.0.0.1",
-                "x",
-                "0",
-                "*",
-            ],
-            &["SENTINEL", "PENDING-SCRIPTS"],
-            &["SENTINEL", "RESET", "other*"],
-            &["SENTINEL", "MASTER"],
-            &["SENTINEL", "FOO"],
-            &["SENTINEL"],
-            &["ROLE"],
-            &["PING"],
-            &["AUTH", "secret"],
-            &["CLIENT", "SETNAME", "app"],
-            &["CLIENT", "GETNAME"],
-            &["CLIENT", "NO-EVICT", "ON"],
-            &["CLIENT", "NO-TOUCH", "ON"],
-            &["CLIENT", "TRACKING", "ON", "OPTIN"],
-            &["CLIENT", "CACHING", "YES"],
-            &["CLIENT", "TRACKINGINFO"],
-            &["CLIENT", "GETREDIR"],
-            &["CLIENT", "TRACKING", "OFF"],
-            &["CLIENT", "UNBLOCK", "1"],
-            &["CLIENT"],
-            &["COMMAND", "INFO", "get"],
-            &["COMMAND", "DOCS", "get"],
-            &["COMMAND", "GETKEYS", "GET", "a"],
-            &["COMMAND", "GETKEYS", "PING", "a"],
-            &["ACL", "WHOAMI"],
-            &["ACL", "USERS"],
-            &["ACL", "CAT", "keyspace"],
-            &["ACL", "DRYRUN", "default", "GET", "a"],
-            &["GET", "a"],
-            &["SELECT", "0"],
-            &["SUBSCRIBE", "+sdown"],
-            &["PING"],
-            &["UNSUBSCRIBE"],
+        for line in [
+            &MASTER_ADDRESS.join(" "),
+            "SENTINEL GET-MASTER-ADDR-BY-NAME other",
+            "SENTINEL MASTER other",
+            "SENTINEL FAILOVER other",
+            "SENTINEL FAILOVER mymaster foo",
+            "SENTINEL CONFIG GET *",
+            "SENTINEL CONFIG GET Announce-*",
+            "SENTINEL FLUSHCONFIG",
+            "SENTINEL IS-MASTER-DOWN-BY-ADDR 127.0.0.1 1 0 *",
+            "SENTINEL IS-MASTER-DOWN-BY-ADDR 127.0.0.1 x 0 *",
+            "SENTINEL PENDING-SCRIPTS",
+            "SENTINEL RESET other*",
+            "SENTINEL MASTER",
+            "SENTINEL FOO",
+            "SENTINEL",
+            "ROLE",
+            "PING",
+            "AUTH secret",
+            "CLIENT SETNAME app",
+            "CLIENT GETNAME",
+            "CLIENT NO-EVICT ON",
+            "CLIENT NO-TOUCH ON",
+            "CLIENT TRACKING ON OPTIN",
+            "CLIENT CACHING YES",
+            "CLIENT TRACKINGINFO",
+            "CLIENT GETREDIR",
+            "CLIENT TRACKING OFF",
+            "CLIENT UNBLOCK 1",
+            "CLIENT",
+            "COMMAND INFO get",
+            "COMMAND DOCS get",
+            "COMMAND GETKEYS GET a",
+            "COMMAND GETKEYS PING a",
+            "ACL WHOAMI",
+            "ACL USERS",
+            "ACL CAT keyspace",
+            "ACL DRYRUN default GET a",
+            "GET a",
+            "SELECT 0",
+            "SUBSCRIBE +sdown",
+            "PING",
+            "UNSUBSCRIBE",
         ] {
-            assert_eq!(ours.ask(args), theirs.ask(args), "{args:?}");
+            let args = words(line);
+            assert_eq!(ours.ask(&args), theirs.ask(&args), "{line}");
         }
     }
     let master = |client: &mut Client| {

@@ -7,7 +7,9 @@ use crate::dashboard::Dashboard;
 use crate::dashboard_page::browse;
 use crate::harness::cluster::{Node, run_to_end, wait_long};
 use crate::harness::local::Local;
-use crate::harness::{Client, free_port, free_ports, shoal, shoal_command};
+use crate::harness::{
+    Client, expect_failure, expect_success, free_port, free_ports, shoal, shoal_command,
+};
 use crate::metrics;
 
 const CONF: [&str; 3] = [
@@ -31,9 +33,13 @@ fn run(args: &[&str], nodes: &[Node]) -> (bool, String) {
 
 #[track_caller]
 fn succeed(args: &[&str], nodes: &[Node]) -> String {
-    let (succeeded, output) = run(args, nodes);
-    assert!(succeeded, "{output}");
-    output
+    expect_success(run(args, nodes))
+}
+
+/// Waits until `shoal doctor` reports `finding` for the cluster of `node`.
+fn wait_for_finding(node: &Node, finding: &str) {
+    let report = || run(&["doctor", &node.address()], &[]).1;
+    wait_long(finding, || report().contains(finding));
 }
 
 fn voters(node: &Node) -> Voters {
@@ -66,28 +72,20 @@ fn primary_replica_and_arbiter_are_created_examined_and_shown() {
     browse("voters", &dashboard.url(), &[]);
 
     nodes[0].kill();
-    wait_long("the voter to be reported", || {
-        run(&["doctor"], &nodes[1..2])
-            .1
-            .contains("Unreachable voters")
-    });
+    wait_for_finding(&nodes[1], "Unreachable voters");
     let (_, page) = metrics::get(port, "/metrics");
     assert_contains!(page, "\nredis_cluster_voters 3\n");
     assert_contains!(page, "\nredis_cluster_voters_reachable 2\n");
     nodes[2].kill();
-    wait_long("the lost majority to be reported", || {
-        run(&["doctor"], &nodes[1..2])
-            .1
-            .contains("No majority: 1 of 3")
-    });
+    wait_for_finding(&nodes[1], "No majority: 1 of 3");
 }
 
 #[test]
 fn create_adds_an_arbiter_and_voters_to_a_running_cluster_and_warns_of_a_shared_zone() {
     let zone = "availability-zone a";
     let nodes = start(&[zone, zone, "cluster-arbiter yes\navailability-zone b"]);
-    let (succeeded, output) = run(&["create", "--voters", "3"], &nodes[..2]);
-    assert!(!succeeded && output.contains("Too few nodes"), "{output}");
+    let result = run(&["create", "--voters", "3"], &nodes[..2]);
+    expect_failure(result, "Too few nodes");
     let output = succeed(&["create", "--replicas", "1"], &nodes[..2]);
     assert_contains!(output, "all its replicas are in availability zone 'a'");
     let output = succeed(&["create", "--voters", "3"], &nodes);
@@ -110,11 +108,8 @@ fn create_with_voters_forms_two_shards_of_four_nodes() {
 #[test]
 fn create_refuses_two_shards_with_sentinel_port() {
     let nodes = start(&[&format!("sentinel-port {}", free_port()), ""]);
-    let (succeeded, output) = run(&["create", "--replicas", "0"], &nodes);
-    assert!(
-        !succeeded && output.contains("supports only one"),
-        "{output}"
-    );
+    let result = run(&["create", "--replicas", "0"], &nodes);
+    expect_failure(result, "supports only one");
 }
 
 #[test]

@@ -6,7 +6,7 @@ use shoal_resp::Frame;
 
 use crate::harness::cluster::{Cluster, Node, wait_long};
 use crate::harness::dataset::{contents, fill, fill_field_ttls};
-use crate::harness::{Client, Server, text_of};
+use crate::harness::{Client, Server, text_of, words};
 
 pub(super) const CONF: [&str; 6] = [
     // Long timeouts keep a stalled machine from causing a failover or ending a write pause.
@@ -142,7 +142,7 @@ impl Pair {
 
     /// Executes a command on the cluster and on the model, and compares the replies.
     pub(super) fn write(&mut self, db: u8, command: &str) {
-        let args: Vec<&str> = command.split(' ').collect();
+        let args = words(command);
         let ask = |mut client: Client| -> Frame {
             client.ok(&["SELECT", &db.to_string()]);
             client.long_timeout().ask(&args)

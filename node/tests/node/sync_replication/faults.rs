@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::workload::Workload;
-use super::{PORT, Shard};
+use super::{PORT, Shard, wait_for_sync_set_refusal};
 use crate::harness::cluster::wait_long;
 
 const IO_THREADS: &[&str] = &["io-threads 4", "io-threads-always-active yes"];
@@ -54,17 +54,16 @@ impl Fault {
 
 /// Checks that another node takes writes while the primary has `fault`.
 fn replace_primary(shard: &mut Shard, fault: Fault) {
-    let outcome = shard.run(&format!("{fault:?} primary"), |shard, primary, workload| {
+    shard.check(&format!("{fault:?} primary"), |shard, primary, workload| {
         fault.inject(shard, primary);
         workload.wait_for_write(|node| node != primary);
         fault.repair(shard, primary);
     });
-    outcome.assert_linearizable();
 }
 
 /// Checks that writes continue once a replica with `fault` is flagged FAIL.
 fn lose_replica(shard: &mut Shard, fault: Fault) {
-    let outcome = shard.run(&format!("{fault:?} replica"), |shard, primary, workload| {
+    shard.check(&format!("{fault:?} replica"), |shard, primary, workload| {
         let victim = (primary + 1) % shard.data_nodes;
         fault.inject(shard, victim);
         workload.pace();
@@ -72,17 +71,15 @@ fn lose_replica(shard: &mut Shard, fault: Fault) {
         workload.wait_for_write(|_| true);
         fault.repair(shard, victim);
     });
-    outcome.assert_linearizable();
 }
 
 /// Restarts the primary without data, before any node can notice that it was gone.
 fn restart_primary(shard: &mut Shard) {
-    let outcome = shard.run("Restart primary", |shard, primary, workload| {
+    shard.check("Restart primary", |shard, primary, workload| {
         Fault::Kill.inject(shard, primary);
         workload.pace();
         Fault::Kill.repair(shard, primary);
     });
-    outcome.assert_linearizable();
 }
 
 fn wait_until_failed(shard: &Shard, observer: usize, victim: usize) {
@@ -122,12 +119,11 @@ fn one_way_faults(options: &[&str]) {
         replace_primary(&mut shard, fault);
     }
     for fault in [Fault::BlockOutgoingBus, Fault::BlockIncomingBus] {
-        let outcome = shard.run(&format!("{fault:?} primary"), |shard, primary, workload| {
+        shard.check(&format!("{fault:?} primary"), |shard, primary, workload| {
             fault.inject(shard, primary);
             workload.wait_for_write_after(SILENT_FAULT, |_| true);
             fault.repair(shard, primary);
         });
-        outcome.assert_linearizable();
     }
 }
 
@@ -153,7 +149,7 @@ fn single_replica_faults(options: &[&str]) {
     };
     for fault in [Fault::Kill, Fault::Pause, Fault::Cut] {
         let key = format!("{fault:?} primary of one replica");
-        let outcome = shard.run(&key, |shard, primary, workload| {
+        shard.check(&key, |shard, primary, workload| {
             fault.inject(shard, primary);
             workload.pace();
             let successor = &shard.cluster.nodes[shard.wait_for_successor(primary)];
@@ -163,7 +159,6 @@ fn single_replica_faults(options: &[&str]) {
             });
             fault.repair(shard, primary);
         });
-        outcome.assert_linearizable();
     }
 }
 
@@ -192,7 +187,7 @@ fn double_faults(options: &[&str]) {
         return;
     };
     // The replica is usually still a member, and lacks only writes that were not acknowledged.
-    let outcome = shard.run("Lagging replica", |shard, primary, workload| {
+    shard.check("Lagging replica", |shard, primary, workload| {
         let (current, lagging) = ((primary + 1) % 3, (primary + 2) % 3);
         shard.netns.block(primary, lagging, None);
         workload.pace();
@@ -206,34 +201,27 @@ fn double_faults(options: &[&str]) {
         shard.netns.unblock_all();
         Fault::Kill.repair(shard, primary);
     });
-    outcome.assert_linearizable();
 
-    let outcome = shard.run("Stale replica", |shard, primary, workload| {
+    shard.check("Stale replica", |shard, primary, workload| {
         leave_replica_behind(shard, primary, workload);
         Fault::Kill.inject(shard, primary);
         workload.wait_for_write(|node| node != primary);
         shard.netns.unblock_all();
         Fault::Kill.repair(shard, primary);
     });
-    outcome.assert_linearizable();
 
-    let outcome = shard.run("Stale and paused replica", |shard, primary, workload| {
+    shard.check("Stale and paused replica", |shard, primary, workload| {
         let (current, stale) = leave_replica_behind(shard, primary, workload);
         Fault::Pause.inject(shard, current);
         Fault::Kill.inject(shard, primary);
-        wait_long("the refusal to promote the stale replica", || {
-            let stale = &shard.cluster.nodes[stale];
-            let refusal = stale.info_field(&["CLUSTER", "INFO"], "cluster_failover_last_refusal");
-            refusal.is_some_and(|it| it.contains("sync set"))
-        });
+        wait_for_sync_set_refusal(&shard.cluster.nodes[stale]);
         Fault::Pause.repair(shard, current);
         workload.wait_for_write(|node| node != primary);
         shard.netns.unblock_all();
         Fault::Kill.repair(shard, primary);
     });
-    outcome.assert_linearizable();
 
-    let outcome = shard.run("Stale and separated replica", |shard, primary, workload| {
+    shard.check("Stale and separated replica", |shard, primary, workload| {
         let (current, stale) = leave_replica_behind(shard, primary, workload);
         shard.netns.separate(&[current], &[stale]);
         Fault::Kill.inject(shard, primary);
@@ -241,9 +229,8 @@ fn double_faults(options: &[&str]) {
         shard.netns.unblock_all();
         Fault::Kill.repair(shard, primary);
     });
-    outcome.assert_linearizable();
 
-    let outcome = shard.run("Cut primary and replica", |shard, primary, workload| {
+    shard.check("Cut primary and replica", |shard, primary, workload| {
         let (minority, other) = ([primary, (primary + 1) % 3], (primary + 2) % 3);
         // The arbiters come first, or the primary could still remove `other` from the sync set.
         shard.netns.separate(&minority, &[3, 4]);
@@ -252,7 +239,6 @@ fn double_faults(options: &[&str]) {
         shard.wait_for_successor(primary);
         shard.netns.unblock_all();
     });
-    outcome.assert_linearizable();
 }
 
 #[test]

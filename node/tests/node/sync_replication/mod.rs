@@ -93,6 +93,11 @@ impl Shard {
         })
     }
 
+    /// Like [`Self::run`], and asserts that the history is linearizable.
+    fn check(&mut self, key: &str, disturb: impl FnOnce(&mut Self, usize, &Workload)) {
+        self.run(key, disturb).assert_linearizable();
+    }
+
     /// Runs `disturb` under a workload on `key`, and waits for the shard to recover. `disturb`
     /// receives the primary's index, and must repair the faults that it injects.
     fn run(&mut self, key: &str, disturb: impl FnOnce(&mut Self, usize, &Workload)) -> Outcome {
@@ -106,4 +111,12 @@ impl Shard {
         println!("{key}: {outcome}");
         outcome
     }
+}
+
+/// Waits until `node` reports that it may not be promoted because of the sync set.
+fn wait_for_sync_set_refusal(node: &Node) {
+    wait_long("the refusal to promote", || {
+        let refusal = node.info_field(&["CLUSTER", "INFO"], "cluster_failover_last_refusal");
+        refusal.is_some_and(|it| it.contains("sync set"))
+    });
 }

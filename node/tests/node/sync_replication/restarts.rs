@@ -1,7 +1,7 @@
 //! Clean restarts, and crashes of all nodes at once.
 
-use super::Shard;
-use crate::harness::cluster::{Node, wait_long};
+use super::{Shard, wait_for_sync_set_refusal};
+use crate::harness::cluster::Node;
 
 fn restart_all(shard: &mut Shard) {
     shard.cluster.nodes.iter_mut().for_each(Node::restart);
@@ -19,7 +19,7 @@ fn clean_restart(options: &[&str]) {
     let Some(mut shard) = Shard::start(3, 0, options) else {
         return;
     };
-    let outcome = shard.run("Clean restart", |shard, _, workload| {
+    shard.check("Clean restart", |shard, _, workload| {
         for node in &shard.cluster.nodes {
             node.signal("TERM");
         }
@@ -27,7 +27,6 @@ fn clean_restart(options: &[&str]) {
         shard.cluster.nodes.iter_mut().for_each(Node::wait_for_exit);
         restart_all(shard);
     });
-    outcome.assert_linearizable();
 }
 
 #[test]
@@ -52,7 +51,7 @@ fn clean_restart_of_primary_under_reads_needs_no_full_resync() {
     let Some(mut shard) = Shard::start(3, 0, &options) else {
         return;
     };
-    let outcome = shard.run(
+    shard.check(
         "Clean restart of the primary",
         |shard, primary, workload| {
             let node = &mut shard.cluster.nodes[primary];
@@ -64,7 +63,6 @@ fn clean_restart_of_primary_under_reads_needs_no_full_resync() {
             assert_eq!(node.client().info_number("sync_full"), 0);
         },
     );
-    outcome.assert_linearizable();
 }
 
 #[test]
@@ -77,12 +75,11 @@ fn crash_of_all_nodes_with_appendfsync_always_loses_no_write() {
         let mut client = node.client();
         client.wait_for_text(&["INFO", "replication"], "sync_survives_crash:1");
     }
-    let outcome = shard.run("Crash", |shard, _, workload| {
+    shard.check("Crash", |shard, _, workload| {
         crash_all(shard);
         workload.pace();
         restart_all(shard);
     });
-    outcome.assert_linearizable();
 }
 
 #[test]
@@ -98,12 +95,7 @@ fn crash_of_all_nodes_with_appendfsync_everysec_needs_unclean_failover() {
     restart_all(&mut shard);
 
     let nodes = shard.data_nodes();
-    for node in nodes {
-        wait_long("the refusal", || {
-            let refusal = node.info_field(&["CLUSTER", "INFO"], "cluster_failover_last_refusal");
-            refusal.is_some_and(|it| it.contains("sync set"))
-        });
-    }
+    nodes.iter().for_each(wait_for_sync_set_refusal);
     for node in nodes {
         let reply = node.text(&["GET", "key"]);
         let is_refused = reply.starts_with("-CLUSTERDOWN") || reply.starts_with("-MOVED");

@@ -8,7 +8,9 @@ use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use crate::harness::{Server, WAIT_TIMEOUT, free_port, redis_cli, shoal, tool, wait_for};
+use crate::harness::{
+    Server, WAIT_TIMEOUT, free_port, redis_cli, run_shoal, shoal, tool, wait_for, words,
+};
 #[cfg(target_os = "linux")]
 use crate::io_threads::max_epoll_registrations;
 use rcgen::{
@@ -305,7 +307,7 @@ fn self_signed_certificate_works_as_server_client_and_ca() {
     // A server with a certificate from another CA is not trusted.
     authority = Authority::new();
     let (untrusted, _) = authority.start(&shoal(), &args);
-    untrusted.client().ok(&copy);
+    untrusted.ok(&copy);
     untrusted
         .wait_for_log("Error condition on socket for SYNC: the peer's certificate was rejected: ");
 }
@@ -436,22 +438,13 @@ fn mixed_cluster_forms_over_tls_and_advertises_tls_ports() {
         return;
     };
     let authority = Authority::new();
-    let args = [
-        "--cluster-enabled",
-        "yes",
-        "--tls-cluster",
-        "yes",
-        "--tls-replication",
-        "yes",
-        "--cluster-node-timeout",
-        "2000",
-    ];
+    let args = words(
+        "--cluster-enabled yes --tls-cluster yes --tls-replication yes --cluster-node-timeout 2000",
+    );
     let nodes = [shoal(), shoal(), theirs].map(|program| authority.start(&program, &args));
     let (first, _) = &nodes[0];
     for (_, port) in &nodes[1..] {
-        first
-            .client()
-            .ok(&["CLUSTER", "MEET", "127.0.0.1", &port.to_string()]);
+        first.ok(&["CLUSTER", "MEET", "127.0.0.1", &port.to_string()]);
     }
     for (node, _) in &nodes {
         node.client().wait_until(&["CLUSTER", "NODES"], |text| {
@@ -460,12 +453,9 @@ fn mixed_cluster_forms_over_tls_and_advertises_tls_ports() {
                 && !text.contains("handshake")
         });
     }
-    first
-        .client()
-        .ok(&["CLUSTER", "ADDSLOTSRANGE", "0", "16383"]);
+    first.ok(&["CLUSTER", "ADDSLOTSRANGE", "0", "16383"]);
     let (last, tls) = &nodes[2];
-    last.client()
-        .wait_for_text(&["CLUSTER", "INFO"], "cluster_state:ok");
+    last.wait_for_text(&["CLUSTER", "INFO"], "cluster_state:ok");
     // A TLS client is redirected to the TLS port.
     let moved = wait_for("a redirection", || {
         authority
@@ -514,18 +504,12 @@ fn ping_accepts_redis_cli_tls_options() {
     let ca = authority.path("ca", "crt");
     let ping = |more: &[&str]| {
         let args = [&["ping", &address, "--tls", "--cacert", &ca], more].concat();
-        let output = crate::harness::run(&shoal(), &args);
-        let text = [output.stdout, output.stderr].concat();
-        (output.status.success(), String::from_utf8(text).unwrap())
+        run_shoal(&args)
     };
     assert_eq!(ping(&[]), (true, format!("{address} PONG\n")));
     let (cert, key) = (authority.path("node", "crt"), authority.path("node", "key"));
     assert!(ping(&["--cert", &cert, "--key", &key]).0);
     let other = Authority::new();
     let untrusted = other.path("ca", "crt");
-    let output = crate::harness::run(
-        &shoal(),
-        &["ping", &address, "--tls", "--cacert", &untrusted],
-    );
-    assert!(!output.status.success());
+    assert!(!run_shoal(&["ping", &address, "--tls", "--cacert", &untrusted]).0);
 }

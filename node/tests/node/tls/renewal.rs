@@ -55,12 +55,7 @@ fn renewed_certificate_is_loaded_and_its_expiry_is_reported() {
     let seconds = |name| info.number::<u64>(&format!("tls_{name}_cert_expires_in_seconds"));
     assert!((DAY..=2 * DAY).contains(&seconds("server").unwrap()));
     assert!(seconds("ca") > Some(365 * DAY));
-    let (mut scrape, mut page) = (
-        TcpStream::connect(("127.0.0.1", metrics)).unwrap(),
-        String::new(),
-    );
-    scrape.write_all(b"GET /metrics HTTP/1.0\r\n\r\n").unwrap();
-    scrape.read_to_string(&mut page).unwrap();
+    let page = crate::metrics::scrape(metrics);
     assert_contains!(
         page,
         "\nshoal_tls_cert_expires_in_seconds{cert=\"server\"} 1"
@@ -76,7 +71,7 @@ fn renewed_certificate_is_loaded_and_its_expiry_is_reported() {
     };
     ping().unwrap();
     authority.renew(0xA2, 90);
-    (server.client()).wait_for_text(&["INFO", "tls"], "tls_server_cert_serial:A2");
+    server.wait_for_text(&["INFO", "tls"], "tls_server_cert_serial:A2");
     assert_eq!(authority.presented(port), authority.certificate());
     ping().unwrap();
     assert_eq!(doctor().0, Some(0));
@@ -111,7 +106,7 @@ fn unusable_files_are_not_loaded_until_they_are_repaired() {
         assert_eq!(authority.presented(port), old);
         fs::write(authority.file("ca", "crt"), ca).unwrap();
         authority.renew(0xA3, 90);
-        (server.client()).wait_for_text(&["INFO", "tls"], "tls_server_cert_serial:A3");
+        server.wait_for_text(&["INFO", "tls"], "tls_server_cert_serial:A3");
     };
     std::thread::scope(|scope| {
         for (reason, damage) in faults {
