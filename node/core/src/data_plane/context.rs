@@ -75,6 +75,7 @@ macro_rules! context {
         }
 
         impl<'a> From<&'a mut DataPlane> for $name<'a> {
+            #[inline(always)]
             fn from(plane: &'a mut DataPlane) -> Self {
                 Self::of(plane)
             }

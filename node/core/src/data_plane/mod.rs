@@ -250,7 +250,7 @@ impl DataPlane {
 
     /// Returns whether a dataset is being loaded. Most commands get a `-LOADING` error meanwhile.
     fn is_loading(&self) -> bool {
-        self.persistence.is_loading() || self.replication.serves_old_data() == Some(false)
+        self.persistence.is_loading_files() || self.replication.serves_old_data() == Some(false)
     }
 
     /// Returns whether a full resync is being loaded while the old dataset is still served.

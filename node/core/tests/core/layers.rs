@@ -132,17 +132,21 @@ fn upward_import_is_found_in_any_spelling() {
     }
 }
 
-/// A method needs no import, so one in another place would escape the check of the layers.
+/// A call to a method needs no import, so it would escape the check of the layers.
 #[test]
-fn data_plane_has_only_public_methods_outside_its_api() {
-    for (path, code) in sources(Path::new("")) {
-        let blocks = code.split("\nimpl DataPlane {").skip(1);
-        let blocks = blocks.filter_map(|rest| rest.split("\n}").next());
-        let internal = |block: &str| block.contains("pub(");
-        assert!(
-            !blocks.into_iter().any(internal),
-            "{path} must use a function instead"
-        );
+fn only_the_api_defines_or_calls_methods_of_the_data_plane() {
+    let (api, others): (Vec<_>, Vec<_>) = sources(Path::new(""))
+        .into_iter()
+        .partition(|(path, _)| first_word(path) == "api");
+    let methods = api.iter().flat_map(|(_, code)| code.split(" fn ").skip(1));
+    let calls = Vec::from_iter(methods.map(|it| format!("plane.{}(", first_word(it))));
+    for (path, code) in others {
+        for text in calls.iter().map(String::as_str).chain(["impl DataPlane"]) {
+            assert!(
+                !code.contains(text),
+                "{path} must use a function instead of `{text}`"
+            );
+        }
     }
 }
 

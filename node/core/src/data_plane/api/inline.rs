@@ -5,9 +5,9 @@ use shoal_slots::Now;
 
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{ClientId, ClientInput, SlowPath};
-use crate::data_plane::execution::{Inline, process_inputs};
+use crate::data_plane::execution::{Inline, PreparedInputs, process_inputs};
 use crate::data_plane::services::{reconcile_clients, update_slow_path};
-use crate::data_plane::workflows::{PendingWork, find_pending_work, next_timer, run_timed_call};
+use crate::data_plane::workflows::{PendingWork, catch_up, find_pending_work, next_timer};
 
 impl DataPlane {
     /// Returns `true` if an I/O thread may execute commands itself now, by calling
@@ -96,7 +96,30 @@ impl DataPlane {
     ///
     /// If the data thread handles another input first, that call performs the deferred work.
     pub fn catch_up(&mut self, now: Now) {
-        self.schedule.deferred = PendingWork::None;
-        run_timed_call(self, now, |_| {});
+        catch_up(self, now);
+    }
+
+    /// Finds the memory that the next round of [`PreparedInputs::prefetch`] loads: the hash tables
+    /// of the prepared keys, then their cells, and then their entries.
+    pub fn find_addresses(&self, prepared: &mut PreparedInputs) {
+        prepared.find_addresses(&self.keyspace, &self.clients);
+    }
+
+    /// Calls `execute`, during which [`Self::handle_inputs`] and [`Self::handle_inputs_inline`] use
+    /// `prepared` instead of parsing the same bytes again.
+    ///
+    /// `buffer` must be the unchanged buffer of the last [`PreparedInputs::prepare`]. Otherwise the
+    /// commands that run are unspecified.
+    pub fn with_prepared<R>(
+        &mut self,
+        buffer: &[u8],
+        prepared: &mut PreparedInputs,
+        execute: impl FnOnce(&mut Self) -> R,
+    ) -> R {
+        prepared.swap(buffer, &mut self.executor);
+        let result = execute(self);
+        prepared.swap(buffer, &mut self.executor);
+        prepared.note_rules(&self.env, &self.keyspace);
+        result
     }
 }

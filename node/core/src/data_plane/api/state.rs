@@ -9,7 +9,6 @@ use shoal_slots::ClusterView;
 
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{CertificateInfo, MemoryStats, ProcessInfo};
-use crate::data_plane::replication::status;
 use crate::data_plane::services::{check_maxmemory, memory_usage};
 use crate::data_plane::stats::timing::Stopwatch;
 use crate::messages::ReplicationStatus;
@@ -158,13 +157,7 @@ impl DataPlane {
     /// Returns the replication status that is reported to the control plane.
     #[must_use]
     pub fn replication_status(&self) -> ReplicationStatus {
-        let upstream = self.replication.upstream.as_deref();
-        status(
-            &self.replication.primary,
-            upstream,
-            &self.env.view,
-            &self.keyspace,
-        )
+        self.replication.status(&self.env.view, &self.keyspace)
     }
 
     /// Returns the number of connected clients.

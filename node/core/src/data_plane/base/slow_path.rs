@@ -1,10 +1,9 @@
 //! Node-wide conditions that force commands onto the slow path, which runs the full checks in
-//! `execution/checks.rs`.
-//! The conditions change rarely but are tested for every command, so they are cached as a bit set.
-//! The set is recomputed at the start of every call into the data plane, after `follow_up`, after a
-//! command that does not operate on keys, and before an unblocked client resumes. Code that runs at
-//! other times must query the components directly. Debug builds check the set before each command
-//! of a client.
+//! `execution/checks.rs`. The conditions change rarely but are tested for every command, so they
+//! are cached as a bit set. The set is recomputed at the start of every call into the data plane,
+//! after `follow_up`, after a command that does not operate on keys, and before an unblocked client
+//! resumes. Code that runs at other times must query the components directly. Debug builds check
+//! the set before each command of a client.
 
 use bitflags::bitflags;
 

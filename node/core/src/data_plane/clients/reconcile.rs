@@ -4,8 +4,7 @@
 //! be removed from other components. [`Clients`](super::Clients) only queues that work, so code
 //! that replies to a client or closes it needs no access to those components. The data plane
 //! performs the queued work before every command (of a client, a transaction, a script or the
-//! primary), and after each step that completes a call. `poll_event` asserts that none
-//! is left.
+//! primary), and after each step that completes a call. `poll_event` asserts that none is left.
 //!
 //! Until then, a component may still list a client that is no longer registered, so code that
 //! iterates over such a list must check the session.

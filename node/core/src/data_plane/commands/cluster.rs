@@ -225,7 +225,7 @@ pub(crate) fn ask_control_for(
         outside,
         ipv6,
         keys: plane.keyspace.total_keys() as u64,
-        replication: plane.replication_status(),
+        replication: plane.replication.status(&plane.env.view, &plane.keyspace),
     };
     plane.outbox.send_to_control(ToControl::Cluster(request));
     plane.clients.block(client, Blocked::Admin(ticket));

@@ -15,12 +15,13 @@ pub(crate) fn slots(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         return Flow::Stop;
     };
     let (peer, now) = (&session.info.peer, plane.outbox.now.instant);
+    let status = plane.replication.status(&plane.env.view, &plane.keyspace);
     let variant = Variant {
         version: session.version,
         tls: peer.tls,
         outside: peer.outside,
         ipv6: peer.is_ipv6(),
-        has_data: plane.replication_status().offset > ReplOffset(0),
+        has_data: status.offset > ReplOffset(0),
     };
     if let Some(reply) = plane.executor.slots_cache.get(variant, now) {
         plane.clients.reply(call.client).raw(reply);

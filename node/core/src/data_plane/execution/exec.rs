@@ -134,11 +134,13 @@ fn end_writes(plane: &mut DataPlane, client: ClientId, running: &RunningTransact
         && plane.is_replica()
         && plane.replication.stream.has_buffered_writes()
     {
-        // The transaction has created the link to the primary, so that is not up and has no events.
         let reason = "a transaction has both written and made this node a replica";
-        plane
-            .replication
-            .diverge(reason, &mut plane.persistence.aof, &mut plane.outbox);
+        let (aof, outbox) = (&mut plane.persistence.aof, &mut plane.outbox);
+        let has_link_events = plane.replication.diverge(reason, aof, outbox);
+        debug_assert!(
+            !has_link_events,
+            "a link that the transaction has created is not up"
+        );
     }
     end_unit_of(plane, client, running.offset);
 }

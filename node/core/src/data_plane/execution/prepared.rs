@@ -7,9 +7,12 @@ use shoal_keyspace::command::Group;
 use shoal_keyspace::{HashedKey, KeyHashing, Keyspace, PrefetchAddress};
 use shoal_resp::{Limits, RequestParser};
 
+use super::Executor;
 use super::prefetch::Batch;
+#[cfg(doc)]
 use crate::data_plane::DataPlane;
-use crate::data_plane::base::{ClientId, ClientInput};
+use crate::data_plane::base::{ClientId, ClientInput, Env};
+use crate::data_plane::clients::Clients;
 
 /// The maximum number of request batches that are prepared for one buffer. Further input is parsed
 /// when it is executed.
@@ -123,6 +126,44 @@ impl PreparedInputs {
         self.addresses.drain(..).for_each(PrefetchAddress::prefetch);
     }
 
+    /// Finds the addresses of the current round, and advances to the next.
+    pub(crate) fn find_addresses(&mut self, keyspace: &Keyspace, clients: &Clients) {
+        self.round = match self.round {
+            Round::Tables => {
+                for key in &mut self.keys {
+                    key.db = clients.db_of(key.client);
+                }
+                self.collect(|db, key| keyspace.table_address(db, key));
+                Round::Cells
+            }
+            Round::Cells => {
+                self.collect(|db, key| keyspace.cells_address(db, key));
+                Round::Entries
+            }
+            Round::Entries => {
+                self.collect(|db, key| keyspace.entry_address(db, key));
+                Round::Done
+            }
+            Round::Done => Round::Done,
+        };
+    }
+
+    /// Lends the requests in `buffer` to `executor`, or takes them back.
+    #[inline]
+    pub(crate) fn swap(&mut self, buffer: &[u8], executor: &mut Executor) {
+        self.requests.base = buffer.as_ptr().addr();
+        core::mem::swap(&mut executor.prepared, &mut self.requests);
+    }
+
+    /// Records the settings for the next [`Self::prepare`].
+    #[inline]
+    pub(crate) fn note_rules(&mut self, env: &Env, keyspace: &Keyspace) {
+        self.latest = env.names.are_default().then(|| Rules {
+            limits: env.settings.limits,
+            hashing: keyspace.key_hashing(),
+        });
+    }
+
     #[inline]
     fn collect(&mut self, address: impl Fn(usize, HashedKey) -> Option<PrefetchAddress>) {
         self.addresses.clear();
@@ -140,54 +181,6 @@ impl core::fmt::Debug for PreparedInputs {
             .field("keys", &self.keys.len())
             .field("round", &self.round)
             .finish_non_exhaustive()
-    }
-}
-
-impl DataPlane {
-    /// Finds the memory that the next round of [`PreparedInputs::prefetch`] loads: the hash tables
-    /// of the prepared keys, then their cells, and then their entries.
-    pub fn find_addresses(&self, prepared: &mut PreparedInputs) {
-        let keyspace = &self.keyspace;
-        prepared.round = match prepared.round {
-            Round::Tables => {
-                for key in &mut prepared.keys {
-                    key.db = self.clients.db_of(key.client);
-                }
-                prepared.collect(|db, key| keyspace.table_address(db, key));
-                Round::Cells
-            }
-            Round::Cells => {
-                prepared.collect(|db, key| keyspace.cells_address(db, key));
-                Round::Entries
-            }
-            Round::Entries => {
-                prepared.collect(|db, key| keyspace.entry_address(db, key));
-                Round::Done
-            }
-            Round::Done => Round::Done,
-        };
-    }
-
-    /// Calls `execute`, during which [`Self::handle_inputs`] and [`Self::handle_inputs_inline`] use
-    /// `prepared` instead of parsing the same bytes again.
-    ///
-    /// `buffer` must be the unchanged buffer of the last [`PreparedInputs::prepare`]. Otherwise the
-    /// commands that run are unspecified.
-    pub fn with_prepared<R>(
-        &mut self,
-        buffer: &[u8],
-        prepared: &mut PreparedInputs,
-        execute: impl FnOnce(&mut Self) -> R,
-    ) -> R {
-        prepared.requests.base = buffer.as_ptr().addr();
-        core::mem::swap(&mut self.executor.prepared, &mut prepared.requests);
-        let result = execute(self);
-        core::mem::swap(&mut self.executor.prepared, &mut prepared.requests);
-        prepared.latest = self.env.names.are_default().then(|| Rules {
-            limits: self.env.settings.limits,
-            hashing: self.keyspace.key_hashing(),
-        });
-        result
     }
 }
 

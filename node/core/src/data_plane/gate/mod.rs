@@ -8,7 +8,7 @@
 //! | --- | --- |
 //! | Control messages, the link to the primary, disk results, follow-ups | Queued here, unless [`Gate::admits`] lists them |
 //! | Client commands | Postponed or refused by [`Gate::check_command`] |
-//! | Timers | Only those that `workflows/cron.rs` marks as `Always` run |
+//! | Timers | Only those that `workflows/cron.rs` marks as `Always` run, or as `ForLoads` during a reload |
 //! | Blocked clients and migrations | Not advanced |
 //!
 //! To the rest of the cluster, a closed gate therefore looks like a slow data thread, which every

@@ -42,7 +42,7 @@ impl Persistence {
     }
 
     /// Returns whether the node is starting, or is loading an RDB file or the AOF.
-    pub(crate) fn is_loading(&self) -> bool {
+    pub(crate) fn is_loading_files(&self) -> bool {
         self.loading.is_loading() || self.aof.is_loading()
     }
 

@@ -1,7 +1,7 @@
 //! Tracks whether the dataset equals its replication offset, and how new it is.
 //!
 //! Every change of the data outside the replication stream goes through this module: a full resync,
-//! or else `mark_diverged`. Data files take their position from here.
+//! or else [`Replication::diverge`]. Data files take their position from here.
 
 use shoal_replication::{History, Primary, ShardState};
 use shoal_slots::{Epoch, ReplOffset};
@@ -125,7 +125,7 @@ impl Lineage {
 impl Replication {
     /// Does the work of `mark_diverged` in `workflows/role.rs`. Returns `true` if the link to the
     /// primary has been closed, so that the caller must handle its events.
-
+    #[must_use]
     pub(crate) fn diverge(&mut self, reason: &str, aof: &mut Aof, outbox: &mut Outbox) -> bool {
         let sync = self.sync.as_deref_mut();
         self.lineage

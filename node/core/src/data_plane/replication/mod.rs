@@ -11,9 +11,10 @@ pub(crate) mod stream;
 pub(crate) mod sync;
 pub(crate) mod unapplied;
 
+use shoal_keyspace::Keyspace;
 use shoal_keyspace::command::CommandSpec;
 use shoal_replication::{Primary, ReplicaConfig};
-use shoal_slots::Instant;
+use shoal_slots::{ClusterView, Instant};
 
 use super::base::{Env, settings};
 use super::persistence::Persistence;
@@ -89,6 +90,11 @@ impl Replication {
     pub(crate) fn position(&self) -> ReplPosition {
         self.lineage
             .position(&self.primary, self.upstream.as_deref())
+    }
+
+    /// Returns the status that is reported to the control plane.
+    pub(crate) fn status(&self, view: &ClusterView, keyspace: &Keyspace) -> ReplicationStatus {
+        status(&self.primary, self.upstream.as_deref(), view, keyspace)
     }
 }
 

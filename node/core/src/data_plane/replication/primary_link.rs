@@ -1,8 +1,7 @@
 //! A replica's link to its primary.
 //!
 //! `shoal_replication::Replica` implements the protocol and tracks the offset, and
-//! `workflows/link.rs`
-//! handles its events. This module holds the remaining state of the connection.
+//! `workflows/link.rs` handles its events. This module holds the remaining state of the connection.
 
 use core::time::Duration;
 use std::sync::Arc;

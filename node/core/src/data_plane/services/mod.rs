@@ -1,6 +1,6 @@
 //! Procedures that span several components, but never execute a command.
 //!
-//! They cannot re-enter the data plane, so a command handler may call them at any point.
+//! They cannot re-enter the data plane: no command or workflow runs during a call to one.
 
 mod expiry;
 mod import_mode;

@@ -27,13 +27,14 @@ pub(crate) fn update_slow_path(plane: &mut DataPlane) {
     plane.keyspace.set_expired_keys(ExpiredKeys::ByRole);
 }
 
-/// In debug builds, panics if a condition has changed without a call to [`update_slow_path`].
+/// In debug builds, panics if a condition has begun to apply since [`update_slow_path`], which
+/// would let a command skip a check. A flag may stay set after its condition has ended.
 #[inline]
 pub(crate) fn debug_assert_slow_path(plane: &DataPlane) {
     debug_assert_eq!(
-        current_flags(plane),
-        plane.slow_path,
-        "stale `SlowPath` flags"
+        current_flags(plane) - plane.slow_path,
+        SlowPath::empty(),
+        "missing `SlowPath` flags"
     );
 }
 

@@ -69,6 +69,6 @@ pub(super) fn drop_slots(plane: &mut DataPlane, slots: &SlotSet) {
 #[inline]
 pub(super) fn advance_slot_migrations(plane: &mut DataPlane) {
     if !plane.resharding.slot_migrations.is_idle() && !plane.gate.is_closed() {
-        SlotMigrator::of(plane).advance();
+        SlotMigrator::of(plane).advance_all();
     }
 }

@@ -190,12 +190,18 @@ pub(crate) fn find_pending_work(plane: &DataPlane) -> PendingWork {
 /// Runs `work` as one call into the data plane on the data thread, and then all pending work.
 pub(crate) fn run_call(plane: &mut DataPlane, now: Now, work: impl FnOnce(&mut DataPlane)) {
     if plane.schedule.deferred == PendingWork::Execute {
-        plane.catch_up(now);
+        catch_up(plane, now);
     }
     plane.outbox.now = now;
     update_slow_path(plane);
     work(plane);
     finish_call(plane);
+}
+
+/// Performs the work that an I/O thread has deferred.
+pub(crate) fn catch_up(plane: &mut DataPlane, now: Now) {
+    plane.schedule.deferred = PendingWork::None;
+    run_timed_call(plane, now, |_| {});
 }
 
 /// Like [`run_call`], and counts the call in the event-loop statistics.

@@ -55,6 +55,8 @@ fn reset_or_disconnect_ends_monitor() {
     assert_eq!(rig.ask(watcher, "RESET"), "+RESET\r\n");
     rig.ask(client, "SET a 1");
     assert_eq!(rig.read(watcher), "");
+    let replies = rig.send(watcher, b"MONITOR\r\nRESET\r\nPING\r\n");
+    assert!(replies.ends_with("+RESET\r\n+PONG\r\n"), "{replies}");
     rig.ask(watcher, "MONITOR");
     rig.disconnect(watcher);
     assert_eq!(rig.ask(client, "SET a 1"), "+OK\r\n");

@@ -1,8 +1,8 @@
 //! `MULTI`, `EXEC`, `DISCARD`, `WATCH`, `UNWATCH`.
 //!
 //! After `MULTI`, each command passes all checks and is then queued ([`Transaction`]). `EXEC` runs
-//! the queue without interleaving other clients (`execution/exec.rs`). The keyspace reports every change to a
-//! watched key ([`watch`]), including expiry, eviction, flushes, `SWAPDB` and a reload.
+//! the queue without interleaving other clients (`execution/exec.rs`). The keyspace reports every
+//! change to a watched key ([`watch`]), including expiry, eviction, flushes, `SWAPDB` and a reload.
 
 pub(crate) mod watch;
 

@@ -42,10 +42,11 @@ impl SlotMigrator<'_> {
         }
     }
 
-    /// Acts on the inputs since the previous call, and on timeouts.
+    /// Acts on the inputs since the previous call, and on timeouts. Unless the caller has closed
+    /// the gate itself, the gate must be open.
     #[inline(never)]
-    pub(crate) fn advance(&mut self) {
-        if !self.is_primary() || self.persistence.is_loading() {
+    pub(crate) fn advance_all(&mut self) {
+        if !self.is_primary() || self.persistence.is_loading_files() {
             self.resharding.slot_migrations.copies.stop();
         }
         let mut index = 0;
@@ -71,7 +72,7 @@ impl SlotMigrator<'_> {
     /// Returns `true` if commands may be appended to the replication stream and the AOF now.
     pub(crate) fn may_propagate(&self) -> bool {
         self.is_primary()
-            && !self.persistence.is_loading()
+            && !self.persistence.is_loading_files()
             && !self.pause.for_handover_or_shutdown()
     }
 
@@ -325,7 +326,7 @@ impl SlotMigrator<'_> {
         };
         let text = format!("Slot {kind} {id} has ended: {state}{reason}");
         self.outbox.log(level, text);
-        if self.is_primary() && !self.persistence.is_loading() {
+        if self.is_primary() && !self.persistence.is_loading_files() {
             self.resharding
                 .slot_migrations
                 .copies

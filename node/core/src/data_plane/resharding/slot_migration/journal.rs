@@ -127,7 +127,7 @@ impl SlotMigrator<'_> {
         migrations.fail_for_reload(self.outbox.now);
         // The reload itself has closed the gate.
         if !self.resharding.slot_migrations.is_idle() {
-            self.advance();
+            self.advance_all();
         }
         if self.resharding.slot_migrations.is_deleting() && self.may_propagate() {
             let rest = self.delete_keys(
@@ -158,7 +158,7 @@ impl SlotMigrator<'_> {
 
     /// Ends the records of finished and interrupted migrations, and hides the remaining copies.
     pub(super) fn clean_up(&mut self) {
-        if self.is_primary() && !self.persistence.is_loading() {
+        if self.is_primary() && !self.persistence.is_loading_files() {
             let SlotMigrations {
                 exports,
                 imports,

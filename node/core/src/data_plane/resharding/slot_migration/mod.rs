@@ -1,8 +1,8 @@
 //! Atomic slot migration (`CLUSTER MIGRATESLOTS`).
 //!
-//! [`shoal_migration`] implements the protocol, and [`shoal_keyspace::SlotExporter`] turns keys into
-//! commands. This module connects them to the links, the clients, the replication stream and the
-//! control plane. `node/docs/internals/migration.md` has the specification, and
+//! [`shoal_migration`] implements the protocol, and [`shoal_keyspace::SlotExporter`] turns keys
+//! into commands. This module connects them to the links, the clients, the replication stream and
+//! the control plane. `node/docs/internals/migration.md` has the specification, and
 //! `execution/import.rs` executes the commands that a source sends.
 //!
 //! | File | Job |
@@ -57,7 +57,7 @@ pub(crate) struct Breakpoints {
 
 /// The running migrations, the journal of this shard, and the finished migrations.
 ///
-/// The methods record inputs. [`SlotMigrator::advance`] acts on them before the call into the data
+/// The methods record inputs. [`SlotMigrator::advance_all`] acts on them before the call into the data
 /// plane returns.
 #[derive(Debug, Default)]
 pub(crate) struct SlotMigrations {
@@ -109,7 +109,7 @@ impl SlotMigrations {
         }
     }
 
-    /// Returns `true` if [`SlotMigrator::advance`] has nothing to do.
+    /// Returns `true` if [`SlotMigrator::advance_all`] has nothing to do.
     #[inline]
     pub(crate) fn is_idle(&self) -> bool {
         let is_waiting = self.deferred_failover.is_some() || self.inherited.is_some();
@@ -167,7 +167,7 @@ impl SlotMigrations {
         self.copies.journal()
     }
 
-    /// Returns the time at which [`SlotMigrator::advance`] must run next. `key_delay` is the value
+    /// Returns the time at which [`SlotMigrator::advance_all`] must run next. `key_delay` is the value
     /// of `rdb-key-save-delay`.
     #[inline]
     pub(crate) fn due(&self, key_delay: i64) -> Option<Instant> {
