@@ -55,7 +55,7 @@ impl DataPlane {
 
     /// Runs the timers that are due. Early or repeated calls have no effect.
     pub fn handle_timeout(&mut self, now: Now) {
-        run_timed_call(self, now, |plane| fire_timers(plane));
+        run_timed_call(self, now, fire_timers);
     }
 
     /// Starts a shutdown on a signal. Acts like `SHUTDOWN` without a client to reply to. The
