@@ -5,51 +5,19 @@ use bytes::Bytes;
 use crate::encodings::string::{SHARED_LEN_MIN, Text};
 use crate::rdb::{IncrementalDump, IncrementalRestore};
 
-/// The state that the caller provides before a command and withdraws afterwards. The default value
-/// has no effect on any command.
-///
-/// The caller determines how long each part lasts. One input buffer, for example, holds a whole
-/// pipeline.
+/// The state that lasts for one command. The default value has no effect on any command, and
+/// [`Keyspace::end_command`](crate::Keyspace::end_command) restores it.
 #[derive(Debug, Default)]
 pub(crate) struct CallState {
     /// Whether accesses leave the LRU or LFU clock unchanged (`CLIENT NO-TOUCH`).
     pub(crate) no_touch: bool,
-    /// The network input buffers of the current command. A large string value can keep a reference
-    /// to one of them instead of copying its bytes.
-    input: Vec<Bytes>,
     /// The length in bytes of the longest string that the caller can send without a copy.
     reply_len_max: usize,
     /// The string with which the current command replies, if the caller is to send it.
     reply: Option<Bytes>,
-    /// The value for the next `RESTORE`, if it was deserialized incrementally before the command
-    /// runs.
-    pub(crate) restore: Option<IncrementalRestore>,
-    /// The payload for the next `DUMP`, if it was serialized incrementally before the command runs.
-    pub(crate) dump: Option<Box<IncrementalDump>>,
 }
 
 impl CallState {
-    pub(crate) fn share_input(&mut self, input: Option<Bytes>) {
-        self.input = Vec::from_iter(input);
-    }
-
-    pub(crate) fn share_arguments(&mut self, arguments: impl Iterator<Item = Bytes>) {
-        self.input.extend(arguments);
-    }
-
-    /// Returns a string that shares the memory of `part`, if `part` lies in one of the input
-    /// buffers and makes up at least 15/16 of it. The string keeps the whole buffer alive, so
-    /// sharing a smaller part would waste memory.
-    #[inline]
-    pub(crate) fn keep(&self, part: &[u8]) -> Option<Text> {
-        self.input.iter().find_map(|input| {
-            let (start, at) = (input.as_ptr().addr(), part.as_ptr().addr());
-            let inside = start <= at && at + part.len() <= start + input.len();
-            let most = inside && part.len() >= input.len() - input.len() / 16;
-            most.then(|| Text::Shared(Box::new(input.slice_ref(part))))
-        })
-    }
-
     #[inline]
     pub(crate) const fn allow_shared_reply(&mut self, len_max: usize) {
         self.reply_len_max = len_max;
@@ -72,6 +40,43 @@ impl CallState {
     }
 }
 
+/// Large values that the caller provides in advance. They can outlast a command: an input buffer
+/// holds a whole pipeline, and a prepared payload waits until its command is retried.
+#[derive(Debug, Default)]
+pub(crate) struct Payloads {
+    /// The network input buffers of the current command. A large string value can keep a reference
+    /// to one of them instead of copying its bytes.
+    input: Vec<Bytes>,
+    /// The value for the next `RESTORE`, if it was deserialized incrementally before the command
+    /// runs.
+    pub(crate) restore: Option<IncrementalRestore>,
+    /// The payload for the next `DUMP`, if it was serialized incrementally before the command runs.
+    pub(crate) dump: Option<Box<IncrementalDump>>,
+}
+
+impl Payloads {
+    pub(crate) fn share_input(&mut self, input: Option<Bytes>) {
+        self.input = Vec::from_iter(input);
+    }
+
+    pub(crate) fn share_arguments(&mut self, arguments: impl Iterator<Item = Bytes>) {
+        self.input.extend(arguments);
+    }
+
+    /// Returns a string that shares the memory of `part`, if `part` lies in one of the input
+    /// buffers and makes up at least 15/16 of it. The string keeps the whole buffer alive, so
+    /// sharing a smaller part would waste memory.
+    #[inline]
+    pub(crate) fn keep(&self, part: &[u8]) -> Option<Text> {
+        self.input.iter().find_map(|input| {
+            let (start, at) = (input.as_ptr().addr(), part.as_ptr().addr());
+            let inside = start <= at && at + part.len() <= start + input.len();
+            let most = inside && part.len() >= input.len() - input.len() / 16;
+            most.then(|| Text::Shared(Box::new(input.slice_ref(part))))
+        })
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -79,16 +84,16 @@ mod tests {
     #[test]
     fn string_that_fills_most_of_input_buffer_is_stored_without_copy() {
         let input = Bytes::from(vec![b'x'; 1000]);
-        let mut call = CallState::default();
-        assert!(call.keep(&input).is_none());
-        call.share_input(Some(input.clone()));
-        let kept = call
+        let mut payloads = Payloads::default();
+        assert!(payloads.keep(&input).is_none());
+        payloads.share_input(Some(input.clone()));
+        let kept = payloads
             .keep(&input[10..990])
             .expect("fills most of the buffer");
         assert_eq!((kept.len(), kept.as_ptr()), (980, input[10..].as_ptr()));
-        assert!(call.keep(&input[..500]).is_none());
+        assert!(payloads.keep(&input[..500]).is_none());
         assert!(
-            call.keep(&[b'x'; 1000]).is_none(),
+            payloads.keep(&[b'x'; 1000]).is_none(),
             "equal bytes outside of the input buffer"
         );
     }

@@ -26,13 +26,13 @@ impl Keyspace {
     /// makes up nearly all of the buffer. Sharing is worthwhile only for buffers of several
     /// megabytes.
     pub fn share_input(&mut self, input: Option<Bytes>) {
-        self.call.share_input(input);
+        self.payloads.share_input(input);
     }
 
     /// Lets the next commands store large `arguments` without copying them. Use this in addition to
     /// [`Self::share_input`] for arguments that have their own allocations.
     pub fn share_arguments(&mut self, arguments: impl Iterator<Item = Bytes>) {
-        self.call.share_arguments(arguments);
+        self.payloads.share_arguments(arguments);
     }
 
     /// Lets the next command omit its reply if that is a long bulk string of at most `len_max`
@@ -47,6 +47,12 @@ impl Keyspace {
     #[inline]
     pub const fn take_shared_reply(&mut self) -> Option<Bytes> {
         self.call.take_shared_reply()
+    }
+
+    /// Like [`Self::take_shared_reply`], and also ends the effect of [`Self::set_no_touch`].
+    #[inline]
+    pub fn end_command(&mut self) -> Option<Bytes> {
+        core::mem::take(&mut self.call).take_shared_reply()
     }
 
     /// Returns the length of the string at `key`, if it is too long to be stored inside its entry.
@@ -80,7 +86,7 @@ impl Keyspace {
     /// Provides a payload that was serialized in advance, which the next `DUMP` of the same string
     /// then returns. `None` discards the stored payload.
     pub fn set_prepared_dump(&mut self, dump: Option<IncrementalDump>) {
-        self.call.dump = dump.map(Box::new);
+        self.payloads.dump = dump.map(Box::new);
     }
 
     /// Starts deserializing a `DUMP` payload for an upcoming `RESTORE`. Returns `None` if the
@@ -98,7 +104,7 @@ impl Keyspace {
     /// Provides a value that was deserialized in advance, which the next `RESTORE` of the same
     /// payload then uses. `None` discards the stored value.
     pub fn set_prepared_restore(&mut self, restore: Option<IncrementalRestore>) {
-        let old = core::mem::replace(&mut self.call.restore, restore);
+        let old = core::mem::replace(&mut self.payloads.restore, restore);
         if let Some(value) = old.and_then(IncrementalRestore::into_collection) {
             self.lazy_free_queue_mut().lazy_free_value(value);
         }
@@ -112,7 +118,7 @@ impl Keyspace {
         payload: &[u8],
         expiry: Option<i64>,
     ) -> Result<Entry, DumpError> {
-        let restore = match self.call.restore.take_if(|it| it.is_of(payload)) {
+        let restore = match self.payloads.restore.take_if(|it| it.is_of(payload)) {
             Some(prepared) => prepared,
             None => IncrementalRestore::new(payload, &self.options)?,
         };

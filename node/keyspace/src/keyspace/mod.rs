@@ -21,7 +21,7 @@ use rand_pcg::Pcg64Mcg;
 use shoal_slots::{SLOT_COUNT, Slot, UnixMillis};
 
 use crate::access::is_expired;
-use crate::call_state::CallState;
+use crate::call_state::{CallState, Payloads};
 use crate::database::Database;
 use crate::databases::Databases;
 use crate::defrag::DefragStats;
@@ -123,6 +123,7 @@ pub struct Keyspace {
     pub(crate) tables: Tables,
     pub(crate) signals: Signals,
     pub(crate) call: CallState,
+    pub(crate) payloads: Payloads,
     expirer: Expirer,
     evictor: Evictor,
     pub(crate) options: Options,
@@ -141,6 +142,7 @@ impl Keyspace {
             tables: Tables::new(databases, config.cluster, hasher.clone()),
             signals: Signals::new(hasher, ExcludedSlots::default()),
             call: CallState::default(),
+            payloads: Payloads::default(),
             expirer: Expirer::default(),
             evictor: Evictor::default(),
             options: config.options,

@@ -139,7 +139,6 @@ pub(super) fn apply_on_keyspace(
 ) {
     let mut effects = Effects::new(false);
     effects.wanted_events = plane.dataset.effects.wanted_events;
-    plane.keyspace.set_no_touch(false);
     run(&mut Ctx {
         keyspace: &mut plane.keyspace,
         args,

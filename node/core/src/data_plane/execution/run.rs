@@ -50,9 +50,6 @@ pub(super) fn run_on_keyspace(
     run(&mut ctx);
     let failed = ctx.reply.since(mark).first() == Some(&b'-');
     let full = ctx.reply.is_full();
-    if let Some(string) = plane.keyspace.take_shared_reply() {
-        plane.clients.reply_shared(client, string);
-    }
     after_handler(plane, client, spec, request, db);
     Recorder::of(plane).end_timing(client, spec, request.args, began, failed);
     if full {
@@ -177,7 +174,7 @@ pub(crate) fn run_without_reply(
     after_handler(plane, client, spec, request, db);
 }
 
-/// Publishes the keyspace notifications of a handler, and propagates its effects.
+/// Completes a keyspace handler's reply, publishes its notifications, and propagates its effects.
 #[inline(always)]
 pub(super) fn after_handler(
     plane: &mut DataPlane,
@@ -186,6 +183,9 @@ pub(super) fn after_handler(
     request: Request<'_>,
     db: usize,
 ) {
+    if let Some(string) = plane.keyspace.end_command() {
+        plane.clients.reply_shared(client, string);
+    }
     if !plane.dataset.effects.events.is_empty() {
         let events = core::mem::take(&mut plane.dataset.effects.events);
         Notifier::of(plane).publish_events(&events);

@@ -17,7 +17,7 @@ use crate::times::{TimeForm, is_past};
 pub(crate) fn dump(ctx: &mut Ctx<'_>) {
     let (access, key) = (ctx.access(), ctx.arg(1));
     let family = ctx.keyspace.options().family;
-    let packed = ctx.keyspace.call.dump.take();
+    let packed = ctx.keyspace.payloads.dump.take();
     let Some(entry) = ctx.keyspace.read(access, key, ctx.effects) else {
         return ctx.reply.null();
     };

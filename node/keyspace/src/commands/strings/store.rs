@@ -29,7 +29,7 @@ pub(super) fn store(
     when: Option<i64>,
     keep_ttl: bool,
 ) {
-    let payload = match ctx.keyspace.call.keep(text) {
+    let payload = match ctx.keyspace.payloads.keep(text) {
         None => payload_of(text),
         Some(kept) => Payload::Boxed(Box::new(Value::String(kept))),
     };
