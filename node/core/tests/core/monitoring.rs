@@ -2,7 +2,7 @@
 
 use shoal_core::{PeerInfo, ToData};
 
-use crate::support::{Rig, whole_cluster};
+use crate::support::{Rig, assert_contains, whole_cluster};
 
 #[test]
 fn errorstats_with_script_error_codes_match_redis() {
@@ -22,18 +22,14 @@ fn errorstats_with_script_error_codes_match_redis() {
 #[test]
 fn line_breaks_in_addresses_cannot_inject_info_fields() {
     let (mut rig, [client, replica]) = Rig::standalone("").with_clients();
-    let reply = rig.ask(replica, "REPLCONF ip-address a,port=1\r\nforged:1");
-    assert_eq!(reply, "+OK\r\n");
+    let command = "REPLCONF ip-address a,port=1\r\nforged:1";
+    rig.expect(replica, command, "+OK\r\n");
     rig.ask(replica, "PSYNC ? -1");
-    let info = rig.ask(client, "INFO replication");
-    assert!(
-        info.contains("slave0:ip=a_port_1__forged:1,port=0,"),
-        "{info}"
-    );
+    let expected = "slave0:ip=a_port_1__forged:1,port=0,";
+    rig.expect_contains(client, "INFO replication", expected);
 
-    assert_eq!(rig.ask(client, "REPLICAOF b\r\nforged:1 1"), "+OK\r\n");
-    let info = rig.ask(client, "INFO replication");
-    assert!(info.contains("master_host:b__forged:1\r\n"), "{info}");
+    rig.expect(client, "REPLICAOF b\r\nforged:1 1", "+OK\r\n");
+    rig.expect_contains(client, "INFO replication", "master_host:b__forged:1\r\n");
 }
 
 /// An internal client can also run commands that `rename-command` has disabled.
@@ -52,16 +48,16 @@ fn commands_from_an_internal_connection_are_hidden_from_stats_slowlog_and_monito
     rig.ask(monitor, "MONITOR");
     let slow = rig.ask(own, "SLOWLOG LEN");
 
-    assert_eq!(rig.ask(own, "PING"), "+PONG\r\n");
-    assert!(rig.ask(own, "CLUSTER INFO").starts_with("-ERR"));
+    rig.expect(own, "PING", "+PONG\r\n");
+    rig.expect_prefix(own, "CLUSTER INFO", "-ERR");
     let info = rig.ask(own, "INFO all");
-    assert!(info.contains("total_commands_processed:1\r\n"), "{info}");
+    assert_contains(&info, "total_commands_processed:1\r\n");
     assert!(
         !info.contains("errorstat_") && !info.contains("cmdstat_ping"),
         "{info}"
     );
-    assert_eq!(rig.ask(own, "SLOWLOG LEN"), slow);
-    assert_eq!(rig.read(monitor), "");
+    rig.expect(own, "SLOWLOG LEN", &slow);
+    rig.expect_output(monitor, "");
 }
 
 #[test]
@@ -103,7 +99,7 @@ fn info_counts_database_denials_without_cluster() {
     let (mut rig, [admin, client]) = Rig::standalone("").with_clients();
     rig.ask(admin, "ACL SETUSER u on nopass +@all ~* db=0");
     rig.ask(client, "AUTH u any");
-    assert!(rig.ask(client, "SELECT 1").starts_with("-NOPERM"));
+    rig.expect_prefix(client, "SELECT 1", "-NOPERM");
     assert_eq!(rig.stat(admin, "acl_access_denied_db"), 1);
 }
 
@@ -122,9 +118,6 @@ fn memory_stats_match_info_for_bus_links_scripts_and_functions() {
     ] {
         let bytes = rig.stat(client, field);
         assert_ne!(bytes, 0, "{field}");
-        assert!(
-            stats.contains(&format!("{name}\r\n:{bytes}\r\n")),
-            "{stats}"
-        );
+        assert_contains(&stats, &format!("{name}\r\n:{bytes}\r\n"));
     }
 }

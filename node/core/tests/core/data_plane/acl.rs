@@ -1,16 +1,14 @@
 //! ACL enforcement, and the effect of user changes on connected clients.
 
-use crate::support::{Rig, encode};
+use crate::support::{Rig, assert_contains, encode};
 
 /// Returns a server, a client of the default user, and a client of `alice`, who has `rules`.
 fn with_alice(rules: &str) -> (Rig, shoal_core::ClientId, shoal_core::ClientId) {
     let (mut rig, [admin]) = Rig::standalone("").with_clients();
-    assert_eq!(
-        rig.ask(admin, &format!("ACL SETUSER alice on >secret {rules}")),
-        "+OK\r\n"
-    );
+    let command = format!("ACL SETUSER alice on >secret {rules}");
+    rig.expect(admin, &command, "+OK\r\n");
     let alice = rig.client();
-    assert_eq!(rig.ask(alice, "AUTH alice secret"), "+OK\r\n");
+    rig.expect(alice, "AUTH alice secret", "+OK\r\n");
     (rig, admin, alice)
 }
 
@@ -34,7 +32,7 @@ fn denied_command_key_or_channel_returns_redis_noperm_error() {
             "-NOPERM No permissions to access a channel\r\n",
         ),
     ] {
-        assert_eq!(rig.ask(alice, command), reply, "{command}");
+        rig.expect(alice, command, reply);
     }
 }
 
@@ -43,14 +41,11 @@ fn noperm_errors_use_old_wording_when_emulating_redis_7_0() {
     let (mut rig, [client]) = Rig::standalone("encoding-version 7.0\n").with_clients();
     rig.ask(client, "ACL SETUSER alice on nopass +get +acl|whoami ~a");
     rig.ask(client, "AUTH alice x");
-    assert_eq!(
-        rig.ask(client, "GET b"),
-        "-NOPERM this user has no permissions to access one of the keys used as arguments\r\n"
-    );
-    assert_eq!(
-        rig.ask(client, "DEL a"),
-        "-NOPERM this user has no permissions to run the 'del' command\r\n"
-    );
+    let expected =
+        "-NOPERM this user has no permissions to access one of the keys used as arguments\r\n";
+    rig.expect(client, "GET b", expected);
+    let expected = "-NOPERM this user has no permissions to run the 'del' command\r\n";
+    rig.expect(client, "DEL a", expected);
 }
 
 #[test]
@@ -78,17 +73,14 @@ fn key_read_and_write_permissions_are_checked_separately() {
 fn exec_rechecks_permissions_of_queued_commands() {
     let (mut rig, admin, alice) = with_alice("+@all ~*");
     rig.ask(alice, "MULTI");
-    assert_eq!(rig.ask(alice, "INCR a"), "+QUEUED\r\n");
+    rig.expect(alice, "INCR a", "+QUEUED\r\n");
     rig.ask(admin, "ACL SETUSER alice -incr");
-    let reply = rig.ask(alice, "EXEC");
-    assert!(
-        reply.starts_with("*1\r\n-NOPERM ACLs rules changed between the moment"),
-        "{reply}"
-    );
-    assert!(rig.ask(admin, "ACL LOG").contains("multi"));
+    let expected = "*1\r\n-NOPERM ACLs rules changed between the moment";
+    rig.expect_prefix(alice, "EXEC", expected);
+    rig.expect_contains(admin, "ACL LOG", "multi");
     rig.ask(alice, "MULTI");
-    assert!(rig.ask(alice, "INCR a").starts_with("-NOPERM"));
-    assert!(rig.ask(alice, "EXEC").starts_with("-EXECABORT"));
+    rig.expect_prefix(alice, "INCR a", "-NOPERM");
+    rig.expect_prefix(alice, "EXEC", "-EXECABORT");
 }
 
 #[test]
@@ -99,42 +91,37 @@ fn script_runs_with_permissions_of_its_caller() {
     assert_eq!(rig.send(alice, &script), "*2\r\n:1\r\n$-1\r\n");
     let reply = rig.ask(alice, "EVAL return(redis.call('incr','a1')) 0");
     let text = "ACL failure in script: User alice has no permissions to run the 'incr' command";
-    assert!(reply.contains(text), "{reply}");
-    assert!(rig.ask(admin, "ACL LOG 1").contains("lua"));
+    assert_contains(&reply, text);
+    rig.expect_contains(admin, "ACL LOG 1", "lua");
 }
 
 #[test]
 fn blocked_command_rechecks_permissions_when_woken() {
     let (mut rig, admin, alice) = with_alice("+@all allkeys");
-    assert_eq!(rig.ask(alice, "BLPOP list 0"), "");
+    rig.block(alice, "BLPOP list 0");
     rig.ask(admin, "ACL SETUSER alice resetkeys");
     rig.ask(admin, "LPUSH list x");
-    assert_eq!(
-        rig.read(alice),
-        "-NOPERM No permissions to access a key\r\n"
-    );
+    rig.expect_output(alice, "-NOPERM No permissions to access a key\r\n");
 }
 
 #[test]
 fn acl_deluser_disconnects_clients_of_deleted_user() {
     let (mut rig, admin, alice) = with_alice("+@all");
-    assert_eq!(rig.ask(admin, "ACL DELUSER alice bob"), ":1\r\n");
+    rig.expect(admin, "ACL DELUSER alice bob", ":1\r\n");
     assert!(rig.closed.contains(&alice) && !rig.closed.contains(&admin));
     let (mut rig, _, alice) = with_alice("+@all");
-    assert_eq!(rig.ask(alice, "ACL DELUSER alice"), ":1\r\n");
+    rig.expect(alice, "ACL DELUSER alice", ":1\r\n");
     assert!(rig.closed.contains(&alice));
     let admin = rig.client();
-    let reply = rig.ask(admin, "ACL DELUSER default");
-    assert_eq!(reply, "-ERR The 'default' user cannot be removed\r\n");
+    let expected = "-ERR The 'default' user cannot be removed\r\n";
+    rig.expect(admin, "ACL DELUSER default", expected);
 }
 
 #[test]
 fn commands_get_noperm_after_a_transaction_deletes_its_own_acl_user() {
     let (mut rig, admin, alice) = with_alice("+@all ~a*");
     rig.ask(admin, "SET a1 x");
-    for command in ["MULTI", "ACL DELUSER alice", "GET a1", "SET a1 y"] {
-        rig.ask(alice, command);
-    }
+    rig.ask_all(alice, &["MULTI", "ACL DELUSER alice", "GET a1", "SET a1 y"]);
     let reply = rig.ask(alice, "EXEC");
     let answers: Vec<&str> = reply.split("\r\n").collect();
     assert_eq!(answers[..2], ["*3", ":1"]);
@@ -142,7 +129,7 @@ fn commands_get_noperm_after_a_transaction_deletes_its_own_acl_user() {
         assert!(answer.starts_with("-NOPERM "), "{reply}");
     }
     assert!(rig.closed.contains(&alice));
-    assert_eq!(rig.ask(admin, "GET a1"), "$1\r\nx\r\n");
+    rig.expect(admin, "GET a1", "$1\r\nx\r\n");
 }
 
 #[test]
@@ -154,8 +141,8 @@ fn acl_rules_still_apply_to_a_running_script_after_its_caller_disconnects() {
     assert_eq!(rig.call(alice, &[b"EVAL", script.as_bytes(), b"0"]), "");
     rig.disconnect(alice);
     rig.advance_ms(500);
-    assert_eq!(rig.ask(admin, "GET a1"), "$1\r\n1\r\n");
-    assert_eq!(rig.ask(admin, "EXISTS b1 a3"), ":0\r\n");
+    rig.expect(admin, "GET a1", "$1\r\n1\r\n");
+    rig.expect(admin, "EXISTS b1 a3", ":0\r\n");
 }
 
 #[test]
@@ -169,18 +156,14 @@ fn acl_users_survive_config_rewrite_and_restart() {
         "(x on +@all -@dangerous %R~#b",
         "жук on ~ж*",
     ] {
-        assert_eq!(
-            rig.ask(admin, &format!("ACL SETUSER {user}")),
-            "+OK\r\n",
-            "{user}"
-        );
+        rig.expect(admin, &format!("ACL SETUSER {user}"), "+OK\r\n");
     }
     let users = rig.ask(admin, "ACL LIST");
     let text = String::from_utf8(rig.plane.rewritten_config(b"")).expect("text");
     let mut rig = Rig::standalone(&text);
     rig.plane.load_acl_users(None).expect("valid users");
     let admin = rig.client();
-    assert_eq!(rig.ask(admin, "ACL LIST"), users);
+    rig.expect(admin, "ACL LIST", &users);
     // A rule that a config file cannot represent is rejected by `ACL SETUSER`.
     assert_eq!(
         rig.call(admin, &[b"ACL", b"SETUSER", b"u", b"(~ab) +get)"]),
@@ -197,7 +180,7 @@ fn acl_setuser_disconnects_subscriber_of_revoked_channel() {
         ("-@all +ping", false),
     ] {
         let (mut rig, admin, alice) = with_alice("+@all &news*");
-        assert!(rig.ask(alice, "PSUBSCRIBE news").starts_with("-NOPERM"));
+        rig.expect_prefix(alice, "PSUBSCRIBE news", "-NOPERM");
         rig.ask(alice, "SUBSCRIBE news.sport");
         rig.ask(admin, &format!("ACL SETUSER alice {rules}"));
         assert_eq!(rig.closed.contains(&alice), closed, "{rules}");
@@ -213,37 +196,32 @@ fn acl_log_groups_repeated_denials_into_one_entry_with_a_count() {
     rig.ask(alice, "AUTH alice wrong");
     let log = rig.ask(admin, "ACL LOG");
     assert!(log.starts_with("*2\r\n"), "{log}");
-    assert!(
-        log.contains("$5\r\ncount\r\n:3\r\n$6\r\nreason\r\n$3\r\nkey\r\n"),
-        "{log}"
-    );
+    assert_contains(&log, "$5\r\ncount\r\n:3\r\n$6\r\nreason\r\n$3\r\nkey\r\n");
     assert!(log.contains("user=alice") && log.contains("entry-id\r\n:1\r\n"));
     let info = rig.ask(admin, "INFO stats");
     assert!(info.contains("acl_access_denied_key:3") && info.contains("acl_access_denied_auth:1"));
     rig.ask(admin, "ACL LOG RESET");
-    assert_eq!(rig.ask(admin, "ACL LOG"), "*0\r\n");
+    rig.expect(admin, "ACL LOG", "*0\r\n");
     rig.ask(admin, "CONFIG SET acllog-max-len 1");
     for key in ["x", "y"] {
         rig.ask(alice, &format!("GET {key}"));
     }
-    assert!(rig.ask(admin, "ACL LOG").starts_with("*1\r\n"));
+    rig.expect_prefix(admin, "ACL LOG", "*1\r\n");
 }
 
 #[test]
 fn setting_requirepass_affects_only_new_connections() {
     let (mut rig, [old]) = Rig::standalone("").with_clients();
-    assert_eq!(rig.ask(old, "CONFIG SET requirepass secret"), "+OK\r\n");
-    assert_eq!(rig.ask(old, "PING"), "+PONG\r\n");
+    rig.expect(old, "CONFIG SET requirepass secret", "+OK\r\n");
+    rig.expect(old, "PING", "+PONG\r\n");
     let new = rig.client();
-    assert_eq!(rig.ask(new, "PING"), "-NOAUTH Authentication required.\r\n");
-    assert_eq!(rig.ask(new, "AUTH secret"), "+OK\r\n");
+    rig.expect(new, "PING", "-NOAUTH Authentication required.\r\n");
+    rig.expect(new, "AUTH secret", "+OK\r\n");
     let third = rig.client();
     rig.ask(old, "CONFIG SET requirepass ");
-    assert!(
-        rig.ask(third, "AUTH x")
-            .starts_with("-ERR AUTH <password> called without any password")
-    );
-    assert_eq!(rig.ask(third, "PING"), "+PONG\r\n");
+    let expected = "-ERR AUTH <password> called without any password";
+    rig.expect_prefix(third, "AUTH x", expected);
+    rig.expect(third, "PING", "+PONG\r\n");
 }
 
 #[test]
@@ -251,11 +229,11 @@ fn by_and_get_options_of_sort_require_permission_to_read_all_keys() {
     let (mut rig, _, alice) = with_alice("+@all ~list %R~w_*");
     rig.ask(alice, "LPUSH list 1 2");
     let denied = "-ERR BY option of SORT denied due to insufficient ACL permissions.\r\n";
-    assert_eq!(rig.ask(alice, "SORT list BY w_*"), denied);
+    rig.expect(alice, "SORT list BY w_*", denied);
     let denied = "-ERR GET option of SORT denied due to insufficient ACL permissions.\r\n";
-    assert_eq!(rig.ask(alice, "SORT list GET #"), denied);
+    rig.expect(alice, "SORT list GET #", denied);
     let (mut rig, _, alice) = with_alice("+@all ~list %R~*");
-    assert_eq!(rig.ask(alice, "SORT list BY w_*"), "*0\r\n");
+    rig.expect(alice, "SORT list BY w_*", "*0\r\n");
 }
 
 #[test]
@@ -264,24 +242,24 @@ fn acl_load_restores_users_written_by_acl_save() {
     rig.ask(admin, "ACL SETUSER alice on nopass +@all ~*");
     let alice = rig.client();
     rig.ask(alice, "AUTH alice x");
-    assert_eq!(rig.ask(admin, "ACL SAVE"), "+OK\r\n");
+    rig.expect(admin, "ACL SAVE", "+OK\r\n");
     rig.ask(admin, "ACL SETUSER alice off");
-    assert_eq!(rig.ask(admin, "ACL LOAD"), "+OK\r\n");
-    assert_eq!(rig.ask(alice, "ACL WHOAMI"), "$5\r\nalice\r\n");
-    assert!(rig.ask(admin, "ACL LIST").contains("user alice on nopass"));
+    rig.expect(admin, "ACL LOAD", "+OK\r\n");
+    rig.expect(alice, "ACL WHOAMI", "$5\r\nalice\r\n");
+    rig.expect_contains(admin, "ACL LIST", "user alice on nopass");
 }
 
 #[track_caller]
 fn load_file(rig: &mut Rig, client: shoal_core::ClientId, text: &str) {
     rig.disk.put("users.acl", text.as_bytes());
-    assert_eq!(rig.ask(client, "ACL LOAD"), "+OK\r\n");
+    rig.expect(client, "ACL LOAD", "+OK\r\n");
 }
 
 /// Creates an unrestricted user and returns a client that is authenticated as that user.
 fn log_in(rig: &mut Rig, name: &str) -> shoal_core::ClientId {
     let client = rig.client();
     rig.ask(client, &format!("ACL SETUSER {name} on nopass ~* &* +@all"));
-    assert_eq!(rig.ask(client, &format!("AUTH {name} x")), "+OK\r\n");
+    rig.expect(client, &format!("AUTH {name} x"), "+OK\r\n");
     client
 }
 
@@ -290,26 +268,25 @@ fn acl_load_keeps_clients_of_remaining_users_and_applies_new_rules() {
     let mut rig = Rig::standalone("aclfile users.acl\n");
     let [same, limited, queued, blocked, disabled, removed] =
         ["same", "app", "app", "app", "disabled", "removed"].map(|name| log_in(&mut rig, name));
-    rig.ask(queued, "MULTI");
-    rig.ask(queued, "SET k v");
+    rig.multi(queued, &["SET k v"]);
     rig.ask(blocked, "BLPOP list 0");
     let file = "user same on nopass ~* &* +@all\n\
                 user app on >other ~* +@all -@write\n\
                 user disabled off ~* +@all\n";
     load_file(&mut rig, same, file);
     assert_eq!(rig.closed, [removed].into());
-    assert_eq!(rig.ask(disabled, "PING"), "+PONG\r\n");
-    assert_eq!(rig.ask(limited, "GET k"), "$-1\r\n");
-    assert!(rig.ask(limited, "SET k v").starts_with("-NOPERM "));
-    assert!(rig.ask(queued, "EXEC").starts_with("*1\r\n-NOPERM "));
-    assert_eq!(rig.ask(same, "RPUSH list x"), ":1\r\n");
+    rig.expect(disabled, "PING", "+PONG\r\n");
+    rig.expect(limited, "GET k", "$-1\r\n");
+    rig.expect_prefix(limited, "SET k v", "-NOPERM ");
+    rig.expect_prefix(queued, "EXEC", "*1\r\n-NOPERM ");
+    rig.expect(same, "RPUSH list x", ":1\r\n");
     assert!(rig.read(blocked).starts_with("-NOPERM "));
 
     // Clients that stayed connected through `ACL LOAD` are still affected by later changes to their
     // user.
     load_file(&mut rig, same, file);
     rig.ask(same, "ACL SETUSER app +set");
-    assert_eq!(rig.ask(limited, "SET k v"), "+OK\r\n");
+    rig.expect(limited, "SET k v", "+OK\r\n");
     rig.ask(same, "ACL DELUSER app");
     assert!(rig.closed.contains(&limited));
 }
@@ -349,17 +326,11 @@ fn acl_load_replies_to_caller_before_disconnecting_it() {
 fn acl_load_without_file_fails_and_keeps_users() {
     let (mut rig, [admin]) = Rig::standalone("aclfile users.acl\n").with_clients();
     rig.ask(admin, "ACL SETUSER alice on nopass +@all ~*");
-    let reply = rig.ask(admin, "ACL LOAD");
-    assert!(
-        reply.starts_with("-ERR Error loading ACLs, opening file"),
-        "{reply}"
-    );
-    assert!(rig.ask(admin, "ACL USERS").contains("alice"));
+    rig.expect_prefix(admin, "ACL LOAD", "-ERR Error loading ACLs, opening file");
+    rig.expect_contains(admin, "ACL USERS", "alice");
     let (mut rig, [admin]) = Rig::standalone("").with_clients();
-    assert!(
-        rig.ask(admin, "ACL LOAD")
-            .starts_with("-ERR This Redis instance is not configured")
-    );
+    let expected = "-ERR This Redis instance is not configured";
+    rig.expect_prefix(admin, "ACL LOAD", expected);
 }
 
 #[test]
@@ -367,24 +338,16 @@ fn users_in_config_are_loaded_and_validated_at_startup() {
     let mut rig = Rig::standalone("user alice on nopass +@all ~*\nuser default off\n");
     assert_eq!(rig.plane.load_acl_users(None), Ok(()));
     let client = rig.client();
-    assert_eq!(
-        rig.ask(client, "PING"),
-        "-NOAUTH Authentication required.\r\n"
-    );
-    assert_eq!(rig.ask(client, "AUTH alice x"), "+OK\r\n");
-    assert_eq!(rig.ask(client, "ACL WHOAMI"), "$5\r\nalice\r\n");
+    rig.expect(client, "PING", "-NOAUTH Authentication required.\r\n");
+    rig.expect(client, "AUTH alice x", "+OK\r\n");
+    rig.expect(client, "ACL WHOAMI", "$5\r\nalice\r\n");
     rig.ask(client, "RESET");
-    assert_eq!(
-        rig.ask(client, "PING"),
-        "-NOAUTH Authentication required.\r\n"
-    );
+    rig.expect(client, "PING", "-NOAUTH Authentication required.\r\n");
 
     let mut rig = Rig::standalone("user alice +nothing\n");
     let why = rig.plane.load_acl_users(None).unwrap_err();
-    assert!(
-        why.contains("Error loading ACL rule '+nothing' for the user named 'alice'"),
-        "{why}"
-    );
+    let expected = "Error loading ACL rule '+nothing' for the user named 'alice'";
+    assert_contains(&why, expected);
 }
 
 #[test]
@@ -452,28 +415,28 @@ fn denied_database_returns_valkey_noperm_error() {
             "$57\r\nUser alice has no permissions to access database FLUSHALL\r\n",
         ),
     ] {
-        assert_eq!(rig.ask(alice, command), reply, "{command}");
+        rig.expect(alice, command, reply);
     }
     let script = "EVAL return(redis.call('select',0)) 0";
     let reply = rig.ask(alice, script);
     let text = "ACL failure in script: No permissions to access database";
-    assert!(reply.contains(text), "{reply}");
+    assert_contains(&reply, text);
     let script = "EVAL return{redis.call('select',2),redis.call('get','k')} 0";
-    assert_eq!(rig.ask(alice, script), "*2\r\n+OK\r\n$1\r\nv\r\n");
+    rig.expect(alice, script, "*2\r\n+OK\r\n$1\r\nv\r\n");
     let log = rig.ask(admin, "ACL LOG");
     for word in ["database", "set", "flushall", "lua"] {
         assert!(log.contains(&format!("\r\n{word}\r\n")), "{word}: {log}");
     }
-    assert_eq!(rig.ask(alice, "MULTI"), "+OK\r\n");
-    assert_eq!(rig.ask(alice, "GET k"), "+QUEUED\r\n");
+    rig.expect(alice, "MULTI", "+OK\r\n");
+    rig.expect(alice, "GET k", "+QUEUED\r\n");
     rig.ask(admin, "ACL SETUSER alice db=0");
     let reply = rig.ask(alice, "EXEC");
     assert!(
         reply.ends_with("following reason: no permission\r\n"),
         "{reply}"
     );
-    let user = rig.ask(admin, "ACL GETUSER alice");
-    assert!(user.contains("$9\r\ndatabases\r\n$4\r\ndb=0\r\n"), "{user}");
+    let expected = "$9\r\ndatabases\r\n$4\r\ndb=0\r\n";
+    rig.expect_contains(admin, "ACL GETUSER alice", expected);
     // `databases` is omitted for unrestricted users, because older clients do not expect it.
     let user = rig.ask(admin, "ACL GETUSER default");
     assert!(!user.contains("databases"), "{user}");

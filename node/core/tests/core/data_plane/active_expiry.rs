@@ -28,7 +28,7 @@ fn active_expiry_quickly_deletes_a_few_expired_keys_among_many_without_ttl() {
     ];
     for (mut rig, reload) in rigs {
         let client = rig.client();
-        assert_eq!(rig.ask(client, "DEBUG POPULATE 40000 {tag}"), "+OK\r\n");
+        rig.expect(client, "DEBUG POPULATE 40000 {tag}", "+OK\r\n");
         for n in 0..20 {
             rig.ask(client, &format!("SET {{tag}}k{n} v PX 500"));
             rig.ask(client, &format!("HSETEX {{tag}}h{n} PX 500 FIELDS 1 f v"));
@@ -41,7 +41,7 @@ fn active_expiry_quickly_deletes_a_few_expired_keys_among_many_without_ttl() {
         }
         rig.advance_ms(DEADLINE_MS);
         assert_expired(&mut rig, client, 20, 20);
-        assert_eq!(rig.ask(client, "DBSIZE"), ":40000\r\n");
+        rig.expect(client, "DBSIZE", ":40000\r\n");
     }
 }
 

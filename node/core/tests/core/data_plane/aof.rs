@@ -85,14 +85,14 @@ fn aof_restores_writes_after_restart() {
 #[test]
 fn appendfsync_always_withholds_replies_until_fsync() {
     let (mut rig, [writer, reader]) = fresh("appendfsync always").with_clients();
-    assert_eq!(rig.ask(reader, "PING"), "+PONG\r\n");
+    rig.expect(reader, "PING", "+PONG\r\n");
     rig.disk_stalls = true;
-    assert_eq!(rig.ask(writer, "SET a 1"), "");
+    rig.expect(writer, "SET a 1", "");
     // A read that reveals the write also waits.
-    assert_eq!(rig.ask(reader, "GET a"), "");
+    rig.expect(reader, "GET a", "");
     rig.resume_disk();
-    assert_eq!(rig.read(writer), "+OK\r\n");
-    assert_eq!(rig.read(reader), "$1\r\n1\r\n");
+    rig.expect_output(writer, "+OK\r\n");
+    rig.expect_output(reader, "$1\r\n1\r\n");
     assert_eq!(
         rig.ask(reader, "GET a"),
         "$1\r\n1\r\n",
@@ -137,7 +137,7 @@ fn writes_during_fsync_share_next_fsync() {
     let clients: Vec<ClientId> = (0..20).map(|_| rig.client()).collect();
     rig.disk_stalls = true;
     for (n, client) in clients.iter().enumerate() {
-        assert_eq!(rig.ask(*client, &format!("SET key:{n} x")), "");
+        rig.expect(*client, &format!("SET key:{n} x"), "");
     }
     let queued_syncs = |rig: &Rig| {
         let syncs = rig.disk_queue.iter();
@@ -149,8 +149,8 @@ fn writes_during_fsync_share_next_fsync() {
     // The first fsync covers one client. The others share the next one.
     assert!(rig.disk_step());
     rig.drain();
-    assert_eq!(rig.read(clients[0]), "+OK\r\n");
-    assert_eq!(rig.read(clients[1]), "");
+    rig.expect_output(clients[0], "+OK\r\n");
+    rig.expect_output(clients[1], "");
     assert_eq!(
         queued_syncs(&rig),
         0,
@@ -187,11 +187,11 @@ fn quit_waits_for_replies_withheld_until_fsync() {
     let (mut rig, [client]) = fresh("appendfsync always").with_clients();
     rig.disk_stalls = true;
     rig.ask(client, "SET a 1");
-    assert_eq!(rig.ask(client, "QUIT"), "");
+    rig.expect(client, "QUIT", "");
     assert!(!rig.closed.contains(&client));
     rig.resume_disk();
     assert!(rig.closed.contains(&client));
-    assert_eq!(rig.read(client), "+OK\r\n+OK\r\n");
+    rig.expect_output(client, "+OK\r\n+OK\r\n");
 }
 
 #[test]
@@ -200,7 +200,7 @@ fn appendfsync_everysec_syncs_once_per_second() {
     let mut syncs = 0;
     for n in 0..50 {
         rig.disk_stalls = true;
-        assert_eq!(rig.ask(client, &format!("SET key {n}")), "+OK\r\n");
+        rig.expect(client, &format!("SET key {n}"), "+OK\r\n");
         rig.advance_ms(100);
         let sync = |op: &DiskOperation| matches!(op, DiskOperation::Sync { .. });
         syncs += rig
@@ -224,7 +224,7 @@ fn write_is_appended_to_the_aof_before_the_client_gets_its_reply() {
         let (mut rig, [client]) = fresh(&format!("appendfsync {policy}")).with_clients();
         rig.disk_stalls = true;
         for n in 0..10 {
-            assert_eq!(rig.ask(client, &format!("SET key {n}")), "+OK\r\n");
+            rig.expect(client, &format!("SET key {n}"), "+OK\r\n");
             assert!(text(&rig, "1.incr.aof").ends_with(&format!("\r\n{n}\r\n")));
         }
     }
@@ -239,20 +239,20 @@ fn appendfsync_everysec_delays_writes_but_not_reads_once_fsync_takes_two_seconds
     assert_eq!(rig.disk_queue.len(), 1, "an fsync should be queued");
     // AOF appends have their own queue of disk operations (`Lane::Append`), so they do not wait for
     // the running fsync.
-    assert_eq!(rig.ask(writer, "SET b 1"), "+OK\r\n");
+    rig.expect(writer, "SET b 1", "+OK\r\n");
     let lanes: Vec<Lane> = rig.disk_queue.iter().map(|request| request.lane).collect();
     assert_eq!(lanes, [Lane::Log, Lane::Append]);
     rig.advance_ms(1800);
-    assert_eq!(rig.ask(writer, "SET c 1"), "+OK\r\n");
+    rig.expect(writer, "SET c 1", "+OK\r\n");
     assert_eq!(info(&mut rig, "aof_delayed_fsync"), "0");
     rig.advance_ms(300);
-    assert_eq!(rig.ask(writer, "SET d 1"), "");
-    assert_eq!(rig.ask(reader, "GET c"), "$1\r\n1\r\n");
+    rig.expect(writer, "SET d 1", "");
+    rig.expect(reader, "GET c", "$1\r\n1\r\n");
     assert_eq!(info(&mut rig, "aof_delayed_fsync"), "1");
     assert_eq!(info(&mut rig, "aof_pending_bio_fsync"), "1");
     assert!(rig.logged("Asynchronous AOF fsync is taking too long"));
     rig.resume_disk();
-    assert_eq!(rig.read(writer), "+OK\r\n");
+    rig.expect_output(writer, "+OK\r\n");
     let before = digest(&mut rig);
     assert_eq!(digest(&mut start("", rig.disk.clone())), before);
 }
@@ -273,7 +273,7 @@ fn stalled_disk_pauses_writes_to_bound_aof_buffer() {
         "reads should still be served"
     );
     rig.resume_disk();
-    assert_eq!(rig.read(writer), "+OK\r\n");
+    rig.expect_output(writer, "+OK\r\n");
     let before = digest(&mut rig);
     assert_eq!(digest(&mut start("", rig.disk.clone())), before);
 }
@@ -286,9 +286,9 @@ fn full_disk_refuses_writes_until_aof_recovers_without_loss() {
     assert_eq!(ask(&mut rig, client, "SET b 1"), "+OK\r\n");
     assert!(rig.logged("Error writing to the AOF file: No space left on device"));
     let refused = "-MISCONF Errors writing to the AOF file: No space left on device\r\n";
-    assert_eq!(rig.ask(client, "SET c 1"), refused);
-    assert_eq!(rig.ask(client, "PING"), refused);
-    assert_eq!(rig.ask(client, "GET b"), "$1\r\n1\r\n");
+    rig.expect(client, "SET c 1", refused);
+    rig.expect(client, "PING", refused);
+    rig.expect(client, "GET b", "$1\r\n1\r\n");
     assert_eq!(info(&mut rig, "aof_last_write_status"), "err");
     rig.advance(Duration::from_secs(1));
     rig.run_pending();
@@ -407,7 +407,7 @@ fn loaded_aof_is_synced_before_clients_are_served() {
     rig.disk.close_all();
     let mut restarted = start("", rig.disk.clone());
     let client = restarted.client();
-    assert_eq!(restarted.ask(client, "GET a"), "$1\r\n1\r\n");
+    restarted.expect(client, "GET a", "$1\r\n1\r\n");
     restarted.disk.crash();
     let mut last = start("", restarted.disk.clone());
     let client = last.client();
@@ -454,7 +454,7 @@ fn single_file_aof_is_upgraded_to_base_file() {
     let mut rig = start("", old);
     assert!(!fatal(&rig), "{:?}", rig.events);
     let client = rig.client();
-    assert_eq!(rig.ask(client, "GET a"), "$1\r\n1\r\n");
+    rig.expect(client, "GET a", "$1\r\n1\r\n");
     assert_eq!(
         text(&rig, "manifest"),
         "file appendonly.aof seq 1 type b\nfile appendonly.aof.1.incr.aof seq 1 type i\n"
@@ -496,9 +496,7 @@ fn pubsub_message_about_a_write_is_not_delivered_until_the_write_is_fsynced() {
         let (mut rig, [writer, subscriber]) = fresh("appendfsync always").with_clients();
         rig.ask(subscriber, "PSUBSCRIBE *");
         rig.disk_stalls = true;
-        for command in commands {
-            rig.ask(writer, command);
-        }
+        rig.ask_all(writer, commands);
         assert_eq!(rig.read(subscriber), "", "{commands:?}");
         rig.resume_disk();
         assert!(rig.read(subscriber).ends_with("\nk\r\n"), "{commands:?}");
@@ -516,8 +514,8 @@ fn aof_keeps_working_after_a_client_disconnects_in_the_middle_of_exec() {
     rig.disconnect(gone);
     rig.advance_ms(1000);
     rig.run_pending();
-    assert_eq!(rig.read(writer), "+OK\r\n");
+    rig.expect_output(writer, "+OK\r\n");
     rig.disk.crash();
     let (mut restarted, [client]) = start("", rig.disk).with_clients();
-    assert_eq!(restarted.ask(client, "EXISTS a b"), ":2\r\n");
+    restarted.expect(client, "EXISTS a b", ":2\r\n");
 }

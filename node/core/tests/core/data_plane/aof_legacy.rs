@@ -2,14 +2,12 @@
 
 use shoal_core::{DataPlane, MemoryDisk};
 
-use crate::support::files::fatal;
+use crate::support::files::{disk_with, fatal};
 use crate::support::{Rig, config, encode_args};
 
 fn disk_with_aof(commands: &[&[&str]]) -> MemoryDisk {
     let bytes: Vec<u8> = commands.iter().copied().flat_map(encode_args).collect();
-    let mut disk = MemoryDisk::default();
-    disk.put("appendonly.aof", &bytes);
-    disk
+    disk_with("appendonly.aof", &bytes)
 }
 
 fn start(text: &str, disk: MemoryDisk) -> Rig {
@@ -50,13 +48,11 @@ fn scripts_in_aof_are_executed_on_load() {
     ]);
     let (mut rig, [client]) = start("", disk).with_clients();
     rig.ask(client, "SELECT 3");
-    assert_eq!(
-        rig.ask(client, "MGET a c half"),
-        "*3\r\n$1\r\n2\r\n$1\r\n1\r\n$1\r\n1\r\n"
-    );
+    let expected = "*3\r\n$1\r\n2\r\n$1\r\n1\r\n$1\r\n1\r\n";
+    rig.expect(client, "MGET a c half", expected);
     rig.ask(client, "SELECT 5");
-    assert_eq!(rig.ask(client, "GET b"), "$1\r\nx\r\n");
-    assert_eq!(rig.ask(client, "DBSIZE"), ":1\r\n");
+    rig.expect(client, "GET b", "$1\r\nx\r\n");
+    rig.expect(client, "DBSIZE", ":1\r\n");
 }
 
 #[test]
@@ -64,7 +60,7 @@ fn script_in_aof_can_write_on_read_only_replica() {
     let disk = disk_with_aof(&[&["EVAL", "return redis.call('set', KEYS[1], '100')", "1", "a"]]);
     let mut rig = start("replicaof 127.0.0.1 1\nreplica-read-only yes", disk);
     let client = rig.client();
-    assert_eq!(rig.ask(client, "GET a"), "$3\r\n100\r\n");
+    rig.expect(client, "GET a", "$3\r\n100\r\n");
 }
 
 #[test]
@@ -85,15 +81,14 @@ fn clients_get_loading_error_while_a_slow_script_in_the_aof_is_replayed() {
     let (mut ticks, mut warned) = (0, false);
     while rig.ask(client, "PING") != "+PONG\r\n" {
         warned |= rig.logged("Slow script detected");
-        let reply = rig.ask(client, "GET b");
-        assert!(reply.starts_with("-LOADING "), "{reply}");
+        rig.expect_prefix(client, "GET b", "-LOADING ");
         rig.disk_step();
         rig.advance_ms(1);
         ticks += 1;
         assert!(ticks < 10_000, "{:?}", rig.log);
     }
     assert!(warned);
-    assert_eq!(rig.ask(client, "MGET a b"), "*2\r\n$1\r\ny\r\n$1\r\n1\r\n");
+    rig.expect(client, "MGET a b", "*2\r\n$1\r\ny\r\n$1\r\n1\r\n");
 }
 
 #[test]
@@ -106,7 +101,7 @@ fn evalsha_in_the_aof_works_even_if_600_other_scripts_were_loaded_in_between() {
     commands.push(["EVALSHA", &sha, "0"]);
     let commands: Vec<&[&str]> = commands.iter().map(|words| &words[..]).collect();
     let (mut rig, [client]) = start("", disk_with_aof(&commands)).with_clients();
-    assert_eq!(rig.ask(client, "GET n"), "$1\r\n2\r\n");
+    rig.expect(client, "GET n", "$1\r\n2\r\n");
 }
 
 #[test]
@@ -116,8 +111,8 @@ fn script_in_the_aof_replays_correctly_even_if_a_client_sends_eval_during_loadin
     rig.disk = disk_with_aof(&[&["EVAL", "return redis.call('incr', 'n')", "0"]]);
     rig.disk_stalls = true;
     let client = rig.client();
-    assert!(rig.ask(client, "EVAL return(7) 0").starts_with("-LOADING "));
+    rig.expect_prefix(client, "EVAL return(7) 0", "-LOADING ");
     rig.resume_disk();
-    assert_eq!(rig.ask(client, "EVAL return(7) 0"), ":7\r\n");
-    assert_eq!(rig.ask(client, "GET n"), "$1\r\n1\r\n");
+    rig.expect(client, "EVAL return(7) 0", ":7\r\n");
+    rig.expect(client, "GET n", "$1\r\n1\r\n");
 }

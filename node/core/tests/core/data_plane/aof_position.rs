@@ -41,7 +41,7 @@ fn aof_truncated_at_any_offset_restores_the_exact_position_or_none() {
         let (client, offset) = (rig.client(), info(&mut rig, "master_repl_offset"));
         let index = offsets.iter().position(|it| *it == offset);
         let count = index.map_or(0, |index| index + 1);
-        assert_eq!(rig.ask(client, "INCRBY n 0"), format!(":{count}\r\n"));
+        rig.expect(client, "INCRBY n 0", &format!(":{count}\r\n"));
         index.into_iter().for_each(|index| seen[index] = true);
     }
     assert_eq!(seen, [true; 3]);

@@ -5,7 +5,7 @@ use core::time::Duration;
 use shoal_core::MemoryDisk;
 
 use crate::support::Rig;
-use crate::support::files::{aof_path, ask, digest, fatal, info, io_error};
+use crate::support::files::{aof_path, ask, digest, fatal, info, io_error, stat};
 
 fn start(text: &str, disk: MemoryDisk) -> Rig {
     let text = format!("enable-debug-command yes\nsave \"\"\n{text}");
@@ -69,14 +69,12 @@ fn aof_rewrite_replaces_base_and_incr_files() {
 fn crash_after(steps: usize, power_cut: bool, policy: &str) -> bool {
     let (mut rig, [client]) = filled(&format!("appendfsync {policy}")).with_clients();
     rig.disk_stalls = true;
-    assert_eq!(rig.ask(client, "BGREWRITEAOF"), STARTED);
+    rig.expect(client, "BGREWRITEAOF", STARTED);
     let (mut sent, mut acknowledged) = (0, 0);
     for _ in 0..steps {
         sent += 1;
         rig.ask(client, "MULTI");
-        for command in ["INCR a", "INCR b", "RPUSH list x", "EXEC"] {
-            rig.ask(client, command);
-        }
+        rig.ask_all(client, &["INCR a", "INCR b", "RPUSH list x", "EXEC"]);
         rig.disk_step();
         rig.drain();
         rig.advance_ms(1);
@@ -155,8 +153,7 @@ fn disk_error_at_any_rewrite_step_loses_no_write() {
         ask(&mut rig, client, "SET before rewrite");
         rig.disk.fail_after(steps, io_error());
         rig.ask(client, "BGREWRITEAOF");
-        rig.ask(client, "INCR during");
-        rig.run_pending();
+        rig.ask_and_run(client, "INCR during");
         let failed = info(&mut rig, "aof_last_bgrewrite_status") == "err";
         assert_eq!(
             info(&mut rig, "aof_rewrite_in_progress"),
@@ -199,23 +196,17 @@ fn aof_rewrite_and_bgsave_are_mutually_exclusive() {
     let (mut rig, [client]) = filled("").with_clients();
     rig.disk_stalls = true;
     rig.ask(client, "BGSAVE");
-    assert_eq!(
-        rig.ask(client, "BGREWRITEAOF"),
-        "+Background append only file rewriting scheduled\r\n"
-    );
+    let expected = "+Background append only file rewriting scheduled\r\n";
+    rig.expect(client, "BGREWRITEAOF", expected);
     assert_eq!(info(&mut rig, "aof_rewrite_scheduled"), "1");
     rig.resume_disk();
     rig.disk_stalls = true;
     rig.advance_ms(200);
     assert_eq!(info(&mut rig, "aof_rewrite_in_progress"), "1");
-    assert_eq!(
-        rig.ask(client, "BGREWRITEAOF"),
-        "-ERR Background append only file rewriting already in progress\r\n"
-    );
-    assert!(
-        rig.ask(client, "BGSAVE")
-            .starts_with("-ERR Another child process is active (AOF?)")
-    );
+    let expected = "-ERR Background append only file rewriting already in progress\r\n";
+    rig.expect(client, "BGREWRITEAOF", expected);
+    let expected = "-ERR Another child process is active (AOF?)";
+    rig.expect_prefix(client, "BGSAVE", expected);
     rig.resume_disk();
     assert_eq!(info(&mut rig, "aof_rewrite_in_progress"), "0");
     assert_eq!(info(&mut rig, "aof_rewrites"), "1");
@@ -226,7 +217,7 @@ fn aof_growth_triggers_automatic_rewrite() {
     let mut rig = filled("auto-aof-rewrite-min-size 4kb\nauto-aof-rewrite-percentage 100");
     let client = rig.client();
     ask(&mut rig, client, "BGREWRITEAOF");
-    let base: u64 = info(&mut rig, "aof_base_size").parse().unwrap();
+    let base = stat(&mut rig, "aof_base_size");
     let mut rounds = 0;
     while info(&mut rig, "aof_rewrites") == "1" {
         ask(&mut rig, client, "SET key:0 value");
@@ -270,7 +261,7 @@ fn toggling_appendonly_during_writes_keeps_aof_consistent() {
         let (mut rig, [client]) = start("", MemoryDisk::default()).with_clients();
         ask(&mut rig, client, "SET a 1");
         rig.disk_stalls = true;
-        assert_eq!(rig.ask(client, "CONFIG SET appendonly yes"), "+OK\r\n");
+        rig.expect(client, "CONFIG SET appendonly yes", "+OK\r\n");
         for _ in 0..steps {
             rig.ask(client, "INCR n");
             rig.disk_step();

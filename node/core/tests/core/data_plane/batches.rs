@@ -244,16 +244,16 @@ fn io_thread_leaves_flushall_and_all_later_commands_to_the_data_thread() {
         };
         rig.plane.handle_inputs_inline(rig.now, bytes, &[input]);
     }
-    assert_eq!(rig.read(client), "+OK\r\n");
+    rig.expect_output(client, "+OK\r\n");
     assert!(!rig.plane.can_execute_inline());
     rig.plane.catch_up(rig.now);
-    assert_eq!(rig.read(client), "+OK\r\n*1\r\n:1\r\n$-1\r\n");
+    rig.expect_output(client, "+OK\r\n*1\r\n:1\r\n$-1\r\n");
 }
 
 #[test]
 fn rpush_on_an_io_thread_serves_a_blocked_client_before_the_next_command_runs() {
     let (mut rig, [worker, client]) = Rig::standalone("").with_clients();
-    assert_eq!(rig.ask(worker, "BLPOP jobs 0"), "");
+    rig.block(worker, "BLPOP jobs 0");
     assert!(rig.plane.can_execute_inline());
     let requests = ["SET a 1", "RPUSH jobs x", "LLEN jobs"]
         .map(encode)
@@ -263,10 +263,10 @@ fn rpush_on_an_io_thread_serves_a_blocked_client_before_the_next_command_runs() 
         range: 0..requests.len(),
     };
     assert!(rig.plane.handle_inputs_inline(rig.now, &requests, &[input]));
-    assert_eq!(rig.read(client), "+OK\r\n:1\r\n");
+    rig.expect_output(client, "+OK\r\n:1\r\n");
     rig.plane.catch_up(rig.now);
-    assert_eq!(rig.read(client), ":0\r\n");
-    assert_eq!(rig.read(worker), "*2\r\n$4\r\njobs\r\n$1\r\nx\r\n");
+    rig.expect_output(client, ":0\r\n");
+    rig.expect_output(worker, "*2\r\n$4\r\njobs\r\n$1\r\nx\r\n");
 }
 
 /// Covers input that an I/O thread defers to the data thread. An incomplete argument does count.
@@ -274,7 +274,7 @@ fn rpush_on_an_io_thread_serves_a_blocked_client_before_the_next_command_runs() 
 fn long_pipeline_of_complete_commands_does_not_count_toward_maxmemory_clients() {
     for (rest, is_evicted) in [("", false), ("*2\r\n$4\r\nECHO\r\n$300000\r\n", true)] {
         let (mut rig, [client]) = Rig::standalone("maxmemory-clients 200000").with_clients();
-        assert_eq!(rig.ask(client, "CLIENT REPLY OFF"), "");
+        rig.expect(client, "CLIENT REPLY OFF", "");
         let requests = [encode("PING").repeat(20_000), rest.into()].concat();
         let input = ClientInput {
             client,
@@ -300,15 +300,15 @@ fn commands_run_in_arrival_order_when_io_thread_hands_work_to_data_thread() {
         assert!(rig.plane.handle_inputs_inline(rig.now, &buffer, &inputs));
     };
     let (mut rig, [worker, one, other]) = Rig::standalone("").with_clients();
-    assert_eq!(rig.ask(worker, "BLPOP jobs 0"), "");
+    rig.block(worker, "BLPOP jobs 0");
     execute_inline(&mut rig, &[(one, "RPUSH jobs x")]);
     // The I/O thread deferred serving the blocked client. Another client's `LPOP` reaches the data
     // thread first, but must not take the element.
-    assert_eq!(rig.ask(other, "LPOP jobs"), "$-1\r\n");
-    assert_eq!(rig.read(worker), "*2\r\n$4\r\njobs\r\n$1\r\nx\r\n");
+    rig.expect(other, "LPOP jobs", "$-1\r\n");
+    rig.expect_output(worker, "*2\r\n$4\r\njobs\r\n$1\r\nx\r\n");
 
     execute_inline(&mut rig, &[(one, "FLUSHALL"), (other, "SET a 1")]);
-    assert_eq!(rig.ask(worker, "EXISTS a"), ":1\r\n");
+    rig.expect(worker, "EXISTS a", ":1\r\n");
 }
 
 /// Before `AUTH`, the command would exceed the argument limit for unauthenticated clients.
@@ -347,7 +347,7 @@ fn protocol_error_in_pipeline_executes_only_preceding_commands() {
         "+OK\r\n$1\r\n1\r\n-ERR Protocol error: invalid bulk length\r\n"
     );
     let other = rig.client();
-    assert_eq!(rig.ask(other, "GET a"), "$1\r\n1\r\n");
+    rig.expect(other, "GET a", "$1\r\n1\r\n");
 }
 
 #[test]
@@ -371,6 +371,6 @@ fn input_that_was_prepared_for_other_settings_is_parsed_again() {
             replies.starts_with(&format!("+OK\r\n$1\r\n1\r\n{last}")),
             "{replies}"
         );
-        assert_eq!(rig.ask(other, "GET a"), "$1\r\n1\r\n");
+        rig.expect(other, "GET a", "$1\r\n1\r\n");
     }
 }

@@ -1,19 +1,16 @@
 //! Blocking list and sorted set commands: wakeups, serving order and timeouts.
 
 use core::time::Duration;
-use std::sync::Arc;
 
-use shoal_core::{DataEvent, ToData};
+use shoal_core::DataEvent;
 use shoal_slots::{ClusterState, ClusterView, SlotSet};
 
-use crate::support::{Rig, encode, half_a_cluster, node, split_cluster, whole_cluster};
+use crate::support::{
+    Rig, assert_contains, bulk, encode, half_a_cluster, node, split_cluster, whole_cluster,
+};
 
 fn pair(key: &str, value: &str) -> String {
-    format!(
-        "*2\r\n${}\r\n{key}\r\n${}\r\n{value}\r\n",
-        key.len(),
-        value.len()
-    )
+    format!("*2\r\n{}{}", bulk(key), bulk(value))
 }
 
 #[test]
@@ -22,13 +19,13 @@ fn push_serves_blocked_clients_in_fifo_order() {
     for client in [a, b, c] {
         rig.block(client, "BLPOP k 0");
     }
-    assert_eq!(rig.ask(other, "RPUSH k 1 2"), ":2\r\n");
-    assert_eq!(rig.read(a), pair("k", "1"));
-    assert_eq!(rig.read(b), pair("k", "2"));
-    assert_eq!(rig.read(c), "");
-    assert_eq!(rig.ask(other, "EXISTS k"), ":0\r\n");
-    assert_eq!(rig.ask(other, "RPUSH k 3"), ":1\r\n");
-    assert_eq!(rig.read(c), pair("k", "3"));
+    rig.expect(other, "RPUSH k 1 2", ":2\r\n");
+    rig.expect_output(a, &pair("k", "1"));
+    rig.expect_output(b, &pair("k", "2"));
+    rig.expect_output(c, "");
+    rig.expect(other, "EXISTS k", ":0\r\n");
+    rig.expect(other, "RPUSH k 3", ":1\r\n");
+    rig.expect_output(c, &pair("k", "3"));
 }
 
 #[test]
@@ -42,7 +39,7 @@ fn commands_pipelined_after_blpop_run_once_the_client_is_unblocked() {
     assert!(rig.has_event(announced));
     assert_eq!(rig.read(a), pair("k", "1") + "+PONG\r\n");
     rig.ask(other, "RPUSH k 2");
-    assert_eq!(rig.read(a), pair("k", "2"));
+    rig.expect_output(a, &pair("k", "2"));
 }
 
 #[test]
@@ -51,29 +48,25 @@ fn blocking_pop_on_several_keys_pops_first_nonempty_key() {
     for (pushed, answer) in [("RPUSH y 1", pair("y", "1")), ("RPUSH x 1", pair("x", "1"))] {
         rig.block(a, "BRPOP x y x 0");
         rig.ask(other, pushed);
-        assert_eq!(rig.read(a), answer);
+        rig.expect_output(a, &answer);
     }
     // If both keys become ready together, argument order decides, not push order.
     rig.block(a, "BLPOP x y 0");
-    for command in ["MULTI", "RPUSH y 2", "RPUSH x 1", "EXEC"] {
-        rig.ask(other, command);
-    }
-    assert_eq!(rig.read(a), pair("x", "1"));
-    assert_eq!(rig.ask(other, "LLEN y"), ":1\r\n");
+    rig.ask_all(other, &["MULTI", "RPUSH y 2", "RPUSH x 1", "EXEC"]);
+    rig.expect_output(a, &pair("x", "1"));
+    rig.expect(other, "LLEN y", ":1\r\n");
 }
 
 #[test]
 fn blocked_client_is_not_served_until_transaction_ends() {
     let (mut rig, [a, other]) = Rig::standalone("").with_clients();
     rig.block(a, "BLPOP k 0");
-    for command in ["MULTI", "RPUSH k 1", "DEL k", "EXEC"] {
-        rig.ask(other, command);
-    }
-    assert_eq!(rig.read(a), "");
+    rig.ask_all(other, &["MULTI", "RPUSH k 1", "DEL k", "EXEC"]);
+    rig.expect_output(a, "");
     for command in ["MULTI", "RPUSH k 1", "LPUSH k 0", "LLEN k", "EXEC"] {
         rig.ask(other, command);
     }
-    assert_eq!(rig.read(a), pair("k", "0"));
+    rig.expect_output(a, &pair("k", "0"));
 }
 
 #[test]
@@ -87,7 +80,7 @@ fn blocking_command_in_transaction_returns_null_immediately() {
     ] {
         rig.ask(a, command);
     }
-    assert_eq!(rig.ask(a, "EXEC"), "*3\r\n*-1\r\n$-1\r\n*-1\r\n");
+    rig.expect(a, "EXEC", "*3\r\n*-1\r\n$-1\r\n*-1\r\n");
 }
 
 #[test]
@@ -97,12 +90,12 @@ fn blmove_wakes_client_blocked_on_destination() {
     rig.block(b, "BLMOVE y z RIGHT LEFT 0");
     rig.block(a, "BRPOPLPUSH x y 0");
     rig.block(d, "BLPOP z 0");
-    assert_eq!(rig.ask(other, "RPUSH x 1"), ":1\r\n");
-    assert_eq!(rig.read(a), "$1\r\n1\r\n");
-    assert_eq!(rig.read(b), "$1\r\n1\r\n");
-    assert_eq!(rig.read(c), pair("z", "1"));
-    assert_eq!(rig.read(d), "");
-    assert_eq!(rig.ask(other, "EXISTS x y z"), ":0\r\n");
+    rig.expect(other, "RPUSH x 1", ":1\r\n");
+    rig.expect_output(a, "$1\r\n1\r\n");
+    rig.expect_output(b, "$1\r\n1\r\n");
+    rig.expect_output(c, &pair("z", "1"));
+    rig.expect_output(d, "");
+    rig.expect(other, "EXISTS x y z", ":0\r\n");
 }
 
 #[test]
@@ -111,9 +104,9 @@ fn circular_blmove_chain_terminates() {
     rig.block(a, "BLMOVE x y LEFT RIGHT 0");
     rig.block(b, "BLMOVE y x LEFT RIGHT 0");
     rig.ask(other, "RPUSH x 1");
-    assert_eq!(rig.read(a), "$1\r\n1\r\n");
-    assert_eq!(rig.read(b), "$1\r\n1\r\n");
-    assert_eq!(rig.ask(other, "LRANGE x 0 -1"), "*1\r\n$1\r\n1\r\n");
+    rig.expect_output(a, "$1\r\n1\r\n");
+    rig.expect_output(b, "$1\r\n1\r\n");
+    rig.expect(other, "LRANGE x 0 -1", "*1\r\n$1\r\n1\r\n");
 }
 
 #[test]
@@ -155,7 +148,7 @@ fn restore_of_list_wakes_blocked_client() {
         rig.call(other, &[b"RESTORE", b"k", b"0", payload]),
         "+OK\r\n"
     );
-    assert_eq!(rig.read(a), pair("k", "1"));
+    rig.expect_output(a, &pair("k", "1"));
 }
 
 #[test]
@@ -164,10 +157,10 @@ fn push_in_other_database_does_not_wake_blocked_client() {
     rig.ask(a, "SELECT 3");
     rig.block(a, "BLPOP k 0");
     rig.ask(other, "RPUSH k 0");
-    assert_eq!(rig.read(a), "");
+    rig.expect_output(a, "");
     rig.ask(other, "SELECT 3");
     rig.ask(other, "RPUSH k 3");
-    assert_eq!(rig.read(a), pair("k", "3"));
+    rig.expect_output(a, &pair("k", "3"));
 }
 
 #[test]
@@ -186,7 +179,7 @@ fn key_of_wrong_type_does_not_wake_blocked_client() {
         assert_eq!(rig.read(a), "", "{command}");
     }
     rig.ask(other, "RPUSH k 1");
-    assert_eq!(rig.read(a), pair("k", "1"));
+    rig.expect_output(a, &pair("k", "1"));
 }
 
 #[test]
@@ -209,12 +202,10 @@ fn key_wakes_only_clients_blocked_on_its_type() {
     // `BZMPOP` pops only `COUNT` members. The sorted set that remains must not wake the client that
     // is waiting for a list under the same key.
     rig.block(zset, "BZMPOP 0 1 k MAX COUNT 2");
-    for command in ["MULTI", "ZADD k 1 a 2 b 3 c", "EXEC"] {
-        rig.ask(other, command);
-    }
+    rig.ask_all(other, &["MULTI", "ZADD k 1 a 2 b 3 c", "EXEC"]);
     assert!(rig.read(zset).contains("$1\r\nc\r\n"));
-    assert_eq!(rig.ask(other, "ZCARD k"), ":1\r\n");
-    assert_eq!(rig.read(list), "");
+    rig.expect(other, "ZCARD k", ":1\r\n");
+    rig.expect_output(list, "");
 }
 
 #[test]
@@ -223,7 +214,7 @@ fn store_commands_wake_client_blocked_on_destination() {
     rig.block(a, "BLPOP k 0");
     rig.ask(other, "SADD s 3 1 2");
     rig.ask(other, "SORT s STORE k");
-    assert_eq!(rig.read(a), pair("k", "1"));
+    rig.expect_output(a, &pair("k", "1"));
     rig.block(zset, "BZPOPMAX z 0");
     rig.ask(other, "ZUNIONSTORE z 1 s");
     assert!(rig.read(zset).starts_with("*3\r\n$1\r\nz\r\n"));
@@ -258,10 +249,10 @@ fn client_blocked_without_timeout_is_exempt_from_idle_timeout() {
     let (mut rig, [a, other]) = Rig::standalone("timeout 10").with_clients();
     rig.block(a, "BLPOP k 0");
     rig.advance(Duration::from_secs(3600));
-    assert_eq!(rig.read(a), "");
+    rig.expect_output(a, "");
     let fresh = rig.client();
     rig.ask(fresh, "RPUSH k 1");
-    assert_eq!(rig.read(a), pair("k", "1"));
+    rig.expect_output(a, &pair("k", "1"));
     assert!(
         rig.closed.contains(&other),
         "the idle client that is not blocked should time out"
@@ -301,8 +292,8 @@ fn invalid_blocking_timeout_is_rejected() {
         ("9223372036854775807", "timeout is out of range"),
         ("9223372036854775", "timeout is out of range"),
     ] {
-        let answer = rig.ask(a, &format!("BLPOP k {timeout}"));
-        assert_eq!(answer, format!("-ERR {text}\r\n"), "{timeout}");
+        let expected = format!("-ERR {text}\r\n");
+        rig.expect(a, &format!("BLPOP k {timeout}"), &expected);
     }
     rig.block(a, "BLPOP k -0.0001");
 }
@@ -316,7 +307,7 @@ fn blpop_on_expired_key_blocks() {
     rig.advance_ms(20);
     rig.block(a, "BLPOP k 0");
     rig.ask(other, "RPUSH k new");
-    assert_eq!(rig.read(a), pair("k", "new"));
+    rig.expect_output(a, &pair("k", "new"));
 }
 
 #[test]
@@ -334,32 +325,29 @@ fn key_that_expires_during_transaction_does_not_serve_blocked_client() {
         rig.ask(other, command);
     }
     // The clock is frozen during a transaction, so `LLEN` still finds the key.
-    assert_eq!(rig.ask(other, "EXEC"), "*4\r\n:1\r\n:1\r\n+OK\r\n:1\r\n");
-    assert_eq!(rig.read(a), "");
+    rig.expect(other, "EXEC", "*4\r\n:1\r\n:1\r\n+OK\r\n:1\r\n");
+    rig.expect_output(a, "");
     rig.advance_ms(1000);
-    assert_eq!(rig.read(a), "*-1\r\n");
+    rig.expect_output(a, "*-1\r\n");
 }
 
 #[test]
 fn client_unblock_ends_blocking_command_with_null_or_error() {
     let (mut rig, [a, other]) = Rig::standalone("").with_clients();
     rig.block(a, "BLPOP k 0");
-    assert_eq!(rig.ask(other, "CLIENT UNBLOCK 1"), ":1\r\n");
-    assert_eq!(rig.read(a), "*-1\r\n");
-    assert_eq!(rig.ask(other, "CLIENT UNBLOCK 1"), ":0\r\n");
+    rig.expect(other, "CLIENT UNBLOCK 1", ":1\r\n");
+    rig.expect_output(a, "*-1\r\n");
+    rig.expect(other, "CLIENT UNBLOCK 1", ":0\r\n");
     rig.block(a, "BLMOVE k l LEFT LEFT 0");
-    assert_eq!(rig.ask(other, "CLIENT UNBLOCK 1 TIMEOUT"), ":1\r\n");
-    assert_eq!(rig.read(a), "*-1\r\n");
+    rig.expect(other, "CLIENT UNBLOCK 1 TIMEOUT", ":1\r\n");
+    rig.expect_output(a, "*-1\r\n");
     rig.block(a, "BLPOP k 0");
-    assert_eq!(rig.ask(other, "CLIENT UNBLOCK 1 ERROR"), ":1\r\n");
-    assert_eq!(
-        rig.read(a),
-        "-UNBLOCKED client unblocked via CLIENT UNBLOCK\r\n"
-    );
+    rig.expect(other, "CLIENT UNBLOCK 1 ERROR", ":1\r\n");
+    rig.expect_output(a, "-UNBLOCKED client unblocked via CLIENT UNBLOCK\r\n");
     // The client is no longer blocked on the key.
     rig.ask(other, "RPUSH k 1");
-    assert_eq!(rig.read(a), "");
-    assert_eq!(rig.ask(a, "LLEN k"), ":1\r\n");
+    rig.expect_output(a, "");
+    rig.expect(a, "LLEN k", ":1\r\n");
 }
 
 #[test]
@@ -369,11 +357,11 @@ fn disconnected_blocked_client_consumes_no_element() {
     rig.block(b, "BLPOP k 0");
     rig.disconnect(a);
     rig.ask(other, "RPUSH k 1");
-    assert_eq!(rig.read(b), pair("k", "1"));
+    rig.expect_output(b, &pair("k", "1"));
     rig.block(b, "BLPOP k 0");
-    assert_eq!(rig.ask(other, "CLIENT KILL ID 2"), ":1\r\n");
-    assert_eq!(rig.ask(other, "RPUSH k 2"), ":1\r\n");
-    assert_eq!(rig.ask(other, "LLEN k"), ":1\r\n");
+    rig.expect(other, "CLIENT KILL ID 2", ":1\r\n");
+    rig.expect(other, "RPUSH k 2", ":1\r\n");
+    rig.expect(other, "LLEN k", ":1\r\n");
 }
 
 #[test]
@@ -384,8 +372,8 @@ fn write_pause_delays_serving_blocked_client() {
     for command in ["MULTI", "RPUSH k 1", "CLIENT PAUSE 1000 WRITE", "EXEC"] {
         rig.ask(other, command);
     }
-    assert_eq!(rig.read(a), "");
-    assert_eq!(rig.ask(other, "LLEN k"), ":1\r\n");
+    rig.expect_output(a, "");
+    rig.expect(other, "LLEN k", ":1\r\n");
     rig.advance_ms(1000);
     assert_eq!(rig.read(a), pair("k", "1") + "+PONG\r\n");
 }
@@ -399,12 +387,12 @@ fn client_pause_does_not_extend_the_timeout_of_a_blocked_client() {
         rig.ask(other, command);
     }
     rig.advance_ms(1000);
-    assert_eq!(rig.read(a), pair("k", "1"));
-    assert_eq!(rig.read(b), "");
+    rig.expect_output(a, &pair("k", "1"));
+    rig.expect_output(b, "");
     rig.advance_ms(3999);
-    assert_eq!(rig.read(b), "");
+    rig.expect_output(b, "");
     rig.advance_ms(1);
-    assert_eq!(rig.read(b), "*-1\r\n");
+    rig.expect_output(b, "*-1\r\n");
 }
 
 #[test]
@@ -413,7 +401,7 @@ fn blocking_timeout_fires_during_client_pause() {
     rig.block(a, "BLPOP k 1");
     rig.ask(other, "CLIENT PAUSE 10000 ALL");
     rig.advance_ms(1000);
-    assert_eq!(rig.read(a), "*-1\r\n");
+    rig.expect_output(a, "*-1\r\n");
 }
 
 #[test]
@@ -421,10 +409,8 @@ fn replicaof_unblocks_and_disconnects_blocked_clients() {
     let (mut rig, [a, other]) = Rig::standalone("").with_clients();
     rig.block(a, "BLPOP k 0");
     rig.ask(other, "REPLICAOF 127.0.0.1 7001");
-    assert_eq!(
-        rig.read(a),
-        "-UNBLOCKED force unblock from blocking operation, instance state changed (master -> replica?)\r\n"
-    );
+    let expected = "-UNBLOCKED force unblock from blocking operation, instance state changed (master -> replica?)\r\n";
+    rig.expect_output(a, expected);
     assert!(
         rig.closed.contains(&a),
         "the client should be disconnected so that it finds the new primary"
@@ -443,18 +429,17 @@ fn blocked_clients_appear_in_info_and_client_list() {
         "total_blocking_keys:2\r\n",
         "total_blocking_keys_on_nokey:0\r\n",
     ] {
-        assert!(info.contains(line), "{info}");
+        assert_contains(&info, line);
     }
     let list = rig.ask(other, "CLIENT LIST ID 1");
-    assert!(list.contains(" flags=b "), "{list}");
-    assert!(list.contains(" cmd=blpop "), "{list}");
+    assert_contains(&list, " flags=b ");
+    assert_contains(&list, " cmd=blpop ");
     rig.ask(other, "RPUSH k 1");
     rig.advance_ms(10_000);
     let info = rig.ask(other, "INFO clients");
-    assert!(info.contains("blocked_clients:0\r\n"), "{info}");
-    assert!(info.contains("total_blocking_keys:0\r\n"), "{info}");
-    let stats = rig.ask(other, "INFO commandstats");
-    assert!(stats.contains("cmdstat_blpop:calls=2,"), "{stats}");
+    assert_contains(&info, "blocked_clients:0\r\n");
+    assert_contains(&info, "total_blocking_keys:0\r\n");
+    rig.expect_contains(other, "INFO commandstats", "cmdstat_blpop:calls=2,");
 }
 
 #[test]
@@ -464,8 +449,8 @@ fn client_reply_skip_suppresses_reply_of_blocked_command() {
     let pipeline = [encode("BLPOP k 0"), encode("PING")].concat();
     assert_eq!(rig.send(a, &pipeline), "");
     rig.ask(other, "RPUSH k 1");
-    assert_eq!(rig.read(a), "+PONG\r\n");
-    assert_eq!(rig.ask(other, "EXISTS k"), ":0\r\n");
+    rig.expect_output(a, "+PONG\r\n");
+    rig.expect(other, "EXISTS k", ":0\r\n");
 }
 
 #[test]
@@ -482,7 +467,7 @@ fn served_blocking_command_propagates_as_nonblocking_equivalent() {
         .iter()
         .flat_map(|command| encode(command))
         .collect();
-    assert_eq!(rig.read(replica), String::from_utf8_lossy(&expected));
+    rig.expect_output(replica, &String::from_utf8_lossy(&expected));
 }
 
 #[test]
@@ -491,16 +476,13 @@ fn client_blocked_on_lost_slot_receives_moved() {
     rig.block(stays, "BLPOP bar 0");
     rig.block(goes, "BLPOP foo {foo}2 0");
     rig.send(follows, &[encode("BLPOP foo 0"), encode("PING")].concat());
-    rig.control(ToData::View(Arc::new(half_a_cluster())));
-    assert_eq!(rig.read(stays), "");
-    assert_eq!(rig.read(goes), "-MOVED 12182 127.0.0.1:21301\r\n");
-    assert_eq!(
-        rig.read(follows),
-        "-MOVED 12182 127.0.0.1:21301\r\n+PONG\r\n"
-    );
+    rig.set_view(half_a_cluster());
+    rig.expect_output(stays, "");
+    rig.expect_output(goes, "-MOVED 12182 127.0.0.1:21301\r\n");
+    rig.expect_output(follows, "-MOVED 12182 127.0.0.1:21301\r\n+PONG\r\n");
     let other = rig.client();
     rig.ask(other, "RPUSH bar 1");
-    assert_eq!(rig.read(stays), pair("bar", "1"));
+    rig.expect_output(stays, &pair("bar", "1"));
 }
 
 #[test]
@@ -509,15 +491,15 @@ fn blocked_client_receives_clusterdown_when_slot_is_not_served() {
     rig.block(a, "BLPOP foo 0");
     let low = "0-8191".parse().expect("a range of slots");
     let uncovered = split_cluster(&low, Some(&SlotSet::new()));
-    rig.control(ToData::View(Arc::new(uncovered)));
-    assert_eq!(rig.read(a), "-CLUSTERDOWN Hash slot not served\r\n");
+    rig.set_view(uncovered);
+    rig.expect_output(a, "-CLUSTERDOWN Hash slot not served\r\n");
     rig.block(b, "BLPOP bar 0");
     let mut builder = ClusterView::builder(node(0));
     let me = builder.myself();
     builder.table_mut().assign(&SlotSet::full(), me);
     builder.state(ClusterState::Fail);
-    rig.control(ToData::View(Arc::new(builder.build())));
-    assert_eq!(rig.read(b), "-CLUSTERDOWN The cluster is down\r\n");
+    rig.set_view(builder.build());
+    rig.expect_output(b, "-CLUSTERDOWN The cluster is down\r\n");
 }
 
 /// Swaps an expired key into the database in which a client is blocked on that key. Returns the
@@ -531,13 +513,13 @@ fn dbsize_after_swapping_in_expired_key(version: &str) -> String {
     rig.ask(other, "RPUSH k 1");
     rig.ask(other, "PEXPIRE k 100");
     rig.advance_ms(101);
-    assert_eq!(rig.ask(other, "DBSIZE"), ":1\r\n");
-    assert_eq!(rig.ask(other, "SWAPDB 0 9"), "+OK\r\n");
+    rig.expect(other, "DBSIZE", ":1\r\n");
+    rig.expect(other, "SWAPDB 0 9", "+OK\r\n");
     assert_eq!(rig.read(a), "", "the client should stay blocked");
     rig.ask(other, "SELECT 9");
     let keys = rig.ask(other, "DBSIZE");
     rig.ask(other, "RPUSH k 2");
-    assert_eq!(rig.read(a), pair("k", "2"));
+    rig.expect_output(a, &pair("k", "2"));
     keys
 }
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use proptest::prelude::*;
 
-use crate::support::{Rig, encode};
+use crate::support::{Rig, bulk, encode};
 
 const CLIENTS: usize = 6;
 const KEYS: [&str; 3] = ["a", "b", "c"];
@@ -143,11 +143,6 @@ impl Model {
     fn is_waiting(&self, client: usize) -> bool {
         self.waiting.iter().any(|(id, _)| *id == client)
     }
-}
-
-fn bulk(value: usize) -> String {
-    let text = value.to_string();
-    format!("${}\r\n{text}\r\n", text.len())
 }
 
 proptest! {

@@ -1,16 +1,12 @@
 //! Blocking `XREAD` and `XREADGROUP`.
 
-use crate::support::Rig;
 use crate::support::net::Net;
+use crate::support::{Rig, assert_contains, bulk};
 
 /// Returns the `XREAD` reply for one stream with a single entry `f v`.
 fn entry(key: &str, id: &str) -> String {
     let fields = "*2\r\n$1\r\nf\r\n$1\r\nv\r\n";
-    format!(
-        "*1\r\n*2\r\n${}\r\n{key}\r\n*1\r\n*2\r\n${}\r\n{id}\r\n{fields}",
-        key.len(),
-        id.len()
-    )
+    format!("*1\r\n*2\r\n{}*1\r\n*2\r\n{}{fields}", bulk(key), bulk(id))
 }
 
 #[test]
@@ -20,11 +16,11 @@ fn xadd_wakes_all_blocked_xread_clients() {
     rig.block(a, "XREAD BLOCK 0 STREAMS s $");
     rig.block(b, "XREAD BLOCK 0 STREAMS t s 0 1-1");
     rig.ask(other, "XADD s 2-1 f v");
-    assert_eq!(rig.read(a), entry("s", "2-1"));
-    assert_eq!(rig.read(b), entry("s", "2-1"));
+    rig.expect_output(a, &entry("s", "2-1"));
+    rig.expect_output(b, &entry("s", "2-1"));
     rig.block(a, "XREAD BLOCK 100 STREAMS s $");
     rig.advance_ms(100);
-    assert_eq!(rig.read(a), "*-1\r\n");
+    rig.expect_output(a, "*-1\r\n");
 }
 
 #[test]
@@ -33,10 +29,10 @@ fn blocked_xread_ignores_entries_below_requested_id() {
     rig.block(a, "XREAD BLOCK 0 STREAMS s 5-0");
     rig.block(b, "XREAD BLOCK 0 STREAMS s 0");
     rig.ask(other, "XADD s 3-1 f v");
-    assert_eq!(rig.read(a), "");
-    assert_eq!(rig.read(b), entry("s", "3-1"));
+    rig.expect_output(a, "");
+    rig.expect_output(b, &entry("s", "3-1"));
     rig.ask(other, "XADD s 6-1 f v");
-    assert_eq!(rig.read(a), entry("s", "6-1"));
+    rig.expect_output(a, &entry("s", "6-1"));
 }
 
 #[test]
@@ -44,12 +40,10 @@ fn xread_stays_blocked_if_a_transaction_adds_an_entry_and_deletes_it_again() {
     let (mut rig, [a, other]) = Rig::standalone("enable-debug-command yes").with_clients();
     rig.ask(other, "XADD s 1-1 f v");
     rig.block(a, "XREAD BLOCK 0 STREAMS s $");
-    for command in ["MULTI", "XADD s 2-1 f v", "XDEL s 2-1", "EXEC"] {
-        rig.ask(other, command);
-    }
-    assert_eq!(rig.read(a), "");
+    rig.ask_all(other, &["MULTI", "XADD s 2-1 f v", "XDEL s 2-1", "EXEC"]);
+    rig.expect_output(a, "");
     rig.ask(other, "XADD s 3-1 f v");
-    assert_eq!(rig.read(a), entry("s", "3-1"));
+    rig.expect_output(a, &entry("s", "3-1"));
 }
 
 #[test]
@@ -62,7 +56,7 @@ fn blocked_xread_stays_blocked_when_key_is_deleted() {
         assert_eq!(rig.read(a), "", "{command}");
     }
     rig.ask(other, "XADD s 6-1 f v");
-    assert_eq!(rig.read(a), entry("s", "6-1"));
+    rig.expect_output(a, &entry("s", "6-1"));
 }
 
 #[test]
@@ -82,8 +76,7 @@ fn xadd_wakes_one_blocked_consumer_per_group() {
         (rig.read(a), rig.read(b)),
         (String::new(), entry("s", "2-1"))
     );
-    let pending = rig.ask(other, "XPENDING s g");
-    assert!(pending.starts_with("*4\r\n:2\r\n"), "{pending}");
+    rig.expect_prefix(other, "XPENDING s g", "*4\r\n:2\r\n");
 }
 
 #[test]
@@ -110,11 +103,7 @@ fn blocked_xreadgroup_fails_when_stream_or_group_is_removed() {
         let (mut rig, [a, other]) = Rig::standalone("enable-debug-command yes").with_clients();
         rig.ask(other, "XGROUP CREATE s g $ MKSTREAM");
         rig.block(a, "XREADGROUP GROUP g alice BLOCK 0 STREAMS s >");
-        let info = rig.ask(other, "INFO clients");
-        assert!(
-            info.contains("total_blocking_keys_on_nokey:1\r\n"),
-            "{info}"
-        );
+        rig.expect_contains(other, "INFO clients", "total_blocking_keys_on_nokey:1\r\n");
         for command in ways {
             assert_eq!(rig.read(a), "", "before {command}");
             rig.ask(other, command);
@@ -142,7 +131,7 @@ fn blocked_xread_on_replica_is_woken_by_replicated_entries() {
     assert_eq!(net.ask_as(1, reader, "XREAD BLOCK 0 STREAMS s 0"), "");
     net.ask(0, "XADD s 1-1 f v");
     net.advance_ms(8000);
-    assert_eq!(net.ask(1, "XLEN s"), ":1\r\n");
+    net.expect(1, "XLEN s", ":1\r\n");
     assert_eq!(net.rigs[1].read(reader), entry("s", "1-1"));
     assert_eq!(net.ask_as(1, reader, "XREAD BLOCK 0 STREAMS s $"), "");
     for command in ["MULTI", "XADD s 2-1 f v", "XADD s 3-1 f v", "EXEC"] {
@@ -150,7 +139,8 @@ fn blocked_xread_on_replica_is_woken_by_replicated_entries() {
     }
     net.pump();
     let both = net.rigs[1].read(reader);
-    assert!(both.contains("2-1") && both.contains("3-1"), "{both}");
+    assert_contains(&both, "2-1");
+    assert_contains(&both, "3-1");
 }
 
 #[test]
@@ -187,16 +177,14 @@ fn blocked_claim_wakes_when_an_entry_reaches_its_min_idle_time() {
         "XREADGROUP GROUP g e CLAIM 333 BLOCK 0 STREAMS t s > >",
     );
     rig.advance_ms(332);
-    assert_eq!(rig.read(eager), "");
+    rig.expect_output(eager, "");
     rig.advance_ms(1);
-    assert_eq!(rig.read(eager), claimed("s", "1-1", 333));
+    rig.expect_output(eager, &claimed("s", "1-1", 333));
     rig.advance_ms(554);
-    assert_eq!(rig.read(patient), "");
+    rig.expect_output(patient, "");
     rig.advance_ms(1);
-    assert_eq!(
-        rig.read(patient),
-        claimed("s", "1-1", 555).replace(":1\r\n", ":2\r\n")
-    );
+    let expected = claimed("s", "1-1", 555).replace(":1\r\n", ":2\r\n");
+    rig.expect_output(patient, &expected);
 }
 
 #[test]
@@ -214,9 +202,7 @@ fn blocked_claim_wakes_for_an_entry_that_becomes_pending_later() {
         rig.ask(other, "XGROUP CREATE s g $");
         rig.block(reader, "XREADGROUP GROUP g r CLAIM 500 BLOCK 0 STREAMS s >");
         rig.advance_ms(77);
-        for command in commands {
-            rig.ask(other, command);
-        }
+        rig.ask_all(other, commands);
         if wait > 1 {
             rig.advance_ms(wait - 1);
             assert_eq!(rig.read(reader), "", "{commands:?}");
@@ -255,9 +241,9 @@ fn blocked_claim_waits_for_the_end_of_a_write_pause() {
     rig.block(reader, "XREADGROUP GROUP g r CLAIM 100 BLOCK 0 STREAMS s >");
     rig.ask(other, "CLIENT PAUSE 10000 WRITE");
     rig.advance_ms(200);
-    assert_eq!(rig.read(reader), "");
+    rig.expect_output(reader, "");
     rig.ask(other, "CLIENT UNPAUSE");
-    assert_eq!(rig.read(reader), claimed("s", "1-1", 200));
+    rig.expect_output(reader, &claimed("s", "1-1", 200));
 }
 
 #[test]
@@ -268,10 +254,10 @@ fn claim_in_a_transaction_or_script_does_not_block() {
     rig.ask(client, "XREADGROUP GROUP g c STREAMS s >");
     rig.ask(client, "MULTI");
     rig.ask(client, "XREADGROUP GROUP g r CLAIM 100 BLOCK 0 STREAMS s >");
-    assert_eq!(rig.ask(client, "EXEC"), "*1\r\n*-1\r\n");
+    rig.expect(client, "EXEC", "*1\r\n*-1\r\n");
     let script = "EVAL return(redis.call(unpack(ARGV))) 0 \
                   XREADGROUP GROUP g r CLAIM 100 BLOCK 0 STREAMS s >";
-    assert_eq!(rig.ask(client, script), "$-1\r\n");
+    rig.expect(client, script, "$-1\r\n");
     rig.advance_ms(100);
-    assert_eq!(rig.ask(client, script), claimed("s", "1-1", 100));
+    rig.expect(client, script, &claimed("s", "1-1", 100));
 }

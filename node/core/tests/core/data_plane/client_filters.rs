@@ -95,7 +95,7 @@ fn client_list_and_kill_select_clients_by_each_filter() {
         ("NOT-NAME worker NOT-TYPE pubsub", ":1\r\n"),
         ("DB 3 IP 10.0.0.1", ":1\r\n"),
     ] {
-        assert_eq!(rig.ask(me, &format!("CLIENT KILL {filter}")), expected);
+        rig.expect(me, &format!("CLIENT KILL {filter}"), expected);
     }
     assert_eq!(rig.closed.len(), 2);
 }
@@ -105,9 +105,7 @@ fn client_list_reports_network_bytes_and_command_count() {
     let (mut rig, [other, client]) = Rig::standalone("").with_clients();
     let requests = [encode("GET a"), encode("MULTI"), encode("WATCH a")].concat();
     rig.send(client, &requests);
-    rig.ask(client, "DISCARD");
-    rig.ask(client, "BLPOP list 0");
-    rig.ask(client, "GET a");
+    rig.ask_all(client, &["DISCARD", "BLPOP list 0", "GET a"]);
     let totals = |rig: &mut Rig| {
         let line = rig.ask(other, "CLIENT LIST ID 2");
         let (_, totals) = line.split_once("tot-net-in=").expect("a line");

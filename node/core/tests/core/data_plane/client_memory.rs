@@ -47,9 +47,9 @@ fn writes_stop_failing_with_oom_as_soon_as_a_slow_client_reads_its_large_reply()
     let (mut rig, client) = rig("maxmemory 4050000");
     let slow = rig.client();
     rig.write(slow, &encode("GET large"));
-    assert!(rig.ask(client, "SET a 1").starts_with("-OOM"));
+    rig.expect_prefix(client, "SET a 1", "-OOM");
     rig.read(slow);
-    assert_eq!(rig.ask(client, "SET a 1"), "+OK\r\n");
+    rig.expect(client, "SET a 1", "+OK\r\n");
 }
 
 #[test]
@@ -68,10 +68,7 @@ fn maxmemory_clients_evicts_largest_client_and_no_keys() {
     );
     assert_eq!(rig.stat(client, "evicted_clients"), 1);
     assert_eq!(rig.stat(client, "evicted_keys"), 0);
-    assert_eq!(
-        rig.ask(client, "CONFIG SET maxmemory-clients 10%"),
-        "+OK\r\n"
-    );
+    rig.expect(client, "CONFIG SET maxmemory-clients 10%", "+OK\r\n");
     rig.write(small, &encode("MGET large large large"));
     rig.advance_ms(100);
     assert!(
@@ -84,7 +81,7 @@ fn maxmemory_clients_evicts_largest_client_and_no_keys() {
 fn client_no_evict_prevents_client_eviction() {
     let (mut rig, _) = rig("maxmemory-clients 150kb");
     let (kept, other) = (rig.client(), rig.client());
-    assert_eq!(rig.ask(kept, "CLIENT NO-EVICT on"), "+OK\r\n");
+    rig.expect(kept, "CLIENT NO-EVICT on", "+OK\r\n");
     rig.write(kept, &encode("GET large"));
     rig.write(other, &encode("GET large"));
     rig.advance_ms(100);

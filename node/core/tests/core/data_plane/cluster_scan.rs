@@ -41,8 +41,8 @@ fn clusterscan_rejects_malformed_cursor() {
     let (next, keys) = page(&mut rig, client, all);
     assert_eq!((next.as_str(), keys.len()), ("0", 50));
     for cursor in ["0-{foo}", "0-foo-0", "x-{foo}-0", "0-{foo}-x", "1"] {
-        let reply = rig.ask(client, &format!("CLUSTERSCAN {cursor}"));
-        assert_eq!(reply, "-ERR Invalid cursor\r\n", "{cursor}");
+        let expected = "-ERR Invalid cursor\r\n";
+        rig.expect(client, &format!("CLUSTERSCAN {cursor}"), expected);
     }
 }
 
@@ -62,8 +62,8 @@ fn clusterscan_with_hash_tag_pattern_skips_to_its_slot() {
     let command = "CLUSTERSCAN 0-{foo}-0 MATCH {bar}*";
     let found = page(&mut rig, client, command);
     assert_eq!(found, ("0".to_owned(), Vec::new()));
-    let reply = rig.ask(client, "CLUSTERSCAN 0 SLOT 1 SLOT 1");
-    assert_eq!(reply, "-ERR SLOT option can only be specified once\r\n");
+    let expected = "-ERR SLOT option can only be specified once\r\n";
+    rig.expect(client, "CLUSTERSCAN 0 SLOT 1 SLOT 1", expected);
 }
 
 #[test]

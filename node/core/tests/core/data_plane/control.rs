@@ -1,7 +1,5 @@
 //! Messages between the data and control planes: `CLUSTER` commands, pauses, roles and lost slots.
 
-use std::sync::Arc;
-
 use bytes::Bytes;
 use core::time::Duration;
 use shoal_core::{
@@ -59,13 +57,13 @@ fn commands_pipelined_after_a_cluster_command_wait_for_its_reply() {
     assert_eq!(*keys_here, 1);
     // Further input of the blocked client is buffered, while other clients are served.
     assert_eq!(rig.send(client, &encode("ECHO late")), "");
-    assert_eq!(rig.ask(other, "GET foo"), "$1\r\n1\r\n");
+    rig.expect(other, "GET foo", "$1\r\n1\r\n");
     answer(&mut rig, &call, b"+OK\r\n");
-    assert_eq!(rig.read(client), "+OK\r\n$1\r\n1\r\n");
+    rig.expect_output(client, "+OK\r\n$1\r\n1\r\n");
     let call = only_call(&mut rig);
     assert!(matches!(call.request(), ClusterRequest::MyId));
     answer(&mut rig, &call, b"$1\r\nx\r\n");
-    assert_eq!(rig.read(client), "$1\r\nx\r\n+PONG\r\n$4\r\nlate\r\n");
+    rig.expect_output(client, "$1\r\nx\r\n+PONG\r\n$4\r\nlate\r\n");
     assert!(
         rig.has_event(|event| matches!(event, shoal_core::DataEvent::Output(id) if *id == client))
     );
@@ -81,12 +79,9 @@ fn command_pipelined_after_delslots_uses_updated_slot_map() {
     let call = only_call(&mut rig);
     let mut builder = ClusterView::builder(node(0));
     builder.state(shoal_slots::ClusterState::Ok);
-    rig.control(ToData::View(Arc::new(builder.build())));
+    rig.set_view(builder.build());
     answer(&mut rig, &call, b"+OK\r\n");
-    assert_eq!(
-        rig.read(client),
-        "+OK\r\n-CLUSTERDOWN Hash slot not served\r\n"
-    );
+    rig.expect_output(client, "+OK\r\n-CLUSTERDOWN Hash slot not served\r\n");
 }
 
 #[test]
@@ -98,14 +93,14 @@ fn control_plane_reply_for_disconnected_client_is_dropped() {
     let next = rig.client();
     assert_eq!(client.index(), next.index());
     answer(&mut rig, &call, b"+OK\r\n");
-    assert_eq!(rig.read(next), "");
+    rig.expect_output(next, "");
 }
 
 #[test]
 fn write_pause_defers_writes_and_resumes_them_in_order() {
     let mut rig = Rig::standalone("");
     let clients = [rig.client(), rig.client(), rig.client()];
-    assert_eq!(rig.ask(clients[0], "CLIENT PAUSE 1000 WRITE"), "+OK\r\n");
+    rig.expect(clients[0], "CLIENT PAUSE 1000 WRITE", "+OK\r\n");
     for (n, client) in clients.iter().enumerate() {
         let pipeline = [
             encode("GET list"),
@@ -125,28 +120,23 @@ fn write_pause_defers_writes_and_resumes_them_in_order() {
         "every command after a paused write should wait"
     );
     rig.advance_ms(999);
-    assert_eq!(rig.read(clients[0]), "");
+    rig.expect_output(clients[0], "");
     rig.advance_ms(1);
-    assert_eq!(rig.read(clients[0]), ":1\r\n$1\r\n0\r\n");
-    assert_eq!(rig.read(clients[1]), ":2\r\n$2\r\n01\r\n+PONG\r\n");
-    assert_eq!(rig.read(clients[2]), ":3\r\n$3\r\n012\r\n");
+    rig.expect_output(clients[0], ":1\r\n$1\r\n0\r\n");
+    rig.expect_output(clients[1], ":2\r\n$2\r\n01\r\n+PONG\r\n");
+    rig.expect_output(clients[2], ":3\r\n$3\r\n012\r\n");
 }
 
 #[test]
 fn client_unpause_ends_pause_all() {
     let (mut rig, [admin, client]) = Rig::standalone("").with_clients();
-    assert_eq!(rig.ask(admin, "CLIENT PAUSE 100000"), "+OK\r\n");
-    assert_eq!(rig.ask(client, "PING"), "");
-    assert_eq!(rig.ask(admin, "CLIENT UNPAUSE"), "+OK\r\n");
-    assert_eq!(rig.read(client), "+PONG\r\n");
-    assert_eq!(
-        rig.ask(admin, "CLIENT PAUSE x"),
-        "-ERR timeout is not an integer or out of range\r\n"
-    );
-    assert_eq!(
-        rig.ask(admin, "CLIENT PAUSE -1"),
-        "-ERR timeout is negative\r\n"
-    );
+    rig.expect(admin, "CLIENT PAUSE 100000", "+OK\r\n");
+    rig.expect(client, "PING", "");
+    rig.expect(admin, "CLIENT UNPAUSE", "+OK\r\n");
+    rig.expect_output(client, "+PONG\r\n");
+    let expected = "-ERR timeout is not an integer or out of range\r\n";
+    rig.expect(admin, "CLIENT PAUSE x", expected);
+    rig.expect(admin, "CLIENT PAUSE -1", "-ERR timeout is negative\r\n");
 }
 
 #[test]
@@ -161,7 +151,7 @@ fn manual_failover_pauses_writes_then_redirects_them_to_new_primary() {
             .iter()
             .any(|message| matches!(message, ToControl::PausedAt { .. }))
     );
-    assert_eq!(rig.ask(client, "SET foo 1"), "");
+    rig.expect(client, "SET foo 1", "");
     // The replica has won the election, and this node becomes its replica.
     let mut builder = ClusterView::builder(node(0));
     let myself = builder.myself();
@@ -172,13 +162,9 @@ fn manual_failover_pauses_writes_then_redirects_them_to_new_primary() {
     }
     builder.table_mut().assign(&SlotSet::full(), winner);
     builder.state(shoal_slots::ClusterState::Ok);
-    rig.control(ToData::View(Arc::new(builder.build())));
-    rig.control(ToData::BecomeReplicaOf {
-        primary: node_id(b'b'),
-        host: "127.0.0.1".into(),
-        port: 21301,
-    });
-    assert_eq!(rig.read(client), "-MOVED 12182 127.0.0.1:21301\r\n");
+    rig.set_view(builder.build());
+    rig.become_replica_of(node_id(b'b'), "127.0.0.1", 21301);
+    rig.expect_output(client, "-MOVED 12182 127.0.0.1:21301\r\n");
 }
 
 /// In a manual failover, the replica waits until it reaches the offset at which the primary paused
@@ -212,25 +198,23 @@ fn expired_keys_are_not_deleted_while_writes_are_paused() {
         until: rig.now.instant + Duration::from_secs(10),
     });
     rig.advance_ms(1000);
-    assert_eq!(rig.ask(client, "GET foo"), "$-1\r\n");
-    assert_eq!(rig.ask(client, "DBSIZE"), ":1\r\n");
+    rig.expect(client, "GET foo", "$-1\r\n");
+    rig.expect(client, "DBSIZE", ":1\r\n");
     rig.control(ToData::ResumeWrites);
     rig.advance_ms(300);
-    assert_eq!(rig.ask(client, "DBSIZE"), ":0\r\n");
+    rig.expect(client, "DBSIZE", ":0\r\n");
 }
 
 #[test]
 fn losing_slots_deletes_only_the_keys_in_those_slots() {
     let (mut rig, [client]) = Rig::cluster(whole_cluster(), "").with_clients();
-    for command in ["SET foo 1", "SET {foo}2 1", "SET bar 1"] {
-        rig.ask(client, command);
-    }
+    rig.ask_all(client, &["SET foo 1", "SET {foo}2 1", "SET bar 1"]);
     let lost: SlotSet = [Slot::of_key(b"foo")].into_iter().collect();
     rig.control(ToData::DropSlots(lost.into()));
-    assert_eq!(rig.ask(client, "DBSIZE"), ":1\r\n");
-    assert_eq!(rig.ask(client, "CLUSTER COUNTKEYSINSLOT 12182"), ":0\r\n");
+    rig.expect(client, "DBSIZE", ":1\r\n");
+    rig.expect(client, "CLUSTER COUNTKEYSINSLOT 12182", ":0\r\n");
     rig.control(ToData::FlushAll);
-    assert_eq!(rig.ask(client, "DBSIZE"), ":0\r\n");
+    rig.expect(client, "DBSIZE", ":0\r\n");
     rig.advance_ms(100);
 }
 
@@ -281,7 +265,7 @@ fn config_set_forwards_an_option_to_the_control_plane_only_if_it_is_a_cluster_op
     assert_eq!((*name, value.as_str()), ("cluster-node-timeout", "2000"));
     let (ticket, reply) = (*ticket, reply.clone());
     rig.control(ToData::AdminReply { ticket, reply });
-    assert_eq!(rig.read(client), "+OK\r\n");
+    rig.expect_output(client, "+OK\r\n");
 }
 
 #[test]
@@ -308,7 +292,7 @@ fn answer_slots(rig: &mut Rig, client: ClientId, reply: &str) {
     rig.block(client, "CLUSTER SLOTS");
     let call = only_call(rig);
     answer(rig, &call, reply.as_bytes());
-    assert_eq!(rig.read(client), reply);
+    rig.expect_output(client, reply);
 }
 
 #[test]
@@ -326,17 +310,17 @@ fn cluster_slots_reply_is_reused_for_100_ms_by_clients_of_the_same_kind() {
     }
     rig.advance_ms(99);
     for (client, reply) in kinds.into_iter().chain([(other, kinds[0].1)]) {
-        assert_eq!(rig.ask(client, "CLUSTER SLOTS"), reply);
+        rig.expect(client, "CLUSTER SLOTS", reply);
     }
     rig.advance_ms(1);
     answer_slots(&mut rig, client, "*0\r\n");
-    assert_eq!(rig.ask(other, "CLUSTER SLOTS"), "*0\r\n");
+    rig.expect(other, "CLUSTER SLOTS", "*0\r\n");
 }
 
 #[test]
 fn cluster_slots_reply_is_not_reused_after_a_view_an_option_or_another_reply() {
     let changes: [fn(&mut Rig, ClientId); 3] = [
-        |rig, _| rig.control(ToData::View(Arc::new(whole_cluster()))),
+        |rig, _| rig.set_view(whole_cluster()),
         |rig, client| drop(rig.ask(client, "CONFIG SET availability-zone a")),
         |rig, client| {
             rig.block(client, "CLUSTER SHARDS");

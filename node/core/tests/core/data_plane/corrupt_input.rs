@@ -183,7 +183,7 @@ fn corrupt_replication_stream_leaves_replica_usable() {
             rig.advance_ms(1500);
         }
         assert_eq!(rig.ask(client, "PING"), "+PONG\r\n", "seed {seed}");
-        assert_eq!(rig.ask(client, "REPLICAOF NO ONE"), "+OK\r\n");
+        rig.expect(client, "REPLICAOF NO ONE", "+OK\r\n");
         assert_eq!(rig.ask(client, "SET x 1"), "+OK\r\n", "seed {seed}");
     }
 }
@@ -197,12 +197,6 @@ fn replica_applies_replication_stream_that_arrives_one_byte_at_a_time() {
     }
     rig.drain();
     let client = rig.client();
-    assert_eq!(
-        rig.ask(client, "MGET key a"),
-        "*2\r\n$5\r\nvalue\r\n$1\r\n2\r\n"
-    );
-    assert!(
-        rig.ask(client, "INFO replication")
-            .contains("master_link_status:up\r\n")
-    );
+    rig.expect(client, "MGET key a", "*2\r\n$5\r\nvalue\r\n$1\r\n2\r\n");
+    rig.expect_contains(client, "INFO replication", "master_link_status:up\r\n");
 }

@@ -4,7 +4,7 @@ use core::time::Duration;
 
 use shoal_core::{DataEvent, ToControl};
 
-use crate::support::{Rig, encode, whole_cluster};
+use crate::support::{Rig, assert_contains, encode, whole_cluster};
 
 const NOT_ALLOWED: &str = "-ERR DEBUG command not allowed. If the enable-debug-command option is set to \"local\", you can \
      run it from a local connection, otherwise you need to set this option in the configuration file, and then restart \
@@ -17,14 +17,14 @@ fn open() -> Rig {
 #[test]
 fn debug_is_refused_unless_enable_debug_command_allows_it() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
-    assert_eq!(rig.ask(client, "DEBUG DIGEST"), NOT_ALLOWED);
+    rig.expect(client, "DEBUG DIGEST", NOT_ALLOWED);
     let mut rig = Rig::standalone("enable-debug-command local\nprotected-mode no");
     let (near, far) = (
         rig.client_from("127.0.0.1:1"),
         rig.client_from("10.1.1.1:1"),
     );
-    assert_eq!(rig.ask(far, "DEBUG LOG x"), NOT_ALLOWED);
-    assert_eq!(rig.ask(near, "DEBUG LOG x"), "+OK\r\n");
+    rig.expect(far, "DEBUG LOG x", NOT_ALLOWED);
+    rig.expect(near, "DEBUG LOG x", "+OK\r\n");
     assert!(rig.logged("DEBUG LOG: x"));
 }
 
@@ -32,19 +32,17 @@ fn debug_is_refused_unless_enable_debug_command_allows_it() {
 fn debug_unknown_subcommand_and_wrong_arity_return_same_error() {
     let (mut rig, [client]) = open().with_clients();
     for name in ["NOPE", "JMAP", "OBJECT", "SLEEP", "LEAK"] {
-        assert_eq!(
-            rig.ask(client, &format!("DEBUG {name}")),
-            format!(
-                "-ERR unknown subcommand or wrong number of arguments for '{name}'. Try DEBUG HELP.\r\n"
-            )
+        let expected = format!(
+            "-ERR unknown subcommand or wrong number of arguments for '{name}'. Try DEBUG HELP.\r\n"
         );
+        rig.expect(client, &format!("DEBUG {name}"), &expected);
     }
 }
 
 #[test]
 fn debug_object_reports_encoding_and_idle_time() {
     let (mut rig, [client]) = open().with_clients();
-    assert_eq!(rig.ask(client, "DEBUG OBJECT key"), "-ERR no such key\r\n");
+    rig.expect(client, "DEBUG OBJECT key", "-ERR no such key\r\n");
     rig.ask(client, "SET key abc");
     rig.advance(Duration::from_secs(10));
     let reply = rig.ask(client, "DEBUG OBJECT key");
@@ -53,7 +51,7 @@ fn debug_object_reports_encoding_and_idle_time() {
         " refcount:1 encoding:embstr serializedlength:4 lru:",
         " lru_seconds_idle:10\r\n",
     ] {
-        assert!(reply.contains(part), "{reply}");
+        assert_contains(&reply, part);
     }
     rig.ask(client, "CONFIG SET list-max-listpack-size 2");
     rig.ask(client, "RPUSH list a b c d e");
@@ -63,14 +61,11 @@ fn debug_object_reports_encoding_and_idle_time() {
             && reply.contains(" ql_nodes:3 ql_avg_node:1.67 ql_listpack_max:2 ql_compressed:0 "),
         "{reply}"
     );
-    assert_eq!(
-        rig.ask(client, "DEBUG HTSTATS-KEY list"),
-        "-ERR The value stored at the specified key is not represented using an hash table\r\n"
-    );
-    assert_eq!(
-        rig.ask(client, "DEBUG LISTPACK list"),
-        "-ERR Not a listpack encoded object.\r\n"
-    );
+    let expected =
+        "-ERR The value stored at the specified key is not represented using an hash table\r\n";
+    rig.expect(client, "DEBUG HTSTATS-KEY list", expected);
+    let expected = "-ERR Not a listpack encoded object.\r\n";
+    rig.expect(client, "DEBUG LISTPACK list", expected);
 }
 
 #[test]
@@ -92,23 +87,21 @@ fn debug_reload_preserves_dataset_digest() {
     let before = rig.ask(client, "DEBUG DIGEST");
     assert_ne!(before, format!("+{}\r\n", "0".repeat(40)));
     for reload in ["DEBUG RELOAD", "DEBUG RELOAD MERGE NOFLUSH"] {
-        assert_eq!(rig.ask(client, reload), "");
+        rig.expect(client, reload, "");
         rig.run_pending();
-        assert_eq!(rig.read(client), "+OK\r\n");
-        assert_eq!(rig.ask(client, "DEBUG DIGEST"), before);
+        rig.expect_output(client, "+OK\r\n");
+        rig.expect(client, "DEBUG DIGEST", &before);
     }
     rig.ask(client, "DEL string");
-    assert_eq!(rig.ask(client, "DEBUG RELOAD NOSAVE"), "");
+    rig.expect(client, "DEBUG RELOAD NOSAVE", "");
     rig.run_pending();
-    assert_eq!(rig.read(client), "+OK\r\n");
-    assert_eq!(rig.ask(client, "DEBUG DIGEST"), before);
-    assert_eq!(
-        rig.ask(client, "DEBUG RELOAD NOW"),
-        "-ERR DEBUG RELOAD only supports the MERGE, NOFLUSH and NOSAVE options.\r\n"
-    );
+    rig.expect_output(client, "+OK\r\n");
+    rig.expect(client, "DEBUG DIGEST", &before);
+    let expected = "-ERR DEBUG RELOAD only supports the MERGE, NOFLUSH and NOSAVE options.\r\n";
+    rig.expect(client, "DEBUG RELOAD NOW", expected);
     // `NOFLUSH` keeps the existing keys, so every key in the RDB file is a duplicate. Without
     // `MERGE`, that fails the load.
-    assert_eq!(rig.ask(client, "DEBUG RELOAD NOFLUSH"), "");
+    rig.expect(client, "DEBUG RELOAD NOFLUSH", "");
     rig.run_pending();
     assert_eq!(
         rig.read(client),
@@ -122,26 +115,18 @@ fn debug_reload_preserves_dataset_digest() {
 fn debug_populate_pads_values_and_keeps_existing_keys() {
     let (mut rig, [client]) = open().with_clients();
     rig.ask(client, "SET key:1 mine");
-    assert_eq!(rig.ask(client, "DEBUG POPULATE 3"), "+OK\r\n");
-    assert_eq!(rig.ask(client, "DEBUG POPULATE 2 long 12"), "+OK\r\n");
-    assert_eq!(rig.ask(client, "DEBUG POPULATE 2 short 3"), "+OK\r\n");
-    assert_eq!(rig.ask(client, "DBSIZE"), ":7\r\n");
-    assert_eq!(
-        rig.ask(client, "MGET key:1 key:2 short:1"),
-        "*3\r\n$4\r\nmine\r\n$7\r\nvalue:2\r\n$3\r\nval\r\n"
-    );
-    assert_eq!(
-        rig.ask(client, "GET long:1"),
-        "$12\r\nvalue:1\0\0\0\0\0\r\n"
-    );
+    rig.expect(client, "DEBUG POPULATE 3", "+OK\r\n");
+    rig.expect(client, "DEBUG POPULATE 2 long 12", "+OK\r\n");
+    rig.expect(client, "DEBUG POPULATE 2 short 3", "+OK\r\n");
+    rig.expect(client, "DBSIZE", ":7\r\n");
+    let expected = "*3\r\n$4\r\nmine\r\n$7\r\nvalue:2\r\n$3\r\nval\r\n";
+    rig.expect(client, "MGET key:1 key:2 short:1", expected);
+    rig.expect(client, "GET long:1", "$12\r\nvalue:1\0\0\0\0\0\r\n");
     for (arguments, error) in [
         ("x", "-ERR value is out of range, must be positive\r\n"),
         ("-1", "-ERR value is out of range, must be positive\r\n"),
     ] {
-        assert_eq!(
-            rig.ask(client, &format!("DEBUG POPULATE {arguments}")),
-            error
-        );
+        rig.expect(client, &format!("DEBUG POPULATE {arguments}"), error);
     }
 }
 
@@ -186,26 +171,26 @@ fn debug_protocol_returns_each_reply_type_in_resp2_and_resp3() {
     let (mut rig, [old, new]) = open().with_clients();
     rig.ask(new, "HELLO 3");
     for (kind, resp2, resp3) in kinds {
-        assert_eq!(rig.ask(old, &format!("DEBUG PROTOCOL {kind}")), resp2);
-        assert_eq!(rig.ask(new, &format!("DEBUG PROTOCOL {kind}")), resp3);
+        rig.expect(old, &format!("DEBUG PROTOCOL {kind}"), resp2);
+        rig.expect(new, &format!("DEBUG PROTOCOL {kind}"), resp3);
     }
-    assert_eq!(rig.ask(old, "DEBUG ERROR CODE"), "-CODE\r\n");
+    rig.expect(old, "DEBUG ERROR CODE", "-CODE\r\n");
 }
 
 #[test]
 fn active_expiry_stops_while_a_debug_command_disables_it_or_pauses_cron() {
     let (mut rig, [client]) = open().with_clients();
-    assert_eq!(rig.ask(client, "DEBUG SET-ACTIVE-EXPIRE 0"), "+OK\r\n");
+    rig.expect(client, "DEBUG SET-ACTIVE-EXPIRE 0", "+OK\r\n");
     rig.ask(client, "SET key v PX 100");
     rig.advance(Duration::from_secs(1));
-    assert_eq!(rig.ask(client, "DBSIZE"), ":1\r\n");
+    rig.expect(client, "DBSIZE", ":1\r\n");
     rig.ask(client, "DEBUG SET-ACTIVE-EXPIRE 1");
     rig.ask(client, "DEBUG PAUSE-CRON 1");
     rig.advance(Duration::from_secs(1));
-    assert_eq!(rig.ask(client, "DBSIZE"), ":1\r\n");
+    rig.expect(client, "DBSIZE", ":1\r\n");
     rig.ask(client, "DEBUG PAUSE-CRON 0");
     rig.advance(Duration::from_secs(1));
-    assert_eq!(rig.ask(client, "DBSIZE"), ":0\r\n");
+    rig.expect(client, "DBSIZE", ":0\r\n");
 }
 
 #[test]
@@ -231,7 +216,7 @@ fn debug_change_repl_id_changes_replication_id() {
             .map(str::to_owned)
     };
     let before = name(&mut rig);
-    assert_eq!(rig.ask(client, "DEBUG CHANGE-REPL-ID"), "+OK\r\n");
+    rig.expect(client, "DEBUG CHANGE-REPL-ID", "+OK\r\n");
     assert_ne!(name(&mut rig), before);
 }
 
@@ -253,17 +238,15 @@ fn debug_quicklist_packed_threshold_validates_memory_value() {
 #[test]
 fn debug_sdslen_reports_lengths_of_string_values_only() {
     let (mut rig, [client]) = open().with_clients();
-    rig.ask(client, "SET key value");
-    rig.ask(client, "SET number 12");
-    rig.ask(client, "RPUSH list a");
+    rig.ask_all(client, &["SET key value", "SET number 12", "RPUSH list a"]);
     let answer = rig.ask(client, "DEBUG SDSLEN key");
     let expected = "+key_sds_len:3, key_sds_avail:0, key_zmalloc: 3, val_sds_len:5, val_sds_avail:0, val_zmalloc: ";
     assert!(answer.starts_with(expected), "{answer}");
     for key in ["number", "list"] {
-        let answer = rig.ask(client, &format!("DEBUG SDSLEN {key}"));
-        assert_eq!(answer, "-ERR Not an sds encoded string.\r\n");
+        let command = format!("DEBUG SDSLEN {key}");
+        rig.expect(client, &command, "-ERR Not an sds encoded string.\r\n");
     }
-    assert_eq!(rig.ask(client, "DEBUG SDSLEN none"), "-ERR no such key\r\n");
+    rig.expect(client, "DEBUG SDSLEN none", "-ERR no such key\r\n");
 }
 
 #[test]
@@ -274,7 +257,7 @@ fn debug_skip_checksum_validation_lets_restore_accept_bad_checksum() {
     assert_eq!(rig.send(client, restore), wrong);
     rig.ask(client, "DEBUG SET-SKIP-CHECKSUM-VALIDATION 1");
     assert_eq!(rig.send(client, restore), "+OK\r\n");
-    assert_eq!(rig.ask(client, "GET k"), "$1\r\nv\r\n");
+    rig.expect(client, "GET k", "$1\r\nv\r\n");
     rig.ask(client, "DEBUG SET-SKIP-CHECKSUM-VALIDATION 0");
     rig.ask(client, "DEL k");
     assert_eq!(rig.send(client, restore), wrong);
@@ -283,23 +266,18 @@ fn debug_skip_checksum_validation_lets_restore_accept_bad_checksum() {
 #[test]
 fn debug_client_eviction_lists_memory_buckets() {
     let (mut rig, [client]) = open().with_clients();
-    assert_eq!(
-        rig.ask(client, "DEBUG CLIENT-EVICTION"),
-        "-ERR maxmemory-clients is disabled.\r\n"
-    );
+    let expected = "-ERR maxmemory-clients is disabled.\r\n";
+    rig.expect(client, "DEBUG CLIENT-EVICTION", expected);
     rig.ask(client, "CONFIG SET maxmemory-clients 100mb");
     let answer = rig.ask(client, "DEBUG CLIENT-EVICTION");
     assert_eq!(answer.matches("bucket ").count(), 19, "{answer}");
-    assert!(answer.contains(", clients: 1\n"), "{answer}");
+    assert_contains(&answer, ", clients: 1\n");
 }
 
 #[test]
 fn debug_cluster_subcommands_are_forwarded_to_control_plane() {
     let (mut rig, [client]) = open().with_clients();
-    assert_eq!(
-        rig.ask(client, "DEBUG DROP-CLUSTER-PACKET-FILTER 1"),
-        "+OK\r\n"
-    );
+    rig.expect(client, "DEBUG DROP-CLUSTER-PACKET-FILTER 1", "+OK\r\n");
     assert_eq!(
         rig.ask(client, "DEBUG CLUSTERLINK KILL all x"),
         "-ERR Debug option only available for cluster mode enabled setup!\r\n"
@@ -311,7 +289,7 @@ fn debug_cluster_subcommands_are_forwarded_to_control_plane() {
         "DEBUG CLUSTERLINK KILL to x",
     ] {
         let client = rig.client();
-        assert_eq!(rig.ask(client, command), "", "{command}");
+        rig.expect(client, command, "");
     }
     let asked: Vec<_> = rig
         .messages()
@@ -338,7 +316,7 @@ fn debug_help_lists_the_subcommands_that_take_0_or_1() {
         "SET-DISABLE-DENY-SCRIPTS",
         "SET-SKIP-CHECKSUM-VALIDATION",
     ] {
-        assert_eq!(rig.ask(client, &format!("DEBUG {name} 0")), "+OK\r\n");
+        rig.expect(client, &format!("DEBUG {name} 0"), "+OK\r\n");
         assert!(help.contains(&format!("+{name} <0|1>\r\n")), "{name}");
     }
 }

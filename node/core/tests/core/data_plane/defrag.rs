@@ -123,10 +123,10 @@ fn futile_pass_is_not_repeated_until_the_waste_grows() {
 fn disabling_activedefrag_ends_the_pass() {
     let (mut rig, client) = populated("", true);
     sample(&mut rig, client, 100, 100);
-    assert_eq!(rig.ask(client, "CONFIG SET activedefrag no"), "+OK\r\n");
+    rig.expect(client, "CONFIG SET activedefrag no", "+OK\r\n");
     rig.advance_ms(1000);
     assert_eq!(rig.stat(client, "active_defrag_hits"), 0);
-    assert_eq!(rig.ask(client, "CONFIG SET activedefrag yes"), "+OK\r\n");
+    rig.expect(client, "CONFIG SET activedefrag yes", "+OK\r\n");
     assert_eq!(sample(&mut rig, client, 100, 100), 25);
 }
 

@@ -24,8 +24,7 @@ fn slow_down(net: &mut Net) {
 /// Starts a slow full resync with an unchanged replication ID, by overflowing the backlog.
 fn fall_behind(net: &mut Net) {
     net.ask(0, "DEBUG POPULATE 50 key 70000");
-    net.ask(1, "REPLICAOF 127.0.0.1 7000");
-    net.advance_ms(1500);
+    net.replicate(1, 0);
     net.ask(1, "SET own 1");
     slow_down(net);
     net.unreachable.push(0);
@@ -40,6 +39,13 @@ fn fall_behind(net: &mut Net) {
     net.advance_ms(2000);
 }
 
+/// Closes the replica's link, and delays the next full resync by 5 s.
+fn interrupt_resync(net: &mut Net) {
+    net.ask(0, "CONFIG SET repl-diskless-sync-delay 5");
+    net.ask(0, "CLIENT KILL TYPE replica");
+    net.advance_ms(100);
+}
+
 #[test]
 fn every_diskless_load_mode_yields_primary_dataset() {
     for load in ["disabled", "on-empty-db", "swapdb"] {
@@ -50,8 +56,7 @@ fn every_diskless_load_mode_yields_primary_dataset() {
                 net.ask(0, &format!("CONFIG SET repl-diskless-sync {diskless}"));
                 net.ask(0, "SET their 1");
                 net.ask(0, "RPUSH list a b c");
-                net.ask(1, "REPLICAOF 127.0.0.1 7000");
-                net.advance_ms(1500);
+                net.replicate(1, 0);
                 net.ask(0, "SET after 1");
                 let theirs = net.ask(0, "DEBUG DIGEST");
                 assert_eq!(net.ask(1, "DEBUG DIGEST"), theirs, "{load} {diskless}");
@@ -59,8 +64,7 @@ fn every_diskless_load_mode_yields_primary_dataset() {
                 net.ask(1, "REPLICAOF NO ONE");
                 net.ask(1, "SET own 1");
                 net.ask(1, "DEBUG CHANGE-REPL-ID");
-                net.ask(1, "REPLICAOF 127.0.0.1 7000");
-                net.advance_ms(1500);
+                net.replicate(1, 0);
                 assert_eq!(net.ask(1, "DEBUG DIGEST"), theirs, "{load} {diskless}");
                 assert_eq!(net.info(1, "loading"), "0");
             }
@@ -74,14 +78,14 @@ fn replica_serves_old_data_during_async_diskless_load_if_replication_id_is_uncha
     fall_behind(&mut net);
     assert_eq!(net.info(1, "async_loading"), "1");
     assert_eq!(net.info(1, "loading"), "0");
-    assert_eq!(net.ask(1, "GET own"), "$1\r\n1\r\n");
-    assert_eq!(net.ask(1, "DBSIZE"), ":51\r\n");
-    assert_eq!(net.ask(1, "REPLICAOF NO ONE"), LOADING);
-    assert_eq!(net.ask(1, "CONFIG SET appendonly yes"), LOADING);
+    net.expect(1, "GET own", "$1\r\n1\r\n");
+    net.expect(1, "DBSIZE", ":51\r\n");
+    net.expect(1, "REPLICAOF NO ONE", LOADING);
+    net.expect(1, "CONFIG SET appendonly yes", LOADING);
     net.advance_ms(15_000);
     assert_eq!(net.info(1, "async_loading"), "0");
-    assert_eq!(net.ask(1, "GET own"), "$-1\r\n");
-    assert_eq!(net.ask(1, "DBSIZE"), ":100\r\n");
+    net.expect(1, "GET own", "$-1\r\n");
+    net.expect(1, "DBSIZE", ":100\r\n");
 }
 
 #[test]
@@ -93,19 +97,16 @@ fn option_changed_during_a_diskless_load_is_still_in_effect_afterward() {
     net.advance_ms(15_000);
     assert_eq!(net.info(1, "async_loading"), "0");
     net.ask(1, "HSET hash a 1 b 2");
-    let encoding = net.ask(1, "OBJECT ENCODING hash");
-    assert_eq!(encoding, "$9\r\nhashtable\r\n");
+    net.expect(1, "OBJECT ENCODING hash", "$9\r\nhashtable\r\n");
 }
 
 #[test]
 fn interrupted_swapdb_load_keeps_old_data() {
     let mut net = servers("swapdb");
     fall_behind(&mut net);
-    net.ask(0, "CONFIG SET repl-diskless-sync-delay 5");
-    net.ask(0, "CLIENT KILL TYPE replica");
-    net.advance_ms(100);
+    interrupt_resync(&mut net);
     assert_eq!(net.info(1, "async_loading"), "0");
-    assert_eq!(net.ask(1, "GET own"), "$1\r\n1\r\n");
+    net.expect(1, "GET own", "$1\r\n1\r\n");
     assert!(net.rigs[1].logged("Internal error in RDB reading offset "));
 }
 
@@ -120,11 +121,9 @@ fn replica_returns_loading_error_during_diskless_load_if_replication_id_has_chan
     net.advance_ms(1000);
     assert_eq!(net.info(1, "loading"), "1");
     assert_eq!(net.info(1, "async_loading"), "0");
-    assert_eq!(net.ask(1, "GET own"), LOADING);
-    net.ask(0, "CONFIG SET repl-diskless-sync-delay 5");
-    net.ask(0, "CLIENT KILL TYPE replica");
-    net.advance_ms(100);
-    assert_eq!(net.ask(1, "GET own"), "$1\r\n1\r\n");
+    net.expect(1, "GET own", LOADING);
+    interrupt_resync(&mut net);
+    net.expect(1, "GET own", "$1\r\n1\r\n");
 }
 
 /// Runs with `repl-diskless-load on-empty-db`.
@@ -135,11 +134,9 @@ fn replica_that_was_empty_stays_empty_if_its_diskless_load_is_interrupted() {
     slow_down(&mut net);
     net.ask(1, "REPLICAOF 127.0.0.1 7000");
     net.advance_ms(1000);
-    assert_eq!(net.ask(1, "DBSIZE"), LOADING);
-    net.ask(0, "CONFIG SET repl-diskless-sync-delay 5");
-    net.ask(0, "CLIENT KILL TYPE replica");
-    net.advance_ms(100);
-    assert_eq!(net.ask(1, "DBSIZE"), ":0\r\n");
+    net.expect(1, "DBSIZE", LOADING);
+    interrupt_resync(&mut net);
+    net.expect(1, "DBSIZE", ":0\r\n");
 }
 
 #[test]
@@ -152,17 +149,16 @@ fn rdb_write_error_on_replica_keeps_old_data_until_retry() {
     net.ask(1, "REPLICAOF 127.0.0.1 7000");
     net.advance_ms(500);
     assert!(net.rigs[1].logged("Write error or short write writing to the DB dump file"));
-    assert_eq!(net.ask(1, "GET own"), "$1\r\n1\r\n");
+    net.expect(1, "GET own", "$1\r\n1\r\n");
     net.advance_ms(1500);
-    assert_eq!(net.ask(1, "GET their"), "$1\r\n1\r\n");
+    net.expect(1, "GET their", "$1\r\n1\r\n");
 }
 
 #[test]
 fn replica_that_abandons_a_full_sync_can_partially_resync_with_its_previous_primary() {
     let mut net = servers("disabled");
     net.ask(0, "SET a 1");
-    net.ask(1, "REPLICAOF 127.0.0.1 7000");
-    net.advance_ms(1500);
+    net.replicate(1, 0);
     let id = net.info(1, "master_replid");
     // A second primary, with another replication ID, never finishes its snapshot.
     let mut other = Rig::seeded(
@@ -173,16 +169,10 @@ fn replica_that_abandons_a_full_sync_can_partially_resync_with_its_previous_prim
     other.ask(client, "DEBUG POPULATE 10 x 10");
     other.ask(client, "CONFIG SET rdb-key-save-delay 10000000");
     net.add(other);
-    net.ask(1, "REPLICAOF 127.0.0.1 7002");
-    net.advance_ms(1500);
-    net.ask(1, "REPLICAOF 127.0.0.1 7000");
-    net.advance_ms(1500);
+    net.replicate(1, 2);
+    net.replicate(1, 0);
     assert_eq!(net.info(1, "master_replid"), id);
-    let stats = net.ask(0, "INFO stats");
-    assert!(
-        stats.contains("sync_full:1\r\nsync_partial_ok:1\r\n"),
-        "{stats}"
-    );
+    net.expect_contains(0, "INFO stats", "sync_full:1\r\nsync_partial_ok:1\r\n");
 }
 
 #[test]
@@ -193,7 +183,7 @@ fn replica_promoted_while_loading_rdb_stops_loading_and_accepts_writes() {
         net.ask(1, "CONFIG SET key-load-delay 100000");
         net.ask(1, "REPLICAOF 127.0.0.1 7000");
         net.advance_ms(1000);
-        assert_eq!(net.ask(1, "GET a"), LOADING);
+        net.expect(1, "GET a", LOADING);
         net.rigs[1].control(shoal_core::ToData::BecomePrimary);
         assert_eq!(net.ask(1, "DBSIZE"), ":0\r\n", "{load}");
         assert_eq!(net.ask(1, "SET a 1"), "+OK\r\n", "{load}");
@@ -212,5 +202,5 @@ fn replica_stops_reading_from_primary_while_diskless_load_is_too_slow() {
     net.ask(1, "CONFIG SET key-load-delay 0");
     net.advance_ms(3000);
     assert!(!net.is_paused(1));
-    assert_eq!(net.ask(1, "DBSIZE"), ":20\r\n");
+    net.expect(1, "DBSIZE", ":20\r\n");
 }

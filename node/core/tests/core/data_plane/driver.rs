@@ -38,10 +38,8 @@ fn info_reports_process_and_memory_stats_supplied_by_io_layer() {
 #[test]
 fn config_rewrite_replies_only_after_writing_the_file_has_succeeded_or_failed() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
-    assert_eq!(
-        rig.ask(client, "CONFIG REWRITE"),
-        "-ERR The server is running without a config file\r\n"
-    );
+    let expected = "-ERR The server is running without a config file\r\n";
+    rig.expect(client, "CONFIG REWRITE", expected);
     rig.plane.set_process_info(process_info());
     for (result, answer) in [
         (Ok(()), "+OK\r\n+PONG\r\n"),
@@ -61,7 +59,7 @@ fn config_rewrite_replies_only_after_writing_the_file_has_succeeded_or_failed() 
         rig.plane
             .config_rewritten(rig.now, ticket.expect("asked"), result);
         rig.drain();
-        assert_eq!(rig.read(client), answer);
+        rig.expect_output(client, answer);
     }
     assert!(
         rig.plane
@@ -78,14 +76,12 @@ fn config_set_rolls_back_all_options_if_the_new_port_cannot_be_bound() {
         option: "port",
         reason: "Unable to listen on this port. Check server logs.".into(),
     });
-    assert_eq!(
-        rig.ask(client, both),
-        "-ERR CONFIG SET failed (possibly related to argument 'port') - \
-         Unable to listen on this port. Check server logs.\r\n"
-    );
+    let expected = "-ERR CONFIG SET failed (possibly related to argument 'port') - \
+         Unable to listen on this port. Check server logs.\r\n";
+    rig.expect(client, both, expected);
     assert_eq!(rig.plane.config().maxclients(), 10_000);
     assert_eq!(rig.plane.config().port(), 6379);
-    assert_eq!(rig.ask(client, both), "+OK\r\n");
+    rig.expect(client, both, "+OK\r\n");
     assert_eq!(rig.plane.config().port(), 7777);
     let is_change = |event: &DataEvent| matches!(event, DataEvent::OptionsChanged { names, .. } if names.as_slice() == ["maxclients", "port"]);
     assert_eq!(
@@ -93,7 +89,7 @@ fn config_set_rolls_back_all_options_if_the_new_port_cannot_be_bound() {
         2
     );
     rig.events.clear();
-    assert_eq!(rig.ask(client, "CONFIG SET maxmemory 1gb"), "+OK\r\n");
+    rig.expect(client, "CONFIG SET maxmemory 1gb", "+OK\r\n");
     assert!(
         rig.events
             .iter()
@@ -105,15 +101,10 @@ fn config_set_rolls_back_all_options_if_the_new_port_cannot_be_bound() {
 #[test]
 fn shutdown_abort_returns_error_to_shutdown_caller() {
     let (mut rig, [client, other]) = Rig::standalone("").with_clients();
-    assert_eq!(
-        rig.ask(client, "SHUTDOWN NOSAVE SAVE"),
-        "-ERR syntax error\r\n"
-    );
-    assert_eq!(
-        rig.ask(client, "SHUTDOWN ABORT"),
-        "-ERR No shutdown in progress.\r\n"
-    );
-    assert_eq!(rig.ask(client, "SHUTDOWN NOSAVE NOW"), "");
+    rig.expect(client, "SHUTDOWN NOSAVE SAVE", "-ERR syntax error\r\n");
+    let expected = "-ERR No shutdown in progress.\r\n";
+    rig.expect(client, "SHUTDOWN ABORT", expected);
+    rig.expect(client, "SHUTDOWN NOSAVE NOW", "");
     let request = rig.events.iter().find_map(|event| match event {
         DataEvent::Shutdown(request) => Some(*request),
         _ => None,
@@ -123,11 +114,8 @@ fn shutdown_abort_returns_error_to_shutdown_caller() {
         (request.save, request.now, request.force),
         (Some(false), true, false)
     );
-    assert_eq!(rig.ask(other, "SHUTDOWN ABORT"), "+OK\r\n");
-    assert_eq!(
-        rig.read(client),
-        "-ERR Errors trying to SHUTDOWN. Check logs.\r\n"
-    );
+    rig.expect(other, "SHUTDOWN ABORT", "+OK\r\n");
+    rig.expect_output(client, "-ERR Errors trying to SHUTDOWN. Check logs.\r\n");
 }
 
 #[test]
@@ -141,10 +129,7 @@ fn debug_sleep_asks_the_io_layer_to_sleep_for_the_given_time() {
     assert!(
         matches!(rig.events.first(), Some(DataEvent::Stall(time)) if *time == Duration::from_millis(250))
     );
-    assert!(
-        rig.ask(client, "DEBUG NOSUCH")
-            .starts_with("-ERR unknown subcommand")
-    );
+    rig.expect_prefix(client, "DEBUG NOSUCH", "-ERR unknown subcommand");
 }
 
 #[test]
@@ -157,16 +142,13 @@ fn client_unblock_ends_wait_command() {
             "-UNBLOCKED client unblocked via CLIENT UNBLOCK\r\n",
         ),
     ] {
-        assert_eq!(rig.ask(blocked, "WAIT 1 0"), "");
-        assert!(
-            rig.ask(admin, "INFO clients")
-                .contains("blocked_clients:1\r\n")
-        );
-        assert!(rig.ask(admin, "CLIENT LIST").contains("flags=b"));
-        assert_eq!(rig.ask(admin, &format!("CLIENT UNBLOCK 1{word}")), ":1\r\n");
-        assert_eq!(rig.read(blocked), answer);
+        rig.block(blocked, "WAIT 1 0");
+        rig.expect_contains(admin, "INFO clients", "blocked_clients:1\r\n");
+        rig.expect_contains(admin, "CLIENT LIST", "flags=b");
+        rig.expect(admin, &format!("CLIENT UNBLOCK 1{word}"), ":1\r\n");
+        rig.expect_output(blocked, answer);
     }
-    assert_eq!(rig.ask(admin, "CLIENT UNBLOCK 1"), ":0\r\n");
+    rig.expect(admin, "CLIENT UNBLOCK 1", ":0\r\n");
 }
 
 #[test]
@@ -176,38 +158,28 @@ fn server_keeps_working_when_wait_times_out_for_a_disconnected_client() {
     rig.disconnect(blocked);
     rig.advance_ms(500);
     let next = rig.client();
-    assert_eq!(rig.ask(next, "PING"), "+PONG\r\n");
+    rig.expect(next, "PING", "+PONG\r\n");
 }
 
 #[test]
 fn command_subcommands_return_command_count_keys_and_details() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
-    assert!(rig.ask(client, "COMMAND COUNT").starts_with(':'));
-    assert_eq!(
-        rig.ask(client, "COMMAND GETKEYS SET k v"),
-        "*1\r\n$1\r\nk\r\n"
-    );
-    assert!(
-        rig.ask(client, "COMMAND INFO get")
-            .starts_with("*1\r\n*10\r\n$3\r\nget\r\n:2\r\n")
-    );
+    rig.expect_prefix(client, "COMMAND COUNT", ":");
+    rig.expect(client, "COMMAND GETKEYS SET k v", "*1\r\n$1\r\nk\r\n");
+    let expected = "*1\r\n*10\r\n$3\r\nget\r\n:2\r\n";
+    rig.expect_prefix(client, "COMMAND INFO get", expected);
 }
 
 #[test]
 fn scores_are_formatted_with_17_digits_when_emulating_redis_7_0() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
-    assert_eq!(rig.ask(client, "ZADD z INCR 0.1 m"), "$3\r\n0.1\r\n");
-    assert_eq!(
-        rig.ask(client, "CONFIG SET encoding-version 7.0"),
-        "+OK\r\n"
-    );
-    assert_eq!(
-        rig.ask(client, "ZRANGE z 0 -1 WITHSCORES"),
-        "*2\r\n$1\r\nm\r\n$19\r\n0.10000000000000001\r\n"
-    );
+    rig.expect(client, "ZADD z INCR 0.1 m", "$3\r\n0.1\r\n");
+    rig.expect(client, "CONFIG SET encoding-version 7.0", "+OK\r\n");
+    let expected = "*2\r\n$1\r\nm\r\n$19\r\n0.10000000000000001\r\n";
+    rig.expect(client, "ZRANGE z 0 -1 WITHSCORES", expected);
     rig.ask(client, "HELLO 3");
-    assert_eq!(rig.ask(client, "ZSCORE z m"), ",0.10000000000000001\r\n");
-    assert_eq!(rig.ask(client, "ZINCRBY z 0.4 m"), ",0.5\r\n");
+    rig.expect(client, "ZSCORE z m", ",0.10000000000000001\r\n");
+    rig.expect(client, "ZINCRBY z 0.4 m", ",0.5\r\n");
 }
 
 #[test]
@@ -216,7 +188,7 @@ fn client_list_counts_current_request_in_qbuf() {
     let list = rig.ask(client, "client list");
     assert_eq!(list.matches(" qbuf=26 ").count(), 1, "{list}");
     assert_eq!(list.matches(" qbuf=0 ").count(), 1, "{list}");
-    assert!(rig.ask(client, "client info").contains(" qbuf=26 "));
+    rig.expect_contains(client, "client info", " qbuf=26 ");
 }
 
 /// A connection is idle if no data flows in either direction. Monitors never time out.
@@ -236,7 +208,7 @@ fn client_slowly_reading_a_reply_is_not_disconnected_as_idle() {
     }
     assert!(rig.closed.contains(&idle) && rig.logged("Closing idle client"));
     assert_eq!(rig.closed.len(), 1);
-    assert_eq!(rig.read(waiting), "*-1\r\n");
+    rig.expect_output(waiting, "*-1\r\n");
     rig.advance_ms(6000);
     assert!(rig.closed.contains(&reader) && !rig.closed.contains(&monitor));
 }
@@ -273,7 +245,6 @@ fn client_pause_and_slowlog_argument_errors_match_redis() {
             "count should be greater than or equal to -1",
         ),
     ] {
-        let answer = rig.ask(client, command);
-        assert_eq!(answer, format!("-ERR {error}\r\n"));
+        rig.expect(client, command, &format!("-ERR {error}\r\n"));
     }
 }

@@ -40,8 +40,8 @@ fn large_restore_does_not_block_other_clients() {
     }
     assert!(steps > 4, "{steps}");
     assert_eq!(rig.read(client) + &rig.read(second), "+OK\r\n+OK\r\n");
-    assert_eq!(rig.ask(other, "HLEN a"), format!(":{FIELDS}\r\n"));
-    assert_eq!(rig.ask(other, "HGET b field:00000777"), "$1\r\nv\r\n");
+    rig.expect(other, "HLEN a", &format!(":{FIELDS}\r\n"));
+    rig.expect(other, "HGET b field:00000777", "$1\r\nv\r\n");
 }
 
 #[test]
@@ -58,8 +58,8 @@ fn large_restore_with_duplicate_field_fails() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     assert_eq!(restore(&mut rig, client, "a", &payload(true)), "");
     rig.advance_ms(100);
-    assert_eq!(rig.read(client), "-ERR Bad data format\r\n");
-    assert_eq!(rig.ask(client, "EXISTS a"), ":0\r\n");
+    rig.expect_output(client, "-ERR Bad data format\r\n");
+    rig.expect(client, "EXISTS a", ":0\r\n");
 }
 
 #[test]
@@ -71,8 +71,8 @@ fn large_restore_completes_after_client_of_an_earlier_restore_disconnects() {
     rig.advance_ms(1);
     rig.disconnect(client);
     rig.advance_ms(100);
-    assert_eq!(rig.read(second), "+OK\r\n");
-    assert_eq!(rig.ask(second, "EXISTS a b"), ":1\r\n");
+    rig.expect_output(second, "+OK\r\n");
+    rig.expect(second, "EXISTS a b", ":1\r\n");
 }
 
 #[test]
@@ -83,21 +83,20 @@ fn large_restore_in_transaction_completes_immediately() {
         restore(&mut rig, client, "a", &payload(false)),
         "+QUEUED\r\n"
     );
-    assert_eq!(rig.ask(client, "EXEC"), "*1\r\n+OK\r\n");
+    rig.expect(client, "EXEC", "*1\r\n+OK\r\n");
 }
 
 /// Returns a server with a 2 MB string `a`, a client blocked in `DUMP a`, and another client.
 fn with_dump_in_progress() -> (Rig, ClientId, ClientId) {
     let (mut rig, [client, other]) = Rig::standalone("").with_clients();
     rig.ask(other, "SETRANGE a 2000000 end");
-    assert_eq!(rig.ask(client, "DUMP a"), "");
+    rig.expect(client, "DUMP a", "");
     (rig, client, other)
 }
 
 /// Returns the reply to `DUMP a` in a transaction, where it is not incremental.
 fn dump_in_transaction(rig: &mut Rig, client: ClientId) -> String {
-    rig.ask(client, "MULTI");
-    rig.ask(client, "DUMP a");
+    rig.multi(client, &["DUMP a"]);
     rig.ask(client, "EXEC").replacen("*1\r\n", "", 1)
 }
 
@@ -106,9 +105,9 @@ fn large_dump_does_not_block_other_clients() {
     let (mut rig, client, other) = with_dump_in_progress();
     let (second, watcher) = (rig.client(), rig.client());
     rig.ask(watcher, "WATCH a");
-    assert_eq!(rig.ask(second, "DUMP a"), "");
+    rig.expect(second, "DUMP a", "");
     rig.ask(other, "SET b short");
-    assert!(rig.ask(other, "DUMP b").contains("short"));
+    rig.expect_contains(other, "DUMP b", "short");
     rig.advance_ms(100);
     let payload = dump_in_transaction(&mut rig, other);
     assert!(payload.starts_with('$'));

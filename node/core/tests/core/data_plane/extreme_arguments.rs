@@ -1,6 +1,6 @@
 //! Extreme numbers and nesting depths that have crashed Redis (row 31 of `fuzz/bad-input.md`).
 
-use crate::support::Rig;
+use crate::support::{Rig, assert_contains};
 
 /// CVE-2022-35977 and CVE-2021-41099: integer overflow of offset plus length.
 #[test]
@@ -27,7 +27,7 @@ fn huge_setrange_setbit_and_sort_offsets_do_not_overflow() {
         ("SORT l LIMIT -9223372036854775808 1", "*1\r\n$1\r\n1\r\n"),
     ];
     for (command, reply) in cases {
-        assert_eq!(rig.ask(client, command), reply, "{command}");
+        rig.expect(client, command, reply);
     }
 }
 
@@ -36,18 +36,18 @@ fn huge_setrange_setbit_and_sort_offsets_do_not_overflow() {
 fn float_increment_rejects_nan_and_infinity() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     for increment in ["nan", "-nan", "inf", "-inf", "infinity", "1e5000"] {
-        let reply = rig.ask(client, &format!("HINCRBYFLOAT h f {increment}"));
-        assert!(reply.starts_with("-ERR value is"), "{increment}: {reply}");
+        let expected = "-ERR value is";
+        rig.expect_prefix(client, &format!("HINCRBYFLOAT h f {increment}"), expected);
     }
-    assert_eq!(rig.ask(client, "EXISTS h"), ":0\r\n");
+    rig.expect(client, "EXISTS h", ":0\r\n");
     rig.ask(client, "HSET h nan nan inf inf");
     let not_a_float = "-ERR hash value is not a float\r\n";
-    assert_eq!(rig.ask(client, "HINCRBYFLOAT h nan 1"), not_a_float);
+    rig.expect(client, "HINCRBYFLOAT h nan 1", not_a_float);
     let endless = "-ERR increment would produce NaN or Infinity\r\n";
-    assert_eq!(rig.ask(client, "HINCRBYFLOAT h inf 1"), endless);
+    rig.expect(client, "HINCRBYFLOAT h inf 1", endless);
     rig.ask(client, "ZADD z inf a");
     let not_a_number = "-ERR resulting score is not a number (NaN)\r\n";
-    assert_eq!(rig.ask(client, "ZINCRBY z -inf a"), not_a_number);
+    rig.expect(client, "ZINCRBY z -inf a", not_a_number);
 }
 
 /// CVE-2021-29477: overflow in the size of the `LCS` table for two long strings.
@@ -56,8 +56,7 @@ fn lcs_of_long_strings_returns_memory_error() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     let long = vec![b'x'; 200_000];
     rig.call(client, &[b"MSET", b"a", &long, b"b", &long]);
-    let reply = rig.ask(client, "LCS a b");
-    assert!(reply.starts_with("-ERR Insufficient memory"), "{reply}");
+    rig.expect_prefix(client, "LCS a b", "-ERR Insufficient memory");
 }
 
 /// CVE-2024-31227: an ACL rule that ends before its key pattern.
@@ -79,13 +78,10 @@ fn cjson_rejects_deep_nesting_and_encodes_large_strings() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     let deep = "local t = {} for _ = 1, 1001 do t = {t} end return cjson.encode(t)";
     let reply = rig.call(client, &[b"EVAL", deep.as_bytes(), b"0"]);
-    assert!(reply.contains("excessive nesting (1001)"), "{reply}");
+    assert_contains(&reply, "excessive nesting (1001)");
     let deep = "return cjson.decode(string.rep('[', 1001))";
     let reply = rig.call(client, &[b"EVAL", deep.as_bytes(), b"0"]);
-    assert!(
-        reply.contains("Found too many nested data structures"),
-        "{reply}"
-    );
+    assert_contains(&reply, "Found too many nested data structures");
     let large = "return #cjson.encode(string.rep('\\1', 1000000))";
     let reply = rig.call(client, &[b"EVAL", large.as_bytes(), b"0"]);
     assert_eq!(reply, ":6000002\r\n");

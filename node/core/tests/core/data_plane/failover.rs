@@ -1,7 +1,7 @@
 //! The `FAILOVER` command of standalone servers.
 
-use crate::support::Rig;
 use crate::support::net::Net;
+use crate::support::{Rig, assert_contains};
 
 const READ_ONLY: &str = "-READONLY You can't write against a read only replica.\r\n";
 
@@ -36,7 +36,7 @@ fn failover_promotes_replica_without_full_resync() {
             net.unreachable.clear();
             net.advance_ms(40);
         }
-        assert_eq!(net.ask(0, &format!("FAILOVER{args}")), "+OK\r\n");
+        net.expect(0, &format!("FAILOVER{args}"), "+OK\r\n");
         net.advance_ms(2500);
         let (host, roles): (_, Vec<String>) = (
             net.ask(0, "ROLE"),
@@ -90,12 +90,10 @@ fn failover_with_invalid_arguments_or_state_is_rejected() {
             "FAILOVER target HOST and PORT is not a replica.",
         ),
     ] {
-        assert_eq!(net.ask(0, command), format!("-ERR {error}\r\n"));
+        net.expect(0, command, &format!("-ERR {error}\r\n"));
     }
-    assert_eq!(
-        net.ask(1, "FAILOVER"),
-        "-ERR FAILOVER is not valid when server is a replica.\r\n"
-    );
+    let expected = "-ERR FAILOVER is not valid when server is a replica.\r\n";
+    net.expect(1, "FAILOVER", expected);
     let mut alone = Rig::seeded("", 9);
     let client = alone.client();
     assert_eq!(
@@ -126,7 +124,7 @@ fn failover_in_progress_rejects_role_changes_until_aborted() {
     }
     assert_eq!(state(&mut net, 0), "master waiting-for-sync");
     let writer = net.rigs[0].client();
-    assert_eq!(net.rigs[0].ask(writer, "SET held 1"), "");
+    net.rigs[0].expect(writer, "SET held 1", "");
     assert_eq!(net.ask_locally(0, "FAILOVER ABORT"), "+OK\r\n");
     assert_eq!(net.rigs[0].read(writer), "+OK\r\n");
     assert_eq!(state(&mut net, 0), "master no-failover");
@@ -164,7 +162,7 @@ fn write_sent_during_a_failover_gets_a_readonly_error_once_the_primary_is_demote
     net.ask_locally(0, "SET more 1");
     net.ask_locally(0, "FAILOVER");
     let writer = net.rigs[0].client();
-    assert_eq!(net.rigs[0].ask(writer, "SET held 1"), "");
+    net.rigs[0].expect(writer, "SET held 1", "");
     net.advance_ms(2500);
     assert_eq!(state(&mut net, 0), "slave no-failover");
     assert_eq!(net.rigs[0].read(writer), READ_ONLY);
@@ -183,10 +181,10 @@ fn failover_rejected_by_target_restores_primary_role() {
         "slave failover-in-progress",
         "the replica had already caught up"
     );
-    assert_eq!(net.rigs[0].ask(writer, "SET late 1"), READ_ONLY);
+    net.rigs[0].expect(writer, "SET late 1", READ_ONLY);
     net.advance_ms(500);
     assert_eq!(state(&mut net, 0), "master no-failover");
-    assert_eq!(net.rigs[0].ask(writer, "SET late 1"), "+OK\r\n");
+    net.rigs[0].expect(writer, "SET late 1", "+OK\r\n");
     assert!(
         net.rigs[0]
             .logged("FAILOVER to 127.0.0.1:7001 aborted: Failover target rejected psync request")
@@ -197,13 +195,13 @@ fn failover_rejected_by_target_restores_primary_role() {
 fn failover_to_unreachable_target_retries_until_success_or_abort() {
     let mut net = servers(2);
     net.unreachable.push(1);
-    assert_eq!(net.ask(0, "FAILOVER TO 127.0.0.1 7001"), "+OK\r\n");
+    net.expect(0, "FAILOVER TO 127.0.0.1 7001", "+OK\r\n");
     net.advance_ms(2500);
     assert_eq!(state(&mut net, 0), "slave failover-in-progress");
-    assert_eq!(net.ask(0, "FAILOVER ABORT"), "+OK\r\n");
+    net.expect(0, "FAILOVER ABORT", "+OK\r\n");
     assert_eq!(state(&mut net, 0), "master no-failover");
     net.advance_ms(1500);
-    assert_eq!(net.ask(0, "FAILOVER TO 127.0.0.1 7001"), "+OK\r\n");
+    net.expect(0, "FAILOVER TO 127.0.0.1 7001", "+OK\r\n");
     net.advance_ms(1500);
     net.unreachable.clear();
     net.advance_ms(2500);
@@ -234,10 +232,9 @@ fn replica_redirects_clients_with_capa_redirect_to_primary() {
             "-EXECABORT Transaction discarded because of previous errors.\r\n",
         ),
     ] {
-        assert_eq!(net.ask(1, command), reply, "{command}");
+        net.expect(1, command, reply);
     }
-    let list = net.ask(1, "CLIENT LIST CAPA r");
-    assert!(list.contains(" capa=r "), "{list}");
+    net.expect_contains(1, "CLIENT LIST CAPA r", " capa=r ");
 }
 
 #[test]
@@ -258,7 +255,7 @@ fn failover_redirects_blocked_clients_except_those_that_sent_readonly() {
     net.ask(1, "XADD s 1-1 a b");
     net.advance_ms(40);
     let received = net.rigs[0].read(staying);
-    assert!(received.contains("1-1"), "{received}");
+    assert_contains(&received, "1-1");
 }
 
 #[test]
@@ -272,7 +269,7 @@ fn failover_keeps_readonly_reader_without_capa_redirect_blocked() {
     net.ask(1, "XADD s 1-1 a b");
     net.advance_ms(40);
     let received = net.rigs[0].read(reader);
-    assert!(received.contains("1-1"), "{received}");
+    assert_contains(&received, "1-1");
 }
 
 #[test]

@@ -1,7 +1,5 @@
 //! Nothing changes the data, the role or the routing during a script, a transaction or a reload.
 
-use std::sync::Arc;
-
 use shoal_core::{ClientId, DataEvent, MemoryDisk, PrimaryLinkInput, ToControl, ToData};
 use shoal_slots::SlotSet;
 
@@ -46,17 +44,12 @@ fn answer_cluster(rig: &mut Rig) {
 
 fn lose_all_slots(rig: &mut Rig) {
     let all = whole_cluster().my_slots();
-    rig.control(ToData::View(Arc::new(split_cluster(
-        &SlotSet::default(),
-        Some(&all),
-    ))));
+    rig.set_view(split_cluster(&SlotSet::default(), Some(&all)));
 }
 
 /// Returns the primary 0 with its replica 1.
 fn replicated() -> Net {
-    let mut net = Net::start(2, "");
-    net.ask(1, "REPLICAOF 127.0.0.1 7000");
-    net.advance_ms(1500);
+    let mut net = Net::replicated("");
     assert_eq!(net.info(1, "master_link_status"), "up");
     net
 }
@@ -67,7 +60,7 @@ fn transaction_runs_to_its_end_after_its_client_disconnects() {
     transaction(&mut rig, client, &["INCR a", "LONG", "LONG", "INCR b"]);
     rig.disconnect(client);
     rig.advance_ms(50);
-    assert_eq!(rig.ask(other, "MGET a b"), format!("*2\r\n{ONE}{ONE}"));
+    rig.expect(other, "MGET a b", &format!("*2\r\n{ONE}{ONE}"));
     assert_eq!(rig.plane.clients(), 1);
 }
 
@@ -82,7 +75,7 @@ fn script_can_call_time_after_its_client_disconnects() {
     );
     rig.disconnect(client);
     rig.advance_ms(50);
-    assert_eq!(rig.ask(other, "GET n"), ONE);
+    rig.expect(other, "GET n", ONE);
 }
 
 #[test]
@@ -91,8 +84,8 @@ fn blocked_client_is_not_served_within_a_transaction() {
     rig.block(other, "BLPOP q 0");
     transaction(&mut rig, client, &["LPUSH q 1", "LONG", "LPOP q"]);
     rig.advance_ms(50);
-    assert_eq!(rig.read(client), format!(":0\r\n{ONE}"));
-    assert_eq!(rig.read(other), "");
+    rig.expect_output(client, &format!(":0\r\n{ONE}"));
+    rig.expect_output(other, "");
 }
 
 #[test]
@@ -101,15 +94,15 @@ fn key_does_not_expire_within_a_transaction() {
     transaction(&mut rig, client, &["SET k 1 PX 2", "CLUSTER INFO", "GET k"]);
     rig.advance_ms(500);
     answer_cluster(&mut rig);
-    assert_eq!(rig.read(client), format!("+OK\r\n{ONE}"));
-    assert_eq!(rig.ask(client, "GET k"), "$-1\r\n");
+    rig.expect_output(client, &format!("+OK\r\n{ONE}"));
+    rig.expect(client, "GET k", "$-1\r\n");
 }
 
 #[test]
 fn slot_map_and_other_clients_wait_for_a_transaction_with_a_query() {
     let (mut rig, [client, other]) = Rig::cluster(whole_cluster(), "").with_clients();
     transaction(&mut rig, client, &["INCR k", "CLUSTER INFO", "INCR k"]);
-    assert_eq!(rig.ask(other, "GET k"), "");
+    rig.expect(other, "GET k", "");
     lose_all_slots(&mut rig);
     assert!(!rig.plane.view().my_slots().is_empty());
     answer_cluster(&mut rig);
@@ -133,9 +126,9 @@ fn split_transaction_does_not_write_during_a_failover_pause() {
     let until = rig.now.instant + core::time::Duration::from_secs(10);
     rig.control(ToData::PauseWrites { until });
     answer_cluster(&mut rig);
-    assert_eq!(rig.read(client), "+OK\r\n");
+    rig.expect_output(client, "+OK\r\n");
     rig.control(ToData::ResumeWrites);
-    assert_eq!(rig.read(client), ":1\r\n");
+    rig.expect_output(client, ":1\r\n");
 }
 
 #[test]
@@ -149,7 +142,7 @@ fn message_from_a_long_script_waits_for_the_fsync_of_its_writes() {
         "redis.call('SET', 'k', 1) redis.call('PUBLISH', 'c', 1)",
         "",
     );
-    assert_eq!(rig.read(subscriber), "");
+    rig.expect_output(subscriber, "");
     rig.advance_ms(50);
     assert!(rig.read(subscriber).ends_with(ONE));
 }
@@ -165,10 +158,10 @@ fn killed_script_does_not_begin_to_write() {
         "redis.call('SET', 'b', 1)",
     );
     rig.advance_ms(3);
-    assert_eq!(rig.ask(other, "SCRIPT KILL"), "+OK\r\n");
+    rig.expect(other, "SCRIPT KILL", "+OK\r\n");
     rig.advance_ms(50);
     assert!(rig.read(client).contains("Script killed"));
-    assert_eq!(rig.ask(other, "DBSIZE"), ":0\r\n");
+    rig.expect(other, "DBSIZE", ":0\r\n");
 }
 
 #[test]
@@ -183,9 +176,9 @@ fn command_that_is_allowed_during_a_slow_script_evicts_nothing() {
         "return redis.call('EXISTS', 'k')",
     );
     rig.advance_ms(2);
-    assert_eq!(rig.ask(other, "UNWATCH"), "+OK\r\n");
+    rig.expect(other, "UNWATCH", "+OK\r\n");
     rig.advance_ms(50);
-    assert_eq!(rig.read(client), ":1\r\n");
+    rig.expect_output(client, ":1\r\n");
 }
 
 #[test]
@@ -204,7 +197,7 @@ fn replica_applies_the_stream_only_after_its_script_even_if_the_link_closes() {
     net.cut(1);
     net.advance_ms(50);
     assert_eq!(net.rigs[1].read(reader), ONE);
-    assert_eq!(net.ask(1, "GET k"), "$1\r\n2\r\n");
+    net.expect(1, "GET k", "$1\r\n2\r\n");
 }
 
 #[test]
@@ -231,20 +224,20 @@ fn transaction_that_writes_and_demotes_its_node_forces_a_full_resync() {
     }
     net.advance_ms(3000);
     assert_eq!(net.info(0, "master_link_status"), "up");
-    assert_eq!(net.ask(0, "DBSIZE"), ":0\r\n");
+    net.expect(0, "DBSIZE", ":0\r\n");
 }
 
 #[test]
 fn write_during_the_save_of_debug_reload_is_not_lost() {
     let (mut rig, [client, other]) = Rig::standalone("enable-debug-command yes").with_clients();
     rig.disk_stalls = true;
-    assert_eq!(rig.ask(client, "DEBUG RELOAD"), "");
+    rig.expect(client, "DEBUG RELOAD", "");
     let early = rig.ask(other, "SET k 1");
     rig.resume_disk();
     rig.advance_ms(50);
-    assert_eq!(rig.read(client), "+OK\r\n");
+    rig.expect_output(client, "+OK\r\n");
     assert_eq!(early + &rig.read(other), "+OK\r\n");
-    assert_eq!(rig.ask(other, "GET k"), ONE);
+    rig.expect(other, "GET k", ONE);
 }
 
 /// Returns a node with 50 keys that take 50 ms to load, and its client.
@@ -283,11 +276,11 @@ fn rewrite_that_is_queued_behind_debug_reload_has_the_whole_dataset() {
     let saver = rig.client();
     rig.disk_stalls = true;
     rig.ask(saver, "SAVE");
-    assert!(rig.ask(client, "BGREWRITEAOF").starts_with('+'));
+    rig.expect_prefix(client, "BGREWRITEAOF", "+");
     rig.ask(client, "DEBUG RELOAD");
     rig.resume_disk();
     rig.advance_ms(500);
-    assert_eq!(rig.read(client), "+OK\r\n");
+    rig.expect_output(client, "+OK\r\n");
     assert_eq!(keys_after_restart(rig, "appendonly yes"), 50);
 }
 
@@ -299,7 +292,7 @@ fn debug_reload_is_refused_during_the_load_at_startup() {
     let conf = "enable-debug-command yes\nkey-load-delay 1000000";
     let (mut rig, [client]) = Rig::boot(conf, rig.disk).with_clients();
     for command in ["DEBUG RELOAD", "DEBUG LOADAOF"] {
-        assert!(rig.ask(client, command).starts_with("-ERR Cannot reload"));
+        rig.expect_prefix(client, command, "-ERR Cannot reload");
     }
 }
 
@@ -314,9 +307,9 @@ fn pipeline_long_scripts(rig: &mut Rig, client: ClientId) {
 fn pipelined_long_scripts_let_other_clients_run_between_them() {
     let (mut rig, [client, other]) = Rig::standalone("").with_clients();
     pipeline_long_scripts(&mut rig, client);
-    assert_eq!(rig.ask(other, "PING"), "");
+    rig.expect(other, "PING", "");
     rig.advance_ms(10);
-    assert_eq!(rig.read(other), "+PONG\r\n");
+    rig.expect_output(other, "+PONG\r\n");
 }
 
 #[test]
@@ -333,11 +326,11 @@ fn keys_expire_between_pipelined_long_scripts() {
 fn migrate_does_not_time_out_during_a_transaction_of_another_client() {
     let (mut rig, [client, other]) = Rig::cluster(whole_cluster(), "").with_clients();
     rig.ask(client, "SET k 1");
-    assert_eq!(rig.ask(client, "MIGRATE 127.0.0.1 7001 k 0 100"), "");
+    rig.expect(client, "MIGRATE 127.0.0.1 7001 k 0 100", "");
     transaction(&mut rig, other, &["CLUSTER INFO"]);
     rig.advance_ms(500);
     answer_cluster(&mut rig);
-    assert_eq!(rig.read(client), "");
+    rig.expect_output(client, "");
     rig.advance_ms(110);
     assert!(rig.read(client).starts_with("-IOERR"));
 }
@@ -352,5 +345,5 @@ fn script_in_a_transaction_evicts_nothing() {
         &["SETRANGE k 8000000 1", "LONG", "EXISTS k"],
     );
     rig.advance_ms(50);
-    assert_eq!(rig.read(client), ":0\r\n:1\r\n");
+    rig.expect_output(client, ":0\r\n:1\r\n");
 }

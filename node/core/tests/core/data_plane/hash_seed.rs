@@ -13,7 +13,7 @@ fn alternating_scan(options: &str) -> usize {
     net.ask(0, &format!("DEBUG POPULATE {KEYS}"));
     net.ask(1, "REPLICAOF 127.0.0.1 7000");
     net.advance_ms(2000);
-    assert_eq!(net.ask(1, "DBSIZE"), format!(":{KEYS}\r\n"));
+    net.expect(1, "DBSIZE", &format!(":{KEYS}\r\n"));
     let (mut cursor, mut keys) = ("0".to_owned(), BTreeSet::new());
     for server in [0, 1].into_iter().cycle() {
         let reply = net.ask(server, &format!("SCAN {cursor}"));

@@ -2,7 +2,7 @@
 
 use shoal_core::ClientId;
 
-use crate::support::{Rig, encode, whole_cluster};
+use crate::support::{Rig, assert_contains, encode, whole_cluster};
 
 /// Sends `rounds` pipelines in which half of the commands access key `a`.
 fn use_keys(rig: &mut Rig, client: ClientId, rounds: usize) {
@@ -26,7 +26,7 @@ fn hotkeys_get_reports_the_most_accessed_keys_of_the_previous_time_window() {
         let (mut rig, [client]) = Rig::standalone(&format!("{options} {percent}\n")).with_clients();
         rig.ask(client, "SELECT 3");
         use_keys(&mut rig, client, 4000);
-        assert_eq!(rig.ask(client, "HOTKEYS GET"), "*0\r\n");
+        rig.expect(client, "HOTKEYS GET", "*0\r\n");
         rig.advance_ms(2000);
         let hot = rig.ask(client, "HOTKEYS GET");
         let (a, b) = hot
@@ -38,9 +38,9 @@ fn hotkeys_get_reports_the_most_accessed_keys_of_the_previous_time_window() {
         rig.ask(client, "CONFIG RESETSTAT");
         use_keys(&mut rig, client, 1000);
         rig.advance_ms(2000);
-        assert!(rig.ask(client, "HOTKEYS GET").contains("\r\na\r\n"));
-        assert_eq!(rig.ask(client, "HOTKEYS RESET"), "+OK\r\n");
-        assert_eq!(rig.ask(client, "HOTKEYS GET"), "*0\r\n");
+        rig.expect_contains(client, "HOTKEYS GET", "\r\na\r\n");
+        rig.expect(client, "HOTKEYS RESET", "+OK\r\n");
+        rig.expect(client, "HOTKEYS GET", "*0\r\n");
     }
 }
 
@@ -53,9 +53,9 @@ fn hotkeys_start_tracks_the_hottest_keys_for_the_given_duration() {
         time
     }));
     let client = rig.client();
-    assert_eq!(rig.ask(client, "HOTKEYS GET"), "$-1\r\n");
+    rig.expect(client, "HOTKEYS GET", "$-1\r\n");
     let start = "HOTKEYS START METRICS 2 CPU NET COUNT 2 DURATION 5";
-    assert_eq!(rig.ask(client, start), "+OK\r\n");
+    rig.expect(client, start, "+OK\r\n");
     use_keys(&mut rig, client, 100);
     let keys = ["MULTI", "GET a", "GET b", "EXEC"];
     rig.send(client, &keys.map(encode).concat());
@@ -82,9 +82,9 @@ fn hotkeys_start_tracks_the_hottest_keys_for_the_given_duration() {
     assert_eq!(number(&ended, "tracking-active"), 0);
     assert!(number(&ended, "collection-duration-ms").abs_diff(5000) <= 100);
     use_keys(&mut rig, client, 10);
-    assert_eq!(rig.ask(client, "HOTKEYS GET"), ended);
-    assert_eq!(rig.ask(client, "HOTKEYS RESET"), "+OK\r\n");
-    assert_eq!(rig.ask(client, "HOTKEYS GET"), "$-1\r\n");
+    rig.expect(client, "HOTKEYS GET", &ended);
+    rig.expect(client, "HOTKEYS RESET", "+OK\r\n");
+    rig.expect(client, "HOTKEYS GET", "$-1\r\n");
 }
 
 #[test]
@@ -101,10 +101,7 @@ fn hotkeys_start_with_the_slots_option_tracks_only_keys_in_those_slots() {
     rig.ask(client, "HOTKEYS STOP");
     let found = rig.ask(client, "HOTKEYS GET");
     assert!(found.contains("selected-slots\r\n*2\r\n*2\r\n:7\r\n:9\r\n*1\r\n:3300\r\n"));
-    assert!(
-        found.contains("by-net-bytes\r\n*2\r\n$1\r\nb\r\n"),
-        "{found}"
-    );
+    assert_contains(&found, "by-net-bytes\r\n*2\r\n$1\r\nb\r\n");
     let sampled = number(&found, "net-bytes-sampled-commands-selected-slots");
     let all = number(&found, "net-bytes-all-commands-selected-slots");
     assert!(sampled > 0 && all == 3 * sampled && !found.contains("by-cpu-time"));
@@ -146,8 +143,8 @@ fn hotkeys_with_invalid_arguments_or_state_returns_error() {
         ),
         ("STOP", "no hotkey tracking session in progress"),
     ] {
-        let reply = rig.ask(client, &format!("HOTKEYS {request}"));
-        assert_eq!(reply, format!("-ERR {expected}\r\n"), "{request}");
+        let command = format!("HOTKEYS {request}");
+        rig.expect(client, &command, &format!("-ERR {expected}\r\n"));
     }
     rig.ask(client, "HOTKEYS START METRICS 2 GPU CPU");
     for (request, expected) in [
@@ -160,8 +157,8 @@ fn hotkeys_with_invalid_arguments_or_state_returns_error() {
             "hotkey tracking session in progress, stop tracking first",
         ),
     ] {
-        let reply = rig.ask(client, &format!("HOTKEYS {request}"));
-        assert_eq!(reply, format!("-ERR {expected}\r\n"), "{request}");
+        let command = format!("HOTKEYS {request}");
+        rig.expect(client, &command, &format!("-ERR {expected}\r\n"));
     }
 }
 

@@ -11,7 +11,7 @@ const NIL: &str = "$-1\r\n";
 /// Returns a server in import mode whose key `k` has expired, an import source and another client.
 fn with_expired_key() -> (Rig, ClientId, ClientId) {
     let (mut rig, [source, other]) = Rig::standalone("import-mode yes").with_clients();
-    assert_eq!(rig.ask(source, "CLIENT IMPORT-SOURCE ON"), OK);
+    rig.expect(source, "CLIENT IMPORT-SOURCE ON", OK);
     rig.ask(source, "SET k 1 PX 10");
     rig.advance_ms(1000);
     (rig, source, other)
@@ -31,9 +31,9 @@ fn import_source_needs_import_mode_and_appears_in_client_list() {
         ("CLIENT IMPORT-SOURCE ON", OK),
         ("CLIENT IMPORT-SOURCE ON", OK),
     ] {
-        assert_eq!(rig.ask(client, command), reply, "{command}");
+        rig.expect(client, command, reply);
     }
-    assert!(rig.ask(client, "CLIENT LIST FLAGS I").contains(" flags=I "));
+    rig.expect_contains(client, "CLIENT LIST FLAGS I", " flags=I ");
 }
 
 #[test]
@@ -51,12 +51,12 @@ fn expired_key_is_kept_and_visible_only_to_import_source() {
         ("EVAL return(redis.call('GET','k')) 0", "$1\r\n1\r\n", NIL),
         ("DBSIZE", ":1\r\n", ":1\r\n"),
     ] {
-        assert_eq!(rig.ask(source, command), visible, "{command}");
-        assert_eq!(rig.ask(other, command), hidden, "{command}");
+        rig.expect(source, command, visible);
+        rig.expect(other, command, hidden);
     }
-    assert_eq!(rig.ask(source, "INCR k"), ":2\r\n");
-    assert_eq!(rig.ask(source, "PERSIST k"), ":1\r\n");
-    assert_eq!(rig.ask(other, "GET k"), "$1\r\n2\r\n");
+    rig.expect(source, "INCR k", ":2\r\n");
+    rig.expect(source, "PERSIST k", ":1\r\n");
+    rig.expect(other, "GET k", "$1\r\n2\r\n");
 }
 
 #[test]
@@ -64,30 +64,29 @@ fn expired_hash_field_is_kept_and_visible_only_to_import_source() {
     let (mut rig, source, other) = with_expired_key();
     rig.ask(source, "HSETEX h PX 10 FIELDS 1 f v");
     rig.advance_ms(1000);
-    assert_eq!(rig.ask(other, "HGET h f"), NIL);
-    assert_eq!(rig.ask(source, "HGET h f"), "$1\r\nv\r\n");
+    rig.expect(other, "HGET h f", NIL);
+    rig.expect(source, "HGET h f", "$1\r\nv\r\n");
 }
 
 #[test]
 fn expiry_time_in_the_past_keeps_key_until_import_mode_ends() {
     let (mut rig, source, _) = with_expired_key();
     rig.ask(source, "SET past 1");
-    assert_eq!(rig.ask(source, "EXPIREAT past -1"), ":1\r\n");
-    assert_eq!(rig.ask(source, "GET past"), "$1\r\n1\r\n");
+    rig.expect(source, "EXPIREAT past -1", ":1\r\n");
+    rig.expect(source, "GET past", "$1\r\n1\r\n");
     rig.ask(source, "CONFIG SET import-mode no");
-    assert_eq!(rig.ask(source, "GET past"), NIL);
+    rig.expect(source, "GET past", NIL);
     rig.advance_ms(1000);
-    assert_eq!(rig.ask(source, "DBSIZE"), ":0\r\n");
+    rig.expect(source, "DBSIZE", ":0\r\n");
 }
 
 #[test]
 fn restart_in_import_mode_keeps_expired_keys() {
     let (mut rig, source, _) = with_expired_key();
-    rig.ask(source, "SAVE");
-    rig.run_pending();
+    rig.ask_and_run(source, "SAVE");
     let (mut rig, [source]) = Rig::boot("import-mode yes", rig.disk).with_clients();
     rig.ask(source, "CLIENT IMPORT-SOURCE ON");
-    assert_eq!(rig.ask(source, "GET k"), "$1\r\n1\r\n");
+    rig.expect(source, "GET k", "$1\r\n1\r\n");
 }
 
 #[test]
@@ -97,10 +96,10 @@ fn import_mode_refuses_writes_instead_of_evicting() {
         source,
         "CONFIG SET maxmemory-policy allkeys-lru maxmemory 1",
     );
-    assert!(rig.ask(source, "SET more 1").starts_with("-OOM"));
+    rig.expect_prefix(source, "SET more 1", "-OOM");
     rig.advance_ms(1000);
     assert_eq!(rig.stat(source, "evicted_keys"), 0);
-    assert_eq!(rig.ask(source, "PERSIST k"), ":1\r\n");
+    rig.expect(source, "PERSIST k", ":1\r\n");
     rig.ask(source, "CONFIG SET import-mode no");
     rig.advance_ms(1000);
     assert_eq!(rig.stat(source, "evicted_keys"), 1);
@@ -119,10 +118,10 @@ fn writes_that_use_expired_keys_leave_replica_identical() {
     }
     net.advance_ms(1000);
     assert_eq!(net.ask_as(0, source, "SUNIONSTORE from-a a"), ":1\r\n");
-    assert_eq!(net.ask(0, "SUNIONSTORE from-b b"), ":0\r\n");
-    assert_eq!(net.ask(0, "SADD c new"), ":1\r\n");
+    net.expect(0, "SUNIONSTORE from-b b", ":0\r\n");
+    net.expect(0, "SADD c new", ":1\r\n");
     net.advance_ms(100);
-    assert_eq!(net.ask(1, "DBSIZE"), ":3\r\n");
+    net.expect(1, "DBSIZE", ":3\r\n");
     assert_eq!(net.ask(1, "DEBUG DIGEST"), net.ask(0, "DEBUG DIGEST"));
 }
 
@@ -131,14 +130,11 @@ const RENEW: &str = "CLIENT IMPORT-LEASE RENEW tool 60000";
 /// Returns a server with an import lease and an expired key, the holder and another client.
 fn with_lease() -> (Rig, ClientId, ClientId) {
     let (mut rig, [holder, other]) = Rig::standalone("").with_clients();
-    assert_eq!(
-        rig.ask(holder, "CLIENT IMPORT-LEASE ACQUIRE tool 60000"),
-        OK
-    );
-    assert_eq!(rig.ask(holder, "CLIENT IMPORT-SOURCE ON"), OK);
+    rig.expect(holder, "CLIENT IMPORT-LEASE ACQUIRE tool 60000", OK);
+    rig.expect(holder, "CLIENT IMPORT-SOURCE ON", OK);
     rig.ask(holder, "SET k 1 PX 10");
     rig.advance_ms(1000);
-    assert_eq!(rig.ask(holder, "GET k"), "$1\r\n1\r\n");
+    rig.expect(holder, "GET k", "$1\r\n1\r\n");
     (rig, holder, other)
 }
 
@@ -148,11 +144,11 @@ fn import_lease_ends_after_its_connection_closes() {
     assert_eq!(rig.stat(other, "import_lease"), 1);
     rig.disconnect(holder);
     rig.advance_ms(4000);
-    assert_eq!(rig.ask(other, "DBSIZE"), ":1\r\n");
+    rig.expect(other, "DBSIZE", ":1\r\n");
     rig.advance_ms(2000);
-    assert_eq!(rig.ask(other, "DBSIZE"), ":0\r\n");
+    rig.expect(other, "DBSIZE", ":0\r\n");
     assert!(!rig.ask(other, "INFO").contains("import_lease"));
-    assert!(rig.ask(other, RENEW).starts_with("-NOLEASE"));
+    rig.expect_prefix(other, RENEW, "-NOLEASE");
 }
 
 #[test]
@@ -160,9 +156,9 @@ fn import_lease_renewed_by_a_new_connection_continues() {
     let (mut rig, holder, other) = with_lease();
     rig.disconnect(holder);
     rig.advance_ms(4000);
-    assert_eq!(rig.ask(other, RENEW), OK);
+    rig.expect(other, RENEW, OK);
     rig.advance_ms(10_000);
-    assert_eq!(rig.ask(other, "DBSIZE"), ":1\r\n");
+    rig.expect(other, "DBSIZE", ":1\r\n");
 }
 
 #[test]
@@ -173,21 +169,21 @@ fn import_lease_of_a_silent_connection_ends_and_eviction_resumes() {
     rig.advance_ms(58_000);
     assert_eq!(rig.stat(other, "evicted_keys"), 0);
     rig.advance_ms(2000);
-    assert!(rig.ask(holder, RENEW).starts_with("-NOLEASE"));
+    rig.expect_prefix(holder, RENEW, "-NOLEASE");
     assert_eq!(rig.stat(other, "evicted_keys"), 1);
 }
 
 #[test]
 fn import_lease_ends_when_its_primary_is_demoted() {
     let (mut rig, holder, other) = with_lease();
-    assert_eq!(rig.ask(other, "REPLICAOF 127.0.0.1 1"), OK);
-    assert!(rig.ask(holder, RENEW).starts_with("-NOLEASE"));
-    let reply = rig.ask(holder, "CLIENT IMPORT-LEASE ACQUIRE tool 60000");
-    assert!(reply.starts_with("-READONLY"), "{reply}");
-    assert_eq!(rig.ask(other, "REPLICAOF NO ONE"), OK);
-    assert!(rig.ask(holder, RENEW).starts_with("-NOLEASE"));
+    rig.expect(other, "REPLICAOF 127.0.0.1 1", OK);
+    rig.expect_prefix(holder, RENEW, "-NOLEASE");
+    let expected = "-READONLY";
+    rig.expect_prefix(holder, "CLIENT IMPORT-LEASE ACQUIRE tool 60000", expected);
+    rig.expect(other, "REPLICAOF NO ONE", OK);
+    rig.expect_prefix(holder, RENEW, "-NOLEASE");
     rig.advance_ms(1000);
-    assert_eq!(rig.ask(other, "DBSIZE"), ":0\r\n");
+    rig.expect(other, "DBSIZE", ":0\r\n");
 }
 
 #[test]
@@ -197,14 +193,14 @@ fn import_lease_and_import_mode_option_are_independent() {
     for value in ["yes", "no", "yes"] {
         rig.ask(other, &format!("CONFIG SET import-mode {value}"));
         rig.advance_ms(1000);
-        assert_eq!(rig.ask(other, "DBSIZE"), ":1\r\n");
+        rig.expect(other, "DBSIZE", ":1\r\n");
     }
-    assert_eq!(rig.ask(holder, "CLIENT IMPORT-LEASE RENEW tool 0"), OK);
+    rig.expect(holder, "CLIENT IMPORT-LEASE RENEW tool 0", OK);
     rig.advance_ms(1000);
-    assert_eq!(rig.ask(other, "DBSIZE"), ":1\r\n");
+    rig.expect(other, "DBSIZE", ":1\r\n");
     rig.ask(other, "CONFIG SET import-mode no");
     rig.advance_ms(1000);
-    assert_eq!(rig.ask(other, "DBSIZE"), ":0\r\n");
+    rig.expect(other, "DBSIZE", ":0\r\n");
 }
 
 #[test]
@@ -218,10 +214,9 @@ fn import_lease_rejects_invalid_arguments_and_a_replaced_name() {
         "ACQUIRE a x",
         &long,
     ] {
-        let reply = rig.ask(other, &format!("CLIENT IMPORT-LEASE {args}"));
-        assert!(reply.starts_with("-ERR"), "{args}: {reply}");
+        rig.expect_prefix(other, &format!("CLIENT IMPORT-LEASE {args}"), "-ERR");
     }
-    assert_eq!(rig.ask(holder, RENEW), OK);
-    assert_eq!(rig.ask(other, "CLIENT IMPORT-LEASE ACQUIRE next 1000"), OK);
-    assert!(rig.ask(holder, RENEW).starts_with("-NOLEASE"));
+    rig.expect(holder, RENEW, OK);
+    rig.expect(other, "CLIENT IMPORT-LEASE ACQUIRE next 1000", OK);
+    rig.expect_prefix(holder, RENEW, "-NOLEASE");
 }

@@ -33,7 +33,7 @@ fn large_string_is_sent_from_the_memory_into_which_it_was_read() {
     let value = value(2 * MIB);
     let request = encode_args([&b"SET"[..], b"k", &value, b"EX", b"100"]);
     let (_, (address, offset)) = send(&mut rig, client, &request, 50_000);
-    assert_eq!(rig.read(client), "+OK\r\n");
+    rig.expect_output(client, "+OK\r\n");
     rig.write(client, &encode("GET k"));
     let first = std::iter::once(rig.plane.output(client));
     let mut pieces = first.chain(rig.plane.later_output(client));
@@ -72,7 +72,7 @@ fn short_argument_is_not_read_directly() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     let request = encode_args([&b"SET"[..], b"k", &value(100_000)]);
     assert_eq!(send(&mut rig, client, &request, 1000).0, 0);
-    assert_eq!(rig.read(client), "+OK\r\n");
+    rig.expect_output(client, "+OK\r\n");
 }
 
 #[test]
@@ -84,5 +84,5 @@ fn direct_reads_stop_at_the_query_buffer_limit() {
     assert!(direct <= MIB, "{direct}");
     let disconnections = "client_query_buffer_limit_disconnections";
     assert_eq!(rig.stat(other, disconnections), 1);
-    assert_eq!(rig.ask(other, "EXISTS k"), ":0\r\n");
+    rig.expect(other, "EXISTS k", ":0\r\n");
 }

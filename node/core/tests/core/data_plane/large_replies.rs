@@ -34,7 +34,7 @@ fn long_value_is_sent_to_two_clients_from_the_same_memory() {
             body.as_ptr()
         });
         assert_eq!(addresses[0], addresses[1]);
-        assert_eq!(rig.read(clients[0]), reply);
+        rig.expect_output(clients[0], &reply);
     }
 }
 

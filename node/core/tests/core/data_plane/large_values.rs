@@ -223,8 +223,7 @@ fn replica_postpones_a_write_or_a_whole_transaction_until_the_large_value_is_sav
         let mut net = Net::start(2, OPTIONS);
         net.max_read_len = 1 << 20;
         large_hash().for_each(|command| drop(net.ask(0, &command)));
-        net.ask(1, "REPLICAOF 127.0.0.1 7000");
-        net.advance_ms(1500);
+        net.replicate(1, 0);
         let before = digest(&mut net.rigs[1]);
         net.rigs[1].disk_stalls = true;
         net.ask_locally(1, "BGSAVE");

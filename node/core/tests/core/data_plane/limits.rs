@@ -2,7 +2,7 @@
 
 use shoal_core::PeerInfo;
 
-use crate::support::{Rig, encode};
+use crate::support::{Rig, assert_contains, encode};
 
 const LOCKED: &str = "requirepass secret";
 
@@ -23,7 +23,7 @@ fn large_argument_count_or_length_is_a_protocol_error_before_auth() {
         assert!(rig.closed.contains(&client));
 
         let authenticated = rig.client();
-        assert_eq!(rig.ask(authenticated, "AUTH secret"), "+OK\r\n");
+        rig.expect(authenticated, "AUTH secret", "+OK\r\n");
         assert_eq!(
             rig.send(authenticated, bytes),
             "",
@@ -63,7 +63,7 @@ fn unauthenticated_client_with_unread_errors_is_disconnected() {
     rig.write(client, &pipeline);
     rig.drain();
     assert!(rig.closed.contains(&client));
-    assert_eq!(rig.read(client), "");
+    rig.expect_output(client, "");
     assert!(rig.logged("closed for overcoming of output buffer limits"));
 }
 
@@ -71,10 +71,8 @@ fn unauthenticated_client_with_unread_errors_is_disconnected() {
 fn pipeline_stops_executing_soon_after_client_exceeds_output_buffer_limit() {
     let mut rig = Rig::standalone("client-output-buffer-limit normal 100000 0 0");
     let client = rig.client();
-    assert_eq!(
-        rig.ask(client, &format!("SET big {}", "x".repeat(10_000))),
-        "+OK\r\n"
-    );
+    let command = format!("SET big {}", "x".repeat(10_000));
+    rig.expect(client, &command, "+OK\r\n");
     let get = b"*2\r\n$3\r\nGET\r\n$3\r\nbig\r\n";
     rig.write(client, &get.repeat(10_000));
     rig.drain();
@@ -122,7 +120,7 @@ fn transaction_over_output_limit_completes_and_disconnects_client() {
         "",
         "no later reply may be mistaken for the reply to EXEC"
     );
-    assert_eq!(rig.ask(other, "GET end"), "$1\r\n1\r\n");
+    rig.expect(other, "GET end", "$1\r\n1\r\n");
 }
 
 #[test]
@@ -167,26 +165,21 @@ fn unauthenticated_client_gets_noauth_for_commands_and_wrongpass_for_bad_passwor
         ("RESET", "+RESET\r\n"),
         ("GET x", "-NOAUTH Authentication required.\r\n"),
     ] {
-        assert_eq!(rig.ask(client, command), answer, "{command}");
+        rig.expect(client, command, answer);
     }
     let info = {
         rig.ask(client, "AUTH secret");
         rig.ask(client, "INFO errorstats stats")
     };
-    assert!(
-        info.contains("errorstat_NOAUTH:count=3\r\n")
-            && info.contains("acl_access_denied_auth:2\r\n"),
-        "{info}"
-    );
+    assert_contains(&info, "errorstat_NOAUTH:count=3\r\n");
+    assert_contains(&info, "acl_access_denied_auth:2\r\n");
 }
 
 #[test]
 fn auth_without_configured_password_returns_error() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
-    assert!(
-        rig.ask(client, "AUTH x")
-            .starts_with("-ERR AUTH <password> called without any password configured")
-    );
+    let expected = "-ERR AUTH <password> called without any password configured";
+    rig.expect_prefix(client, "AUTH x", expected);
 }
 
 #[test]
@@ -220,7 +213,7 @@ fn command_may_exceed_query_buffer_limit_if_each_argument_is_below_it() {
         reply += &rig.send(client, piece);
     }
     assert_eq!(reply, "+OK\r\n");
-    assert_eq!(rig.ask(client, "STRLEN c"), ":700000\r\n");
+    rig.expect(client, "STRLEN c", ":700000\r\n");
 }
 
 #[test]
@@ -311,13 +304,7 @@ fn protocol_errors_are_logged_at_most_once_per_second() {
         assert!(rig.closed.contains(&client));
         rig.disconnect(client);
     }
-    assert_eq!(
-        rig.log
-            .iter()
-            .filter(|line| line.contains("Protocol error"))
-            .count(),
-        1
-    );
+    assert_eq!(rig.count_logged("Protocol error"), 1);
     assert_eq!(rig.plane.clients(), 0);
 }
 
@@ -357,10 +344,7 @@ fn protected_mode_and_maxclients_reject_connections() {
     };
     let rejected = rig.plane.connect(rig.now, third).expect_err("full");
     assert_eq!(rejected.reply, b"-ERR max number of clients reached\r\n");
-    assert!(
-        rig.ask(second, "INFO stats")
-            .contains("rejected_connections:2\r\n")
-    );
+    rig.expect_contains(second, "INFO stats", "rejected_connections:2\r\n");
 }
 
 #[test]
@@ -414,6 +398,6 @@ fn other_clients_are_not_evicted_when_one_client_exceeds_its_output_buffer_limit
     rig.ask(greedy, "SETRANGE big 600000 x");
     let begun = format!("*1\r\n$2800000\r\n{}", "v".repeat(2_800_000));
     rig.send(large, begun.as_bytes());
-    assert_eq!(rig.ask(greedy, "GET big"), "");
+    rig.expect(greedy, "GET big", "");
     assert!(rig.closed.contains(&greedy) && !rig.closed.contains(&large));
 }

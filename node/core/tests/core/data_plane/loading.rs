@@ -6,8 +6,8 @@ use std::sync::Arc;
 use shoal_core::{ClientId, DataEvent, MemoryDisk, ShutdownRequest, ToControl, ToData};
 use shoal_slots::{ClusterState, ClusterView, Role, SlotSet, ViewNode};
 
-use crate::support::files::{fatal, info, io_error};
-use crate::support::{Rig, node, whole_cluster};
+use crate::support::files::{disk_with, fatal, info, io_error};
+use crate::support::{Rig, assert_contains, node, whole_cluster};
 
 /// Returns a disk with an RDB file of `keys` keys, plus one that expires after 50 ms.
 fn saved(text: &str, keys: u32) -> MemoryDisk {
@@ -16,8 +16,7 @@ fn saved(text: &str, keys: u32) -> MemoryDisk {
     rig.ask(client, &format!("DEBUG POPULATE {keys} key 100"));
     rig.ask(client, "SET gone x PX 50");
     rig.ask(client, "DEBUG SET-ACTIVE-EXPIRE 0");
-    rig.ask(client, "SAVE");
-    rig.run_pending();
+    rig.ask_and_run(client, "SAVE");
     rig.disk
 }
 
@@ -25,26 +24,19 @@ fn saved(text: &str, keys: u32) -> MemoryDisk {
 fn commands_return_loading_until_rdb_is_loaded() {
     let (mut rig, [client]) = Rig::from_disk("key-load-delay 1000", saved("", 500)).with_clients();
     rig.advance_ms(100);
-    assert_eq!(
-        rig.ask(client, "GET key:1"),
-        "-LOADING Redis is loading the dataset in memory\r\n"
-    );
-    assert_eq!(
-        rig.ask(client, "PING"),
-        "-LOADING Redis is loading the dataset in memory\r\n"
-    );
+    let expected = "-LOADING Redis is loading the dataset in memory\r\n";
+    rig.expect(client, "GET key:1", expected);
+    let expected = "-LOADING Redis is loading the dataset in memory\r\n";
+    rig.expect(client, "PING", expected);
     let info = rig.ask(client, "INFO persistence");
-    assert!(info.contains("loading:1\r\n"), "{info}");
+    assert_contains(&info, "loading:1\r\n");
     let total = rig.disk.file("dump.rdb").unwrap().len();
-    assert!(
-        info.contains(&format!("loading_total_bytes:{total}\r\n")),
-        "{info}"
-    );
+    assert_contains(&info, &format!("loading_total_bytes:{total}\r\n"));
     rig.advance(Duration::from_secs(1));
-    assert_eq!(rig.ask(client, "PING"), "+PONG\r\n");
-    assert_eq!(rig.ask(client, "DBSIZE"), ":500\r\n");
-    let info = rig.ask(client, "INFO persistence");
-    assert!(info.contains("rdb_last_load_keys_loaded:500\r\n"), "{info}");
+    rig.expect(client, "PING", "+PONG\r\n");
+    rig.expect(client, "DBSIZE", ":500\r\n");
+    let expected = "rdb_last_load_keys_loaded:500\r\n";
+    rig.expect_contains(client, "INFO persistence", expected);
     assert!(rig.logged("Done loading RDB, keys loaded: 500, keys expired: 1."));
     assert!(rig.logged("DB loaded from disk: "));
 }
@@ -53,8 +45,8 @@ fn commands_return_loading_until_rdb_is_loaded() {
 fn memory_subcommands_that_ignore_the_dataset_are_allowed_while_loading() {
     let (mut rig, [client]) = Rig::from_disk("key-load-delay 1000", saved("", 500)).with_clients();
     rig.advance_ms(100);
-    assert!(rig.ask(client, "MEMORY HELP").starts_with('*'));
-    assert!(rig.ask(client, "MEMORY STATS").starts_with("-LOADING"));
+    rig.expect_prefix(client, "MEMORY HELP", "*");
+    rig.expect_prefix(client, "MEMORY STATS", "-LOADING");
     for command in ["MEMORY PURGE", "MEMORY MALLOC-STATS"] {
         let client = rig.client();
         rig.events.clear();
@@ -72,17 +64,16 @@ fn cluster_topology_commands_are_allowed_while_loading() {
     for command in ["NODES", "INFO", "MYID", "MYSHARDID", "SLOTS", "SHARDS"] {
         let client = rig.client();
         // The command was forwarded to the control plane, so there is no reply yet.
-        assert_eq!(rig.ask(client, &format!("CLUSTER {command}")), "");
+        rig.expect(client, &format!("CLUSTER {command}"), "");
     }
     let client = rig.client();
-    let refused = rig.ask(client, "CLUSTER COUNTKEYSINSLOT 1");
-    assert!(refused.starts_with("-LOADING "), "{refused}");
+    rig.expect_prefix(client, "CLUSTER COUNTKEYSINSLOT 1", "-LOADING ");
 }
 
 #[test]
 fn missing_rdb_starts_empty_server() {
     let (mut rig, [client]) = Rig::boot("", MemoryDisk::default()).with_clients();
-    assert_eq!(rig.ask(client, "DBSIZE"), ":0\r\n");
+    rig.expect(client, "DBSIZE", ":0\r\n");
     assert!(!fatal(&rig));
 }
 
@@ -90,8 +81,7 @@ fn missing_rdb_starts_empty_server() {
 fn rdb_truncated_at_any_offset_is_fatal() {
     let whole = saved("", 20).file("dump.rdb").unwrap().to_vec();
     for len in 0..whole.len() {
-        let mut disk = MemoryDisk::default();
-        disk.put("dump.rdb", &whole[..len]);
+        let disk = disk_with("dump.rdb", &whole[..len]);
         let mut rig = Rig::boot("", disk);
         assert!(fatal(&rig), "{len}");
         assert!(rig.logged("dump.rdb: at offset "), "{len}: {:?}", rig.log);
@@ -131,9 +121,7 @@ fn rdb_read_error_is_fatal() {
 #[test]
 fn rdb_with_out_of_range_database_is_fatal() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
-    rig.ask(client, "SELECT 9");
-    rig.ask(client, "SET a b");
-    rig.ask(client, "SAVE");
+    rig.ask_all(client, &["SELECT 9", "SET a b", "SAVE"]);
     rig.run_pending();
     let rig = Rig::boot("databases 5", rig.disk);
     assert!(fatal(&rig));
@@ -154,8 +142,7 @@ fn restarted_primary_accepts_partial_resync_with_previous_replid() {
     let (mut rig, client) = primary_with_backlog();
     let offset = info(&mut rig, "master_repl_offset");
     let replid = info(&mut rig, "master_replid");
-    rig.ask(client, "SAVE");
-    rig.run_pending();
+    rig.ask_and_run(client, "SAVE");
     let mut rig = Rig::boot("", rig.disk);
     assert_eq!(info(&mut rig, "master_repl_offset"), offset);
     assert_eq!(info(&mut rig, "master_replid2"), replid);
@@ -163,16 +150,14 @@ fn restarted_primary_accepts_partial_resync_with_previous_replid() {
     let replica = rig.client();
     let next = offset.parse::<u64>().unwrap() + 1;
     rig.ask(replica, "REPLCONF capa psync2");
-    let answer = rig.ask(replica, &format!("PSYNC {replid} {next}"));
-    assert!(answer.starts_with("+CONTINUE "), "{answer}");
+    rig.expect_prefix(replica, &format!("PSYNC {replid} {next}"), "+CONTINUE ");
 }
 
 #[test]
 fn restarted_replica_loads_replication_id_from_rdb_and_connects_to_its_primary() {
     let (mut rig, client) = primary_with_backlog();
     let replid = info(&mut rig, "master_replid");
-    rig.ask(client, "SAVE");
-    rig.run_pending();
+    rig.ask_and_run(client, "SAVE");
     let mut rig = Rig::boot("replicaof 127.0.0.1 6380", rig.disk);
     assert_eq!(info(&mut rig, "master_replid"), replid);
     let is_connect = |event: &DataEvent| matches!(event, DataEvent::ConnectPrimary { .. });
@@ -191,8 +176,7 @@ fn first_view() -> ToData {
 fn cluster_node_finishes_loading_rdb_only_after_it_knows_the_cluster_topology() {
     let (mut rig, [client]) = Rig::cluster(whole_cluster(), "").with_clients();
     rig.ask(client, "SET foo bar");
-    rig.ask(client, "SAVE");
-    rig.run_pending();
+    rig.ask_and_run(client, "SAVE");
     let mut rig = Rig::boot("cluster-enabled yes", rig.disk);
     let loaded = |message: &ToControl| matches!(message, ToControl::Loaded { .. });
     assert!(!rig.messages().iter().any(loaded));
@@ -236,7 +220,7 @@ fn primary_with_a_replica_reports_data_loss_if_its_data_file_is_missing_at_start
             primary: Some(me),
             ..node(1)
         });
-        rig.control(ToData::View(Arc::new(view.build())));
+        rig.set_view(view.build());
         rig.run_pending();
         let messages = rig.messages();
         assert!(
@@ -257,11 +241,11 @@ fn functions_survive_debug_reload_and_restart() {
         "$3\r\nlib\r\n"
     );
     for reload in ["DEBUG RELOAD", "DEBUG RELOAD NOFLUSH MERGE"] {
-        assert_eq!(rig.ask(client, reload), "");
+        rig.expect(client, reload, "");
         rig.run_pending();
-        assert_eq!(rig.read(client), "+OK\r\n");
-        assert_eq!(rig.ask(client, "FCALL f 0"), ":7\r\n");
+        rig.expect_output(client, "+OK\r\n");
+        rig.expect(client, "FCALL f 0", ":7\r\n");
     }
     let (mut rig, [client]) = Rig::boot("", rig.disk).with_clients();
-    assert_eq!(rig.ask(client, "FCALL f 0"), ":7\r\n");
+    rig.expect(client, "FCALL f 0", ":7\r\n");
 }

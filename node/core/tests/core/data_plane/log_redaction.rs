@@ -1,7 +1,6 @@
 //! `hide-user-data-from-log`.
 
-use shoal_core::MemoryDisk;
-
+use crate::support::files::disk_with;
 use crate::support::net::Net;
 use crate::support::{Rig, encode};
 
@@ -18,10 +17,9 @@ fn assert_hidden(scenario: impl Fn(&str) -> Rig) {
     );
 }
 
-fn boot(options: &str, path: &str, file: &[u8]) -> Rig {
-    let mut disk = MemoryDisk::default();
-    disk.put(path, file);
-    Rig::boot(options, disk)
+fn boot_from_aof(options: &str, file: &[u8]) -> Rig {
+    let options = format!("appendonly yes\n{options}");
+    Rig::boot(&options, disk_with("appendonly.aof", file))
 }
 
 #[test]
@@ -29,27 +27,15 @@ fn keys_that_fail_to_load_are_hidden() {
     let (duplicate, unknown_type) = (b"\x00\x06secret\x01v".repeat(2), b"\x06\x06secret\x01");
     for body in [&duplicate[..], unknown_type] {
         let file = [b"REDIS0011", body, b"\xff", &[0; 8]].concat();
-        assert_hidden(|options| boot(options, "dump.rdb", &file));
-        assert_hidden(|options| {
-            boot(
-                &format!("appendonly yes\n{options}"),
-                "appendonly.aof",
-                &file,
-            )
-        });
+        assert_hidden(|options| Rig::boot(options, disk_with("dump.rdb", &file)));
+        assert_hidden(|options| boot_from_aof(options, &file));
     }
 }
 
 #[test]
 fn arguments_in_errors_of_aof_commands_are_hidden() {
     let file = encode("XCLAIM secret group consumer 0 1-1");
-    assert_hidden(|options| {
-        boot(
-            &format!("appendonly yes\n{options}"),
-            "appendonly.aof",
-            &file,
-        )
-    });
+    assert_hidden(|options| boot_from_aof(options, &file));
 }
 
 #[test]

@@ -59,23 +59,21 @@ fn latency_histogram_counts_toward_used_memory_immediately() {
 fn noeviction_over_maxmemory_rejects_commands_that_allocate() {
     let (mut rig, [client]) = Rig::standalone("maxmemory 10mb").with_clients();
     rig.plane.set_memory_stats(allocated(10 << 20));
-    assert_eq!(rig.ask(client, "SET a 1"), "+OK\r\n");
+    rig.expect(client, "SET a 1", "+OK\r\n");
     rig.plane.set_memory_stats(allocated((10 << 20) + 1));
-    assert_eq!(rig.ask(client, "SET a 2"), REFUSED);
-    assert_eq!(rig.ask(client, "GET a"), "$1\r\n1\r\n");
-    assert_eq!(rig.ask(client, "MULTI"), "+OK\r\n");
+    rig.expect(client, "SET a 2", REFUSED);
+    rig.expect(client, "GET a", "$1\r\n1\r\n");
+    rig.expect(client, "MULTI", "+OK\r\n");
     assert_eq!(
         rig.ask(client, "GET a"),
         REFUSED,
         "queueing a command also needs memory"
     );
-    assert_eq!(
-        rig.ask(client, "EXEC"),
-        "-EXECABORT Transaction discarded because of previous errors.\r\n"
-    );
-    assert_eq!(rig.ask(client, "DEL a"), ":1\r\n");
-    assert_eq!(rig.ask(client, "CONFIG SET maxmemory 20mb"), "+OK\r\n");
-    assert_eq!(rig.ask(client, "SET a 2"), "+OK\r\n");
+    let expected = "-EXECABORT Transaction discarded because of previous errors.\r\n";
+    rig.expect(client, "EXEC", expected);
+    rig.expect(client, "DEL a", ":1\r\n");
+    rig.expect(client, "CONFIG SET maxmemory 20mb", "+OK\r\n");
+    rig.expect(client, "SET a 2", "+OK\r\n");
 }
 
 /// If the AOF buffer counted toward `maxmemory`, a large write would evict keys only because it has
@@ -90,7 +88,7 @@ fn aof_buffer_counts_toward_used_memory_but_not_maxmemory() {
     rig.ask(client, &format!("SET a {}", "v".repeat(100_000)));
     assert!(rig.stat(client, "used_memory") > 10_200_000);
     assert!(rig.stat(client, "mem_not_counted_for_evict") > 100_000);
-    assert_eq!(rig.ask(client, "SET b 1"), "+OK\r\n");
+    rig.expect(client, "SET b 1", "+OK\r\n");
 }
 
 /// The replication backlog is freed in whole chunks, so it can stay up to two chunks above its
@@ -128,10 +126,10 @@ fn keys_are_evicted_before_command_when_over_maxmemory() {
     }
     let used = rig.stat(client, "used_memory");
     rig.ask(client, &format!("CONFIG SET maxmemory {}", used - 20_000));
-    assert_eq!(rig.ask(client, "SET new 1"), "+OK\r\n");
+    rig.expect(client, "SET new 1", "+OK\r\n");
     let evicted = rig.stat(client, "evicted_keys");
     assert!((15..40).contains(&evicted), "{evicted}");
-    assert_eq!(rig.ask(client, "EXISTS new key:99"), ":2\r\n");
+    rig.expect(client, "EXISTS new key:99", ":2\r\n");
     assert!(rig.stat(client, "used_memory") <= used - 20_000);
 }
 
@@ -147,7 +145,7 @@ fn eviction_continues_in_the_background_if_it_takes_too_long() {
     let first = left(&mut rig);
     assert!(first < 2000, "{first}");
     rig.advance(Duration::from_secs(1));
-    assert_eq!(rig.ask(client, "DBSIZE"), ":0\r\n");
+    rig.expect(client, "DBSIZE", ":0\r\n");
     assert_eq!(
         rig.ask(client, "SET a 1"),
         REFUSED,
@@ -229,10 +227,8 @@ fn invalidation_of_evicted_key_precedes_command_reply() {
     rig.ask(client, "SETEX k 10000 x");
     rig.ask(client, "GET k");
     rig.ask(client, "SETBIT large 1600000 0");
-    assert_eq!(
-        rig.ask(client, "GETBIT large 0"),
-        ">2\r\n$10\r\ninvalidate\r\n*1\r\n$1\r\nk\r\n:0\r\n"
-    );
+    let expected = ">2\r\n$10\r\ninvalidate\r\n*1\r\n$1\r\nk\r\n:0\r\n";
+    rig.expect(client, "GETBIT large 0", expected);
 }
 
 #[test]
@@ -245,12 +241,12 @@ fn only_the_touch_command_resets_the_idle_time_of_a_key_when_client_no_touch_is_
         rig.ask(client, command);
         assert_eq!(rig.ask(client, "OBJECT IDLETIME a"), ":10\r\n", "{command}");
     }
-    assert_eq!(rig.ask(client, "TOUCH a"), ":1\r\n");
-    assert_eq!(rig.ask(client, "OBJECT IDLETIME a"), ":0\r\n");
+    rig.expect(client, "TOUCH a", ":1\r\n");
+    rig.expect(client, "OBJECT IDLETIME a", ":0\r\n");
     rig.advance(Duration::from_secs(10));
     rig.ask(client, "CLIENT NO-TOUCH off");
     rig.ask(client, "GET a");
-    assert_eq!(rig.ask(client, "OBJECT IDLETIME a"), ":0\r\n");
+    rig.expect(client, "OBJECT IDLETIME a", ":0\r\n");
 }
 
 #[test]
@@ -261,9 +257,8 @@ fn eviction_of_watched_key_aborts_exec() {
     rig.ask(client, "CONFIG SET maxmemory 1");
     rig.advance_ms(200);
     rig.ask(client, "CONFIG SET maxmemory 0");
-    rig.ask(client, "MULTI");
-    rig.ask(client, "PING");
-    assert_eq!(rig.ask(client, "EXEC"), "*-1\r\n");
+    rig.multi(client, &["PING"]);
+    rig.expect(client, "EXEC", "*-1\r\n");
 }
 
 #[test]
@@ -296,7 +291,7 @@ fn memory_purge_blocks_client_until_allocator_has_purged() {
     });
     rig.plane
         .handle_allocator_result(rig.now, ticket.expect("asked"), Ok(AllocatorAnswer::Done));
-    assert_eq!(rig.read(client), "+OK\r\n+PONG\r\n");
+    rig.expect_output(client, "+OK\r\n+PONG\r\n");
 }
 
 #[test]
@@ -307,10 +302,7 @@ fn active_expiry_deletes_many_expired_keys() {
     }
     rig.ask(client, "SET forever v");
     rig.advance_ms(1500);
-    assert_eq!(rig.ask(client, "DBSIZE"), ":1\r\n");
+    rig.expect(client, "DBSIZE", ":1\r\n");
     assert_eq!(rig.stat(client, "expired_keys"), 20_000);
-    assert!(
-        rig.ask(client, "INFO keyspace")
-            .contains("db0:keys=1,expires=0,avg_ttl=0")
-    );
+    rig.expect_contains(client, "INFO keyspace", "db0:keys=1,expires=0,avg_ttl=0");
 }

@@ -1,12 +1,12 @@
 //! `MIGRATE`: transfers, errors, and concurrent access to the keys in transit.
 
 use bytes::BytesMut;
-use shoal_core::{ClientId, DataEvent, LinkInput, ToData};
+use shoal_core::{ClientId, DataEvent, LinkInput};
 use shoal_resp::{Decoder, Limits, Version, encode};
 use shoal_slots::NodeId;
 
 use crate::support::pair::Pair;
-use crate::support::{Rig, whole_cluster};
+use crate::support::{Rig, assert_contains, whole_cluster};
 
 const OK: &str = "+OK\r\n";
 
@@ -28,9 +28,9 @@ fn migrate_moves_key_with_ttl_and_propagates_del() {
         "{stream}"
     );
     let target_client = pair.target.client();
-    assert_eq!(pair.target.ask(target_client, "SELECT 9"), OK);
-    assert_eq!(pair.target.ask(target_client, "GET k"), "$1\r\nv\r\n");
-    assert_eq!(pair.target.ask(target_client, "PTTL k"), ":60000\r\n");
+    pair.target.expect(target_client, "SELECT 9", OK);
+    pair.target.expect(target_client, "GET k", "$1\r\nv\r\n");
+    pair.target.expect(target_client, "PTTL k", ":60000\r\n");
 }
 
 #[test]
@@ -100,7 +100,7 @@ fn migrate_sends_hash_field_ttls_in_an_rdb_format_that_the_target_accepts() {
     for versions in [&[12][..], &[80], &[12, 80]] {
         let (answer, mut pair) = migrate_to_target_rejecting(versions, "a plain b c");
         if versions.len() == 2 {
-            assert!(answer.contains("not support hash field TTLs"), "{answer}");
+            assert_contains(&answer, "not support hash field TTLs");
             assert_eq!(pair.ask("DBSIZE"), ":3\r\n");
             continue;
         }
@@ -117,7 +117,7 @@ fn migrate_copy_keeps_key_and_does_not_block_writers() {
     pair.ask("RPUSH k x");
     assert_eq!(pair.ask("MIGRATE h 7000 k 0 1000 COPY"), "");
     let other = pair.source.client();
-    assert_eq!(pair.source.ask(other, "RPUSH k y"), ":2\r\n");
+    pair.source.expect(other, "RPUSH k y", ":2\r\n");
     pair.pump();
     assert_eq!(pair.source.read(pair.client), OK);
     assert_eq!(pair.ask("LLEN k"), ":2\r\n");
@@ -130,10 +130,10 @@ fn writes_to_migrating_key_wait_until_migrate_ends() {
     assert_eq!(pair.ask("MIGRATE h 7000 k 0 1000"), "");
     let mut others: Vec<ClientId> = (0..6).map(|_| pair.source.client()).collect();
     let reader = others.pop().expect("six");
-    assert_eq!(pair.source.ask(reader, "GET k"), "$1\r\nv\r\n");
-    assert_eq!(pair.source.ask(reader, "SET other p"), OK);
-    assert_eq!(pair.source.ask(reader, "MULTI"), OK);
-    assert_eq!(pair.source.ask(reader, "APPEND k 4"), "+QUEUED\r\n");
+    pair.source.expect(reader, "GET k", "$1\r\nv\r\n");
+    pair.source.expect(reader, "SET other p", OK);
+    pair.source.expect(reader, "MULTI", OK);
+    pair.source.expect(reader, "APPEND k 4", "+QUEUED\r\n");
     others.push(reader);
     let commands = [
         "APPEND k 1",
@@ -144,7 +144,7 @@ fn writes_to_migrating_key_wait_until_migrate_ends() {
         "EXEC",
     ];
     for (client, command) in others.iter().zip(commands) {
-        assert_eq!(pair.source.ask(*client, command), "", "{command}");
+        pair.source.expect(*client, command, "");
     }
     pair.pump();
     assert_eq!(pair.source.read(pair.client), OK);
@@ -168,8 +168,7 @@ fn migrate_deletes_acknowledged_keys_before_sending_the_rest() {
         pair.ask(&format!("SET {key} {value}"));
     }
     assert_eq!(pair.ask("MIGRATE h 7000  0 1000 KEYS a b c"), "");
-    let link = pair.connecting_link();
-    pair.link_input(link, LinkInput::Connected);
+    let link = pair.connect_link();
     assert_eq!(pair.link_events().len(), 1, "only SELECT should be sent");
     pair.link_input(link, LinkInput::Bytes(b"+OK\r\n"));
     let sent: Vec<usize> = pair
@@ -185,7 +184,7 @@ fn migrate_deletes_acknowledged_keys_before_sending_the_rest() {
     pair.link_input(link, LinkInput::Written(sent.iter().sum()));
     pair.link_input(link, LinkInput::Bytes(b"+OK\r\n"));
     let other = pair.source.client();
-    assert_eq!(pair.source.ask(other, "EXISTS a b c"), ":2\r\n");
+    pair.source.expect(other, "EXISTS a b c", ":2\r\n");
 }
 
 #[test]
@@ -228,16 +227,14 @@ fn migrate_connect_write_and_read_failures_return_distinct_errors() {
     pair.link_events();
     // Writing times out.
     assert_eq!(pair.ask("MIGRATE h 7000 k 0 50"), "");
-    let link = pair.connecting_link();
-    pair.link_input(link, LinkInput::Connected);
+    pair.connect_link();
     pair.source.advance_ms(50);
     let writing = "-IOERR error or timeout writing to target instance\r\n";
     assert_eq!(pair.source.read(pair.client), writing);
     pair.link_events();
     // Reading times out. The timeout is measured from the last progress.
     assert_eq!(pair.ask("MIGRATE h 7000 k 0 50"), "");
-    let link = pair.connecting_link();
-    pair.link_input(link, LinkInput::Connected);
+    let link = pair.connect_link();
     pair.source.advance_ms(40);
     pair.link_input(link, LinkInput::Written(23));
     pair.source.advance_ms(40);
@@ -265,8 +262,7 @@ fn migrate_retries_once_on_closed_connection() {
     // `MIGRATE` retries only once. If the retry fails too, the client receives the error.
     assert_eq!(pair.ask("MIGRATE h 7001 c 0 1000"), "");
     for _ in 0..2 {
-        let link = pair.connecting_link();
-        pair.link_input(link, LinkInput::Connected);
+        let link = pair.connect_link();
         pair.link_events();
         pair.link_input(link, LinkInput::Closed);
     }
@@ -295,8 +291,7 @@ fn migrate_keeps_key_on_non_resp_reply() {
     let mut pair = pair();
     pair.ask("SET k v");
     assert_eq!(pair.ask("MIGRATE h 80 k 0 1000"), "");
-    let link = pair.connecting_link();
-    pair.link_input(link, LinkInput::Connected);
+    let link = pair.connect_link();
     pair.link_input(link, LinkInput::Bytes(b"HTTP/1.1 400 Bad Request\r\n"));
     assert!(pair.source.read(pair.client).starts_with("-IOERR "));
     assert_eq!(pair.ask("GET k"), "$1\r\nv\r\n");
@@ -310,10 +305,10 @@ fn migrate_defers_deletion_while_writes_are_paused() {
     pair.source.read(replica);
     assert_eq!(pair.ask("MIGRATE h 7000 k 0 1000"), "");
     let other = pair.source.client();
-    assert_eq!(pair.source.ask(other, "CLIENT PAUSE 5000 WRITE"), OK);
+    pair.source.expect(other, "CLIENT PAUSE 5000 WRITE", OK);
     pair.pump();
     assert_eq!(pair.source.read(pair.client), "");
-    assert_eq!(pair.source.ask(other, "EXISTS k"), ":1\r\n");
+    pair.source.expect(other, "EXISTS k", ":1\r\n");
     assert!(!pair.source.read(replica).contains("DEL"));
     // The target has already replied and only the local deletion waits for the write pause, so
     // `MIGRATE` must not time out.
@@ -321,7 +316,7 @@ fn migrate_defers_deletion_while_writes_are_paused() {
     assert_eq!(pair.source.read(pair.client), "");
     pair.source.advance_ms(1_000);
     assert_eq!(pair.source.read(pair.client), OK);
-    assert_eq!(pair.source.ask(other, "EXISTS k"), ":0\r\n");
+    pair.source.expect(other, "EXISTS k", ":0\r\n");
     assert!(pair.source.read(replica).contains("DEL"));
 }
 
@@ -331,11 +326,8 @@ fn migrate_is_aborted_when_node_becomes_replica() {
     pair.ask("SET k v");
     assert_eq!(pair.ask("MIGRATE h 7000 k 0 1000"), "");
     let link = pair.connecting_link();
-    pair.source.control(ToData::BecomeReplicaOf {
-        primary: NodeId::ZERO,
-        host: "10.0.0.1".into(),
-        port: 7000,
-    });
+    pair.source
+        .become_replica_of(NodeId::ZERO, "10.0.0.1", 7000);
     assert!(pair.source.read(pair.client).starts_with("-UNBLOCKED "));
     assert!(matches!(
         pair.link_events().as_slice(),
@@ -356,7 +348,7 @@ fn transaction_waits_before_writing_a_key_that_another_client_is_migrating() {
     assert_eq!(pair.ask("EXEC"), "*2\r\n");
     // Another client starts to migrate the key that the transaction writes next.
     let other = pair.source.client();
-    assert_eq!(pair.source.ask(other, "MIGRATE h 7000 b 0 1000"), "");
+    pair.source.expect(other, "MIGRATE h 7000 b 0 1000", "");
     let events = pair.link_events();
     let links: Vec<_> = events
         .iter()
@@ -389,10 +381,9 @@ fn script_that_declares_a_key_waits_while_migrate_is_moving_that_key() {
     assert_eq!(pair.ask("MIGRATE h 7000 k 0 1000"), "");
     let (declares, does_not) = (pair.source.client(), pair.source.client());
     let eval = "EVAL return(redis.call('append',KEYS[1],'x')) 1 k";
-    assert_eq!(pair.source.ask(declares, eval), "");
+    pair.source.expect(declares, eval, "");
     let eval = "EVAL return(redis.call('append','k','x')) 0";
-    let answer = pair.source.ask(does_not, eval);
-    assert!(answer.starts_with("-TRYAGAIN "), "{answer}");
+    pair.source.expect_prefix(does_not, eval, "-TRYAGAIN ");
     pair.pump();
     assert_eq!(pair.source.read(declares), ":1\r\n");
     assert_eq!(pair.ask_target("GET k"), "$1\r\nv\r\n");
@@ -406,8 +397,7 @@ fn migrate_keeps_key_if_payload_is_corrupted() {
         let mut pair = pair();
         pair.ask(&format!("SET k {VALUE}"));
         pair.ask("MIGRATE h 7000 k 0 1000");
-        let link = pair.connecting_link();
-        pair.link_input(link, LinkInput::Connected);
+        let link = pair.connect_link();
         let target_client = pair.target.client();
         // `MIGRATE` needs two round trips: the first sends `SELECT`, and the second `RESTORE`.
         for _ in 0..2 {
@@ -425,7 +415,7 @@ fn migrate_keeps_key_if_payload_is_corrupted() {
             }
         }
         let answer = pair.source.read(pair.client);
-        assert!(answer.contains("checksum"), "{answer}");
+        assert_contains(&answer, "checksum");
         assert_eq!(pair.ask("EXISTS k"), ":1\r\n");
     }
 }

@@ -1,41 +1,36 @@
 //! The `MONITOR` command.
 
-use crate::support::Rig;
 use crate::support::net::Net;
+use crate::support::{Rig, assert_contains};
 
 #[test]
 fn monitor_shows_time_database_and_client_of_commands() {
     let mut rig = Rig::standalone("protected-mode no");
     let (watcher, client) = (rig.client(), rig.client_from("10.0.0.1:4242"));
-    assert_eq!(rig.ask(watcher, "MONITOR"), "+OK\r\n");
+    rig.expect(watcher, "MONITOR", "+OK\r\n");
     rig.ask(client, "SELECT 3");
-    assert_eq!(
-        rig.read(watcher),
-        "+1767225600.000000 [3 10.0.0.1:4242] \"SELECT\" \"3\"\r\n"
-    );
+    let expected = "+1767225600.000000 [3 10.0.0.1:4242] \"SELECT\" \"3\"\r\n";
+    rig.expect_output(watcher, expected);
     rig.send(
         client,
         b"*3\r\n$3\r\nset\r\n$2\r\na\"\r\n$3\r\n\x00\n\xff\r\n",
     );
     let shown = "+1767225600.000000 [3 10.0.0.1:4242] \"set\" \"a\\\"\" \"\\x00\\n\\xff\"\r\n";
-    assert_eq!(rig.read(watcher), shown);
-    rig.ask(client, "NOSUCH 1");
-    rig.ask(client, "GET");
-    rig.ask(client, "CONFIG GET port");
+    rig.expect_output(watcher, shown);
+    rig.ask_all(client, &["NOSUCH 1", "GET", "CONFIG GET port"]);
     assert_eq!(
         rig.read(watcher),
         "",
         "rejected and administrative commands should not be shown"
     );
-    assert!(rig.ask(client, "CLIENT LIST").contains("flags=O "));
+    rig.expect_contains(client, "CLIENT LIST", "flags=O ");
 }
 
 #[test]
 fn monitor_shows_commands_of_transactions_and_scripts_on_execution() {
     let (mut rig, [watcher, client]) = Rig::standalone("").with_clients();
     rig.ask(watcher, "MONITOR");
-    rig.ask(client, "MULTI");
-    rig.ask(client, "INCR a");
+    rig.multi(client, &["INCR a"]);
     let multi = rig.read(watcher);
     assert!(
         multi.ends_with("\"MULTI\"\r\n") && !multi.contains("INCR"),
@@ -45,21 +40,21 @@ fn monitor_shows_commands_of_transactions_and_scripts_on_execution() {
     assert!(rig.read(watcher).contains("\"INCR\" \"a\"\r\n"));
     rig.ask(client, "EVAL return(redis.call('incr',KEYS[1])) 1 a");
     let script = rig.read(watcher);
-    assert!(script.contains(" [0 lua] \"incr\" \"a\"\r\n"), "{script}");
+    assert_contains(&script, " [0 lua] \"incr\" \"a\"\r\n");
 }
 
 #[test]
 fn reset_or_disconnect_ends_monitor() {
     let (mut rig, [watcher, client]) = Rig::standalone("").with_clients();
     rig.ask(watcher, "MONITOR");
-    assert_eq!(rig.ask(watcher, "RESET"), "+RESET\r\n");
+    rig.expect(watcher, "RESET", "+RESET\r\n");
     rig.ask(client, "SET a 1");
-    assert_eq!(rig.read(watcher), "");
+    rig.expect_output(watcher, "");
     let replies = rig.send(watcher, b"MONITOR\r\nRESET\r\nPING\r\n");
     assert!(replies.ends_with("+RESET\r\n+PONG\r\n"), "{replies}");
     rig.ask(watcher, "MONITOR");
     rig.disconnect(watcher);
-    assert_eq!(rig.ask(client, "SET a 1"), "+OK\r\n");
+    rig.expect(client, "SET a 1", "+OK\r\n");
 }
 
 #[test]

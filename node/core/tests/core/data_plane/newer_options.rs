@@ -2,8 +2,8 @@
 
 use shoal_core::MemoryStats;
 
-use crate::support::Rig;
 use crate::support::net::Net;
+use crate::support::{Rig, assert_contains};
 
 #[test]
 fn lrm_policy_resets_the_idle_time_only_when_a_key_is_modified() {
@@ -106,7 +106,7 @@ fn logged_command_is_shortened_to_the_configured_limits() {
     rig.ask(client, "MGET abcdefg b c d");
     let log = rig.ask(client, "COMMANDLOG GET 1 large-request");
     let args = "MGET\r\n$22\r\nabcd... (3 more bytes)\r\n$22\r\n... (3 more arguments)\r\n";
-    assert!(log.contains(args), "{log}");
+    assert_contains(&log, args);
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Request parsing, pipelining and reply order, and basic connection and server commands.
 
-use crate::support::{Rig, encode, whole_cluster};
+use crate::support::{Rig, assert_contains, encode, whole_cluster};
 
 #[test]
 fn pipeline_replies_arrive_in_request_order() {
@@ -106,8 +106,7 @@ fn invalid_commands_return_errors_and_keep_connection() {
         ("HELLO 3 FOO", "-ERR Syntax error in HELLO option 'FOO'\r\n"),
         ("DEBUG SLEEP 0", "-ERR DEBUG command not allowed."),
     ] {
-        let got = rig.ask(client, command);
-        assert!(got.starts_with(answer), "{command}: {got}");
+        rig.expect_prefix(client, command, answer);
     }
     assert!(rig.closed.is_empty());
 }
@@ -121,15 +120,12 @@ fn hello_returns_server_properties_and_switches_protocol() {
              $4\r\nmode\r\n$7\r\ncluster\r\n$4\r\nrole\r\n$6\r\nmaster\r\n$7\r\nmodules\r\n*0\r\n"
         )
     };
-    assert_eq!(rig.ask(client, "HELLO"), format!("*14\r\n{}", body(2)));
-    assert_eq!(
-        rig.ask(client, "HELLO 3 SETNAME me"),
-        format!("%7\r\n{}", body(3))
-    );
-    assert_eq!(rig.ask(client, "CLIENT GETNAME"), "$2\r\nme\r\n");
-    assert_eq!(rig.ask(client, "GET missing"), "_\r\n");
-    assert_eq!(rig.ask(client, "RESET"), "+RESET\r\n");
-    assert_eq!(rig.ask(client, "GET missing"), "$-1\r\n");
+    rig.expect(client, "HELLO", &format!("*14\r\n{}", body(2)));
+    rig.expect(client, "HELLO 3 SETNAME me", &format!("%7\r\n{}", body(3)));
+    rig.expect(client, "CLIENT GETNAME", "$2\r\nme\r\n");
+    rig.expect(client, "GET missing", "_\r\n");
+    rig.expect(client, "RESET", "+RESET\r\n");
+    rig.expect(client, "GET missing", "$-1\r\n");
 }
 
 #[test]
@@ -139,7 +135,7 @@ fn quit_closes_connection_and_discards_rest_of_pipeline() {
     assert!(rig.closed.contains(&client));
     rig.disconnect(client);
     let other = rig.client();
-    assert_eq!(rig.ask(other, "EXISTS k"), ":0\r\n");
+    rig.expect(other, "EXISTS k", ":0\r\n");
     assert_eq!(
         rig.send(client, b"PING\r\n"),
         "",
@@ -174,31 +170,18 @@ fn client_list_shows_clients_and_client_kill_closes_them() {
         rig.client_from("127.0.0.1:1001"),
         rig.client_from("127.0.0.1:1002"),
     );
-    assert_eq!(rig.ask(first, "CLIENT SETNAME one"), "+OK\r\n");
+    rig.expect(first, "CLIENT SETNAME one", "+OK\r\n");
     let list = rig.ask(first, "CLIENT LIST");
-    assert!(
-        list.contains(
-            "id=1 addr=127.0.0.1:1001 laddr=127.0.0.1:6379 fd=8 name=one age=0 idle=0 flags=N db=0"
-        ),
-        "{list}"
-    );
-    assert!(
-        list.contains(
-            "cmd=client|list user=default redir=-1 resp=2 lib-name= lib-ver= tot-net-in="
-        ),
-        "{list}"
-    );
+    let expected =
+        "id=1 addr=127.0.0.1:1001 laddr=127.0.0.1:6379 fd=8 name=one age=0 idle=0 flags=N db=0";
+    assert_contains(&list, expected);
+    let expected = "cmd=client|list user=default redir=-1 resp=2 lib-name= lib-ver= tot-net-in=";
+    assert_contains(&list, expected);
     assert_eq!(rig.ask(first, "CLIENT LIST ID 2").matches("id=").count(), 1);
-    assert_eq!(rig.ask(first, "CLIENT KILL ID 2"), ":1\r\n");
+    rig.expect(first, "CLIENT KILL ID 2", ":1\r\n");
     assert!(rig.closed.contains(&second));
-    assert_eq!(
-        rig.ask(first, "CLIENT KILL 127.0.0.1:9"),
-        "-ERR No such client\r\n"
-    );
-    assert_eq!(
-        rig.ask(first, "CLIENT KILL TYPE normal SKIPME no"),
-        ":1\r\n"
-    );
+    rig.expect(first, "CLIENT KILL 127.0.0.1:9", "-ERR No such client\r\n");
+    rig.expect(first, "CLIENT KILL TYPE normal SKIPME no", ":1\r\n");
     assert!(rig.closed.contains(&first));
 }
 
@@ -214,20 +197,15 @@ fn idle_connection_releases_large_buffers() {
     assert_eq!(rig.ask(client, "GET big").len(), (1 << 20) + 12);
     let other = rig.client();
     let line = rig.ask(other, "CLIENT LIST ID 1");
-    assert!(
-        line.contains("qbuf=0 qbuf-free=0") && line.contains("rbs=0"),
-        "{line}"
-    );
+    assert_contains(&line, "qbuf=0 qbuf-free=0");
+    assert_contains(&line, "rbs=0");
 }
 
 #[test]
 fn time_lolwut_and_info_return_expected_fields() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
-    assert_eq!(
-        rig.ask(client, "TIME"),
-        "*2\r\n$10\r\n1767225600\r\n$1\r\n0\r\n"
-    );
-    assert!(rig.ask(client, "LOLWUT").contains("Redis ver. 7.4.7\n"));
+    rig.expect(client, "TIME", "*2\r\n$10\r\n1767225600\r\n$1\r\n0\r\n");
+    rig.expect_contains(client, "LOLWUT", "Redis ver. 7.4.7\n");
     rig.ask(client, "SET k v");
     let info = rig.ask(client, "INFO");
     for field in [
@@ -248,11 +226,8 @@ fn time_lolwut_and_info_return_expected_fields() {
         assert!(info.contains(field), "{field} is missing in {info}");
     }
     assert!(!info.contains("cmdstat_"));
-    assert!(
-        rig.ask(client, "INFO commandstats")
-            .contains("cmdstat_set:calls=1,")
-    );
-    assert_eq!(rig.ask(client, "INFO nosuch"), "$0\r\n\r\n");
+    rig.expect_contains(client, "INFO commandstats", "cmdstat_set:calls=1,");
+    rig.expect(client, "INFO nosuch", "$0\r\n\r\n");
 }
 
 #[test]
@@ -280,7 +255,7 @@ fn active_expiry_deletes_100k_hash_fields_within_200_ms() {
         let pairs: String = (0..fields).map(|field| format!(" f{field} v")).collect();
         for hash in 0..hashes {
             let command = format!("HSETEX h{hash} PX 50 FIELDS {fields}{pairs}");
-            assert_eq!(rig.ask(client, &command), ":1\r\n");
+            rig.expect(client, &command, ":1\r\n");
         }
         // Active expiry starts at the first cron tick, after 100 ms.
         rig.advance_ms(100 + 200);
@@ -291,15 +266,11 @@ fn active_expiry_deletes_100k_hash_fields_within_200_ms() {
 #[test]
 fn config_get_returns_value_and_config_set_takes_effect() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
-    assert_eq!(
-        rig.ask(client, "CONFIG GET maxclients"),
-        "*2\r\n$10\r\nmaxclients\r\n$5\r\n10000\r\n"
-    );
-    assert_eq!(rig.ask(client, "CONFIG SET timeout 1"), "+OK\r\n");
-    assert_eq!(
-        rig.ask(client, "CONFIG SET timeout"),
-        "-ERR wrong number of arguments for 'config|set' command\r\n"
-    );
+    let expected = "*2\r\n$10\r\nmaxclients\r\n$5\r\n10000\r\n";
+    rig.expect(client, "CONFIG GET maxclients", expected);
+    rig.expect(client, "CONFIG SET timeout 1", "+OK\r\n");
+    let expected = "-ERR wrong number of arguments for 'config|set' command\r\n";
+    rig.expect(client, "CONFIG SET timeout", expected);
     rig.advance_ms(3000);
     assert!(
         rig.closed.contains(&client),
@@ -318,14 +289,8 @@ fn errorstats_count_each_error_exactly_once_even_while_writes_are_paused() {
     rig.ask(client, "HGET k f");
     rig.ask(client, "CLIENT UNPAUSE");
     let info = rig.ask(client, "INFO errorstats stats");
-    assert!(
-        info.contains("errorstat_ERR:count=1\r\n")
-            && info.contains("errorstat_WRONGTYPE:count=1\r\n"),
-        "{info}"
-    );
-    assert!(
-        info.contains("total_error_replies:2\r\n")
-            && info.contains("total_commands_processed:5\r\n"),
-        "{info}"
-    );
+    assert_contains(&info, "errorstat_ERR:count=1\r\n");
+    assert_contains(&info, "errorstat_WRONGTYPE:count=1\r\n");
+    assert_contains(&info, "total_error_replies:2\r\n");
+    assert_contains(&info, "total_commands_processed:5\r\n");
 }

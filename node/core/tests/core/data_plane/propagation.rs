@@ -308,10 +308,7 @@ fn replication_offset_stays_zero_without_replicas() {
     for _ in 0..10 {
         rig.ask(client, "INCR n");
     }
-    assert!(
-        rig.ask(client, "INFO replication")
-            .contains("master_repl_offset:0\r\n")
-    );
+    rig.expect_contains(client, "INFO replication", "master_repl_offset:0\r\n");
 }
 
 #[test]

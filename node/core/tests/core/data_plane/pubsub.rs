@@ -6,13 +6,13 @@ use bytes::Bytes;
 use shoal_core::{ToControl, ToData};
 use shoal_slots::SlotSet;
 
-use crate::support::{Rig, encode, info_field, split_cluster, whole_cluster};
+use crate::support::{Rig, bulk, encode, info_field, split_cluster, whole_cluster};
 
 /// Encodes a RESP2 array. Parts that start with `:` are integers, and the rest bulk strings.
 fn message(parts: &[&str]) -> String {
     let part = |part: &&str| match part.strip_prefix(':') {
         Some(number) => format!(":{number}\r\n"),
-        None => format!("${}\r\n{part}\r\n", part.len()),
+        None => bulk(part),
     };
     let parts: String = parts.iter().map(part).collect();
     let len = parts.matches("\r\n").count() - parts.matches('$').count();
@@ -26,34 +26,30 @@ fn publish_reaches_channel_and_pattern_subscribers() {
         rig.ask(by_name, "SUBSCRIBE news sport"),
         message(&["subscribe", "news", ":1"]) + &message(&["subscribe", "sport", ":2"])
     );
-    assert_eq!(
-        rig.ask(by_pattern, "PSUBSCRIBE n[ae]*"),
-        message(&["psubscribe", "n[ae]*", ":1"])
-    );
-    assert_eq!(rig.ask(publisher, "PUBLISH news hello"), ":2\r\n");
-    assert_eq!(rig.read(by_name), message(&["message", "news", "hello"]));
+    let expected = message(&["psubscribe", "n[ae]*", ":1"]);
+    rig.expect(by_pattern, "PSUBSCRIBE n[ae]*", &expected);
+    rig.expect(publisher, "PUBLISH news hello", ":2\r\n");
+    rig.expect_output(by_name, &message(&["message", "news", "hello"]));
     assert_eq!(
         rig.read(by_pattern),
         message(&["pmessage", "n[ae]*", "news", "hello"])
     );
-    assert_eq!(rig.ask(publisher, "PUBLISH nobody hello"), ":0\r\n");
+    rig.expect(publisher, "PUBLISH nobody hello", ":0\r\n");
 }
 
 #[test]
 fn duplicate_subscription_receives_message_once() {
     let (mut rig, [subscriber, publisher]) = Rig::standalone("").with_clients();
     rig.ask(subscriber, "SUBSCRIBE a a");
-    assert_eq!(rig.ask(publisher, "PUBLISH a x"), ":1\r\n");
-    assert_eq!(rig.read(subscriber), message(&["message", "a", "x"]));
+    rig.expect(publisher, "PUBLISH a x", ":1\r\n");
+    rig.expect_output(subscriber, &message(&["message", "a", "x"]));
 }
 
 #[test]
 fn unsubscribe_without_arguments_removes_all_channels() {
     let (mut rig, [subscriber]) = Rig::standalone("").with_clients();
-    assert_eq!(
-        rig.ask(subscriber, "UNSUBSCRIBE"),
-        "*3\r\n$11\r\nunsubscribe\r\n$-1\r\n:0\r\n"
-    );
+    let expected = "*3\r\n$11\r\nunsubscribe\r\n$-1\r\n:0\r\n";
+    rig.expect(subscriber, "UNSUBSCRIBE", expected);
     rig.ask(subscriber, "SUBSCRIBE a b");
     rig.ask(subscriber, "PSUBSCRIBE c*");
     assert_eq!(
@@ -75,54 +71,40 @@ fn unsubscribe_without_arguments_removes_all_channels() {
 fn subscriber_commands_are_restricted_in_resp2_but_not_resp3() {
     let (mut rig, [old, new, publisher]) = Rig::standalone("").with_clients();
     rig.ask(old, "SUBSCRIBE a");
-    assert_eq!(
-        rig.ask(old, "GET k"),
-        "-ERR Can't execute 'get': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this \
-         context\r\n"
-    );
-    assert_eq!(rig.ask(old, "PING"), message(&["pong", ""]));
-    assert_eq!(rig.ask(old, "PING x"), message(&["pong", "x"]));
-    assert_eq!(rig.ask(old, "RESET"), "+RESET\r\n");
-    assert_eq!(rig.ask(publisher, "PUBLISH a x"), ":0\r\n");
+    let expected = "-ERR Can't execute 'get': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this \
+         context\r\n";
+    rig.expect(old, "GET k", expected);
+    rig.expect(old, "PING", &message(&["pong", ""]));
+    rig.expect(old, "PING x", &message(&["pong", "x"]));
+    rig.expect(old, "RESET", "+RESET\r\n");
+    rig.expect(publisher, "PUBLISH a x", ":0\r\n");
 
     rig.ask(new, "HELLO 3");
-    assert_eq!(
-        rig.ask(new, "SUBSCRIBE a"),
-        ">3\r\n$9\r\nsubscribe\r\n$1\r\na\r\n:1\r\n"
-    );
-    assert_eq!(rig.ask(new, "GET k"), "_\r\n");
-    assert_eq!(rig.ask(new, "PING"), "+PONG\r\n");
+    let expected = ">3\r\n$9\r\nsubscribe\r\n$1\r\na\r\n:1\r\n";
+    rig.expect(new, "SUBSCRIBE a", expected);
+    rig.expect(new, "GET k", "_\r\n");
+    rig.expect(new, "PING", "+PONG\r\n");
     rig.ask(publisher, "PUBLISH a x");
-    assert_eq!(
-        rig.read(new),
-        ">3\r\n$7\r\nmessage\r\n$1\r\na\r\n$1\r\nx\r\n"
-    );
+    rig.expect_output(new, ">3\r\n$7\r\nmessage\r\n$1\r\na\r\n$1\r\nx\r\n");
 }
 
 #[test]
 fn pubsub_subcommands_report_channels_and_subscriber_counts() {
     let (mut rig, [a, b, admin]) = Rig::standalone("").with_clients();
     rig.ask(a, "SUBSCRIBE x1 y");
-    rig.ask(b, "SUBSCRIBE x1");
-    rig.ask(b, "PSUBSCRIBE p*");
-    rig.ask(b, "SSUBSCRIBE s");
-    assert_eq!(rig.ask(admin, "PUBSUB CHANNELS"), message(&["x1", "y"]));
-    assert_eq!(rig.ask(admin, "PUBSUB CHANNELS x*"), message(&["x1"]));
-    assert_eq!(
-        rig.ask(admin, "PUBSUB NUMSUB x1 nobody"),
-        message(&["x1", ":2", "nobody", ":0"])
-    );
-    assert_eq!(rig.ask(admin, "PUBSUB NUMPAT"), ":1\r\n");
-    assert_eq!(rig.ask(admin, "PUBSUB SHARDCHANNELS"), message(&["s"]));
-    assert_eq!(
-        rig.ask(admin, "PUBSUB SHARDNUMSUB s"),
-        message(&["s", ":1"])
-    );
-    let list = rig.ask(admin, "CLIENT LIST TYPE pubsub");
-    assert!(list.contains("flags=P db=0 sub=1 psub=1 ssub=1"), "{list}");
+    rig.ask_all(b, &["SUBSCRIBE x1", "PSUBSCRIBE p*", "SSUBSCRIBE s"]);
+    rig.expect(admin, "PUBSUB CHANNELS", &message(&["x1", "y"]));
+    rig.expect(admin, "PUBSUB CHANNELS x*", &message(&["x1"]));
+    let expected = message(&["x1", ":2", "nobody", ":0"]);
+    rig.expect(admin, "PUBSUB NUMSUB x1 nobody", &expected);
+    rig.expect(admin, "PUBSUB NUMPAT", ":1\r\n");
+    rig.expect(admin, "PUBSUB SHARDCHANNELS", &message(&["s"]));
+    rig.expect(admin, "PUBSUB SHARDNUMSUB s", &message(&["s", ":1"]));
+    let expected = "flags=P db=0 sub=1 psub=1 ssub=1";
+    rig.expect_contains(admin, "CLIENT LIST TYPE pubsub", expected);
     rig.disconnect(b);
-    assert_eq!(rig.ask(admin, "PUBSUB NUMSUB x1"), message(&["x1", ":1"]));
-    assert_eq!(rig.ask(admin, "PUBSUB NUMPAT"), ":0\r\n");
+    rig.expect(admin, "PUBSUB NUMSUB x1", &message(&["x1", ":1"]));
+    rig.expect(admin, "PUBSUB NUMPAT", ":0\r\n");
 }
 
 #[test]
@@ -143,17 +125,15 @@ fn keyspace_notifications_follow_configured_event_classes() {
         message(&["pmessage", "__key*", "__keyspace@0__:k", "expired"])
             + &message(&["pmessage", "__key*", "__keyevent@0__:expired", "k"])
     );
-    assert_eq!(
-        rig.ask(other, "CONFIG SET notify-keyspace-events ''"),
-        "-ERR CONFIG SET failed (possibly related to argument 'notify-keyspace-events') - Invalid event class \
-         character. Use 'Ag$lshzxeKEtmdn'.\r\n"
-    );
+    let expected = "-ERR CONFIG SET failed (possibly related to argument 'notify-keyspace-events') - Invalid event class \
+         character. Use 'Ag$lshzxeKEtmdn'.\r\n";
+    rig.expect(other, "CONFIG SET notify-keyspace-events ''", expected);
     rig.send(
         other,
         b"*4\r\n$6\r\nCONFIG\r\n$3\r\nSET\r\n$22\r\nnotify-keyspace-events\r\n$0\r\n\r\n",
     );
     rig.ask(other, "SET k v");
-    assert_eq!(rig.read(subscriber), "");
+    rig.expect_output(subscriber, "");
 }
 
 #[test]
@@ -162,8 +142,8 @@ fn pubsub_messages_are_sent_and_received_over_the_cluster_bus() {
     rig.ask(subscriber, "SUBSCRIBE a");
     rig.ask(subscriber, "SSUBSCRIBE a");
     rig.messages();
-    assert_eq!(rig.ask(publisher, "SPUBLISH a x"), ":1\r\n");
-    assert_eq!(rig.read(subscriber), message(&["smessage", "a", "x"]));
+    rig.expect(publisher, "SPUBLISH a x", ":1\r\n");
+    rig.expect_output(subscriber, &message(&["smessage", "a", "x"]));
     let sent = rig.messages();
     assert!(
         matches!(&sent[..], [ToControl::Publish { channel, message, shard: true }]
@@ -175,7 +155,7 @@ fn pubsub_messages_are_sent_and_received_over_the_cluster_bus() {
         message: Bytes::from_static(b"y"),
         shard: false,
     });
-    assert_eq!(rig.read(subscriber), message(&["message", "a", "y"]));
+    rig.expect_output(subscriber, &message(&["message", "a", "y"]));
     assert!(
         rig.messages().is_empty(),
         "a message from the cluster bus must not be sent back to it"
@@ -190,9 +170,8 @@ fn shard_subscriber_is_unsubscribed_when_slot_is_lost() {
         &SlotSet::new(),
         Some(&SlotSet::full()),
     ))));
-    assert_eq!(rig.read(subscriber), message(&["sunsubscribe", "a", ":0"]));
-    let moved = rig.ask(other, "SSUBSCRIBE a");
-    assert!(moved.starts_with("-MOVED 15495 127.0.0.1:21301"), "{moved}");
+    rig.expect_output(subscriber, &message(&["sunsubscribe", "a", ":0"]));
+    rig.expect_prefix(other, "SSUBSCRIBE a", "-MOVED 15495 127.0.0.1:21301");
 }
 
 #[test]

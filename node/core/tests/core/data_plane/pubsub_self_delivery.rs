@@ -5,8 +5,7 @@ use crate::support::Rig;
 const MESSAGE: &str = ">3\r\n$7\r\nmessage\r\n$1\r\na\r\n$1\r\nx\r\n";
 
 fn subscriber(rig: &mut Rig) -> shoal_core::ClientId {
-    let client = rig.client();
-    rig.ask(client, "HELLO 3");
+    let client = rig.resp3_client();
     rig.ask(client, "SUBSCRIBE a");
     client
 }
@@ -15,28 +14,23 @@ fn subscriber(rig: &mut Rig) -> shoal_core::ClientId {
 fn message_published_to_self_follows_reply() {
     let mut rig = Rig::standalone("");
     let client = subscriber(&mut rig);
-    assert_eq!(rig.ask(client, "PUBLISH a x"), format!(":1\r\n{MESSAGE}"));
+    rig.expect(client, "PUBLISH a x", &format!(":1\r\n{MESSAGE}"));
 }
 
 #[test]
 fn message_published_to_self_in_transaction_follows_exec_reply() {
     let mut rig = Rig::standalone("");
     let client = subscriber(&mut rig);
-    for command in ["MULTI", "PUBLISH a x", "GET k"] {
-        rig.ask(client, command);
-    }
-    assert_eq!(
-        rig.ask(client, "EXEC"),
-        format!("*2\r\n:1\r\n_\r\n{MESSAGE}")
-    );
+    rig.ask_all(client, &["MULTI", "PUBLISH a x", "GET k"]);
+    rig.expect(client, "EXEC", &format!("*2\r\n:1\r\n_\r\n{MESSAGE}"));
 }
 
 #[test]
 fn message_published_to_self_in_script_follows_eval_reply() {
     let mut rig = Rig::standalone("");
     let client = subscriber(&mut rig);
-    let reply = rig.ask(client, "EVAL redis.call('publish','a','x')return(7) 0");
-    assert_eq!(reply, format!(":7\r\n{MESSAGE}"));
+    let command = "EVAL redis.call('publish','a','x')return(7) 0";
+    rig.expect(client, command, &format!(":7\r\n{MESSAGE}"));
 }
 
 #[test]
@@ -44,14 +38,14 @@ fn subscriber_with_client_reply_off_receives_messages() {
     let (mut rig, [client, publisher]) = Rig::standalone("").with_clients();
     let confirmed = "*3\r\n$9\r\nsubscribe\r\n$1\r\na\r\n:1\r\n";
     rig.ask(client, "CLIENT REPLY SKIP");
-    assert_eq!(rig.ask(client, "SUBSCRIBE a"), confirmed);
+    rig.expect(client, "SUBSCRIBE a", confirmed);
     rig.ask(client, "RESET");
 
     rig.ask(client, "CLIENT REPLY OFF");
-    assert_eq!(rig.ask(client, "PING"), "");
-    assert_eq!(rig.ask(client, "SUBSCRIBE a"), confirmed);
+    rig.expect(client, "PING", "");
+    rig.expect(client, "SUBSCRIBE a", confirmed);
     rig.ask(publisher, "PUBLISH a x");
-    assert_eq!(rig.read(client), MESSAGE.replace('>', "*"));
+    rig.expect_output(client, &MESSAGE.replace('>', "*"));
 }
 
 #[test]
@@ -64,5 +58,5 @@ fn messages_published_to_self_in_script_count_toward_output_buffer_limit() {
                   redis.call('set', 'heard', heard)";
     rig.call(client, &[b"EVAL", script.as_bytes(), b"0"]);
     assert!(rig.closed.contains(&client));
-    assert_eq!(rig.ask(other, "GET heard"), "$2\r\n11\r\n");
+    rig.expect(other, "GET heard", "$2\r\n11\r\n");
 }

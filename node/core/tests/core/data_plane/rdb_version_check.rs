@@ -1,9 +1,10 @@
 //! `rdb-version-check`: files, full resyncs and payloads with an RDB version from the future.
 
-use shoal_core::{DataEvent, MemoryDisk, PrimaryLinkInput};
+use shoal_core::{DataEvent, PrimaryLinkInput};
 use shoal_rdb::dump::{append_footer, strip_footer};
 
 use crate::support::Rig;
+use crate::support::files::disk_with;
 
 const VALUE: &str = "$1\r\nv\r\n";
 const CHECKS: [(&str, bool); 2] = [
@@ -17,8 +18,7 @@ fn file(header: &str, code: u8) -> Vec<u8> {
 }
 
 fn loads(options: &str, file: Vec<u8>) -> bool {
-    let mut disk = MemoryDisk::default();
-    disk.put("dump.rdb", &file);
+    let disk = disk_with("dump.rdb", &file);
     let (mut rig, [client]) = Rig::boot(options, disk).with_clients();
     rig.logged("DB loaded from disk") && rig.ask(client, "GET k") == VALUE
 }
@@ -81,5 +81,5 @@ fn payload_of_future_version_is_restored_only_if_relaxed_and_is_propagated_as_rd
         let (stream, portable) = (rig.read_bytes(replica), append_footer(body.to_vec(), 10));
         assert!(stream.windows(portable.len()).any(|it| it == portable));
     }
-    assert_eq!(rig.ask(client, "GET k"), VALUE);
+    rig.expect(client, "GET k", VALUE);
 }

@@ -3,10 +3,8 @@
 //! In the capture, node A (port 21300) owns slots 0 to 5460 and has the keys `{06S}0..2` in slot 0.
 //! B (21301) and C (21302) own the other slots, and a fourth node is a replica of A.
 
-use std::sync::Arc;
-
 use serde_json::Value;
-use shoal_core::{ClientId, PeerInfo, ToData};
+use shoal_core::{ClientId, PeerInfo};
 use shoal_keyspace::command::lookup;
 use shoal_slots::{ClientAddress, ClusterState, ClusterView, Role, RouteOptions, Slot, SlotSet};
 
@@ -109,16 +107,12 @@ fn rig(me: u8, options: ViewOptions) -> (Rig, ClientId) {
     let (mut rig, [client]) = Rig::cluster(view(A, ViewOptions::default()), "").with_clients();
     if me == A || me == 3 {
         for n in 0..3 {
-            assert_eq!(rig.ask(client, &format!("SET {{06S}}{n} v{n}")), "+OK\r\n");
+            rig.expect(client, &format!("SET {{06S}}{n} v{n}"), "+OK\r\n");
         }
     }
-    rig.control(ToData::View(Arc::new(view(me, options))));
+    rig.set_view(view(me, options));
     if me == 3 {
-        rig.control(ToData::BecomeReplicaOf {
-            primary: node_id(b'a'),
-            host: "127.0.0.1".into(),
-            port: 21300,
-        });
+        rig.become_replica_of(node_id(b'a'), "127.0.0.1", 21300);
     }
     (rig, client)
 }
@@ -154,8 +148,7 @@ fn replica_serves_reads_only_after_readonly() {
             "-ERR WAIT cannot be used with replica instances.",
         ),
     ] {
-        let got = rig.ask(client, command);
-        assert!(got.starts_with(answer), "{command}: {got}");
+        rig.expect_prefix(client, command, answer);
     }
     assert_eq!(
         replay(
@@ -184,7 +177,7 @@ fn migration_source_returns_ask_for_missing_keys() {
         migrating: true,
         ..ViewOptions::default()
     };
-    rig.control(ToData::View(Arc::new(view(A, options))));
+    rig.set_view(view(A, options));
     for (situation, steps) in [
         ("migrating source: transaction", 4),
         ("migrating source: transaction with absent keys", 3),
@@ -250,7 +243,7 @@ fn cluster_down_returns_clusterdown_unless_reads_are_allowed() {
         reads_when_down: true,
         ..ViewOptions::default()
     };
-    rig.control(ToData::View(Arc::new(view(A, options))));
+    rig.set_view(view(A, options));
     let client = rig.client();
     assert_eq!(
         replay(
@@ -273,13 +266,13 @@ fn unassigned_slot_returns_clusterdown() {
         ),
         2
     );
-    rig.control(ToData::View(Arc::new(view(
+    rig.set_view(view(
         A,
         ViewOptions {
             without_c: true,
             ..ViewOptions::default()
         },
-    ))));
+    ));
     assert_eq!(
         replay(
             &mut rig,
@@ -319,7 +312,7 @@ fn new_cluster_node_without_slots_rejects_key_commands_with_clusterdown() {
         ),
         ("CLUSTER GETKEYSINSLOT 0 10", "*0\r\n"),
     ] {
-        assert_eq!(rig.ask(client, command), answer, "{command}");
+        rig.expect(client, command, answer);
     }
 }
 
@@ -335,12 +328,12 @@ fn clients_on_other_networks_are_redirected_to_the_configured_external_hostname(
     let far = rig.plane.connect(rig.now, far).expect("accepted");
     let moved = rig.ask(near, "GET foo");
     assert!(moved.starts_with("-MOVED 12182 127.0.0.1:"), "{moved}");
-    assert_eq!(rig.ask(far, "GET foo"), moved);
+    rig.expect(far, "GET foo", &moved);
 
     rig.set_cluster_option(near, "cluster-outside-host db.example");
-    assert_eq!(rig.ask(near, "GET foo"), moved);
+    rig.expect(near, "GET foo", &moved);
     let elsewhere = moved.replace("127.0.0.1", "db.example");
-    assert_eq!(rig.ask(far, "GET foo"), elsewhere);
+    rig.expect(far, "GET foo", &elsewhere);
 }
 
 #[test]
@@ -369,7 +362,6 @@ fn moved_uses_the_announced_client_address_for_the_ip_version_and_tls_mode() {
             ..PeerInfo::default()
         };
         let client = rig.plane.connect(rig.now, peer).expect("accepted");
-        let moved = rig.ask(client, "GET foo");
-        assert_eq!(moved, format!("-MOVED 12182 {expected}\r\n"));
+        rig.expect(client, "GET foo", &format!("-MOVED 12182 {expected}\r\n"));
     }
 }

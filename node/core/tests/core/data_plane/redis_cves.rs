@@ -8,11 +8,10 @@ use crate::support::Rig;
 fn cve_2021_32672_script_debug_is_rejected() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     for mode in ["YES", "SYNC"] {
-        let reply = rig.ask(client, &format!("SCRIPT DEBUG {mode}"));
-        assert!(reply.starts_with("-ERR"), "{mode}: {reply}");
+        rig.expect_prefix(client, &format!("SCRIPT DEBUG {mode}"), "-ERR");
     }
     // The connection is not in debugger mode, so `EVAL` runs normally.
-    assert_eq!(rig.ask(client, "EVAL return(1) 0"), ":1\r\n");
+    rig.expect(client, "EVAL return(1) 0", ":1\r\n");
 }
 
 /// In Redis, glob patterns with many `*` took exponential time to match.
@@ -50,7 +49,7 @@ fn cve_2024_31228_long_glob_does_not_overflow_stack() {
         rig.call(listener, &[b"PSUBSCRIBE", &pattern]);
         rig.call(client, &[b"PUBLISH", &name, b"1"]);
     }
-    assert_eq!(rig.ask(client, "DBSIZE"), ":1\r\n");
+    rig.expect(client, "DBSIZE", ":1\r\n");
 }
 
 /// In Redis, a huge count for `HRANDFIELD` and similar commands overflowed when it was negated or
@@ -58,9 +57,7 @@ fn cve_2024_31228_long_glob_does_not_overflow_stack() {
 #[test]
 fn cve_2023_22458_and_25155_huge_random_member_count_is_rejected() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
-    rig.ask(client, "HSET h f v");
-    rig.ask(client, "ZADD z 1 m");
-    rig.ask(client, "SADD s m");
+    rig.ask_all(client, &["HSET h f v", "ZADD z 1 m", "SADD s m"]);
     for command in [
         "HRANDFIELD h -9223372036854775808 WITHVALUES",
         "HRANDFIELD h -9223372036854775808",
@@ -80,8 +77,8 @@ fn cve_2023_22458_and_25155_huge_random_member_count_is_rejected() {
 #[test]
 fn cve_2023_28425_msetnx_with_duplicate_key_succeeds() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
-    assert_eq!(rig.ask(client, "MSETNX k 1 k 2"), ":1\r\n");
-    assert_eq!(rig.ask(client, "GET k"), "$1\r\n2\r\n");
+    rig.expect(client, "MSETNX k 1 k 2", ":1\r\n");
+    rig.expect(client, "GET k", "$1\r\n2\r\n");
 }
 
 /// In Redis, extracting the keys of a malformed command returned positions outside of the argument
@@ -143,5 +140,5 @@ fn cve_2026_23479_evicting_client_while_unblocking_it_does_not_panic() {
         rig.call(client, &[b"RPUSH", b"l", &large]);
     }
     let other = rig.client();
-    assert_eq!(rig.ask(other, "PING"), "+PONG\r\n");
+    rig.expect(other, "PING", "+PONG\r\n");
 }

@@ -19,7 +19,7 @@ fn renamed_command_is_available_only_under_new_name() {
         ("SET a 1", "+OK\r\n"),
         ("CONFIG GET port", "*2\r\n$4\r\nport\r\n$4\r\n6379\r\n"),
     ] {
-        assert_eq!(rig.ask(client, command), reply);
+        rig.expect(client, command, reply);
     }
     let script = encode("EVAL return(redis.pcall('flushdb').err) 0");
     assert!(rig.send(client, &script).contains("Unknown Redis command"));
@@ -32,29 +32,20 @@ fn acl_rules_use_original_name_of_renamed_command() {
     let (mut rig, [client]) = Rig::standalone("rename-command GET fetch\n").with_clients();
     rig.ask(client, "ACL SETUSER alice on nopass +get ~*");
     rig.ask(client, "AUTH alice x");
-    assert_eq!(rig.ask(client, "FETCH a"), "$-1\r\n");
-    assert_eq!(
-        rig.ask(client, "SET a 1"),
-        "-NOPERM User alice has no permissions to run the 'set' command\r\n"
-    );
+    rig.expect(client, "FETCH a", "$-1\r\n");
+    let expected = "-NOPERM User alice has no permissions to run the 'set' command\r\n";
+    rig.expect(client, "SET a 1", expected);
 }
 
 #[test]
 fn module_list_is_empty_and_module_load_fails() {
     let (mut rig, [client]) = Rig::standalone("enable-module-command yes\n").with_clients();
-    assert_eq!(rig.ask(client, "MODULE LIST"), "*0\r\n");
-    assert_eq!(
-        rig.ask(client, "MODULE LOAD /tmp/x.so"),
-        "-ERR Error loading the extension. Please check the server logs.\r\n"
-    );
+    rig.expect(client, "MODULE LIST", "*0\r\n");
+    let expected = "-ERR Error loading the extension. Please check the server logs.\r\n";
+    rig.expect(client, "MODULE LOAD /tmp/x.so", expected);
     assert!(rig.logged("Cannot load the module"));
-    assert_eq!(
-        rig.ask(client, "MODULE UNLOAD x"),
-        "-ERR Error unloading module: no such module with that name\r\n"
-    );
+    let expected = "-ERR Error unloading module: no such module with that name\r\n";
+    rig.expect(client, "MODULE UNLOAD x", expected);
     let (mut rig, [client]) = Rig::standalone("").with_clients();
-    assert!(
-        rig.ask(client, "MODULE LOAD x")
-            .starts_with("-ERR MODULE command not allowed.")
-    );
+    rig.expect_prefix(client, "MODULE LOAD x", "-ERR MODULE command not allowed.");
 }

@@ -2,8 +2,8 @@
 
 use shoal_core::{ClientId, DataEvent};
 
-use crate::support::Rig;
 use crate::support::net::Net;
+use crate::support::{Rig, assert_contains};
 
 fn offset(net: &mut Net, n: usize) -> u64 {
     net.info(n, "master_repl_offset").parse().expect("a number")
@@ -18,20 +18,20 @@ fn replica_loads_full_resync_then_applies_stream() {
         net.ask(0, "HSET hash field value");
         net.ask(0, "SET expiring x PX 100000");
         net.ask(1, "SET own x");
-        assert_eq!(net.ask(1, "REPLICAOF 127.0.0.1 7000"), "+OK\r\n");
+        net.expect(1, "REPLICAOF 127.0.0.1 7000", "+OK\r\n");
         net.advance_ms(1500);
-        assert_eq!(net.ask(1, "GET before"), "$4\r\nsync\r\n");
-        assert_eq!(net.ask(1, "HGET hash field"), "$5\r\nvalue\r\n");
-        assert_eq!(net.ask(1, "GET own"), "$-1\r\n");
+        net.expect(1, "GET before", "$4\r\nsync\r\n");
+        net.expect(1, "HGET hash field", "$5\r\nvalue\r\n");
+        net.expect(1, "GET own", "$-1\r\n");
         net.ask(0, "SET after sync");
         net.ask(0, "INCR counter");
-        assert_eq!(net.ask(1, "GET after"), "$4\r\nsync\r\n");
-        assert_eq!(net.ask(1, "GET counter"), "$1\r\n1\r\n");
+        net.expect(1, "GET after", "$4\r\nsync\r\n");
+        net.expect(1, "GET counter", "$1\r\n1\r\n");
         assert_eq!(offset(&mut net, 0), offset(&mut net, 1));
         assert!(net.rigs[1].logged("Full resync from master: "));
         assert!(net.rigs[1].logged("MASTER <-> REPLICA sync: Finished with success"));
         let denied = "-READONLY You can't write against a read only replica.\r\n";
-        assert_eq!(net.ask(1, "SET x y"), denied);
+        net.expect(1, "SET x y", denied);
         assert_eq!(net.info(1, "master_link_status"), "up");
         assert!(
             net.info(0, "slave0")
@@ -52,7 +52,7 @@ fn full_resync_sends_hash_field_ttls_in_an_rdb_format_that_the_replica_can_read(
             rig.ask(replica, "REPLCONF capa eof capa psync2");
             if !version.is_empty() {
                 let text = format!("REPLCONF version {version}");
-                assert_eq!(rig.ask(replica, &text), "+OK\r\n");
+                rig.expect(replica, &text, "+OK\r\n");
             }
             let answer = rig.ask(replica, "PSYNC ? -1");
             (replica, answer)
@@ -71,7 +71,7 @@ fn full_resync_sends_hash_field_ttls_in_an_rdb_format_that_the_replica_can_read(
             rig.advance_ms(10);
             begins(&mut rig, replica, "REDIS0010");
         }
-        assert_eq!(rig.ask(client, "HSETEX h PX 100000 FIELDS 1 f v"), ":1\r\n");
+        rig.expect(client, "HSETEX h PX 100000 FIELDS 1 f v", ":1\r\n");
         // Replicas that need different formats request a resync at the same time.
         let replicas = ["9.1.2", "", "9.0.0"].map(|version| wait(&mut rig, version));
         rig.advance_ms(1100);
@@ -87,15 +87,13 @@ fn full_resync_sends_hash_field_ttls_in_an_rdb_format_that_the_replica_can_read(
             "{answer}"
         );
         assert!(rig.logged("Upgrade this replica to Valkey 9.") && rig.closed.contains(&old));
-        assert_eq!(rig.ask(client, "HPERSIST h FIELDS 1 f"), "*1\r\n:1\r\n");
+        rig.expect(client, "HPERSIST h FIELDS 1 f", "*1\r\n:1\r\n");
     }
 }
 
 #[test]
 fn broken_link_resumes_with_partial_resync() {
-    let mut net = Net::start(2, "");
-    net.ask(1, "REPLICAOF 127.0.0.1 7000");
-    net.advance_ms(1500);
+    let mut net = Net::replicated("");
     net.ask(0, "SET a 1");
     net.unreachable.push(0);
     net.pump();
@@ -103,30 +101,24 @@ fn broken_link_resumes_with_partial_resync() {
     net.advance_ms(500);
     assert_eq!(net.info(1, "master_link_status"), "down");
     assert!(net.rigs[1].logged("Connection with master lost."));
-    assert_eq!(net.ask(1, "GET b"), "$-1\r\n");
+    net.expect(1, "GET b", "$-1\r\n");
     net.unreachable.clear();
     net.advance_ms(3000);
-    assert_eq!(net.ask(1, "GET b"), "$1\r\n2\r\n");
-    let stats = net.ask(0, "INFO stats");
-    assert!(
-        stats.contains("sync_full:1\r\nsync_partial_ok:1\r\n"),
-        "{stats}"
-    );
+    net.expect(1, "GET b", "$1\r\n2\r\n");
+    net.expect_contains(0, "INFO stats", "sync_full:1\r\nsync_partial_ok:1\r\n");
     assert!(net.rigs[1].logged("Successful partial resynchronization with master."));
 }
 
 #[test]
 fn client_kill_on_replica_closes_link_to_primary() {
-    let mut net = Net::start(2, "");
-    net.ask(1, "REPLICAOF 127.0.0.1 7000");
-    net.advance_ms(1500);
+    let mut net = Net::replicated("");
     for (kill, answer) in [
         ("CLIENT KILL 127.0.0.1:7001", "-ERR No such client\r\n"),
         ("CLIENT KILL 127.0.0.1:7000", "+OK\r\n"),
         ("CLIENT KILL TYPE master", ":1\r\n"),
         ("CLIENT KILL TYPE normal ADDR 127.0.0.1:7000", ":0\r\n"),
     ] {
-        assert_eq!(net.ask(1, kill), answer, "{kill}");
+        net.expect(1, kill, answer);
         net.advance_ms(1500);
         assert_eq!(net.info(1, "master_link_status"), "up");
     }
@@ -148,11 +140,11 @@ fn promoted_replica_accepts_partial_resync_from_old_primary_and_sibling() {
     let old_id = net.info(0, "master_replid");
     assert_eq!(net.info(1, "master_replid"), old_id);
 
-    assert_eq!(net.ask(1, "REPLICAOF NO ONE"), "+OK\r\n");
+    net.expect(1, "REPLICAOF NO ONE", "+OK\r\n");
     assert_eq!(net.info(1, "role"), "master");
     assert_eq!(net.info(1, "master_replid2"), old_id);
     assert_ne!(net.info(1, "master_replid"), old_id);
-    assert_eq!(net.ask(1, "SET b 2"), "+OK\r\n");
+    net.expect(1, "SET b 2", "+OK\r\n");
     for n in [0, 2] {
         net.ask(n, "REPLICAOF 127.0.0.1 7001");
     }
@@ -174,13 +166,11 @@ fn promoted_replica_accepts_partial_resync_from_old_primary_and_sibling() {
 #[test]
 fn replica_of_a_replica_has_the_same_replication_id_and_offset_as_the_primary() {
     let mut net = Net::start(3, "");
-    net.ask(1, "REPLICAOF 127.0.0.1 7000");
-    net.advance_ms(1500);
-    net.ask(2, "REPLICAOF 127.0.0.1 7001");
-    net.advance_ms(1500);
+    net.replicate(1, 0);
+    net.replicate(2, 1);
     net.ask(0, "SET down chain");
     net.advance_ms(1500);
-    assert_eq!(net.ask(2, "GET down"), "$5\r\nchain\r\n");
+    net.expect(2, "GET down", "$5\r\nchain\r\n");
     assert_eq!(net.info(2, "master_replid"), net.info(0, "master_replid"));
     assert_eq!(offset(&mut net, 2), offset(&mut net, 0));
 }
@@ -201,28 +191,25 @@ fn replica_with_link_down_rejects_psync() {
 #[test]
 fn wait_returns_on_enough_acks_or_timeout() {
     let mut net = Net::start(2, "");
-    assert_eq!(net.ask(0, "WAIT 0 0"), ":0\r\n");
-    net.ask(1, "REPLICAOF 127.0.0.1 7000");
-    net.advance_ms(1500);
+    net.expect(0, "WAIT 0 0", ":0\r\n");
+    net.replicate(1, 0);
     net.ask(0, "SET a 1");
     assert_eq!(
         net.ask(0, "WAIT 1 0"),
         ":1\r\n",
         "GETACK should make the replica acknowledge immediately"
     );
-    assert_eq!(net.ask(0, "WAIT 2 500"), "");
+    net.expect(0, "WAIT 2 500", "");
     // Later commands of the client wait as well.
-    assert_eq!(net.ask(0, "PING"), "");
+    net.expect(0, "PING", "");
     net.advance_ms(600);
     assert_eq!(net.read(0), ":1\r\n+PONG\r\n");
-    assert_eq!(net.ask(0, "WAIT 1 -1"), "-ERR timeout is negative\r\n");
+    net.expect(0, "WAIT 1 -1", "-ERR timeout is negative\r\n");
 }
 
 #[test]
 fn paused_replica_buffers_stream_until_unpaused() {
-    let mut net = Net::start(2, "");
-    net.ask(1, "REPLICAOF 127.0.0.1 7000");
-    net.advance_ms(1500);
+    let mut net = Net::replicated("");
     let before = offset(&mut net, 1);
     net.ask(1, "CLIENT PAUSE 100000 WRITE");
     net.ask(0, "SET a 1");
@@ -232,21 +219,19 @@ fn paused_replica_buffers_stream_until_unpaused() {
     let read = net.info(1, "slave_read_repl_offset");
     assert_eq!(read, written.to_string());
     assert_eq!(net.info(1, "slave_repl_offset"), before.to_string());
-    assert_eq!(net.ask(1, "GET a"), "$-1\r\n");
+    net.expect(1, "GET a", "$-1\r\n");
     net.ask(1, "CLIENT UNPAUSE");
     net.advance_ms(100);
-    assert_eq!(net.ask(1, "GET a"), "$1\r\n1\r\n");
+    net.expect(1, "GET a", "$1\r\n1\r\n");
 }
 
 #[test]
 fn key_expired_on_primary_is_deleted_on_replica() {
-    let mut net = Net::start(2, "");
-    net.ask(1, "REPLICAOF 127.0.0.1 7000");
-    net.advance_ms(1500);
+    let mut net = Net::replicated("");
     net.ask(0, "SET k v PX 50");
     net.advance_ms(400);
-    assert_eq!(net.ask(0, "DBSIZE"), ":0\r\n");
-    assert_eq!(net.ask(1, "DBSIZE"), ":0\r\n");
+    net.expect(0, "DBSIZE", ":0\r\n");
+    net.expect(1, "DBSIZE", ":0\r\n");
     assert_eq!(offset(&mut net, 0), offset(&mut net, 1));
 }
 
@@ -255,8 +240,7 @@ fn replica_applies_writes_to_selected_database() {
     let mut net = Net::start(2, "");
     net.ask(0, "SELECT 3");
     net.ask(0, "SET three 1");
-    net.ask(1, "REPLICAOF 127.0.0.1 7000");
-    net.advance_ms(1500);
+    net.replicate(1, 0);
     net.ask(0, "SET more 1");
     net.ask(0, "SELECT 5");
     net.ask(0, "SET five 1");
@@ -269,29 +253,25 @@ fn replica_applies_writes_to_selected_database() {
 #[test]
 fn replica_keeps_applying_writes_to_the_right_database_after_a_partial_resync() {
     let mut net = Net::start(3, "");
-    net.ask(1, "REPLICAOF 127.0.0.1 7000");
-    net.advance_ms(1500);
+    net.replicate(1, 0);
     net.ask(0, "SELECT 9");
     net.ask(0, "SET before 1");
     net.unreachable.push(2);
     net.ask(1, "REPLICAOF 127.0.0.1 7002");
     net.ask(0, "SET meanwhile 1");
-    net.ask(1, "REPLICAOF 127.0.0.1 7000");
-    net.advance_ms(1500);
+    net.replicate(1, 0);
     net.ask(0, "SET after 1");
-    assert_eq!(net.ask(1, "DBSIZE"), ":0\r\n");
+    net.expect(1, "DBSIZE", ":0\r\n");
     net.ask(1, "SELECT 9");
-    assert_eq!(net.ask(1, "DBSIZE"), ":3\r\n");
-    let stats = net.ask(0, "INFO stats");
-    assert!(stats.contains("sync_full:1\r\n"), "{stats}");
+    net.expect(1, "DBSIZE", ":3\r\n");
+    net.expect_contains(0, "INFO stats", "sync_full:1\r\n");
 }
 
 #[test]
 fn role_reports_primary_and_replica_in_redis_format() {
     let mut net = Net::start(2, "");
-    assert_eq!(net.ask(0, "ROLE"), "*3\r\n$6\r\nmaster\r\n:0\r\n*0\r\n");
-    net.ask(1, "REPLICAOF 127.0.0.1 7000");
-    net.advance_ms(1500);
+    net.expect(0, "ROLE", "*3\r\n$6\r\nmaster\r\n:0\r\n*0\r\n");
+    net.replicate(1, 0);
     net.ask(0, "SET a 1");
     net.advance_ms(1500);
     let at = offset(&mut net, 0).to_string();
@@ -299,36 +279,29 @@ fn role_reports_primary_and_replica_in_redis_format() {
         "*3\r\n$6\r\nmaster\r\n:{at}\r\n*1\r\n*3\r\n$9\r\n127.0.0.1\r\n$4\r\n7001\r\n${}\r\n{at}\r\n",
         at.len()
     );
-    assert_eq!(net.ask(0, "ROLE"), primary);
+    net.expect(0, "ROLE", &primary);
     let replica =
         format!("*5\r\n$5\r\nslave\r\n$9\r\n127.0.0.1\r\n:7000\r\n$9\r\nconnected\r\n:{at}\r\n");
-    assert_eq!(net.ask(1, "ROLE"), replica);
-    assert_eq!(
-        net.ask(1, "REPLICAOF 127.0.0.1 7000"),
-        "+OK Already connected to specified master\r\n"
-    );
-    assert_eq!(
-        net.ask(1, "REPLICAOF 127.0.0.1 x"),
-        "-ERR Invalid master port\r\n"
-    );
+    net.expect(1, "ROLE", &replica);
+    let expected = "+OK Already connected to specified master\r\n";
+    net.expect(1, "REPLICAOF 127.0.0.1 7000", expected);
+    net.expect(1, "REPLICAOF 127.0.0.1 x", "-ERR Invalid master port\r\n");
 }
 
 #[test]
 fn min_replicas_to_write_rejects_writes_until_replica_connects() {
     let mut net = Net::start(2, "min-replicas-to-write 1");
-    assert_eq!(
-        net.ask(0, "SET a 1"),
-        "-NOREPLICAS Not enough good replicas to write.\r\n"
-    );
+    let expected = "-NOREPLICAS Not enough good replicas to write.\r\n";
+    net.expect(0, "SET a 1", expected);
     net.ask(1, "REPLICAOF 127.0.0.1 7000");
     net.advance_ms(2500);
-    assert_eq!(net.ask(0, "SET a 1"), "+OK\r\n");
+    net.expect(0, "SET a 1", "+OK\r\n");
 }
 
 #[test]
 fn min_replicas_max_lag_zero_disables_replica_requirement() {
     let mut net = Net::start(1, "min-replicas-to-write 1\nmin-replicas-max-lag 0");
-    assert_eq!(net.ask(0, "SET a 1"), "+OK\r\n");
+    net.expect(0, "SET a 1", "+OK\r\n");
 }
 
 #[test]
@@ -350,11 +323,8 @@ fn disconnected_replica_returns_masterdown_if_serving_stale_data_is_disabled() {
     net.ask(1, "REPLICAOF 127.0.0.1 7000");
     let stale =
         "-MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'.\r\n";
-    assert_eq!(net.ask(1, "GET a"), stale);
-    assert!(
-        net.ask(1, "INFO replication")
-            .contains("master_link_status:down\r\n")
-    );
+    net.expect(1, "GET a", stale);
+    net.expect_contains(1, "INFO replication", "master_link_status:down\r\n");
 }
 
 /// Returns `true` if the primary's RDB file has the replication ID needed for a partial resync.
@@ -367,8 +337,7 @@ fn rdb_has_replid(net: &Net) -> bool {
 fn rdb_saved_by_flushall_omits_replication_id() {
     let mut net = Net::start(2, "save 3600 1");
     net.ask(0, "SET a 1");
-    net.ask(1, "REPLICAOF 127.0.0.1 7000");
-    net.advance_ms(1500);
+    net.replicate(1, 0);
     net.ask(0, "SAVE");
     net.advance_ms(100);
     assert!(rdb_has_replid(&net));
@@ -399,7 +368,7 @@ fn rejected_partial_resync_is_counted_in_stats() {
     net.ask_as(0, other, &format!("PSYNC {} 5", "0123456789".repeat(4)));
     let stats = net.ask(0, "INFO stats");
     let counts = "sync_full:1\r\nsync_partial_ok:0\r\nsync_partial_err:1\r\n";
-    assert!(stats.contains(counts), "{stats}");
+    assert_contains(&stats, counts);
     let last = net.rigs[0].client();
     net.ask_as(0, last, "PSYNC ? x");
     assert!(net.rigs[0].logged("asks for synchronization but with a wrong offset"));
@@ -429,9 +398,7 @@ fn primary_disconnects_replica_that_sends_a_command_needing_a_reply() {
 
 #[test]
 fn writable_replica_expires_keys_written_to_it_but_not_keys_from_its_primary() {
-    let mut net = Net::start(2, "replica-read-only no");
-    net.ask(1, "REPLICAOF 127.0.0.1 7000");
-    net.advance_ms(1500);
+    let mut net = Net::replicated("replica-read-only no");
     net.ask(0, "SET theirs v PX 100");
     net.ask(1, "SET own v PX 100");
     net.ask(1, "SET kept v PX 100");
@@ -481,7 +448,7 @@ fn replconf_and_psync_validate_arguments() {
 fn replicaof_unblocks_client_in_wait() {
     let mut net = Net::start(2, "");
     let admin = net.rigs[0].client();
-    assert_eq!(net.ask(0, "WAIT 1 0"), "");
+    net.expect(0, "WAIT 1 0", "");
     net.ask_as(0, admin, "REPLICAOF 127.0.0.1 7001");
     let answer = net.read(0);
     let expected = "-UNBLOCKED force unblock from blocking operation, instance state changed (master -> replica?)\r\n";
@@ -494,18 +461,17 @@ fn diskless_sync_starts_after_configured_delay() {
     net.ask(0, "SET a 1");
     net.ask(1, "REPLICAOF 127.0.0.1 7000");
     net.advance_ms(4000);
-    assert!(net.ask(0, "INFO replication").contains("state=wait_bgsave"));
+    net.expect_contains(0, "INFO replication", "state=wait_bgsave");
     net.advance_ms(2500);
-    assert_eq!(net.ask(1, "GET a"), "$1\r\n1\r\n");
+    net.expect(1, "GET a", "$1\r\n1\r\n");
 }
 
 /// Some tools find a replica's primary through `CLIENT LIST`.
 #[test]
 fn client_list_on_replica_includes_primary() {
     let mut net = Net::start(2, "");
-    assert_eq!(net.ask(1, "CLIENT LIST TYPE master"), "$0\r\n\r\n");
-    net.ask(1, "REPLICAOF 127.0.0.1 7000");
-    net.advance_ms(1500);
+    net.expect(1, "CLIENT LIST TYPE master", "$0\r\n\r\n");
+    net.replicate(1, 0);
     net.ask(0, "SELECT 3");
     net.ask(0, "SET a 1");
     net.advance_ms(2000);
@@ -517,13 +483,13 @@ fn client_list_on_replica_includes_primary() {
         " idle=2 flags=M db=3 ",
         " cmd=set user=(superuser) redir=-1 ",
     ] {
-        assert!(line.contains(part), "{line}");
+        assert_contains(line, part);
     }
-    assert!(net.ask(1, "CLIENT LIST").contains(id));
-    assert!(net.ask(1, "CLIENT LIST ID 2").contains(id));
+    net.expect_contains(1, "CLIENT LIST", id);
+    net.expect_contains(1, "CLIENT LIST ID 2", id);
     let info = net.ask(1, "INFO clients");
-    assert!(info.contains("connected_clients:2\r\n"), "{info}");
-    assert_eq!(net.ask(1, "CLIENT KILL ID 2"), ":1\r\n");
+    assert_contains(&info, "connected_clients:2\r\n");
+    net.expect(1, "CLIENT KILL ID 2", ":1\r\n");
     net.advance_ms(1500);
     assert_eq!(net.info(1, "master_link_status"), "up");
     let normal = net.ask(1, "CLIENT LIST TYPE normal");
@@ -541,8 +507,7 @@ fn replica_logs_clock_skew_relative_to_primary() {
         let mut net = Net::start(2, "");
         let clock = &mut net.rigs[1].now.unix_micros;
         *clock = clock.wrapping_add_signed(hours * 3_600_000_000);
-        net.ask(1, "REPLICAOF 127.0.0.1 7000");
-        net.advance_ms(1500);
+        net.replicate(1, 0);
         assert_eq!(net.info(1, "master_link_status"), "up");
         let warning = net.rigs[1].log.iter().find(|line| line.contains("(NTP)"));
         let warning = warning.map_or("", String::as_str);

@@ -7,13 +7,11 @@
 use core::time::Duration;
 
 use bytes::Bytes;
-use shoal_core::{
-    ClientId, DataEvent, MemoryDisk, PrimaryLinkInput, PrimaryLinkStatus, ToControl, ToData,
-};
+use shoal_core::{ClientId, DataEvent, MemoryDisk, PrimaryLinkInput, PrimaryLinkStatus, ToControl};
 use shoal_rdb::{Writer, WriterConfig};
 
-use crate::support::files::{fatal, info};
-use crate::support::{Rig, encode, node, node_id};
+use crate::support::files::{disk_with, fatal, info};
+use crate::support::{Rig, assert_contains, encode, node, node_id};
 
 const ID: &str = "0123456789abcdef0123456789abcdef01234567";
 
@@ -82,10 +80,9 @@ fn replica(text: &str) -> (Rig, ClientId) {
          function_name='f', callback=function() return 7 end, flags={'no-writes'}}";
     rig.call(client, &[b"FUNCTION", b"LOAD", library.as_bytes()]);
     rig.ask(client, "SET own 1");
-    rig.ask(client, "SAVE");
-    rig.run_pending();
+    rig.ask_and_run(client, "SAVE");
     rig.read(client);
-    assert_eq!(rig.ask(client, "REPLICAOF 127.0.0.1 7000"), "+OK\r\n");
+    rig.expect(client, "REPLICAOF 127.0.0.1 7000", "+OK\r\n");
     (rig, client)
 }
 
@@ -155,10 +152,7 @@ fn replica_reports_in_info_that_its_link_was_closed_during_a_full_resync() {
     let closed = PrimaryLinkInput::Closed;
     rig.primary_link(closed);
     let reason = info(&mut rig, "master_link_down_reason");
-    assert!(
-        reason.contains("was closed during the full resync"),
-        "{reason}"
-    );
+    assert_contains(&reason, "was closed during the full resync");
 }
 
 #[test]
@@ -225,21 +219,16 @@ fn replica_disconnects_and_fully_resyncs_when_a_replicated_command_fails() {
     receive(&mut rig, &unknown_command());
     assert_eq!(info(&mut rig, "master_link_status"), "down");
     let reason = info(&mut rig, "master_link_down_reason");
-    assert!(
-        reason.contains("'SET' cannot be applied: ERR syntax error"),
-        "{reason}"
-    );
-    assert_eq!(
-        rig.ask(client, "MGET before own after"),
-        "*3\r\n$1\r\n1\r\n$1\r\n1\r\n$-1\r\n"
-    );
+    assert_contains(&reason, "'SET' cannot be applied: ERR syntax error");
+    let expected = "*3\r\n$1\r\n1\r\n$1\r\n1\r\n$-1\r\n";
+    rig.expect(client, "MGET before own after", expected);
     // The replica's data has diverged, so it must drop the primary's replication ID. Otherwise it
     // could continue with a partial resync.
     assert_ne!(info(&mut rig, "master_replid"), ID);
     rig.advance(Duration::from_secs(1));
     full_resync(&mut rig, &snapshot(&[("own", b"3")]));
     rig.run_pending();
-    assert_eq!(rig.ask(client, "GET own"), "$1\r\n3\r\n");
+    rig.expect(client, "GET own", "$1\r\n3\r\n");
     assert_eq!(info(&mut rig, "master_link_status"), "up");
 }
 
@@ -257,7 +246,7 @@ fn replica_accepts_syncslots_commands_from_primary() {
         receive(&mut rig, &encode(command));
     }
     assert_eq!(info(&mut rig, "master_link_status"), "up");
-    assert_eq!(rig.ask(client, "DBSIZE"), ":1\r\n");
+    rig.expect(client, "DBSIZE", ":1\r\n");
 }
 
 #[test]
@@ -266,7 +255,7 @@ fn replica_stays_connected_if_it_is_configured_to_ignore_errors_in_replicated_co
     full_resync(&mut rig, &snapshot(&[("own", b"1")]));
     receive(&mut rig, &unknown_command());
     assert_eq!(info(&mut rig, "master_link_status"), "up");
-    assert_eq!(rig.ask(client, "GET after"), "$1\r\n1\r\n");
+    rig.expect(client, "GET after", "$1\r\n1\r\n");
     assert!(rig.logged("== CRITICAL == This replica is sending an error to its master"));
 }
 
@@ -294,11 +283,7 @@ fn replica_reports_its_data_as_invalid_after_a_replicated_command_fails() {
     let mut view = shoal_slots::ClusterView::builder(node(0));
     view.state(shoal_slots::ClusterState::Ok);
     let mut rig = Rig::cluster(view.build(), "");
-    rig.control(ToData::BecomeReplicaOf {
-        primary: node_id(b'b'),
-        host: "127.0.0.1".into(),
-        port: 7000,
-    });
+    rig.become_replica_of(node_id(b'b'), "127.0.0.1", 7000);
     full_resync(&mut rig, &snapshot(&[("own", b"1")]));
     receive(&mut rig, &unknown_command());
     let links = rig
@@ -330,19 +315,13 @@ fn unknown_rdb_type_fails_resync_unless_rdb_skip_unknown_is_set() {
     let (mut rig, _) = replica("");
     full_resync(&mut rig, RDB_WITH_UNKNOWN_TYPE);
     let reason = info(&mut rig, "master_link_down_reason");
-    assert!(
-        reason.contains("'arr'") && reason.contains(what),
-        "{reason}"
-    );
+    assert_contains(&reason, "'arr'");
+    assert_contains(&reason, what);
 
     let mut view = shoal_slots::ClusterView::builder(node(0));
     view.state(shoal_slots::ClusterState::Ok);
     let mut rig = Rig::cluster(view.build(), "rdb-skip-unknown yes");
-    rig.control(ToData::BecomeReplicaOf {
-        primary: node_id(b'b'),
-        host: "127.0.0.1".into(),
-        port: 7000,
-    });
+    rig.become_replica_of(node_id(b'b'), "127.0.0.1", 7000);
     full_resync(&mut rig, RDB_WITH_UNKNOWN_TYPE);
     rig.run_pending();
     assert_eq!(info(&mut rig, "master_link_status"), "up");
@@ -376,20 +355,16 @@ fn replica_returns_loading_error_until_it_has_received_the_whole_rdb() {
     for piece in most.chunks(50_000) {
         receive(&mut rig, piece);
     }
-    assert!(rig.ask(client, "GET own").starts_with("-LOADING"));
+    rig.expect_prefix(client, "GET own", "-LOADING");
     receive(&mut rig, rest);
-    assert_eq!(
-        rig.ask(client, "MGET own key"),
-        "*2\r\n$-1\r\n$5\r\nvalue\r\n"
-    );
+    rig.expect(client, "MGET own key", "*2\r\n$-1\r\n$5\r\nvalue\r\n");
 }
 
 #[test]
 fn failed_command_in_aof_is_logged_and_skipped() {
-    let mut disk = MemoryDisk::default();
-    disk.put("appendonly.aof", &unknown_command());
+    let disk = disk_with("appendonly.aof", &unknown_command());
     let (mut rig, [client]) = Rig::boot("appendonly yes\nsave \"\"", disk).with_clients();
-    assert_eq!(rig.ask(client, "GET after"), "$1\r\n1\r\n");
+    rig.expect(client, "GET after", "$1\r\n1\r\n");
     assert!(rig.logged("'ERR syntax error' after processing the command 'SET' at offset"));
     assert!(rig.logged("1 commands in the append only file could not be executed"));
 }
@@ -425,8 +400,7 @@ fn startup_warns_if_appendonly_setting_leaves_a_nonempty_data_file_unloaded() {
         ("appendonly yes", "dump.rdb", &empty, ""),
         ("appendonly no", "dump.rdb", &saved, ""),
     ] {
-        let mut disk = MemoryDisk::default();
-        disk.put(name, file);
+        let disk = disk_with(name, file);
         let rig = Rig::boot(text, disk);
         let warned = rig.logged("and this node is empty. To load the file");
         assert_eq!(warned, !warning.is_empty(), "{text} {name}");

@@ -2,10 +2,10 @@
 
 use core::time::Duration;
 
-use shoal_core::{DataEvent, MemoryDisk, ShutdownRequest};
+use shoal_core::{MemoryDisk, ShutdownRequest};
 
 use crate::support::Rig;
-use crate::support::files::{digest, full, info};
+use crate::support::files::{digest, full, info, stat};
 
 const TEMP: &str = "temp-0.rdb";
 
@@ -29,11 +29,11 @@ fn save_persists_dataset_without_blocking_other_clients() {
     let (mut rig, [client]) = rig("").with_clients();
     let before = digest(&mut rig);
     rig.disk_stalls = true;
-    assert_eq!(rig.ask(client, "SAVE"), "");
+    rig.expect(client, "SAVE", "");
     let other = rig.client();
-    assert_eq!(rig.ask(other, "GET nothing"), "$-1\r\n");
+    rig.expect(other, "GET nothing", "$-1\r\n");
     rig.resume_disk();
-    assert_eq!(rig.read(client), "+OK\r\n");
+    rig.expect_output(client, "+OK\r\n");
     assert!(rig.logged("DB saved on disk"));
     assert_eq!(info(&mut rig, "rdb_changes_since_last_save"), "0");
     rig.disk.crash();
@@ -46,16 +46,12 @@ fn bgsave_writes_point_in_time_snapshot() {
     let (mut rig, [client]) = rig("").with_clients();
     let before = digest(&mut rig);
     rig.disk_stalls = true;
-    assert_eq!(rig.ask(client, "BGSAVE"), "+Background saving started\r\n");
+    rig.expect(client, "BGSAVE", "+Background saving started\r\n");
     assert_eq!(info(&mut rig, "rdb_bgsave_in_progress"), "1");
-    assert_eq!(
-        rig.ask(client, "BGSAVE"),
-        "-ERR Background save already in progress\r\n"
-    );
-    assert_eq!(
-        rig.ask(client, "SAVE"),
-        "-ERR Background save already in progress\r\n"
-    );
+    let expected = "-ERR Background save already in progress\r\n";
+    rig.expect(client, "BGSAVE", expected);
+    let expected = "-ERR Background save already in progress\r\n";
+    rig.expect(client, "SAVE", expected);
     rig.ask(client, "DEL list");
     rig.ask(client, "SET key:5 changed");
     rig.resume_disk();
@@ -72,14 +68,12 @@ fn disk_error_at_any_bgsave_step_keeps_old_rdb_and_no_temp_file() {
     let mut steps = 0;
     loop {
         let (mut rig, [client]) = rig("").with_clients();
-        rig.ask(client, "SAVE");
-        rig.run_pending();
+        rig.ask_and_run(client, "SAVE");
         rig.read(client);
         let saved = rig.disk.file("dump.rdb").unwrap().to_vec();
         rig.ask(client, "SET new value");
         rig.disk.fail_after(steps, full());
-        rig.ask(client, "BGSAVE");
-        rig.run_pending();
+        rig.ask_and_run(client, "BGSAVE");
         if info(&mut rig, "rdb_last_bgsave_status") == "ok" {
             break;
         }
@@ -93,8 +87,7 @@ fn disk_error_at_any_bgsave_step_keeps_old_rdb_and_no_temp_file() {
         assert_eq!(rig.disk.file("dump.rdb").unwrap(), saved, "step {steps}");
         assert_eq!(info(&mut rig, "rdb_changes_since_last_save"), "1");
         // The injected error occurs only once, so the retry succeeds.
-        rig.ask(client, "BGSAVE");
-        rig.run_pending();
+        rig.ask_and_run(client, "BGSAVE");
         assert_eq!(info(&mut rig, "rdb_last_bgsave_status"), "ok");
         assert_ne!(rig.disk.file("dump.rdb").unwrap(), saved);
         steps += 1;
@@ -109,14 +102,12 @@ fn crash_at_any_bgsave_step_leaves_old_or_new_rdb() {
     let mut steps = 0;
     loop {
         let (mut rig, [client]) = rig("").with_clients();
-        rig.ask(client, "SAVE");
-        rig.run_pending();
+        rig.ask_and_run(client, "SAVE");
         let old = digest(&mut rig);
         rig.ask(client, "SET new value");
         let new = digest(&mut rig);
         rig.disk_stalls = true;
-        rig.ask(client, "BGSAVE");
-        rig.run_pending();
+        rig.ask_and_run(client, "BGSAVE");
         for _ in 0..steps {
             rig.disk_step();
             rig.run_pending();
@@ -137,22 +128,17 @@ fn crash_at_any_bgsave_step_leaves_old_or_new_rdb() {
 fn failed_bgsave_with_save_points_refuses_writes() {
     let (mut rig, [client]) = rig("save 3600 1").with_clients();
     rig.disk.fail_after(0, full());
-    rig.ask(client, "BGSAVE");
-    rig.run_pending();
+    rig.ask_and_run(client, "BGSAVE");
     for refused in ["SET a b", "PING", "DEL list"] {
-        let reply = rig.ask(client, refused);
-        assert!(
-            reply.starts_with("-MISCONF Redis is configured to save RDB snapshots, but it's currently unable to persist to disk. "),
-            "{reply}"
-        );
+        let expected = "-MISCONF Redis is configured to save RDB snapshots, but it's currently unable to persist to disk. ";
+        rig.expect_prefix(client, refused, expected);
     }
-    assert_eq!(rig.ask(client, "GET nothing"), "$-1\r\n");
+    rig.expect(client, "GET nothing", "$-1\r\n");
     rig.ask(client, "CONFIG SET stop-writes-on-bgsave-error no");
-    assert_eq!(rig.ask(client, "SET a b"), "+OK\r\n");
+    rig.expect(client, "SET a b", "+OK\r\n");
     rig.ask(client, "CONFIG SET stop-writes-on-bgsave-error yes");
-    rig.ask(client, "BGSAVE");
-    rig.run_pending();
-    assert_eq!(rig.ask(client, "SET a b"), "+OK\r\n");
+    rig.ask_and_run(client, "BGSAVE");
+    rig.expect(client, "SET a b", "+OK\r\n");
 }
 
 #[test]
@@ -160,9 +146,9 @@ fn failed_save_returns_error() {
     let (mut rig, [client]) = rig("").with_clients();
     rig.disk.fail_after(1, full());
     rig.disk_stalls = true;
-    assert_eq!(rig.ask(client, "SAVE"), "");
+    rig.expect(client, "SAVE", "");
     rig.resume_disk();
-    assert_eq!(rig.read(client), "-ERR\r\n");
+    rig.expect_output(client, "-ERR\r\n");
     assert!(rig.logged("Write error while saving DB to the disk(write): No space left on device"));
 }
 
@@ -197,15 +183,11 @@ fn failed_automatic_bgsave_is_retried_after_five_seconds() {
 #[test]
 fn flushall_aborts_running_bgsave() {
     let (mut rig, [client]) = rig("rdb-key-save-delay 1000").with_clients();
-    rig.ask(client, "BGSAVE");
-    rig.run_pending();
+    rig.ask_and_run(client, "BGSAVE");
     assert_eq!(info(&mut rig, "rdb_bgsave_in_progress"), "1");
-    let processed: u64 = info(&mut rig, "current_save_keys_processed")
-        .parse()
-        .unwrap();
+    let processed = stat(&mut rig, "current_save_keys_processed");
     assert!(processed < 1000, "{processed}");
-    rig.ask(client, "FLUSHALL");
-    rig.run_pending();
+    rig.ask_and_run(client, "FLUSHALL");
     assert_eq!(info(&mut rig, "rdb_bgsave_in_progress"), "0");
     assert_eq!(info(&mut rig, "rdb_last_bgsave_status"), "ok");
     // Without save points, `FLUSHALL` writes no file and the changes remain unsaved.
@@ -216,11 +198,9 @@ fn flushall_aborts_running_bgsave() {
 #[test]
 fn flushall_with_save_points_writes_empty_rdb() {
     let (mut rig, [client]) = rig("save 3600 1").with_clients();
-    rig.ask(client, "SAVE");
-    rig.run_pending();
+    rig.ask_and_run(client, "SAVE");
     let full = rig.disk.file("dump.rdb").unwrap().len();
-    rig.ask(client, "FLUSHALL");
-    rig.run_pending();
+    rig.ask_and_run(client, "FLUSHALL");
     assert!(rig.disk.file("dump.rdb").unwrap().len() < full);
     rig.disk.crash();
     let empty = format!("+{}\r\n", "0".repeat(40));
@@ -232,9 +212,7 @@ fn rdb_key_save_delay_throttles_bgsave_without_blocking() {
     let (mut rig, [client]) = rig("rdb-key-save-delay 1000").with_clients();
     rig.ask(client, "BGSAVE");
     rig.advance_ms(500);
-    let processed: u64 = info(&mut rig, "current_save_keys_processed")
-        .parse()
-        .unwrap();
+    let processed = stat(&mut rig, "current_save_keys_processed");
     assert!((450..=550).contains(&processed), "{processed}");
     assert_eq!(info(&mut rig, "current_save_keys_total"), "1002");
     rig.advance_ms(600);
@@ -246,11 +224,8 @@ fn rdb_key_save_delay_throttles_bgsave_without_blocking() {
 fn bgsave_in_transaction_is_scheduled() {
     let (mut rig, [client]) = rig("").with_clients();
     rig.ask(client, "MULTI");
-    assert_eq!(rig.ask(client, "BGSAVE"), "+QUEUED\r\n");
-    assert_eq!(
-        rig.ask(client, "EXEC"),
-        "*1\r\n+Background saving scheduled\r\n"
-    );
+    rig.expect(client, "BGSAVE", "+QUEUED\r\n");
+    rig.expect(client, "EXEC", "*1\r\n+Background saving scheduled\r\n");
     rig.advance_ms(200);
     assert_eq!(info(&mut rig, "rdb_saves"), "1");
 }
@@ -260,16 +235,16 @@ fn shutdown_save_pauses_clients_and_writes_rdb_before_exit() {
     let (mut rig, [client]) = rig("").with_clients();
     let before = digest(&mut rig);
     rig.disk_stalls = true;
-    assert_eq!(rig.ask(client, "SHUTDOWN SAVE"), "");
+    rig.expect(client, "SHUTDOWN SAVE", "");
     rig.run_pending();
-    assert!(!has_exited(&rig));
+    assert!(!rig.has_exited());
     // Commands are paused during the save at shutdown, because a later write would be missing from
     // the RDB file.
     let other = rig.client();
-    assert_eq!(rig.ask(other, "SET too late"), "");
-    assert_eq!(rig.ask(other, "GET nothing"), "");
+    rig.expect(other, "SET too late", "");
+    rig.expect(other, "GET nothing", "");
     rig.resume_disk();
-    assert!(has_exited(&rig));
+    assert!(rig.has_exited());
     rig.disk.crash();
     assert_eq!(digest_after_restart(&rig.disk), before);
 }
@@ -278,32 +253,28 @@ fn shutdown_save_pauses_clients_and_writes_rdb_before_exit() {
 fn shutdown_with_failed_save_is_refused_unless_forced() {
     let (mut rig, [client]) = rig("").with_clients();
     rig.disk.fail_after(0, full());
-    assert_eq!(
-        rig.ask(client, "SHUTDOWN SAVE"),
-        "-ERR Errors trying to SHUTDOWN. Check logs.\r\n"
-    );
+    let expected = "-ERR Errors trying to SHUTDOWN. Check logs.\r\n";
+    rig.expect(client, "SHUTDOWN SAVE", expected);
     assert!(rig.logged("Error trying to save the DB, can't exit."));
-    assert!(!has_exited(&rig));
-    assert_eq!(rig.ask(client, "SET on we-go"), "+OK\r\n");
+    assert!(!rig.has_exited());
+    rig.expect(client, "SET on we-go", "+OK\r\n");
     rig.disk.fail_after(0, full());
-    rig.ask(client, "SHUTDOWN SAVE FORCE");
-    rig.run_pending();
-    assert!(has_exited(&rig));
+    rig.ask_and_run(client, "SHUTDOWN SAVE FORCE");
+    assert!(rig.has_exited());
 }
 
 #[test]
 fn shutdown_waits_for_lagging_replica_until_timeout() {
     let (mut rig, [client]) = rig("shutdown-timeout 3").with_clients();
     let replica = rig.client();
-    rig.ask(replica, "PSYNC ? -1");
-    rig.run_pending();
+    rig.ask_and_run(replica, "PSYNC ? -1");
     rig.ask(client, "SET a b");
     rig.ask(client, "SHUTDOWN");
     rig.advance(Duration::from_secs(1));
-    assert!(!has_exited(&rig));
+    assert!(!rig.has_exited());
     assert_eq!(info(&mut rig, "shutdown_in_milliseconds"), "2000");
     rig.advance(Duration::from_secs(2));
-    assert!(has_exited(&rig));
+    assert!(rig.has_exited());
     assert!(rig.logged("0 of 1 replicas are in sync when shutting down."));
 }
 
@@ -311,9 +282,8 @@ fn shutdown_waits_for_lagging_replica_until_timeout() {
 fn shutdown_writes_rdb_only_if_save_points_are_configured() {
     for (text, saves) in [("save 3600 1", true), ("", false)] {
         let (mut rig, [client]) = rig(text).with_clients();
-        rig.ask(client, "SHUTDOWN");
-        rig.run_pending();
-        assert!(has_exited(&rig));
+        rig.ask_and_run(client, "SHUTDOWN");
+        assert!(rig.has_exited());
         assert_eq!(rig.disk.file("dump.rdb").is_some(), saves, "{text}");
         assert!(rig.disk.file(TEMP).is_none());
     }
@@ -322,8 +292,7 @@ fn shutdown_writes_rdb_only_if_save_points_are_configured() {
 #[test]
 fn shutdown_before_rdb_is_loaded_does_not_overwrite_it() {
     let (mut rig, [client]) = rig("").with_clients();
-    rig.ask(client, "SAVE");
-    rig.run_pending();
+    rig.ask_and_run(client, "SAVE");
     let file = rig.disk.file("dump.rdb").map(<[u8]>::to_vec);
     // A cluster node does not load its RDB file until the control plane has sent it the cluster
     // topology, which never happens here.
@@ -332,7 +301,7 @@ fn shutdown_before_rdb_is_loaded_does_not_overwrite_it() {
     rig.plane
         .request_shutdown(rig.now, ShutdownRequest::default());
     rig.run_pending();
-    assert!(has_exited(&rig));
+    assert!(rig.has_exited());
     assert_eq!(rig.disk.file("dump.rdb").map(<[u8]>::to_vec), file);
 }
 
@@ -347,20 +316,15 @@ fn shutdown_by_signal_is_postponed_while_cron_is_paused() {
     };
     signal(&mut rig);
     rig.advance(Duration::from_secs(1));
-    assert!(rig.plane.is_shutting_down() && !has_exited(&rig));
-    assert_eq!(rig.ask(client, "SHUTDOWN ABORT"), "+OK\r\n");
+    assert!(rig.plane.is_shutting_down() && !rig.has_exited());
+    rig.expect(client, "SHUTDOWN ABORT", "+OK\r\n");
     assert!(!rig.plane.is_shutting_down());
     let nothing = "-ERR No shutdown in progress.\r\n";
-    assert_eq!(rig.ask(client, "SHUTDOWN ABORT"), nothing);
+    rig.expect(client, "SHUTDOWN ABORT", nothing);
     signal(&mut rig);
     rig.ask(client, "DEBUG PAUSE-CRON 0");
     rig.advance(Duration::from_secs(1));
-    assert!(has_exited(&rig));
-}
-
-fn has_exited(rig: &Rig) -> bool {
-    let is_exit = |event: &DataEvent| matches!(event, DataEvent::Shutdown(_));
-    rig.has_event(is_exit)
+    assert!(rig.has_exited());
 }
 
 #[test]
@@ -399,23 +363,22 @@ fn info_reports_copy_on_write_memory_of_bgsave() {
 fn bgsave_cancel_stops_running_or_scheduled_save() {
     const NOTHING: &str = "-ERR Background saving is currently not in progress or scheduled\r\n";
     let (mut rig, [client]) = rig("").with_clients();
-    assert_eq!(rig.ask(client, "BGSAVE CANCEL"), NOTHING);
+    rig.expect(client, "BGSAVE CANCEL", NOTHING);
     rig.ask(client, "CONFIG SET rdb-key-save-delay 1000000");
     rig.ask(client, "BGSAVE");
     let canceled = "+Background saving cancelled\r\n";
-    assert_eq!(rig.ask(client, "bgsave cancel"), canceled);
+    rig.expect(client, "bgsave cancel", canceled);
     assert_eq!(info(&mut rig, "rdb_bgsave_in_progress"), "0");
     assert_eq!(info(&mut rig, "rdb_last_bgsave_status"), "ok");
     rig.run_pending();
     assert_eq!(rig.disk.names().count(), 0);
     // A scheduled save can be canceled before it starts.
-    rig.ask(client, "BGREWRITEAOF");
-    rig.run_pending();
+    rig.ask_and_run(client, "BGREWRITEAOF");
     let scheduled = "+Background saving scheduled\r\n";
-    assert_eq!(rig.ask(client, "BGSAVE SCHEDULE"), scheduled);
+    rig.expect(client, "BGSAVE SCHEDULE", scheduled);
     let canceled = "+Scheduled background saving cancelled\r\n";
-    assert_eq!(rig.ask(client, "BGSAVE CANCEL"), canceled);
-    assert_eq!(rig.ask(client, "BGSAVE CANCEL"), NOTHING);
+    rig.expect(client, "BGSAVE CANCEL", canceled);
+    rig.expect(client, "BGSAVE CANCEL", NOTHING);
 }
 
 fn add_hash(rig: &mut Rig, key: &str, fields: usize) {
@@ -436,12 +399,12 @@ fn write_to_huge_value_waits_until_snapshot_has_saved_it() {
         let (saver, writer, other) = (rig.client(), rig.client(), rig.client());
         if in_transaction {
             rig.ask(writer, "MULTI");
-            assert_eq!(rig.ask(writer, "HSET huge field:7 new"), "+QUEUED\r\n");
+            rig.expect(writer, "HSET huge field:7 new", "+QUEUED\r\n");
         }
         rig.ask(saver, "BGSAVE");
         let change = ["HSET huge field:7 new", "EXEC"][usize::from(in_transaction)];
-        assert_eq!(rig.ask(writer, change), "");
-        assert_eq!(rig.ask(other, "SET a 1"), "+OK\r\n");
+        rig.expect(writer, change, "");
+        rig.expect(other, "SET a 1", "+OK\r\n");
         assert_eq!(
             rig.ask(other, "HGET huge field:8").len(),
             108,
@@ -449,8 +412,8 @@ fn write_to_huge_value_waits_until_snapshot_has_saved_it() {
         );
         rig.run_pending();
         let reply = [":0\r\n", "*1\r\n:0\r\n"][usize::from(in_transaction)];
-        assert_eq!(rig.read(writer), reply);
-        assert_eq!(rig.ask(other, "HGET huge field:7"), "$3\r\nnew\r\n");
+        rig.expect_output(writer, reply);
+        rig.expect(other, "HGET huge field:7", "$3\r\nnew\r\n");
         assert_eq!(digest_after_restart(&rig.disk), before);
     }
 }
@@ -465,9 +428,9 @@ fn transaction_that_writes_to_a_huge_key_waits_until_bgsave_has_saved_that_key()
         rig.ask(writer, command);
     }
     rig.ask(saver, "BGSAVE");
-    assert_eq!(rig.ask(writer, "EXEC"), "");
+    rig.expect(writer, "EXEC", "");
     rig.run_pending();
-    assert_eq!(rig.read(writer), "*2\r\n+OK\r\n:0\r\n");
+    rig.expect_output(writer, "*2\r\n+OK\r\n:0\r\n");
 }
 
 #[test]
@@ -478,11 +441,11 @@ fn write_to_huge_value_waits_at_most_one_second_for_stalled_snapshot() {
     let client = rig.client();
     rig.disk_stalls = true;
     rig.ask(client, "BGSAVE");
-    assert_eq!(rig.ask(client, "HSET huge field:7 new"), "");
+    rig.expect(client, "HSET huge field:7 new", "");
     rig.advance_ms(900);
-    assert_eq!(rig.read(client), "");
+    rig.expect_output(client, "");
     rig.advance_ms(300);
-    assert_eq!(rig.read(client), ":0\r\n");
+    rig.expect_output(client, ":0\r\n");
     rig.resume_disk();
     assert_eq!(digest_after_restart(&rig.disk), before);
 }

@@ -22,7 +22,7 @@ fn begin_script(rig: &mut Rig) -> ClientId {
 
 fn finish_script(rig: &mut Rig, client: ClientId) {
     rig.advance_ms(300);
-    assert_eq!(rig.read(client), ":2\r\n");
+    rig.expect_output(client, ":2\r\n");
 }
 
 fn value_after_restart(rig: &Rig, config: &str) -> String {

@@ -3,7 +3,7 @@
 use serde_json::Value;
 use shoal_core::{ClientId, ToControl, ToData};
 
-use crate::support::{Rig, encode_args, latin1, whole_cluster};
+use crate::support::{Rig, assert_contains, encode_args, latin1, whole_cluster};
 
 const XREAD_BLOCK: &str = "return redis.call('xread','block',0,'streams','st','$')";
 
@@ -87,8 +87,7 @@ fn script_effects_propagate_atomically() {
         call(&mut rig, client, &["EVAL", script, "0"]);
         assert_eq!(stream(&mut rig, replica), propagated, "{script}");
     }
-    rig.ask(client, "MULTI");
-    rig.ask(client, "SET x 1");
+    rig.multi(client, &["SET x 1"]);
     call(
         &mut rig,
         client,
@@ -121,7 +120,7 @@ fn function_load_propagates_but_script_load_does_not() {
         .position(|byte| *byte == b'\n')
         .expect("a length")
         + 1;
-    assert_eq!(rig.ask(client, "FUNCTION FLUSH"), "+OK\r\n");
+    rig.expect(client, "FUNCTION FLUSH", "+OK\r\n");
     assert_eq!(
         rig.call(
             client,
@@ -133,7 +132,7 @@ fn function_load_propagates_but_script_load_does_not() {
         call(&mut rig, client, &["FCALL", "f", "0", "y"]),
         "$1\r\ny\r\n"
     );
-    assert_eq!(rig.ask(client, "FUNCTION DELETE lib"), "+OK\r\n");
+    rig.expect(client, "FUNCTION DELETE lib", "+OK\r\n");
     assert_eq!(
         call(&mut rig, client, &["FCALL", "f", "0"]),
         "-ERR Function not found\r\n"
@@ -178,25 +177,23 @@ fn slow_script_causes_busy_errors_until_script_kill() {
         ""
     );
     // Other clients wait until `busy-reply-threshold` is reached.
-    assert_eq!(rig.ask(other, "PING"), "");
+    rig.expect(other, "PING", "");
     rig.advance_ms(99);
-    assert_eq!(rig.read(other), "");
+    rig.expect_output(other, "");
     rig.advance_ms(2);
     let busy = "-BUSY Redis is busy running a script. You can only call SCRIPT KILL or SHUTDOWN NOSAVE.\r\n";
-    assert_eq!(rig.read(other), busy);
-    assert_eq!(rig.ask(other, "SET a 1"), busy);
-    assert_eq!(rig.ask(other, "FUNCTION KILL"), busy);
-    assert_eq!(rig.ask(other, "SCRIPT KILL"), "+OK\r\n");
+    rig.expect_output(other, busy);
+    rig.expect(other, "SET a 1", busy);
+    rig.expect(other, "FUNCTION KILL", busy);
+    rig.expect(other, "SCRIPT KILL", "+OK\r\n");
     rig.advance_ms(2);
     assert!(
         rig.read(client)
             .starts_with("-ERR Script killed by user with SCRIPT KILL... script: ")
     );
-    assert_eq!(rig.ask(other, "PING"), "+PONG\r\n");
-    assert_eq!(
-        rig.ask(other, "SCRIPT KILL"),
-        "-NOTBUSY No scripts in execution right now.\r\n"
-    );
+    rig.expect(other, "PING", "+PONG\r\n");
+    let expected = "-NOTBUSY No scripts in execution right now.\r\n";
+    rig.expect(other, "SCRIPT KILL", expected);
 }
 
 #[test]
@@ -206,12 +203,12 @@ fn script_kill_after_write_returns_unkillable() {
         "redis.call('set', 'a', 1) for _ = 1, 30000000 do end return redis.call('incr', 'a')";
     assert_eq!(call(&mut rig, client, &["EVAL", script, "0"]), "");
     rig.advance_ms(11);
-    assert!(rig.ask(other, "SCRIPT KILL").starts_with("-UNKILLABLE "));
+    rig.expect_prefix(other, "SCRIPT KILL", "-UNKILLABLE ");
     // Other clients cannot read the value that the unfinished script has written.
-    assert!(rig.ask(other, "GET a").starts_with("-BUSY "));
+    rig.expect_prefix(other, "GET a", "-BUSY ");
     rig.advance_ms(200);
-    assert_eq!(rig.read(client), ":2\r\n");
-    assert_eq!(rig.ask(other, "GET a"), "$1\r\n2\r\n");
+    rig.expect_output(client, ":2\r\n");
+    rig.expect(other, "GET a", "$1\r\n2\r\n");
 }
 
 /// The clock is frozen during a script for consistency, but some scripts poll `TIME` in a loop.
@@ -224,9 +221,9 @@ fn time_command_in_a_script_returns_a_frozen_time_unless_the_script_is_slow() {
     let waits = format!("{now} local start = now() while now() < start + 20000 do end return 1");
     assert_eq!(call(&mut rig, client, &["EVAL", &waits, "0"]), "");
     rig.advance_ms(19);
-    assert_eq!(rig.read(client), "");
+    rig.expect_output(client, "");
     rig.advance_ms(5);
-    assert_eq!(rig.read(client), ":1\r\n");
+    rig.expect_output(client, ":1\r\n");
 }
 
 /// Asserts that the control plane was sent `request`, and returns `reply` to the data plane.
@@ -258,12 +255,11 @@ fn other_clients_wait_while_a_script_runs_a_cluster_command() {
         "no other command may run during the script"
     );
     answer_cluster(&mut rig, "MyId", "$2\r\nme\r\n");
-    assert_eq!(rig.read(client), "");
+    rig.expect_output(client, "");
     answer_cluster(&mut rig, "Slots", "-ERR not now\r\n");
-    assert_eq!(rig.read(client), "*2\r\n$2\r\nme\r\n-ERR not now\r\n");
-    assert_eq!(rig.read(other), "$2\r\nme\r\n");
-    let errors = rig.ask(other, "INFO errorstats");
-    assert!(errors.contains("errorstat_ERR:count=1\r\n"), "{errors}");
+    rig.expect_output(client, "*2\r\n$2\r\nme\r\n-ERR not now\r\n");
+    rig.expect_output(other, "$2\r\nme\r\n");
+    rig.expect_contains(other, "INFO errorstats", "errorstat_ERR:count=1\r\n");
 }
 
 #[test]
@@ -287,7 +283,7 @@ fn cluster_admin_commands_are_rejected_in_scripts() {
     for command in ["'ADDSLOTS', 1", "'RESET'", "'FAILOVER'", "'MEET', 'a', 1"] {
         let script = format!("return redis.call('CLUSTER', {command})");
         let answer = call(&mut rig, client, &["EVAL", &script, "0"]);
-        assert!(answer.contains("not allowed from script"), "{answer}");
+        assert_contains(&answer, "not allowed from script");
     }
 }
 
@@ -300,8 +296,8 @@ fn script_waiting_for_reply_to_cluster_command_can_be_killed() {
     let script = "return redis.call('CLUSTER', 'NODES')";
     call(&mut rig, client, &["EVAL", script, "0"]);
     rig.advance_ms(200);
-    assert!(rig.ask(other, "GET k").starts_with("-BUSY"));
-    assert_eq!(rig.ask(other, "SCRIPT KILL"), "+OK\r\n");
+    rig.expect_prefix(other, "GET k", "-BUSY");
+    rig.expect(other, "SCRIPT KILL", "+OK\r\n");
     rig.advance_ms(10);
     assert!(rig.read(client).contains("killed by user"));
     answer_cluster(&mut rig, "Nodes", "$1\r\nx\r\n");
@@ -325,7 +321,7 @@ fn eval_beyond_500_scripts_evicts_least_recently_used() {
     }
     // A script that does not compile evicts nothing.
     call(&mut rig, client, &["EVAL", "return(", "0"]);
-    assert!(rig.ask(client, "INFO").contains("evicted_scripts:0\r\n"));
+    rig.expect_contains(client, "INFO", "evicted_scripts:0\r\n");
     call(&mut rig, client, &["SCRIPT", "LOAD", &script(1)]);
     call(&mut rig, client, &["EVALSHA", &sha_of(&script(2)), "0"]);
     call(&mut rig, client, &["EVAL", &script(3), "0"]);
@@ -343,13 +339,13 @@ fn eval_beyond_500_scripts_evicts_least_recently_used() {
     assert_eq!([evalsha(0), evalsha(1)], [":0\r\n", ":1\r\n"]);
     assert!(evalsha(2).starts_with("-NOSCRIPT "));
     let info = rig.ask(client, "INFO");
-    assert!(info.contains("number_of_cached_scripts:502\r\n"), "{info}");
-    assert!(info.contains("evicted_scripts:598\r\n"), "{info}");
+    assert_contains(&info, "number_of_cached_scripts:502\r\n");
+    assert_contains(&info, "evicted_scripts:598\r\n");
     rig.ask(client, "SCRIPT FLUSH");
     assert_eq!(call(&mut rig, client, &["EVAL", &script(2), "0"]), ":2\r\n");
-    assert!(rig.ask(client, "INFO").contains("evicted_scripts:598\r\n"));
+    rig.expect_contains(client, "INFO", "evicted_scripts:598\r\n");
     rig.ask(client, "CONFIG RESETSTAT");
-    assert!(rig.ask(client, "INFO").contains("evicted_scripts:0\r\n"));
+    rig.expect_contains(client, "INFO", "evicted_scripts:0\r\n");
 }
 
 /// Runs `body` as a script and as a function, and returns both replies.
@@ -388,7 +384,7 @@ fn lua_os_clock_advances_with_server_time_by_default() {
     let script = "local start = os.clock() while os.clock() == start do end return 1";
     assert_eq!(call(&mut rig, client, &["EVAL", script, "0"]), "");
     rig.advance_ms(10);
-    assert_eq!(rig.read(client), ":1\r\n");
+    rig.expect_output(client, ":1\r\n");
 }
 
 #[test]
@@ -409,7 +405,7 @@ fn blocking_command_in_script_replies_without_blocking() {
     }
     rig.ask(client, "CONFIG SET encoding-version 7.0");
     let reply = call(&mut rig, client, &["EVAL", XREAD_BLOCK, "0"]);
-    assert!(reply.contains("not allowed with BLOCK option"), "{reply}");
+    assert_contains(&reply, "not allowed with BLOCK option");
 }
 
 #[test]
@@ -420,11 +416,9 @@ fn touch_in_script_or_transaction_resets_idle_time_despite_client_no_touch() {
     rig.advance_ms(5000);
     let body = "redis.call('TOUCH', 'script') redis.call('GET', 'read')";
     eval_and_fcall(&mut rig, client, body);
-    for command in ["MULTI", "TOUCH transaction", "GET read", "EXEC"] {
-        rig.ask(client, command);
-    }
+    rig.ask_all(client, &["MULTI", "TOUCH transaction", "GET read", "EXEC"]);
     for (key, idle) in [("script", 0), ("transaction", 0), ("read", 5)] {
-        let reply = rig.ask(client, &format!("OBJECT IDLETIME {key}"));
-        assert_eq!(reply, format!(":{idle}\r\n"), "{key}");
+        let expected = format!(":{idle}\r\n");
+        rig.expect(client, &format!("OBJECT IDLETIME {key}"), &expected);
     }
 }

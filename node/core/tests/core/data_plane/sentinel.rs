@@ -2,12 +2,10 @@
 //!
 //! Nodes 0 and 1 hold the data, and node 2 is an arbiter. Node `n` has the port 21300 + `n`.
 
-use std::sync::Arc;
-
 use shoal_core::{ClientId, PeerInfo, ToData};
 use shoal_slots::{ClusterState, ClusterView, Role, SlotSet};
 
-use crate::support::{Rig, half_a_cluster, node};
+use crate::support::{Rig, assert_contains, half_a_cluster, node};
 
 const CONF: &str = "port 21300\nsentinel-port 26300\n";
 const READ_ONLY: &str = "-READONLY You can't write against a read only replica.\r\n";
@@ -35,10 +33,6 @@ fn view(me: u8, primary: u8, failed: Option<u8>) -> ClusterView {
         false => ClusterState::Ok,
     });
     builder.build()
-}
-
-fn show(rig: &mut Rig, view: ClusterView) {
-    rig.control(ToData::View(Arc::new(view)));
 }
 
 fn make_all_vote(rig: &mut Rig) {
@@ -104,15 +98,15 @@ fn last_known_master_is_named_and_flagged_down_while_the_cluster_is_down() {
         rig.advance_ms(250);
         assert_eq!(master(&mut rig, client), "127.0.0.1 21300");
         let masters = strings(&rig.ask(client, "SENTINEL MASTERS"));
-        assert!(masters.contains(&format!("flags {flags} ")), "{masters}");
-        assert!(masters.contains(" s-down-time 250 "), "{masters}");
+        assert_contains(&masters, &format!("flags {flags} "));
+        assert_contains(&masters, " s-down-time 250 ");
         assert_eq!(masters.contains(" o-down-time 250 "), status == "odown");
         assert!(
             rig.info(client, "master0")
                 .contains(&format!("status={status},"))
         );
         let question = "SENTINEL IS-MASTER-DOWN-BY-ADDR 127.0.0.1 21300 0 *";
-        assert_eq!(rig.ask(client, question), "*3\r\n:1\r\n$1\r\n*\r\n:0\r\n");
+        rig.expect(client, question, "*3\r\n:1\r\n$1\r\n*\r\n:0\r\n");
     }
 }
 
@@ -120,7 +114,7 @@ fn last_known_master_is_named_and_flagged_down_while_the_cluster_is_down() {
 fn other_voters_are_listed_as_sentinels_at_the_same_port_offset() {
     let mut rig = Rig::cluster(view(0, 0, Some(2)), CONF);
     let client = sentinel(&mut rig);
-    assert_eq!(rig.ask(client, "SENTINEL SENTINELS mymaster"), "*0\r\n");
+    rig.expect(client, "SENTINEL SENTINELS mymaster", "*0\r\n");
     let quorum = |rig: &mut Rig| rig.ask(client, "SENTINEL CKQUORUM mymaster");
     assert!(quorum(&mut rig).starts_with("-NOQUORUM 0 usable"));
     make_all_vote(&mut rig);
@@ -128,7 +122,7 @@ fn other_voters_are_listed_as_sentinels_at_the_same_port_offset() {
     assert_eq!(listed.matches("name ").count(), 2, "{listed}");
     for (n, flags) in [(1, "sentinel"), (2, "s_down,sentinel")] {
         let expected = format!("port 2630{n} runid {} flags {flags} ", node(n).id);
-        assert!(listed.contains(&expected), "{listed}");
+        assert_contains(&listed, &expected);
     }
     assert!(quorum(&mut rig).starts_with("+OK 2 usable"));
 }
@@ -152,7 +146,7 @@ fn failover_publishes_down_events_then_the_switch_then_the_replicas() {
         (1, Some(0), String::new()),
         (1, None, format!("-sdown {replica}")),
     ] {
-        show(&mut rig, view(2, primary, failed));
+        rig.set_view(view(2, primary, failed));
         assert_eq!(strings(&rig.read(all)).replace("pmessage ", ""), expected);
     }
     assert_eq!(strings(&rig.read(switches)), format!("message {switch}"));
@@ -167,7 +161,7 @@ fn outside_client_gets_the_outside_host_in_replies_and_events() {
     let client = rig.plane.connect_sentinel(rig.now, peer).expect("accepted");
     assert_eq!(master(&mut rig, client), "gateway 21300");
     rig.ask(client, "SUBSCRIBE +switch-master");
-    show(&mut rig, view(2, 1, None));
+    rig.set_view(view(2, 1, None));
     assert!(
         rig.read(client)
             .contains("mymaster gateway 21300 gateway 21301")
@@ -180,10 +174,10 @@ fn channels_of_the_two_ports_are_separate() {
     let (watcher, subscriber, publisher) = (sentinel(&mut rig), rig.client(), rig.client());
     rig.ask(watcher, "SUBSCRIBE +switch-master");
     rig.ask(subscriber, "SUBSCRIBE +switch-master");
-    assert_eq!(rig.ask(publisher, "PUBLISH +switch-master x"), ":1\r\n");
-    assert_eq!(rig.read(watcher), "");
+    rig.expect(publisher, "PUBLISH +switch-master x", ":1\r\n");
+    rig.expect_output(watcher, "");
     rig.disconnect(watcher);
-    assert_eq!(rig.ask(publisher, "PUBLISH +switch-master x"), ":1\r\n");
+    rig.expect(publisher, "PUBLISH +switch-master x", ":1\r\n");
 }
 
 #[test]
@@ -197,15 +191,11 @@ fn sentinel_port_refuses_the_commands_that_sentinel_lacks() {
         "CONFIG GET *",
         "CLIENT CAPA cluster",
     ] {
-        let reply = rig.ask(client, command);
-        assert!(reply.starts_with("-ERR unknown "), "{command}: {reply}");
+        rig.expect_prefix(client, command, "-ERR unknown ");
     }
     assert!(!rig.ask(client, "INFO everything").contains("# Keyspace"));
     let data = rig.client();
-    assert!(
-        rig.ask(data, "SENTINEL MASTERS")
-            .starts_with("-ERR unknown ")
-    );
+    rig.expect_prefix(data, "SENTINEL MASTERS", "-ERR unknown ");
 }
 
 #[test]
@@ -213,7 +203,7 @@ fn sentinel_port_answers_while_the_data_port_is_paused() {
     let mut rig = Rig::cluster(view(0, 0, None), CONF);
     let (client, data) = (sentinel(&mut rig), rig.client());
     rig.ask(data, "CLIENT PAUSE 10000 ALL");
-    assert_eq!(rig.ask(client, "PING"), "+PONG\r\n");
+    rig.expect(client, "PING", "+PONG\r\n");
     assert_eq!(master(&mut rig, client), "127.0.0.1 21300");
 }
 
@@ -222,17 +212,14 @@ fn passwords_of_the_two_ports_are_separate() {
     let conf = format!("{CONF}requirepass data\nsentinel-requirepass watch");
     let mut rig = Rig::cluster(view(0, 0, None), &conf);
     let (client, data) = (sentinel(&mut rig), rig.client());
-    assert!(rig.ask(client, "AUTH data").starts_with("-WRONGPASS"));
-    assert!(rig.ask(data, "AUTH watch").starts_with("-WRONGPASS"));
+    rig.expect_prefix(client, "AUTH data", "-WRONGPASS");
+    rig.expect_prefix(data, "AUTH watch", "-WRONGPASS");
     rig.ask(data, "AUTH data");
-    assert_eq!(rig.ask(data, "ACL SETUSER default nopass"), "+OK\r\n");
+    rig.expect(data, "ACL SETUSER default nopass", "+OK\r\n");
     for command in ["SENTINEL MASTERS", "INFO", "SUBSCRIBE a"] {
-        assert!(rig.ask(client, command).starts_with("-NOAUTH"), "{command}");
+        rig.expect_prefix(client, command, "-NOAUTH");
     }
-    assert!(
-        rig.ask(client, "HELLO 2 AUTH default watch")
-            .contains("sentinel")
-    );
+    rig.expect_contains(client, "HELLO 2 AUTH default watch", "sentinel");
     assert_eq!(master(&mut rig, client), "127.0.0.1 21300");
 }
 
@@ -254,8 +241,8 @@ fn data_port_allows_what_a_standalone_server_allows() {
     let mut rig = Rig::cluster(view(0, 0, None), CONF);
     let client = rig.client();
     let script = b"#!lua flags=no-cluster\nreturn redis.call('GET','w1')..redis.call('GET','w2')";
-    assert_eq!(rig.ask(client, "SELECT 15"), "+OK\r\n");
-    assert_eq!(rig.ask(client, "MSET w1 9 w2 8"), "+OK\r\n");
+    rig.expect(client, "SELECT 15", "+OK\r\n");
+    rig.expect(client, "MSET w1 9 w2 8", "+OK\r\n");
     assert_eq!(strings(&rig.call(client, &[b"EVAL", script, b"0"])), "98");
     for (command, expected) in [
         ("RPUSH list 1 2", ":2"),
@@ -279,13 +266,13 @@ fn cluster_is_hidden_until_the_client_declares_the_capability() {
     rig.ask(client, "RESET");
     assert_eq!(rig.info(client, "redis_mode"), "standalone");
     assert_eq!(rig.info(client, "cluster_enabled"), "0");
-    assert!(rig.ask(client, "HELLO").contains("standalone"));
-    let refusal = rig.ask(client, "CLUSTER KEYSLOT a");
-    assert!(refusal.starts_with("-ERR This instance has cluster support disabled"));
+    rig.expect_contains(client, "HELLO", "standalone");
+    let expected = "-ERR This instance has cluster support disabled";
+    rig.expect_prefix(client, "CLUSTER KEYSLOT a", expected);
     rig.ask(client, "CLIENT CAPA cluster");
     assert_eq!(rig.info(client, "redis_mode"), "cluster");
-    assert_eq!(rig.ask(client, "CLUSTER KEYSLOT a"), ":15495\r\n");
-    assert_eq!(rig.ask(client, "GET a"), "-MOVED 15495 127.0.0.1:21300\r\n");
+    rig.expect(client, "CLUSTER KEYSLOT a", ":15495\r\n");
+    rig.expect(client, "GET a", "-MOVED 15495 127.0.0.1:21300\r\n");
 }
 
 #[test]
@@ -294,12 +281,12 @@ fn replica_serves_reads_and_refuses_writes_even_while_the_primary_is_down() {
         let mut rig = Rig::cluster(view(1, 0, None), CONF);
         let (client, reader) = (rig.client(), rig.client());
         rig.block(reader, "XREAD BLOCK 0 STREAMS s $");
-        show(&mut rig, view(1, 0, failed));
-        assert_eq!(rig.read(reader), "");
-        assert_eq!(rig.ask(client, "GET a"), "$-1\r\n");
-        assert_eq!(rig.ask(client, "EXISTS a b"), ":0\r\n");
-        assert_eq!(rig.ask(client, "SET a 1"), READ_ONLY);
-        assert_eq!(rig.ask(client, "MSET a 1 b 2"), READ_ONLY);
+        rig.set_view(view(1, 0, failed));
+        rig.expect_output(reader, "");
+        rig.expect(client, "GET a", "$-1\r\n");
+        rig.expect(client, "EXISTS a b", ":0\r\n");
+        rig.expect(client, "SET a 1", READ_ONLY);
+        rig.expect(client, "MSET a 1 b 2", READ_ONLY);
     }
 }
 
@@ -308,7 +295,7 @@ fn arbiter_refuses_commands_on_keys() {
     let mut rig = Rig::cluster(view(2, 0, None), CONF);
     let client = rig.client();
     for command in ["GET a", "SET a 1"] {
-        assert!(rig.ask(client, command).starts_with("-MASTERDOWN"));
+        rig.expect_prefix(client, command, "-MASTERDOWN");
     }
 }
 
@@ -318,9 +305,9 @@ fn primary_that_is_demoted_or_down_closes_only_standalone_clients() {
         let mut rig = Rig::cluster(view(0, 0, None), CONF);
         let (plain, tool, watcher) = (rig.client(), rig.client(), sentinel(&mut rig));
         rig.ask(tool, "CLIENT CAPA cluster");
-        show(&mut rig, view(0, 0, Some(1)));
+        rig.set_view(view(0, 0, Some(1)));
         assert!(rig.closed.is_empty());
-        show(&mut rig, next);
+        rig.set_view(next);
         let closed = [plain, tool, watcher].map(|client| rig.closed.contains(&client));
         assert_eq!(closed, [true, false, false]);
     }
@@ -335,7 +322,7 @@ fn moving_slots_to_a_second_shard_is_refused() {
         format!("CLUSTER MIGRATESLOTS SLOTSRANGE 0 9 NODE {target}"),
         format!("CLUSTER SETSLOT 0 MIGRATING {target}"),
     ] {
-        assert!(rig.ask(client, &command).contains("only one shard"));
+        rig.expect_contains(client, &command, "only one shard");
     }
 }
 
@@ -344,9 +331,6 @@ fn several_shards_are_reported_in_the_log_and_on_both_ports() {
     let mut rig = Rig::cluster(half_a_cluster(), CONF);
     let (client, data) = (sentinel(&mut rig), rig.client());
     assert!(rig.logged("several shards"));
-    assert!(
-        rig.ask(client, "SENTINEL MASTERS")
-            .contains("several shards")
-    );
-    assert!(rig.ask(data, "GET a").contains("several shards"));
+    rig.expect_contains(client, "SENTINEL MASTERS", "several shards");
+    rig.expect_contains(data, "GET a", "several shards");
 }

@@ -16,7 +16,7 @@ fn connect(rig: &mut Rig) -> ClientId {
 
 fn log_in(rig: &mut Rig, credentials: &str) -> ClientId {
     let client = connect(rig);
-    assert_eq!(rig.ask(client, &format!("AUTH {credentials}")), "+OK\r\n");
+    rig.expect(client, &format!("AUTH {credentials}"), "+OK\r\n");
     client
 }
 
@@ -35,24 +35,19 @@ fn with_users() -> Rig {
 fn sentinel_user_is_limited_to_its_commands_and_channels() {
     let mut rig = with_users();
     let (anonymous, app) = (connect(&mut rig), log_in(&mut rig, "app secret"));
-    assert!(
-        rig.ask(anonymous, "SENTINEL MASTERS")
-            .starts_with("-NOAUTH")
-    );
-    assert_eq!(rig.ask(app, "ACL WHOAMI"), "$3\r\napp\r\n");
-    assert!(rig.ask(app, "SENTINEL MASTERS").contains("mymaster"));
-    assert_eq!(
-        rig.ask(app, "SENTINEL FAILOVER mymaster"),
-        "-NOPERM User app has no permissions to run the 'sentinel|failover' command\r\n"
-    );
+    rig.expect_prefix(anonymous, "SENTINEL MASTERS", "-NOAUTH");
+    rig.expect(app, "ACL WHOAMI", "$3\r\napp\r\n");
+    rig.expect_contains(app, "SENTINEL MASTERS", "mymaster");
+    let expected = "-NOPERM User app has no permissions to run the 'sentinel|failover' command\r\n";
+    rig.expect(app, "SENTINEL FAILOVER mymaster", expected);
     for command in ["INFO", "ACL LIST", "SUBSCRIBE +sdown"] {
-        assert!(rig.ask(app, command).starts_with("-NOPERM"), "{command}");
+        rig.expect_prefix(app, command, "-NOPERM");
     }
     assert!(rig.ask(app, "SUBSCRIBE +switch-master").ends_with(":1\r\n"));
     let (admin, data) = (log_in(&mut rig, "admin root"), rig.client());
-    assert!(rig.ask(admin, "ACL LOG").contains("sentinel|failover"));
+    rig.expect_contains(admin, "ACL LOG", "sentinel|failover");
     assert_eq!(rig.info(admin, "acl_access_denied_cmd"), "3");
-    assert_eq!(rig.ask(data, "ACL LOG"), "*0\r\n");
+    rig.expect(data, "ACL LOG", "*0\r\n");
 }
 
 #[test]
@@ -81,12 +76,9 @@ fn last_rule_that_covers_a_sentinel_subcommand_decides() {
         let dry_run = rig.ask(admin, "ACL DRYRUN u SENTINEL MYID");
         assert_eq!(dry_run == "+OK\r\n", is_allowed, "{rules}");
     }
-    assert!(
-        rig.ask(admin, "ACL SETUSER u +sentinel|foo")
-            .starts_with("-ERR")
-    );
+    rig.expect_prefix(admin, "ACL SETUSER u +sentinel|foo", "-ERR");
     let data = rig.client();
-    assert!(rig.ask(data, "ACL SETUSER u +sentinel").starts_with("-ERR"));
+    rig.expect_prefix(data, "ACL SETUSER u +sentinel", "-ERR");
 }
 
 /// `ACL SAVE` writes the same rules, so an omitted one would grant commands after a restart.
@@ -94,9 +86,8 @@ fn last_rule_that_covers_a_sentinel_subcommand_decides() {
 fn acl_list_as_of_7_0_keeps_a_category_that_denies_only_sentinel_subcommands() {
     let mut rig = Rig::cluster(whole_cluster(), &format!("{CONF}encoding-version 7.0\n"));
     let (admin, rules) = (connect(&mut rig), "+sentinel -@dangerous +sentinel|masters");
-    assert_eq!(rig.ask(admin, &format!("ACL SETUSER u {rules}")), "+OK\r\n");
-    let list = rig.ask(admin, "ACL LIST");
-    assert!(list.contains(rules), "{list}");
+    rig.expect(admin, &format!("ACL SETUSER u {rules}"), "+OK\r\n");
+    rig.expect_contains(admin, "ACL LIST", rules);
 }
 
 #[test]
@@ -107,16 +98,13 @@ fn users_with_the_same_name_on_both_ports_are_unrelated() {
         log_in(&mut rig, "app secret"),
     );
     let (data_admin, data_app) = (rig.client(), rig.client());
-    assert!(
-        rig.ask(data_app, "AUTH app secret")
-            .starts_with("-WRONGPASS")
-    );
+    rig.expect_prefix(data_app, "AUTH app secret", "-WRONGPASS");
     for (deleter, survivor) in [(data_admin, app), (admin, data_app)] {
         rig.ask(data_admin, "ACL SETUSER app on >other +@all");
         if survivor == data_app {
-            assert_eq!(rig.ask(data_app, "AUTH app other"), "+OK\r\n");
+            rig.expect(data_app, "AUTH app other", "+OK\r\n");
         }
-        assert_eq!(rig.ask(deleter, "ACL DELUSER app"), ":1\r\n");
+        rig.expect(deleter, "ACL DELUSER app", ":1\r\n");
         assert!(!rig.closed.contains(&survivor));
     }
     assert!(rig.closed.contains(&app));
@@ -130,7 +118,7 @@ fn sentinel_port_is_closed_until_a_valid_acl_file_is_loaded() {
         .load_sentinel_acl_users(|_| Ok("user a +foo".into()));
     assert!(invalid.is_err_and(|it| it.contains("/s.acl:1")));
     let client = connect(&mut rig);
-    assert!(rig.ask(client, "PING").starts_with("-NOAUTH"));
+    rig.expect_prefix(client, "PING", "-NOAUTH");
 }
 
 #[test]
@@ -144,9 +132,9 @@ fn anonymous_sentinel_client_cannot_administer_a_node_whose_data_has_a_password(
         "CLIENT LIST",
         "CLIENT KILL TYPE normal",
     ] {
-        assert!(rig.ask(client, command).starts_with("-NOPERM"), "{command}");
+        rig.expect_prefix(client, command, "-NOPERM");
     }
-    assert_eq!(rig.ask(client, "CLIENT NO-EVICT ON"), "+OK\r\n");
+    rig.expect(client, "CLIENT NO-EVICT ON", "+OK\r\n");
 }
 
 #[test]
@@ -165,10 +153,10 @@ fn sentinel_client_neither_sees_nor_affects_the_clients_of_the_data_port() {
     assert_eq!(rig.info(client, "connected_clients"), "2");
     assert_eq!(rig.info(client, "blocked_clients"), "0");
     assert_eq!(rig.info(client, "total_connections_received"), "2");
-    assert_eq!(rig.ask(client, &format!("CLIENT UNBLOCK {id}")), ":0\r\n");
+    rig.expect(client, &format!("CLIENT UNBLOCK {id}"), ":0\r\n");
     let redirect = format!("CLIENT TRACKING ON REDIRECT {id}");
-    assert!(rig.ask(client, &redirect).contains("does not exist"));
-    assert_eq!(rig.ask(client, "CLIENT KILL TYPE normal"), ":1\r\n");
+    rig.expect_contains(client, &redirect, "does not exist");
+    rig.expect(client, "CLIENT KILL TYPE normal", ":1\r\n");
     assert!(rig.closed.contains(&other) && !rig.closed.contains(&data));
 }
 
@@ -177,12 +165,12 @@ fn tracking_on_the_sentinel_port_reveals_no_keys() {
     let mut rig = without_users();
     let (client, data) = (connect(&mut rig), rig.client());
     rig.ask(client, "HELLO 3");
-    assert_eq!(rig.ask(client, "CLIENT TRACKING ON BCAST"), "+OK\r\n");
-    assert!(rig.ask(client, "CLIENT TRACKINGINFO").contains("bcast"));
+    rig.expect(client, "CLIENT TRACKING ON BCAST", "+OK\r\n");
+    rig.expect_contains(client, "CLIENT TRACKINGINFO", "bcast");
     rig.ask(data, "SET secret 1");
     rig.ask(data, "FLUSHALL");
     rig.advance_ms(200);
-    assert_eq!(rig.read(client), "");
+    rig.expect_output(client, "");
 }
 
 #[test]
@@ -210,11 +198,7 @@ fn sentinel_commands_without_an_equivalent_are_refused_with_a_reason() {
         "SENTINEL SET mymaster quorum 1",
         "SENTINEL SIMULATE-FAILURE help",
     ] {
-        let reply = rig.ask(client, command);
-        assert!(
-            reply.contains("supported on the Sentinel port. "),
-            "{command}: {reply}"
-        );
+        rig.expect_contains(client, command, "supported on the Sentinel port. ");
     }
-    assert!(rig.ask(client, "ACL SAVE").contains("sentinel-aclfile"));
+    rig.expect_contains(client, "ACL SAVE", "sentinel-aclfile");
 }

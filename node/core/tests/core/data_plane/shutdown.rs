@@ -1,16 +1,12 @@
 //! `SHUTDOWN FAILOVER` and `SHUTDOWN SAFE` in the data plane. Tests with a cluster are in
 //! `shoal-sim`.
 
-use shoal_core::{ClientId, DataEvent};
+use shoal_core::ClientId;
 use shoal_slots::SlotSet;
 
-use crate::support::{Rig, encode, node, split_cluster, whole_cluster};
+use crate::support::{Rig, assert_contains, encode, node, split_cluster, whole_cluster};
 
 const REFUSED: &str = "-ERR Errors trying to SHUTDOWN. Check logs.\r\n";
-
-fn exits(rig: &Rig) -> bool {
-    rig.has_event(|event| matches!(event, DataEvent::Shutdown(_)))
-}
 
 /// Returns a primary of all slots, a client, and a replica that lacks the last write.
 fn primary_with_lagging_replica() -> (Rig, ClientId, ClientId) {
@@ -36,18 +32,17 @@ fn shutdown_failover_waits_for_a_replica_that_is_just_finishing_its_full_sync() 
     let (admin, replica) = (rig.client(), rig.client());
     rig.ask(replica, "REPLCONF capa eof capa psync2");
     let introduction = format!("REPLCONF set-cluster-node-id {}", node(1).id);
-    assert_eq!(rig.ask(replica, &introduction), "+OK\r\n");
+    rig.expect(replica, &introduction, "+OK\r\n");
     rig.ask(replica, "PSYNC ? -1");
     rig.advance_ms(200);
     rig.read_bytes(replica);
-    let info = rig.ask(admin, "INFO replication");
-    assert!(info.contains("state=send_bulk"), "{info}");
+    rig.expect_contains(admin, "INFO replication", "state=send_bulk");
 
     rig.ask(admin, "SHUTDOWN FAILOVER");
     assert!(!rig.logged("Unable to find a replica"), "{:?}", rig.log);
     let mut stream = rig.ask(replica, "REPLCONF ACK 0");
     stream += &rig.read(replica);
-    assert!(stream.contains("FORCE\r\n$9\r\nREPLICAID"), "{stream}");
+    assert_contains(&stream, "FORCE\r\n$9\r\nREPLICAID");
 }
 
 #[test]
@@ -56,11 +51,8 @@ fn shutdown_safe_on_primary_with_slots_is_refused_without_pausing_writes() {
     let requests = ["SHUTDOWN SAFE", "shutdown nosave safe", "SET k 2"].map(encode);
     let replies = rig.send(client, &requests.concat());
     assert_eq!(replies, format!("{REFUSED}{REFUSED}+OK\r\n"));
-    assert!(rig.logged("primary with slots") && !exits(&rig));
-    assert_eq!(
-        rig.ask(client, "SHUTDOWN SAFE ABORT"),
-        "-ERR syntax error\r\n"
-    );
+    assert!(rig.logged("primary with slots") && !rig.has_exited());
+    rig.expect(client, "SHUTDOWN SAFE ABORT", "-ERR syntax error\r\n");
 }
 
 #[test]
@@ -75,8 +67,8 @@ fn shutdown_safe_exits_if_forced_or_node_has_no_slots() {
         (Rig::standalone(""), "SHUTDOWN NOSAVE SAFE"),
     ] {
         let (mut rig, [client]) = rig.with_clients();
-        assert_eq!(rig.ask(client, command), "");
-        assert!(exits(&rig), "{command}: {:?}", rig.log);
+        rig.expect(client, command, "");
+        assert!(rig.has_exited(), "{command}: {:?}", rig.log);
     }
 }
 
@@ -87,5 +79,5 @@ fn shutdown_safe_failover_now_with_lagging_replica_is_refused_without_failover_c
     let replies = rig.send(client, &requests.concat());
     assert_eq!(replies, format!("{REFUSED}+OK\r\n"));
     assert!(!rig.read(replica).contains("REPLICAID"));
-    assert!(!exits(&rig));
+    assert!(!rig.has_exited());
 }

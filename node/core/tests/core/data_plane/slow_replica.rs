@@ -7,10 +7,7 @@ fn servers(patience: &str) -> Net {
         "repl-backlog-size 16384\nclient-output-buffer-limit replica 100000 0 0\n\
          repl-lag-patience {patience}\n"
     );
-    let mut net = Net::start(2, &text);
-    net.ask(1, "REPLICAOF 127.0.0.1 7000");
-    net.advance_ms(1500);
-    net
+    Net::replicated(&text)
 }
 
 /// Sends up to `times` writes, each a tenth of the replica's output buffer limit. Returns the

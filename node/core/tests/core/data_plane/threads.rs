@@ -42,25 +42,19 @@ fn scripts_and_functions_still_run_after_server_moves_between_threads() {
     let evalsha = format!("EVALSHA {} 0", loaded.lines().nth(1).expect("a SHA1"));
     rig.call(client, &[b"FUNCTION", b"LOAD", LIBRARY.as_bytes()]);
     let check = |rig: &mut Rig, round: u32| {
-        assert_eq!(rig.ask(client, &evalsha), format!(":{round}\r\n"));
+        rig.expect(client, &evalsha, &format!(":{round}\r\n"));
         assert_eq!(rig.call(client, &[b"EVAL", b"return 7", b"0"]), ":7\r\n");
         // Moving to another thread reloads the function library, which resets its local variable
         // `count`. Both functions must still share that variable.
-        assert_eq!(rig.ask(client, "FCALL next 0"), ":1\r\n");
-        assert_eq!(rig.ask(client, "FCALL peek 0"), ":1\r\n");
-        assert!(rig.ask(client, "FUNCTION LIST").contains("counter"));
+        rig.expect(client, "FCALL next 0", ":1\r\n");
+        rig.expect(client, "FCALL peek 0", ":1\r\n");
+        rig.expect_contains(client, "FUNCTION LIST", "counter");
         assert_eq!(rig.stat(client, "number_of_cached_scripts"), 2);
     };
     check(&mut rig, 1);
     on_another_thread(|| check(&mut rig, 2));
     check(&mut rig, 3);
-    assert_eq!(
-        rig.log
-            .iter()
-            .filter(|line| line.contains("loaded"))
-            .count(),
-        1
-    );
+    assert_eq!(rig.count_logged("loaded"), 1);
 }
 
 #[test]
@@ -80,7 +74,7 @@ fn slow_script_finishes_after_server_is_moved_to_another_thread_and_back() {
     let (mut rig, client) = with_paused_script();
     let other = on_another_thread(|| {
         let other = rig.client();
-        assert_eq!(rig.ask(other, "EXISTS k"), "");
+        rig.expect(other, "EXISTS k", "");
         other
     });
     rig.advance_ms(10);

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use crate::support::{Rig, encode};
+use crate::support::{Rig, assert_contains, encode};
 
 /// Returns a server whose stopwatch advances by `nanos` on every read, a client, and a handle for
 /// changing that step.
@@ -24,19 +24,16 @@ fn slowlog_records_only_commands_over_threshold() {
     let (mut rig, client, step) = with_stopwatch_step(1000, "slowlog-log-slower-than 20000\n");
     rig.ask(client, "CLIENT SETNAME me");
     rig.ask(client, "KEYS a*");
-    assert_eq!(rig.ask(client, "SLOWLOG LEN"), ":0\r\n");
+    rig.expect(client, "SLOWLOG LEN", ":0\r\n");
     step.store(20_000_000, Ordering::Relaxed);
     rig.ask(client, "KEYS b*");
     step.store(1, Ordering::Relaxed);
     let log = rig.ask(client, "SLOWLOG GET");
     assert!(log.starts_with("*1\r\n*6\r\n:0\r\n"), "{log}");
-    assert!(
-        log.contains(":20000\r\n*2\r\n$4\r\nKEYS\r\n$2\r\nb*\r\n"),
-        "{log}"
-    );
+    assert_contains(&log, ":20000\r\n*2\r\n$4\r\nKEYS\r\n$2\r\nb*\r\n");
     assert!(log.ends_with("$2\r\nme\r\n"), "{log}");
     rig.ask(client, "SLOWLOG RESET");
-    assert_eq!(rig.ask(client, "SLOWLOG LEN"), ":0\r\n");
+    rig.expect(client, "SLOWLOG LEN", ":0\r\n");
 }
 
 #[test]
@@ -57,10 +54,8 @@ fn slowlog_threshold_zero_records_all_commands_and_redacts_secrets() {
         !log.contains("secret") && log.matches("(redacted)").count() == 3,
         "{log}"
     );
-    assert_eq!(
-        rig.ask(client, "SLOWLOG GET -2"),
-        "-ERR count should be greater than or equal to -1\r\n"
-    );
+    let expected = "-ERR count should be greater than or equal to -1\r\n";
+    rig.expect(client, "SLOWLOG GET -2", expected);
 }
 
 #[test]
@@ -80,21 +75,13 @@ fn commandstats_attribute_an_equal_share_of_time_to_each_command_in_a_pipeline()
     let pipeline = ["SET a 1", "GET a", "GET a", "GET a"].map(encode).concat();
     rig.send(client, &pipeline);
     let stats = rig.ask(client, "INFO commandstats");
-    assert!(
-        stats.contains("cmdstat_get:calls=3,usec=6,usec_per_call=2.00"),
-        "{stats}"
-    );
-    assert!(stats.contains("cmdstat_set:calls=1,usec=2,"), "{stats}");
-    let stats = rig.ask(client, "INFO latencystats");
-    assert!(
-        stats.contains("latency_percentiles_usec_get:p50=2.00"),
-        "{stats}"
-    );
-    let histogram = rig.ask(client, "LATENCY HISTOGRAM get nothing");
-    assert_eq!(
-        histogram,
-        "*2\r\n$3\r\nget\r\n*4\r\n$5\r\ncalls\r\n:3\r\n$14\r\nhistogram_usec\r\n*2\r\n:2\r\n:3\r\n"
-    );
+    assert_contains(&stats, "cmdstat_get:calls=3,usec=6,usec_per_call=2.00");
+    assert_contains(&stats, "cmdstat_set:calls=1,usec=2,");
+    let expected = "latency_percentiles_usec_get:p50=2.00";
+    rig.expect_contains(client, "INFO latencystats", expected);
+    let expected =
+        "*2\r\n$3\r\nget\r\n*4\r\n$5\r\ncalls\r\n:3\r\n$14\r\nhistogram_usec\r\n*2\r\n:2\r\n:3\r\n";
+    rig.expect(client, "LATENCY HISTOGRAM get nothing", expected);
 }
 
 /// Fast commands are timed as a batch, and individually only for a while after a slow batch.
@@ -110,7 +97,7 @@ fn slowlog_records_a_normally_fast_command_only_from_the_second_time_it_is_slow(
     );
     rig.ask(client, "SLOWLOG RESET");
     rig.ask(client, "GET b");
-    assert!(rig.ask(client, "SLOWLOG GET").contains("GET\r\n$1\r\nb"));
+    rig.expect_contains(client, "SLOWLOG GET", "GET\r\n$1\r\nb");
     step.store(1, Ordering::Relaxed);
     rig.advance_ms(2000);
     rig.ask(client, "SLOWLOG RESET");
@@ -135,20 +122,12 @@ fn latency_monitor_records_spikes_by_event() {
         "{latest}"
     );
     assert!(latest.ends_with(":300\r\n:300\r\n"), "{latest}");
-    assert!(
-        rig.ask(client, "LATENCY GRAPH command")
-            .contains("high 300 ms")
-    );
-    assert!(
-        rig.ask(client, "LATENCY DOCTOR")
-            .contains("command: 1 latency spikes")
-    );
-    assert_eq!(rig.ask(client, "LATENCY HISTORY nothing"), "*0\r\n");
-    assert_eq!(rig.ask(client, "LATENCY RESET"), ":1\r\n");
-    assert_eq!(
-        rig.ask(client, "LATENCY GRAPH command"),
-        "-ERR No samples available for event 'command'\r\n"
-    );
+    rig.expect_contains(client, "LATENCY GRAPH command", "high 300 ms");
+    rig.expect_contains(client, "LATENCY DOCTOR", "command: 1 latency spikes");
+    rig.expect(client, "LATENCY HISTORY nothing", "*0\r\n");
+    rig.expect(client, "LATENCY RESET", ":1\r\n");
+    let expected = "-ERR No samples available for event 'command'\r\n";
+    rig.expect(client, "LATENCY GRAPH command", expected);
 }
 
 #[test]
@@ -173,7 +152,7 @@ fn commandlog_records_large_requests_and_replies() {
     let value = "a".repeat(226);
     rig.ask(client, &format!("SET big {value}"));
     rig.ask(client, &format!("SET almost {}", "a".repeat(225)));
-    assert_eq!(rig.ask(client, "COMMANDLOG LEN LARGE-REQUEST"), ":2\r\n");
+    rig.expect(client, "COMMANDLOG LEN LARGE-REQUEST", ":2\r\n");
     let requests = rig.ask(client, "COMMANDLOG GET -1 large-request");
     assert!(
         requests.contains("*6\r\n:0\r\n:1767225600\r\n:256\r\n*3\r\n$3\r\nSET\r\n$3\r\nbig\r\n")
@@ -190,19 +169,16 @@ fn commandlog_records_large_requests_and_replies() {
     );
     rig.ask(client, "COMMANDLOG RESET large-reply");
     rig.send(client, &["MULTI", "GET big", "EXEC"].map(encode).concat());
-    assert_eq!(rig.ask(client, "COMMANDLOG LEN large-reply"), ":1\r\n");
-    assert_eq!(rig.ask(client, "SLOWLOG LEN"), ":0\r\n");
+    rig.expect(client, "COMMANDLOG LEN large-reply", ":1\r\n");
+    rig.expect(client, "SLOWLOG LEN", ":0\r\n");
     rig.ask(client, "COMMANDLOG RESET large-reply");
     let waiting = rig.client();
     rig.ask(waiting, "BLPOP list 0");
     rig.ask(client, &format!("RPUSH list {value}"));
-    assert!(
-        rig.ask(client, "COMMANDLOG GET 1 large-reply")
-            .contains("BLPOP")
-    );
+    rig.expect_contains(client, "COMMANDLOG GET 1 large-reply", "BLPOP");
     rig.ask(client, "CONFIG SET commandlog-reply-larger-than -1");
     rig.ask(client, "GET big");
-    assert_eq!(rig.ask(client, "COMMANDLOG LEN large-reply"), ":1\r\n");
+    rig.expect(client, "COMMANDLOG LEN large-reply", ":1\r\n");
 }
 
 #[test]
@@ -210,8 +186,8 @@ fn commandlog_selects_log_by_type_and_validates_arguments() {
     let (mut rig, client, _) = with_stopwatch_step(1000, "commandlog-execution-slower-than 0\n");
     rig.ask(client, "GET a");
     let (slow, old) = ("COMMANDLOG GET 1 slow", "SLOWLOG GET 1");
-    assert!(rig.ask(client, slow).contains("GET\r\n$1\r\na\r\n"));
-    assert!(rig.ask(client, old).contains("COMMANDLOG\r\n$3\r\nGET\r\n"));
+    rig.expect_contains(client, slow, "GET\r\n$1\r\na\r\n");
+    rig.expect_contains(client, old, "COMMANDLOG\r\n$3\r\nGET\r\n");
     let kinds = "-ERR type should be one of the following: slow, large-request, large-reply\r\n";
     let count = "-ERR count should be greater than or equal to -1\r\n";
     let arity = "-ERR wrong number of arguments for 'commandlog|get' command\r\n";
@@ -225,7 +201,7 @@ fn commandlog_selects_log_by_type_and_validates_arguments() {
         ("COMMANDLOG GET 1", arity),
         ("COMMANDLOG GET 1 slow x", arity),
     ] {
-        assert_eq!(rig.ask(client, command), expected, "{command}");
+        rig.expect(client, command, expected);
     }
 }
 

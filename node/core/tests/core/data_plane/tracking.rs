@@ -4,13 +4,7 @@ use core::time::Duration;
 
 use shoal_core::ClientId;
 
-use crate::support::Rig;
-
-fn resp3_client(rig: &mut Rig) -> ClientId {
-    let client = rig.client();
-    rig.ask(client, "HELLO 3");
-    client
-}
+use crate::support::{Rig, bulk};
 
 fn client_id(rig: &mut Rig, client: ClientId) -> String {
     let reply = rig.ask(client, "CLIENT ID");
@@ -20,7 +14,7 @@ fn client_id(rig: &mut Rig, client: ClientId) -> String {
 fn invalidation(keys: &[&str]) -> String {
     let mut text = format!(">2\r\n$10\r\ninvalidate\r\n*{}\r\n", keys.len());
     for key in keys {
-        text += &format!("${}\r\n{key}\r\n", key.len());
+        text += &bulk(key);
     }
     text
 }
@@ -28,15 +22,15 @@ fn invalidation(keys: &[&str]) -> String {
 #[test]
 fn tracking_client_gets_only_one_invalidation_until_it_reads_the_key_again() {
     let mut rig = Rig::standalone("");
-    let (reader, writer) = (resp3_client(&mut rig), rig.client());
-    assert_eq!(rig.ask(reader, "CLIENT TRACKING on"), "+OK\r\n");
+    let (reader, writer) = (rig.resp3_client(), rig.client());
+    rig.expect(reader, "CLIENT TRACKING on", "+OK\r\n");
     rig.ask(reader, "GET a");
     rig.ask(writer, "SET b 1");
-    assert_eq!(rig.read(reader), "");
+    rig.expect_output(reader, "");
     rig.ask(writer, "SET a 1");
-    assert_eq!(rig.read(reader), invalidation(&["a"]));
+    rig.expect_output(reader, &invalidation(&["a"]));
     rig.ask(writer, "SET a 2");
-    assert_eq!(rig.read(reader), "");
+    rig.expect_output(reader, "");
     rig.ask(reader, "MGET a b");
     rig.ask(writer, "MSET a 1 b 1");
     assert_eq!(
@@ -48,7 +42,7 @@ fn tracking_client_gets_only_one_invalidation_until_it_reads_the_key_again() {
 #[test]
 fn script_tracks_only_keys_that_it_reads() {
     let mut rig = Rig::standalone("");
-    let (reader, writer) = (resp3_client(&mut rig), rig.client());
+    let (reader, writer) = (rig.resp3_client(), rig.client());
     rig.ask(reader, "CLIENT TRACKING on");
     for (script, expected) in [
         ("redis.call('set','b',1)", String::new()),
@@ -65,7 +59,7 @@ fn script_tracks_only_keys_that_it_reads() {
 #[test]
 fn invalidation_for_own_write_follows_reply_unless_noloop() {
     let mut rig = Rig::standalone("");
-    let client = resp3_client(&mut rig);
+    let client = rig.resp3_client();
     rig.ask(client, "CLIENT TRACKING on");
     rig.ask(client, "GET a");
     assert_eq!(
@@ -73,36 +67,34 @@ fn invalidation_for_own_write_follows_reply_unless_noloop() {
         "+OK\r\n".to_owned() + &invalidation(&["a"])
     );
     rig.ask(client, "GET a");
-    rig.ask(client, "MULTI");
-    rig.ask(client, "INCR a");
-    rig.ask(client, "PING");
+    rig.multi(client, &["INCR a", "PING"]);
     let expected = "*2\r\n:2\r\n+PONG\r\n".to_owned() + &invalidation(&["a"]);
-    assert_eq!(rig.ask(client, "EXEC"), expected);
+    rig.expect(client, "EXEC", &expected);
     rig.ask(client, "CLIENT TRACKING on NOLOOP");
     rig.ask(client, "GET a");
-    assert_eq!(rig.ask(client, "SET a 1"), "+OK\r\n");
+    rig.expect(client, "SET a 1", "+OK\r\n");
 }
 
 #[test]
 fn expiry_and_flush_invalidate_tracked_keys() {
     let mut rig = Rig::standalone("");
-    let (reader, writer) = (resp3_client(&mut rig), rig.client());
+    let (reader, writer) = (rig.resp3_client(), rig.client());
     rig.ask(reader, "CLIENT TRACKING on");
     rig.ask(writer, "SET a 1 PX 5");
     rig.ask(reader, "GET a");
     rig.advance_ms(500);
-    assert_eq!(rig.read(reader), invalidation(&["a"]));
+    rig.expect_output(reader, &invalidation(&["a"]));
     rig.ask(writer, "SET b 1 PX 5");
     rig.ask(writer, "DEBUG SET-ACTIVE-EXPIRE 0");
     rig.ask(reader, "GET b");
     rig.advance_ms(10);
     rig.ask(writer, "GET b");
-    assert_eq!(rig.read(reader), invalidation(&["b"]));
+    rig.expect_output(reader, &invalidation(&["b"]));
     rig.ask(reader, "GET c");
     rig.ask(writer, "FLUSHALL");
-    assert_eq!(rig.read(reader), ">2\r\n$10\r\ninvalidate\r\n_\r\n");
+    rig.expect_output(reader, ">2\r\n$10\r\ninvalidate\r\n_\r\n");
     rig.ask(writer, "SET c 1");
-    assert_eq!(rig.read(reader), "");
+    rig.expect_output(reader, "");
 }
 
 #[test]
@@ -111,67 +103,61 @@ fn resp2_client_receives_invalidations_through_redirect() {
     let listener_id = client_id(&mut rig, listener);
     rig.ask(listener, "SUBSCRIBE __redis__:invalidate");
     let on = format!("CLIENT TRACKING on REDIRECT {listener_id}");
-    assert_eq!(rig.ask(reader, &on), "+OK\r\n");
-    assert_eq!(
-        rig.ask(reader, "CLIENT GETREDIR"),
-        format!(":{listener_id}\r\n")
-    );
+    rig.expect(reader, &on, "+OK\r\n");
+    rig.expect(reader, "CLIENT GETREDIR", &format!(":{listener_id}\r\n"));
     rig.ask(reader, "GET a");
     rig.ask(writer, "SET a 1");
-    assert_eq!(rig.read(reader), "");
+    rig.expect_output(reader, "");
     let expected = "*3\r\n$7\r\nmessage\r\n$20\r\n__redis__:invalidate\r\n*1\r\n$1\r\na\r\n";
-    assert_eq!(rig.read(listener), expected);
+    rig.expect_output(listener, expected);
     rig.ask(reader, "GET a");
     rig.disconnect(listener);
     rig.ask(writer, "SET a 2");
-    let info = rig.ask(reader, "CLIENT TRACKINGINFO");
-    assert!(info.contains("broken_redirect"), "{info}");
+    rig.expect_contains(reader, "CLIENT TRACKINGINFO", "broken_redirect");
 }
 
 #[test]
 fn client_caching_applies_only_to_next_command() {
     let mut rig = Rig::standalone("");
-    let (reader, writer) = (resp3_client(&mut rig), rig.client());
+    let (reader, writer) = (rig.resp3_client(), rig.client());
     rig.ask(reader, "CLIENT TRACKING on OPTIN");
     rig.ask(reader, "GET a");
     rig.ask(reader, "CLIENT CACHING yes");
     rig.ask(reader, "GET b");
     rig.ask(reader, "GET c");
     rig.ask(writer, "MSET a 1 b 1 c 1");
-    assert_eq!(rig.read(reader), invalidation(&["b"]));
+    rig.expect_output(reader, &invalidation(&["b"]));
     rig.ask(reader, "CLIENT TRACKING off");
     rig.ask(reader, "CLIENT TRACKING on OPTOUT");
     rig.ask(reader, "CLIENT CACHING no");
     rig.ask(reader, "GET a");
     rig.ask(reader, "GET b");
     rig.ask(writer, "MSET a 2 b 2");
-    assert_eq!(rig.read(reader), invalidation(&["b"]));
+    rig.expect_output(reader, &invalidation(&["b"]));
 }
 
 #[test]
 fn bcast_invalidations_are_grouped_by_prefix() {
     let mut rig = Rig::standalone("");
-    let (listener, writer) = (resp3_client(&mut rig), rig.client());
+    let (listener, writer) = (rig.resp3_client(), rig.client());
     let on = "CLIENT TRACKING on BCAST PREFIX user: PREFIX shop:";
-    assert_eq!(rig.ask(listener, on), "+OK\r\n");
+    rig.expect(listener, on, "+OK\r\n");
     rig.ask(writer, "MSET user:1 a user:2 b other c shop:1 d");
     assert_eq!(
         rig.read(listener),
         invalidation(&["shop:1"]) + &invalidation(&["user:1", "user:2"])
     );
-    assert_eq!(
-        rig.ask(listener, "CLIENT TRACKING on BCAST PREFIX user:7"),
-        "-ERR Prefix 'user:7' overlaps with an existing prefix 'user:'. Prefixes for a single client must not overlap.\r\n"
-    );
+    let expected = "-ERR Prefix 'user:7' overlaps with an existing prefix 'user:'. Prefixes for a single client must not overlap.\r\n";
+    rig.expect(listener, "CLIENT TRACKING on BCAST PREFIX user:7", expected);
     rig.ask(listener, "CLIENT TRACKING off");
     rig.ask(writer, "SET user:1 x");
-    assert_eq!(rig.read(listener), "");
+    rig.expect_output(listener, "");
 }
 
 #[test]
 fn lowering_tracking_table_max_keys_invalidates_excess_keys() {
     let mut rig = Rig::standalone("");
-    let (reader, operator) = (resp3_client(&mut rig), rig.client());
+    let (reader, operator) = (rig.resp3_client(), rig.client());
     rig.ask(reader, "CLIENT TRACKING ON");
     rig.ask(reader, "MGET a b c");
     rig.ask(operator, "CONFIG SET tracking-table-max-keys 1");
@@ -184,16 +170,13 @@ fn lowering_tracking_table_max_keys_invalidates_excess_keys() {
 #[test]
 fn oldest_tracked_key_is_invalidated_when_the_tracking_table_is_full() {
     let mut rig = Rig::standalone("tracking-table-max-keys 2");
-    let reader = resp3_client(&mut rig);
-    rig.ask(reader, "CLIENT TRACKING on");
-    rig.ask(reader, "GET a");
-    rig.ask(reader, "GET b");
+    let reader = rig.resp3_client();
+    rig.ask_all(reader, &["CLIENT TRACKING on", "GET a", "GET b"]);
     assert_eq!(
         rig.ask(reader, "GET c"),
         "_\r\n".to_owned() + &invalidation(&["a"])
     );
-    let info = rig.ask(reader, "INFO stats");
-    assert!(info.contains("tracking_total_keys:2\r\n"), "{info}");
+    rig.expect_contains(reader, "INFO stats", "tracking_total_keys:2\r\n");
 }
 
 /// The empty prefix, which matches every key, is added to them.
@@ -204,14 +187,14 @@ fn enabling_bcast_tracking_again_without_a_prefix_keeps_the_earlier_prefixes() {
     rig.ask(client, "CLIENT TRACKING ON BCAST");
     let info = rig.ask(client, "CLIENT TRACKINGINFO");
     assert!(info.ends_with("*2\r\n$0\r\n\r\n$3\r\nfoo\r\n"), "{info}");
-    let refusal = rig.ask(client, "CLIENT TRACKING ON BCAST PREFIX zoo");
-    assert!(refusal.contains("overlaps with an existing prefix ''"));
+    let expected = "overlaps with an existing prefix ''";
+    rig.expect_contains(client, "CLIENT TRACKING ON BCAST PREFIX zoo", expected);
 }
 
 #[test]
 fn tracked_keys_are_removed_after_client_disconnects() {
     let mut rig = Rig::standalone("");
-    let (one, two, other) = (resp3_client(&mut rig), resp3_client(&mut rig), rig.client());
+    let (one, two, other) = (rig.resp3_client(), rig.resp3_client(), rig.client());
     for n in 0..100 {
         rig.ask(other, &format!("SET k{n} v"));
     }

@@ -2,24 +2,22 @@
 
 mod routing;
 
-use std::sync::Arc;
-
 use shoal_core::{ToControl, ToData};
 
-use crate::support::{Rig, encode, half_a_cluster, whole_cluster};
+use crate::support::{Rig, assert_contains, encode, half_a_cluster, whole_cluster};
 
 #[test]
 fn exec_runs_queued_commands_and_returns_their_replies() {
     let (mut rig, [client, other]) = Rig::standalone("").with_clients();
-    assert_eq!(rig.ask(client, "MULTI"), "+OK\r\n");
-    assert_eq!(rig.ask(client, "SET k 5"), "+QUEUED\r\n");
-    assert_eq!(rig.ask(client, "INCR k"), "+QUEUED\r\n");
-    assert_eq!(rig.ask(client, "PING"), "+QUEUED\r\n");
-    assert_eq!(rig.ask(other, "GET k"), "$-1\r\n");
-    assert_eq!(rig.ask(client, "EXEC"), "*3\r\n+OK\r\n:6\r\n+PONG\r\n");
-    assert_eq!(rig.ask(other, "GET k"), "$1\r\n6\r\n");
-    assert_eq!(rig.ask(client, "EXEC"), "-ERR EXEC without MULTI\r\n");
-    assert_eq!(rig.ask(client, "DISCARD"), "-ERR DISCARD without MULTI\r\n");
+    rig.expect(client, "MULTI", "+OK\r\n");
+    rig.expect(client, "SET k 5", "+QUEUED\r\n");
+    rig.expect(client, "INCR k", "+QUEUED\r\n");
+    rig.expect(client, "PING", "+QUEUED\r\n");
+    rig.expect(other, "GET k", "$-1\r\n");
+    rig.expect(client, "EXEC", "*3\r\n+OK\r\n:6\r\n+PONG\r\n");
+    rig.expect(other, "GET k", "$1\r\n6\r\n");
+    rig.expect(client, "EXEC", "-ERR EXEC without MULTI\r\n");
+    rig.expect(client, "DISCARD", "-ERR DISCARD without MULTI\r\n");
 }
 
 #[test]
@@ -39,25 +37,19 @@ fn pipelined_transactions_reply_in_order() {
 fn empty_exec_returns_empty_array_and_discard_drops_queue() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     rig.ask(client, "MULTI");
-    assert_eq!(rig.ask(client, "EXEC"), "*0\r\n");
-    rig.ask(client, "MULTI");
-    rig.ask(client, "SET k 1");
-    assert_eq!(rig.ask(client, "DISCARD"), "+OK\r\n");
-    assert_eq!(rig.ask(client, "GET k"), "$-1\r\n");
+    rig.expect(client, "EXEC", "*0\r\n");
+    rig.multi(client, &["SET k 1"]);
+    rig.expect(client, "DISCARD", "+OK\r\n");
+    rig.expect(client, "GET k", "$-1\r\n");
 }
 
 #[test]
 fn runtime_error_in_transaction_does_not_stop_later_commands() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
-    for command in ["MULTI", "SET k text", "INCR k", "SET l 1"] {
-        rig.ask(client, command);
-    }
-    assert_eq!(
-        rig.ask(client, "EXEC"),
-        "*3\r\n+OK\r\n-ERR value is not an integer or out of range\r\n+OK\r\n"
-    );
-    let stats = rig.ask(client, "INFO errorstats");
-    assert!(stats.contains("errorstat_ERR:count=1\r\n"), "{stats}");
+    rig.ask_all(client, &["MULTI", "SET k text", "INCR k", "SET l 1"]);
+    let expected = "*3\r\n+OK\r\n-ERR value is not an integer or out of range\r\n+OK\r\n";
+    rig.expect(client, "EXEC", expected);
+    rig.expect_contains(client, "INFO errorstats", "errorstat_ERR:count=1\r\n");
 }
 
 #[test]
@@ -65,42 +57,31 @@ fn error_while_queueing_aborts_exec() {
     const ABORTED: &str = "-EXECABORT Transaction discarded because of previous errors.\r\n";
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     for wrong in ["NOSUCH x", "GET", "CLIENT NOSUCH", "SHUTDOWN NOW"] {
-        rig.ask(client, "MULTI");
-        rig.ask(client, "SET k 1");
-        let refusal = rig.ask(client, wrong);
-        assert!(refusal.starts_with("-ERR "), "{refusal}");
-        assert_eq!(rig.ask(client, "SET k 2"), "+QUEUED\r\n");
+        rig.multi(client, &["SET k 1"]);
+        rig.expect_prefix(client, wrong, "-ERR ");
+        rig.expect(client, "SET k 2", "+QUEUED\r\n");
         assert_eq!(rig.ask(client, "EXEC"), ABORTED, "{wrong}");
-        assert_eq!(rig.ask(client, "GET k"), "$-1\r\n");
+        rig.expect(client, "GET k", "$-1\r\n");
     }
     rig.ask(client, "MULTI");
-    assert_eq!(
-        rig.ask(client, "PSYNC ? -1"),
-        "-ERR Command not allowed inside a transaction\r\n"
-    );
+    let expected = "-ERR Command not allowed inside a transaction\r\n";
+    rig.expect(client, "PSYNC ? -1", expected);
     rig.ask(client, "EXEC now");
-    assert_eq!(rig.ask(client, "EXEC"), "-ERR EXEC without MULTI\r\n");
+    rig.expect(client, "EXEC", "-ERR EXEC without MULTI\r\n");
 }
 
 #[test]
 fn multi_or_watch_inside_transaction_returns_error_but_does_not_abort_it() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     rig.ask(client, "MULTI");
-    assert_eq!(
-        rig.ask(client, "MULTI"),
-        "-ERR MULTI calls can not be nested\r\n"
-    );
-    assert_eq!(
-        rig.ask(client, "WATCH k"),
-        "-ERR WATCH inside MULTI is not allowed\r\n"
-    );
+    rig.expect(client, "MULTI", "-ERR MULTI calls can not be nested\r\n");
+    let expected = "-ERR WATCH inside MULTI is not allowed\r\n";
+    rig.expect(client, "WATCH k", expected);
     rig.ask(client, "PING");
-    assert_eq!(rig.ask(client, "EXEC"), "*1\r\n+PONG\r\n");
+    rig.expect(client, "EXEC", "*1\r\n+PONG\r\n");
     rig.ask(client, "MULTI");
-    assert_eq!(
-        rig.ask(client, "EXEC now"),
-        "-EXECABORT Transaction discarded because of: wrong number of arguments for 'exec' command\r\n"
-    );
+    let expected = "-EXECABORT Transaction discarded because of: wrong number of arguments for 'exec' command\r\n";
+    rig.expect(client, "EXEC now", expected);
 }
 
 #[test]
@@ -112,10 +93,8 @@ fn hello_in_transaction_switches_protocol_of_later_replies() {
     let answer = rig.ask(client, "EXEC");
     assert!(answer.starts_with("*4\r\n*0\r\n%7\r\n"), "{answer}");
     assert!(answer.ends_with("%0\r\n_\r\n"), "{answer}");
-    for command in ["WATCH k", "SET k 1", "MULTI"] {
-        rig.ask(client, command);
-    }
-    assert_eq!(rig.ask(client, "EXEC"), "_\r\n");
+    rig.ask_all(client, &["WATCH k", "SET k 1", "MULTI"]);
+    rig.expect(client, "EXEC", "_\r\n");
 }
 
 #[test]
@@ -126,11 +105,8 @@ fn select_in_transaction_switches_database() {
     ] {
         rig.ask(client, command);
     }
-    assert_eq!(
-        rig.ask(client, "EXEC"),
-        "*5\r\n+OK\r\n+OK\r\n+OK\r\n:0\r\n+OK\r\n"
-    );
-    assert_eq!(rig.ask(client, "GET k"), "$1\r\n3\r\n");
+    rig.expect(client, "EXEC", "*5\r\n+OK\r\n+OK\r\n+OK\r\n:0\r\n+OK\r\n");
+    rig.expect(client, "GET k", "$1\r\n3\r\n");
 }
 
 #[test]
@@ -139,11 +115,10 @@ fn client_list_shows_transaction_state() {
     let line = |rig: &mut Rig| rig.ask(other, "CLIENT LIST ID 1");
     assert!(line(&mut rig).contains(" multi=-1 "));
     rig.ask(client, "WATCH k");
-    rig.ask(client, "MULTI");
-    rig.ask(client, "PING");
+    rig.multi(client, &["PING"]);
     let shown = line(&mut rig);
-    assert!(shown.contains(" flags=x "), "{shown}");
-    assert!(shown.contains(" multi=1 "), "{shown}");
+    assert_contains(&shown, " flags=x ");
+    assert_contains(&shown, " multi=1 ");
     rig.ask(other, "SET k 1");
     assert!(line(&mut rig).contains(" flags=xd "));
     rig.ask(client, "EXEC");
@@ -155,62 +130,49 @@ fn reset_and_quit_in_transaction_run_immediately() {
     let (mut rig, [client, other]) = Rig::standalone("").with_clients();
     rig.ask(client, "WATCH k");
     rig.ask(client, "MULTI");
-    assert_eq!(rig.ask(client, "RESET"), "+RESET\r\n");
-    assert_eq!(rig.ask(client, "EXEC"), "-ERR EXEC without MULTI\r\n");
+    rig.expect(client, "RESET", "+RESET\r\n");
+    rig.expect(client, "EXEC", "-ERR EXEC without MULTI\r\n");
     rig.ask(other, "SET k 1");
     rig.ask(client, "MULTI");
     assert_eq!(rig.ask(client, "EXEC"), "*0\r\n", "no longer watched");
     rig.ask(client, "MULTI");
-    assert_eq!(rig.ask(client, "QUIT"), "+OK\r\n");
+    rig.expect(client, "QUIT", "+OK\r\n");
     assert!(rig.closed.contains(&client));
 }
 
 #[test]
 fn transaction_with_write_is_aborted_on_replica() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
-    for command in ["MULTI", "GET k", "SET k 1"] {
-        rig.ask(client, command);
-    }
+    rig.ask_all(client, &["MULTI", "GET k", "SET k 1"]);
     let other = rig.client();
     rig.ask(other, "REPLICAOF 127.0.0.1 7001");
-    assert_eq!(
-        rig.ask(client, "EXEC"),
-        "-EXECABORT Transaction discarded because of: READONLY You can't write against a read only replica.\r\n"
-    );
+    let expected = "-EXECABORT Transaction discarded because of: READONLY You can't write against a read only replica.\r\n";
+    rig.expect(client, "EXEC", expected);
+    rig.multi(client, &["GET k"]);
+    rig.expect(client, "EXEC", "*1\r\n$-1\r\n");
     rig.ask(client, "MULTI");
-    rig.ask(client, "GET k");
-    assert_eq!(rig.ask(client, "EXEC"), "*1\r\n$-1\r\n");
-    rig.ask(client, "MULTI");
-    let refusal = rig.ask(client, "SET k 1");
-    assert!(refusal.starts_with("-READONLY "), "{refusal}");
-    assert!(rig.ask(client, "EXEC").starts_with("-EXECABORT "));
+    rig.expect_prefix(client, "SET k 1", "-READONLY ");
+    rig.expect_prefix(client, "EXEC", "-EXECABORT ");
 }
 
 #[test]
 fn write_pause_defers_exec_only_if_transaction_may_write() {
     let (mut rig, [client, reader, other]) = Rig::standalone("").with_clients();
-    for command in ["MULTI", "SET k 1"] {
-        rig.ask(client, command);
-    }
-    for command in ["MULTI", "GET k"] {
-        rig.ask(reader, command);
-    }
+    rig.ask_all(client, &["MULTI", "SET k 1"]);
+    rig.ask_all(reader, &["MULTI", "GET k"]);
     let counter = rig.client();
-    for command in ["MULTI", "PFCOUNT hll"] {
-        rig.ask(counter, command);
-    }
+    rig.ask_all(counter, &["MULTI", "PFCOUNT hll"]);
     rig.ask(other, "CLIENT PAUSE 1000 WRITE");
-    assert_eq!(rig.ask(client, "EXEC"), "");
+    rig.expect(client, "EXEC", "");
     assert_eq!(
         rig.ask(counter, "EXEC"),
         "",
         "PFCOUNT may write its cached count, so it should be paused"
     );
-    let info = rig.ask(other, "INFO clients");
-    assert!(info.contains("blocked_clients:2\r\n"), "{info}");
-    assert_eq!(rig.ask(reader, "EXEC"), "*1\r\n$-1\r\n");
+    rig.expect_contains(other, "INFO clients", "blocked_clients:2\r\n");
+    rig.expect(reader, "EXEC", "*1\r\n$-1\r\n");
     rig.advance_ms(1000);
-    assert_eq!(rig.read(client), "*1\r\n+OK\r\n");
+    rig.expect_output(client, "*1\r\n+OK\r\n");
 }
 
 #[test]
@@ -225,7 +187,7 @@ fn transaction_with_a_read_only_script_runs_while_writes_are_paused() {
         ),
         "+QUEUED\r\n"
     );
-    assert_eq!(rig.ask(client, "EXEC"), "*1\r\n:12\r\n");
+    rig.expect(client, "EXEC", "*1\r\n:12\r\n");
 }
 
 #[test]
@@ -243,9 +205,8 @@ fn queued_commands_count_toward_query_buffer_limit() {
 #[test]
 fn wait_in_transaction_does_not_block() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
-    rig.ask(client, "MULTI");
-    rig.ask(client, "WAIT 1 0");
-    assert_eq!(rig.ask(client, "EXEC"), "*1\r\n:0\r\n");
+    rig.multi(client, &["WAIT 1 0"]);
+    rig.expect(client, "EXEC", "*1\r\n:0\r\n");
 }
 
 /// The transaction waits for the reply of the control plane.
@@ -253,9 +214,7 @@ fn wait_in_transaction_does_not_block() {
 fn cluster_command_in_transaction_finishes_before_the_next_command_runs() {
     let (mut rig, [client]) = Rig::cluster(whole_cluster(), "").with_clients();
     rig.messages();
-    for command in ["MULTI", "SET a 1", "CLUSTER MYID", "GET a"] {
-        rig.ask(client, command);
-    }
+    rig.ask_all(client, &["MULTI", "SET a 1", "CLUSTER MYID", "GET a"]);
     let pipeline = [encode("EXEC"), encode("PING")].concat();
     assert_eq!(rig.send(client, &pipeline), "*3\r\n+OK\r\n");
     let asked = rig.messages();
@@ -268,7 +227,7 @@ fn cluster_command_in_transaction_finishes_before_the_next_command_runs() {
         ticket: ticket.expect("a request to the control plane"),
         reply,
     });
-    assert_eq!(rig.read(client), "$2\r\nme\r\n$1\r\n1\r\n+PONG\r\n");
+    rig.expect_output(client, "$2\r\nme\r\n$1\r\n1\r\n+PONG\r\n");
 }
 
 #[test]
@@ -277,32 +236,26 @@ fn cluster_transaction_requires_single_local_slot() {
     // `bar` (slot 5061) and `b` (3300) are local, and `foo` (12182) is not.
     rig.ask(client, "MULTI");
     let moved = "-MOVED 12182 127.0.0.1:21301\r\n";
-    assert_eq!(rig.ask(client, "SET foo 1"), moved);
-    assert!(rig.ask(client, "EXEC").starts_with("-EXECABORT "));
+    rig.expect(client, "SET foo 1", moved);
+    rig.expect_prefix(client, "EXEC", "-EXECABORT ");
     rig.ask(client, "MULTI");
-    assert_eq!(rig.ask(client, "SET bar 1"), "+QUEUED\r\n");
-    assert_eq!(rig.ask(client, "SET b 1"), "+QUEUED\r\n");
-    assert_eq!(
-        rig.ask(client, "EXEC"),
-        "-CROSSSLOT Keys in request don't hash to the same slot\r\n"
-    );
-    assert_eq!(rig.ask(client, "EXEC"), "-ERR EXEC without MULTI\r\n");
-    assert_eq!(rig.ask(client, "EXISTS bar"), ":0\r\n");
-    for command in ["MULTI", "SET {bar}1 1", "PING", "SET {bar}2 1"] {
-        rig.ask(client, command);
-    }
-    assert_eq!(rig.ask(client, "EXEC"), "*3\r\n+OK\r\n+PONG\r\n+OK\r\n");
+    rig.expect(client, "SET bar 1", "+QUEUED\r\n");
+    rig.expect(client, "SET b 1", "+QUEUED\r\n");
+    let expected = "-CROSSSLOT Keys in request don't hash to the same slot\r\n";
+    rig.expect(client, "EXEC", expected);
+    rig.expect(client, "EXEC", "-ERR EXEC without MULTI\r\n");
+    rig.expect(client, "EXISTS bar", ":0\r\n");
+    rig.ask_all(client, &["MULTI", "SET {bar}1 1", "PING", "SET {bar}2 1"]);
+    rig.expect(client, "EXEC", "*3\r\n+OK\r\n+PONG\r\n+OK\r\n");
 }
 
 #[test]
 fn exec_after_slot_is_lost_returns_moved() {
     let (mut rig, [client]) = Rig::cluster(whole_cluster(), "").with_clients();
-    for command in ["MULTI", "SET foo 1"] {
-        rig.ask(client, command);
-    }
-    rig.control(ToData::View(Arc::new(half_a_cluster())));
-    assert_eq!(rig.ask(client, "EXEC"), "-MOVED 12182 127.0.0.1:21301\r\n");
-    assert_eq!(rig.ask(client, "EXEC"), "-ERR EXEC without MULTI\r\n");
+    rig.ask_all(client, &["MULTI", "SET foo 1"]);
+    rig.set_view(half_a_cluster());
+    rig.expect(client, "EXEC", "-MOVED 12182 127.0.0.1:21301\r\n");
+    rig.expect(client, "EXEC", "-ERR EXEC without MULTI\r\n");
 }
 
 #[test]
@@ -310,11 +263,11 @@ fn client_reply_inside_multi_aborts_transaction() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     for mode in ["ON", "OFF", "SKIP"] {
         rig.ask(client, "MULTI");
-        let reply = rig.ask(client, &format!("CLIENT REPLY {mode}"));
-        assert_eq!(reply, "-ERR Command not allowed inside a transaction\r\n");
-        assert_eq!(rig.ask(client, "INCR n"), "+QUEUED\r\n");
-        assert!(rig.ask(client, "EXEC").starts_with("-EXECABORT "));
-        assert_eq!(rig.ask(client, "GET n"), "$-1\r\n");
+        let expected = "-ERR Command not allowed inside a transaction\r\n";
+        rig.expect(client, &format!("CLIENT REPLY {mode}"), expected);
+        rig.expect(client, "INCR n", "+QUEUED\r\n");
+        rig.expect_prefix(client, "EXEC", "-EXECABORT ");
+        rig.expect(client, "GET n", "$-1\r\n");
     }
 }
 
@@ -323,7 +276,7 @@ fn acl_checks_in_a_transaction_use_the_database_chosen_by_a_queued_select() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     let rules = "(db=0 +@all -@read ~*) (db=2 +@all -@write ~*)";
     rig.ask(client, &format!("ACL SETUSER app on nopass {rules}"));
-    assert_eq!(rig.ask(client, "AUTH app x"), "+OK\r\n");
+    rig.expect(client, "AUTH app x", "+OK\r\n");
     for (selects, allowed, denied) in [
         (&["2"][..], "GET k", "SET k v"),
         (&["2", "0"], "SET k v", "GET k"),
@@ -340,7 +293,7 @@ fn acl_checks_in_a_transaction_use_the_database_chosen_by_a_queued_select() {
         assert_eq!(rig.ask(client, allowed), "+QUEUED\r\n", "{selects:?}");
         let reply = rig.ask(client, denied);
         assert!(reply.starts_with("-NOPERM "), "{selects:?}: {reply}");
-        assert!(rig.ask(client, "EXEC").starts_with("-EXECABORT "));
+        rig.expect_prefix(client, "EXEC", "-EXECABORT ");
     }
 }
 
@@ -369,9 +322,8 @@ fn client_list_shows_last_received_command() {
             "{command}: {line}"
         );
     }
-    rig.ask(client, "MULTI");
-    rig.ask(client, "CLIENT INFO");
-    assert!(rig.ask(client, "EXEC").contains(" cmd=exec "));
+    rig.multi(client, &["CLIENT INFO"]);
+    rig.expect_contains(client, "EXEC", " cmd=exec ");
 }
 
 #[test]
@@ -388,6 +340,6 @@ fn client_kill_in_transaction_takes_effect_before_the_next_command() {
         rig.ask(client, command);
     }
     let replies = "*3\r\n:2\r\n*2\r\n$1\r\nc\r\n:0\r\n:1\r\n";
-    assert_eq!(rig.ask(client, "EXEC"), replies);
-    assert_eq!(rig.ask(client, "LLEN list"), ":1\r\n");
+    rig.expect(client, "EXEC", replies);
+    rig.expect(client, "LLEN list", ":1\r\n");
 }

@@ -27,10 +27,10 @@ fn replicate(net: &mut Net) {
 #[test]
 fn waitaof_local_blocks_until_fsync() {
     let mut net = servers(["everysec", "no"]);
-    assert_eq!(net.ask(0, "WAITAOF 1 0 0"), "*2\r\n:1\r\n:0\r\n");
+    net.expect(0, "WAITAOF 1 0 0", "*2\r\n:1\r\n:0\r\n");
     net.rigs[0].disk_stalls = true;
     net.ask(0, "SET a 1");
-    assert_eq!(net.ask(0, "WAITAOF 1 0 0"), "");
+    net.expect(0, "WAITAOF 1 0 0", "");
     net.advance_ms(2500);
     assert_eq!(
         net.read(0),
@@ -55,17 +55,17 @@ fn pipeline_resumes_as_soon_as_waitaof_completes() {
     while rig.disk_step() {
         rig.drain();
     }
-    assert_eq!(rig.read(client), "*2\r\n:1\r\n:0\r\n+PONG\r\n");
+    rig.expect_output(client, "*2\r\n:1\r\n:0\r\n+PONG\r\n");
 }
 
 #[test]
 fn waitaof_times_out_and_reports_no_fsync_when_appendfsync_is_no() {
     let mut net = servers(["no", "no"]);
     net.ask(0, "SET a 1");
-    assert_eq!(net.ask(0, "WAITAOF 1 0 100"), "");
+    net.expect(0, "WAITAOF 1 0 100", "");
     net.advance_ms(120);
     assert_eq!(net.read(0), "*2\r\n:0\r\n:0\r\n");
-    assert_eq!(net.ask(0, "WAITAOF 0 0 0"), "*2\r\n:0\r\n:0\r\n");
+    net.expect(0, "WAITAOF 0 0 0", "*2\r\n:0\r\n:0\r\n");
 }
 
 #[test]
@@ -100,7 +100,7 @@ fn waitaof_succeeds_when_only_pings_were_replicated_since_the_last_write() {
     net.ask(0, "SET a 1");
     net.advance_ms(4000);
     let both = "*2\r\n:1\r\n:1\r\n";
-    assert_eq!(net.ask(0, "WAITAOF 1 1 0"), both);
+    net.expect(0, "WAITAOF 1 1 0", both);
     let other = net.rigs[0].client();
     assert_eq!(net.ask_as(0, other, "WAITAOF 1 1 0"), both);
 }
@@ -111,7 +111,7 @@ fn waitaof_does_not_count_replica_without_aof() {
     net.ask(1, "CONFIG SET appendonly no");
     replicate(&mut net);
     net.ask(0, "SET a 1");
-    assert_eq!(net.ask(0, "WAITAOF 0 1 2000"), "");
+    net.expect(0, "WAITAOF 0 1 2000", "");
     net.advance_ms(2100);
     assert_eq!(net.read(0), "*2\r\n:1\r\n:0\r\n");
     net.ask(1, "CONFIG SET appendonly yes");
@@ -125,7 +125,7 @@ fn waitaof_does_not_count_replica_without_aof() {
 fn waitaof_local_fails_when_aof_is_disabled() {
     let mut net = servers(["no", "no"]);
     net.ask(0, "SET a 1");
-    assert_eq!(net.ask(0, "WAITAOF 1 0 0"), "");
+    net.expect(0, "WAITAOF 1 0 0", "");
     let other = net.rigs[0].client();
     net.ask_as(0, other, "CONFIG SET appendonly no");
     assert_eq!(net.read(0), AOF_DISABLED);
@@ -147,13 +147,10 @@ fn waitaof_validates_its_arguments_before_refusing_to_run_on_a_replica() {
         ("WAITAOF 1 0 -1", "timeout is negative"),
         ("WAITAOF 1 0 9223372036854775807", "timeout is out of range"),
     ] {
-        let answer = net.ask(1, command);
-        assert_eq!(answer, format!("-ERR {error}\r\n"), "{command}");
+        net.expect(1, command, &format!("-ERR {error}\r\n"));
     }
-    assert!(
-        net.ask(1, "WAITAOF 0 0 0")
-            .starts_with("-ERR WAITAOF cannot be used with replica instances.")
-    );
+    let expected = "-ERR WAITAOF cannot be used with replica instances.";
+    net.expect_prefix(1, "WAITAOF 0 0 0", expected);
 }
 
 #[test]
@@ -162,6 +159,5 @@ fn waitaof_in_transaction_does_not_block() {
     net.ask(0, "MULTI");
     net.ask(0, "SET a 1");
     net.ask(0, "WAITAOF 1 1 0");
-    let answer = net.ask(0, "EXEC");
-    assert_eq!(answer, "*2\r\n+OK\r\n*2\r\n:1\r\n:0\r\n");
+    net.expect(0, "EXEC", "*2\r\n+OK\r\n*2\r\n:1\r\n:0\r\n");
 }

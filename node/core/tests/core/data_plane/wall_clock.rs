@@ -16,7 +16,7 @@ fn everysec_keeps_syncing_after_clock_steps_back() {
     let client = rig.client();
     rig.now.unix_micros -= HOUR_MICROS;
     for count in 1..=50 {
-        assert_eq!(rig.ask(client, "INCR n"), format!(":{count}\r\n"));
+        rig.expect(client, "INCR n", &format!(":{count}\r\n"));
         rig.advance_ms(200);
     }
     assert_eq!(info(&mut rig, "aof_delayed_fsync"), "0");
@@ -46,11 +46,11 @@ fn failed_save_is_retried_after_clock_steps_back() {
     rig.ask(client, "SET a 1");
     rig.disk.fail_after(0, full());
     ask(&mut rig, client, "BGSAVE");
-    assert!(rig.ask(client, "SET a 2").starts_with("-MISCONF"));
+    rig.expect_prefix(client, "SET a 2", "-MISCONF");
 
     rig.now.unix_micros -= HOUR_MICROS;
     rig.advance_ms(7_000);
-    assert_eq!(rig.ask(client, "SET a 2"), "+OK\r\n");
+    rig.expect(client, "SET a 2", "+OK\r\n");
 }
 
 #[test]
@@ -63,6 +63,6 @@ fn idle_time_and_access_frequency_of_a_key_are_unaffected_when_the_clock_steps_b
         let client = rig.client();
         rig.ask(client, "SET a 1");
         rig.now.unix_micros -= HOUR_MICROS;
-        assert_eq!(rig.ask(client, command), expected);
+        rig.expect(client, command, expected);
     }
 }

@@ -7,8 +7,7 @@ const DONE: &str = "*1\r\n+PONG\r\n";
 const ABORTED: &str = "*-1\r\n";
 
 fn exec(rig: &mut Rig, client: shoal_core::ClientId) -> String {
-    rig.ask(client, "MULTI");
-    rig.ask(client, "PING");
+    rig.multi(client, &["PING"]);
     rig.ask(client, "EXEC")
 }
 
@@ -20,9 +19,7 @@ fn outcome(setup: &[&str], commands: &[&str]) -> String {
         assert!(!answer.starts_with('-'), "{command}: {answer}");
     }
     rig.ask(client, "WATCH k");
-    for command in commands {
-        rig.ask(other, command);
-    }
+    rig.ask_all(other, commands);
     exec(&mut rig, client)
 }
 
@@ -178,7 +175,7 @@ fn disconnect_clears_watched_keys() {
     let (mut rig, [client, other]) = Rig::standalone("").with_clients();
     rig.ask(client, "WATCH k");
     rig.disconnect(client);
-    assert_eq!(rig.ask(other, "SET k 1"), "+OK\r\n");
+    rig.expect(other, "SET k 1", "+OK\r\n");
     let next = rig.client();
     assert_eq!(exec(&mut rig, next), DONE);
 }
@@ -199,7 +196,7 @@ fn expiry_of_watched_key_aborts_exec() {
     rig.ask(client, "WATCH k");
     rig.advance_ms(2000);
     // This read deletes the key through lazy expiry.
-    assert_eq!(rig.ask(other, "GET k"), "$-1\r\n");
+    rig.expect(other, "GET k", "$-1\r\n");
     assert_eq!(exec(&mut rig, client), ABORTED);
 }
 
@@ -208,14 +205,10 @@ fn expiry_of_watched_key_aborts_exec() {
 fn outcome_with_expired_keys(setup: &[&str], commands: &[&str]) -> String {
     let (mut rig, [client, other]) = Rig::standalone("enable-debug-command yes").with_clients();
     rig.ask(other, "DEBUG SET-ACTIVE-EXPIRE 0");
-    for command in setup {
-        rig.ask(other, command);
-    }
+    rig.ask_all(other, setup);
     rig.advance_ms(1000);
     rig.ask(client, "WATCH k");
-    for command in commands {
-        rig.ask(other, command);
-    }
+    rig.ask_all(other, commands);
     exec(&mut rig, client)
 }
 

@@ -1,6 +1,6 @@
 //! Helpers for tests of RDB and AOF persistence.
 
-use shoal_core::{ClientId, DataEvent, DiskError, DiskErrorKind};
+use shoal_core::{ClientId, DataEvent, DiskError, DiskErrorKind, MemoryDisk};
 
 use super::{Rig, info_field};
 
@@ -22,6 +22,13 @@ pub fn aof_path(suffix: &str) -> String {
     format!("appendonlydir/appendonly.aof.{suffix}")
 }
 
+/// Returns a disk that holds one file.
+pub fn disk_with(path: &str, bytes: &[u8]) -> MemoryDisk {
+    let mut disk = MemoryDisk::default();
+    disk.put(path, bytes);
+    disk
+}
+
 pub fn fatal(rig: &Rig) -> bool {
     rig.has_event(|event| matches!(event, DataEvent::Fatal { .. }))
 }
@@ -32,6 +39,11 @@ pub fn info(rig: &mut Rig, field: &str) -> String {
     let text = rig.ask(client, "INFO");
     rig.disconnect(client);
     info_field(&text, field).unwrap_or_default().to_owned()
+}
+
+/// Returns a numeric field of `INFO`, which must exist.
+pub fn stat(rig: &mut Rig, field: &str) -> u64 {
+    info(rig, field).parse().expect(field)
 }
 
 pub fn digest(rig: &mut Rig) -> String {

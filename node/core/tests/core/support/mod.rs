@@ -6,6 +6,7 @@ pub mod files;
 pub mod net;
 pub mod pair;
 
+use core::fmt::Display;
 use core::time::Duration;
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -152,7 +153,7 @@ impl Rig {
     /// Creates a cluster node with the given view. `text` holds further lines of redis.conf.
     pub fn cluster(view: ClusterView, text: &str) -> Self {
         let mut rig = Self::standalone(&format!("cluster-enabled yes\n{text}"));
-        rig.control(ToData::View(Arc::new(view)));
+        rig.set_view(view);
         rig
     }
 
@@ -161,8 +162,29 @@ impl Rig {
         self.drain();
     }
 
+    /// Passes a new view of the cluster, as the control plane does.
+    pub fn set_view(&mut self, view: ClusterView) {
+        self.control(ToData::View(Arc::new(view)));
+    }
+
+    /// Makes this cluster node a replica, as the control plane does.
+    pub fn become_replica_of(&mut self, primary: NodeId, host: &str, port: u16) {
+        let host = host.into();
+        self.control(ToData::BecomeReplicaOf {
+            primary,
+            host,
+            port,
+        });
+    }
+
     pub fn client(&mut self) -> ClientId {
         self.client_from("127.0.0.1:50000")
+    }
+
+    pub fn resp3_client(&mut self) -> ClientId {
+        let client = self.client();
+        self.ask(client, "HELLO 3");
+        client
     }
 
     pub fn client_from(&mut self, addr: &str) -> ClientId {
@@ -215,10 +237,49 @@ impl Rig {
         self.send(client, &encode_args(args))
     }
 
+    /// Sends a command and then calls [`Self::run_pending`]. Discards an immediate reply.
+    pub fn ask_and_run(&mut self, client: ClientId, command: &str) {
+        self.ask(client, command);
+        self.run_pending();
+    }
+
+    /// Sends the commands one at a time, and discards their replies.
+    pub fn ask_all(&mut self, client: ClientId, commands: &[&str]) {
+        for command in commands {
+            self.ask(client, command);
+        }
+    }
+
+    /// Sends `MULTI` and then the commands, and discards the replies. The transaction stays open.
+    pub fn multi(&mut self, client: ClientId, commands: &[&str]) {
+        self.ask(client, "MULTI");
+        self.ask_all(client, commands);
+    }
+
+    /// Sends a command and asserts that the reply is `expected`.
+    #[track_caller]
+    pub fn expect(&mut self, client: ClientId, command: &str, expected: &str) {
+        assert_eq!(self.ask(client, command), expected, "{command}");
+    }
+
+    /// Sends a command and asserts that the reply starts with `prefix`.
+    #[track_caller]
+    pub fn expect_prefix(&mut self, client: ClientId, command: &str, prefix: &str) {
+        let reply = self.ask(client, command);
+        assert!(reply.starts_with(prefix), "{command}: {reply}");
+    }
+
+    /// Sends a command and asserts that the reply contains `part`.
+    #[track_caller]
+    pub fn expect_contains(&mut self, client: ClientId, command: &str, part: &str) {
+        let reply = self.ask(client, command);
+        assert!(reply.contains(part), "{command}: {reply}");
+    }
+
     /// Sends a command and asserts that it blocks.
     #[track_caller]
     pub fn block(&mut self, client: ClientId, command: &str) {
-        assert_eq!(self.ask(client, command), "", "{command}");
+        self.expect(client, command, "");
     }
 
     /// Returns a field of `INFO`, which must exist.
@@ -234,6 +295,12 @@ impl Rig {
     /// Consumes and returns the client's pending output.
     pub fn read(&mut self, client: ClientId) -> String {
         String::from_utf8_lossy(&self.read_bytes(client)).into_owned()
+    }
+
+    /// Consumes the client's pending output and asserts that it is `expected`.
+    #[track_caller]
+    pub fn expect_output(&mut self, client: ClientId, expected: &str) {
+        assert_eq!(self.read(client), expected);
     }
 
     pub fn read_bytes(&mut self, client: ClientId) -> Vec<u8> {
@@ -307,8 +374,16 @@ impl Rig {
         self.events.iter().any(is_wanted)
     }
 
+    pub fn has_exited(&self) -> bool {
+        self.has_event(|event| matches!(event, DataEvent::Shutdown(_)))
+    }
+
     pub fn logged(&self, part: &str) -> bool {
         self.log.iter().any(|line| line.contains(part))
+    }
+
+    pub fn count_logged(&self, part: &str) -> usize {
+        self.log.iter().filter(|line| line.contains(part)).count()
     }
 
     /// Runs a `CONFIG SET` that waits for the control plane, which confirms it. Discards the other
@@ -329,6 +404,11 @@ impl Rig {
     }
 }
 
+#[track_caller]
+pub fn assert_contains(text: &str, part: &str) {
+    assert!(text.contains(part), "no {part:?} in {text}");
+}
+
 /// Encodes a space-separated command as a RESP array of bulk strings.
 pub fn encode(command: &str) -> Vec<u8> {
     encode_args(command.split(' '))
@@ -340,6 +420,12 @@ pub fn encode_args(args: impl IntoIterator<Item: AsRef<[u8]>>) -> Vec<u8> {
     let mut out = Vec::new();
     shoal_resp::write_command(&mut out, &args);
     out
+}
+
+/// Encodes a value as a RESP bulk string.
+pub fn bulk(value: impl Display) -> String {
+    let text = value.to_string();
+    format!("${}\r\n{text}\r\n", text.len())
 }
 
 /// Decodes a string from the JSON captures, which store bytes above 127 as Latin-1 characters.

@@ -29,6 +29,13 @@ impl Net {
         Self::new((0..count).map(rig).collect())
     }
 
+    /// Starts two servers, and makes server 1 a replica of server 0 with [`Self::replicate`].
+    pub fn replicated(text: &str) -> Self {
+        let mut net = Self::start(2, text);
+        net.replicate(1, 0);
+        net
+    }
+
     pub fn new(mut rigs: Vec<Rig>) -> Self {
         Self {
             clients: rigs.iter_mut().map(Rig::client).collect(),
@@ -67,6 +74,32 @@ impl Net {
     /// reply.
     pub fn ask(&mut self, n: usize, command: &str) -> String {
         self.ask_as(n, self.clients[n], command)
+    }
+
+    /// Runs [`Self::ask`] and asserts that the reply is `expected`.
+    #[track_caller]
+    pub fn expect(&mut self, n: usize, command: &str, expected: &str) {
+        assert_eq!(self.ask(n, command), expected, "{command}");
+    }
+
+    /// Runs [`Self::ask`] and asserts that the reply starts with `prefix`.
+    #[track_caller]
+    pub fn expect_prefix(&mut self, n: usize, command: &str, prefix: &str) {
+        let reply = self.ask(n, command);
+        assert!(reply.starts_with(prefix), "{command}: {reply}");
+    }
+
+    /// Runs [`Self::ask`] and asserts that the reply contains `part`.
+    #[track_caller]
+    pub fn expect_contains(&mut self, n: usize, command: &str, part: &str) {
+        let reply = self.ask(n, command);
+        assert!(reply.contains(part), "{command}: {reply}");
+    }
+
+    /// Makes server `n` a replica of server `primary`, and allows 1.5 s for the resync.
+    pub fn replicate(&mut self, n: usize, primary: usize) {
+        self.ask(n, &format!("REPLICAOF 127.0.0.1 {}", 7000 + primary));
+        self.advance_ms(1500);
     }
 
     /// Sends a command to server `n` and returns the reply, without delivering any replication

@@ -70,6 +70,13 @@ impl Pair {
             .expect("a pending connection request")
     }
 
+    /// Reports to the source that its pending connection is open, without involving the target.
+    pub fn connect_link(&mut self) -> DataLinkId {
+        let link = self.connecting_link();
+        self.link_input(link, LinkInput::Connected);
+        link
+    }
+
     pub fn link_input(&mut self, link: DataLinkId, input: LinkInput<'_>) {
         self.source.plane.handle_link(self.source.now, link, input);
         self.source.drain();

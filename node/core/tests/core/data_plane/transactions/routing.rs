@@ -1,8 +1,6 @@
 //! Cluster routing of transactions. Every key and channel is in slot 0.
 
-use std::sync::Arc;
-
-use shoal_core::{ClientId, ToData};
+use shoal_core::ClientId;
 use shoal_slots::{ClusterState, ClusterView, Role, Slot, SlotSet};
 
 use crate::support::{Rig, node, whole_cluster};
@@ -39,14 +37,14 @@ fn set_relation(rig: &mut Rig, relation: Relation) {
         }
     }
     builder.state(ClusterState::Ok);
-    rig.control(ToData::View(Arc::new(builder.build())));
+    rig.set_view(builder.build());
 }
 
 /// Returns a node that has `a` in database 0, and `b` and `c` in database 1.
 fn with_keys() -> Rig {
     let (mut rig, [client]) = Rig::cluster(whole_cluster(), "cluster-databases 4\n").with_clients();
     for command in ["SET {06S}a 1", "SELECT 1", "MSET {06S}b 2 {06S}c 3"] {
-        assert_eq!(rig.ask(client, command), "+OK\r\n");
+        rig.expect(client, command, "+OK\r\n");
     }
     rig
 }
@@ -54,9 +52,9 @@ fn with_keys() -> Rig {
 /// Sends `MULTI` and queues the comma-separated `commands`, in which `#` is the hash tag.
 #[track_caller]
 fn queue(rig: &mut Rig, client: ClientId, commands: &str) {
-    assert_eq!(rig.ask(client, "MULTI"), "+OK\r\n");
+    rig.expect(client, "MULTI", "+OK\r\n");
     for command in commands.replace('#', "{06S}").split(", ") {
-        assert_eq!(rig.ask(client, command), "+QUEUED\r\n", "{command}");
+        rig.expect(client, command, "+QUEUED\r\n");
     }
 }
 
@@ -106,7 +104,7 @@ fn exec_on_migration_target_looks_for_keys_in_selected_database() {
     rig.ask(client, "SELECT 1");
     rig.ask(client, "ASKING");
     queue(&mut rig, client, "SELECT 0, MSET #b 0 #c 0");
-    assert_eq!(rig.ask(client, "EXEC"), TRYAGAIN);
+    rig.expect(client, "EXEC", TRYAGAIN);
     queue(&mut rig, client, "SELECT 1");
     assert_eq!(rig.ask(client, "GET {06S}b"), MOVED, "without ASKING");
 }
@@ -156,7 +154,7 @@ fn transaction_cannot_recreate_a_migrated_key_on_the_source_node() {
     let reply = rig.ask(client, "EXEC");
     assert!(reply.starts_with("*2\r\n-NOPERM "), "{reply}");
     assert!(reply.ends_with(ASK), "{reply}");
-    assert_eq!(rig.ask(admin, "DBSIZE"), ":1\r\n");
+    rig.expect(admin, "DBSIZE", ":1\r\n");
 }
 
 /// Covers a replica, and the source and target of a slot migration.
