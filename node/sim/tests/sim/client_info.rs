@@ -69,9 +69,7 @@ fn zone_of_restarted_node_comes_from_its_configuration() {
     let mut world = cluster(&[]);
     set(&mut world, B, "availability-zone old");
     world.advance_ms(1000);
-    world.kill(B);
-    world.append_conf(B, "availability-zone new\n");
-    world.restart(B).unwrap();
+    world.reboot_with(B, "availability-zone new\n");
     let b = world.view(B).my_id();
     let is_new =
         |world: &World, host| world.view(host).node(&b).unwrap().availability_zone == "new";
@@ -163,7 +161,7 @@ fn replication_and_slot_migration_ignore_client_addresses() {
         world.follows(C, D) && world.is_fully_healthy()
     });
     assert_eq!(world.cmd(A, "GET foo"), "-MOVED 12182 192.0.2.4:7100\r\n");
-    let migrate = format!("CLUSTER MIGRATESLOTS SLOTSRANGE 12182 12182 NODE {}", id(A));
+    let migrate = migrate_slot(12182, id(A));
     assert_eq!(world.run(D, &[&migrate]), OK);
     world.wait_for(5000, |world| world.owner_of(b"foo") == Some(A));
     assert_eq!(world.run(A, &["GET foo"]), "$1\r\n1\r\n");

@@ -50,13 +50,6 @@ fn initial_values() -> [String; DATABASES] {
     core::array::from_fn(|db| format!("$1\r\n{db}\r\n"))
 }
 
-fn migrate_slots() -> String {
-    format!(
-        "CLUSTER MIGRATESLOTS SLOTSRANGE {SLOT} {SLOT} NODE {}",
-        id(TARGET)
-    )
-}
-
 #[test]
 fn atomic_migration_under_writes_moves_all_databases() {
     let mut world = cluster_with_keys();
@@ -64,7 +57,7 @@ fn atomic_migration_under_writes_moves_all_databases() {
     world.ask(writer, "SET {a}:moved x");
     let asker = world.client(SOURCE);
     assert_eq!(
-        world.ask(asker, &migrate_slots()),
+        world.ask(asker, &migrate_slot(SLOT, id(TARGET))),
         "",
         "the reply waits for the target"
     );
@@ -115,7 +108,7 @@ fn migration_to_target_with_fewer_databases_fails() {
     world.append_conf(TARGET, "cluster-databases 1\n");
     world.restart_empty(TARGET);
     world.advance_ms(5000);
-    world.cmd(SOURCE, &migrate_slots());
+    world.cmd(SOURCE, &migrate_slot(SLOT, id(TARGET)));
     world.advance_ms(15_000);
     let known = world.cmd(SOURCE, "CLUSTER GETSLOTMIGRATIONS");
     assert!(
@@ -251,7 +244,7 @@ fn blpop_and_keyspace_notifications_respect_selected_database_in_cluster_mode() 
     world.ask(reading, "SELECT 3");
     world.ask(reading, "GET {a}:3");
     assert_eq!(world.ask(waiting, "BLPOP {a}:list 0"), "");
-    world.cmd(SOURCE, &migrate_slots());
+    world.cmd(SOURCE, &migrate_slot(SLOT, id(TARGET)));
     world.advance_ms(3000);
     let moved = format!("-MOVED {SLOT} {TARGET}:7000\r\n");
     assert_eq!(world.read(waiting), moved);

@@ -8,9 +8,9 @@ use crate::support::*;
 fn fields<const N: usize>(world: &mut World, names: [&str; N]) -> [u64; N] {
     let info = world.cmd(A, "CLUSTER INFO");
     names.map(|name| {
-        let prefix = format!("cluster_{name}:");
-        let value = info.lines().find_map(|line| line.strip_prefix(&prefix));
-        value.unwrap().parse().unwrap()
+        info_field(&info, &format!("cluster_{name}"))
+            .parse()
+            .unwrap()
     })
 }
 

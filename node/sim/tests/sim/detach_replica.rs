@@ -50,8 +50,7 @@ fn detached_replica_restarts_without_its_keys() {
         assert!(world.run(D, &[save]).starts_with('+'));
         assert_eq!(world.run(D, &[DETACH]), OK);
         world.advance_ms(500);
-        world.kill(D);
-        world.restart(D).unwrap();
+        world.reboot(D);
         world.advance_ms(3000);
         assert_detached(&mut world);
     }

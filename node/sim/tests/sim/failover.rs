@@ -75,8 +75,7 @@ fn primary_that_restarts_empty_accepts_writes_if_no_replica_takes_over_in_time()
     let set = ["SET", "user:1", "value"];
     world.command(primary, &set);
     world.advance(Duration::from_secs(2));
-    world.kill(primary);
-    world.restart(primary).expect("nodes.conf is readable");
+    world.reboot(primary);
     // The replica has reported its offset, and crashes before it can take over.
     world.advance_ms(1100);
     world.kill(replica);
@@ -141,8 +140,7 @@ fn primary_restarted_from_aof_keeps_its_slots() {
         world.command(owner, &["SET", "user:1", "Alice"]);
         let rest = Duration::from_secs(1);
         world.advance(rest);
-        world.kill(owner);
-        world.restart(owner).expect("nodes.conf is readable");
+        world.reboot(owner);
         world.advance(5 * rest);
         assert!(world.is_fully_healthy(), "seed {seed}\n{}", world.log());
         assert_eq!(world.owner_of(b"user:1"), Some(owner), "seed {seed}");

@@ -57,11 +57,16 @@ fn asking(world: &mut World, n: HostId, command: &str) -> String {
     world.ask(client, command)
 }
 
-#[test]
-fn migrate_sends_large_values_in_chunks() {
-    let mut world = cluster_with(&[], OPTIONS);
+fn cluster_with_open_slot(conf: &str) -> World {
+    let mut world = cluster_with(&[], conf);
     fill(&mut world);
     open_slot(&mut world);
+    world
+}
+
+#[test]
+fn migrate_sends_large_values_in_chunks() {
+    let mut world = cluster_with_open_slot(OPTIONS);
     let before = digests(&mut world, SOURCE);
     for key in KEYS {
         let client = world.client(SOURCE);
@@ -89,9 +94,7 @@ fn migrate_sends_large_values_in_chunks() {
 
 #[test]
 fn migrate_of_a_large_value_overwrites_an_existing_key_only_with_the_replace_option() {
-    let mut world = cluster_with(&[], OPTIONS);
-    fill(&mut world);
-    open_slot(&mut world);
+    let mut world = cluster_with_open_slot(OPTIONS);
     let before = digests(&mut world, SOURCE);
     asking(&mut world, TARGET, "SET {la2}hash other");
     let client = world.client(SOURCE);
@@ -114,9 +117,7 @@ fn migrate_of_a_large_value_overwrites_an_existing_key_only_with_the_replace_opt
 /// at once.
 #[test]
 fn migrate_sends_whole_value_if_target_refuses_chunks() {
-    let mut world = cluster_with(&[], &format!("{OPTIONS}rename-command PEXPIREAT \"\"\n"));
-    fill(&mut world);
-    open_slot(&mut world);
+    let mut world = cluster_with_open_slot(&format!("{OPTIONS}rename-command PEXPIREAT \"\"\n"));
     let before = digests(&mut world, SOURCE);
     for key in KEYS {
         let client = world.client(SOURCE);
@@ -135,9 +136,7 @@ fn migrate_sends_whole_value_if_target_refuses_chunks() {
 /// incomplete value.
 #[test]
 fn migrate_of_a_large_value_fails_if_the_partial_copy_on_the_target_may_have_expired() {
-    let mut world = cluster_with(&[], OPTIONS);
-    fill(&mut world);
-    open_slot(&mut world);
+    let mut world = cluster_with_open_slot(OPTIONS);
     let before = digests(&mut world, SOURCE);
     for key in ["set", "hash"] {
         let client = world.client(SOURCE);
@@ -161,7 +160,7 @@ fn atomic_migration_keeps_writes_to_values_in_transit() {
     let mut world = cluster_with(&[], OPTIONS);
     fill(&mut world);
     let client = world.client(SOURCE);
-    let command = format!("CLUSTER MIGRATESLOTS SLOTSRANGE 0 0 NODE {}", id(TARGET));
+    let command = migrate_slot(0, id(TARGET));
     world.ask(client, &command);
     while world.read(client).is_empty() {
         world.advance_ms(1);

@@ -104,9 +104,7 @@ fn replica_without_data_has_a_broken_link_on_every_node_until_it_has_synced() {
 fn node_without_sentinel_port_gets_no_status_and_is_listed_with_a_broken_link() {
     let mut world = shard_with(1, 4, "cluster-databases 1\nsave \"\"\n");
     for host in [B, C] {
-        world.kill(host);
-        world.append_conf(host, PORT);
-        world.restart(host).unwrap();
+        world.reboot_with(host, PORT);
         world.wait_for(20_000, World::is_fully_healthy);
     }
     world.enable_traces();

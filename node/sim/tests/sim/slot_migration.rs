@@ -337,10 +337,7 @@ fn migration_log_keeps_newest_exports_and_imports_up_to_max_len() {
     let mut world = cluster_with(&[], "cluster-slot-migration-log-max-len 2\n");
     let moves = [(16001, C, A), (16002, C, A), (16003, C, A), (100, A, C)];
     for (slot, from, to) in moves {
-        let command = format!(
-            "CLUSTER MIGRATESLOTS SLOTSRANGE {slot} {slot} NODE {}",
-            id(to)
-        );
+        let command = migrate_slot(slot, id(to));
         assert_eq!(world.run(from, &[&command]), OK);
         world.advance_ms(500);
     }

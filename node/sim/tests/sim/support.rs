@@ -1,5 +1,6 @@
 //! Test clusters, and shorthands for [`World`] that panic on failure.
 
+use core::fmt::Display;
 use core::time::Duration;
 
 use shoal_core::ToData;
@@ -143,6 +144,8 @@ pub trait WorldExt {
     fn cmd(&mut self, host: HostId, command: &str) -> String;
     /// Sends a command and advances time until its reply arrives.
     fn call(&mut self, client: Connection, command: &str) -> String;
+    /// Sends a command, advances time by `millis`, and returns everything received meanwhile.
+    fn ask_and_advance(&mut self, client: Connection, command: &str, millis: u64) -> String;
     /// Runs [`Self::call`] for each command on a new connection, and returns the last reply.
     fn run(&mut self, host: HostId, commands: &[&str]) -> String;
 
@@ -152,6 +155,14 @@ pub trait WorldExt {
     fn wait_for(&mut self, limit_ms: u64, done: impl Fn(&World) -> bool) -> Duration;
 
     fn kill(&mut self, host: HostId);
+    /// Kills `primary`, and waits up to 10 s until `replica` is a primary.
+    fn kill_and_await_promotion(&mut self, primary: HostId, replica: HostId);
+    fn crash_all(&mut self, hosts: &[HostId], loss: Loss);
+    fn restart_all(&mut self, hosts: &[HostId]);
+    /// Kills a node and restarts it at once.
+    fn reboot(&mut self, host: HostId);
+    /// Kills a node and restarts it at once with additional lines of redis.conf.
+    fn reboot_with(&mut self, host: HostId, conf: &str);
     /// Restarts a node with no file but its nodes.conf.
     fn restart_empty(&mut self, host: HostId);
     /// Drops or delays all traffic of a node without closing its connections.
@@ -202,6 +213,12 @@ impl WorldExt for World {
         reply
     }
 
+    fn ask_and_advance(&mut self, client: Connection, command: &str, millis: u64) -> String {
+        let at_once = self.ask(client, command);
+        self.advance_ms(millis);
+        at_once + &self.read(client)
+    }
+
     fn run(&mut self, host: HostId, commands: &[&str]) -> String {
         let client = self.client(host);
         commands
@@ -234,6 +251,35 @@ impl WorldExt for World {
 
     fn kill(&mut self, host: HostId) {
         self.crash(host, Loss::Nothing);
+    }
+
+    #[track_caller]
+    fn kill_and_await_promotion(&mut self, primary: HostId, replica: HostId) {
+        self.kill(primary);
+        self.wait_for(10_000, |world| world.is_primary(replica));
+    }
+
+    fn crash_all(&mut self, hosts: &[HostId], loss: Loss) {
+        for host in hosts {
+            self.crash(*host, loss);
+        }
+    }
+
+    fn restart_all(&mut self, hosts: &[HostId]) {
+        for host in hosts {
+            self.restart(*host).unwrap();
+        }
+    }
+
+    fn reboot(&mut self, host: HostId) {
+        self.kill(host);
+        self.restart(host).unwrap();
+    }
+
+    fn reboot_with(&mut self, host: HostId, conf: &str) {
+        self.kill(host);
+        self.append_conf(host, conf);
+        self.restart(host).unwrap();
     }
 
     fn restart_empty(&mut self, host: HostId) {
@@ -310,6 +356,17 @@ fn name(event: &TraceEvent) -> &'static str {
             None => "message",
         },
     }
+}
+
+/// Returns a field of an `INFO` or `CLUSTER INFO` reply, which must exist.
+pub fn info_field<'a>(info: &'a str, name: &str) -> &'a str {
+    let value = |line: &'a str| line.strip_prefix(name)?.strip_prefix(':');
+    info.lines().find_map(value).expect(info)
+}
+
+/// Returns the command that migrates one slot to the node with the ID `target`.
+pub fn migrate_slot(slot: impl Display, target: &str) -> String {
+    format!("CLUSTER MIGRATESLOTS SLOTSRANGE {slot} {slot} NODE {target}")
 }
 
 /// Returns the ID of the node that owns slot 0 in the view of `host`.

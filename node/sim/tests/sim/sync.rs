@@ -20,7 +20,7 @@ mod slot_states;
 use shoal_sim::{Connection, HostId, Options, World};
 use shoal_slots::SyncMode;
 
-use crate::support::{A, B, C, D, E, F, OK, WorldExt, preconfigured};
+use crate::support::{A, B, C, D, E, F, OK, WorldExt, info_field, migrate_slot, preconfigured};
 use crate::voters::{call, detach, fails, id, ok};
 
 const NIL: &str = "$-1\r\n";
@@ -56,6 +56,13 @@ fn shard(conf: &str) -> World {
 fn pair(conf: &str) -> World {
     let mut world = plain_cluster(3, 1, conf);
     crate::voters::make_arbiter(&mut world, C);
+    enable(&mut world, SyncMode::Yes);
+    world
+}
+
+/// Returns two shards: A with the replicas C and E, and B with the replicas D and F.
+fn two_shards() -> World {
+    let mut world = plain_cluster(6, 2, "");
     enable(&mut world, SyncMode::Yes);
     world
 }
@@ -129,6 +136,14 @@ fn assert_silent(world: &mut World, client: Connection) {
 fn resume(world: &mut World, host: HostId) {
     world.resume_data_plane(host).unwrap();
     world.advance_ms(50);
+}
+
+/// Asserts that `client` receives nothing until the suspended `host` resumes, and then `reply`.
+#[track_caller]
+fn assert_waits_for(world: &mut World, host: HostId, client: Connection, reply: &str) {
+    assert_silent(world, client);
+    resume(world, host);
+    assert_eq!(world.read(client), reply);
 }
 
 /// Returns a connection whose replies do not wait.

@@ -9,7 +9,7 @@ mod standalone;
 
 use shoal_sim::{HostId, World};
 
-use crate::support::{A, B, C, D, WorldExt, preconfigured};
+use crate::support::{A, B, C, D, WorldExt, info_field, preconfigured};
 
 /// Returns a healthy cluster without voters. The first `shards` nodes are the primaries.
 fn cluster(nodes: u32, shards: u16) -> World {
@@ -70,8 +70,6 @@ pub fn detach(world: &mut World, host: HostId) {
 
 pub fn make_arbiter(world: &mut World, host: HostId) {
     detach(world, host);
-    world.kill(host);
-    world.append_conf(host, "cluster-arbiter yes\n");
-    world.restart(host).unwrap();
+    world.reboot_with(host, "cluster-arbiter yes\n");
     world.wait_for(20_000, World::is_fully_healthy);
 }

@@ -11,10 +11,7 @@ use crate::support::*;
 
 fn state(world: &mut World, n: HostId) -> String {
     let info = world.cmd(n, "CLUSTER INFO");
-    let line = info
-        .lines()
-        .find_map(|line| line.strip_prefix("cluster_state:"));
-    line.unwrap_or_default().to_owned()
+    info_field(&info, "cluster_state").to_owned()
 }
 
 /// Returns the epochs of the votes that a node has sent.
@@ -384,8 +381,7 @@ fn replica_with_an_outdated_config_epoch_is_elected_after_it_learns_the_current_
 #[test]
 fn former_primary_that_learns_of_a_moved_slot_last_rejoins_its_own_shard() {
     let mut world = cluster(&[A]);
-    world.kill(A);
-    world.wait_for(10_000, |world| world.is_primary(D));
+    world.kill_and_await_promotion(A, D);
     world.advance_ms(500);
     assert_eq!(
         world.cmd(B, &format!("CLUSTER SETSLOT 5460 NODE {}", id(B))),
@@ -401,8 +397,7 @@ fn former_primary_that_learns_of_a_moved_slot_last_rejoins_its_own_shard() {
 #[test]
 fn former_primary_follows_a_successor_that_has_gained_a_slot() {
     let mut world = cluster(&[A]);
-    world.kill(A);
-    world.wait_for(10_000, |world| world.is_primary(D));
+    world.kill_and_await_promotion(A, D);
     world.advance_ms(500);
     assert_eq!(
         world.cmd(D, &format!("CLUSTER SETSLOT 6000 NODE {}", id(D))),

@@ -12,9 +12,7 @@ const KEYS: usize = 6;
 
 fn run(world: &mut World, n: HostId, command: &str) {
     let client = world.client(n);
-    let mut reply = world.ask(client, command);
-    world.advance_ms(3000);
-    reply += &world.read(client);
+    let reply = world.ask_and_advance(client, command, 3000);
     assert_eq!(reply, OK, "{command} at node {n}");
 }
 

@@ -164,8 +164,7 @@ fn votes_and_vote_requests_are_durable_before_sending() {
 fn promoted_replica_switches_to_primary_role_before_it_starts_serving_slots() {
     let mut world = cluster(&[A]);
     world.clear_steps(D);
-    world.kill(A);
-    world.wait_for(10_000, |world| world.is_primary(D));
+    world.kill_and_await_promotion(A, D);
     let sent = messages(&world, D);
     let primary = sent.iter().position(|what| *what == "become primary");
     let primary = primary.expect("the message was sent");

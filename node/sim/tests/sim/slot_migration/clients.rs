@@ -40,8 +40,7 @@ fn set_slot(world: &mut World, host: HostId, action: &str, node: HostId) {
 }
 
 fn migrate_back(world: &mut World) {
-    let source = id(SOURCE);
-    let command = format!("CLUSTER MIGRATESLOTS SLOTSRANGE {SLOT} {SLOT} NODE {source}");
+    let command = migrate_slot(SLOT, id(SOURCE));
     assert_eq!(world.run(TARGET, &[&command]), OK);
     world.advance_ms(200);
     assert!(owner_is(world, SOURCE));

@@ -24,8 +24,7 @@ fn assert_discarded(world: &mut World, target: HostId) {
     assert_eq!(state(world, SOURCE), "failed");
     assert_eq!(world.run(SOURCE, &["DEL {a}:0"]), ":1\r\n");
     allow_pause(world);
-    let id = id(target);
-    let retry = format!("CLUSTER MIGRATESLOTS SLOTSRANGE {SLOT} {SLOT} NODE {id}");
+    let retry = migrate_slot(SLOT, id(target));
     assert_eq!(world.run(SOURCE, &[&retry]), OK);
     world.advance_ms(500);
     assert_eq!(state(world, SOURCE), "success");
@@ -70,8 +69,7 @@ fn assert_restart_discards_copies(conf: &str, command: &str) {
     world.advance_ms(500);
     // The second start finds the same RDB file, or an AOF that records the cleanup.
     for _ in 0..2 {
-        world.kill(TARGET);
-        world.restart(TARGET).unwrap();
+        world.reboot(TARGET);
         world.advance_ms(3000);
         assert_clean(&mut world, TARGET);
         assert_failed(&mut world, TARGET, "Process restarted");

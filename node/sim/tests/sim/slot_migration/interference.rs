@@ -181,10 +181,9 @@ fn limit_target(world: &mut World, policy: &str) {
         assert_eq!(reply, OK);
     }
     let info = world.cmd(TARGET, "INFO memory");
-    let used = info.lines().find_map(|it| it.strip_prefix("used_memory:"));
-    let limit = used
-        .and_then(|used| used.parse::<u64>().ok())
-        .expect("used_memory")
+    let limit = info_field(&info, "used_memory")
+        .parse::<u64>()
+        .expect("a number")
         + 50_000;
     let command = format!("CONFIG SET maxmemory {limit} maxmemory-policy {policy}");
     assert_eq!(world.cmd(TARGET, &command), OK);

@@ -19,8 +19,7 @@ fn takeover_waits_for_stalled_replica_of_target() {
     assert_eq!(world.cmd(SOURCE, "SET {a}:late x"), OK, "writes continue");
     world.resume_data_plane(REPLICA).unwrap();
     assert_succeeds(&mut world);
-    world.kill(TARGET);
-    world.wait_for(10_000, |world| world.is_primary(REPLICA));
+    world.kill_and_await_promotion(TARGET, REPLICA);
     assert_eq!(world.cmd(REPLICA, "DBSIZE"), format!(":{}\r\n", KEYS + 1));
 }
 

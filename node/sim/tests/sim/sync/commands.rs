@@ -7,8 +7,7 @@ const TURN_ON: &str = "CLUSTER CONFIG-SET sync-replication yes";
 #[test]
 fn mode_without_voters_has_no_effect() {
     let mut world = plain_cluster(3, 1, "sync-replication yes\n");
-    world.kill(B);
-    world.restart(B).unwrap();
+    world.reboot(B);
     assert!(world.logged(B, "sync-replication has no effect"));
     assert_eq!(world.cmd(A, "SET key 1"), OK);
     assert!(!world.cmd(A, "INFO replication").contains("\nsync_"));
@@ -18,9 +17,7 @@ fn mode_without_voters_has_no_effect() {
 #[test]
 fn configuration_of_the_founding_node_seeds_the_record() {
     let mut world = plain_cluster(3, 1, "");
-    world.kill(B);
-    world.append_conf(B, "sync-replication optin\nmin-sync-replicas 2\n");
-    world.restart(B).unwrap();
+    world.reboot_with(B, "sync-replication optin\nmin-sync-replicas 2\n");
     world.wait_for(20_000, World::is_fully_healthy);
     world.add_voters(&[B, A, C]).unwrap();
     await_field(&mut world, A, "sync_state", "ok");
@@ -101,8 +98,7 @@ fn turning_the_mode_on_fails_if_a_member_may_lack_support() {
     let unseen = id(&world, D);
     // After its restart, B does not know whether D supports the mode.
     world.kill(D);
-    world.kill(B);
-    world.restart(B).unwrap();
+    world.reboot(B);
     world.advance_ms(5000);
     fails(&mut world, B, TURN_ON, &unseen);
     world.restart(D).unwrap();
@@ -142,9 +138,7 @@ fn optin_holds_only_the_replies_of_connections_that_ask() {
     let client = world.client(A);
     assert_eq!(world.ask(client, "CLIENT SYNC-REPLICATION ON"), OK);
     assert_eq!(world.ask(client, "GET key"), "");
-    assert_silent(&mut world, client);
-    resume(&mut world, B);
-    assert_eq!(world.read(client), bulk("1"));
+    assert_waits_for(&mut world, B, client, &bulk("1"));
 }
 
 #[test]
@@ -166,9 +160,7 @@ fn wait_reports_zero_until_the_write_is_committed() {
     // C has the write, but B could still be promoted without it.
     assert_eq!(world.call(client, "WAIT 1 100"), ":0\r\n");
     assert_eq!(world.ask(client, "WAIT 1 0"), "");
-    assert_silent(&mut world, client);
-    resume(&mut world, B);
-    assert_eq!(world.read(client), ":2\r\n");
+    assert_waits_for(&mut world, B, client, ":2\r\n");
 }
 
 #[test]

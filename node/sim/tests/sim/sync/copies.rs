@@ -12,8 +12,7 @@ fn version(world: &mut World, host: HostId) -> Option<(u64, u64)> {
 
 fn full_resyncs(world: &mut World, host: HostId) -> u64 {
     let info = world.cmd(host, "INFO stats");
-    let count = info.lines().find_map(|it| it.strip_prefix("sync_full:"));
-    count.unwrap().parse().unwrap()
+    info_field(&info, "sync_full").parse().unwrap()
 }
 
 /// Waits until all nodes have the same data, and returns the primary.
@@ -28,12 +27,8 @@ fn converge(world: &mut World) -> HostId {
 }
 
 fn restart_all(world: &mut World, loss: Loss) {
-    for host in [A, B, C] {
-        world.crash(host, loss);
-    }
-    for host in [A, B, C] {
-        world.restart(host).unwrap();
-    }
+    world.crash_all(&[A, B, C], loss);
+    world.restart_all(&[A, B, C]);
     world.advance_ms(5000);
 }
 
@@ -81,8 +76,7 @@ fn rewrite_after_an_interrupted_resync_keeps_the_complete_aof() {
     assert_eq!(version(&mut world, B), None);
     assert!(call(&mut world, B, "BGREWRITEAOF").starts_with('+'));
     world.advance_ms(1000);
-    world.kill(B);
-    world.restart(B).unwrap();
+    world.reboot(B);
     world.restart(A).unwrap();
     let primary = await_primary(&mut world, &[A, B]);
     assert_eq!(world.digest_of(primary), digest);
@@ -220,8 +214,7 @@ fn primary_whose_file_is_several_histories_old_yields_to_a_replica() {
     world.restart(A).unwrap();
     assert_eq!(converge(&mut world), A);
     assert_eq!(world.run(A, &["SET key new", "WAIT 2 0"]), ":2\r\n");
-    world.kill(A);
-    world.restart(A).unwrap();
+    world.reboot(A);
     let primary = converge(&mut world);
     assert_eq!(call(&mut world, primary, "GET key"), bulk("new"));
 }
@@ -363,9 +356,7 @@ fn primary_without_a_majority_keeps_waiting_for_its_replicas() {
     }
     world.restart(A).unwrap();
     world.advance_ms(15_000);
-    for replica in [B, C] {
-        world.restart(replica).unwrap();
-    }
+    world.restart_all(&[B, C]);
     let primary = converge(&mut world);
     assert_eq!(call(&mut world, primary, "GET key"), bulk("new"));
 }

@@ -62,9 +62,7 @@ fn replica_outside_the_set_is_never_promoted() {
 
 pub(super) fn refusal(world: &mut World, host: HostId) -> String {
     let info = world.cmd(host, "CLUSTER INFO");
-    let mut lines = info.lines();
-    let refusal = lines.find_map(|line| line.strip_prefix("cluster_failover_last_refusal:"));
-    refusal.expect(&info).to_owned()
+    info_field(&info, "cluster_failover_last_refusal").to_owned()
 }
 
 #[test]

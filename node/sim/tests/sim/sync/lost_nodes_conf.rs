@@ -5,8 +5,7 @@ use super::*;
 const PARTIAL_COVERAGE: &str = "cluster-require-full-coverage no\n";
 
 fn restart(world: &mut World, host: HostId) {
-    world.kill(host);
-    world.restart(host).unwrap();
+    world.reboot(host);
     world.advance_ms(5000);
 }
 

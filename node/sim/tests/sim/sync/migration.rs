@@ -8,23 +8,15 @@ use super::*;
 /// The slot of the key `b`, which A owns.
 const SLOT: u16 = 3300;
 
-/// Returns a cluster in which A has the replicas C and E, and B has D and F.
-fn two_shards() -> World {
-    let mut world = plain_cluster(6, 2, "");
-    enable(&mut world, SyncMode::Yes);
+/// Returns [`two_shards`] with the key `b` on A.
+fn two_shards_with_key() -> World {
+    let mut world = two_shards();
     ok(&mut world, A, "SET b 1");
     world
 }
 
-fn migrate_to(world: &World, target: HostId) -> String {
-    format!(
-        "CLUSTER MIGRATESLOTS SLOTSRANGE {SLOT} {SLOT} NODE {}",
-        id(world, target)
-    )
-}
-
 fn start_migration(world: &mut World, target: HostId) {
-    let command = migrate_to(world, target);
+    let command = migrate_slot(SLOT, &id(world, target));
     ok(world, A, &command);
 }
 
@@ -44,7 +36,7 @@ fn pause_migration(world: &mut World) {
 
 #[test]
 fn key_by_key_migration_is_refused() {
-    let mut world = two_shards();
+    let mut world = two_shards_with_key();
     let migrating = format!("CLUSTER SETSLOT {SLOT} MIGRATING {}", id(&world, B));
     fails(&mut world, A, &migrating, "MIGRATESLOTS");
     let importing = format!("CLUSTER SETSLOT {SLOT} IMPORTING {}", id(&world, A));
@@ -53,22 +45,21 @@ fn key_by_key_migration_is_refused() {
 
 #[test]
 fn idle_migration_does_not_wait_for_periodic_messages() {
-    let mut world = two_shards();
+    let mut world = two_shards_with_key();
     start_migration(&mut world, B);
     world.wait_for(100, |world| is_owner(world, B));
 }
 
 #[test]
 fn primary_that_awaits_a_promotion_exports_no_slots() {
-    let mut world = two_shards();
+    let mut world = two_shards_with_key();
     // The members still have the key, but cannot take over for now.
     for host in [C, E] {
         world.suspend_process(host);
     }
-    world.kill(A);
-    world.restart(A).unwrap();
+    world.reboot(A);
     world.advance_ms(100);
-    let command = migrate_to(&world, B);
+    let command = migrate_slot(SLOT, &id(&world, B));
     fails(&mut world, A, &command, "CLUSTERDOWN");
     let command = format!("CLUSTER SETSLOT {SLOT} NODE {}", id(&world, B));
     fails(&mut world, A, &command, "CLUSTERDOWN");
@@ -76,7 +67,7 @@ fn primary_that_awaits_a_promotion_exports_no_slots() {
 
 #[test]
 fn migrated_keys_survive_a_failover_of_the_target() {
-    let mut world = two_shards();
+    let mut world = two_shards_with_key();
     let epochs = [A, B].map(|host| field(&mut world, host, "sync_epoch"));
     start_migration(&mut world, B);
     until(&mut world, |world| is_owner(world, B));
@@ -91,7 +82,7 @@ fn migrated_keys_survive_a_failover_of_the_target() {
 
 #[test]
 fn slot_moves_only_after_the_target_has_committed_the_keys() {
-    let mut world = two_shards();
+    let mut world = two_shards_with_key();
     world.suspend_data_plane(F);
     start_migration(&mut world, B);
     world.advance_ms(500);
@@ -103,10 +94,10 @@ fn slot_moves_only_after_the_target_has_committed_the_keys() {
 
 #[test]
 fn write_that_is_held_during_a_migration_reaches_the_target() {
-    let mut world = two_shards();
+    let mut world = two_shards_with_key();
     world.suspend_data_plane(E);
     let writer = held(&mut world, A, "SET b 2");
-    let command = migrate_to(&world, B);
+    let command = migrate_slot(SLOT, &id(&world, B));
     world.cmd(A, &command);
     assert_silent(&mut world, writer);
     resume(&mut world, E);
@@ -117,7 +108,7 @@ fn write_that_is_held_during_a_migration_reaches_the_target() {
 
 #[test]
 fn reads_of_a_paused_slot_wait_and_are_redirected() {
-    let mut world = two_shards();
+    let mut world = two_shards_with_key();
     pause_migration(&mut world);
     let clients = ["GET b", "SET b 2"].map(|command| held(&mut world, A, command));
     // The source's other slots are still served.
@@ -132,7 +123,7 @@ fn reads_of_a_paused_slot_wait_and_are_redirected() {
 
 #[test]
 fn source_that_cannot_learn_the_outcome_stays_paused() {
-    let mut world = two_shards();
+    let mut world = two_shards_with_key();
     pause_migration(&mut world);
     // A keeps one replica, but reaches no other voter.
     world.network_mut().isolate(A, [B, C, D, F]);
@@ -141,16 +132,14 @@ fn source_that_cannot_learn_the_outcome_stays_paused() {
     until(&mut world, |world| call(world, B, "SET b 2") == OK);
     for _ in 0..20 {
         let client = world.client(A);
-        let mut reply = world.ask(client, "GET b");
-        world.advance_ms(500);
-        reply += &world.read(client);
+        let reply = world.ask_and_advance(client, "GET b", 500);
         assert!(!reply.starts_with('$'), "{reply}");
     }
 }
 
 #[test]
 fn target_accepts_writes_soon_after_a_takeover_that_the_source_misses() {
-    let mut world = two_shards();
+    let mut world = two_shards_with_key();
     pause_migration(&mut world);
     world.isolate(A);
     ok(&mut world, B, "DEBUG SLOTMIGRATION PREVENT-FAILOVER 0");
@@ -162,7 +151,7 @@ fn target_accepts_writes_soon_after_a_takeover_that_the_source_misses() {
 
 #[test]
 fn failover_of_the_source_invalidates_the_move() {
-    let mut world = two_shards();
+    let mut world = two_shards_with_key();
     pause_migration(&mut world);
     world.isolate(A);
     ok(&mut world, C, "CLUSTER FAILOVER FORCE");
@@ -176,7 +165,7 @@ fn failover_of_the_source_invalidates_the_move() {
 
 #[test]
 fn crash_of_the_target_resumes_the_source() {
-    let mut world = two_shards();
+    let mut world = two_shards_with_key();
     pause_migration(&mut world);
     world.kill(B);
     await_primary(&mut world, &[D, F]);
@@ -190,7 +179,7 @@ fn target_without_slots_needs_the_minimum_of_replicas() {
     detach(&mut world, E);
     enable(&mut world, SyncMode::Yes);
     ok(&mut world, A, "SET b 1");
-    let command = migrate_to(&world, D);
+    let command = migrate_slot(SLOT, &id(&world, D));
     ok(&mut world, A, &command);
     world.advance_ms(5000);
     assert!(!is_owner(&world, D));

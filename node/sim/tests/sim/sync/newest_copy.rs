@@ -25,20 +25,8 @@ fn saved_shard() -> World {
 fn crashed_shard(newest: HostId) -> World {
     let mut world = saved_shard();
     ok(&mut world, newest, "SAVE");
-    crash(&mut world, &ALL);
+    world.crash_all(&ALL, Loss::Unsynced);
     world
-}
-
-fn crash(world: &mut World, hosts: &[HostId]) {
-    for host in hosts {
-        world.crash(*host, Loss::Unsynced);
-    }
-}
-
-fn start(world: &mut World, hosts: &[HostId]) {
-    for host in hosts {
-        world.restart(*host).unwrap();
-    }
 }
 
 #[track_caller]
@@ -70,7 +58,7 @@ fn assert_recovers(world: &mut World) -> HostId {
 fn power_loss_promotes_the_member_with_the_newest_files() {
     for newest in ALL {
         let mut world = crashed_shard(newest);
-        start(&mut world, &ALL);
+        world.restart_all(&ALL);
         assert_eq!(assert_recovers(&mut world), newest);
         assert_eq!(
             ALL.map(|it| world.logged(it, CHOSEN)),
@@ -85,15 +73,15 @@ fn replica_that_had_left_the_set_is_neither_awaited_nor_promoted() {
         let mut world = shard(&format!("{OPTION}appendonly yes\n"));
         ok(&mut world, A, "SET key old");
         world.advance_ms(3000);
-        crash(&mut world, &[stale]);
+        world.crash_all(&[stale], Loss::Unsynced);
         ok(&mut world, A, "SET key new");
         world.advance_ms(3000);
-        crash(&mut world, &[A, member]);
-        start(&mut world, &[A, member]);
+        world.crash_all(&[A, member], Loss::Unsynced);
+        world.restart_all(&[A, member]);
         if !returns {
             await_primary(&mut world, &[A, member]);
         }
-        start(&mut world, &[stale]);
+        world.restart_all(&[stale]);
         assert_ne!(assert_recovers(&mut world), stale);
     }
 }
@@ -101,9 +89,9 @@ fn replica_that_had_left_the_set_is_neither_awaited_nor_promoted() {
 #[test]
 fn promotion_waits_for_every_member() {
     let mut world = crashed_shard(C);
-    start(&mut world, &[A, B]);
+    world.restart_all(&[A, B]);
     assert_stays_down(&mut world);
-    start(&mut world, &[C]);
+    world.restart_all(&[C]);
     assert_eq!(assert_recovers(&mut world), C);
 }
 
@@ -112,7 +100,7 @@ fn promotion_waits_for_every_member() {
 fn promotion_needs_the_option_on_every_node() {
     let mut world = crashed_shard(B);
     world.append_conf(C, "sync-promote-newest-copy no\n");
-    start(&mut world, &ALL);
+    world.restart_all(&ALL);
     assert_stays_down(&mut world);
     ok(&mut world, C, "CONFIG SET sync-promote-newest-copy yes");
     assert_eq!(assert_recovers(&mut world), B);
@@ -126,8 +114,8 @@ fn electable_member_prevents_the_promotion_of_a_newer_copy() {
     let client = opted_out(&mut world, A);
     assert_eq!(world.call(client, "SET other uncommitted"), OK);
     assert_eq!(world.call(client, "SAVE"), OK);
-    crash(&mut world, &[A, B]);
-    start(&mut world, &[A, B]);
+    world.crash_all(&[A, B], Loss::Unsynced);
+    world.restart_all(&[A, B]);
     assert_stays_down(&mut world);
     ok(&mut world, C, "CONFIG SET cluster-replica-no-failover no");
     assert_eq!(assert_recovers(&mut world), C);
@@ -141,8 +129,8 @@ fn member_with_data_of_unknown_age_prevents_the_promotion() {
     ok(&mut world, A, "SAVE");
     enable(&mut world, SyncMode::Yes);
     ok(&mut world, B, "SAVE");
-    crash(&mut world, &ALL);
-    start(&mut world, &ALL);
+    world.crash_all(&ALL, Loss::Unsynced);
+    world.restart_all(&ALL);
     assert_stays_down(&mut world);
     assert_eq!(field(&mut world, A, "copy_epoch"), "");
     world.kill(A);
@@ -155,8 +143,8 @@ fn newer_copy_outside_the_set_is_not_overwritten() {
     let mut world = saved_shard();
     ok(&mut world, C, "CONFIG SET sync-eligible no");
     until(&mut world, |world| members(world, A) == [A, B]);
-    crash(&mut world, &[A, B]);
-    start(&mut world, &[A, B]);
+    world.crash_all(&[A, B], Loss::Unsynced);
+    world.restart_all(&[A, B]);
     assert_stays_down(&mut world);
     ok(&mut world, C, "CONFIG SET sync-eligible yes");
     assert_eq!(assert_recovers(&mut world), C);
@@ -175,7 +163,7 @@ fn interrupted_promotion_still_ends_with_the_newest_copy() {
     for (victims, crashes) in faults {
         for delay in [0, 1, 2, 3, 4, 6, 8, 12, 16, 24, 32, 64, 256] {
             let mut world = crashed_shard(B);
-            start(&mut world, &ALL);
+            world.restart_all(&ALL);
             let deadline = world.elapsed() + Duration::from_secs(10);
             while !world.logged(B, CHOSEN) {
                 assert!(world.elapsed() < deadline, "{}", world.log());
@@ -183,8 +171,8 @@ fn interrupted_promotion_still_ends_with_the_newest_copy() {
             }
             world.advance_ms(delay);
             if crashes {
-                crash(&mut world, victims);
-                start(&mut world, victims);
+                world.crash_all(victims, Loss::Unsynced);
+                world.restart_all(victims);
             } else {
                 victims.iter().for_each(|host| world.isolate(*host));
                 world.advance_ms(5000);
@@ -199,10 +187,10 @@ fn interrupted_promotion_still_ends_with_the_newest_copy() {
 fn unclean_failover_warns_only_on_a_node_that_had_left_the_set() {
     for chosen in [B, C] {
         let mut world = shard("");
-        crash(&mut world, &[C]);
+        world.crash_all(&[C], Loss::Unsynced);
         until(&mut world, |world| members(world, B) == [A, B]);
-        crash(&mut world, &[A, B]);
-        start(&mut world, &ALL);
+        world.crash_all(&[A, B], Loss::Unsynced);
+        world.restart_all(&ALL);
         assert_stays_down(&mut world);
         ok(&mut world, chosen, "CLUSTER FAILOVER UNCLEAN");
         assert_eq!(

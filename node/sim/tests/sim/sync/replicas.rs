@@ -25,9 +25,7 @@ fn replica_read_waits_for_the_commit() {
     world.suspend_data_plane(B);
     held(&mut world, A, "SET key 1");
     assert_eq!(world.ask(client, "GET key"), "");
-    assert_silent(&mut world, client);
-    resume(&mut world, B);
-    assert_eq!(world.read(client), bulk("1"));
+    assert_waits_for(&mut world, B, client, &bulk("1"));
 }
 
 #[test]
@@ -115,8 +113,7 @@ fn replies_withheld_for_a_stalled_replica_evict_no_keys() {
     let mut world = shard("maxmemory-policy allkeys-random\n");
     assert_eq!(call(&mut world, A, "SETRANGE key 199999 x"), ":200000\r\n");
     let info = call(&mut world, A, "INFO memory");
-    let used = info.lines().find_map(|it| it.strip_prefix("used_memory:"));
-    let limit = used.unwrap().parse::<u64>().unwrap() + 1_000_000;
+    let limit = info_field(&info, "used_memory").parse::<u64>().unwrap() + 1_000_000;
     ok(&mut world, A, &format!("CONFIG SET maxmemory {limit}"));
     world.suspend_data_plane(B);
     let clients: Vec<_> = (0..10).map(|_| held(&mut world, A, "GET key")).collect();

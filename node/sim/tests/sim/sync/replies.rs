@@ -73,9 +73,7 @@ fn quit_does_not_release_a_held_reply() {
     world.suspend_data_plane(B);
     let client = held(&mut world, A, "SET key 1");
     assert_eq!(world.ask(client, "QUIT"), "");
-    assert_silent(&mut world, client);
-    resume(&mut world, B);
-    assert_eq!(world.read(client), "+OK\r\n+OK\r\n");
+    assert_waits_for(&mut world, B, client, "+OK\r\n+OK\r\n");
     assert!(!world.is_connected(client));
 }
 
@@ -99,9 +97,7 @@ fn transaction_waits_at_exec() {
         replies += &world.ask(client, command);
     }
     assert_eq!(replies, "+OK\r\n+QUEUED\r\n+QUEUED\r\n");
-    assert_silent(&mut world, client);
-    resume(&mut world, B);
-    assert_eq!(world.read(client), "*2\r\n:1\r\n:2\r\n");
+    assert_waits_for(&mut world, B, client, "*2\r\n:1\r\n:2\r\n");
 }
 
 #[test]
@@ -113,9 +109,7 @@ fn transaction_aborted_by_an_uncommitted_write_waits() {
     world.suspend_data_plane(B);
     held(&mut world, A, "SET key 1");
     assert_eq!(world.ask(client, "EXEC"), "");
-    assert_silent(&mut world, client);
-    resume(&mut world, B);
-    assert_eq!(world.read(client), "*-1\r\n");
+    assert_waits_for(&mut world, B, client, "*-1\r\n");
 }
 
 #[test]
@@ -174,9 +168,7 @@ fn timeout_of_a_blocking_pop_is_a_read() {
     world.suspend_data_plane(B);
     let worker = held(&mut world, A, "BLPOP key 0.1");
     world.advance_ms(300);
-    assert_silent(&mut world, worker);
-    resume(&mut world, B);
-    assert_eq!(world.read(worker), "*-1\r\n");
+    assert_waits_for(&mut world, B, worker, "*-1\r\n");
 }
 
 #[test]

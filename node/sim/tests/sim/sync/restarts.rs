@@ -232,27 +232,18 @@ fn restarted_primary_refuses_commands_until_it_is_promoted_again() {
 fn primary_that_restarts_empty_is_replaced_before_the_node_timeout() {
     let mut world = shard("");
     ok(&mut world, A, "SET key 1");
-    world.kill(A);
-    world.restart(A).unwrap();
+    world.reboot(A);
     world.wait_for(1500, |world| !world.is_primary(A));
     let successor = await_primary(&mut world, &[B, C]);
     assert_eq!(call(&mut world, successor, "GET key"), bulk("1"));
     until(&mut world, |world| members(world, successor) == [A, B, C]);
 }
 
-fn restart_all(world: &mut World) {
-    for host in [A, B, C] {
-        world.restart(host).unwrap();
-    }
-}
-
 #[test]
 fn power_loss_of_all_members_is_survived_with_appendfsync_always() {
     let mut world = shard(ALWAYS);
     ok(&mut world, A, "SET key 1");
-    for host in [A, B, C] {
-        world.crash(host, Loss::Unsynced);
-    }
+    world.crash_all(&[A, B, C], Loss::Unsynced);
     // The replicas alone have enough proof.
     world.restart(B).unwrap();
     world.restart(C).unwrap();
@@ -268,7 +259,7 @@ fn clean_restart_of_all_members_needs_no_operator() {
         for host in [A, B, C] {
             shut_down(&mut world, host, "SHUTDOWN");
         }
-        restart_all(&mut world);
+        world.restart_all(&[A, B, C]);
         let primary = await_primary(&mut world, &[A, B, C]);
         assert_eq!(call(&mut world, primary, "GET key"), bulk("1"));
     }
@@ -280,10 +271,8 @@ fn shard_without_a_provable_copy_stays_down_until_an_unclean_failover() {
         let mut world = shard(EVERYSEC);
         ok(&mut world, A, "SET key 1");
         world.advance_ms(3000);
-        for host in [A, B, C] {
-            world.crash(host, Loss::Unsynced);
-        }
-        restart_all(&mut world);
+        world.crash_all(&[A, B, C], Loss::Unsynced);
+        world.restart_all(&[A, B, C]);
         world.advance_ms(15_000);
         fails(&mut world, A, "GET key", "CLUSTERDOWN");
         assert!(!world.is_primary(B) && !world.is_primary(C));
@@ -311,8 +300,7 @@ fn crashed_primary_with_a_truncated_aof_yields_to_a_replica() {
 fn crashed_primary_returns_if_no_replica_takes_over() {
     let mut world = shard(&format!("{ALWAYS}cluster-replica-no-failover yes\n"));
     ok(&mut world, A, "SET key 1");
-    world.kill(A);
-    world.restart(A).unwrap();
+    world.reboot(A);
     await_field(&mut world, A, "sync_state", "ok");
     until(&mut world, |world| call(world, A, "GET key") == bulk("1"));
 }

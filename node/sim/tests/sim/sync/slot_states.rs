@@ -2,13 +2,6 @@
 
 use super::*;
 
-/// Returns two shards: A with the replicas C and E, and B with the replicas D and F.
-fn two_shards() -> World {
-    let mut world = plain_cluster(6, 2, "");
-    enable(&mut world, SyncMode::Yes);
-    world
-}
-
 #[test]
 fn refused_setslot_does_not_reach_the_replicas() {
     for change in ["0 MIGRATING", "16383 IMPORTING"] {

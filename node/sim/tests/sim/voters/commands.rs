@@ -6,7 +6,7 @@ use shoal_sim::{SimError, Slot, World};
 
 use super::{A, B, C, D, call, cluster, cluster_with_voters, detach, fails, id, make_arbiter};
 use super::{ok, voter_counts};
-use crate::support::WorldExt;
+use crate::support::{WorldExt, migrate_slot};
 
 fn slot(number: u16) -> Slot {
     Slot::new(number).unwrap()
@@ -50,8 +50,7 @@ fn addvoter_and_delvoter_turn_the_mode_on_and_off_and_can_be_repeated() {
 #[test]
 fn cluster_without_voters_sends_and_stores_nothing_about_them() {
     let mut world = cluster(6, 3);
-    world.kill(A);
-    world.wait_for(10_000, |world| world.is_primary(D));
+    world.kill_and_await_promotion(A, D);
     for host in [B, C, D] {
         assert!(!world.nodes_conf(host).unwrap().contains("clusterRecord"));
         for packet in world.packets(host) {
@@ -115,8 +114,7 @@ fn members_abort_enabling_when_the_founder_dies() {
     world
         .run_until(core::time::Duration::from_secs(1), is_frozen)
         .unwrap();
-    world.kill(A);
-    world.wait_for(10_000, |world| world.is_primary(D));
+    world.kill_and_await_promotion(A, D);
     assert_eq!(*world.view(B).authority(), Authority::Gossip);
 }
 
@@ -357,7 +355,7 @@ fn voter_that_was_reset_alone_is_reported_until_it_rejoins() {
 fn migration_to_an_arbiter_is_refused_before_any_key_moves() {
     let mut world = cluster(3, 1);
     make_arbiter(&mut world, C);
-    let command = format!("CLUSTER MIGRATESLOTS SLOTSRANGE 0 0 NODE {}", id(&world, C));
+    let command = migrate_slot(0, &id(&world, C));
     fails(&mut world, A, &command, "arbiter");
 }
 

@@ -6,7 +6,7 @@ use shoal_sim::{HostId, Slot, World};
 use shoal_slots::ClusterState;
 
 use super::{A, B, C, D, call, cluster, cluster_with_voters, id, make_arbiter, ok, voter_counts};
-use crate::support::WorldExt;
+use crate::support::{WorldExt, migrate_slot};
 
 fn serves(world: &World, host: HostId) -> bool {
     let gossip = world.view(host);
@@ -41,8 +41,7 @@ fn replica_that_never_synced_is_promoted_only_by_takeover() {
     make_arbiter(&mut world, C);
     world.add_voters(&[A, B, C]).unwrap();
     world.kill(A);
-    world.kill(B);
-    world.restart(B).unwrap();
+    world.reboot(B);
     world.wait_for(10_000, |world| world.view(B).failed_ids().count() == 1);
     ok(&mut world, B, "CLUSTER FAILOVER FORCE");
     world.advance_ms(6000);
@@ -194,10 +193,7 @@ fn target_that_restarts_before_it_learns_of_its_takeover_keeps_the_imported_keys
     world.add_voters(&[A, C, D]).unwrap();
     ok(&mut world, A, "SET b value");
     let (slot, target) = (Slot::of_key(b"b"), world.id_of(B));
-    let command = format!(
-        "CLUSTER MIGRATESLOTS SLOTSRANGE {slot} {slot} NODE {}",
-        id(&world, B)
-    );
+    let command = migrate_slot(slot, &id(&world, B));
     ok(&mut world, A, &command);
     let has_moved = |world: &World| {
         let mut voters = [A, C, D].into_iter();

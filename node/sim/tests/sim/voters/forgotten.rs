@@ -102,9 +102,7 @@ fn member_keeps_serving_while_its_links_authenticate_again() {
 #[test]
 fn forgotten_replica_refuses_the_reads_of_sentinel_clients() {
     let mut world = cluster_with_voters(4, 1);
-    world.kill(D);
-    world.append_conf(D, "sentinel-port 26379\n");
-    world.restart(D).unwrap();
+    world.reboot_with(D, "sentinel-port 26379\n");
     world.wait_for(20_000, World::is_fully_healthy);
     assert_eq!(world.cmd(D, "GET k"), "$-1\r\n");
     let forget = format!("CLUSTER FORGET {}", id(&world, D));

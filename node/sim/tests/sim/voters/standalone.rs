@@ -14,9 +14,7 @@ fn shard(conf: &str) -> World {
     );
     let ids = [A, B, C].map(|host| id(&world, host)).join(" ");
     administer(&mut world, C, "CLUSTER REPLICATE NO ONE");
-    world.kill(C);
-    world.append_conf(C, "cluster-arbiter yes\n");
-    world.restart(C).unwrap();
+    world.reboot_with(C, "cluster-arbiter yes\n");
     world.advance_ms(3000);
     administer(&mut world, A, &format!("CLUSTER ADDVOTER {ids}"));
     world
@@ -26,9 +24,7 @@ fn shard(conf: &str) -> World {
 fn administer(world: &mut World, host: HostId, command: &str) {
     let client = world.client(host);
     world.ask(client, "CLIENT CAPA cluster");
-    let mut reply = world.ask(client, command);
-    world.advance_ms(2000);
-    reply += &world.read(client);
+    let reply = world.ask_and_advance(client, command, 2000);
     assert_eq!(reply, "+OK\r\n", "{command}");
 }
 
@@ -76,8 +72,7 @@ fn arbiter_refuses_the_commands_without_keys_that_need_the_shard() {
 /// Returns the role in `INFO`, after checking that `ROLE` and `HELLO` agree.
 fn role(world: &mut World, host: HostId) -> String {
     let info = call(world, host, "INFO replication");
-    let role = info.lines().find_map(|line| line.strip_prefix("role:"));
-    let role = role.expect("a role");
+    let role = info_field(&info, "role");
     assert_eq!(call(world, host, "ROLE").lines().nth(2), Some(role));
     let hello = call(world, host, "HELLO");
     let mut fields = hello.lines().skip_while(|line| *line != "role");
@@ -148,9 +143,7 @@ fn writable_replica_option_causes_a_warning_and_no_writes() {
     ok(&mut world, B, "CONFIG SET replica-read-only no");
     assert!(world.logged(B, WARNING));
     fails(&mut world, B, "SET k v", "READONLY");
-    world.kill(A);
-    world.append_conf(A, "replica-read-only no\n");
-    world.restart(A).unwrap();
+    world.reboot_with(A, "replica-read-only no\n");
     world.advance_ms(100);
     assert!(world.logged(A, WARNING));
 }
