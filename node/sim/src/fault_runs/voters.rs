@@ -298,10 +298,7 @@ impl Run {
     }
 
     fn send(&mut self, host: HostId, command: &str) {
-        self.world
-            .note(host, format_args!("operator sends {command}"));
-        let words: Vec<&str> = command.split(' ').collect();
-        self.world.send_commands(host, &[&words]);
+        self.world.send_as_operator(host, command);
     }
 }
 

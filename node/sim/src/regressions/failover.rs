@@ -4,7 +4,8 @@
 use core::time::Duration;
 
 use super::{
-    Prevention, Regression, check_failed, host, is_primary, replicate, reply_text, seconds,
+    Prevention, Regression, expect_value, host, is_primary, replicate, reply_text, seconds,
+    with_nodes,
 };
 use crate::disk::Loss;
 use crate::world::{Options, World};
@@ -29,10 +30,7 @@ pub const EMPTY_REPLICA: Regression = Regression {
         world.network_mut().heal();
         world.run_until(seconds(60), World::is_fully_healthy)?;
         let owner = world.owner_of(key.as_bytes()).unwrap_or(primary);
-        match reply_text(world, owner, &["GET", key])?.as_str() {
-            "kept" => Ok(()),
-            other => Err(check_failed(format!("{owner} replied {other:?}"))),
-        }
+        expect_value(world, owner, key, "kept")
     },
 };
 
@@ -53,10 +51,7 @@ pub const EMPTY_PRIMARY: Regression = Regression {
         world.run_for(seconds(1))?;
         world.run_until(seconds(60), World::is_fully_healthy)?;
         let owner = world.owner_of(key.as_bytes()).unwrap_or(primary);
-        match reply_text(world, owner, &["GET", key])?.as_str() {
-            "kept" => Ok(()),
-            other => Err(check_failed(format!("{owner} replied {other:?}"))),
-        }
+        expect_value(world, owner, key, "kept")
     },
 };
 
@@ -84,10 +79,7 @@ pub const EQUAL_REPLICAS: Regression = Regression {
     issue: "valkey 762",
     fault: "replicas with equal offsets split the vote",
     prevention: Prevention::Mutant("replica-rank-tiebreak"),
-    options: || Options {
-        nodes: 9,
-        ..Options::default()
-    },
+    options: || with_nodes(9),
     body: |world| {
         world.form_cluster(3)?;
         world.run_for(seconds(2))?;
@@ -104,10 +96,7 @@ pub const SPLIT_VOTES: Regression = Regression {
     issue: "redis 9797",
     fault: "replicas of shards that fail together split the vote",
     prevention: Prevention::Mutant("shards-take-turns"),
-    options: || Options {
-        nodes: 40,
-        ..Options::default()
-    },
+    options: || with_nodes(40),
     body: |world| {
         *world = World::preconfigured(world.seed(), world.options().clone(), 20)?;
         world.run_until(seconds(30), World::is_fully_healthy)?;
@@ -140,10 +129,7 @@ pub const SHARED_EPOCH: Regression = Regression {
     issue: "valkey 1640",
     fault: "two candidates use the same epoch, and the loser waits four node timeouts to retry",
     prevention: Prevention::Mutant("votes-are-asked-for-again"),
-    options: || Options {
-        nodes: 10,
-        ..Options::default()
-    },
+    options: || with_nodes(10),
     body: |world| {
         world.form_cluster(5)?;
         world.run_for(seconds(2))?;
@@ -165,10 +151,7 @@ pub const MISSED_FAIL: Regression = Regression {
     issue: "valkey 2181",
     fault: "a replica never learns that its primary has failed",
     prevention: Prevention::Mutant("fail-is-resent"),
-    options: || Options {
-        nodes: 40,
-        ..Options::default()
-    },
+    options: || with_nodes(40),
     body: |world| {
         *world = World::preconfigured(world.seed(), world.options().clone(), 20)?;
         world.run_until(seconds(30), World::is_fully_healthy)?;

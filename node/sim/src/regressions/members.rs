@@ -4,7 +4,9 @@ use core::time::Duration;
 
 use shoal_slots::NodeId;
 
-use super::{Prevention, Regression, check_failed, host, reply_text, seconds};
+use super::{
+    Prevention, Regression, check_failed, host, meet, reply_text, running_id, seconds, with_nodes,
+};
 use crate::disk::Loss;
 use crate::world::{Options, SimError, World};
 
@@ -17,9 +19,7 @@ pub const FORGET_ON_ONE_NODE: Regression = Regression {
     options: Options::default,
     body: |world| {
         world.form_cluster(3)?;
-        let gone = world
-            .id_of(host(5))
-            .ok_or_else(|| check_failed("the node is not running"))?;
+        let gone = running_id(world, host(5))?;
         world.crash(host(5), Loss::Nothing);
         reply_text(world, host(0), &["CLUSTER", "FORGET", &gone.to_string()])?;
         world.run_for(seconds(120))?;
@@ -50,9 +50,7 @@ pub const FORGOTTEN_WHILE_RUNNING: Regression = Regression {
     options: Options::default,
     body: |world| {
         world.form_cluster(3)?;
-        let gone = world
-            .id_of(host(5))
-            .ok_or_else(|| check_failed("the node is not running"))?;
+        let gone = running_id(world, host(5))?;
         reply_text(world, host(0), &["CLUSTER", "FORGET", &gone.to_string()])?;
         world.run_for(seconds(600))?;
         forgotten_by_all(world, &gone)
@@ -65,21 +63,15 @@ pub const SHARD_OF_FAILED_PRIMARY: Regression = Regression {
     issue: "valkey 2090",
     fault: "a new node permanently puts a replica and its failed primary in different shards",
     prevention: Prevention::Mutant("shard-id-from-replica"),
-    options: || Options {
-        nodes: 3,
-        ..Options::default()
-    },
+    options: || with_nodes(3),
     body: |world| {
         world.form_cluster(1)?;
-        let old = world
-            .id_of(host(2))
-            .ok_or_else(|| check_failed("the node is not running"))?;
+        let old = running_id(world, host(2))?;
         reply_text(world, host(2), &["CLUSTER", "RESET", "HARD"])?;
         reply_text(world, host(1), &["CLUSTER", "FORGET", &old.to_string()])?;
         world.run_for(seconds(2))?;
         world.crash(host(0), Loss::Nothing);
-        let known = host(1).to_string();
-        reply_text(world, host(2), &["CLUSTER", "MEET", &known, "7000"])?;
+        meet(world, host(2), host(1))?;
         world.run_until(seconds(30), |world| {
             let shards = world.gossip(host(2)).map(|gossip| {
                 let others = gossip.nodes().filter(|node| node.id != gossip.my_id());
@@ -101,8 +93,7 @@ pub const SHARD_OF_RESET_REPLICA: Regression = Regression {
         world.form_cluster(3)?;
         let (primary, replica) = (host(0), host(3));
         reply_text(world, replica, &["CLUSTER", "RESET", "SOFT"])?;
-        let known = host(1).to_string();
-        reply_text(world, replica, &["CLUSTER", "MEET", &known, "7000"])?;
+        meet(world, replica, host(1))?;
         let replica = world.id_of(replica);
         world.run_until(seconds(30), |world| {
             let view = world.gossip(primary);
@@ -147,13 +138,9 @@ pub const CRASH_DURING_MEET: Regression = Regression {
     issue: "valkey 1307",
     fault: "CLUSTER MEET returns OK, but only one of the two nodes knows the other",
     prevention: Prevention::Mutant("meet-is-repeated"),
-    options: || Options {
-        nodes: 2,
-        ..Options::default()
-    },
+    options: || with_nodes(2),
     body: |world| {
-        let other = host(1).to_string();
-        reply_text(world, host(0), &["CLUSTER", "MEET", &other, "7000"])?;
+        meet(world, host(0), host(1))?;
         while !has_met(world, 0) {
             world.run_for(Duration::from_micros(50))?;
         }
@@ -176,10 +163,7 @@ pub const TWO_CLUSTERS: Regression = Regression {
     issue: "redis 2472",
     fault: "two clusters merge, and half of the data is lost",
     prevention: Prevention::Mutant("cluster-name-is-checked"),
-    options: || Options {
-        nodes: 2,
-        ..Options::default()
-    },
+    options: || with_nodes(2),
     body: |world| {
         // The two separate clusters both claim all slots, so disable the invariant that a slot has
         // only one primary per epoch.
@@ -190,8 +174,7 @@ pub const TWO_CLUSTERS: Regression = Regression {
             let name = ["CONFIG", "SET", "cluster-name", name];
             reply_text(world, host(number), &name)?;
         }
-        let other = host(1).to_string();
-        reply_text(world, host(0), &["CLUSTER", "MEET", &other, "7000"])?;
+        meet(world, host(0), host(1))?;
         world.run_for(seconds(30))?;
         let alone = |number: u32| {
             let gossip = world.gossip(host(number));

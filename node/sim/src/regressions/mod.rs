@@ -11,7 +11,7 @@ mod slots;
 use core::time::Duration;
 
 use shoal_simnet::HostId;
-use shoal_slots::Role;
+use shoal_slots::{NodeId, Role};
 
 pub use failover::*;
 pub use members::*;
@@ -130,6 +130,18 @@ fn host(number: u32) -> HostId {
     HostId(number)
 }
 
+fn with_nodes(nodes: u32) -> Options {
+    Options {
+        nodes,
+        ..Options::default()
+    }
+}
+
+fn running_id(world: &World, host: HostId) -> Result<NodeId, SimError> {
+    let id = world.id_of(host);
+    id.ok_or_else(|| check_failed("the node is not running"))
+}
+
 fn check_failed(text: impl Into<String>) -> SimError {
     SimError::Wrong(text.into())
 }
@@ -149,11 +161,23 @@ fn expect_ok(world: &mut World, host: HostId, words: &[&str]) -> Result<(), SimE
     }
 }
 
+/// Reads `key` from `host`, which must reply with `value`.
+fn expect_value(world: &mut World, host: HostId, key: &str, value: &str) -> Result<(), SimError> {
+    match reply_text(world, host, &["GET", key])? {
+        reply if reply == value => Ok(()),
+        other => Err(check_failed(format!("{host} replied {other:?}"))),
+    }
+}
+
+/// Sends `CLUSTER MEET` with the address of `other` to `host`.
+fn meet(world: &mut World, host: HostId, other: HostId) -> Result<(), SimError> {
+    let ip = other.to_string();
+    reply_text(world, host, &["CLUSTER", "MEET", &ip, "7000"]).map(drop)
+}
+
 /// Sends `CLUSTER REPLICATE` as soon as `replica` knows that `primary` is a primary.
 fn replicate(world: &mut World, replica: HostId, primary: HostId) -> Result<(), SimError> {
-    let id = world
-        .id_of(primary)
-        .ok_or_else(|| check_failed("the node is not running"))?;
+    let id = running_id(world, primary)?;
     world.run_until(seconds(5), |world| {
         let node = world.gossip(replica).and_then(|gossip| gossip.node(&id));
         node.is_some_and(|node| node.role == Role::Primary)

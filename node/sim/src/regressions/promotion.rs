@@ -7,7 +7,7 @@ use shoal_simnet::{Faults, HostId};
 
 use super::{
     Prevention, Regression, check_failed, expect_ok, host, is_primary, replicate, reply_text,
-    seconds,
+    seconds, with_nodes,
 };
 use crate::disk::Loss;
 use crate::world::{Options, SimError, World};
@@ -59,10 +59,7 @@ pub const DATA_OF_ANOTHER_SHARD: Regression = Regression {
     issue: "valkey 885",
     fault: "a replica is elected for its offset in another shard, and data is lost",
     prevention: Prevention::Mutant("data-before-election"),
-    options: || Options {
-        nodes: 7,
-        ..Options::default()
-    },
+    options: || with_nodes(7),
     body: |world| {
         move_without_sync(world)?;
         check_synced_replica_is_promoted(world)
@@ -136,10 +133,7 @@ pub const STALE_HEARTBEAT: Regression = Regression {
     issue: "valkey 1015",
     fault: "a stale heartbeat makes peers treat a new primary as a replica again",
     prevention: Prevention::Mutant("stale-heartbeat-is-ignored"),
-    options: || Options {
-        nodes: 12,
-        ..Options::default()
-    },
+    options: || with_nodes(12),
     body: |world| {
         world.form_cluster(3)?;
         world.run_for(seconds(2))?;
@@ -175,10 +169,7 @@ pub const STALE_HEARTBEAT_AMONG_REPLICAS: Regression = Regression {
     issue: "valkey 3468",
     fault: "a replica leaves the new primary, and follows the failed one again",
     prevention: Prevention::Mutant("replica-follows-new-primary"),
-    options: || Options {
-        nodes: 18,
-        ..Options::default()
-    },
+    options: || with_nodes(18),
     body: |world| {
         world.form_cluster(3)?;
         world.run_for(seconds(2))?;

@@ -4,7 +4,8 @@ use shoal_simnet::HostId;
 use shoal_slots::Slot;
 
 use super::{
-    Prevention, Regression, check_failed, expect_ok, host, is_primary, reply_text, seconds,
+    Prevention, Regression, check_failed, expect_ok, expect_value, host, is_primary, meet,
+    reply_text, running_id, seconds, with_nodes,
 };
 use crate::disk::Loss;
 use crate::world::{Options, SimError, World};
@@ -47,10 +48,7 @@ pub const UNOWNED_SLOT: Regression = Regression {
         set_slot(world, source, "NODE", target)?;
         world.run_until(seconds(20), |world| world.owner_of(KEY) == Some(target))?;
         world.run_for(seconds(1))?;
-        match reply_text(world, target, &["GET", "{user}"])?.as_str() {
-            "here" => Ok(()),
-            other => Err(check_failed(format!("{target} replied {other:?}"))),
-        }
+        expect_value(world, target, "{user}", "here")
     },
 };
 
@@ -60,10 +58,7 @@ pub const TWO_OWNERS: Regression = Regression {
     issue: "redis 3776",
     fault: "nodes permanently disagree about the owner of a slot",
     prevention: Prevention::Mutant("epoch-collision-is-resolved"),
-    options: || Options {
-        nodes: 2,
-        ..Options::default()
-    },
+    options: || with_nodes(2),
     body: |world| {
         world.allow_epoch_conflicts();
         for (number, first, last) in [(0, "0", "9000"), (1, "8000", "16383")] {
@@ -73,8 +68,7 @@ pub const TWO_OWNERS: Regression = Regression {
                 &["CLUSTER", "ADDSLOTSRANGE", first, last],
             )?;
         }
-        let other = host(1).to_string();
-        reply_text(world, host(0), &["CLUSTER", "MEET", &other, "7000"])?;
+        meet(world, host(0), host(1))?;
         world.run_for(seconds(5))?;
         world.run_until(seconds(30), World::is_healthy)
     },
@@ -168,9 +162,7 @@ pub const SETSLOT_WITHOUT_IMPORTING: Regression = Regression {
     body: |world| {
         world.form_cluster(3)?;
         let (source, target) = (host(1), host(0));
-        let id = world
-            .id_of(target)
-            .ok_or_else(|| check_failed("the node is not running"))?;
+        let id = running_id(world, target)?;
         for node in [source, target] {
             let words = ["CLUSTER", "SETSLOT", "9000", "NODE", &id.to_string()];
             expect_ok(world, node, &words)?;
@@ -195,9 +187,7 @@ pub const EMPTIED_PRIMARY: Regression = Regression {
     body: |world| {
         world.form_cluster(3)?;
         let (source, target) = (host(0), host(1));
-        let id = world
-            .id_of(target)
-            .ok_or_else(|| check_failed("the node is not running"))?;
+        let id = running_id(world, target)?;
         let range = ["SLOTSRANGE", "0", "5460", "NODE", &id.to_string()];
         let words = [&["CLUSTER", "MIGRATESLOTS"], range.as_slice()].concat();
         expect_ok(world, source, &words)?;

@@ -224,6 +224,14 @@ impl World {
         &mut self.network
     }
 
+    /// Logs a space-separated command as an action of the operator, and sends it like
+    /// [`Self::send_commands`].
+    pub(crate) fn send_as_operator(&mut self, host: HostId, command: &str) -> Vec<Frame> {
+        self.note(host, format_args!("operator sends {command}"));
+        let words: Vec<&str> = command.split(' ').collect();
+        self.send_commands(host, &[&words])
+    }
+
     /// Sends commands to a node, and returns the replies that arrive without advancing time.
     pub(crate) fn send_commands(&mut self, host: HostId, commands: &[&[&str]]) -> Vec<Frame> {
         let Some(mut session) = Session::open(self, host, commands) else {

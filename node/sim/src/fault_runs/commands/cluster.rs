@@ -223,10 +223,7 @@ impl Cluster {
 
     /// Like [`Self::send`]. Returns `false` if the node has refused the command at once.
     pub(super) fn try_send(&mut self, host: HostId, command: &str) -> bool {
-        self.world
-            .note(host, format_args!("operator sends {command}"));
-        let words: Vec<&str> = command.split(' ').collect();
-        let replies = self.world.send_commands(host, &[&words]);
+        let replies = self.world.send_as_operator(host, command);
         if let Some(error) = replies.first().and_then(Frame::as_error) {
             self.world
                 .note(host, format_args!("reply: {}", error.escape_ascii()));

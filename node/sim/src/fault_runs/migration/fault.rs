@@ -76,8 +76,7 @@ impl Fault {
 
 /// Sends a command without waiting for its reply.
 fn send(world: &mut World, host: HostId, command: &str) {
-    world.note(host, format_args!("operator sends {command}"));
-    world.send_commands(host, &[&command.split(' ').collect::<Vec<_>>()]);
+    world.send_as_operator(host, command);
 }
 
 /// Returns a random duration: too short for failure detection, near it, or beyond all timeouts of
