@@ -180,3 +180,16 @@ fn data_plane_has_at_most_16_fields_and_a_context_at_most_8() {
         );
     }
 }
+
+#[test]
+fn commands_are_not_recognized_by_name_outside_the_sentinel_port() {
+    for (path, code) in sources(Path::new("")) {
+        let code: String = code.split_whitespace().collect();
+        let comparisons = ["spec.name==", "matches!(spec.name", "matchspec.name"];
+        let compares = comparisons.iter().any(|it| code.contains(it));
+        assert!(
+            !compares || path.contains("sentinel"),
+            "{path} needs an attribute"
+        );
+    }
+}
