@@ -14,8 +14,8 @@ use std::time::Duration;
 
 use libfuzzer_sys::fuzz_target;
 use shoal_lifecycle::{
-    Action, Address, Blueprint, Config, Force, Frame, Goal, Instant, Measure, NodeRef, Operation, Request,
-    Response, Shards, Step,
+    Action, Address, Blueprint, Config, Force, Frame, Goal, Instant, Measure, NodeRef, Operation,
+    Request, Response, Shards, Step,
 };
 
 const NODES_MAX: usize = 10;
