@@ -6,6 +6,8 @@ use bytes::{BufMut, Bytes};
 use shoal_acl::{Policy, User};
 use shoal_slots::Now;
 
+#[cfg(doc)]
+use crate::DataEvent;
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{ClientId, ClientInput, PeerInfo, Rejected, Settings};
 use crate::data_plane::clients::pending::Pending;

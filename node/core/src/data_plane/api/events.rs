@@ -91,8 +91,8 @@ impl DataPlane {
         });
     }
 
-    /// Reports the result of [`DataEvent::OptionsChanged`](super::DataEvent::OptionsChanged). After
-    /// an error, the driver must have left its own state unchanged; the options are reverted.
+    /// Reports the result of [`DataEvent::OptionsChanged`]. After an error, the driver must have
+    /// left its own state unchanged; the options are reverted.
     pub fn options_applied(&mut self, now: Now, ticket: Ticket, result: Result<(), NotApplied>) {
         run_call(self, now, |plane| {
             let pending_options = &mut plane.env.pending_options;

@@ -3,6 +3,8 @@
 
 use shoal_slots::Now;
 
+#[cfg(doc)]
+use crate::DataEvent;
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{ClientId, ClientInput, SlowPath};
 use crate::data_plane::execution::{Inline, PreparedInputs, process_inputs};

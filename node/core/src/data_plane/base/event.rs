@@ -16,7 +16,7 @@ use crate::messages::Ticket;
 pub use shoal_script::LogLevel;
 
 /// The location of one client's input within the buffer passed to
-/// [`DataPlane::handle_inputs`](super::DataPlane::handle_inputs). That buffer holds the input of
+/// [`DataPlane::handle_inputs`](crate::DataPlane::handle_inputs). That buffer holds the input of
 /// several clients.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct ClientInput {
@@ -220,7 +220,7 @@ pub enum DataEvent {
     /// `DEBUG SLEEP`: block this thread before writing any reply.
     Stall(Duration),
     /// Start accepting clients. Emitted once after
-    /// [`DataPlane::from_disk`](super::DataPlane::from_disk), when the dataset is loaded. If
+    /// [`DataPlane::from_disk`](crate::DataPlane::from_disk), when the dataset is loaded. If
     /// loading is slow, it is emitted earlier, and clients receive `LOADING` meanwhile.
     Serve,
     /// Exit the process. The wait for replicas and any final save have completed.
@@ -232,7 +232,7 @@ pub enum DataEvent {
         ticket: Ticket,
     },
     /// `CONFIG SET` changed options that the driver implements, such as `port`, `maxclients` or
-    /// `tls-*`. Apply their values in [`DataPlane::config`](super::DataPlane::config), and call
+    /// `tls-*`. Apply their values in [`DataPlane::config`](crate::DataPlane::config), and call
     /// `options_applied`.
     OptionsChanged {
         /// The request ID to pass to `options_applied`.
