@@ -38,7 +38,8 @@ const STEP_COST: usize = 32;
 ///
 /// Pending stream entries keep their owner, delivery time and delivery count. The `seen-time` and
 /// `active-time` of consumers and the LRU and LFU data of keys are not exported. A
-/// target that stores a sorted set as a listpack turns a score of `-0` into `0`.
+/// target that stores a sorted set as a listpack turns a score of `-0` into `0`. A pending ID above
+/// the last ID of its stream, which only `XSETID` can cause, is not exported.
 #[derive(Debug)]
 pub struct SlotExporter {
     backlog: Backlog,

@@ -64,3 +64,45 @@ fn aof_rewrite_keeps_empty_stream_with_large_consumer_group() {
     let groups = "XINFO GROUPS stream";
     assert_eq!(replayed.send(groups, NOW.0), node.send(groups, NOW.0));
 }
+
+#[test]
+fn aof_rewrite_keeps_pending_ids_of_deleted_entries_and_the_largest_counter() {
+    let delete = ["XDEL s 1-0 3-0", "XTRIM s MAXLEN 0", "XTRIM s MAXLEN 1"];
+    // With 5,000 entries, the stream is written in parts.
+    for (len, delete) in [3, 5000]
+        .into_iter()
+        .flat_map(|len| delete.map(|it| (len, it)))
+    {
+        let mut node = Node::new(keyspace());
+        for n in 1..len {
+            node.send(&format!("XADD s {n} field value"), NOW.0);
+        }
+        node.send("XSETID s 5000 ENTRIESADDED 9223372036854775807", NOW.0);
+        for command in [
+            "XADD s 5001 f v",
+            "XGROUP CREATE s g 0",
+            "XGROUP CREATE s idle 0",
+            "XREADGROUP GROUP g a COUNT 1 STREAMS s >",
+            "XREADGROUP GROUP g b STREAMS s >",
+            "XSETID s 9999",
+            delete,
+        ] {
+            node.send(command, NOW.0);
+        }
+        let mut replayed = Node::new(keyspace());
+        replayed.replay(&commands_of(&mut node.keyspace), NOW.0);
+        for query in [
+            "XPENDING s g - + 9999",
+            "XPENDING s idle",
+            "XRANGE s - +",
+            "XREADGROUP GROUP g c STREAMS s >",
+            "XADD s 9999-* f v",
+        ] {
+            assert_eq!(
+                replayed.send(query, NOW.0),
+                node.send(query, NOW.0),
+                "{delete}: {query}"
+            );
+        }
+    }
+}

@@ -1,10 +1,53 @@
 //! Serializes a stream as commands: its entries, metadata, consumer groups and pending entries.
 
+use std::collections::BTreeSet;
+
 use shoal_resp::write_command;
 
 use super::id::{self, IdText};
 use super::{Consumer, Entry, Group, Idempotency, Pending, Retention, Stream, StreamId};
 use crate::encodings::commands::{write_element, write_head};
+
+/// Writes the commands that precede the entries, and creates the key if no entry does.
+///
+/// An ID can stay pending after its entry is deleted, but only an existing entry can be claimed.
+/// Such IDs are therefore claimed first, on placeholder entries that are then removed.
+pub(super) fn write_start(stream: &Stream, key: &[u8], out: &mut Vec<u8>) {
+    let pending = stream
+        .groups()
+        .flat_map(|(_, group)| group.pending_from(id::MIN));
+    let deleted: BTreeSet<_> = pending
+        .map(|(id, _)| id)
+        .filter(|id| is_deleted(stream, *id))
+        .collect();
+    if deleted.is_empty() {
+        if stream.entries().range(id::MIN, id::MAX).next().is_none() {
+            empty(key, out);
+        }
+        return;
+    }
+    for id in &deleted {
+        write_command(
+            out,
+            &[b"XADD", key, IdText::new(*id).as_bytes(), b"x", b"y"],
+        );
+    }
+    for (name, group) in stream.groups() {
+        if group
+            .pending_from(id::MIN)
+            .any(|(id, _)| deleted.contains(&id))
+        {
+            write_command(out, &[b"XGROUP", b"CREATE", key, name, b"0"]);
+            write_pending(key, name, group, |id| deleted.contains(&id), out);
+        }
+    }
+    write_command(out, &[b"XTRIM", key, b"MAXLEN", b"0"]);
+    write_command(out, &[b"XSETID", key, b"0-0"]);
+}
+
+fn is_deleted(stream: &Stream, id: StreamId) -> bool {
+    stream.entries().get(id).is_none()
+}
 
 pub(super) fn write_node(stream: &Stream, node: StreamId, key: &[u8], out: &mut Vec<u8>) {
     let next = id::next(node).and_then(|id| stream.nodes_from(id).next());
@@ -19,7 +62,18 @@ pub(super) fn write_node(stream: &Stream, node: StreamId, key: &[u8], out: &mut 
 pub(super) fn write_rest(stream: &Stream, key: &[u8], out: &mut Vec<u8>) {
     set_numbers(stream, key, out);
     for (name, group) in stream.groups() {
-        write_group(key, name, group, out);
+        let exists = group
+            .pending_from(id::MIN)
+            .any(|(id, _)| is_deleted(stream, id));
+        let subcommand: &[u8] = if exists { b"SETID" } else { b"CREATE" };
+        group_position(subcommand, key, name, group, out);
+        write_pending(
+            key,
+            name,
+            group,
+            |id| !exists || !is_deleted(stream, id),
+            out,
+        );
     }
     retention(stream, key, out);
     let state = stream.idempotency().into_iter();
@@ -79,7 +133,7 @@ pub(super) fn add(key: &[u8], entry: Entry<'_>, out: &mut Vec<u8>) {
 /// Writes the `XSETID` that sets the last ID, `entries-added` and `max-deleted-entry-id`.
 pub(super) fn set_numbers(stream: &Stream, key: &[u8], out: &mut Vec<u8>) {
     let numbers = stream.metadata();
-    let added = numbers.entries_added.cast_signed();
+    let added = counter(numbers.entries_added);
     write_command(
         out,
         &[
@@ -94,13 +148,24 @@ pub(super) fn set_numbers(stream: &Stream, key: &[u8], out: &mut Vec<u8>) {
     );
 }
 
-fn write_group(key: &[u8], name: &[u8], group: &Group, out: &mut Vec<u8>) {
-    group_position(b"CREATE", key, name, group, out);
+/// Limits a counter to the largest value that a command accepts.
+fn counter(value: u64) -> i64 {
+    i64::try_from(value).unwrap_or(i64::MAX)
+}
+
+/// Writes the consumers of a group, and those of its pending IDs that `includes` accepts.
+fn write_pending(
+    key: &[u8],
+    name: &[u8],
+    group: &Group,
+    includes: impl Fn(StreamId) -> bool,
+    out: &mut Vec<u8>,
+) {
     for consumer in group.consumers() {
         if consumer.pending_len() == 0 {
             create_consumer(key, name, consumer, out);
         }
-        for id in consumer.pending_from(id::MIN) {
+        for id in consumer.pending_from(id::MIN).filter(|id| includes(*id)) {
             if let Some(pending) = group.pending(id) {
                 claim(key, name, consumer, id, pending, out);
             }
@@ -108,7 +173,10 @@ fn write_group(key: &[u8], name: &[u8], group: &Group, out: &mut Vec<u8>) {
     }
     let pending = group.pending_from(id::MIN);
     let unowned = pending.filter(|(_, pending)| pending.owner.is_none());
-    for (id, pending) in unowned.take(group.unowned_len()) {
+    for (id, pending) in unowned
+        .take(group.unowned_len())
+        .filter(|(id, _)| includes(*id))
+    {
         nack(key, name, id, pending, out);
     }
 }
@@ -122,7 +190,7 @@ pub(super) fn group_position(
     group: &Group,
     out: &mut Vec<u8>,
 ) {
-    let read = group.entries_read.map_or(-1, u64::cast_signed);
+    let read = group.entries_read.map_or(-1, counter);
     write_command(
         out,
         &[

@@ -28,7 +28,7 @@ impl DataType for Box<Stream> {
         "stream"
     }
 
-    /// A stream exists even without entries.
+    /// A stream exists even without entries, because it must remember its last ID.
     fn is_empty(&self) -> bool {
         false
     }
@@ -132,11 +132,9 @@ impl LargeValue for Stream {
         next
     }
 
-    /// Creates the key if no entry does. Consumer groups can make even an empty stream large.
+    /// Consumer groups can make even an empty stream large.
     fn begin_aof(&self, out: &mut Commands<'_>) {
-        if self.entries().range(id::MIN, id::MAX).next().is_none() {
-            commands::empty(out.key, out.bytes);
-        }
+        commands::write_start(self, out.key, out.bytes);
     }
 
     fn write_step(&self, at: PartCursor, out: &mut Commands<'_>) -> Option<PartCursor> {
