@@ -28,6 +28,8 @@ pub(crate) struct Creation {
     names: Vec<Name>,
     /// Whether no slot had an owner when the plan was made.
     is_new: bool,
+    /// The nodes that had no peers and no slots then, unless there is only one node.
+    newcomers: Vec<NodeId>,
     /// Pairs of a future replica and its primary.
     replicas: Vec<(NodeId, NodeId)>,
     /// The notes of the plan.
@@ -40,10 +42,12 @@ impl Creation {
         let mut nodes = in_order(cluster, blueprint)?;
         nodes.sort_by_key(|node| node.id != cluster.root);
         check_nodes(blueprint, &nodes)?;
+        let newcomers = nodes.iter().filter(|it| nodes.len() > 1 && is_alone(it));
         let mut creation = Self {
             blueprint: blueprint.clone(),
             names: nodes.iter().map(|node| node.name()).collect(),
             is_new: !nodes.iter().any(knows_slots),
+            newcomers: newcomers.map(|node| node.id).collect(),
             replicas: Vec::new(),
             notes: Vec::new(),
         };
@@ -147,6 +151,14 @@ impl Creation {
             Err(error @ Error::Refused(_)) => return Err(error),
             Err(error) => return Ok(Next::Wait(format!("Waiting for a reply ({error})"))),
         };
+        // Joining two owners of a slot makes one of them discard its keys.
+        let mut unjoined = nodes.iter().filter(|it| it.status.view.len() == 1);
+        if let Some(node) = unjoined.find(|it| self.newcomers.contains(&it.id) && knows_slots(it)) {
+            refuse!(
+                "{} has acquired slots meanwhile, and only empty nodes can be added",
+                node.name()
+            );
+        }
         // Distinct config epochs avoid collisions. A node may refuse one, so these steps only
         // accompany others.
         let numbered = nodes.iter().zip(1..).filter(|_| self.is_new);
@@ -319,7 +331,8 @@ fn check_nodes(blueprint: &Blueprint, nodes: &[&Node]) -> Result<(), Error> {
         );
     }
     // As a replica, a new node would lose its keys, and as a primary it might not own their slots.
-    if let Some(node) = nodes.iter().find(|it| is_alone(it) && it.keys() > 0) {
+    let is_new = |node: &&Node| is_alone(node) || !nodes.iter().any(knows_slots);
+    if let Some(node) = nodes.iter().find(|it| it.keys() > 0 && is_new(it)) {
         let (name, keys) = (node.name(), node.keys());
         refuse!(
             "{name} is not empty (DBSIZE is {keys}), and only empty nodes can be added. Run \

@@ -114,6 +114,22 @@ fn creation_adds_empty_nodes_through_one_member_and_refuses_others() {
 }
 
 #[test]
+fn creation_refuses_a_node_that_acquires_slots_or_keeps_keys_without_slots() {
+    let (mut harness, goal) = (start(1, 2), create(&[A, B], 0, false));
+    harness.before_confirmation = Some(|it| _ = it.command(B, "CLUSTER ADDSLOTSRANGE 0 16383"));
+    let (error, changes) = harness.fail(&goal);
+    assert!(error.contains("acquired slots") && changes == 0, "{error}");
+
+    harness.advance(Duration::from_secs(3));
+    harness.command(B, "SET key value");
+    harness.command(B, "CLUSTER DELSLOTSRANGE 0 16383");
+    let meet = format!("CLUSTER MEET {}", address(A)).replace(':', " ");
+    harness.command(B, &meet);
+    harness.advance(Duration::from_secs(3));
+    harness.assert_refused(&goal, "is not empty");
+}
+
+#[test]
 fn creation_explains_a_bus_that_stays_down() {
     let mut harness = start(1, 3);
     for (host, name) in [(A, "one"), (B, "one"), (C, "other")] {
