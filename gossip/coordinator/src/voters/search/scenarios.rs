@@ -17,6 +17,18 @@ const WITH_B_AND_C: &[Action] = &[join(B), join(C)];
 const WRITTEN_WITH_B: &[Action] = &[join(B), Action::Write(A)];
 const WRITTEN_WITH_B_AND_C: &[Action] = &[join(B), join(C), Action::Write(A)];
 
+/// Returns the budget for one write, and one failover after which a replica reconnects.
+fn one_failover() -> Budget {
+    Budget {
+        writes: 1,
+        changes: 2,
+        elections: 1,
+        timeouts: 1,
+        connects: 1,
+        ..Budget::default()
+    }
+}
+
 /// Returns a scenario in which acknowledgments, proposals and records are delayed.
 fn shard(nodes: usize, min_replicas: u8, setup: &'static [Action]) -> Scenario {
     Scenario {
@@ -34,10 +46,7 @@ fn failover_of_two_nodes_returns_no_stale_read() {
         writes: 2,
         reads: 1,
         changes: 3,
-        elections: 1,
-        timeouts: 1,
-        connects: 1,
-        ..Budget::default()
+        ..one_failover()
     };
     let scenario = Scenario {
         budget,
@@ -50,13 +59,8 @@ fn failover_of_two_nodes_returns_no_stale_read() {
 #[test]
 fn failover_of_three_nodes_returns_no_stale_read() {
     let budget = Budget {
-        writes: 1,
         reads: 1,
-        changes: 2,
-        elections: 1,
-        timeouts: 1,
-        connects: 1,
-        ..Budget::default()
+        ..one_failover()
     };
     let scenario = Scenario {
         budget,
@@ -68,12 +72,8 @@ fn failover_of_three_nodes_returns_no_stale_read() {
 #[test]
 fn resync_after_failover_loses_no_write() {
     let budget = Budget {
-        writes: 1,
-        changes: 2,
-        elections: 1,
-        timeouts: 1,
         connects: 2,
-        ..Budget::default()
+        ..one_failover()
     };
     let scenario = Scenario {
         budget,
@@ -89,12 +89,9 @@ fn joining_replica_has_every_write() {
     let budget = Budget {
         writes: 2,
         changes: 3,
-        elections: 1,
-        timeouts: 1,
-        connects: 1,
         closes: 1,
         restarts: 1,
-        ..Budget::default()
+        ..one_failover()
     };
     let scenario = Scenario {
         budget,
@@ -107,12 +104,8 @@ fn joining_replica_has_every_write() {
 #[test]
 fn joining_replica_has_the_writes_of_earlier_epochs() {
     let budget = Budget {
-        writes: 1,
-        changes: 2,
-        elections: 1,
-        timeouts: 1,
         connects: 2,
-        ..Budget::default()
+        ..one_failover()
     };
     let scenario = Scenario {
         budget,
@@ -124,13 +117,10 @@ fn joining_replica_has_the_writes_of_earlier_epochs() {
 #[test]
 fn lossy_restarts_of_two_nodes_lose_no_write() {
     let budget = Budget {
-        writes: 1,
         changes: 4,
-        elections: 1,
-        timeouts: 1,
         connects: 2,
         losses: 2,
-        ..Budget::default()
+        ..one_failover()
     };
     let scenario = Scenario {
         budget,
@@ -142,13 +132,8 @@ fn lossy_restarts_of_two_nodes_lose_no_write() {
 #[test]
 fn lossy_restart_of_three_nodes_loses_no_write() {
     let budget = Budget {
-        writes: 1,
-        changes: 2,
-        elections: 1,
-        timeouts: 1,
-        connects: 1,
         losses: 1,
-        ..Budget::default()
+        ..one_failover()
     };
     let scenario = Scenario {
         budget,
@@ -162,11 +147,10 @@ fn lossy_restart_of_three_nodes_loses_no_write() {
 fn durable_restarts_lose_no_write() {
     let budget = Budget {
         writes: 2,
-        changes: 2,
-        elections: 1,
         connects: 2,
         restarts: 2,
-        ..Budget::default()
+        timeouts: 0,
+        ..one_failover()
     };
     let scenario = Scenario {
         budget,
@@ -202,13 +186,11 @@ fn interrupted_resync_loses_no_write() {
 #[test]
 fn first_sync_set_has_every_write() {
     let budget = Budget {
-        writes: 1,
-        changes: 2,
-        elections: 1,
         cancels: 1,
         connects: 2,
         losses: 1,
-        ..Budget::default()
+        timeouts: 0,
+        ..one_failover()
     };
     let scenario = Scenario {
         budget,
@@ -220,13 +202,12 @@ fn first_sync_set_has_every_write() {
 #[test]
 fn import_into_empty_shard_loses_no_write() {
     let budget = Budget {
-        writes: 1,
         changes: 3,
-        elections: 1,
         cancels: 1,
         connects: 2,
         losses: 1,
-        ..Budget::default()
+        timeouts: 0,
+        ..one_failover()
     };
     let scenario = Scenario {
         budget,
@@ -241,11 +222,8 @@ fn import_while_staged_set_changes_loses_no_write() {
     let budget = Budget {
         writes: 2,
         changes: 3,
-        elections: 1,
-        timeouts: 1,
-        connects: 1,
         closes: 1,
-        ..Budget::default()
+        ..one_failover()
     };
     let scenario = Scenario {
         budget,
