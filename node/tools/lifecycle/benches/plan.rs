@@ -5,7 +5,7 @@
 use criterion::{Criterion, criterion_group, criterion_main};
 use shoal_lifecycle::{Action, Address, Config, Frame, Goal, Instant, Measure, Operation};
 
-/// Returns the replies of node `me` in a cluster whose last primary has no slots.
+/// Returns the first replies of node `me` in a cluster whose last primary has no slots.
 fn replies(me: u16, shards: u16) -> Vec<Frame> {
     let bound = |shard: u16| u32::from(shard) * 16384 / u32::from(shards);
     let line = |node: u16| {
@@ -19,8 +19,7 @@ fn replies(me: u16, shards: u16) -> Vec<Frame> {
         format!("{node:040x} 127.0.0.1:{port}@1{port} {flags} - 0 0 {node} connected{slots}\n")
     };
     let nodes = Frame::bulk((0..=shards).map(line).collect::<String>());
-    let rest = ["cluster_state:ok", "", "", "", "", ""].map(Frame::bulk);
-    [nodes].into_iter().chain(rest).collect()
+    vec![nodes, Frame::bulk("cluster_state:ok")]
 }
 
 fn plan(criterion: &mut Criterion) {
@@ -37,8 +36,9 @@ fn plan(criterion: &mut Criterion) {
                 action => action,
             } {
                 let responses = requests.iter().map(|it| {
-                    let replies = &nodes[usize::from(it.address().port - 7000)];
-                    Ok(replies[..it.command_count()].to_vec())
+                    let mut replies = nodes[usize::from(it.address().port - 7000)].clone();
+                    replies.resize(it.command_count(), Frame::bulk(""));
+                    Ok(replies)
                 });
                 operation.handle_responses(responses.collect());
             }
