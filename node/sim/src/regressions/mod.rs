@@ -1,5 +1,5 @@
 //! Regression scenarios for failures reported against Redis and Valkey clusters. Each passes, and
-//! reproduces the original failure when its safeguard is removed (see `fuzz/mutants`).
+//! nearly all reproduce the original failure when their safeguard is removed (see `fuzz/mutants`).
 
 mod failover;
 mod members;
@@ -25,8 +25,8 @@ use crate::world::{Options, SimError, World};
 #[non_exhaustive]
 #[allow(deprecated, reason = "two deprecated variants hold a deprecated type")]
 pub enum Prevention {
-    /// A safety rule in the code. The named patch in `fuzz/mutants` removes the rule, which makes
-    /// the scenario fail.
+    /// A safety rule in the code. The named patch in `fuzz/mutants` removes the rule, and names the
+    /// tests that then fail. The scenario may still pass without the rule.
     Mutant(&'static str),
     /// A safety rule that prevents the failure. Earlier versions of Shoal could disable such a rule
     /// at run time.

@@ -15,7 +15,7 @@ fn check(regression: &Regression) {
     }
     match regression.prevention {
         // Only check that the patch exists. `fuzz/mutants/run` applies it to remove the safeguard,
-        // and expects this test to fail.
+        // and expects the tests that it names to fail.
         Prevention::Mutant(name) => {
             let patch = format!("{MUTANTS}/{name}.patch");
             assert!(std::fs::exists(&patch).unwrap_or(false), "no {patch}");
