@@ -40,8 +40,9 @@ impl Process {
 
     /// Sends a signal such as `TERM`.
     pub fn signal(&self, signal: &str) {
-        let args = [&format!("-{signal}"), &self.id().to_string()];
-        succeeded(&run(Path::new("kill"), &args.map(String::as_str)));
+        // The shell has a built-in `kill`, whereas the program of that name may not be installed.
+        let script = format!("kill -s {signal} {}", self.id());
+        succeeded(&run(Path::new("sh"), &["-c", &script]));
     }
 
     /// Waits for the process to exit by itself.
