@@ -18,8 +18,11 @@ use program::Program;
 /// Runs a benchmark. `compare` receives `true` under `cargo bench`, and `false` for a smoke test.
 #[allow(clippy::print_stdout, clippy::print_stderr)]
 pub(crate) fn run(compare: impl FnOnce(bool) -> Result<(), Box<dyn Error>>) -> ExitCode {
-    if shoal_testkit::REDIS_7.require().is_none() {
-        return ExitCode::SUCCESS;
+    if shoal_testkit::REDIS_7.find().is_none() {
+        eprintln!(
+            "the benchmarks need redis-server: install it with `apt-get install redis-server`"
+        );
+        return ExitCode::FAILURE;
     }
     for peer in Program::peers() {
         let Some(version) = peer.version() else {

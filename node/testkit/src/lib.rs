@@ -1,6 +1,6 @@
 #![doc = include_str!("../README.md")]
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a helper fails its test")]
-#![allow(clippy::print_stderr, reason = "reports skipped and failed tests")]
+#![allow(clippy::print_stderr, reason = "prints the logs of failed tests")]
 
 mod client;
 mod connection;
@@ -9,6 +9,7 @@ mod ports;
 mod process;
 mod programs;
 mod server;
+mod tier;
 mod wait;
 mod worker;
 
@@ -18,5 +19,6 @@ pub use ports::{free_port, free_ports};
 pub use process::{Process, output_text, run, run_with_input, succeeded};
 pub use programs::*;
 pub use server::Server;
+pub use tier::is_full_tier;
 pub use wait::{POLL, Polled, WAIT_TIMEOUT, poll_until, wait_for, wait_for_long, wait_up_to};
 pub use worker::Worker;

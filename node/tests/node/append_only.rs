@@ -78,10 +78,9 @@ fn assert_aof_loads(from: &Path, to: &Path, preamble: &str) {
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn aof_is_compatible_with_redis_in_both_directions() {
-    let Some(real) = tool("redis-server") else {
-        return;
-    };
+    let real = tool("redis-server");
     for preamble in ["yes", "no"] {
         assert_aof_loads(&real, &shoal(), preamble);
         assert_aof_loads(&shoal(), &real, preamble);

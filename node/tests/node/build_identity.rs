@@ -19,10 +19,11 @@ const UNKNOWN: &str = " false";
 struct Sandbox(TempDir);
 
 impl Sandbox {
-    fn with_workspace(directory: &str) -> Option<Self> {
-        let sandbox = tool("git").map(|_| Self(tempfile::tempdir().unwrap()))?;
+    fn with_workspace(directory: &str) -> Self {
+        tool("git");
+        let sandbox = Self(tempfile::tempdir().unwrap());
         sandbox.add_workspace(directory);
-        Some(sandbox)
+        sandbox
     }
 
     fn path(&self, name: &str) -> PathBuf {
@@ -96,10 +97,9 @@ fn succeed(command: &mut Command) -> String {
 }
 
 #[test]
+#[ignore = "needs git"]
 fn checkout_reports_each_commit_and_rebuilds_only_after_a_change() {
-    let Some(sandbox) = Sandbox::with_workspace("shoal") else {
-        return;
-    };
+    let sandbox = Sandbox::with_workspace("shoal");
     let first = sandbox.commit("shoal");
     assert_eq!(sandbox.reported("shoal"), first);
     sandbox.write("shoal/README.md", "changed");
@@ -117,10 +117,9 @@ fn checkout_reports_each_commit_and_rebuilds_only_after_a_change() {
 }
 
 #[test]
+#[ignore = "needs git"]
 fn worktree_reports_its_own_commit() {
-    let Some(sandbox) = Sandbox::with_workspace("shoal") else {
-        return;
-    };
+    let sandbox = Sandbox::with_workspace("shoal");
     let first = sandbox.commit("shoal");
     sandbox.git("shoal", "worktree add --quiet ../other");
     assert_eq!(sandbox.reported("other"), first);
@@ -131,10 +130,9 @@ fn worktree_reports_its_own_commit() {
 }
 
 #[test]
+#[ignore = "needs git"]
 fn archive_and_git_url_report_the_commit_of_their_source() {
-    let Some(sandbox) = Sandbox::with_workspace("shoal") else {
-        return;
-    };
+    let sandbox = Sandbox::with_workspace("shoal");
     let commit = sandbox.commit("shoal");
     let url = format!("file://{}", sandbox.path("shoal").display());
     let mut install = sandbox.cargo("", "install --debug --root installed probe --git");
@@ -152,10 +150,9 @@ fn archive_and_git_url_report_the_commit_of_their_source() {
 }
 
 #[test]
+#[ignore = "needs git"]
 fn commit_of_an_enclosing_repository_is_not_reported() {
-    let Some(sandbox) = Sandbox::with_workspace("tracking/shoal") else {
-        return;
-    };
+    let sandbox = Sandbox::with_workspace("tracking/shoal");
     sandbox.commit("tracking");
     assert_eq!(sandbox.reported("tracking/shoal"), UNKNOWN);
 
@@ -166,10 +163,9 @@ fn commit_of_an_enclosing_repository_is_not_reported() {
 }
 
 #[test]
+#[ignore = "needs git"]
 fn build_without_git_has_an_unknown_commit_unless_the_environment_names_one() {
-    let Some(sandbox) = Sandbox::with_workspace("shoal") else {
-        return;
-    };
+    let sandbox = Sandbox::with_workspace("shoal");
     sandbox.commit("shoal");
     // The invalid `GIT_CONFIG_COUNT` makes every git command fail.
     let build = |commit: &str| {

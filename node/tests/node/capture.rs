@@ -3,7 +3,7 @@
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::TcpStream;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use shoal_capture::{
@@ -11,19 +11,7 @@ use shoal_capture::{
 };
 
 use crate::harness::dataset::{change, change_field_ttls, contents, fill, fill_field_ttls};
-use crate::harness::{Client, Server, WAIT_TIMEOUT, peers, shoal, wait_for_long};
-
-/// Runs `test` with every server program, each on a thread that is named after the program.
-fn with_each_program(test: fn(&Path)) {
-    let peers = peers().iter().map(|peer| (peer.name, peer.program.clone()));
-    let programs: Vec<(&str, PathBuf)> = peers.chain([("Shoal", shoal())]).collect();
-    std::thread::scope(|scope| {
-        for (name, program) in &programs {
-            let thread = std::thread::Builder::new().name((*name).to_owned());
-            thread.spawn_scoped(scope, move || test(program)).unwrap();
-        }
-    });
-}
+use crate::harness::{Client, Server, WAIT_TIMEOUT, shoal, wait_for_long, with_each_peer};
 
 fn start(program: &Path) -> Server {
     // The tests send no acknowledgments while they compare data, which is slow on a busy machine.
@@ -190,124 +178,156 @@ fn write_value(mirror: &mut Client, key: &[u8], value: Value) {
     }
 }
 
+fn check_dataset_is_reproduced(program: &Path) {
+    let (source, target) = (start(program), start(program));
+    let mut client = source.client().long_timeout();
+    let mut mirror = target.client().long_timeout();
+    fill(&mut client);
+    fill_field_ttls(&mut client);
+    // A stream of more than 64 KiB, which the RDB reader returns in several parts.
+    for n in 0..300 {
+        let text: String = (0..100).map(|i| (n * 7919 + i * i).to_string()).collect();
+        run(&mut client, &[&format!("XADD long * text {text}")]);
+    }
+
+    let mut follower = Follower::new(&source, Config::default(), None);
+    for key in follower.snapshot().0 {
+        apply(&mut mirror, key);
+    }
+    assert_eq!(contents(&mut mirror), contents(&mut client));
+
+    change(&mut client, "stream");
+    change_field_ttls(&mut client, "stream");
+    wait_for_long("the same data", || {
+        // The second call returns the first change of the read that the first call made.
+        while let Some(change) = follower
+            .poll()
+            .unwrap()
+            .or_else(|| follower.poll().unwrap())
+        {
+            apply(&mut mirror, change);
+        }
+        contents(&mut mirror) == contents(&mut client)
+    });
+}
+
 #[test]
 fn snapshot_and_transactions_reproduce_the_dataset() {
-    with_each_program(|program| {
-        let (source, target) = (start(program), start(program));
-        let mut client = source.client().long_timeout();
-        let mut mirror = target.client().long_timeout();
-        fill(&mut client);
-        fill_field_ttls(&mut client);
-        // A stream of more than 64 KiB, which the RDB reader returns in several parts.
-        for n in 0..300 {
-            let text: String = (0..100).map(|i| (n * 7919 + i * i).to_string()).collect();
-            run(&mut client, &[&format!("XADD long * text {text}")]);
-        }
+    check_dataset_is_reproduced(&shoal());
+}
 
-        let mut follower = Follower::new(&source, Config::default(), None);
-        for key in follower.snapshot().0 {
-            apply(&mut mirror, key);
-        }
-        assert_eq!(contents(&mut mirror), contents(&mut client));
+#[test]
+#[ignore = "needs Redis 7, Redis 8 and Valkey 9"]
+fn snapshot_and_transactions_of_redis_and_valkey_reproduce_the_dataset() {
+    with_each_peer(check_dataset_is_reproduced);
+}
 
-        change(&mut client, "stream");
-        change_field_ttls(&mut client, "stream");
-        wait_for_long("the same data", || {
-            // The second call returns the first change of the read that the first call made.
-            while let Some(change) = follower
-                .poll()
-                .unwrap()
-                .or_else(|| follower.poll().unwrap())
-            {
-                apply(&mut mirror, change);
-            }
-            contents(&mut mirror) == contents(&mut client)
-        });
-    });
+fn check_saved_position_resumes(program: &Path) {
+    let server = start(program);
+    let mut client = server.client();
+    // The other tests receive diskless snapshots.
+    client.ok(&["CONFIG", "SET", "repl-diskless-sync", "no"]);
+    let mut follower = Follower::new(&server, Config::default(), None);
+    assert_eq!(follower.snapshot().0, []);
+    run(&mut client, &["SELECT 3"]);
+    run(&mut client, &["MULTI", "SET a 1", "SET b 1", "EXEC"]);
+    run(&mut client, &["MULTI", "SET a 2", "SET b 2", "EXEC"]);
+    let (first, saved) = follower.transaction();
+    assert_eq!(first, "[3] SET a 1; [3] SET b 1");
+    drop(follower);
+
+    let position = saved.to_string().parse().unwrap();
+    let mut follower = Follower::new(&server, Config::default(), Some(position));
+    assert_eq!(follower.next(), Ok(Change::Resumed { position }));
+    assert_eq!(follower.transaction().0, "[3] SET a 2; [3] SET b 2");
+
+    client.text(&["DEBUG", "CHANGE-REPL-ID"]);
+    let mut follower = Follower::new(&server, Config::default(), Some(position));
+    assert_eq!(follower.snapshot().0.len(), 2);
 }
 
 #[test]
 fn saved_position_resumes_after_its_transaction_until_the_history_changes() {
-    with_each_program(|program| {
-        let server = start(program);
-        let mut client = server.client();
-        // The other tests receive diskless snapshots.
-        client.ok(&["CONFIG", "SET", "repl-diskless-sync", "no"]);
-        let mut follower = Follower::new(&server, Config::default(), None);
-        assert_eq!(follower.snapshot().0, []);
-        run(&mut client, &["SELECT 3"]);
-        run(&mut client, &["MULTI", "SET a 1", "SET b 1", "EXEC"]);
-        run(&mut client, &["MULTI", "SET a 2", "SET b 2", "EXEC"]);
-        let (first, saved) = follower.transaction();
-        assert_eq!(first, "[3] SET a 1; [3] SET b 1");
-        drop(follower);
+    check_saved_position_resumes(&shoal());
+}
 
-        let position = saved.to_string().parse().unwrap();
-        let mut follower = Follower::new(&server, Config::default(), Some(position));
-        assert_eq!(follower.next(), Ok(Change::Resumed { position }));
-        assert_eq!(follower.transaction().0, "[3] SET a 2; [3] SET b 2");
+#[test]
+#[ignore = "needs Redis 7, Redis 8 and Valkey 9"]
+fn saved_position_resumes_on_redis_and_valkey_until_the_history_changes() {
+    with_each_peer(check_saved_position_resumes);
+}
 
-        client.text(&["DEBUG", "CHANGE-REPL-ID"]);
-        let mut follower = Follower::new(&server, Config::default(), Some(position));
-        assert_eq!(follower.snapshot().0.len(), 2);
-    });
+fn check_resume_after_promotion(program: &Path) {
+    let (primary, replica) = (start(program), start(program));
+    let (mut client, mut promoted) = (primary.client(), replica.client());
+    promoted.ok(&["REPLICAOF", "127.0.0.1", &primary.port.to_string()]);
+    promoted.wait_for_text(&["INFO", "replication"], "master_link_status:up");
+    let (_, saved) = Follower::new(&primary, Config::default(), None).snapshot();
+    client.ok(&["SET", "k", "old"]);
+    promoted.wait_for_reply(&["GET", "k"], "old");
+    promoted.ok(&["REPLICAOF", "NO", "ONE"]);
+
+    let mut follower = Follower::new(&replica, Config::default(), Some(saved));
+    let Ok(Change::Resumed { position }) = follower.next() else {
+        panic!("expected a partial resync");
+    };
+    assert!(position.replid != saved.replid && position.offset == saved.offset);
+    assert_eq!(follower.transaction().0, "[0] SET k old");
 }
 
 #[test]
 fn position_from_the_old_primary_resumes_on_the_promoted_replica() {
-    with_each_program(|program| {
-        let (primary, replica) = (start(program), start(program));
-        let (mut client, mut promoted) = (primary.client(), replica.client());
-        promoted.ok(&["REPLICAOF", "127.0.0.1", &primary.port.to_string()]);
-        promoted.wait_for_text(&["INFO", "replication"], "master_link_status:up");
-        let (_, saved) = Follower::new(&primary, Config::default(), None).snapshot();
-        client.ok(&["SET", "k", "old"]);
-        promoted.wait_for_reply(&["GET", "k"], "old");
-        promoted.ok(&["REPLICAOF", "NO", "ONE"]);
+    check_resume_after_promotion(&shoal());
+}
 
-        let mut follower = Follower::new(&replica, Config::default(), Some(saved));
-        let Ok(Change::Resumed { position }) = follower.next() else {
-            panic!("expected a partial resync");
-        };
-        assert!(position.replid != saved.replid && position.offset == saved.offset);
-        assert_eq!(follower.transaction().0, "[0] SET k old");
+#[test]
+#[ignore = "needs Redis 7, Redis 8 and Valkey 9"]
+fn position_from_the_old_primary_resumes_on_a_promoted_redis_or_valkey_replica() {
+    with_each_peer(check_resume_after_promotion);
+}
+
+fn check_credentials_and_wait(program: &Path) {
+    let server = start(program);
+    let mut client = server.client();
+    let user = "ACL SETUSER capture on >secret +ping +replconf +psync";
+    run(&mut client, &[user, "CONFIG SET requirepass other"]);
+    run(&mut client, &["AUTH other"]);
+    let with_password = |password: &str| {
+        let mut config = Config::default();
+        config.credentials = Some(Credentials {
+            user: Some("capture".into()),
+            password: password.into(),
+        });
+        config
+    };
+    for (config, code) in [
+        (Config::default(), "NOAUTH"),
+        (with_password("wrong"), "WRONGPASS"),
+    ] {
+        let error = Follower::new(&server, config, None).next().unwrap_err();
+        assert!(matches!(error, CaptureError::Refused(_)), "{error:?}");
+        assert_contains!(error.to_string(), code);
+    }
+
+    let mut follower = Follower::new(&server, with_password("secret"), None);
+    follower.snapshot();
+    client.ok(&["SET", "k", "v"]);
+    assert_eq!(follower.transaction().0, "[0] SET k v");
+    let wait = std::thread::spawn(move || client.long_timeout().text(&["WAIT", "1", "0"]));
+    wait_for_long("the reply to WAIT", || {
+        assert_eq!(follower.poll(), Ok(None));
+        wait.is_finished()
     });
+    assert_eq!(wait.join().unwrap(), "1");
 }
 
 #[test]
 fn capture_needs_credentials_and_counts_as_a_replica_for_wait() {
-    with_each_program(|program| {
-        let server = start(program);
-        let mut client = server.client();
-        let user = "ACL SETUSER capture on >secret +ping +replconf +psync";
-        run(&mut client, &[user, "CONFIG SET requirepass other"]);
-        run(&mut client, &["AUTH other"]);
-        let with_password = |password: &str| {
-            let mut config = Config::default();
-            config.credentials = Some(Credentials {
-                user: Some("capture".into()),
-                password: password.into(),
-            });
-            config
-        };
-        for (config, code) in [
-            (Config::default(), "NOAUTH"),
-            (with_password("wrong"), "WRONGPASS"),
-        ] {
-            let error = Follower::new(&server, config, None).next().unwrap_err();
-            assert!(matches!(error, CaptureError::Refused(_)), "{error:?}");
-            assert_contains!(error.to_string(), code);
-        }
+    check_credentials_and_wait(&shoal());
+}
 
-        let mut follower = Follower::new(&server, with_password("secret"), None);
-        follower.snapshot();
-        client.ok(&["SET", "k", "v"]);
-        assert_eq!(follower.transaction().0, "[0] SET k v");
-        let wait = std::thread::spawn(move || client.long_timeout().text(&["WAIT", "1", "0"]));
-        wait_for_long("the reply to WAIT", || {
-            assert_eq!(follower.poll(), Ok(None));
-            wait.is_finished()
-        });
-        assert_eq!(wait.join().unwrap(), "1");
-    });
+#[test]
+#[ignore = "needs Redis 7, Redis 8 and Valkey 9"]
+fn capture_of_redis_and_valkey_needs_credentials_and_counts_as_a_replica_for_wait() {
+    with_each_peer(check_credentials_and_wait);
 }

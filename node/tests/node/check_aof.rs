@@ -106,10 +106,9 @@ fn invalid_manifest_is_reported_with_line_number() {
 }
 
 #[test]
+#[ignore = "needs redis-check-aof"]
 fn check_aof_finds_damage_at_the_same_offset_as_redis_check_aof() {
-    let Some(theirs) = tool("redis-check-aof") else {
-        return;
-    };
+    let theirs = tool("redis-check-aof");
     let valid = std::fs::read(capture("02-writes").join("appendonly.aof.1.incr.aof")).unwrap();
     let home = tempfile::tempdir().unwrap();
     let path = home.path().join("appendonly.aof");

@@ -50,12 +50,16 @@ fn key_of_another_node_gets_moved_redirection() {
     assert_eq!(nodes[0].client().text(&["SET", "user:1", "Alice"]), moved);
     nodes[1].client().ok(&["SET", "user:1", "Alice"]);
     assert_eq!(nodes[2].client().text(&["GET", "user:1"]), moved);
-    if let Some(answer) = redis_cli(nodes[0].port, &["-c", "GET", "user:1"]) {
-        assert_eq!(answer, "Alice");
-    }
-    if let Some(answer) = redis_cli(nodes[0].port, &["--cluster", "check", &nodes[0].address()]) {
-        assert_contains!(answer, "[OK] All 16384 slots covered.");
-    }
+}
+
+#[test]
+#[ignore = "needs redis-cli"]
+fn redis_cli_follows_a_redirection_and_finds_all_slots_covered() {
+    let nodes = three_primaries();
+    nodes[1].ok(&["SET", "user:1", "Alice"]);
+    assert_eq!(redis_cli(nodes[0].port, &["-c", "GET", "user:1"]), "Alice");
+    let report = redis_cli(nodes[0].port, &["--cluster", "check", &nodes[0].address()]);
+    assert_contains!(report, "[OK] All 16384 slots covered.");
 }
 
 #[test]
@@ -148,8 +152,9 @@ fn local_cluster_fails_if_port_is_in_use() {
 }
 
 #[test]
+#[ignore = "needs redis-cli"]
 fn redis_cli_creates_a_cluster() {
-    let Some(cli) = tool("redis-cli") else { return };
+    let cli = tool("redis-cli");
     let nodes: Vec<Server> = (0..6).map(|_| Server::start_node(&NO_SYNC_DELAY)).collect();
     let addresses: Vec<String> = nodes.iter().map(Server::address).collect();
     let mut args = vec!["--cluster", "create"];
@@ -162,10 +167,9 @@ fn redis_cli_creates_a_cluster() {
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn shoal_and_redis_nodes_redirect_to_each_other() {
-    let Some(real) = tool("redis-server") else {
-        return;
-    };
+    let real = tool("redis-server");
     let ours = Server::start_node(&NO_SYNC_DELAY);
     let theirs = Server::start_program(&real, &[&NODE_OPTIONS[..], &NO_SYNC_DELAY].concat());
     let (mut our_client, mut their_client) = (ours.client(), theirs.client());

@@ -6,7 +6,7 @@ use std::process::Command;
 
 use crate::harness::cli::{cluster_command, create, reshard, try_cluster_command};
 use crate::harness::cluster::{Cluster, Node, View, alternating, run_to_end, wait_long};
-use crate::harness::{Server, expect_success, run, run_with_input, shoal, tool, tools};
+use crate::harness::{Server, expect_success, run, run_with_input, shoal, tool};
 
 const CONF: [&str; 3] = [
     // No node fails here, so a long timeout keeps a stalled machine from causing a failover.
@@ -241,19 +241,19 @@ impl Fixture {
 }
 
 #[test]
+#[ignore = "needs redis-server and redis-cli"]
 fn all_cluster_subcommands_work_on_shoal_cluster() {
-    let Some(cli) = tool("redis-cli") else { return };
-    let source = tool("redis-server").unwrap_or_else(shoal);
+    let cli = tool("redis-cli");
+    let source = tool("redis-server");
     let fixture = Fixture::create(cli.clone(), [shoal(), shoal()]);
     assert_cli_follows_redirections(&cli, &fixture.cluster);
     fixture.all(&shoal(), &source);
 }
 
 #[test]
+#[ignore = "needs redis-server and redis-cli"]
 fn all_cluster_subcommands_work_on_mixed_cluster() {
-    let Some([cli, server]) = tools(["redis-cli", "redis-server"]) else {
-        return;
-    };
+    let [cli, server] = ["redis-cli", "redis-server"].map(tool);
     let fixture = Fixture::create(cli, [server.clone(), shoal()]);
     fixture.all(&server, &shoal());
 }

@@ -38,10 +38,9 @@ fn announce(node: &Node, n: u8) {
 }
 
 #[test]
+#[ignore = "needs Valkey 9"]
 fn shoal_and_valkey_report_and_save_the_same_client_info() {
-    let Some(valkey) = valkey() else {
-        return;
-    };
+    let valkey = valkey();
     let [ours, theirs] = pair(valkey);
     announce(&ours, 1);
     announce(&theirs, 2);
@@ -62,6 +61,7 @@ fn shoal_and_valkey_report_and_save_the_same_client_info() {
 }
 
 #[test]
+#[ignore = "needs Redis 7, Redis 8 and Valkey 9"]
 fn redis_receives_no_client_info_extension() {
     for redis in peers().iter().filter(|peer| peer.name.starts_with("Redis")) {
         let [ours, theirs] = pair(&redis.program);

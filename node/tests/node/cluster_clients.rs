@@ -29,19 +29,17 @@ pub(crate) fn run_in_both_protocols(python: &Path, script: &str, port: u16) {
 }
 
 #[test]
+#[ignore = "needs Python with redis"]
 fn redis_py_works_with_cluster_over_resp2_and_resp3() {
-    let Some(python) = python("redis") else {
-        return;
-    };
+    let python = python("redis");
     let cluster = Cluster::start(&CONF);
     run_in_both_protocols(&python, "redis_py.py", cluster.nodes[0].port);
 }
 
 #[test]
+#[ignore = "needs Node.js with ioredis"]
 fn ioredis_works_with_cluster() {
-    let Some(mut command) = javascript("ioredis.cjs", "ioredis") else {
-        return;
-    };
+    let mut command = javascript("ioredis.cjs", "ioredis");
     let cluster = Cluster::start(&CONF);
     command.arg(cluster.nodes[0].port.to_string());
     succeed(command);
@@ -170,10 +168,9 @@ impl Recorder {
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn cluster_errors_and_redirections_match_redis() {
-    let Some(server) = tool("redis-server") else {
-        return;
-    };
+    let server = tool("redis-server");
     let theirs = Recorder::new(&server).record();
     let ours = Recorder::new(&shoal()).record();
     let differences: Vec<_> = ours.iter().zip(&theirs).filter(|(a, b)| a != b).collect();

@@ -130,8 +130,9 @@ fn all_databases_survive_slot_migration_and_failover() {
 /// redis-cli migrates only database 0. If the slot has keys in other databases, resharding must
 /// fail before any key is lost.
 #[test]
+#[ignore = "needs redis-cli"]
 fn redis_cli_reshard_fails_without_losing_keys_if_a_slot_has_keys_outside_database_0() {
-    let Some(cli) = tool("redis-cli") else { return };
+    let cli = tool("redis-cli");
     let cluster = Cluster::start(&CONF);
     let keys = keys_in("key", 0..=LAST, 100);
     for key in &keys {

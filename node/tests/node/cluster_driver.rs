@@ -153,10 +153,9 @@ fn pipelines_during_a_key_by_key_migration_get_only_correct_replies() {
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn pipelines_during_a_key_by_key_migration_in_redis_get_only_correct_replies() {
-    if let Some(redis) = tool("redis-server") {
-        migrate_key_by_key(&redis);
-    }
+    migrate_key_by_key(&tool("redis-server"));
 }
 
 #[test]

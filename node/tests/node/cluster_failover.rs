@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use crate::harness::cluster::{Cluster, Node, View, wait_for_agreement, wait_long};
 use crate::harness::load::{Kept, Load, Report, keys_in};
 use crate::harness::netns::Host;
-use crate::harness::{all_programs, shoal};
+use crate::harness::{peers, shoal};
 
 const CONF: [&str; 2] = ["cluster-node-timeout 2000", "appendonly no"];
 /// Limit on the median failover time: the goal of 3.5 seconds, plus a margin for a busy machine.
@@ -292,15 +292,22 @@ fn replica_takes_over_with_its_data_when_a_standalone_server_replaces_its_primar
     assert_replaced_primary_fails_over(&shoal(), &[], "cluster-enabled no");
 }
 
-/// The primary is replaced by an empty node. The user may run only `PSYNC`, `REPLCONF` and `PING`.
+/// The configuration of a replication user who may run only `PSYNC`, `REPLCONF` and `PING`.
+const MINIMAL_USER: [&str; 3] = [
+    "user repl on >secret +psync +replconf +ping",
+    "masteruser repl",
+    "masterauth secret",
+];
+
 #[test]
 fn replica_with_minimal_acl_permissions_takes_over_when_its_primary_restarts_empty() {
-    let lines = [
-        "user repl on >secret +psync +replconf +ping",
-        "masteruser repl",
-        "masterauth secret",
-    ];
-    for program in all_programs() {
-        assert_replaced_primary_fails_over(&program, &lines, "");
+    assert_replaced_primary_fails_over(&shoal(), &MINIMAL_USER, "");
+}
+
+#[test]
+#[ignore = "needs Redis 7, Redis 8 and Valkey 9"]
+fn replica_with_minimal_acl_permissions_takes_over_when_redis_or_valkey_restarts_empty() {
+    for peer in peers() {
+        assert_replaced_primary_fails_over(&peer.program, &MINIMAL_USER, "");
     }
 }

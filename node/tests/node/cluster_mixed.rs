@@ -9,21 +9,21 @@ use crate::harness::cli::create;
 use crate::harness::cluster::{
     Cluster, Line, Node, View, alternating, wait_for_agreement, wait_long,
 };
-use crate::harness::{shoal, text_of, tool, tools};
+use crate::harness::{shoal, text_of, tool};
 
 const CONF: [&str; 3] = ["cluster-node-timeout 5000", "appendonly no", "save \"\""];
 const KEYS: usize = 600;
 
 /// Starts three primaries (Shoal, Redis, Shoal) with keys, each with a synced replica of the other
-/// kind. Returns `None` if Redis is not installed.
-fn mixed_cluster() -> Option<Cluster> {
-    let [cli, server] = tools(["redis-cli", "redis-server"])?;
+/// kind.
+fn mixed_cluster() -> Cluster {
+    let [cli, server] = ["redis-cli", "redis-server"].map(tool);
     let cluster = create(&cli, alternating([shoal(), server], &CONF));
     cluster.wait_until_healthy();
     write_all(&cluster);
     pair_with_other_implementation(&cluster);
     assert_replicas_match(&cluster);
-    Some(cluster)
+    cluster
 }
 
 fn write_all(cluster: &Cluster) {
@@ -109,10 +109,9 @@ fn assert_no_errors_logged(cluster: &Cluster) {
 }
 
 #[test]
+#[ignore = "needs redis-server and redis-cli"]
 fn mixed_cluster_is_stable_and_replicates_without_errors() {
-    let Some(cluster) = mixed_cluster() else {
-        return;
-    };
+    let cluster = mixed_cluster();
     let view = cluster.wait_until_healthy();
     assert_eq!(
         view.0
@@ -150,10 +149,9 @@ fn fail_over(cluster: &mut Cluster, primary: usize, replica: usize) {
 }
 
 #[test]
+#[ignore = "needs redis-server and redis-cli"]
 fn failover_works_between_shoal_and_redis_in_both_directions() {
-    let Some(mut cluster) = mixed_cluster() else {
-        return;
-    };
+    let mut cluster = mixed_cluster();
     // A Redis replica replaces a Shoal primary, and then a Shoal replica replaces a Redis primary.
     // Nodes of both implementations vote in the elections.
     fail_over(&mut cluster, 0, 3);
@@ -172,10 +170,9 @@ fn failover_works_between_shoal_and_redis_in_both_directions() {
 /// The Shoal primary restarts immediately, but empty. Without a failover, its Redis replica would
 /// resync and lose the data too.
 #[test]
+#[ignore = "needs redis-server and redis-cli"]
 fn primary_restarted_without_data_fails_over_to_redis_replica() {
-    let Some(mut cluster) = mixed_cluster() else {
-        return;
-    };
+    let mut cluster = mixed_cluster();
     let before = contents(&cluster.nodes[3]);
     cluster.nodes[0].kill();
     cluster.nodes[0].restart();
@@ -213,9 +210,9 @@ fn fail_over_before_first_sync(primary: PathBuf, replica: PathBuf) {
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn manual_failover_before_first_sync_loses_no_keys() {
-    if let Some(server) = tool("redis-server") {
-        fail_over_before_first_sync(shoal(), server.clone());
-        fail_over_before_first_sync(server, shoal());
-    }
+    let server = tool("redis-server");
+    fail_over_before_first_sync(shoal(), server.clone());
+    fail_over_before_first_sync(server, shoal());
 }

@@ -15,10 +15,9 @@ const REFUSAL_MAX: Duration = Duration::from_millis(1500);
 const HEALING_MAX: Duration = Duration::from_secs(5);
 
 #[test]
+#[ignore = "needs root, for network namespaces"]
 fn partitioned_primary_rejects_writes_and_rejoins_as_replica() {
-    let Some(netns) = Namespaces::new(6) else {
-        return;
-    };
+    let netns = Namespaces::new(6);
     let timeout = format!("cluster-node-timeout {}", NODE_TIMEOUT.as_millis());
     let lines = [timeout.as_str(), "appendonly no", "protected-mode no"];
     let nodes = (0..6).map(|index| Node::start_at(shoal(), netns.host(index), 6379, &lines));

@@ -6,7 +6,7 @@ use std::path::Path;
 use crate::harness::cli::{cluster_command, reshard, try_cluster_command};
 use crate::harness::cluster::{Cluster, alternating, wait_long};
 use crate::harness::load::{Kept, Load, Report, keys_in};
-use crate::harness::{expect_success, shoal, text_of, tool, tools};
+use crate::harness::{expect_success, shoal, text_of, tool};
 use shoal_slots::Slot;
 
 const CONF: [&str; 4] = [
@@ -124,8 +124,9 @@ fn move_under_load(cli: &Path, cluster: &Cluster) {
 }
 
 #[test]
+#[ignore = "needs redis-cli"]
 fn reshard_under_load_loses_no_writes() {
-    let Some(cli) = tool("redis-cli") else { return };
+    let cli = tool("redis-cli");
     let cluster = Cluster::start(&CONF);
     move_under_load(&cli, &cluster);
     assert_fix_closes_open_slot(&cli, &cluster);
@@ -151,10 +152,9 @@ fn atomic_migration_under_load_loses_no_writes() {
 }
 
 #[test]
+#[ignore = "needs redis-server and redis-cli"]
 fn reshard_between_shoal_and_redis_under_load_loses_no_writes() {
-    let Some([cli, server]) = tools(["redis-cli", "redis-server"]) else {
-        return;
-    };
+    let [cli, server] = ["redis-cli", "redis-server"].map(tool);
     let cluster = Cluster::form(alternating([shoal(), server], &CONF));
     move_under_load(&cli, &cluster);
     assert_atomic_migration_to_redis_fails(&cluster);

@@ -61,10 +61,9 @@ fn startup_error(program: &Path, args: &[&str]) -> String {
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn invalid_command_line_errors_match_redis() {
-    let Some(real) = tool("redis-server") else {
-        return;
-    };
+    let real = tool("redis-server");
     for line in INVALID_COMMAND_LINES {
         let args = words(line);
         assert_eq!(
@@ -76,10 +75,9 @@ fn invalid_command_line_errors_match_redis() {
 }
 
 #[test]
+#[ignore = "needs Redis 8.8"]
 fn invalid_maxmemory_policy_error_matches_redis_8() {
-    let Some(real) = tool("redis-server-8.8") else {
-        return;
-    };
+    let real = tool("redis-server-8.8");
     let args = ["--maxmemory-policy", "lru"];
     assert_eq!(startup_error(&shoal(), &args), startup_error(&real, &args));
 }
@@ -92,10 +90,9 @@ fn loadmodule_fails_with_error_naming_the_module() {
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn invalid_config_file_errors_match_redis() {
-    let Some(real) = tool("redis-server") else {
-        return;
-    };
+    let real = tool("redis-server");
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("r.conf");
     let path = path.to_str().unwrap();
@@ -138,10 +135,9 @@ fn pairs(frame: &Frame) -> BTreeMap<String, String> {
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn option_defaults_match_redis() {
-    let Some(real) = tool("redis-server") else {
-        return;
-    };
+    let real = tool("redis-server");
     // Options that are not compared. Their defaults differ per process, between Redis 7.0 and 7.2,
     // or on purpose (see node/docs/differences).
     let own = [
@@ -166,10 +162,9 @@ fn option_defaults_match_redis() {
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn config_set_and_get_replies_match_redis() {
-    let Some(real) = tool("redis-server") else {
-        return;
-    };
+    let real = tool("redis-server");
     let (real, ours) = (Server::start_program(&real, &[]), Server::start(&[]));
     let (mut real, mut ours) = (real.client(), ours.client());
     for line in [
@@ -238,10 +233,9 @@ fn config_set_and_get_replies_match_redis() {
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn config_rewrite_output_matches_redis() {
-    let Some(real) = tool("redis-server") else {
-        return;
-    };
+    let real = tool("redis-server");
     let old = "# head\n\n\ntimeout 5\nslave-priority 7\n  # indented\nmaxmemory 100mb\nsave 5 6\nsave 7 8\nhz 20\n\n# tail\n";
     let rewritten = |program: &Path| {
         let directory = tempfile::tempdir().unwrap();
@@ -337,6 +331,7 @@ fn newline_in_script_log_message_is_escaped() {
 }
 
 #[test]
+#[ignore = "needs Redis 7, Redis 8 and Valkey 9"]
 fn node_starts_with_config_file_listing_every_redis_or_valkey_option() {
     for peer in peers() {
         let server = Server::start_program(&peer.program, &["--save", ""]);

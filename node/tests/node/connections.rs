@@ -83,16 +83,31 @@ fn stalled_subscriber_over_output_limit_is_disconnected() {
     }
 }
 
+/// Returns the number of io_uring instances that the server has open.
+#[cfg(target_os = "linux")]
+fn rings(server: &Server) -> usize {
+    let open = std::fs::read_dir(format!("/proc/{}/fd", server.pid())).unwrap();
+    let targets = open.filter_map(|entry| std::fs::read_link(entry.ok()?.path()).ok());
+    targets
+        .filter(|target| target.to_string_lossy().contains("io_uring"))
+        .count()
+}
+
+/// The other tests also pass if the server falls back to plain system calls.
+#[test]
+#[cfg(target_os = "linux")]
+#[ignore = "needs io_uring"]
+fn io_uring_option_opens_a_ring() {
+    let server = Server::start(&["--io-uring", "yes", "--io-threads", "1"]);
+    assert!(
+        rings(&server) > 0,
+        "this test needs io_uring: use Linux 6.1 or later, without a seccomp filter that forbids it"
+    );
+}
+
 #[test]
 #[cfg(target_os = "linux")]
 fn toggling_io_uring_keeps_connections_open() {
-    let rings = |server: &Server| {
-        let open = std::fs::read_dir(format!("/proc/{}/fd", server.pid())).unwrap();
-        let targets = open.filter_map(|entry| std::fs::read_link(entry.ok()?.path()).ok());
-        targets
-            .filter(|target| target.to_string_lossy().contains("io_uring"))
-            .count()
-    };
     // Count the io_uring instances of a single-threaded server. The count is 0 if the system does
     // not allow io_uring.
     let alone = Server::start(&["--io-threads", "1"]);

@@ -206,6 +206,7 @@ fn dashboard_can_trigger_failover_move_slots_and_add_replica() {
 }
 
 #[test]
+#[ignore = "needs Redis 7, Redis 8 and Valkey 9"]
 fn slot_move_between_redis_or_valkey_nodes_keeps_keys() {
     for peer in peers() {
         let cluster = Cluster::start_program(&peer.program, &["cluster-node-timeout 5000"]);
@@ -283,8 +284,9 @@ fn assert_has_both_databases(node: &Node, keys: &[String]) {
 }
 
 #[test]
+#[ignore = "needs Valkey 9"]
 fn slot_move_between_shoal_and_valkey_keeps_all_databases() {
-    let Some(valkey) = valkey() else { return };
+    let valkey = valkey();
     let shoal = shoal();
     for programs in [[valkey, &shoal], [&shoal, valkey]] {
         let (cluster, keys) = cluster_with_databases(programs, [4, 4]);
@@ -298,8 +300,9 @@ fn slot_move_between_shoal_and_valkey_keeps_all_databases() {
 }
 
 #[test]
+#[ignore = "needs Valkey 9"]
 fn slot_move_to_node_with_fewer_databases_is_refused() {
-    let Some(valkey) = valkey() else { return };
+    let valkey = valkey();
     let (cluster, keys) = cluster_with_databases([valkey, &shoal()], [4, 2]);
     let [from, to] = [cluster.nodes[0].id(), cluster.nodes[1].id()];
     let dashboard = Dashboard::start(&[&cluster.nodes[0].address()]);

@@ -1,10 +1,12 @@
 //! `shoal dashboard`: plans, cancellation, the read-only mode and the data of the charts.
 
+use std::path::Path;
+
 use serde_json::{Value, json};
 
 use crate::dashboard::{Dashboard, cluster, status};
 use crate::harness::cluster::{Cluster, Node, wait_long};
-use crate::harness::{REDIS_7, Server, peers, shoal};
+use crate::harness::{REDIS_7, Server, shoal, with_each_peer};
 
 /// Returns the JSON body of a successful response.
 #[track_caller]
@@ -89,10 +91,9 @@ fn migration_started_elsewhere_can_be_canceled() {
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn canceled_key_by_key_migration_leaves_no_slot_open() {
-    let Some(redis) = REDIS_7.require() else {
-        return;
-    };
+    let redis = REDIS_7.require();
     let cluster = Cluster::start_program(redis, &["cluster-node-timeout 5000"]);
     let [from, to] = [cluster.nodes[0].id(), cluster.nodes[1].id()];
     let dashboard = Dashboard::start(&[&cluster.nodes[0].address()]);
@@ -134,31 +135,33 @@ fn simulation_templates_have_the_node_timeout_of_the_cluster() {
     });
 }
 
+fn check_charts(program: &Path) {
+    let lines = ["enable-debug-command yes", "cluster-announce-ip 127.0.0.1"];
+    let mut node = Node::start(program.to_owned(), &lines);
+    let dashboard = Dashboard::start(&[&node.address()]);
+    let latest = |chart| values(&dashboard, chart).pop().flatten();
+    assert_eq!(wait_long("a rate", || latest("throughput")), 0.0);
+    assert_eq!(latest("latency"), None);
+
+    node.ok(&["DEBUG", "SLEEP", "0.05"]);
+    let slow = wait_long("the latency of the slow command", || {
+        values(&dashboard, "latency").into_iter().flatten().next()
+    });
+    assert!(slow > 25_000.0, "{slow}");
+
+    node.kill();
+    wait_long("a gap", || latest("memory").is_none().then_some(()));
+    let response = dashboard.ask("GET", "/charts?range=7", &[], "");
+    assert_eq!(status(&response), 400);
+}
+
 #[test]
 fn charts_omit_polling_measure_latency_on_the_server_and_have_gaps() {
-    let check = |program: &std::path::Path| {
-        let lines = ["enable-debug-command yes", "cluster-announce-ip 127.0.0.1"];
-        let mut node = Node::start(program.to_owned(), &lines);
-        let dashboard = Dashboard::start(&[&node.address()]);
-        let latest = |chart| values(&dashboard, chart).pop().flatten();
-        assert_eq!(wait_long("a rate", || latest("throughput")), 0.0);
-        assert_eq!(latest("latency"), None);
+    check_charts(&shoal());
+}
 
-        node.ok(&["DEBUG", "SLEEP", "0.05"]);
-        let slow = wait_long("the latency of the slow command", || {
-            values(&dashboard, "latency").into_iter().flatten().next()
-        });
-        assert!(slow > 25_000.0, "{slow}");
-
-        node.kill();
-        wait_long("a gap", || latest("memory").is_none().then_some(()));
-        let response = dashboard.ask("GET", "/charts?range=7", &[], "");
-        assert_eq!(status(&response), 400);
-    };
-    std::thread::scope(|scope| {
-        for peer in peers() {
-            scope.spawn(|| check(&peer.program));
-        }
-        check(&shoal());
-    });
+#[test]
+#[ignore = "needs Redis 7, Redis 8 and Valkey 9"]
+fn charts_of_redis_and_valkey_omit_polling_measure_latency_and_have_gaps() {
+    with_each_peer(check_charts);
 }

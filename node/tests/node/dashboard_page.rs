@@ -10,15 +10,14 @@ use crate::harness::{Client, Server, free_ports, run, shoal, wait_for};
 
 /// Runs a scenario of `console.cjs` on the page at `url`.
 pub(crate) fn browse(scenario: &str, url: &str, args: &[&str]) {
-    let Some(mut command) = browser_script("console.cjs") else {
-        return;
-    };
+    let mut command = browser_script("console.cjs");
     command.args([scenario, url]).args(args);
     let (succeeded, text) = run_to_end(command);
     assert!(succeeded && text.trim_end().ends_with("ok"), "{text}");
 }
 
 #[test]
+#[ignore = "needs Chromium and Node.js with playwright-core"]
 fn browser_adds_a_shard_cancels_a_rebalance_and_removes_the_shard() {
     let cluster = cluster();
     let spare = Node::start(shoal(), &["cluster-node-timeout 2000"]);
@@ -30,6 +29,7 @@ fn browser_adds_a_shard_cancels_a_rebalance_and_removes_the_shard() {
 }
 
 #[test]
+#[ignore = "needs Chromium and Node.js with playwright-core"]
 fn read_only_page_shows_charts_and_keeps_its_layout_during_a_failover() {
     let name = "</script><b>shop</b>";
     let cluster = Cluster::start(&[
@@ -50,20 +50,29 @@ fn read_only_page_shows_charts_and_keeps_its_layout_during_a_failover() {
 }
 
 #[test]
-fn standalone_server_has_charts_but_no_cluster_actions() {
+fn standalone_server_refuses_cluster_actions() {
     let server = Server::start(&[]);
     let dashboard = Dashboard::start(&[&server.port.to_string()]);
     let response = dashboard.post("/plan", r#"{"do":"rebalance","by":"slots"}"#);
     assert_contains!(response, "cluster mode disabled");
+}
+
+#[test]
+#[ignore = "needs Chromium and Node.js with playwright-core"]
+fn standalone_server_has_charts_but_no_cluster_actions() {
+    let server = Server::start(&[]);
+    let dashboard = Dashboard::start(&[&server.port.to_string()]);
     browse("standalone", &dashboard.url(), &[]);
 }
 
 #[test]
+#[ignore = "needs Chromium and Node.js with playwright-core"]
 fn grid_of_a_hundred_nodes_fits_on_one_screen() {
     browse_replay("grid");
 }
 
 #[test]
+#[ignore = "needs Chromium and Node.js with playwright-core"]
 fn outage_page_shows_all_problems_stalls_inexact_totals_and_the_lost_majority() {
     browse_replay("outage");
 }
@@ -83,10 +92,9 @@ fn browse_replay(name: &str) {
 }
 
 #[test]
+#[ignore = "needs Chromium and Node.js with playwright-core"]
 fn browser_shows_failover_and_runs_simulation() {
-    let Some(mut command) = browser_script("dashboard.cjs") else {
-        return;
-    };
+    let mut command = browser_script("dashboard.cjs");
     let (first, home) = (free_ports(6), tempfile::tempdir().unwrap());
     let local = Local::start(first, home.path(), &[]);
     let line = local.wait_for("http://");

@@ -3,11 +3,11 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Command;
 
 use crate::harness::dataset::digest;
 use crate::harness::{
-    Client, Process, Server, free_port, run, shoal, shoal_command, skip, wait_for,
+    Client, Process, Server, free_port, require, run, shoal, shoal_command, tool, wait_for,
 };
 
 /// An 8 MiB file system that is unmounted on drop.
@@ -17,21 +17,20 @@ struct SmallDisk {
 }
 
 impl SmallDisk {
-    /// Mounts the file system. Returns `None` if the user lacks permission.
-    fn mount() -> Option<Self> {
+    /// Mounts the file system. Requires root.
+    fn mount() -> Self {
         let home = tempfile::tempdir().unwrap();
         let path = home.path().join("disk");
         fs::create_dir(&path).unwrap();
-        let mounted = Command::new("mount")
-            .args(["-t", "tmpfs", "-o", "size=8m", "shoal-test"])
-            .arg(&path)
-            .stderr(Stdio::null())
-            .status();
-        if !mounted.is_ok_and(|status| status.success()) {
-            skip("a file system cannot be mounted here");
-            return None;
-        }
-        Some(Self { path, _home: home })
+        let mut mount = Command::new(tool("mount"));
+        mount.args(["-t", "tmpfs", "-o", "size=8m", "shoal-test"]);
+        require("root, for mounting a tmpfs", || {
+            let is_mounted = mount.arg(&path).output().unwrap().status.success();
+            is_mounted
+                .then_some(())
+                .ok_or("run it as root with CAP_SYS_ADMIN")
+        });
+        Self { path, _home: home }
     }
 
     /// Fills the disk until about `left` KiB are free.
@@ -101,10 +100,9 @@ fn assert_survives_crash(server: &mut Server, mut client: Client) {
 }
 
 #[test]
+#[ignore = "needs root, for mounting a tmpfs"]
 fn failed_bgsave_rejects_writes_until_next_successful_save() {
-    let Some(disk) = SmallDisk::mount() else {
-        return;
-    };
+    let disk = SmallDisk::mount();
     let server = start(&disk, &["--save", "3600 100000"]);
     let mut client = server.client();
     client.ok(&["SET", "old", "value"]);
@@ -133,10 +131,9 @@ fn failed_bgsave_rejects_writes_until_next_successful_save() {
 }
 
 #[test]
+#[ignore = "needs root, for mounting a tmpfs"]
 fn failed_aof_write_rejects_writes_until_space_is_freed() {
-    let Some(disk) = SmallDisk::mount() else {
-        return;
-    };
+    let disk = SmallDisk::mount();
     let args = ["--appendonly", "yes", "--save", ""];
     let mut server = start(&disk, &args);
     let mut client = server.client();
@@ -165,10 +162,9 @@ fn failed_aof_write_rejects_writes_until_space_is_freed() {
 }
 
 #[test]
+#[ignore = "needs root, for mounting a tmpfs"]
 fn failed_aof_rewrite_keeps_existing_aof() {
-    let Some(disk) = SmallDisk::mount() else {
-        return;
-    };
+    let disk = SmallDisk::mount();
     let args = ["--appendonly", "yes", "--save", ""];
     let mut server = start(&disk, &args);
     let mut client = server.client();
@@ -192,10 +188,9 @@ fn failed_aof_rewrite_keeps_existing_aof() {
 }
 
 #[test]
+#[ignore = "needs root, for mounting a tmpfs"]
 fn read_only_dir_fails_startup_only_with_aof_or_cluster_mode() {
-    let Some(disk) = SmallDisk::mount() else {
-        return;
-    };
+    let disk = SmallDisk::mount();
     disk.remount_read_only();
     let (dir, port) = (disk.path.to_string_lossy(), free_port().to_string());
     for (option, reason) in [

@@ -20,10 +20,9 @@ fn hand_over(from: &mut Client, to: &mut Client, port: u16) {
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn failover_to_redis_and_back_needs_no_full_resync() {
-    let Some(redis) = tool("redis-server") else {
-        return;
-    };
+    let redis = tool("redis-server");
     let ours = Server::start_program(&shoal(), &OPTIONS);
     let theirs = Server::start_program(&redis, &OPTIONS);
     let (mut our_client, mut their_client) = (ours.client(), theirs.client());
@@ -44,6 +43,7 @@ fn failover_to_redis_and_back_needs_no_full_resync() {
 }
 
 #[test]
+#[ignore = "needs redis-cli"]
 fn redis_cli_downloads_full_and_functions_only_rdb() {
     let server = Server::start_program(&shoal(), &OPTIONS);
     let mut client = server.client();
@@ -56,9 +56,7 @@ fn redis_cli_downloads_full_and_functions_only_rdb() {
     ] {
         let file = server.file("taken.rdb");
         let path = file.to_string_lossy();
-        let Some(_) = redis_cli(server.port, &[option, &path]) else {
-            return;
-        };
+        redis_cli(server.port, &[option, &path]);
         let bytes = std::fs::read(&file).unwrap();
         let text = String::from_utf8_lossy(&bytes);
         assert!(text.starts_with("REDIS0"), "{option}");

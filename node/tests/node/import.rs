@@ -104,6 +104,7 @@ fn add_many(client: &mut Client, count: u32) {
 }
 
 #[test]
+#[ignore = "needs Redis 7, Redis 8 and Valkey 9"]
 fn import_from_redis_and_valkey_copies_and_verifies_keys() {
     for peer in peers() {
         let source = Server::start_program(&peer.program, &["--save", ""]);

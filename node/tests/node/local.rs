@@ -4,8 +4,9 @@
 
 use std::time::{Duration, Instant};
 
+use crate::harness::load::ClusterClient;
 use crate::harness::local::Local;
-use crate::harness::{Client, Process, free_ports, redis_cli, shoal_command, wait_for};
+use crate::harness::{Client, Process, free_ports, shoal_command, wait_for};
 
 /// Limit on the startup time. The goal is three seconds for a release build on an idle machine; the
 /// margin allows for debug builds and concurrent tests.
@@ -31,13 +32,9 @@ fn cluster_starts_within_time_limit_and_stops_on_sigint() {
     let output = local.lines_until("Ctrl-C");
     let connect = format!("Connect with:  redis-cli -c -p {first}");
     assert!(output.contains(&connect), "{output:#?}");
-    for (args, expected) in [
-        (&["-c", "SET", "user:1", "Alice"], "OK"),
-        (&["-c", "SET", "user:2", "Bob"], "OK"),
-    ] {
-        if let Some(answer) = redis_cli(first, args) {
-            assert_eq!(answer, expected);
-        }
+    let mut client = ClusterClient::new(vec![format!("127.0.0.1:{first}")]);
+    for key in ["user:1", "user:2"] {
+        assert_eq!(client.text(&["SET", key, "Alice"]), "OK");
     }
 
     local.interrupt();

@@ -47,11 +47,15 @@ fn cut_with_sync_replication_loses_nothing_and_the_cluster_restarts_with_its_dat
     assert!((first..first + 3).any(|port| get(port) == "value"));
 }
 
-#[test]
-fn create_with_two_data_nodes_states_the_choice_and_tools_report_a_missing_replica() {
+fn start_two_data_nodes_and_arbiter() -> Vec<Node> {
     let start = |line| Node::start(shoal(), &["repl-diskless-sync-delay 0", line]);
     let nodes = ["no", "no", "yes"].map(|it| format!("cluster-arbiter {it}"));
-    let mut nodes = Vec::from_iter(nodes.iter().map(String::as_str).map(start));
+    Vec::from_iter(nodes.iter().map(String::as_str).map(start))
+}
+
+#[test]
+fn create_with_two_data_nodes_states_the_choice_and_tools_report_a_missing_replica() {
+    let mut nodes = start_two_data_nodes_and_arbiter();
     let addresses = Vec::from_iter(nodes.iter().map(Node::address));
     let create = |more: &[&str]| {
         let mut args = vec!["create", "--sync-replication"];
@@ -85,15 +89,23 @@ fn create_with_two_data_nodes_states_the_choice_and_tools_report_a_missing_repli
     let (ok, output) = run(&["ping", "--cluster", &addresses[1], &addresses[2]]);
     assert!(ok, "{output}");
 
-    let (dashboard, pid) = (
-        Dashboard::start(&[&addresses[0]]),
-        nodes[1].client().info("process_id"),
-    );
-    browse("sync", &dashboard.url(), &[&pid]);
-    // Without a browser, the replica is still running.
     nodes[1].kill();
     let mut client = nodes[0].client();
     client.wait_for_text(&["INFO", "replication"], "sync_state:too-few-replicas");
     let (ok, output) = run(&["doctor", &addresses[0]]);
     assert!(!ok && output.contains("NOSYNCREPLICAS"), "{output}");
+}
+
+#[test]
+#[ignore = "needs Chromium and Node.js with playwright-core"]
+fn browser_shows_the_sync_set_and_a_missing_replica() {
+    let nodes = start_two_data_nodes_and_arbiter();
+    let addresses = Vec::from_iter(nodes.iter().map(Node::address));
+    let mut create = vec!["create", "--sync-replication", "--min-sync-replicas", "1"];
+    create.extend(addresses.iter().map(String::as_str));
+    let (ok, output) = run(&create);
+    assert!(ok, "{output}");
+    let dashboard = Dashboard::start(&[&addresses[0]]);
+    let pid = nodes[1].client().info("process_id");
+    browse("sync", &dashboard.url(), &[&pid]);
 }

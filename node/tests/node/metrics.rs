@@ -91,10 +91,9 @@ fn generate_activity(client: &mut Client) {
 
 /// The expected series are built from a Redis server's replies to the same commands.
 #[test]
+#[ignore = "needs redis-server"]
 fn metrics_endpoint_exports_every_metric_that_is_available_for_redis() {
-    let Some(redis) = tool("redis-server") else {
-        return;
-    };
+    let redis = tool("redis-server");
     let options = ["--enable-debug-command", "yes", "--save", ""];
     let redis = Server::start_program(&redis, &options);
     generate_activity(&mut redis.client());
@@ -217,7 +216,7 @@ fn assert_valid_labels(mut labels: &str) {
     }
 }
 
-/// Checks a page against Prometheus' text format, and with `promtool` if it is installed.
+/// Checks a page against Prometheus' text format.
 fn assert_valid(page: &str) {
     let (mut families, mut seen) = (BTreeSet::new(), BTreeSet::new());
     let mut described = None;
@@ -242,9 +241,11 @@ fn assert_valid(page: &str) {
         assert!(is_name(name), "{line}");
         assert_valid_labels(labels.strip_suffix('}').unwrap());
     }
-    let Some(promtool) = tool("promtool") else {
-        return;
-    };
+}
+
+/// Checks a page with `promtool`, which may object only to [`UNCONVENTIONAL_NAMES`].
+fn assert_promtool_accepts(page: &str) {
+    let promtool = tool("promtool");
     let output = run_with_input(Command::new(promtool).args(["check", "metrics"]), page);
     // Exit status 3 means that the page parses, and that each line of the output is advice.
     let errors = String::from_utf8_lossy(&output.stderr);
@@ -255,8 +256,7 @@ fn assert_valid(page: &str) {
     }
 }
 
-#[test]
-fn metrics_page_stays_valid_after_a_failover_a_slot_migration_and_script_errors() {
+fn scrape_after_cluster_events(check: fn(&str)) {
     let cluster = Cluster::start(&[
         "repl-diskless-sync-delay 0",
         "latency-tracking-info-percentiles 50 50 99",
@@ -280,7 +280,7 @@ fn metrics_page_stays_valid_after_a_failover_a_slot_migration_and_script_errors(
         let port = free_port();
         node.ok(&["CONFIG", "SET", "metrics-port", &port.to_string()]);
         let page = scrape(port);
-        assert_valid(&page);
+        check(&page);
         assert_contains!(page, "\nredis_errors_total{err=\"a_b_c\"} 1\n");
         pages += &page;
     }
@@ -288,7 +288,11 @@ fn metrics_page_stays_valid_after_a_failover_a_slot_migration_and_script_errors(
 }
 
 #[test]
-fn every_metric_has_help_and_promtool_objects_only_to_names_of_redis_exporter() {
+fn metrics_page_stays_valid_after_a_failover_a_slot_migration_and_script_errors() {
+    scrape_after_cluster_events(assert_valid);
+}
+
+fn scrape_every_metric(check: fn(&str)) {
     let port = free_port();
     let options = ["--appendonly", "yes", "--enable-debug-command", "yes"];
     let port_text = port.to_string();
@@ -298,7 +302,7 @@ fn every_metric_has_help_and_promtool_objects_only_to_names_of_redis_exporter() 
         let server = start(&options);
         generate_activity(&mut server.client());
         let (_, page) = get(port, "/metrics");
-        assert_valid(&page);
+        check(&page);
         pages += &page;
     }
     for name in UNCONVENTIONAL_NAMES {
@@ -307,14 +311,18 @@ fn every_metric_has_help_and_promtool_objects_only_to_names_of_redis_exporter() 
 }
 
 #[test]
-fn metrics_are_served_even_if_info_is_renamed_clients_are_paused_or_a_script_is_busy() {
+fn every_metric_has_help() {
+    scrape_every_metric(assert_valid);
+}
+
+fn scrape_unresponsive_server(check: fn(&str)) {
     let port = free_port();
     let options = words("--busy-reply-threshold 1 --rename-command INFO HIDDEN");
     let server = start_with_metrics(port, &options);
     let assert_complete = || {
         assert_eq!(get(port, "/health").0, 200);
         let page = scrape(port);
-        assert_valid(&page);
+        check(&page);
         for series in ["\nredis_total_error_replies 0\n", "{role=\"master\","] {
             assert!(page.contains(series), "{series}\n{page}");
         }
@@ -333,4 +341,17 @@ fn metrics_are_served_even_if_info_is_renamed_clients_are_paused_or_a_script_is_
     client.ok(&["CLIENT", "PAUSE", "600000", "ALL"]);
     assert_eq!(get(port, "/ready").0, 200);
     assert_complete();
+}
+
+#[test]
+fn metrics_are_served_even_if_info_is_renamed_clients_are_paused_or_a_script_is_busy() {
+    scrape_unresponsive_server(assert_valid);
+}
+
+#[test]
+#[ignore = "needs promtool"]
+fn promtool_objects_only_to_names_of_redis_exporter() {
+    scrape_after_cluster_events(assert_promtool_accepts);
+    scrape_every_metric(assert_promtool_accepts);
+    scrape_unresponsive_server(assert_promtool_accepts);
 }

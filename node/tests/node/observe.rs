@@ -1,10 +1,13 @@
 //! The `shoal doctor` and `shoal top` subcommands.
 
+use std::path::Path;
+
 use serde_json::{Value, json};
 
 use crate::harness::cluster::Cluster;
 use crate::harness::{
-    Server, free_port, output_text, peers, python, shoal, shoal_command, wait_for, words,
+    Server, free_port, output_text, peers, python, shoal, shoal_command, wait_for, with_each_peer,
+    words,
 };
 use crate::lifecycle::events;
 
@@ -72,6 +75,7 @@ fn doctor_reports_why_it_cannot_query_a_node() {
 }
 
 #[test]
+#[ignore = "needs Redis 7, Redis 8 and Valkey 9"]
 fn top_lists_nodes_of_redis_and_valkey_clusters() {
     for peer in peers() {
         let cluster = Cluster::start_program(&peer.program, &["cluster-node-timeout 2000"]);
@@ -93,41 +97,43 @@ fn top_lists_nodes_of_redis_and_valkey_clusters() {
     }
 }
 
+fn check_standalone_server_with_replica(program: &Path) {
+    let mut primary = Server::start_program(program, &["--repl-diskless-sync-delay", "0"]);
+    let port = primary.port.to_string();
+    let replica = Server::start_program(program, &["--replicaof", "127.0.0.1", &port]);
+    replica.wait_for_text(&["INFO"], "master_link_status:up");
+    let seed = format!("localhost:{}", replica.port);
+    let (code, output) = run(&["doctor", &seed]);
+    assert_eq!(code, Some(0), "{program:?}: {output}");
+    assert_contains!(output, "All nodes run on the same host");
+    assert_contains!(output, "No problems found");
+    assert_eq!(run(&["doctor", &seed, "--fail-on", "note"]).0, Some(1));
+
+    let (_, events) = run_json(&["top", &seed]);
+    assert_eq!(events.len(), 3, "{program:?}: {events:?}");
+    assert_eq!(events[0]["node"], format!("127.0.0.1:{port}"));
+    assert_eq!(
+        (&events[1]["node"], &events[1]["primary"]),
+        (&json!(seed), &events[0]["node"])
+    );
+    assert!(events[0]["cpu_percent"].is_number() && events[0]["latency_usec"].is_number());
+
+    primary.kill();
+    replica.wait_for_text(&["INFO"], "master_link_status:down");
+    let (code, output) = run(&["doctor", &seed, "--fail-on", "error"]);
+    assert_eq!(code, Some(1), "{program:?}: {output}");
+    assert_contains!(output, &format!("127.0.0.1:{port} appears to be down"));
+}
+
 #[test]
 fn doctor_and_top_show_a_standalone_server_with_its_replica() {
-    let programs = peers().iter().map(|peer| peer.program.clone());
-    let check = |program: std::path::PathBuf| {
-        let mut primary = Server::start_program(&program, &["--repl-diskless-sync-delay", "0"]);
-        let port = primary.port.to_string();
-        let replica = Server::start_program(&program, &["--replicaof", "127.0.0.1", &port]);
-        replica.wait_for_text(&["INFO"], "master_link_status:up");
-        let seed = format!("localhost:{}", replica.port);
-        let (code, output) = run(&["doctor", &seed]);
-        assert_eq!(code, Some(0), "{program:?}: {output}");
-        assert_contains!(output, "All nodes run on the same host");
-        assert_contains!(output, "No problems found");
-        assert_eq!(run(&["doctor", &seed, "--fail-on", "note"]).0, Some(1));
+    check_standalone_server_with_replica(&shoal());
+}
 
-        let (_, events) = run_json(&["top", &seed]);
-        assert_eq!(events.len(), 3, "{program:?}: {events:?}");
-        assert_eq!(events[0]["node"], format!("127.0.0.1:{port}"));
-        assert_eq!(
-            (&events[1]["node"], &events[1]["primary"]),
-            (&json!(seed), &events[0]["node"])
-        );
-        assert!(events[0]["cpu_percent"].is_number() && events[0]["latency_usec"].is_number());
-
-        primary.kill();
-        replica.wait_for_text(&["INFO"], "master_link_status:down");
-        let (code, output) = run(&["doctor", &seed, "--fail-on", "error"]);
-        assert_eq!(code, Some(1), "{program:?}: {output}");
-        assert_contains!(output, &format!("127.0.0.1:{port} appears to be down"));
-    };
-    std::thread::scope(|scope| {
-        for program in programs.chain([shoal()]) {
-            scope.spawn(move || check(program));
-        }
-    });
+#[test]
+#[ignore = "needs Redis 7, Redis 8 and Valkey 9"]
+fn doctor_and_top_show_a_standalone_redis_or_valkey_with_its_replica() {
+    with_each_peer(check_standalone_server_with_replica);
 }
 
 #[test]
@@ -209,11 +215,10 @@ fn doctor_finds_faults_that_take_effect_after_a_failover() {
 }
 
 #[test]
+#[ignore = "needs Redis 7, Redis 8 and Valkey 9"]
 fn doctor_finds_no_difference_between_equal_users_and_libraries_of_all_servers() {
     let login = ["--requirepass", "secret", "--masterauth", "secret"];
-    let Some(oldest) = peers().first() else {
-        return;
-    };
+    let oldest = &peers()[0];
     let delay = ["--repl-diskless-sync-delay", "0"];
     let primary = Server::start_program(&oldest.program, &[&login[..], &delay].concat());
     let port = primary.port.to_string();
@@ -240,6 +245,7 @@ fn doctor_finds_no_difference_between_equal_users_and_libraries_of_all_servers()
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn top_on_a_terminal_exits_on_q_and_restores_the_terminal() {
     const SCRIPT: &str = "
 import os, pty, subprocess, sys, termios
@@ -252,7 +258,7 @@ while b'standalone' not in screen:
 os.write(controller, b'xq')
 print(top.wait(60), termios.tcgetattr(terminal) == before)
 ";
-    let Some(python) = python("pty") else { return };
+    let python = python("pty");
     let server = Server::start(&[]);
     let (program, port) = (shoal(), server.port.to_string());
     let args = ["-c", SCRIPT, program.to_str().unwrap(), "top", &port];

@@ -66,10 +66,9 @@ fn debian_package_has_its_generated_files_and_a_changelog_of_this_version() {
 
 /// Nodes export only the histogram buckets that they have used, so their buckets cannot be added.
 #[test]
+#[ignore = "needs promtool"]
 fn grafana_queries_are_valid_and_percentiles_are_correct_for_nodes_with_different_buckets() {
-    let Some(promtool) = tool("promtool") else {
-        return;
-    };
+    let promtool = tool("promtool");
     let text = include_str!("../../packaging/grafana/shoal.json");
     assert!(
         !text.contains("m])"),

@@ -257,14 +257,13 @@ fn assert_replica_matches(primary: &Node, replica: &Node) {
 }
 
 #[test]
+#[ignore = "needs Redis 7, Redis 8, Valkey 9 and redis-cli"]
 fn data_can_be_copied_to_and_from_every_redis_and_valkey_version() {
     let cli = tool("redis-cli");
     std::thread::scope(|scope| {
         for peer in peers() {
             scope.spawn(|| round_trip(peer));
-            if let Some(cli) = &cli {
-                scope.spawn(|| check_mixed_cluster(peer, cli));
-            }
+            scope.spawn(|| check_mixed_cluster(peer, &cli));
         }
     });
 }

@@ -46,10 +46,9 @@ fn save_and_bgsave_survive_kill() {
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn rdb_is_compatible_with_redis_in_both_directions() {
-    let Some(redis) = tool("redis-server") else {
-        return;
-    };
+    let redis = tool("redis-server");
     let theirs = Server::start_program(&redis, &DEBUG);
     let mut their_client = theirs.client();
     fill(&mut their_client);
@@ -159,10 +158,9 @@ fn sigterm_saves_and_exits_only_if_save_succeeds() {
 }
 
 #[test]
+#[ignore = "needs root, for mounting a tmpfs"]
 fn bgsave_on_full_disk_fails_and_recovers_after_flushall() {
-    let Some(mut server) = with_small_disk() else {
-        return;
-    };
+    let mut server = with_small_disk();
     let mut client = server.client();
     client.text(&["DEBUG", "POPULATE", "10", "key", "100"]);
     save_in_background(&mut client);
@@ -182,16 +180,21 @@ fn bgsave_on_full_disk_fails_and_recovers_after_flushall() {
     server.kill();
 }
 
-/// Starts a server on a 2 MiB tmpfs in a private mount namespace, or returns `None` if not allowed.
-fn with_small_disk() -> Option<Server> {
-    let unshare = tool("unshare")?;
-    let allowed = run(&unshare, &["-m", "mount", "-t", "tmpfs", "tmpfs", "/mnt"]);
-    require("a mount namespace", allowed.status.success().then_some(()))?;
+/// Starts a server on a 2 MiB tmpfs in a private mount namespace. Requires root.
+fn with_small_disk() -> Server {
+    let unshare = tool("unshare");
+    require("root, for mounting a tmpfs", || {
+        let probe = run(&unshare, &["-m", "mount", "-t", "tmpfs", "tmpfs", "/mnt"]);
+        let is_allowed = probe.status.success();
+        is_allowed
+            .then_some(())
+            .ok_or("run it as root with CAP_SYS_ADMIN")
+    });
     let script = "mount -t tmpfs -o size=2m tmpfs . && cd \"$PWD\" && exec \"$0\" \"$@\"";
     let binary = shoal();
     let args = ["-m", "sh", "-c", script, &binary.to_string_lossy()];
     let args = [&args[..], &DEBUG, &["--save", "3600 1000000"]].concat();
-    Some(Server::start_program(&unshare, &args))
+    Server::start_program(&unshare, &args)
 }
 
 #[test]

@@ -22,10 +22,9 @@ fn title(server: &Server, program: &Path) -> String {
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn process_title_matches_redis() {
-    let Some(real) = tool("redis-server") else {
-        return;
-    };
+    let real = tool("redis-server");
     let titles = |program: &Path| {
         let server = Server::start_program(program, &["--cluster-enabled", "yes"]);
         let mut client = server.client();
@@ -61,10 +60,9 @@ fn process_title_is_unchanged_if_set_proc_title_is_disabled() {
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn oom_score_adj_matches_redis() {
-    let Some(real) = tool("redis-server") else {
-        return;
-    };
+    let real = tool("redis-server");
     let scores = |program: &Path| {
         let server = Server::start_program(program, &[]);
         let mut client = server.client();
@@ -122,9 +120,7 @@ fn cpulist_options_set_thread_affinity() {
 #[test]
 fn persistence_works_without_directory_fsync() {
     let args = ["--cluster-enabled yes --appendonly yes"];
-    let Some(mut server) = start_with("NO_DIRECTORY_FSYNC", &args) else {
-        return;
-    };
+    let mut server = start_with("NO_DIRECTORY_FSYNC", &args);
     server.wait_until_ready();
     let mut client = server.client();
     for (args, answer) in [
@@ -144,9 +140,7 @@ fn persistence_works_without_directory_fsync() {
 #[test]
 fn bind_skips_ipv6_addresses_if_ipv6_is_unavailable() {
     let args = ["--cluster-enabled yes --bind ::1 127.0.0.1"];
-    let Some(mut server) = start_with("NO_IPV6", &args) else {
-        return;
-    };
+    let mut server = start_with("NO_IPV6", &args);
     server.wait_until_ready();
     assert!(
         server
@@ -165,9 +159,7 @@ fn bind_skips_ipv6_addresses_if_ipv6_is_unavailable() {
 #[test]
 fn sigterm_exits_during_slow_dns_lookup() {
     let args = ["--cluster-enabled yes"];
-    let Some(mut server) = start_with("SLOW_DNS", &args) else {
-        return;
-    };
+    let mut server = start_with("SLOW_DNS", &args);
     server.wait_until_ready();
     let mut client = server.client();
     client.text(&["CLUSTER", "ADDSLOTSRANGE", "0", "16383"]);
@@ -226,10 +218,9 @@ fn fields(server: &Server) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn info_has_all_redis_fields_in_same_order() {
-    let Some(real) = tool("redis-server") else {
-        return;
-    };
+    let real = tool("redis-server");
     let args = ["--repl-diskless-sync-delay", "0", "--appendonly", "yes"];
     let primary = Server::start_program(&real, &args);
     let port = primary.port.to_string();

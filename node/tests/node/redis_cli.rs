@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use crate::harness::cluster::Cluster;
-use crate::harness::{Process, Server, output_text, run_with_input, shoal, tool, tools, wait_for};
+use crate::harness::{Process, Server, output_text, run_with_input, shoal, tool, wait_for};
 
 /// A redis-cli invocation, and a function that extracts the comparable part of its output.
 struct Mode {
@@ -208,16 +208,15 @@ fn pair(redis: PathBuf) -> [Server; 2] {
 }
 
 #[test]
+#[ignore = "needs redis-server and redis-cli"]
 fn redis_cli_prints_same_output_for_shoal_and_redis_in_every_mode() {
-    let Some([program, redis]) = tools(["redis-cli", "redis-server"]) else {
-        return;
-    };
+    let [program, redis] = ["redis-cli", "redis-server"].map(tool);
     let [theirs, ours] = pair(redis);
     for mode in MODES {
         let expected = run(&program, theirs.port, mode);
         assert_eq!(run(&program, ours.port, mode), expected, "{:?}", mode.args);
     }
-    for endless in ENDLESS.iter().filter(|_| tool("stdbuf").is_some()) {
+    for endless in ENDLESS {
         let expected = head(&program, &theirs, endless);
         assert_eq!(
             head(&program, &ours, endless),
@@ -244,10 +243,9 @@ fn redis_cli_prints_same_output_for_shoal_and_redis_in_every_mode() {
 }
 
 #[test]
+#[ignore = "needs redis-server and redis-cli"]
 fn redis_cli_can_download_rdb_and_follow_the_replication_stream() {
-    let Some([program, redis]) = tools(["redis-cli", "redis-server"]) else {
-        return;
-    };
+    let [program, redis] = ["redis-cli", "redis-server"].map(tool);
     let [_, ours] = pair(redis.clone());
     let digest = ours.client().text(&["DEBUG", "DIGEST"]);
     let options = ["--enable-debug-command", "yes", "--dbfilename", "copy.rdb"];
@@ -289,10 +287,9 @@ fn benchmark(program: &Path, port: u16, more: &[&str]) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "needs redis-server and redis-benchmark"]
 fn redis_benchmark_finishes_all_its_tests() {
-    let Some([program, redis]) = tools(["redis-benchmark", "redis-server"]) else {
-        return;
-    };
+    let [program, redis] = ["redis-benchmark", "redis-server"].map(tool);
     let theirs = Server::start_program(&redis, &["--save", ""]);
     let expected = benchmark(&program, theirs.port, &[]);
     assert!(expected.len() > 15, "{expected:?}");
@@ -306,10 +303,9 @@ fn redis_benchmark_finishes_all_its_tests() {
 }
 
 #[test]
+#[ignore = "needs redis-cli"]
 fn redis_cli_ldb_exits_with_message_about_lua_debugging() {
-    let Some(program) = tool("redis-cli") else {
-        return;
-    };
+    let program = tool("redis-cli");
     let server = Server::start(&[]);
     let script = std::env::temp_dir().join(format!("shoal-{}.lua", server.port));
     std::fs::write(&script, "return 1").unwrap();

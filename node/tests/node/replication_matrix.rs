@@ -20,15 +20,8 @@ fn keys() -> String {
 
 /// Returns the programs in `SHOAL_PEERS`, or else redis-server.
 fn peers() -> Vec<PathBuf> {
-    let named = std::env::var_os("SHOAL_PEERS").unwrap_or_default();
-    let named: Vec<PathBuf> = std::env::split_paths(&named)
-        .filter(|path| path.is_file())
-        .collect();
-    if named.is_empty() {
-        tool("redis-server").into_iter().collect()
-    } else {
-        named
-    }
+    let named = std::env::var("SHOAL_PEERS").unwrap_or_else(|_| "redis-server".into());
+    named.split(':').map(tool).collect()
 }
 
 /// Server options. Replication pings are effectively disabled so that an idle primary's offset does
@@ -203,11 +196,13 @@ fn chains(masks: &[usize]) {
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn replica_chains_under_a_redis_primary_stay_consistent_across_partial_resyncs() {
     chains(&[0b001, 0b010, 0b011]);
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn replica_chains_under_a_shoal_primary_stay_consistent_across_partial_resyncs() {
     chains(&[0b100, 0b101, 0b110]);
 }

@@ -152,13 +152,10 @@ fn simulation_html_page_has_same_events_as_text_output() {
 }
 
 #[test]
+#[ignore = "needs Chromium and Node.js with playwright-core"]
 fn simulation_html_page_plays_in_browser() {
-    let Some(browser) = tool("chromium") else {
-        return;
-    };
-    let Some(mut command) = javascript("recording.cjs", "playwright-core") else {
-        return;
-    };
+    let browser = tool("chromium");
+    let mut command = javascript("recording.cjs", "playwright-core");
     let run = Run::new();
     command.arg(browser).arg(&run.page).arg(run.outage());
     let (succeeded, text) = run_to_end(command);

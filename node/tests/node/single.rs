@@ -13,6 +13,7 @@ use crate::harness::{
 use crate::nodes_conf::failed_node_start;
 
 #[test]
+#[ignore = "needs redis-cli"]
 fn redis_cli_sets_and_gets_on_a_node_with_all_slots() {
     let server = Server::start_node(&[]);
     let mut client = server.client();
@@ -25,9 +26,8 @@ fn redis_cli_sets_and_gets_on_a_node_with_all_slots() {
         (&["-c", "SET", "user:1", "Alice"][..], "OK"),
         (&["-c", "GET", "user:1"], "Alice"),
     ] {
-        if let Some(answer) = redis_cli(server.port, args) {
-            assert_eq!(answer, expected);
-        }
+        let answer = redis_cli(server.port, args);
+        assert_eq!(answer, expected);
     }
 }
 

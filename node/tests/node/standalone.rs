@@ -6,19 +6,17 @@ use crate::cluster_clients::run_in_both_protocols;
 use crate::harness::{Server, python, redis_cli, tool};
 
 #[test]
+#[ignore = "needs Python with redis"]
 fn redis_py_uses_databases_transactions_and_blocking_commands() {
-    let Some(python) = python("redis") else {
-        return;
-    };
+    let python = python("redis");
     let server = Server::start(&[]);
     run_in_both_protocols(&python, "standalone.py", server.port);
 }
 
 #[test]
+#[ignore = "needs redis-cli"]
 fn redis_cli_brpop_wakes_only_for_push_in_its_database() {
-    let Some(cli) = tool("redis-cli") else {
-        return;
-    };
+    let cli = tool("redis-cli");
     let server = Server::start(&[]);
     let mut client = server.client();
     let port = server.port.to_string();
@@ -36,6 +34,7 @@ fn redis_cli_brpop_wakes_only_for_push_in_its_database() {
 }
 
 #[test]
+#[ignore = "needs redis-cli"]
 fn redis_cli_database_commands_work_and_cluster_commands_fail() {
     let server = Server::start(&[]);
     for (args, expected) in [
@@ -56,8 +55,7 @@ fn redis_cli_database_commands_work_and_cluster_commands_fail() {
             "ERR This instance has cluster support disabled",
         ),
     ] {
-        if let Some(answer) = redis_cli(server.port, args) {
-            assert!(answer.contains(expected), "{args:?}: {answer}");
-        }
+        let answer = redis_cli(server.port, args);
+        assert!(answer.contains(expected), "{args:?}: {answer}");
     }
 }

@@ -44,18 +44,18 @@ fn run_example(python: PathBuf, program: &str, ports: &[u16], kill: impl FnOnce(
 }
 
 /// Runs a program against a cluster, and kills the node that it names.
-fn run_with_failover(modules: &str, program: &str) -> Option<String> {
-    let python = python(&format!("redis, {modules}"))?;
+fn run_with_failover(modules: &str, program: &str) -> String {
+    let python = python(modules);
     let mut cluster = Cluster::start(&CONF);
     let port = cluster.nodes[5].port;
-    Some(run_example(python, program, &[port], |port| {
+    run_example(python, program, &[port], |port| {
         let node = cluster.nodes.iter_mut().find(|node| node.port == port);
         let node = node.unwrap();
         // Wait for the replica, because losing unreplicated writes is not under test here.
         node.client()
             .wait_until(&["INFO", "replication"], replica_is_caught_up);
         node.kill();
-    }))
+    })
 }
 
 /// Returns `true` if the replica has acknowledged the primary's whole replication stream.
@@ -66,34 +66,35 @@ fn replica_is_caught_up(info: &str) -> bool {
 }
 
 #[test]
+#[ignore = "needs Python with redis and flask_caching"]
 fn cache_example_survives_failover() {
-    run_with_failover("flask_caching", "cache.py");
+    run_with_failover("redis, flask_caching", "cache.py");
 }
 
 #[test]
+#[ignore = "needs Python with redis, flask_session and cachelib"]
 fn sessions_example_survives_failover() {
-    run_with_failover("flask_session, cachelib", "sessions.py");
+    run_with_failover("redis, flask_session, cachelib", "sessions.py");
 }
 
 #[test]
+#[ignore = "needs Python with redis and limits"]
 fn rate_limit_example_survives_failover() {
-    run_with_failover("limits", "rate_limit.py");
+    run_with_failover("redis, limits", "rate_limit.py");
 }
 
 #[test]
+#[ignore = "needs Python with redis"]
 fn lock_example_survives_failover() {
-    let Some(printed) = run_with_failover("redis.lock", "lock.py") else {
-        return;
-    };
+    let printed = run_with_failover("redis", "lock.py");
     // The example must not grant a lock that no replica has acknowledged.
     assert_contains!(printed, "until its shard has a replica again");
 }
 
 #[test]
+#[ignore = "needs Python with redis and pottery"]
 fn redlock_example_survives_loss_of_one_of_three_servers() {
-    let Some(python) = python("redis, pottery") else {
-        return;
-    };
+    let python = python("redis, pottery");
     let mut servers = [(); 3].map(|()| Server::start(&[]));
     let ports = servers.each_ref().map(|server| server.port);
     run_example(python, "redlock.py", &ports, |port| {

@@ -50,9 +50,7 @@ fn accepts_write(node: &Node, avoided: &str) -> bool {
 /// Applies each fault to the primary and to the last other node, and checks that writes resume and
 /// that replicated data survives.
 fn survives_every_fault(replicas: usize) {
-    let Some(netns) = Namespaces::new(3) else {
-        return;
-    };
+    let netns = Namespaces::new(3);
     let start = |index| {
         let arbiter = format!(
             "cluster-arbiter {}",
@@ -124,20 +122,21 @@ fn survives_every_fault(replicas: usize) {
 }
 
 #[test]
+#[ignore = "needs root, for network namespaces"]
 fn primary_with_two_replicas_survives_any_single_fault() {
     survives_every_fault(2);
 }
 
 #[test]
+#[ignore = "needs root, for network namespaces"]
 fn primary_with_replica_and_arbiter_survives_any_single_fault() {
     survives_every_fault(1);
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn voter_mode_and_a_redis_member_exclude_each_other() {
-    let Some(program) = tool("redis-server") else {
-        return;
-    };
+    let program = tool("redis-server");
     let (ours, redis) = (Node::start(shoal(), &CONF), Node::start(program, &CONF));
     let add = ["CLUSTER", "ADDVOTER", &ours.id()];
     let meet =
@@ -163,10 +162,9 @@ fn voter_mode_and_a_redis_member_exclude_each_other() {
 
 /// Redis, like earlier releases of Shoal, skips the variable that holds the record.
 #[test]
+#[ignore = "needs Redis 8.8"]
 fn redis_starts_from_a_nodes_conf_with_a_record() {
-    let Some(program) = tool("redis-server-8.8") else {
-        return;
-    };
+    let program = tool("redis-server-8.8");
     let (ours, mut redis) = (Node::start(shoal(), &CONF), Node::start(program, &CONF));
     ours.ok(&["CLUSTER", "ADDVOTER", &ours.id()]);
     let text = std::fs::read_to_string(ours.file("nodes.conf")).unwrap();

@@ -232,10 +232,9 @@ fn compare_sessions(
 const VERSIONS: [&[u8]; 2] = [b"2", b"3"];
 
 #[test]
+#[ignore = "needs Valkey 9"]
 fn standalone_replies_match_valkey_9() {
-    let Some(program) = VALKEY_9.require() else {
-        return;
-    };
+    let program = VALKEY_9.require();
     for family in [fields::FAMILY, conditions::OF_VALKEY] {
         for version in VERSIONS {
             let options = [("databases", DATABASES)];
@@ -247,10 +246,9 @@ fn standalone_replies_match_valkey_9() {
 }
 
 #[test]
+#[ignore = "needs Valkey 9"]
 fn cluster_replies_match_valkey_9() {
-    let Some(program) = VALKEY_9.require() else {
-        return;
-    };
+    let program = VALKEY_9.require();
     for family in [fields::FAMILY, conditions::OF_VALKEY] {
         for version in VERSIONS {
             let redis = cluster_of_one(program);

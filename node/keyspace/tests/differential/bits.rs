@@ -118,6 +118,7 @@ pub(crate) const FAMILY: Family = Family {
 };
 
 #[test]
+#[ignore = "needs redis-server"]
 fn bitmap_replies_match_redis() {
     compare(FAMILY);
 }

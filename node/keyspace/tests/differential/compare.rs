@@ -17,17 +17,14 @@ use crate::common::Node;
 /// Runs the comparison in RESP2 and in RESP3.
 pub(crate) fn compare(family: Family) {
     for version in [Version::Resp2, Version::Resp3] {
-        if let Some(redis) = Redis::start(family.options) {
-            compare_with(redis, node(family), family, version);
-        }
+        let redis = Redis::start(family.options);
+        compare_with(redis, node(family), family, version);
     }
 }
 
 /// Like [`compare`], with a release that is newer than the default server.
 pub(crate) fn compare_newer(release: &Release, family: Family) {
-    let Some(program) = release.require() else {
-        return;
-    };
+    let program = release.require();
     for version in [Version::Resp2, Version::Resp3] {
         let redis = Redis::start_program(program, false, family.options);
         let mut node = node(family);

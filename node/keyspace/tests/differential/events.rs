@@ -13,26 +13,31 @@ use shoal_testkit::differential::{
 use crate::compare::node;
 
 #[test]
+#[ignore = "needs redis-server"]
 fn string_events_match_redis() {
     compare_events(crate::strings::FAMILY);
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn generic_key_events_match_redis() {
     compare_events(crate::generic::FAMILY);
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn hash_events_match_redis() {
     compare_events(crate::hashes::FAMILY);
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn set_events_match_redis() {
     compare_events(crate::sets::FAMILY);
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn list_events_match_redis() {
     compare_events(Family {
         options: &[("hz", "500")],
@@ -41,34 +46,37 @@ fn list_events_match_redis() {
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn sorted_set_events_match_redis() {
     compare_events(crate::zsets::FAMILY);
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn geo_events_match_redis() {
     compare_events(crate::geo::FAMILY);
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn stream_events_match_redis() {
     compare_events(crate::streams::family());
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn bitmap_events_match_redis() {
     compare_events(crate::bits::FAMILY);
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn hyperloglog_events_match_redis() {
     compare_events(crate::hyperloglog::FAMILY);
 }
 
 fn compare_events(family: Family) {
-    let Some(mut redis) = Redis::start(family.options) else {
-        return;
-    };
+    let mut redis = Redis::start(family.options);
     redis.call(&[b"CONFIG", b"SET", b"notify-keyspace-events", b"KEAmn"]);
     redis.call(&[b"DEBUG", b"SET-ACTIVE-EXPIRE", b"0"]);
     let mut subscriber = redis.connect();

@@ -108,6 +108,7 @@ fn same_object_help(args: &[&[u8]], want: &[u8], got: &[u8]) -> Option<bool> {
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn generic_key_replies_match_redis() {
     compare(FAMILY);
 }

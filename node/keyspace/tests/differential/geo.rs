@@ -160,11 +160,13 @@ pub(crate) const FAMILY: Family = Family {
 };
 
 #[test]
+#[ignore = "needs redis-server"]
 fn geo_replies_match_redis() {
     compare(FAMILY);
 }
 
 #[test]
+#[ignore = "needs Valkey 9"]
 fn polygon_search_replies_match_valkey_9() {
     const TEMPLATES: &[&str] = &[
         "GEOADD K o a m o a m",

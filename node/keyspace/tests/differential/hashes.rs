@@ -61,6 +61,7 @@ pub(crate) const FAMILY: Family = Family {
 };
 
 #[test]
+#[ignore = "needs redis-server"]
 fn hash_replies_match_redis() {
     compare(FAMILY);
 }

@@ -53,11 +53,13 @@ const TEMPLATES: &[&str] = &[
 ];
 
 #[test]
+#[ignore = "needs redis-server"]
 fn hyperloglog_replies_match_redis() {
     compare(FAMILY);
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn hyperloglog_replies_with_low_sparse_limit_match_redis() {
     compare(Family {
         options: &[("hll-sparse-max-bytes", "100")],
@@ -96,9 +98,7 @@ const HEADER: &[u8] = b"HYLL\x01\0\0\0\0\0\0\0\0\0\0\x80";
 /// Whether the Redis server rejects a sparse HyperLogLog whose runs extend past the last register.
 /// Versions affected by CVE-2025-32023 accept some of them and write out of bounds.
 static REJECTS_EXCESS_RUNS: LazyLock<bool> = LazyLock::new(|| {
-    let Some(mut redis) = Redis::start(&[]) else {
-        return true;
-    };
+    let mut redis = Redis::start(&[]);
     let text = [HEADER, &[0x7f, 0xff, 0x80]].concat();
     redis.call(&[b"SET", b"k", &text]);
     redis.call(&[b"PFMERGE", b"k"]).starts_with(b"-")

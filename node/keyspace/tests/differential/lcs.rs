@@ -29,6 +29,7 @@ const TEMPLATES: &[&str] = &[
 ];
 
 #[test]
+#[ignore = "needs redis-server"]
 fn lcs_replies_match_redis() {
     compare(Family {
         token,

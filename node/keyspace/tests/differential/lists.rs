@@ -115,6 +115,7 @@ const TEMPLATES: &[&str] = &[
 ];
 
 #[test]
+#[ignore = "needs redis-server"]
 fn list_replies_with_node_count_limit_match_redis() {
     compare(Family {
         options: &[("list-max-listpack-size", "4"), ("hz", "500")],
@@ -123,6 +124,7 @@ fn list_replies_with_node_count_limit_match_redis() {
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn list_replies_with_node_size_limit_match_redis() {
     compare(Family {
         options: &[("list-max-listpack-size", "-1"), ("hz", "500")],

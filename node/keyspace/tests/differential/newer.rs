@@ -83,6 +83,7 @@ const GROUP_COUNTERS: &[&str] = &[
 ];
 
 #[test]
+#[ignore = "needs Redis 8"]
 fn consumer_group_lag_and_entries_read_counters_match_redis_8() {
     let family = Family {
         templates: GROUP_COUNTERS,
@@ -95,6 +96,7 @@ fn consumer_group_lag_and_entries_read_counters_match_redis_8() {
 /// Compares only `entries-read`, not `lag`, because Valkey includes trimmed entries in the lag
 /// until the group's next read.
 #[test]
+#[ignore = "needs Valkey 9"]
 fn entries_read_counter_of_a_consumer_group_matches_valkey_9() {
     fn without_lag(reply: &[u8]) -> Vec<&[u8]> {
         let lines: Vec<&[u8]> = reply.split(|byte| *byte == b'\n').collect();
@@ -112,11 +114,13 @@ fn entries_read_counter_of_a_consumer_group_matches_valkey_9() {
 }
 
 #[test]
+#[ignore = "needs Redis 8.8"]
 fn string_replies_match_redis_8_6() {
     compare_newer(&REDIS_8_8, conditions::OF_REDIS);
 }
 
 #[test]
+#[ignore = "needs Valkey 9"]
 fn hash_field_ttl_replies_match_valkey_9() {
     // Unlike Valkey, Shoal and Redis accept options after the fields.
     let skip = |args: &[&[u8]]| {
@@ -134,6 +138,7 @@ fn hash_field_ttl_replies_match_valkey_9() {
 }
 
 #[test]
+#[ignore = "needs Redis 8"]
 fn stream_and_bitop_replies_match_redis_8() {
     let family = Family {
         templates: OF_REDIS,
@@ -145,6 +150,7 @@ fn stream_and_bitop_replies_match_redis_8() {
 }
 
 #[test]
+#[ignore = "needs Valkey 9"]
 fn string_and_scan_replies_match_valkey_9() {
     compare_newer(&VALKEY_9, conditions::OF_VALKEY);
 }

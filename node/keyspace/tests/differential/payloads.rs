@@ -135,10 +135,9 @@ fn value_of(payload: &[u8]) -> Value {
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn dump_payloads_round_trip_with_redis() {
-    let Some(redis) = Redis::start(FAMILY.options) else {
-        return;
-    };
+    let redis = Redis::start(FAMILY.options);
     let node = node(FAMILY);
     let mut sides = Sides { redis, node };
     // The variable is a number of commands, and each round runs about 30 of them.

@@ -17,13 +17,12 @@ use crate::streams;
 type Command = Vec<Vec<u8>>;
 
 #[test]
+#[ignore = "needs redis-server"]
 fn stream_propagation_matches_redis_aof() {
     let family = streams::family();
     let own: &[(&str, &str)] = &[("appendonly", "yes"), ("appendfsync", "no")];
     let options = [family.options, own].concat();
-    let Some(mut redis) = Redis::start(&options) else {
-        return;
-    };
+    let mut redis = Redis::start(&options);
     let (mut node, mut rng) = (node(family), Pcg64Mcg::seed_from_u64(seed()));
     let old = is_of_7_0();
     let (mut sent, mut got) = (Vec::new(), Vec::new());

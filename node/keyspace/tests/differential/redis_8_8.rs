@@ -153,11 +153,13 @@ fn compare(family: Family) {
 }
 
 #[test]
+#[ignore = "needs Redis 8.8"]
 fn idempotent_add_replies_match_redis_8_8() {
     compare(stream_family(IDEMPOTENT_ADDS));
 }
 
 #[test]
+#[ignore = "needs Redis 8.8"]
 fn xnack_replies_match_redis_8_8() {
     compare(Family {
         mangled: true,
@@ -166,11 +168,13 @@ fn xnack_replies_match_redis_8_8() {
 }
 
 #[test]
+#[ignore = "needs Redis 8.8"]
 fn xreadgroup_claim_replies_match_redis_8_8() {
     compare(stream_family(CLAIMING_READS));
 }
 
 #[test]
+#[ignore = "needs Redis 8.8"]
 fn entriesread_is_capped_as_in_redis_8_8() {
     let templates = &[
         "XADD k a-* f V",
@@ -198,6 +202,7 @@ fn entriesread_is_capped_as_in_redis_8_8() {
 }
 
 #[test]
+#[ignore = "needs Redis 8.8"]
 fn aggregate_count_replies_match_redis_8_8() {
     let templates = &[
         "ZADD K s m s m s m",

@@ -106,6 +106,7 @@ pub(crate) const FAMILY: Family = Family {
 };
 
 #[test]
+#[ignore = "needs redis-server"]
 fn set_replies_match_redis() {
     compare(FAMILY);
 }
@@ -150,10 +151,9 @@ fn same(args: &[&[u8]], want: &[u8], got: &[u8]) -> Option<bool> {
 /// holds only integers or only strings, so that its encoding does not depend on which members
 /// remain.
 #[test]
+#[ignore = "needs redis-server"]
 fn spop_removes_as_many_members_as_in_redis_and_leaves_the_same_set_encoding() {
-    let Some(mut redis) = Redis::start(&[]) else {
-        return;
-    };
+    let mut redis = Redis::start(&[]);
     let (mut node, mut rng) = (node(FAMILY), Pcg64Mcg::seed_from_u64(9));
     for round in 0..600 {
         let key = format!("pop{round}");

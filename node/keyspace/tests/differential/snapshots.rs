@@ -35,10 +35,9 @@ fn filled() -> Node {
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn dataset_written_as_commands_recreates_the_same_data_when_replayed_on_redis() {
-    let Some(mut redis) = Redis::start(FAMILY.options) else {
-        return;
-    };
+    let mut redis = Redis::start(FAMILY.options);
     let mut node = filled();
     let writer = SnapshotWriter::Commands(CommandWriter::new());
     let commands = snapshot(&mut node.keyspace, writer, UnixMillis(unix_millis()));

@@ -95,6 +95,7 @@ const TEMPLATES: &[&str] = &[
 ];
 
 #[test]
+#[ignore = "needs redis-server"]
 fn sort_replies_match_redis() {
     compare(Family {
         token,

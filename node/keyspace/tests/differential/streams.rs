@@ -205,6 +205,7 @@ const SINCE_7_2: &[&str] = &[
 ];
 
 #[test]
+#[ignore = "needs redis-server"]
 fn stream_replies_match_redis() {
     compare(family());
 }

@@ -89,6 +89,7 @@ const TEMPLATES: &[&str] = &[
 pub(crate) const FAMILY: Family = Family::new(TEMPLATES);
 
 #[test]
+#[ignore = "needs redis-server"]
 fn string_replies_match_redis() {
     compare(FAMILY);
 }

@@ -243,6 +243,7 @@ pub(crate) const FAMILY: Family = Family {
 };
 
 #[test]
+#[ignore = "needs redis-server"]
 fn sorted_set_replies_match_redis() {
     let since: &[&str] = if is_of_7_0() { &[] } else { SINCE_7_2 };
     compare(Family {

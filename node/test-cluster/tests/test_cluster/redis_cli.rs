@@ -1,12 +1,13 @@
-//! The cluster commands of redis-cli, if it is installed.
+//! The cluster commands of redis-cli.
 
 use shoal_testkit::{run, succeeded, tool};
 
 use crate::support::*;
 
 #[test]
+#[ignore = "needs redis-cli"]
 fn redis_cli_checks_and_reshards_the_cluster() {
-    let Some(cli) = tool("redis-cli") else { return };
+    let cli = tool("redis-cli");
     let redis_cli = |args: &str| succeeded(&run(&cli, &Vec::from_iter(args.split(' '))));
     let cluster = start();
     let source = cluster.nodes()[0];

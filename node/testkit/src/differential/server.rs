@@ -30,11 +30,9 @@ pub struct Redis {
 }
 
 impl Redis {
-    /// Starts the default server with low encoding limits and `options`. Returns `None` if it is
-    /// not installed.
-    pub fn start(options: &[(&str, &str)]) -> Option<Self> {
-        let program = tool(&program())?;
-        Some(Self::start_program(&program, is_of_7_0(), options))
+    /// Starts the default server with low encoding limits and `options`.
+    pub fn start(options: &[(&str, &str)]) -> Self {
+        Self::start_program(&tool(&program()), is_of_7_0(), options)
     }
 
     /// Like `start`, but runs `program`. `of_7_0` omits the options that Redis 7.0 lacks.

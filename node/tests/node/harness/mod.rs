@@ -191,20 +191,28 @@ pub(crate) fn serve_all_slots(client: &mut Client) {
     client.wait_for_text(&["CLUSTER", "INFO"], "cluster_state:ok");
 }
 
-/// Returns the installed Redis and Valkey servers, followed by Shoal.
-pub(crate) fn all_programs() -> impl Iterator<Item = PathBuf> {
-    let others = peers().iter().map(|peer| peer.program.clone());
-    others.chain([shoal()])
+/// Runs `test` with Redis 7, Redis 8 and Valkey 9, each on a thread that is named after the server.
+pub(crate) fn with_each_peer(test: fn(&Path)) {
+    std::thread::scope(|scope| {
+        for peer in peers() {
+            let thread = std::thread::Builder::new().name(peer.name.to_owned());
+            thread
+                .spawn_scoped(scope, move || test(&peer.program))
+                .unwrap();
+        }
+    });
 }
 
-/// Finds and requires Valkey 9.
-pub(crate) fn valkey() -> Option<&'static Path> {
+/// Requires Valkey 9, and returns its path.
+pub(crate) fn valkey() -> &'static Path {
     VALKEY_9.require()
 }
 
-/// Runs redis-cli and returns its output, or `None` if it is not installed.
-pub(crate) fn redis_cli(port: u16, args: &[&str]) -> Option<String> {
-    let cli = tool("redis-cli")?;
-    let output = run(&cli, &[&["-p", &port.to_string()], args].concat());
-    Some(output_text(&output).trim_end().to_owned())
+/// Runs redis-cli and returns its output.
+pub(crate) fn redis_cli(port: u16, args: &[&str]) -> String {
+    let output = run(
+        &tool("redis-cli"),
+        &[&["-p", &port.to_string()], args].concat(),
+    );
+    output_text(&output).trim_end().to_owned()
 }

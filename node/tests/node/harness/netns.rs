@@ -13,7 +13,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use super::{Client, WAIT_TIMEOUT, skip, tool};
+use super::{Client, WAIT_TIMEOUT, require, tool};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// An address on the bridge that no host has.
@@ -107,21 +107,21 @@ pub(crate) struct Namespaces {
 }
 
 impl Namespaces {
-    /// Creates the bridge and `count` namespaces, or prints a notice and returns `None` on failure.
-    pub(crate) fn new(count: usize) -> Option<Rc<Self>> {
-        tool("ip")?;
+    /// Creates the bridge and `count` namespaces. Requires root and `ip`.
+    pub(crate) fn new(count: usize) -> Rc<Self> {
         static CREATED: AtomicU32 = AtomicU32::new(0);
+        tool("ip");
         let number = CREATED.fetch_add(1, Ordering::Relaxed);
         let namespaces = Self {
             prefix: format!("shoal-{}-{number}", std::process::id()),
             count,
             addresses: (1..=count).map(Cell::new).collect(),
         };
-        if let Err(reason) = namespaces.build() {
-            skip(&format!("no network namespaces here: {reason}"));
-            return None;
-        }
-        Some(Rc::new(namespaces))
+        require("root, for network namespaces", || {
+            let remedy = |reason| format!("run it as root with CAP_SYS_ADMIN ({reason})");
+            namespaces.build().map_err(remedy)
+        });
+        Rc::new(namespaces)
     }
 
     fn build(&self) -> Result<(), String> {

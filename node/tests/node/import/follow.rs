@@ -7,8 +7,8 @@ use super::follower::{ACROSS_SLOTS, Follower, WITHIN_SLOTS, Writer, assert_ident
 use crate::harness::cluster::{self, Node, wait_long};
 use crate::harness::dataset::{change, change_field_ttls, fill, fill_field_ttls};
 use crate::harness::{
-    REDIS_8, Server, json_lines, output_text, peers, python, run, serve_all_slots, shoal, valkey,
-    wait_for, words,
+    REDIS_7, REDIS_8, Server, json_lines, output_text, peers, python, run, serve_all_slots, shoal,
+    valkey, wait_for, words,
 };
 
 const SOURCE_OPTIONS: [&str; 6] = [
@@ -35,8 +35,8 @@ impl Setup {
         }
     }
 
-    fn redis_8() -> Option<Self> {
-        REDIS_8.require().map(Self::new)
+    fn redis_8() -> Self {
+        Self::new(REDIS_8.require())
     }
 
     fn follow(&self, options: &[&str]) -> Follower {
@@ -104,20 +104,21 @@ fn move_standalone_server(setup: &Setup, has_field_ttls: bool) {
 }
 
 #[test]
+#[ignore = "needs Redis 8"]
 fn follow_of_standalone_redis_8_under_writes_ends_with_identical_data() {
-    REDIS_8
-        .require()
-        .inspect(|program| move_standalone_server(&Setup::new(program), true));
+    move_standalone_server(&Setup::redis_8(), true);
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn follow_of_standalone_redis_7_under_writes_ends_with_identical_data() {
-    (peers().first()).inspect(|peer| move_standalone_server(&Setup::new(&peer.program), false));
+    move_standalone_server(&Setup::new(REDIS_7.require()), false);
 }
 
 #[test]
+#[ignore = "needs Valkey 9"]
 fn follow_of_standalone_shoal_into_a_valkey_cluster_ends_with_identical_data() {
-    let Some(valkey) = valkey() else { return };
+    let valkey = valkey();
     let setup = Setup {
         source: Server::start(&SOURCE_OPTIONS),
         cluster: Cluster::start_program(valkey, &["--cluster-databases", "4"]),
@@ -126,8 +127,9 @@ fn follow_of_standalone_shoal_into_a_valkey_cluster_ends_with_identical_data() {
 }
 
 #[test]
+#[ignore = "needs Valkey 9"]
 fn follow_of_a_valkey_cluster_survives_its_failover_and_ends_with_identical_data() {
-    let Some(valkey) = valkey() else { return };
+    let valkey = valkey();
     let nodes = Vec::from_iter((0..4).map(|_| Node::start(valkey.into(), &NODE_CONF)));
     let mut source = cluster::Cluster::form(nodes).nodes;
     let target = Cluster::start();
@@ -153,8 +155,9 @@ fn follow_of_a_valkey_cluster_survives_its_failover_and_ends_with_identical_data
 }
 
 #[test]
+#[ignore = "needs Valkey 9"]
 fn follow_deletes_only_the_keys_of_a_flushed_shard_and_stops_at_a_resharding() {
-    let Some(valkey) = valkey() else { return };
+    let valkey = valkey();
     let source = Cluster::start_program(valkey, &SOURCE_OPTIONS[2..]);
     let target = Server::start_node(&["--save", ""]);
     let mut client = target.client();
@@ -214,10 +217,9 @@ fn follow_replays_flushes_swapped_databases_and_functions_and_reports_in_json() 
 }
 
 #[test]
+#[ignore = "needs Redis 8"]
 fn follow_keeps_a_key_whose_persist_arrives_after_its_expiry_time() {
-    let Some(setup) = Setup::redis_8() else {
-        return;
-    };
+    let setup = Setup::redis_8();
     let mut follower = setup.follow_until_ready(&[]);
     setup.run(&["SET lease 5 PX 3000"]);
     setup.wait_for_copy("lease", "5");
@@ -231,10 +233,9 @@ fn follow_keeps_a_key_whose_persist_arrives_after_its_expiry_time() {
 }
 
 #[test]
+#[ignore = "needs Redis 8"]
 fn follow_keeps_a_key_and_a_field_that_expire_during_the_transfer_of_the_snapshot() {
-    let Some(setup) = Setup::redis_8() else {
-        return;
-    };
+    let setup = Setup::redis_8();
     setup.run(&[
         "CONFIG SET rdb-key-save-delay 1700000",
         "SET lease 5 PX 3000",
@@ -249,10 +250,9 @@ fn follow_keeps_a_key_and_a_field_that_expire_during_the_transfer_of_the_snapsho
 }
 
 #[test]
+#[ignore = "needs Redis 8"]
 fn follow_resumes_after_a_disconnect_and_deletes_missed_keys_after_a_full_resync() {
-    let Some(setup) = Setup::redis_8() else {
-        return;
-    };
+    let setup = Setup::redis_8();
     setup.run(&["SET revoked 1", "CONFIG SET repl-backlog-size 64mb"]);
     let (writer, mut follower) = (setup.write(), setup.follow(&[]));
     follower.wait_until_ready();
@@ -379,6 +379,7 @@ fn follow_repeated_after_a_cut_over_warns_and_does_not_advise_flush() {
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn flush_on_a_terminal_asks_unless_yes_is_given() {
     const SCRIPT: &str = "
 import os, pty, subprocess, sys
@@ -387,7 +388,7 @@ os.write(controller, sys.argv[2].encode() + b'\\n')
 os.environ['XDG_STATE_HOME'] = sys.argv[1]
 subprocess.run(sys.argv[3:], stdin=terminal, timeout=120)
 ";
-    let Some(python) = python("pty") else { return };
+    let python = python("pty");
     let (setup, program) = (Setup::new(&shoal()), shoal());
     let (source, target) = (setup.source.port.to_string(), setup.cluster.address());
     for (answer, options, keys_left) in [("n", &[][..], 1), ("y", &[], 0), ("n", &["--yes"], 0)] {
@@ -468,10 +469,9 @@ fn cut_over_waits_for_the_replicas_of_the_cluster() {
 }
 
 #[test]
+#[ignore = "needs Redis 8"]
 fn follow_reports_keys_of_an_unsupported_type_and_copies_the_others() {
-    let Some(setup) = Setup::redis_8() else {
-        return;
-    };
+    let setup = Setup::redis_8();
     setup.run(&[
         "SET plain 1",
         "VADD before VALUES 1 1 x",
@@ -502,6 +502,7 @@ fn cached_scripts_are_not_copied_and_the_closing_message_says_so() {
 }
 
 #[test]
+#[ignore = "needs Redis 7, Redis 8 and Valkey 9"]
 fn follow_explains_that_the_source_forbids_psync() {
     let cluster = Cluster::start();
     for peer in peers() {

@@ -5,7 +5,7 @@ use std::path::Path;
 use super::Cluster;
 use super::follower::{Follower, Writer};
 use crate::harness::cluster::{self, Node};
-use crate::harness::{Server, all_programs, peers, request, shoal};
+use crate::harness::{Server, peers, request, shoal};
 
 const OPTIONS: [&str; 4] = ["--save", "", "--repl-diskless-sync-delay", "0"];
 
@@ -31,23 +31,34 @@ fn cut_over_during_a_manual_failover_of_shoal_waits_for_the_postponed_write() {
 }
 
 #[test]
+#[ignore = "needs Redis 7, Redis 8 and Valkey 9"]
 fn cut_over_during_a_manual_failover_of_a_peer_waits_for_the_postponed_write() {
     for peer in peers() {
         cut_over_during_a_manual_failover(&peer.program);
     }
 }
 
+fn cut_over_during_client_pause(program: &Path) {
+    let (source, target) = (Server::start_program(program, &OPTIONS), Cluster::start());
+    let mut client = source.client();
+    client.ok(&["SET", "key", "before"]);
+    let mut follower = Follower::start_until_ready(source.port, target.0[0].port, &[]);
+    client.ok(&["CLIENT", "PAUSE", "600000", "WRITE"]);
+    client.send(&request(&["SET", "key", "postponed"]));
+    follower.cut_over();
+    assert_eq!(target.text(&["GET", "key"]), "before");
+}
+
 #[test]
 fn cut_over_during_client_pause_completes_despite_a_postponed_write() {
-    for program in all_programs() {
-        let (source, target) = (Server::start_program(&program, &OPTIONS), Cluster::start());
-        let mut client = source.client();
-        client.ok(&["SET", "key", "before"]);
-        let mut follower = Follower::start_until_ready(source.port, target.0[0].port, &[]);
-        client.ok(&["CLIENT", "PAUSE", "600000", "WRITE"]);
-        client.send(&request(&["SET", "key", "postponed"]));
-        follower.cut_over();
-        assert_eq!(target.text(&["GET", "key"]), "before");
+    cut_over_during_client_pause(&shoal());
+}
+
+#[test]
+#[ignore = "needs Redis 7, Redis 8 and Valkey 9"]
+fn cut_over_during_client_pause_of_a_peer_completes_despite_a_postponed_write() {
+    for peer in peers() {
+        cut_over_during_client_pause(&peer.program);
     }
 }
 

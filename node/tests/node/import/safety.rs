@@ -1,13 +1,14 @@
 //! `shoal import` must not evict or overwrite data unasked on the source or the target, and exits
 //! with 0 only after a complete copy.
 
+use std::path::Path;
 use std::process::Output;
 
 use shoal_rdb::{Attributes, Writer, WriterConfig};
 use tempfile::TempDir;
 
 use super::{Cluster, import, succeeded};
-use crate::harness::{Client, REDIS_8, Server, free_port, output_text, peers, run, shoal};
+use crate::harness::{Client, REDIS_7, REDIS_8, Server, free_port, output_text, peers, run, shoal};
 
 /// A source, a target and a directory for the state file.
 struct Setup {
@@ -74,6 +75,7 @@ fn limit_memory(client: &mut Client, headroom: u64) {
 }
 
 #[test]
+#[ignore = "needs Redis 7, Redis 8 and Valkey 9"]
 fn import_from_source_near_maxmemory_evicts_no_keys() {
     for peer in peers() {
         let options = ["--save", "", "--rdbcompression", "no"];
@@ -105,11 +107,9 @@ fn import_from_source_near_maxmemory_evicts_no_keys() {
 
 /// Runs with `--keep`, and with large existing values on the target.
 #[test]
+#[ignore = "needs redis-server"]
 fn import_that_skips_existing_keys_causes_no_eviction_on_target_near_maxmemory() {
-    let Some(peer) = peers().first() else {
-        return;
-    };
-    let cluster = Cluster::start_program(&peer.program, &["--rdbcompression", "no"]);
+    let cluster = Cluster::start_program(REDIS_7.require(), &["--rdbcompression", "no"]);
     let setup = Setup::of(Server::start(&["--save", ""]), cluster);
     let large = "x".repeat(100_000);
     for number in 0..40 {
@@ -261,8 +261,8 @@ fn import_fails_with_noperm_if_source_denies_the_function_command() {
     assert_fails(&setup.import(&[]), "already has 1 key.");
 }
 
-#[test]
-fn import_from_rdb_or_server_keeps_hash_field_ttls_if_target_supports_them() {
+/// Imports hashes with field TTLs from a server and a file into a cluster of `program`.
+fn import_field_ttls(name: &str, program: &Path) {
     const YEAR_2100_MS: i64 = 4_102_444_800_000;
     let mut writer = Writer::new(WriterConfig::default());
     let attributes = Attributes::default();
@@ -277,39 +277,49 @@ fn import_from_rdb_or_server_keeps_hash_field_ttls_if_target_supports_them() {
     std::fs::write(&file, writer.finish()).unwrap();
     let far = YEAR_2100_MS.to_string();
 
-    let others = peers().iter().map(|peer| (peer.name, peer.program.clone()));
-    for (name, program) in [("Shoal", shoal())].into_iter().chain(others) {
-        let cluster = Cluster::start_program(&program, &[]);
-        let setup = Setup::of(Server::start(&["--save", ""]), cluster);
-        setup.run(&[
-            "HSETEX", "server", "PXAT", &far, "FIELDS", "1", "timed", "1",
-        ]);
-        let output = setup.import(&[]);
-        let probe = setup.cluster.text(&["HLEN", "server"]);
-        if name == "Redis 7" && probe == "0" {
-            assert_fails(&output, "hash field TTLs need");
-            continue;
-        }
-        succeeded(&output);
-        let file = file.to_str().unwrap();
-        succeeded(&import(file, &setup.cluster, files.path(), &["--keep"]));
-        succeeded(&import(file, &setup.cluster, files.path(), &["--replace"]));
-        for key in ["server", "file"] {
-            let time = setup
-                .cluster
-                .text(&["HPEXPIRETIME", key, "FIELDS", "1", "timed"]);
-            assert!(time.contains(&far), "{name} {key}: {time}");
-        }
-        assert_eq!(
-            setup.cluster.text(&["HEXISTS", "file", "expired"]),
-            "0",
-            "{name}"
-        );
-        assert_eq!(
-            setup.cluster.text(&["HGET", "file", "lasting"]),
-            "3",
-            "{name}"
-        );
+    let cluster = Cluster::start_program(program, &[]);
+    let setup = Setup::of(Server::start(&["--save", ""]), cluster);
+    setup.run(&[
+        "HSETEX", "server", "PXAT", &far, "FIELDS", "1", "timed", "1",
+    ]);
+    let output = setup.import(&[]);
+    let probe = setup.cluster.text(&["HLEN", "server"]);
+    if name == "Redis 7" && probe == "0" {
+        assert_fails(&output, "hash field TTLs need");
+        return;
+    }
+    succeeded(&output);
+    let file = file.to_str().unwrap();
+    succeeded(&import(file, &setup.cluster, files.path(), &["--keep"]));
+    succeeded(&import(file, &setup.cluster, files.path(), &["--replace"]));
+    for key in ["server", "file"] {
+        let time = setup
+            .cluster
+            .text(&["HPEXPIRETIME", key, "FIELDS", "1", "timed"]);
+        assert!(time.contains(&far), "{name} {key}: {time}");
+    }
+    assert_eq!(
+        setup.cluster.text(&["HEXISTS", "file", "expired"]),
+        "0",
+        "{name}"
+    );
+    assert_eq!(
+        setup.cluster.text(&["HGET", "file", "lasting"]),
+        "3",
+        "{name}"
+    );
+}
+
+#[test]
+fn import_from_rdb_or_server_keeps_hash_field_ttls() {
+    import_field_ttls("Shoal", &shoal());
+}
+
+#[test]
+#[ignore = "needs Redis 7, Redis 8 and Valkey 9"]
+fn import_into_redis_or_valkey_keeps_hash_field_ttls_if_target_supports_them() {
+    for peer in peers() {
+        import_field_ttls(peer.name, &peer.program);
     }
 }
 
@@ -348,10 +358,9 @@ fn import_with_replace_removes_deleted_keys_of_a_source_cluster() {
 }
 
 #[test]
+#[ignore = "needs Redis 8"]
 fn check_lists_what_would_not_be_copied_and_changes_nothing() {
-    let Some(program) = REDIS_8.require() else {
-        return;
-    };
+    let program = REDIS_8.require();
     let source = Server::start_program(program, &["--save", ""]);
     let setup = Setup::of(source, Cluster::start());
     setup.run(&["SET", "plain", "1"]);

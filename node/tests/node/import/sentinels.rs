@@ -48,8 +48,9 @@ fn increment(server: &Server, count: usize) -> String {
 }
 
 #[test]
+#[ignore = "needs Valkey 9"]
 fn follow_survives_the_loss_of_its_sentinel_and_of_the_primary_with_a_partial_resync() {
-    let Some(valkey) = valkey() else { return };
+    let valkey = valkey();
     let (mut source, target) = (Deployment::start(valkey), Cluster::start());
     let writer = Writer::start(vec![source.primary.port], WITHIN_SLOTS.into());
     let mut follower = Follower::start_example(
@@ -88,8 +89,9 @@ fn follow_survives_the_loss_of_its_sentinel_and_of_the_primary_with_a_partial_re
 }
 
 #[test]
+#[ignore = "needs Valkey 9"]
 fn cut_over_during_a_failover_takes_the_data_of_the_successor_of_a_running_primary() {
-    let Some(valkey) = valkey() else { return };
+    let valkey = valkey();
     let (source, target) = (Deployment::start(valkey), Cluster::start());
     let mut follower = Follower::start_until_ready(source.sentinels[0].port, target.0[0].port, &[]);
     let mut old = source.primary.client();
@@ -115,8 +117,9 @@ fn cut_over_during_a_failover_takes_the_data_of_the_successor_of_a_running_prima
 }
 
 #[test]
+#[ignore = "needs Valkey 9"]
 fn import_and_check_take_a_master_name_and_a_separate_login_for_the_sentinel() {
-    let Some(valkey) = valkey() else { return };
+    let valkey = valkey();
     let [primary, other] = [(); 2].map(|()| Server::start_program(valkey, &OPTIONS));
     let mut client = primary.client();
     client.ok(&["SET", "key", "1"]);
@@ -154,8 +157,9 @@ fn start_informed_sentinel(program: &Path, primary: &Server) -> Server {
 }
 
 #[test]
+#[ignore = "needs Valkey 9"]
 fn import_from_a_monitored_primary_warns_about_its_sentinels() {
-    let Some(valkey) = valkey() else { return };
+    let valkey = valkey();
     let (primary, target) = (Server::start_program(valkey, &OPTIONS), Cluster::start());
     let _sentinel = start_informed_sentinel(valkey, &primary);
     let mut client = primary.client();
@@ -167,8 +171,9 @@ fn import_from_a_monitored_primary_warns_about_its_sentinels() {
 }
 
 #[test]
+#[ignore = "needs Valkey 9"]
 fn import_that_a_sentinel_registers_prints_the_reset_command() {
-    let Some(valkey) = valkey() else { return };
+    let valkey = valkey();
     let (primary, target) = (Server::start_program(valkey, &OPTIONS), Cluster::start());
     let sentinel = start_informed_sentinel(valkey, &primary);
     let mut follower = Follower::start_until_ready(sentinel.port, target.0[0].port, &[]);
@@ -187,8 +192,9 @@ fn import_that_a_sentinel_registers_prints_the_reset_command() {
 }
 
 #[test]
+#[ignore = "needs Valkey 9"]
 fn cut_over_waits_for_a_new_confirmation_and_the_reset_commands_cover_all_sentinels() {
-    let Some(valkey) = valkey() else { return };
+    let valkey = valkey();
     let (mut source, target) = (Deployment::start(valkey), Cluster::start());
     for sentinel in &source.sentinels {
         sentinel.ok(&["ACL", "SETUSER", "watcher", "on", ">secret", "+@all"]);

@@ -67,10 +67,9 @@ fn backup_and_restore_keep_extended_stream_state() {
 }
 
 #[test]
+#[ignore = "needs Redis 8.8"]
 fn import_from_redis_8_8_keeps_extended_stream_state() {
-    let Some(redis) = tool("redis-server-8.8") else {
-        return;
-    };
+    let redis = tool("redis-server-8.8");
     let (source, cluster) = (source_with_stream(&redis), Cluster::start());
     let (mut client, home) = (source.client(), tempdir().unwrap());
     client.ok(&["SAVE"]);
@@ -92,10 +91,9 @@ fn import_from_redis_8_8_keeps_extended_stream_state() {
 }
 
 #[test]
+#[ignore = "needs Valkey 9"]
 fn import_into_valkey_reports_an_extended_stream_instead_of_changing_it() {
-    let Some(valkey) = valkey() else {
-        return;
-    };
+    let valkey = valkey();
     let (source, home) = (source_with_stream(&shoal()), tempdir().unwrap());
     let cluster = Cluster::start_program(valkey, &[]);
     let (port, target) = (source.port.to_string(), cluster.address());
@@ -141,10 +139,9 @@ fn import_from_a_port_ignores_a_directory_of_the_same_name() {
 }
 
 #[test]
+#[ignore = "needs Redis 8.8"]
 fn array_of_redis_8_is_reported_with_its_type_and_key() {
-    let Some(program) = tool("redis-server-8.8") else {
-        return;
-    };
+    let program = tool("redis-server-8.8");
     let source = Server::start_program(&program, &["--save", ""]);
     let cluster = Cluster::start();
     assert_eq!(source.client().text(&["ARSET", "arr", "0", "x"]), "1");

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use super::*;
-use crate::harness::{Server, all_programs, mode_of, path_of};
+use crate::harness::{REDIS_7, Server, mode_of, path_of};
 
 const LIBRARY: &str = "#!lua name=lib\nredis.register_function('one', function() return 1 end)";
 
@@ -13,28 +13,38 @@ fn single_shard(lines: &[&str]) -> Node {
     node
 }
 
-#[test]
-fn backup_of_shoal_redis_or_valkey_restores_keys_ttls_and_functions() {
-    for program in all_programs() {
-        let source = Cluster::form(start(&program, 4));
-        let (member, keys) = (source.nodes[0].address(), keys_in("key", 0..=16383, 100));
-        let mut client = source.client();
-        for key in &keys {
-            client.text(&["SET", key, key, "EX", "1000"]);
-        }
-        execute(&["call", &member, "FUNCTION", "LOAD", LIBRARY, "--primaries"]);
-        let dir = tempfile::tempdir().unwrap();
-        let path = dir.path().join("new/backup");
-        let output = execute(&["backup", &member, path.to_str().unwrap()]);
-        assert!(!output.contains("from the primary"), "{output}");
-        assert_eq!(mode_of(&path.join("shard-2.rdb")) & 0o077, 0);
+fn back_up_and_restore_cluster(program: &Path) {
+    let source = Cluster::form(start(program, 4));
+    let (member, keys) = (source.nodes[0].address(), keys_in("key", 0..=16383, 100));
+    let mut client = source.client();
+    for key in &keys {
+        client.text(&["SET", key, key, "EX", "1000"]);
+    }
+    execute(&["call", &member, "FUNCTION", "LOAD", LIBRARY, "--primaries"]);
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("new/backup");
+    let output = execute(&["backup", &member, path.to_str().unwrap()]);
+    assert!(!output.contains("from the primary"), "{output}");
+    assert_eq!(mode_of(&path.join("shard-2.rdb")) & 0o077, 0);
 
-        let target = single_shard(&[]);
-        execute(&["restore", path.to_str().unwrap(), &target.address()]);
-        keys.iter()
-            .for_each(|key| assert_eq!(target.text(&["GET", key]), *key));
-        assert!((1..=1000).contains(&target.client().number(&["TTL", &keys[0]])));
-        assert_eq!(target.text(&["FCALL", "one", "0"]), "1");
+    let target = single_shard(&[]);
+    execute(&["restore", path.to_str().unwrap(), &target.address()]);
+    keys.iter()
+        .for_each(|key| assert_eq!(target.text(&["GET", key]), *key));
+    assert!((1..=1000).contains(&target.client().number(&["TTL", &keys[0]])));
+    assert_eq!(target.text(&["FCALL", "one", "0"]), "1");
+}
+
+#[test]
+fn backup_of_shoal_restores_keys_ttls_and_functions() {
+    back_up_and_restore_cluster(&shoal());
+}
+
+#[test]
+#[ignore = "needs Redis 7, Redis 8 and Valkey 9"]
+fn backup_of_redis_or_valkey_restores_keys_ttls_and_functions() {
+    for peer in peers() {
+        back_up_and_restore_cluster(&peer.program);
     }
 }
 
@@ -175,62 +185,72 @@ fn backup_needs_only_the_documented_rights() {
     assert!(!output.contains("Warning"), "{output}");
 }
 
-#[test]
-fn standalone_shoal_redis_or_valkey_is_backed_up_restored_and_called() {
-    for program in all_programs() {
-        let start = || Server::start_program(&program, &["--repl-diskless-sync-delay", "0"]);
-        let (source, target, dir) = (start(), start(), tempfile::tempdir().unwrap());
-        let [from, to] = [source.port, target.port].map(|port| port.to_string());
-        let (mut client, dir) = (source.client(), path_of(&dir));
-        client.ok(&["MSET", "a", "1", "b", "2"]);
-        client.ok(&["SELECT", "9"]);
-        client.ok(&["SET", "a", "nine"]);
-        client.ok(&[
-            "ACL",
-            "SETUSER",
-            "app",
-            "on",
-            ">pw",
-            "~a*",
-            "+get",
-            "(~b +set)",
-        ]);
-        client.ok(&["CONFIG", "SET", "maxmemory-policy", "allkeys-lfu"]);
-        execute(&["call", &from, "FUNCTION", "LOAD", LIBRARY]);
-        let saved = events(&execute(&["backup", &from, dir, "--json"]));
-        assert!(
-            saved
-                .iter()
-                .any(|it| it["received_bytes"].as_u64() > Some(0))
-        );
+fn back_up_and_restore_standalone_server(program: &Path) {
+    let start = || Server::start_program(program, &["--repl-diskless-sync-delay", "0"]);
+    let (source, target, dir) = (start(), start(), tempfile::tempdir().unwrap());
+    let [from, to] = [source.port, target.port].map(|port| port.to_string());
+    let (mut client, dir) = (source.client(), path_of(&dir));
+    client.ok(&["MSET", "a", "1", "b", "2"]);
+    client.ok(&["SELECT", "9"]);
+    client.ok(&["SET", "a", "nine"]);
+    client.ok(&[
+        "ACL",
+        "SETUSER",
+        "app",
+        "on",
+        ">pw",
+        "~a*",
+        "+get",
+        "(~b +set)",
+    ]);
+    client.ok(&["CONFIG", "SET", "maxmemory-policy", "allkeys-lfu"]);
+    execute(&["call", &from, "FUNCTION", "LOAD", LIBRARY]);
+    let saved = events(&execute(&["backup", &from, dir, "--json"]));
+    assert!(
+        saved
+            .iter()
+            .any(|it| it["received_bytes"].as_u64() > Some(0))
+    );
 
-        let restored = events(&execute(&[
-            "restore",
-            dir,
-            &to,
-            "--users",
-            "--options",
-            "--json",
-        ]));
-        assert!(
-            restored
-                .iter()
-                .any(|it| it["keys"] == 3 && it["total_keys"] == 3)
-        );
-        let mut copy = target.client();
-        assert_eq!(copy.text(&["MGET", "a", "b"]), "1 2");
-        assert_eq!(copy.text(&["FCALL", "one", "0"]), "1");
-        copy.ok(&["SELECT", "9"]);
-        for query in [
-            &["GET", "a"][..],
-            &["ACL", "LIST"],
-            &["CONFIG", "GET", "maxmemory-policy"],
-        ] {
-            // Redis 7.0 lists this default rule only for a user that has been reset.
-            let [restored, saved] =
-                [&mut copy, &mut client].map(|it| it.text(query).replace(" sanitize-payload", ""));
-            assert_eq!(restored, saved);
-        }
+    let restored = events(&execute(&[
+        "restore",
+        dir,
+        &to,
+        "--users",
+        "--options",
+        "--json",
+    ]));
+    assert!(
+        restored
+            .iter()
+            .any(|it| it["keys"] == 3 && it["total_keys"] == 3)
+    );
+    let mut copy = target.client();
+    assert_eq!(copy.text(&["MGET", "a", "b"]), "1 2");
+    assert_eq!(copy.text(&["FCALL", "one", "0"]), "1");
+    copy.ok(&["SELECT", "9"]);
+    for query in [
+        &["GET", "a"][..],
+        &["ACL", "LIST"],
+        &["CONFIG", "GET", "maxmemory-policy"],
+    ] {
+        // Redis 7.0 lists this default rule only for a user that has been reset.
+        let [restored, saved] =
+            [&mut copy, &mut client].map(|it| it.text(query).replace(" sanitize-payload", ""));
+        assert_eq!(restored, saved);
+    }
+}
+
+#[test]
+fn standalone_shoal_is_backed_up_restored_and_called() {
+    back_up_and_restore_standalone_server(&shoal());
+}
+
+#[test]
+#[ignore = "needs Redis 7, Redis 8 and Valkey 9"]
+fn standalone_redis_or_valkey_is_backed_up_restored_and_called() {
+    for peer in peers() {
+        back_up_and_restore_standalone_server(&peer.program);
     }
 }
 
@@ -271,10 +291,10 @@ fn backup_that_cannot_be_written_names_the_file_and_prunes_nothing() {
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn option_keyword_that_the_target_lacks_is_skipped_with_a_warning() {
-    let Some(peer) = peers().first() else { return };
     let (source, dir) = (Server::start(&[]), tempfile::tempdir().unwrap());
-    let target = Server::start_program(&peer.program, &[]);
+    let target = Server::start_program(REDIS_7.require(), &[]);
     let [from, to] = [source.port, target.port].map(|port| port.to_string());
     let dir = path_of(&dir);
     source.ok(&["CONFIG", "SET", "hz", "17"]);

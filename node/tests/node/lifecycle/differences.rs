@@ -95,6 +95,7 @@ fn rebalance_moves_no_slot_to_a_shard_without_the_users_or_the_aof() {
 }
 
 #[test]
+#[ignore = "needs Redis 7, Redis 8 and Valkey 9"]
 fn redis_valkey_and_shoal_with_default_options_have_no_differences() {
     for peer in peers() {
         let nodes = [&peer.program, &shoal()].map(|it| Node::start(it.clone(), &CONF));

@@ -17,7 +17,8 @@ use serde_json::Value;
 use crate::harness::cluster::{Cluster, Node, run_to_end, wait_long};
 use crate::harness::load::{ClusterClient, Kept, Load, keys_in};
 use crate::harness::{
-    expect_success, json_lines, path_of, peers, run_shoal as run, run_shoal_with, shoal, words,
+    expect_success, json_lines, path_of, peers, run_shoal as run, run_shoal_with, shoal, valkey,
+    words,
 };
 
 const MANUAL: &str = include_str!("../../../docs/lifecycle.md");
@@ -170,6 +171,7 @@ fn cluster_under_writes_grows_heals_shrinks_and_is_restored_without_losing_a_wri
 }
 
 #[test]
+#[ignore = "needs Redis 7, Redis 8 and Valkey 9"]
 fn nodes_of_a_redis_or_valkey_cluster_are_replaced_under_writes() {
     for peer in peers() {
         let old = Cluster::form(start(&peer.program, 4)).nodes;
@@ -189,6 +191,7 @@ fn nodes_of_a_redis_or_valkey_cluster_are_replaced_under_writes() {
 }
 
 #[test]
+#[ignore = "needs Redis 7, Redis 8 and Valkey 9"]
 fn rebalance_between_redis_or_valkey_and_shoal_uses_the_method_that_both_support() {
     for peer in peers() {
         let nodes = [&peer.program, &shoal()].map(|it| Node::start(it.clone(), &CONF));
@@ -344,19 +347,18 @@ fn nodes_at_one_address_are_spread_over_availability_zones() {
 }
 
 #[test]
+#[ignore = "needs Valkey 9"]
 fn slots_move_to_valkey_key_by_key_if_several_databases_are_in_use() {
-    for peer in peers().iter().filter(|peer| peer.name == "Valkey 9") {
-        let conf = [&CONF[..], &["cluster-databases 2"]].concat();
-        let nodes = [&shoal(), &peer.program].map(|it| Node::start(it.clone(), &conf));
-        create(&nodes[..1]);
-        execute(&["add-shard", &nodes[0].address(), &nodes[1].address()]);
-        let plan = || execute(&["rebalance", &nodes[0].address(), "--dry-run"]);
-        assert!(!plan().contains("key by key"));
-        let mut client = nodes[0].client();
-        client.ok(&["SELECT", "1"]);
-        client.ok(&["SET", "key", "value"]);
-        assert_contains!(plan(), "key by key");
-    }
+    let conf = [&CONF[..], &["cluster-databases 2"]].concat();
+    let nodes = [shoal(), valkey().into()].map(|it| Node::start(it, &conf));
+    create(&nodes[..1]);
+    execute(&["add-shard", &nodes[0].address(), &nodes[1].address()]);
+    let plan = || execute(&["rebalance", &nodes[0].address(), "--dry-run"]);
+    assert!(!plan().contains("key by key"));
+    let mut client = nodes[0].client();
+    client.ok(&["SELECT", "1"]);
+    client.ok(&["SET", "key", "value"]);
+    assert_contains!(plan(), "key by key");
 }
 
 #[test]

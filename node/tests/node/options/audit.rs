@@ -187,15 +187,13 @@ fn audit(program: &Path) {
 }
 
 #[test]
+#[ignore = "needs Redis 8.8"]
 fn every_option_of_redis_8_8_works_warns_or_is_listed_as_invisible() {
-    if let Some(redis) = tool("redis-server-8.8") {
-        audit(&redis);
-    }
+    audit(&tool("redis-server-8.8"));
 }
 
 #[test]
+#[ignore = "needs Valkey 9"]
 fn every_option_of_valkey_9_works_warns_or_is_listed_as_invisible() {
-    if let Some(valkey) = valkey() {
-        audit(valkey);
-    }
+    audit(valkey());
 }

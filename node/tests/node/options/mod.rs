@@ -23,8 +23,9 @@ fn logged_shape(server: &Server, format: &str, timestamp: &str) -> String {
 }
 
 #[test]
+#[ignore = "needs Valkey 9"]
 fn log_lines_match_valkey_in_every_format() {
-    let Some(valkey) = valkey() else { return };
+    let valkey = valkey();
     let args = ["--enable-debug-command", "yes"];
     let (real, ours) = (Server::start_program(valkey, &args), Server::start(&args));
     for format in ["legacy", "logfmt", "json"] {

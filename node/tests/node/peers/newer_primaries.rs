@@ -268,24 +268,21 @@ fn check_replica_of(program: &Path) {
 }
 
 #[test]
+#[ignore = "needs Redis 8.8"]
 fn replica_of_redis_8_8_follows_every_write_command() {
-    if let Some(redis) = REDIS_8_8.require() {
-        check_replica_of(redis);
-    }
+    check_replica_of(REDIS_8_8.require());
 }
 
 #[test]
+#[ignore = "needs Valkey 9"]
 fn replica_of_valkey_9_follows_every_write_command() {
-    if let Some(valkey) = valkey() {
-        check_replica_of(valkey);
-    }
+    check_replica_of(valkey());
 }
 
 #[test]
+#[ignore = "needs Redis 8.8"]
 fn idempotent_ids_and_nacked_entries_replicate_between_shoal_and_redis_8_8() {
-    let Some(redis) = REDIS_8_8.require() else {
-        return;
-    };
+    let redis = REDIS_8_8.require();
     // The entries are released in descending order, which Redis preserves in its snapshot.
     let script = format!(
         "{FIXTURE}; XCFGSET s IDMP-DURATION 900; XADD s IDMP p i * f v; \
@@ -313,10 +310,9 @@ fn idempotent_ids_and_nacked_entries_replicate_between_shoal_and_redis_8_8() {
 }
 
 #[test]
+#[ignore = "needs Valkey 9"]
 fn migrate_of_stream_with_idempotent_ids_to_valkey_fails_and_keeps_the_key() {
-    let Some(valkey) = valkey() else {
-        return;
-    };
+    let valkey = valkey();
     let (source, target) = (
         Server::start(&OPTIONS),
         Server::start_program(valkey, &OPTIONS),
@@ -356,10 +352,9 @@ fn assert_key_counts(cluster: &Cluster, counts: [&str; 2]) {
 }
 
 #[test]
+#[ignore = "needs Redis 8.8"]
 fn replicas_of_redis_8_8_follow_its_atomic_slot_migration() {
-    let Some(redis) = REDIS_8_8.require() else {
-        return;
-    };
+    let redis = REDIS_8_8.require();
     let cluster = cluster_of(redis);
     run(&mut cluster.nodes[0].client(), "XADD {b}s IDMP p i * f v");
     run(
@@ -372,10 +367,9 @@ fn replicas_of_redis_8_8_follow_its_atomic_slot_migration() {
 }
 
 #[test]
+#[ignore = "needs Valkey 9"]
 fn replica_of_valkey_9_follows_cluster_flushslot() {
-    let Some(valkey) = valkey() else {
-        return;
-    };
+    let valkey = valkey();
     let cluster = cluster_of(valkey);
     run(&mut cluster.nodes[0].client(), "CLUSTER FLUSHSLOT 3300");
     assert_key_counts(&cluster, ["1", "0"]);

@@ -165,8 +165,9 @@ struct Deployment {
 }
 
 impl Deployment {
-    /// Starts the servers. Redis 7 is left out if hash fields will have TTLs.
-    fn start(field_ttls: bool) -> Self {
+    /// Starts the primary, a Shoal replica, and a replica for each of `others`. Redis 7 is left out
+    /// if hash fields will have TTLs.
+    fn start(others: &[Peer], field_ttls: bool) -> Self {
         let aof = ["--appendonly", "yes", "--appendfsync", "no"];
         let primary = Server::start(&[&OPTIONS[..], &aof].concat());
         let own = Peer {
@@ -182,7 +183,7 @@ impl Deployment {
             );
             (peer, replica)
         };
-        let all = peers().iter().cloned().chain([own]);
+        let all = others.iter().cloned().chain([own]);
         let capable = all.filter(|peer| !field_ttls || peer.name != "Redis 7");
         let replicas = capable.map(start).collect();
         let deployment = Self { primary, replicas };
@@ -248,13 +249,25 @@ impl Deployment {
 }
 
 #[test]
-fn commands_newer_than_redis_7_0_replicate_correctly_to_redis_and_valkey() {
-    Deployment::start(false).run_cases(&cases(WITHOUT_FIELD_TTLS));
+fn commands_newer_than_redis_7_0_replicate_correctly_to_shoal() {
+    Deployment::start(&[], false).run_cases(&cases(WITHOUT_FIELD_TTLS));
 }
 
 #[test]
+fn hash_field_ttl_commands_replicate_correctly_to_shoal() {
+    Deployment::start(&[], true).run_cases(&cases(WITH_FIELD_TTLS));
+}
+
+#[test]
+#[ignore = "needs Redis 7, Redis 8 and Valkey 9"]
+fn commands_newer_than_redis_7_0_replicate_correctly_to_redis_and_valkey() {
+    Deployment::start(peers(), false).run_cases(&cases(WITHOUT_FIELD_TTLS));
+}
+
+#[test]
+#[ignore = "needs Redis 7, Redis 8 and Valkey 9"]
 fn hash_field_ttl_commands_replicate_correctly_to_servers_that_support_them() {
-    Deployment::start(true).run_cases(&cases(WITH_FIELD_TTLS));
+    Deployment::start(peers(), true).run_cases(&cases(WITH_FIELD_TTLS));
 }
 
 pub(super) fn tokens(arguments: &'static [ArgSpec]) -> Vec<&'static str> {
@@ -264,10 +277,9 @@ pub(super) fn tokens(arguments: &'static [ArgSpec]) -> Vec<&'static str> {
 
 /// Fails when a write command or option that Redis 7.0 lacks is added without a case above.
 #[test]
+#[ignore = "needs redis-server"]
 fn every_write_command_newer_than_redis_7_0_has_a_propagation_test_case() {
-    let Some(program) = tool("redis-server") else {
-        return;
-    };
+    let program = tool("redis-server");
     let redis = Server::start_program(&program, &OPTIONS);
     let mut redis = redis.client();
     let cases = cases(&[WITHOUT_FIELD_TTLS, WITH_FIELD_TTLS].concat());
@@ -309,7 +321,7 @@ fn every_write_command_newer_than_redis_7_0_has_a_propagation_test_case() {
 
 /// Restores the DUMP payloads of every kind of server, each into its own database.
 fn restore_payloads(field_ttls: bool, script: &str) -> Deployment {
-    let deployment = Deployment::start(field_ttls);
+    let deployment = Deployment::start(peers(), field_ttls);
     let mut client = deployment.primary.client();
     let mut labels = Vec::new();
     for (db, (peer, _)) in deployment.replicas.iter().enumerate() {
@@ -339,6 +351,7 @@ fn restore_payloads(field_ttls: bool, script: &str) -> Deployment {
 }
 
 #[test]
+#[ignore = "needs Redis 7, Redis 8 and Valkey 9"]
 fn restore_of_newer_dump_payloads_replicates_correctly_to_redis_and_valkey() {
     let deployment = restore_payloads(false, &format!("{FIXTURE}; SADD set x y"));
     for (peer, replica) in &deployment.replicas {
@@ -348,14 +361,14 @@ fn restore_of_newer_dump_payloads_replicates_correctly_to_redis_and_valkey() {
 }
 
 #[test]
+#[ignore = "needs Redis 7, Redis 8 and Valkey 9"]
 fn restore_of_hash_with_field_ttls_replicates_correctly_to_redis_and_valkey() {
     let script = "HSET h f 1 g 2 i 3; HEXPIRE h 500 FIELDS 1 f; HEXPIRE h 900 FIELDS 1 g";
     restore_payloads(true, script);
 }
 
-#[test]
-fn xreadgroup_replicates_the_entries_read_counter_to_redis_and_valkey() {
-    let deployment = Deployment::start(false);
+fn check_entries_read_counter(others: &[Peer]) {
+    let deployment = Deployment::start(others, false);
     let mut labels = cases(&[
         "{|XTRIM s MAXLEN 1|XDEL s 4}; XREADGROUP GROUP g other {|NOACK} {|COUNT 1} STREAMS s >",
     ]);
@@ -377,4 +390,15 @@ fn xreadgroup_replicates_the_entries_read_counter_to_redis_and_valkey() {
         labels.push(format!("blocked reader {option}"));
     }
     deployment.assert_same_data(&labels);
+}
+
+#[test]
+fn xreadgroup_replicates_the_entries_read_counter_to_shoal() {
+    check_entries_read_counter(&[]);
+}
+
+#[test]
+#[ignore = "needs Redis 7, Redis 8 and Valkey 9"]
+fn xreadgroup_replicates_the_entries_read_counter_to_redis_and_valkey() {
+    check_entries_read_counter(peers());
 }

@@ -29,27 +29,27 @@ fn expect_script_to_follow_failover(mut command: Command) {
 }
 
 #[test]
+#[ignore = "needs Python with redis"]
 fn redis_py_follows_a_failover() {
-    if let Some(python) = python("redis") {
-        let mut command = Command::new(python);
-        command.arg(script("redis_py.py"));
-        expect_script_to_follow_failover(command);
-    }
+    let mut command = Command::new(python("redis"));
+    command.arg(script("redis_py.py"));
+    expect_script_to_follow_failover(command);
 }
 
 fn expect_javascript_to_follow_failover(package: &str) {
-    if let Some(mut command) = javascript("sentinel/clients.cjs", package) {
-        command.arg(package);
-        expect_script_to_follow_failover(command);
-    }
+    let mut command = javascript("sentinel/clients.cjs", package);
+    command.arg(package);
+    expect_script_to_follow_failover(command);
 }
 
 #[test]
+#[ignore = "needs Node.js with ioredis"]
 fn ioredis_follows_a_failover() {
     expect_javascript_to_follow_failover("ioredis");
 }
 
 #[test]
+#[ignore = "needs Node.js with redis"]
 fn node_redis_follows_a_failover() {
     expect_javascript_to_follow_failover("redis");
 }
@@ -84,28 +84,30 @@ fn redis_crate_follows_a_failover() {
 
 /// Returns the command that runs the Predis script in `mode`. Old versions of Predis ignore
 /// `master-link-status`.
-fn predis(mode: &str) -> Option<Command> {
-    let php = tool("php")?;
+fn predis(mode: &str) -> Command {
+    let php = tool("php");
     let probe = "require 'Predis/autoload.php'; exit(+version_compare(Predis\\Client::VERSION, '2.4', '<'));";
-    let is_recent = run(&php, &["-r", probe]).status.success();
-    require("Predis 2.4", is_recent.then_some(()))?;
+    require("PHP with Predis 2.4", || {
+        let is_recent = run(&php, &["-r", probe]).status.success();
+        is_recent
+            .then_some(())
+            .ok_or("install the package php-predis of Debian 13 or later")
+    });
     let mut command = Command::new(php);
     command.arg(script("predis.php")).arg(mode);
-    Some(command)
+    command
 }
 
 #[test]
+#[ignore = "needs PHP with Predis 2.4"]
 fn predis_follows_a_failover() {
-    if let Some(command) = predis("follow") {
-        expect_script_to_follow_failover(command);
-    }
+    expect_script_to_follow_failover(predis("follow"));
 }
 
 #[test]
+#[ignore = "needs PHP with Predis 2.4"]
 fn predis_does_not_read_from_a_replica_without_data() {
-    let Some(mut command) = predis("read") else {
-        return;
-    };
+    let mut command = predis("read");
     let mut deployment = Deployment::start();
     deployment.nodes[0].ok(&["SET", "k", "v"]);
     deployment.nodes[1]
@@ -122,22 +124,9 @@ fn predis_does_not_read_from_a_replica_without_data() {
     assert_eq!(output_text(&command.output().unwrap()), "v\n".repeat(20));
 }
 
-#[test]
-#[ignore = "needs Go, and downloads rueidis from the Go module proxy"]
-fn rueidis_follows_a_failover() {
-    let (go, module) = (tool("go").unwrap(), tempfile::tempdir().unwrap());
-    std::fs::copy(script("rueidis.go"), module.path().join("main.go")).unwrap();
-    for args in ["mod init follower", "get github.com/redis/rueidis", "build"] {
-        let mut command = Command::new(&go);
-        command.args(args.split(' ')).current_dir(module.path());
-        let output = command.output().unwrap();
-        assert!(output.status.success(), "{}", output_text(&output));
-    }
-    expect_script_to_follow_failover(Command::new(module.path().join("follower")));
-}
-
 /// Replays what rueidis sends to a Sentinel. That client fails if any of these commands does, and
-/// chooses among all replicas that lack the field `s-down-time`.
+/// chooses among all replicas that lack the field `s-down-time`. `.ci/rueidis` runs the client
+/// itself.
 #[test]
 fn handshake_and_replica_selection_of_rueidis_work_after_a_failover() {
     let mut deployment = Deployment::start();

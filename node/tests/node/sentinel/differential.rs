@@ -151,8 +151,9 @@ fn set_on_both(shoal: &Deployment, valkey: &Valkey, index: usize, name: &str, va
 }
 
 #[test]
+#[ignore = "needs Valkey 9"]
 fn healthy_syncing_dead_and_failed_over_shards_are_described_as_by_valkey() {
-    let Some(program) = valkey() else { return };
+    let program = valkey();
     let mut valkey = Valkey::start(program);
     let nodes = [&[][..], &["replica-priority 10"], &[]].map(start_node);
     let mut shoal = Deployment::form(nodes, 2);

@@ -24,10 +24,9 @@ fn wait_until_all_connections_write(port: u16) {
 }
 
 #[test]
+#[ignore = "needs HAProxy"]
 fn haproxy_sends_writes_only_to_the_primary_through_a_failover() {
-    let Some(haproxy) = tool("haproxy") else {
-        return;
-    };
+    let haproxy = tool("haproxy");
     let (mut deployment, port) = (Deployment::with_arbiter(), free_port());
     let mut conf = format!(
         "global\nmaxconn 100\ndefaults\nmode tcp\ntimeout connect 10s\ntimeout client 1m\n\

@@ -215,9 +215,8 @@ fn sentinel_port_uses_tls_and_reports_tls_ports_with_tls_replication() {
     let mut client = server.client();
     client.ok(&["CLIENT", "CAPA", "cluster"]);
     serve_all_slots(&mut client);
-    if let Some(reply) = authority.cli(port, Some("node"), &MASTER_ADDRESS) {
-        assert_eq!(reply, format!("127.0.0.1\n{tls_port}"));
-    }
+    let reply = authority.text(port, Some("node"), &MASTER_ADDRESS);
+    assert_eq!(reply, Some(format!("127.0.0.1 {tls_port}")));
 }
 
 #[test]

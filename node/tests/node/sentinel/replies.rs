@@ -63,8 +63,9 @@ fn info_layout(client: &mut Client) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "needs Valkey 9"]
 fn replies_match_a_real_sentinel_that_monitors_the_same_nodes() {
-    let Some(valkey) = valkey() else { return };
+    let valkey = valkey();
     let deployment = Deployment::start();
     let timeout = "sentinel down-after-milliseconds mymaster 2000";
     let real = Server::start_sentinel(valkey, deployment.nodes[0].port, timeout);

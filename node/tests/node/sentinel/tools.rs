@@ -47,7 +47,7 @@ fn voters(node: &Node) -> Voters {
 }
 
 #[test]
-fn primary_replica_and_arbiter_are_created_examined_and_shown() {
+fn primary_replica_and_arbiter_are_created_and_examined() {
     let port = free_port();
     let mut nodes = start(&["cluster-arbiter yes", &format!("metrics-port {port}"), ""]);
     let output = succeed(&["create", "--voters", "3"], &nodes);
@@ -68,8 +68,6 @@ fn primary_replica_and_arbiter_are_created_examined_and_shown() {
         succeed(&["rebalance", "--yes"], &nodes[1..2]),
         "no migration"
     );
-    let dashboard = Dashboard::start(&[&nodes[1].address()]);
-    browse("voters", &dashboard.url(), &[]);
 
     nodes[0].kill();
     wait_for_finding(&nodes[1], "Unreachable voters");
@@ -78,6 +76,15 @@ fn primary_replica_and_arbiter_are_created_examined_and_shown() {
     assert_contains!(page, "\nredis_cluster_voters_reachable 2\n");
     nodes[2].kill();
     wait_for_finding(&nodes[1], "No majority: 1 of 3");
+}
+
+#[test]
+#[ignore = "needs Chromium and Node.js with playwright-core"]
+fn browser_shows_the_voters_and_the_arbiter() {
+    let nodes = start(&["cluster-arbiter yes", "", ""]);
+    succeed(&["create", "--voters", "3"], &nodes);
+    let dashboard = Dashboard::start(&[&nodes[1].address()]);
+    browse("voters", &dashboard.url(), &[]);
 }
 
 #[test]

@@ -14,8 +14,9 @@ use crate::tls::Authority;
 use pair::{CONF, Pair, hold, start_migration};
 
 #[test]
+#[ignore = "needs Valkey 9"]
 fn slots_move_from_valkey_to_shoal_and_back_under_writes() {
-    let Some(valkey) = valkey() else { return };
+    let valkey = valkey();
     let shoal = shoal();
     // Each primary has a replica of the other implementation.
     let mut pair = Pair::start([valkey, &shoal, &shoal, valkey], &[]);
@@ -65,14 +66,16 @@ fn slots_move_over_tls_with_a_restricted_user() {
 }
 
 #[test]
+#[ignore = "needs Valkey 9"]
 fn shoal_replica_of_a_valkey_target_discards_the_import_when_promoted() {
-    let Some(valkey) = valkey() else { return };
+    let valkey = valkey();
     promote_during_import(valkey, &shoal());
 }
 
 #[test]
+#[ignore = "needs Valkey 9"]
 fn valkey_replica_of_a_shoal_target_discards_the_import_when_promoted() {
-    let Some(valkey) = valkey() else { return };
+    let valkey = valkey();
     promote_during_import(&shoal(), valkey);
 }
 
@@ -102,22 +105,22 @@ fn promote_during_import(primary: &Path, replica: &Path) {
 }
 
 #[test]
+#[ignore = "needs valkey-cli"]
 fn valkey_cli_rebalances_a_shoal_cluster_atomically() {
     let shoal = shoal();
     rebalance([&shoal; 3]);
 }
 
 #[test]
+#[ignore = "needs Valkey 9 and valkey-cli"]
 fn valkey_cli_rebalances_a_mixed_cluster_atomically() {
-    let Some(valkey) = valkey() else { return };
+    let valkey = valkey();
     rebalance([&shoal(), valkey, &shoal()]);
 }
 
 /// Moves slots to the second primary and back, while a client writes.
 fn rebalance(primaries: [&Path; 3]) {
-    let Some(cli) = tool("valkey-cli") else {
-        return;
-    };
+    let cli = tool("valkey-cli");
     let programs = primaries.iter().cycle().take(6);
     let cluster = Cluster::form(programs.map(|it| Node::start(it.into(), &CONF)).collect());
     let keys = keys_in("load", 0..=16_383, 300);

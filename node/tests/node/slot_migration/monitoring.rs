@@ -58,8 +58,9 @@ fn metrics_report_the_progress_and_the_outcome_of_migrations() {
 }
 
 #[test]
+#[ignore = "needs Valkey 9"]
 fn doctor_and_top_report_a_migration_from_valkey_and_the_targets_reason_for_failing() {
-    let Some(valkey) = valkey() else { return };
+    let valkey = valkey();
     let shoal = shoal();
     let pair = Pair::start([valkey, &shoal, valkey, &shoal], &[]);
     let (source, target) = (pair.node(0), pair.node(1));

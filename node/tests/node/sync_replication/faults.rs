@@ -91,9 +91,7 @@ fn wait_until_failed(shard: &Shard, observer: usize, victim: usize) {
 }
 
 fn single_failures(options: &[&str]) {
-    let Some(mut shard) = Shard::start(3, 0, options) else {
-        return;
-    };
+    let mut shard = Shard::start(3, 0, options);
     for fault in [Fault::Kill, Fault::Pause, Fault::Cut] {
         replace_primary(&mut shard, fault);
         lose_replica(&mut shard, fault);
@@ -102,19 +100,19 @@ fn single_failures(options: &[&str]) {
 }
 
 #[test]
+#[ignore = "needs root, for network namespaces"]
 fn single_failure_loses_no_write() {
     single_failures(&[]);
 }
 
 #[test]
+#[ignore = "needs root, for network namespaces"]
 fn single_failure_with_io_threads_loses_no_write() {
     single_failures(IO_THREADS);
 }
 
 fn one_way_faults(options: &[&str]) {
-    let Some(mut shard) = Shard::start(3, 0, options) else {
-        return;
-    };
+    let mut shard = Shard::start(3, 0, options);
     for fault in [Fault::DropOutgoing, Fault::DropIncoming] {
         replace_primary(&mut shard, fault);
     }
@@ -128,11 +126,13 @@ fn one_way_faults(options: &[&str]) {
 }
 
 #[test]
+#[ignore = "needs root, for network namespaces"]
 fn one_way_fault_loses_no_write() {
     one_way_faults(&[]);
 }
 
 #[test]
+#[ignore = "needs root, for network namespaces"]
 fn one_way_fault_with_io_threads_loses_no_write() {
     one_way_faults(IO_THREADS);
 }
@@ -144,9 +144,7 @@ fn single_replica_faults(options: &[&str]) {
         &["min-replicas-to-write 1", "min-replicas-max-lag 1"],
     ]
     .concat();
-    let Some(mut shard) = Shard::start(2, 1, &options) else {
-        return;
-    };
+    let mut shard = Shard::start(2, 1, &options);
     for fault in [Fault::Kill, Fault::Pause, Fault::Cut] {
         let key = format!("{fault:?} primary of one replica");
         shard.check(&key, |shard, primary, workload| {
@@ -163,11 +161,13 @@ fn single_replica_faults(options: &[&str]) {
 }
 
 #[test]
+#[ignore = "needs root, for network namespaces"]
 fn failover_to_only_replica_loses_no_write() {
     single_replica_faults(&[]);
 }
 
 #[test]
+#[ignore = "needs root, for network namespaces"]
 fn failover_to_only_replica_with_io_threads_loses_no_write() {
     single_replica_faults(IO_THREADS);
 }
@@ -183,9 +183,7 @@ fn leave_replica_behind(shard: &Shard, primary: usize, workload: &Workload) -> (
 
 /// Combines two faults. With two arbiters, either replica can reach a majority without the other.
 fn double_faults(options: &[&str]) {
-    let Some(mut shard) = Shard::start(3, 2, options) else {
-        return;
-    };
+    let mut shard = Shard::start(3, 2, options);
     // The replica is usually still a member, and lacks only writes that were not acknowledged.
     shard.check("Lagging replica", |shard, primary, workload| {
         let (current, lagging) = ((primary + 1) % 3, (primary + 2) % 3);
@@ -242,21 +240,22 @@ fn double_faults(options: &[&str]) {
 }
 
 #[test]
+#[ignore = "needs root, for network namespaces"]
 fn double_fault_loses_no_write() {
     double_faults(&[]);
 }
 
 #[test]
+#[ignore = "needs root, for network namespaces"]
 fn double_fault_with_io_threads_loses_no_write() {
     double_faults(IO_THREADS);
 }
 
 /// Shows that the workload and the checker detect the loss that the other tests rule out.
 #[test]
+#[ignore = "needs root, for network namespaces"]
 fn cut_primary_without_sync_replication_loses_writes() {
-    let Some(mut shard) = Shard::start(3, 0, &["sync-replication no"]) else {
-        return;
-    };
+    let mut shard = Shard::start(3, 0, &["sync-replication no"]);
     let outcome = shard.run("Cut primary, mode off", |shard, primary, workload| {
         Fault::Cut.inject(shard, primary);
         workload.wait_for_write(|node| node == primary);

@@ -34,10 +34,9 @@ struct Shard {
 }
 
 impl Shard {
-    /// Starts the nodes with `lines` added to [`CONF`]. Returns `None` if network namespaces are not
-    /// available.
-    fn start(data_nodes: usize, arbiters: usize, lines: &[&str]) -> Option<Self> {
-        let netns = Namespaces::new(data_nodes + arbiters)?;
+    /// Starts the nodes with `lines` added to [`CONF`].
+    fn start(data_nodes: usize, arbiters: usize, lines: &[&str]) -> Self {
+        let netns = Namespaces::new(data_nodes + arbiters);
         let start = |index| {
             let arbiter: &[&str] = match index < data_nodes {
                 true => &[],
@@ -47,11 +46,11 @@ impl Shard {
             Node::start_at(shoal(), netns.host(index), PORT, &lines)
         };
         let nodes = (0..data_nodes + arbiters).map(start).collect();
-        Some(Self {
+        Self {
             cluster: Cluster::form_with_voters(nodes, data_nodes - 1),
             data_nodes,
             netns,
-        })
+        }
     }
 
     fn data_nodes(&self) -> &[Node] {

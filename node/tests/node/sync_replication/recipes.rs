@@ -38,10 +38,9 @@ fn assert_unacknowledged(mut client: Client) {
 }
 
 #[test]
+#[ignore = "needs root, for network namespaces"]
 fn lock_across_partition_has_one_owner_and_increasing_tokens() {
-    let Some(shard) = Shard::start(3, 0, &[]) else {
-        return;
-    };
+    let shard = Shard::start(3, 0, &[]);
     let [acquire, release] = commands("A lock");
     // The lock must not expire on a slow machine.
     let acquire = |owner: &str| acquire.replace("OWNER 30000", &format!("{owner} 3000000"));
@@ -69,10 +68,9 @@ fn lock_across_partition_has_one_owner_and_increasing_tokens() {
 }
 
 #[test]
+#[ignore = "needs root, for network namespaces"]
 fn job_queue_across_partition_keeps_every_acknowledged_job() {
-    let Some(shard) = Shard::start(3, 0, &[]) else {
-        return;
-    };
+    let shard = Shard::start(3, 0, &[]);
     let [push, take, finish, unfinished] = commands("A job queue");
     let push = |job: &str| push.replace("job-17", job);
     let finish = |job: &str| finish.replace("job-17", job);

@@ -16,9 +16,7 @@ fn crash_all(shard: &mut Shard) {
 }
 
 fn clean_restart(options: &[&str]) {
-    let Some(mut shard) = Shard::start(3, 0, options) else {
-        return;
-    };
+    let mut shard = Shard::start(3, 0, options);
     shard.check("Clean restart", |shard, _, workload| {
         for node in &shard.cluster.nodes {
             node.signal("TERM");
@@ -30,17 +28,20 @@ fn clean_restart(options: &[&str]) {
 }
 
 #[test]
+#[ignore = "needs root, for network namespaces"]
 fn clean_restart_of_all_nodes_with_rdb_files_loses_no_write() {
     clean_restart(&["save 3600 1"]);
 }
 
 #[test]
+#[ignore = "needs root, for network namespaces"]
 fn clean_restart_of_all_nodes_with_aofs_loses_no_write() {
     clean_restart(&["appendonly yes", "appendfsync everysec"]);
 }
 
 /// Nothing commits while all replicas load a snapshot, so a full resync would be an outage.
 #[test]
+#[ignore = "needs root, for network namespaces"]
 fn clean_restart_of_primary_under_reads_needs_no_full_resync() {
     // The delay leaves time for reads during the final save. The long timeout rules out a failover.
     let options = [
@@ -48,9 +49,7 @@ fn clean_restart_of_primary_under_reads_needs_no_full_resync() {
         "rdb-key-save-delay 100000",
         "cluster-node-timeout 30000",
     ];
-    let Some(mut shard) = Shard::start(3, 0, &options) else {
-        return;
-    };
+    let mut shard = Shard::start(3, 0, &options);
     shard.check(
         "Clean restart of the primary",
         |shard, primary, workload| {
@@ -66,10 +65,9 @@ fn clean_restart_of_primary_under_reads_needs_no_full_resync() {
 }
 
 #[test]
+#[ignore = "needs root, for network namespaces"]
 fn crash_of_all_nodes_with_appendfsync_always_loses_no_write() {
-    let Some(mut shard) = Shard::start(3, 0, &["appendonly yes", "appendfsync always"]) else {
-        return;
-    };
+    let mut shard = Shard::start(3, 0, &["appendonly yes", "appendfsync always"]);
     shard.wait_until_healthy();
     for node in shard.data_nodes() {
         let mut client = node.client();
@@ -83,10 +81,9 @@ fn crash_of_all_nodes_with_appendfsync_always_loses_no_write() {
 }
 
 #[test]
+#[ignore = "needs root, for network namespaces"]
 fn crash_of_all_nodes_with_appendfsync_everysec_needs_unclean_failover() {
-    let Some(mut shard) = Shard::start(3, 0, &["appendonly yes", "appendfsync everysec"]) else {
-        return;
-    };
+    let mut shard = Shard::start(3, 0, &["appendonly yes", "appendfsync everysec"]);
     let primary = shard.wait_until_healthy();
     let mut client = shard.cluster.nodes[primary].client();
     client.ok(&["SET", "key", "old"]);

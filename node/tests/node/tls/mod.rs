@@ -9,7 +9,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crate::harness::{
-    Server, WAIT_TIMEOUT, free_port, redis_cli, run_shoal, shoal, tool, wait_for, words,
+    Connection, Server, WAIT_TIMEOUT, free_port, redis_cli, run_shoal, shoal, text_of, tool,
+    wait_for, words,
 };
 #[cfg(target_os = "linux")]
 use crate::io_threads::max_epoll_registrations;
@@ -100,12 +101,7 @@ impl Authority {
     }
 
     /// Runs redis-cli over TLS, optionally with a client certificate, and returns its output.
-    pub(crate) fn cli(
-        &self,
-        port: u16,
-        certificate: Option<&str>,
-        args: &[&str],
-    ) -> Option<String> {
+    fn cli(&self, port: u16, certificate: Option<&str>, args: &[&str]) -> String {
         let ca = self.path("ca", "crt");
         let mut all = vec!["--tls".to_owned(), "--cacert".into(), ca];
         if let Some(name) = certificate {
@@ -114,6 +110,18 @@ impl Authority {
         }
         all.extend(args.iter().map(ToString::to_string));
         redis_cli(port, &all.iter().map(String::as_str).collect::<Vec<_>>())
+    }
+
+    /// Sends a command over a new TLS connection, optionally with a client certificate. Returns the
+    /// reply as text, or `None` if the connection is rejected.
+    pub(crate) fn text(
+        &self,
+        port: u16,
+        certificate: Option<&str>,
+        args: &[&str],
+    ) -> Option<String> {
+        let mut connection = Connection::over(self.client(certificate).connect(port));
+        connection.ask(args).ok().map(|reply| text_of(&reply))
     }
 
     /// Returns a client that resumes TLS sessions, optionally with a client certificate.
@@ -204,22 +212,19 @@ fn tls_connections_keep_working_when_moved_between_io_threads() {
 }
 
 #[test]
+#[ignore = "needs redis-cli"]
 fn redis_cli_works_over_tls() {
     let authority = Authority::new();
     let (server, port) = authority.start(&shoal(), &[]);
-    let Some(answer) = authority.cli(port, Some("node"), &["SET", "k", "v"]) else {
-        return;
-    };
+    let answer = authority.cli(port, Some("node"), &["SET", "k", "v"]);
     assert_eq!(answer, "OK");
     assert_eq!(server.client().text(&["GET", "k"]), "v");
     // The value exceeds both one TLS record and the socket buffer.
     let long = "x".repeat(3_000_000);
     server.client().ask(&["SET", "long", &long]);
-    let got = authority.cli(port, Some("node"), &["GET", "long"]).unwrap();
+    let got = authority.cli(port, Some("node"), &["GET", "long"]);
     assert!(got == long, "received {} bytes", got.len());
-    let listed = authority
-        .cli(port, Some("node"), &["INFO", "server"])
-        .unwrap();
+    let listed = authority.cli(port, Some("node"), &["INFO", "server"]);
     assert_contains!(listed, &format!("name=tls,bind=127.0.0.1,port={port}"));
 }
 
@@ -243,13 +248,11 @@ fn tls_auth_clients_controls_client_certificate_checks() {
     for (option, certificate, served) in expected {
         let mut admin = server.client();
         admin.ok(&["CONFIG", "SET", "tls-auth-clients", option]);
-        let Some(answer) = authority.cli(port, certificate, &["PING"]) else {
-            return;
-        };
+        let answer = authority.text(port, certificate, &["PING"]);
         assert_eq!(
-            answer == "PONG",
-            served,
-            "{option} {certificate:?}: {answer}"
+            answer.as_deref(),
+            served.then_some("PONG"),
+            "{option} {certificate:?}"
         );
     }
 }
@@ -286,18 +289,29 @@ pQ==
     ),
 ];
 
-#[test]
-fn self_signed_certificate_works_as_server_client_and_ca() {
-    let mut authority = Authority::new();
+/// Returns an authority whose CA and `node` certificates are both [`SELF_SIGNED`].
+fn self_signed() -> Authority {
+    let authority = Authority::new();
     for (kind, text) in SELF_SIGNED {
         std::fs::write(authority.file("node", kind), text).unwrap();
     }
     std::fs::copy(authority.file("node", "crt"), authority.file("ca", "crt")).unwrap();
+    authority
+}
+
+#[test]
+#[ignore = "needs redis-cli"]
+fn redis_cli_accepts_and_presents_a_self_signed_certificate() {
+    let authority = self_signed();
+    let (_server, port) = authority.start(&shoal(), &[]);
+    assert_eq!(authority.cli(port, Some("node"), &["PING"]), "PONG");
+}
+
+#[test]
+fn self_signed_certificate_works_as_server_client_and_ca() {
+    let mut authority = self_signed();
     let args = ["--save", "", "--tls-replication", "yes"];
     let (primary, port) = authority.start(&shoal(), &args);
-    if let Some(answer) = authority.cli(port, Some("node"), &["PING"]) {
-        assert_eq!(answer, "PONG");
-    }
     primary.client().ask(&["SET", "k", "v"]);
     let (replica, _) = authority.start(&shoal(), &args);
     let mut client = replica.client();
@@ -373,8 +387,8 @@ fn config_set_accepts_new_certificate_and_rejects_invalid_one() {
         format!("tls-cert-file {}", authority.path("node", "crt"))
     );
     let assert_serves = || {
-        let answer = authority.cli(port, Some("node"), &["PING"]);
-        assert!(answer.is_none_or(|it| it == "PONG"), "{}", server.log());
+        let answer = authority.text(port, Some("node"), &["PING"]);
+        assert_eq!(answer.as_deref(), Some("PONG"), "{}", server.log());
     };
     assert_serves();
     // Reload a new certificate from the same paths. The certificate and key must be set together.
@@ -397,10 +411,10 @@ fn config_set_tls_port_moves_or_closes_listener() {
     let (server, old) = authority.start(&shoal(), &[]);
     let (mut admin, new) = (server.client(), free_port());
     admin.ok(&["CONFIG", "SET", "tls-port", &new.to_string()]);
-    if authority.cli(new, Some("node"), &["PING"]).is_none() {
-        return;
-    }
-    assert_eq!(authority.cli(new, Some("node"), &["PING"]).unwrap(), "PONG");
+    assert_eq!(
+        authority.text(new, Some("node"), &["PING"]).unwrap(),
+        "PONG"
+    );
     assert!(std::net::TcpStream::connect(("127.0.0.1", old)).is_err());
     admin.ok(&["CONFIG", "SET", "tls-port", "0"]);
     assert!(std::net::TcpStream::connect(("127.0.0.1", new)).is_err());
@@ -413,10 +427,9 @@ fn config_set_tls_port_moves_or_closes_listener() {
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn tls_replication_works_with_redis_in_both_directions() {
-    let Some(theirs) = tool("redis-server") else {
-        return;
-    };
+    let theirs = tool("redis-server");
     let authority = Authority::new();
     for (primary, replica) in [(shoal(), theirs.clone()), (theirs, shoal())] {
         let (primary, port) = authority.start(&primary, &["--save", ""]);
@@ -433,10 +446,9 @@ fn tls_replication_works_with_redis_in_both_directions() {
 }
 
 #[test]
+#[ignore = "needs redis-server and redis-cli"]
 fn mixed_cluster_forms_over_tls_and_advertises_tls_ports() {
-    let Some(theirs) = tool("redis-server") else {
-        return;
-    };
+    let theirs = tool("redis-server");
     let authority = Authority::new();
     let args = words(
         "--cluster-enabled yes --tls-cluster yes --tls-replication yes --cluster-node-timeout 2000",
@@ -458,9 +470,8 @@ fn mixed_cluster_forms_over_tls_and_advertises_tls_ports() {
     last.wait_for_text(&["CLUSTER", "INFO"], "cluster_state:ok");
     // A TLS client is redirected to the TLS port.
     let moved = wait_for("a redirection", || {
-        authority
-            .cli(*tls, Some("node"), &["GET", "k"])
-            .filter(|answer| answer.starts_with("MOVED"))
+        let answer = authority.cli(*tls, Some("node"), &["GET", "k"]);
+        answer.starts_with("MOVED").then_some(answer)
     });
     assert!(
         moved.ends_with(&format!("127.0.0.1:{}", nodes[0].1)),
@@ -472,7 +483,7 @@ fn mixed_cluster_forms_over_tls_and_advertises_tls_ports() {
     let secure = authority.cli(nodes[0].1, Some("node"), &["CLUSTER", "NODES"]);
     for (node, tls) in &nodes {
         assert!(seen(&plain, node.port), "{plain}");
-        assert!(secure.iter().all(|text| seen(text, *tls)), "{secure:?}");
+        assert!(seen(&secure, *tls), "{secure}");
     }
     // A node without TLS cannot join.
     let plain = Server::start_node(&[]);

@@ -50,6 +50,7 @@ fn sample(config: WriterConfig) -> Vec<u8> {
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn redis_loads_rdb_written_by_shoal_and_saves_the_same_data() {
     for (compress, checksum) in [(true, true), (false, true), (true, false)] {
         let file = sample(WriterConfig {
@@ -57,9 +58,7 @@ fn redis_loads_rdb_written_by_shoal_and_saves_the_same_data() {
             compress,
             checksum,
         });
-        let Some((server, mut client)) = start(&file) else {
-            return;
-        };
+        let (server, mut client) = start(&file);
         assert_eq!(client.text(&["DBSIZE"]), entries(&file).len().to_string());
         assert_eq!(client.text(&["OBJECT", "ENCODING", "small:0"]), "listpack");
         assert_eq!(client.text(&["PEXPIRETIME", "string:3"]), "4102444800003");
@@ -93,10 +92,9 @@ fn redis_loads_rdb_written_by_shoal_and_saves_the_same_data() {
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn redis_restore_accepts_dump_payloads_written_by_shoal() {
-    let Some((server, mut client)) = start_empty() else {
-        return;
-    };
+    let (server, mut client) = start_empty();
     for (number, text) in texts().iter().enumerate() {
         let key = format!("string:{number}");
         let payload = dump::string(text, 10, true);

@@ -111,10 +111,9 @@ fn dumped(client: &mut Client, key: &str) -> Value {
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn redis_dump_payloads_reencoded_by_shoal_restore_with_same_debug_digest() {
-    let Some((_server, mut client)) = start_empty() else {
-        return;
-    };
+    let (_server, mut client) = start_empty();
     fill(&mut client);
     let keys = client.text(&["KEYS", "*"]);
     let mut keys: Vec<&str> = keys.split(' ').collect();
@@ -145,10 +144,9 @@ fn redis_dump_payloads_reencoded_by_shoal_restore_with_same_debug_digest() {
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn redis_rdb_rewritten_by_shoal_loads_with_same_debug_digest() {
-    let Some((server, mut client)) = start_empty() else {
-        return;
-    };
+    let (server, mut client) = start_empty();
     fill(&mut client);
     let digest = client.text(&["DEBUG", "DIGEST"]);
     let mut writer = Writer::new(WriterConfig::default());
@@ -163,15 +161,14 @@ fn redis_rdb_rewritten_by_shoal_loads_with_same_debug_digest() {
             writer.entry(&attributes, &key).value(&value);
         }
     }
-    let (_server, mut again) = start(&writer.finish()).unwrap();
+    let (_server, mut again) = start(&writer.finish());
     assert_eq!(again.text(&["DEBUG", "DIGEST"]), digest);
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn dump_payloads_of_newer_servers_can_be_restored_after_conversion_to_rdb_10() {
-    let Some((_server, mut client)) = start_empty() else {
-        return;
-    };
+    let (_server, mut client) = start_empty();
     let data = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data");
     let mut restored = 0;
     for version in ["redis-7.2.6", "valkey-8.0.1"] {

@@ -5,19 +5,19 @@ use std::process::Command;
 use shoal_rdb::{Writer, WriterConfig};
 use shoal_testkit::{Client, Server, text_of, tool};
 
-/// Starts a server that loads `file`. Returns `None` if redis-server is not installed.
-pub(crate) fn start(file: &[u8]) -> Option<(Server, Client)> {
-    let mut command = Command::new(tool("redis-server")?);
+/// Starts a server that loads `file`.
+pub(crate) fn start(file: &[u8]) -> (Server, Client) {
+    let mut command = Command::new(tool("redis-server"));
     command.args(["--save", "", "--enable-debug-command", "yes"]);
     command.args(["--sanitize-dump-payload", "yes"]);
     let mut server = Server::launch(command, &[("dump.rdb", file)]);
     server.wait_until_ready();
     let client = server.client();
-    Some((server, client))
+    (server, client)
 }
 
 /// Like [`start`], with a file that has no keys.
-pub(crate) fn start_empty() -> Option<(Server, Client)> {
+pub(crate) fn start_empty() -> (Server, Client) {
     start(&Writer::new(WriterConfig::default()).finish())
 }
 
