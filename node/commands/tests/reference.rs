@@ -11,7 +11,7 @@ const UPDATE: &str = "SHOAL_UPDATE_DOCS=1 cargo test -p shoal-commands reference
 const INTRODUCTION: &str = "\
 This page lists every command that Shoal executes. [Differences from Redis](differences/commands.md)
 describes deviations and the commands that are newer than Redis 7.2. `COMMAND DOCS` also returns the
-time complexity and history of a command.
+time complexity and history of a command. The [Sentinel port](sentinel.md) has its own commands.
 
 In the syntax, uppercase words are keywords, `[a]` is optional, `a | b` is a choice, and `a...` can
 be repeated. Parentheses only group arguments. *Internal* commands are not meant for applications.";

@@ -61,7 +61,7 @@ fn page() -> String {
         option_table(|option| option.is_implemented() && !in_redis(option)),
         "## Options that do nothing\n\n\
          Shoal accepts, stores and reports these options so that files written for Redis and \
-         Valkey load.\n\n\
+         Valkey load. Only `rdma-port` is refused unless it has its default.\n\n\
          ### Ignored with a warning\n\n\
          Shoal logs a warning when a file or `CONFIG SET` gives one of these options a non-default \
          value.\n"
