@@ -155,6 +155,7 @@ fn debian_package_upgrade_starts_stopped_services_and_does_not_restart_running_o
     "#;
     let script = include_str!("../../packaging/debian/postinst")
         .replace("update-alternatives", "alternatives")
+        .replace("deb-systemd-invoke", "systemctl")
         .replace("/run/systemd/system", path_of(&root))
         .replace("/etc/systemd/system", path_of(&root));
     let mut command = Command::new("sh");
