@@ -1,12 +1,9 @@
 //! Tests against AOF directories written by Redis 7.0.15 and Valkey 8.0.1. Manifests must
 //! round-trip, files must parse, and truncated files must be repaired as on those servers.
-#![allow(clippy::unwrap_used)]
-
-mod common;
 
 use std::path::{Path, PathBuf};
 
-use common::{OwnedItem, commands, read};
+use crate::common::{OwnedItem, commands, read};
 use shoal_aof::{FileFormat, Manifest, TransactionPosition, TruncationKind};
 
 fn directories() -> Vec<PathBuf> {

@@ -1,8 +1,6 @@
 //! Tests that scripts can neither escape the sandbox nor leave state behind in it.
 
-mod common;
-
-use common::{Host, NO_ARGUMENTS, fails, replies, reply_of, run, run_as, run_in, run_with};
+use crate::common::{Host, NO_ARGUMENTS, fails, replies, reply_of, run, run_as, run_in, run_with};
 use proptest::prelude::*;
 use shoal_resp::Version;
 use shoal_script::{Libraries, Scripts, sha1_hex};

@@ -1,8 +1,6 @@
 //! Regression tests for Redis scripting CVEs. Those in commands are tested in `shoal-core`.
 
-mod common;
-
-use common::{fails, replies, run};
+use crate::common::{Host, fails, replies, run, run_with};
 
 /// In Redis, scripts could load bytecode and escape the sandbox.
 #[test]
@@ -112,9 +110,9 @@ fn lua_package_library_is_unreachable_from_scripts_cve_2022_0543() {
 /// In Redis, one user could inject code that then ran in the scripts of another.
 #[test]
 fn script_cannot_inject_code_into_later_scripts_cve_2022_24735() {
-    let mut host = common::Host::default();
+    let mut host = Host::default();
     let mut scripts = shoal_script::Scripts::new("7.2.4");
-    let mut run = |text: &str| common::run_with(&mut scripts, &mut host, text);
+    let mut run = |text: &str| run_with(&mut scripts, &mut host, text);
     let ways = [
         "redis.call = function() return 'mine' end",
         "rawset(redis, 'call', function() return 'mine' end)",

@@ -1,8 +1,6 @@
 //! `cjson` and `struct`. Unless noted, the expected values are those of Redis 8.8.
 
-mod common;
-
-use common::{Host, fails, replies, run, run_with};
+use crate::common::{Host, fails, replies, run, run_with};
 use shoal_script::Scripts;
 
 #[track_caller]

@@ -1,10 +1,7 @@
 //! Tests of the AOF reader and writer: round trips with any chunk size, recovery from truncation at
 //! any offset, and the offsets reported for corruption.
-#![allow(clippy::unwrap_used)]
 
-mod common;
-
-use common::{OwnedItem, commands, read};
+use crate::common::{OwnedItem, commands, read};
 use proptest::prelude::*;
 use shoal_aof::{
     AofEntry, AofErrorKind, AofLimits, AofReader, AofWriter, Manifest, Names, TransactionPosition,

@@ -1,6 +1,5 @@
 //! Client-side tests: parsing captured topology replies, and updating a slot map from redirections.
 #![cfg(feature = "client")]
-#![allow(clippy::unwrap_used, clippy::panic)]
 
 use shoal_slots::topology::{Health, Topology, TopologyError, TopologyNode, parse_nodes};
 use shoal_slots::{Address, Host, Patch, Role, Slot, SlotMap};
@@ -26,9 +25,9 @@ mod nodes {
     macro_rules! each_server {
         ($state:literal) => {
             [
-                include_str!(concat!("data/nodes/redis-7.0.15-", $state, ".txt")),
-                include_str!(concat!("data/nodes/redis-7.2.6-", $state, ".txt")),
-                include_str!(concat!("data/nodes/valkey-8.0.1-", $state, ".txt")),
+                include_str!(concat!("../data/nodes/redis-7.0.15-", $state, ".txt")),
+                include_str!(concat!("../data/nodes/redis-7.2.6-", $state, ".txt")),
+                include_str!(concat!("../data/nodes/valkey-8.0.1-", $state, ".txt")),
             ]
         };
     }
@@ -200,7 +199,7 @@ mod replies {
 
     /// Returns the captured replies to `command`. The JSON strings hold one character per byte.
     fn captured(command: &str) -> Vec<(String, Frame)> {
-        let entries: Value = serde_json::from_str(include_str!("data/topology.json")).unwrap();
+        let entries: Value = serde_json::from_str(include_str!("../data/topology.json")).unwrap();
         let mut replies = Vec::new();
         for entry in entries.as_array().unwrap() {
             if entry["command"] != command {

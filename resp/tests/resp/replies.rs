@@ -1,8 +1,6 @@
 //! Tests of RESP2 and RESP3 replies: examples from the specification, captures from real servers
 //! and malformed input, each split at every byte.
 
-#![allow(clippy::unwrap_used)]
-
 use bytes::{Bytes, BytesMut};
 use proptest::prelude::*;
 use shoal_resp::{
@@ -211,21 +209,27 @@ fn concatenated_frames_decode_in_order() {
 fn replies_captured_from_redis_and_valkey_round_trip_byte_for_byte() {
     let captures: [(&[u8], Version); 6] = [
         (
-            include_bytes!("captures/redis-7.0.15.resp2"),
+            include_bytes!("../captures/redis-7.0.15.resp2"),
             Version::Resp2,
         ),
         (
-            include_bytes!("captures/redis-7.0.15.resp3"),
+            include_bytes!("../captures/redis-7.0.15.resp3"),
             Version::Resp3,
         ),
-        (include_bytes!("captures/redis-7.2.6.resp2"), Version::Resp2),
-        (include_bytes!("captures/redis-7.2.6.resp3"), Version::Resp3),
         (
-            include_bytes!("captures/valkey-8.0.1.resp2"),
+            include_bytes!("../captures/redis-7.2.6.resp2"),
             Version::Resp2,
         ),
         (
-            include_bytes!("captures/valkey-8.0.1.resp3"),
+            include_bytes!("../captures/redis-7.2.6.resp3"),
+            Version::Resp3,
+        ),
+        (
+            include_bytes!("../captures/valkey-8.0.1.resp2"),
+            Version::Resp2,
+        ),
+        (
+            include_bytes!("../captures/valkey-8.0.1.resp3"),
             Version::Resp3,
         ),
     ];

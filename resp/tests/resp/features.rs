@@ -1,7 +1,5 @@
 //! Tests of the `serde` and `arbitrary` features.
 
-#![allow(clippy::unwrap_used, reason = "a test may fail")]
-
 use arbitrary::Unstructured;
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;

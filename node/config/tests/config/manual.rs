@@ -1,15 +1,13 @@
 //! Checks that the manual lists exactly the Shoal-specific options, with their defaults, and the
 //! options that have no effect.
 
-#![allow(clippy::unwrap_used, reason = "a test may fail")]
-
 use std::collections::{BTreeMap, BTreeSet};
 
 use shoal_config::options;
 
-const PAGE: &str = include_str!("data/options.md");
+const PAGE: &str = include_str!("../data/options.md");
 /// The option names of redis-server 7.2.
-const REDIS: &str = include_str!("data/redis-7.2-options.txt");
+const REDIS: &str = include_str!("../data/redis-7.2-options.txt");
 
 /// Returns the cells of each table row under a heading of the manual.
 fn rows(heading: &str) -> impl Iterator<Item = Vec<&'static str>> {

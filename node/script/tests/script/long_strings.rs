@@ -1,8 +1,6 @@
 //! Hashing of long strings that are nearly identical, such as documents or log lines.
 
-mod common;
-
-use common::run;
+use crate::common::run;
 
 /// Stock Lua hashes only 32 characters of a long string, and `lua/strings.h` makes it hash all of
 /// them. If these 64 similar keys had the same hash, they would take consecutive slots of the

@@ -1,7 +1,6 @@
 //! Replays client sessions captured from real servers in 40 scenarios, and checks that `route`
 //! produces the same routing errors byte for byte. `setup_of` must describe the cluster state of
 //! every captured scenario.
-#![allow(clippy::unwrap_used, clippy::panic)]
 
 use std::collections::BTreeSet;
 
@@ -11,9 +10,9 @@ use shoal_slots::{
     RouteRequest, Slot, SlotSet, ViewNode, route, route_blocked,
 };
 
-const REDIS_70: &str = include_str!("data/redirects/redis-7.0.15.json");
-const REDIS_72: &str = include_str!("data/redirects/redis-7.2.6.json");
-const VALKEY_80: &str = include_str!("data/redirects/valkey-8.0.1.json");
+const REDIS_70: &str = include_str!("../data/redirects/redis-7.0.15.json");
+const REDIS_72: &str = include_str!("../data/redirects/redis-7.2.6.json");
+const VALKEY_80: &str = include_str!("../data/redirects/valkey-8.0.1.json");
 
 /// A node of the cluster on which the sessions were captured. That cluster has the primaries A, B
 /// and C on consecutive ports, and D is a replica of A.

@@ -1,8 +1,6 @@
 //! The script cache: eviction, and use while a script is paused.
 
-mod common;
-
-use common::{Host, NO_ARGUMENTS, reply_of};
+use crate::common::{Host, NO_ARGUMENTS, reply_of};
 use shoal_script::{Execution, Scripts, sha1_hex};
 
 /// Adds a script as `EVAL` does, and returns the number of evicted scripts.

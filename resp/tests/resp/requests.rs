@@ -1,8 +1,6 @@
 //! Tests of valid and invalid requests, each split at every byte. The expected error messages were
 //! captured from Redis 7.0.15.
 
-#![allow(clippy::panic)]
-
 use proptest::prelude::*;
 use shoal_resp::{
     Args, Limits, Progress, RequestError, RequestParser, is_cross_protocol, write_args,
@@ -118,9 +116,9 @@ fn multibulk_and_inline_requests_can_be_pipelined() {
 #[test]
 fn requests_captured_from_real_replicas_parse_and_round_trip() {
     let captures: [&[u8]; 3] = [
-        include_bytes!("captures/redis-7.0.15.replica"),
-        include_bytes!("captures/redis-7.2.6.replica"),
-        include_bytes!("captures/valkey-8.0.1.replica"),
+        include_bytes!("../captures/redis-7.0.15.replica"),
+        include_bytes!("../captures/redis-7.2.6.replica"),
+        include_bytes!("../captures/valkey-8.0.1.replica"),
     ];
     for capture in captures {
         let parsed = parse_all_ways(Limits::default(), capture);

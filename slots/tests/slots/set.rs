@@ -1,5 +1,4 @@
 //! Tests of `SlotSet`, using a `BTreeSet` as the model.
-#![allow(clippy::unwrap_used, clippy::panic)]
 
 use std::collections::BTreeSet;
 

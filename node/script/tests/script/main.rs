@@ -1,0 +1,10 @@
+//! Tests of the Lua engine. `memory.rs` is a separate executable, because it replaces the allocator.
+
+#[path = "../common/mod.rs"]
+mod common;
+
+mod cache;
+mod cves;
+mod libraries;
+mod long_strings;
+mod sandbox;
