@@ -36,6 +36,7 @@ fn assert_holds(scenario: Scenario) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn only_one_replica_wins_the_election_after_a_primary_crashes() {
     assert_holds_exhaustively(Scenario::election(1), 1_377_683);
 }
@@ -51,16 +52,19 @@ fn partitioned_primary_gives_up_its_slots_once_its_replica_is_elected() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn restarted_primary_becomes_replica_after_failover() {
     assert_holds(Scenario::primary_restart(1));
 }
 
 #[test]
+#[ignore = "slow"]
 fn restarted_voter_votes_once_per_epoch() {
     assert_holds(Scenario::voter_restart(2, 1));
 }
 
 #[test]
+#[ignore = "slow"]
 fn manual_failover_has_one_winner_per_epoch_in_any_event_order() {
     assert_holds(Scenario::manual_failover(ManualKind::Plain, None));
     assert_holds(Scenario::manual_failover(
@@ -70,6 +74,7 @@ fn manual_failover_has_one_winner_per_epoch_in_any_event_order() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn shard_ends_up_with_one_primary_when_two_replicas_force_a_takeover_at_once() {
     assert_holds(Scenario::epoch_collision());
 }
@@ -81,6 +86,7 @@ fn slot_migration_completes_despite_crashes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn slot_can_be_moved_to_another_primary_even_if_its_owner_fails() {
     assert_holds(Scenario::reassign_failed_primary_slot(1));
     assert_holds(Scenario::slot_migration_with_failure(1));

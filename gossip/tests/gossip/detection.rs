@@ -147,6 +147,7 @@ fn failure_reports_are_counted_and_expire() {
 /// with the milliseconds recorded in `time_to_fail.txt`. Users would notice a change in these
 /// times, so review any difference before updating the file.
 #[test]
+#[ignore = "slow"]
 fn time_to_detect_a_failed_node_matches_the_expected_time_for_each_cluster_size() {
     let mut table = String::new();
     for size in [3, 5, 10] {

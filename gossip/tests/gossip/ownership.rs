@@ -218,6 +218,7 @@ fn primary_losing_last_slot_by_resharding_becomes_replica() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn failed_over_primary_learns_of_its_successor_from_update_message() {
     for seed in 0..50 {
         let mut cluster = Cluster::with_replicas(seed, 3, lossy(2));

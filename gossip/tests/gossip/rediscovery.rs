@@ -107,6 +107,7 @@ fn nodes_restarted_at_new_ips_find_each_other_through_one_seed_dns_name() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn nodes_that_swap_addresses_reconnect_without_dns() {
     for seed in 0..200 {
         let mut cluster = Cluster::of_primaries(seed, COUNT as u32, Faults::default());

@@ -68,6 +68,7 @@ fn last_packets(packets: &Packets) -> Vec<(LinkId, Bytes)> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn swapping_any_two_packets_of_a_failover_yields_same_roles_and_slots() {
     let (observer, now, packets) = recorded();
     let last = last_packets(&packets);

@@ -79,6 +79,7 @@ fn stream_cluster(seed: u64, size: u32) -> Cluster {
 }
 
 #[test]
+#[ignore = "slow"]
 fn node_isolated_for_less_than_node_timeout_is_not_flagged_fail() {
     for seed in 0..200 {
         let mut cluster = stream_cluster(seed, 3 + seed as u32 % 6);

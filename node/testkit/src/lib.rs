@@ -19,6 +19,6 @@ pub use ports::{free_port, free_ports};
 pub use process::{Process, output_text, run, run_with_input, succeeded};
 pub use programs::*;
 pub use server::Server;
-pub use tier::is_full_tier;
+pub use tier::{by_tier, is_full_tier};
 pub use wait::{POLL, Polled, WAIT_TIMEOUT, poll_until, wait_for, wait_for_long, wait_up_to};
 pub use worker::Worker;

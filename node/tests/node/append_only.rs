@@ -117,6 +117,7 @@ fn truncated_aof_loads_and_corrupt_aof_fails_startup() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn replica_aof_contains_replicated_writes_but_not_publish() {
     let primary = Server::start(&["--save", "", "--enable-debug-command", "yes"]);
     let mut client = primary.client();

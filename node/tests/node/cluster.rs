@@ -216,6 +216,7 @@ impl ThreadCounters {
 /// per second), and memory usage is not read on every tick. A slow machine only lowers these rates.
 #[test]
 #[cfg(target_os = "linux")]
+#[ignore = "slow"]
 fn idle_node_makes_few_wakeups_and_read_system_calls() {
     use std::time::Instant;
 

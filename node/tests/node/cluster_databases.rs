@@ -172,6 +172,7 @@ fn redis_cli_reshard_fails_without_losing_keys_if_a_slot_has_keys_outside_databa
 }
 
 #[test]
+#[ignore = "slow"]
 fn aof_with_more_databases_than_configured_fails_startup() {
     let lines = [
         "cluster-databases 3",

@@ -148,6 +148,7 @@ fn migrate_key_by_key(program: &Path) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn pipelines_during_a_key_by_key_migration_get_only_correct_replies() {
     migrate_key_by_key(&shoal());
 }
@@ -174,6 +175,7 @@ fn pipelines_during_an_atomic_migration_get_only_correct_replies() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn pipelines_during_a_failover_get_no_wrong_or_misordered_reply() {
     let cluster = Cluster::start(&["cluster-node-timeout 2000"]);
     let (primary, replica) = cluster.shard_of(0);
@@ -193,6 +195,7 @@ fn pipelines_during_a_failover_get_no_wrong_or_misordered_reply() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn handshake_pushes_and_replica_reads_work_with_real_nodes() {
     let cluster = Cluster::start(&["cluster-node-timeout 30000", "cluster-databases 2"]);
     for node in &cluster.nodes {

@@ -104,6 +104,7 @@ fn agreement_after_failover(survivors: &[&Node], promoted: &Node) -> View {
 }
 
 #[test]
+#[ignore = "slow"]
 fn killed_primary_under_load_fails_over_within_time_limit() {
     let runs = std::env::var("SHOAL_FAILOVER_RUNS");
     let runs: usize = runs.map_or(3, |runs| runs.parse().unwrap());
@@ -151,6 +152,7 @@ fn assert_acknowledged_writes_are_kept(cluster: &Cluster, report: &Report) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn manual_failover_loses_no_acknowledged_write() {
     let cluster = Cluster::start(&CONF);
     let load = start_load(&cluster, 0, "key", Kept::All);
@@ -198,6 +200,7 @@ fn failover_on_sigterm_loses_no_acknowledged_write() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn sigterm_with_safe_stops_primary_only_after_failover() {
     let mut cluster = Cluster::start(&[CONF[0], CONF[1], "shutdown-on-sigterm safe"]);
     let (primary, replica) = cluster.shard_of(0);
@@ -227,16 +230,19 @@ fn take_over_with(option: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn cluster_failover_force_promotes_the_replica_and_gives_it_the_highest_epoch() {
     take_over_with("FORCE");
 }
 
 #[test]
+#[ignore = "slow"]
 fn cluster_failover_takeover_promotes_the_replica_and_gives_it_the_highest_epoch() {
     take_over_with("TAKEOVER");
 }
 
 #[test]
+#[ignore = "slow"]
 fn failover_takeover_works_without_majority_of_primaries() {
     let mut cluster = Cluster::start(&CONF);
     let replicas: Vec<usize> = (0..2).map(|shard| cluster.shard_of(shard).1).collect();
@@ -288,6 +294,7 @@ fn assert_replaced_primary_fails_over(program: &Path, lines: &[&str], extra_line
 }
 
 #[test]
+#[ignore = "slow"]
 fn replica_takes_over_with_its_data_when_a_standalone_server_replaces_its_primary() {
     assert_replaced_primary_fails_over(&shoal(), &[], "cluster-enabled no");
 }
@@ -300,6 +307,7 @@ const MINIMAL_USER: [&str; 3] = [
 ];
 
 #[test]
+#[ignore = "slow"]
 fn replica_with_minimal_acl_permissions_takes_over_when_its_primary_restarts_empty() {
     assert_replaced_primary_fails_over(&shoal(), &MINIMAL_USER, "");
 }

@@ -15,6 +15,7 @@ const CONF: [&str; 3] = [
 /// The command outlasts the node timeout, but the cluster bus runs on its own thread and keeps
 /// answering pings.
 #[test]
+#[ignore = "slow"]
 fn command_slightly_longer_than_node_timeout_causes_no_failover() {
     let cluster = Cluster::start(&CONF);
     let before = cluster.wait_until_healthy();
@@ -40,6 +41,7 @@ fn command_slightly_longer_than_node_timeout_causes_no_failover() {
 /// Once the data thread has made no progress for a node timeout, the node stops answering on the
 /// cluster bus, so its peers detect the failure.
 #[test]
+#[ignore = "slow"]
 fn command_much_longer_than_node_timeout_causes_failover() {
     let cluster = Cluster::start(&CONF);
     cluster.wait_until_healthy();
@@ -57,6 +59,7 @@ fn command_much_longer_than_node_timeout_causes_failover() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn suspended_primary_fails_over_and_rejoins_as_replica() {
     let cluster = Cluster::start(&CONF);
     let (primary, replica) = cluster.shard_of(0);
@@ -85,6 +88,7 @@ fn suspended_primary_fails_over_and_rejoins_as_replica() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn cluster_recovers_after_all_nodes_are_killed() {
     let mut cluster = Cluster::start(&CONF);
     let before = cluster.wait_until_healthy();

@@ -134,6 +134,7 @@ fn reshard_under_load_loses_no_writes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn atomic_migration_under_load_loses_no_writes() {
     let cluster = Cluster::start(&CONF);
     let expected = write_static_keys(&cluster);

@@ -55,6 +55,7 @@ fn fatal_signal_with_crash_log_disabled_logs_one_line() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn fatal_signal_ends_the_process_although_the_log_is_blocked() {
     let mut server = Server::start(&[]);
     // Opening a FIFO that has no reader blocks.

@@ -21,6 +21,7 @@ fn start(count: usize, lines: &[&str]) -> Vec<Node> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn create_forms_cluster_and_rerun_adds_new_node() {
     let mut nodes = start(6, &["cluster-node-timeout 2000"]);
     let six = addresses(&nodes);
@@ -99,6 +100,7 @@ fn create_reports_unreachable_bus_port() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn create_rejects_unsuitable_nodes_with_reason() {
     let nodes = start(2, &[]);
     let [first, second] = &addresses(&nodes)[..] else {

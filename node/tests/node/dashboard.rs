@@ -114,6 +114,7 @@ pub(crate) fn cluster() -> Cluster {
 
 /// Also checks the security headers of the page.
 #[test]
+#[ignore = "slow"]
 fn dashboard_event_stream_reports_each_stage_of_a_failover() {
     let mut cluster = cluster();
     let dashboard = Dashboard::start(&[&cluster.nodes[1].address()]);
@@ -356,6 +357,7 @@ fn dashboard_for_password_protected_cluster_requires_token() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn dashboard_keeps_serving_requests_when_it_is_flooded_with_idle_connections() {
     let node = crate::harness::Server::start_node(&[]);
     let dashboard = Dashboard::start(&[&node.address()]);

@@ -44,6 +44,7 @@ fn values(dashboard: &Dashboard, chart: &str) -> Vec<Option<f64>> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn plan_changes_nothing_until_started_and_only_the_latest_plan_starts() {
     let cluster = cluster();
     let dashboard = Dashboard::start(&[&cluster.nodes[0].address()]);
@@ -64,6 +65,7 @@ fn plan_changes_nothing_until_started_and_only_the_latest_plan_starts() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn forced_failover_restores_a_cluster_without_a_majority() {
     let mut cluster = cluster();
     let dashboard = Dashboard::start(&[&cluster.nodes[2].address()]);
@@ -156,6 +158,7 @@ fn check_charts(program: &Path) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn charts_omit_polling_measure_latency_on_the_server_and_have_gaps() {
     check_charts(&shoal());
 }

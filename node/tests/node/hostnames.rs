@@ -20,6 +20,7 @@ fn restart_with_stale_addresses(cluster: &mut Cluster) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn cluster_with_stale_addresses_recovers_through_announced_hostnames() {
     let lines = [
         "bind 127.0.0.1",

@@ -52,6 +52,7 @@ pub(crate) fn wait_until_open_at_most(streams: &mut Vec<TcpStream>, max: usize) 
 }
 
 #[test]
+#[ignore = "slow"]
 fn node_flooded_on_bus_and_metrics_ports_keeps_working() {
     let metrics = free_port();
     let port = metrics.to_string();

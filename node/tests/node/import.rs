@@ -189,6 +189,7 @@ fn import_copies_keys_from_a_cluster_and_from_an_rdb_file() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn interrupted_import_resumes() {
     let source = Server::start(&["--save", ""]);
     add_many(&mut source.client(), 200_000);

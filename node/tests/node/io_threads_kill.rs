@@ -58,6 +58,7 @@ fn assert_nothing_lost(server: &Server, acknowledged: &[u64], round: u64) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn aof_has_every_acknowledged_write_after_a_server_with_io_threads_is_killed() {
     let aof = ["--appendonly", "yes", "--appendfsync", "no"];
     let mut server = Server::start(&[THREADS, &aof].concat());

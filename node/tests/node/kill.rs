@@ -1,7 +1,8 @@
 //! Repeated `kill -9` during each kind of disk write. After a restart, every durable write must be
 //! present and every transaction complete.
 //!
-//! `SHOAL_KILL_RUNS` sets the total number of kills across these tests (default 100).
+//! `SHOAL_KILL_RUNS` sets the total number of kills across these tests (10 in the quick tier, and
+//! 100 in the full tier).
 
 use std::path::Path;
 use std::sync::{Arc, Mutex};
@@ -16,7 +17,9 @@ const WRITERS: usize = 4;
 /// Returns `percent` percent of the total number of kills, rounded up.
 fn rounds(percent: u64) -> u64 {
     let runs = std::env::var("SHOAL_KILL_RUNS").ok();
-    let runs: u64 = runs.and_then(|runs| runs.parse().ok()).unwrap_or(100);
+    let runs: u64 = runs
+        .and_then(|runs| runs.parse().ok())
+        .unwrap_or(shoal_testkit::by_tier(10, 100));
     (runs * percent).div_ceil(100)
 }
 

@@ -45,6 +45,7 @@ fn cluster_starts_within_time_limit_and_stops_on_sigint() {
 
 /// The console also reports the resulting failovers.
 #[test]
+#[ignore = "slow"]
 fn interactive_console_of_a_local_cluster_can_kill_and_restart_nodes() {
     let (first, home) = (free_ports(6), tempfile::tempdir().unwrap());
     let mut local = Local::start(first, home.path(), &[]);

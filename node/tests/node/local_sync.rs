@@ -22,6 +22,7 @@ fn cut(console: &mut Local) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn cut_without_sync_replication_loses_acknowledged_writes() {
     let (first, home) = (free_ports(3), tempfile::tempdir().unwrap());
     let mut console = start(first, home.path(), &["--replicas", "2", "--voters", "3"]);
@@ -54,6 +55,7 @@ fn start_two_data_nodes_and_arbiter() -> Vec<Node> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn create_with_two_data_nodes_states_the_choice_and_tools_report_a_missing_replica() {
     let mut nodes = start_two_data_nodes_and_arbiter();
     let addresses = Vec::from_iter(nodes.iter().map(Node::address));

@@ -288,6 +288,7 @@ fn scrape_after_cluster_events(check: fn(&str)) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn metrics_page_stays_valid_after_a_failover_a_slot_migration_and_script_errors() {
     scrape_after_cluster_events(assert_valid);
 }

@@ -74,6 +74,7 @@ fn truncated_nodes_conf_fails_startup_with_line_number() {
 
 /// As in Redis, an interrupted first start can leave an empty file.
 #[test]
+#[ignore = "slow"]
 fn empty_nodes_conf_starts_new_node_and_keeps_data() {
     let mut server = stopped_node();
     fs::write(server.file("nodes.conf"), "").unwrap();

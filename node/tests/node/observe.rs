@@ -137,6 +137,7 @@ fn doctor_and_top_show_a_standalone_redis_or_valkey_with_its_replica() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn doctor_names_each_node_and_check_that_it_cannot_examine() {
     let nodes = Cluster::start(&["repl-diskless-sync-delay 0"]).nodes;
     nodes[0].ok(&["ACL", "SETUSER", "default", "-acl|list"]);
@@ -175,6 +176,7 @@ fn doctor_names_each_node_and_check_that_it_cannot_examine() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn doctor_finds_faults_that_take_effect_after_a_failover() {
     let nodes = Cluster::start(&["repl-diskless-sync-delay 0"]).nodes;
     let [first, second, replica] = [0, 1, 3].map(|index| nodes[index].address());

@@ -198,6 +198,7 @@ fn with_small_disk() -> Server {
 }
 
 #[test]
+#[ignore = "slow"]
 fn commands_during_rdb_load_get_loading_error() {
     let mut server = start(&["--key-load-delay", "1000"]);
     let mut client = server.client();

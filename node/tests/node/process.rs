@@ -118,6 +118,7 @@ fn cpulist_options_set_thread_affinity() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn persistence_works_without_directory_fsync() {
     let args = ["--cluster-enabled yes --appendonly yes"];
     let mut server = start_with("NO_DIRECTORY_FSYNC", &args);

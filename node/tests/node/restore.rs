@@ -79,6 +79,7 @@ fn shard_with_aof_can_be_restored_from_a_backup_whichever_node_is_stopped_first(
 }
 
 #[test]
+#[ignore = "slow"]
 fn shard_without_aof_can_be_restored_from_a_backup_whichever_node_is_stopped_first() {
     restore_in_both_orders(false);
 }

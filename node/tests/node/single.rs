@@ -200,6 +200,7 @@ fn port_in_use_fails_startup_with_reason() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn two_nodes_cannot_share_a_nodes_conf() {
     let server = Server::start_node(&[]);
     server.client().text(&["CLUSTER", "SAVECONFIG"]);

@@ -91,6 +91,7 @@ fn srandmember_and_hrandfield_are_uniform() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn spop_is_uniform() {
     for key in ["ints", "pack", "table"] {
         for count in [1, 30, 95] {

@@ -289,6 +289,7 @@ fn cluster_snapshot_during_writes_is_point_in_time() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn multi_database_snapshot_during_writes_is_point_in_time() {
     assert_snapshots_are_point_in_time(&KeyspaceConfig::standalone(4), 0..12);
 }

@@ -41,6 +41,7 @@ fn all_built_in_scenarios_pass() {
 /// Covers code that runs only above 100 nodes: the simulator delivers packets in batches and
 /// compresses them, and nodes stagger their reconnection attempts.
 #[test]
+#[ignore = "slow"]
 fn large_cluster_survives_loss_of_half_its_nodes() {
     let mut cluster = Scenario::default();
     (cluster.options.nodes, cluster.shards, cluster.quiet) = (102, 51, Duration::ZERO);

@@ -8,7 +8,7 @@ use shoal_sim::{CommandOutcome, CommandRun};
 
 use crate::seeds::seeds;
 
-/// The default number of seeds in each mode.
+/// The number of seeds in each mode in the full tier.
 const SEEDS: u64 = 100;
 
 /// Runs all seeds, and then fails with a list of those that failed. A single seed prints its log.

@@ -4,7 +4,7 @@ use shoal_sim::{InjectedBug, Scenario};
 
 use crate::seeds::{first_detection, run_scenarios};
 
-/// The default number of seeds.
+/// The number of seeds in the full tier.
 const SEEDS: u64 = 60;
 
 #[test]

@@ -4,7 +4,7 @@ use shoal_sim::{DiskFaultRun, Fsync, InjectedBug};
 
 use crate::seeds::{first_detection, run_half, run_seeds};
 
-/// The default number of seeds.
+/// The number of seeds in the full tier.
 const SEEDS: u64 = 100;
 
 #[test]

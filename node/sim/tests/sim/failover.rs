@@ -168,6 +168,7 @@ fn keys_moved_by_network_outage(seed: u64) -> usize {
 }
 
 #[test]
+#[ignore = "slow"]
 fn total_network_outage_causes_no_failover() {
     for seed in 0..20 {
         assert_eq!(keys_moved_by_network_outage(seed), 0, "seed {seed}");

@@ -4,7 +4,7 @@ use shoal_sim::OperatorRun;
 
 use crate::seeds::run_half;
 
-/// The default number of seeds.
+/// The number of seeds in the full tier.
 const SEEDS: u64 = 40;
 
 #[test]

@@ -4,7 +4,7 @@ use shoal_sim::{InjectedBug, Scenario, SimError, Violation};
 
 use crate::seeds::run_scenarios;
 
-/// The default number of seeds.
+/// The number of seeds in the full tier.
 const SEEDS: u64 = 200;
 
 #[test]

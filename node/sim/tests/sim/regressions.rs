@@ -1,6 +1,7 @@
 //! Regression scenarios from Redis and Valkey issues. Each passes, and fails without its safeguard.
 
 use shoal_sim::{Prevention, Regression, regressions};
+use shoal_testkit::by_tier;
 
 const SEEDS: u64 = 5;
 const MUTANTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/mutants");
@@ -8,7 +9,7 @@ const MUTANTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/mutants")
 /// Checks that the scenario passes, and that its safeguard is what makes it pass.
 fn check(regression: &Regression) {
     let issue = regression.issue;
-    for seed in 0..SEEDS {
+    for seed in 0..by_tier(1, SEEDS) {
         if let Err(error) = regression.run(seed) {
             panic!("{issue} with seed {seed}: {error}");
         }

@@ -3,6 +3,10 @@
 #![allow(clippy::print_stdout, reason = "a test prints its totals")]
 
 use shoal_sim::{Outcome, Scenario, SimError};
+use shoal_testkit::by_tier;
+
+/// The maximum number of seeds of a test in the quick tier.
+const QUICK_SEEDS: u64 = 6;
 
 /// Totals over several runs.
 #[derive(Debug, Default)]
@@ -18,12 +22,13 @@ fn number(name: &str) -> Option<u64> {
     std::env::var(name).ok()?.parse().ok()
 }
 
-/// Returns `0..count`, unless `SHOAL_SEEDS=<n>`, `SHOAL_SEEDS=<from>..<to>` or `SHOAL_SEED=<n>` is
-/// set.
+/// Returns `0..count`, or the first few of those seeds in the quick tier. `SHOAL_SEEDS=<n>`,
+/// `SHOAL_SEEDS=<from>..<to>` and `SHOAL_SEED=<n>` override the range in both tiers.
 pub fn seeds(count: u64) -> std::ops::Range<u64> {
     if let Some(seed) = number("SHOAL_SEED") {
         return seed..seed + 1;
     }
+    let count = by_tier(count.min(QUICK_SEEDS), count);
     let wanted = std::env::var("SHOAL_SEEDS").unwrap_or_else(|_| count.to_string());
     let (from, to) = wanted.split_once("..").unwrap_or(("0", &wanted));
     let seed = |text: &str| text.parse().expect("SHOAL_SEEDS is a count or a range");

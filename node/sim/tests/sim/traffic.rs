@@ -28,6 +28,7 @@ fn cluster_bus_sends_the_expected_number_of_packets_and_bytes_per_second() {
 
 /// Runs with `cluster-rosters no`.
 #[test]
+#[ignore = "slow"]
 fn redis_style_gossip_sends_the_expected_number_of_packets_and_bytes_per_second() {
     compare("redis", "hz 1\ncluster-rosters no\n");
 }

@@ -60,6 +60,7 @@ fn write_is_on_the_replica_when_the_client_receives_its_reply() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn restart_of_each_running_node_in_turn_loses_no_data() {
     let cluster = start();
     let () = cluster_client(&cluster).set("a", 1).unwrap();
@@ -70,6 +71,7 @@ fn restart_of_each_running_node_in_turn_loses_no_data() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn restart_of_the_whole_cluster_keeps_data_only_with_persistence() {
     for (config, value) in [("appendonly yes", Some(1)), ("appendonly no", None)] {
         let cluster = TestCluster::builder(3, 1).config(config).start().unwrap();
@@ -130,6 +132,7 @@ fn partitioned_primary_stops_serving_and_loses_its_unreplicated_write_on_heal() 
 }
 
 #[test]
+#[ignore = "slow"]
 fn repeated_failovers_under_load_lose_no_write() {
     let cluster = TestCluster::start(3, 2).unwrap();
     let mut redis = cluster_client(&cluster);

@@ -71,6 +71,7 @@ fn drop_closes_connections_even_of_paused_and_busy_nodes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn twenty_parallel_clusters_keep_their_own_data_and_ports_through_failovers() {
     let barrier = Barrier::new(20);
     let test = |number: u32, cluster: &TestCluster| {

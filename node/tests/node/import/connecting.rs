@@ -50,6 +50,7 @@ fn import_reads_a_tls_source_into_a_plain_target() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn follow_uses_separate_urls_and_authorities_for_the_source_and_the_target() {
     let (old, new) = (Authority::new(), Authority::new());
     let (_source, source_port) = start_source(&old);

@@ -180,6 +180,7 @@ fn follow_deletes_only_the_keys_of_a_flushed_shard_and_stops_at_a_resharding() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn follow_replays_flushes_swapped_databases_and_functions_and_reports_in_json() {
     let setup = Setup::new(&shoal());
     let load = |name: &str| {
@@ -279,6 +280,7 @@ fn follow_resumes_after_a_disconnect_and_deletes_missed_keys_after_a_full_resync
 }
 
 #[test]
+#[ignore = "slow"]
 fn follow_starts_over_after_a_failover_of_the_target_and_applies_each_write_once() {
     let source = Server::start(&SOURCE_OPTIONS);
     let nodes = Vec::from_iter((0..4).map(|_| Node::start(shoal(), &NODE_CONF)));
@@ -296,6 +298,7 @@ fn follow_starts_over_after_a_failover_of_the_target_and_applies_each_write_once
 }
 
 #[test]
+#[ignore = "slow"]
 fn keys_expire_again_after_follow_is_killed() {
     let setup = Setup::new(&shoal());
     setup.run(&["DEBUG SET-ACTIVE-EXPIRE 0"]);
@@ -327,6 +330,7 @@ fn doctor_reports_import_mode() {
 
 /// Denying the lease makes the import set the option, as it does on Valkey.
 #[test]
+#[ignore = "slow"]
 fn follow_starts_over_if_import_mode_is_interrupted() {
     for (permission, interruption) in [
         ("+client", "CLIENT IMPORT-LEASE ACQUIRE other 0"),
@@ -346,6 +350,7 @@ fn follow_starts_over_if_import_mode_is_interrupted() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn killed_follow_starts_over_only_with_flush() {
     let setup = Setup::new(&shoal());
     setup.run(&["MSET kept 1 revoked 1"]);
@@ -363,6 +368,7 @@ fn killed_follow_starts_over_only_with_flush() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn follow_repeated_after_a_cut_over_warns_and_does_not_advise_flush() {
     let setup = Setup::new(&shoal());
     setup.run(&["SET old 1"]);
@@ -410,6 +416,7 @@ subprocess.run(sys.argv[3:], stdin=terminal, timeout=120)
 }
 
 #[test]
+#[ignore = "slow"]
 fn follow_fails_if_a_client_writes_to_the_cluster_before_or_to_the_source_after_the_cut_over() {
     let setup = Setup::new(&shoal());
     let mut follower = setup.follow_until_ready(&[]);
@@ -425,6 +432,7 @@ fn follow_fails_if_a_client_writes_to_the_cluster_before_or_to_the_source_after_
 }
 
 #[test]
+#[ignore = "slow"]
 fn deletion_after_the_cut_over_fails_the_import_but_expiry_does_not() {
     let setup = Setup::new(&shoal());
     setup.run(&["SET consumed 1", "HSET hash a 1 b 2"]);
@@ -452,6 +460,7 @@ fn second_follow_into_the_same_cluster_is_refused_and_leaves_the_first_intact() 
 }
 
 #[test]
+#[ignore = "slow"]
 fn cut_over_waits_for_the_replicas_of_the_cluster() {
     let source = Server::start(&SOURCE_OPTIONS);
     let nodes = [(); 2].map(|()| Node::start(shoal(), &NODE_CONF));
@@ -488,6 +497,7 @@ fn follow_reports_keys_of_an_unsupported_type_and_copies_the_others() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn cached_scripts_are_not_copied_and_the_closing_message_says_so() {
     let setup = Setup::new(&shoal());
     let hash = setup.source.client().text(&["SCRIPT", "LOAD", "return 1"]);

@@ -26,6 +26,7 @@ fn cut_over_during_a_manual_failover(program: &Path) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn cut_over_during_a_manual_failover_of_shoal_waits_for_the_postponed_write() {
     cut_over_during_a_manual_failover(&shoal());
 }
@@ -50,6 +51,7 @@ fn cut_over_during_client_pause(program: &Path) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn cut_over_during_client_pause_completes_despite_a_postponed_write() {
     cut_over_during_client_pause(&shoal());
 }
@@ -63,6 +65,7 @@ fn cut_over_during_client_pause_of_a_peer_completes_despite_a_postponed_write() 
 }
 
 #[test]
+#[ignore = "slow"]
 fn refused_writes_delay_the_automatic_cut_over_but_not_a_requested_one() {
     let (source, target) = (Server::start(&OPTIONS), Cluster::start());
     source.ok(&["CONFIG", "SET", "min-replicas-to-write", "9"]);
@@ -75,6 +78,7 @@ fn refused_writes_delay_the_automatic_cut_over_but_not_a_requested_one() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn follow_of_a_source_that_restarts_empty_warns_or_fails_and_keeps_the_copy() {
     for (keeps, starts_over) in [(true, false), (true, true), (false, false)] {
         let (mut source, target) = (Server::start(&OPTIONS), Cluster::start());
@@ -99,6 +103,7 @@ fn follow_of_a_source_that_restarts_empty_warns_or_fails_and_keeps_the_copy() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn second_copy_of_a_shard_reports_each_verified_key_once() {
     let options = [&OPTIONS[..], &["--enable-debug-command", "yes"]].concat();
     let (source, target) = (Server::start(&options), Cluster::start());
@@ -113,6 +118,7 @@ fn second_copy_of_a_shard_reports_each_verified_key_once() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn lost_target_node_causes_a_warning_only_if_it_had_the_import_mode_option() {
     for (permission, warns) in [("+client", false), ("-client|import-lease", true)] {
         let (source, mut target) = (Server::start(&OPTIONS), Cluster::start());

@@ -61,6 +61,7 @@ fn start_source() -> Server {
 }
 
 #[test]
+#[ignore = "slow"]
 fn databases_that_info_omits_are_checked_copied_and_verified() {
     let source = start_source();
     for omitted in [KEYSPACE, &["db"], &["db3"]] {
@@ -94,6 +95,7 @@ fn source_without_keyspace_section_and_select_needs_databases_skip() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn cluster_whose_info_omits_cluster_enabled_is_copied_completely() {
     let (source, cluster) = (Cluster::start(), Cluster::start());
     for key in ["a", "b"] {

@@ -239,6 +239,7 @@ fn import_fails_if_the_source_is_a_replica_that_is_not_in_sync() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn import_fails_if_the_source_cluster_has_no_slots_or_is_migrating_a_slot() {
     let setup = Setup::of(Server::start_node(&["--save", ""]), Cluster::start());
     assert_fails(&setup.import(&[]), "serves no slots");
@@ -344,6 +345,7 @@ fn import_with_replace_removes_only_its_own_copies_of_deleted_keys() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn import_with_replace_removes_deleted_keys_of_a_source_cluster() {
     let (source, cluster, home) = (Cluster::start(), Cluster::start(), TempDir::new().unwrap());
     for key in ["a", "b", "c", "d"] {

@@ -58,6 +58,7 @@ fn source_with_stream(program: &Path) -> Server {
 }
 
 #[test]
+#[ignore = "slow"]
 fn backup_and_restore_keep_extended_stream_state() {
     let (source, target, home) = (Cluster::start(), Cluster::start(), tempdir().unwrap());
     create_stream("s", |args| source.text(args));

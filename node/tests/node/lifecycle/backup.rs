@@ -49,6 +49,7 @@ fn backup_of_redis_or_valkey_restores_keys_ttls_and_functions() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn backup_during_an_atomic_migration_restores_only_the_keys_of_the_owner() {
     let nodes = Cluster::form(start(&shoal(), 4)).nodes;
     nodes[0].ok(&["SET", "b", "current"]);
@@ -69,6 +70,7 @@ fn backup_during_an_atomic_migration_restores_only_the_keys_of_the_owner() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn backup_is_not_overwritten_and_a_damaged_one_is_not_restored() {
     let node = single_shard(&["cluster-databases 3"]);
     let dir = tempfile::tempdir().unwrap();
@@ -119,6 +121,7 @@ fn backup_is_refused_while_a_slot_is_open() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn interrupted_restore_resumes_only_on_the_same_cluster() {
     let (source, dir) = (single_shard(&[]), tempfile::tempdir().unwrap());
     let (mut client, value) = (source.client(), "v".repeat(100_000));
@@ -163,6 +166,7 @@ fn interrupted_restore_resumes_only_on_the_same_cluster() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn backup_needs_only_the_documented_rights() {
     let rights = "+cluster +info +psync +replconf";
     assert_contains!(MANUAL, rights);
@@ -255,6 +259,7 @@ fn standalone_redis_or_valkey_is_backed_up_restored_and_called() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn backup_with_keep_deletes_only_the_old_backups_of_its_source() {
     let (node, other) = (single_shard(&CONF), single_shard(&CONF));
     let home = tempfile::tempdir().unwrap();

@@ -13,6 +13,7 @@ fn shell(script: &str, variables: &[(&str, &str)]) -> (bool, String) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn password_change_of_the_manual_completes_after_nodes_were_down() {
     let mut nodes = Cluster::form(start(&shoal(), 4)).nodes;
     let (member, old) = (nodes[0].address(), "old-secret");

@@ -46,6 +46,7 @@ fn assert_unchanged(args: &[&str], nodes: &[&Node], difference: &str) -> String 
 }
 
 #[test]
+#[ignore = "slow"]
 fn node_without_users_password_aof_databases_or_masterauth_gets_no_data_until_it_is_fixed() {
     let user = "user app on >secret ~app:* -@all +get";
     let rows: [(&[&str], &[&str], &str); 5] = [
@@ -83,6 +84,7 @@ fn node_without_users_password_aof_databases_or_masterauth_gets_no_data_until_it
 }
 
 #[test]
+#[ignore = "slow"]
 fn rebalance_moves_no_slot_to_a_shard_without_the_users_or_the_aof() {
     let nodes = [&["appendonly yes", "user app on >secret"][..], &[]].map(start_with);
     let [member, new] = nodes.each_ref().map(Node::address);

@@ -125,6 +125,7 @@ fn assert_nothing_lost(report: &crate::harness::load::Report, member: &Node) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn cluster_under_writes_grows_heals_shrinks_and_is_restored_without_losing_a_write() {
     let mut nodes = start(&shoal(), 11);
     let address = Vec::from_iter(nodes.iter().map(Node::address));
@@ -292,6 +293,7 @@ fn password_rotation_of_the_manual_accepts_both_passwords_in_between() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn create_adds_new_nodes_through_one_member_to_the_shard_with_a_dead_replica() {
     let mut nodes = Cluster::start(&CONF).nodes;
     let dead = nodes[4].id();
@@ -309,6 +311,7 @@ fn create_adds_new_nodes_through_one_member_to_the_shard_with_a_dead_replica() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn nodes_at_one_address_are_spread_over_availability_zones() {
     let start_in = |zone: &str| {
         let zone = format!("availability-zone {zone}");
@@ -362,6 +365,7 @@ fn slots_move_to_valkey_key_by_key_if_several_databases_are_in_use() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn call_on_primaries_skips_a_dead_primary_that_has_been_replaced() {
     let mut nodes = Cluster::start(&CONF).nodes;
     nodes[1].kill();

@@ -36,6 +36,7 @@ fn replica_is_promoted_and_the_former_primary_is_removed_by_the_beginning_of_its
 }
 
 #[test]
+#[ignore = "slow"]
 fn commands_of_doctor_restore_a_lost_majority_and_a_removed_node_that_returns_is_reported() {
     let mut nodes = Cluster::start(&["cluster-node-timeout 2000", CONF[2]]).nodes;
     let [member, dead] = [0, 1].map(|index| nodes[index].address());
@@ -72,6 +73,7 @@ fn commands_of_doctor_restore_a_lost_majority_and_a_removed_node_that_returns_is
 }
 
 #[test]
+#[ignore = "slow"]
 fn remedies_of_a_plan_and_of_doctor_keep_the_user() {
     let nodes = Cluster::start(&[CONF[2], "user admin on >secret ~* &* +@all"]).nodes;
     let (member, replica) = (nodes[0].address(), nodes[3].address());

@@ -376,6 +376,7 @@ fn replica_of_valkey_9_follows_cluster_flushslot() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn trimslots_deletes_keys_only_in_slots_that_the_node_does_not_own() {
     let cluster = cluster_of(&shoal());
     let (owner, other) = (&cluster.nodes[0], &cluster.nodes[1]);

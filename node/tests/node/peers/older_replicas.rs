@@ -249,6 +249,7 @@ impl Deployment {
 }
 
 #[test]
+#[ignore = "slow"]
 fn commands_newer_than_redis_7_0_replicate_correctly_to_shoal() {
     Deployment::start(&[], false).run_cases(&cases(WITHOUT_FIELD_TTLS));
 }

@@ -55,6 +55,7 @@ fn node_redis_follows_a_failover() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn redis_crate_follows_a_failover() {
     let mut deployment = Deployment::start();
     let url = |port| format!("redis://127.0.0.1:{port}");
@@ -128,6 +129,7 @@ fn predis_does_not_read_from_a_replica_without_data() {
 /// chooses among all replicas that lack the field `s-down-time`. `.ci/rueidis` runs the client
 /// itself.
 #[test]
+#[ignore = "slow"]
 fn handshake_and_replica_selection_of_rueidis_work_after_a_failover() {
     let mut deployment = Deployment::start();
     let primary = deployment.fail_over().port;

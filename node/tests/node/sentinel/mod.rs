@@ -161,6 +161,7 @@ fn sentinel_failover_promotes_the_replica_notifies_subscribers_and_closes_client
 }
 
 #[test]
+#[ignore = "slow"]
 fn import_follow_copies_all_databases_and_the_tools_see_the_cluster() {
     let (deployment, source) = (
         Deployment::start(),
@@ -184,6 +185,7 @@ fn import_follow_copies_all_databases_and_the_tools_see_the_cluster() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn import_follows_a_failover_behind_a_sentinel_port_and_refuses_one_as_the_target() {
     let (mut deployment, target) = (Deployment::start(), Server::start_node(&[]));
     let (mut client, sentinel_port) = (target.client(), deployment.nodes[0].port + 1);

@@ -47,6 +47,7 @@ fn voters(node: &Node) -> Voters {
 }
 
 #[test]
+#[ignore = "slow"]
 fn primary_replica_and_arbiter_are_created_and_examined() {
     let port = free_port();
     let mut nodes = start(&["cluster-arbiter yes", &format!("metrics-port {port}"), ""]);
@@ -88,6 +89,7 @@ fn browser_shows_the_voters_and_the_arbiter() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn create_adds_an_arbiter_and_voters_to_a_running_cluster_and_warns_of_a_shared_zone() {
     let zone = "availability-zone a";
     let nodes = start(&[zone, zone, "cluster-arbiter yes\navailability-zone b"]);

@@ -33,6 +33,7 @@ fn slots_move_under_writes_with_io_threads() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn slots_move_over_tls_with_a_restricted_user() {
     let authority = Authority::new();
     let start = |_| {

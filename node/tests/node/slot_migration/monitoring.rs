@@ -17,6 +17,7 @@ fn metric(node: &Node, name: &str) -> u64 {
 }
 
 #[test]
+#[ignore = "slow"]
 fn metrics_report_the_progress_and_the_outcome_of_migrations() {
     let shoal = shoal();
     let pair = Pair::start([&shoal; 4], &[]);

@@ -308,6 +308,7 @@ fn redis_cli_accepts_and_presents_a_self_signed_certificate() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn self_signed_certificate_works_as_server_client_and_ca() {
     let mut authority = self_signed();
     let args = ["--save", "", "--tls-replication", "yes"];

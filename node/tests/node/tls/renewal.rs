@@ -78,6 +78,7 @@ fn renewed_certificate_is_loaded_and_its_expiry_is_reported() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn unusable_files_are_not_loaded_until_they_are_repaired() {
     fn truncate(path: PathBuf) {
         let text = fs::read_to_string(&path).unwrap();

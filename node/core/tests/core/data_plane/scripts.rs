@@ -213,6 +213,7 @@ fn script_kill_after_write_returns_unkillable() {
 
 /// The clock is frozen during a script for consistency, but some scripts poll `TIME` in a loop.
 #[test]
+#[ignore = "slow"]
 fn time_command_in_a_script_returns_a_frozen_time_unless_the_script_is_slow() {
     let (mut rig, [client]) = Rig::standalone("busy-reply-threshold 10").with_clients();
     let now = "local function now() local t = redis.call('time') return t[1] * 1000000 + t[2] end ";

@@ -62,6 +62,7 @@ fn busy_large_value_is_sent_once_and_never_locked() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn large_value_is_sent_in_bounded_pieces() {
     for family in &FAMILIES {
         for (encoding, piece) in ENCODINGS.into_iter().zip([16 * 1024, 64 * 1024]) {

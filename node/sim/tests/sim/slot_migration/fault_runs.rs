@@ -9,7 +9,7 @@ use shoal_sim::MigrationRun;
 
 use crate::seeds::{run_half, run_seeds};
 
-/// The default number of seeds.
+/// The number of seeds in the full tier.
 const SEEDS: u64 = 200;
 /// The number of protocol steps at which a run can aim its fault.
 const STEPS: usize = 9;

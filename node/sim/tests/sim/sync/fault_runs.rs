@@ -8,7 +8,7 @@ use shoal_sim::{SimError, SyncRun};
 
 use crate::seeds::{run_half, run_seeds};
 
-/// The default number of seeds.
+/// The number of seeds in the full tier.
 const SEEDS: u64 = 300;
 
 fn run(parity: u64) {

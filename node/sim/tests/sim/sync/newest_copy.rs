@@ -152,6 +152,7 @@ fn newer_copy_outside_the_set_is_not_overwritten() {
 
 /// The delays cover the proposal, its commit, and the resyncs that follow.
 #[test]
+#[ignore = "slow"]
 fn interrupted_promotion_still_ends_with_the_newest_copy() {
     let faults: [(&[HostId], bool); 5] = [
         (&[B], true),

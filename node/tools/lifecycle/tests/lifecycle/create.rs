@@ -42,6 +42,7 @@ fn start(seed: u64, count: usize) -> Harness {
 }
 
 #[test]
+#[ignore = "slow"]
 fn creation_completes_after_a_kill_at_any_step() {
     for (count, voters, is_sync, layout) in SHAPES {
         let goal = create(&HOSTS[..count], voters, is_sync);
@@ -50,6 +51,7 @@ fn creation_completes_after_a_kill_at_any_step() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn creation_completes_after_a_restart_of_a_node_at_any_step() {
     // A restarted primary may be failed over, so only the nodes and slots of each shard are fixed.
     let shards = |layout: &str| {

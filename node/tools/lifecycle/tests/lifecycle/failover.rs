@@ -144,6 +144,7 @@ fn takeover_ends_when_the_cluster_serves_or_warns_that_it_will_not() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn lost_majority_of_the_voters_needs_their_reset_which_survives_kills() {
     let prepare = |_| {
         let mut harness = Harness::with_sync(0);
@@ -166,6 +167,7 @@ fn lost_majority_of_the_voters_needs_their_reset_which_survives_kills() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn reset_of_the_voters_completes_after_a_survivor_restarts_at_any_step() {
     let prepare = |_| {
         let mut harness = Harness::with_sync(0);

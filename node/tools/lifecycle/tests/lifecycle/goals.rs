@@ -205,6 +205,7 @@ fn lost_shard_is_replaced_only_by_force() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn forced_replacement_without_a_majority_promotes_the_surviving_replica() {
     let mut harness = Harness::new(13);
     harness.reach(&Goal::RemoveShard(member(C)));

@@ -88,6 +88,7 @@ fn rebalance_completes_after_a_kill_at_any_step() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn migration_key_by_key_completes_after_a_kill_at_any_step() {
     let slots = (0..).map(|index| Slot::of_key(key(index).as_bytes()));
     let slots = Box::new(slots.filter(|slot| slot.get() < 5461).take(2).collect());
@@ -102,16 +103,19 @@ fn migration_key_by_key_completes_after_a_kill_at_any_step() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn remove_shard_named_by_its_primary_completes_after_a_kill_at_any_step() {
     kill_at_every_step(|_| {}, &Goal::RemoveShard(member(B)), "A:8192+D C:8192+F");
 }
 
 #[test]
+#[ignore = "slow"]
 fn remove_shard_named_by_a_replica_completes_after_a_kill_at_any_step() {
     kill_at_every_step(|_| {}, &Goal::RemoveShard(member(E)), "A:8192+D C:8192+F");
 }
 
 #[test]
+#[ignore = "slow"]
 fn remove_shard_with_a_dead_replica_completes_after_a_kill_at_any_step() {
     kill_at_every_step(
         |it| it.kill(E),
@@ -121,6 +125,7 @@ fn remove_shard_with_a_dead_replica_completes_after_a_kill_at_any_step() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn remove_shard_after_a_failover_completes_after_a_kill_at_any_step() {
     let fail_over = |harness: &mut Harness| {
         harness.kill(B);
@@ -133,16 +138,19 @@ fn remove_shard_after_a_failover_completes_after_a_kill_at_any_step() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn replacement_of_a_running_primary_completes_after_a_kill_at_any_step() {
     kill_at_every_step(|_| {}, &replace(B, false), "A:5461+D C:5462+F X:5461+E");
 }
 
 #[test]
+#[ignore = "slow"]
 fn replacement_of_a_running_replica_completes_after_a_kill_at_any_step() {
     kill_at_every_step(|_| {}, &replace(E, false), "A:5461+D B:5461+X C:5462+F");
 }
 
 #[test]
+#[ignore = "slow"]
 fn replacement_of_a_dead_primary_completes_after_a_kill_at_any_step() {
     kill_at_every_step(
         |it| it.kill(B),
