@@ -49,7 +49,8 @@ fn run_all(create: fn(u64) -> CommandRun) {
     );
     assert!(
         failed.is_empty(),
-        "failed seeds: {failed:?}\nreplay: SHOAL_SEED=<n> cargo test -p shoal-sim {}",
+        "failed seeds: {failed:?}\nreplay: SHOAL_SEED=<n> cargo test -p shoal-sim {} \
+         -- --include-ignored",
         std::thread::current().name().unwrap_or_default()
     );
     if runs >= SEEDS {

@@ -51,7 +51,8 @@ pub fn run_seeds(seeds: impl IntoIterator<Item = u64>, run: impl Fn(u64) -> Outc
             let name = std::thread::current().name().map(str::to_owned);
             let name = name.unwrap_or_default();
             panic!(
-                "{}\n{error}\nreplay: SHOAL_SEED={seed} cargo test -p shoal-sim {name}",
+                "{}\n{error}\nreplay: SHOAL_SEED={seed} cargo test -p shoal-sim {name} \
+                 -- --include-ignored",
                 outcome.log
             );
         }

@@ -3,7 +3,7 @@
 //! file.
 //!
 //! Large clusters are slow, so only the small ones run by default. To compare up to 300 nodes, run
-//! `SHOAL_NODES=300 cargo test --release -p shoal-sim --test sim traffic::`.
+//! `SHOAL_NODES=300 cargo test --release -p shoal-sim --test sim traffic:: -- --include-ignored`.
 
 use core::time::Duration;
 
