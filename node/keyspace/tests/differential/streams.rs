@@ -6,9 +6,10 @@
 use rand_core::Rng;
 use rand_pcg::Pcg64Mcg;
 use shoal_resp::Frame;
+use shoal_testkit::VALKEY_9;
 use shoal_testkit::differential::{Family, frame, is_of_7_0, pick};
 
-use crate::compare::compare;
+use crate::compare::{compare, compare_newer};
 
 /// Templates of random commands. Placeholders: `k` key, `j` ID, `r` range bound, `g` group, `c`
 /// consumer, `n` small number, `t` min-idle-time, `f` field.
@@ -208,6 +209,21 @@ const SINCE_7_2: &[&str] = &[
 #[ignore = "needs redis-server"]
 fn stream_replies_match_redis() {
     compare(family());
+}
+
+/// Redis 8.8 is not the reference here, because its `XINFO` replies have more fields.
+#[test]
+#[ignore = "needs Valkey 9"]
+fn stream_replies_match_valkey_9() {
+    let templates = [TEMPLATES, SINCE_7_2].concat().leak();
+    compare_newer(
+        &VALKEY_9,
+        Family {
+            templates,
+            same,
+            ..family()
+        },
+    );
 }
 
 pub(crate) fn family() -> Family {

@@ -5,9 +5,10 @@ use rand_pcg::Pcg64Mcg;
 use shoal_rdb::listpack::{Element, ListpackRef};
 use shoal_rdb::{Limits, Value, dump};
 use shoal_resp::Frame;
+use shoal_testkit::REDIS_8_8;
 use shoal_testkit::differential::{Family, frame, is_of_7_0, pick};
 
-use crate::compare::compare;
+use crate::compare::{compare, compare_newer};
 
 /// Templates of random commands. Placeholders: `s` score, `m` member, `r` score bound, `x`
 /// lexicographic bound, `w` weight, `n` count, `L` key whose members all have the same score.
@@ -250,6 +251,20 @@ fn sorted_set_replies_match_redis() {
         templates: [TEMPLATES, since].concat().leak(),
         ..FAMILY
     });
+}
+
+/// Valkey is not the reference here, because it rejects some hexadecimal scores that Redis accepts.
+#[test]
+#[ignore = "needs Redis 8.8"]
+fn sorted_set_replies_match_redis_8_8() {
+    let templates = [TEMPLATES, SINCE_7_2].concat().leak();
+    compare_newer(
+        &REDIS_8_8,
+        Family {
+            templates,
+            ..FAMILY
+        },
+    );
 }
 
 /// Compares random samples by length, DUMP payloads by content, and doubles by value. Redis 7.0,
