@@ -148,7 +148,6 @@ fn migrate_key_by_key(program: &Path) {
 }
 
 #[test]
-#[ignore = "slow"]
 fn pipelines_during_a_key_by_key_migration_get_only_correct_replies() {
     migrate_key_by_key(&shoal());
 }

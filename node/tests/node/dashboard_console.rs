@@ -158,7 +158,6 @@ fn check_charts(program: &Path) {
 }
 
 #[test]
-#[ignore = "slow"]
 fn charts_omit_polling_measure_latency_on_the_server_and_have_gaps() {
     check_charts(&shoal());
 }

@@ -100,7 +100,6 @@ fn ping_tool_succeeds_with_a_warning_if_its_user_may_not_run_info() {
 }
 
 #[test]
-#[ignore = "slow"]
 fn rolling_restart_gated_on_readiness_causes_no_clusterdown() {
     let mut cluster = Cluster::start(&[
         "cluster-node-timeout 5000",

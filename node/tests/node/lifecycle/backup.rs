@@ -259,7 +259,6 @@ fn standalone_redis_or_valkey_is_backed_up_restored_and_called() {
 }
 
 #[test]
-#[ignore = "slow"]
 fn backup_with_keep_deletes_only_the_old_backups_of_its_source() {
     let (node, other) = (single_shard(&CONF), single_shard(&CONF));
     let home = tempfile::tempdir().unwrap();

@@ -84,7 +84,6 @@ fn node_without_users_password_aof_databases_or_masterauth_gets_no_data_until_it
 }
 
 #[test]
-#[ignore = "slow"]
 fn rebalance_moves_no_slot_to_a_shard_without_the_users_or_the_aof() {
     let nodes = [&["appendonly yes", "user app on >secret"][..], &[]].map(start_with);
     let [member, new] = nodes.each_ref().map(Node::address);

@@ -20,7 +20,6 @@ fn limit(node: &Node, headroom: u64) {
 }
 
 #[test]
-#[ignore = "slow"]
 fn plan_that_would_evict_keys_is_refused_unless_eviction_is_allowed() {
     let nodes = start(&shoal(), 3);
     create(&nodes[..2]);

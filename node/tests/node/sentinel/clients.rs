@@ -55,7 +55,6 @@ fn node_redis_follows_a_failover() {
 }
 
 #[test]
-#[ignore = "slow"]
 fn redis_crate_follows_a_failover() {
     let mut deployment = Deployment::start();
     let url = |port| format!("redis://127.0.0.1:{port}");
