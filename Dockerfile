@@ -18,7 +18,8 @@ RUN cargo build --release --locked && strip -o /shoal target/release/shoal
 FROM docker.io/library/debian:bookworm-slim AS ready
 COPY target/release/shoal /shoal
 
-FROM ${BINARY} AS binary
+# The default is repeated because podman 4.3 otherwise skips the `compiled` stage as unused.
+FROM ${BINARY:-compiled} AS binary
 
 FROM docker.io/library/debian:bookworm-slim
 RUN groupadd -r -g 999 shoal && useradd -r -g shoal -u 999 -d /data shoal \
