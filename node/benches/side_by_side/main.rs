@@ -213,12 +213,10 @@ fn compare_pipelines(
 ) -> Result<Vec<f64>, Box<dyn Error>> {
     let mut ratios = Vec::new();
     for pipeline in PIPELINES {
+        // A command without a pipeline takes about ten times as long.
+        let commands = scale.commands / if pipeline == 1 { 6 } else { 1 };
         let cpu = Comparison::measure(sides, scale.runs, |side| {
-            Ok(vec![side.cpu_per_command(
-                operation,
-                pipeline,
-                scale.commands,
-            )?])
+            Ok(vec![side.cpu_per_command(operation, pipeline, commands)?])
         })?;
         println!(
             "{}",
