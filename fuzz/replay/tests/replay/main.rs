@@ -171,7 +171,7 @@ targets! {
         cluster_auth "../../../fuzz_targets/gossip/cluster_auth.rs"
         coordinator "../../../fuzz_targets/gossip/coordinator/main.rs"
         nodes_conf "../../../fuzz_targets/gossip/nodes_conf.rs"
-        record "../../../fuzz_targets/gossip/record.rs"
+        record "../../../fuzz_targets/gossip/record/main.rs"
     }
     "replication" {
         aof_log "../../../fuzz_targets/replication/aof_log.rs"
@@ -186,7 +186,7 @@ targets! {
         rdb_lzf "../../../fuzz_targets/replication/rdb_lzf.rs"
         rdb_stream "../../../fuzz_targets/replication/rdb_stream.rs"
         slot_migration "../../../fuzz_targets/replication/slot_migration.rs"
-        sync_set "../../../fuzz_targets/replication/sync_set.rs"
+        sync_set "../../../fuzz_targets/replication/sync_set/main.rs"
     }
     "node" {
         acl_rules "../../../fuzz_targets/node/acl_rules.rs"
