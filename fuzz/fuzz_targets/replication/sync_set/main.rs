@@ -1,225 +1,111 @@
-//! Fuzzes a primary's sync set with four replicas, a clock, and an ideal cluster record.
+//! Fuzzes synchronous replication in a shard of four nodes, with a clock and an ideal cluster
+//! record.
 //!
-//! The search in `shoal-coordinator` covers every short sequence of events without a clock. This
-//! target covers long ones, and liveness. These properties must hold:
+//! Each node runs a `SyncNode` and a `ClaimKeeper`. At first, node 0 is the primary, its sync set
+//! is empty, the minimum is 1, and no replica is connected. The search in `shoal-coordinator`
+//! covers every short sequence of events without a clock. This target covers long ones, and
+//! liveness. Besides the rules of `sync_driver`, these properties must hold:
 //!
-//! - Every node that is or may become a member has acknowledged the commit offset.
-//! - The commit offset never decreases, and advances only with the minimum number of replicas.
-//! - A barrier lies beyond the end of the stream.
-//! - A proposal includes the primary, is the only one for its revision, and removes no member that
-//!   the minimum requires.
-//! - Once the faults end, all replicas join, all barriers commit, and the markers stop.
+//! - The replies are linearizable.
+//! - The primary, and every node that is or may become electable, has all acknowledged writes.
+//! - Once the faults end, the shard either has no electable member, or all replicas join, all
+//!   replies are sent, and the markers stop.
+//!
+//! The input is a script (`shared/script.rs`). For example, `t0 i3 w0 t9` lets all replicas join,
+//! and then commits a write by removing node 3 from the set.
+//!
+//! | Step | Effect |
+//! | --- | --- |
+//! | `tN` | Does all pending work that is not stalled, then does so for N ticks of 100 ms |
+//! | `yN` | Advances the time by N ticks, and does no pending work |
+//! | `iA`, `jA`, `J` | Stalls the links and the record updates of A, the disk of A, or the voters |
+//! | `uA`, `U` | Ends the stalls of A, or all stalls |
+//! | `wA`, `rA` | Executes a write or a read on A |
+//! | `cAB`, `CAB` | Connects A to B, with a partial resync if possible or with a full resync |
+//! | `LAB` | Delivers to B a late handshake from the previous process of A |
+//! | `gA` | Lets A discard its data for a snapshot, load that snapshot, or receive the stream |
+//! | `aA` | Delivers the acknowledgments of A |
+//! | `xA`, `XA` | Closes the link of A at the replica's end, or its oldest one at the other end |
+//! | `sA` | Syncs or rewrites the AOF of A, which also ends its startup |
+//! | `fA`, `FA` | Performs the next operation on the incarnation file of A, or fails it |
+//! | `AA`, `eA` | Toggles `appendfsync always` or `sync-eligible` on A |
+//! | `SAB` | Makes A suspect B |
+//! | `pA` | Makes A propose its promotion |
+//! | `dN`, `D` | Commits the Nth undecided proposal, or invalidates all of them |
+//! | `mN` | Sets `min-sync-replicas` in the record |
+//! | `lA` | Lets A learn the record |
+//! | `WA` | Makes A delete its data |
+//! | `qA`, `QA` | Starts or cancels a clean shutdown of A |
+//! | `kA`, `KA` | Restarts A with its synced AOF, or without any |
+//! | `TA` | Restarts A after a clean shutdown, with an AOF that has lost its last write |
 #![no_main]
 
-use std::collections::BTreeMap;
-use std::time::Duration;
+mod node;
+#[path = "../../shared/script.rs"]
+mod script;
+mod shard;
+#[allow(dead_code, reason = "other targets use the rest")]
+#[path = "../../shared/stream.rs"]
+mod stream;
+#[path = "../../shared/sync_driver.rs"]
+mod sync_driver;
+mod voters;
 
-use libfuzzer_sys::arbitrary::{self, Arbitrary};
 use libfuzzer_sys::fuzz_target;
-use shoal_replication::{ShardState, SyncIdentity, SyncMembers, SyncNode, SyncRequest, SyncSet};
-use shoal_slots::{Epoch, Incarnation, Instant, NodeId, ReplOffset, ShardId};
+use shoal_replication as replication;
+use shoal_slots::NodeId;
 
-const REPLICAS: u8 = 4;
-const PRIMARY: NodeId = NodeId::ZERO;
-const TIMEOUT: Duration = Duration::from_secs(1);
-const STEPS_MAX: usize = 500;
+use node::{Node, Recovery};
+use script::Script;
+use shard::{Shard, Stalls};
 
-/// A `u8` selects a replica or a link, modulo their number.
-#[derive(Arbitrary, Debug)]
-enum Step {
-    /// Advances the time by this multiple of 10 ms.
-    Wait(u8),
-    /// Executes a write of this many bytes, or a read.
-    Execute(u8),
-    /// Syncs the primary's stream to its disk.
-    Fsync,
-    /// Acknowledges all but the last `lag` bytes.
-    Acknowledge {
-        link: u8,
-        lag: u8,
-    },
-    AcknowledgeAll,
-    /// Opens a link. A `late` handshake comes from the replica's previous incarnation.
-    Connect {
-        replica: u8,
-        is_eligible: bool,
-        late: bool,
-    },
-    Disconnect(u8),
-    /// Gives a replica a new incarnation, and leaves its links half-open.
-    Restart(u8),
-    Suspect(u8),
-    /// Changes the revision, with or without the proposed members.
-    Decide(bool),
-    SetMinimum(u8),
+/// The number of nodes.
+const SIZE: usize = 4;
+
+fn id(node: usize) -> NodeId {
+    NodeId::parse(&[b'a' + node as u8; 40]).unwrap()
 }
 
-fn id(replica: u8) -> NodeId {
-    NodeId::parse(&[b'a' + replica % REPLICAS; 40]).unwrap()
+fn step(shard: &mut Shard, letter: u8, script: &mut Script<'_>) -> bool {
+    let mut node = || script.index(SIZE);
+    match letter {
+        b't' => shard.run(script.digit()),
+        b'y' => shard.wait(script.digit()),
+        b'i' => shard.stalls.networks[node()] = true,
+        b'j' => shard.stalls.disks[node()] = true,
+        b'J' => shard.stalls.voters = true,
+        b'u' => shard.stalls.end(node()),
+        b'U' => shard.stalls = Stalls::default(),
+        b'w' | b'r' => shard.execute(node(), letter == b'w'),
+        b'c' | b'C' => _ = shard.connect((node(), node()), letter == b'C'),
+        b'L' => shard.deliver_late_handshake((node(), node())),
+        b'g' => _ = shard.receive(node()),
+        b'a' => _ = shard.acknowledge(node()),
+        b'x' => shard.abandon_link(node()),
+        b'X' => shard.close_oldest_link(node()),
+        b's' => _ = shard.input(node(), Node::fsync),
+        b'f' | b'F' => _ = shard.input(node(), |it| it.update_file(letter == b'f')),
+        b'A' => shard.input(node(), |it| it.syncs_always ^= true),
+        b'e' => shard.input(node(), |it| it.is_eligible ^= true),
+        b'S' => shard.input(node(), |it| it.suspect(Some(id(node())))),
+        b'p' => shard.propose_promotion(node()),
+        b'd' => _ = shard.voters.decide(script.digit()),
+        b'D' => shard.voters.invalidate(),
+        b'm' => shard.voters.state.min_replicas = script.index(SIZE),
+        b'l' => _ = shard.learn(node()),
+        b'W' => shard.input(node(), Node::delete_data),
+        b'q' => shard.input(node(), Node::begin_shutdown),
+        b'Q' => shard.input(node(), Node::cancel_shutdown),
+        b'k' => shard.restart(node(), Recovery::Synced),
+        b'K' => shard.restart(node(), Recovery::Nothing),
+        b'T' => shard.restart(node(), Recovery::Truncated),
+        _ => return false,
+    }
+    true
 }
 
-struct Shard {
-    node: SyncNode,
-    now: Instant,
-    end: ReplOffset,
-    stored: ReplOffset,
-    barrier: ReplOffset,
-    committed: ReplOffset,
-    proposal: Option<SyncMembers>,
-    links: Vec<SyncIdentity>,
-    /// For each replica, the end of the stream when each of its earlier incarnations stopped.
-    stopped_at: BTreeMap<NodeId, Vec<ReplOffset>>,
-    acked: BTreeMap<(NodeId, Incarnation), ReplOffset>,
-}
-
-impl Shard {
-    fn new() -> Self {
-        let state = ShardState::new(ShardId::parse(&[b'1'; 40]).unwrap(), PRIMARY, Epoch(1));
-        let mut node = SyncNode::new(PRIMARY, Incarnation(0), state);
-        node.advance(Instant::ORIGIN, true);
-        Self {
-            node,
-            now: Instant::ORIGIN,
-            end: ReplOffset(0),
-            stored: ReplOffset(0),
-            barrier: ReplOffset(0),
-            committed: ReplOffset(0),
-            proposal: None,
-            links: Vec::new(),
-            stopped_at: (0..REPLICAS).map(|it| (id(it), Vec::new())).collect(),
-            acked: BTreeMap::new(),
-        }
-    }
-
-    fn set(&mut self) -> &mut SyncSet {
-        self.node.set_mut().unwrap()
-    }
-
-    fn execute(&mut self, step: &Step) {
-        let (now, end) = (self.now, self.end);
-        let index = |link: u8| usize::from(link).checked_rem(self.links.len());
-        match *step {
-            Step::Wait(time) => self.now += Duration::from_millis(10) * time.into(),
-            Step::Execute(len) => {
-                let end = end.advance(len.into());
-                (self.end, self.barrier) = (end, self.set().barrier(end));
-                assert!(self.barrier > end);
-            }
-            Step::Fsync => self.stored = end,
-            Step::Acknowledge { link, lag } => {
-                if let Some(index) = index(link) {
-                    self.acknowledge(index, ReplOffset(end.0.saturating_sub(lag.into())));
-                }
-            }
-            Step::AcknowledgeAll => (0..self.links.len()).for_each(|it| self.acknowledge(it, end)),
-            Step::Connect {
-                replica,
-                is_eligible,
-                late,
-            } => {
-                let current = self.stopped_at[&id(replica)].len() as u64;
-                let incarnation = Incarnation(current.saturating_sub(late.into()));
-                let identity = SyncIdentity::new(id(replica), incarnation, Epoch(1), is_eligible);
-                self.set().connect(now, &identity, end);
-                self.links.push(identity);
-            }
-            Step::Disconnect(link) => {
-                if let Some(identity) = index(link).map(|it| self.links.remove(it)) {
-                    self.set().disconnect(now, &identity);
-                }
-            }
-            Step::Restart(replica) => self.stopped_at.get_mut(&id(replica)).unwrap().push(end),
-            Step::Suspect(replica) => self.set().set_suspects(|node| *node == id(replica)),
-            Step::Decide(is_applied) => {
-                let mut state = self.node.shard().clone();
-                let proposal = self.proposal.take().filter(|_| is_applied);
-                state.members = proposal.unwrap_or(state.members);
-                state.revision += 1;
-                self.node.handle_shard(now, state);
-            }
-            Step::SetMinimum(count) => {
-                let mut state = self.node.shard().clone();
-                state.min_replicas = (count % (REPLICAS + 1)).into();
-                self.node.handle_shard(now, state);
-            }
-        }
-        self.advance();
-        self.check();
-    }
-
-    fn acknowledge(&mut self, link: usize, offset: ReplOffset) {
-        let (now, end, replica) = (self.now, self.end, self.links[link]);
-        let stopped_at = self.stopped_at[&replica.node].get(replica.incarnation.0 as usize);
-        let offset = stopped_at.map_or(offset, |last| offset.min(*last));
-        let acked = self.acked.entry((replica.node, replica.incarnation));
-        acked
-            .and_modify(|it| *it = offset.max(*it))
-            .or_insert(offset);
-        self.set().acknowledge(now, &replica, offset, end);
-    }
-
-    fn advance(&mut self) {
-        let (now, start, stored) = (self.now, self.end, self.stored);
-        self.node.advance(now, true);
-        let set = self.node.set_mut().unwrap();
-        if set.needs_marker(start) || set.announce_at().is_some_and(|at| at <= now) {
-            self.end = start.advance(1);
-            set.marker_appended(start..self.end);
-        }
-        set.advance(now, self.end, stored, TIMEOUT);
-        assert!(set.poll_timeout().is_none_or(|at| at > now));
-    }
-
-    fn check(&mut self) {
-        let (request, committed) = (self.node.poll_request(), self.set().committed());
-        let state = self.node.shard();
-        if let Some((revision, request)) = request {
-            let SyncRequest::SetMembers(members) = request else {
-                panic!("a primary that leads has requested {request:?}");
-            };
-            assert!(revision == state.revision && self.proposal.is_none());
-            assert!(members.contains_key(&PRIMARY) && members != state.members);
-            let may_be_small = !state.members.is_empty() && members.len() >= state.members.len();
-            assert!(members.len() > state.min_replicas || may_be_small);
-            self.proposal = Some(members);
-        }
-        assert!(self.committed <= committed && committed <= self.stored);
-        assert!(self.committed == committed || state.members.len() > state.min_replicas);
-        self.committed = committed;
-        let members = state.members.iter().chain(self.proposal.iter().flatten());
-        for (node, incarnation) in members.filter(|(node, _)| **node != PRIMARY) {
-            let acked = self.acked.get(&(*node, *incarnation));
-            assert!(acked >= Some(&committed), "{node} lacks committed data");
-        }
-    }
-
-    fn check_recovery(&mut self) {
-        for replica in 0..REPLICAS {
-            self.execute(&Step::Connect {
-                replica,
-                is_eligible: true,
-                late: false,
-            });
-        }
-        for _ in 0..10 {
-            self.execute(&Step::Fsync);
-            self.execute(&Step::AcknowledgeAll);
-            self.execute(&Step::Decide(true));
-            self.execute(&Step::Wait(30));
-        }
-        let replicas = self.stopped_at.iter().map(|(node, it)| (*node, it.len()));
-        let nodes = replicas.chain([(PRIMARY, 0)]);
-        let all: SyncMembers = nodes.map(|(id, it)| (id, Incarnation(it as u64))).collect();
-        assert_eq!((&self.node.shard().members, &self.proposal), (&all, &None));
-        assert!(self.barrier <= self.committed && self.committed == self.end);
-        assert!(self.set().announce_at().is_none() && !self.set().lacks_replicas());
-    }
-}
-
-fuzz_target!(|steps: Vec<Step>| {
+fuzz_target!(|data: &[u8]| {
     let mut shard = Shard::new();
-    for step in steps.iter().take(STEPS_MAX) {
-        shard.execute(step);
-    }
+    Script::run(data, |letter, script| step(&mut shard, letter, script));
     shard.check_recovery();
 });
