@@ -3,19 +3,20 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use shoal_coordinator::{ManualKind, Notice, PrimaryLink};
-use shoal_gossip::Gossip;
+use shoal_coordinator::{Coordinator, ManualKind, Notice, PrimaryLink};
 use shoal_gossip::nodes_conf::NodesConf;
 use shoal_gossip::wire::{Body, Packet};
+use shoal_gossip::{Authority, Gossip};
 use shoal_slots::{Epoch, Instant, NodeId, Slot};
 
 use super::SIZE;
 use super::members::{NODE_TIMEOUT, PRIMARIES, id};
+use super::voter_checks::agreement_of;
 
 /// The time limit of a manual failover.
 pub const MANUAL_TIMEOUT: Duration = Duration::from_secs(2);
 /// A slot of the only shard that has replicas. All slots of that shard move together.
-const SLOT: Slot = Slot::new(0).unwrap();
+pub const SLOT: Slot = Slot::new(0).unwrap();
 
 /// The outputs that one input caused.
 #[derive(Default)]
@@ -32,6 +33,7 @@ pub struct View {
     unclaimed: bool,
     replicas: Vec<NodeId>,
     last_vote: Epoch,
+    has_voters: bool,
 }
 
 impl View {
@@ -42,8 +44,13 @@ impl View {
             unclaimed: gossip.unclaimed_slots().contains(SLOT),
             replicas: replicas.map(|peer| peer.id).collect(),
             last_vote: gossip.last_vote_epoch(),
+            has_voters: has_voters(gossip),
         }
     }
+}
+
+pub fn has_voters(gossip: &Gossip) -> bool {
+    *gossip.authority() != Authority::Gossip
 }
 
 fn owner(gossip: &Gossip) -> Option<(NodeId, Epoch)> {
@@ -114,18 +121,34 @@ impl History {
     }
 
     /// Checks that only a replica with data runs for election, and that each epoch has at most one
-    /// winner, which has a majority of the votes.
-    pub fn check_notice(&mut self, node: usize, notice: &Notice, link: PrimaryLink, now: Instant) {
+    /// winner, which has a majority of the votes or the slot in the record.
+    pub fn check_notice(
+        &mut self,
+        (node, coordinator): (usize, &Coordinator),
+        notice: &Notice,
+        link: PrimaryLink,
+        now: Instant,
+    ) {
         let deadline = &mut self.manual_deadlines[node];
         match *notice {
+            // With voters, `TAKEOVER` is an election too, and a member needs no link to have data.
             Notice::VotesRequested { .. } => assert!(
-                link != PrimaryLink::Never,
+                link != PrimaryLink::Never || has_voters(coordinator.gossip()),
                 "node {node} runs for election without data"
             ),
             Notice::Elected { epoch } => {
                 let voted = |voter: &usize| self.votes.get(&(*voter, epoch)) == Some(&node);
                 let votes = (0..SIZE).filter(voted).count();
-                assert!(votes > PRIMARIES / 2, "node {node} wins with {votes} votes");
+                let agreement = agreement_of(coordinator);
+                // A record that is disabled can still promote a node that has missed a version.
+                let is_promoted = match agreement.record() {
+                    Some(record) => record.owner(SLOT) == Some(id(node)),
+                    None => agreement.status().position.is_some(),
+                };
+                assert!(
+                    is_promoted || votes > PRIMARIES / 2,
+                    "node {node} wins with {votes} votes"
+                );
                 let earlier = self.winners.insert(epoch, (node, now));
                 assert_eq!(earlier, None, "epoch {epoch} has two winners");
             }
@@ -168,8 +191,9 @@ impl History {
     /// Checks how `packet` has changed the node table of its recipient.
     pub fn check_view(&self, packet: &Packet, before: &View, gossip: &Gossip, now: Instant) {
         for peer in gossip.nodes().filter(|it| before.replicas.contains(&it.id)) {
+            // A record reports a promotion, but does not show that the promoted node is running.
             assert!(
-                !(peer.is_primary() && peer.is_failed()),
+                !(peer.is_primary() && peer.is_failed()) || before.has_voters || has_voters(gossip),
                 "the promoted replica {} is still flagged FAIL",
                 peer.id
             );
@@ -230,6 +254,7 @@ pub fn vote_request(packet: &Packet, before: &View, voter: &Gossip, effects: &Ef
     let is_newer =
         |(owner, epoch): (NodeId, Epoch)| owner != header.sender && epoch > header.config_epoch;
     let is_outdated = packet.body == Body::AuthRequest
+        && !has_voters(voter)
         && header.slots.contains(SLOT)
         && !voter.unclaimed_slots().contains(SLOT)
         && owner(voter).is_some_and(is_newer);
