@@ -206,12 +206,15 @@ fn script_error_reply_includes_sha1_and_line_number() {
 fn repeated_runs_keep_lua_memory_small() {
     let (mut scripts, mut host) = (Scripts::new("7.2.4"), Host::default());
     let script = (Version::Resp2, "return {redis.call('GET', ARGV[1])}");
-    for _ in 0..10_000 {
+    let mut run = || {
         run_in(&mut scripts, &mut host, script, &[b"a key"]);
         host.calls.clear();
-    }
-    let memory = scripts.lua_memory();
-    assert!(memory < 200 * 1024, "{memory}");
+        scripts.lua_memory()
+    };
+    // The collector starts a cycle when the heap has doubled, and the heap grows during the cycle.
+    // The size after any one run depends on the phase of the collector, so check the peak.
+    let (baseline, peak) = (run(), (0..10_000).map(|_| run()).max().unwrap());
+    assert!(peak < 3 * baseline, "{peak} bytes, from {baseline}");
 }
 
 /// The number of loaded scripts must not be limited. A client that embeds values in the source
