@@ -1,13 +1,14 @@
 //! Fuzzes the cluster client with arbitrary bytes from its nodes, connection failures and time.
 //!
-//! Each request must get exactly one reply, in order and within a bounded time. A write must not be
-//! sent again, or be reported as not applied, unless its node has sent an error.
+//! Each request must get exactly one reply within a bounded time, and in order if the settings ask
+//! for that. A write must not be sent again, or be reported as not applied, unless its node has sent
+//! an error. A write that is reported as not applied must not be sent afterwards.
 //!
 //! The first byte of the input selects the settings. The rest is a list of steps, separated by `|`.
 //! [`Driver::step`] defines them.
 #![no_main]
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use libfuzzer_sys::fuzz_target;
@@ -25,6 +26,10 @@ struct Driver {
     submitted: u8,
     /// The connection on which each write was last sent, by serial number.
     sent_on: BTreeMap<u8, ConnectionId>,
+    not_applied: BTreeSet<u8>,
+    is_ordered: bool,
+    /// The connection of the last successful WATCH, until it is released.
+    watching: Option<ConnectionId>,
 }
 
 #[derive(Default)]
@@ -58,6 +63,16 @@ impl Driver {
                     self.client.handle_closed(self.now, id, "reset");
                 }
             }
+            b'c' => {
+                if let Some(&(id, _)) = self.outstanding.get(usize::from(number % 8)) {
+                    self.client.cancel(self.now, id);
+                }
+            }
+            b'u' => {
+                if let Some(connection) = self.watching.take() {
+                    self.client.release(self.now, connection);
+                }
+            }
             b'z' => self.wait(),
             b'f' => self.client.refresh(self.now),
             _ => self.submit(operation, operand),
@@ -79,6 +94,21 @@ impl Driver {
                 true,
             ),
             b't' => (Request::transaction(Destination::key(key), [write]), true),
+            b'e' => (
+                Request::new(Destination::key(key), &[b"EVAL", write[1]]),
+                true,
+            ),
+            b'b' => {
+                let request = Request::new(Destination::key(key), &write);
+                (request.blocking(Duration::from_secs(2)), true)
+            }
+            b'W' => (Request::watch(Destination::key(key), &["k"]), false),
+            b'E' => {
+                let destination = self
+                    .watching
+                    .map_or(Destination::any(), Destination::connection);
+                (Request::transaction(destination, [write]), true)
+            }
             b'a' => (Request::new(Destination::any(), &write), true),
             b'n' => (
                 Request::new(Destination::node(Address::new("h", 2)), &write),
@@ -100,6 +130,10 @@ impl Driver {
     fn write(&mut self, id: ConnectionId) {
         let output = self.client.output(id);
         for pair in output.windows(2).filter(|pair| pair[0] == MARKER) {
+            assert!(
+                !self.not_applied.contains(&pair[1]),
+                "a failed write was sent"
+            );
             if let Some(earlier) = self.sent_on.insert(pair[1], id) {
                 assert!(
                     self.links[&earlier].may_have_rejected,
@@ -131,9 +165,14 @@ impl Driver {
             }
         }
         while let Some(reply) = self.client.poll_reply() {
-            let (id, serial) = self.outstanding.pop_front().unwrap();
-            assert_eq!(reply.id, id);
+            let position = self.outstanding.iter().position(|(id, _)| *id == reply.id);
+            assert!(!self.is_ordered || position == Some(0));
+            let (_, serial) = self.outstanding.remove(position.unwrap()).unwrap();
+            self.watching = reply.connection.or(self.watching);
             let Some(serial) = serial else { continue };
+            if let Err(Error::NotApplied(_)) = reply.result {
+                self.not_applied.insert(serial);
+            }
             match (reply.result, self.sent_on.get(&serial)) {
                 (Err(Error::NotApplied(_)), Some(id)) => assert!(self.links[id].may_have_rejected),
                 (Err(Error::NotApplied(_)), None) | (_, Some(_)) => {}
@@ -162,13 +201,17 @@ fuzz_target!(|data: &[u8]| {
         ) = (4, 2, 3);
         (config.max_reply_bytes, config.max_pushes) = (64, 1);
     }
+    (config.ordered_replies, config.limits_per_node) = (flags & 16 == 0, flags & 16 != 0);
     let mut driver = Driver {
+        is_ordered: config.ordered_replies,
         client: ClusterClient::new(config, flags.into(), Instant::ORIGIN),
         now: Instant::ORIGIN,
         links: BTreeMap::new(),
         outstanding: VecDeque::new(),
         submitted: 0,
         sent_on: BTreeMap::new(),
+        not_applied: BTreeSet::new(),
+        watching: None,
     };
     driver.drain();
     // The limit keeps the serial numbers below `MARKER`.

@@ -9,10 +9,12 @@ use rand_pcg::Pcg32;
 use shoal_resp::Frame;
 use shoal_slots::{Address, Instant, SlotMap};
 
-use crate::connection::{Incoming, Origin, Outcome};
+use crate::assembly::Outcome;
+use crate::connection::{Incoming, Origin};
 use crate::discovery::Discovery;
+use crate::network::Network;
 use crate::pool::Pool;
-use crate::scheduler::{Network, Scheduler};
+use crate::scheduler::Scheduler;
 use crate::{Cause, Config, ConnectionId, Full, Reply, Request, RequestId};
 
 /// A sans-IO client for one cluster. The [crate documentation](crate) describes the driver's loop.
@@ -70,6 +72,8 @@ pub enum Event {
 pub struct Push {
     /// The node that sent the push.
     pub node: Address,
+    /// The connection on which the push arrived.
+    pub connection: ConnectionId,
     /// The push itself.
     pub frame: Frame,
 }
@@ -83,7 +87,7 @@ impl ClusterClient {
     pub fn new(config: Config, seed: u64, now: Instant) -> Self {
         let mut random = Pcg32::seed_from_u64(seed);
         let mut client = Self {
-            scheduler: Scheduler::new(random.next_u32()),
+            scheduler: Scheduler::new(&config, random.next_u32()),
             network: Network {
                 discovery: Discovery::new(&config, random.next_u32() as u16),
                 pool: Pool::default(),
@@ -105,15 +109,38 @@ impl ClusterClient {
         self.scheduler.submit(now, request, &mut self.network)
     }
 
-    /// Returns the reply to the oldest outstanding request, if that request has finished.
+    /// Ends a request at once, with [`Cause::Canceled`]. Does nothing if the request has finished.
+    ///
+    /// A request that has not been written is never sent, and its result is
+    /// [`NotApplied`](crate::Error::NotApplied). A request that has been written may still execute,
+    /// but is not retried. If it has a connection of its own, that connection is closed.
+    pub fn cancel(&mut self, now: Instant, request: RequestId) {
+        if let Some(connection) = self.scheduler.cancel(now, request, &mut self.network) {
+            self.abort(now, connection, |_| Cause::Canceled);
+        }
+    }
+
+    /// Sends UNWATCH on the connection of a [WATCH](Request::watch), and allows other requests to
+    /// reserve the connection. The caller must not use or release the connection again.
+    pub fn release(&mut self, now: Instant, connection: ConnectionId) {
+        let pool = &mut self.network.pool;
+        if pool.release(connection)
+            && let Some(open) = pool.for_sending(connection)
+        {
+            open.send_command(now, Origin::Release, &[b"UNWATCH"]);
+        }
+    }
+
+    /// Returns the reply to the oldest outstanding request, if that request has finished. Without
+    /// [`Config::ordered_replies`], returns the replies in the order in which the requests finish.
     pub fn poll_reply(&mut self) -> Option<Reply> {
-        self.scheduler.poll_reply()
+        self.scheduler.window.pop()
     }
 
     /// Returns the number of submitted requests whose replies have not been polled.
     #[must_use]
     pub fn outstanding(&self) -> usize {
-        self.scheduler.outstanding()
+        self.scheduler.window.outstanding()
     }
 
     /// Returns the oldest push that has not been polled.
@@ -135,7 +162,7 @@ impl ClusterClient {
     }
 
     /// Reloads the slot map as soon as [`Config::min_refresh_interval`] allows. The client also
-    /// does this by itself after MOVED, CLUSTERDOWN and connection failures.
+    /// does this by itself after MOVED, CLUSTERDOWN, late replies and connection failures.
     pub fn refresh(&mut self, now: Instant) {
         self.network.discovery.request_refresh();
         self.query_if_due(now);
@@ -146,7 +173,13 @@ impl ClusterClient {
         self.network.pool.events.pop_front()
     }
 
-    /// Returns the bytes to write to `connection`.
+    /// Returns a connection that may have new [`output`](Self::output), so that a driver need not
+    /// check every connection. A connection can also have new output after its own input or write.
+    pub fn poll_writable(&mut self) -> Option<ConnectionId> {
+        self.network.pool.poll_writable()
+    }
+
+    /// Returns the next bytes to write to `connection`. More may follow once they are written.
     #[must_use]
     pub fn output(&self, connection: ConnectionId) -> &[u8] {
         let connection = self.network.pool.get(connection);
@@ -168,16 +201,27 @@ impl ClusterClient {
     pub fn handle_input(&mut self, now: Instant, connection: ConnectionId, bytes: &[u8]) {
         if let Some(open) = self.network.pool.get_mut(connection) {
             open.receive(now, bytes);
+            self.network.discovery.trust(open.address());
         }
         while let Some(open) = self.network.pool.get_mut(connection) {
             match open.poll_incoming(&self.network.config) {
                 Ok(None) => break,
-                Ok(Some(Incoming::Outcome(origin, outcome))) => {
-                    self.handle_outcome(now, connection, origin, outcome);
+                Ok(Some(Incoming::Outcome(Origin::Request(id), outcome))) => {
+                    let network = &mut self.network;
+                    self.scheduler.handle_outcome(now, id, outcome, network);
                 }
+                Ok(Some(Incoming::Outcome(Origin::Refresh, outcome))) => {
+                    let node = open.address().clone();
+                    self.handle_slot_map(now, &node, outcome);
+                }
+                Ok(Some(Incoming::Outcome(..))) => {}
                 Ok(Some(Incoming::Push(frame))) => {
                     let node = open.address().clone();
-                    self.pushes.push_back(Push { node, frame });
+                    self.pushes.push_back(Push {
+                        node,
+                        connection,
+                        frame,
+                    });
                     if self.pushes.len() > self.network.config.max_pushes {
                         self.pushes.pop_front();
                         self.dropped_pushes += 1;
@@ -202,50 +246,40 @@ impl ClusterClient {
     /// Any call that takes the time can change the result.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Instant> {
-        let connections = self.network.pool.deadlines(&self.network.config);
-        connections
-            .map(|(deadline, _)| deadline)
-            .chain(self.scheduler.deadline())
-            .chain(self.network.discovery.deadline())
-            .min()
+        let deadlines = [self.network.deadline(), self.scheduler.deadline()];
+        deadlines.into_iter().flatten().min()
     }
 
     /// Closes the connections that have timed out, and starts the retries and the refresh that are
     /// due. Calling this early is harmless.
     pub fn handle_timeout(&mut self, now: Instant) {
-        let deadlines = self.network.pool.deadlines(&self.network.config);
-        let expired: Vec<_> = deadlines.filter(|&(deadline, _)| deadline <= now).collect();
-        for (_, connection) in expired {
-            self.abort(now, connection, Cause::Timeout);
+        let Network { pool, config, .. } = &self.network;
+        let expired: Vec<_> = pool
+            .iter()
+            .filter(|(_, open)| open.deadline(config).is_some_and(|at| at <= now))
+            .map(|(id, open)| (id, open.timeout_cause()))
+            .collect();
+        for (connection, cause) in expired {
+            self.abort(now, connection, |_| cause);
         }
+        self.network.check_silence(now);
         self.scheduler.handle_timeout(now, &mut self.network);
         self.query_if_due(now);
     }
 
-    fn handle_outcome(
-        &mut self,
-        now: Instant,
-        from: ConnectionId,
-        origin: Origin,
-        outcome: Outcome,
-    ) {
+    fn handle_slot_map(&mut self, now: Instant, node: &Address, outcome: Outcome) {
+        let result = match outcome {
+            Outcome::Reply(reply) | Outcome::ScriptReply(reply) => Ok(reply),
+            Outcome::Unsent(cause) | Outcome::Lost(cause) => Err(cause),
+        };
         let network = &mut self.network;
-        match origin {
-            Origin::Handshake => {}
-            Origin::Request(id) => self
-                .scheduler
-                .handle_outcome(now, id, outcome, from, network),
-            Origin::Refresh => {
-                let result = match outcome {
-                    Outcome::Reply(reply) => Ok(reply),
-                    Outcome::Unsent(cause) | Outcome::Lost(cause) => Err(cause),
-                };
-                let event = network
-                    .discovery
-                    .handle_result(now, result, &network.config);
-                network.pool.events.extend(event);
-            }
+        let event = network
+            .discovery
+            .handle_result(now, node, result, &network.config);
+        if event == Some(Event::Refreshed) {
+            network.mark_replaced(now, &mut self.scheduler.window);
         }
+        network.pool.events.extend(event);
     }
 
     /// Closes a connection and fails its exchanges. `cause` receives the address of the node.
@@ -253,16 +287,29 @@ impl ClusterClient {
         let Some(connection) = self.network.pool.close(id) else {
             return;
         };
-        let cause = cause(connection.address().clone());
+        let node = connection.address().clone();
+        let cause = cause(node.clone());
+        if cause != Cause::Canceled && connection.idle_since().is_none() {
+            self.network.discovery.suspect(&node);
+        }
         for (origin, outcome) in connection.abort(&cause) {
-            self.handle_outcome(now, id, origin, outcome);
+            match origin {
+                Origin::Request(id) => {
+                    let network = &mut self.network;
+                    self.scheduler.handle_outcome(now, id, outcome, network);
+                }
+                Origin::Refresh => self.handle_slot_map(now, &node, outcome),
+                Origin::Handshake | Origin::Release | Origin::Withdrawn => {}
+            }
         }
     }
 
     fn query_if_due(&mut self, now: Instant) {
         let network = &mut self.network;
-        if let Some(node) = network.discovery.poll_query(now) {
-            let (_, connection) = network.pool.connect(now, node, &network.config);
+        if let Some(node) = network.discovery.poll_query(now)
+            && let id = network.pool.shared(now, node, &network.config)
+            && let Some(connection) = network.pool.for_sending(id)
+        {
             let query: &[&[u8]] = match network.config.standalone {
                 true => &[b"PING"],
                 false => &[b"CLUSTER", b"SLOTS"],

@@ -43,9 +43,12 @@ pub struct Config {
     /// The time allowed for opening a connection, and for each reply of the handshake.
     /// Default: 5 seconds.
     pub connect_timeout: Duration,
-    /// The time after which a connection is closed if its oldest request makes no progress. Must
-    /// exceed the timeout of any blocking command. Default: 10 seconds.
+    /// The time after which a connection is closed if its oldest request makes no progress. A
+    /// [blocking](crate::Request::blocking) request adds its own timeout. Default: 10 seconds.
     pub response_timeout: Duration,
+    /// The time without progress after which a reply is *late*. The client then refreshes the slot
+    /// map from another node, and repeats that at this interval. Default: 1 second.
+    pub late_after: Duration,
     /// The time since its submission after which a request is no longer retried. The default of 30
     /// seconds covers a failover with the default `cluster-node-timeout`.
     pub retry_timeout: Duration,
@@ -58,6 +61,12 @@ pub struct Config {
     pub max_backoff: Duration,
     /// The minimum time between two refreshes of the slot map. Default: 200 milliseconds.
     pub min_refresh_interval: Duration,
+    /// Whether replies are returned in submission order. If not, each is returned as soon as its
+    /// request finishes, so a slow node does not delay the replies of other nodes. Default: `true`.
+    pub ordered_replies: bool,
+    /// Whether `max_requests` and `max_request_bytes` apply to each node separately, so that the
+    /// requests for a slow node cannot fill the client. Default: `false`.
+    pub limits_per_node: bool,
     /// The maximum number of requests whose replies have not been polled. Default: 16384.
     pub max_requests: usize,
     /// The maximum total size of the unfinished requests, in bytes. A larger request is accepted if
@@ -68,7 +77,8 @@ pub struct Config {
     /// The maximum number of pushes to keep until they are polled. Default: 4096.
     pub max_pushes: usize,
     /// The number of connections at which opening another one closes the connection that has been
-    /// idle longest, if any is idle. Default: 1024.
+    /// idle longest. If none is idle, a request that needs a connection of its own fails.
+    /// Default: 1024.
     pub max_connections: usize,
     /// The limits of the reply decoder.
     pub limits: Limits,
@@ -89,11 +99,14 @@ impl Config {
             announce_cluster_capability: false,
             connect_timeout: Duration::from_secs(5),
             response_timeout: Duration::from_secs(10),
+            late_after: Duration::from_secs(1),
             retry_timeout: Duration::from_secs(30),
             max_attempts: 100,
             min_backoff: Duration::from_millis(8),
             max_backoff: Duration::from_millis(512),
             min_refresh_interval: Duration::from_millis(200),
+            ordered_replies: true,
+            limits_per_node: false,
             max_requests: 16_384,
             max_request_bytes: 64 << 20,
             max_reply_bytes: 1 << 30,

@@ -3,34 +3,54 @@
 use alloc::collections::VecDeque;
 use alloc::format;
 use alloc::string::ToString;
-use alloc::vec::Vec;
+use core::time::Duration;
 
 use bytes::BytesMut;
 use shoal_resp::{Decoder, Frame, Version};
 use shoal_slots::{Address, Instant};
 
+use crate::assembly::{Assembly, Outcome};
+use crate::outbox::Outbox;
 use crate::rejection::{Rejection, error_text};
 use crate::request::{Shape, encode};
 use crate::{Cause, Config, Request, RequestId};
 
-/// The capacity in bytes that an empty output buffer may keep.
-const IDLE_CAPACITY: usize = 256 << 10;
+/// The time after which an unused [`Role::Spare`] connection is closed.
+const SPARE_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(crate) struct Connection {
     address: Address,
-    output: Vec<u8>,
-    /// The number of bytes at the start of `output` that the driver has written.
-    cursor: usize,
-    /// The number of bytes written since the connection was opened.
-    written: u64,
+    pub(crate) role: Role,
+    /// Whether the pool lists the connection as writable.
+    pub(crate) is_listed: bool,
+    outbox: Outbox,
+    /// The offset at which the handshake commands end.
+    handshake_end: u64,
+    has_written: bool,
     input: BytesMut,
     decoder: Decoder,
     /// The number of bytes received since the end of the last complete frame.
     partial_bytes: usize,
-    /// The exchanges that await their replies, oldest first.
+    /// The exchanges that await their replies, oldest first. The oldest is never withdrawn.
     exchanges: VecDeque<Exchange>,
     assembly: Assembly,
     last_progress: Instant,
+    /// The last time at which the connection was reported as late.
+    reported_late: Instant,
+    /// The time at which the slot map first showed that the silent node has been replaced.
+    replaced_at: Option<Instant>,
+}
+
+/// The requests that may use a connection.
+#[derive(Clone, Copy, Eq, PartialEq)]
+pub(crate) enum Role {
+    /// All ordinary requests for the node.
+    Shared,
+    /// One blocking request or one WATCH. After an ASK redirection of WATCH, `asking` is set and
+    /// ASKING precedes every request.
+    Reserved { asking: bool },
+    /// None, until the connection is reserved again.
+    Spare,
 }
 
 /// A request, or a command of the client itself, that is queued or written on a connection.
@@ -39,8 +59,9 @@ struct Exchange {
     shape: Shape,
     /// Whether the reply to a preceding ASKING is still to come.
     asking: bool,
-    /// The offset of the first byte in the outgoing stream.
+    /// The offset of the first byte in the outbox.
     start: u64,
+    blocks_for: Option<Duration>,
 }
 
 /// The sender of a command.
@@ -48,16 +69,11 @@ struct Exchange {
 pub(crate) enum Origin {
     Handshake,
     Refresh,
+    /// The UNWATCH that ends a reservation.
+    Release,
     Request(RequestId),
-}
-
-/// The result of one attempt to execute a request.
-pub(crate) enum Outcome {
-    Reply(Frame),
-    /// The connection failed before any byte of the request was written.
-    Unsent(Cause),
-    /// The node may have executed the request, but there is no usable reply.
-    Lost(Cause),
+    /// A request that will not be written, and gets no reply.
+    Withdrawn,
 }
 
 /// A complete message from a node.
@@ -68,18 +84,22 @@ pub(crate) enum Incoming {
 
 impl Connection {
     /// Creates a connection with the handshake commands in its output.
-    pub(crate) fn new(now: Instant, address: Address, config: &Config) -> Self {
+    pub(crate) fn new(now: Instant, address: Address, role: Role, config: &Config) -> Self {
         let mut connection = Self {
             address,
-            output: Vec::new(),
-            cursor: 0,
-            written: 0,
+            role,
+            is_listed: false,
+            outbox: Outbox::default(),
+            handshake_end: 0,
+            has_written: false,
             input: BytesMut::new(),
             decoder: Decoder::new(config.limits),
             partial_bytes: 0,
             exchanges: VecDeque::new(),
             assembly: Assembly::default(),
             last_progress: now,
+            reported_late: now,
+            replaced_at: None,
         };
         let mut send = |args: &[&[u8]]| connection.send_command(now, Origin::Handshake, args);
         if let Some(credentials) = &config.credentials {
@@ -100,6 +120,7 @@ impl Connection {
         if config.read_from_replicas {
             send(&[b"READONLY"]);
         }
+        connection.handshake_end = connection.outbox.end();
         connection
     }
 
@@ -109,42 +130,78 @@ impl Connection {
 
     /// Queues a command of the client itself.
     pub(crate) fn send_command(&mut self, now: Instant, origin: Origin, args: &[&[u8]]) {
-        self.begin_exchange(now, origin, Shape::Command, false);
-        encode(args, &mut self.output);
-    }
-
-    /// Queues a request, preceded by ASKING if `asking` is set.
-    pub(crate) fn send(&mut self, now: Instant, id: RequestId, request: &Request, asking: bool) {
-        self.begin_exchange(now, Origin::Request(id), request.shape, asking);
-        if asking {
-            encode(&["ASKING"], &mut self.output);
-        }
-        self.output.extend_from_slice(&request.bytes);
-    }
-
-    fn begin_exchange(&mut self, now: Instant, origin: Origin, shape: Shape, asking: bool) {
-        if self.exchanges.is_empty() {
-            self.last_progress = now;
-        }
-        self.exchanges.push_back(Exchange {
+        let exchange = Exchange {
             origin,
-            shape,
+            shape: Shape::Command,
+            asking: false,
+            start: self.outbox.end(),
+            blocks_for: None,
+        };
+        self.begin(now, exchange);
+        encode(args, self.outbox.buffer());
+    }
+
+    /// Queues a request, preceded by ASKING if `asking` is set. Returns the offset of its start.
+    pub(crate) fn send(
+        &mut self,
+        now: Instant,
+        id: RequestId,
+        request: &Request,
+        asking: bool,
+    ) -> u64 {
+        let start = self.outbox.end();
+        let asking = asking || self.role == Role::Reserved { asking: true };
+        let exchange = Exchange {
+            origin: Origin::Request(id),
+            shape: request.shape,
             asking,
-            start: self.written + (self.output.len() - self.cursor) as u64,
-        });
+            start,
+            blocks_for: request.blocks_for,
+        };
+        self.begin(now, exchange);
+        if asking {
+            encode(&["ASKING"], self.outbox.buffer());
+        }
+        self.outbox.buffer().extend_from_slice(&request.bytes);
+        start
+    }
+
+    fn begin(&mut self, now: Instant, exchange: Exchange) {
+        if !self.is_waiting() {
+            self.note_progress(now);
+        }
+        self.exchanges.push_back(exchange);
+    }
+
+    /// Withdraws the request that starts at the offset `start`. Returns `false` if it is too late.
+    pub(crate) fn withdraw(&mut self, start: u64, config: &Config) -> bool {
+        // Withdrawn bytes stay in the outbox, but no longer count toward any other limit.
+        let backlog = self.outbox.end() - self.outbox.position();
+        if start < self.outbox.position() || backlog / 2 > config.max_request_bytes as u64 {
+            return false;
+        }
+        let found = self.exchanges.binary_search_by_key(&start, |it| it.start);
+        let Ok(index) = found else { return false };
+        let next = self.exchanges.get(index + 1);
+        let end = next.map_or(self.outbox.end(), |next| next.start);
+        self.outbox.withdraw(start..end);
+        self.exchanges[index].origin = Origin::Withdrawn;
+        self.drop_withdrawn();
+        true
+    }
+
+    fn drop_withdrawn(&mut self) {
+        let is_withdrawn = |exchange: &mut Exchange| exchange.origin == Origin::Withdrawn;
+        while self.exchanges.pop_front_if(is_withdrawn).is_some() {}
     }
 
     /// Returns the bytes to write. Requests are withheld until the handshake has succeeded, because
     /// they would otherwise run as the wrong user or in the wrong database if it fails.
     pub(crate) fn output(&self) -> &[u8] {
-        let unwritten = &self.output[self.cursor..];
-        let is_withheld = |exchange: &&Exchange| exchange.origin != Origin::Handshake;
-        if self.is_in_handshake()
-            && let Some(first) = self.exchanges.iter().find(is_withheld)
-        {
-            return &unwritten[..(first.start - self.written) as usize];
-        }
-        unwritten
+        self.outbox.unwritten(match self.is_in_handshake() {
+            true => self.handshake_end,
+            false => u64::MAX,
+        })
     }
 
     /// Removes up to `len` bytes from the output.
@@ -153,26 +210,23 @@ impl Connection {
         // Only the oldest exchange counts as progress. The kernel accepts later requests even if
         // the node has stopped responding.
         let second = self.exchanges.get(1);
-        if len > 0 && second.is_none_or(|second| self.written < second.start) {
-            self.last_progress = now;
+        if len > 0 && second.is_none_or(|second| self.outbox.position() < second.start) {
+            self.note_progress(now);
         }
-        self.written += len as u64;
-        self.cursor += len;
-        if self.cursor > self.output.len() / 2 {
-            self.output.drain(..self.cursor);
-            self.cursor = 0;
-        }
-        if self.output.is_empty() {
-            self.output.shrink_to(IDLE_CAPACITY);
-        }
+        self.has_written |= len > 0;
+        self.outbox.advance(len);
     }
 
     pub(crate) fn receive(&mut self, now: Instant, bytes: &[u8]) {
         if !bytes.is_empty() {
             self.input.extend_from_slice(bytes);
             self.partial_bytes = self.partial_bytes.saturating_add(bytes.len());
-            self.last_progress = now;
+            self.note_progress(now);
         }
+    }
+
+    const fn note_progress(&mut self, now: Instant) {
+        (self.last_progress, self.replaced_at) = (now, None);
     }
 
     /// Returns the next complete message. After an error, the connection must be closed.
@@ -181,8 +235,8 @@ impl Connection {
             if let Frame::Push(_) = frame.value() {
                 return Ok(Some(Incoming::Push(frame)));
             }
-            let oldest = self.exchanges.front_mut();
-            let Some(exchange) = oldest.filter(|exchange| exchange.start < self.written) else {
+            let (oldest, written) = (self.exchanges.front_mut(), self.outbox.position());
+            let Some(exchange) = oldest.filter(|exchange| exchange.start < written) else {
                 // A server that has reached `maxclients` sends an error without being asked.
                 let text = format!("unsolicited reply {}", error_text(&frame));
                 return Err(Cause::BadReply(
@@ -204,6 +258,7 @@ impl Connection {
             }
             if let Some(outcome) = self.assembly.add(exchange.shape, frame, &self.address) {
                 self.exchanges.pop_front();
+                self.drop_withdrawn();
                 return Ok(Some(Incoming::Outcome(origin, outcome)));
             }
         }
@@ -225,24 +280,76 @@ impl Connection {
         }
     }
 
-    /// Returns the time at which the connection times out, or `None` if it is idle.
+    /// Returns the time at which the connection times out, if any.
     pub(crate) fn deadline(&self, config: &Config) -> Option<Instant> {
-        let timeout = match self.written == 0 || self.is_in_handshake() {
+        if !self.is_waiting() {
+            return (self.role == Role::Spare).then(|| self.last_progress + SPARE_TIMEOUT);
+        }
+        let timeout = match !self.has_written || self.is_in_handshake() {
             true => config.connect_timeout,
             false => config.response_timeout,
         };
-        (!self.exchanges.is_empty()).then(|| self.last_progress + timeout)
+        let deadline = self.last_progress + timeout + self.blocks_for().unwrap_or_default();
+        // A primary that has stepped down in good order answers within the extra time.
+        let given_up = self.replaced_at.map(|at| at + config.late_after);
+        Some(given_up.map_or(deadline, |at| at.min(deadline)))
     }
 
-    /// Returns the time of the last activity, or `None` if a reply is outstanding.
+    /// Returns the reason to report when [`Self::deadline`] has passed.
+    pub(crate) fn timeout_cause(&self) -> Cause {
+        match self.replaced_at {
+            Some(_) => Cause::Replaced(self.address.clone()),
+            None => Cause::Timeout(self.address.clone()),
+        }
+    }
+
+    /// Returns the next time at which to report the connection as late, if it stays silent.
+    pub(crate) fn late_at(&self, config: &Config) -> Option<Instant> {
+        let interval = config.late_after.max(Duration::from_millis(1));
+        let can_be_late = self.is_waiting() && self.blocks_for().is_none();
+        can_be_late.then(|| self.last_progress.max(self.reported_late) + interval)
+    }
+
+    pub(crate) const fn report_late(&mut self, now: Instant) {
+        self.reported_late = now;
+    }
+
+    /// Returns the requests that await their replies, if the node has been silent for long.
+    pub(crate) fn stalled_requests(
+        &self,
+        now: Instant,
+        config: &Config,
+    ) -> impl Iterator<Item = RequestId> {
+        let is_silent = self.last_progress + config.late_after <= now;
+        let exchanges = self.exchanges.iter().take_while(move |_| is_silent);
+        exchanges.filter_map(|exchange| match exchange.origin {
+            Origin::Request(id) => Some(id),
+            _ => None,
+        })
+    }
+
+    /// Records whether the slot map shows that the node has been replaced.
+    pub(crate) fn set_replaced(&mut self, now: Instant, is_replaced: bool) {
+        self.replaced_at = is_replaced.then(|| self.replaced_at.unwrap_or(now));
+    }
+
+    /// Returns the timeout of the blocking command that the node is executing, if any.
+    pub(crate) fn blocks_for(&self) -> Option<Duration> {
+        let oldest = self.exchanges.front().filter(|_| self.has_written)?;
+        oldest.blocks_for
+    }
+
+    /// Returns the time of the last activity, or `None` if the connection is in use.
     pub(crate) fn idle_since(&self) -> Option<Instant> {
-        self.exchanges.is_empty().then_some(self.last_progress)
+        let is_reserved = matches!(self.role, Role::Reserved { .. });
+        (self.exchanges.is_empty() && !is_reserved).then_some(self.last_progress)
     }
 
     /// Returns the outcome of each unanswered exchange of a failed connection, oldest first.
     pub(crate) fn abort(self, cause: &Cause) -> impl Iterator<Item = (Origin, Outcome)> {
+        let written = self.outbox.position();
         self.exchanges.into_iter().map(move |exchange| {
-            let outcome = match exchange.start < self.written {
+            let outcome = match exchange.start < written {
                 true => Outcome::Lost(cause.clone()),
                 false => Outcome::Unsent(cause.clone()),
             };
@@ -250,45 +357,14 @@ impl Connection {
         })
     }
 
+    /// Returns whether the client is waiting for the node. A connection whose requests were all
+    /// withdrawn before it opened still counts, or short timeouts would hide an unreachable node.
+    fn is_waiting(&self) -> bool {
+        !self.exchanges.is_empty() || (!self.has_written && self.outbox.position() > 0)
+    }
+
     fn is_in_handshake(&self) -> bool {
         let oldest = self.exchanges.front();
         oldest.is_some_and(|exchange| exchange.origin == Origin::Handshake)
-    }
-}
-
-/// Combines the frames that answer one exchange into its outcome.
-#[derive(Default)]
-struct Assembly {
-    frames: usize,
-    /// The first error reply, and its position among the frames.
-    first_error: Option<(usize, Frame)>,
-}
-
-impl Assembly {
-    /// Adds the next frame from `node`. Returns the outcome if the frame was the last one.
-    fn add(&mut self, shape: Shape, frame: Frame, node: &Address) -> Option<Outcome> {
-        let is_error = frame.as_error().is_some();
-        let is_last = match shape {
-            Shape::Command | Shape::Unsupported => return Some(Outcome::Reply(frame)),
-            Shape::Transaction { commands } => self.frames > commands,
-            Shape::Subscription => self.frames > 0 || !is_error,
-        };
-        if !is_last {
-            if is_error && self.first_error.is_none() {
-                self.first_error = Some((self.frames, frame));
-            }
-            self.frames += 1;
-            return None;
-        }
-        Some(match (shape, core::mem::take(self).first_error) {
-            (Shape::Subscription, None) => Outcome::Reply(Frame::Null),
-            (Shape::Subscription, Some((_, error))) => Outcome::Reply(error),
-            // MULTI itself failed, so the node has executed the commands one by one.
-            (_, Some((0, error))) => {
-                Outcome::Lost(Cause::Rejected(node.clone(), error_text(&error)))
-            }
-            (_, Some((_, error))) if is_error => Outcome::Reply(error),
-            _ => Outcome::Reply(frame),
-        })
     }
 }

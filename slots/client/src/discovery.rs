@@ -11,29 +11,38 @@ use shoal_slots::{Address, Instant, Patch, Slot, SlotMap};
 use crate::rejection::error_text;
 use crate::{Cause, Config, Event};
 
-/// The age of the map from which a read for a replica causes a refresh. No redirection announces a
-/// new replica, and `CLUSTER SLOTS` omits a replica until it has data.
-const REPLICAS_MAX_AGE: Duration = Duration::from_secs(10);
+/// The age of the map from which a read for a replica, or a blocked request, causes a refresh. No
+/// redirection announces a new replica, and a frozen node never ends a blocked request.
+const MAX_AGE: Duration = Duration::from_secs(10);
 
 pub(crate) struct Discovery {
     map: SlotMap,
     /// The seed nodes and the nodes of the last topology reply. Never empty.
     nodes: Vec<Address>,
-    /// The node to query next, as an index into `nodes` modulo its length. Each query advances it,
-    /// so that one node with an outdated view cannot keep the map outdated.
+    /// The node to query first, as an index into `nodes` modulo its length. Each refresh advances
+    /// it, so that one node with an outdated view cannot keep the map outdated.
     next: usize,
+    /// The members of `nodes` that have failed or been late, and have sent nothing since. The most
+    /// recent one is last. A refresh queries them only after all other nodes have failed.
+    suspects: Vec<Address>,
     /// The node for requests without a known owner: the last one that returned a slot map.
     fallback: Address,
     /// A random number that spreads the reads of different clients over the replicas.
     salt: u16,
     wanted: bool,
-    /// The node whose reply is outstanding.
-    queried: Option<Address>,
-    /// The number of nodes that have failed during the current refresh.
-    failures: usize,
+    refresh: Option<Refresh>,
     not_before: Instant,
-    /// The start of the last query.
-    queried_at: Instant,
+    /// The start of the last refresh.
+    refreshed_at: Instant,
+}
+
+/// A refresh in progress. It ends when a node returns a slot map, or when all nodes have failed.
+struct Refresh {
+    untried: Vec<Address>,
+    /// The nodes whose replies are outstanding.
+    queried: Vec<Address>,
+    /// Whether to query one more node, because the last one has failed or is late.
+    needs_query: bool,
 }
 
 impl Discovery {
@@ -42,13 +51,13 @@ impl Discovery {
             map: SlotMap::new(),
             nodes: seed_nodes(config).collect(),
             next: 0,
+            suspects: Vec::new(),
             fallback: config.seed_node.clone(),
             salt,
             wanted: true,
-            queried: None,
-            failures: 0,
+            refresh: None,
             not_before: Instant::ORIGIN,
-            queried_at: Instant::ORIGIN,
+            refreshed_at: Instant::ORIGIN,
         }
     }
 
@@ -73,55 +82,98 @@ impl Discovery {
         self.wanted |= self.map.patch(slot, owner) != Patch::Unchanged;
     }
 
-    pub(crate) fn handle_replica_read(&mut self, now: Instant) {
-        self.wanted |= self.queried_at + REPLICAS_MAX_AGE <= now;
+    pub(crate) fn refresh_if_old(&mut self, now: Instant) {
+        self.wanted |= self.old_at().is_some_and(|at| at <= now);
+    }
+
+    /// Returns the time from which the map is old, unless a refresh is under way or scheduled.
+    pub(crate) fn old_at(&self) -> Option<Instant> {
+        (!self.wanted && self.refresh.is_none()).then(|| self.refreshed_at + MAX_AGE)
     }
 
     pub(crate) const fn request_refresh(&mut self) {
         self.wanted = true;
     }
 
-    /// Returns the time at which the next query is due.
+    /// Returns the earliest time at which a new refresh may start.
+    pub(crate) const fn not_before(&self) -> Instant {
+        self.not_before
+    }
+
+    /// Records that `node` has failed or is late.
+    pub(crate) fn suspect(&mut self, node: &Address) {
+        self.trust(node);
+        if self.nodes.contains(node) {
+            self.suspects.push(node.clone());
+        }
+        if self.fallback == *node
+            && let Some(index) = least_suspect(&self.nodes, &self.suspects)
+        {
+            self.fallback = self.nodes[index].clone();
+        }
+        if let Some(refresh) = &mut self.refresh {
+            refresh.needs_query |= refresh.queried.last() == Some(node);
+        }
+    }
+
+    /// Records that `node` is responding.
+    pub(crate) fn trust(&mut self, node: &Address) {
+        self.suspects.retain(|suspect| suspect != node);
+    }
+
+    /// Returns the time at which the next refresh is due.
     pub(crate) fn deadline(&self) -> Option<Instant> {
-        (self.wanted && self.queried.is_none()).then_some(self.not_before)
+        (self.wanted && self.refresh.is_none()).then_some(self.not_before)
     }
 
     /// Returns the node to send CLUSTER SLOTS to, if a query is due.
     pub(crate) fn poll_query(&mut self, now: Instant) -> Option<&Address> {
-        self.deadline().filter(|&deadline| deadline <= now)?;
-        let node = self.next_node();
-        self.next = self.next.wrapping_add(1);
-        (self.wanted, self.queried_at) = (false, now);
-        Some(self.queried.insert(node))
+        if self.deadline().is_some_and(|deadline| deadline <= now) {
+            let mut untried = self.nodes.clone();
+            untried.rotate_left(self.next % self.nodes.len());
+            self.next = self.next.wrapping_add(1);
+            (self.wanted, self.refreshed_at) = (false, now);
+            self.refresh = Some(Refresh {
+                untried,
+                queried: Vec::new(),
+                needs_query: true,
+            });
+        }
+        let refresh = self.refresh.as_mut()?;
+        if !core::mem::take(&mut refresh.needs_query) {
+            return None;
+        }
+        let index = least_suspect(&refresh.untried, &self.suspects)?;
+        refresh.queried.push(refresh.untried.remove(index));
+        refresh.queried.last()
     }
 
-    /// Handles the result of a query. Returns an event if the refresh has finished, which is when a
-    /// node has returned a slot map or all nodes have failed.
+    /// Handles the result of a query to `node`. Returns an event if the refresh has ended.
     pub(crate) fn handle_result(
         &mut self,
         now: Instant,
+        node: &Address,
         result: Result<Frame, Cause>,
         config: &Config,
     ) -> Option<Event> {
-        let node = self.queried.take()?;
-        let event = match result.and_then(|reply| self.load(&reply, &node, config)) {
+        let queried = &mut self.refresh.as_mut()?.queried;
+        queried.remove(queried.iter().position(|queried| queried == node)?);
+        let event = match result.and_then(|reply| self.load(&reply, node, config)) {
             Ok(()) => {
-                self.fallback = node;
+                self.fallback = node.clone();
                 Event::Refreshed
             }
             Err(cause) => {
-                if self.fallback == node {
-                    self.fallback = self.next_node();
-                }
-                self.failures += 1;
-                if self.failures < self.nodes.len() {
-                    self.wanted = true;
+                self.suspect(node);
+                let refresh = self.refresh.as_mut()?;
+                refresh.needs_query = true;
+                if !refresh.untried.is_empty() || !refresh.queried.is_empty() {
                     return None;
                 }
                 Event::RefreshFailed(cause)
             }
         };
-        self.failures = 0;
+        self.refresh = None;
         self.not_before = now + config.min_refresh_interval;
         Some(event)
     }
@@ -151,13 +203,15 @@ impl Discovery {
         self.nodes = seed_nodes(config).chain(addresses).collect();
         self.nodes.sort_unstable();
         self.nodes.dedup();
+        self.suspects.retain(|node| self.nodes.contains(node));
         self.map = map;
         Ok(())
     }
+}
 
-    fn next_node(&self) -> Address {
-        self.nodes[self.next % self.nodes.len()].clone()
-    }
+/// Returns the index of the first node that is not a suspect, or else of the oldest suspect.
+fn least_suspect(nodes: &[Address], suspects: &[Address]) -> Option<usize> {
+    (0..nodes.len()).min_by_key(|&index| suspects.iter().position(|node| *node == nodes[index]))
 }
 
 fn seed_nodes(config: &Config) -> impl Iterator<Item = Address> {

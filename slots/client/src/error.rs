@@ -75,6 +75,18 @@ pub enum Cause {
     /// [`Request::new`].
     #[error("the command is not supported on a shared connection")]
     Unsupported,
+    /// The node stopped responding, and another node has taken over its slots.
+    #[error("{0}: stopped responding, and has been replaced")]
+    Replaced(Address),
+    /// The caller has [canceled](crate::ClusterClient::cancel) the request.
+    #[error("the request was canceled")]
+    Canceled,
+    /// The [connection](crate::Destination::connection) that the request names is closed.
+    #[error("the connection has been closed")]
+    Closed,
+    /// The request would exceed the limit of the [`Config`](crate::Config) with this name.
+    #[error("the limit {0} has been reached")]
+    Limit(&'static str),
 }
 
 /// The error of [`submit`](crate::ClusterClient::submit) when the client holds too many requests.

@@ -3,12 +3,15 @@
 #![no_std]
 extern crate alloc;
 
+mod assembly;
 mod client;
 mod config;
 mod connection;
 mod discovery;
 mod error;
 mod lane;
+mod network;
+mod outbox;
 mod pool;
 mod rejection;
 mod request;

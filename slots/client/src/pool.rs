@@ -1,12 +1,13 @@
-//! The open connections, at most one per address.
+//! The open connections: one shared connection per node, and those that requests have reserved.
 
 use alloc::collections::{BTreeMap, VecDeque};
+use alloc::vec::Vec;
 
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 use shoal_slots::{Address, Instant};
 
-use crate::connection::Connection;
+use crate::connection::{Connection, Role};
 use crate::{Config, Event};
 
 /// The identifier of a connection. A client never reuses one.
@@ -16,54 +17,111 @@ pub struct ConnectionId(u64);
 #[derive(Default)]
 pub(crate) struct Pool {
     connections: BTreeMap<ConnectionId, Connection>,
-    by_address: HashMap<Address, ConnectionId, FixedState>,
+    shared: HashMap<Address, ConnectionId, FixedState>,
+    /// The spare connections. The one that was released last is at the end.
+    spare: Vec<ConnectionId>,
+    /// The connections that have been given output since the driver last polled them.
+    writable: Vec<ConnectionId>,
     opened: u64,
     /// The events that the driver has yet to poll.
     pub(crate) events: VecDeque<Event>,
 }
 
 impl Pool {
-    /// Returns the connection to `address`, and opens one if there is none.
-    pub(crate) fn connect(
+    /// Returns the shared connection to `address`, and opens one if there is none.
+    pub(crate) fn shared(
         &mut self,
         now: Instant,
         address: &Address,
         config: &Config,
-    ) -> (ConnectionId, &mut Connection) {
-        let id = match self.by_address.get(address) {
-            Some(&id) => id,
-            None => self.register(address, config),
+    ) -> ConnectionId {
+        if let Some(&id) = self.shared.get(address) {
+            return id;
+        }
+        self.make_room(config);
+        let id = self.open(Connection::new(now, address.clone(), Role::Shared, config));
+        self.shared.insert(address.clone(), id);
+        id
+    }
+
+    /// Reserves a spare or new connection to `address`. Returns `None` at the connection limit.
+    pub(crate) fn reserve(
+        &mut self,
+        now: Instant,
+        address: &Address,
+        config: &Config,
+    ) -> Option<ConnectionId> {
+        let role = Role::Reserved { asking: false };
+        let fits = |&id: &ConnectionId| self.get(id).is_some_and(|it| it.address() == address);
+        if let Some(index) = self.spare.iter().rposition(fits) {
+            let id = self.spare.remove(index);
+            self.get_mut(id)?.role = role;
+            return Some(id);
+        }
+        self.make_room(config)
+            .then(|| self.open(Connection::new(now, address.clone(), role, config)))
+    }
+
+    /// Makes a reserved connection a spare one. Returns `false` for any other connection.
+    pub(crate) fn release(&mut self, id: ConnectionId) -> bool {
+        let is_reserved = |it: &&mut Connection| matches!(it.role, Role::Reserved { .. });
+        let Some(connection) = self.get_mut(id).filter(is_reserved) else {
+            return false;
         };
-        let open = || Connection::new(now, address.clone(), config);
-        (id, self.connections.entry(id).or_insert_with(open))
+        connection.role = Role::Spare;
+        self.spare.push(id);
+        true
+    }
+
+    /// Closes an idle connection if the limit is reached. Returns `false` if none is idle.
+    fn make_room(&mut self, config: &Config) -> bool {
+        if self.connections.len() < config.max_connections {
+            return true;
+        }
+        let connections = self.connections.iter();
+        let idle = connections.filter_map(|(id, open)| Some((open.idle_since()?, *id)));
+        idle.min().and_then(|(_, id)| self.close(id)).is_some()
     }
 
     /// Assigns an ID to a new connection, and requests the driver to open it.
     #[cold]
-    fn register(&mut self, address: &Address, config: &Config) -> ConnectionId {
-        if self.connections.len() >= config.max_connections {
-            let connections = self.connections.iter();
-            let idle = connections.filter_map(|(id, open)| Some((open.idle_since()?, *id)));
-            if let Some((_, id)) = idle.min() {
-                self.close(id);
-            }
-        }
-        let connection = ConnectionId(self.opened);
+    fn open(&mut self, connection: Connection) -> ConnectionId {
+        let id = ConnectionId(self.opened);
         self.opened += 1;
-        self.by_address.insert(address.clone(), connection);
         self.events.push_back(Event::Connect {
-            connection,
-            address: address.clone(),
+            connection: id,
+            address: connection.address().clone(),
         });
-        connection
+        self.connections.insert(id, connection);
+        id
     }
 
     /// Removes a connection, and requests the driver to close it.
     pub(crate) fn close(&mut self, id: ConnectionId) -> Option<Connection> {
         let connection = self.connections.remove(&id)?;
-        self.by_address.remove(connection.address());
+        match connection.role {
+            Role::Shared => drop(self.shared.remove(connection.address())),
+            Role::Spare => self.spare.retain(|&spare| spare != id),
+            Role::Reserved { .. } => {}
+        }
+        self.writable.retain(|&writable| writable != id);
         self.events.push_back(Event::Close { connection: id });
         Some(connection)
+    }
+
+    /// Returns a connection on which the caller is about to queue a command.
+    pub(crate) fn for_sending(&mut self, id: ConnectionId) -> Option<&mut Connection> {
+        let connection = self.connections.get_mut(&id)?;
+        if !core::mem::replace(&mut connection.is_listed, true) {
+            self.writable.push(id);
+        }
+        Some(connection)
+    }
+
+    pub(crate) fn poll_writable(&mut self) -> Option<ConnectionId> {
+        let id = self.writable.pop()?;
+        self.get_mut(id)?.is_listed = false;
+        Some(id)
     }
 
     pub(crate) fn get(&self, id: ConnectionId) -> Option<&Connection> {
@@ -74,12 +132,11 @@ impl Pool {
         self.connections.get_mut(&id)
     }
 
-    /// Returns the time at which each busy connection times out.
-    pub(crate) fn deadlines(
-        &self,
-        config: &Config,
-    ) -> impl Iterator<Item = (Instant, ConnectionId)> {
-        let connections = self.connections.iter();
-        connections.filter_map(|(id, connection)| Some((connection.deadline(config)?, *id)))
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (ConnectionId, &Connection)> {
+        self.connections.iter().map(|(id, open)| (*id, open))
+    }
+
+    pub(crate) fn iter_mut(&mut self) -> impl Iterator<Item = &mut Connection> {
+        self.connections.values_mut()
     }
 }

@@ -5,6 +5,9 @@ use alloc::string::String;
 use shoal_resp::Frame;
 use shoal_slots::Redirect;
 
+/// Precedes the reason when a node refuses EXEC itself.
+const ABORTED: &[u8] = b"EXECABORT Transaction discarded because of: ";
+
 /// A retryable error reply.
 #[derive(Debug, Eq, PartialEq)]
 pub(crate) enum Rejection {
@@ -18,24 +21,34 @@ pub(crate) enum Rejection {
 
 impl Rejection {
     /// Classifies the text of an error reply. Returns `None` for an error that is final.
+    ///
+    /// The result is meaningful only if the node wrote the text, and not a script.
     pub(crate) fn parse(error: &[u8]) -> Option<Self> {
-        const ABORTED: &[u8] = b"EXECABORT Transaction discarded because of: ";
-        // Other TRYAGAIN messages can come from a script that has already written.
+        // Other TRYAGAIN messages concern administrative commands, which the caller must repeat.
         const TRY_AGAIN: &[u8] = b"TRYAGAIN Multiple keys request";
-        // The server appends this text and the script's name to an error that a script raises.
-        const IN_SCRIPT: &[u8] = b" script: ";
 
         let error = error.strip_prefix(ABORTED).unwrap_or(error);
-        let rejection = match error.split(|&byte| byte == b' ').next()? {
+        Some(match error.split(|&byte| byte == b' ').next()? {
             b"MOVED" | b"ASK" => Self::Redirect(Redirect::parse(error)?),
             b"TRYAGAIN" if error.starts_with(TRY_AGAIN) => Self::Busy,
             b"LOADING" | b"BUSY" => Self::Busy,
             b"CLUSTERDOWN" | b"MASTERDOWN" | b"READONLY" => Self::Unavailable,
             _ => return None,
-        };
-        let mut parts = error.windows(IN_SCRIPT.len());
-        parts.all(|part| part != IN_SCRIPT).then_some(rejection)
+        })
     }
+}
+
+/// Returns whether the node has refused a command because it has reached `maxmemory`.
+pub(crate) fn is_out_of_memory(error: &[u8]) -> bool {
+    error
+        .strip_prefix(ABORTED)
+        .unwrap_or(error)
+        .starts_with(b"OOM ")
+}
+
+/// Returns whether the node has ended a blocking command because it has become a replica.
+pub(crate) fn is_unblocked_by_failover(error: &[u8]) -> bool {
+    error.starts_with(b"UNBLOCKED force unblock")
 }
 
 /// Returns the start of an error reply as text for a [`Cause`](crate::Cause). The length is
@@ -73,7 +86,6 @@ mod tests {
                 "TRYAGAIN A key that the script did not declare is being migrated",
                 None,
             ),
-            ("READONLY x script: f00, on @user_script:1.", None),
             ("BUSYKEY Target key name already exists.", None),
             ("MOVED 16384 host:1", None),
             ("", None),

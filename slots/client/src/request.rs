@@ -3,10 +3,16 @@
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::hash::BuildHasher;
+use core::time::Duration;
 
 use foldhash::fast::FixedState;
 use shoal_resp::{ReplyWriter, Version};
 use shoal_slots::{Address, Slot};
+
+use crate::ConnectionId;
+
+const MULTI: &[u8] = b"*1\r\n$5\r\nMULTI\r\n";
+const EXEC: &[u8] = b"*1\r\n$4\r\nEXEC\r\n";
 
 /// A command or a transaction, encoded and ready to submit.
 ///
@@ -26,6 +32,8 @@ pub struct Request {
     pub(crate) bytes: Vec<u8>,
     pub(crate) shape: Shape,
     pub(crate) read_only: bool,
+    /// The longest time for which the command blocks, if it is a blocking command.
+    pub(crate) blocks_for: Option<Duration>,
 }
 
 impl Request {
@@ -34,7 +42,10 @@ impl Request {
     /// All requests share the connections, so commands that change the state of a connection fail
     /// with [`Cause::Unsupported`](crate::Cause::Unsupported): ASKING, AUTH, CLIENT REPLY, DISCARD,
     /// EXEC, HELLO, MONITOR, MULTI, PSYNC, QUIT, READONLY, READWRITE, REPLCONF, RESET, SELECT, SYNC
-    /// and WATCH.
+    /// and WATCH. For WATCH, see [`Request::watch`].
+    ///
+    /// EVAL, EVALSHA, FCALL and their read-only variants are sent in a transaction, as the
+    /// [crate documentation](crate#scripts) explains. The reply is that of the script.
     ///
     /// SUBSCRIBE, UNSUBSCRIBE and their variants need RESP3. Their reply is [`Frame::Null`] or an
     /// error, and the confirmations arrive as pushes.
@@ -44,17 +55,44 @@ impl Request {
     pub fn new(destination: Destination, args: &[impl AsRef<[u8]>]) -> Self {
         // With this much room for the headers, encoding needs only one allocation.
         let len: usize = args.iter().map(|arg| arg.as_ref().len() + 16).sum();
-        let mut bytes = Vec::with_capacity(len + 32);
-        encode(args, &mut bytes);
-        let shape = Shape::of(args);
-        if shape == Shape::Subscription {
-            encode(&["HELLO", "3"], &mut bytes);
+        let mut bytes = Vec::with_capacity(len + 48);
+        let shape = match Shape::of(args) {
+            // Such a request is never retried, and EXEC would end a WATCH on its connection.
+            Shape::Script if destination.0.is_fixed() => Shape::BareScript,
+            shape => shape,
+        };
+        if shape == Shape::Script {
+            bytes.extend_from_slice(MULTI);
         }
+        encode(args, &mut bytes);
+        match shape {
+            Shape::Script => bytes.extend_from_slice(EXEC),
+            Shape::Subscription => encode(&["HELLO", "3"], &mut bytes),
+            _ => {}
+        }
+        Self::encoded(destination, bytes, shape)
+    }
+
+    /// Creates a request that sends WATCH on a connection of its own.
+    ///
+    /// If WATCH succeeds, [`Reply::connection`](crate::Reply::connection) names the connection.
+    /// Send the reads and the transaction to [`Destination::connection`], and then call
+    /// [`release`](crate::ClusterClient::release). The request is not ordered with other requests.
+    #[must_use]
+    pub fn watch(destination: Destination, keys: &[impl AsRef<[u8]>]) -> Self {
+        let (mut args, mut bytes) = (alloc::vec![&b"WATCH"[..]], Vec::new());
+        args.extend(keys.iter().map(AsRef::as_ref));
+        encode(&args, &mut bytes);
+        Self::encoded(destination, bytes, Shape::Watch).read_only()
+    }
+
+    fn encoded(destination: Destination, bytes: Vec<u8>, shape: Shape) -> Self {
         Self {
             target: destination.0,
             bytes,
             shape,
             read_only: false,
+            blocks_for: None,
         }
     }
 
@@ -67,23 +105,18 @@ impl Request {
         destination: Destination,
         commands: impl IntoIterator<Item = impl AsRef<[A]>>,
     ) -> Self {
-        let (mut bytes, mut count, mut supported) = (Vec::new(), 0, true);
-        encode(&["MULTI"], &mut bytes);
+        let (mut bytes, mut count, mut supported) = (MULTI.to_vec(), 0, true);
         for args in commands {
             encode(args.as_ref(), &mut bytes);
-            supported &= Shape::of(args.as_ref()) == Shape::Command;
+            supported &= matches!(Shape::of(args.as_ref()), Shape::Command | Shape::Script);
             count += 1;
         }
-        encode(&["EXEC"], &mut bytes);
-        Self {
-            target: destination.0,
-            bytes,
-            shape: match supported {
-                true => Shape::Transaction { commands: count },
-                false => Shape::Unsupported,
-            },
-            read_only: false,
-        }
+        bytes.extend_from_slice(EXEC);
+        let shape = match supported {
+            true => Shape::Transaction { commands: count },
+            false => Shape::Unsupported,
+        };
+        Self::encoded(destination, bytes, shape)
     }
 
     /// Declares that the request changes no data. The client then repeats it after a connection
@@ -93,6 +126,42 @@ impl Request {
     pub const fn read_only(mut self) -> Self {
         self.read_only = true;
         self
+    }
+
+    /// Declares that the command may block for up to `timeout`, which is [`Duration::MAX`] for a
+    /// command without a limit. The request then gets a connection of its own, and is not ordered
+    /// with other requests. Each retry waits for the whole timeout again.
+    #[must_use]
+    pub const fn blocking(mut self, timeout: Duration) -> Self {
+        self.blocks_for = Some(timeout);
+        self
+    }
+
+    /// Returns the size in bytes that counts toward
+    /// [`max_request_bytes`](crate::Config::max_request_bytes).
+    #[must_use]
+    pub const fn encoded_len(&self) -> usize {
+        self.bytes.len()
+    }
+
+    /// Returns whether the request needs a connection of its own.
+    pub(crate) const fn is_exclusive(&self) -> bool {
+        self.blocks_for.is_some() || matches!(self.shape, Shape::Watch)
+    }
+
+    pub(crate) fn is_supported(&self, protocol: Version) -> bool {
+        match self.shape {
+            Shape::Unsupported => false,
+            Shape::Subscription => protocol == Version::Resp3 && !self.is_exclusive(),
+            _ => !(self.is_exclusive() && matches!(self.target, Target::Connection(_))),
+        }
+    }
+
+    /// Turns a [`Shape::Script`] into a [`Shape::BareScript`].
+    pub(crate) fn remove_transaction(&mut self) {
+        self.bytes.truncate(self.bytes.len() - EXEC.len());
+        self.bytes.drain(..MULTI.len());
+        self.shape = Shape::BareScript;
     }
 }
 
@@ -137,6 +206,14 @@ impl Destination {
     pub fn node(address: Address) -> Self {
         Self(Target::Node(Box::new(address)))
     }
+
+    /// Routes a request to an open connection, such as that of a [WATCH](Request::watch) or of a
+    /// subscription. The request is neither redirected nor retried. If the node rejects it, it
+    /// fails with [`Cause::Rejected`](crate::Cause::Rejected).
+    #[must_use]
+    pub const fn connection(connection: ConnectionId) -> Self {
+        Self(Target::Connection(connection))
+    }
 }
 
 #[derive(Clone, Debug, Eq, PartialEq)]
@@ -146,14 +223,20 @@ pub(crate) enum Target {
     Slot(Slot),
     Any,
     Node(Box<Address>),
+    Connection(ConnectionId),
 }
 
 impl Target {
     pub(crate) const fn slot(&self) -> Option<Slot> {
         match self {
             Self::Key(slot, _) | Self::Slot(slot) => Some(*slot),
-            Self::Any | Self::Node(_) => None,
+            Self::Any | Self::Node(_) | Self::Connection(_) => None,
         }
+    }
+
+    /// Returns whether the caller has chosen the node, so that the request is never retried.
+    pub(crate) const fn is_fixed(&self) -> bool {
+        matches!(self, Self::Node(_) | Self::Connection(_))
     }
 }
 
@@ -164,6 +247,13 @@ pub(crate) enum Shape {
     Command,
     /// One reply for MULTI, one for each command, and one for EXEC.
     Transaction { commands: usize },
+    /// One reply each for MULTI, the script call and EXEC. A script can return any error text, but
+    /// its reply is nested in that of EXEC, where it cannot be mistaken for a rejection.
+    Script,
+    /// One reply to a script call. The reply is final, whatever its text.
+    BareScript,
+    /// One reply to WATCH.
+    Watch,
     /// An optional error, and then the reply to an appended `HELLO 3`. A successful subscription
     /// command sends only pushes, so HELLO marks its end. Unlike PING, HELLO cannot be denied by an
     /// ACL or by the state of the server.
@@ -187,6 +277,9 @@ impl Shape {
         match &*upper {
             b"SUBSCRIBE" | b"PSUBSCRIBE" | b"SSUBSCRIBE" | b"UNSUBSCRIBE" | b"PUNSUBSCRIBE"
             | b"SUNSUBSCRIBE" => Self::Subscription,
+            b"EVAL" | b"EVAL_RO" | b"EVALSHA" | b"EVALSHA_RO" | b"FCALL" | b"FCALL_RO" => {
+                Self::Script
+            }
             b"ASKING" | b"AUTH" | b"DISCARD" | b"EXEC" | b"HELLO" | b"MONITOR" | b"MULTI"
             | b"PSYNC" | b"QUIT" | b"READONLY" | b"READWRITE" | b"REPLCONF" | b"RESET"
             | b"SELECT" | b"SYNC" | b"WATCH" => Self::Unsupported,

@@ -1,21 +1,16 @@
-//! The life of a request: when and where it is sent, and whether it is retried.
+//! The life of a request: when it is sent, and whether it is retried.
 
-use alloc::boxed::Box;
 use alloc::collections::BTreeSet;
 
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 use hashbrown::hash_map::Entry;
-use shoal_resp::{Frame, Version};
-use shoal_slots::{Address, Instant, RedirectKind, Slot};
+use shoal_slots::{Instant, Slot};
 
-use crate::connection::Outcome;
-use crate::discovery::Discovery;
+use crate::assembly::Outcome;
 use crate::lane::{Access, Lane};
-use crate::pool::Pool;
-use crate::rejection::{Rejection, error_text};
-use crate::request::{Shape, Target};
-use crate::window::{Pending, Redirection, Window};
+use crate::network::{Network, Verdict};
+use crate::window::{Pending, Window};
 use crate::{Cause, Config, ConnectionId, Error, Full, Reply, Request, RequestId};
 
 /// The number of consecutive redirections to follow without a delay. A longer chain means that the
@@ -23,32 +18,37 @@ use crate::{Cause, Config, ConnectionId, Error, Full, Reply, Request, RequestId}
 const IMMEDIATE_HOPS: u32 = 3;
 
 pub(crate) struct Scheduler {
-    window: Window,
-    /// The lanes that are not idle. Requests without a key use the lane `None`.
-    lanes: HashMap<Option<Slot>, Lane, FixedState>,
+    pub(crate) window: Window,
+    /// The lanes that are not idle.
+    lanes: HashMap<LaneKey, Lane, FixedState>,
     /// The paused lanes, by the time at which they resume.
-    timers: BTreeSet<(Instant, Option<Slot>)>,
+    timers: BTreeSet<(Instant, LaneKey)>,
     /// A random offset of this client's retry times, in microseconds.
     phase: u32,
 }
 
-/// The parts of the client that the scheduler needs to reach a node.
-pub(crate) struct Network {
-    pub(crate) config: Config,
-    pub(crate) pool: Pool,
-    pub(crate) discovery: Discovery,
+#[derive(Clone, Copy, Eq, Hash, Ord, PartialEq, PartialOrd)]
+enum LaneKey {
+    Keyless,
+    Slot(Slot),
+    /// The lane of a request that is not ordered with any other.
+    Own(RequestId),
 }
 
-/// The decision after an attempt.
-enum Verdict {
-    Finish(Result<Frame, Error>),
-    Retry(Cause, Option<Box<Redirection>>),
+impl LaneKey {
+    const fn of(id: RequestId, request: &Request) -> Self {
+        match request.target.slot() {
+            _ if request.is_exclusive() || request.target.is_fixed() => Self::Own(id),
+            Some(slot) => Self::Slot(slot),
+            None => Self::Keyless,
+        }
+    }
 }
 
 impl Scheduler {
-    pub(crate) fn new(phase: u32) -> Self {
+    pub(crate) fn new(config: &Config, phase: u32) -> Self {
         Self {
-            window: Window::default(),
+            window: Window::new(config),
             lanes: HashMap::default(),
             timers: BTreeSet::new(),
             phase,
@@ -61,75 +61,112 @@ impl Scheduler {
         request: Request,
         network: &mut Network,
     ) -> Result<RequestId, Full> {
-        let is_supported = match request.shape {
-            Shape::Command | Shape::Transaction { .. } => true,
-            Shape::Subscription => network.config.protocol == Version::Resp3,
-            Shape::Unsupported => false,
-        };
-        let id = self.window.push(now, request, &network.config)?;
-        if !is_supported {
+        let account = network.account_of(&request);
+        let (id, pending) = self.window.push(now, request, account, &network.config)?;
+        if !pending.request.is_supported(network.config.protocol) {
             self.window.fail(id, Cause::Unsupported);
             return Ok(id);
         }
-        let Some(pending) = self.window.pending(id) else {
-            return Ok(id);
+        let key = LaneKey::of(id, &pending.request);
+        let lane = self.lanes.entry(key).or_default();
+        let sent = match lane.waiting.is_empty() {
+            true => network.try_send(now, id, pending, lane),
+            false => Ok(false),
         };
-        if let Target::Node(address) = &pending.request.target {
-            let (_, connection) = network.pool.connect(now, address, &network.config);
-            connection.send(now, id, &pending.request, false);
-            return Ok(id);
-        }
-        let lane = self.lanes.entry(pending.request.target.slot()).or_default();
-        if !(lane.waiting.is_empty() && network.try_send(now, id, pending, lane)) {
-            lane.waiting.push_back(id);
+        match sent {
+            Ok(true) => {}
+            Ok(false) => lane.waiting.push_back(id),
+            Err(cause) => {
+                self.window.fail(id, cause);
+                self.resume(now, key, network);
+            }
         }
         Ok(id)
     }
 
-    /// Finishes or retries a request, given the outcome of its attempt on `connection`.
+    /// Delivers the reply of a request at once, and prevents any further attempt. Returns the
+    /// connection that must be closed, if the request has one of its own.
+    pub(crate) fn cancel(
+        &mut self,
+        now: Instant,
+        id: RequestId,
+        network: &mut Network,
+    ) -> Option<ConnectionId> {
+        let pending = self.window.pending(id).filter(|it| !it.is_canceled)?;
+        pending.is_canceled = true;
+        let (attempt, request) = (pending.attempt, &pending.request);
+        let (is_exclusive, read_only) = (request.is_exclusive(), request.read_only);
+        let is_withdrawn = attempt.is_some_and(|attempt| {
+            let connection = network.pool.get_mut(attempt.connection);
+            connection.is_some_and(|open| open.withdraw(attempt.start, &network.config))
+        });
+        let error = match attempt.is_none() || is_withdrawn || read_only {
+            true => Error::NotApplied(Cause::Canceled),
+            false => Error::OutcomeUnknown(Cause::Canceled),
+        };
+        self.window.deliver(Reply::new(id, Err(error)));
+        if is_withdrawn {
+            self.handle_outcome(now, id, Outcome::Unsent(Cause::Canceled), network);
+            return None;
+        }
+        attempt.filter(|_| is_exclusive).map(|it| it.connection)
+    }
+
+    /// Finishes or retries a request, given the outcome of its attempt.
     pub(crate) fn handle_outcome(
         &mut self,
         now: Instant,
         id: RequestId,
         outcome: Outcome,
-        connection: ConnectionId,
         network: &mut Network,
     ) {
         let Some(pending) = self.window.pending(id) else {
             return;
         };
-        let verdict = network.judge(pending, outcome, connection);
-        if let Target::Node(_) = pending.request.target {
-            // A request for one node has no lane, and is never retried.
-            let result = match verdict {
-                Verdict::Finish(result) => result,
-                Verdict::Retry(cause, _) => Err(Error::NotApplied(cause)),
-            };
-            self.window.finish(id, result);
-            return;
-        }
-        let (slot, access) = (pending.request.target.slot(), Access::of(&pending.request));
-        let Entry::Occupied(mut entry) = self.lanes.entry(slot) else {
-            debug_assert!(false, "a lane with a request in flight is never removed");
+        let (key, access) = (
+            LaneKey::of(id, &pending.request),
+            Access::of(&pending.request),
+        );
+        let (Some(attempt), Entry::Occupied(mut entry)) =
+            (pending.attempt.take(), self.lanes.entry(key))
+        else {
+            debug_assert!(false, "a request in flight has an attempt and a lane");
             return;
         };
         let lane = entry.get_mut();
+        let was_sent = !matches!(outcome, Outcome::Unsent(_));
+        let verdict = network.judge(pending, outcome, attempt.connection);
+        let connection = network.settle_reservation(pending, &verdict, attempt.connection);
         match verdict {
             Verdict::Finish(Ok(_)) if lane.is_premature_read(access) => {
                 lane.reject(id, access, now);
             }
             Verdict::Finish(result) => {
-                if let Err(error) = &result {
+                if let Err(error) = &result
+                    && *error.cause() != Cause::Canceled
+                {
                     expire_waiting(now, lane, &mut self.window, error.cause());
                 }
                 let executed = !matches!(result, Err(Error::NotApplied(_)));
                 lane.finish(id, access, executed);
-                self.window.finish(id, result);
+                self.window.finish(Reply {
+                    connection,
+                    ..Reply::new(id, result)
+                });
             }
             Verdict::Retry(cause, redirection) => {
+                let config = &network.config;
+                // The time for which a command has blocked as intended is not time spent retrying.
+                if pending.request.blocks_for.is_some()
+                    && was_sent
+                    && attempt.began + config.late_after <= now
+                    && !matches!(cause, Cause::Timeout(_))
+                {
+                    (pending.failed_attempts, pending.deadline) = (0, now + config.retry_timeout);
+                }
                 pending.failed_attempts += 1;
                 pending.redirection = redirection;
-                if let Some(at) = retry_time(now, pending, self.phase, &network.config) {
+                if let Some(at) = retry_time(now, pending, self.phase, config) {
                     lane.reject(id, access, at);
                 } else {
                     expire_waiting(now, lane, &mut self.window, &cause);
@@ -144,10 +181,10 @@ impl Scheduler {
             }
             if recovered.retry_at > now {
                 lane.paused = true;
-                self.timers.insert((recovered.retry_at, slot));
+                self.timers.insert((recovered.retry_at, key));
             }
         }
-        network.send_waiting(now, lane, &mut self.window);
+        send_waiting(now, lane, &mut self.window, network);
         if lane.is_idle() {
             entry.remove();
         }
@@ -155,14 +192,18 @@ impl Scheduler {
 
     /// Resumes the lanes whose backoff has ended.
     pub(crate) fn handle_timeout(&mut self, now: Instant, network: &mut Network) {
-        while let Some(&(_, slot)) = self.timers.first().filter(|(at, _)| *at <= now) {
+        while let Some(&(_, key)) = self.timers.first().filter(|(at, _)| *at <= now) {
             self.timers.pop_first();
-            if let Entry::Occupied(mut entry) = self.lanes.entry(slot) {
-                entry.get_mut().paused = false;
-                network.send_waiting(now, entry.get_mut(), &mut self.window);
-                if entry.get().is_idle() {
-                    entry.remove();
-                }
+            self.resume(now, key, network);
+        }
+    }
+
+    fn resume(&mut self, now: Instant, key: LaneKey, network: &mut Network) {
+        if let Entry::Occupied(mut entry) = self.lanes.entry(key) {
+            entry.get_mut().paused = false;
+            send_waiting(now, entry.get_mut(), &mut self.window, network);
+            if entry.get().is_idle() {
+                entry.remove();
             }
         }
     }
@@ -170,129 +211,33 @@ impl Scheduler {
     pub(crate) fn deadline(&self) -> Option<Instant> {
         self.timers.first().map(|&(at, _)| at)
     }
+}
 
-    pub(crate) fn poll_reply(&mut self) -> Option<Reply> {
-        self.window.pop()
-    }
-
-    pub(crate) fn outstanding(&self) -> usize {
-        self.window.len()
+/// Sends the waiting requests of `lane` in order, as far as its rules allow.
+fn send_waiting(now: Instant, lane: &mut Lane, window: &mut Window, network: &mut Network) {
+    while let Some(&id) = lane.waiting.front()
+        && let Some(pending) = window.pending(id)
+    {
+        let sent = match pending.is_canceled {
+            true => Err(Cause::Canceled),
+            false => network.try_send(now, id, pending, lane),
+        };
+        match sent {
+            Ok(true) => {}
+            Ok(false) => return,
+            Err(cause) => window.fail(id, cause),
+        }
+        lane.waiting.pop_front();
     }
 }
 
-impl Network {
-    /// Sends the waiting requests of `lane` in order, as far as its rules allow.
-    fn send_waiting(&mut self, now: Instant, lane: &mut Lane, window: &mut Window) {
-        while let Some(&id) = lane.waiting.front()
-            && let Some(pending) = window.pending(id)
-            && self.try_send(now, id, pending, lane)
-        {
-            lane.waiting.pop_front();
-        }
-    }
-
-    /// Queues a request on its connection. Returns `false` if the request must wait in its lane.
-    fn try_send(
-        &mut self,
-        now: Instant,
-        id: RequestId,
-        pending: &Pending,
-        lane: &mut Lane,
-    ) -> bool {
-        let (request, access) = (&pending.request, Access::of(&pending.request));
-        if !lane.admits(access) {
-            return false;
-        }
-        // A read stays on the primary if a replica has failed it, or if it follows a write that is
-        // in flight, which the replica would probably not have yet.
-        let prefer_replica = self.config.read_from_replicas
-            && request.read_only
-            && pending.failed_attempts == 0
-            && !lane.has_writes();
-        if prefer_replica {
-            self.discovery.handle_replica_read(now);
-        }
-        let (address, asking) = match &pending.redirection {
-            Some(redirection) => (&redirection.address, redirection.asking),
-            None => (
-                self.discovery
-                    .node_for(request.target.slot(), prefer_replica),
-                false,
-            ),
-        };
-        let (connection_id, connection) = self.pool.connect(now, address, &self.config);
-        let admitted = lane.try_begin(connection_id, access);
-        if admitted {
-            connection.send(now, id, request, asking);
-        }
-        admitted
-    }
-
-    /// Decides whether an outcome is final, and updates the slot map from it.
-    fn judge(&mut self, pending: &Pending, outcome: Outcome, connection: ConnectionId) -> Verdict {
-        let cause = match outcome {
-            Outcome::Reply(reply) => return self.judge_reply(pending, reply, connection),
-            Outcome::Unsent(cause @ Cause::Handshake(..)) => {
-                return Verdict::Finish(Err(Error::NotApplied(cause)));
-            }
-            Outcome::Lost(cause) if !pending.request.read_only => {
-                self.discovery.request_refresh();
-                return Verdict::Finish(Err(Error::OutcomeUnknown(cause)));
-            }
-            Outcome::Unsent(cause) | Outcome::Lost(cause) => cause,
-        };
-        self.discovery.request_refresh();
-        Verdict::Retry(cause, None)
-    }
-
-    fn judge_reply(
-        &mut self,
-        pending: &Pending,
-        reply: Frame,
-        connection: ConnectionId,
-    ) -> Verdict {
-        let Some(rejection) = reply.as_error().and_then(Rejection::parse) else {
-            return Verdict::Finish(Ok(reply));
-        };
-        let node = match (&pending.request.target, self.pool.get(connection)) {
-            (Target::Node(_), _) | (_, None) => return Verdict::Finish(Ok(reply)),
-            (_, Some(connection)) => connection.address().clone(),
-        };
-        let redirection = self.follow(rejection, &node).map(|(address, asking)| {
-            let hops = pending.redirection.as_ref().map_or(0, |last| last.hops) + 1;
-            Box::new(Redirection {
-                address,
-                asking,
-                hops,
-            })
-        });
-        Verdict::Retry(Cause::Rejected(node, error_text(&reply)), redirection)
-    }
-
-    /// Applies a rejection from `node` to the slot map. Returns the address that the rejection
-    /// redirects to, if any, and whether that node needs ASKING.
-    fn follow(&mut self, rejection: Rejection, node: &Address) -> Option<(Address, bool)> {
-        if let Rejection::Redirect(redirect) = &rejection
-            && let Some(address) = redirect.address(&node.host)
-        {
-            if redirect.kind == RedirectKind::Moved {
-                self.discovery.handle_moved(redirect.slot, address.clone());
-            }
-            return Some((address, redirect.kind == RedirectKind::Ask));
-        }
-        if rejection != Rejection::Busy {
-            self.discovery.request_refresh();
-        }
-        None
-    }
-}
-
-/// Returns the time of the next attempt, or `None` if the request has used up its retry budget.
+/// Returns the time of the next attempt, or `None` if the request may not be retried.
 ///
 /// The time is the next multiple of the backoff period, shifted by `phase`. All lanes that wait for
 /// a failed node therefore share one connection attempt, while different clients are spread out.
 fn retry_time(now: Instant, pending: &Pending, phase: u32, config: &Config) -> Option<Instant> {
-    if pending.failed_attempts >= config.max_attempts || now >= pending.deadline {
+    let is_spent = pending.failed_attempts >= config.max_attempts || now >= pending.deadline;
+    if is_spent || pending.is_canceled || pending.request.target.is_fixed() {
         return None;
     }
     let redirection = pending.redirection.as_ref();

@@ -1,12 +1,15 @@
-//! The requests between submission and delivery. Replies leave the window in submission order.
+//! The requests between submission and delivery, and the limits on their number and size.
 
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
 
+use foldhash::fast::FixedState;
+use hashbrown::HashMap;
+use hashbrown::hash_map::Entry;
 use shoal_resp::Frame;
 use shoal_slots::{Address, Instant};
 
-use crate::{Cause, Config, Error, Full, Request};
+use crate::{Cause, Config, ConnectionId, Error, Full, Request};
 
 /// The identifier of a request. Later requests have greater identifiers.
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, Ord, PartialEq, PartialOrd)]
@@ -20,20 +23,28 @@ pub struct Reply {
     pub id: RequestId,
     /// The node's reply, which may be an error reply, or the reason why there is none.
     pub result: Result<Frame, Error>,
+    /// The connection that a successful [WATCH](Request::watch) has reserved.
+    pub connection: Option<ConnectionId>,
+}
+
+pub(crate) struct Window {
+    pending: HashMap<RequestId, Pending, FixedState>,
+    /// The pending requests of each account. An *account* is a group of requests with common
+    /// limits: those for one node, or all requests.
+    loads: HashMap<u64, Load, FixedState>,
+    /// The replies that can be polled.
+    ready: VecDeque<Reply>,
+    /// The replies that wait for earlier ones, or `None` if replies are not ordered.
+    early: Option<HashMap<RequestId, Reply, FixedState>>,
+    submitted: u64,
+    /// The number of replies that have entered `ready`.
+    released: u64,
 }
 
 #[derive(Default)]
-pub(crate) struct Window {
-    entries: VecDeque<Entry>,
-    /// The number of delivered replies, which is also the ID of the first entry.
-    delivered: u64,
-    /// The total size of the pending requests.
+struct Load {
+    requests: usize,
     bytes: usize,
-}
-
-enum Entry {
-    Pending(Pending),
-    Finished(Result<Frame, Error>),
 }
 
 /// An unfinished request and its retry state.
@@ -44,6 +55,22 @@ pub(crate) struct Pending {
     pub(crate) failed_attempts: u32,
     /// The redirection that ended the last attempt, if any.
     pub(crate) redirection: Option<Box<Redirection>>,
+    /// The attempt in progress, if any.
+    pub(crate) attempt: Option<Attempt>,
+    /// Whether the request was canceled. Its reply is then out already, and the request remains
+    /// only until its lane and its connection no longer refer to it.
+    pub(crate) is_canceled: bool,
+    account: u64,
+    /// The number of bytes that the account was charged.
+    charge: usize,
+}
+
+#[derive(Clone, Copy)]
+pub(crate) struct Attempt {
+    pub(crate) connection: ConnectionId,
+    /// The offset of the request in the connection's outbox.
+    pub(crate) start: u64,
+    pub(crate) began: Instant,
 }
 
 pub(crate) struct Redirection {
@@ -53,69 +80,115 @@ pub(crate) struct Redirection {
     pub(crate) hops: u32,
 }
 
+impl Pending {
+    /// Returns whether the last attempt ended with an ASK redirection.
+    pub(crate) fn is_asking(&self) -> bool {
+        self.redirection.as_ref().is_some_and(|it| it.asking)
+    }
+}
+
 impl Window {
+    pub(crate) fn new(config: &Config) -> Self {
+        Self {
+            pending: HashMap::default(),
+            loads: HashMap::default(),
+            ready: VecDeque::new(),
+            early: config.ordered_replies.then(HashMap::default),
+            submitted: 0,
+            released: 0,
+        }
+    }
+
     pub(crate) fn push(
         &mut self,
         now: Instant,
         request: Request,
+        account: u64,
         config: &Config,
-    ) -> Result<RequestId, Full> {
-        let bytes = self.bytes + request.bytes.len();
-        // An empty window accepts any request, so that no limit can block the caller forever.
-        if (self.entries.len() >= config.max_requests || bytes > config.max_request_bytes)
-            && !self.entries.is_empty()
-        {
+    ) -> Result<(RequestId, &mut Pending), Full> {
+        let unpolled = self.ready.len() + self.early.as_ref().map_or(0, HashMap::len);
+        let (load, charge) = (self.loads.entry(account).or_default(), request.bytes.len());
+        let (requests, bytes) = (load.requests + unpolled, load.bytes + charge);
+        // An empty account accepts any request, so that no limit can block the caller forever.
+        if requests > 0 && (requests >= config.max_requests || bytes > config.max_request_bytes) {
             return Err(Full(request));
         }
-        let id = RequestId(self.delivered + self.entries.len() as u64);
-        self.bytes = bytes;
-        self.entries.push_back(Entry::Pending(Pending {
+        (load.requests, load.bytes) = (load.requests + 1, bytes);
+        let id = RequestId(self.submitted);
+        self.submitted += 1;
+        let entry = self.pending.entry(id).insert(Pending {
             request,
             deadline: now + config.retry_timeout,
             failed_attempts: 0,
             redirection: None,
-        }));
-        Ok(id)
+            attempt: None,
+            is_canceled: false,
+            account,
+            charge,
+        });
+        Ok((id, entry.into_mut()))
     }
 
     /// Returns the request `id`, unless it has finished.
     pub(crate) fn pending(&mut self, id: RequestId) -> Option<&mut Pending> {
-        match self.entries.get_mut(self.index(id)?)? {
-            Entry::Pending(pending) => Some(pending),
-            Entry::Finished(_) => None,
-        }
+        self.pending.get_mut(&id)
     }
 
-    pub(crate) fn finish(&mut self, id: RequestId, result: Result<Frame, Error>) {
-        if let Some(entry) = self.index(id).and_then(|index| self.entries.get_mut(index))
-            && let Entry::Pending(pending) = entry
-        {
-            self.bytes -= pending.request.bytes.len();
-            *entry = Entry::Finished(result);
+    /// Removes a request, and returns `reply` to the caller unless the request was canceled.
+    pub(crate) fn finish(&mut self, reply: Reply) {
+        let Some(pending) = self.pending.remove(&reply.id) else {
+            return;
+        };
+        if let Entry::Occupied(mut entry) = self.loads.entry(pending.account) {
+            let load = entry.get_mut();
+            (load.requests, load.bytes) = (load.requests - 1, load.bytes - pending.charge);
+            if load.requests == 0 {
+                entry.remove();
+            }
+        }
+        if !pending.is_canceled {
+            self.deliver(reply);
         }
     }
 
     /// Finishes a request that has had no effect.
     pub(crate) fn fail(&mut self, id: RequestId, cause: Cause) {
-        self.finish(id, Err(Error::NotApplied(cause)));
+        self.finish(Reply::new(id, Err(Error::NotApplied(cause))));
     }
 
-    /// Removes the oldest request if it has finished.
+    /// Returns `reply` to the caller. Must be called once for each request.
+    pub(crate) fn deliver(&mut self, reply: Reply) {
+        if let Some(early) = &mut self.early
+            && reply.id.0 != self.released
+        {
+            early.insert(reply.id, reply);
+            return;
+        }
+        let mut next = Some(reply);
+        while let Some(reply) = next {
+            self.ready.push_back(reply);
+            self.released += 1;
+            let id = RequestId(self.released);
+            next = self.early.as_mut().and_then(|early| early.remove(&id));
+        }
+    }
+
     pub(crate) fn pop(&mut self) -> Option<Reply> {
-        let is_finished = |entry: &mut Entry| matches!(entry, Entry::Finished(_));
-        let Entry::Finished(result) = self.entries.pop_front_if(is_finished)? else {
-            return None;
-        };
-        let id = RequestId(self.delivered);
-        self.delivered += 1;
-        Some(Reply { id, result })
+        self.ready.pop_front()
     }
 
-    pub(crate) fn len(&self) -> usize {
-        self.entries.len()
+    /// Returns the number of requests whose replies have not been polled.
+    pub(crate) fn outstanding(&self) -> usize {
+        (self.submitted - self.released) as usize + self.ready.len()
     }
+}
 
-    fn index(&self, id: RequestId) -> Option<usize> {
-        usize::try_from(id.0.checked_sub(self.delivered)?).ok()
+impl Reply {
+    pub(crate) const fn new(id: RequestId, result: Result<Frame, Error>) -> Self {
+        Self {
+            id,
+            result,
+            connection: None,
+        }
     }
 }

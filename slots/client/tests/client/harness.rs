@@ -1,4 +1,6 @@
 //! A driver whose nodes are scripted by the test. Nodes are identified by their ports.
+//!
+//! A connection has the number of its node. Further connections to that node add 10, 20 and so on.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -6,7 +8,7 @@ use std::time::Duration;
 use bytes::BytesMut;
 use shoal_client::{
     Address, ClusterClient, Config, ConnectionId, Destination, Error, Event, Frame, Instant,
-    Limits, Request, Version,
+    Limits, Request, RequestId, Version,
 };
 use shoal_resp::{Decoder, encode};
 
@@ -59,8 +61,8 @@ impl Harness {
         self.sent(port)
     }
 
-    pub(crate) fn submit(&mut self, request: Request) {
-        self.client.submit(self.now, request).unwrap();
+    pub(crate) fn submit(&mut self, request: Request) -> RequestId {
+        self.client.submit(self.now, request).unwrap()
     }
 
     /// Returns the ports of the open connections.
@@ -70,7 +72,11 @@ impl Harness {
                 Event::Connect {
                     connection,
                     address,
-                } => assert_eq!(self.connections.insert(address.port, connection), None),
+                } => {
+                    let mut names = (address.port..).step_by(10);
+                    let name = names.find(|name| !self.connections.contains_key(name));
+                    self.connections.insert(name.unwrap(), connection);
+                }
                 Event::Close { connection } => self.connections.retain(|_, id| *id != connection),
                 event => self.refreshes.push(event),
             }

@@ -2,8 +2,12 @@
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a test may fail")]
 
+mod cancellation;
 mod connections;
+mod exclusive;
+mod frozen;
 mod harness;
 mod model;
 mod routing;
+mod scripts;
 mod simulation;

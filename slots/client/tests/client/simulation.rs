@@ -9,7 +9,7 @@ use rand_core::SeedableRng;
 use rand_pcg::Pcg32;
 use shoal_client::{
     Cause, ClusterClient, Config, ConnectionId, Destination, Error, Event, Frame, Instant, Limits,
-    Request,
+    Request, RequestId,
 };
 use shoal_resp::Decoder;
 
@@ -22,7 +22,8 @@ struct Simulation {
     client: ClusterClient,
     cluster: Cluster,
     links: BTreeMap<ConnectionId, Link>,
-    submitted: usize,
+    /// The IDs of the requests, in submission order.
+    ids: Vec<RequestId>,
     /// The result of each request, indexed by its serial number.
     results: Vec<Result<Frame, Error>>,
 }
@@ -43,13 +44,14 @@ impl Simulation {
         let mut config = Config::new(address(1));
         config.read_from_replicas = seed.is_multiple_of(2);
         config.max_requests = 40;
+        config.limits_per_node = seed.is_multiple_of(3);
         let mut sim = Self {
             random: Pcg32::seed_from_u64(seed),
             now: Instant::ORIGIN,
             client: ClusterClient::new(config, seed, Instant::ORIGIN),
             cluster: Cluster::new(),
             links: BTreeMap::new(),
-            submitted: 0,
+            ids: Vec::new(),
             results: Vec::new(),
         };
         for _ in 0..4000 {
@@ -59,13 +61,14 @@ impl Simulation {
                 33..38 => sim.cluster.update_view(below(&mut sim.random, 6)),
                 38..40 if faults => sim.cluster.disturb(&mut sim.random),
                 40 if faults => sim.break_link(),
+                41..44 if faults => sim.cancel(),
                 _ => {}
             }
             sim.step();
         }
         sim.cluster.heal();
         sim.drain();
-        let healed = sim.submitted;
+        let healed = sim.ids.len();
         (0..40).for_each(|_| sim.submit());
         sim.drain();
         assert!(
@@ -80,7 +83,7 @@ impl Simulation {
     }
 
     fn submit(&mut self) {
-        let (serial, tag) = (self.submitted.to_string(), self.below(TAGS.len()));
+        let (serial, tag) = (self.ids.len().to_string(), self.below(TAGS.len()));
         let [one, other] = [(); 2].map(|()| key(tag, self.below(KEYS_PER_TAG)));
         let name = ["READ", "WRITE"][self.below(2)];
         let slot = Destination::slot(slot_of(tag));
@@ -93,12 +96,19 @@ impl Simulation {
         if name == "READ" {
             request = request.read_only();
         }
-        self.submitted += usize::from(self.client.submit(self.now, request).is_ok());
+        self.ids.extend(self.client.submit(self.now, request));
+    }
+
+    fn cancel(&mut self) {
+        let age = self.below(10);
+        if let Some(&id) = self.ids.iter().nth_back(age) {
+            self.client.cancel(self.now, id);
+        }
     }
 
     fn drain(&mut self) {
         let deadline = self.now + Duration::from_secs(60);
-        while self.results.len() < self.submitted {
+        while self.results.len() < self.ids.len() {
             assert!(self.now < deadline, "a request never finished");
             self.step();
         }

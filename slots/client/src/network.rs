@@ -1,0 +1,267 @@
+//! The choice of a connection for an attempt, and the verdict on the attempt's outcome.
+
+use alloc::boxed::Box;
+use core::hash::BuildHasher;
+
+use foldhash::fast::FixedState;
+use shoal_resp::Frame;
+use shoal_slots::{Address, Instant, RedirectKind};
+
+use crate::assembly::Outcome;
+use crate::connection::Role;
+use crate::discovery::Discovery;
+use crate::lane::{Access, Lane};
+use crate::pool::Pool;
+use crate::rejection::{Rejection, error_text, is_out_of_memory, is_unblocked_by_failover};
+use crate::request::{Shape, Target};
+use crate::window::{Attempt, Pending, Redirection, Window};
+use crate::{Cause, Config, ConnectionId, Error, Request, RequestId};
+
+/// The parts of the client that the scheduler needs to reach a node.
+pub(crate) struct Network {
+    pub(crate) config: Config,
+    pub(crate) pool: Pool,
+    pub(crate) discovery: Discovery,
+}
+
+/// The decision after an attempt.
+pub(crate) enum Verdict {
+    Finish(Result<Frame, Error>),
+    Retry(Cause, Option<Box<Redirection>>),
+}
+
+impl Network {
+    /// Returns the account whose limits apply to `request`.
+    pub(crate) fn account_of(&self, request: &Request) -> u64 {
+        if !self.config.limits_per_node {
+            return 0;
+        }
+        let node = match &request.target {
+            Target::Node(address) => Some(&**address),
+            Target::Connection(id) => self.pool.get(*id).map(|open| open.address()),
+            target => Some(self.discovery.node_for(target.slot(), false)),
+        };
+        FixedState::default().hash_one(node)
+    }
+
+    /// Queues a request on its connection. Returns `false` if the request must wait in its lane.
+    pub(crate) fn try_send(
+        &mut self,
+        now: Instant,
+        id: RequestId,
+        pending: &mut Pending,
+        lane: &mut Lane,
+    ) -> Result<bool, Cause> {
+        let access = Access::of(&pending.request);
+        if !lane.admits(access) {
+            return Ok(false);
+        }
+        let connection = self.connection_for(now, pending, lane)?;
+        let open = self.pool.for_sending(connection).ok_or(Cause::Closed)?;
+        if !lane.try_begin(connection, access) {
+            return Ok(false);
+        }
+        pending.attempt = Some(Attempt {
+            connection,
+            start: open.send(now, id, &pending.request, pending.is_asking()),
+            began: now,
+        });
+        Ok(true)
+    }
+
+    fn connection_for(
+        &mut self,
+        now: Instant,
+        pending: &Pending,
+        lane: &Lane,
+    ) -> Result<ConnectionId, Cause> {
+        let request = &pending.request;
+        let address = match (&request.target, &pending.redirection) {
+            (Target::Connection(id), _) => return Ok(*id),
+            (Target::Node(address), _) => address,
+            (_, Some(redirection)) => &redirection.address,
+            (target, None) => {
+                // A read stays on the primary if a replica has failed it, or if it follows a write
+                // that is in flight, which the replica would probably not have yet.
+                let prefer_replica = self.may_use_replica(request)
+                    && pending.failed_attempts == 0
+                    && !lane.has_writes();
+                if prefer_replica {
+                    self.discovery.refresh_if_old(now);
+                }
+                self.discovery.node_for(target.slot(), prefer_replica)
+            }
+        };
+        if !request.is_exclusive() {
+            return Ok(self.pool.shared(now, address, &self.config));
+        }
+        let reserved = self.pool.reserve(now, address, &self.config);
+        reserved.ok_or(Cause::Limit("max_connections"))
+    }
+
+    fn may_use_replica(&self, request: &Request) -> bool {
+        self.config.read_from_replicas && request.read_only && request.shape != Shape::Watch
+    }
+
+    /// Ends the reservation of an attempt on `connection`, unless the attempt was a successful
+    /// WATCH. Returns the connection if it stays reserved.
+    pub(crate) fn settle_reservation(
+        &mut self,
+        pending: &Pending,
+        verdict: &Verdict,
+        connection: ConnectionId,
+    ) -> Option<ConnectionId> {
+        if pending.request.shape == Shape::Watch
+            && matches!(verdict, Verdict::Finish(Ok(reply)) if reply.as_error().is_none())
+        {
+            let asking = pending.is_asking();
+            self.pool.get_mut(connection)?.role = Role::Reserved { asking };
+            return Some(connection);
+        }
+        if pending.request.is_exclusive() {
+            self.pool.release(connection);
+        }
+        None
+    }
+
+    /// Decides whether the outcome of an attempt is final, and updates the slot map.
+    pub(crate) fn judge(
+        &mut self,
+        pending: &mut Pending,
+        outcome: Outcome,
+        connection: ConnectionId,
+    ) -> Verdict {
+        let cause = match outcome {
+            Outcome::Reply(reply) => return self.judge_reply(pending, reply, connection),
+            Outcome::ScriptReply(reply) => {
+                // If this is a real redirection, later requests should find the right node.
+                if let Some(Rejection::Redirect(_)) = reply.as_error().and_then(Rejection::parse) {
+                    self.discovery.request_refresh();
+                }
+                return Verdict::Finish(Ok(reply));
+            }
+            Outcome::Unsent(cause @ (Cause::Handshake(..) | Cause::Canceled)) => {
+                return Verdict::Finish(Err(Error::NotApplied(cause)));
+            }
+            Outcome::Unsent(cause) => cause,
+            Outcome::Lost(cause) if pending.request.read_only => cause,
+            Outcome::Lost(cause) => {
+                self.refresh_after(&cause);
+                return Verdict::Finish(Err(Error::OutcomeUnknown(cause)));
+            }
+        };
+        self.refresh_after(&cause);
+        Verdict::Retry(cause, None)
+    }
+
+    fn refresh_after(&mut self, cause: &Cause) {
+        if *cause != Cause::Canceled {
+            self.discovery.request_refresh();
+        }
+    }
+
+    fn judge_reply(
+        &mut self,
+        pending: &mut Pending,
+        reply: Frame,
+        connection: ConnectionId,
+    ) -> Verdict {
+        let (request, Some(error)) = (&mut pending.request, reply.as_error()) else {
+            return Verdict::Finish(Ok(reply));
+        };
+        let node = match (&request.target, self.pool.get(connection)) {
+            (Target::Node(_), _) | (_, None) => return Verdict::Finish(Ok(reply)),
+            (_, Some(connection)) => connection.address().clone(),
+        };
+        let redirection = if request.shape == Shape::Script && is_out_of_memory(error) {
+            // At `maxmemory`, a node queues no command, but may still run the script.
+            request.remove_transaction();
+            pending.redirection.take()
+        } else if let Some(rejection) = Rejection::parse(error) {
+            let hops = pending.redirection.as_ref().map_or(0, |last| last.hops) + 1;
+            self.follow(rejection, &node, hops)
+        } else if request.blocks_for.is_some() && is_unblocked_by_failover(error) {
+            self.follow(Rejection::Unavailable, &node, 0)
+        } else {
+            return Verdict::Finish(Ok(reply));
+        };
+        Verdict::Retry(Cause::Rejected(node, error_text(&reply)), redirection)
+    }
+
+    /// Applies a rejection from `node` to the slot map. Returns its redirection, if any.
+    fn follow(
+        &mut self,
+        rejection: Rejection,
+        node: &Address,
+        hops: u32,
+    ) -> Option<Box<Redirection>> {
+        if let Rejection::Redirect(redirect) = &rejection
+            && let Some(address) = redirect.address(&node.host)
+        {
+            if redirect.kind == RedirectKind::Moved {
+                self.discovery.handle_moved(redirect.slot, address.clone());
+            }
+            let asking = redirect.kind == RedirectKind::Ask;
+            return Some(Box::new(Redirection {
+                address,
+                asking,
+                hops,
+            }));
+        }
+        if rejection != Rejection::Busy {
+            self.discovery.request_refresh();
+        }
+        None
+    }
+
+    /// Marks the silent connections whose node the new slot map no longer uses for their requests.
+    pub(crate) fn mark_replaced(&mut self, now: Instant, window: &mut Window) {
+        let (map, config) = (self.discovery.map(), &self.config);
+        for connection in self.pool.iter_mut() {
+            let node = connection.address();
+            let is_misplaced = |id| {
+                let pending = window.pending(id).filter(|pending| !pending.is_asking())?;
+                let slot = pending.request.target.slot()?;
+                let is_replica_read = config.read_from_replicas
+                    && pending.request.read_only
+                    && map.replicas(slot).contains(node);
+                Some(map.primary(slot).is_some() && !is_replica_read)
+            };
+            let oldest = connection
+                .stalled_requests(now, config)
+                .find_map(is_misplaced);
+            let is_replaced = oldest == Some(true) && map.primaries().all(|it| it != node);
+            connection.set_replaced(now, is_replaced);
+        }
+    }
+
+    /// Returns the time at which [`Self::check_silence`] or a connection timeout is due.
+    pub(crate) fn deadline(&self) -> Option<Instant> {
+        let deadlines = self.pool.iter().flat_map(|(_, connection)| {
+            let check = match connection.blocks_for() {
+                _ if self.config.standalone => None,
+                Some(_) => self.discovery.old_at(),
+                None => connection.late_at(&self.config),
+            };
+            let check = check.map(|at| at.max(self.discovery.not_before()));
+            [connection.deadline(&self.config), check]
+        });
+        deadlines.chain([self.discovery.deadline()]).flatten().min()
+    }
+
+    /// Requests a refresh if a reply is late, or if a request is blocked and the slot map is old.
+    pub(crate) fn check_silence(&mut self, now: Instant) {
+        if self.config.standalone {
+            return;
+        }
+        for connection in self.pool.iter_mut() {
+            if connection.blocks_for().is_some() {
+                self.discovery.refresh_if_old(now);
+            } else if connection.late_at(&self.config).is_some_and(|at| at <= now) {
+                connection.report_late(now);
+                self.discovery.suspect(connection.address());
+                self.discovery.request_refresh();
+            }
+        }
+    }
+}
