@@ -1,0 +1,178 @@
+//! The settings of a client, and its first connection.
+
+use std::hash::{BuildHasher, RandomState};
+use std::{fmt, io};
+
+use shoal_client::{Address, Cause, Config};
+use tokio::io::{AsyncRead, AsyncWrite};
+
+use crate::connector::Connector;
+use crate::engine::Handle;
+#[cfg(feature = "tls")]
+use crate::tls::Tls;
+use crate::url::Url;
+use crate::{Client, Error};
+
+/// The settings for a [`Client`].
+///
+/// ```no_run
+/// # async fn example() -> Result<(), Box<dyn std::error::Error>> {
+/// use shoal_client_tokio::{Builder, Credentials};
+///
+/// let client = Builder::from_url("rediss://cache.example:7000")?
+///     .root_certificates(std::fs::read("ca.crt")?)
+///     .configure(|config| {
+///         config.credentials = Some(Credentials::user("app", "secret"));
+///         config.read_from_replicas = true;
+///     })
+///     .connect()
+///     .await?;
+/// # Ok(()) }
+/// ```
+#[must_use = "a builder does nothing until `connect` is called"]
+pub struct Builder {
+    config: Config,
+    detects_mode: bool,
+    connector: Connector,
+    seed: u64,
+    #[cfg(feature = "tls")]
+    tls: Option<Tls>,
+}
+
+impl Builder {
+    /// Starts from a URL of the form `redis://[[user]:password@]host[:port][/database][?options]`,
+    /// or from `host:port`. The scheme `rediss` selects TLS, and `valkey` and `valkeys` are aliases.
+    /// Write a `%` in a password as `%25`.
+    ///
+    /// | Option | Meaning |
+    /// | --- | --- |
+    /// | `node=host:port` | Another node to try if the first is down. May be repeated. |
+    /// | `protocol=2` | RESP2 instead of RESP3, for a server older than Redis 6 |
+    /// | `cluster=yes`, `cluster=no` | Whether the server is in cluster mode. By default, the client finds out. |
+    ///
+    /// The other settings are the defaults of [`Config`], except that each node may have 1,048,576
+    /// outstanding requests with 512 MiB in all.
+    ///
+    /// # Errors
+    /// Fails if the URL is invalid.
+    pub fn from_url(url: &str) -> Result<Self, Error> {
+        let mut url = Url::parse(url)?;
+        (url.config.max_requests, url.config.max_request_bytes) = (1 << 20, 512 << 20);
+        #[cfg(not(feature = "tls"))]
+        if url.uses_tls {
+            return Err(Error::config(
+                "TLS needs the feature `tls` of shoal-client-tokio",
+            ));
+        }
+        Ok(Self {
+            detects_mode: url.detects_mode,
+            #[cfg(feature = "tls")]
+            tls: url.uses_tls.then(Tls::default),
+            ..Self::new(url.config)
+        })
+    }
+
+    /// Starts from `config`, without TLS. The client ignores [`Config::ordered_replies`] and
+    /// [`Config::limits_per_node`], because it always keeps nodes independent of each other.
+    pub fn new(config: Config) -> Self {
+        Self {
+            config,
+            detects_mode: false,
+            connector: Connector::tcp(),
+            seed: RandomState::new().hash_one(()),
+            #[cfg(feature = "tls")]
+            tls: None,
+        }
+    }
+
+    /// Changes the settings, such as the login, the timeouts and the limits.
+    pub fn configure(mut self, change: impl FnOnce(&mut Config)) -> Self {
+        change(&mut self.config);
+        self
+    }
+
+    /// Enables TLS, and trusts the certificates in a PEM file instead of those of the system.
+    #[cfg(feature = "tls")]
+    pub fn root_certificates(mut self, pem: impl Into<Vec<u8>>) -> Self {
+        self.tls.get_or_insert_default().roots = Some(pem.into());
+        self
+    }
+
+    /// Enables TLS, and presents a certificate. Both arguments are the contents of PEM files.
+    #[cfg(feature = "tls")]
+    pub fn client_certificate(
+        mut self,
+        chain: impl Into<Vec<u8>>,
+        key: impl Into<Vec<u8>>,
+    ) -> Self {
+        self.tls.get_or_insert_default().identity = Some((chain.into(), key.into()));
+        self
+    }
+
+    /// Enables TLS, and requires `name` in the certificate of every node. By default, a certificate
+    /// must contain the host that the cluster announces for the node, which is often an IP address.
+    #[cfg(feature = "tls")]
+    pub fn server_name(mut self, name: impl Into<String>) -> Self {
+        self.tls.get_or_insert_default().server_name = Some(name.into());
+        self
+    }
+
+    /// Opens connections with `connect` instead of TCP, for example to use a Unix socket, a tunnel,
+    /// another TLS library or a simulator. If TLS is enabled, it runs on top of these connections.
+    pub fn connector<F, S>(mut self, connect: impl Fn(Address) -> F + Send + Sync + 'static) -> Self
+    where
+        F: Future<Output = io::Result<S>> + Send + 'static,
+        S: AsyncRead + AsyncWrite + Send + 'static,
+    {
+        self.connector = Connector::new(connect);
+        self
+    }
+
+    /// Fixes the random retry times and the choice of replicas, for a reproducible simulation.
+    pub const fn random_seed(mut self, seed: u64) -> Self {
+        self.seed = seed;
+        self
+    }
+
+    /// Connects, and loads the slot map. The client's tasks run on the current tokio runtime, which
+    /// needs I/O and timers.
+    ///
+    /// # Errors
+    /// Fails if the TLS settings are invalid, or if no node accepts the connection and the login.
+    pub async fn connect(self) -> Result<Client, Error> {
+        let (mut config, connector) = (self.config, self.connector);
+        #[cfg(feature = "tls")]
+        let connector = match self.tls {
+            Some(tls) => tls.wrap(connector)?,
+            None => connector,
+        };
+        loop {
+            match Handle::connect(config.clone(), connector.clone(), self.seed).await {
+                Ok(handle) => return Ok(Client { handle }),
+                Err(Cause::Rejected(node, text))
+                    if self.detects_mode && !config.standalone && lacks_cluster_mode(&text) =>
+                {
+                    // Separate servers cannot stand in for each other.
+                    if !config.extra_seed_nodes.is_empty() {
+                        let reason = "is not in cluster mode, so the URL must name only one node";
+                        return Err(Error::config(format!("{node} {reason}")));
+                    }
+                    config.standalone = true;
+                }
+                Err(cause) => return Err(Error::unreachable(&cause)),
+            }
+        }
+    }
+}
+
+fn lacks_cluster_mode(error: &str) -> bool {
+    error.contains("cluster support disabled") || error.starts_with("ERR unknown command")
+}
+
+impl fmt::Debug for Builder {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Builder")
+            .field("config", &self.config)
+            .finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,173 @@
+//! The handle that applications share.
+
+use std::fmt;
+use std::time::Duration;
+
+use shoal_client::{Address, Destination, Frame, Request, SlotMap};
+
+use crate::engine::Handle;
+use crate::route::{Route, Scope};
+use crate::{
+    Builder, Command, Error, FromReply, Pipeline, Script, Subscriber, ToArgs, Transaction, Watch,
+    broadcast, transaction,
+};
+
+/// A client for a cluster or a standalone server.
+///
+/// Clones are cheap and share their connections, on which the commands of all tasks are pipelined.
+/// The connections close when the last clone is dropped.
+///
+/// Dropping the future of a command cancels the command: it is not sent if it is still queued, and
+/// it is not retried. To learn whether it was applied, use [`with_timeout`](Self::with_timeout).
+#[derive(Clone)]
+pub struct Client {
+    pub(crate) handle: Handle,
+}
+
+impl Client {
+    /// Connects with the default settings. [`Builder::from_url`] describes the URL.
+    ///
+    /// # Errors
+    /// Fails if the URL is invalid, or if no node in it accepts the connection and the login.
+    pub async fn connect(url: &str) -> Result<Self, Error> {
+        Builder::from_url(url)?.connect().await
+    }
+
+    /// Returns a clone on which each command, pipeline or transaction fails after `timeout`,
+    /// including its retries and the time for which it blocks.
+    #[must_use]
+    pub fn with_timeout(&self, timeout: Duration) -> Self {
+        let handle = self.handle.with_timeout(timeout);
+        Self { handle }
+    }
+
+    /// Sends a command, and converts its reply.
+    ///
+    /// The command table decides where the command goes: to the owner of its keys, to any node, or
+    /// to all nodes, as `FLUSHALL` does. A blocking command gets a connection of its own.
+    ///
+    /// # Errors
+    /// Fails if there is no reply, if the reply is an error, or if it cannot be converted.
+    pub async fn query<T: FromReply>(&self, command: impl ToArgs) -> Result<T, Error> {
+        let command = Command::new(command);
+        let (route, standalone) = (Route::of(&command)?, self.handle.config().standalone);
+        if !standalone && route.scope() != Scope::One {
+            // Boxing keeps the future of an ordinary command small.
+            return Box::pin(broadcast::query(&self.handle, &route)).await;
+        }
+        let (request, effect) = (route.request(standalone), route.effect);
+        drop(command);
+        effect.convert(self.handle.call(request).await.0)
+    }
+
+    /// Sends a command to one node, without redirections or retries.
+    ///
+    /// # Errors
+    /// As for [`query`](Self::query).
+    pub async fn query_node<T: FromReply>(
+        &self,
+        node: &Address,
+        command: impl ToArgs,
+    ) -> Result<T, Error> {
+        let command = Command::new(command);
+        let route = Route::of(&command)?;
+        let request = route.request_to(Destination::node(node.clone()));
+        route.effect.convert(self.handle.call(request).await.0)
+    }
+
+    /// Reloads the slot map, and sends a command to every primary that owns a slot. Returns the
+    /// result of each primary, ordered by address.
+    ///
+    /// # Errors
+    /// Fails without sending the command if the slot map cannot be loaded.
+    pub async fn query_primaries<T: FromReply>(
+        &self,
+        command: impl ToArgs,
+    ) -> Result<Vec<(Address, Result<T, Error>)>, Error> {
+        let command = Command::new(command);
+        let route = Route::of(&command)?;
+        let answers = broadcast::send(&self.handle, &route, Scope::Primaries).await?;
+        let convert = |(node, answer)| (node, route.effect.convert(answer));
+        Ok(answers.into_iter().map(convert).collect())
+    }
+
+    /// Returns an empty pipeline.
+    #[must_use]
+    pub fn pipeline(&self) -> Pipeline {
+        Pipeline::new(self.handle.clone())
+    }
+
+    /// Returns an empty transaction.
+    pub fn transaction(&self) -> Transaction {
+        Transaction::new(self.handle.clone())
+    }
+
+    /// Watches `keys`, and calls `attempt`, which reads them and then runs a transaction.
+    ///
+    /// If a watched key changes, or if a failover or a migration interrupts the attempt before its
+    /// transaction is applied, `attempt` is called again. It must therefore pass on the errors of
+    /// the [`Watch`], and should have no other effects.
+    ///
+    /// # Errors
+    /// Returns the error of the last attempt, if that error is final or
+    /// [`retry_timeout`](crate::Config::retry_timeout) has passed.
+    pub async fn watch<T, F: Future<Output = Result<T, Error>>>(
+        &self,
+        keys: impl ToArgs,
+        attempt: impl FnMut(Watch) -> F,
+    ) -> Result<T, Error> {
+        transaction::watch(&self.handle, Command::new(keys), attempt).await
+    }
+
+    /// Runs a script by its digest, and sends its source if the node does not have it.
+    ///
+    /// # Errors
+    /// As for [`query`](Self::query). A script that returns an error may have written before.
+    pub async fn eval<T: FromReply>(
+        &self,
+        script: &Script,
+        keys: impl ToArgs,
+        args: impl ToArgs,
+    ) -> Result<T, Error> {
+        let keys = Command::new(keys);
+        let operands = Command::new((keys.args().len(), &keys, args));
+        script.run(&self.handle, &operands).await
+    }
+
+    /// Returns a subscriber with connections of its own, and without subscriptions.
+    #[must_use]
+    pub fn subscriber(&self) -> Subscriber {
+        Subscriber::new(self.handle.for_subscriptions())
+    }
+
+    /// Sends requests whose routing the caller has chosen, such as a proxy that has parsed them
+    /// already. Returns one result for each, in order. Error replies are returned as frames.
+    pub async fn send(
+        &self,
+        requests: impl IntoIterator<Item = Request>,
+    ) -> Vec<Result<Frame, shoal_client::Error>> {
+        self.handle.call_all(requests).await
+    }
+
+    /// Returns a copy of the current slot map. A standalone server owns every slot.
+    #[must_use]
+    pub fn slot_map(&self) -> SlotMap {
+        self.handle.slot_map()
+    }
+
+    /// Reloads the slot map. The client also does this by itself when necessary.
+    ///
+    /// # Errors
+    /// Fails if no known node returns a slot map.
+    pub async fn refresh(&self) -> Result<(), Error> {
+        self.handle.refresh().await
+    }
+}
+
+impl fmt::Debug for Client {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Client")
+            .field("config", self.handle.config())
+            .finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,82 @@
+//! The rules that decide whether a command was applied, given its result.
+
+use shoal_resp::Frame;
+
+use crate::engine::Answer;
+use crate::{Applied, Error, ErrorKind, FromReply};
+
+/// The changes that a command can make.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(crate) enum Effect {
+    /// The command changes nothing.
+    Read,
+    /// The command changes nothing if it returns an error.
+    Atomic,
+    /// The command can return an error after it has written, as a script can.
+    Partial,
+    /// The command table lacks the command, or does not accept its arguments.
+    Unknown,
+}
+
+impl Effect {
+    /// Returns the reply, unless it is missing or an error.
+    pub(crate) fn check(self, answer: Answer) -> Result<Frame, Error> {
+        let reply = answer.map_err(|failure| Error::from_failure(&failure))?;
+        self.error_in(&reply).map_or(Ok(reply), Err)
+    }
+
+    /// Checks the reply and converts it.
+    pub(crate) fn convert<T: FromReply>(self, answer: Answer) -> Result<T, Error> {
+        let mut tally = Tally::default();
+        let reply = tally.add(self, answer);
+        tally.finish(reply)
+    }
+
+    fn error_in(self, reply: &Frame) -> Option<Error> {
+        const BEFORE_EXECUTION: [&[u8]; 3] = [b"ERR unknown ", b"ERR wrong number ", b"NOPERM "];
+        let text = reply.as_error()?;
+        let applied = match self {
+            Self::Read | Self::Atomic => Applied::No,
+            Self::Unknown if BEFORE_EXECUTION.iter().any(|it| text.starts_with(it)) => Applied::No,
+            Self::Partial | Self::Unknown => Applied::Maybe,
+        };
+        let text = String::from_utf8_lossy(text);
+        Some(Error::new(ErrorKind::Reply, applied, text))
+    }
+}
+
+/// The combined result of several commands.
+#[derive(Default)]
+pub(crate) struct Tally {
+    /// Whether the writes so far were applied, or `None` if there were only reads.
+    applied: Option<Applied>,
+    first_error: Option<Error>,
+}
+
+impl Tally {
+    /// Records the result of one command. Returns its reply, or a null if it has failed.
+    pub(crate) fn add(&mut self, effect: Effect, answer: Answer) -> Frame {
+        let result = effect.check(answer);
+        if effect != Effect::Read {
+            let applied = result
+                .as_ref()
+                .map_or_else(Error::applied, |_| Applied::Yes);
+            let is_uniform = self.applied.is_none_or(|earlier| earlier == applied);
+            self.applied = Some(if is_uniform { applied } else { Applied::Maybe });
+        }
+        result.unwrap_or_else(|error| {
+            self.first_error.get_or_insert(error);
+            Frame::Null
+        })
+    }
+
+    /// Converts `reply` if no command has failed. An error describes the commands as a whole.
+    pub(crate) fn finish<T: FromReply>(self, reply: Frame) -> Result<T, Error> {
+        let applied = self.applied.unwrap_or(Applied::No);
+        match self.first_error {
+            Some(error) => Err(error.with_applied(applied)),
+            None => T::from_reply(reply)
+                .map_err(|error| Error::new(ErrorKind::Conversion, applied, error)),
+        }
+    }
+}

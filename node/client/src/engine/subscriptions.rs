@@ -1,0 +1,181 @@
+//! The state of each subscription, and the restoring of lost ones. This module performs no I/O.
+//!
+//! A subscription is active on the connection from which its confirmation came. It is lost when
+//! that connection closes, or when the node ends it, as a node does when a slot moves away.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use shoal_client::{
+    Cause, ClusterClient, ConnectionId, Destination, Frame, Instant, Push, Reply, Request,
+    RequestId,
+};
+
+use super::inbox::{Inbox, Message};
+use super::topic::{Kind, Topic};
+use crate::effect::Effect;
+
+/// The interval at which each connection gets a PING, which reveals a frozen node, and at which
+/// failed attempts to restore a subscription are repeated.
+const CHECK_INTERVAL: Duration = Duration::from_secs(2);
+
+#[derive(Default)]
+pub(crate) struct Subscriptions {
+    topics: BTreeMap<Topic, Status>,
+    /// The topic of each outstanding request that restores a subscription.
+    restoring: BTreeMap<RequestId, Topic>,
+    next_check: Instant,
+    pub(crate) inbox: Inbox,
+}
+
+#[derive(Clone, Copy, Eq, PartialEq)]
+enum Status {
+    /// The caller is waiting for the first confirmation.
+    Unconfirmed,
+    Active(ConnectionId),
+    Restoring(RequestId),
+    /// The subscription will be restored at the next check.
+    Lost,
+}
+
+impl Subscriptions {
+    pub(crate) fn add(&mut self, topic: Topic) {
+        self.topics.entry(topic).or_insert(Status::Unconfirmed);
+    }
+
+    pub(crate) fn remove_unconfirmed(&mut self, topic: &Topic) {
+        if self.topics.get(topic) == Some(&Status::Unconfirmed) {
+            self.topics.remove(topic);
+        }
+    }
+
+    pub(crate) fn remove(&mut self, now: Instant, topic: &Topic, machine: &mut ClusterClient) {
+        match self.topics.remove(topic) {
+            Some(Status::Active(connection)) => send(now, topic.unsubscribe(connection), machine),
+            Some(Status::Restoring(request)) => machine.cancel(now, request),
+            _ => {}
+        }
+    }
+
+    pub(super) fn handle_push(&mut self, now: Instant, push: Push, machine: &mut ClusterClient) {
+        let Some([Frame::Bulk(word), Frame::Bulk(name), rest @ ..]) = push.frame.as_items() else {
+            return;
+        };
+        let (kind, action) = match &word[..] {
+            b"psubscribe" | b"punsubscribe" | b"pmessage" => (Kind::Pattern, &word[1..]),
+            b"ssubscribe" | b"sunsubscribe" | b"smessage" => (Kind::ShardChannel, &word[1..]),
+            action => (Kind::Channel, action),
+        };
+        let (name, active) = (name.clone(), Status::Active(push.connection));
+        let topic = Topic { kind, name };
+        let status = self.topics.get_mut(&topic);
+        match (action, status, rest) {
+            (b"message", Some(status), [channel @ .., Frame::Bulk(payload)])
+                if *status == active =>
+            {
+                let channel = match channel {
+                    [Frame::Bulk(channel)] => channel.clone(),
+                    _ => topic.name.clone(),
+                };
+                self.inbox.push_message(Message {
+                    topic,
+                    channel,
+                    payload: payload.clone(),
+                });
+            }
+            (b"subscribe", Some(status), _) if *status == active => {}
+            // The subscription has been removed, or is active on another connection.
+            (b"subscribe", None | Some(Status::Active(_)), _) => {
+                send(now, topic.unsubscribe(push.connection), machine);
+            }
+            (b"subscribe", Some(status @ Status::Unconfirmed), _) => *status = active,
+            (b"subscribe", Some(status), _) => {
+                *status = active;
+                self.inbox.push_gap();
+            }
+            (b"unsubscribe", Some(status), _) if *status == active => {
+                *status = restore(now, &topic, &mut self.restoring, machine);
+            }
+            _ => {}
+        }
+    }
+
+    /// Handles the reply to a request that this module has sent.
+    pub(super) fn handle_reply(&mut self, reply: Reply) {
+        let Some(topic) = self.restoring.remove(&reply.id) else {
+            return;
+        };
+        if self.topics.get(&topic) != Some(&Status::Restoring(reply.id)) {
+            return;
+        }
+        let is_final = match &reply.result {
+            Ok(_) => true,
+            Err(failure) => matches!(failure.cause(), Cause::Handshake(..)),
+        };
+        match Effect::Read.check(reply.result) {
+            Err(error) if is_final => {
+                self.topics.remove(&topic);
+                let name = topic.name.escape_ascii();
+                let context = format!("; the subscription to {name} has ended");
+                self.inbox.push(Err(error.without_command(&context)));
+            }
+            _ => drop(self.topics.insert(topic, Status::Lost)),
+        }
+    }
+
+    pub(super) fn handle_closed(
+        &mut self,
+        now: Instant,
+        connection: ConnectionId,
+        machine: &mut ClusterClient,
+    ) {
+        self.restore_all(now, Status::Active(connection), machine);
+    }
+
+    pub(super) fn deadline(&self) -> Option<Instant> {
+        (!self.topics.is_empty()).then_some(self.next_check)
+    }
+
+    pub(super) fn handle_timeout(&mut self, now: Instant, machine: &mut ClusterClient) {
+        if self.deadline().is_none_or(|deadline| now < deadline) {
+            return;
+        }
+        self.next_check = now + CHECK_INTERVAL;
+        self.restore_all(now, Status::Lost, machine);
+        let connections = self.topics.values().filter_map(|status| match status {
+            Status::Active(connection) => Some(*connection),
+            _ => None,
+        });
+        for connection in connections.collect::<BTreeSet<_>>() {
+            let ping = Request::new(Destination::connection(connection), &["PING"]);
+            send(now, ping, machine);
+        }
+    }
+
+    fn restore_all(&mut self, now: Instant, lost: Status, machine: &mut ClusterClient) {
+        for (topic, status) in &mut self.topics {
+            if *status == lost {
+                *status = restore(now, topic, &mut self.restoring, machine);
+            }
+        }
+    }
+}
+
+/// Subscribes to `topic` again, and returns its new status.
+fn restore(
+    now: Instant,
+    topic: &Topic,
+    restoring: &mut BTreeMap<RequestId, Topic>,
+    machine: &mut ClusterClient,
+) -> Status {
+    let Ok(request) = machine.submit(now, topic.subscribe()) else {
+        return Status::Lost;
+    };
+    restoring.insert(request, topic.clone());
+    Status::Restoring(request)
+}
+
+/// Sends a request whose failure is harmless. Messages for a removed topic are discarded anyway.
+fn send(now: Instant, request: Request, machine: &mut ClusterClient) {
+    let _ = machine.submit(now, request);
+}

@@ -1,0 +1,164 @@
+//! The errors of the client.
+
+use std::fmt;
+
+use shoal_client::Cause;
+
+/// The failure of a command or of a connection attempt. [`applied`](Self::applied) says whether the
+/// command has changed any data.
+#[derive(Clone, Debug, Eq, PartialEq)]
+pub struct Error {
+    kind: ErrorKind,
+    /// `None` if the error does not belong to a command.
+    applied: Option<Applied>,
+    message: String,
+    /// Whether [`Client::watch`](crate::Client::watch) should start again.
+    pub(crate) restarts_watch: bool,
+}
+
+/// Whether a failed command has changed data.
+#[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
+pub enum Applied {
+    /// The command has changed nothing and never will, so it is safe to send again. This includes
+    /// every read-only command.
+    No,
+    /// The command may have been executed, wholly or in part, or may still be.
+    Maybe,
+    /// The command was executed, but its reply could not be converted. For several commands, all
+    /// writes were executed, and the error concerns a read or the conversion.
+    Yes,
+}
+
+/// The category of an [`Error`].
+#[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
+#[non_exhaustive]
+pub enum ErrorKind {
+    /// A URL, certificate or key is invalid.
+    Config,
+    /// A node has refused the login, the database or the protocol version.
+    Login,
+    /// A connection could not be opened, or has failed.
+    Connection,
+    /// A node did not respond in time, or the client's [timeout](crate::Client::with_timeout)
+    /// expired.
+    Timeout,
+    /// The cluster could not execute the command for the moment, and the client could not retry it
+    /// any longer.
+    Unavailable,
+    /// The client holds too many requests or connections.
+    Overloaded,
+    /// The command cannot be sent in this way. The message names the alternative.
+    Unsupported,
+    /// The server returned an error reply. [`Error::code`] identifies it.
+    Reply,
+    /// The reply does not have the requested type.
+    Conversion,
+    /// A watched key has changed.
+    Conflict,
+}
+
+impl Error {
+    /// Returns whether the command has changed data.
+    #[must_use]
+    pub fn applied(&self) -> Applied {
+        self.applied.unwrap_or(Applied::No)
+    }
+
+    /// Returns the category of the error.
+    #[must_use]
+    pub const fn kind(&self) -> ErrorKind {
+        self.kind
+    }
+
+    /// Returns the first word of the server's error reply, such as `WRONGTYPE`.
+    #[must_use]
+    pub fn code(&self) -> Option<&str> {
+        let code = self.message.split(' ').next();
+        code.filter(|_| self.kind == ErrorKind::Reply)
+    }
+
+    pub(crate) fn new(kind: ErrorKind, applied: Applied, message: impl fmt::Display) -> Self {
+        Self {
+            kind,
+            applied: Some(applied),
+            message: message.to_string(),
+            restarts_watch: false,
+        }
+    }
+
+    pub(crate) fn config(message: impl fmt::Display) -> Self {
+        Self {
+            applied: None,
+            ..Self::new(ErrorKind::Config, Applied::No, message)
+        }
+    }
+
+    pub(crate) fn unsupported(message: impl fmt::Display) -> Self {
+        Self::new(ErrorKind::Unsupported, Applied::No, message)
+    }
+
+    /// Returns the error for a slot map that could not be loaded.
+    pub(crate) fn unreachable(cause: &Cause) -> Self {
+        let kind = match cause {
+            Cause::Rejected(_, text)
+                if text.starts_with("NOAUTH") || text.starts_with("NOPERM") =>
+            {
+                ErrorKind::Login
+            }
+            cause => kind_of(cause),
+        };
+        Self {
+            applied: None,
+            ..Self::new(kind, Applied::No, cause)
+        }
+    }
+
+    pub(crate) fn from_failure(failure: &shoal_client::Error) -> Self {
+        let applied = match failure {
+            shoal_client::Error::NotApplied(_) => Applied::No,
+            shoal_client::Error::OutcomeUnknown(_) => Applied::Maybe,
+        };
+        match failure.cause() {
+            // Only a timeout cancels a request whose caller is still waiting.
+            Cause::Canceled => Self::new(ErrorKind::Timeout, applied, "the request timed out"),
+            cause => Self::new(kind_of(cause), applied, cause),
+        }
+    }
+
+    /// Returns the error for use outside a command, with `context` appended to its message.
+    pub(crate) fn without_command(mut self, context: &str) -> Self {
+        self.applied = None;
+        self.message.push_str(context);
+        self
+    }
+
+    pub(crate) const fn with_applied(mut self, applied: Applied) -> Self {
+        self.applied = Some(applied);
+        self
+    }
+}
+
+const fn kind_of(cause: &Cause) -> ErrorKind {
+    match cause {
+        Cause::Handshake(..) => ErrorKind::Login,
+        Cause::Timeout(_) | Cause::Replaced(_) => ErrorKind::Timeout,
+        Cause::Rejected(..) | Cause::Overtaken => ErrorKind::Unavailable,
+        Cause::Limit(_) => ErrorKind::Overloaded,
+        Cause::Unsupported => ErrorKind::Unsupported,
+        _ => ErrorKind::Connection,
+    }
+}
+
+impl fmt::Display for Error {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.message)?;
+        f.write_str(match self.applied {
+            None => "",
+            Some(Applied::No) => " (not applied)",
+            Some(Applied::Maybe) => " (may have been applied)",
+            Some(Applied::Yes) => " (applied)",
+        })
+    }
+}
+
+impl std::error::Error for Error {}

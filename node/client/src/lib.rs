@@ -1,0 +1,34 @@
+#![doc = include_str!("../README.md")]
+#![forbid(unsafe_code)]
+
+mod broadcast;
+mod builder;
+mod client;
+mod command;
+mod connector;
+mod convert;
+mod effect;
+mod engine;
+mod error;
+mod pipeline;
+mod route;
+mod script;
+mod subscriber;
+#[cfg(feature = "tls")]
+mod tls;
+mod transaction;
+mod url;
+
+pub use builder::Builder;
+pub use client::Client;
+pub use command::{Command, ToArgs};
+pub use convert::{ConversionError, FromReply};
+pub use engine::{Event, Message, Topic};
+pub use error::{Applied, Error, ErrorKind};
+pub use pipeline::Pipeline;
+pub use script::Script;
+pub use subscriber::Subscriber;
+pub use transaction::{Transaction, Watch};
+
+// The crate that appears in the public API, and its most used types.
+pub use shoal_client::{self, Address, Bytes, Config, Credentials, Frame};

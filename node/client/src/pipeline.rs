@@ -1,0 +1,90 @@
+//! Batches of independent commands.
+
+use std::fmt;
+
+use shoal_client::{Frame, Request};
+
+use crate::effect::{Effect, Tally};
+use crate::engine::{Answer, Handle};
+use crate::route::{Route, Scope};
+use crate::{Command, Error, FromReply, ToArgs};
+
+/// Commands that are sent together, each to the owner of its keys.
+///
+/// Commands for one key execute in order. A pipeline is not atomic: a command that fails does not
+/// stop the others. Running the pipeline empties it, so that it can be used again.
+pub struct Pipeline {
+    handle: Handle,
+    requests: Vec<Request>,
+    effects: Vec<Effect>,
+    /// The error for the first command that cannot be part of a pipeline.
+    refusal: Option<Error>,
+    scratch: Command,
+}
+
+impl Pipeline {
+    pub(crate) fn new(handle: Handle) -> Self {
+        Self {
+            handle,
+            requests: Vec::new(),
+            effects: Vec::new(),
+            refusal: None,
+            scratch: Command::new(()),
+        }
+    }
+
+    /// Appends a command. A blocking command, or one for all nodes of a cluster, makes the whole
+    /// pipeline fail without being sent.
+    pub fn add(&mut self, command: impl ToArgs) -> &mut Self {
+        self.scratch.clear().arg(command);
+        if let Err(error) = self.add_scratch() {
+            self.refusal.get_or_insert(error);
+        }
+        self
+    }
+
+    fn add_scratch(&mut self) -> Result<(), Error> {
+        let (route, standalone) = (Route::of(&self.scratch)?, self.handle.config().standalone);
+        if route.blocks_for().is_some() || (!standalone && route.scope() != Scope::One) {
+            return Err(route.refuse("cannot be part of a pipeline; use `Client::query`"));
+        }
+        self.requests.push(route.request(standalone));
+        self.effects.push(route.effect);
+        Ok(())
+    }
+
+    /// Runs the commands, and converts the array of their replies, usually to a tuple or a `Vec`.
+    ///
+    /// # Errors
+    /// Returns the first error. [`Error::applied`] describes the pipeline as a whole.
+    pub async fn query<T: FromReply>(&mut self) -> Result<T, Error> {
+        let (answers, mut tally) = (self.run().await?, Tally::default());
+        let replies = Frame::array(answers.map(|(effect, answer)| tally.add(effect, answer)));
+        tally.finish(replies)
+    }
+
+    /// Runs the commands, and returns a separate result for each.
+    ///
+    /// # Errors
+    /// Fails if a command cannot be part of a pipeline.
+    pub async fn results<T: FromReply>(&mut self) -> Result<Vec<Result<T, Error>>, Error> {
+        let answers = self.run().await?;
+        Ok(answers.map(|(effect, it)| effect.convert(it)).collect())
+    }
+
+    async fn run(&mut self) -> Result<impl Iterator<Item = (Effect, Answer)> + use<>, Error> {
+        let requests = std::mem::take(&mut self.requests);
+        let effects = std::mem::take(&mut self.effects);
+        self.refusal.take().map_or(Ok(()), Err)?;
+        let answers = self.handle.call_all(requests).await;
+        Ok(effects.into_iter().zip(answers))
+    }
+}
+
+impl fmt::Debug for Pipeline {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Pipeline")
+            .field("len", &self.requests.len())
+            .finish_non_exhaustive()
+    }
+}

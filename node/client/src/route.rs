@@ -1,0 +1,223 @@
+//! The routing of a command, according to the command table.
+
+use std::time::Duration;
+
+use shoal_client::{Destination, Request, Slot};
+use shoal_commands::{Attributes, CommandFlags, TABLE};
+use shoal_resp::Args;
+use smallvec::SmallVec;
+
+use crate::effect::Effect;
+use crate::{Command, Error};
+
+/// A command, with the facts that decide where and how it is sent.
+pub(crate) struct Route<'a> {
+    args: Args<'a>,
+    spec: Option<&'static shoal_commands::Command>,
+    pub(crate) effect: Effect,
+}
+
+/// The keys that a request accesses.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(crate) enum Keys<'a> {
+    None,
+    One(&'a [u8]),
+    /// Several keys in this slot.
+    Slot(Slot),
+    /// Keys in several slots, of which this is the first.
+    CrossSlot(Slot),
+}
+
+/// The nodes that receive a command in a cluster.
+#[derive(Clone, Copy, Eq, PartialEq)]
+pub(crate) enum Scope {
+    One,
+    Primaries,
+    AllNodes,
+}
+
+impl<'a> Route<'a> {
+    /// Looks a command up. Fails if the command cannot work on a shared connection.
+    pub(crate) fn of(command: &'a Command) -> Result<Self, Error> {
+        let args = command.args();
+        if args.is_empty() {
+            return Err(Error::unsupported("the command is empty"));
+        }
+        let spec = TABLE.resolve(args).ok();
+        if let Some(spec) = spec
+            && let Some(advice) = refusal(spec.name)
+        {
+            return Err(Error::unsupported(format!("{} {advice}", title(spec))));
+        }
+        let effect = spec.map_or(Effect::Unknown, effect_of);
+        Ok(Self { args, spec, effect })
+    }
+
+    pub(crate) fn keys(&self) -> Keys<'a> {
+        match self.spec {
+            Some(spec) => Keys::of(spec.keys(self.args).map(|found| found.key)),
+            // Most commands of modules start with a key. If not, the node redirects the command.
+            None => Keys::of(self.args.get(1)),
+        }
+    }
+
+    pub(crate) fn scope(&self) -> Scope {
+        match self.tip("request_policy:") {
+            // A health check should not depend on the slowest node.
+            _ if self.is_named("ping") => Scope::One,
+            Some("all_shards" | "special") => Scope::Primaries,
+            Some("all_nodes") => Scope::AllNodes,
+            _ => Scope::One,
+        }
+    }
+
+    /// Returns the rule by which the replies of several nodes are merged.
+    pub(crate) fn response_policy(&self) -> Option<&'static str> {
+        self.tip("response_policy:")
+    }
+
+    /// Returns a value from the tips of a command without keys.
+    fn tip(&self, prefix: &str) -> Option<&'static str> {
+        let spec = self.spec.filter(|spec| spec.key_specs.is_empty())?;
+        spec.tips.iter().find_map(|tip| tip.strip_prefix(prefix))
+    }
+
+    fn is_named(&self, name: &str) -> bool {
+        self.spec.is_some_and(|spec| spec.name == name)
+    }
+
+    /// Returns an error that names the command, followed by `advice`.
+    pub(crate) fn refuse(&self, advice: &str) -> Error {
+        let name = self.spec.map_or_else(|| "the command".into(), title);
+        Error::unsupported(format!("{name} {advice}"))
+    }
+
+    /// Returns the longest time for which the command blocks, if it is a blocking command.
+    pub(crate) fn blocks_for(&self) -> Option<Duration> {
+        let spec = self
+            .spec
+            .filter(|it| it.flags.contains(CommandFlags::BLOCKING))?;
+        let (timeout, unit) = if attributes(spec).contains(Attributes::OPTIONAL_BLOCKING) {
+            (block_option(self.args)?, 0.001)
+        } else if spec.arguments.first()?.name == "timeout" {
+            (self.args.get(1)?, 1.0)
+        } else {
+            (self.args.last()?, 1.0)
+        };
+        // Zero means forever. The node answers an invalid timeout with an error.
+        let number = str::from_utf8(timeout).ok().and_then(|it| it.parse().ok());
+        let duration = number.and_then(|it: f64| Duration::try_from_secs_f64(it * unit).ok());
+        Some(duration.filter(|it| !it.is_zero()).unwrap_or(Duration::MAX))
+    }
+
+    /// Returns the request for the node that owns the command's keys.
+    pub(crate) fn request(&self, standalone: bool) -> Request {
+        self.request_to(self.keys().destination(self.effect, standalone))
+    }
+
+    pub(crate) fn request_to(&self, destination: Destination) -> Request {
+        let args: SmallVec<[&[u8]; 8]> = self.args.iter().collect();
+        let mut request = Request::new(destination, &args);
+        if self.effect == Effect::Read {
+            request = request.read_only();
+        }
+        match self.blocks_for() {
+            Some(timeout) => request.blocking(timeout),
+            None => request,
+        }
+    }
+}
+
+impl<'a> Keys<'a> {
+    pub(crate) fn of(keys: impl IntoIterator<Item = &'a [u8]>) -> Self {
+        keys.into_iter().map(Self::One).fold(Self::None, Self::and)
+    }
+
+    /// Returns the union of two sets of keys.
+    pub(crate) fn and(self, other: Self) -> Self {
+        match (self, other) {
+            (Self::None, keys) | (keys, Self::None) => keys,
+            _ if self == other => self,
+            (Self::CrossSlot(slot), _) | (_, Self::CrossSlot(slot)) => Self::CrossSlot(slot),
+            _ => match (self.slot(), other.slot()) {
+                (Some(slot), Some(other)) if slot == other => Self::Slot(slot),
+                (slot, _) => slot.map_or(Self::None, Self::CrossSlot),
+            },
+        }
+    }
+
+    pub(crate) fn slot(self) -> Option<Slot> {
+        match self {
+            Self::None => None,
+            Self::One(key) => Some(Slot::of_key(key)),
+            Self::Slot(slot) | Self::CrossSlot(slot) => Some(slot),
+        }
+    }
+
+    pub(crate) fn destination(self, effect: Effect, standalone: bool) -> Destination {
+        match self {
+            // A request may span slots there, so all requests count as requests for one key, which
+            // keeps their order.
+            _ if standalone => Destination::key(""),
+            // A script may write, so it needs a primary.
+            Self::None if effect == Effect::Partial => Destination::key(""),
+            Self::None => Destination::any(),
+            Self::One(key) => Destination::key(key),
+            Self::Slot(slot) | Self::CrossSlot(slot) => Destination::slot(slot),
+        }
+    }
+}
+
+fn effect_of(spec: &'static shoal_commands::Command) -> Effect {
+    const PARTIAL: Attributes = Attributes::RUNS_SCRIPT
+        .union(Attributes::RUNS_CACHED_SCRIPT)
+        .union(Attributes::RUNS_FUNCTION)
+        .union(Attributes::MIGRATES_KEYS);
+    let is_probe = matches!(spec.name, "echo" | "info" | "ping" | "time");
+    if spec.flags.contains(CommandFlags::READONLY) || is_probe {
+        Effect::Read
+    } else if attributes(spec).intersects(PARTIAL) || spec.flags.contains(CommandFlags::ADMIN) {
+        Effect::Partial
+    } else {
+        Effect::Atomic
+    }
+}
+
+/// Returns the reason why a command is never sent, and its alternative.
+fn refusal(name: &str) -> Option<&'static str> {
+    Some(match name {
+        "multi" | "exec" | "discard" => "cannot be sent alone; use `Client::transaction`",
+        "watch" | "unwatch" => "cannot be sent alone; use `Client::watch`",
+        "subscribe" | "psubscribe" | "ssubscribe" | "unsubscribe" | "punsubscribe"
+        | "sunsubscribe" => "cannot be sent alone; use `Client::subscriber`",
+        "auth" | "hello" | "select" | "readonly" | "readwrite" => {
+            "would change a shared connection; use the URL or the `Config`"
+        }
+        "wait" | "waitaof" | "client|tracking" | "client|caching" => {
+            "needs a connection of its own, which this client does not offer"
+        }
+        _ => return None,
+    })
+}
+
+/// Returns the value of the option BLOCK of XREAD or XREADGROUP.
+fn block_option(args: Args<'_>) -> Option<&[u8]> {
+    let mut words = args.iter().skip(1);
+    loop {
+        match words.next()? {
+            word if word.eq_ignore_ascii_case(b"BLOCK") => return words.next(),
+            word if word.eq_ignore_ascii_case(b"STREAMS") => return None,
+            // The names of the group and the consumer may look like options.
+            word if word.eq_ignore_ascii_case(b"GROUP") => _ = words.nth(1),
+            _ => {}
+        }
+    }
+}
+
+fn attributes(spec: &'static shoal_commands::Command) -> Attributes {
+    Attributes::of(TABLE.number_of(spec))
+}
+
+fn title(spec: &shoal_commands::Command) -> String {
+    spec.name.replace('|', " ").to_uppercase()
+}

@@ -1,0 +1,62 @@
+//! The handle for Pub/Sub.
+
+use std::fmt;
+use std::future::poll_fn;
+
+use crate::effect::Effect;
+use crate::engine::Handle;
+use crate::{Error, Event, Topic};
+
+/// A set of subscriptions, which are restored after a connection failure, a failover or a slot
+/// migration. Dropping the subscriber closes its connections.
+pub struct Subscriber {
+    handle: Handle,
+}
+
+/// Withdraws a subscription that no node has confirmed, if `subscribe` fails or is canceled.
+struct Unconfirmed<'a>(&'a Handle, &'a Topic);
+
+impl Subscriber {
+    pub(crate) const fn new(handle: Handle) -> Self {
+        Self { handle }
+    }
+
+    /// Subscribes to a topic, and waits until a node has confirmed the subscription.
+    ///
+    /// # Errors
+    /// Fails if the node refuses the subscription or cannot be reached.
+    pub async fn subscribe(&self, topic: Topic) -> Result<(), Error> {
+        self.handle
+            .subscriptions(|all, _, _| all.add(topic.clone()));
+        let _unconfirmed = Unconfirmed(&self.handle, &topic);
+        Effect::Read.convert(self.handle.call(topic.subscribe()).await.0)
+    }
+
+    /// Ends a subscription. Messages that have arrived already are still returned.
+    pub fn unsubscribe(&self, topic: &Topic) {
+        self.handle
+            .subscriptions(|all, machine, now| all.remove(now, topic, machine));
+    }
+
+    /// Waits for the next message or gap. Canceling the call loses nothing.
+    ///
+    /// # Errors
+    /// Fails if a node has refused to restore a subscription, for example because the user has lost
+    /// a permission. That subscription has then ended, and the others continue.
+    pub async fn next(&mut self) -> Result<Event, Error> {
+        poll_fn(|cx| self.handle.subscriptions(|all, _, _| all.inbox.poll(cx))).await
+    }
+}
+
+impl Drop for Unconfirmed<'_> {
+    fn drop(&mut self) {
+        self.0
+            .subscriptions(|all, _, _| all.remove_unconfirmed(self.1));
+    }
+}
+
+impl fmt::Debug for Subscriber {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Subscriber").finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,193 @@
+//! Frozen and failed nodes, timeouts and cancellation, in virtual time.
+
+use std::time::Duration;
+
+use shoal_client_tokio::{Applied, ErrorKind, Watch};
+use shoal_sim::HostId;
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::network::{TICK, simulate};
+
+const SECOND: Duration = Duration::from_secs(1);
+
+#[test]
+fn frozen_primary_does_not_delay_other_shards_even_if_its_requests_pile_up() {
+    // Without replicas, the shard stays frozen for the whole test.
+    simulate(1, 3, async |network| {
+        let builder = network.builder().configure(|it| it.max_requests = 50);
+        let client = builder.connect().await.unwrap();
+        let latency = async || {
+            let start = Instant::now();
+            let (b, c) = (client.query(("INCR", "b")), client.query(("INCR", "c")));
+            assert!(matches!(tokio::join!(b, c), (Ok(()), Ok(()))));
+            start.elapsed()
+        };
+        latency().await;
+        let usual = latency().await;
+        let frozen = network.owner_of("a");
+        network.world().suspend_process(frozen);
+        let start = Instant::now();
+        while start.elapsed() < 12 * SECOND {
+            let client = client.clone();
+            tokio::spawn(async move { client.query::<()>(("GET", "a")).await });
+            assert!(latency().await <= usual);
+        }
+        let error = client.query::<()>(("INCR", "a")).await.unwrap_err();
+        assert_eq!(
+            (error.kind(), error.applied()),
+            (ErrorKind::Overloaded, Applied::No)
+        );
+    });
+}
+
+#[test]
+fn read_succeeds_soon_after_its_frozen_primary_is_replaced() {
+    for key in ["a", "b", "c"] {
+        simulate(1, 6, async |network| {
+            let client = network.client().await;
+            client.query::<()>(("SET", key, 7)).await.unwrap();
+            let frozen = network.owner_of(key);
+            network.world().suspend_process(frozen);
+            let failover = async {
+                while network.owner_of(key) == frozen {
+                    sleep(TICK).await;
+                }
+                Instant::now()
+            };
+            let (value, replaced) = tokio::join!(client.query(("GET", key)), failover);
+            assert_eq!(value, Ok(7));
+            assert!(replaced.elapsed() < 3 * SECOND, "{:?}", replaced.elapsed());
+        });
+    }
+}
+
+#[test]
+fn timeout_reports_whether_the_command_was_written() {
+    simulate(1, 3, async |network| {
+        let (client, owner) = (
+            network.client().await.with_timeout(SECOND),
+            network.owner_of("a"),
+        );
+        // The first command waits for the handshake of a new connection.
+        for (applied, expected) in [(Applied::No, None), (Applied::Maybe, Some(1))] {
+            network.set_reachable(owner, false);
+            let start = Instant::now();
+            let error = client.query::<()>(("INCR", "a")).await.unwrap_err();
+            assert_eq!(
+                (error.kind(), error.applied()),
+                (ErrorKind::Timeout, applied)
+            );
+            assert!(start.elapsed() < SECOND + TICK);
+            network.set_reachable(owner, true);
+            assert_eq!(client.query(("GET", "a")).await, Ok(expected));
+        }
+    });
+}
+
+#[test]
+fn dropped_future_is_not_retried_after_a_failover() {
+    simulate(1, 6, async |network| {
+        let client = network.client().await;
+        network.crash(network.owner_of("a"));
+        let mut pipeline = client.pipeline();
+        pipeline.add(("INCR", "a")).add(("INCR", "a"));
+        let abandoned =
+            async { tokio::join!(client.query::<()>(("INCR", "a")), pipeline.query::<()>()) };
+        assert!(timeout(SECOND / 2, abandoned).await.is_err());
+        assert_eq!(client.query(("INCR", "a")).await, Ok(1));
+    });
+}
+
+#[test]
+fn canceled_blocking_command_takes_no_later_element() {
+    simulate(1, 3, async |network| {
+        let client = network.client().await;
+        assert!(
+            timeout(SECOND, client.query::<()>(("BLPOP", "a", 0)))
+                .await
+                .is_err()
+        );
+        sleep(2 * TICK).await;
+        client.query::<()>(("RPUSH", "a", 7)).await.unwrap();
+        assert_eq!(client.query(("LLEN", "a")).await, Ok(1));
+    });
+}
+
+#[test]
+fn blocking_commands_outlast_the_timeouts_and_follow_a_failover() {
+    simulate(1, 6, async |network| {
+        let builder = network.builder().configure(|config| {
+            (config.response_timeout, config.retry_timeout) = (SECOND, SECOND);
+        });
+        let client = builder.connect().await.unwrap();
+        let producer = async {
+            sleep(4 * SECOND).await;
+            assert_eq!(network.command(HostId(5), "CLUSTER FAILOVER"), "+OK\r\n");
+            sleep(SECOND).await;
+            assert_eq!(network.owner_of("a"), HostId(5));
+            let mut pipeline = client.pipeline();
+            pipeline
+                .add(("RPUSH", "a", 1, 2))
+                .add(("XADD", "{a}s", "*", "f", "v"));
+            pipeline.query::<()>().await.unwrap();
+        };
+        let (first, second, read, expired, ()) = tokio::join!(
+            client.query::<Option<()>>(("BLPOP", "a", 0)),
+            client.query::<Option<()>>(("BLMPOP", 30, 1, "a", "LEFT")),
+            client.query::<Option<()>>(("XREAD", "BLOCK", 0, "STREAMS", "{a}s", 0)),
+            client.query::<Option<()>>(("BLPOP", "b", 2.5)),
+            producer
+        );
+        assert_eq!([first, second, read], [const { Ok(Some(())) }; 3]);
+        assert_eq!(expired, Ok(None));
+    });
+}
+
+#[test]
+fn watch_starts_again_if_its_connection_is_lost() {
+    simulate(1, 3, async |network| {
+        let (client, mut attempts) = (network.client().await, 0);
+        let attempt = |watch: Watch| {
+            attempts += 1;
+            async move {
+                if attempts == 1 {
+                    network.reset_connections(network.owner_of("a"));
+                    sleep(TICK).await;
+                }
+                watch.transaction().add(("INCR", "a")).query().await
+            }
+        };
+        assert_eq!(client.watch("a", attempt).await, Ok((1,)));
+        assert_eq!(attempts, 2);
+    });
+}
+
+#[test]
+fn command_for_all_primaries_finds_a_new_one_and_reports_a_partial_result() {
+    simulate(1, 6, async |network| {
+        let client = network.client().await;
+        network.command(HostId(5), "CLUSTER FAILOVER");
+        sleep(SECOND).await;
+        assert_eq!(client.query("FLUSHALL").await, Ok(()));
+        network.crash(HostId(1));
+        let error = client.query::<()>("FLUSHALL").await.unwrap_err();
+        assert_eq!(
+            (error.kind(), error.applied()),
+            (ErrorKind::Connection, Applied::Maybe)
+        );
+    });
+}
+
+#[test]
+fn connections_close_with_the_last_handle() {
+    simulate(1, 3, async |network| {
+        let client = network.client().await;
+        let clone = client.clone();
+        drop(client);
+        assert_eq!(clone.query("DBSIZE").await, Ok(0));
+        assert_eq!(network.connections(), 3);
+        drop(clone);
+        sleep(2 * TICK).await;
+        assert_eq!(network.connections(), 0);
+    });
+}

@@ -1,0 +1,11 @@
+//! Tests of the client against clusters on loopback ports, and against simulated ones.
+
+#![allow(clippy::unwrap_used, clippy::panic, reason = "a test may fail")]
+
+mod commands;
+mod connecting;
+mod conversion;
+mod faults;
+mod network;
+mod random_runs;
+mod subscriptions;

@@ -1,0 +1,202 @@
+//! Connects the client to a simulated cluster. The client's runtime and the cluster share one
+//! virtual clock, so the tests can assert exact bounds on latencies.
+
+use std::cell::{RefCell, RefMut};
+use std::collections::BTreeSet;
+use std::io;
+use std::pin::{Pin, pin};
+use std::sync::mpsc::{self, Receiver, Sender};
+use std::task::{Context, Poll, Waker};
+use std::time::Duration;
+
+use shoal_client_tokio::{Address, Builder, Client};
+use shoal_sim::{Connection, HostId, Loss, Options, Slot, World};
+use tokio::io::{AsyncRead, AsyncWrite, DuplexStream, ReadBuf, duplex};
+use tokio::sync::oneshot;
+use tokio::task::unconstrained;
+use tokio::time::sleep;
+
+/// The interval at which bytes move between the client and the nodes.
+pub(crate) const TICK: Duration = Duration::from_millis(10);
+const SOCKET_BUFFER: usize = 64 << 10;
+
+type Dial = (Address, oneshot::Sender<DuplexStream>);
+
+pub(crate) struct Network {
+    world: RefCell<World>,
+    links: RefCell<Vec<Link>>,
+    /// The hosts with which the client's connections exchange no bytes, without failing.
+    unreachable: RefCell<BTreeSet<HostId>>,
+    dials: (Sender<Dial>, Receiver<Dial>),
+}
+
+struct Link {
+    host: HostId,
+    stream: DuplexStream,
+    /// `None` until the node has accepted the connection.
+    connection: Option<Connection>,
+    to_client: Vec<u8>,
+}
+
+/// Runs `test` with a cluster of three shards and `nodes` nodes.
+pub(crate) fn simulate<T>(seed: u64, nodes: u32, test: impl AsyncFnOnce(&Network) -> T) -> T {
+    let options = Options {
+        nodes,
+        node_timeout: Duration::from_secs(1),
+        conf: "cluster-require-full-coverage no\nrepl-diskless-sync-delay 0\n".into(),
+        ..Options::default()
+    };
+    let mut world = World::preconfigured(seed, options, 3).unwrap();
+    let is_ready = |world: &World| world.is_fully_healthy();
+    world.run_until(Duration::from_secs(60), is_ready).unwrap();
+    let network = Network {
+        world: world.into(),
+        links: RefCell::default(),
+        unreachable: RefCell::default(),
+        dials: mpsc::channel(),
+    };
+    let mut runtime = tokio::runtime::Builder::new_current_thread();
+    let runtime = runtime.enable_time().start_paused(true).build().unwrap();
+    runtime.block_on(async {
+        tokio::select! {
+            biased;
+            value = test(&network) => value,
+            () = unconstrained(network.run()) => panic!("seed {seed}: the test does not end"),
+        }
+    })
+}
+
+impl Network {
+    pub(crate) fn world(&self) -> RefMut<'_, World> {
+        self.world.borrow_mut()
+    }
+
+    pub(crate) fn builder(&self) -> Builder {
+        let dials = self.dials.0.clone();
+        let connect = move |address| {
+            let (sender, stream) = oneshot::channel();
+            let _ = dials.send((address, sender));
+            async {
+                stream
+                    .await
+                    .or(Err(io::ErrorKind::ConnectionRefused.into()))
+            }
+        };
+        let builder = Builder::from_url(&format!("redis://{}:7000", HostId(0).ip()));
+        let seed = self.world().seed();
+        builder.unwrap().connector(connect).random_seed(seed)
+    }
+
+    pub(crate) async fn client(&self) -> Client {
+        self.builder().connect().await.unwrap()
+    }
+
+    pub(crate) fn owner_of(&self, key: &str) -> HostId {
+        self.world().owner_of(key.as_bytes()).unwrap()
+    }
+
+    /// Sends a command to a node over a separate connection, and returns the raw reply.
+    pub(crate) fn command(&self, host: HostId, line: &str) -> String {
+        let words: Vec<&str> = line.split(' ').collect();
+        let reply = self.world().command(host, &words).unwrap_or_default();
+        String::from_utf8(reply).unwrap()
+    }
+
+    /// Starts to move the slot of `key` to `target`.
+    pub(crate) fn migrate(&self, key: &str, target: HostId) {
+        let source = self.world().owner_of(key.as_bytes());
+        let (slot, id) = (Slot::of_key(key.as_bytes()), self.world().id_of(target));
+        if let Some((source, id)) = source.zip(id) {
+            let line = format!("CLUSTER MIGRATESLOTS SLOTSRANGE {slot} {slot} NODE {id}");
+            self.command(source, &line);
+        }
+    }
+
+    pub(crate) fn crash(&self, host: HostId) {
+        self.world().crash(host, Loss::Nothing);
+    }
+
+    pub(crate) fn set_reachable(&self, host: HostId, is_reachable: bool) {
+        let mut unreachable = self.unreachable.borrow_mut();
+        match is_reachable {
+            true => unreachable.remove(&host),
+            false => unreachable.insert(host),
+        };
+    }
+
+    /// Closes the connections to `host`. Replies that are in transit are lost.
+    pub(crate) fn reset_connections(&self, host: HostId) {
+        for link in self.links.borrow_mut().extract_if(.., |it| it.host == host) {
+            link.connection.inspect(|it| self.world().disconnect(*it));
+        }
+    }
+
+    pub(crate) fn connections(&self) -> usize {
+        self.links.borrow().len()
+    }
+
+    async fn run(&self) {
+        for _ in 0..60_000 {
+            self.tick();
+            sleep(TICK).await;
+        }
+    }
+
+    fn tick(&self) {
+        let (mut world, mut links) = (self.world(), self.links.borrow_mut());
+        world.run_for(TICK).unwrap();
+        for (address, client) in self.dials.1.try_iter() {
+            let host = HostId::from_ip(&address.host).filter(|&host| world.is_running(host));
+            let (near, stream) = duplex(SOCKET_BUFFER);
+            if let Some(host) = host
+                && client.send(near).is_ok()
+            {
+                links.push(Link {
+                    host,
+                    stream,
+                    connection: None,
+                    to_client: Vec::new(),
+                });
+            }
+        }
+        // A frozen node still executes the requests of a client that has given up on it.
+        let unreachable = self.unreachable.borrow();
+        links.retain_mut(|link| {
+            let is_stalled =
+                unreachable.contains(&link.host) || world.is_process_suspended(link.host);
+            is_stalled || link.exchange(&mut world).is_some()
+        });
+    }
+}
+
+impl Link {
+    /// Moves bytes in both directions. Returns `None` if the connection has closed.
+    fn exchange(&mut self, world: &mut World) -> Option<()> {
+        let connection = self.connection.or_else(|| world.connect(self.host))?;
+        self.connection = Some(connection);
+        let cx = &mut Context::from_waker(Waker::noop());
+        self.to_client.extend(world.receive(connection));
+        if !self.to_client.is_empty()
+            && let Poll::Ready(Ok(len)) = pin!(&mut self.stream).poll_write(cx, &self.to_client)
+        {
+            self.to_client.drain(..len);
+        }
+        if !world.is_connected(connection) {
+            return None;
+        }
+        let mut buffer = [0; 4096];
+        let mut buffer = ReadBuf::new(&mut buffer);
+        while Pin::new(&mut self.stream)
+            .poll_read(cx, &mut buffer)
+            .is_ready()
+        {
+            if buffer.filled().is_empty() {
+                world.disconnect(connection);
+                return None;
+            }
+            world.send(connection, buffer.filled());
+            buffer.clear();
+        }
+        Some(())
+    }
+}

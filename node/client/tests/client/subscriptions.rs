@@ -1,0 +1,155 @@
+//! Pub/Sub, in virtual time.
+
+use std::time::Duration;
+
+use shoal_client_tokio::{Client, Event, Subscriber, Topic};
+use shoal_sim::HostId;
+use tokio::time::{sleep, timeout};
+
+use crate::network::{Network, simulate};
+
+const SECOND: Duration = Duration::from_secs(1);
+
+/// Returns the events that arrive until there is a pause, in sorted order.
+async fn drain(subscriber: &mut Subscriber) -> Vec<String> {
+    let mut events = Vec::new();
+    while let Ok(event) = timeout(SECOND, subscriber.next()).await {
+        events.push(match event {
+            Ok(Event::Message(it)) => format!(
+                "{}={}",
+                it.channel.escape_ascii(),
+                it.payload.escape_ascii()
+            ),
+            Ok(event) => format!("{event:?}"),
+            Err(error) => error.to_string(),
+        });
+    }
+    events.sort();
+    events
+}
+
+fn topics() -> [Topic; 3] {
+    [
+        Topic::channel("news"),
+        Topic::pattern("user.*"),
+        Topic::shard_channel("b"),
+    ]
+}
+
+async fn subscribed(client: &Client) -> Subscriber {
+    let subscriber = client.subscriber();
+    for topic in topics() {
+        subscriber.subscribe(topic).await.unwrap();
+    }
+    subscriber
+}
+
+async fn publish(client: &Client) {
+    for command in [
+        ["PUBLISH", "news", "1"],
+        ["PUBLISH", "user.7", "2"],
+        ["SPUBLISH", "b", "3"],
+    ] {
+        client.query::<()>(command).await.unwrap();
+    }
+}
+
+const MESSAGES: [&str; 3] = ["b=3", "news=1", "user.7=2"];
+
+#[test]
+fn each_topic_delivers_once_until_it_is_unsubscribed() {
+    simulate(1, 3, async |network| {
+        let client = network.client().await;
+        let mut subscriber = subscribed(&client).await;
+        sleep(SECOND).await;
+        for topic in topics() {
+            subscriber.subscribe(topic).await.unwrap();
+        }
+        publish(&client).await;
+        assert_eq!(drain(&mut subscriber).await, MESSAGES);
+        topics()
+            .iter()
+            .for_each(|topic| subscriber.unsubscribe(topic));
+        publish(&client).await;
+        assert_eq!(drain(&mut subscriber).await, [""; 0]);
+        assert_eq!(client.query(["SPUBLISH", "b", "3"]).await, Ok(0));
+    });
+}
+
+#[test]
+fn subscriptions_are_restored_and_report_a_gap() {
+    let faults: [fn(&Network); 4] = [
+        |network| network.reset_connections(HostId(0)),
+        |network| network.crash(HostId(0)),
+        |network| network.world().suspend_process(HostId(0)),
+        |network| network.migrate("b", HostId(1)),
+    ];
+    for fault in faults {
+        simulate(1, 6, async |network| {
+            let builder = network
+                .builder()
+                .configure(|it| it.response_timeout = 2 * SECOND);
+            let client = builder.connect().await.unwrap();
+            let mut subscriber = subscribed(&client).await;
+            fault(network);
+            sleep(6 * SECOND).await;
+            assert_eq!(drain(&mut subscriber).await, ["Gap"]);
+            publish(
+                &network
+                    .builder()
+                    .configure(|it| it.seed_node.host = HostId(1).ip().to_string())
+                    .connect()
+                    .await
+                    .unwrap(),
+            )
+            .await;
+            assert_eq!(drain(&mut subscriber).await, MESSAGES);
+        });
+    }
+}
+
+#[test]
+fn refused_subscription_is_reported_and_the_others_continue() {
+    simulate(1, 3, async |network| {
+        let client = network.client().await;
+        let mut subscriber = subscribed(&client).await;
+        // The nodes close the connections that have lost a permission.
+        let rules = [
+            "ACL",
+            "SETUSER",
+            "default",
+            "resetchannels",
+            "&b",
+            "&user.*",
+        ];
+        client.query::<()>(rules).await.unwrap();
+        let events = drain(&mut subscriber).await;
+        let has_ended =
+            |it: &&String| it.starts_with("NOPERM") && it.ends_with("to news has ended");
+        assert_eq!(events.iter().filter(has_ended).count(), 1, "{events:?}");
+        let error = subscriber
+            .subscribe(Topic::channel("news"))
+            .await
+            .unwrap_err();
+        assert_eq!(error.code(), Some("NOPERM"));
+        client.query::<()>(["SPUBLISH", "b", "3"]).await.unwrap();
+        assert_eq!(drain(&mut subscriber).await, ["b=3"]);
+    });
+}
+
+#[test]
+#[ignore = "slow"]
+fn subscriber_that_does_not_read_keeps_a_bounded_backlog() {
+    simulate(1, 3, async |network| {
+        let client = network.client().await;
+        let mut subscriber = subscribed(&client).await;
+        let mut pipeline = client.pipeline();
+        for _ in 0..70_000 {
+            pipeline.add(["SPUBLISH", "b", "3"]);
+        }
+        pipeline.query::<()>().await.unwrap();
+        sleep(SECOND).await;
+        let events = drain(&mut subscriber).await;
+        assert_eq!((events.len(), events[0].as_str()), (65_537, "Gap"));
+    });
+}
