@@ -1,8 +1,6 @@
 #![doc = include_str!("../README.md")]
 #![forbid(unsafe_code)]
 
-pub mod cluster;
-
 /// Runs the example in the top-level README as a doctest.
 #[cfg(doctest)]
 #[doc = include_str!("../../README.md")]

@@ -179,6 +179,8 @@ fn mock_cluster() -> String {
                 values.insert(key.to_owned(), Frame::bulk(value.to_owned()));
                 Frame::bulk("OK")
             }
+            ["HELLO", "3"] => Frame::array([]),
+            ["INCR", key] if owns(key) => Frame::Integer(1),
             ["GET", key] if owns(key) => values[key].clone(),
             ["MGET", key] if owns(key) => Frame::array([values[key].clone()]),
             _ => Frame::error("ERR unexpected command"),
@@ -214,12 +216,20 @@ fn pipeline_example_reads_back_its_writes() {
 }
 
 #[test]
+fn shared_client_example_counts_one_visit_per_task() {
+    let url = format!("redis://{}", mock_cluster());
+    let text = output(env!("CARGO_BIN_EXE_shared_client"), &[&url]);
+    assert_eq!(text, "100 visits\n");
+}
+
+#[test]
 fn introductory_examples_stay_within_their_line_limits() {
     for (source, limit) in [
         (include_str!("../src/bin/change_capture.rs"), 40),
         (include_str!("../src/bin/embedded_keyspace.rs"), 20),
         (include_str!("../src/bin/own_service.rs"), 90),
         (include_str!("../src/bin/pipeline.rs"), 40),
+        (include_str!("../src/bin/shared_client.rs"), 30),
     ] {
         assert!(source.lines().count() <= limit, "{source}");
     }

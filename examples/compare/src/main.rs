@@ -1,128 +1,135 @@
-//! Measures the CPU time that a process spends per pipelined command with the tokio driver of
-//! `shoal-client`, with the async and blocking clients of `redis`, and with `fred`.
+//! Measures the CPU time that a process spends per command with `shoal-client-tokio`, with the async
+//! client of `redis`, and with `fred`.
 //!
 //! ```sh
 //! cargo run --release -- local          # in another terminal
-//! cargo run --release --manifest-path examples/compare/Cargo.toml -- 127.0.0.1:7000
+//! cargo run --release --manifest-path examples/compare/Cargo.toml -- 127.0.0.1:7000 [threads]
 //! ```
 //!
-//! All clients run on one thread. Each builds its pipelines from the same keys, fails on an error
-//! reply, and checks every value. The clients take turns, so that a change in the machine's load
-//! affects all of them.
+//! Each task alternates SET and GET, fails on an error reply, and checks every value. All tasks
+//! share one client. The clients take turns, so that a change in the machine's load affects all of
+//! them. The runtime has one thread, unless `threads` is given.
 
-// Including the file avoids a release build of everything that the other examples depend on.
-#[allow(dead_code, reason = "the benchmark uses only pipelines")]
-#[path = "../../src/cluster.rs"]
-mod cluster;
+use std::sync::Arc;
 
 use fred::prelude::{ClientLike, KeysInterface};
 use futures_util::future::{try_join, try_join_all};
+use redis::AsyncCommands;
 use rustix::time::{ClockId, clock_gettime};
-use shoal_client::{Address, Destination, Frame, Request};
+use tokio::runtime;
+use tokio::task::JoinSet;
 
-use cluster::Outcome;
+type Outcome<T> = Result<T, Box<dyn std::error::Error + Send + Sync>>;
 
-const KEYS: usize = 10_000;
+const KEYS: usize = 20_000;
 const VALUE: &[u8] = b"0123456789abcdef";
-/// The numbers of commands per pipeline. Each pipeline has a SET and a GET for each of its keys.
-const DEPTHS: [usize; 3] = [16, 100, 1000];
-/// The number of pipelines in one measurement.
-const PIPELINES: usize = 100;
+/// The number of tasks, and the number of commands per pipeline. A depth of 1 means no pipeline.
+const WORKLOADS: [(usize, usize); 5] = [(100, 1), (1, 16), (1, 100), (100, 16), (100, 100)];
 const ROUNDS: usize = 9;
 
-#[tokio::main(flavor = "current_thread")]
-async fn main() -> Outcome<()> {
-    let seed = std::env::args().nth(1).unwrap_or_default();
-    let (host, port) = seed
-        .rsplit_once(':')
-        .ok_or("expected the host:port of a node")?;
-    let shoal = cluster::Client::connect(Address::new(host, port.parse()?)).await?;
+fn main() -> Outcome<()> {
+    let mut args = std::env::args().skip(1);
+    let seed = args.next().ok_or("expected the host:port of a node")?;
+    let runtime = match args.next() {
+        None => runtime::Builder::new_current_thread().enable_all().build(),
+        Some(threads) => runtime::Builder::new_multi_thread()
+            .worker_threads(threads.parse()?)
+            .enable_all()
+            .build(),
+    };
+    runtime?.block_on(compare(&seed))
+}
+
+async fn compare(seed: &str) -> Outcome<()> {
     let redis = redis::cluster::ClusterClient::new([format!("redis://{seed}")])?;
     let config = fred::prelude::Config::from_url(&format!("redis-cluster://{seed}"))?;
-    let mut fred = fred::prelude::Builder::from_config(config);
-    let fred = fred
+    let fred = fred::prelude::Builder::from_config(config)
         .with_connection_config(|config| config.tcp.nodelay = Some(true))
         .build()?;
     fred.init().await?;
-    let mut clients = [
-        Client::Shoal(Box::new(shoal)),
-        Client::RedisAsync(redis.get_async_connection().await?),
+    let clients = [
+        Client::Shoal(shoal_client_tokio::Client::connect(seed).await?),
+        Client::Redis(redis.get_async_connection().await?),
         Client::FredPipeline(fred.clone()),
         Client::FredConcurrent(fred),
-        Client::RedisBlocking(Box::new(redis.get_connection()?)),
     ];
 
-    let keys: Vec<String> = (0..KEYS)
-        .map(|number| format!("compare:{number}"))
-        .collect();
+    let keys: Arc<[String]> = (0..KEYS).map(|it| format!("compare:{it}")).collect();
     println!("CPU time per command, median of {ROUNDS} rounds");
-    for depth in DEPTHS {
+    for (tasks, depth) in WORKLOADS {
         let mut samples = vec![Vec::new(); clients.len()];
         for _ in 0..ROUNDS {
-            for (client, samples) in clients.iter_mut().zip(&mut samples) {
-                samples.push(client.measure(&keys, depth).await?);
+            for (client, samples) in clients.iter().zip(&mut samples) {
+                samples.push(client.measure(&keys, tasks, depth).await?);
             }
         }
         let medians: Vec<f64> = samples.into_iter().map(median).collect();
-        println!("Pipeline depth {depth}");
+        println!("Tasks: {tasks}, commands per pipeline: {depth}");
         for (client, nanos) in clients.iter().zip(&medians) {
             let (name, ratio) = (client.name(), medians[0] / nanos);
-            println!("  {name:16} {nanos:6.0} ns   shoal-client takes {ratio:.2} of this");
+            println!("  {name:18} {nanos:6.0} ns   shoal takes {ratio:.2} of this");
         }
     }
     Ok(())
 }
 
+#[derive(Clone)]
 enum Client {
-    Shoal(Box<cluster::Client>),
-    RedisAsync(redis::cluster_async::ClusterConnection),
+    Shoal(shoal_client_tokio::Client),
+    Redis(redis::cluster_async::ClusterConnection),
     FredPipeline(fred::clients::Client),
     FredConcurrent(fred::clients::Client),
-    RedisBlocking(Box<redis::cluster::ClusterConnection>),
 }
 
 impl Client {
     fn name(&self) -> &'static str {
         match self {
-            Self::Shoal(_) => "shoal-client",
-            Self::RedisAsync(_) => "redis, async",
+            Self::Shoal(_) => "shoal-client-tokio",
+            Self::Redis(_) => "redis",
             Self::FredPipeline(_) => "fred, pipeline",
             Self::FredConcurrent(_) => "fred, concurrent",
-            Self::RedisBlocking(_) => "redis, blocking",
         }
     }
 
-    /// Sends one pipeline, and returns the number of keys whose replies are correct.
+    /// Sends SET, waits, and sends GET. Returns the value.
+    async fn one_by_one(&mut self, key: &str) -> Outcome<Vec<u8>> {
+        Ok(match self {
+            Self::Shoal(client) => {
+                let () = client.query(("SET", key, VALUE)).await?;
+                client.query(("GET", key)).await?
+            }
+            Self::Redis(connection) => {
+                let () = connection.set(key, VALUE).await?;
+                connection.get(key).await?
+            }
+            Self::FredPipeline(client) | Self::FredConcurrent(client) => {
+                let () = client.set(key, VALUE, None, None, false).await?;
+                client.get(key).await?
+            }
+        })
+    }
+
+    /// Sends SET and GET for each key in one pipeline. Returns the number of correct values.
     async fn pipeline(&mut self, keys: &[String]) -> Outcome<usize> {
         match self {
             Self::Shoal(client) => {
-                let requests = keys.iter().map(String::as_bytes).flat_map(|key| {
-                    let set = Request::new(Destination::key(key), &[b"SET", key, VALUE]);
-                    let get = Request::new(Destination::key(key), &[b"GET", key]).read_only();
-                    [set, get]
-                });
-                let replies = client.pipeline(requests).await;
-                let is_correct = |pair: &&[Result<Frame, _>]| matches!(pair, [Ok(Frame::Simple(_)), Ok(Frame::Bulk(value))] if value == VALUE);
-                Ok(replies.chunks(2).filter(is_correct).count())
-            }
-            Self::RedisBlocking(connection) => {
-                let mut pipeline = redis::cluster::ClusterPipeline::with_capacity(keys.len() * 2);
+                let mut pipeline = client.pipeline();
                 for key in keys {
-                    pipeline.set(key, VALUE).get(key);
+                    pipeline.add(("SET", key, VALUE)).add(("GET", key));
                 }
-                let replies: Vec<redis::Value> = pipeline.query(connection)?;
-                Ok(replies.iter().filter(|reply| is_value(reply)).count())
+                let replies: Vec<((), shoal_client_tokio::Bytes)> = pipeline.query().await?;
+                Ok(replies.iter().filter(|(_, value)| value == VALUE).count())
             }
             // An async pipeline must stay within one slot, so there is one for each key. The
             // connection multiplexes them.
-            Self::RedisAsync(connection) => {
+            Self::Redis(connection) => {
                 let pipelines = keys.iter().map(|key| {
                     let (mut pipeline, mut connection) = (redis::pipe(), connection.clone());
                     pipeline.set(key, VALUE).get(key);
                     async move { pipeline.query_async(&mut connection).await }
                 });
-                let replies: Vec<(redis::Value, redis::Value)> = try_join_all(pipelines).await?;
-                Ok(replies.iter().filter(|(_, reply)| is_value(reply)).count())
+                let replies: Vec<((), Vec<u8>)> = try_join_all(pipelines).await?;
+                Ok(replies.iter().filter(|(_, value)| value == VALUE).count())
             }
             Self::FredPipeline(client) => {
                 let pipeline = client.pipeline();
@@ -146,20 +153,30 @@ impl Client {
         }
     }
 
-    /// Returns the CPU time per command in nanoseconds.
-    async fn measure(&mut self, keys: &[String], depth: usize) -> Outcome<f64> {
-        let start = cpu_nanos();
-        for keys in keys.chunks(depth / 2).cycle().take(PIPELINES) {
-            if self.pipeline(keys).await? != keys.len() {
+    /// Writes and reads each key once.
+    async fn run(mut self, keys: &[String], depth: usize) -> Outcome<()> {
+        for keys in keys.chunks(depth.div_ceil(2)) {
+            let is_correct = match depth {
+                1 => self.one_by_one(&keys[0]).await? == VALUE,
+                _ => self.pipeline(keys).await? == keys.len(),
+            };
+            if !is_correct {
                 return Err("wrong reply".into());
             }
         }
-        Ok((cpu_nanos() - start) / (PIPELINES * depth) as f64)
+        Ok(())
     }
-}
 
-fn is_value(reply: &redis::Value) -> bool {
-    matches!(reply, redis::Value::BulkString(value) if value == VALUE)
+    /// Returns the CPU time per command in nanoseconds.
+    async fn measure(&self, keys: &Arc<[String]>, tasks: usize, depth: usize) -> Outcome<f64> {
+        let (start, share, mut running) = (cpu_nanos(), KEYS / tasks, JoinSet::new());
+        for task in 0..tasks {
+            let (client, keys) = (self.clone(), keys.clone());
+            running.spawn(async move { client.run(&keys[task * share..][..share], depth).await });
+        }
+        running.join_all().await.into_iter().try_for_each(|it| it)?;
+        Ok((cpu_nanos() - start) / (2 * KEYS) as f64)
+    }
 }
 
 fn median(mut samples: Vec<f64>) -> f64 {

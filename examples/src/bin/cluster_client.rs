@@ -1,5 +1,4 @@
-//! A cluster client that routes a command by its key and follows MOVED and ASK redirections. The
-//! client is `shoal-client`, and its tokio driver is in `src/cluster.rs`.
+//! Prints the slot map of a cluster, and sends one command to the node that owns its keys.
 //!
 //! ```sh
 //! cargo run --release -- local          # in another terminal: a cluster to talk to
@@ -10,38 +9,29 @@
 
 use std::time::Duration;
 
-use shoal_examples::cluster::{Client, Outcome};
-use shoal_slots::{Address, Slot};
+use shoal_client_tokio::{Builder, Config, ErrorKind, Frame};
 
-fn main() -> Outcome<()> {
+#[tokio::main(flavor = "current_thread")]
+async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let args: Vec<String> = std::env::args().skip(1).collect();
     let [seed, command @ ..] = args.as_slice() else {
         println!("usage: cluster_client <host:port> <command> [<argument>...]");
         return Ok(());
     };
-    let (host, port) = seed
-        .rsplit_once(':')
-        .ok_or("expected an address as host:port")?;
-    let seed = Address::new(host, port.parse()?);
-    let words: Vec<&[u8]> = command.iter().map(|word| word.as_bytes()).collect();
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()?;
-    runtime.block_on(async {
-        let mut client = Client::connect(seed).await?;
-        println!("{} slots are covered by:", client.map().covered());
-        for (range, address) in client.map().ranges() {
-            println!("  {}-{} {address}", range.start(), range.end());
-        }
-        if words.is_empty() {
-            return Ok(());
-        }
-        // The first argument is the key of most commands.
-        let slot = words.get(1).map(|key| Slot::of_key(key));
-        // `command` is cancel safe, so it can be wrapped in a timeout.
-        let reply = client.command(slot, &words);
-        let reply = tokio::time::timeout(Duration::from_secs(5), reply).await??;
-        println!("{reply:?}");
-        Ok(())
-    })
+    let client = Builder::new(Config::new(seed.parse()?)).connect().await?;
+    let map = client.slot_map();
+    println!("{} slots are covered by:", map.covered());
+    for (range, address) in map.ranges() {
+        println!("  {}-{} {address}", range.start(), range.end());
+    }
+    if command.is_empty() {
+        return Ok(());
+    }
+    let client = client.with_timeout(Duration::from_secs(5));
+    match client.query::<Frame>(command).await {
+        Ok(reply) => println!("{reply:?}"),
+        Err(error) if error.kind() == ErrorKind::Reply => println!("{error}"),
+        Err(error) => return Err(error.to_string().into()),
+    }
+    Ok(())
 }

@@ -6,30 +6,25 @@
 //! ```
 #![allow(clippy::print_stdout, reason = "a program that prints")]
 
-use shoal_client::{Address, Destination, Frame, Request};
-use shoal_examples::cluster::{Client, Outcome};
+use shoal_client_tokio::{Builder, Config};
 
 #[tokio::main(flavor = "current_thread")]
-async fn main() -> Outcome<()> {
-    let seed = std::env::args().nth(1).unwrap_or_default();
-    let (host, port) = seed.rsplit_once(':').ok_or("usage: pipeline <host:port>")?;
-    let mut client = Client::connect(Address::new(host, port.parse()?)).await?;
+async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    let seed = std::env::args().nth(1);
+    let seed = seed.ok_or("usage: pipeline <host:port>")?.parse()?;
+    let client = Builder::new(Config::new(seed)).connect().await?;
 
-    let requests = (0..10_000).flat_map(|number| {
-        let (key, value) = (format!("pipeline:{number}"), number.to_string());
-        let set = Request::new(Destination::key(&key), &["SET", &key, &value]);
-        let get = Request::new(Destination::key(&key), &["GET", &key]).read_only();
-        [set, get]
-    });
-    let replies = client.pipeline(requests).await;
-
-    // The replies are in request order, whichever nodes served them.
-    for (number, pair) in replies.chunks(2).enumerate() {
-        if pair[1] != Ok(Frame::bulk(number.to_string())) {
-            return Err(format!("pipeline:{number} failed: {pair:?}").into());
-        }
+    let mut pipeline = client.pipeline();
+    for number in 0..10_000 {
+        let key = format!("pipeline:{number}");
+        pipeline.add(("SET", &key, number)).add(("GET", &key));
     }
-    let nodes = client.map().primaries().count();
-    println!("{} replies from {nodes} primaries", replies.len());
+    // The replies are in request order, whichever nodes served them.
+    let pairs: Vec<((), u32)> = pipeline.query().await?;
+    if !pairs.iter().map(|((), value)| *value).eq(0..10_000) {
+        return Err("a key does not have the value that was written".into());
+    }
+    let nodes = client.slot_map().primaries().count();
+    println!("{} replies from {nodes} primaries", pairs.len() * 2);
     Ok(())
 }

@@ -16,12 +16,14 @@ use std::collections::BTreeMap;
 
 use bytes::{Bytes, BytesMut};
 use shoal_client::{Destination, Error, Request};
+use shoal_client_tokio::{Builder, Client, Config};
 use shoal_commands::{CommandFlags, TABLE};
-use shoal_examples::cluster::{Client, Outcome};
 use shoal_resp::{Args, Decoder, Frame, Limits, ReplyWriter, Version, encode};
 use shoal_slots::{Address, Slot};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
+
+type Outcome<T> = Result<T, Box<dyn std::error::Error + Send + Sync>>;
 
 /// Keyless commands that any node can execute.
 const KEYLESS_COMMANDS: [&str; 4] = ["command", "echo", "ping", "time"];
@@ -56,7 +58,7 @@ fn main() -> Outcome<()> {
 
 /// Serves one client. Each client gets its own connections to the cluster nodes.
 async fn serve(mut stream: TcpStream, seed: Address) -> Outcome<()> {
-    let mut cluster = Client::connect(seed).await?;
+    let cluster = Builder::new(Config::new(seed)).connect().await?;
     let (mut input, mut decoder) = (BytesMut::new(), Decoder::new(Limits::default()));
     while stream.read_buf(&mut input).await? > 0 {
         let mut output = Vec::new();
@@ -64,7 +66,7 @@ async fn serve(mut stream: TcpStream, seed: Address) -> Outcome<()> {
             let items = request.as_items().unwrap_or_default();
             let words = items.iter().filter_map(Frame::as_bytes);
             let words: Vec<Bytes> = words.map(Bytes::copy_from_slice).collect();
-            let reply = forward(&mut cluster, &words).await?;
+            let reply = forward(&cluster, &words).await?;
             encode(&reply, Version::Resp2, &mut output);
         }
         stream.write_all(&output).await?;
@@ -72,7 +74,7 @@ async fn serve(mut stream: TcpStream, seed: Address) -> Outcome<()> {
     Ok(())
 }
 
-async fn forward(cluster: &mut Client, words: &[Bytes]) -> Outcome<Frame> {
+async fn forward(cluster: &Client, words: &[Bytes]) -> Outcome<Frame> {
     let args = Args::from_bytes(words);
     let spec = match TABLE.resolve(args) {
         Ok(spec) => spec,
@@ -100,7 +102,7 @@ async fn forward(cluster: &mut Client, words: &[Bytes]) -> Outcome<Frame> {
         }
     });
     let mut replies = Vec::new();
-    for result in cluster.pipeline(Vec::from_iter(requests)).await {
+    for result in cluster.send(Vec::from_iter(requests)).await {
         match result {
             Ok(reply) if reply.as_error().is_some() => return Ok(reply),
             Ok(reply) => replies.push(reply),

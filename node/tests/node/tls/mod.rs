@@ -1,5 +1,6 @@
 //! TLS for clients, replication and the cluster bus, tested against redis-cli and Redis.
 
+mod client;
 mod renewal;
 mod users;
 

@@ -14,7 +14,8 @@ use super::keyspace::{self, Keyspace};
 use super::scan::Budget;
 use super::sentinels::{master_names, primary_of};
 use crate::remote::{
-    Access, Address, Client, Cluster, Failure, field, is_in_cluster, may_retry, text_of,
+    Access, Address, Client, Cluster, Failure, connect_cluster, field, is_in_cluster, may_retry,
+    text_of,
 };
 
 /// The import fails if retried commands make no progress for this long. The timeout is long enough
@@ -66,9 +67,9 @@ impl Target {
         config.response_timeout = RETRY_TIMEOUT;
         config.retry_timeout = RETRY_TIMEOUT;
         config.max_attempts = u32::MAX;
-        let cluster = Cluster::connect(access.clone(), config.clone()).await;
-        let cluster = cluster.map_err(|cause| cause.to_string())?;
-        match cluster.map().covered() {
+        let cluster = connect_cluster(access.clone(), config.clone()).await;
+        let cluster = cluster.map_err(|error| error.to_string())?;
+        match cluster.slot_map().covered() {
             covered if covered == usize::from(SLOT_COUNT) => Ok(Self {
                 access,
                 config,
@@ -87,8 +88,8 @@ impl Target {
         &self.access
     }
 
-    pub(super) const fn map(&self) -> &SlotMap {
-        self.cluster.map()
+    pub(super) fn map(&self) -> SlotMap {
+        self.cluster.slot_map()
     }
 
     /// Makes later queries use `database`. Each database has its own connections.
@@ -103,8 +104,8 @@ impl Target {
                 let mut config = self.config.clone();
                 config.database = database;
                 config.extra_seed_nodes = self.map().primaries().cloned().collect();
-                let cluster = Cluster::connect(self.access.clone(), config).await;
-                cluster.map_err(|cause| cause.to_string())?
+                let cluster = connect_cluster(self.access.clone(), config).await;
+                cluster.map_err(|error| error.to_string())?
             }
         };
         self.config.database = database;
@@ -119,7 +120,7 @@ impl Target {
         &mut self,
         requests: impl IntoIterator<Item = Request>,
     ) -> Vec<Result<Frame, Error>> {
-        self.cluster.pipeline(requests).await
+        self.cluster.send(requests).await
     }
 
     /// Returns the replies to `count` requests, which `request` builds from their indices.
@@ -138,10 +139,7 @@ impl Target {
         let mut open: Vec<usize> = (0..count).collect();
         let mut deadline = Instant::now() + RETRY_TIMEOUT;
         loop {
-            let results = self
-                .cluster
-                .pipeline(open.iter().copied().map(&request))
-                .await;
+            let results = self.cluster.send(open.iter().copied().map(&request)).await;
             let (before, mut last_error) = (open.len(), None);
             for (index, result) in std::mem::take(&mut open).into_iter().zip(results) {
                 match result {
@@ -181,11 +179,12 @@ impl Target {
         &mut self,
         args: &[&[u8]],
     ) -> Result<Vec<(NodeAddress, Frame)>, String> {
-        let mut primaries: Vec<NodeAddress> = self.cluster.map().primaries().cloned().collect();
+        let mut primaries: Vec<NodeAddress> =
+            self.cluster.slot_map().primaries().cloned().collect();
         primaries.sort();
         let request =
             |address: &NodeAddress| Request::new(Destination::node(address.clone()), args);
-        let results = self.cluster.pipeline(primaries.iter().map(request)).await;
+        let results = self.cluster.send(primaries.iter().map(request)).await;
         let replies = primaries.into_iter().zip(results).map(|(address, result)| {
             Ok((address, result.map_err(|error| error.cause().to_string())?))
         });
@@ -207,7 +206,7 @@ impl Target {
                 self.cluster
                     .refresh()
                     .await
-                    .map_err(|cause| cause.to_string())?;
+                    .map_err(|error| error.to_string())?;
                 self.query_primaries(&args).await?
             }
         };

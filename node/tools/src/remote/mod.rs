@@ -19,7 +19,7 @@ use tokio::time::{Instant, sleep};
 pub(crate) use access::{Access, Login, OTHER_PASSWORD, PASSWORD, SourceLogin, environment};
 pub(crate) use address::Address;
 pub(crate) use client::{Client, Failure, encode};
-pub(crate) use cluster::Cluster;
+pub(crate) use cluster::{Cluster, connect_cluster};
 pub(crate) use deployment::{Deployment, Role, Server, is_in_cluster};
 pub(crate) use endpoint::Endpoint;
 pub(crate) use member::parse_member;

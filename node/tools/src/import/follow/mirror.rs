@@ -45,7 +45,7 @@ impl Mirror {
     ) -> Result<Self, Stop> {
         let target = Target::open(access.with_setup(IMPORT_SOURCE), seed).await;
         let mut target = target.map_err(Stop::Restart)?;
-        let map = target.map().clone();
+        let map = target.map();
         Self::claim(&mut target, name).await?;
         let mut mirror = Self {
             import_mode: ImportMode::start(&mut target, name, enabled).await?,

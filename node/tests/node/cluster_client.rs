@@ -1,4 +1,4 @@
-//! `shoal-client` with the tokio driver of the examples, against real clusters.
+//! `shoal-client-tokio` against real clusters.
 
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -6,16 +6,16 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use shoal_client::{
     Address, Cause, Config, Credentials, Destination, Error, Frame, Request, Slot, Version,
 };
-use shoal_examples::cluster::Client;
+use shoal_client_tokio::{Builder, Client, Event, Script, Topic};
 
 use crate::harness::cluster::{AGREEMENT_TIMEOUT, Cluster, Node, wait_long};
-use crate::harness::{shoal, tool, words};
+use crate::harness::{Server, shoal, tool, valkey, words};
 
 /// The hash tags of the keys. `b` belongs to node 0, `c` to node 1 and `a` to node 2.
 const TAGS: [&str; 3] = ["a", "b", "c"];
 const KEYS_PER_TAG: usize = 20;
 
-fn block_on<T>(future: impl Future<Output = T>) -> T {
+pub(crate) fn block_on<T>(future: impl Future<Output = T>) -> T {
     let mut runtime = tokio::runtime::Builder::new_current_thread();
     runtime.enable_all().build().unwrap().block_on(future)
 }
@@ -45,7 +45,7 @@ async fn write_until(
     stop: &AtomicBool,
     rounds: &AtomicUsize,
 ) -> (Vec<Error>, usize) {
-    let mut client = Client::with_config(config).await.unwrap();
+    let client = Builder::new(config).connect().await.unwrap();
     let (keys, mut errors, mut missing) = (keys(), Vec::new(), 0);
     // For each key, the last acknowledged write and the later ones with an unknown outcome.
     let mut candidates = vec![vec![None]; keys.len()];
@@ -61,7 +61,7 @@ async fn write_until(
                 _ => Request::new(Destination::key(key), &args),
             }
         });
-        for (number, result) in numbers.zip(client.pipeline(requests).await) {
+        for (number, result) in numbers.zip(client.send(requests).await) {
             let index = number % keys.len();
             match result {
                 Ok(reply) => {
@@ -211,33 +211,103 @@ fn handshake_pushes_and_replica_reads_work_with_real_nodes() {
     config.credentials = Some(Credentials::user("app", "secret"));
     (config.protocol, config.database, config.read_from_replicas) = (Version::Resp3, 1, true);
     block_on(async {
-        let mut client = Client::with_config(config.clone()).await.unwrap();
-        let request = |args: &[&str]| Request::new(Destination::key("b"), args);
-        let requests = [
-            &["SSUBSCRIBE", "b"][..],
-            &["SPUBLISH", "b", "hi"],
-            &["ACL", "WHOAMI"],
-        ];
-        let replies = client.pipeline(requests.map(request)).await;
-        assert_eq!(
-            replies,
-            [Frame::Null, Frame::Integer(1), Frame::bulk("app")].map(Ok)
-        );
-        for kind in ["ssubscribe", "smessage"] {
-            let push = client.next_push().await;
-            assert_eq!(push.frame.as_items().unwrap()[0], Frame::bulk(kind));
-        }
-        let replies = client
-            .pipeline([request(&["STRLEN", "b"]).read_only()])
-            .await;
-        assert_eq!(replies, [Ok(Frame::Integer(0))]);
+        let client = Builder::new(config.clone()).connect().await.unwrap();
+        assert_eq!(client.query(["ACL", "WHOAMI"]).await, Ok("app".to_owned()));
+        let mut subscriber = client.subscriber();
+        subscriber
+            .subscribe(Topic::shard_channel("b"))
+            .await
+            .unwrap();
+        assert_eq!(client.query(["SPUBLISH", "b", "hi"]).await, Ok(1));
+        let event = subscriber.next().await;
+        assert!(matches!(event, Ok(Event::Message(message)) if message.payload == "hi"));
+        assert_eq!(client.query(["STRLEN", "b"]).await, Ok(0));
         assert_contains!(
             replica.text(&["INFO", "commandstats"]),
             "cmdstat_strlen:calls=1"
         );
 
         config.credentials = Some(Credentials::user("app", "wrong"));
-        let error = Client::with_config(config).await.err().unwrap();
+        let error = Builder::new(config).connect().await.unwrap_err();
         assert_contains!(error.to_string(), "handshake failed: WRONGPASS");
     });
+}
+
+/// Runs one command of each kind that the client treats specially.
+async fn use_every_feature(url: &str) -> Result<(), shoal_client_tokio::Error> {
+    let client = Client::connect(url).await?;
+    let mut subscriber = client.subscriber();
+    subscriber.subscribe(Topic::pattern("news.*")).await?;
+    client.query::<()>(["PUBLISH", "news.today", "hi"]).await?;
+    assert!(matches!(subscriber.next().await?, Event::Message(it) if it.channel == "news.today"));
+
+    let script = "redis.call('INCR', KEYS[1]) return {err = ARGV[1]}";
+    let (moved, missing) = (
+        "MOVED 1 127.0.0.1:1",
+        "NOSCRIPT No matching script. Please use EVAL.",
+    );
+    for text in [moved, missing, missing] {
+        let error = client.eval::<()>(&Script::new(script), "a", text).await;
+        assert_eq!(
+            error.unwrap_err().to_string(),
+            format!("{text} (may have been applied)")
+        );
+    }
+    let error = client.query::<()>(("EVAL", script, 1, "a", moved)).await;
+    assert_eq!(error.unwrap_err().code(), Some("MOVED"));
+    let double = async |watch: shoal_client_tokio::Watch| {
+        let count: i64 = watch.query(("GET", "a")).await?;
+        watch
+            .transaction()
+            .add(("INCRBY", "a", count))
+            .query()
+            .await
+    };
+    assert_eq!(client.watch("a", double).await, Ok((8,)));
+
+    let (popped, pushed) = (
+        client.query(["BLPOP", "b", "0"]),
+        client.query(("RPUSH", "b", 7)),
+    );
+    assert_eq!(tokio::join!(popped, pushed), (Ok(((), 7)), Ok(1)));
+    client.query::<()>(("ZADD", "c", 1.5, "x")).await?;
+    let scores = client.query(["ZRANGE", "c", "0", "-1", "WITHSCORES"]).await;
+    assert_eq!(scores, Ok(vec![("x".to_owned(), 1.5)]));
+    assert_eq!(client.query("DBSIZE").await, Ok(2));
+
+    // At `maxmemory`, a node queues nothing after MULTI, but still runs a script that deletes.
+    client
+        .query::<()>(["CONFIG", "SET", "maxmemory", "1"])
+        .await?;
+    let delete = Script::new("return redis.call('DEL', KEYS[1])");
+    assert_eq!(client.eval(&delete, "a", ()).await, Ok(1));
+    client
+        .query::<()>(["CONFIG", "SET", "maxmemory", "0"])
+        .await?;
+    client.query("FLUSHALL").await
+}
+
+#[test]
+fn every_feature_works_with_a_standalone_server_in_both_protocols() {
+    let server = Server::start(&["--requirepass", "p@ss/word"]);
+    for options in ["", "/3?protocol=2"] {
+        let url = format!("redis://:p%40ss/word@127.0.0.1:{}{options}", server.port);
+        block_on(use_every_feature(&url)).unwrap();
+    }
+}
+
+#[test]
+#[ignore = "needs Redis and Valkey"]
+fn every_feature_works_with_redis_and_valkey() {
+    for program in [
+        tool("redis-server"),
+        tool("redis-server-8.8"),
+        valkey().into(),
+    ] {
+        let server = Server::start_program(&program, &[]);
+        block_on(use_every_feature(&format!("127.0.0.1:{}", server.port))).unwrap();
+        let cluster = Cluster::start_program(&program, &["cluster-node-timeout 30000"]);
+        let seed = config(&cluster.nodes[0]).seed_node;
+        block_on(use_every_feature(&seed.to_string())).unwrap();
+    }
 }
