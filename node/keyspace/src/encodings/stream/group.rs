@@ -9,6 +9,7 @@ use core::ops::Bound;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use super::btree::btree_bytes;
 use super::id::StreamId;
 use super::idle_index::{IdleIndex, Position};
 use super::metadata::Metadata;
@@ -350,15 +351,18 @@ impl Group {
 
     /// Returns the estimated memory usage in bytes, including this struct.
     pub(crate) fn heap_bytes(&self) -> usize {
-        // The estimated bytes per pending entry and per consumer. The factor 3/2 assumes that
-        // B-tree nodes are two thirds full.
-        const PENDING: usize = (size_of::<(StreamId, Stored)>() + size_of::<StreamId>()) * 3 / 2;
-        const CONSUMER: usize = size_of::<(Arc<[u8]>, ConsumerKey)>() * 3 / 2 + 16;
+        /// The reference counts of an `Arc`.
+        const NAME: usize = 2 * size_of::<usize>();
+        let (pending, consumers, idle) = (self.pending.len(), self.names.len(), self.idle.len());
+        // A tree keeps its root after its last entry is acknowledged, so the roots are counted as
+        // long as there are consumers.
         size_of::<Self>()
-            + self.pending.len() * PENDING
-            + self.idle.len() * (size_of::<Position>() * 3 / 2)
+            + btree_bytes::<(StreamId, Stored)>((pending + consumers).min(1), pending)
+            + btree_bytes::<StreamId>(consumers, pending)
+            + btree_bytes::<Position>(idle.min(1), idle)
+            + btree_bytes::<(Arc<[u8]>, ConsumerKey)>(consumers.min(1), consumers)
             + self.consumers.len() * size_of::<Option<Consumer>>()
-            + self.names.len() * CONSUMER
+            + consumers * NAME
             + self.name_bytes
     }
 

@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use shoal_rdb::{Bytes, StreamIdempotency};
 
+use super::btree::btree_bytes;
 use super::id::StreamId;
 
 /// Maximum number of expired records that one `XADD` removes. An `XADD` adds at most one record, so
@@ -209,15 +210,12 @@ impl Idempotency {
     pub(crate) fn heap_bytes(&self) -> usize {
         /// The reference counts of an `Arc`.
         const NAME: usize = 2 * size_of::<usize>();
-        const INDEXED: usize = 2 * size_of::<(StreamId, Name)>();
-        /// The number of elements for which a B-tree node has room, even if it holds only one.
-        const NODE: usize = 11;
-        // The factor 3/2 assumes that B-tree nodes are two thirds full.
-        const RECORD: usize = (size_of::<(StreamId, Name, Name)>() + INDEXED) * 3 / 2 + NAME;
-        const PRODUCER: usize = size_of::<(Name, Producer)>() * 3 / 2 + NAME + NODE * INDEXED;
+        let (records, producers) = (self.records.len(), self.producers.len());
         size_of::<Self>()
-            + self.records.len() * RECORD
-            + self.producers.len() * PRODUCER
+            + btree_bytes::<(StreamId, Name, Name)>(records.min(1), records)
+            + btree_bytes::<(Name, Producer)>(producers.min(1), producers)
+            + 2 * btree_bytes::<(StreamId, Name)>(producers, records)
+            + (records + producers) * NAME
             + self.name_bytes
     }
 

@@ -4,6 +4,7 @@
 //! saving and loading only copy bytes. Appends go to the last node, and range queries use a
 //! [B-tree](nodes) of the other nodes.
 
+mod btree;
 mod commands;
 mod data_type;
 mod entry;
@@ -37,6 +38,7 @@ pub(crate) use nodes::NodeLimits;
 pub(crate) use range::Entries;
 pub(crate) use trim::{Keep, Trim};
 
+use btree::btree_bytes;
 use nodes::Nodes;
 
 use super::collection::Collection;
@@ -72,7 +74,11 @@ impl Stream {
 
     pub(crate) fn heap_bytes(&self) -> usize {
         let idempotency = self.idempotency().map_or(0, Idempotency::heap_bytes);
-        self.nodes.heap_bytes() + self.group_bytes + idempotency
+        // `group_bytes` already includes the `Group` structs, which are stored in the map.
+        let groups = self.groups.len();
+        let map =
+            btree_bytes::<(Arc<[u8]>, Group)>(groups.min(1), groups) - groups * size_of::<Group>();
+        self.nodes.heap_bytes() + map + self.group_bytes + idempotency
     }
 
     pub(crate) fn idempotency(&self) -> Option<&Idempotency> {
