@@ -45,6 +45,8 @@ pub(crate) enum ErrorReply {
     SameObject,
     #[error("ERR DB index is out of range")]
     DbIndex,
+    #[error("OOM command not allowed when used memory > 'maxmemory'.")]
+    OutOfMemory,
     #[error("{0}")]
     Text(&'static str),
     /// An error message that quotes client input, and thus may not be valid UTF-8.

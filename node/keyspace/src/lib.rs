@@ -78,7 +78,7 @@ pub use signals::{Interest, KeyName};
 pub use snapshot::{
     CommandWriter, SnapshotBusy, SnapshotOptions, SnapshotProgress, SnapshotWriter,
 };
-pub use store::{CallError, LoadError, Store};
+pub use store::{CallError, LoadError, Store, StoreEvent};
 #[doc(hidden)]
 pub use tracking::{TrackingClients, TrackingStats};
 

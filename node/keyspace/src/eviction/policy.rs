@@ -1,5 +1,6 @@
 //! `maxmemory-policy`: which keys may be evicted, and in which order.
 
+use crate::entry::Entry;
 use crate::key_counts::KeyFilter;
 
 /// The values of `maxmemory-policy`.
@@ -45,6 +46,12 @@ impl EvictionPolicy {
     #[must_use]
     pub const fn is_lru_or_lfu(self) -> bool {
         self.is_lfu() || matches!(self, Self::VolatileLru | Self::AllKeysLru)
+    }
+
+    /// Returns `true` if `entry` may be evicted.
+    pub(crate) fn covers(self, entry: &Entry) -> bool {
+        self.rule()
+            .is_some_and(|(filter, _)| filter.includes(entry))
     }
 
     /// Returns the keys that may be evicted and their order, or `None` for `noeviction`.

@@ -3,17 +3,18 @@
 use shoal_slots::{SlotSet, UnixMillis};
 
 use super::Keyspace;
-use crate::access::{Access, is_expired};
+use crate::access::{Access, Location, is_expired};
 use crate::database::Database;
 use crate::defrag::{DefragCursor, DefragHint, DefragStats, Mover};
 use crate::effects::Effects;
 use crate::entry::Entry;
 use crate::events::EventClass;
-use crate::eviction::Eviction;
+use crate::eviction::{Eviction, EvictionPolicy};
 use crate::expiry::{CycleReport, ExpiredKeys};
 use crate::field_expiry::FieldCycleReport;
 use crate::key_counts::KeyFilter;
 use crate::lazy_free::LazyFreeQueue;
+use crate::usage;
 
 impl Keyspace {
     /// Sets whether this node is a replica. A replica does not expire keys on its own; it receives
@@ -136,10 +137,30 @@ impl Keyspace {
     /// Evicts one key according to `maxmemory-policy`. The caller must propagate the deletion.
     pub fn evict(&mut self, now: UnixMillis, effects: &mut Effects) -> Eviction {
         let (tables, options) = (&self.tables, &self.options);
-        let location = match self.evictor.choose(tables, options, &mut self.rng, now) {
-            Ok(location) => location,
-            Err(outcome) => return outcome,
-        };
+        match self.evictor.choose(tables, options, &mut self.rng, now) {
+            Ok(location) => self.evict_at(location, effects),
+            Err(outcome) => outcome,
+        }
+    }
+
+    /// Evicts `key` if it takes more than `bytes` bytes and `maxmemory-policy` covers it. Ignores
+    /// exempt and hidden slots, which a [`Store`](crate::Store) does not have.
+    pub(crate) fn evict_if_larger(
+        &mut self,
+        db: usize,
+        key: &[u8],
+        bytes: usize,
+        now: UnixMillis,
+        effects: &mut Effects,
+    ) {
+        let location = self.locate(Access::plain(db, now), key);
+        let entry = self.entry(location);
+        if entry.is_some_and(|entry| entry.memory() > bytes && self.options.policy.covers(entry)) {
+            self.evict_at(location, effects);
+        }
+    }
+
+    fn evict_at(&mut self, location: Location, effects: &mut Effects) -> Eviction {
         let Some(key) = self.entry(location).map(|entry| entry.key().to_vec()) else {
             return Eviction::Searching;
         };
@@ -148,6 +169,17 @@ impl Keyspace {
         self.stats.evicted += 1;
         effects.event(EventClass::EVICTED, "evicted", db, &key);
         Eviction::Evicted { db, key }
+    }
+
+    /// Sets `maxmemory-policy`. A change to or from LFU visits every key to reset its clock,
+    /// because an access time would be misread as a frequency, and vice versa.
+    pub(crate) fn set_policy(&mut self, policy: EvictionPolicy, now: UnixMillis) {
+        let old = core::mem::replace(&mut self.options.policy, policy);
+        if old.is_lfu() != policy.is_lfu() {
+            for entry in self.tables.databases().iter().flat_map(Database::entries) {
+                usage::init_clock(entry, &self.options, now);
+            }
+        }
     }
 
     /// Continues the defragmentation pass at `cursor`, and moves the allocations that `hint`

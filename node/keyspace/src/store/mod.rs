@@ -1,18 +1,25 @@
 //! An embedded store: a keyspace with one client, which needs no server around it.
 
+mod events;
+mod limit;
+
 use bytes::BytesMut;
-use shoal_rdb::{RdbError, Reader, Writer, WriterConfig};
+use shoal_rdb::{Item, RdbError, Reader, Writer, WriterConfig};
 use shoal_resp::{Args, Decoder, Frame, ReplyWriter, Version};
 use shoal_slots::UnixMillis;
 
+pub use events::StoreEvent;
+
 use crate::blocking::Blocking;
-use crate::command::{Attributes, Handler, attributes, resolve};
+use crate::command::{Attributes, CommandFlags, Handler, attributes, resolve};
 use crate::commands::int_of;
 use crate::ctx::Ctx;
-use crate::effects::Effects;
 use crate::error_reply::ErrorReply;
+use crate::eviction::EvictionPolicy;
 use crate::keyspace::{Keyspace, KeyspaceConfig};
 use crate::snapshot::{Output, SnapshotOptions, SnapshotWriter};
+use events::EventQueue;
+use limit::MemoryLimit;
 
 /// Number of calls between two rounds of background work.
 const CALLS_PER_ROUND: u32 = 16;
@@ -26,7 +33,8 @@ const CHUNK_LEN: usize = 64 * 1024;
 /// An in-process Redis store that executes commands and returns their replies.
 ///
 /// The store tracks the database that `SELECT` chose, and deletes expired keys and frees deleted
-/// values in small steps between commands.
+/// values in small steps between commands. With a [memory limit](Self::set_memory_limit), the store
+/// is a cache. It can also [report changes](Self::set_event_limit).
 ///
 /// ```
 /// use shoal_keyspace::{Frame, Store, UnixMillis};
@@ -42,6 +50,8 @@ pub struct Store {
     seed: u64,
     db: usize,
     calls: u32,
+    limit: Option<MemoryLimit>,
+    events: EventQueue,
 }
 
 impl Store {
@@ -62,6 +72,8 @@ impl Store {
             seed,
             db: 0,
             calls: 0,
+            limit: None,
+            events: EventQueue::default(),
         }
     }
 
@@ -72,7 +84,8 @@ impl Store {
     ///
     /// # Errors
     /// Returns [`CallError::Reply`] if the reply is an error, and [`CallError::NeedsServer`] for a
-    /// command that does more than access keys.
+    /// command that does more than access keys. The error reply starts with `OOM` if the
+    /// [memory limit](Self::set_memory_limit) prevents the command.
     pub fn call(&mut self, now: UnixMillis, args: &[impl AsRef<[u8]>]) -> Result<Frame, CallError> {
         let args: Vec<&[u8]> = args.iter().map(AsRef::as_ref).collect();
         let unfreed = self.unfreed_bytes();
@@ -96,7 +109,10 @@ impl Store {
             }
         };
         if let Handler::Keyspace(handler) = spec.handler {
-            let mut effects = Effects::new(false);
+            if spec.flags.contains(CommandFlags::DENYOOM) && self.is_out_of_memory(now) {
+                return Err(CallError::reply(ErrorReply::OutOfMemory));
+            }
+            let mut effects = self.events.new_effects();
             handler(&mut Ctx {
                 keyspace: &mut self.keyspace,
                 args,
@@ -113,6 +129,13 @@ impl Store {
             if self.keyspace.options.tracks_modification && effects.dirty > 0 {
                 self.keyspace.record_modification(self.db, spec, args, now);
             }
+            if self.events.is_enabled() {
+                self.events.push_command(self.db, spec, args, &mut effects);
+            }
+            if let Some(limit) = self.limit {
+                let keys = spec.keys(args).map(|position| (self.db, position.key));
+                limit.enforce(&mut self.keyspace, now, keys, &mut self.events);
+            }
         } else if attributes(spec).contains(Attributes::SELECTS_DATABASE) {
             let index = int_of(args.get(1).unwrap_or_default()).map_err(CallError::reply)?;
             self.db = usize::try_from(index)
@@ -124,6 +147,23 @@ impl Store {
             return Err(CallError::NeedsServer(spec.name));
         }
         Ok(output)
+    }
+
+    /// Returns `true` if usage is over the limit, which implies that no key is evictable. Runs a
+    /// round of expiry first, because an idle store may be full of expired keys.
+    #[inline]
+    fn is_out_of_memory(&mut self, now: UnixMillis) -> bool {
+        let Some(limit) = self.limit.filter(|it| it.is_exceeded(&self.keyspace)) else {
+            return false;
+        };
+        self.maintain(now);
+        limit.is_exceeded(&self.keyspace)
+    }
+
+    fn enforce_limit(&mut self, now: UnixMillis) {
+        if let Some(limit) = self.limit {
+            limit.enforce(&mut self.keyspace, now, [], &mut self.events);
+        }
     }
 
     fn unfreed_bytes(&self) -> u64 {
@@ -141,16 +181,71 @@ impl Store {
     /// Runs one bounded round of background work: deletes expired keys and hash fields, frees
     /// deleted values and defragments tables. Returns `true` if another round is due at once.
     ///
-    /// [`Self::call`] does this regularly. Call this method to reclaim memory in an idle store.
+    /// [`Self::call`] does this regularly. Call this method in an idle store, to reclaim memory and
+    /// to receive the events of keys and fields that have expired.
     pub fn maintain(&mut self, now: UnixMillis) -> bool {
-        let (keyspace, effects) = (&mut self.keyspace, &mut Effects::new(false));
+        let (keyspace, effects) = (&mut self.keyspace, &mut self.events.new_effects());
         let expired_fields = keyspace.stats().expired_fields;
         let keys = keyspace.expire_cycle(now, ROUND_BUDGET, effects);
         keyspace.expire_fields(now, ROUND_BUDGET, effects);
         keyspace.compact(CHUNK_LEN);
-        keyspace.free_some(ROUND_BUDGET)
+        let is_due = keyspace.free_some(ROUND_BUDGET)
             || keys.is_behind(EXPIRED_PERCENT)
-            || keyspace.stats().expired_fields > expired_fields
+            || keyspace.stats().expired_fields > expired_fields;
+        self.events.push_notifications(effects);
+        self.enforce_limit(now);
+        is_due
+    }
+
+    /// Limits [`Self::memory_used`] to `bytes`, like `maxmemory`, and sets the eviction policy.
+    /// `None` removes the limit, as in a new store.
+    ///
+    /// This method and every later call evict keys until usage is within the limit, which takes
+    /// time in proportion to the excess. A command's own keys can be evicted too, and a key that
+    /// alone exceeds the limit is evicted first. LRU compares access times in whole seconds. A
+    /// change to or from an LFU policy resets the access history of every key.
+    ///
+    /// Usage stays over the limit only if `policy` covers none of the remaining keys. As in Redis,
+    /// the commands with the flag `denyoom`, such as `SET`, then fail with an `OOM` error. Reads,
+    /// deletions and other commands such as `EXPIRE` and `XREADGROUP` still run.
+    pub fn set_memory_limit(
+        &mut self,
+        now: UnixMillis,
+        bytes: Option<usize>,
+        policy: EvictionPolicy,
+    ) {
+        self.limit = bytes.map(|bytes| MemoryLimit::new(bytes, &self.config));
+        self.keyspace.options.memory_is_limited = bytes.is_some();
+        self.keyspace.set_policy(policy, now);
+        self.config.options.clone_from(&self.keyspace.options);
+        self.enforce_limit(now);
+    }
+
+    /// Returns an estimate of the bytes that the keys, values and hash tables have requested from
+    /// the allocator, including deleted values that are not freed yet. The allocator's own overhead
+    /// and the event queue are not included.
+    ///
+    /// The estimate is a running total per database, so its cost does not depend on the data.
+    #[must_use]
+    pub fn memory_used(&self) -> usize {
+        limit::memory_used(&self.keyspace)
+    }
+
+    /// Records changes for [`Self::poll_event`], in a queue of at most `bytes` bytes. An event
+    /// counts as `size_of::<StoreEvent>()` plus the length of its key. If an event does not fit,
+    /// the queue ends with [`StoreEvent::Lost`].
+    ///
+    /// `None` discards the queue and records nothing, as in a new store.
+    pub fn set_event_limit(&mut self, bytes: Option<usize>) {
+        self.events.set_limit(bytes);
+    }
+
+    /// Removes and returns the oldest change that was [recorded](Self::set_event_limit).
+    ///
+    /// An expired key or hash field is reported when the store deletes it, which can be later than
+    /// its expiry time. See [`Self::maintain`].
+    pub fn poll_event(&mut self) -> Option<StoreEvent> {
+        self.events.pop()
     }
 
     /// Returns all databases as an RDB file, without the keys that have expired by `now`.
@@ -186,6 +281,10 @@ impl Store {
     /// Replaces all data with the contents of an RDB file from Redis, Valkey or Shoal. Skips
     /// function libraries and the keys that have expired by `now`.
     ///
+    /// With a [memory limit](Self::set_memory_limit), keys are evicted while the file loads, and
+    /// keys that the policy does not cover are loaded even beyond the limit. The old data stays in
+    /// memory until the load has succeeded. The only event is [`StoreEvent::Loaded`].
+    ///
     /// # Errors
     /// Returns a [`LoadError`] and leaves the data unchanged.
     pub fn load_rdb(&mut self, now: UnixMillis, rdb: &[u8]) -> Result<(), LoadError> {
@@ -196,9 +295,19 @@ impl Store {
         });
         reader.keep_extended_streams();
         let mut db = 0;
+        // A large value arrives in parts, so the limit is enforced only when the next key starts.
+        let mut last_key = None;
+        let enforce_limit = |loaded: &mut Keyspace, last_key: Option<(usize, Vec<u8>)>| {
+            if let (Some(limit), Some((db, key))) = (self.limit, last_key) {
+                limit.enforce(loaded, now, [(db, &key[..])], &mut EventQueue::default());
+            }
+        };
         for chunk in rdb.chunks(CHUNK_LEN) {
             reader.feed(chunk);
             while let Some(item) = reader.next()? {
+                if let (Some(_), Item::Entry { key, .. }) = (self.limit, &item) {
+                    enforce_limit(&mut loaded, last_key.replace((db, key.to_vec())));
+                }
                 loaded
                     .load_item(&mut db, item, now)
                     .map_err(|key| LoadError::Key { db, key })?;
@@ -208,7 +317,9 @@ impl Store {
             }
         }
         reader.finish()?;
+        enforce_limit(&mut loaded, last_key);
         self.keyspace = loaded;
+        self.events.push(StoreEvent::Loaded);
         Ok(())
     }
 

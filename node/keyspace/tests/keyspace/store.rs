@@ -4,14 +4,14 @@ use shoal_keyspace::command::{Handler, commands};
 use shoal_keyspace::{CallError, Frame, KeyspaceConfig, LoadError, Store, UnixMillis};
 use shoal_rdb::{Attributes, Family, Writer, WriterConfig};
 
-const NOW: UnixMillis = UnixMillis(1_700_000_000_000);
-const LATER: UnixMillis = UnixMillis(NOW.0 + 11_000);
+pub(crate) const NOW: UnixMillis = UnixMillis(1_700_000_000_000);
+pub(crate) const LATER: UnixMillis = UnixMillis(NOW.0 + 11_000);
 
-fn call(store: &mut Store, now: UnixMillis, line: &str) -> Result<Frame, CallError> {
+pub(crate) fn call(store: &mut Store, now: UnixMillis, line: &str) -> Result<Frame, CallError> {
     store.call(now, &line.split(' ').collect::<Vec<_>>())
 }
 
-fn store_with(lines: &[&str]) -> Store {
+pub(crate) fn store_with(lines: &[&str]) -> Store {
     let mut store = Store::new(1);
     for line in lines {
         call(&mut store, NOW, line).unwrap();
@@ -19,7 +19,7 @@ fn store_with(lines: &[&str]) -> Store {
     store
 }
 
-fn add_large_set(store: &mut Store, key: &str) {
+pub(crate) fn add_large_set(store: &mut Store, key: &str) {
     let members = (0..20_000).map(|n| format!(" member{n}"));
     let line = format!("SADD {key}{}", members.collect::<String>());
     call(store, NOW, &line).unwrap();
