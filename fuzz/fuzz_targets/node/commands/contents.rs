@@ -7,13 +7,23 @@ use shoal_resp::{Decoder, Frame, Limits, Version};
 
 use super::node::Node;
 
-/// XINFO fields that depend on the clock or the memory layout, and are not compared.
-const IGNORED_FIELDS: [&[u8]; 5] = [
+/// XINFO fields that depend on the clock or the memory layout, or that may restart in a copy.
+/// They are not compared.
+const IGNORED_FIELDS: [&[u8]; 7] = [
     b"seen-time",
     b"active-time",
     b"delivery-time",
     b"radix-tree-keys",
     b"radix-tree-nodes",
+    b"iids-added",
+    b"iids-duplicates",
+];
+/// XINFO fields with their default values. A copy of a stream without idempotent IDs lacks them.
+const DEFAULT_FIELDS: [(&[u8], Frame); 4] = [
+    (b"idmp-duration", Frame::Integer(100)),
+    (b"idmp-maxsize", Frame::Integer(100)),
+    (b"pids-tracked", Frame::Integer(0)),
+    (b"iids-tracked", Frame::Integer(0)),
 ];
 
 /// Returns the value and expiry time of every key, indexed by database and key.
@@ -85,8 +95,13 @@ fn sorted(frame: &Frame) -> String {
 
 fn without_times(frame: &Frame) -> String {
     if let (Frame::Map(_), Some(pairs)) = (frame, frame.as_pairs()) {
-        let pairs =
-            pairs.filter(|(name, _)| !IGNORED_FIELDS.contains(&name.as_bytes().unwrap_or(b"")));
+        let pairs = pairs.filter(|(name, value)| {
+            let name = name.as_bytes().unwrap_or(b"");
+            let is_default = DEFAULT_FIELDS
+                .iter()
+                .any(|it| it.0 == name && it.1 == **value);
+            !IGNORED_FIELDS.contains(&name) && !is_default
+        });
         let shown: Vec<String> = pairs
             .map(|(name, value)| format!("{name:?}: {}", without_times(value)))
             .collect();

@@ -103,6 +103,9 @@ fn finish(primary: &mut Node, replica: &mut Node, config: &NodeConfig) {
             .audit()
             .expect("the accounting matches the keys");
     }
+    // XINFO omits expired idempotent IDs, so all nodes must be read at the same time.
+    let mut restored = Node::replica(config);
+    (replica.now, restored.now) = (primary.now, primary.now);
     let (on_primary, on_replica) = (contents::of(primary), contents::of(replica));
     for (key, value) in &on_primary {
         let same = on_replica.get(key);
@@ -118,5 +121,5 @@ fn finish(primary: &mut Node, replica: &mut Node, config: &NodeConfig) {
             "{key:?}: only the replica has it: {value}"
         );
     }
-    contents::assert_dump_round_trips(primary, &mut Node::replica(config));
+    contents::assert_dump_round_trips(primary, &mut restored);
 }
