@@ -62,19 +62,24 @@ fn query(node: &mut Node, args: &[&[u8]]) -> Frame {
 }
 
 fn value(node: &mut Node, key: &[u8]) -> String {
-    let kind = query(node, &[b"TYPE", key]);
+    read_value(key, |args| query(node, args))
+}
+
+/// Returns the value of an existing key. `query` executes a command.
+pub(crate) fn read_value(key: &[u8], mut query: impl FnMut(&[&[u8]]) -> Frame) -> String {
+    let kind = query(&[b"TYPE", key]);
     let shown = match kind.as_bytes().unwrap_or_default() {
-        b"string" => format!("{:?}", query(node, &[b"GET", key])),
-        b"list" => format!("{:?}", query(node, &[b"LRANGE", key, b"0", b"-1"])),
-        b"hash" => sorted(&query(node, &[b"HGETALL", key])),
-        b"set" => sorted(&query(node, &[b"SMEMBERS", key])),
+        b"string" => format!("{:?}", query(&[b"GET", key])),
+        b"list" => format!("{:?}", query(&[b"LRANGE", key, b"0", b"-1"])),
+        b"hash" => sorted(&query(&[b"HGETALL", key])),
+        b"set" => sorted(&query(&[b"SMEMBERS", key])),
         b"zset" => {
-            let scores = query(node, &[b"ZRANGE", key, b"0", b"-1", b"WITHSCORES"]);
+            let scores = query(&[b"ZRANGE", key, b"0", b"-1", b"WITHSCORES"]);
             // A listpack stores integral scores as integers, so it loses the sign of -0.
             format!("{scores:?}").replace("Double(-0.0)", "Double(0.0)")
         }
         b"stream" => {
-            let info = query(node, &[b"XINFO", b"STREAM", key, b"FULL", b"COUNT", b"0"]);
+            let info = query(&[b"XINFO", b"STREAM", key, b"FULL", b"COUNT", b"0"]);
             without_times(&info)
         }
         _ => panic!("TYPE gave {kind:?}"),

@@ -4,6 +4,8 @@
 //! accounting must match its keys. The replica, which has a different seed, limits and clock, must
 //! end with the same data. Every value must survive DUMP and RESTORE.
 //!
+//! Some inputs also run on a `Store` with a memory limit and change events.
+//!
 //! The first bytes select the configuration. The rest select commands and background tasks.
 #![no_main]
 
@@ -11,6 +13,7 @@ mod arguments;
 mod contents;
 mod history;
 mod node;
+mod store;
 mod values;
 
 use arguments::Generator;
@@ -52,6 +55,10 @@ impl DefragHint for MoveAll {
 fuzz_target!(|data: &[u8]| {
     // Running out of input in the middle of a step is not a failure.
     let _ = run(&mut Unstructured::new(data));
+    // Checking a store is several times slower, because it reads the keys after every command.
+    if data.len().is_multiple_of(3) {
+        let _ = store::run(&mut Unstructured::new(data));
+    }
 });
 
 fn run(input: &mut Unstructured<'_>) -> Result<()> {

@@ -3,7 +3,9 @@
 use bytes::BytesMut;
 use libfuzzer_sys::arbitrary::{Result, Unstructured};
 use shoal_keyspace::command::{Handler, resolve};
-use shoal_keyspace::{Blocking, Ctx, Effects, EventClass, Keyspace, KeyspaceConfig, Propagation};
+use shoal_keyspace::{
+    Blocking, Ctx, Effects, EventClass, Keyspace, KeyspaceConfig, Propagation, Store,
+};
 use shoal_resp::{Args, Decoder, Limits, ReplyWriter, Version};
 use shoal_slots::UnixMillis;
 
@@ -32,6 +34,14 @@ impl NodeConfig {
     }
 
     fn keyspace(&self, seed: u64, small: bool) -> Keyspace {
+        Keyspace::new(self.keyspace_config(small), seed)
+    }
+
+    pub(crate) fn store(&self) -> Store {
+        Store::with_config(self.keyspace_config(self.small), 1)
+    }
+
+    fn keyspace_config(&self, small: bool) -> KeyspaceConfig {
         let mut config = if self.cluster {
             KeyspaceConfig::cluster()
         } else {
@@ -60,7 +70,7 @@ impl NodeConfig {
             options.stream_node_max_bytes = 60;
             options.stream_node_max_entries = 3;
         }
-        Keyspace::new(config, seed)
+        config
     }
 }
 
