@@ -371,6 +371,10 @@ impl Node {
             }
             busy |= driver.serve_control();
             while is_data_running && let Some(message) = driver.process.poll_to_data() {
+                // A real node has no control plane outside cluster mode.
+                if !driver.process.data.config().cluster_enabled() {
+                    continue;
+                }
                 driver.record_to_data(&message);
                 let now = driver.world.now;
                 driver.process.data.handle_control(now, message);
