@@ -29,8 +29,12 @@ impl World {
         Ok(world)
     }
 
-    /// Gives each stopped node a nodes.conf that lists all nodes, and starts the nodes.
-    pub(crate) fn start_preconfigured(&mut self, shards: u16) -> Result<(), SimError> {
+    /// Gives each machine of a [stopped](Self::stopped) world a nodes.conf that lists all nodes,
+    /// and starts the nodes in the roles of [`Self::preconfigured`].
+    ///
+    /// # Errors
+    /// Returns [`SimError::CannotStart`] if a node fails to start.
+    pub fn start_preconfigured(&mut self, shards: u16) -> Result<(), SimError> {
         self.start_with_spare_shards(shards, 0)
     }
 

@@ -48,13 +48,26 @@ impl World {
         host: HostId,
         peer: SocketAddr,
     ) -> Option<Result<Connection, Rejected>> {
-        let (ip, port) = (self.addresses.ip(host), self.addresses.client_port(host));
-        let peer = PeerInfo {
-            addr: peer.to_string(),
-            local_addr: format!("{ip}:{port}"),
-            ..PeerInfo::default()
-        };
+        let peer = self.peer_info(peer, host, self.addresses.client_port(host));
         self.open(host, |data, now| data.connect(now, peer))
+    }
+
+    /// Like [`Self::connect_from`], for a client of `sentinel-port`.
+    pub fn connect_sentinel_from(
+        &mut self,
+        host: HostId,
+        peer: SocketAddr,
+    ) -> Option<Result<Connection, Rejected>> {
+        let peer = self.peer_info(peer, host, self.data(host)?.config().sentinel_port());
+        self.open(host, |data, now| data.connect_sentinel(now, peer))
+    }
+
+    fn peer_info(&self, peer: SocketAddr, host: HostId, port: u16) -> PeerInfo {
+        PeerInfo {
+            addr: peer.to_string(),
+            local_addr: format!("{}:{port}", self.addresses.ip(host)),
+            ..PeerInfo::default()
+        }
     }
 
     /// Opens a connection that needs no password, has all permissions and is exempt from

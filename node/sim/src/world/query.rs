@@ -1,6 +1,6 @@
 //! Read-only queries of the simulated cluster.
 
-use shoal_core::{DataPlane, PrimaryLinkStatus};
+use shoal_core::{ControlPlane, DataPlane, PrimaryLinkStatus};
 use shoal_simnet::HostId;
 use shoal_slots::{ClusterState, NodeId, SLOT_COUNT, Slot};
 
@@ -55,6 +55,13 @@ impl World {
     pub(crate) fn owns_slots(&self, host: HostId) -> bool {
         let gossip = self.gossip(host);
         gossip.is_some_and(|gossip| gossip.slot_count_of(&gossip.my_id()) > 0)
+    }
+
+    /// Returns a node's control plane, or `None` if the node is down.
+    #[must_use]
+    pub fn control(&self, host: HostId) -> Option<&ControlPlane> {
+        let process = self.nodes.get(host.0 as usize)?.process.as_ref();
+        Some(&process?.control)
     }
 
     /// Returns a node's data plane, or `None` if the node is down.

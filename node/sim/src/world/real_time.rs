@@ -21,11 +21,26 @@ impl World {
     /// Returns [`SimError::CannotStart`] if a node fails to start.
     pub fn on_loopback(
         seed: u64,
-        mut options: Options,
+        options: Options,
         shards: u16,
         ports: &[u16],
         unix_time: Duration,
     ) -> Result<Self, SimError> {
+        let mut world = Self::stopped_on_loopback(seed, options, ports, unix_time);
+        world.start_preconfigured(shards)?;
+        Ok(world)
+    }
+
+    /// Creates the machines of [`Self::on_loopback`] and starts none, so that [`Self::append_conf`]
+    /// can configure each. [`Self::start_preconfigured`] then starts them as a cluster, and
+    /// [`Self::restart`] starts a single node.
+    #[must_use]
+    pub fn stopped_on_loopback(
+        seed: u64,
+        mut options: Options,
+        ports: &[u16],
+        unix_time: Duration,
+    ) -> Self {
         options.nodes = u32::try_from(ports.len()).unwrap_or(u32::MAX);
         let mut world = Self::stopped(seed, options);
         world.addresses = Addresses::Loopback(ports.to_vec());
@@ -36,8 +51,7 @@ impl World {
         world.allow_epoch_conflicts();
         world.allows_fatal_errors = true;
         world.set_unix_time(unix_time);
-        world.start_preconfigured(shards)?;
-        Ok(world)
+        world
     }
 
     /// Moves virtual time forward by `time` in one step, sets the wall clocks to `unix_time`, and
