@@ -10,6 +10,7 @@ use mio::{Events, Interest, Poll, Token};
 use shoal_sim::{HostId, Loss, Options, World};
 
 use crate::client::Client;
+use crate::convergence::Convergence;
 use crate::port::Port;
 use crate::topology::Topology;
 use crate::{Error, ErrorKind, Node};
@@ -75,7 +76,7 @@ impl Bridge {
     /// Skips ahead in virtual time until the cluster is ready. In real time, a new primary would
     /// wait for seconds before it accepts writes.
     fn form_cluster(&mut self) -> Result<(), Error> {
-        while let Err(reason) = self.topology().check_converged() {
+        while let Err(reason) = self.convergence().check_converged() {
             if self.world.elapsed() > FORMATION_TIMEOUT {
                 let message =
                     format!("the cluster did not form: {reason}; check the configuration");
@@ -93,6 +94,10 @@ impl Bridge {
 
     pub(crate) fn topology(&self) -> Topology<'_> {
         Topology::new(&self.world, &self.nodes)
+    }
+
+    pub(crate) fn convergence(&self) -> Convergence<'_> {
+        Convergence::new(self.topology())
     }
 
     /// Sleeps until a socket is ready, a node's timer is due or the waker is called, and then

@@ -225,7 +225,7 @@ impl TestCluster {
     pub fn wait_for_failover(&self, old: Node) -> Result<Node, Error> {
         let check = || {
             self.driver
-                .call(move |it| it.topology().check_replaced(old))
+                .call(move |it| it.convergence().check_replaced(old))
         };
         self.driver.wait_for(&format!("a failover of {old}"), check)
     }

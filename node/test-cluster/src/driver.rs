@@ -105,7 +105,7 @@ impl Driver {
     /// Waits until the nodes that can reach each other agree on the state of the cluster.
     pub(crate) fn converge(&self, goal: &str) -> Result<(), Error> {
         self.wait_for(goal, || {
-            self.call(|bridge| Ok(bridge.topology().check_converged()))
+            self.call(|bridge| Ok(bridge.convergence().check_converged()))
         })
     }
 

@@ -5,6 +5,7 @@ mod bridge;
 mod builder;
 mod client;
 mod cluster;
+mod convergence;
 mod driver;
 mod error;
 mod migration;

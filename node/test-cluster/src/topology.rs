@@ -2,15 +2,14 @@
 
 use shoal_gossip::Gossip;
 use shoal_sim::World;
-use shoal_slots::{ClusterState, SLOT_COUNT, Slot, SlotSet};
+use shoal_slots::{Slot, SlotSet};
 
-use crate::driver::Check;
 use crate::{Error, ErrorKind, Node};
 
 /// A read-only view of all nodes. A node is *active* if it is running and not paused.
 #[derive(Clone, Copy)]
 pub(crate) struct Topology<'a> {
-    world: &'a World,
+    pub(crate) world: &'a World,
     nodes: &'a [Node],
 }
 
@@ -59,13 +58,13 @@ impl<'a> Topology<'a> {
         nodes.filter_map(move |node| Some((*node, self.world.gossip(node.host)?)))
     }
 
-    fn active_nodes(self) -> impl Iterator<Item = (Node, &'a Gossip)> {
+    pub(crate) fn active_nodes(self) -> impl Iterator<Item = (Node, &'a Gossip)> {
         let nodes = self.running_nodes();
         nodes.filter(move |(node, _)| !self.world.is_process_suspended(node.host))
     }
 
     /// Returns the active nodes on the same side of all partitions as `from`, including `from`.
-    fn reachable(self, from: Node) -> impl Iterator<Item = (Node, &'a Gossip)> {
+    pub(crate) fn reachable(self, from: Node) -> impl Iterator<Item = (Node, &'a Gossip)> {
         let nodes = self.active_nodes();
         nodes.filter(move |(to, _)| self.world.network().can_communicate(from.host, to.host))
     }
@@ -107,33 +106,6 @@ impl<'a> Topology<'a> {
         replica.ok_or_else(|| no_replica(primary))
     }
 
-    /// Returns the node that serves the shard of `old` in its place, once the cluster has converged.
-    pub(crate) fn check_replaced(self, old: Node) -> Result<Check<Node>, Error> {
-        self.member(old)?;
-        let shares_shard = |view: &Gossip| {
-            let mut peers = view.nodes();
-            peers.any(|peer| peer.address.port == old.port && peer.shard == view.my_shard())
-        };
-        let others = self.active_nodes().filter(|(node, _)| *node != old);
-        let shard: Vec<_> = others.filter(|(_, view)| shares_shard(view)).collect();
-        if shard.is_empty() {
-            return Err(no_replica(old));
-        }
-        // A replaced primary on the other side of a partition still claims its role, with a lower
-        // config epoch.
-        let old_view = self.world.gossip(old.host).map(|view| (old, view));
-        let shard = shard.into_iter().chain(old_view);
-        let primaries = shard.filter(|(_, view)| view.myself().is_primary());
-        let newest = primaries.max_by_key(|(_, view)| view.config_epoch());
-        Ok(match newest.filter(|(node, _)| *node != old) {
-            Some((new, _)) => self.check_converged().map(|()| new),
-            None => Err(format!(
-                "no replica has won an election, which needs {old} to be unreachable and a \
-                 majority of the primaries to be reachable"
-            )),
-        })
-    }
-
     /// Splits `slots` by their current owner, omitting the slots that `target` already owns.
     pub(crate) fn sources(
         self,
@@ -156,49 +128,9 @@ impl<'a> Topology<'a> {
             ))),
         }
     }
-
-    /// Checks that each active node is up to date with all nodes that it can reach.
-    pub(crate) fn check_converged(self) -> Check<()> {
-        let mut nodes = self.active_nodes();
-        nodes.try_for_each(|(node, view)| self.check_node(node, view))
-    }
-
-    fn check_node(self, node: Node, view: &Gossip) -> Check<()> {
-        let mut reachable_slots = 0;
-        for (other, own_view) in self.reachable(node) {
-            let actual = own_view.myself();
-            // The peer is unknown after `CLUSTER FORGET` or `CLUSTER RESET`.
-            let Some(peer) = view.node(&actual.id) else {
-                continue;
-            };
-            if !peer.is_alive() {
-                return Err(format!("{node} flags {other} as failing"));
-            }
-            if peer.primary != actual.primary
-                || view.slots_digest_of(&peer.id) != own_view.slots_digest_of(&peer.id)
-            {
-                return Err(format!("{node} has an outdated role or slots for {other}"));
-            }
-            if view.myself().primary == Some(peer.id) && !self.is_caught_up(node, other) {
-                return Err(format!(
-                    "{node} has not caught up with its primary, {other}"
-                ));
-            }
-            reachable_slots += view.slot_count_of(&peer.id);
-        }
-        if reachable_slots == usize::from(SLOT_COUNT) && view.state() != ClusterState::Ok {
-            return Err(format!("{node} reports cluster_state:fail"));
-        }
-        Ok(())
-    }
-
-    fn is_caught_up(self, replica: Node, primary: Node) -> bool {
-        let offset = |node: Node| Some(self.world.data(node.host)?.replication_status().offset);
-        self.world.is_in_sync(replica.host) && offset(replica) == offset(primary)
-    }
 }
 
-fn no_replica(primary: Node) -> Error {
+pub(crate) fn no_replica(primary: Node) -> Error {
     let message = format!("{primary} has no available replica; restart, resume or reconnect one");
     ErrorKind::InvalidState.error(message)
 }
