@@ -2,18 +2,20 @@
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};
-use std::net::SocketAddr;
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant};
 
 use mio::net::TcpStream;
 use mio::{Events, Interest, Poll, Token};
-use shoal_sim::{HostId, Loss, Options, World};
+use shoal_sim::shoal_core::Rejected;
+use shoal_sim::{Connection, HostId, Loss, World};
 
 use crate::client::Client;
 use crate::convergence::Convergence;
-use crate::port::Port;
+use crate::formation::{self, unix_time};
+use crate::port::{NodePorts, Port};
+use crate::setup::Setup;
 use crate::topology::Topology;
-use crate::{Error, ErrorKind, Node};
+use crate::{Error, Node};
 
 /// The token of the waker. A listener's token is its node's index, and clients have higher tokens.
 pub(crate) const WAKER: Token = Token(usize::MAX);
@@ -22,17 +24,14 @@ pub(crate) const WAKER: Token = Token(usize::MAX);
 /// nodes do not flag each other as failed.
 const MAX_STEP: Duration = Duration::from_millis(100);
 const MAX_SLEEP: Duration = Duration::from_millis(50);
-/// The clock step and the limit for forming the cluster, which happens in virtual time.
-const FORMATION_STEP: Duration = Duration::from_millis(50);
-const FORMATION_TIMEOUT: Duration = Duration::from_secs(120);
 const READ_BUFFER_LEN: usize = 64 << 10;
 
 /// A simulated cluster with the real sockets of its nodes and clients.
 pub(crate) struct Bridge {
     pub(crate) world: World,
     nodes: Vec<Node>,
-    /// The port of each node, in the order of `nodes`.
-    ports: Vec<Port>,
+    /// The ports of each node, in the order of `nodes`.
+    ports: Vec<NodePorts>,
     clients: BTreeMap<Token, Client>,
     next_token: usize,
     poll: Poll,
@@ -45,18 +44,14 @@ pub(crate) struct Bridge {
 
 impl Bridge {
     /// Forms a cluster, and opens its ports.
-    pub(crate) fn new(poll: Poll, options: Options, shards: u16) -> Result<Self, Error> {
-        let ports: io::Result<Vec<_>> = (0..options.nodes).map(|_| Port::reserve()).collect();
+    pub(crate) fn new(poll: Poll, setup: Setup) -> Result<Self, Error> {
+        let reserve = |_| NodePorts::reserve(setup.has_sentinel_port);
+        let ports: io::Result<Vec<_>> = (0..setup.options.nodes).map(reserve).collect();
         let ports = ports.map_err(|error| Error::io("reserve a loopback port", &error))?;
-        let numbers: Vec<u16> = ports.iter().map(Port::number).collect();
-        // Ports are unique among live clusters, so no two clusters have the same node IDs.
-        let seed = unix_time().as_secs() << 16 | u64::from(numbers[0]);
-        let world = World::on_loopback(seed, options, shards, &numbers, unix_time());
-        let world = world.map_err(Error::simulation)?;
-        let nodes = world.hosts().into_iter().zip(numbers);
+        let (world, nodes) = formation::form(setup, &ports)?;
         let mut bridge = Self {
             world,
-            nodes: nodes.map(|(host, port)| Node { host, port }).collect(),
+            nodes,
             next_token: ports.len(),
             ports,
             clients: BTreeMap::new(),
@@ -66,26 +61,10 @@ impl Bridge {
             last_tick: Instant::now(),
             is_busy: false,
         };
-        bridge.form_cluster()?;
         for node in bridge.nodes.clone() {
             bridge.listen(node)?;
         }
         Ok(bridge)
-    }
-
-    /// Skips ahead in virtual time until the cluster is ready. In real time, a new primary would
-    /// wait for seconds before it accepts writes.
-    fn form_cluster(&mut self) -> Result<(), Error> {
-        while let Err(reason) = self.convergence().check_converged() {
-            if self.world.elapsed() > FORMATION_TIMEOUT {
-                let message =
-                    format!("the cluster did not form: {reason}; check the configuration");
-                return Err(ErrorKind::InvalidInput.error(message));
-            }
-            let result = self.world.tick(FORMATION_STEP, unix_time());
-            result.map_err(Error::simulation)?;
-        }
-        Ok(())
     }
 
     pub(crate) fn nodes(&self) -> &[Node] {
@@ -96,8 +75,8 @@ impl Bridge {
         Topology::new(&self.world, &self.nodes)
     }
 
-    pub(crate) fn convergence(&self) -> Convergence<'_> {
-        Convergence::new(self.topology())
+    pub(crate) fn convergence(&mut self) -> Convergence<'_> {
+        Convergence::new(&mut self.world, &self.nodes)
     }
 
     /// Sleeps until a socket is ready, a node's timer is due or the waker is called, and then
@@ -112,8 +91,8 @@ impl Bridge {
             result => result.map_err(|error| Error::io("poll the sockets", &error))?,
         }
         for event in &self.events {
-            if let Some(port) = self.ports.get_mut(event.token().0) {
-                port.is_readable = true;
+            if let Some(ports) = self.ports.get_mut(event.token().0) {
+                ports.iter_mut().for_each(|port| port.is_readable = true);
             } else if let Some(client) = self.clients.get_mut(&event.token()) {
                 client.is_readable = true;
             }
@@ -126,11 +105,17 @@ impl Bridge {
         self.is_busy = false;
         for index in 0..self.nodes.len() {
             let host = self.nodes[index].host;
-            if !self.world.is_process_suspended(host)
-                && let Some((stream, peer)) = self.ports[index].accept()
-            {
-                self.add_client(host, stream, peer);
-                self.is_busy = true;
+            if self.world.is_process_suspended(host) {
+                continue;
+            }
+            if let Some((stream, peer)) = self.ports[index].data.accept() {
+                self.add_client(host, stream, |world| world.connect_from(host, peer));
+            }
+            let sentinel = self.ports[index].sentinel.as_mut();
+            if let Some((stream, peer)) = sentinel.and_then(Port::accept) {
+                self.add_client(host, stream, |world| {
+                    world.connect_sentinel_from(host, peer)
+                });
             }
         }
         for client in self.clients.values_mut() {
@@ -165,7 +150,14 @@ impl Bridge {
     }
 
     /// Connects an accepted socket to its node. Any failure closes the socket.
-    fn add_client(&mut self, host: HostId, mut stream: TcpStream, peer: SocketAddr) {
+    fn add_client(
+        &mut self,
+        host: HostId,
+        mut stream: TcpStream,
+        connect: impl FnOnce(&mut World) -> Option<Result<Connection, Rejected>>,
+    ) {
+        // More connections may be queued.
+        self.is_busy = true;
         let token = Token(self.next_token);
         self.next_token += 1;
         let (registry, interest) = (
@@ -177,7 +169,7 @@ impl Bridge {
         {
             return;
         }
-        match self.world.connect_from(host, peer) {
+        match connect(&mut self.world) {
             Some(Ok(connection)) => {
                 let client = Client::new(host, stream, connection);
                 self.clients.insert(token, client);
@@ -189,9 +181,9 @@ impl Bridge {
 
     /// Closes the connections that have ended, and all sockets of the nodes that have exited.
     fn close_finished_sockets(&mut self) {
-        for (node, port) in self.nodes.iter().zip(&mut self.ports) {
+        for (node, ports) in self.nodes.iter().zip(&mut self.ports) {
             if !self.world.is_running(node.host) {
-                port.close();
+                ports.iter_mut().for_each(Port::close);
             }
         }
         let is_finished =
@@ -215,11 +207,9 @@ impl Bridge {
     }
 
     fn listen(&mut self, node: Node) -> Result<(), Error> {
-        let result = self.ports[node.index()].listen(self.poll.registry(), Token(node.index()));
+        let (registry, token) = (self.poll.registry(), Token(node.index()));
+        let mut ports = self.ports[node.index()].iter_mut();
+        let result = ports.try_for_each(|port| port.listen(registry, token));
         result.map_err(|error| Error::io(&format!("open the port of {node}"), &error))
     }
-}
-
-fn unix_time() -> Duration {
-    SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default()
 }

@@ -1,21 +1,13 @@
 //! The settings of a cluster.
 
+use std::io::{self, Write};
 use std::time::Duration;
 
-use shoal_sim::{Faults, Options};
-
 use crate::driver::Driver;
-use crate::{Error, ErrorKind, TestCluster};
-
-/// The maximum number of nodes. One thread must keep up with all of them in real time.
-const MAX_NODES: u32 = 100;
-
-/// The configuration lines that precede the user's.
-const BASE_CONFIG: &str = "\
-cluster-allow-reads-when-down no
-cluster-allow-replica-migration no
-cluster-lost-data-patience 5
-";
+use crate::setup::Settings;
+use crate::{Error, TestCluster};
+#[cfg(doc)]
+use crate::{ErrorKind, Node};
 
 /// Configures and starts a [`TestCluster`].
 ///
@@ -32,35 +24,84 @@ cluster-lost-data-patience 5
 #[derive(Clone, Debug)]
 #[must_use]
 pub struct Builder {
-    shards: u16,
-    replicas: u16,
-    node_timeout: Duration,
+    settings: Settings,
     timeout: Duration,
-    config: String,
 }
 
 impl Builder {
     pub(crate) fn new(shards: u16, replicas: u16) -> Self {
         Self {
-            shards,
-            replicas,
-            node_timeout: Duration::from_millis(500),
+            settings: Settings {
+                shards,
+                replicas,
+                node_timeout: Duration::from_millis(500),
+                ..Settings::default()
+            },
             timeout: Duration::from_secs(30),
-            config: BASE_CONFIG.to_owned(),
         }
     }
 
     /// Appends lines to the redis.conf of every node. `port` and `cluster-port` are overridden.
+    ///
+    /// Three options select a setup:
+    ///
+    /// - `cluster-enabled no` acts like [`standalone`](Self::standalone).
+    /// - `sync-replication yes` or `optin` acts like [`sync_replication`](Self::sync_replication).
+    ///   If the shards have too few replicas, the mode stays off with a warning. To leave the
+    ///   choice of the voters to your own `CLUSTER ADDVOTER`, call [`voters(0)`](Self::voters).
+    /// - `sentinel-port` opens the Sentinel port at [`Node::sentinel_address`], whatever its value.
+    ///   Unlike [`sentinel`](Self::sentinel), it adds no voters, and causes a warning.
+    ///
+    /// Warnings go to standard error and to [`TestCluster::log`].
     pub fn config(mut self, lines: &str) -> Self {
-        self.config.push_str(lines);
-        self.config.push('\n');
+        self.settings.config.push(lines);
+        self
+    }
+
+    /// Starts a server without cluster mode, and its replicas. The builder must have one shard.
+    ///
+    /// No replica replaces a failed primary. For automatic failover with clients that do not
+    /// support Redis Cluster, use [`sentinel`](Self::sentinel).
+    pub const fn standalone(mut self) -> Self {
+        self.settings.standalone = true;
+        self
+    }
+
+    /// Makes the first `count` of [`TestCluster::nodes`] voters, at most 15.
+    ///
+    /// A failover then needs a majority of the voters instead of the primaries, so even a single
+    /// shard fails over. A primary that cannot reach that majority stops serving.
+    pub const fn voters(mut self, count: u16) -> Self {
+        self.settings.voters = Some(count);
+        self
+    }
+
+    /// Turns synchronous replication on, so that no failover loses an acknowledged write.
+    ///
+    /// A shard needs `min-sync-replicas` replicas, by default one, to accept commands. Give it two
+    /// if it must keep serving after a node has failed.
+    ///
+    /// Unless you call [`voters`](Self::voters), the first three nodes are voters. In a smaller
+    /// cluster, only the first node is, and no replica can replace it automatically.
+    pub const fn sync_replication(mut self) -> Self {
+        self.settings.sync_replication = true;
+        self
+    }
+
+    /// Makes each node answer Sentinel clients at [`Node::sentinel_address`], and behave like a
+    /// standalone server on its data port. The builder must have one shard.
+    ///
+    /// The primary's name is `mymaster`, unless the configuration sets `sentinel-master-name`. The
+    /// voters are chosen as for [`sync_replication`](Self::sync_replication).
+    pub const fn sentinel(mut self) -> Self {
+        self.settings.sentinel = true;
         self
     }
 
     /// Sets `cluster-node-timeout`: how long a node must be unreachable before it is flagged as
     /// failed. The default is 500 ms.
     pub const fn node_timeout(mut self, timeout: Duration) -> Self {
-        self.node_timeout = timeout;
+        self.settings.node_timeout = timeout;
         self
     }
 
@@ -72,33 +113,21 @@ impl Builder {
         self
     }
 
-    /// Starts the cluster, and returns once all slots are served and all replicas are in sync.
+    /// Starts the cluster, and returns once all slots are served and all replicas are in sync. With
+    /// synchronous replication, all replicas are then in their sync sets.
     ///
     /// # Errors
     /// Returns [`ErrorKind::InvalidInput`] if the cluster would have no shards or more than 100
-    /// nodes, or if the configuration is invalid. Returns [`ErrorKind::Io`] if the ports cannot be
-    /// opened.
+    /// nodes, if the configuration is invalid, or if the settings cannot work together. Returns
+    /// [`ErrorKind::Io`] if the ports cannot be opened.
     pub fn start(self) -> Result<TestCluster, Error> {
-        let nodes = u32::from(self.shards) * (u32::from(self.replicas) + 1);
-        if !(1..=MAX_NODES).contains(&nodes) {
-            let message = format!("a test cluster needs 1 to {MAX_NODES} nodes, not {nodes}");
-            return Err(ErrorKind::InvalidInput.error(message));
-        }
-        let options = Options {
-            nodes,
-            node_timeout: self.node_timeout,
-            // Without latency, an exchange between nodes completes within one iteration of the
-            // event loop, however slow the machine is.
-            faults: Faults {
-                delay_min: Duration::ZERO,
-                delay_max: Duration::ZERO,
-                retransmit: Duration::from_millis(50),
-                ..Faults::default()
-            },
-            disk_delay: Duration::ZERO,
-            conf: self.config,
-            ..Options::default()
-        };
-        TestCluster::new(Driver::spawn(options, self.shards, self.timeout)?)
+        let (setup, warnings) = self.settings.validate()?;
+        let warnings: String = warnings
+            .iter()
+            .map(|it| format!("shoal-test-cluster: warning: {it}\n"))
+            .collect();
+        // The test harness would hide the output of `eprint!` unless the test fails.
+        let _ = io::stderr().write_all(warnings.as_bytes());
+        TestCluster::new(Driver::spawn(setup, self.timeout)?, warnings)
     }
 }

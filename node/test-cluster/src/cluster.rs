@@ -6,7 +6,7 @@ use std::ops::RangeInclusive;
 use shoal_sim::HostId;
 
 use crate::driver::Driver;
-use crate::{Builder, Error, ErrorKind, Node, migration};
+use crate::{Builder, Error, ErrorKind, Node, migration, standalone};
 
 /// A Redis Cluster that runs on a background thread and serves clients on loopback ports.
 ///
@@ -22,7 +22,14 @@ use crate::{Builder, Error, ErrorKind, Node, migration};
 ///
 /// - No node flags another as failing, and all agree on each other's roles and slots.
 /// - Each replica has caught up with its primary.
-/// - If these nodes own all slots, each of them reports `cluster_state:ok`.
+/// - If these nodes own all slots and include a majority of any [voters](Builder::voters), each of
+///   them reports `cluster_state:ok`.
+/// - With [synchronous replication](Builder::sync_replication) and that majority, each replica is
+///   in its sync set, and each primary with enough replicas accepts writes.
+///
+/// With synchronous replication, a shard stays down after all members of its sync set have lost
+/// their data. The cluster then counts as converged, and a test can send `CLUSTER FAILOVER
+/// UNCLEAN`.
 ///
 /// # Errors
 ///
@@ -47,6 +54,8 @@ use crate::{Builder, Error, ErrorKind, Node, migration};
 pub struct TestCluster {
     nodes: Vec<Node>,
     driver: Driver,
+    /// The warnings about the configuration, one per line.
+    warnings: String,
 }
 
 impl TestCluster {
@@ -64,9 +73,13 @@ impl TestCluster {
         Builder::new(shards, replicas)
     }
 
-    pub(crate) fn new(driver: Driver) -> Result<Self, Error> {
+    pub(crate) fn new(driver: Driver, warnings: String) -> Result<Self, Error> {
         let nodes = driver.call(|bridge| Ok(bridge.nodes().to_vec()))?;
-        Ok(Self { nodes, driver })
+        Ok(Self {
+            nodes,
+            driver,
+            warnings,
+        })
     }
 
     /// Returns all nodes, including those that are down. The initial primaries come first, in the
@@ -82,8 +95,15 @@ impl TestCluster {
         self.nodes.iter().map(|node| node.url()).collect()
     }
 
+    /// Returns the URL of each node's [Sentinel port](Builder::sentinel), if the nodes have one.
+    #[must_use]
+    pub fn sentinel_urls(&self) -> Vec<String> {
+        let addresses = self.nodes.iter().filter_map(|node| node.sentinel_address());
+        addresses.map(|it| format!("redis://{it}")).collect()
+    }
+
     /// Returns the primary that owns the slot of `key`. A paused or partitioned primary owns its
-    /// slots until a replica replaces it.
+    /// slots until a replica replaces it. A standalone primary owns all keys.
     ///
     /// # Errors
     /// Returns [`ErrorKind::InvalidState`] if the owner is down and has not been replaced.
@@ -203,13 +223,19 @@ impl TestCluster {
     /// Swaps the roles of `primary` and one of its replicas with `CLUSTER FAILOVER`, which loses no
     /// writes. Waits for [convergence](Self#convergence), and returns the new primary.
     ///
+    /// Standalone servers swap with `FAILOVER`, and keep their new roles after a restart.
+    ///
     /// # Errors
     /// Returns [`ErrorKind::InvalidState`] if `primary` is down, is paused, is a replica, owns no
-    /// slots or has no reachable replica. Returns [`ErrorKind::Rejected`] if the replica rejects the
-    /// command.
+    /// slots, has no reachable replica or cannot reach a majority of the voters. Returns
+    /// [`ErrorKind::Rejected`] if a node rejects the command.
     pub fn failover(&self, primary: Node) -> Result<Node, Error> {
         let driver = &self.driver;
         let replica = driver.call(move |bridge| bridge.topology().successor(primary))?;
+        if primary.is_standalone() {
+            standalone::failover(driver, primary, replica)?;
+            return Ok(replica);
+        }
         driver.command(replica, &["CLUSTER", "FAILOVER"])?;
         self.wait_for_failover(primary)
     }
@@ -218,10 +244,12 @@ impl TestCluster {
     /// [converged](Self#convergence). Returns the new primary.
     ///
     /// Call this after killing, pausing or partitioning a primary. An automatic failover needs a
-    /// majority of the primaries, and therefore at least three shards.
+    /// majority of the primaries, and therefore at least three shards, unless the cluster has
+    /// [voters](Builder::voters).
     ///
     /// # Errors
-    /// Returns [`ErrorKind::InvalidState`] if all other nodes of the shard are down or paused.
+    /// Returns [`ErrorKind::InvalidState`] if all other nodes of the shard are down or paused, or
+    /// if `old` is a standalone server.
     pub fn wait_for_failover(&self, old: Node) -> Result<Node, Error> {
         let check = || {
             self.driver
@@ -235,17 +263,19 @@ impl TestCluster {
     ///
     /// # Errors
     /// Returns [`ErrorKind::InvalidInput`] if the range is empty or exceeds 16383, and
-    /// [`ErrorKind::InvalidState`] if `target` is a replica or if it or an owner is unavailable.
-    /// Returns [`ErrorKind::Rejected`] if a migration fails. The slots of other owners may have
-    /// moved by then.
+    /// [`ErrorKind::InvalidState`] if `target` is a replica or a standalone server, or if it or an
+    /// owner is unavailable, or if it lacks the replicas that synchronous replication needs.
+    /// Returns [`ErrorKind::Rejected`] if a slot is already migrating, or if a migration fails. The
+    /// slots of other owners may have moved by then.
     pub fn move_slots(&self, slots: RangeInclusive<u16>, target: Node) -> Result<(), Error> {
         migration::move_slots(&self.driver, slots, target)
     }
 
-    /// Returns the most recent lines of all nodes' logs, for diagnosing a failed test.
+    /// Returns the warnings about the configuration and the most recent lines of all nodes' logs,
+    /// for diagnosing a failed test.
     pub fn log(&self) -> Result<String, Error> {
         let log = self.driver.call(|it| Ok(it.world.log().to_string()))?;
-        let mut text = String::new();
+        let mut text = self.warnings.clone();
         for line in log.lines() {
             // The second column is the node's address on the simulated network.
             let ip = line.split_whitespace().nth(1).unwrap_or_default();

@@ -7,16 +7,17 @@ use std::time::{Duration, Instant};
 
 use bytes::BytesMut;
 use mio::{Poll, Waker};
-use shoal_resp::{Decoder, Frame, Limits, write_command};
-use shoal_sim::Options;
+use shoal_resp::{Decoder, Frame, Limits};
 
 use crate::bridge::{Bridge, WAKER};
-use crate::{Error, ErrorKind, Node};
+use crate::setup::Setup;
+use crate::{Error, ErrorKind, Node, request};
 
 /// The stack size of a main thread, on which a real node executes its commands.
 const STACK_SIZE: usize = 8 << 20;
-/// The interval at which a waiting operation checks for its outcome.
-const POLL_INTERVAL: Duration = Duration::from_millis(5);
+/// The bounds of the pause between a waiting operation's checks for its outcome.
+const MIN_PAUSE: Duration = Duration::from_millis(5);
+const MAX_PAUSE: Duration = Duration::from_millis(50);
 
 type Call = Box<dyn FnOnce(&mut Bridge) + Send>;
 
@@ -39,7 +40,7 @@ pub(crate) struct Driver {
 
 impl Driver {
     /// Spawns the thread. The first call returns once the cluster has formed or failed to form.
-    pub(crate) fn spawn(options: Options, shards: u16, timeout: Duration) -> Result<Self, Error> {
+    pub(crate) fn spawn(setup: Setup, timeout: Duration) -> Result<Self, Error> {
         let io_error = |error| Error::io("start the cluster's thread", &error);
         let poll = Poll::new().map_err(io_error)?;
         let waker = Waker::new(poll.registry(), WAKER).map_err(io_error)?;
@@ -47,7 +48,7 @@ impl Driver {
         let failure = Arc::new(OnceLock::new());
         let report = failure.clone();
         let body = move || {
-            let bridge = Bridge::new(poll, options, shards);
+            let bridge = Bridge::new(poll, setup);
             if let Err(error) = bridge.and_then(|bridge| run(bridge, &receiver)) {
                 report.get_or_init(|| error);
             }
@@ -91,13 +92,15 @@ impl Driver {
     ) -> Result<T, Error> {
         let (start, timeout) = (Instant::now(), self.timeout);
         loop {
+            let check_start = Instant::now();
             match check()? {
                 Ok(outcome) => return Ok(outcome),
                 Err(reason) if start.elapsed() >= timeout => {
                     let message = format!("timed out after {timeout:?} waiting for {goal}");
                     return Err(ErrorKind::TimedOut.error(format!("{message}: {reason}")));
                 }
-                Err(_) => thread::sleep(POLL_INTERVAL),
+                // A check runs on the nodes' thread, and must leave most of the time to them.
+                Err(_) => thread::sleep((check_start.elapsed() * 8).clamp(MIN_PAUSE, MAX_PAUSE)),
             }
         }
     }
@@ -111,10 +114,20 @@ impl Driver {
 
     /// Sends a command to a node, with all permissions. An error reply is returned as an error.
     pub(crate) fn command(&self, node: Node, args: &[&str]) -> Result<Frame, Error> {
-        let name = args.join(" ");
-        let args: Vec<&[u8]> = args.iter().map(|arg| arg.as_bytes()).collect();
         let mut request = Vec::new();
-        write_command(&mut request, &args);
+        request::encode(&mut request, args);
+        self.pipeline(node, &args.join(" "), request, 1)
+    }
+
+    /// Sends `request`, which has `count` commands, like [`Self::command`]. Returns the last reply
+    /// or the first error. `name` stands for the request in messages.
+    pub(crate) fn pipeline(
+        &self,
+        node: Node,
+        name: &str,
+        request: Vec<u8>,
+        mut count: usize,
+    ) -> Result<Frame, Error> {
         let rejected = |why: &str| ErrorKind::Rejected.error(format!("{name} on {node}: {why}"));
 
         let connection = self.call(move |bridge| {
@@ -129,11 +142,17 @@ impl Driver {
                 Ok((world.receive(connection), world.is_connected(connection)))
             })?;
             input.extend(bytes);
-            match decoder.decode(&mut input) {
-                Ok(Some(reply)) => Ok(Ok(reply)),
-                Ok(None) if is_open => Ok(Err(format!("{node} has not replied"))),
-                Ok(None) => Err(rejected("the node closed the connection")),
-                Err(error) => Err(rejected(&error.to_string())),
+            loop {
+                return match decoder.decode(&mut input) {
+                    Ok(Some(reply)) if count > 1 && reply.as_error().is_none() => {
+                        count -= 1;
+                        continue;
+                    }
+                    Ok(Some(reply)) => Ok(Ok(reply)),
+                    Ok(None) if is_open => Ok(Err(format!("{node} has not replied"))),
+                    Ok(None) => Err(rejected("the node closed the connection")),
+                    Err(error) => Err(rejected(&error.to_string())),
+                };
             }
         });
         self.call(move |bridge| {

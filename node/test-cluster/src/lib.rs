@@ -5,12 +5,17 @@ mod bridge;
 mod builder;
 mod client;
 mod cluster;
+mod config;
 mod convergence;
 mod driver;
 mod error;
+mod formation;
 mod migration;
 mod node;
 mod port;
+mod request;
+mod setup;
+mod standalone;
 mod topology;
 
 pub use builder::Builder;

@@ -18,7 +18,11 @@ pub(crate) fn move_slots(
     let (target_id, sources) = driver.call(move |bridge| {
         let topology = bridge.topology();
         let target_id = topology.active(target)?.my_id();
-        Ok((target_id.to_string(), topology.sources(&slots, target)?))
+        let sources = topology.sources(&slots, target)?;
+        if !sources.is_empty() {
+            topology.check_can_commit(target)?;
+        }
+        Ok((target_id.to_string(), sources))
     })?;
     for (source, slots) in sources {
         migrate(driver, source, &slots, &target_id)?;

@@ -4,6 +4,7 @@ use std::fmt;
 use std::net::{Ipv4Addr, SocketAddr};
 
 use shoal_sim::HostId;
+use shoal_slots::NodeId;
 
 /// One node of a [`TestCluster`](crate::TestCluster).
 ///
@@ -12,6 +13,8 @@ use shoal_sim::HostId;
 pub struct Node {
     pub(crate) host: HostId,
     pub(crate) port: u16,
+    pub(crate) sentinel_port: Option<u16>,
+    pub(crate) id: Option<NodeId>,
 }
 
 impl Node {
@@ -25,6 +28,26 @@ impl Node {
     #[must_use]
     pub fn url(self) -> String {
         format!("redis://{}", self.address())
+    }
+
+    /// Returns the address of the node's Sentinel port, or `None` without
+    /// [`Builder::sentinel`](crate::Builder::sentinel).
+    #[must_use]
+    pub fn sentinel_address(self) -> Option<SocketAddr> {
+        Some((Ipv4Addr::LOCALHOST, self.sentinel_port?).into())
+    }
+
+    /// Returns the node ID, as `CLUSTER MYID` does, or `None` for a standalone server.
+    ///
+    /// The ID is also available while the node is down. After `CLUSTER RESET HARD`, this method
+    /// still returns the first ID.
+    #[must_use]
+    pub fn id(self) -> Option<String> {
+        self.id.map(|id| id.to_string())
+    }
+
+    pub(crate) const fn is_standalone(self) -> bool {
+        self.id.is_none()
     }
 
     /// Returns the node's position in [`TestCluster::nodes`](crate::TestCluster::nodes).

@@ -1,4 +1,4 @@
-//! The loopback port of a node.
+//! The loopback ports of a node.
 
 use std::io;
 use std::net::{Ipv4Addr, Shutdown, SocketAddr};
@@ -9,6 +9,40 @@ use socket2::{Domain, SockRef, Socket, Type};
 
 /// The number of connections that the kernel queues, which matters while a node is paused.
 const BACKLOG: i32 = 1024;
+/// The distance from a data port to its Sentinel port, which must be the same on all nodes. It is
+/// even because Linux prefers odd ports for listeners, and even ports for outgoing connections.
+const SENTINEL_DISTANCE: u16 = 2;
+/// The number of data ports to try until one has a free Sentinel port.
+const ATTEMPTS: usize = 100;
+
+/// The ports of one node.
+pub(crate) struct NodePorts {
+    pub(crate) data: Port,
+    pub(crate) sentinel: Option<Port>,
+}
+
+impl NodePorts {
+    pub(crate) fn reserve(has_sentinel_port: bool) -> io::Result<Self> {
+        for _ in 0..ATTEMPTS {
+            let data = Port::reserve(0)?;
+            let sentinel = match data.number.checked_add(SENTINEL_DISTANCE) {
+                _ if !has_sentinel_port => None,
+                None => continue,
+                Some(number) => match Port::reserve(number) {
+                    Err(error) if error.kind() == io::ErrorKind::AddrInUse => continue,
+                    result => Some(result?),
+                },
+            };
+            return Ok(Self { data, sentinel });
+        }
+        Err(io::ErrorKind::AddrInUse.into())
+    }
+
+    /// Returns the data port, and then the Sentinel port if there is one.
+    pub(crate) fn iter_mut(&mut self) -> impl Iterator<Item = &mut Port> {
+        std::iter::once(&mut self.data).chain(&mut self.sentinel)
+    }
+}
 
 /// A port that stays reserved for one node, whether or not the node is running.
 pub(crate) struct Port {
@@ -22,9 +56,12 @@ pub(crate) struct Port {
 }
 
 impl Port {
-    /// Reserves a port that the operating system chooses.
-    pub(crate) fn reserve() -> io::Result<Self> {
-        let reservation = bind(0)?;
+    /// Reserves the port `number`, or for 0 a port that the operating system chooses.
+    fn reserve(number: u16) -> io::Result<Self> {
+        let reservation = new_socket()?;
+        // Binding first makes the call fail if another test has reserved the port.
+        bind(&reservation, number)?;
+        allow_sharing(&reservation)?;
         let address = reservation.local_addr()?.as_socket();
         Ok(Self {
             number: address.ok_or(io::ErrorKind::AddrNotAvailable)?.port(),
@@ -39,7 +76,9 @@ impl Port {
     }
 
     pub(crate) fn listen(&mut self, registry: &Registry, token: Token) -> io::Result<()> {
-        let socket = bind(self.number)?;
+        let socket = new_socket()?;
+        allow_sharing(&socket)?;
+        bind(&socket, self.number)?;
         socket.set_nonblocking(true)?;
         socket.listen(BACKLOG)?;
         let mut listener = TcpListener::from_std(socket.into());
@@ -73,12 +112,17 @@ impl Drop for Port {
     }
 }
 
-/// Binds a socket with the options that let a reservation and a listener share a port.
-fn bind(port: u16) -> io::Result<Socket> {
-    let socket = Socket::new(Domain::IPV4, Type::STREAM, None)?;
-    socket.set_reuse_address(true)?;
+fn new_socket() -> io::Result<Socket> {
+    Socket::new(Domain::IPV4, Type::STREAM, None)
+}
+
+/// Sets the options that let a reservation and a listener share a port.
+fn allow_sharing(socket: &Socket) -> io::Result<()> {
     #[cfg(target_os = "macos")]
     socket.set_reuse_port(true)?;
-    socket.bind(&SocketAddr::from((Ipv4Addr::LOCALHOST, port)).into())?;
-    Ok(socket)
+    socket.set_reuse_address(true)
+}
+
+fn bind(socket: &Socket, port: u16) -> io::Result<()> {
+    socket.bind(&SocketAddr::from((Ipv4Addr::LOCALHOST, port)).into())
 }

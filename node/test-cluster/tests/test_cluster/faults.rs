@@ -15,7 +15,7 @@ use crate::support::*;
 fn killed_primary_closes_its_sockets_and_rejoins_as_a_replica() {
     let cluster = start();
     let old = cluster.primary_of("a").unwrap();
-    let id = send(old, "CLUSTER MYID");
+    let id = old.id().unwrap();
     let mut stream = socket(old, "SET a 1\r\n");
     expect(&mut stream, "+OK\r\n");
     cluster.kill(old).unwrap();

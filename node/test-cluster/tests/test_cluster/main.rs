@@ -3,8 +3,12 @@
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a test may fail")]
 
 mod clients;
+mod config;
 mod faults;
 mod lifecycle;
 mod redis_cli;
+mod sentinel;
 mod slots;
+mod standalone;
 mod support;
+mod voters;

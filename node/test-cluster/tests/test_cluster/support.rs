@@ -40,6 +40,18 @@ pub(crate) fn send(node: Node, command: &str) -> String {
     try_send(node, command).unwrap()
 }
 
+/// Returns the code of the error reply to a command, such as `READONLY`.
+pub(crate) fn error_code(node: Node, command: &str) -> Option<String> {
+    Some(try_send::<()>(node, command).err()?.code()?.to_owned())
+}
+
+/// Returns a field of the reply to `INFO` or `CLUSTER INFO`.
+#[track_caller]
+pub(crate) fn field(node: Node, command: &str, name: &str) -> String {
+    let info = shoal_observer::Info::new(send(node, command));
+    info.get(name).unwrap().to_owned()
+}
+
 /// Opens a plain socket and writes `bytes` to it.
 pub(crate) fn socket(node: Node, bytes: &str) -> TcpStream {
     let mut stream = TcpStream::connect(node.address()).unwrap();
