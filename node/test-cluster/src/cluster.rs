@@ -6,6 +6,7 @@ use std::ops::RangeInclusive;
 use shoal_sim::HostId;
 
 use crate::driver::Driver;
+use crate::open_slot::OpenSlot;
 use crate::{Builder, Error, ErrorKind, Node, migration, standalone};
 
 /// A Redis Cluster that runs on a background thread and serves clients on loopback ports.
@@ -269,6 +270,45 @@ impl TestCluster {
     /// slots of other owners may have moved by then.
     pub fn move_slots(&self, slots: RangeInclusive<u16>, target: Node) -> Result<(), Error> {
         migration::move_slots(&self.driver, slots, target)
+    }
+
+    /// Starts to migrate `slot` key by key to the primary `target`, without moving a key yet.
+    ///
+    /// Until [`Self::finish_migration`], the owner replies `ASK` to a command whose keys it does
+    /// not have, and `TRYAGAIN` if it has only some of them. [`Self::migrate_keys`] moves keys. The
+    /// migration continues after a failover of either primary.
+    ///
+    /// # Errors
+    /// Returns [`ErrorKind::InvalidInput`] if `slot` exceeds 16383, and [`ErrorKind::Rejected`] if
+    /// it is already migrating. Returns [`ErrorKind::InvalidState`] if `target` is a replica or the
+    /// owner, if either primary is unavailable or has a paused or partitioned replica, with
+    /// synchronous replication, and for a standalone server.
+    pub fn start_migration(&self, slot: u16, target: Node) -> Result<(), Error> {
+        OpenSlot::open(&self.driver, slot, target)
+    }
+
+    /// Moves `keys` of database 0 to the targets of their [migrating](Self::start_migration) slots,
+    /// and waits for [convergence](Self#convergence).
+    ///
+    /// # Errors
+    /// Returns [`ErrorKind::InvalidState`] if a key's slot is not migrating, if either primary is
+    /// unavailable, or if the owner does not have a key. Returns [`ErrorKind::Rejected`] if
+    /// `MIGRATE` fails. In the last two cases, the preceding keys have moved.
+    pub fn migrate_keys(&self, keys: &[impl AsRef<[u8]>]) -> Result<(), Error> {
+        let keys = keys.iter().map(|key| key.as_ref().to_vec());
+        OpenSlot::move_keys(&self.driver, keys.collect())
+    }
+
+    /// Moves the remaining keys of a [migrating](Self::start_migration) slot, assigns the slot to
+    /// the target, and waits for [convergence](Self#convergence).
+    ///
+    /// # Errors
+    /// Returns [`ErrorKind::InvalidInput`] if `slot` exceeds 16383. Returns
+    /// [`ErrorKind::InvalidState`] if it is not migrating, or if either primary is unavailable or
+    /// has a paused or partitioned replica. Returns [`ErrorKind::Rejected`] if a node rejects a
+    /// step, after which the call can be repeated.
+    pub fn finish_migration(&self, slot: u16) -> Result<(), Error> {
+        OpenSlot::finish(&self.driver, slot)
     }
 
     /// Returns the warnings about the configuration and the most recent lines of all nodes' logs,

@@ -12,6 +12,7 @@ mod error;
 mod formation;
 mod migration;
 mod node;
+mod open_slot;
 mod port;
 mod request;
 mod setup;

@@ -229,6 +229,10 @@ impl<'a> Topology<'a> {
             let owned = view.slots_of(&own_view.my_id()).intersection(slots);
             remaining.subtract(&owned);
             if node != target && !owned.is_empty() {
+                if let Some((slot, _)) = own_view.migrating().find(|(it, _)| owned.contains(*it)) {
+                    let message = format!("slot {slot} is migrating; call finish_migration first");
+                    return Err(ErrorKind::Rejected.error(message));
+                }
                 sources.push((node, owned));
             }
         }

@@ -6,6 +6,7 @@ mod clients;
 mod config;
 mod faults;
 mod lifecycle;
+mod open_slots;
 mod redis_cli;
 mod sentinel;
 mod slots;

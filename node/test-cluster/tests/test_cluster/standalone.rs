@@ -79,6 +79,9 @@ fn cluster_operation_on_a_standalone_server_returns_an_error() {
     );
     for result in [
         cluster.move_slots(0..=9, primary),
+        cluster.start_migration(0, primary),
+        cluster.migrate_keys(&["a"]),
+        cluster.finish_migration(0),
     ] {
         assert_error(result, InvalidState, "has no slots");
     }
