@@ -1,13 +1,17 @@
 //! Fuzzes change capture with arbitrary bytes from a server.
 //!
 //! The changes must be in the documented order, and must not depend on the read size. A capture
-//! that resumes at the position of a transaction must yield exactly the later transactions.
+//! that resumes at the position of a change must yield the later changes. No transaction may
+//! contain a record that servers address to their replicas.
 //!
 //! The first byte selects the read size, the size limit, and whether the capture has a position.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use shoal_capture::{Capture, CaptureError, Change, Config, Instant, Position, ReplId, ReplOffset};
+use shoal_capture::{
+    Capture, CaptureError, Change, Command, Config, Instant, MigrationEvent, Position, ReplId,
+    ReplOffset,
+};
 
 const NOW: Instant = Instant::ORIGIN;
 /// The server's replies to a capture that resumes.
@@ -24,7 +28,10 @@ fn run(input: &[u8], read: usize, config: &Config, start: Option<Position>) -> R
     let mut feed = |chunk| {
         capture.handle_bytes(NOW, chunk);
         while let Some(change) = capture.poll_change(NOW)? {
-            assert_eq!(capture.position(), position_of(&change));
+            // An event without a position can be inside a block, after an earlier position.
+            if !matches!(change, Change::Migration { position: None, .. }) {
+                assert_eq!(capture.position(), position_of(&change));
+            }
             changes.push(change);
         }
         while capture.poll_transmit().is_some() {}
@@ -40,6 +47,7 @@ fn position_of(change: &Change) -> Option<Position> {
         Change::SnapshotEnd { position }
         | Change::Resumed { position }
         | Change::Transaction { position, .. } => Some(*position),
+        Change::Migration { position, .. } => *position,
         _ => None,
     }
 }
@@ -47,27 +55,71 @@ fn position_of(change: &Change) -> Option<Position> {
 fn check_order(changes: &[Change]) {
     let is_start = |change: &Change| matches!(change, Change::FullResync | Change::Resumed { .. });
     assert!(changes.first().is_none_or(is_start));
-    for pair in changes.windows(2) {
-        let before = position_of(&pair[0]);
-        if let Change::Transaction { commands, position } = &pair[1] {
-            assert!(!commands.is_empty());
-            assert!(before.is_some_and(|it| it.offset < position.offset));
-            assert_eq!(position.to_string().parse(), Ok(*position));
-        } else {
-            assert!(before.is_none() && !is_start(&pair[1]));
+    let mut last: Option<Position> = changes.first().and_then(position_of);
+    for change in changes.iter().skip(1) {
+        let position = position_of(change);
+        match change {
+            Change::Migration { position: None, .. } => continue,
+            Change::Migration { .. } | Change::Transaction { .. } => {
+                let (last, position) = last.zip(position).expect("the stream has started");
+                assert!(last.offset < position.offset);
+                assert_eq!(position.to_string().parse(), Ok(position));
+            }
+            _ => assert!(last.is_none() && !is_start(change)),
         }
+        if let Change::Transaction { commands, .. } = change {
+            assert!(!commands.is_empty() && !commands.iter().any(is_internal));
+        }
+        last = position;
     }
 }
 
-/// Resumes after the first transaction of `stream`, which is the input at position `start`.
+fn is_internal(command: &Command) -> bool {
+    let is = |index: usize, word: &str| {
+        let arg = command.args.get(index);
+        arg.is_some_and(|arg| arg.eq_ignore_ascii_case(word.as_bytes()))
+    };
+    let names = ["TRIMSLOTS", "RESTORE-ASKING", "REPLCONF", "PING", "SELECT"];
+    names.iter().any(|name| is(0, name)) || (is(0, "CLUSTER") && !is(1, "FLUSHSLOT"))
+}
+
+/// Resumes after the first and the middle change of `stream`, which is the input at `start`.
 fn check_resume(stream: &[u8], config: &Config, start: Position) {
     let resume = |position: Position| {
         let rest = &stream[(position.offset.0 - start.offset.0) as usize..];
-        run(&[CONTINUE, rest].concat(), 1, config, Some(position)).changes
+        run(&[CONTINUE, rest].concat(), 1, config, Some(position))
     };
     let all = resume(start);
-    if let Some(position) = all.get(1).and_then(position_of) {
-        assert_eq!(resume(position)[1..], all[2..]);
+    // The libraries of an import are recognized, and parsed, only after the start of that import.
+    let has_libraries = |change: &Change| {
+        matches!(
+            change,
+            Change::Migration {
+                event: MigrationEvent::LibrariesImported { .. },
+                ..
+            }
+        )
+    };
+    let error = all.error.map(|error| error.to_string().to_uppercase());
+    let may_differ =
+        error.is_some_and(|it| it.contains("FUNCTION RESTORE") || it.contains("EXCEEDS"));
+    for index in [1, all.changes.len() / 2] {
+        let Some(position) = all.changes.get(index).and_then(position_of) else {
+            continue;
+        };
+        let (later, expected) = (resume(position).changes, &all.changes[index + 1..]);
+        let same = expected.iter().position(has_libraries);
+        if same.is_none() && !may_differ {
+            assert_eq!(later[1..], *expected);
+        }
+        // The changes before the block that has the libraries are always the same.
+        let has_position = |change: &Change| position_of(change).is_some();
+        let before = &expected[..same.unwrap_or(expected.len())];
+        let len = before
+            .iter()
+            .rposition(has_position)
+            .map_or(0, |last| last + 1);
+        assert!(later[1..].starts_with(&before[..len]));
     }
 }
 

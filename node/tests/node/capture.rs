@@ -1,6 +1,8 @@
 //! Change capture against Shoal and each Redis and Valkey version. A second server of the same
 //! program applies the captured changes, and must end up with the same data.
 
+mod migration;
+
 use std::io::{ErrorKind, Read, Write};
 use std::net::TcpStream;
 use std::path::Path;
@@ -14,10 +16,14 @@ use crate::harness::dataset::{change, change_field_ttls, contents, fill, fill_fi
 use crate::harness::{Client, Server, WAIT_TIMEOUT, shoal, wait_for_long, with_each_peer};
 
 fn start(program: &Path) -> Server {
+    start_with(program, &[])
+}
+
+fn start_with(program: &Path, options: &[&str]) -> Server {
     // The tests send no acknowledgments while they compare data, which is slow on a busy machine.
     let debug = ["--enable-debug-command", "yes", "--repl-timeout", "600"];
     let sync = ["--save", "", "--repl-diskless-sync-delay", "0"];
-    Server::start_program(program, &[&debug[..], &sync].concat())
+    Server::start_program(program, &[&debug[..], &sync, options].concat())
 }
 
 /// A capture and its connection.

@@ -1,15 +1,18 @@
 //! The capture state machine, which turns the events and commands of a replica into changes.
 
+use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 use core::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use shoal_replication::{Credentials, History, Replica, ReplicaConfig, ReplicaEvent};
-use shoal_slots::{Instant, Now};
+use shoal_slots::{Instant, Now, SlotSet};
 
 use crate::change::{Change, Command};
 use crate::error::CaptureError;
+use crate::migration::MigrationEvent;
 use crate::position::Position;
+use crate::record::{Record, RecordDecoder};
 use crate::snapshot::Snapshot;
 
 /// The Valkey version that the capture reports. Valkey 9 sends hash field TTLs only to replicas of
@@ -45,7 +48,10 @@ pub struct Capture {
     change_len_max: usize,
     keep_encoding: bool,
     keep_extended_streams: bool,
+    records: RecordDecoder,
     snapshot: Option<Snapshot>,
+    /// The changes of the last `MULTI` block that have not been returned.
+    queued: VecDeque<Change>,
     position: Option<Position>,
     error: Option<CaptureError>,
 }
@@ -70,7 +76,9 @@ impl Capture {
             change_len_max: config.change_len_max,
             keep_encoding: config.keep_encoding,
             keep_extended_streams: config.keep_encoding && config.keep_extended_streams,
+            records: RecordDecoder::new(config.change_len_max),
             snapshot: None,
+            queued: VecDeque::new(),
             position,
             error: None,
         }
@@ -85,7 +93,10 @@ impl Capture {
     /// Sends the periodic acknowledgment and detects a silent server. Early or repeated calls have
     /// no effect.
     pub fn handle_timeout(&mut self, now: Instant) {
-        self.replica.handle_timeout(at(now));
+        // An acknowledgment would include the queued changes.
+        if self.queued.is_empty() {
+            self.replica.handle_timeout(at(now));
+        }
     }
 
     /// Returns the next change, or `None` if more input is needed.
@@ -127,14 +138,17 @@ impl Capture {
     }
 
     fn next_change(&mut self, now: Now) -> Result<Option<Change>, CaptureError> {
+        if let Some(change) = self.next_queued() {
+            return Ok(Some(change));
+        }
         loop {
             if let Some(snapshot) = &mut self.snapshot
-                && let Some(change) = snapshot.poll()?
+                && let Some(change) = snapshot.poll(&mut self.records)?
             {
                 return Ok(Some(change));
             }
             let Some(event) = self.replica.poll_event() else {
-                return self.next_transaction(now);
+                return self.next_in_stream(now);
             };
             if let Some(change) = self.handle_event(now, event)? {
                 return Ok(Some(change));
@@ -180,16 +194,45 @@ impl Capture {
         })
     }
 
-    fn next_transaction(&mut self, now: Now) -> Result<Option<Change>, CaptureError> {
-        let (mut commands, mut len) = (Vec::new(), 0);
+    /// Returns the first change of the next command or `MULTI` block that has any, and queues its
+    /// other changes.
+    fn next_in_stream(&mut self, now: Now) -> Result<Option<Change>, CaptureError> {
+        while let Some(Block { events, commands }) = self.read_block(now)? {
+            let position = self.stream_position();
+            // Only the last change has a position, because a capture cannot resume inside a block.
+            let last = commands.is_empty().then_some(events.len());
+            for (event, number) in events.into_iter().zip(1..) {
+                let position = position.filter(|_| last == Some(number));
+                self.queued.push_back(Change::Migration { event, position });
+            }
+            if let Some(position) = position.filter(|_| !commands.is_empty()) {
+                self.queued
+                    .push_back(Change::Transaction { commands, position });
+            }
+            if let Some(change) = self.next_queued() {
+                return Ok(Some(change));
+            }
+        }
+        self.update_position();
+        // All buffered bytes belong to one incomplete command or transaction.
+        self.check_len(self.replica.received_offset().0 - self.replica.offset().0)?;
+        Ok(None)
+    }
+
+    /// Consumes the next command or `MULTI` block. Returns `None` if it is incomplete.
+    fn read_block(&mut self, now: Now) -> Result<Option<Block>, CaptureError> {
+        let (mut block, mut len) = (Block::default(), 0);
         let mut next = self.replica.next_command(now);
         while let Some(command) = next {
             len += command.raw.len() as u64;
-            commands.push(Command {
-                db: command.db,
-                args: command.args.iter().map(Bytes::copy_from_slice).collect(),
-            });
-            self.check_len(len)?;
+            match self.records.command(command.db, command.args)? {
+                Record::Data(command) => block.commands.push(command),
+                Record::Migration(event) => block.events.push(event),
+                Record::Internal => {}
+            }
+            // A short record becomes a whole slot set, so a block of many could exhaust the memory.
+            let sets_len = block.events.len().saturating_sub(1) * size_of::<SlotSet>();
+            self.check_len(len + sets_len as u64)?;
             self.replica.applied();
             next = self.replica.next_in_transaction(now);
         }
@@ -198,13 +241,15 @@ impl Capture {
         if let Some(ReplicaEvent::Disconnect(reason)) = self.replica.poll_event() {
             return Err(CaptureError::of_disconnect(reason));
         }
-        let position = self.update_position();
-        if commands.is_empty() {
-            // All buffered bytes belong to one incomplete command or transaction.
-            self.check_len(self.replica.received_offset().0 - self.replica.offset().0)?;
-            return Ok(None);
+        Ok((len > 0).then_some(block))
+    }
+
+    fn next_queued(&mut self) -> Option<Change> {
+        let change = self.queued.pop_front()?;
+        if self.queued.is_empty() {
+            self.update_position();
         }
-        Ok(position.map(|position| Change::Transaction { commands, position }))
+        Some(change)
     }
 
     fn check_len(&self, len: u64) -> Result<(), CaptureError> {
@@ -216,10 +261,14 @@ impl Capture {
     }
 
     fn update_position(&mut self) -> Option<Position> {
+        self.position = Some(self.stream_position()?);
+        self.position
+    }
+
+    fn stream_position(&self) -> Option<Position> {
         let History { replid, offset } = self.replica.history()?;
         let db = self.replica.selected_db();
-        self.position = Some(Position { replid, offset, db });
-        self.position
+        Some(Position { replid, offset, db })
     }
 }
 
@@ -256,6 +305,13 @@ impl Default for Config {
             keep_extended_streams: false,
         }
     }
+}
+
+/// The content of one command or `MULTI` block of the stream.
+#[derive(Default)]
+struct Block {
+    events: Vec<MigrationEvent>,
+    commands: Vec<Command>,
 }
 
 /// Returns the time for a [`Replica`], which does not use the wall clock.

@@ -8,10 +8,12 @@ use shoal_slots::UnixMillis;
 
 #[cfg(feature = "serde")]
 use crate::deserialize;
+use crate::migration::MigrationEvent;
 use crate::position::Position;
 use crate::value::Value;
 
-/// An item of the server's snapshot, a later write, or a boundary between the two.
+/// An item of the server's snapshot, a later write, a boundary between the two, or a step of a
+/// slot migration.
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
@@ -70,6 +72,14 @@ pub enum Change {
         /// The expiry time. If it is in the past, a later transaction deletes the key.
         expire_at: Option<UnixMillis>,
     },
+    /// A step of a [slot migration](crate#slot-migrations).
+    Migration {
+        /// The step.
+        event: MigrationEvent,
+        /// The position directly after the step. `None` if a capture cannot resume there: in a
+        /// snapshot, or if further changes of the same `MULTI` block follow.
+        position: Option<Position>,
+    },
 }
 
 /// A command of a [`Change::Transaction`].
@@ -82,4 +92,8 @@ pub struct Command {
     /// The command's name, in any letter case, and its arguments.
     #[cfg_attr(feature = "serde", serde(deserialize_with = "deserialize::nonempty"))]
     pub args: Vec<Bytes>,
+    /// Whether the command is the `RESTORE` of a key that `MIGRATE` has moved here from another
+    /// node of a cluster. The server sends that command as `RESTORE-ASKING`.
+    #[cfg_attr(feature = "serde", serde(default))]
+    pub is_migrated: bool,
 }

@@ -1,5 +1,6 @@
 //! Conversion of an incoming RDB snapshot to whole keys.
 
+use alloc::collections::VecDeque;
 use alloc::string::ToString;
 
 use bytes::Bytes;
@@ -8,6 +9,8 @@ use shoal_slots::UnixMillis;
 
 use crate::change::Change;
 use crate::error::CaptureError;
+use crate::migration::MigrationEvent;
+use crate::record::{RecordDecoder, valkey_import};
 use crate::value::{Assembled, TooLarge, ValueBuilder};
 
 /// A snapshot that is being received.
@@ -22,8 +25,12 @@ pub(crate) struct Snapshot {
     stream_db: Option<u32>,
     /// The last key. Its value is complete only once the reader returns another kind of item.
     open: Option<OpenKey>,
-    /// The item that ended the last key, which is handled after that key is returned.
+    /// An item that is handled after the key or the import before it is returned.
     deferred: Option<Item>,
+    /// The unfinished migrations of the last AUX field that have not been returned.
+    migrations: VecDeque<MigrationEvent>,
+    /// The number of the reader's slot imports that have been returned.
+    imports_returned: usize,
 }
 
 #[derive(Debug)]
@@ -50,6 +57,8 @@ impl Snapshot {
             stream_db: None,
             open: None,
             deferred: None,
+            migrations: VecDeque::new(),
+            imports_returned: 0,
         }
     }
 
@@ -62,19 +71,37 @@ impl Snapshot {
     }
 
     /// Returns the next change, or `None` if more input is needed or the snapshot has ended.
-    pub(crate) fn poll(&mut self) -> Result<Option<Change>, CaptureError> {
-        while let Some(item) = self.next_item()? {
+    pub(crate) fn poll(
+        &mut self,
+        records: &mut RecordDecoder,
+    ) -> Result<Option<Change>, CaptureError> {
+        let migration = |event| Change::Migration {
+            event,
+            position: None,
+        };
+        loop {
+            if let Some(event) = self.migrations.pop_front() {
+                return Ok(Some(migration(event)));
+            }
+            let Some(item) = self.next_item()? else {
+                return Ok(None);
+            };
             if !matches!(item, Item::More { .. })
                 && let Some(open) = self.open.take()
             {
                 self.deferred = Some(item);
                 return Ok(Some(open.into_change(self.db)));
             }
-            if let Some(change) = self.handle_item(item)? {
+            // The reader collects Valkey's imports instead of returning them as items.
+            if let Some(import) = self.reader.slot_imports().get(self.imports_returned) {
+                self.imports_returned += 1;
+                self.deferred = Some(item);
+                return Ok(Some(migration(valkey_import(import))));
+            }
+            if let Some(change) = self.handle_item(item, records)? {
                 return Ok(Some(change));
             }
         }
-        Ok(None)
     }
 
     /// Checks that the snapshot is complete. Returns the database that the command stream starts
@@ -102,7 +129,11 @@ impl Snapshot {
         Ok(item)
     }
 
-    fn handle_item(&mut self, item: Item) -> Result<Option<Change>, CaptureError> {
+    fn handle_item(
+        &mut self,
+        item: Item,
+        records: &mut RecordDecoder,
+    ) -> Result<Option<Change>, CaptureError> {
         match item {
             Item::Entry {
                 key,
@@ -121,6 +152,7 @@ impl Snapshot {
             Item::Aux { name, value } if name == "repl-stream-db" => {
                 self.stream_db = str::from_utf8(&value).ok().and_then(|db| db.parse().ok());
             }
+            Item::Aux { name, value } => self.migrations = records.aux_field(&name, &value)?.into(),
             Item::Function(source) => return Ok(Some(Change::FunctionLibrary(source))),
             Item::LeftOut {
                 key: Some(key),

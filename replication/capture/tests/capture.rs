@@ -3,6 +3,8 @@
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a test may fail")]
 
+mod migration;
+
 use std::time::Duration;
 
 use shoal_capture::*;

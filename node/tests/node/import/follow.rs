@@ -181,6 +181,19 @@ fn follow_deletes_only_the_keys_of_a_flushed_shard_and_stops_at_a_resharding() {
 
 #[test]
 #[ignore = "slow"]
+fn follow_ignores_a_failover_request_and_stops_at_a_migration_record() {
+    for record in ["TRIMSLOTS RANGES 1 5 5", "RESTORE-ASKING k 0 payload"] {
+        let setup = Setup::new(&shoal());
+        let mut follower = setup.follow_until_ready(&[]);
+        setup.run(&["DEBUG REPLICATE CLUSTER FAILOVER REPLICAID a", "SET a 1"]);
+        setup.wait_for_copy("a", "1");
+        setup.run(&[&format!("DEBUG REPLICATE {record}")]);
+        assert_contains!(follower.expect_exit(1), "has moved slots");
+    }
+}
+
+#[test]
+#[ignore = "slow"]
 fn follow_replays_flushes_swapped_databases_and_functions_and_reports_in_json() {
     let setup = Setup::new(&shoal());
     let load = |name: &str| {

@@ -1,12 +1,10 @@
 //! Classifies the commands of a replication stream by the way that they reach a cluster.
 
 use bytes::Bytes;
+use shoal_capture::Change;
 use shoal_commands::{Args, KeyFlags, TABLE};
 use shoal_keyspace::idmpauto_id;
 use shoal_slots::Slot;
-
-/// The channel over which Sentinels announce themselves on the servers that they monitor.
-pub(super) const SENTINEL_CHANNEL: &str = "__sentinel__:hello";
 
 /// A key name in one database.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
@@ -48,8 +46,8 @@ pub(super) enum Effect {
     Functions,
     /// The command publishes a Pub/Sub message.
     Publish,
-    /// The command is part of a slot migration.
-    Migration,
+    /// The command is `CLUSTER FLUSHSLOT`, the only cluster command in a capture's transactions.
+    FlushSlot,
     /// The command is a script, which can write keys that it does not declare. Only servers before
     /// Redis 7 can replicate a script instead of its writes.
     Script,
@@ -77,11 +75,8 @@ impl Effect {
             ("flushdb", _) => return Self::Flush(Some(db)),
             ("swapdb", _) => return Self::SwapDb,
             ("function", _) => return Self::Functions,
-            ("publish", _) if args.get(1).is_some_and(|it| it == SENTINEL_CHANNEL) => {
-                return Self::None;
-            }
             ("publish" | "spublish", _) => return Self::Publish,
-            ("cluster" | "restore-asking" | "trimslots", _) => return Self::Migration,
+            ("cluster", _) => return Self::FlushSlot,
             ("eval" | "evalsha" | "fcall", _) => return Self::Script,
             ("ping" | "replconf" | "script", _) => return Self::None,
             ("xadd", _) => {
@@ -178,6 +173,14 @@ fn rewrite_idempotent_add(args: &[Bytes]) -> Option<Vec<Vec<Bytes>>> {
     Some(vec![add, record])
 }
 
+/// Returns whether a change is part of a slot migration.
+pub(super) fn is_migration(change: &Change) -> bool {
+    match change {
+        Change::Transaction { commands, .. } => commands.iter().any(|it| it.is_migrated),
+        change => matches!(change, Change::Migration { .. }),
+    }
+}
+
 /// Returns whether a replicated command proves that a client still writes to the source.
 ///
 /// A deletion proves nothing, because the source also replicates an expiry or eviction as one.
@@ -256,9 +259,7 @@ pub(super) mod tests {
             ("FLUSHDB", Effect::Flush(Some(2))),
             ("SWAPDB 0 1", Effect::SwapDb),
             ("FUNCTION DELETE library", Effect::Functions),
-            ("RESTORE-ASKING a 0 x", Effect::Migration),
-            ("CLUSTER SYNCSLOTS FINISH", Effect::Migration),
-            ("TRIMSLOTS RANGES 1 0 5", Effect::Migration),
+            ("CLUSTER FLUSHSLOT 5", Effect::FlushSlot),
             ("EVALSHA 00 1 a", Effect::Script),
             ("JSON.SET a $ 1", Effect::Unknown),
             ("MOVE a x", Effect::Unknown),

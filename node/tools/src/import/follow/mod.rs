@@ -149,7 +149,7 @@ async fn is_monitored(access: &Access, server: &Address) -> bool {
         return false;
     };
     let reply = client
-        .query_frame(&["PUBSUB", "NUMSUB", command::SENTINEL_CHANNEL])
+        .query_frame(&["PUBSUB", "NUMSUB", "__sentinel__:hello"])
         .await;
     reply.is_ok_and(|reply| matches!(reply.as_items(), Some([_, Frame::Integer(1..)])))
 }

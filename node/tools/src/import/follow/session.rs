@@ -11,12 +11,12 @@ use shoal_slots::{SlotMap, SlotSet};
 use tokio::time::{Instant, timeout};
 
 use super::batch::Batch;
-use super::command::{Key, is_client_write};
+use super::command::{Key, is_client_write, is_migration};
 use super::cut_over::{Checkpoint, WriteWatch, compare_counts};
 use super::history::count_keys;
 use super::link::Event;
 use super::mirror::Mirror;
-use super::replay::{Action, Content};
+use super::replay::{Action, Content, ReplayError};
 use super::sampler::content_of;
 use super::shard::Shard;
 use super::status::Status;
@@ -149,6 +149,9 @@ impl<'a, 'b> Session<'a, 'b> {
                     shard.link.put_back(event);
                     shard.replay.advance(limit, &mut self.batch);
                     break;
+                }
+                Event::Change(change) if is_migration(&change) => {
+                    return Err(ReplayError::Resharded.into());
                 }
                 Event::Change(Change::Transaction { commands, position }) => {
                     let end = position.offset.0;
