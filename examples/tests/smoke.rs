@@ -1,5 +1,7 @@
 //! Runs the example programs without a real server and checks their output.
 
+mod cluster_capture;
+
 use std::collections::BTreeMap;
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
