@@ -1,10 +1,12 @@
 //! Commands for several nodes, and the merging of their replies.
 
+use std::collections::BTreeSet;
+
 use shoal_client::{Address, Destination, Request};
 use shoal_resp::Frame;
 
 use crate::effect::Tally;
-use crate::engine::{Answer, Handle};
+use crate::engine::{Answer, Handle, members};
 use crate::route::{Route, Scope};
 use crate::{Applied, Error, ErrorKind, FromReply};
 
@@ -21,15 +23,10 @@ pub(crate) async fn send(
         refreshed.map_err(|error| error.with_applied(Applied::No))?;
     }
     let map = handle.slot_map();
-    let mut nodes: Vec<Address> = map.primaries().cloned().collect();
-    if scope == Scope::AllNodes {
-        let replicas = map
-            .ranges()
-            .flat_map(|(slots, _)| map.replicas(*slots.start()));
-        nodes.extend(replicas.cloned());
-    }
-    nodes.sort_unstable();
-    nodes.dedup();
+    let nodes: BTreeSet<Address> = match scope {
+        Scope::AllNodes => members(&map),
+        _ => map.primaries().cloned().collect(),
+    };
     if nodes.is_empty() {
         let message = "no node of the cluster owns a slot";
         return Err(Error::new(ErrorKind::Unavailable, Applied::No, message));

@@ -50,8 +50,8 @@ impl Builder {
     /// | `protocol=2` | RESP2 instead of RESP3, for a server older than Redis 6 |
     /// | `cluster=yes`, `cluster=no` | Whether the server is in cluster mode. By default, the client finds out. |
     ///
-    /// The other settings are the defaults of [`Config`], except that each node may have 1,048,576
-    /// outstanding requests with 512 MiB in all.
+    /// The other settings are the defaults of [`Config`], except that the limits per node are
+    /// 1,048,576 outstanding requests and 512 MiB.
     ///
     /// # Errors
     /// Fails if the URL is invalid.

@@ -94,6 +94,10 @@ impl<'a> Route<'a> {
 
     /// Returns the longest time for which the command blocks, if it is a blocking command.
     pub(crate) fn blocks_for(&self) -> Option<Duration> {
+        // These must not wait behind the script on the shared connection.
+        if self.is_named("script|kill") || self.is_named("function|kill") {
+            return Some(Duration::ZERO);
+        }
         let spec = self
             .spec
             .filter(|it| it.flags.contains(CommandFlags::BLOCKING))?;
@@ -156,10 +160,10 @@ impl<'a> Keys<'a> {
 
     pub(crate) fn destination(self, effect: Effect, standalone: bool) -> Destination {
         match self {
-            // A request may span slots there, so all requests count as requests for one key, which
-            // keeps their order.
+            // A standalone server accepts requests that span slots. To keep their order, all
+            // requests count as requests for one key.
             _ if standalone => Destination::key(""),
-            // A script may write, so it needs a primary.
+            // A script or a transaction may write, so it needs a primary.
             Self::None if effect == Effect::Partial => Destination::key(""),
             Self::None => Destination::any(),
             Self::One(key) => Destination::key(key),
@@ -174,9 +178,11 @@ fn effect_of(spec: &'static shoal_commands::Command) -> Effect {
         .union(Attributes::RUNS_FUNCTION)
         .union(Attributes::MIGRATES_KEYS);
     let is_probe = matches!(spec.name, "echo" | "info" | "ping" | "time");
+    // XREADGROUP creates its consumer before it blocks.
+    let may_stop_halfway = spec.flags.contains(CommandFlags::ADMIN) || spec.name == "xreadgroup";
     if spec.flags.contains(CommandFlags::READONLY) || is_probe {
         Effect::Read
-    } else if attributes(spec).intersects(PARTIAL) || spec.flags.contains(CommandFlags::ADMIN) {
+    } else if attributes(spec).intersects(PARTIAL) || may_stop_halfway {
         Effect::Partial
     } else {
         Effect::Atomic

@@ -3,12 +3,12 @@
 use std::fmt::Write;
 
 use sha1::{Digest, Sha1};
-use shoal_client::{Frame, Request};
+use shoal_client::{Cause, Destination, Frame, Request};
 
 use crate::effect::Effect;
 use crate::engine::Handle;
 use crate::route::Route;
-use crate::{Command, Error, FromReply};
+use crate::{Applied, Command, Error, FromReply};
 
 /// A Lua script, for [`Client::eval`](crate::Client::eval).
 #[derive(Clone, Debug)]
@@ -36,23 +36,49 @@ impl Script {
     ) -> Result<T, Error> {
         let (handle, standalone) = (handle.with_deadline(), handle.config().standalone);
         let call = Command::new(("EVALSHA", &self.sha1, operands));
-        let keys = Route::of(&call)?.keys();
+        let destination = Route::of(&call)?
+            .keys()
+            .destination(Effect::Partial, standalone);
         // A script can write and then return NOSCRIPT itself, so that text does not prove that it
         // has not run. SCRIPT EXISTS in the same transaction does.
         let exists: Vec<&[u8]> = vec![b"SCRIPT", b"EXISTS", self.sha1.as_bytes()];
-        let commands = [exists, call.args().iter().collect()];
-        let request = Request::transaction(keys.destination(Effect::Partial, standalone), commands);
-        let answer = match handle.call(request).await.0 {
-            Ok(reply) if has_not_run(&reply) => {
-                let call = Command::new(("EVAL", &self.source, operands));
-                let request = Route::of(&call)?.request(standalone);
-                handle.call(request).await.0
+        if may_check(&handle, &destination, &exists).await? {
+            let request = Request::transaction(destination, [exists, call.args().iter().collect()]);
+            match handle.call(request).await.0 {
+                Ok(reply) if has_not_run(&reply) => {}
+                Ok(Frame::Array(replies)) => {
+                    let reply = replies.into_vec().pop().unwrap_or(Frame::Null);
+                    return Effect::Partial.convert(Ok(reply));
+                }
+                answer => return Effect::Partial.convert(answer),
             }
-            Ok(Frame::Array(replies)) => Ok(replies.into_vec().pop().unwrap_or(Frame::Null)),
-            answer => answer,
-        };
-        Effect::Partial.convert(answer)
+        }
+        let call = Command::new(("EVAL", &self.source, operands));
+        let request = Route::of(&call)?.request(standalone);
+        Effect::Partial.convert(handle.call(request).await.0)
     }
+}
+
+/// Returns whether the user may send `exists` in a transaction. The first call tries that without a
+/// script, because a node that refuses MULTI still executes the commands that follow.
+async fn may_check(
+    handle: &Handle,
+    destination: &Destination,
+    exists: &[&[u8]],
+) -> Result<bool, Error> {
+    if let Some(known) = handle.may_check_scripts().get() {
+        return Ok(*known);
+    }
+    let request = Request::transaction(destination.clone(), [exists]);
+    let is_refusal = |text: &[u8]| text.windows(6).any(|word| word == b"NOPERM");
+    let is_allowed = match handle.call(request).await.0 {
+        Ok(reply) => !reply.as_error().is_some_and(is_refusal),
+        Err(failure) => match failure.cause() {
+            Cause::Rejected(_, text) if is_refusal(text.as_bytes()) => false,
+            _ => return Err(Error::from_failure(&failure).with_applied(Applied::No)),
+        },
+    };
+    Ok(*handle.may_check_scripts().get_or_init(|| is_allowed))
 }
 
 /// Returns whether the node lacks the script, or has discarded the transaction.

@@ -26,10 +26,11 @@ impl Subscriber {
     /// # Errors
     /// Fails if the node refuses the subscription or cannot be reached.
     pub async fn subscribe(&self, topic: Topic) -> Result<(), Error> {
-        self.handle
-            .subscriptions(|all, _, _| all.add(topic.clone()));
-        let _unconfirmed = Unconfirmed(&self.handle, &topic);
-        Effect::Read.convert(self.handle.call(topic.subscribe()).await.0)
+        let handle = self.handle.with_deadline();
+        handle.load_slot_map().await?;
+        handle.subscriptions(|all, _, _| all.add(topic.clone()));
+        let _unconfirmed = Unconfirmed(&handle, &topic);
+        Effect::Read.convert(handle.call(topic.subscribe()).await.0)
     }
 
     /// Ends a subscription. Messages that have arrived already are still returned.
@@ -50,8 +51,7 @@ impl Subscriber {
 
 impl Drop for Unconfirmed<'_> {
     fn drop(&mut self) {
-        self.0
-            .subscriptions(|all, _, _| all.remove_unconfirmed(self.1));
+        self.0.subscriptions(|all, _, _| all.end_wait(self.1));
     }
 }
 

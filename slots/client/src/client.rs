@@ -91,6 +91,7 @@ impl ClusterClient {
             network: Network {
                 discovery: Discovery::new(&config, random.next_u32() as u16),
                 pool: Pool::default(),
+                next_scan: now,
                 config,
             },
             pushes: VecDeque::new(),
@@ -166,6 +167,13 @@ impl ClusterClient {
     pub fn refresh(&mut self, now: Instant) {
         self.network.discovery.request_refresh();
         self.query_if_due(now);
+    }
+
+    /// Returns whether a refresh has started and not yet ended with an [`Event`]. A call to
+    /// [`refresh`](Self::refresh) during that time causes a second one.
+    #[must_use]
+    pub const fn is_refreshing(&self) -> bool {
+        self.network.discovery.is_refreshing()
     }
 
     /// Returns the next event. The driver must drain the events before it waits.
@@ -265,6 +273,7 @@ impl ClusterClient {
         self.network.check_silence(now);
         self.scheduler.handle_timeout(now, &mut self.network);
         self.query_if_due(now);
+        self.network.schedule_scan(now);
     }
 
     fn handle_slot_map(&mut self, now: Instant, node: &Address, outcome: Outcome) {

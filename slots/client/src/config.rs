@@ -26,7 +26,8 @@ pub struct Config {
     /// Further nodes to query if `seed_node` fails. Default: none.
     pub extra_seed_nodes: Vec<Address>,
     /// Whether `seed_node` is a server without cluster mode. The slot map then assigns every slot to
-    /// it, and a refresh sends `PING` instead of `CLUSTER SLOTS`. Default: `false`.
+    /// it, and a refresh sends `PING` instead of `CLUSTER SLOTS`. READONLY is a final error.
+    /// Default: `false`.
     pub standalone: bool,
     /// The arguments of the AUTH command that starts each connection. Default: none.
     pub credentials: Option<Credentials>,
@@ -64,8 +65,8 @@ pub struct Config {
     /// Whether replies are returned in submission order. If not, each is returned as soon as its
     /// request finishes, so a slow node does not delay the replies of other nodes. Default: `true`.
     pub ordered_replies: bool,
-    /// Whether `max_requests` and `max_request_bytes` apply to each node separately, so that the
-    /// requests for a slow node cannot fill the client. Default: `false`.
+    /// Whether `max_requests`, `max_request_bytes` and `max_connections` apply to each node
+    /// separately, so that the requests for a slow node cannot fill the client. Default: `false`.
     pub limits_per_node: bool,
     /// The maximum number of requests whose replies have not been polled. Default: 16384.
     pub max_requests: usize,

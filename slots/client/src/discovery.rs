@@ -116,6 +116,14 @@ impl Discovery {
         }
     }
 
+    pub(crate) fn is_suspect(&self, node: &Address) -> bool {
+        self.suspects.contains(node)
+    }
+
+    pub(crate) const fn is_refreshing(&self) -> bool {
+        self.refresh.is_some()
+    }
+
     /// Records that `node` is responding.
     pub(crate) fn trust(&mut self, node: &Address) {
         self.suspects.retain(|suspect| suspect != node);

@@ -87,9 +87,22 @@ impl Lane {
         self.writes_in_flight > 0
     }
 
+    /// Returns the connection of the requests in flight.
+    pub(crate) fn connection(&self) -> Option<ConnectionId> {
+        self.connection.filter(|_| self.in_flight > 0)
+    }
+
+    /// Waives rule 1 for the requests that are in flight now.
+    pub(crate) const fn leave_connection(&mut self) {
+        self.connection = None;
+    }
+
     /// Records a request as in flight. Returns `false` if others are on a different connection.
     pub(crate) fn try_begin(&mut self, connection: ConnectionId, access: Access) -> bool {
-        if self.in_flight > 0 && self.connection != Some(connection) {
+        if self
+            .connection()
+            .is_some_and(|current| current != connection)
+        {
             return false;
         }
         self.connection = Some(connection);

@@ -2,6 +2,7 @@
 
 use alloc::boxed::Box;
 use core::hash::BuildHasher;
+use core::time::Duration;
 
 use foldhash::fast::FixedState;
 use shoal_resp::Frame;
@@ -12,16 +13,22 @@ use crate::connection::Role;
 use crate::discovery::Discovery;
 use crate::lane::{Access, Lane};
 use crate::pool::Pool;
-use crate::rejection::{Rejection, error_text, is_out_of_memory, is_unblocked_by_failover};
+use crate::rejection::{Rejection, error_text, is_unblocked_by_failover, refuses_transaction};
 use crate::request::{Shape, Target};
 use crate::window::{Attempt, Pending, Redirection, Window};
 use crate::{Cause, Config, ConnectionId, Error, Request, RequestId};
+
+/// The number of reserved and spare connections up to which [`Network::deadline`] is exact. With
+/// more, a pass over all connections after each input would cost too much.
+const EXACT_MAX: usize = 16;
 
 /// The parts of the client that the scheduler needs to reach a node.
 pub(crate) struct Network {
     pub(crate) config: Config,
     pub(crate) pool: Pool,
     pub(crate) discovery: Discovery,
+    /// A time before which no connection needs attention.
+    pub(crate) next_scan: Instant,
 }
 
 /// The decision after an attempt.
@@ -73,9 +80,20 @@ impl Network {
         &mut self,
         now: Instant,
         pending: &Pending,
-        lane: &Lane,
+        lane: &mut Lane,
     ) -> Result<ConnectionId, Cause> {
         let request = &pending.request;
+        // Requests without keys stay in order on one connection, but only while its node responds.
+        if request.target == Target::Any
+            && let Some(current) = lane.connection()
+        {
+            let node = self.pool.get(current).map(|open| open.address());
+            if node.is_none_or(|node| self.discovery.is_suspect(node)) {
+                lane.leave_connection();
+            } else if pending.redirection.is_none() {
+                return Ok(current);
+            }
+        }
         let address = match (&request.target, &pending.redirection) {
             (Target::Connection(id), _) => return Ok(*id),
             (Target::Node(address), _) => address,
@@ -134,8 +152,9 @@ impl Network {
         let cause = match outcome {
             Outcome::Reply(reply) => return self.judge_reply(pending, reply, connection),
             Outcome::ScriptReply(reply) => {
-                // If this is a real redirection, later requests should find the right node.
-                if let Some(Rejection::Redirect(_)) = reply.as_error().and_then(Rejection::parse) {
+                // If the node is the wrong one, later requests should find the right one.
+                let rejection = reply.as_error().and_then(Rejection::parse);
+                if rejection.is_some_and(|rejection| rejection != Rejection::Busy) {
                     self.discovery.request_refresh();
                 }
                 return Verdict::Finish(Ok(reply));
@@ -173,10 +192,13 @@ impl Network {
             (Target::Node(_), _) | (_, None) => return Verdict::Finish(Ok(reply)),
             (_, Some(connection)) => connection.address().clone(),
         };
-        let redirection = if request.shape == Shape::Script && is_out_of_memory(error) {
-            // At `maxmemory`, a node queues no command, but may still run the script.
+        let redirection = if request.shape == Shape::Script && refuses_transaction(error) {
+            // The node may still run the script on its own.
             request.remove_transaction();
             pending.redirection.take()
+        } else if self.config.standalone && error.starts_with(b"READONLY ") {
+            // There is no other node to learn of, and a retry would delay the reads.
+            return Verdict::Finish(Ok(reply));
         } else if let Some(rejection) = Rejection::parse(error) {
             let hops = pending.redirection.as_ref().map_or(0, |last| last.hops) + 1;
             self.follow(rejection, &node, hops)
@@ -235,8 +257,32 @@ impl Network {
         }
     }
 
-    /// Returns the time at which [`Self::check_silence`] or a connection timeout is due.
+    /// Returns the time at which a refresh, [`Self::check_silence`] or a connection timeout is due.
+    /// The time may be too early.
     pub(crate) fn deadline(&self) -> Option<Instant> {
+        let connections = match self.pool.unshared() <= EXACT_MAX {
+            true => self.scan(),
+            false => Some(self.next_scan),
+        };
+        connections
+            .into_iter()
+            .chain(self.discovery.deadline())
+            .min()
+    }
+
+    /// Updates `next_scan`. No later input can start a timeout that is shorter than the shortest.
+    pub(crate) fn schedule_scan(&mut self, now: Instant) {
+        let config = &self.config;
+        let shortest = config.connect_timeout.min(config.response_timeout);
+        let limit = now
+            + shortest
+                .min(config.late_after)
+                .max(Duration::from_millis(1));
+        self.next_scan = self.scan().map_or(limit, |deadline| deadline.min(limit));
+    }
+
+    /// Returns the first time at which a connection needs attention.
+    fn scan(&self) -> Option<Instant> {
         let deadlines = self.pool.iter().flat_map(|(_, connection)| {
             let check = match connection.blocks_for() {
                 _ if self.config.standalone => None,
@@ -246,7 +292,7 @@ impl Network {
             let check = check.map(|at| at.max(self.discovery.not_before()));
             [connection.deadline(&self.config), check]
         });
-        deadlines.chain([self.discovery.deadline()]).flatten().min()
+        deadlines.flatten().min()
     }
 
     /// Requests a refresh if a reply is late, or if a request is blocked and the slot map is old.

@@ -58,7 +58,13 @@ impl Pool {
             self.get_mut(id)?.role = role;
             return Some(id);
         }
-        self.make_room(config)
+        let to_node = || {
+            self.iter()
+                .filter(|(_, it)| it.address() == address)
+                .count()
+        };
+        let is_within_share = config.limits_per_node && to_node() < config.max_connections;
+        (self.make_room(config) || is_within_share)
             .then(|| self.open(Connection::new(now, address.clone(), role, config)))
     }
 
@@ -130,6 +136,11 @@ impl Pool {
 
     pub(crate) fn get_mut(&mut self, id: ConnectionId) -> Option<&mut Connection> {
         self.connections.get_mut(&id)
+    }
+
+    /// Returns the number of reserved and spare connections.
+    pub(crate) fn unshared(&self) -> usize {
+        self.connections.len() - self.shared.len()
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = (ConnectionId, &Connection)> {

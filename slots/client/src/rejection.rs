@@ -32,18 +32,20 @@ impl Rejection {
             b"MOVED" | b"ASK" => Self::Redirect(Redirect::parse(error)?),
             b"TRYAGAIN" if error.starts_with(TRY_AGAIN) => Self::Busy,
             b"LOADING" | b"BUSY" => Self::Busy,
+            b"ERR" if error.starts_with(b"ERR max number of clients") => Self::Busy,
             b"CLUSTERDOWN" | b"MASTERDOWN" | b"READONLY" => Self::Unavailable,
             _ => return None,
         })
     }
 }
 
-/// Returns whether the node has refused a command because it has reached `maxmemory`.
-pub(crate) fn is_out_of_memory(error: &[u8]) -> bool {
-    error
-        .strip_prefix(ABORTED)
-        .unwrap_or(error)
-        .starts_with(b"OOM ")
+/// Returns whether the node has discarded a transaction that it might accept as single commands. At
+/// `maxmemory` it queues nothing, and an ACL can deny EXEC.
+pub(crate) fn refuses_transaction(error: &[u8]) -> bool {
+    match error.strip_prefix(ABORTED) {
+        Some(reason) => reason.starts_with(b"OOM ") || reason.starts_with(b"NOPERM "),
+        None => error.starts_with(b"OOM "),
+    }
 }
 
 /// Returns whether the node has ended a blocking command because it has become a replica.
@@ -86,6 +88,7 @@ mod tests {
                 "TRYAGAIN A key that the script did not declare is being migrated",
                 None,
             ),
+            ("ERR max number of clients reached", Some(Busy)),
             ("BUSYKEY Target key name already exists.", None),
             ("MOVED 16384 host:1", None),
             ("", None),

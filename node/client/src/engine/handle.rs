@@ -1,6 +1,6 @@
 //! The callers' side of the engine: requests with timeouts and cancellation.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use shoal_client::{
@@ -99,17 +99,50 @@ impl Handle {
         &self.engine().config
     }
 
+    /// Returns whether the user may run a transaction with SCRIPT EXISTS, once that is known.
+    pub(crate) fn may_check_scripts(&self) -> &OnceLock<bool> {
+        &self.engine().may_check_scripts
+    }
+
     pub(crate) fn slot_map(&self) -> SlotMap {
         self.engine().lock().machine.slot_map().clone()
     }
 
+    /// Waits for a refresh of the slot map that starts after this call.
     pub(crate) async fn refresh(&self) -> Result<(), crate::Error> {
-        let (sender, mut receiver) = oneshot::channel();
+        let (sender, receiver) = oneshot::channel();
         self.engine().with(|state, now| {
-            state.refreshes.push(sender);
+            match state.machine.is_refreshing() {
+                true => state.later_refreshes.push(sender),
+                false => state.refreshes.push(sender),
+            }
             state.machine.refresh(now);
         });
-        match within(self.deadline(), &mut receiver).await {
+        self.wait_for_refresh(receiver).await
+    }
+
+    /// Waits for the first slot map. Until then, all requests would go to the seed node.
+    pub(crate) async fn load_slot_map(&self) -> Result<(), crate::Error> {
+        let receiver = self.engine().with(|state, now| {
+            let is_empty = state.machine.slot_map().primaries().next().is_none();
+            let (sender, receiver) = is_empty.then(oneshot::channel)?;
+            state.refreshes.push(sender);
+            if !state.machine.is_refreshing() {
+                state.machine.refresh(now);
+            }
+            Some(receiver)
+        });
+        match receiver {
+            Some(receiver) => self.wait_for_refresh(receiver).await,
+            None => Ok(()),
+        }
+    }
+
+    async fn wait_for_refresh(
+        &self,
+        receiver: oneshot::Receiver<Result<(), Cause>>,
+    ) -> Result<(), crate::Error> {
+        match within(self.deadline(), receiver).await {
             Some(Ok(result)) => result.map_err(|cause| crate::Error::unreachable(&cause)),
             Some(Err(_)) => Err(crate::Error::unreachable(&self.stopped())),
             None => Err(crate::Error::from_failure(&Error::NotApplied(

@@ -12,13 +12,14 @@ mod state;
 mod subscriptions;
 mod topic;
 
+use std::collections::BTreeSet;
 use std::future::poll_fn;
 use std::pin::pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::task::Poll;
 use std::time::Duration;
 
-use shoal_client::{Config, Frame, Instant};
+use shoal_client::{Address, Config, Frame, Instant, SlotMap};
 use tokio::{runtime, time};
 
 pub(crate) use handle::Handle;
@@ -40,6 +41,7 @@ struct Engine {
     config: Config,
     connector: Connector,
     seed: u64,
+    may_check_scripts: OnceLock<bool>,
     runtime: runtime::Handle,
     /// The origin of the state machine's clock.
     origin: time::Instant,
@@ -55,6 +57,7 @@ impl Engine {
             config,
             connector,
             seed,
+            may_check_scripts: OnceLock::new(),
             runtime,
             origin: time::Instant::now(),
         }
@@ -115,4 +118,12 @@ impl Drop for TimerTask {
     fn drop(&mut self) {
         self.0.lock().stop();
     }
+}
+
+/// Returns the primaries and the replicas in a slot map.
+pub(crate) fn members(map: &SlotMap) -> BTreeSet<Address> {
+    let replicas = map
+        .ranges()
+        .flat_map(|(slots, _)| map.replicas(*slots.start()));
+    map.primaries().chain(replicas).cloned().collect()
 }

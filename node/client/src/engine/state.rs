@@ -14,11 +14,15 @@ use super::{Engine, link};
 
 const NEVER: Instant = Instant::from_micros(u64::MAX);
 
+type RefreshCaller = oneshot::Sender<Result<(), Cause>>;
+
 pub(super) struct State {
     pub(super) machine: ClusterClient,
     pub(super) calls: Calls,
     /// The callers that wait for the end of the next refresh.
-    pub(super) refreshes: Vec<oneshot::Sender<Result<(), Cause>>>,
+    pub(super) refreshes: Vec<RefreshCaller>,
+    /// The callers that wait for the refresh after that, because the next one began too early.
+    pub(super) later_refreshes: Vec<RefreshCaller>,
     pub(super) subscriptions: Subscriptions,
     links: BTreeMap<ConnectionId, Link>,
     /// The waker of the timer task, and the time at which that task wakes by itself.
@@ -39,6 +43,7 @@ impl State {
             machine: ClusterClient::new(config, seed, Instant::ORIGIN),
             calls: Calls::default(),
             refreshes: Vec::new(),
+            later_refreshes: Vec::new(),
             subscriptions: Subscriptions::default(),
             links: BTreeMap::new(),
             timer: None,
@@ -90,14 +95,18 @@ impl State {
                 self.subscriptions
                     .handle_closed(now, connection, &mut self.machine);
             }
-            Event::Refreshed => self.end_refresh(&Ok(())),
+            Event::Refreshed => {
+                self.subscriptions.handle_refreshed(now, &mut self.machine);
+                self.end_refresh(&Ok(()));
+            }
             Event::RefreshFailed(cause) => self.end_refresh(&Err(cause)),
             _ => {}
         }
     }
 
     fn end_refresh(&mut self, result: &Result<(), Cause>) {
-        for caller in self.refreshes.drain(..) {
+        let later = std::mem::take(&mut self.later_refreshes);
+        for caller in std::mem::replace(&mut self.refreshes, later) {
             // The caller may have stopped waiting.
             let _ = caller.send(result.clone());
         }
@@ -143,6 +152,7 @@ impl State {
         self.links.clear();
         self.calls = Calls::default();
         self.refreshes.clear();
+        self.later_refreshes.clear();
         self.subscriptions.inbox.close();
         if let Some((waker, _)) = self.timer.take() {
             waker.wake();

@@ -1,17 +1,19 @@
 //! The state of each subscription, and the restoring of lost ones. This module performs no I/O.
 //!
 //! A subscription is active on the connection from which its confirmation came. It is lost when
-//! that connection closes, or when the node ends it, as a node does when a slot moves away.
+//! that connection closes, when the node ends it, as a node does when a slot moves away, or when the
+//! cluster has given up on the node.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use shoal_client::{
-    Cause, ClusterClient, ConnectionId, Destination, Frame, Instant, Push, Reply, Request,
+    Address, Cause, ClusterClient, ConnectionId, Destination, Frame, Instant, Push, Reply, Request,
     RequestId,
 };
 
 use super::inbox::{Inbox, Message};
+use super::members;
 use super::topic::{Kind, Topic};
 use crate::effect::Effect;
 
@@ -19,12 +21,21 @@ use crate::effect::Effect;
 /// failed attempts to restore a subscription are repeated.
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
+/// The interval at which the slot map is refreshed. A node that is cut off from its cluster still
+/// answers PING, but receives no messages.
+const REFRESH_INTERVAL: Duration = Duration::from_secs(10);
+
 #[derive(Default)]
 pub(crate) struct Subscriptions {
     topics: BTreeMap<Topic, Status>,
     /// The topic of each outstanding request that restores a subscription.
     restoring: BTreeMap<RequestId, Topic>,
+    /// The number of callers that wait for the confirmation of each topic.
+    callers: BTreeMap<Topic, usize>,
+    /// The node of each connection that has had subscriptions, and whether the slot map listed it.
+    nodes: BTreeMap<ConnectionId, (Address, bool)>,
     next_check: Instant,
+    next_refresh: Instant,
     pub(crate) inbox: Inbox,
 }
 
@@ -39,13 +50,23 @@ enum Status {
 }
 
 impl Subscriptions {
+    /// Records that a caller is subscribing to `topic`. It must call [`Self::end_wait`] afterwards.
     pub(crate) fn add(&mut self, topic: Topic) {
+        *self.callers.entry(topic.clone()).or_default() += 1;
         self.topics.entry(topic).or_insert(Status::Unconfirmed);
     }
 
-    pub(crate) fn remove_unconfirmed(&mut self, topic: &Topic) {
-        if self.topics.get(topic) == Some(&Status::Unconfirmed) {
-            self.topics.remove(topic);
+    /// Removes `topic` if it is still unconfirmed, and no other caller is waiting for it.
+    pub(crate) fn end_wait(&mut self, topic: &Topic) {
+        let Some(callers) = self.callers.get_mut(topic) else {
+            return;
+        };
+        *callers -= 1;
+        if *callers == 0 {
+            self.callers.remove(topic);
+            if self.topics.get(topic) == Some(&Status::Unconfirmed) {
+                self.topics.remove(topic);
+            }
         }
     }
 
@@ -68,6 +89,10 @@ impl Subscriptions {
         };
         let (name, active) = (name.clone(), Status::Active(push.connection));
         let topic = Topic { kind, name };
+        self.nodes.entry(push.connection).or_insert_with(|| {
+            let is_listed = members(machine.slot_map()).contains(&push.node);
+            (push.node.clone(), is_listed)
+        });
         let status = self.topics.get_mut(&topic);
         match (action, status, rest) {
             (b"message", Some(status), [channel @ .., Frame::Bulk(payload)])
@@ -129,7 +154,22 @@ impl Subscriptions {
         connection: ConnectionId,
         machine: &mut ClusterClient,
     ) {
+        self.nodes.remove(&connection);
         self.restore_all(now, Status::Active(connection), machine);
+    }
+
+    /// Closes the connections to the nodes that the slot map has stopped listing.
+    pub(super) fn handle_refreshed(&mut self, now: Instant, machine: &mut ClusterClient) {
+        if self.nodes.is_empty() {
+            return;
+        }
+        let members = members(machine.slot_map());
+        for (connection, (node, is_listed)) in &mut self.nodes {
+            let was_listed = std::mem::replace(is_listed, members.contains(node));
+            if was_listed && !*is_listed {
+                machine.handle_closed(now, *connection, "the node has left the cluster");
+            }
+        }
     }
 
     pub(super) fn deadline(&self) -> Option<Instant> {
@@ -141,6 +181,10 @@ impl Subscriptions {
             return;
         }
         self.next_check = now + CHECK_INTERVAL;
+        if self.next_refresh <= now {
+            self.next_refresh = now + REFRESH_INTERVAL;
+            machine.refresh(now);
+        }
         self.restore_all(now, Status::Lost, machine);
         let connections = self.topics.values().filter_map(|status| match status {
             Status::Active(connection) => Some(*connection),

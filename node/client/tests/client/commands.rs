@@ -217,3 +217,31 @@ async fn command_that_cannot_work_is_refused_with_an_alternative() {
     assert_refused(client.watch("a", unguarded).await, "Watch::transaction");
     assert_eq!(client.query("DBSIZE").await, Ok(0));
 }
+
+#[tokio::test]
+async fn script_runs_once_for_a_user_who_may_not_use_transactions() {
+    let (cluster, client) = start().await;
+    let script = Script::new("return redis.call('INCR', KEYS[1])");
+    for (key, rule) in [("a", "-multi"), ("b", "-exec"), ("c", "-script")] {
+        let user = ["ACL", "SETUSER", key, "on", ">secret", "~*", "+@all", rule];
+        client.query::<()>(user).await.unwrap();
+        let url = format!("{key}:secret@{}", cluster.nodes()[0].address());
+        let client = Client::connect(&url).await.unwrap();
+        for count in 1..=2 {
+            assert_eq!(client.eval(&script, key, ()).await, Ok(count), "{rule}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn script_can_be_killed_through_the_client_that_runs_it() {
+    let (_cluster, client) = start().await;
+    let threshold = ["CONFIG", "SET", "busy-reply-threshold", "1"];
+    client.query::<()>(threshold).await.unwrap();
+    let kill = async { while client.query::<()>(["SCRIPT", "KILL"]).await.is_err() {} };
+    let (result, ()) = tokio::join!(
+        client.query::<()>(("EVAL", "while true do end", 1, "a")),
+        kill
+    );
+    assert!(result.unwrap_err().to_string().contains("killed"));
+}

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use shoal_client_tokio::{Applied, ErrorKind, Watch};
+use shoal_client_tokio::{Applied, ErrorKind, Topic, Watch};
 use shoal_sim::HostId;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -189,5 +189,39 @@ fn connections_close_with_the_last_handle() {
         drop(clone);
         sleep(2 * TICK).await;
         assert_eq!(network.connections(), 0);
+    });
+}
+
+#[test]
+fn commands_without_keys_and_new_subscribers_avoid_a_frozen_seed_node() {
+    simulate(1, 3, async |network| {
+        let client = network.client().await;
+        network.world().suspend_process(HostId(0));
+        let (publisher, subscriber) = (client.with_timeout(SECOND / 2), client.subscriber());
+        let start = Instant::now();
+        let publish = async || publisher.query::<()>(["PUBLISH", "news", "x"]).await;
+        while publish().await.is_err() {}
+        subscriber
+            .subscribe(Topic::shard_channel("a"))
+            .await
+            .unwrap();
+        assert!(start.elapsed() < 2 * SECOND);
+        while start.elapsed() < 12 * SECOND {
+            publish().await.unwrap();
+        }
+    });
+}
+
+#[test]
+fn script_without_keys_finds_the_new_primary() {
+    simulate(1, 6, async |network| {
+        let client = network.client().await;
+        network.command(HostId(3), "CLUSTER FAILOVER");
+        sleep(SECOND).await;
+        let script = ("EVAL", "return redis.call('INCR', 'b')", 0);
+        let error = client.query::<()>(script).await.unwrap_err();
+        assert_eq!(error.code(), Some("READONLY"));
+        sleep(SECOND).await;
+        assert_eq!(client.query(script).await, Ok(1));
     });
 }

@@ -77,8 +77,28 @@ fn each_topic_delivers_once_until_it_is_unsubscribed() {
 }
 
 #[test]
+fn subscription_survives_the_cancellation_of_a_concurrent_call() {
+    simulate(1, 3, async |network| {
+        let client = network.client().await;
+        let mut subscriber = client.subscriber();
+        subscriber.subscribe(Topic::channel("other")).await.unwrap();
+        let subscribe = || subscriber.subscribe(Topic::channel("news"));
+        let (canceled, kept) = tokio::join!(timeout(SECOND / 1000, subscribe()), subscribe());
+        assert!(canceled.is_err() && kept.is_ok());
+        publish(&client).await;
+        assert_eq!(drain(&mut subscriber).await, ["news=1"]);
+    });
+}
+
+#[test]
 fn subscriptions_are_restored_and_report_a_gap() {
-    let faults: [fn(&Network); 4] = [
+    let faults: [fn(&Network); 5] = [
+        |network| {
+            network
+                .world()
+                .network_mut()
+                .isolate(HostId(0), (1..6).map(HostId))
+        },
         |network| network.reset_connections(HostId(0)),
         |network| network.crash(HostId(0)),
         |network| network.world().suspend_process(HostId(0)),
@@ -91,8 +111,10 @@ fn subscriptions_are_restored_and_report_a_gap() {
                 .configure(|it| it.response_timeout = 2 * SECOND);
             let client = builder.connect().await.unwrap();
             let mut subscriber = subscribed(&client).await;
+            // The slot map lists a replica only after the first write.
+            client.query::<()>(("SET", "b", 1)).await.unwrap();
             fault(network);
-            sleep(6 * SECOND).await;
+            sleep(12 * SECOND).await;
             assert_eq!(drain(&mut subscriber).await, ["Gap"]);
             publish(
                 &network

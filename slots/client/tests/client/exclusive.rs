@@ -140,3 +140,31 @@ fn watch_that_follows_ask_precedes_each_request_with_asking() {
     ));
     assert_eq!(h.sent(2), ["ASKING", "GET b"]);
 }
+
+#[test]
+fn timeouts_are_on_time_with_many_connections() {
+    let mut h = Harness::with(|config| config.ordered_replies = false);
+    for index in 1..=40 {
+        h.submit(pop());
+        h.sent(index * 10 + 1);
+    }
+    h.wait();
+    h.now += Duration::from_millis(300);
+    h.submit(request("INCR a"));
+    h.sent(2);
+    let start = h.now;
+    while h.results().is_empty() {
+        h.wait();
+    }
+    assert_eq!(h.now - start, Duration::from_secs(10));
+}
+
+#[test]
+fn connection_limit_per_node_leaves_room_for_other_nodes() {
+    let mut h =
+        Harness::with(|config| (config.max_connections, config.limits_per_node) = (2, true));
+    h.submit(pop());
+    h.submit(pop());
+    h.submit(request("BLPOP a 0").blocking(Duration::MAX));
+    assert_eq!(h.sent(2), ["BLPOP a 0"]);
+}

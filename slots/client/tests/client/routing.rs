@@ -323,3 +323,11 @@ fn standalone_server_gets_every_slot_without_cluster_slots() {
     h.exchange(1, &["INCR a", "INCR b"], ":1\r\n:2\r\n");
     assert_eq!(h.results(), integers([1, 2]));
 }
+
+#[test]
+fn write_to_a_standalone_replica_fails_at_once() {
+    let mut h = Harness::unconnected(|config| config.standalone = true);
+    h.submit(request("INCR a"));
+    h.exchange(1, &["PING", "INCR a"], "+PONG\r\n-READONLY x\r\n");
+    assert_eq!(h.results(), [Ok(Frame::error("READONLY x"))]);
+}
