@@ -6,6 +6,7 @@ use std::hint::black_box;
 use criterion::{Criterion, criterion_group, criterion_main};
 use shoal_record::shoal_slots::SLOT_COUNT;
 use shoal_record::{Agreement, Change, Epoch, Key, Message, NodeId, Output, Record, Shard};
+use shoal_record::{Outcome, Register, Write};
 use shoal_record::{ShardId, Slot, State, Token};
 
 const VOTERS: u16 = 3;
@@ -78,5 +79,27 @@ fn commit(criterion: &mut Criterion) {
     }
 }
 
-criterion_group!(benches, commit);
+/// Writes a register of the maximum size in a record with one shard.
+fn write(criterion: &mut Criterion) {
+    for count in [1, Register::MAX_COUNT] {
+        let (mut nodes, mut nonce) = (enabled(1), 0);
+        let mut set = |name: &str| {
+            nonce += 1;
+            let record = nodes[1].record().expect("the record is enabled");
+            let (version, value) = (record.register(name).version, [0; Register::MAX_VALUE_LEN]);
+            let write = Write::new(record, name, version, Some(&value), nonce);
+            let write = write.expect("the write is valid");
+            nodes[1].send_write(id(0), &write);
+            run(&mut nodes);
+            let outcome = nodes[1].record().and_then(|record| write.outcome(record));
+            assert!(matches!(outcome, Some(Outcome::Applied(_))));
+        };
+        (0..count).for_each(|index| set(&index.to_string()));
+        criterion.bench_function(&format!("write/{count} registers"), |bencher| {
+            bencher.iter(|| set("0"));
+        });
+    }
+}
+
+criterion_group!(benches, commit, write);
 criterion_main!(benches);

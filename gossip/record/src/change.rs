@@ -24,7 +24,7 @@ pub enum Key {
 pub enum Change {
     /// Gives the record authority over the slots. Every member must have accepted the record.
     Enable,
-    /// Makes the record final. Synchronous replication must be off.
+    /// Makes the record final. Synchronous replication must be off, and no register may remain.
     Disable,
     /// Adds a voter.
     AddVoter(NodeId, Token),
@@ -296,7 +296,7 @@ impl Record {
         let may_replace = |from: &NodeId, to: &NodeId| from == to || !self.shards.contains_key(to);
         match change {
             Change::Enable => self.phase == Phase::Enabling,
-            Change::Disable if self.has_sync_sets() => false,
+            Change::Disable if self.has_sync_sets() || self.uses_registers() => false,
             Change::Disable | Change::Touch(_) => self.is_active(),
             _ if self.phase != Phase::Enabled => false,
             Change::AddVoter(node, _) => {

@@ -1,7 +1,9 @@
-//! The binary format of messages and durable state, specified in `node/docs/internals/voters.md`.
+//! The binary format of messages and durable state, specified in `node/docs/internals/voters.md`
+//! and, for registers, in the README.
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
@@ -13,15 +15,21 @@ use shoal_slots::{
 use crate::change::{Change, Key, Proposal};
 use crate::message::{Message, Position, Status};
 use crate::record::{InvalidRecord, Phase, Record, RecordId, Shard, Stamp, Token};
+use crate::register::{Entry, Receipt, Register, Registers};
 use crate::state::{Binding, Replica, State};
 use crate::sync::SyncEntry;
+use crate::write::Write;
 
 /// The first byte of an encoding that every release can decode.
 const FORMAT: u8 = 1;
 /// The first byte of an encoding that has options of synchronous replication, or sync sets.
 const SYNC_FORMAT: u8 = 2;
-/// Added to the tag of a record's phase if the record ends with its sync options and sync sets.
+/// The first byte of an encoding that has registers, or a write of one.
+const REGISTER_FORMAT: u8 = 3;
+/// Added to the tag of a record's phase if its sync options and sync sets follow its members.
 const HAS_SYNC: u8 = 0x80;
+/// Added to the tag of a record's phase if the record ends with its registers.
+const HAS_REGISTERS: u8 = 0x40;
 
 /// The reason why bytes cannot be decoded.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
@@ -55,7 +63,7 @@ macro_rules! public_codec {
             /// Returns the binary encoding.
             #[must_use]
             pub fn encode(&self) -> Bytes {
-                let mut out = Vec::from([if self.uses_sync() { SYNC_FORMAT } else { FORMAT }]);
+                let mut out = Vec::from([self.format()]);
                 self.write(&mut out);
                 out.into()
             }
@@ -66,7 +74,7 @@ macro_rules! public_codec {
             /// Returns an error if the data is truncated or invalid, or has a later format.
             pub fn decode(mut input: &[u8]) -> core::result::Result<Self, DecodeError> {
                 match u8::read(&mut input)? {
-                    FORMAT | SYNC_FORMAT => Self::read(&mut input),
+                    FORMAT | SYNC_FORMAT | REGISTER_FORMAT => Self::read(&mut input),
                     other => Err(DecodeError::Format(other)),
                 }
             }
@@ -80,33 +88,42 @@ impl Record {
     fn uses_sync(&self) -> bool {
         self.sync_options != SyncOptions::default()
     }
+
+    fn format(&self) -> u8 {
+        match (self.uses_registers(), self.uses_sync()) {
+            (true, _) => REGISTER_FORMAT,
+            (false, true) => SYNC_FORMAT,
+            (false, false) => FORMAT,
+        }
+    }
 }
 
 impl Message {
-    fn uses_sync(&self) -> bool {
+    fn format(&self) -> u8 {
         match self {
             Self::Commit(record)
             | Self::Store(record)
             | Self::Vote {
                 newer: Some(record),
                 ..
-            } => record.uses_sync(),
-            Self::Propose(_, proposal) => proposal.change.is_about_sync(),
-            _ => false,
+            } => record.format(),
+            Self::Propose(_, proposal) if proposal.change.is_about_sync() => SYNC_FORMAT,
+            Self::Write(_) => REGISTER_FORMAT,
+            _ => FORMAT,
         }
     }
 }
 
 impl State {
-    fn uses_sync(&self) -> bool {
+    fn format(&self) -> u8 {
         let replica = self.replica.as_ref();
-        replica.is_some_and(|it| it.committed.uses_sync() || it.latest().uses_sync())
+        replica.map_or(FORMAT, |it| it.committed.format().max(it.latest().format()))
     }
 }
 
 impl Status {
-    const fn uses_sync(&self) -> bool {
-        false
+    const fn format(&self) -> u8 {
+        FORMAT
     }
 }
 
@@ -211,6 +228,14 @@ struct_codec!(Proposal {
     epoch,
     change
 });
+struct_codec!(Entry { version, value });
+struct_codec!(Receipt { nonce, version });
+struct_codec!(Write {
+    base,
+    nonce,
+    name,
+    value
+});
 struct_codec!(State { token, replica });
 struct_codec!(
     Replica {
@@ -263,6 +288,7 @@ enum_codec! { Message,
     6 => Store { 0: copy },
     7 => Stored { id: id, stamp: stamp, voter: voter },
     8 => Reject { id: id, term: term },
+    9 => Write { 0: write },
 }
 
 fn validate_replica(replica: &Replica) -> Result<()> {
@@ -292,8 +318,9 @@ fn value_of<T: Copy>(values: [T; 3], tag: u8, name: &'static str) -> Result<T> {
 impl Codec for Record {
     fn write(&self, out: &mut Vec<u8>) {
         (self.id, self.stamp).write(out);
-        let flag = if self.uses_sync() { HAS_SYNC } else { 0 };
-        (tag_of(PHASES, &self.phase) | flag).write(out);
+        let sync = if self.uses_sync() { HAS_SYNC } else { 0 };
+        let registers = self.registers.as_ref().map_or(0, |_| HAS_REGISTERS);
+        (tag_of(PHASES, &self.phase) | sync | registers).write(out);
         (self.leader, self.epoch).write(out);
         self.voters.write(out);
         self.voters_version.write(out);
@@ -304,6 +331,7 @@ impl Codec for Record {
             self.sync_options.write(out);
             self.shards.values().for_each(|shard| shard.sync.write(out));
         }
+        self.registers.iter().for_each(|it| it.write(out));
     }
 
     fn read(input: &mut &[u8]) -> Result<Self> {
@@ -312,7 +340,7 @@ impl Codec for Record {
         let mut record = Self {
             id,
             stamp,
-            phase: value_of(PHASES, tag & !HAS_SYNC, "Phase")?,
+            phase: value_of(PHASES, tag & !(HAS_SYNC | HAS_REGISTERS), "Phase")?,
             leader: Codec::read(input)?,
             epoch: Codec::read(input)?,
             voters: Codec::read(input)?,
@@ -321,12 +349,16 @@ impl Codec for Record {
             absent_version: Codec::read(input)?,
             members: Codec::read(input)?,
             sync_options: SyncOptions::default(),
+            registers: None,
         };
         if tag & HAS_SYNC != 0 {
             record.sync_options = Codec::read(input)?;
             for shard in record.shards.values_mut() {
                 shard.sync = Codec::read(input)?;
             }
+        }
+        if tag & HAS_REGISTERS != 0 {
+            record.registers = Some(Codec::read(input)?);
         }
         record.validate()?;
         Ok(record)
@@ -346,6 +378,65 @@ impl Codec for Shard {
         let mut shard = Self::new(id, epoch, Codec::read(input)?);
         (shard.version, shard.fence) = Codec::read(input)?;
         Ok(shard)
+    }
+}
+
+impl Codec for Registers {
+    fn write(&self, out: &mut Vec<u8>) {
+        write_len(self.entries.len(), out);
+        for (name, entry) in &self.entries {
+            name.write(out);
+            entry.write(out);
+        }
+        self.absent_version.write(out);
+        write_len(self.receipts.len(), out);
+        self.receipts.iter().for_each(|receipt| receipt.write(out));
+        self.discarded_version.write(out);
+    }
+
+    fn read(input: &mut &[u8]) -> Result<Self> {
+        Ok(Self {
+            entries: (0..read_len_up_to(input, Register::MAX_COUNT, "number of registers")?)
+                .map(|_| Codec::read(input))
+                .collect::<Result<_>>()?,
+            absent_version: Codec::read(input)?,
+            receipts: (0..read_len_up_to(input, Self::MAX_RECEIPTS, "number of receipts")?)
+                .map(|_| Receipt::read(input))
+                .collect::<Result<_>>()?,
+            discarded_version: Codec::read(input)?,
+        })
+    }
+}
+
+/// The name of a register.
+impl Codec for String {
+    fn write(&self, out: &mut Vec<u8>) {
+        write_len(self.len(), out);
+        out.extend_from_slice(self.as_bytes());
+    }
+
+    fn read(input: &mut &[u8]) -> Result<Self> {
+        let bytes = read_bytes(input, Register::MAX_NAME_LEN, "length of a register's name")?;
+        let name = str::from_utf8(bytes).ok().filter(|name| !name.is_empty());
+        name.map(Self::from)
+            .ok_or(DecodeError::Invalid("register name"))
+    }
+}
+
+/// The value of a register.
+impl Codec for Bytes {
+    fn write(&self, out: &mut Vec<u8>) {
+        write_len(self.len(), out);
+        out.extend_from_slice(self);
+    }
+
+    fn read(input: &mut &[u8]) -> Result<Self> {
+        read_bytes(
+            input,
+            Register::MAX_VALUE_LEN,
+            "length of a register's value",
+        )
+        .map(Self::copy_from_slice)
     }
 }
 
@@ -420,9 +511,19 @@ impl Codec for Box<SlotSet> {
 
 /// Reads the length of a collection. The limit bounds the memory that a short input can claim,
 /// because a shard takes 2 KiB in memory but only 100 bytes in the encoding.
-fn read_len(input: &mut &[u8]) -> Result<u32> {
-    let len = Some(u32::read(input)?).filter(|len| *len <= SLOT_COUNT.into());
-    len.ok_or(DecodeError::Invalid("length"))
+fn read_len(input: &mut &[u8]) -> Result<usize> {
+    read_len_up_to(input, SLOT_COUNT.into(), "length")
+}
+
+fn read_len_up_to(input: &mut &[u8], max: usize, name: &'static str) -> Result<usize> {
+    let len = usize::try_from(u32::read(input)?).ok();
+    len.filter(|len| *len <= max)
+        .ok_or(DecodeError::Invalid(name))
+}
+
+fn read_bytes<'a>(input: &mut &'a [u8], max: usize, name: &'static str) -> Result<&'a [u8]> {
+    let len = read_len_up_to(input, max, name)?;
+    input.split_off(..len).ok_or(DecodeError::Truncated)
 }
 
 fn write_len(len: usize, out: &mut Vec<u8>) {

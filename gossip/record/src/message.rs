@@ -4,6 +4,7 @@ use alloc::sync::Arc;
 
 use crate::change::Proposal;
 use crate::record::{Record, RecordId, Stamp, Token};
+use crate::write::Write;
 
 /// Identifies a committed record. Committed versions of a record never conflict, so no term is
 /// needed.
@@ -13,6 +14,13 @@ pub struct Position {
     pub id: RecordId,
     /// The version.
     pub version: u64,
+}
+
+pub(crate) const fn position(record: &Record) -> Position {
+    Position {
+        id: record.id,
+        version: record.stamp.version,
+    }
 }
 
 /// A summary of a node's state, small enough to include in every heartbeat.
@@ -83,4 +91,6 @@ pub enum Message {
         /// The sender's term.
         term: u64,
     },
+    /// Asks a voter to commit a write of a register, and to become the leader first if necessary.
+    Write(Write),
 }

@@ -1,9 +1,10 @@
-//! The cluster record: the voters, and the primary of each slot.
+//! The cluster record: the voters, the primary of each slot, and the registers.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 
 use shoal_slots::{Epoch, NodeId, ShardId, Slot, SlotSet, SyncOptions};
 
+use crate::register::Registers;
 use crate::sync::SyncEntry;
 
 /// The identity that all versions of a record share. Enabling voter mode again creates a record
@@ -91,6 +92,9 @@ pub enum InvalidRecord {
     /// A shard has a sync set although synchronous replication is off, or the reverse.
     #[error("the sync set of primary {0} does not match the option sync-replication")]
     SyncSet(NodeId),
+    /// The record has registers although it is not in [`Phase::Enabled`].
+    #[error("only an enabled record can have registers")]
+    Registers,
 }
 
 /// One version of the cluster record.
@@ -112,6 +116,7 @@ pub struct Record {
     /// The nodes that must accept the record. Empty once the record is enabled.
     pub(crate) members: BTreeSet<NodeId>,
     pub(crate) sync_options: SyncOptions,
+    pub(crate) registers: Option<Registers>,
 }
 
 impl Record {
@@ -144,6 +149,7 @@ impl Record {
             absent_version: 0,
             members,
             sync_options: SyncOptions::default(),
+            registers: None,
         };
         record.validate().map(|()| record)
     }
@@ -169,6 +175,12 @@ impl Record {
                 version = version.max(sync.fenced_version);
                 epoch = epoch.max(sync.epoch);
             }
+        }
+        if let Some(registers) = &self.registers {
+            if self.phase != Phase::Enabled {
+                return Err(InvalidRecord::Registers);
+            }
+            version = version.max(registers.last_version());
         }
         if version > self.stamp.version || epoch > self.epoch {
             return Err(InvalidRecord::NewerEntry);

@@ -11,9 +11,10 @@ use crate::change::Proposal;
 use crate::message::Message;
 use crate::record::{Record, Stamp, Token};
 use crate::state::Replica;
+use crate::write::Write;
 
-/// The maximum number of proposals that wait for the next copy. Further proposals are dropped, and
-/// their senders repeat them.
+/// The maximum number of proposals, and of writes, that wait for the next copy. Further ones are
+/// dropped, and their senders repeat them.
 const MAX_QUEUED: usize = 1024;
 
 /// A node's role in its current term. Every node restarts as a follower.
@@ -45,6 +46,8 @@ pub(super) struct Round {
     /// The nodes that have granted the request, including this one.
     replies: BTreeMap<NodeId, Token>,
     queue: Vec<Proposal>,
+    /// Kept apart from the proposals, so that writes cannot crowd out a promotion.
+    writes: Vec<Write>,
 }
 
 /// The parts of an [`Agreement`](super::Agreement) that has an active record.
@@ -64,6 +67,7 @@ impl Consensus<'_> {
     pub(super) fn handle_message(&mut self, from: NodeId, message: Message) {
         match message {
             Message::Propose(_, proposal) => self.handle_proposal(proposal),
+            Message::Write(write) => self.handle_write(write),
             Message::RequestVote {
                 term,
                 candidate,
@@ -106,6 +110,21 @@ impl Consensus<'_> {
         }
     }
 
+    pub(super) fn handle_write(&mut self, write: Write) {
+        if write.is_decided_by(&self.replica.committed) {
+            return;
+        }
+        if self.role.round().is_none() {
+            self.campaign(Vec::new());
+        }
+        if let Some(round) = self.role.round() {
+            if round.writes.len() < MAX_QUEUED && !round.writes.contains(&write) {
+                round.writes.push(write);
+            }
+            self.lead();
+        }
+    }
+
     /// Gets the uncommitted copy committed. An election without such a copy is given up, because
     /// the proposers repeat their proposals.
     pub(super) fn retry(&mut self) {
@@ -113,6 +132,7 @@ impl Consensus<'_> {
             (Role::Leader(_), None) => {}
             (Role::Leader(_), Some(copy)) => self.request(&Message::Store(copy)),
             (_, Some(_)) => self.campaign(Vec::new()),
+            (_, None) if self.replica.committed.has_only_receipts() => self.campaign(Vec::new()),
             (_, None) => *self.role = Role::Follower,
         }
     }
@@ -130,7 +150,11 @@ impl Consensus<'_> {
         };
         self.enter_term(term);
         let replies = BTreeMap::from([(self.me, self.token)]);
-        *self.role = Role::Candidate(Round { replies, queue });
+        *self.role = Role::Candidate(Round {
+            replies,
+            queue,
+            writes: Vec::new(),
+        });
         self.request_votes();
         self.count_votes();
     }
@@ -259,8 +283,8 @@ impl Consensus<'_> {
         ]);
     }
 
-    /// Applies the queued proposals to a new copy, and sends it to the voters. Returns `false` if
-    /// there is nothing to commit.
+    /// Applies the queued proposals and writes to a new copy, and sends it to the voters. Returns
+    /// `false` if there is nothing to commit.
     fn write_copy(&mut self) -> bool {
         let (term, latest) = (self.replica.term, self.replica.latest());
         let (Some(round), Some(version)) = (self.role.round(), latest.stamp.version.checked_add(1))
@@ -268,7 +292,8 @@ impl Consensus<'_> {
             return false;
         };
         let is_first_of_term = latest.stamp.term < term;
-        if !is_first_of_term && round.queue.is_empty() {
+        let has_writes = !round.writes.is_empty() || latest.has_only_receipts();
+        if !is_first_of_term && round.queue.is_empty() && !has_writes {
             return false;
         }
         let mut copy = Record::clone(latest);
@@ -280,6 +305,7 @@ impl Consensus<'_> {
         for proposal in round.queue.extract_if(.., is_ready) {
             is_changed |= copy.apply(&proposal);
         }
+        is_changed |= copy.apply_writes(core::mem::take(&mut round.writes));
         if !is_changed && !is_first_of_term {
             return false;
         }

@@ -9,9 +9,10 @@ use alloc::sync::Arc;
 use shoal_slots::{Epoch, NodeId};
 
 use crate::change::{Change, Key, Proposal};
-use crate::message::{Message, Position, Status};
+use crate::message::{Message, Position, Status, position};
 use crate::record::{Phase, Record, RecordId};
 use crate::state::{Binding, Replica, State};
+use crate::write::Write;
 use consensus::{Consensus, Role};
 
 /// An action for the driver, which must perform the actions in order. The enum is exhaustive
@@ -128,13 +129,16 @@ impl Agreement {
         })
     }
 
-    /// Returns whether this node is a voter with an unfinished election or an uncommitted copy. The
-    /// driver must call [`Self::retry`] if that lasts longer than a few round trips.
+    /// Returns whether this node is a voter with an unfinished election, an uncommitted copy, or a
+    /// record that has just lost its last register. The driver must call [`Self::retry`] if that
+    /// lasts longer than a few round trips.
     #[must_use]
     pub fn needs_retry(&self) -> bool {
         self.replica().is_some_and(|replica| {
             let is_voter = replica.latest().is_voter(&self.me, self.state.token);
-            is_voter && (replica.uncommitted.is_some() || self.role.is_candidate())
+            let needs_commit =
+                replica.uncommitted.is_some() || replica.committed.has_only_receipts();
+            is_voter && (needs_commit || self.role.is_candidate())
         })
     }
 
@@ -223,6 +227,24 @@ impl Agreement {
         true
     }
 
+    /// Asks the voter `via`, which may be this node, to commit `write`. Does nothing unless this
+    /// node has the record for which the write was created.
+    ///
+    /// There is no reply. Send the write again, through another voter, while it has no
+    /// [outcome](Write::outcome). A write is not stored and never counts as
+    /// [undecided](Self::undecided), so it does not block proposals.
+    pub fn send_write(&mut self, via: NodeId, write: &Write) {
+        if self.record().is_none_or(|it| it.id != write.base.id) {
+            return;
+        }
+        if via != self.me {
+            let message = Message::Write(write.clone());
+            self.outputs.push_back(Output::Send(via, message));
+        } else if let Some(mut consensus) = self.consensus() {
+            consensus.handle_write(write.clone());
+        }
+    }
+
     /// Repeats or gives up the unfinished work for which [`Self::needs_retry`] returned `true`.
     pub fn retry(&mut self) {
         if let Some(mut consensus) = self.consensus() {
@@ -288,18 +310,28 @@ impl Agreement {
             }
             Message::Propose(id, ref proposal) => {
                 let version = proposal.base;
-                self.send_record_if_behind(from, Position { id, version });
-                if self.record().is_some_and(|it| it.stamp.version < version) {
-                    self.send_status(from);
-                }
-                self.forward(from, id, message);
+                self.handle_request(from, Position { id, version }, message);
             }
+            Message::Write(Write { base, .. }) => self.handle_request(from, base, message),
             Message::Store(ref copy) => self.forward(from, copy.id, message),
             Message::RequestVote { id, .. }
             | Message::Vote { id, .. }
             | Message::Stored { id, .. }
             | Message::Reject { id, .. } => self.forward(from, id, message),
         }
+    }
+
+    /// Handles a proposal or write from a node with the record `base`, and updates whichever of the
+    /// two nodes is behind.
+    fn handle_request(&mut self, from: NodeId, base: Position, message: Message) {
+        self.send_record_if_behind(from, base);
+        if self
+            .record()
+            .is_some_and(|it| it.stamp.version < base.version)
+        {
+            self.send_status(from);
+        }
+        self.forward(from, base.id, message);
     }
 
     /// Passes a message about record `id` to the consensus protocol, if that record is active.
@@ -397,12 +429,5 @@ impl Agreement {
         self.outputs
             .push_back(Output::Committed(Arc::clone(record)));
         true
-    }
-}
-
-fn position(record: &Record) -> Position {
-    Position {
-        id: record.id,
-        version: record.stamp.version,
     }
 }

@@ -24,7 +24,7 @@ fn messages_round_trip_and_truncated_ones_are_rejected() {
 
 #[test]
 fn later_format_is_reported() {
-    assert_eq!(State::decode(&[3, 0]), Err(DecodeError::Format(3)));
+    assert_eq!(State::decode(&[4, 0]), Err(DecodeError::Format(4)));
 }
 
 #[test]

@@ -6,6 +6,8 @@ mod agreement;
 mod codec;
 mod model;
 mod network;
+mod register;
+mod register_node;
 mod scenarios;
 mod search;
 mod sync;

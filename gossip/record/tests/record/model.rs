@@ -3,12 +3,15 @@
 use std::sync::Arc;
 
 use shoal_record::{Agreement, Bytes, Change, Epoch, Key, Message, Output, Phase, Record};
-use shoal_record::{Slot, SlotSet, State, Status, Token};
+use shoal_record::{Outcome, Slot, SlotSet, State, Status, Token, Write};
 
 use crate::network::{A, Envelope, envelopes, first_record, id, index, shard_id};
 
 /// A primary and its config epoch.
 pub(crate) type Claim = (usize, Epoch);
+
+/// The only register of the model.
+const REGISTER: &str = "lock";
 
 /// An action that a node's driver or operator takes.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
@@ -27,6 +30,10 @@ pub(crate) enum Operation {
     TakeOver,
     /// Loses the stored state, and restarts with this token.
     LoseState(Token),
+    /// Sets the register to a value that no other operation has, or removes it, through a voter.
+    Write(usize, Option<u8>),
+    /// Sends this node's pending write again, through a voter.
+    Resend(usize),
 }
 
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
@@ -45,6 +52,17 @@ pub(crate) enum Fact {
     Served(Claim),
     /// The node saw its import decided against it, and so deleted the imported keys.
     Discarded(usize),
+    Written(Attempt, Outcome),
+}
+
+/// A write, as its node sees it.
+#[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
+pub(crate) struct Attempt {
+    pub(crate) node: usize,
+    /// The version of the record that the node has read.
+    base: u64,
+    old: Option<u8>,
+    pub(crate) new: Option<u8>,
 }
 
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
@@ -55,6 +73,7 @@ pub(crate) struct Node {
     disk: Bytes,
     view: Claim,
     is_importing: bool,
+    write: Option<(Attempt, Write)>,
 }
 
 impl Node {
@@ -66,6 +85,7 @@ impl Node {
             disk: state.encode(),
             view: (A, Epoch(1)),
             is_importing: false,
+            write: None,
         }
     }
 
@@ -98,6 +118,12 @@ impl Node {
                         self.view = claim(&record);
                         facts.push(Fact::Served(self.view));
                     }
+                    if let Some((attempt, write)) = &self.write
+                        && let Some(outcome) = write.outcome(&record)
+                    {
+                        facts.push(Fact::Written(*attempt, outcome));
+                        self.write = None;
+                    }
                     facts.push(Fact::Committed(record));
                 }
                 other => sent.extend(envelopes(self.me, self.size, other)),
@@ -112,6 +138,33 @@ impl Node {
 
     fn restart(&mut self) {
         self.agreement = Agreement::new(id(self.me), State::decode(&self.disk).unwrap());
+        self.write = None;
+    }
+
+    /// Begins a write, unless one is pending or there is nothing to remove.
+    fn begin_write(&mut self, new: Option<u8>) -> Option<()> {
+        let record = self.agreement.record().filter(|_| self.write.is_none())?;
+        let (node, base, old) = (self.me, record.stamp().version, value(record));
+        let (version, nonce) = (record.register(REGISTER).version, base * 4 + node as u64);
+        let bytes = new.as_ref().map(std::slice::from_ref);
+        let write = Write::new(record, REGISTER, version, bytes, nonce).ok()?;
+        self.write = Some((
+            Attempt {
+                node,
+                base,
+                old,
+                new,
+            },
+            write,
+        ));
+        Some(())
+    }
+
+    fn send_write(&mut self, via: usize) -> bool {
+        let write = self.write.as_ref();
+        write
+            .inspect(|(_, write)| self.agreement.send_write(id(via), write))
+            .is_some()
     }
 
     fn execute(&mut self, operation: &Operation, facts: &mut Vec<Fact>) -> bool {
@@ -131,6 +184,10 @@ impl Node {
                 self.restart();
                 return true;
             }
+            Operation::Write(via, new) => {
+                return self.begin_write(*new).is_some() && self.send_write(*via);
+            }
+            Operation::Resend(via) => return self.send_write(*via),
             Operation::Propose(via, change) => (via, change.clone()),
             Operation::Promote(via) => (via, Change::Promote { from, to }),
             Operation::Import(via) => {
@@ -157,6 +214,10 @@ fn claim(record: &Record) -> Claim {
     (index(owner), record.shards()[&owner].epoch)
 }
 
+fn value(record: &Record) -> Option<u8> {
+    record.register(REGISTER).value.map(|bytes| bytes[0])
+}
+
 /// Returns the invariant that two facts violate together, if any.
 pub(crate) fn conflict(one: &Fact, other: &Fact) -> Option<&'static str> {
     match (one, other) {
@@ -173,6 +234,34 @@ pub(crate) fn conflict(one: &Fact, other: &Fact) -> Option<&'static str> {
         {
             Some("a committed record is lost")
         }
+        (Fact::Committed(one), Fact::Committed(other))
+            if value(one).is_some()
+                && value(one) == value(other)
+                && one.register(REGISTER) != other.register(REGISTER) =>
+        {
+            Some("a write applied twice")
+        }
+        (
+            Fact::Written(one, Outcome::Applied(at)),
+            Fact::Written(other, Outcome::Applied(other_at)),
+        ) if one != other && at <= other_at && other.base < at.version => {
+            Some("two concurrent writes both won")
+        }
+        (Fact::Written(write, Outcome::Rejected), Fact::Committed(record))
+            if write.new.is_some() && write.new == value(record) =>
+        {
+            Some("a rejected write applied")
+        }
+        (Fact::Written(write, Outcome::Applied(at)), Fact::Committed(record)) => {
+            let version = record.stamp().version;
+            if (write.base..at.version).contains(&version) && value(record) != write.old {
+                Some("a write replaced a value that it had not read")
+            } else if version == at.version && value(record) != write.new {
+                Some("an applied write is not in the record")
+            } else {
+                None
+            }
+        }
         _ => None,
     }
 }
@@ -185,7 +274,9 @@ fn preserves(earlier: &Record, later: &Record) -> bool {
     let has_changed = |key| earlier.is_active() && later.version_of(key) > earlier.stamp().version;
     let mut primaries = earlier.shards().keys().chain(later.shards().keys());
     let same_voters = (earlier.voters(), earlier.phase()) == (later.voters(), later.phase());
+    let register = later.register(REGISTER);
     earlier.stamp() < later.stamp()
+        && (value(earlier) == value(later) || register.version.version > earlier.stamp().version)
         && (same_voters || has_changed(Key::Voters))
         && primaries.all(|primary| {
             earlier.shards().get(primary) == later.shards().get(primary)

@@ -1,14 +1,15 @@
-//! Checks the invariants under every order of events. The `voters-*` patches in `fuzz/mutants`
-//! each remove one rule, and expect one of these tests to fail.
+//! Checks the invariants under every order of events. The `voters-*` and `register-*` patches in
+//! `fuzz/mutants` each remove one rule, and most expect one of these tests to fail.
 //!
 //! Each test also asserts that some order reaches the scenario's intended result, so that a
 //! protocol that does nothing cannot pass.
 
 use shoal_record::Change::{AddVoter, Disable, Enable, RemoveVoter};
-use shoal_record::{Epoch, Phase, Record, Token};
+use shoal_record::{Epoch, Outcome, Phase, Record, Token};
 
 use crate::model::Fact;
 use crate::model::Operation::{Cancel, Found, Import, LoseState, Promote, Propose, TakeOver};
+use crate::model::Operation::{Resend, Write};
 use crate::network::{A, B, C, D, id, token};
 use crate::search::Scenario;
 
@@ -19,6 +20,23 @@ fn serves(facts: &[Fact], node: usize, epoch: u64) -> bool {
 fn commits(facts: &[Fact], wanted: impl Fn(&Record) -> bool) -> bool {
     let is_wanted = |fact: &Fact| matches!(fact, Fact::Committed(it) if wanted(it));
     facts.iter().any(is_wanted)
+}
+
+/// Returns whether a write of `node` with the value `new` can be applied, rejected and unknown.
+fn outcomes(facts: &[Fact], node: usize, new: Option<u8>) -> [bool; 3] {
+    let mut seen = [false; 3];
+    for fact in facts {
+        if let Fact::Written(write, outcome) = fact
+            && (write.node, write.new) == (node, new)
+        {
+            match outcome {
+                Outcome::Applied(_) => seen[0] = true,
+                Outcome::Rejected => seen[1] = true,
+                Outcome::Unknown => seen[2] = true,
+            }
+        }
+    }
+    seen
 }
 
 fn has_voters(record: &Record, voters: &[usize]) -> bool {
@@ -216,4 +234,38 @@ fn disabling_during_a_promotion_gives_each_epoch_one_primary() {
     }
     .check(11_183);
     assert!(serves(&facts, C, 2) && serves(&facts, C, 3));
+}
+
+#[test]
+fn concurrent_writes_through_different_leaders_have_one_winner() {
+    let facts = Scenario {
+        script: vec![
+            (B, Write(B, Some(1))),
+            (C, Write(C, Some(2))),
+            (B, Resend(C)),
+        ],
+        max_term: 3,
+        restarts: 1,
+        ..three_voters()
+    }
+    .check(30_097);
+    assert_eq!(outcomes(&facts, B, Some(1)), [true, true, false]);
+    assert_eq!(outcomes(&facts, C, Some(2)), [true, true, false]);
+}
+
+#[test]
+fn writes_around_a_removal_apply_once_and_have_true_outcomes() {
+    let facts = Scenario {
+        voters: &[A],
+        script: vec![
+            (B, Write(A, Some(1))),
+            (C, Write(A, Some(2))),
+            (C, Write(A, None)),
+            (B, Write(A, None)),
+        ],
+        ..three_voters()
+    }
+    .check(438);
+    assert_eq!(outcomes(&facts, B, Some(1)), [true; 3]);
+    assert_eq!(outcomes(&facts, C, None), [true; 3]);
 }
