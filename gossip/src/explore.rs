@@ -79,6 +79,7 @@ fn digest_peer(peer: &Peer, state: &mut impl Hasher) {
         nofailover,
         supports_voters: _,
         supports_sync_replication: _,
+        supports_registers: _,
         arbiter: _,
         replica_priority: _,
         sentinel: _,

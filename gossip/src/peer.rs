@@ -109,6 +109,8 @@ pub struct Peer {
     pub supports_voters: bool,
     /// Whether the node's last packet announced support for synchronous replication.
     pub supports_sync_replication: bool,
+    /// Whether the node's last packet announced support for registers in the cluster record.
+    pub supports_registers: bool,
     /// Whether the node's last packet announced that it is an arbiter.
     pub arbiter: bool,
     /// The announced `cluster-replica-priority`; 0 if none.
@@ -192,6 +194,7 @@ impl Peer {
             nofailover: false,
             supports_voters: false,
             supports_sync_replication: false,
+            supports_registers: false,
             arbiter: false,
             replica_priority: 0,
             sentinel: None,

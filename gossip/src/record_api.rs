@@ -20,6 +20,8 @@ pub(crate) struct RecordSupport {
     is_supported: bool,
     /// Whether the record uses synchronous replication, or `None` if the driver does not support it.
     uses_sync_replication: Option<bool>,
+    /// Whether the record uses registers, or `None` if the driver does not support them.
+    uses_registers: Option<bool>,
     /// The status to include in heartbeats.
     status: Option<Bytes>,
     /// The state to store in nodes.conf.
@@ -33,6 +35,7 @@ impl RecordSupport {
         supported.set(Capabilities::VOTERS, self.is_supported);
         let supports_sync = self.uses_sync_replication.is_some();
         supported.set(Capabilities::SYNC_REPLICATION, supports_sync);
+        supported.set(Capabilities::REGISTERS, self.uses_registers.is_some());
         supported
     }
 
@@ -41,6 +44,7 @@ impl RecordSupport {
         let mut required = Capabilities::VOTERS;
         let uses_sync = self.uses_sync_replication == Some(true);
         required.set(Capabilities::SYNC_REPLICATION, uses_sync);
+        required.set(Capabilities::REGISTERS, self.uses_registers == Some(true));
         required
     }
 
@@ -67,6 +71,12 @@ impl Gossip {
     /// that support cannot join the cluster.
     pub const fn support_sync_replication(&mut self, is_used: bool) {
         self.cluster.record.uses_sync_replication = Some(is_used);
+    }
+
+    /// Announces that this node supports registers in the record. While `is_used`, a node without
+    /// that support cannot join the cluster.
+    pub const fn support_registers(&mut self, is_used: bool) {
+        self.cluster.record.uses_registers = Some(is_used);
     }
 
     /// Replaces the record's state in nodes.conf, which is synced before any later packet is sent.
@@ -136,6 +146,7 @@ pub(crate) fn apply_capabilities(nodes: &mut NodeTable, header: &Header) {
     if let Some(peer) = nodes.get_mut_transient(&header.sender) {
         peer.supports_voters = header.abilities.contains(Capabilities::VOTERS);
         peer.supports_sync_replication = header.abilities.contains(Capabilities::SYNC_REPLICATION);
+        peer.supports_registers = header.abilities.contains(Capabilities::REGISTERS);
         peer.arbiter = header.abilities.contains(Capabilities::ARBITER);
         peer.accepts_sentinel = header.abilities.contains(Capabilities::SENTINEL);
     }

@@ -123,6 +123,8 @@ bitflags! {
         /// The sender serves Sentinel clients, and so needs the
         /// [`SentinelStatus`](super::SentinelStatus) of other nodes.
         const SENTINEL = 64;
+        /// The sender can decode a record with registers.
+        const REGISTERS = 128;
         /// Bits defined by later Shoal versions.
         const _ = !0;
     }
