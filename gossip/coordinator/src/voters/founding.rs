@@ -28,10 +28,33 @@ pub(super) fn check_member(gossip: &Gossip, peer: &Peer) -> Result<(), RequestEr
 
 /// Checks that every member can decode a record with options of synchronous replication.
 pub(super) fn check_sync_support(gossip: &Gossip) -> Result<(), RequestError> {
+    let is_supported = |peer: &Peer| peer.supports_sync_replication;
+    check_support(gossip, is_supported, RequestError::MemberLacksSyncSupport)
+}
+
+/// Checks that every member can decode `record` once it has a register. While it has one,
+/// no node without that support can join, so a member that is down does not block writes.
+pub(super) fn check_register_support(gossip: &Gossip, record: &Record) -> Result<(), RequestError> {
+    if record.register_names().next().is_some() {
+        return Ok(());
+    }
+    let is_supported = |peer: &Peer| peer.supports_registers;
+    check_support(
+        gossip,
+        is_supported,
+        RequestError::MemberLacksRegisterSupport,
+    )
+}
+
+fn check_support(
+    gossip: &Gossip,
+    is_supported: fn(&Peer) -> bool,
+    error: fn(NodeId) -> RequestError,
+) -> Result<(), RequestError> {
     let mut others = members(gossip).filter(|peer| peer.id != gossip.my_id());
-    match others.find(|peer| !peer.supports_sync_replication) {
+    match others.find(|peer| !is_supported(peer)) {
         Some(peer) if peer.repl_offset_at.is_none() => Err(RequestError::Unreachable(peer.id)),
-        Some(peer) => Err(RequestError::MemberLacksSyncSupport(peer.id)),
+        Some(peer) => Err(error(peer.id)),
         None => Ok(()),
     }
 }

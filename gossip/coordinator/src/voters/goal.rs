@@ -66,6 +66,19 @@ pub(super) enum Step {
 pub(super) type StepResult = Result<Step, RequestError>;
 
 impl Goal {
+    pub(super) const fn is_promotion(&self) -> bool {
+        matches!(
+            self,
+            Self::Promote(_) | Self::PromoteUnclean | Self::PromoteNewest(_)
+        )
+    }
+
+    /// Returns whether a shard may be unavailable until this goal is reached, so that writes of
+    /// registers must wait.
+    pub(super) const fn precedes_writes(&self) -> bool {
+        self.is_promotion() || matches!(self, Self::Sync { .. })
+    }
+
     /// Returns whether the requester deletes data after a failure. The failure can then be reported
     /// only when no proposal of the request can apply any longer.
     pub(super) const fn needs_certain_outcome(&self) -> bool {

@@ -7,12 +7,14 @@ mod goal;
 mod link_watch;
 mod newest_copy;
 mod proposer;
+mod register_commands;
 mod request;
 #[cfg(test)]
 mod search;
 mod sync;
 mod sync_commands;
 mod voter_changes;
+mod writer;
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
@@ -34,6 +36,7 @@ pub use request::{RequestError, RequestId, Submitted, VoterEvent};
 pub(crate) use sync::SyncTracker;
 pub use sync::SyncView;
 pub use sync_commands::ClusterOption;
+use writer::Writer;
 
 /// The time after which a command fails, and after which any member aborts the enabling of a record.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
@@ -55,6 +58,7 @@ pub enum RestoreRecordError {
 pub struct Voters {
     agreement: Agreement,
     proposer: Proposer,
+    writer: Writer,
     sync: SyncTracker,
     link: LinkWatch,
     newest_copy: NewestCopy,
@@ -105,6 +109,7 @@ impl Voters {
             newest_copy: NewestCopy::default(),
             agreement,
             proposer: Proposer::default(),
+            writer: Writer::default(),
             rng,
             abort_at: None,
             had_majority: true,
@@ -135,6 +140,7 @@ impl Voters {
             .poll_timeout(now)
             .into_iter()
             .chain(abort_at)
+            .chain(self.writer.poll_timeout())
             .chain(self.newest_copy.poll_timeout())
             .min()
     }
@@ -176,13 +182,7 @@ impl Voters {
     /// Returns whether a proposal of this node may still give it slots. Until that is decided, the
     /// node must keep its data.
     pub(crate) fn may_receive_slots(&self) -> bool {
-        let is_promotion = |goal: &Goal| {
-            matches!(
-                goal,
-                Goal::Promote(_) | Goal::PromoteUnclean | Goal::PromoteNewest(_)
-            )
-        };
-        self.agreement.undecided().is_some() || self.proposer.has_goal(is_promotion)
+        self.agreement.undecided().is_some() || self.proposer.has_goal(Goal::is_promotion)
     }
 
     /// Returns the slots among `loaded` whose keys are left over from a move to another shard.
@@ -225,14 +225,17 @@ impl Voters {
             if self.proposer.set_newest_promotion(promotion) {
                 self.events.push_back(VoterEvent::NewestCopyChosen);
             }
-            self.proposer.advance(&mut Context {
+            let mut cx = Context {
                 now: now.instant,
                 gossip,
                 agreement: &mut self.agreement,
                 sync: &self.sync,
                 rng: &mut self.rng,
                 events: &mut self.events,
-            });
+            };
+            self.proposer.advance(&mut cx);
+            let must_yield = self.proposer.has_goal(Goal::precedes_writes);
+            self.writer.advance(&mut cx, must_yield);
         }
     }
 
@@ -257,6 +260,7 @@ impl Voters {
         if self.agreement.undecided().is_none() {
             self.proposer.reset_backoff();
         }
+        self.writer.handle_commit(record, &mut self.events);
         // A disabled record has the final owners, which a lagging node must still apply.
         let has_owners = match record.phase() {
             Phase::Enabled => self.agreement.is_bound(),
@@ -279,6 +283,7 @@ impl Voters {
         let status = self.agreement.status();
         gossip.set_record_status(status.is_active.then(|| status.encode()));
         let record = self.agreement.record();
+        gossip.support_registers(record.is_some_and(|record| record.uses_registers()));
         if self.supports_sync {
             let options = record.map(|record| record.sync_options());
             gossip.support_sync_replication(options.is_some_and(|it| it != SyncOptions::default()));

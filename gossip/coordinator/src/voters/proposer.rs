@@ -1,7 +1,6 @@
 //! The queue of this node's requests: sends their proposals, repeats them, and reports results.
 
 use alloc::collections::VecDeque;
-use alloc::vec::Vec;
 use core::mem::discriminant;
 use core::time::Duration;
 
@@ -14,7 +13,7 @@ use shoal_slots::{Instant, NodeId};
 use super::goal::{Goal, Step, StepResult};
 use super::request::{RequestError, RequestId, VoterEvent};
 use super::sync::SyncTracker;
-use super::voter_changes::may_vote;
+use super::voter_changes::usable_voters;
 
 /// The wait before the first retry. It covers two round trips and four fsyncs.
 const FIRST_RETRY: Duration = Duration::from_millis(200);
@@ -95,10 +94,14 @@ impl Proposer {
         self.requests.iter().any(|it| is_wanted(&it.goal))
     }
 
+    pub(super) const fn next_id(&mut self) -> RequestId {
+        self.next_id += 1;
+        RequestId(self.next_id - 1)
+    }
+
     /// Queues a request of the driver.
     pub(super) fn push(&mut self, goal: Goal, deadline: Option<Instant>) -> RequestId {
-        let id = RequestId(self.next_id);
-        self.next_id += 1;
+        let id = self.next_id();
         self.requests.push_back(Request {
             id: Some(id),
             goal,
@@ -183,11 +186,7 @@ impl Proposer {
         self.sent = Some(step);
         if self.retry_at.is_none() {
             let attempts = self.attempts.max(self.voter_retries);
-            let doublings = (attempts / ATTEMPTS_PER_DOUBLING).min(MAX_DOUBLINGS);
-            let wait = FIRST_RETRY * (1 << doublings);
-            // Jitter keeps two candidates from interrupting each other repeatedly.
-            let jitter = wait * (cx.rng.next_u32() % 100) / 200;
-            self.retry_at = Some(cx.now + wait + jitter);
+            self.retry_at = Some(cx.now + retry_delay(attempts, cx.rng));
         }
     }
 
@@ -244,14 +243,11 @@ impl Proposer {
         cx.agreement.propose(via, epoch, change.clone());
     }
 
-    /// Returns the voter to send `change` to. Every node first tries the last leader and then the
-    /// others in ID order, so that concurrent proposals rarely cause competing elections.
+    /// Returns the voter to send `change` to.
     fn choose_voter(&self, cx: &Context<'_>, change: &Change) -> Option<NodeId> {
         let record = cx.agreement.record()?;
-        let is_usable = |node: &NodeId| {
-            may_vote(cx.gossip, cx.agreement, node) && *change != Change::RemoveVoter(*node)
-        };
-        let mut voters: Vec<NodeId> = record.voters().keys().copied().filter(is_usable).collect();
+        let mut voters = usable_voters(cx.gossip, cx.agreement);
+        voters.retain(|node| *change != Change::RemoveVoter(*node));
         // The primary of a forced failover is probably down, even if it is not flagged yet.
         let is_replaced = |node| match change {
             Change::Promote { from, to }
@@ -265,8 +261,16 @@ impl Proposer {
             }
             _ => false,
         };
-        voters.sort_by_key(|node| (is_replaced(*node), record.leader() != Some(*node)));
+        voters.sort_by_key(|node| is_replaced(*node));
         let index = (self.attempts as usize).checked_rem(voters.len())?;
         voters.get(index).copied()
     }
+}
+
+/// Returns the wait before the next retry, after `attempts` earlier ones.
+pub(super) fn retry_delay(attempts: u32, rng: &mut Pcg64Mcg) -> Duration {
+    let doublings = (attempts / ATTEMPTS_PER_DOUBLING).min(MAX_DOUBLINGS);
+    let wait = FIRST_RETRY * (1 << doublings);
+    // Jitter keeps two candidates from interrupting each other repeatedly.
+    wait + wait * (rng.next_u32() % 100) / 200
 }

@@ -1,6 +1,6 @@
 //! The results of requests that the voters must commit.
 
-use shoal_record::InvalidRecord;
+use shoal_record::{InvalidRecord, Outcome, WriteError};
 use shoal_slots::{NodeId, Slot};
 
 use crate::input::{CommandError, Reply};
@@ -33,6 +33,8 @@ pub enum VoterEvent {
     ReplicationStalled,
     /// This node proposes its own promotion, because no member is electable and its copy is the newest.
     NewestCopyChosen,
+    /// A [write of a register](crate::Coordinator::compare_and_set) has ended.
+    Written(RequestId, Outcome),
 }
 
 /// The reason why a request was refused or has failed.
@@ -136,6 +138,15 @@ pub enum RequestError {
          of the other voters are reachable"
     )]
     RemovalPending(NodeId),
+    /// The write of a register is invalid, or cannot apply.
+    #[error(transparent)]
+    Write(#[from] WriteError),
+    /// A member runs a release without registers.
+    #[error("Node {0} does not support registers. Upgrade or remove that node first")]
+    MemberLacksRegisterSupport(NodeId),
+    /// The last voter cannot be removed, because the registers would be lost.
+    #[error("The registers in the cluster record need voters. Remove the registers first")]
+    RegistersNeedVoters,
 }
 
 impl RequestError {
@@ -152,6 +163,7 @@ impl RequestError {
                 | Self::TimedOut
                 | Self::ModeEnded
                 | Self::Busy
+                | Self::Write(WriteError::UnknownVersion | WriteError::Busy)
         )
     }
 }

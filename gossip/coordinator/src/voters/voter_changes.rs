@@ -96,6 +96,9 @@ pub(super) fn remove_voter(
     if others.is_empty() && record.has_sync_sets() {
         return Err(RequestError::SyncNeedsVoters);
     }
+    if others.is_empty() && record.register_names().next().is_some() {
+        return Err(RequestError::RegistersNeedVoters);
+    }
     if others.is_empty() {
         return Ok(Step::Propose(Change::Disable));
     }
@@ -123,7 +126,20 @@ pub(super) fn has_lost_state(agreement: &Agreement, voter: &NodeId) -> bool {
     })
 }
 
+/// Returns the voters that may be able to lead, in the order in which to try them. Every node
+/// starts with the last leader and continues in ID order, so that concurrent requests rarely cause
+/// competing elections.
+pub(super) fn usable_voters(gossip: &Gossip, agreement: &Agreement) -> Vec<NodeId> {
+    let Some(record) = agreement.record() else {
+        return Vec::new();
+    };
+    let mut voters: Vec<NodeId> = record.voters().keys().copied().collect();
+    voters.retain(|voter| may_vote(gossip, agreement, voter));
+    voters.sort_by_key(|voter| record.leader() != Some(*voter));
+    voters
+}
+
 /// Returns `false` if a voter is known to be unable to vote now.
-pub(super) fn may_vote(gossip: &Gossip, agreement: &Agreement, voter: &NodeId) -> bool {
+fn may_vote(gossip: &Gossip, agreement: &Agreement, voter: &NodeId) -> bool {
     gossip.node(voter).is_some_and(Peer::is_alive) && !has_lost_state(agreement, voter)
 }

@@ -1,0 +1,125 @@
+//! This node's pending writes of registers: sends them, repeats them, and reports their outcomes.
+//!
+//! Writes bypass the [`Proposer`](super::proposer::Proposer) and its one undecided proposal, so a
+//! promotion never waits for a write to be decided.
+
+use alloc::collections::VecDeque;
+use alloc::vec::Vec;
+
+use shoal_record::{Outcome, Record, Write};
+use shoal_slots::{Instant, NodeId};
+
+use super::founding;
+use super::proposer::{Context, retry_delay};
+use super::request::{RequestId, VoterEvent};
+use super::voter_changes::usable_voters;
+
+#[cfg(test)]
+mod tests;
+
+const MAX_PENDING: usize = 256;
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Writer {
+    /// Oldest first.
+    pending: Vec<Pending>,
+    /// When to repeat all writes. `None` if they are to be sent as soon as possible.
+    retry_at: Option<Instant>,
+    /// The number of retries for the oldest write since `leader` changed.
+    attempts: u32,
+    /// The term of the committed record, and the first usable voter.
+    leader: Option<(u64, NodeId)>,
+}
+
+impl Writer {
+    pub(super) const fn is_full(&self) -> bool {
+        self.pending.len() >= MAX_PENDING
+    }
+
+    pub(super) fn push(&mut self, id: RequestId, write: Write, deadline: Instant) {
+        self.pending.push(Pending {
+            id,
+            write,
+            deadline,
+            is_sent: false,
+        });
+    }
+
+    pub(super) fn poll_timeout(&self) -> Option<Instant> {
+        let deadline = self.pending.first().map(|pending| pending.deadline);
+        deadline.into_iter().chain(self.retry_at).min()
+    }
+
+    /// Reports the writes that a committed record decides.
+    pub(super) fn handle_commit(&mut self, record: &Record, events: &mut VecDeque<VoterEvent>) {
+        self.finish(events, |pending| pending.write.outcome(record));
+    }
+
+    /// Gives up the writes that have expired, and sends the others unless `must_yield`.
+    pub(super) fn advance(&mut self, cx: &mut Context<'_>, must_yield: bool) {
+        let has_record = cx.agreement.is_bound();
+        self.finish(cx.events, |pending| {
+            (pending.deadline <= cx.now || !has_record).then_some(Outcome::Unknown)
+        });
+        let Some(record) = cx.agreement.record().filter(|_| !self.pending.is_empty()) else {
+            self.retry_at = None;
+            return;
+        };
+        // A member without registers may have joined since the write was accepted.
+        let may_send = !must_yield
+            && cx.gossip.reaches_majority()
+            && founding::check_register_support(cx.gossip, record).is_ok();
+        let voters = usable_voters(cx.gossip, cx.agreement);
+        let Some(first) = voters.first().filter(|_| may_send) else {
+            self.retry_at = None;
+            return;
+        };
+        // Promotions start with the first voter. A write to another would cause a competing
+        // election.
+        let leader = Some((record.stamp().term, *first));
+        if core::mem::replace(&mut self.leader, leader) != leader {
+            (self.retry_at, self.attempts) = (None, 0);
+        }
+        self.attempts += u32::from(self.retry_at.take_if(|at| *at <= cx.now).is_some());
+        let via = voters[self.attempts as usize % voters.len()];
+        for pending in &mut self.pending {
+            if !core::mem::replace(&mut pending.is_sent, true) || self.retry_at.is_none() {
+                cx.agreement.send_write(via, &pending.write);
+            }
+        }
+        self.retry_at
+            .get_or_insert_with(|| cx.now + retry_delay(self.attempts, cx.rng));
+    }
+
+    /// Reports and removes the writes for which `outcome` returns a result.
+    fn finish(
+        &mut self,
+        events: &mut VecDeque<VoterEvent>,
+        outcome: impl Fn(&Pending) -> Option<Outcome>,
+    ) {
+        let oldest = self.pending.first().map(|pending| pending.id);
+        self.pending.retain(|pending| {
+            let Some(outcome) = outcome(pending) else {
+                return true;
+            };
+            let outcome = if pending.is_sent {
+                outcome
+            } else {
+                Outcome::Rejected
+            };
+            events.push_back(VoterEvent::Written(pending.id, outcome));
+            false
+        });
+        if self.pending.first().map(|pending| pending.id) != oldest {
+            (self.retry_at, self.attempts) = (None, 0);
+        }
+    }
+}
+
+#[derive(Clone, Debug)]
+struct Pending {
+    id: RequestId,
+    write: Write,
+    deadline: Instant,
+    is_sent: bool,
+}

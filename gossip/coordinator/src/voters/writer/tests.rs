@@ -1,0 +1,314 @@
+//! Tests that must inspect or alter packets. `shoal-simbus` tests registers during failovers.
+
+use alloc::collections::{BTreeMap, VecDeque};
+use alloc::format;
+use alloc::string::{String, ToString};
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use shoal_gossip::wire::{Body, Capabilities, Dialect, Packet};
+use shoal_record::{Message, Outcome, WriteError};
+use shoal_replication::SyncRequest;
+use shoal_slots::{Incarnation, NodeId, Now, ReplOffset, Slot, SyncMode, SyncOptions};
+
+use crate::{ClusterOption, DataStatus, ManualKind, PrimaryLink};
+use crate::{Command, Coordinator, Gossip, GossipConfig, Input, LinkChange, LinkId, Options};
+use crate::{Output, RequestError, RequestId, Timing, VoterEvent};
+
+const VOTER: usize = 0;
+const WRITER: usize = 1;
+const THIRD: usize = 2;
+
+/// Three coordinators on a network without latency. `VOTER` is the only voter.
+#[derive(Default)]
+struct Bus {
+    nodes: Vec<Coordinator>,
+    now: Now,
+    /// The other end of each link.
+    ends: BTreeMap<(usize, LinkId), (usize, LinkId)>,
+    accepted: u64,
+    /// Whether the packets of `THIRD` lack the capability for registers.
+    is_third_older: bool,
+    loses_record_messages: bool,
+    /// The number of writes that have been sent.
+    writes: usize,
+    events: Vec<(usize, VoterEvent)>,
+}
+
+impl Bus {
+    fn start(members: &[usize], is_third_older: bool) -> Self {
+        let mut bus = Self {
+            is_third_older,
+            ..Self::default()
+        };
+        for seed in 0..3 {
+            let gossip = Gossip::new(GossipConfig::new(6379, 16379), seed, bus.now);
+            let options = Options::new(Timing::shoal(Duration::from_secs(15)));
+            let mut node = Coordinator::new(gossip, options, seed, bus.now);
+            node.support_voters(None, seed).unwrap();
+            node.support_sync_replication(SyncOptions::default());
+            bus.nodes.push(node);
+        }
+        let slots = Command::AddSlots(&[Slot::of_key(b"foo")]);
+        bus.nodes[VOTER].execute(bus.now, slots).unwrap();
+        members.iter().for_each(|node| bus.meet(*node));
+        let voter = bus.id(VOTER);
+        bus.nodes[VOTER]
+            .add_voters(bus.now, &[voter.as_str()])
+            .unwrap();
+        bus.run_for(1);
+        bus
+    }
+
+    fn id(&self, node: usize) -> NodeId {
+        self.nodes[node].gossip().my_id()
+    }
+
+    fn meet(&mut self, node: usize) {
+        let command = Command::Meet {
+            host: &ip(VOTER),
+            port: 6379,
+            bus_port: None,
+        };
+        self.nodes[node].execute(self.now, command).unwrap();
+        self.run_for(10);
+    }
+
+    fn run_for(&mut self, secs: u32) {
+        for _ in 0..10 * secs {
+            self.now.instant += Duration::from_millis(100);
+            self.now.unix_micros += 100_000;
+            for node in 0..self.nodes.len() {
+                self.handle(node, Input::DataTurned(self.now.instant));
+                self.handle(node, Input::Timeout);
+            }
+            let mut outputs = VecDeque::new();
+            loop {
+                for (index, node) in self.nodes.iter_mut().enumerate() {
+                    outputs.extend(core::iter::from_fn(|| Some((index, node.poll_output()?))));
+                    let events = core::iter::from_fn(|| Some((index, node.poll_voter_event()?)));
+                    self.events.extend(events);
+                }
+                let Some((node, output)) = outputs.pop_front() else {
+                    break;
+                };
+                self.perform(node, output);
+            }
+        }
+    }
+
+    fn handle(&mut self, node: usize, input: Input<'_>) {
+        self.nodes[node].handle(self.now, input).unwrap();
+    }
+
+    fn perform(&mut self, node: usize, output: Output) {
+        match output {
+            Output::Connect { link, ip: peer, .. } => {
+                self.accepted += 1;
+                let to = (0..3).find(|it| ip(*it) == peer).unwrap();
+                let inbound = LinkId::inbound(self.accepted);
+                self.ends.insert((node, link), (to, inbound));
+                self.ends.insert((to, inbound), (node, link));
+                let (peer_ip, local_ip) = (ip(node), ip(to));
+                let change = LinkChange::Accepted { peer_ip, local_ip };
+                self.handle(
+                    to,
+                    Input::Link {
+                        link: inbound,
+                        change,
+                    },
+                );
+                let change = LinkChange::Connected { local_ip: ip(node) };
+                self.handle(node, Input::Link { link, change });
+            }
+            Output::Transmit(transmit) => {
+                let mut packet = Packet::parse(&transmit.packet, Dialect::default()).unwrap();
+                if node == THIRD && self.is_third_older {
+                    packet.header.abilities.remove(Capabilities::REGISTERS);
+                }
+                if let Body::Record(bytes) = &packet.body {
+                    self.writes +=
+                        usize::from(matches!(Message::decode(bytes), Ok(Message::Write(_))));
+                    if self.loses_record_messages {
+                        return;
+                    }
+                }
+                let (to, link) = self.ends[&(node, transmit.link)];
+                let packet = &packet.encode();
+                self.handle(to, Input::Packet { link, packet });
+            }
+            _ => {}
+        }
+    }
+
+    fn begin(&mut self, value: Option<&[u8]>) -> Result<RequestId, RequestError> {
+        let version = self.nodes[WRITER].register("lock").unwrap().version;
+        self.nodes[WRITER].compare_and_set(self.now, "lock", version, value)
+    }
+
+    fn outcome(&self, request: RequestId) -> Option<Outcome> {
+        self.events.iter().find_map(|event| match event {
+            (WRITER, VoterEvent::Written(id, outcome)) if *id == request => Some(*outcome),
+            _ => None,
+        })
+    }
+
+    fn commit(&mut self, value: Option<&[u8]>) {
+        let request = self.begin(value).unwrap();
+        self.run_for(1);
+        assert!(matches!(self.outcome(request), Some(Outcome::Applied(_))));
+    }
+
+    fn is_third_a_member(&self) -> bool {
+        self.nodes[VOTER].gossip().node(&self.id(THIRD)).is_some()
+    }
+}
+
+fn ip(node: usize) -> String {
+    format!("10.0.0.{}", node + 1)
+}
+
+#[test]
+fn first_register_is_refused_until_every_member_supports_registers() {
+    let mut bus = Bus::start(&[WRITER, THIRD], true);
+    let error = bus.begin(Some(b"a")).unwrap_err();
+    assert_eq!(
+        error,
+        RequestError::MemberLacksRegisterSupport(bus.id(THIRD))
+    );
+    assert!(error.to_string().contains("Upgrade"));
+    bus.is_third_older = false;
+    bus.run_for(10);
+    bus.commit(Some(b"a"));
+    assert_eq!(
+        bus.nodes[THIRD].register("lock").unwrap().value.unwrap(),
+        "a"
+    );
+}
+
+#[test]
+fn older_node_joins_only_while_there_is_no_register() {
+    let mut bus = Bus::start(&[WRITER], true);
+    bus.commit(Some(b"a"));
+    bus.meet(THIRD);
+    assert!(!bus.is_third_a_member());
+    bus.commit(None);
+    bus.run_for(10);
+    bus.meet(THIRD);
+    assert!(bus.is_third_a_member() && bus.nodes[THIRD].register("lock").is_some());
+}
+
+#[test]
+fn write_waits_for_the_promotion_of_its_node() {
+    let mut bus = Bus::start(&[WRITER], false);
+    bus.commit(Some(b"first"));
+    bus.writes = 0;
+    let primary = bus.id(VOTER);
+    let (node, has_keys) = (primary.as_str(), false);
+    let replicate = Command::Replicate { node, has_keys };
+    bus.nodes[WRITER].submit(bus.now, replicate).unwrap();
+    bus.run_for(1);
+    bus.loses_record_messages = true;
+    bus.nodes[WRITER]
+        .handle(
+            bus.now,
+            Input::Data(DataStatus {
+                primary: Some(primary),
+                offset: ReplOffset(0),
+                link: PrimaryLink::Up {
+                    last_io: bus.now.instant,
+                },
+            }),
+        )
+        .unwrap();
+    let failover = Command::Failover(ManualKind::Force);
+    bus.nodes[WRITER].submit(bus.now, failover).unwrap();
+    bus.run_for(1);
+    let held = bus.begin(Some(b"a")).unwrap();
+    bus.run_for(1);
+    assert_eq!(bus.writes, 0);
+    bus.loses_record_messages = false;
+    bus.run_for(2);
+    assert!(bus.nodes[WRITER].gossip().myself().is_primary());
+    assert!(matches!(bus.outcome(held), Some(Outcome::Applied(_))));
+}
+
+#[test]
+fn write_waits_for_a_sync_set_change_and_is_rejected_if_it_was_never_sent() {
+    let mut bus = Bus::start(&[WRITER], false);
+    let slots = Command::AddSlots(&[Slot::of_key(b"bar")]);
+    bus.nodes[WRITER].submit(bus.now, slots).unwrap();
+    let option = ClusterOption::SyncReplication(SyncMode::Yes);
+    bus.nodes[WRITER]
+        .set_cluster_option(bus.now, option)
+        .unwrap();
+    bus.run_for(1);
+    bus.loses_record_messages = true;
+    let revision = bus.nodes[WRITER]
+        .sync_view()
+        .unwrap()
+        .shard
+        .as_ref()
+        .unwrap()
+        .revision;
+    let members = SyncRequest::SetMembers([(bus.id(WRITER), Incarnation(1))].into());
+    bus.nodes[WRITER].handle_sync_request(bus.now, revision, members);
+    let held = bus.begin(Some(b"a")).unwrap();
+    bus.run_for(5);
+    assert_eq!(
+        (bus.writes, bus.outcome(held)),
+        (0, Some(Outcome::Rejected))
+    );
+}
+
+#[test]
+fn unanswered_write_is_repeated_and_ends_as_unknown() {
+    let mut bus = Bus::start(&[WRITER], false);
+    bus.loses_record_messages = true;
+    let request = bus.begin(Some(b"a")).unwrap();
+    bus.run_for(4);
+    assert!(bus.writes > 2 && bus.outcome(request).is_none());
+    assert!(!bus.nodes[WRITER].may_receive_slots());
+    bus.run_for(1);
+    assert_eq!(bus.outcome(request), Some(Outcome::Unknown));
+}
+
+#[test]
+fn pending_writes_are_bounded_and_end_as_unknown_when_the_voters_are_reset() {
+    let mut bus = Bus::start(&[WRITER], false);
+    let version = bus.nodes[WRITER].register("lock").unwrap().version;
+    bus.loses_record_messages = true;
+    let requests = [(); super::MAX_PENDING].map(|()| bus.begin(Some(b"a")).unwrap());
+    assert_eq!(bus.begin(Some(b"a")), Err(WriteError::Busy.into()));
+    bus.run_for(1);
+    bus.nodes[WRITER].abandon_voters(bus.now);
+    bus.run_for(1);
+    assert!(
+        requests
+            .iter()
+            .all(|it| bus.outcome(*it) == Some(Outcome::Unknown))
+    );
+    assert_eq!(bus.nodes[WRITER].register("lock"), None);
+    let refused = bus.nodes[WRITER].compare_and_set(bus.now, "lock", version, Some(b"a"));
+    assert_eq!(refused, Err(WriteError::NotEnabled.into()));
+}
+
+#[test]
+fn last_voter_is_removed_only_without_registers() {
+    let mut bus = Bus::start(&[WRITER], false);
+    let voter = bus.id(VOTER);
+    for (value, result) in [
+        (Some(&b"a"[..]), Err(RequestError::RegistersNeedVoters)),
+        (None, Ok(())),
+    ] {
+        bus.commit(value);
+        let request = bus.nodes[WRITER]
+            .remove_voter(bus.now, voter.as_str())
+            .unwrap();
+        bus.run_for(1);
+        assert!(
+            bus.events
+                .contains(&(WRITER, VoterEvent::Completed(request, result)))
+        );
+    }
+}
