@@ -6,6 +6,7 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 use shoal_coordinator::{
     Command, CommandError, Coordinator, Input, MemberEvent, Options, Output, Reply, Timing,
+    VoterEvent,
 };
 use shoal_gossip::{Config, Gossip, RestoreError};
 use shoal_simnet::{Faults, HostId, Network};
@@ -75,6 +76,19 @@ impl SimCluster {
         host
     }
 
+    /// Lets a node take part in voter mode, also after a restart. Call this right after adding the
+    /// node; a second call has no effect.
+    ///
+    /// Use [`Self::call`] to choose the voters, and to pass commands to [`Coordinator::submit`]
+    /// instead of [`Self::execute`].
+    pub fn support_voters(&mut self, host: HostId) {
+        if self.coordinator(host).voters().is_none() {
+            let seed = self.next_seed();
+            self.node_mut(host).support_voters(String::new(), seed);
+            self.drain(host);
+        }
+    }
+
     /// Runs the cluster until a node has an event for its service, and returns that node and the
     /// event. Returns `None` once the virtual time has reached `deadline`.
     pub fn poll(&mut self, deadline: Instant) -> Option<(HostId, Event)> {
@@ -120,10 +134,16 @@ impl SimCluster {
     /// # Errors
     /// Returns the error of [`Coordinator::execute`].
     pub fn execute(&mut self, host: HostId, command: Command<'_>) -> Result<Reply, CommandError> {
+        self.call(host, |coordinator, now| coordinator.execute(now, command))
+    }
+
+    /// Calls `method` with a node's coordinator and the current time, and then performs the
+    /// coordinator's outputs. On a crashed node, the call sends and saves nothing.
+    pub fn call<T>(&mut self, host: HostId, method: impl FnOnce(&mut Coordinator, Now) -> T) -> T {
         let now = self.clock();
-        let reply = self.node_mut(host).coordinator.execute(now, command);
+        let result = method(&mut self.node_mut(host).coordinator, now);
         self.drain(host);
-        reply
+        result
     }
 
     /// Executes [`Command::Meet`] on `host` with the address of `other`.
@@ -158,7 +178,11 @@ impl SimCluster {
         let config = node.coordinator.gossip().config().clone();
         let bus_port = config.announce.bus_port;
         let gossip = Gossip::restore(config, node.saved.clone(), seed, now)?;
+        let saved_text = node.saved_text.take();
         *node = Node::new(host, gossip, node.options, seed, now);
+        if let Some(text) = saved_text {
+            node.support_voters(text, seed.rotate_left(32));
+        }
         self.network.listen(host, bus_port);
         self.drain(host);
         Ok(())
@@ -231,4 +255,6 @@ pub enum Event {
     Output(Output),
     /// A membership change.
     Member(MemberEvent),
+    /// An event of voter mode, after [`SimCluster::support_voters`].
+    Voter(VoterEvent),
 }

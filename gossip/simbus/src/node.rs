@@ -23,6 +23,8 @@ pub(crate) struct Node {
     pub(crate) options: Options,
     pub(crate) running: bool,
     pub(crate) saved: NodesConf,
+    /// The text of `saved`, which also has the cluster record. `None` without support for voters.
+    pub(crate) saved_text: Option<String>,
     conns: BTreeMap<LinkId, ConnId>,
     links: BTreeMap<ConnId, LinkId>,
     accepted: u64,
@@ -40,11 +42,20 @@ impl Node {
             options,
             running: true,
             saved,
+            saved_text: None,
             conns: BTreeMap::new(),
             links: BTreeMap::new(),
             accepted: 0,
             last_timeout: now.instant,
         }
+    }
+
+    /// Lets the coordinator take part in voter mode, with the record in `saved_text`, if any.
+    pub(crate) fn support_voters(&mut self, saved_text: String, seed: u64) {
+        self.coordinator
+            .support_voters(Some(&saved_text), seed)
+            .expect("a coordinator can read the record that it has saved");
+        self.saved_text = Some(saved_text);
     }
 
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
@@ -119,11 +130,20 @@ impl Node {
                     }
                 }
                 Output::LookUp(ref place) => self.handle(now, Input::LookedUp { place, ips: &[] }),
-                Output::Save { .. } => self.saved = self.coordinator.gossip().nodes_conf(),
+                Output::Save { .. } => self.save(),
                 other => return Some(Event::Output(other)),
             }
         }
-        self.coordinator.poll_member_event().map(Event::Member)
+        let member = self.coordinator.poll_member_event().map(Event::Member);
+        member.or_else(|| self.coordinator.poll_voter_event().map(Event::Voter))
+    }
+
+    fn save(&mut self) {
+        self.saved = self.coordinator.gossip().nodes_conf();
+        if let Some(text) = &mut self.saved_text {
+            let dialect = self.coordinator.gossip().config().dialect;
+            *text = self.coordinator.text_to_save(dialect);
+        }
     }
 
     fn bind(&mut self, link: LinkId, conn: ConnId) {

@@ -2,6 +2,8 @@
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a test may fail")]
 
+mod voters;
+
 use std::time::Duration;
 
 use shoal_coordinator::{
