@@ -6,6 +6,7 @@ use shoal_record::{Shard, ShardId, Slot, State, Token};
 
 use super::network::{IN_FLIGHT_MAX, Network, Pair};
 use super::record_history::RecordHistory;
+use super::writes::Writes;
 use super::{SIZE, SLOTS};
 
 pub fn id(node: usize) -> NodeId {
@@ -22,6 +23,7 @@ pub struct Cluster {
     nodes: [Node; SIZE],
     /// `None` once a node has received a corrupted message.
     history: Option<RecordHistory>,
+    writes: Writes,
     /// The last token or nonce.
     last_number: u64,
 }
@@ -52,6 +54,7 @@ impl Cluster {
             network: Network::default(),
             nodes: std::array::from_fn(node),
             history: Some(RecordHistory::default()),
+            writes: Writes::default(),
             last_number: SIZE as u64,
         }
     }
@@ -86,6 +89,19 @@ impl Cluster {
 
     pub fn propose(&mut self, node: usize, voter: usize, change: Change) {
         self.input(node, |it| _ = it.propose(id(voter), Epoch(0), change));
+    }
+
+    pub fn write(&mut self, node: usize, voter: usize, name: &'static str, is_removal: bool) {
+        let record = self.nodes[node].agreement.record();
+        if let Some(write) = record.and_then(|it| self.writes.begin(node, it, name, is_removal)) {
+            self.input(node, |it| it.send_write(id(voter), &write));
+        }
+    }
+
+    pub fn repeat_write(&mut self, node: usize, voter: usize) {
+        if let Some(write) = self.writes.last_of(node) {
+            self.input(node, |it| it.send_write(id(voter), &write));
+        }
     }
 
     pub fn retry(&mut self, node: usize) {
@@ -195,6 +211,7 @@ impl Cluster {
                 Output::Committed(record) => {
                     if let Some(history) = &mut self.history {
                         history.note_committed(&record);
+                        self.writes.note_committed(&record);
                     }
                 }
             }

@@ -38,6 +38,14 @@
 //! | `pAVS`, `PAVS`, `NAVS` | Promote A over the owner of S: as a replica, a member, or uncleanly |
 //! | `OAVN` | Set `sync-replication` to the mode N mod 3, and the minimum to N / 3 |
 //! | `sAVB`, `gAV` | Make A and B the sync set of A, or let A resign |
+//!
+//! In the following steps, A sends a write to the voter V. R is one of two registers. `writes` has
+//! the rules for their outcomes.
+//!
+//! | Step | Write |
+//! | --- | --- |
+//! | `SAVR`, `RAVR` | Set R to a new value, or remove it |
+//! | `TAV` | Repeat the last write of A |
 #![no_main]
 
 mod cluster;
@@ -47,6 +55,7 @@ mod network;
 mod record_history;
 #[path = "../../shared/script.rs"]
 mod script;
+mod writes;
 
 use libfuzzer_sys::fuzz_target;
 use shoal_record::shoal_slots::{SyncMode, SyncOptions};
@@ -96,6 +105,8 @@ fn step(cluster: &mut Cluster, letter: u8, script: &mut Script<'_>) -> bool {
         b'Z' => *cluster = Cluster::new(),
         b'F' => cluster.found(node(), node()),
         b'o' => cluster.refuse_records(node()),
+        b'S' | b'R' => cluster.write(node(), node(), ["a", "b"][node() % 2], letter == b'R'),
+        b'T' => cluster.repeat_write(node(), node()),
         _ if b"EDavqmMwfpPNOsg".contains(&letter) => {
             let (proposer, voter) = (node(), node());
             if let Some(change) = change(cluster, proposer, letter, script) {
