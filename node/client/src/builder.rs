@@ -50,7 +50,7 @@ impl Builder {
     /// | `protocol=2` | RESP2 instead of RESP3, for a server older than Redis 6 |
     /// | `cluster=yes`, `cluster=no` | Whether the server is in cluster mode. By default, the client finds out. |
     ///
-    /// The other settings are the defaults of [`Config`], except that the limits per node are
+    /// The other settings are the defaults of [`Config`], except for RESP3 and that the limits per node are
     /// 1,048,576 outstanding requests and 512 MiB.
     ///
     /// # Errors

@@ -33,8 +33,12 @@ impl Client {
         Builder::from_url(url)?.connect().await
     }
 
-    /// Returns a clone on which each command, pipeline or transaction fails after `timeout`,
-    /// including its retries and the time for which it blocks.
+    /// Returns a clone on which each command, pipeline, transaction or watch fails after `timeout`,
+    /// including its retries and the time for which it blocks. If an attempt has failed by then, the
+    /// error is that of the attempt.
+    ///
+    /// Without a timeout, a command fails after 10 seconds without a reply, or after 30 seconds of
+    /// retries. The [`Config`](crate::Config) has both settings.
     #[must_use]
     pub fn with_timeout(&self, timeout: Duration) -> Self {
         let handle = self.handle.with_timeout(timeout);
@@ -61,6 +65,24 @@ impl Client {
     }
 
     /// Sends a command to one node, without redirections or retries.
+    ///
+    /// ```
+    /// # use shoal_client_tokio::{Client, Error};
+    /// /// Lists all keys. Keys that migrate meanwhile may be missed.
+    /// async fn scan(client: &Client) -> Result<Vec<String>, Error> {
+    ///     let (mut all, map) = (Vec::new(), client.slot_map());
+    ///     for node in map.primaries() {
+    ///         let mut cursor = Some(0);
+    ///         while let Some(position) = cursor {
+    ///             let (next, keys): (u64, Vec<String>) =
+    ///                 client.query_node(node, ("SCAN", position)).await?;
+    ///             all.extend(keys);
+    ///             cursor = (next != 0).then_some(next);
+    ///         }
+    ///     }
+    ///     Ok(all)
+    /// }
+    /// ```
     ///
     /// # Errors
     /// As for [`query`](Self::query).
@@ -106,7 +128,9 @@ impl Client {
     ///
     /// If a watched key changes, or if a failover or a migration interrupts the attempt before its
     /// transaction is applied, `attempt` is called again. It must therefore pass on the errors of
-    /// the [`Watch`], and should have no other effects.
+    /// the [`Watch`], and should have no other effects. Each watch in progress takes one of the
+    /// [`max_connections`](crate::Config::max_connections) to its node. If many tasks change one
+    /// key, a script is much faster.
     ///
     /// # Errors
     /// Returns the error of the last attempt, if that error is final or

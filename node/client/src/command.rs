@@ -9,7 +9,8 @@ use shoal_resp::{ArgRange, Args};
 /// A value that expands to any number of command arguments.
 ///
 /// Strings, bytes and numbers are one argument each, and are never split at spaces. Tuples, arrays,
-/// slices, vectors and options expand to the arguments of their elements.
+/// slices, vectors and options expand to the arguments of their elements. `None` is therefore no
+/// argument at all, which suits an optional clause but not a missing value.
 ///
 /// ```
 /// use shoal_client_tokio::{Command, ToArgs};

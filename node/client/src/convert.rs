@@ -8,7 +8,7 @@ use std::hash::{BuildHasher, Hash};
 use bytes::Bytes;
 use shoal_resp::Frame;
 
-/// A type that a reply can be converted to. The results are the same in RESP2 and RESP3.
+/// A type that a reply can be converted to.
 ///
 /// | Type | Accepts |
 /// | --- | --- |
@@ -20,6 +20,14 @@ use shoal_resp::Frame;
 /// | `Vec<T>`, `HashSet<T>`, `BTreeSet<T>` | An array or a set |
 /// | `Vec<(K, V)>`, `HashMap<K, V>`, `BTreeMap<K, V>` | A map, an array of pairs, or an array of alternating keys and values |
 /// | Tuples | An array of the same length |
+///
+/// Some replies have different shapes in RESP2 and RESP3. These types fit both:
+///
+/// | Command | Type |
+/// | --- | --- |
+/// | `ZRANGE` with `WITHSCORES`, `ZPOPMIN` | `Vec<(String, f64)>` |
+/// | `XRANGE` | `Vec<(String, HashMap<String, String>)>` |
+/// | `XREAD` | `Option<HashMap<String, T>>`, where `T` is the type for `XRANGE` |
 ///
 /// ```
 /// use shoal_client_tokio::{ConversionError, Frame, FromReply};
@@ -66,11 +74,11 @@ impl ConversionError {
             (_, Some(items), _) => format!("an array of length {}", items.len()),
             (_, _, Some(error)) => format!("the error {}", String::from_utf8_lossy(error)),
             (Frame::Null | Frame::NullArray, ..) => "null, which needs an `Option`".into(),
-            (Frame::Integer(_) | Frame::BigNumber(_), ..) => "an integer".into(),
+            (Frame::Integer(_) | Frame::BigNumber(_), ..) => "an unsuitable integer".into(),
             (Frame::Double(_), ..) => "a floating-point number".into(),
             (Frame::Boolean(_), ..) => "a boolean".into(),
             (Frame::Map(_), ..) => "a map".into(),
-            _ => "a string".into(),
+            _ => "a string of another form".into(),
         };
         Self(format!(
             "cannot convert the reply to {expected}: it is {actual}"
@@ -136,7 +144,7 @@ macro_rules! numbers {
                     Frame::Integer($integer) => $convert,
                     _ => text(&reply).and_then(|text| str::from_utf8(&text).ok()?.parse().ok()),
                 };
-                let name = concat!("`", stringify!($type), "`");
+                let name = concat!("a number in the range of `", stringify!($type), "`");
                 number.ok_or_else(|| ConversionError::new(name, &reply))
             }
         }

@@ -51,6 +51,8 @@ pub(crate) struct Tally {
     /// Whether the writes so far were applied, or `None` if there were only reads.
     applied: Option<Applied>,
     first_error: Option<Error>,
+    /// The number of commands before the first error.
+    succeeded: usize,
 }
 
 impl Tally {
@@ -64,10 +66,23 @@ impl Tally {
             let is_uniform = self.applied.is_none_or(|earlier| earlier == applied);
             self.applied = Some(if is_uniform { applied } else { Applied::Maybe });
         }
+        self.succeeded += usize::from(result.is_ok() && self.first_error.is_none());
         result.unwrap_or_else(|error| {
             self.first_error.get_or_insert(error);
             Frame::Null
         })
+    }
+
+    /// Records the results of a list of commands, and converts the array of their replies.
+    pub(crate) fn list<T: FromReply>(
+        results: impl Iterator<Item = (Effect, Answer)>,
+    ) -> Result<T, Error> {
+        let mut tally = Self::default();
+        let replies = Frame::array(results.map(|(effect, answer)| tally.add(effect, answer)));
+        let position = tally.succeeded + 1;
+        let locate = |error: Error| error.with_context(&format!(", in command {position}"));
+        tally.first_error = tally.first_error.map(locate);
+        tally.finish(replies)
     }
 
     /// Converts `reply` if no command has failed. An error describes the commands as a whole.

@@ -35,7 +35,8 @@ pub enum Applied {
 pub enum ErrorKind {
     /// A URL, certificate or key is invalid.
     Config,
-    /// A node has refused the login, the database or the protocol version.
+    /// A node has refused the login, the database, the protocol version, or a command that the
+    /// client itself needs.
     Login,
     /// A connection could not be opened, or has failed.
     Connection,
@@ -99,18 +100,13 @@ impl Error {
 
     /// Returns the error for a slot map that could not be loaded.
     pub(crate) fn unreachable(cause: &Cause) -> Self {
-        let kind = match cause {
-            Cause::Rejected(_, text)
-                if text.starts_with("NOAUTH") || text.starts_with("NOPERM") =>
-            {
-                ErrorKind::Login
+        let advice = match cause {
+            Cause::Rejected(_, text) if text.contains("'cluster") && is_denial(text) => {
+                "; allow CLUSTER SLOTS, or add ?cluster=no to the URL of a standalone server"
             }
-            cause => kind_of(cause),
+            _ => "",
         };
-        Self {
-            applied: None,
-            ..Self::new(kind, Applied::No, cause)
-        }
+        Self::new(kind_of(cause), Applied::No, cause).without_command(advice)
     }
 
     pub(crate) fn from_failure(failure: &shoal_client::Error) -> Self {
@@ -128,6 +124,10 @@ impl Error {
     /// Returns the error for use outside a command, with `context` appended to its message.
     pub(crate) fn without_command(mut self, context: &str) -> Self {
         self.applied = None;
+        self.with_context(context)
+    }
+
+    pub(crate) fn with_context(mut self, context: &str) -> Self {
         self.message.push_str(context);
         self
     }
@@ -138,8 +138,13 @@ impl Error {
     }
 }
 
-const fn kind_of(cause: &Cause) -> ErrorKind {
+fn is_denial(reply: &str) -> bool {
+    reply.starts_with("NOAUTH") || reply.starts_with("NOPERM")
+}
+
+fn kind_of(cause: &Cause) -> ErrorKind {
     match cause {
+        Cause::Rejected(_, text) if is_denial(text) => ErrorKind::Login,
         Cause::Handshake(..) => ErrorKind::Login,
         Cause::Timeout(_) | Cause::Replaced(_) => ErrorKind::Timeout,
         Cause::Rejected(..) | Cause::Overtaken => ErrorKind::Unavailable,

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use shoal_client::{Frame, Request};
+use shoal_client::Request;
 
 use crate::effect::{Effect, Tally};
 use crate::engine::{Answer, Handle};
@@ -58,9 +58,7 @@ impl Pipeline {
     /// # Errors
     /// Returns the first error. [`Error::applied`] describes the pipeline as a whole.
     pub async fn query<T: FromReply>(&mut self) -> Result<T, Error> {
-        let (answers, mut tally) = (self.run().await?, Tally::default());
-        let replies = Frame::array(answers.map(|(effect, answer)| tally.add(effect, answer)));
-        tally.finish(replies)
+        Tally::list(self.run().await?)
     }
 
     /// Runs the commands, and returns a separate result for each.

@@ -55,6 +55,18 @@ impl<'a> Route<'a> {
 
     pub(crate) fn keys(&self) -> Keys<'a> {
         match self.spec {
+            Some(spec)
+                if matches!(
+                    spec.name,
+                    "cluster|countkeysinslot" | "cluster|getkeysinslot"
+                ) =>
+            {
+                let number = self
+                    .args
+                    .get(2)
+                    .and_then(|it| str::from_utf8(it).ok()?.parse().ok());
+                number.and_then(Slot::new).map_or(Keys::None, Keys::Slot)
+            }
             Some(spec) => Keys::of(spec.keys(self.args).map(|found| found.key)),
             // Most commands of modules start with a key. If not, the node redirects the command.
             None => Keys::of(self.args.get(1)),

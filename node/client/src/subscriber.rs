@@ -43,7 +43,7 @@ impl Subscriber {
     ///
     /// # Errors
     /// Fails if a node has refused to restore a subscription, for example because the user has lost
-    /// a permission. That subscription has then ended, and the others continue.
+    /// a permission or the password has changed. That subscription has then ended, and the others continue.
     pub async fn next(&mut self) -> Result<Event, Error> {
         poll_fn(|cx| self.handle.subscriptions(|all, _, _| all.inbox.poll(cx))).await
     }

@@ -1,15 +1,18 @@
 //! MULTI and EXEC, with and without WATCH.
 
 use std::fmt;
+use std::time::Duration;
 
 use shoal_client::{Cause, ConnectionId, Destination, Frame, Request, Slot};
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use crate::effect::{Effect, Tally};
 use crate::engine::{Answer, Handle};
 use crate::route::{Keys, Route, Scope};
 use crate::{Applied, Command, Error, ErrorKind, FromReply, ToArgs};
 
+/// The longest delay before the second attempt of a watch. The delay doubles with each attempt.
+const MIN_BACKOFF: Duration = Duration::from_millis(1);
 const CROSS_SLOT: &str = "the keys are in different slots; give them a common hash tag, as in \
                           {user:1}:cart";
 
@@ -65,10 +68,8 @@ impl Transaction {
                 return Err(Error::new(ErrorKind::Conversion, Applied::Maybe, message));
             }
         };
-        let mut tally = Tally::default();
-        let replies = routes.iter().zip(replies);
-        let replies = Frame::array(replies.map(|(route, it)| tally.add(route.effect, Ok(it))));
-        tally.finish(replies)
+        let effects = routes.iter().map(|route| route.effect);
+        Tally::list(effects.zip(replies.into_iter().map(Ok)))
     }
 
     fn request(&self, routes: &[Route<'_>]) -> Result<Request, Error> {
@@ -196,10 +197,10 @@ pub(crate) async fn watch<T, F: Future<Output = Result<T, Error>>>(
     keys: Command,
     mut attempt: impl FnMut(Watch) -> F,
 ) -> Result<T, Error> {
-    let (config, start) = (handle.config(), Instant::now());
-    let mut backoff = config.min_backoff;
+    let (handle, start) = (handle.with_deadline(), Instant::now());
+    let (config, mut backoff) = (handle.config(), MIN_BACKOFF);
     loop {
-        let watch = Watch::begin(handle, &keys).await?;
+        let watch = Watch::begin(&handle, &keys).await?;
         let mut error = match attempt(watch).await {
             Ok(value) => return Ok(value),
             Err(error) => error,
@@ -207,10 +208,11 @@ pub(crate) async fn watch<T, F: Future<Output = Result<T, Error>>>(
         if !std::mem::take(&mut error.restarts_watch) || start.elapsed() >= config.retry_timeout {
             return Err(error);
         }
-        if error.kind() != ErrorKind::Conflict {
-            sleep(backoff).await;
-            backoff = backoff.saturating_mul(2).min(config.max_backoff);
+        // Of all tasks that watch a key at once, only one succeeds. Random delays spread them out.
+        if !handle.pause_up_to(backoff).await {
+            return Err(error);
         }
+        backoff = backoff.saturating_mul(2).min(config.max_backoff);
     }
 }
 

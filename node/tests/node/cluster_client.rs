@@ -1,5 +1,6 @@
 //! `shoal-client-tokio` against real clusters.
 
+use std::collections::HashMap;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
@@ -274,6 +275,16 @@ async fn use_every_feature(url: &str) -> Result<(), shoal_client_tokio::Error> {
     let scores = client.query(["ZRANGE", "c", "0", "-1", "WITHSCORES"]).await;
     assert_eq!(scores, Ok(vec![("x".to_owned(), 1.5)]));
     assert_eq!(client.query("DBSIZE").await, Ok(2));
+    assert_eq!(client.query(["ZPOPMIN", "c"]).await, scores);
+    client.query::<()>(["XADD", "s", "1-1", "f", "v"]).await?;
+    let entries: Vec<(String, HashMap<String, String>)> =
+        client.query(["XRANGE", "s", "-", "+"]).await?;
+    assert_eq!((&*entries[0].0, &*entries[0].1["f"]), ("1-1", "v"));
+    let streams = HashMap::from([("s".to_owned(), entries)]);
+    assert_eq!(
+        client.query(["XREAD", "STREAMS", "s", "0"]).await,
+        Ok(Some(streams))
+    );
 
     // At `maxmemory`, a node queues nothing after MULTI, but still runs a script that deletes.
     client

@@ -17,6 +17,8 @@ pub(crate) enum Outcome {
     Unsent(Cause),
     /// The node may have executed the request, but there is no usable reply.
     Lost(Cause),
+    /// The reply exceeds the client's limit, as it would again.
+    TooLong(Cause),
 }
 
 #[derive(Default)]

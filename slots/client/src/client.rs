@@ -110,7 +110,8 @@ impl ClusterClient {
         self.scheduler.submit(now, request, &mut self.network)
     }
 
-    /// Ends a request at once, with [`Cause::Canceled`]. Does nothing if the request has finished.
+    /// Ends a request at once. Does nothing if the request has finished. The cause of the error is
+    /// [`Cause::Canceled`], or that of the last failed attempt if the request was being retried.
     ///
     /// A request that has not been written is never sent, and its result is
     /// [`NotApplied`](crate::Error::NotApplied). A request that has been written may still execute,
@@ -279,7 +280,7 @@ impl ClusterClient {
     fn handle_slot_map(&mut self, now: Instant, node: &Address, outcome: Outcome) {
         let result = match outcome {
             Outcome::Reply(reply) | Outcome::ScriptReply(reply) => Ok(reply),
-            Outcome::Unsent(cause) | Outcome::Lost(cause) => Err(cause),
+            Outcome::Unsent(cause) | Outcome::Lost(cause) | Outcome::TooLong(cause) => Err(cause),
         };
         let network = &mut self.network;
         let event = network

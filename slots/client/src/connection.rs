@@ -31,6 +31,7 @@ pub(crate) struct Connection {
     decoder: Decoder,
     /// The number of bytes received since the end of the last complete frame.
     partial_bytes: usize,
+    is_reply_too_long: bool,
     /// The exchanges that await their replies, oldest first. The oldest is never withdrawn.
     exchanges: VecDeque<Exchange>,
     assembly: Assembly,
@@ -95,6 +96,7 @@ impl Connection {
             input: BytesMut::new(),
             decoder: Decoder::new(config.limits),
             partial_bytes: 0,
+            is_reply_too_long: false,
             exchanges: VecDeque::new(),
             assembly: Assembly::default(),
             last_progress: now,
@@ -272,6 +274,7 @@ impl Connection {
                 Ok(Some(frame))
             }
             Ok(None) if self.partial_bytes > config.max_reply_bytes => {
+                self.is_reply_too_long = true;
                 let text = format!("reply exceeds {} bytes", config.max_reply_bytes);
                 Err(Cause::BadReply(self.address.clone(), text))
             }
@@ -347,9 +350,10 @@ impl Connection {
 
     /// Returns the outcome of each unanswered exchange of a failed connection, oldest first.
     pub(crate) fn abort(self, cause: &Cause) -> impl Iterator<Item = (Origin, Outcome)> {
-        let written = self.outbox.position();
+        let (written, mut is_too_long) = (self.outbox.position(), self.is_reply_too_long);
         self.exchanges.into_iter().map(move |exchange| {
             let outcome = match exchange.start < written {
+                true if core::mem::take(&mut is_too_long) => Outcome::TooLong(cause.clone()),
                 true => Outcome::Lost(cause.clone()),
                 false => Outcome::Unsent(cause.clone()),
             };

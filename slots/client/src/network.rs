@@ -162,9 +162,12 @@ impl Network {
             Outcome::Unsent(cause @ (Cause::Handshake(..) | Cause::Canceled)) => {
                 return Verdict::Finish(Err(Error::NotApplied(cause)));
             }
+            Outcome::TooLong(cause) if pending.request.read_only => {
+                return Verdict::Finish(Err(Error::NotApplied(cause)));
+            }
             Outcome::Unsent(cause) => cause,
             Outcome::Lost(cause) if pending.request.read_only => cause,
-            Outcome::Lost(cause) => {
+            Outcome::Lost(cause) | Outcome::TooLong(cause) => {
                 self.refresh_after(&cause);
                 return Verdict::Finish(Err(Error::OutcomeUnknown(cause)));
             }

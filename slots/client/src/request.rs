@@ -41,8 +41,8 @@ impl Request {
     ///
     /// All requests share the connections, so commands that change the state of a connection fail
     /// with [`Cause::Unsupported`](crate::Cause::Unsupported): ASKING, AUTH, CLIENT REPLY, DISCARD,
-    /// EXEC, HELLO, MONITOR, MULTI, PSYNC, QUIT, READONLY, READWRITE, REPLCONF, RESET, SELECT, SYNC
-    /// and WATCH. For WATCH, see [`Request::watch`].
+    /// EXEC, HELLO, MONITOR, MULTI, PSYNC, QUIT, READONLY, READWRITE, REPLCONF, RESET, SCRIPT DEBUG,
+    /// SELECT, SYNC and WATCH. For WATCH, see [`Request::watch`].
     ///
     /// EVAL, EVALSHA, FCALL and their read-only variants are sent in a transaction, as the
     /// [crate documentation](crate#scripts) explains. The reply is that of the script.
@@ -273,7 +273,10 @@ impl Shape {
         };
         upper.copy_from_slice(name);
         upper.make_ascii_uppercase();
-        let is_reply = |arg: &[u8]| arg.eq_ignore_ascii_case(b"REPLY");
+        let has_subcommand = |name: &[u8]| {
+            args.get(1)
+                .is_some_and(|arg| arg.as_ref().eq_ignore_ascii_case(name))
+        };
         match &*upper {
             b"SUBSCRIBE" | b"PSUBSCRIBE" | b"SSUBSCRIBE" | b"UNSUBSCRIBE" | b"PUNSUBSCRIBE"
             | b"SUNSUBSCRIBE" => Self::Subscription,
@@ -283,7 +286,8 @@ impl Shape {
             b"ASKING" | b"AUTH" | b"DISCARD" | b"EXEC" | b"HELLO" | b"MONITOR" | b"MULTI"
             | b"PSYNC" | b"QUIT" | b"READONLY" | b"READWRITE" | b"REPLCONF" | b"RESET"
             | b"SELECT" | b"SYNC" | b"WATCH" => Self::Unsupported,
-            b"CLIENT" if args.get(1).is_some_and(|arg| is_reply(arg.as_ref())) => Self::Unsupported,
+            b"CLIENT" if has_subcommand(b"REPLY") => Self::Unsupported,
+            b"SCRIPT" if has_subcommand(b"DEBUG") => Self::Unsupported,
             _ => Self::Command,
         }
     }

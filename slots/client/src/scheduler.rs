@@ -1,5 +1,6 @@
 //! The life of a request: when it is sent, and whether it is retried.
 
+use alloc::boxed::Box;
 use alloc::collections::BTreeSet;
 
 use foldhash::fast::FixedState;
@@ -101,7 +102,12 @@ impl Scheduler {
             connection.is_some_and(|open| open.withdraw(attempt.start, &network.config))
         });
         let error = match attempt.is_none() || is_withdrawn || read_only {
-            true => Error::NotApplied(Cause::Canceled),
+            true => Error::NotApplied(
+                pending
+                    .last_failure
+                    .take()
+                    .map_or(Cause::Canceled, |it| *it),
+            ),
             false => Error::OutcomeUnknown(Cause::Canceled),
         };
         self.window.deliver(Reply::new(id, Err(error)));
@@ -165,6 +171,7 @@ impl Scheduler {
                     (pending.failed_attempts, pending.deadline) = (0, now + config.retry_timeout);
                 }
                 pending.failed_attempts += 1;
+                pending.last_failure = redirection.is_none().then(|| Box::new(cause.clone()));
                 pending.redirection = redirection;
                 if let Some(at) = retry_time(now, pending, self.phase, config) {
                     lane.reject(id, access, at);

@@ -55,6 +55,8 @@ pub(crate) struct Pending {
     pub(crate) failed_attempts: u32,
     /// The redirection that ended the last attempt, if any.
     pub(crate) redirection: Option<Box<Redirection>>,
+    /// The reason why the last attempt failed, unless it was redirected.
+    pub(crate) last_failure: Option<Box<Cause>>,
     /// The attempt in progress, if any.
     pub(crate) attempt: Option<Attempt>,
     /// Whether the request was canceled. Its reply is then out already, and the request remains
@@ -121,6 +123,7 @@ impl Window {
             deadline: now + config.retry_timeout,
             failed_attempts: 0,
             redirection: None,
+            last_failure: None,
             attempt: None,
             is_canceled: false,
             account,

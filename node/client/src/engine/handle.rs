@@ -3,6 +3,7 @@
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use rand_core::Rng;
 use shoal_client::{
     Cause, ClusterClient, Config, ConnectionId, Error, Instant, Request, RequestId, SlotMap,
     Version,
@@ -89,6 +90,13 @@ impl Handle {
             Limit::PerCall(timeout) => time::Instant::now().checked_add(timeout),
             Limit::Until(deadline) => Some(deadline),
         }
+    }
+
+    /// Sleeps for a random time. Returns `false` if the time limit has been reached.
+    pub(crate) async fn pause_up_to(&self, longest: Duration) -> bool {
+        let (deadline, random) = (self.deadline(), self.engine().lock().random.next_u32());
+        let pause = time::sleep(longest.mul_f64(f64::from(random) / f64::from(u32::MAX)));
+        within(deadline, pause).await.is_some() && !has_passed(deadline)
     }
 
     fn engine(&self) -> &Arc<Engine> {

@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::task::Waker;
 
+use rand_core::SeedableRng;
+use rand_pcg::Pcg32;
 use shoal_client::{Cause, ClusterClient, Config, ConnectionId, Event, Instant};
 use tokio::sync::oneshot;
 use tokio::task::AbortHandle;
@@ -24,6 +26,7 @@ pub(super) struct State {
     /// The callers that wait for the refresh after that, because the next one began too early.
     pub(super) later_refreshes: Vec<RefreshCaller>,
     pub(super) subscriptions: Subscriptions,
+    pub(super) random: Pcg32,
     links: BTreeMap<ConnectionId, Link>,
     /// The waker of the timer task, and the time at which that task wakes by itself.
     timer: Option<(Waker, Instant)>,
@@ -45,6 +48,7 @@ impl State {
             refreshes: Vec::new(),
             later_refreshes: Vec::new(),
             subscriptions: Subscriptions::default(),
+            random: Pcg32::seed_from_u64(seed),
             links: BTreeMap::new(),
             timer: None,
             is_stopped: false,

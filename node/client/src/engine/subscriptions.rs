@@ -2,14 +2,14 @@
 //!
 //! A subscription is active on the connection from which its confirmation came. It is lost when
 //! that connection closes, when the node ends it, as a node does when a slot moves away, or when the
-//! cluster has given up on the node.
+//! node is demoted or leaves the cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use shoal_client::{
     Address, Cause, ClusterClient, ConnectionId, Destination, Frame, Instant, Push, Reply, Request,
-    RequestId,
+    RequestId, SlotMap,
 };
 
 use super::inbox::{Inbox, Message};
@@ -32,8 +32,8 @@ pub(crate) struct Subscriptions {
     restoring: BTreeMap<RequestId, Topic>,
     /// The number of callers that wait for the confirmation of each topic.
     callers: BTreeMap<Topic, usize>,
-    /// The node of each connection that has had subscriptions, and whether the slot map listed it.
-    nodes: BTreeMap<ConnectionId, (Address, bool)>,
+    /// The node of each connection that has had subscriptions, and its role in the slot map.
+    nodes: BTreeMap<ConnectionId, (Address, Role)>,
     next_check: Instant,
     next_refresh: Instant,
     pub(crate) inbox: Inbox,
@@ -47,6 +47,25 @@ enum Status {
     Restoring(RequestId),
     /// The subscription will be restored at the next check.
     Lost,
+}
+
+#[derive(Clone, Copy, Eq, Ord, PartialEq, PartialOrd)]
+enum Role {
+    Unlisted,
+    Replica,
+    Primary,
+}
+
+impl Role {
+    fn of(node: &Address, map: &SlotMap) -> Self {
+        if map.primaries().any(|primary| primary == node) {
+            Self::Primary
+        } else if members(map).contains(node) {
+            Self::Replica
+        } else {
+            Self::Unlisted
+        }
+    }
 }
 
 impl Subscriptions {
@@ -89,10 +108,9 @@ impl Subscriptions {
         };
         let (name, active) = (name.clone(), Status::Active(push.connection));
         let topic = Topic { kind, name };
-        self.nodes.entry(push.connection).or_insert_with(|| {
-            let is_listed = members(machine.slot_map()).contains(&push.node);
-            (push.node.clone(), is_listed)
-        });
+        self.nodes
+            .entry(push.connection)
+            .or_insert_with(|| (push.node.clone(), Role::of(&push.node, machine.slot_map())));
         let status = self.topics.get_mut(&topic);
         match (action, status, rest) {
             (b"message", Some(status), [channel @ .., Frame::Bulk(payload)])
@@ -158,16 +176,13 @@ impl Subscriptions {
         self.restore_all(now, Status::Active(connection), machine);
     }
 
-    /// Closes the connections to the nodes that the slot map has stopped listing.
+    /// Closes the connections to nodes that have been demoted or are no longer listed. Such a node
+    /// may have missed messages, even if it responds again.
     pub(super) fn handle_refreshed(&mut self, now: Instant, machine: &mut ClusterClient) {
-        if self.nodes.is_empty() {
-            return;
-        }
-        let members = members(machine.slot_map());
-        for (connection, (node, is_listed)) in &mut self.nodes {
-            let was_listed = std::mem::replace(is_listed, members.contains(node));
-            if was_listed && !*is_listed {
-                machine.handle_closed(now, *connection, "the node has left the cluster");
+        for (connection, (node, role)) in &mut self.nodes {
+            let before = std::mem::replace(role, Role::of(node, machine.slot_map()));
+            if *role < before {
+                machine.handle_closed(now, *connection, "the node has been replaced");
             }
         }
     }

@@ -43,6 +43,12 @@ async fn commands_go_straight_to_the_owner_of_their_keys() {
         assert_eq!(client.query(("SPUBLISH", key, "x")).await, Ok(0));
         assert!(client.query::<u64>(("MEMORY", "USAGE", key)).await.is_ok());
     }
+    for slot in [3300, 7365, 15495] {
+        assert_eq!(
+            client.query(("CLUSTER", "COUNTKEYSINSLOT", slot)).await,
+            Ok(2)
+        );
+    }
     assert!(!error_stats(&client).await.contains("errorstat_"));
 }
 
@@ -109,6 +115,13 @@ async fn errors_say_whether_the_command_was_applied() {
         failure(pipeline.add(("GET", "a")).add(wrong).query::<()>().await),
         (Reply, No)
     );
+    let error = pipeline
+        .add("PING")
+        .add(wrong)
+        .query::<()>()
+        .await
+        .unwrap_err();
+    assert!(error.to_string().contains("in command 2"), "{error}");
     let results = pipeline
         .add(wrong)
         .add(write)

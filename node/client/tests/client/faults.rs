@@ -225,3 +225,45 @@ fn script_without_keys_finds_the_new_primary() {
         assert_eq!(client.query(script).await, Ok(1));
     });
 }
+
+#[test]
+fn watch_gives_up_at_the_timeout_and_succeeds_for_many_competing_tasks() {
+    simulate(1, 3, async |network| {
+        let client = network.client().await;
+        let conflict = async |watch: Watch| {
+            client.query::<()>(("INCR", "a")).await?;
+            watch.transaction().add(("INCR", "a")).query::<()>().await
+        };
+        let start = Instant::now();
+        assert!(
+            client
+                .with_timeout(SECOND)
+                .watch("a", conflict)
+                .await
+                .is_err()
+        );
+        assert!(start.elapsed() < 2 * SECOND);
+
+        let increment = async |watch: Watch| watch.transaction().add(("INCR", "b")).query().await;
+        let mut tasks = tokio::task::JoinSet::<Result<(), _>>::new();
+        for client in std::iter::repeat_n(client, 50) {
+            tasks.spawn(async move { client.watch("b", increment).await });
+        }
+        assert!(tasks.join_all().await.iter().all(Result::is_ok));
+    });
+}
+
+#[test]
+fn timeout_names_the_failure_of_the_last_attempt() {
+    simulate(1, 3, async |network| {
+        let client = network.client().await.with_timeout(SECOND);
+        network.crash(network.owner_of("a"));
+        let error = client.query::<()>(("INCR", "a")).await.unwrap_err();
+        assert!(
+            error
+                .to_string()
+                .ends_with(":7000: connection refused (not applied)"),
+            "{error}"
+        );
+    });
+}

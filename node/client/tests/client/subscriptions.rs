@@ -131,6 +131,25 @@ fn subscriptions_are_restored_and_report_a_gap() {
 }
 
 #[test]
+fn primary_that_returns_as_a_replica_causes_a_gap() {
+    simulate(1, 6, async |network| {
+        let client = network.client().await;
+        client.query::<()>(("SET", "b", 1)).await.unwrap();
+        let mut subscriber = subscribed(&client).await;
+        sleep(SECOND).await;
+        network
+            .world()
+            .network_mut()
+            .isolate(HostId(0), (1..6).map(HostId));
+        sleep(3 * SECOND).await;
+        assert_ne!(network.owner_of("b"), HostId(0));
+        network.world().network_mut().heal();
+        sleep(10 * SECOND).await;
+        assert_eq!(drain(&mut subscriber).await, ["Gap"]);
+    });
+}
+
+#[test]
 fn refused_subscription_is_reported_and_the_others_continue() {
     simulate(1, 3, async |network| {
         let client = network.client().await;

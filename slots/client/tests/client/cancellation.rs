@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use shoal_client::{Cause, Error, Frame};
 
-use crate::harness::{Harness, integers, request};
+use crate::harness::{Harness, address, integers, request};
 
 const NOT_APPLIED: Result<Frame, Error> = Err(Error::NotApplied(Cause::Canceled));
 
@@ -32,7 +32,8 @@ fn request_that_waits_for_a_retry_is_not_sent_again() {
     h.exchange(2, &["INCR a"], "-LOADING x\r\n");
     h.submit(request("DECR a"));
     h.client.cancel(h.now, id);
-    assert_eq!(h.results(), [NOT_APPLIED]);
+    let cause = Cause::Rejected(address(2), "LOADING x".into());
+    assert_eq!(h.results(), [Err(Error::NotApplied(cause))]);
     h.wait();
     assert_eq!(h.sent(2), ["DECR a"]);
 }

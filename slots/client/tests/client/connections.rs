@@ -126,6 +126,24 @@ fn invalid_or_oversized_reply_closes_the_connection() {
 }
 
 #[test]
+fn read_with_an_oversized_reply_is_not_repeated_but_the_next_read_is() {
+    let mut h = Harness::with(|config| config.max_reply_bytes = 1000);
+    h.submit(request("GET a"));
+    h.submit(request("GET d"));
+    h.exchange(
+        2,
+        &["GET a", "GET d"],
+        &format!("$9999\r\n{}", "x".repeat(2000)),
+    );
+    assert!(matches!(
+        h.results()[..],
+        [Err(Error::NotApplied(Cause::BadReply(..)))]
+    ));
+    h.wait();
+    assert_eq!(h.sent(2), ["GET d"]);
+}
+
+#[test]
 fn reply_that_arrives_before_its_request_is_written_is_not_delivered() {
     let mut h = Harness::new();
     h.submit(request("INCR a"));
@@ -169,6 +187,7 @@ fn commands_that_would_corrupt_a_shared_connection_are_never_sent() {
         &["multi"][..],
         &["SELECT", "1"],
         &["Client", "reply", "off"],
+        &["SCRIPT", "debug", "yes"],
         &["SUBSCRIBE", "a"],
         &[],
     ] {
@@ -178,7 +197,7 @@ fn commands_that_would_corrupt_a_shared_connection_are_never_sent() {
     assert_eq!(h.sent(1), [""; 0]);
     assert_eq!(
         h.results(),
-        vec![Err(Error::NotApplied(Cause::Unsupported)); 10]
+        vec![Err(Error::NotApplied(Cause::Unsupported)); 12]
     );
 }
 
