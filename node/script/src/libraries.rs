@@ -7,13 +7,13 @@ use std::sync::Arc;
 
 use mlua::{RegistryKey, Value};
 
-use crate::api::text_of;
-use crate::execution::{Execution, NoHost, StartError};
+use crate::engine::api::text_of;
+use crate::engine::execution::{Execution, NoHost, StartError};
+use crate::engine::register::{BAD_NAME, Registered, Registering, is_valid_name};
+use crate::engine::vm::{Compiled, Completion, LazyVm, Purpose, Vm};
 use crate::host::{ScriptHost, Tick};
-use crate::register::{BAD_NAME, Registered, Registering, is_valid_name};
 use crate::run::{Run, finish};
 use crate::shebang::{ScriptFlags, of_library};
-use crate::vm::{Compiled, Completion, LazyVm, Purpose, Vm};
 
 /// Estimated memory of a function in addition to its name and description, in bytes.
 const FUNCTION_OVERHEAD: usize = 40;

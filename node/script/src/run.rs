@@ -3,10 +3,10 @@
 use mlua::{Table, Value};
 use shoal_resp::{ReplyWriter, Version};
 
-use crate::execution::Finished;
-use crate::raise::with_code;
-use crate::return_value::{ReplyEncoder, until_nul};
-use crate::vm::{Completion, Vm};
+use crate::engine::execution::Finished;
+use crate::engine::raise::with_code;
+use crate::engine::return_value::{ReplyEncoder, until_nul};
+use crate::engine::vm::{Completion, Vm};
 
 /// The input of a script or function call.
 #[derive(Clone, Copy, Debug)]
@@ -47,7 +47,8 @@ pub(crate) fn finish(
         }
         Completion::Failed(Value::Table(table)) => write_script_error(name, &table, version, out),
         Completion::Failed(other) => {
-            let text = crate::api::text_of(&other).unwrap_or_else(|| b"execution failure".to_vec());
+            let text = crate::engine::api::text_of(&other)
+                .unwrap_or_else(|| b"execution failure".to_vec());
             Ok(write_internal_error(name, &text, version, out))
         }
     });
@@ -72,7 +73,7 @@ fn write_script_error(
 ) -> mlua::Result<bool> {
     let field = |field: &str| -> mlua::Result<Option<Vec<u8>>> {
         let value: Value = table.get(field)?;
-        Ok(crate::api::text_of(&value))
+        Ok(crate::engine::api::text_of(&value))
     };
     let text = field("err")?.unwrap_or_else(|| b"ERR unknown error".to_vec());
     let mut text = until_nul(&text).to_vec();

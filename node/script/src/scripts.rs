@@ -8,10 +8,10 @@ use std::sync::Arc;
 
 use mlua::RegistryKey;
 
-use crate::execution::{Execution, StartError};
+use crate::engine::execution::{Execution, StartError};
+use crate::engine::vm::{Compiled, LazyVm, Purpose, Vm};
 use crate::run::{Run, finish};
 use crate::shebang::{ScriptFlags, of_script};
-use crate::vm::{Compiled, LazyVm, Purpose, Vm};
 
 /// Estimated memory of a cached script in addition to its source, in bytes.
 const OVERHEAD: usize = 128;

@@ -3,7 +3,7 @@
 use mlua::{Lua, Result, Table};
 
 use super::arguments::{number, return_number, return_text};
-use crate::stack::{Outcome, Stack, library_function};
+use crate::engine::stack::{Outcome, Stack, library_function};
 
 pub(super) fn library(lua: &Lua) -> Result<Table> {
     let table = lua.create_table()?;

@@ -6,8 +6,8 @@ mod unpack;
 use mlua::{Lua, Result, Table};
 
 use super::arguments::{bad_argument, fail, integer_or, number, return_text, string};
-use crate::return_value::truncate_to_i64;
-use crate::stack::{Outcome, Stack, library_function};
+use crate::engine::return_value::truncate_to_i64;
+use crate::engine::stack::{Outcome, Stack, library_function};
 
 pub(super) fn library(lua: &Lua) -> Result<Table> {
     let table = lua.create_table()?;

@@ -21,7 +21,7 @@ use std::rc::Rc;
 use mlua::ffi::{self, lua_Alloc, lua_State};
 use mlua::{FromLuaMulti, Function, IntoLuaMulti, Lua, Result};
 
-use crate::stack::main_state;
+use crate::engine::stack::main_state;
 
 /// Bytes of system memory that must remain available after a Lua allocation.
 const RESERVE: usize = 4 * 1024 * 1024;
@@ -35,7 +35,7 @@ enum Runner {
     Lua,
     /// A Rust callback invoked through mlua.
     Callback,
-    /// Rust code that uses the [Lua stack](crate::stack) directly. Allocations by such code never
+    /// Rust code that uses the [Lua stack](crate::engine::stack) directly. Allocations by such code never
     /// fail, even above the memory limit, because no `pcall` would catch the resulting Lua error.
     Unguarded,
     /// `Unguarded` code that has exceeded the memory limit. Its allocations still succeed, so the

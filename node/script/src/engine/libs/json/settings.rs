@@ -5,8 +5,8 @@ use std::rc::Rc;
 
 use mlua::{Lua, Result, Table};
 
-use crate::libs::arguments::{bad_argument, integer_or, string};
-use crate::stack::{Item, Outcome, Stack, library_function};
+use crate::engine::libs::arguments::{bad_argument, integer_or, string};
+use crate::engine::stack::{Item, Outcome, Stack, library_function};
 
 /// The policy for encoding NaN and infinity, which JSON cannot represent.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]

@@ -1,8 +1,8 @@
 //! Conversion of a command's RESP reply to a Lua value.
 
-use crate::memory::{has_room, is_over_limit};
-use crate::raise::with_code;
-use crate::stack::{Stack, TABLE_LEN_MAX};
+use crate::engine::memory::{has_room, is_over_limit};
+use crate::engine::raise::with_code;
+use crate::engine::stack::{Stack, TABLE_LEN_MAX};
 
 /// Maximum nesting depth of a reply. No command comes close to this.
 const DEPTH_MAX: usize = 64;

@@ -4,14 +4,14 @@ use std::rc::Rc;
 
 use mlua::{Lua, RegistryKey};
 
-use crate::api::Operation;
-use crate::arguments::Request;
+use crate::engine::api::Operation;
+use crate::engine::arguments::Request;
+use crate::engine::host_link::{CallOptions, HostLink};
+use crate::engine::raise::with_code;
+use crate::engine::reply::{NoMemory, ReplyDecoder, push_error};
+use crate::engine::stack::{Item, Raise, Stack, scoped_function};
+use crate::engine::vm::Shared;
 use crate::host::{LogLevel, Tick};
-use crate::host_link::{CallOptions, HostLink};
-use crate::raise::with_code;
-use crate::reply::{NoMemory, ReplyDecoder, push_error};
-use crate::stack::{Item, Raise, Stack, scoped_function};
-use crate::vm::Shared;
 
 /// Maximum capacity of the reply buffer that is retained between commands, in bytes.
 const RETAINED_CAPACITY: usize = 64 * 1024;

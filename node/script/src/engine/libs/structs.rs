@@ -6,8 +6,8 @@ use super::arguments::{
     bad_argument, check_growth, fail, integer_or, return_number, return_text, string, to_number,
     to_string, wrong_type,
 };
-use crate::return_value::truncate_to_i64;
-use crate::stack::{Failure, Item, Outcome, Stack, library_function};
+use crate::engine::return_value::truncate_to_i64;
+use crate::engine::stack::{Failure, Item, Outcome, Stack, library_function};
 
 /// Maximum size of an integer in a format string, in bytes.
 const INTEGER_MAX: usize = 32;

@@ -3,8 +3,8 @@
 use super::ARRAY_MARK;
 use super::settings::Settings;
 use super::token::{Token, Tokens};
-use crate::libs::arguments::{check_growth, fail};
-use crate::stack::{Failure, Outcome, Stack};
+use crate::engine::libs::arguments::{check_growth, fail};
+use crate::engine::stack::{Failure, Outcome, Stack};
 
 /// Hard limit on nesting, regardless of `decode_max_depth`, because the parser is recursive. Each
 /// level also takes two of the 8000 values that fit on the Lua stack.

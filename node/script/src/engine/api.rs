@@ -7,15 +7,15 @@ use mlua::{LightUserData, Lua, MultiValue, Result, Table, Value};
 use sha1::{Digest, Sha1};
 use shoal_resp::Version;
 
-use crate::memory::function;
-use crate::raise::{
+use crate::engine::memory::function;
+use crate::engine::raise::{
     bad_argument, error_table, fail, fail_reply, unwrap_error, with_code, wrong_type,
 };
-use crate::random::Random;
-use crate::register;
-use crate::return_value::truncate_to_i64;
-use crate::stack::Item;
-use crate::vm::{Purpose, RunState, Shared};
+use crate::engine::random::Random;
+use crate::engine::register;
+use crate::engine::return_value::truncate_to_i64;
+use crate::engine::stack::Item;
+use crate::engine::vm::{Purpose, RunState, Shared};
 
 /// Maximum size in bytes of the source that a script may pass to `load` or `loadstring`. A larger
 /// source could overflow counters in Lua's parser.

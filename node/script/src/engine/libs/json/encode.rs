@@ -2,9 +2,9 @@
 
 use super::ARRAY_MARK;
 use super::settings::{Invalid, Settings};
-use crate::libs::arguments::fail;
-use crate::numbers::push_general;
-use crate::stack::{Failure, Item, Outcome, Stack};
+use crate::engine::libs::arguments::fail;
+use crate::engine::numbers::push_general;
+use crate::engine::stack::{Failure, Item, Outcome, Stack};
 
 /// Hard limit on nesting, regardless of `encode_max_depth`, because the encoder is recursive. Each
 /// level also takes two of the 8000 values that fit on the Lua stack.

@@ -14,8 +14,8 @@ use std::rc::Rc;
 use mlua::{Lua, Result, Table, Value};
 
 use super::arguments::{bad_argument, return_text, string};
-use crate::memory::function;
-use crate::stack::{Outcome, Stack, library_function};
+use crate::engine::memory::function;
+use crate::engine::stack::{Outcome, Stack, library_function};
 use settings::Settings;
 
 /// The metatable field that makes `cjson.encode` write a table as an array, even if it is empty.

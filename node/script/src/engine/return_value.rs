@@ -6,8 +6,8 @@
 use mlua::{Function, Result, Table, Value};
 use shoal_resp::{ReplyWriter, Version};
 
-use crate::api::plain_number;
-use crate::stack::{Item, Outcome, Stack};
+use crate::engine::api::plain_number;
+use crate::engine::stack::{Item, Outcome, Stack};
 
 /// Maximum nesting depth of tables, close to the depth at which Redis runs out of Lua stack.
 const DEPTH_MAX: usize = 7_900;

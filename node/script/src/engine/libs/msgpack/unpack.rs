@@ -1,7 +1,7 @@
 //! The MessagePack decoder.
 
-use crate::libs::arguments::{check_growth, fail};
-use crate::stack::{Failure, Item, Outcome, Stack};
+use crate::engine::libs::arguments::{check_growth, fail};
+use crate::engine::stack::{Failure, Item, Outcome, Stack};
 
 /// Maximum nesting depth, which bounds the recursion of the decoder.
 const DEPTH_MAX: usize = 1_000;

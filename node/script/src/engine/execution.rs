@@ -18,15 +18,15 @@ use corosensei::{Coroutine, CoroutineResult, Yielder};
 use mlua::{Lua, RegistryKey};
 use shoal_resp::{Args, ReplyWriter, Version};
 
-use crate::arguments::Request;
+use crate::engine::arguments::Request;
+use crate::engine::host_link::{CallOptions, HostLink};
+use crate::engine::invoke::with_host;
+use crate::engine::memory::Running;
+use crate::engine::raise::with_code;
+use crate::engine::thread_bound::ThreadBound;
+use crate::engine::vm::Shared;
 use crate::host::{HostCall, LogLevel, Refused, ScriptHost, Tick};
-use crate::host_link::{CallOptions, HostLink};
-use crate::invoke::with_host;
-use crate::memory::Running;
-use crate::raise::with_code;
 use crate::run::Outcome;
-use crate::thread_bound::ThreadBound;
-use crate::vm::Shared;
 
 /// Size of a script's coroutine stack, in bytes. The stack must be large: an unoptimized build
 /// needs about 10 MiB for the most deeply nested MessagePack value that is accepted. Only the pages

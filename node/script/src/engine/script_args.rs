@@ -1,7 +1,7 @@
 //! A buffer that holds a script's keys and arguments until the script begins to run.
 
+use crate::engine::stack::Stack;
 use crate::run::Run;
-use crate::stack::Stack;
 
 /// Maximum buffer capacity that is retained between scripts, in bytes.
 const RETAINED_CAPACITY: usize = 16 * 1024;

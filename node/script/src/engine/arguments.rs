@@ -2,7 +2,7 @@
 
 use shoal_resp::{ArgRange, Args, ReplyWriter, Version, push_double};
 
-use crate::stack::Item;
+use crate::engine::stack::Item;
 
 /// Largest magnitude that is formatted as a plain integer. Larger numbers may get an exponent.
 const INTEGER_MAX: f64 = (1_u64 << 62) as f64;

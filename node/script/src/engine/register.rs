@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use mlua::{Lua, MultiValue, RegistryKey, Result, Table, Value};
 
-use crate::api::text_of;
-use crate::raise::fail_reply;
+use crate::engine::api::text_of;
+use crate::engine::raise::fail_reply;
+use crate::engine::vm::Shared;
 use crate::shebang::ScriptFlags;
-use crate::vm::Shared;
 
 /// The functions of the library that is being loaded.
 #[derive(Debug, Default)]

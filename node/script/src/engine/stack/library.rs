@@ -8,7 +8,7 @@ use mlua::ffi::{self, lua_State};
 use mlua::{Function, Lua};
 
 use super::{Item, Stack, read};
-use crate::memory::{Running, is_over_limit};
+use crate::engine::memory::{Running, is_over_limit};
 
 /// The error of a library function, which the script receives as a string.
 #[derive(Clone, Debug, Eq, PartialEq)]

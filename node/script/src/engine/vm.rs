@@ -10,20 +10,20 @@ use mlua::{
 };
 use shoal_resp::{ReplyWriter, Version};
 
-use crate::api;
-use crate::entry::{Entry, ScriptEntry, no_memory};
-use crate::execution::{Execution, Finished, StartError, Workers};
-use crate::host_link::HostLink;
-use crate::invoke::with_host;
-use crate::libs;
-use crate::memory::{Memory, Running, is_over_limit};
-use crate::raise::fail_reply;
-use crate::register::Registering;
-use crate::return_value::encode_plain_array;
+use crate::engine::api;
+use crate::engine::entry::{Entry, ScriptEntry, no_memory};
+use crate::engine::execution::{Execution, Finished, StartError, Workers};
+use crate::engine::host_link::HostLink;
+use crate::engine::invoke::with_host;
+use crate::engine::libs;
+use crate::engine::memory::{Memory, Running, is_over_limit};
+use crate::engine::raise::fail_reply;
+use crate::engine::register::Registering;
+use crate::engine::return_value::encode_plain_array;
+use crate::engine::script_args::ScriptArgs;
+use crate::engine::stack::{Item, MainStack, Stack};
+use crate::engine::thread_bound::ThreadBound;
 use crate::run::Run;
-use crate::script_args::ScriptArgs;
-use crate::stack::{Item, MainStack, Stack};
-use crate::thread_bound::ThreadBound;
 
 /// Number of Lua instructions between calls to the host's `tick`.
 const INSTRUCTIONS_PER_TICK: u32 = 100_000;

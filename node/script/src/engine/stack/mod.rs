@@ -20,7 +20,7 @@ use core::{ptr, slice};
 use mlua::ffi::{self, lua_State};
 use mlua::{Function, Lua, RegistryKey, Result};
 
-use crate::memory::Running;
+use crate::engine::memory::Running;
 pub(crate) use library::{Failure, Outcome, library_function};
 
 /// Lua raises an error when a table has more entries than this.

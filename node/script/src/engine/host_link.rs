@@ -8,7 +8,7 @@ use core::time::Duration;
 
 use shoal_resp::Version;
 
-use crate::arguments::Request;
+use crate::engine::arguments::Request;
 use crate::host::{HostCall, LogLevel, Refused, ScriptHost, Tick};
 
 #[derive(Clone, Copy)]

@@ -1,7 +1,7 @@
 //! The MessagePack encoder.
 
-use crate::libs::arguments::exact_integer;
-use crate::stack::{Failure, Item, Outcome, Stack};
+use crate::engine::libs::arguments::exact_integer;
+use crate::engine::stack::{Failure, Item, Outcome, Stack};
 
 /// Nesting depth beyond which tables are encoded as nil, so that cyclic tables terminate.
 const DEPTH_MAX: usize = 16;

@@ -1,10 +1,10 @@
 //! Argument checks and results of library functions, like Lua's `luaL_check*` helpers.
 
-use crate::api::parse_number;
-use crate::memory::is_over_limit;
-use crate::numbers::push_general;
-use crate::return_value::truncate_to_i64;
-use crate::stack::{Failure, Item, Outcome, Stack, TABLE_LEN_MAX};
+use crate::engine::api::parse_number;
+use crate::engine::memory::is_over_limit;
+use crate::engine::numbers::push_general;
+use crate::engine::return_value::truncate_to_i64;
+use crate::engine::stack::{Failure, Item, Outcome, Stack, TABLE_LEN_MAX};
 
 pub(super) fn fail(text: &str) -> Failure {
     Failure::Located(text.to_owned())

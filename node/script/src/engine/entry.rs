@@ -5,9 +5,9 @@ use std::rc::{Rc, Weak};
 
 use mlua::{RegistryKey, Result, Table};
 
-use crate::memory::is_over_limit;
-use crate::script_args::ScriptArgs;
-use crate::stack::{Item, Stack};
+use crate::engine::memory::is_over_limit;
+use crate::engine::script_args::ScriptArgs;
+use crate::engine::stack::{Item, Stack};
 
 /// A calling convention for entering Lua.
 #[derive(Debug)]
