@@ -1,9 +1,15 @@
 //! Builds Lua 5.1 from the `lua-src` crate, customized by the header `lua/strings.h`.
 
-use std::env;
-use std::path::Path;
-
+#[cfg(not(feature = "lua"))]
 fn main() {
+    println!("cargo::rerun-if-changed=build.rs");
+}
+
+#[cfg(feature = "lua")]
+fn main() {
+    use std::env;
+    use std::path::Path;
+
     println!("cargo::rerun-if-changed=build.rs");
     println!("cargo::rerun-if-changed=lua");
     let target = env::var("TARGET").unwrap_or_default();
@@ -33,7 +39,10 @@ fn main() {
     }
 }
 
+#[cfg(feature = "lua")]
 fn prepend_env(name: &str, separator: &str, item: &str) {
+    use std::env;
+
     let value = match env::var(name) {
         Ok(others) if !others.is_empty() => format!("{item}{separator}{others}"),
         _ => item.to_owned(),

@@ -2,6 +2,8 @@
 #![deny(unsafe_code)]
 
 mod compat;
+mod digest;
+#[cfg_attr(not(feature = "lua"), path = "no_engine.rs")]
 mod engine;
 mod host;
 mod libraries;
@@ -11,11 +13,11 @@ mod shebang;
 
 #[expect(deprecated, reason = "re-exported for compatibility")]
 pub use compat::ScriptLogLevel;
-pub use engine::api::sha1_hex;
-pub use engine::execution::{Execution, Finished, ParkedExecution, StartError};
+pub use digest::sha1_hex;
+pub use engine::{Execution, ParkedExecution};
 pub use host::{HostCall, LogLevel, Refused, ScriptHost, Tick};
 pub use libraries::{Function, Libraries, Library, LoadLibraryError};
-pub use run::{Outcome, Run};
+pub use run::{Finished, Outcome, Run, StartError};
 pub use scripts::{CompileError, Scripts};
 pub use shebang::ScriptFlags;
 

@@ -2,18 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::rc::Rc;
 use std::sync::Arc;
 
-use mlua::{RegistryKey, Value};
-
-use crate::engine::api::text_of;
-use crate::engine::execution::{Execution, NoHost, StartError};
-use crate::engine::register::{BAD_NAME, Registered, Registering, is_valid_name};
-use crate::engine::vm::{Compiled, Completion, LazyVm, Purpose, Vm};
-use crate::host::{ScriptHost, Tick};
-use crate::run::{Run, finish};
-use crate::shebang::{ScriptFlags, of_library};
+use crate::engine::{self, Compiled, Execution, LazyVm};
+use crate::host::ScriptHost;
+use crate::run::{Run, StartError};
+use crate::shebang::{BAD_NAME, ScriptFlags, is_valid_name, of_library};
 
 /// Estimated memory of a function in addition to its name and description, in bytes.
 const FUNCTION_OVERHEAD: usize = 40;
@@ -38,7 +32,7 @@ pub struct Library {
     pub name: Vec<u8>,
     /// The source code, including the shebang line.
     pub source: Vec<u8>,
-    /// The registered functions, keyed by name.
+    /// The registered functions, keyed by name. Empty without the `lua` feature.
     pub functions: BTreeMap<Vec<u8>, Function>,
 }
 
@@ -49,7 +43,7 @@ pub struct Function {
     pub description: Option<Vec<u8>>,
     /// The flags passed to `redis.register_function`.
     pub flags: ScriptFlags,
-    callee: Compiled,
+    pub(crate) callee: Compiled,
 }
 
 /// An error loading a library. Holds the message, without an error code.
@@ -87,6 +81,9 @@ impl Libraries {
     }
 
     /// Loads a library and returns its name.
+    ///
+    /// Without the `lua` feature, only the shebang is checked. The library is stored with its
+    /// source, and has no functions.
     ///
     /// # Errors
     /// Returns [`LoadLibraryError`] and changes nothing if the library is invalid or a name is
@@ -130,85 +127,12 @@ impl Libraries {
         if !replace && self.libraries.contains_key(&head.name) {
             return Err(already_exists("Library '", &head.name, "'"));
         }
-        let functions = self.register(host, head.code)?;
-        if functions.is_empty() {
-            return Err(LoadLibraryError(b"No functions registered".to_vec()));
-        }
-        let function = |(name, registered): (Vec<u8>, Registered)| {
-            let function = Function {
-                description: registered.description,
-                flags: registered.flags,
-                callee: Compiled::new(registered.callback),
-            };
-            (name, function)
-        };
+        let functions = engine::load_library(&self.vm, host, head.code);
         Ok(Library {
             name: head.name,
             source: source.to_vec(),
-            functions: functions.into_iter().map(function).collect(),
+            functions: functions.map_err(LoadLibraryError)?,
         })
-    }
-
-    fn register(
-        &self,
-        mut host: &mut dyn ScriptHost,
-        code: &[u8],
-    ) -> Result<BTreeMap<Vec<u8>, Registered>, LoadLibraryError> {
-        let vm = self
-            .vm
-            .get_or_create(Purpose::Functions)
-            .map_err(|message| load_error("compiling function", &message))?;
-        let chunk = vm
-            .compile("@user_function", code)
-            .map_err(|message| load_error("compiling function", &message))?;
-        *vm.shared().registering.borrow_mut() = Some(Registering::default());
-        let ended = vm.load(&mut host, chunk);
-        let registered = vm
-            .shared()
-            .registering
-            .borrow_mut()
-            .take()
-            .unwrap_or_default();
-        let failed = |message: &[u8]| Err(load_error("registering functions", message));
-        match ended {
-            Ok(Completion::Replied(_) | Completion::Returned(_)) => {}
-            Ok(Completion::Failed(Value::Table(error))) => {
-                let text: Value = error.get("err").unwrap_or(Value::Nil);
-                return failed(&text_of(&text).unwrap_or_default());
-            }
-            Ok(Completion::Failed(other)) => {
-                let text = text_of(&other).unwrap_or_default();
-                return failed(&[b"ERR ", &text[..]].concat());
-            }
-            Err(error) => return failed(error.to_string().as_bytes()),
-        }
-        Ok(registered.functions)
-    }
-
-    /// Returns this thread's Lua state and the registry key of the compiled `function`. If the
-    /// function was compiled in a different Lua state, first loads `library` again in this thread's
-    /// state.
-    fn resolve(
-        &self,
-        library: &Library,
-        function: &Function,
-    ) -> Result<(Rc<Vm>, Arc<RegistryKey>), Vec<u8>> {
-        let vm = self.vm.get_or_create(Purpose::Functions)?;
-        if let Some(callee) = function.callee.get(&vm) {
-            return Ok((vm, callee));
-        }
-        let code = of_library(&library.source)?.code;
-        let registered = self.register(&mut NoHost(Tick::Continue), code);
-        for (name, registered) in registered.map_err(|error| error.0)? {
-            if let Some(function) = library.functions.get(&name) {
-                function.callee.set(registered.callback);
-            }
-        }
-        let callee = function.callee.get(&vm);
-        Ok((
-            vm,
-            callee.ok_or("Function was not registered when its library was reloaded")?,
-        ))
     }
 
     fn link(&mut self, library: Arc<Library>) {
@@ -276,7 +200,7 @@ impl Libraries {
         // Create the Lua state before cloning `vm`. The state is created lazily, so `self` and the
         // new value would otherwise each create their own. They must share one, because a function
         // can run only in the state that compiled it.
-        let _ = self.vm.get_or_create(Purpose::Functions);
+        engine::create_function_state(&self.vm);
         Self {
             vm: self.vm.clone(),
             ..Self::default()
@@ -321,13 +245,13 @@ impl Libraries {
     pub fn start(&self, name: &[u8], run: &Run<'_>) -> Option<Result<Execution, StartError>> {
         let library = self.functions.get(&name.to_ascii_lowercase())?;
         let (name, function) = library.function(name)?;
-        let (name, version) = (name.to_vec(), run.version);
-        Some(match self.resolve(library, function) {
-            Ok((vm, callee)) => vm.start(callee, run, move |vm, ended| {
-                finish(vm, &name, version, ended)
-            }),
-            Err(message) => Err(StartError::of(&message)),
-        })
+        Some(engine::start_function(
+            &self.vm,
+            library,
+            name,
+            &function.callee,
+            run,
+        ))
     }
 
     /// Keeps the coroutine stack of a finished execution for reuse by the next function.
@@ -369,8 +293,4 @@ impl Library {
 fn already_exists(what: &str, name: &[u8], after: &str) -> LoadLibraryError {
     let text = [what.as_bytes(), name, after.as_bytes(), b" already exists"].concat();
     LoadLibraryError(text)
-}
-
-fn load_error(doing: &str, message: &[u8]) -> LoadLibraryError {
-    LoadLibraryError([b"Error ", doing.as_bytes(), b": ", message].concat())
 }

@@ -3,14 +3,9 @@
 use core::cell::Cell;
 use std::collections::BTreeMap;
 use std::fmt;
-use std::rc::Rc;
-use std::sync::Arc;
 
-use mlua::RegistryKey;
-
-use crate::engine::execution::{Execution, StartError};
-use crate::engine::vm::{Compiled, LazyVm, Purpose, Vm};
-use crate::run::{Run, finish};
+use crate::engine::{self, Compiled, Execution, LazyVm};
+use crate::run::{Run, StartError};
 use crate::shebang::{ScriptFlags, of_script};
 
 /// Estimated memory of a cached script in addition to its source, in bytes.
@@ -168,10 +163,8 @@ impl Scripts {
             }
         }
         self.eviction_queue.extend(running);
-        if evicted > 0
-            && let Some(vm) = self.vm.get()
-        {
-            vm.release_dropped();
+        if evicted > 0 {
+            engine::release_dropped(&self.vm);
         }
         evicted
     }
@@ -188,14 +181,13 @@ impl Scripts {
         queued_at: Option<u64>,
     ) -> Result<(), CompileError> {
         let (flags, code) = of_script(text).map_err(CompileError)?;
-        let vm = self.vm.get_or_create(Purpose::Scripts);
-        let function = vm.and_then(|vm| compile(&vm, code)).map_err(|message| {
+        let function = engine::compile_script(&self.vm, code).map_err(|message| {
             CompileError([b"Error compiling script (new function): ", &message[..]].concat())
         })?;
         self.bytes += text.len() + OVERHEAD;
         let text = text.into();
         let script = Script {
-            function: Compiled::new(function),
+            function,
             flags,
             text,
             used_at: Cell::new(self.uses.get()),
@@ -203,19 +195,6 @@ impl Scripts {
         };
         self.cache.insert(sha, script);
         Ok(())
-    }
-
-    /// Returns this thread's Lua state and the compiled function of `script`. Compiles the script
-    /// again if it was compiled in another Lua state.
-    fn function(&self, script: &Script) -> Result<(Rc<Vm>, Arc<RegistryKey>), Vec<u8>> {
-        let vm = self.vm.get_or_create(Purpose::Scripts)?;
-        let function = match script.function.get(&vm) {
-            Some(function) => function,
-            None => script
-                .function
-                .set(compile(&vm, of_script(&script.text)?.1)?),
-        };
-        Ok((vm, function))
     }
 
     /// Creates an execution of a cached script, which runs when resumed. Returns `None` if the
@@ -226,13 +205,13 @@ impl Scripts {
     pub fn start(&self, sha: &[u8; 40], run: &Run<'_>) -> Option<Result<Execution, StartError>> {
         let script = self.cache.get(sha)?;
         script.used_at.set(self.next_use());
-        let (sha, version) = (*sha, run.version);
-        Some(match self.function(script) {
-            Ok((vm, function)) => vm.start(function, run, move |vm, ended| {
-                finish(vm, &sha, version, ended)
-            }),
-            Err(message) => Err(StartError::of(&message)),
-        })
+        Some(engine::start_script(
+            &self.vm,
+            &script.function,
+            &script.text,
+            *sha,
+            run,
+        ))
     }
 
     /// Keeps the coroutine stack of a finished execution for reuse by the next script.
@@ -272,10 +251,4 @@ impl Scripts {
     pub fn lua_memory(&self) -> usize {
         self.vm.memory()
     }
-}
-
-fn compile(vm: &Vm, code: &[u8]) -> Result<RegistryKey, Vec<u8>> {
-    let function = vm.compile("@user_script", code)?;
-    vm.keep(function)
-        .map_err(|error| error.to_string().into_bytes())
 }

@@ -113,6 +113,14 @@ pub(crate) fn of_library(source: &[u8]) -> Result<LibraryHead<'_>, Vec<u8>> {
     Ok(LibraryHead { engine, name, code })
 }
 
+pub(crate) const BAD_NAME: &str = "Library names can only contain letters, numbers, or underscores(_) and must be at \
+     least one character long";
+
+pub(crate) fn is_valid_name(name: &[u8]) -> bool {
+    let plain = |byte: &u8| byte.is_ascii_alphanumeric() || *byte == b'_';
+    !name.is_empty() && name.iter().all(plain)
+}
+
 /// Splits `body` into the shebang line and the rest. Returns `None` if there is no `#!`.
 #[allow(clippy::type_complexity, reason = "two slices and an error")]
 fn split<'a>(body: &'a [u8], invalid: &str) -> Result<Option<(&'a [u8], &'a [u8])>, Vec<u8>> {

@@ -4,9 +4,9 @@ use core::cell::Cell;
 use std::rc::Rc;
 
 use mlua::{LightUserData, Lua, MultiValue, Result, Table, Value};
-use sha1::{Digest, Sha1};
 use shoal_resp::Version;
 
+use crate::digest::sha1_hex;
 use crate::engine::memory::function;
 use crate::engine::raise::{
     bad_argument, error_table, fail, fail_reply, unwrap_error, with_code, wrong_type,
@@ -345,19 +345,4 @@ fn only_string(args: &MultiValue) -> Option<Vec<u8>> {
         (1, Some(Value::String(text))) => Some(text.as_bytes().to_vec()),
         _ => None,
     }
-}
-
-/// Returns the SHA1 digest of `text` as 40 lowercase hexadecimal digits.
-#[must_use]
-pub fn sha1_hex(text: &[u8]) -> [u8; 40] {
-    const DIGITS: &[u8; 16] = b"0123456789abcdef";
-    let digest = Sha1::digest(text);
-    let mut hex = [b'0'; 40];
-    for (pair, byte) in hex.chunks_exact_mut(2).zip(digest) {
-        if let [high, low] = pair {
-            *high = *DIGITS.get(usize::from(byte >> 4)).unwrap_or(&b'0');
-            *low = *DIGITS.get(usize::from(byte & 15)).unwrap_or(&b'0');
-        }
-    }
-    hex
 }

@@ -26,7 +26,7 @@ use crate::engine::raise::with_code;
 use crate::engine::thread_bound::ThreadBound;
 use crate::engine::vm::Shared;
 use crate::host::{HostCall, LogLevel, Refused, ScriptHost, Tick};
-use crate::run::Outcome;
+use crate::run::{Finished, Outcome};
 
 /// Size of a script's coroutine stack, in bytes. The stack must be large: an unoptimized build
 /// needs about 10 MiB for the most deeply nested MessagePack value that is accepted. Only the pages
@@ -67,26 +67,6 @@ enum HostResponse {
     },
     Tick(Tick),
     Clock(Duration),
-}
-
-/// The result of a finished script.
-#[derive(Debug)]
-pub struct Finished {
-    /// The RESP-encoded reply for the client.
-    pub reply: Vec<u8>,
-    /// Whether the reply is an error that `INFO errorstats` has already counted.
-    pub outcome: Outcome,
-}
-
-/// An error starting a script: memory ran out, or reloading it on another thread failed.
-#[derive(Clone, Debug, Eq, PartialEq, thiserror::Error)]
-#[error("{0}")]
-pub struct StartError(pub String);
-
-impl StartError {
-    pub(crate) fn of(message: &[u8]) -> Self {
-        Self(String::from_utf8_lossy(message).into_owned())
-    }
 }
 
 /// The error, if any, that prevented a script coroutine from starting.
@@ -216,7 +196,7 @@ impl Execution {
     pub fn resume(&mut self, host: &mut dyn ScriptHost) -> Option<Finished> {
         if !self.can_run() {
             let busy = mlua::Error::runtime("another script is running");
-            return (!self.is_running).then(|| Finished::start_failed(Some(busy)));
+            return (!self.is_running).then(|| start_failed(Some(busy)));
         }
         let mut answer = core::mem::replace(&mut self.pending, HostResponse::Nothing);
         let worker = self.worker.as_mut()?;
@@ -233,7 +213,7 @@ impl Execution {
                 CoroutineResult::Yield(host_request) => host_request,
                 CoroutineResult::Return(failure) => {
                     self.is_running = false;
-                    return Some(Finished::start_failed(failure));
+                    return Some(start_failed(failure));
                 }
             };
             answer = match host_request {
@@ -292,15 +272,14 @@ impl Execution {
     }
 }
 
-impl Finished {
-    fn start_failed(failure: Failure) -> Self {
-        let text = failure.map_or_else(String::new, |error| error.to_string());
-        let mut reply = Vec::new();
-        ReplyWriter::new(&mut reply, Version::Resp2).error_bytes(&with_code(text.as_bytes()));
-        Self {
-            reply,
-            outcome: Outcome::default(),
-        }
+/// Returns the result of a script whose coroutine could not start.
+fn start_failed(failure: Failure) -> Finished {
+    let text = failure.map_or_else(String::new, |error| error.to_string());
+    let mut reply = Vec::new();
+    ReplyWriter::new(&mut reply, Version::Resp2).error_bytes(&with_code(text.as_bytes()));
+    Finished {
+        reply,
+        outcome: Outcome::default(),
     }
 }
 

@@ -1,20 +1,30 @@
 //! The Lua engine: the interpreter, its sandbox, and the `redis` API.
+//!
+//! Without the `lua` feature, `no_engine.rs` provides the items that this module exports.
 
-pub(crate) mod api;
+mod api;
 mod arguments;
 mod entry;
-pub(crate) mod execution;
+mod execution;
+mod finish;
+mod functions;
 mod host_link;
 mod invoke;
 mod libs;
 mod memory;
 mod numbers;
-pub(crate) mod raise;
+mod raise;
 mod random;
-pub(crate) mod register;
+mod register;
 mod reply;
-pub(crate) mod return_value;
+mod return_value;
 mod script_args;
+mod scripts;
 mod stack;
 mod thread_bound;
-pub(crate) mod vm;
+mod vm;
+
+pub use execution::{Execution, ParkedExecution};
+pub(crate) use functions::{create_function_state, load_library, start_function};
+pub(crate) use scripts::{compile_script, release_dropped, start_script};
+pub(crate) use vm::{Compiled, LazyVm};

@@ -7,7 +7,7 @@ use mlua::{Lua, MultiValue, RegistryKey, Result, Table, Value};
 use crate::engine::api::text_of;
 use crate::engine::raise::fail_reply;
 use crate::engine::vm::Shared;
-use crate::shebang::ScriptFlags;
+use crate::shebang::{BAD_NAME, ScriptFlags, is_valid_name};
 
 /// The functions of the library that is being loaded.
 #[derive(Debug, Default)]
@@ -21,14 +21,6 @@ pub(crate) struct Registered {
     pub(crate) callback: RegistryKey,
     pub(crate) description: Option<Vec<u8>>,
     pub(crate) flags: ScriptFlags,
-}
-
-pub(crate) const BAD_NAME: &str = "Library names can only contain letters, numbers, or underscores(_) and must be at \
-     least one character long";
-
-pub(crate) fn is_valid_name(name: &[u8]) -> bool {
-    let plain = |byte: &u8| byte.is_ascii_alphanumeric() || *byte == b'_';
-    !name.is_empty() && name.iter().all(plain)
 }
 
 /// Implements `redis.register_function`, with `(name, callback)` or a table of named arguments.

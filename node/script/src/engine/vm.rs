@@ -12,7 +12,7 @@ use shoal_resp::{ReplyWriter, Version};
 
 use crate::engine::api;
 use crate::engine::entry::{Entry, ScriptEntry, no_memory};
-use crate::engine::execution::{Execution, Finished, StartError, Workers};
+use crate::engine::execution::{Execution, Workers};
 use crate::engine::host_link::HostLink;
 use crate::engine::invoke::with_host;
 use crate::engine::libs;
@@ -23,7 +23,7 @@ use crate::engine::return_value::encode_plain_array;
 use crate::engine::script_args::ScriptArgs;
 use crate::engine::stack::{Item, MainStack, Stack};
 use crate::engine::thread_bound::ThreadBound;
-use crate::run::Run;
+use crate::run::{Finished, Run, StartError};
 
 /// Number of Lua instructions between calls to the host's `tick`.
 const INSTRUCTIONS_PER_TICK: u32 = 100_000;
