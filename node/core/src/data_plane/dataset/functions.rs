@@ -69,17 +69,17 @@ impl Functions {
 /// register functions and log, but not call commands.
 pub(crate) struct LoadHost<'a> {
     outbox: &'a mut Outbox,
-    /// Whether to ignore the time limit [`TICKS_MAX`]. Set for libraries from a snapshot, the AOF
-    /// or the primary.
-    no_time_limit: bool,
+    /// Whether the library comes from a snapshot, the AOF or the primary. Such a library has been
+    /// validated before, and is exempt from the time limit [`TICKS_MAX`].
+    pub(crate) is_replay: bool,
     ticks: u32,
 }
 
 impl<'a> LoadHost<'a> {
-    pub(crate) const fn new(outbox: &'a mut Outbox, no_time_limit: bool) -> Self {
+    pub(crate) const fn new(outbox: &'a mut Outbox, is_replay: bool) -> Self {
         Self {
             outbox,
-            no_time_limit,
+            is_replay,
             ticks: 0,
         }
     }
@@ -103,7 +103,7 @@ impl ScriptHost for LoadHost<'_> {
 
     fn tick(&mut self) -> Tick {
         self.ticks += 1;
-        if !self.no_time_limit && self.ticks > TICKS_MAX {
+        if !self.is_replay && self.ticks > TICKS_MAX {
             Tick::Kill("FUNCTION LOAD timeout")
         } else {
             Tick::Continue

@@ -121,6 +121,14 @@ fn replay_command(
         return Ok(());
     };
     let name = args.first().unwrap_or_default().escape_ascii().to_string();
+    if !error.may_be_ignored() {
+        let reason = error.to_string();
+        return Err(AofLoadError::Unsupported {
+            name,
+            offset,
+            reason,
+        });
+    }
     if essential {
         return Err(AofLoadError::Unknown { name, offset });
     }

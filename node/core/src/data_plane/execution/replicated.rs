@@ -7,13 +7,14 @@ use shoal_migration::Message;
 use shoal_resp::{Args, ReplyWriter};
 
 use super::monitor::{CommandSource, feed_monitors};
-use super::scripts::replay_script;
+use super::scripts::{NO_SCRIPTING, replay_script};
 use super::slot_deletion::replay_slot_deletion;
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::printable;
 use crate::data_plane::clients::Notifier;
 use crate::data_plane::clients::pubsub::Topic;
 use crate::data_plane::persistence::shutdown::requested_failover;
+use crate::data_plane::replication::sync::RUNS_SCRIPT;
 use crate::data_plane::replication::unapplied::ApplyError;
 use crate::data_plane::resharding::slot_migration::SlotMigrator;
 use crate::data_plane::services::{
@@ -101,6 +102,9 @@ pub(crate) fn apply_replicated(
         let error = plane.clients.sink.strip_prefix(b"-");
         let error = error.map(|text| printable(text.trim_ascii_end()));
         return error.map_or(Ok(()), |text| Err(ApplyError::answered(text)));
+    }
+    if let Some(text) = NO_SCRIPTING.filter(|_| attributes.intersects(RUNS_SCRIPT)) {
+        return Err(ApplyError::missing_feature(text));
     }
     match spec.handler {
         Handler::Keyspace(run) => {

@@ -20,6 +20,9 @@ pub(crate) struct ApplyError {
 enum Cause {
     /// This server does not support the command or its syntax.
     Unknown,
+    /// The command may write, but needs a Cargo feature that this build lacks. Such a command is
+    /// never skipped, regardless of `propagation-error-behavior`.
+    MissingFeature,
     /// The local data differs from that of the server that propagated the command. The command
     /// succeeded there but failed here.
     Data,
@@ -36,6 +39,14 @@ impl ApplyError {
         Self {
             text: error.to_string(),
             cause: Cause::Unknown,
+        }
+    }
+
+    /// Creates the error for a command that this build cannot execute.
+    pub(crate) fn missing_feature(text: &str) -> Self {
+        Self {
+            text: text.to_owned(),
+            cause: Cause::MissingFeature,
         }
     }
 
@@ -81,10 +92,18 @@ impl ApplyError {
         Self { text, cause }
     }
 
+    /// Returns whether `propagation-error-behavior ignore` applies to this error.
+    pub(crate) const fn may_be_ignored(&self) -> bool {
+        !matches!(self.cause, Cause::MissingFeature)
+    }
+
     /// Returns whether this error shows that the local dataset has diverged from the dataset on
     /// which the command originally ran.
     pub(crate) const fn implies_divergence(&self) -> bool {
-        matches!(self.cause, Cause::Unknown | Cause::Data)
+        matches!(
+            self.cause,
+            Cause::Unknown | Cause::MissingFeature | Cause::Data
+        )
     }
 
     /// Returns whether this error shows that a replica has unexpectedly diverged from its primary.
@@ -94,7 +113,7 @@ impl ApplyError {
     /// `false`.
     pub(crate) fn implies_replica_divergence(&self, has_local_changes: bool) -> bool {
         match self.cause {
-            Cause::Unknown => true,
+            Cause::Unknown | Cause::MissingFeature => true,
             Cause::Data => !has_local_changes,
             Cause::Repeated | Cause::Unrelated => false,
         }
@@ -122,10 +141,10 @@ impl OnError {
     /// legitimately differ from the primary's.
     pub(crate) fn on_replica(self, error: &ApplyError, has_local_changes: bool) -> ErrorAction {
         match self {
-            Self::Ignore => ErrorAction::Resume,
+            Self::Ignore if error.may_be_ignored() => ErrorAction::Resume,
             _ if !error.implies_replica_divergence(has_local_changes) => ErrorAction::Resume,
             Self::Panic | Self::PanicOnReplicas => ErrorAction::Panic,
-            Self::Resync => ErrorAction::Resync,
+            Self::Resync | Self::Ignore => ErrorAction::Resync,
         }
     }
 }

@@ -8,7 +8,7 @@ use smallvec::SmallVec;
 
 use super::busy::{Suspended, begin_script};
 use super::host::{Restrictions, State};
-use super::{Running, Sha, sha_of};
+use super::{NO_SCRIPTING, Running, Sha, sha_of};
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{Call, Flow, parse_i64};
 use crate::data_plane::clients::Flags;
@@ -19,6 +19,9 @@ const NO_SCRIPT: &str = "NOSCRIPT No matching script. Please use EVAL.";
 
 /// Handles `EVAL script numkeys [key ...] [arg ...]` and `EVAL_RO`.
 pub(crate) fn eval(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+    if let Some(text) = NO_SCRIPTING {
+        return plane.clients.error(call.client, text);
+    }
     let text = call.arg(1).unwrap_or_default();
     let known = plane.executor.scripts.current_sha.take();
     let keys = match parse_numkeys(call, "ERR value is not an integer or out of range") {
@@ -46,6 +49,9 @@ pub(crate) fn eval(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
 
 /// Handles `EVALSHA sha1 numkeys [key ...] [arg ...]` and `EVALSHA_RO`.
 pub(crate) fn evalsha(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+    if let Some(text) = NO_SCRIPTING {
+        return plane.clients.error(call.client, text);
+    }
     let Some(sha) = call.arg(1).and_then(sha_of) else {
         return plane.clients.error(call.client, NO_SCRIPT);
     };
@@ -58,6 +64,9 @@ pub(crate) fn evalsha(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
 
 /// Handles `FCALL function numkeys [key ...] [arg ...]` and `FCALL_RO`.
 pub(crate) fn fcall(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+    if let Some(text) = NO_SCRIPTING {
+        return plane.clients.error(call.client, text);
+    }
     let name = call.arg(1).unwrap_or_default();
     let function = plane.dataset.functions.libraries.function(name);
     let Some((name, flags)) = function.map(|(name, function)| (name.to_vec(), function.flags))

@@ -6,7 +6,7 @@ use shoal_rdb::{VERSION_MAX, dump_functions};
 use shoal_resp::{Args, ReplyWriter};
 use shoal_script::{Libraries, Library, LoadLibraryError};
 
-use super::ScriptsContext;
+use super::{NO_SCRIPTING, ScriptsContext};
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{Call, Flow, is_word};
 use crate::data_plane::dataset::functions::LoadHost;
@@ -93,6 +93,7 @@ pub(crate) fn load(libraries: &mut Libraries, args: Args<'_>, host: &mut LoadHos
     if let Some(option) = options.iter().find(|option| !is_word(option, "REPLACE")) {
         return Err([b"ERR Unknown option given: ", option].concat());
     }
+    check_can_validate(host)?;
     let loaded = libraries.load(host, args.last().unwrap_or_default(), !options.is_empty());
     loaded.map(Some).map_err(|error| with_code(&error))
 }
@@ -120,6 +121,7 @@ pub(crate) fn restore(
         .map_err(|error| format!("ERR {error}").into_bytes())?;
     let mut restored = libraries.empty_with_same_state();
     for source in sources {
+        check_can_validate(host)?;
         let loaded = restored.load(host, &source, false);
         loaded.map_err(|error| with_code(&error))?;
     }
@@ -130,6 +132,12 @@ pub(crate) fn restore(
         joined.map_err(|error| with_code(&error))?;
     }
     Ok(None)
+}
+
+/// Rejects a client's library in a build without Lua, which cannot validate it. An invalid library
+/// would keep the servers that have Lua from loading this node's snapshots.
+fn check_can_validate(host: &LoadHost<'_>) -> Result<(), &'static str> {
+    NO_SCRIPTING.filter(|_| !host.is_replay).map_or(Ok(()), Err)
 }
 
 pub(crate) fn dump(cx: ScriptsContext<'_>, call: &Call<'_>) -> Flow {

@@ -3,11 +3,14 @@
 use shoal_keyspace::command::{Attributes, attributes};
 use shoal_script::sha1_hex;
 
-use super::{ScriptsContext, sha_of};
+use super::{NO_SCRIPTING, ScriptsContext, sha_of};
 use crate::data_plane::base::{Call, Flow, Outcome, Reply};
 
 /// Handles `SCRIPT LOAD script`.
 pub(crate) fn load(cx: ScriptsContext<'_>, call: &Call<'_>) -> Flow {
+    if let Some(text) = NO_SCRIPTING {
+        return cx.clients.error(call.client, text);
+    }
     let text = call.arg(2).unwrap_or_default();
     let sha = sha1_hex(text);
     let mut reply = cx.clients.reply(call.client);

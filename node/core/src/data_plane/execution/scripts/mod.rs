@@ -32,6 +32,13 @@ pub(crate) const BUSY_SCRIPT: &str = "BUSY Redis is busy running a script. You c
 pub(crate) const BUSY_FUNCTION: &str = "BUSY Redis is busy running a script. You can only call FUNCTION KILL or \
      SHUTDOWN NOSAVE.";
 
+/// The error for the commands that need Lua, or `None` if this build has the `scripting` feature.
+pub(crate) const NO_SCRIPTING: Option<&str> = if cfg!(feature = "scripting") {
+    None
+} else {
+    Some("ERR This server cannot run Lua, because it was built without the 'scripting' feature")
+};
+
 /// The SHA1 of a script, in lowercase hexadecimal.
 pub(crate) type Sha = [u8; 40];
 

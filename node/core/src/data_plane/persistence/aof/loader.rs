@@ -45,6 +45,14 @@ pub(crate) enum AofLoadError {
         /// The byte offset of the command.
         offset: u64,
     },
+    /// A command needs a Cargo feature that this build lacks.
+    Unsupported {
+        name: String,
+        /// The byte offset of the command.
+        offset: u64,
+        /// The command's error reply, which names the feature.
+        reason: String,
+    },
 }
 
 impl From<AofLoadError> for AofOutcome {
@@ -95,6 +103,17 @@ impl AofLoadError {
             Self::Unknown { name, offset } => (
                 format!("The append only file {file} has no valid command at offset {offset}"),
                 format!("Unknown command '{name}' reading the append only file {file}"),
+            ),
+            Self::Unsupported {
+                name,
+                offset,
+                reason,
+            } => (
+                format!("The append only file {file} has the command '{name}' at offset {offset}"),
+                format!(
+                    "Cannot replay '{name}' from the append only file {file}: {reason}. Load the \
+                     file with a build that has the feature, and run BGREWRITEAOF there"
+                ),
             ),
         }
     }
