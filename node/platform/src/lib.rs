@@ -5,7 +5,9 @@ pub mod clock;
 mod compat;
 pub mod fs;
 pub mod gate;
+#[cfg(feature = "http")]
 pub mod http;
+#[cfg(feature = "tls")]
 pub mod tls;
 
 #[doc(hidden)]
@@ -13,10 +15,12 @@ pub mod tls;
 pub use compat::system_text;
 
 // The crates that appear in the public API, and their most used types.
+#[cfg(feature = "http")]
 pub use axum;
 pub use shoal_config::{self, Config};
 pub use shoal_slots::{self, Instant, Now};
 pub use tokio;
+#[cfg(feature = "tls")]
 pub use tokio_rustls;
 
 /// Formats an error as `strerror` does, without Rust's `(os error N)` suffix.

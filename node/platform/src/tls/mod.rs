@@ -2,6 +2,7 @@
 
 mod certificate;
 mod ciphers;
+mod compat;
 mod contexts;
 mod errors;
 mod files;
@@ -28,7 +29,7 @@ pub use stream::Stream;
 
 #[doc(hidden)]
 #[allow(deprecated)]
-pub use crate::compat::{HANDSHAKE_MAX, begin};
+pub use compat::{HANDSHAKE_MAX, begin};
 
 /// The handshake timeout, which limits how long an unauthenticated peer holds a file descriptor.
 pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
