@@ -8,11 +8,12 @@ use std::sync::Arc;
 use shoal_config::{CommandLine, Config, FatalError};
 use shoal_platform::error_text;
 
+use crate::block_on::block_on;
 use crate::context::{Context, Lifetime};
 use crate::log::Log;
 use crate::process::{Launch, Supervisor};
 use crate::working_dir::WorkingDir;
-use crate::{Exit, ProcessControl, Server, StartError, StartErrorKind, node, server};
+use crate::{Exit, ProcessControl, Server, StartError, StartErrorKind, node};
 
 /// Configures and starts a node.
 ///
@@ -31,6 +32,7 @@ pub struct Builder {
     /// arguments and so uses the default configuration.
     pub(crate) warnings: Option<Vec<String>>,
     pub(crate) ephemeral_ports: bool,
+    pub(crate) require_listener: bool,
     pub(crate) supervisor: Supervisor,
     pub(crate) launch: Launch,
     dir: WorkingDir,
@@ -48,6 +50,7 @@ impl Builder {
             config_file: None,
             warnings: Some(Vec::new()),
             ephemeral_ports: false,
+            require_listener: true,
             supervisor: Supervisor::None,
             launch: Launch::capture(),
             dir: WorkingDir::private(),
@@ -89,6 +92,14 @@ impl Builder {
         self
     }
 
+    /// Sets whether the start fails if the node has no listener for clients, as it does by default.
+    ///
+    /// Pass `false` and configure `port 0` for a node that only [`Server::connect`] can reach.
+    pub fn require_listener(mut self, required: bool) -> Self {
+        self.require_listener = required;
+        self
+    }
+
     /// Selects the process-wide settings that the node may change, such as signal handlers and
     /// resource limits. The default is none.
     pub fn process_control(mut self, control: ProcessControl) -> Self {
@@ -103,7 +114,7 @@ impl Builder {
     /// # Errors
     /// Returns an error if the node cannot start. Its threads, ports and locks are released.
     pub fn start(self) -> Result<Server, StartError> {
-        server::block_on(self.start_async())
+        block_on(self.start_async())
     }
 
     /// Starts the node like [`Self::start`], without blocking. Dropping the future kills the node.

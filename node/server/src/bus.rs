@@ -21,7 +21,6 @@ use shoal_core::LogLevel;
 use shoal_gossip::wire::{Dialect, Framer};
 use shoal_gossip::{LinkChange, LinkId, Transmit};
 use shoal_platform::gate::{Gate, Permit, SHORT_GRACE, pool_size};
-use shoal_platform::tls::{Stream, is_hang_up};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::{AbortHandle, JoinHandle};
 
@@ -29,7 +28,8 @@ use crate::connection::{Protocol, transfer};
 use crate::context::spawn_local;
 use crate::control::Control;
 use crate::outbox::Outbox;
-use crate::tls::Purpose;
+use crate::socket::Purpose;
+use crate::tls::{self, Stream};
 use crate::{log, socket};
 
 /// Memory limit in bytes for all peers that are not yet identified as cluster members. It covers
@@ -330,7 +330,7 @@ impl Session {
                 self.close(LinkChange::ConnectRefused);
             }
             Err(error) => {
-                if error.kind() == io::ErrorKind::InvalidData || is_hang_up(&error) {
+                if tls::is_handshake_error(&error) {
                     self.bus().log_failure(ip, port, error.to_string());
                 }
                 self.close(LinkChange::ConnectFailed);
@@ -346,7 +346,7 @@ impl Session {
         let idle_time = control.plane.lock().gossip().config().node_timeout * 2;
         let inbound = self.link.is_inbound();
         let keepalive = inbound.then(|| idle_time.max(Duration::from_secs(1)));
-        socket::tune(stream.tcp(), keepalive);
+        socket::tune(tls::tcp(&stream), keepalive);
         let outbox = self.outbox.clone();
         // Discard the error, because the control plane handles all causes of a disconnection in the
         // same way.

@@ -6,11 +6,11 @@ use std::io;
 use std::pin::Pin;
 use std::task::Poll;
 
-use shoal_platform::tls::Stream;
 use tokio::io::{AsyncRead, ReadBuf};
 
 use crate::fairness::continue_after_others;
 use crate::outbox::Outbox;
+use crate::tls::Stream;
 
 /// Number of write-and-read rounds before a connection yields to other tasks.
 const ROUNDS_PER_POLL: usize = 4;

@@ -32,7 +32,7 @@ use crate::metrics::Metrics;
 use crate::options::Changed;
 use crate::timer::Timer;
 use crate::tls::{self, Tls};
-use crate::{Exit, allocator, log, metrics, process, stats};
+use crate::{Exit, allocator, log, process, stats};
 
 /// Maximum time that an exiting node waits for pending replies to be written.
 const FINAL_FLUSH_TIMEOUT: Duration = Duration::from_millis(100);
@@ -69,6 +69,7 @@ impl DataIo {
         config_file: Option<PathBuf>,
         lanes: Lanes,
         tls: Tls,
+        metrics: Metrics,
         changed_options: mpsc::UnboundedSender<Changed>,
     ) -> Self {
         let notifier = executor.notifier.clone();
@@ -77,7 +78,7 @@ impl DataIo {
             connections: RefCell::default(),
             batch: RefCell::default(),
             io_threads: RefCell::new(IoThreads::new(tls.clone(), executor)),
-            metrics: Metrics::default(),
+            metrics,
             notifier,
             links: Links::default(),
             serve: Notify::new(),
@@ -224,10 +225,9 @@ impl Data {
             .lock()
             .set_memory_stats(stats::memory(&Probe::default()));
         tls::report_certificates(self);
-        spawn_local(tls::reload::run(self.clone()));
+        spawn_local(tls::watch_files(self.clone()));
         spawn_local(clients::serve(self.clone()));
         spawn_local(io_threads::serve(self.clone()));
-        spawn_local(metrics::serve_pipes(self.clone()));
         spawn_local(self.clone().run_deferred_work());
         spawn_local(self.clone().run_timer());
         spawn_local(receive_disk_results(self.clone(), from_disk));

@@ -1,7 +1,7 @@
 #![doc = include_str!("../README.md")]
 
 // Source files:
-// - `builder.rs`, `server.rs`, `error.rs`, `cli.rs`: the public API
+// - `builder.rs`, `server.rs`, `error.rs`, `cli.rs`, `local/`: the public API
 // - `node.rs`, `startup.rs`, `shutdown.rs`: start and exit of a node
 // - `context.rs`, `log.rs`, `working_dir.rs`: per-node state, threads and panics
 // - `process/`, `allocator/`, `descriptors.rs`: process-wide settings
@@ -12,8 +12,10 @@
 // - `listeners.rs`, `clients/`, `io_threads/`: client connections
 // - `control.rs`, `bus.rs`, `resolver.rs`: the control thread, the cluster bus, DNS lookups
 // - `disk/`: RDB files, the AOF and nodes.conf
+// - `features.rs`, `no_metrics.rs`, `no_tls.rs`: builds without the default Cargo features
 
 mod allocator;
+mod block_on;
 mod builder;
 mod bus;
 mod cli;
@@ -28,13 +30,16 @@ mod disk;
 mod driver;
 mod error;
 mod fairness;
+mod features;
 mod io_threads;
 mod lazyfree;
 mod links;
 mod listeners;
+mod local;
 mod log;
 mod log_format;
 mod logo;
+#[cfg_attr(not(feature = "metrics"), path = "no_metrics.rs")]
 mod metrics;
 mod neighbors;
 mod node;
@@ -50,14 +55,17 @@ mod startup;
 mod stats;
 mod syslog;
 mod timer;
+#[cfg_attr(not(feature = "tls"), path = "no_tls.rs")]
 mod tls;
 mod working_dir;
 
 pub use builder::Builder;
 pub use cli::{main, main_with_commit};
 pub use error::{Exit, ShutdownError, StartError, StartErrorKind};
+pub use local::{LocalClient, LocalClientError};
 pub use process::ProcessControl;
 pub use server::{Addresses, Server};
 
 // The crates that appear in the public API, and their most used types.
 pub use shoal_config::{self, Config, FatalError};
+pub use shoal_resp::{self, Frame};

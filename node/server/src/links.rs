@@ -18,7 +18,8 @@ use crate::connection::{Protocol, transfer};
 use crate::context::spawn_local;
 use crate::data::Data;
 use crate::outbox::Outbox;
-use crate::tls::Purpose;
+use crate::socket::Purpose;
+use crate::tls;
 use crate::{clients, log, socket};
 
 /// The server that an outbound link connects to, which also identifies the link.
@@ -119,7 +120,7 @@ impl Session {
         let mut stream = match link.remote {
             Remote::Server(_) => {
                 let stream = data.io.tls.dial(host, port, Purpose::Cluster).await?;
-                socket::tune(stream.tcp(), None);
+                socket::tune(tls::tcp(&stream), None);
                 stream
             }
             Remote::Primary => {
@@ -129,12 +130,12 @@ impl Session {
                     log::warning(&format!("Error condition on socket for SYNC: {reason}"));
                 })?;
                 let keepalive = data.plane.lock().config().tcp_keepalive();
-                socket::tune(stream.tcp(), keepalive);
-                self.report_addresses(stream.tcp());
+                socket::tune(tls::tcp(&stream), keepalive);
+                self.report_addresses(tls::tcp(&stream));
                 stream
             }
         };
-        if let Ok(socket) = stream.tcp().as_fd().try_clone_to_owned() {
+        if let Ok(socket) = tls::tcp(&stream).as_fd().try_clone_to_owned() {
             let _ = link.socket.set(socket.into());
         }
         self.report(LinkInput::Connected);

@@ -116,18 +116,14 @@ pub(crate) struct Listeners {
 }
 
 impl Listeners {
-    /// Binds all configured client listeners. Fails if one cannot be bound or none is configured.
+    /// Binds all configured client listeners. Fails if one cannot be bound.
     pub(crate) fn open(config: &Config, ports: &mut Ports) -> Result<Self, StartError> {
-        let listeners = Self {
+        Ok(Self {
             plain: listen_on(Kind::Plain, config, ports)?,
             tls: listen_on(Kind::Tls, config, ports)?,
             sentinel: listen_on(Kind::Sentinel, config, ports)?,
             unix: listen_unix(config)?,
-        };
-        if listeners.addresses() == Addresses::default() {
-            return Err(StartErrorKind::Config.error("Configured to not listen anywhere, exiting."));
-        }
-        Ok(listeners)
+        })
     }
 
     /// Returns the addresses on which these listeners accept clients.

@@ -20,13 +20,15 @@ use crate::disk::{Lanes, NodesFile};
 use crate::driver::Shared;
 use crate::io_threads::InlineExecutor;
 use crate::listeners::{self, Accepting, Listeners, Ports};
+use crate::local::Connector;
+use crate::metrics::Metrics;
 use crate::server::HandleChannels;
 use crate::server_thread::ServerThread;
 use crate::tls::Tls;
 use crate::working_dir::resolve;
 use crate::{
-    Addresses, Builder, Exit, ProcessControl, StartError, StartErrorKind, container, log, logo,
-    options, process, shutdown, startup, stats,
+    Addresses, Builder, Exit, ProcessControl, StartError, StartErrorKind, container, features, log,
+    logo, options, process, shutdown, startup, stats,
 };
 
 /// The default offset of the cluster bus port from the client port.
@@ -84,6 +86,7 @@ impl Node {
             ..
         } = &mut self.builder;
         startup::log_banner(warnings.as_deref());
+        features::check(config).map_err(|error| StartErrorKind::Config.error(error.reason))?;
         let mut ports = Ports::default();
         if *ephemeral_ports {
             ports = Ports::ephemeral(config)?;
@@ -108,8 +111,11 @@ impl Node {
         handle: Option<HandleChannels>,
     ) -> Result<bool, StartError> {
         let (changed_options, changes) = mpsc::unbounded_channel();
-        let (data, listeners) = self.start(ports, changed_options)?;
-        let supervisor = self.builder.supervisor;
+        let (connector, local_listener) = Connector::new();
+        let metrics = Metrics::new(connector.clone());
+        let (data, listeners) = self.start(ports, metrics, changed_options)?;
+        spawn_local(local_listener.accept(data.clone()));
+        let (supervisor, has_handle) = (self.builder.supervisor, handle.is_some());
         // Clients wait in the listen backlog until the data plane is ready for them.
         let accept_clients = async {
             data.io.serve.notified().await;
@@ -121,7 +127,8 @@ impl Node {
             spawn_local(options::apply_changes(data.clone(), accepting, changes));
             if let Some(HandleChannels { started, requests }) = handle {
                 spawn_local(shutdown::serve_requests(data.clone(), requests));
-                let _ = started.send((self.addresses.clone(), self.builder.config.clone()));
+                let config = self.builder.config.clone();
+                let _ = started.send((self.addresses.clone(), config, connector));
             }
         };
         let lifetime = &context::current().lifetime;
@@ -135,6 +142,10 @@ impl Node {
         supervisor.stopping();
         data.finish_output().await;
         if controls(ProcessControl::EXIT) {
+            if has_handle {
+                // The host program may be waiting for a reply on a `LocalClient`.
+                data.io.connections.take();
+            }
             // The process is about to exit, so leak the dataset. The kernel reclaims all memory at
             // once, which is much faster than freeing each key.
             std::mem::forget(data);
@@ -146,6 +157,7 @@ impl Node {
     fn start(
         &mut self,
         mut ports: Ports,
+        metrics: Metrics,
         changed_options: mpsc::UnboundedSender<options::Changed>,
     ) -> Result<(Rc<Data>, Listeners), StartError> {
         let (config, clock) = (self.builder.config.clone(), self.clock);
@@ -164,6 +176,9 @@ impl Node {
         })?;
         let listeners = Listeners::open(&config, &mut ports)?;
         self.addresses = listeners.addresses();
+        if self.builder.require_listener && self.addresses == Addresses::default() {
+            return Err(StartErrorKind::Config.error("Configured to not listen anywhere, exiting."));
+        }
         let control = file.map(|file| self.start_control(&mut ports, tls.clone(), file));
         let (to_control, from_control) = control.transpose()?.unzip();
         startup::write_pidfile(&config);
@@ -192,6 +207,7 @@ impl Node {
             config_file,
             lanes,
             tls,
+            metrics,
             changed_options,
         );
         let data = Data::new(plane, clock, io);

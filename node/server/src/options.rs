@@ -11,7 +11,7 @@ use tokio::sync::mpsc;
 
 use crate::data::Data;
 use crate::listeners::{Accepting, Kind, Ports};
-use crate::{allocator, context, descriptors, log, process, tls};
+use crate::{allocator, context, descriptors, features, log, process, tls};
 
 /// The options that one `CONFIG SET` changed, and the ticket that identifies the request. The
 /// ticket is passed back to the data plane with the result.
@@ -44,6 +44,7 @@ async fn apply_all(
     options: &[DriverOption],
 ) -> Result<(), NotApplied> {
     let config = data.plane.lock().config().clone();
+    features::check(&config)?;
     for option in options {
         let applied = apply(data, accepting, option.concern, &config).await;
         applied.map_err(|reason| NotApplied {

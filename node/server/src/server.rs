@@ -2,21 +2,26 @@
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::pin::pin;
 use std::sync::{Arc, Mutex};
-use std::task::{self, Poll, Wake, Waker};
-use std::thread::{self, JoinHandle, Thread};
+use std::thread::{self, JoinHandle};
 
 use shoal_config::Config;
+use shoal_core::{DataPlane, PeerInfo};
 use tokio::sync::{mpsc, oneshot, watch};
-use tokio::task::coop::unconstrained;
 
+use crate::block_on::block_on;
 use crate::context::{Context, lock};
-use crate::{Builder, Exit, ShutdownError, StartError, StartErrorKind, node};
+use crate::local::Connector;
+use crate::{
+    Builder, Exit, LocalClient, LocalClientError, ShutdownError, StartError, StartErrorKind, node,
+};
 
 /// The stack size of an embedded node's data thread. The `shoal` binary uses its main thread as the
 /// data thread, so this matches the usual stack size of a main thread.
 const STACK_SIZE: usize = 8 << 20;
+
+/// The address of a [`LocalClient`] in `CLIENT LIST`, in the format of a Unix socket.
+const LOCAL_ADDRESS: &str = "in-process:0";
 
 /// A running node.
 ///
@@ -40,6 +45,7 @@ const STACK_SIZE: usize = 8 << 20;
 pub struct Server {
     addresses: Addresses,
     config: Config,
+    connector: Connector,
     shutdowns: mpsc::Sender<oneshot::Sender<ShutdownError>>,
     thread: DataThread,
 }
@@ -84,6 +90,28 @@ impl Server {
     /// [`Self::start`].
     pub const fn config(&self) -> &Config {
         &self.config
+    }
+
+    /// Opens a connection to the node that needs no socket.
+    ///
+    /// # Errors
+    /// Returns an error if the node has exited or has reached `maxclients`.
+    pub fn connect(&self) -> Result<LocalClient, LocalClientError> {
+        block_on(self.connect_async())
+    }
+
+    /// Opens a connection like [`Self::connect`], without blocking. This method is cancel safe.
+    ///
+    /// # Errors
+    /// See [`Self::connect`].
+    pub async fn connect_async(&self) -> Result<LocalClient, LocalClientError> {
+        let peer = PeerInfo {
+            addr: LOCAL_ADDRESS.into(),
+            local_addr: LOCAL_ADDRESS.into(),
+            unix: true,
+            ..PeerInfo::default()
+        };
+        self.connector.connect(peer, DataPlane::connect).await
     }
 
     /// Shuts the node down as `SHUTDOWN` does, and [waits](Self::wait) for its exit.
@@ -153,7 +181,7 @@ impl Server {
             handle: Mutex::new(Some(handle)),
             finished,
         };
-        let Ok((addresses, config)) = ready.await else {
+        let Ok((addresses, config, connector)) = ready.await else {
             let message = match thread.finished().await {
                 Exit::Failed(reason) | Exit::Crashed(reason) => reason,
                 _ => "The node was shut down before it accepted clients.".into(),
@@ -165,6 +193,7 @@ impl Server {
         Ok(Self {
             addresses,
             config,
+            connector,
             shutdowns,
             thread,
         })
@@ -173,7 +202,7 @@ impl Server {
 
 /// The node's ends of the channels that connect it to its [`Server`] handle.
 pub(crate) struct HandleChannels {
-    pub(crate) started: oneshot::Sender<(Addresses, Config)>,
+    pub(crate) started: oneshot::Sender<(Addresses, Config, Connector)>,
     /// Shutdown requests, each with a channel that reports a failure.
     pub(crate) requests: mpsc::Receiver<oneshot::Sender<ShutdownError>>,
 }
@@ -204,29 +233,5 @@ impl Drop for DataThread {
     fn drop(&mut self) {
         self.context.lifetime.stop(Exit::Killed);
         self.join();
-    }
-}
-
-/// Blocks the calling thread until `future` completes. The future may only wait on channels. Unlike
-/// tokio's `block_on`, this function can be called inside a runtime.
-pub(crate) fn block_on<T>(future: impl Future<Output = T>) -> T {
-    struct Unpark(Thread);
-
-    impl Wake for Unpark {
-        fn wake(self: Arc<Self>) {
-            self.0.unpark();
-        }
-    }
-
-    let waker = Waker::from(Arc::new(Unpark(thread::current())));
-    // Disable tokio's cooperative scheduling budget. If the caller is a tokio task that has used up
-    // its budget, the future would never make progress: only yielding renews the budget, and the
-    // task cannot yield while it blocks here.
-    let mut future = pin!(unconstrained(future));
-    loop {
-        match future.as_mut().poll(&mut task::Context::from_waker(&waker)) {
-            Poll::Ready(output) => return output,
-            Poll::Pending => thread::park(),
-        }
     }
 }

@@ -13,6 +13,16 @@ use crate::log;
 /// Delay after a failed `accept`, which usually means that descriptors are exhausted.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
+/// The purpose of an outbound connection, which selects the option that enables TLS.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(crate) enum Purpose {
+    /// A replica's connection to its primary. It uses TLS if `tls-replication` is set.
+    Replication,
+    /// A connection to another cluster node, for the cluster bus or `MIGRATE`. It uses TLS if
+    /// `tls-cluster` is set.
+    Cluster,
+}
+
 /// Calls `accept` until it succeeds, and logs each failure. `peer` describes the kind of connection
 /// in the log line.
 pub(crate) async fn accept<T>(peer: &str, accept: impl AsyncFn() -> io::Result<T>) -> T {

@@ -7,14 +7,14 @@ use std::time::Duration;
 
 use shoal_core::{ClientId, Config, PeerInfo, Rejected};
 use shoal_platform::gate::{Gate, pool_size};
-use shoal_platform::tls::{HANDSHAKE_TIMEOUT, user_names};
-use tokio::io::{AsyncWrite, AsyncWriteExt, DuplexStream};
+use tokio::io::{AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream, UnixListener};
 
 use super::ClientStream;
 use super::accept_pace::AcceptPace;
 use crate::context::spawn_local;
 use crate::data::Data;
+use crate::tls::HANDSHAKE_TIMEOUT;
 use crate::{neighbors, socket};
 
 /// Minimum time that a TLS handshake gets before it can be dropped to make room for a new client.
@@ -32,8 +32,7 @@ pub(crate) fn admit<S: ClientStream + ?Sized>(
     let now = data.clock.now();
     let admitted = data.call(|plane| {
         let client = plane.connect(now, peer)?;
-        if let Some(certificate) = stream.certificate() {
-            let names = user_names(certificate, plane.config());
+        if let Some(names) = stream.certified_names(plane.config()) {
             plane.authenticate_certificate(client, &names);
         }
         Ok(client)
@@ -51,16 +50,6 @@ pub(crate) fn admit<S: ClientStream + ?Sized>(
 fn serve(data: &Rc<Data>, stream: impl ClientStream, peer: PeerInfo) {
     if let Some((client, stream)) = admit(data, Box::new(stream), peer) {
         data.io.connections.borrow_mut().add(client, stream);
-    }
-}
-
-/// Serves an in-memory connection, through which the metrics thread sends commands on behalf of the
-/// HTTP client `peer`.
-pub(crate) fn serve_internal(data: &Rc<Data>, stream: DuplexStream, peer: PeerInfo) {
-    let (now, stream) = (data.clock.now(), Box::new(stream));
-    match data.call(|plane| plane.connect_internal(now, peer)) {
-        Ok(client) => data.io.connections.borrow_mut().add(client, stream),
-        Err(rejected) => reject(stream, rejected),
     }
 }
 

@@ -20,9 +20,7 @@ mod ring;
 mod stream;
 mod table;
 
-pub(crate) use accept::{
-    accept_sentinel, accept_tcp, accept_tls, accept_unix, admit, peer_info, serve_internal,
-};
+pub(crate) use accept::{accept_sentinel, accept_tcp, accept_tls, accept_unix, admit, peer_info};
 pub(crate) use batch::{Batch, split_at_disconnects};
 pub(crate) use connections::{Close, Connections, Outputs};
 pub(crate) use data_thread::{serve, serve_ready, write};

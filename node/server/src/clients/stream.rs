@@ -2,14 +2,12 @@
 
 use std::io;
 use std::os::fd::AsFd;
-use std::pin::Pin;
 use std::task::Context;
 
+use shoal_config::Config;
 use tokio::io::{AsyncRead, AsyncWrite, DuplexStream};
 use tokio::net::{TcpStream, UnixStream};
 use tokio::runtime::Handle;
-use tokio_rustls::rustls::pki_types::CertificateDer;
-use tokio_rustls::server::TlsStream;
 
 /// The byte stream of a client: TCP, TLS, a Unix socket, or an in-memory pipe.
 pub(crate) trait ClientStream: AsyncRead + AsyncWrite + Send + Unpin + 'static {
@@ -26,8 +24,9 @@ pub(crate) trait ClientStream: AsyncRead + AsyncWrite + Send + Unpin + 'static {
         None
     }
 
-    /// Returns the verified certificate of a TLS client, if it presented one.
-    fn certificate(&self) -> Option<&CertificateDer<'static>> {
+    /// Returns the user names (`tls-auth-clients-user`) in the verified certificate of a TLS
+    /// client, if it presented one.
+    fn certified_names(&self, _config: &Config) -> Option<Vec<Vec<u8>>> {
         None
     }
 
@@ -56,23 +55,3 @@ impl ClientStream for TcpStream {
 impl ClientStream for UnixStream {}
 
 impl ClientStream for DuplexStream {}
-
-impl ClientStream for TlsStream<TcpStream> {
-    fn send_close_notify(&mut self, cx: &mut Context<'_>) {
-        // Send the TLS `close_notify` alert, which lets the client distinguish a clean close from
-        // truncation. Try only once, and give up if the socket's send buffer is full.
-        let _ = Pin::new(self).poll_shutdown(cx);
-    }
-
-    fn tcp(&self) -> Option<&TcpStream> {
-        Some(self.get_ref().0)
-    }
-
-    fn certificate(&self) -> Option<&CertificateDer<'static>> {
-        self.get_ref().1.peer_certificates()?.first()
-    }
-
-    fn move_to(&mut self, runtime: &Handle) -> io::Result<()> {
-        self.get_mut().0.move_to(runtime)
-    }
-}

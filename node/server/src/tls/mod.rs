@@ -3,7 +3,8 @@
 //! The state is replaced as a whole when the options or the files change. Existing connections
 //! keep their certificates; new connections use the new ones.
 
-pub(crate) mod reload;
+mod client_stream;
+mod reload;
 
 use std::ffi::OsString;
 use std::io;
@@ -14,7 +15,7 @@ use std::sync::{Arc, Mutex};
 
 use shoal_config::Config;
 use shoal_core::{CertificateInfo, LogLevel};
-use shoal_platform::tls::{self, Certificate, Contexts, Fingerprint, Stream};
+use shoal_platform::tls::{self, Certificate, Contexts, Fingerprint};
 use shoal_slots::UnixMillis;
 use tokio::net::TcpStream;
 use tokio::sync::Notify;
@@ -22,18 +23,12 @@ use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
 use crate::data::Data;
-use crate::{context, log, socket};
+use crate::socket::{self, Purpose};
+use crate::{context, log};
 use reload::Files;
 
-/// The purpose of an outbound connection, which selects the option that enables TLS.
-#[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub(crate) enum Purpose {
-    /// A replica's connection to its primary. It uses TLS if `tls-replication` is set.
-    Replication,
-    /// A connection to another cluster node, for the cluster bus or `MIGRATE`. It uses TLS if
-    /// `tls-cluster` is set.
-    Cluster,
-}
+pub(crate) use reload::watch_files;
+pub(crate) use shoal_platform::tls::{HANDSHAKE_TIMEOUT, Stream};
 
 /// A shared handle to the TLS configuration.
 #[derive(Clone, Default)]
@@ -123,6 +118,16 @@ impl Tls {
         };
         tls::connect(&contexts.connector, host, stream).await
     }
+}
+
+/// Returns the socket that carries `stream`.
+pub(crate) fn tcp(stream: &Stream) -> &TcpStream {
+    stream.tcp()
+}
+
+/// Returns whether an error of [`Tls::dial`] suggests that the two nodes' TLS options disagree.
+pub(crate) fn is_handshake_error(error: &io::Error) -> bool {
+    error.kind() == io::ErrorKind::InvalidData || tls::is_hang_up(error)
 }
 
 /// Passes the certificates in use to the data plane, for `INFO tls`.

@@ -29,7 +29,7 @@ pub(super) struct Files {
 }
 
 /// Watches the files of the current TLS options. Runs until the node stops.
-pub(crate) async fn run(data: Rc<Data>) {
+pub(crate) async fn watch_files(data: Rc<Data>) {
     let tls = &data.io.tls;
     loop {
         let files = tls.state().files;

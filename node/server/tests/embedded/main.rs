@@ -2,17 +2,18 @@
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a test may fail")]
 
+mod local_client;
+#[cfg(not(any(feature = "metrics", feature = "scripting", feature = "tls")))]
+mod without_features;
+
 use std::alloc::{GlobalAlloc, Layout, System};
-use std::error::Error;
 use std::fs;
-use std::io::{self};
-use std::net::{TcpListener, TcpStream};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use shoal_server::{Builder, Exit, Server, StartErrorKind};
+use shoal_server::{Builder, Exit, LocalClient, Server, StartErrorKind};
 use shoal_testkit::{Client, text_of, wait_for_long};
 use tempfile::TempDir;
 
@@ -20,12 +21,11 @@ use tempfile::TempDir;
 fn three_embedded_nodes_form_cluster_and_reply_with_moved() {
     let test = Test::new();
     let nodes = ["a", "b", "c"].map(|name| test.start(name, "cluster-enabled yes"));
-    let (first, bus) = (port(&nodes[0]), nodes[0].addresses().bus[0].port());
     for (node, slots) in nodes.iter().zip(["0 5000", "5001 10000", "10001 16383"]) {
         ok(node, &format!("CLUSTER ADDSLOTSRANGE {slots}"));
     }
     for node in &nodes[1..] {
-        ok(node, &format!("CLUSTER MEET 127.0.0.1 {first} {bus}"));
+        meet(node, &nodes[0]);
     }
     for node in &nodes {
         wait_for_long("the cluster", || {
@@ -166,6 +166,18 @@ fn failed_start_returns_typed_error() {
     let test = Test::new();
     let kind = |options| test.builder("a", options).start().unwrap_err().kind();
     assert_eq!(kind("port 0"), StartErrorKind::Config);
+    fs::write(test.path("a/nodes.conf"), "corrupt").unwrap();
+    assert_eq!(kind("cluster-enabled yes"), StartErrorKind::NodesFile);
+    fs::write(test.path("a/dump.rdb"), "corrupt").unwrap();
+    assert_eq!(kind(""), StartErrorKind::Exited);
+}
+
+#[test]
+#[cfg(feature = "tls")]
+fn missing_certificate_fails_the_start_with_its_path() {
+    use std::error::Error;
+
+    let test = Test::new();
     let tls = test.builder("a", "tls-port 1\ntls-cert-file crt\ntls-key-file key");
     let error = tls.start().unwrap_err();
     assert_eq!(error.kind(), StartErrorKind::Tls);
@@ -174,14 +186,15 @@ fn failed_start_returns_typed_error() {
         reason.contains(test.path("a/crt").to_str().unwrap()),
         "{reason}"
     );
-    fs::write(test.path("a/nodes.conf"), "corrupt").unwrap();
-    assert_eq!(kind("cluster-enabled yes"), StartErrorKind::NodesFile);
-    fs::write(test.path("a/dump.rdb"), "corrupt").unwrap();
-    assert_eq!(kind(""), StartErrorKind::Exited);
 }
 
 #[test]
+#[cfg(all(feature = "metrics", feature = "scripting"))]
 fn dropped_server_and_failed_start_release_threads_descriptors_and_memory() {
+    use std::error::Error;
+    use std::io;
+    use std::net::{TcpListener, TcpStream};
+
     let test = Test::new();
     let options =
         "cluster-enabled yes\nappendonly yes\nio-threads 3\nmetrics-port 1\nunixsocket socket";
@@ -278,7 +291,40 @@ fn ok(node: &Server, command: &str) {
     assert_eq!(send(node, command), "OK", "{command}");
 }
 
+/// Introduces two cluster nodes, and waits until each knows the other.
+fn meet(node: &Server, other: &Server) {
+    let (port, bus) = (port(other), other.addresses().bus[0].port());
+    ok(node, &format!("CLUSTER MEET 127.0.0.1 {port} {bus}"));
+    for (node, other) in [(node, other), (other, node)] {
+        wait_for_text(
+            &mut connect(node),
+            "CLUSTER NODES",
+            &send(other, "CLUSTER MYID"),
+        );
+    }
+}
+
+/// Connects without a socket. A missing reply fails the test instead of hanging it.
+fn connect(node: &Server) -> LocalClient {
+    let mut client = node.connect().unwrap();
+    client.set_timeout(Some(Duration::from_secs(120)));
+    client
+}
+
+/// Calls a command whose arguments are separated by spaces. Returns the reply as text.
+#[track_caller]
+fn call(client: &mut LocalClient, command: &str) -> String {
+    text_of(&client.call(command.split(' ')).unwrap())
+}
+
+/// Repeats a command until its reply contains `part`.
+fn wait_for_text(client: &mut LocalClient, command: &str, part: &str) {
+    let what = format!("{part:?} in the reply to {command}");
+    wait_for_long(&what, || call(client, command).contains(part));
+}
+
 /// Counts the threads of all nodes. Only Linux lists them.
+#[cfg(all(feature = "metrics", feature = "scripting"))]
 fn node_threads() -> usize {
     let tasks = fs::read_dir("/proc/self/task")
         .into_iter()
