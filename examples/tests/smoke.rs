@@ -122,8 +122,7 @@ fn change_capture_prints_the_snapshot_and_then_a_write() {
     let text = output(env!("CARGO_BIN_EXE_change_capture"), &[&address]);
     server.join().expect("served");
     assert!(text.contains("[0] b\"k\" = String(b\"v\")\n"), "{text}");
-    let write =
-        format!("{id}:120:0 [Command {{ db: 0, args: [b\"DEL\", b\"k\"], is_migrated: false }}]\n");
+    let write = format!("{id}:120:0 [Command {{ db: 0, args: [b\"DEL\", b\"k\"] }}]\n");
     assert!(text.ends_with(&write), "{text}");
 }
 

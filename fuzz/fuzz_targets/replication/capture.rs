@@ -9,8 +9,7 @@
 
 use libfuzzer_sys::fuzz_target;
 use shoal_capture::{
-    Capture, CaptureError, Change, Command, Config, Instant, MigrationEvent, Position, ReplId,
-    ReplOffset,
+    Capture, CaptureError, Change, Command, Config, Instant, Position, ReplId, ReplOffset,
 };
 
 const NOW: Instant = Instant::ORIGIN;
@@ -79,8 +78,12 @@ fn is_internal(command: &Command) -> bool {
         let arg = command.args.get(index);
         arg.is_some_and(|arg| arg.eq_ignore_ascii_case(word.as_bytes()))
     };
-    let names = ["TRIMSLOTS", "RESTORE-ASKING", "REPLCONF", "PING", "SELECT"];
-    names.iter().any(|name| is(0, name)) || (is(0, "CLUSTER") && !is(1, "FLUSHSLOT"))
+    let (names, messages) = (
+        ["REPLCONF", "PING", "SELECT"],
+        ["SYNCSLOTS", "SETSLOT", "FAILOVER"],
+    );
+    names.iter().any(|name| is(0, name))
+        || (is(0, "CLUSTER") && messages.iter().any(|name| is(1, name)))
 }
 
 /// Resumes after the first and the middle change of `stream`, which is the input at `start`.
@@ -90,36 +93,14 @@ fn check_resume(stream: &[u8], config: &Config, start: Position) {
         run(&[CONTINUE, rest].concat(), 1, config, Some(position))
     };
     let all = resume(start);
-    // The libraries of an import are recognized, and parsed, only after the start of that import.
-    let has_libraries = |change: &Change| {
-        matches!(
-            change,
-            Change::Migration {
-                event: MigrationEvent::LibrariesImported { .. },
-                ..
-            }
-        )
-    };
-    let error = all.error.map(|error| error.to_string().to_uppercase());
-    let may_differ =
-        error.is_some_and(|it| it.contains("FUNCTION RESTORE") || it.contains("EXCEEDS"));
+    let may_differ = matches!(all.error, Some(CaptureError::TooLarge { .. }));
     for index in [1, all.changes.len() / 2] {
         let Some(position) = all.changes.get(index).and_then(position_of) else {
             continue;
         };
         let (later, expected) = (resume(position).changes, &all.changes[index + 1..]);
-        let same = expected.iter().position(has_libraries);
-        if same.is_none() && !may_differ {
-            assert_eq!(later[1..], *expected);
-        }
-        // The changes before the block that has the libraries are always the same.
-        let has_position = |change: &Change| position_of(change).is_some();
-        let before = &expected[..same.unwrap_or(expected.len())];
-        let len = before
-            .iter()
-            .rposition(has_position)
-            .map_or(0, |last| last + 1);
-        assert!(later[1..].starts_with(&before[..len]));
+        assert!(later[1..].starts_with(expected));
+        assert!(may_differ || later[1..] == *expected);
     }
 }
 

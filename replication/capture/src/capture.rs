@@ -12,7 +12,7 @@ use crate::change::{Change, Command};
 use crate::error::CaptureError;
 use crate::migration::MigrationEvent;
 use crate::position::Position;
-use crate::record::{Record, RecordDecoder};
+use crate::record::{command_event, is_internal};
 use crate::snapshot::Snapshot;
 
 /// The Valkey version that the capture reports. Valkey 9 sends hash field TTLs only to replicas of
@@ -48,9 +48,8 @@ pub struct Capture {
     change_len_max: usize,
     keep_encoding: bool,
     keep_extended_streams: bool,
-    records: RecordDecoder,
     snapshot: Option<Snapshot>,
-    /// The changes of the last `MULTI` block that have not been returned.
+    /// The changes of the last command or `MULTI` block that have not been returned.
     queued: VecDeque<Change>,
     position: Option<Position>,
     error: Option<CaptureError>,
@@ -76,7 +75,6 @@ impl Capture {
             change_len_max: config.change_len_max,
             keep_encoding: config.keep_encoding,
             keep_extended_streams: config.keep_encoding && config.keep_extended_streams,
-            records: RecordDecoder::new(config.change_len_max),
             snapshot: None,
             queued: VecDeque::new(),
             position,
@@ -143,7 +141,7 @@ impl Capture {
         }
         loop {
             if let Some(snapshot) = &mut self.snapshot
-                && let Some(change) = snapshot.poll(&mut self.records)?
+                && let Some(change) = snapshot.poll()?
             {
                 return Ok(Some(change));
             }
@@ -225,10 +223,12 @@ impl Capture {
         let mut next = self.replica.next_command(now);
         while let Some(command) = next {
             len += command.raw.len() as u64;
-            match self.records.command(command.db, command.args)? {
-                Record::Data(command) => block.commands.push(command),
-                Record::Migration(event) => block.events.push(event),
-                Record::Internal => {}
+            block.events.extend(command_event(command.args)?);
+            if !is_internal(command.args) {
+                block.commands.push(Command {
+                    db: command.db,
+                    args: command.args.iter().map(Bytes::copy_from_slice).collect(),
+                });
             }
             // A short record becomes a whole slot set, so a block of many could exhaust the memory.
             let sets_len = block.events.len().saturating_sub(1) * size_of::<SlotSet>();

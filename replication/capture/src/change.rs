@@ -77,7 +77,7 @@ pub enum Change {
         /// The step.
         event: MigrationEvent,
         /// The position directly after the step. `None` if a capture cannot resume there: in a
-        /// snapshot, or if further changes of the same `MULTI` block follow.
+        /// snapshot, or if further changes of the same command or `MULTI` block follow.
         position: Option<Position>,
     },
 }
@@ -92,8 +92,4 @@ pub struct Command {
     /// The command's name, in any letter case, and its arguments.
     #[cfg_attr(feature = "serde", serde(deserialize_with = "deserialize::nonempty"))]
     pub args: Vec<Bytes>,
-    /// Whether the command is the `RESTORE` of a key that `MIGRATE` has moved here from another
-    /// node of a cluster. The server sends that command as `RESTORE-ASKING`.
-    #[cfg_attr(feature = "serde", serde(default))]
-    pub is_migrated: bool,
 }

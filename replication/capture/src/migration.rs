@@ -2,14 +2,13 @@
 
 use alloc::boxed::Box;
 use alloc::string::String;
-use alloc::vec::Vec;
 
-use bytes::Bytes;
 use shoal_slots::{NodeId, Slot, SlotSet};
 
 /// A step of a slot migration, as seen by the captured shard.
 ///
-/// The [crate documentation](crate#slot-migrations) lists the events that each server sends.
+/// An event changes no data. The [crate documentation](crate#slot-migrations) lists the events that
+/// each server sends.
 #[derive(Clone, Debug, Eq, PartialEq)]
 #[non_exhaustive]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
@@ -28,8 +27,8 @@ pub enum MigrationEvent {
         /// The name from [`Self::ImportStarted`].
         id: String,
     },
-    /// The import has failed or was canceled. The copies are deleted before or after this event, by
-    /// transactions or by [`Self::SlotsRemoved`].
+    /// The import has failed or was canceled. Transactions delete the copies, before or after this
+    /// event.
     ImportFailed {
         /// The name from [`Self::ImportStarted`].
         id: String,
@@ -41,28 +40,22 @@ pub enum MigrationEvent {
         /// The slots.
         slots: Box<SlotSet>,
     },
-    /// The export has ended, with any outcome. Only [`Self::SlotsRemoved`] removes keys.
+    /// The export has ended, with any outcome.
     ExportEnded {
         /// The name from [`Self::ExportStarted`].
         id: String,
     },
-    /// The shard drops its keys in `slots`, in all databases, because another shard owns the slots.
-    /// No client has deleted the keys.
+    /// The shard is about to delete its keys in `slots`, in all databases, because it does not own
+    /// the slots.
     ///
-    /// Remove them from the data captured from this shard, because Redis sends no deletions. Shoal
-    /// also sends deletions, which then have no effect, and can repeat this event between them.
+    /// The deletions follow in transactions: one `TRIMSLOTS` from Redis, and `UNLINK` or `DEL` from
+    /// Shoal, which can repeat this event between them.
     SlotsRemoved {
         /// The slots.
         slots: Box<SlotSet>,
     },
-    /// An import on Redis has copied the source's function libraries. They replace the libraries of
-    /// the same names, and remain even if the import fails.
-    LibrariesImported {
-        /// The source code of each library.
-        libraries: Vec<Bytes>,
-    },
-    /// A step of a key-by-key migration (`CLUSTER SETSLOT`), which changes no keys. The server
-    /// sends the step before applying it, can repeat it, and abandons it if a replica times out.
+    /// A step of a key-by-key migration (`CLUSTER SETSLOT`). The server sends the step before
+    /// applying it, can repeat it, and abandons it if a replica times out.
     SlotStateChanged {
         /// The slot.
         slot: Slot,

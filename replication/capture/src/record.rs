@@ -5,20 +5,21 @@
 //! | --- | --- |
 //! | `CLUSTER SYNCSLOTS ESTABLISH`, `FINISH` | Shoal, Valkey |
 //! | `CLUSTER SYNCSLOTS EXPORT-BEGIN`, `EXPORT-END`, `DEPARTED` | Shoal |
-//! | `CLUSTER SYNCSLOTS CONF ASM-TASK`, `TRIMSLOTS`, `FUNCTION RESTORE` | Redis |
+//! | `CLUSTER SYNCSLOTS CONF ASM-TASK`, `TRIMSLOTS` | Redis |
 //! | `CLUSTER SETSLOT` | Shoal, Valkey |
+//!
+//! A command that can change data always stays in its transaction, so that a consumer that ignores
+//! the events still has correct data.
 
 use alloc::boxed::Box;
 use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
-use bytes::Bytes;
 use shoal_migration::{Args, Journal, Message, parse_slot_ranges};
-use shoal_rdb::{SlotImport, dump_functions};
+use shoal_rdb::SlotImport;
 use shoal_slots::{NodeId, Slot};
 
-use crate::change::Command;
 use crate::error::CaptureError;
 use crate::migration::{MigrationEvent, SlotState};
 
@@ -35,121 +36,62 @@ const REPORTED_MESSAGES: [&str; 5] = [
 /// The length of a `FUNCTION DUMP` payload without libraries, which has only a footer.
 const EMPTY_DUMP_LEN: usize = 10;
 
-/// The meaning of a command in the replication stream.
-#[derive(Debug)]
-pub(crate) enum Record {
-    Data(Command),
-    Migration(MigrationEvent),
-    /// A message between servers that changes neither keys nor their location.
-    Internal,
+/// Returns whether a command is a message between servers that changes no data.
+pub(crate) fn is_internal(args: Args<'_>) -> bool {
+    let arg = |index| args.get(index).unwrap_or_default();
+    let is = |index, word: &str| arg(index).eq_ignore_ascii_case(word.as_bytes());
+    (is(0, "CLUSTER") && (is(1, "SYNCSLOTS") || is(1, "SETSLOT") || is(1, "FAILOVER")))
+        || (is(0, "PUBLISH") && arg(1) == SENTINEL_CHANNEL)
+        // Each import on Redis restores the source's libraries, even if there are none.
+        || (is(0, "FUNCTION")
+            && is(1, "RESTORE")
+            && arg(2).len() == EMPTY_DUMP_LEN
+            && is(3, "REPLACE"))
 }
 
-/// Interprets the commands of a stream and the metadata of a snapshot.
-#[derive(Debug)]
-pub(crate) struct RecordDecoder {
-    len_max: usize,
-    /// Whether an import on Redis has started, and has not yet sent the source's libraries. Only
-    /// that order distinguishes its `FUNCTION RESTORE` from a client's.
-    awaits_libraries: bool,
+/// Returns the event that a command reports. Fails if the command is a migration record that cannot
+/// be parsed.
+pub(crate) fn command_event(args: Args<'_>) -> Result<Option<MigrationEvent>, CaptureError> {
+    let arg = |index| args.get(index).unwrap_or_default();
+    let is = |index, word: &str| arg(index).eq_ignore_ascii_case(word.as_bytes());
+    let is_syncslots = Message::is_syncslots(args);
+    let event = if is_syncslots && is(2, "CONF") && is(3, "ASM-TASK") {
+        redis_task(arg(4))
+    } else if is_syncslots && REPORTED_MESSAGES.iter().any(|name| is(2, name)) {
+        Message::parse(args).ok().and_then(message_event)
+    } else if is(0, "CLUSTER") && is(1, "SETSLOT") {
+        set_slot(arg(2), arg(3), arg(4))
+    } else if is(0, "TRIMSLOTS") {
+        is(1, "RANGES").then(|| trim_slots(args)).flatten()
+    } else {
+        return Ok(None);
+    };
+    let name = || Vec::from_iter(args.iter().take(3)).join(&b' ');
+    event.map(Some).ok_or_else(|| malformed(&name()))
 }
 
-impl RecordDecoder {
-    pub(crate) const fn new(len_max: usize) -> Self {
-        Self {
-            len_max,
-            awaits_libraries: false,
+/// Returns the unfinished migrations that an AUX field of a snapshot lists.
+pub(crate) fn aux_events(name: &[u8], value: &[u8]) -> Result<Vec<MigrationEvent>, CaptureError> {
+    let events = match name {
+        _ if value.is_empty() => Some(Vec::new()),
+        b"shoal-slot-migrations" => {
+            let mut journal = Journal::default();
+            let decoded = journal.decode(value).ok();
+            decoded.map(|()| journal.messages().filter_map(message_event).collect())
         }
-    }
-
-    /// Classifies a command that applies to database `db`. Fails if the command is a migration
-    /// record that cannot be parsed, because skipping it could leave the captured data wrong.
-    pub(crate) fn command(&mut self, db: u32, args: Args<'_>) -> Result<Record, CaptureError> {
-        let arg = |index| args.get(index).unwrap_or_default();
-        let is = |index, word: &str| arg(index).eq_ignore_ascii_case(word.as_bytes());
-        let event = if Message::is_syncslots(args) {
-            if is(2, "CONF") && is(3, "ASM-TASK") {
-                self.redis_task(arg(4))
-            } else if REPORTED_MESSAGES.iter().any(|name| is(2, name)) {
-                Message::parse(args).ok().and_then(message_event)
-            } else {
-                return Ok(Record::Internal);
+        b"cluster-asm-task" => redis_task(value).map(|event| match event {
+            MigrationEvent::ImportStarted { .. } | MigrationEvent::ExportStarted { .. } => {
+                [event].into()
             }
-        } else if is(0, "CLUSTER") && is(1, "SETSLOT") {
-            set_slot(arg(2), arg(3), arg(4))
-        } else if is(0, "CLUSTER") && !is(1, "FLUSHSLOT") {
-            // An example is the `CLUSTER FAILOVER` of a primary that shuts down.
-            return Ok(Record::Internal);
-        } else if is(0, "TRIMSLOTS") {
-            is(1, "RANGES").then(|| trim_slots(args)).flatten()
-        } else if is(0, "PUBLISH") && arg(1) == SENTINEL_CHANNEL {
-            return Ok(Record::Internal);
-        } else if is(0, "FUNCTION") && is(1, "RESTORE") && is(3, "REPLACE") {
-            let is_imported = core::mem::take(&mut self.awaits_libraries);
-            if arg(2).len() == EMPTY_DUMP_LEN {
-                return Ok(Record::Internal);
-            } else if !is_imported {
-                return Ok(Record::Data(data_command(db, args)));
-            }
-            self.libraries(arg(2))
-        } else {
-            return Ok(Record::Data(data_command(db, args)));
-        };
-        let name = || Vec::from_iter(args.iter().take(3)).join(&b' ');
-        let event = event.ok_or_else(|| malformed(&name()))?;
-        Ok(Record::Migration(event))
-    }
-
-    /// Returns the unfinished migrations that an AUX field of a snapshot lists.
-    pub(crate) fn aux_field(
-        &mut self,
-        name: &[u8],
-        value: &[u8],
-    ) -> Result<Vec<MigrationEvent>, CaptureError> {
-        let events = match name {
-            _ if value.is_empty() => Some(Vec::new()),
-            b"shoal-slot-migrations" => {
-                let mut journal = Journal::default();
-                let decoded = journal.decode(value).ok();
-                decoded.map(|()| journal.messages().filter_map(message_event).collect())
-            }
-            b"cluster-asm-task" => self.redis_task(value).map(|event| match event {
-                MigrationEvent::ImportStarted { .. } | MigrationEvent::ExportStarted { .. } => {
-                    [event].into()
-                }
-                _ => Vec::new(),
-            }),
-            b"cluster-slot-states" => {
-                let entries = value.split(|byte| *byte == b',');
-                entries.filter(|it| !it.is_empty()).map(open_slot).collect()
-            }
-            _ => Some(Vec::new()),
-        };
-        events.ok_or_else(|| malformed(name))
-    }
-
-    /// Parses `id:source:target:operation:state:ranges`, the state of a migration on Redis.
-    fn redis_task(&mut self, task: &[u8]) -> Option<MigrationEvent> {
-        let mut fields = str::from_utf8(task).ok()?.split(':');
-        let id = fields.next()?.to_string();
-        let (operation, state) = (fields.nth(2)?, fields.next()?);
-        let slots = Box::new(fields.next()?.parse().ok()?);
-        let event = match (operation, state) {
-            ("import", "completed") => MigrationEvent::ImportSucceeded { id },
-            ("import", "failed" | "canceled") => MigrationEvent::ImportFailed { id },
-            ("import", _) => MigrationEvent::ImportStarted { id, slots },
-            ("migrate", "completed" | "failed" | "canceled") => MigrationEvent::ExportEnded { id },
-            ("migrate", _) => MigrationEvent::ExportStarted { id, slots },
-            _ => return None,
-        };
-        self.awaits_libraries = matches!(event, MigrationEvent::ImportStarted { .. });
-        Some(event)
-    }
-
-    fn libraries(&self, payload: &[u8]) -> Option<MigrationEvent> {
-        let sources = dump_functions::read(payload, self.len_max as u64).ok()?;
-        let libraries = sources.into_iter().map(Bytes::from).collect();
-        Some(MigrationEvent::LibrariesImported { libraries })
-    }
+            _ => Vec::new(),
+        }),
+        b"cluster-slot-states" => {
+            let entries = value.split(|byte| *byte == b',');
+            entries.filter(|it| !it.is_empty()).map(open_slot).collect()
+        }
+        _ => Some(Vec::new()),
+    };
+    events.ok_or_else(|| malformed(name))
 }
 
 /// Converts an unfinished import in a snapshot of Valkey.
@@ -162,17 +104,20 @@ pub(crate) fn valkey_import(import: &SlotImport) -> MigrationEvent {
     }
 }
 
-fn data_command(db: u32, args: Args<'_>) -> Command {
-    let mut args: Vec<Bytes> = args.iter().map(Bytes::copy_from_slice).collect();
-    let is_migrated = args[0].eq_ignore_ascii_case(b"RESTORE-ASKING");
-    if is_migrated {
-        args[0] = "RESTORE".into();
-    }
-    Command {
-        db,
-        args,
-        is_migrated,
-    }
+/// Parses `id:source:target:operation:state:ranges`, the state of a migration on Redis.
+fn redis_task(task: &[u8]) -> Option<MigrationEvent> {
+    let mut fields = str::from_utf8(task).ok()?.split(':');
+    let id = fields.next()?.to_string();
+    let (operation, state) = (fields.nth(2)?, fields.next()?);
+    let slots = Box::new(fields.next()?.parse().ok()?);
+    Some(match (operation, state) {
+        ("import", "completed") => MigrationEvent::ImportSucceeded { id },
+        ("import", "failed" | "canceled") => MigrationEvent::ImportFailed { id },
+        ("import", _) => MigrationEvent::ImportStarted { id, slots },
+        ("migrate", "completed" | "failed" | "canceled") => MigrationEvent::ExportEnded { id },
+        ("migrate", _) => MigrationEvent::ExportStarted { id, slots },
+        _ => return None,
+    })
 }
 
 fn message_event(message: Message) -> Option<MigrationEvent> {

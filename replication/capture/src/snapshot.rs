@@ -10,7 +10,7 @@ use shoal_slots::UnixMillis;
 use crate::change::Change;
 use crate::error::CaptureError;
 use crate::migration::MigrationEvent;
-use crate::record::{RecordDecoder, valkey_import};
+use crate::record::{aux_events, valkey_import};
 use crate::value::{Assembled, TooLarge, ValueBuilder};
 
 /// A snapshot that is being received.
@@ -71,10 +71,7 @@ impl Snapshot {
     }
 
     /// Returns the next change, or `None` if more input is needed or the snapshot has ended.
-    pub(crate) fn poll(
-        &mut self,
-        records: &mut RecordDecoder,
-    ) -> Result<Option<Change>, CaptureError> {
+    pub(crate) fn poll(&mut self) -> Result<Option<Change>, CaptureError> {
         let migration = |event| Change::Migration {
             event,
             position: None,
@@ -98,7 +95,7 @@ impl Snapshot {
                 self.deferred = Some(item);
                 return Ok(Some(migration(valkey_import(import))));
             }
-            if let Some(change) = self.handle_item(item, records)? {
+            if let Some(change) = self.handle_item(item)? {
                 return Ok(Some(change));
             }
         }
@@ -129,11 +126,7 @@ impl Snapshot {
         Ok(item)
     }
 
-    fn handle_item(
-        &mut self,
-        item: Item,
-        records: &mut RecordDecoder,
-    ) -> Result<Option<Change>, CaptureError> {
+    fn handle_item(&mut self, item: Item) -> Result<Option<Change>, CaptureError> {
         match item {
             Item::Entry {
                 key,
@@ -152,7 +145,7 @@ impl Snapshot {
             Item::Aux { name, value } if name == "repl-stream-db" => {
                 self.stream_db = str::from_utf8(&value).ok().and_then(|db| db.parse().ok());
             }
-            Item::Aux { name, value } => self.migrations = records.aux_field(&name, &value)?.into(),
+            Item::Aux { name, value } => self.migrations = aux_events(&name, &value)?.into(),
             Item::Function(source) => return Ok(Some(Change::FunctionLibrary(source))),
             Item::LeftOut {
                 key: Some(key),

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use shoal_capture::{Bytes, Change, Config, MigrationEvent, Slot};
+use shoal_capture::{Bytes, Change, Config, Slot};
 
 use super::{Follower, start_with};
 use crate::harness::{REDIS_8_8, Server, shoal, valkey, wait_for_long, words};
@@ -11,7 +11,7 @@ use crate::harness::{REDIS_8_8, Server, shoal, valkey, wait_for_long, words};
 /// The slot of the keys with the hash tag `b`.
 const SLOT: &str = "3300";
 
-/// A consumer that tracks the names of a shard's keys.
+/// A consumer that tracks the names of a shard's keys by the transactions alone.
 struct Consumer {
     follower: Follower,
     keys: BTreeSet<Bytes>,
@@ -41,14 +41,17 @@ impl Consumer {
                     match &args[0].to_ascii_uppercase()[..] {
                         b"SET" | b"MSET" => drop(self.keys.insert(args[1].clone())),
                         b"DEL" | b"UNLINK" => self.keys.retain(|key| !args[1..].contains(key)),
-                        _ => panic!("not a write to keys: {args:?}"),
+                        b"TRIMSLOTS" => {
+                            assert_eq!(args[2..], ["1", SLOT, SLOT]);
+                            self.keys
+                                .retain(|key| Slot::of_key(key).to_string() != SLOT);
+                        }
+                        b"FUNCTION" => assert_eq!(args[1], "RESTORE"),
+                        _ => panic!("not a write: {args:?}"),
                     }
                 }
             }
             Change::Migration { event, .. } => {
-                if let MigrationEvent::SlotsRemoved { slots } = &event {
-                    self.keys.retain(|key| !slots.contains(Slot::of_key(key)));
-                }
                 let text = format!("{event:?}");
                 self.events
                     .extend(text.split(' ').next().map(str::to_owned));
@@ -213,7 +216,6 @@ fn migration_on_valkey_is_reported_by_the_target() {
 #[ignore = "needs Redis 8.8"]
 fn migration_on_redis_is_reported_by_both_shards() {
     let source = "ExportStarted ExportEnded ExportStarted ExportEnded SlotsRemoved";
-    let start = "ImportStarted LibrariesImported";
-    let target = format!("{start} ImportFailed SlotsRemoved {start} ImportSucceeded");
-    check_migration(REDIS_8_8.require(), Product::Redis, source, &target);
+    let target = "ImportStarted ImportFailed SlotsRemoved ImportStarted ImportSucceeded";
+    check_migration(REDIS_8_8.require(), Product::Redis, source, target);
 }

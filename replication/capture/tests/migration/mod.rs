@@ -11,7 +11,6 @@ use super::{
 };
 
 const SERVERS: [&str; 3] = ["shoal", "valkey-9.1", "redis-8.8"];
-const LIBRARY: &str = "#!lua name=l\nredis.register_function('f',function() end)";
 const TRIM: &str = "TRIMSLOTS RANGES 1 5 6";
 
 fn recording(name: &str) -> Vec<u8> {
@@ -37,20 +36,23 @@ fn changes(name: &str) -> Vec<Change> {
 /// Returns the events and command names of a recording. A `|` marks the end of the snapshot.
 fn outline(name: &str) -> String {
     let moved: SlotSet = "3300 3400-3401".parse().unwrap();
-    let (mut words, mut open, mut has_keys) = (Vec::new(), None, false);
+    let (mut words, mut open, mut in_keys) = (Vec::new(), None, false);
     for change in changes(name) {
         match change {
-            Change::Key { .. } => has_keys = true,
-            Change::SnapshotEnd { .. } => words.push("|".to_owned()),
-            Change::Transaction { commands, .. } => words.extend(commands.iter().map(|it| {
-                let mark = if it.is_migrated { "*" } else { "" };
-                format!("{}{mark}", it.args[0].escape_ascii())
-            })),
-            Change::Migration { event, position } => {
-                assert!(
-                    position.is_some() || !has_keys,
-                    "{name}: {event:?} follows a key"
+            Change::Key { .. } => in_keys = true,
+            Change::SnapshotEnd { .. } => {
+                in_keys = false;
+                words.push("|".to_owned());
+            }
+            Change::Transaction { commands, .. } => {
+                words.extend(
+                    commands
+                        .iter()
+                        .map(|it| it.args[0].escape_ascii().to_string()),
                 );
+            }
+            Change::Migration { event, .. } => {
+                assert!(!in_keys, "{name}: {event:?} follows a key");
                 match &event {
                     MigrationEvent::ImportStarted { id, slots }
                     | MigrationEvent::ExportStarted { id, slots } => {
@@ -62,9 +64,6 @@ fn outline(name: &str) -> String {
                         assert_eq!(open.take().as_ref(), Some(id))
                     }
                     MigrationEvent::SlotsRemoved { slots } => assert_eq!(**slots, moved),
-                    MigrationEvent::LibrariesImported { libraries } => {
-                        assert_eq!(libraries, &[LIBRARY])
-                    }
                     MigrationEvent::SlotStateChanged { slot, .. } => assert_eq!(slot.get(), 3168),
                     other => panic!("{other:?}"),
                 }
@@ -104,15 +103,15 @@ fn valkey_reports_migrations_only_on_the_target() {
 }
 
 #[test]
-fn redis_reports_migrations_and_removes_slots_without_deletions() {
+fn redis_reports_migrations_and_deletes_slots_with_trimslots() {
     let failed = "ExportStarted ExportEnded";
-    let moved = "ExportStarted SET ExportEnded SlotsRemoved";
+    let moved = "ExportStarted SET ExportEnded SlotsRemoved TRIMSLOTS";
     assert_eq!(
         outline("redis-8.8-source"),
         format!("| {failed} {failed} {moved}")
     );
-    let start = "ImportStarted LibrariesImported SET RESTORE";
-    let failed = format!("{start} ImportFailed SlotsRemoved");
+    let start = "ImportStarted FUNCTION SET RESTORE";
+    let failed = format!("{start} ImportFailed SlotsRemoved TRIMSLOTS");
     let expected = format!("| {failed} {failed} {start} SET SET ImportSucceeded DEL");
     assert_eq!(outline("redis-8.8-target"), expected);
 }
@@ -132,21 +131,24 @@ fn snapshot_during_a_migration_reports_it_and_includes_the_copies() {
     let expected = [
         "ExportStarted | SET SlotsRemoved UNLINK ExportEnded",
         "| SET UNLINK UNLINK UNLINK",
-        "ExportStarted | SET ExportEnded SlotsRemoved",
+        "ExportStarted | SET ExportEnded SlotsRemoved TRIMSLOTS",
     ];
     assert_eq!(sources, expected);
 }
 
 #[test]
-fn key_by_key_migration_marks_the_restore_but_not_the_deletion() {
+fn key_by_key_migration_reports_slot_states_and_keeps_its_commands() {
     for (name, expected) in [
         ("shoal-source-keys", "| Migrating DEL Assigned"),
-        ("shoal-target-keys", "| Importing RESTORE* Assigned"),
+        ("shoal-target-keys", "| Importing RESTORE-ASKING Assigned"),
         ("valkey-9.1-source-keys", "| Migrating DEL Assigned"),
-        ("valkey-9.1-target-keys", "| Importing RESTORE* Assigned"),
+        (
+            "valkey-9.1-target-keys",
+            "| Importing RESTORE-ASKING Assigned",
+        ),
         ("valkey-9.1-target-keys-midway", "Importing | Assigned"),
         ("redis-8.8-source-keys", "| DEL"),
-        ("redis-8.8-target-keys", "| RESTORE*"),
+        ("redis-8.8-target-keys", "| RESTORE-ASKING"),
     ] {
         assert_eq!(outline(name), expected, "{name}");
     }
@@ -175,16 +177,7 @@ fn resuming_anywhere_in_a_migration_yields_the_later_changes() {
             let mut capture = Capture::new(Config::default(), Some(position), NOW);
             let later = feed(&mut capture, input, usize::MAX).unwrap();
             assert_eq!(later.len(), all.len() - index, "{name} at {position}");
-            let mut same = 1;
-            if let Some(Change::Migration {
-                event: MigrationEvent::LibrariesImported { .. },
-                ..
-            }) = all.get(index + 1)
-            {
-                assert!(transaction(&later[1]).0.starts_with("[0] FUNCTION RESTORE"));
-                same = 2;
-            }
-            assert_eq!(later[same..], all[index + same..], "{name} at {position}");
+            assert_eq!(later[1..], all[index + 1..], "{name} at {position}");
         }
     }
 }
@@ -213,6 +206,8 @@ fn internal_messages_only_advance_the_position() {
 fn similar_commands_of_clients_remain_transactions() {
     for line in [
         "CLUSTER FLUSHSLOT 5",
+        "CLUSTER FROM-A-LATER-VERSION",
+        "RESTORE-ASKING k 0 payload",
         "FUNCTION RESTORE payload REPLACE",
         "PUBLISH news x",
     ] {
@@ -240,7 +235,7 @@ fn events_of_a_block_precede_its_transaction_and_keep_the_position() {
     assert_eq!(sent(&mut capture), b"");
 
     let (commands, end) = transaction(&capture.poll_change(NOW).unwrap().unwrap());
-    assert_eq!(commands, "[2] SET a 1; [2] SET a 2");
+    assert_eq!(commands, format!("[2] SET a 1; [2] {TRIM}; [2] SET a 2"));
     assert_eq!(
         (end, capture.position()),
         (position(100 + input.len(), 2), Some(end))
@@ -287,10 +282,4 @@ fn migration_changes_round_trip_through_serde() {
     let all = [changes("redis-8.8-target"), changes("shoal-target-keys")].concat();
     let stored = serde_json::to_value(&all).unwrap();
     assert_eq!(serde_json::from_value::<Vec<Change>>(stored).unwrap(), all);
-    let older = serde_json::json!({"db": 0, "args": [b"PING"]});
-    assert!(
-        !serde_json::from_value::<Command>(older)
-            .unwrap()
-            .is_migrated
-    );
 }

@@ -1,7 +1,6 @@
 //! Classifies the commands of a replication stream by the way that they reach a cluster.
 
 use bytes::Bytes;
-use shoal_capture::Change;
 use shoal_commands::{Args, KeyFlags, TABLE};
 use shoal_keyspace::idmpauto_id;
 use shoal_slots::Slot;
@@ -46,8 +45,8 @@ pub(super) enum Effect {
     Functions,
     /// The command publishes a Pub/Sub message.
     Publish,
-    /// The command is `CLUSTER FLUSHSLOT`, the only cluster command in a capture's transactions.
-    FlushSlot,
+    /// The command is part of a slot migration.
+    Migration,
     /// The command is a script, which can write keys that it does not declare. Only servers before
     /// Redis 7 can replicate a script instead of its writes.
     Script,
@@ -76,7 +75,7 @@ impl Effect {
             ("swapdb", _) => return Self::SwapDb,
             ("function", _) => return Self::Functions,
             ("publish" | "spublish", _) => return Self::Publish,
-            ("cluster", _) => return Self::FlushSlot,
+            ("cluster" | "restore-asking" | "trimslots", _) => return Self::Migration,
             ("eval" | "evalsha" | "fcall", _) => return Self::Script,
             ("ping" | "replconf" | "script", _) => return Self::None,
             ("xadd", _) => {
@@ -173,14 +172,6 @@ fn rewrite_idempotent_add(args: &[Bytes]) -> Option<Vec<Vec<Bytes>>> {
     Some(vec![add, record])
 }
 
-/// Returns whether a change is part of a slot migration.
-pub(super) fn is_migration(change: &Change) -> bool {
-    match change {
-        Change::Transaction { commands, .. } => commands.iter().any(|it| it.is_migrated),
-        change => matches!(change, Change::Migration { .. }),
-    }
-}
-
 /// Returns whether a replicated command proves that a client still writes to the source.
 ///
 /// A deletion proves nothing, because the source also replicates an expiry or eviction as one.
@@ -259,7 +250,9 @@ pub(super) mod tests {
             ("FLUSHDB", Effect::Flush(Some(2))),
             ("SWAPDB 0 1", Effect::SwapDb),
             ("FUNCTION DELETE library", Effect::Functions),
-            ("CLUSTER FLUSHSLOT 5", Effect::FlushSlot),
+            ("RESTORE-ASKING a 0 x", Effect::Migration),
+            ("CLUSTER FLUSHSLOT 5", Effect::Migration),
+            ("TRIMSLOTS RANGES 1 0 5", Effect::Migration),
             ("EVALSHA 00 1 a", Effect::Script),
             ("JSON.SET a $ 1", Effect::Unknown),
             ("MOVE a x", Effect::Unknown),

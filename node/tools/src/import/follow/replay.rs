@@ -265,7 +265,7 @@ impl Replay {
             Effect::SwapDb => return Ok(Some(Action::StartOver)),
             Effect::Functions => return Ok(Some(Action::CopyFunctions)),
             Effect::Unknown => return Ok(Some(Action::FindKeys(args))),
-            Effect::FlushSlot => return Err(ReplayError::Resharded),
+            Effect::Migration => return Err(ReplayError::Resharded),
             Effect::Script => return Err(ReplayError::Script),
             Effect::Publish => self.counters.messages += 1,
             Effect::None => {}

@@ -11,7 +11,7 @@ use shoal_slots::{SlotMap, SlotSet};
 use tokio::time::{Instant, timeout};
 
 use super::batch::Batch;
-use super::command::{Key, is_client_write, is_migration};
+use super::command::{Key, is_client_write};
 use super::cut_over::{Checkpoint, WriteWatch, compare_counts};
 use super::history::count_keys;
 use super::link::Event;
@@ -150,7 +150,7 @@ impl<'a, 'b> Session<'a, 'b> {
                     shard.replay.advance(limit, &mut self.batch);
                     break;
                 }
-                Event::Change(change) if is_migration(&change) => {
+                Event::Change(Change::Migration { .. }) => {
                     return Err(ReplayError::Resharded.into());
                 }
                 Event::Change(Change::Transaction { commands, position }) => {
