@@ -1,0 +1,91 @@
+//! The keys of one shard, which are kept in an embedded store.
+
+use shoal_capture::shoal_rdb::{VERSION_WITH_FIELD_TTLS, dump};
+use shoal_capture::{Bytes, Change, Command};
+use shoal_keyspace::{CallError, Store};
+use shoal_resp::Frame;
+use shoal_slots::{Slot, SlotSet, UnixMillis};
+
+use crate::Result;
+
+/// The clock of the store, which never advances. As on a replica, the primary expires the keys.
+const FROZEN: UnixMillis = UnixMillis(0);
+
+pub(crate) struct Data(Store);
+
+impl Default for Data {
+    fn default() -> Self {
+        Self(Store::new(0))
+    }
+}
+
+impl Data {
+    /// Executes a command in database `db`.
+    pub(crate) fn call(&mut self, db: u32, args: &[impl AsRef<[u8]>]) -> Result<Frame, CallError> {
+        self.0.call(FROZEN, &["SELECT", &db.to_string()])?;
+        self.0.call(FROZEN, args)
+    }
+
+    pub(crate) fn apply(&mut self, change: Change) -> Result<()> {
+        match change {
+            Change::FullResync => *self = Self::default(),
+            Change::EncodedKey {
+                db,
+                key,
+                value,
+                expire_at,
+            } => {
+                let payload = dump::write(VERSION_WITH_FIELD_TTLS, false, |out| out.value(&value));
+                let expiry = expire_at.map_or(0, |time| time.0).to_string();
+                self.call(
+                    db,
+                    &[b"RESTORE", &key[..], expiry.as_bytes(), &payload, b"ABSTTL"],
+                )?;
+            }
+            Change::Unsupported { key, reason, .. } => {
+                return Err(format!("{key:?}: {reason}").into());
+            }
+            Change::Transaction { commands, .. } => {
+                commands.iter().try_for_each(|it| self.execute(it))?;
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn execute(&mut self, Command { db, args, .. }: &Command) -> Result<()> {
+        let slot = |arg: &Bytes| -> Result<Slot> { Ok(str::from_utf8(arg)?.parse()?) };
+        let slots = match self.call(*db, args) {
+            Err(CallError::NeedsServer("cluster|flushslot")) => {
+                vec![slot(&args[2])?..=slot(&args[2])?]
+            }
+            Err(CallError::NeedsServer("trimslots")) => {
+                let range = |pair: &[Bytes]| Ok(slot(&pair[0])?..=slot(&pair[1])?);
+                args[3..]
+                    .chunks_exact(2)
+                    .map(range)
+                    .collect::<Result<_>>()?
+            }
+            // Pub/Sub messages and function libraries are not copied.
+            Ok(_) | Err(CallError::NeedsServer(_)) => return Ok(()),
+            Err(error) => return Err(error.into()),
+        };
+        self.delete(&slots.into_iter().collect())
+    }
+
+    /// Deletes the keys of `slots`. A store for large datasets would index its keys by slot.
+    fn delete(&mut self, slots: &SlotSet) -> Result<()> {
+        for db in 0..16 {
+            let keys = self.call(db, &["KEYS", "*"])?;
+            let keys = keys
+                .as_items()
+                .unwrap_or_default()
+                .iter()
+                .filter_map(Frame::as_bytes);
+            for key in keys.filter(|key| slots.contains(Slot::of_key(key))) {
+                self.call(db, &[b"DEL", key])?;
+            }
+        }
+        Ok(())
+    }
+}
