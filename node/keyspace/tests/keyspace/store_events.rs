@@ -1,5 +1,7 @@
 //! The change events of the embedded store.
 
+use std::collections::BTreeSet;
+
 use shoal_keyspace::{EvictionPolicy, Store, StoreEvent};
 
 use crate::store::{LATER, NOW, call, store_with};
@@ -135,4 +137,30 @@ fn event_larger_than_the_queue_is_reported_as_lost() {
     let store = &mut Store::new(1);
     store.set_event_limit(Some(EVENT_BYTES));
     assert_events(store, "SET long v", &["Lost { count: 1 }"]);
+}
+
+#[test]
+fn expiry_time_in_the_past_reports_a_removal_and_no_modification() {
+    for line in [
+        "EXPIRE k -1",
+        "GETEX k PXAT 1",
+        "SET k v PXAT 1",
+        "SET missing v PXAT 1",
+        "MSETEX 2 k v missing v PXAT 1",
+        "HPEXPIREAT h 1 FIELDS 1 f",
+        "HGETEX h PXAT 1 FIELDS 1 f",
+        "HSETEX h PXAT 1 FIELDS 1 f v",
+        "HSETEX missing PXAT 1 FIELDS 1 f v",
+    ] {
+        let store = &mut observed(&["SET k v", "HSET h f v"]);
+        call(store, NOW, line).unwrap();
+        let mut keys = BTreeSet::from([b"k".to_vec(), b"h".to_vec()]);
+        while let Some(StoreEvent::Key(event)) = store.poll_event() {
+            match event.name {
+                "del" | "expired" => keys.remove(&event.key),
+                _ => keys.insert(event.key),
+            };
+        }
+        assert_eq!(keys.len(), store.keyspace().total_keys(), "{line}");
+    }
 }

@@ -242,3 +242,17 @@ fn load_of_full_store_with_noeviction_keeps_every_key() {
         Err(CallError::Reply(OOM.into()))
     );
 }
+
+/// The hash table of the original keys is larger than the new limit, so it must shrink too.
+#[test]
+fn much_lower_limit_keeps_as_many_keys_as_fit() {
+    let (mut store, mut fresh) = (Store::new(1), limited(AllKeysRandom));
+    for n in 0..8000 {
+        call(&mut store, NOW, &format!("SET k{n} v")).unwrap();
+    }
+    assert!(store.keyspace().table_memory(0) > LIMIT);
+    store.set_memory_limit(NOW, Some(LIMIT), AllKeysRandom);
+    fresh.load_rdb(NOW, &store.to_rdb(NOW)).unwrap();
+    let usage = [&store, &fresh].map(Store::memory_used);
+    assert!(usage[0] <= LIMIT && usage[1] > LIMIT / 2, "{usage:?}");
+}
