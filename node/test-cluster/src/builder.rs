@@ -43,12 +43,12 @@ impl Builder {
 
     /// Appends lines to the redis.conf of every node. `port` and `cluster-port` are overridden.
     ///
-    /// Three options select a setup:
+    /// Three options affect the setup:
     ///
     /// - `cluster-enabled no` acts like [`standalone`](Self::standalone).
-    /// - `sync-replication yes` or `optin` acts like [`sync_replication`](Self::sync_replication).
-    ///   If the shards have too few replicas, the mode stays off with a warning. To leave the
-    ///   choice of the voters to your own `CLUSTER ADDVOTER`, call [`voters(0)`](Self::voters).
+    /// - `sync-replication yes` or `optin` takes effect once there are [voters](Self::voters), as
+    ///   on a real node, and causes a warning if the builder adds none. If the test sends its own
+    ///   `CLUSTER ADDVOTER`, `voters(0)` removes the warning.
     /// - `sentinel-port` opens the Sentinel port at [`Node::sentinel_address`], whatever its value.
     ///   Unlike [`sentinel`](Self::sentinel), it adds no voters, and causes a warning.
     ///

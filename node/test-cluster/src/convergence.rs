@@ -76,7 +76,7 @@ impl<'a> Convergence<'a> {
                 match any_view.authority().voters() {
                     None =>
                         "a majority of the primaries to be reachable; with fewer than three \
-                             shards, call Builder::voters",
+                         shards, call Builder::voters",
                     Some(_) if shard.iter().any(|(it, _)| topology.has_sync_sets(*it)) =>
                         "a member of its sync set to reach a majority of the voters",
                     Some(_) => "a replica to reach a majority of the voters",

@@ -163,7 +163,7 @@ impl Settings {
         }
         let count = match self.voters.map(usize::from) {
             Some(count) => count,
-            None if !is_sync && !self.sentinel => 0,
+            None if !self.sync_replication && !self.sentinel => 0,
             // Two voters are worse than one, because both must be up.
             None if nodes < 3 => 1,
             None => 3,
@@ -180,37 +180,34 @@ impl Settings {
                 "synchronous replication needs voters; remove the call of Builder::voters",
             ));
         }
-        if count > 0
-            && is_sync
-            && let Err(reason) = self.check_sync_replicas(config)
-        {
-            if self.sync_replication || self.sentinel || self.voters.is_some() {
-                return Err(invalid(reason));
-            }
+        if is_sync && count > 0 {
+            self.check_sync_replicas(config)?;
+        } else if is_sync && self.voters.is_none() {
             let position = self.config.position_of(Id::SYNC_REPLICATION);
-            let position = position.unwrap_or_default();
-            warnings.push(format!("sync-replication at {position} is off: {reason}"));
-            return Ok(0);
+            warnings.push(format!(
+                "sync-replication at {} has no effect without voters; call \
+                 Builder::sync_replication or Builder::voters",
+                position.unwrap_or_default()
+            ));
         }
         Ok(count)
     }
 
     /// Checks that the shards have enough replicas to commit a write.
-    fn check_sync_replicas(&self, config: &Config) -> Result<(), String> {
+    fn check_sync_replicas(&self, config: &Config) -> Result<(), Error> {
         let needed = u16::from(config.sync_options().min_replicas);
         if self.replicas < needed {
-            return Err(format!(
+            return Err(invalid(format!(
                 "min-sync-replicas is {needed}, but a shard has {} replicas; add replicas, or \
                  lower that option",
                 self.replicas
-            ));
+            )));
         }
         if needed > 0 && !config.read(options::SYNC_ELIGIBLE) {
-            return Err(
-                "sync-eligible no keeps every replica out of the sync set; set it on one \
-                        node with CONFIG SET instead"
-                    .into(),
-            );
+            return Err(invalid(
+                "sync-eligible no keeps every replica out of the sync set; set it on one node with \
+                 CONFIG SET instead",
+            ));
         }
         Ok(())
     }

@@ -102,25 +102,18 @@ fn cluster_enabled_no_starts_a_standalone_server() {
 }
 
 #[test]
-fn sync_replication_option_takes_effect_and_a_test_may_still_add_the_voters() {
+fn sync_replication_option_takes_effect_with_the_voters_of_the_builder_or_the_test() {
     let passwords = "requirepass secret\nmasterauth secret\nsync-replication yes";
-    let cluster = shard().config(passwords).start().unwrap();
+    let cluster = shard().voters(3).config(passwords).start().unwrap();
     expect(
         &mut socket(cluster.nodes()[0], "AUTH secret\r\nSET a 1\r\n"),
         "+OK\r\n+OK\r\n",
     );
-    for (mode, has_voters) in [("yes", true), ("optin", true), ("yes", false)] {
-        let builder = if has_voters {
-            shard()
-        } else {
-            shard().voters(0)
-        };
-        let cluster = builder
-            .config(&format!("sync-replication {mode}"))
-            .start()
-            .unwrap();
+    for (mode, voters) in [("yes", 3), ("optin", 3), ("yes", 0)] {
+        let builder = shard().config(&format!("sync-replication {mode}"));
+        let cluster = builder.voters(voters).start().unwrap();
         let primary = cluster.nodes()[0];
-        assert_eq!(send(primary, "INFO").contains("sync_state:ok"), has_voters);
+        assert_eq!(send(primary, "INFO").contains("sync_state:ok"), voters > 0);
         let ids: Vec<String> = cluster.nodes().iter().map(|it| it.id().unwrap()).collect();
         assert_eq!(
             send(primary, &format!("CLUSTER ADDVOTER {}", ids.join(" "))),
@@ -128,25 +121,24 @@ fn sync_replication_option_takes_effect_and_a_test_may_still_add_the_voters() {
         );
         wait_until(|| send(primary, "INFO").contains("sync_state:ok"));
         assert_eq!(field(primary, "INFO", "sync_replication"), mode);
-        assert!(
-            !cluster
-                .log()
-                .unwrap()
-                .contains("shoal-test-cluster: warning")
-        );
+        let log = cluster.log().unwrap();
+        assert!(!log.contains("shoal-test-cluster: warning"), "{log}");
     }
 }
 
 #[test]
-fn sync_replication_option_without_replicas_starts_with_a_warning() {
-    let builder = TestCluster::builder(1, 0).config("sync-replication yes");
-    let cluster = builder.start().unwrap();
-    assert_eq!(send(cluster.nodes()[0], "SET a 1"), "OK");
+fn sync_replication_option_alone_warns_and_leaves_the_voters_to_the_test() {
+    let cluster = shard().config("sync-replication yes").start().unwrap();
     let log = cluster.log().unwrap();
     assert!(
-        log.contains("warning: sync-replication at line 1 is off"),
+        log.contains("warning: sync-replication at line 1 has no effect"),
         "{log}"
     );
+    let primary = cluster.nodes()[0];
+    let command = format!("CLUSTER ADDVOTER {}", primary.id().unwrap());
+    assert_eq!(send(primary, &command), "OK");
+    wait_until(|| send(primary, "INFO").contains("sync_state:ok"));
+    assert_eq!(field(primary, "CLUSTER INFO", "cluster_voters"), "1");
 }
 
 #[test]
