@@ -13,6 +13,8 @@ mod request;
 mod search;
 mod sync;
 mod sync_commands;
+#[cfg(test)]
+mod tests;
 mod voter_changes;
 mod writer;
 

@@ -14,9 +14,6 @@ use super::proposer::{Context, retry_delay};
 use super::request::{RequestId, VoterEvent};
 use super::voter_changes::usable_voters;
 
-#[cfg(test)]
-mod tests;
-
 const MAX_PENDING: usize = 256;
 
 #[derive(Clone, Debug, Default)]

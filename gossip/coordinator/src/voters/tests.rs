@@ -278,7 +278,7 @@ fn pending_writes_are_bounded_and_end_as_unknown_when_the_voters_are_reset() {
     let mut bus = Bus::start(&[WRITER], false);
     let version = bus.nodes[WRITER].register("lock").unwrap().version;
     bus.loses_record_messages = true;
-    let requests = [(); super::MAX_PENDING].map(|()| bus.begin(Some(b"a")).unwrap());
+    let requests = [(); 256].map(|()| bus.begin(Some(b"a")).unwrap());
     assert_eq!(bus.begin(Some(b"a")), Err(WriteError::Busy.into()));
     bus.run_for(1);
     bus.nodes[WRITER].abandon_voters(bus.now);
