@@ -101,7 +101,8 @@ impl Coordinator {
     /// Executes a command like [`Self::execute`], but asks the voters for any change of slot owners
     /// while the cluster has voters. Also enforces that an arbiter holds no data.
     ///
-    /// A pending [`Command::TakeImport`] fails only when it is certain that the slots will not move.
+    /// A pending [`Command::TakeImport`] fails only when it is certain that the slots will not move,
+    /// or after [`Self::abandon_voters`].
     ///
     /// # Errors
     /// Returns a [`RequestError`] and leaves the state unchanged.

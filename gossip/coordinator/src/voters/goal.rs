@@ -128,6 +128,12 @@ impl Goal {
                 Ok(enable(agreement, record))
             }
             _ if is_enabling => Ok(Step::Wait),
+            // This node may have learned of the commit only from the final, disabled record.
+            (Self::Assign(slots) | Self::Import(slots, ..), None)
+                if slots.is_subset(&gossip.slots_of(&gossip.my_id())) =>
+            {
+                Ok(Step::Done)
+            }
             (_, Some(record)) if agreement.is_bound() => {
                 self.change(gossip, agreement, record, sync)
             }

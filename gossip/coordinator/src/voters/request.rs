@@ -65,8 +65,8 @@ pub enum RequestError {
     /// The voters did not commit the change in time.
     #[error("A majority of the voters did not respond in time. The change may still take effect")]
     TimedOut,
-    /// Voter mode ended before the change was committed.
-    #[error("Voter mode was turned off before the change took effect")]
+    /// Voter mode ended on this node before it learned whether the change was committed.
+    #[error("Voter mode was turned off during the request. The change may have taken effect")]
     ModeEnded,
     /// Too many requests are waiting, or an earlier proposal of this node may still apply.
     #[error(

@@ -13,7 +13,7 @@ use shoal_slots::{Incarnation, NodeId, Now, ReplOffset, Slot, SyncMode, SyncOpti
 
 use crate::{ClusterOption, DataStatus, ManualKind, PrimaryLink};
 use crate::{Command, Coordinator, Gossip, GossipConfig, Input, LinkChange, LinkId, Options};
-use crate::{Output, RequestError, RequestId, Timing, VoterEvent};
+use crate::{Output, RequestError, RequestId, Submitted, Timing, VoterEvent};
 
 const VOTER: usize = 0;
 const WRITER: usize = 1;
@@ -30,6 +30,8 @@ struct Bus {
     /// Whether the packets of `THIRD` lack the capability for registers.
     is_third_older: bool,
     loses_record_messages: bool,
+    /// Whether only the record messages to `WRITER` are lost.
+    loses_replies: bool,
     /// The number of writes that have been sent.
     writes: usize,
     events: Vec<(usize, VoterEvent)>,
@@ -126,14 +128,14 @@ impl Bus {
                 if node == THIRD && self.is_third_older {
                     packet.header.abilities.remove(Capabilities::REGISTERS);
                 }
+                let (to, link) = self.ends[&(node, transmit.link)];
                 if let Body::Record(bytes) = &packet.body {
                     self.writes +=
                         usize::from(matches!(Message::decode(bytes), Ok(Message::Write(_))));
-                    if self.loses_record_messages {
+                    if self.loses_record_messages || self.loses_replies && to == WRITER {
                         return;
                     }
                 }
-                let (to, link) = self.ends[&(node, transmit.link)];
                 let packet = &packet.encode();
                 self.handle(to, Input::Packet { link, packet });
             }
@@ -157,6 +159,22 @@ impl Bus {
         let request = self.begin(value).unwrap();
         self.run_for(1);
         assert!(matches!(self.outcome(request), Some(Outcome::Applied(_))));
+    }
+
+    fn submit(&mut self, node: usize, command: Command<'_>) -> RequestId {
+        match self.nodes[node].submit(self.now, command) {
+            Ok(Submitted::Pending(request)) => request,
+            other => panic!("the command ended with {other:?}"),
+        }
+    }
+
+    fn result(&self, node: usize, request: RequestId) -> Option<Result<(), RequestError>> {
+        self.events.iter().find_map(|(at, event)| match event {
+            VoterEvent::Completed(id, result) if (*at, *id) == (node, request) => {
+                Some(result.clone())
+            }
+            _ => None,
+        })
     }
 
     fn is_third_a_member(&self) -> bool {
@@ -306,9 +324,41 @@ fn last_voter_is_removed_only_without_registers() {
             .remove_voter(bus.now, voter.as_str())
             .unwrap();
         bus.run_for(1);
-        assert!(
-            bus.events
-                .contains(&(WRITER, VoterEvent::Completed(request, result)))
-        );
+        assert_eq!(bus.result(WRITER, request), Some(result));
     }
+}
+
+#[test]
+fn import_succeeds_if_only_the_disabled_record_shows_its_commit() {
+    let mut bus = Bus::start(&[WRITER], false);
+    let (slot, source) = (Slot::of_key(b"foo"), bus.id(VOTER));
+    let slots = &[slot].into_iter().collect();
+    bus.loses_replies = true;
+    let import = bus.submit(WRITER, Command::TakeImport { slots, source });
+    bus.run_for(1);
+    bus.nodes[VOTER]
+        .remove_voter(bus.now, source.as_str())
+        .unwrap();
+    bus.run_for(1);
+    bus.loses_replies = false;
+    bus.run_for(2);
+    let owner = bus.nodes[WRITER].gossip().slot_owner(slot);
+    assert_eq!(owner, Some(bus.id(WRITER)));
+    assert_eq!(bus.result(WRITER, import), Some(Ok(())));
+}
+
+#[test]
+fn request_that_ends_with_voter_mode_may_have_taken_effect() {
+    let mut bus = Bus::start(&[WRITER], false);
+    let slot = Slot::of_key(b"bar");
+    bus.loses_replies = true;
+    let request = bus.submit(WRITER, Command::AddSlots(&[slot]));
+    bus.run_for(1);
+    bus.nodes[WRITER].abandon_voters(bus.now);
+    bus.run_for(1);
+    let owner = bus.nodes[VOTER].gossip().slot_owner(slot);
+    assert_eq!(owner, Some(bus.id(WRITER)));
+    let error = bus.result(WRITER, request).unwrap().unwrap_err();
+    assert_eq!(error, RequestError::ModeEnded);
+    assert!(error.to_string().contains("may have taken effect"));
 }
