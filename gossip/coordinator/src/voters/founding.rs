@@ -46,6 +46,13 @@ pub(super) fn check_register_support(gossip: &Gossip, record: &Record) -> Result
     )
 }
 
+/// Returns `false` if `record` has registers, and `node` has not announced support for them.
+pub(super) fn supports_registers_of(gossip: &Gossip, record: &Record, node: NodeId) -> bool {
+    !record.uses_registers()
+        || node == gossip.my_id()
+        || gossip.node(&node).is_some_and(|it| it.supports_registers)
+}
+
 fn check_support(
     gossip: &Gossip,
     is_supported: fn(&Peer) -> bool,

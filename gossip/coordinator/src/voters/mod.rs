@@ -147,7 +147,8 @@ impl Voters {
             .min()
     }
 
-    /// Handles a message from a member. A malformed message is ignored.
+    /// Handles a message from a member. A malformed message is ignored, and so is a request that
+    /// conflicts with a member's lack of support for registers.
     pub(crate) fn handle_message(
         &mut self,
         now: Instant,
@@ -156,10 +157,23 @@ impl Voters {
         message: &[u8],
     ) {
         self.newest_copy.handle_message(now, from, message);
-        if let Ok(message) = Message::decode(message) {
+        if let Ok(message) = Message::decode(message)
+            && self.is_compatible(gossip, from, &message)
+        {
             let accept = |record: &Record| founding::accepts(gossip, record);
             self.agreement.handle_message(from, message, accept);
         }
+    }
+
+    /// Returns `false` for a request whose result a member could not decode.
+    fn is_compatible(&self, gossip: &Gossip, from: NodeId, message: &Message) -> bool {
+        self.agreement.record().is_none_or(|record| match message {
+            // The writer has checked this too, but a member may have joined since.
+            Message::Write(_) => founding::check_register_support(gossip, record).is_ok(),
+            // The proposer would never learn that it has received slots.
+            Message::Propose(..) => founding::supports_registers_of(gossip, record, from),
+            _ => true,
+        })
     }
 
     pub(crate) fn handle_heartbeat(&mut self, from: NodeId, status: Option<&[u8]>) {

@@ -32,6 +32,8 @@ struct Bus {
     loses_record_messages: bool,
     /// Whether only the record messages to `WRITER` are lost.
     loses_replies: bool,
+    /// The receiver, link and packet of the last record message that was lost.
+    last_lost: Option<(usize, LinkId, Vec<u8>)>,
     /// The number of writes that have been sent.
     writes: usize,
     events: Vec<(usize, VoterEvent)>,
@@ -133,6 +135,7 @@ impl Bus {
                     self.writes +=
                         usize::from(matches!(Message::decode(bytes), Ok(Message::Write(_))));
                     if self.loses_record_messages || self.loses_replies && to == WRITER {
+                        self.last_lost = Some((to, link, packet.encode().to_vec()));
                         return;
                     }
                 }
@@ -326,6 +329,58 @@ fn last_voter_is_removed_only_without_registers() {
         bus.run_for(1);
         assert_eq!(bus.result(WRITER, request), Some(result));
     }
+}
+
+#[test]
+fn delayed_first_write_is_ignored_once_an_older_node_has_joined() {
+    let mut bus = Bus::start(&[WRITER], true);
+    bus.loses_record_messages = true;
+    bus.begin(Some(b"a")).unwrap();
+    bus.run_for(5);
+    let (to, link, packet) = &bus.last_lost.take().unwrap();
+    bus.loses_record_messages = false;
+    bus.meet(THIRD);
+    let mut deliver = |is_third_older| {
+        bus.is_third_older = is_third_older;
+        bus.run_for(10);
+        let link = *link;
+        bus.handle(*to, Input::Packet { link, packet });
+        bus.run_for(1);
+        bus.nodes[VOTER].register("lock").unwrap().value
+    };
+    assert_eq!(deliver(true), None);
+    assert_eq!(deliver(false).unwrap(), "a");
+}
+
+/// Returns a cluster with a register, and a member that does not announce support for it.
+fn with_older_member() -> Bus {
+    let mut bus = Bus::start(&[WRITER, THIRD], false);
+    bus.commit(Some(b"a"));
+    bus.is_third_older = true;
+    bus.run_for(10);
+    bus
+}
+
+#[test]
+fn older_member_becomes_no_voter_while_there_is_a_register() {
+    let mut bus = with_older_member();
+    let third = bus.id(THIRD);
+    let request = bus.nodes[WRITER].add_voters(bus.now, &[third.as_str()]);
+    bus.run_for(1);
+    let error = RequestError::MemberLacksRegisterSupport(third);
+    assert_eq!(bus.result(WRITER, request.unwrap()), Some(Err(error)));
+}
+
+#[test]
+fn older_member_gets_no_slots_while_there_is_a_register() {
+    let mut bus = with_older_member();
+    let slot = Slot::of_key(b"bar");
+    let request = bus.submit(THIRD, Command::AddSlots(&[slot]));
+    bus.run_for(1);
+    assert_eq!(bus.nodes[VOTER].gossip().slot_owner(slot), None);
+    bus.commit(None);
+    bus.run_for(2);
+    assert_eq!(bus.result(THIRD, request), Some(Ok(())));
 }
 
 #[test]

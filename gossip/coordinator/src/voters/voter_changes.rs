@@ -72,6 +72,10 @@ pub(super) fn add_voter(
             (None, _) if record.voters().len() == Record::MAX_VOTERS => {
                 return Err(InvalidRecord::VoterCount.into());
             }
+            // A voter that cannot store copies could block every change, including its removal.
+            (None, Some(_)) if !founding::supports_registers_of(gossip, record, *node) => {
+                return Err(RequestError::MemberLacksRegisterSupport(*node));
+            }
             (None, Some(status)) => Step::Propose(Change::AddVoter(*node, status.token)),
             (None, None) => Step::Probe(Vec::from([*node])),
         });
