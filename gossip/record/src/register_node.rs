@@ -15,6 +15,9 @@ use crate::register::Register;
 use crate::state::State;
 use crate::write::{Outcome, Write, WriteError};
 
+/// No more concurrent writes can all apply, and a voter may answer each with the whole record.
+const MAX_PENDING: usize = Register::MAX_COUNT;
+
 /// One member of a group that agrees on registers. It runs an [`Agreement`] without shards, founds
 /// the record, and repeats each write until its outcome is known. See the crate documentation for
 /// an example.
@@ -39,9 +42,6 @@ pub struct RegisterNode {
 }
 
 impl RegisterNode {
-    /// The maximum number of writes whose outcomes have not been polled.
-    pub const MAX_PENDING: usize = 256;
-
     /// Creates node `me` from its new or stored state. `seed` must be random, and differ at every
     /// start.
     #[must_use]
@@ -87,15 +87,15 @@ impl RegisterNode {
     /// `version`. [`Self::poll_outcome`] reports the result, which needs a majority of the voters.
     ///
     /// # Errors
-    /// Returns the error of [`Write::new`], or [`WriteError::Busy`] at [`Self::MAX_PENDING`]
-    /// writes.
+    /// Returns the error of [`Write::new`], or [`WriteError::Busy`] if the outcomes of
+    /// [`Register::MAX_COUNT`] writes have not been polled.
     pub fn compare_and_set(
         &mut self,
         name: &str,
         version: Position,
         value: Option<&[u8]>,
     ) -> Result<WriteId, WriteError> {
-        if self.writes.len() + self.outcomes.len() >= Self::MAX_PENDING {
+        if self.writes.len() + self.outcomes.len() >= MAX_PENDING {
             return Err(WriteError::Busy);
         }
         let record = self.agreement.record().ok_or(WriteError::NotEnabled)?;

@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use shoal_gossip::wire::{Body, Capabilities, Dialect, Packet};
-use shoal_record::{Message, Outcome, WriteError};
+use shoal_record::{Message, Outcome, Register, WriteError};
 use shoal_replication::SyncRequest;
 use shoal_slots::{Incarnation, NodeId, Now, ReplOffset, Slot, SyncMode, SyncOptions};
 
@@ -299,7 +299,7 @@ fn pending_writes_are_bounded_and_end_as_unknown_when_the_voters_are_reset() {
     let mut bus = Bus::start(&[WRITER], false);
     let version = bus.nodes[WRITER].register("lock").unwrap().version;
     bus.loses_record_messages = true;
-    let requests = [(); 256].map(|()| bus.begin(Some(b"a")).unwrap());
+    let requests = [(); Register::MAX_COUNT].map(|()| bus.begin(Some(b"a")).unwrap());
     assert_eq!(bus.begin(Some(b"a")), Err(WriteError::Busy.into()));
     bus.run_for(1);
     bus.nodes[WRITER].abandon_voters(bus.now);
@@ -329,6 +329,21 @@ fn last_voter_is_removed_only_without_registers() {
         bus.run_for(1);
         assert_eq!(bus.result(WRITER, request), Some(result));
     }
+}
+
+#[test]
+fn concurrent_writes_are_sent_once_each() {
+    let mut bus = Bus::start(&[WRITER], false);
+    let version = bus.nodes[WRITER].register("any").unwrap().version;
+    let requests: [_; Register::MAX_COUNT] = core::array::from_fn(|name| {
+        bus.nodes[WRITER]
+            .compare_and_set(bus.now, &name.to_string(), version, Some(b""))
+            .unwrap()
+    });
+    bus.run_for(1);
+    let is_applied = |it: &RequestId| matches!(bus.outcome(*it), Some(Outcome::Applied(_)));
+    assert!(requests.iter().all(is_applied));
+    assert_eq!(bus.writes, requests.len());
 }
 
 #[test]

@@ -6,7 +6,7 @@
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
-use shoal_record::{Outcome, Record, Write};
+use shoal_record::{Outcome, Record, Register, Write};
 use shoal_slots::{Instant, NodeId};
 
 use super::founding;
@@ -14,17 +14,19 @@ use super::proposer::{Context, retry_delay};
 use super::request::{RequestId, VoterEvent};
 use super::voter_changes::usable_voters;
 
-const MAX_PENDING: usize = 256;
+/// No more concurrent writes can all apply, and a voter may answer each with the whole record.
+const MAX_PENDING: usize = Register::MAX_COUNT;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Writer {
     /// Oldest first.
     pending: Vec<Pending>,
-    /// When to repeat all writes. `None` if they are to be sent as soon as possible.
+    /// When to repeat all writes.
     retry_at: Option<Instant>,
     /// The number of retries for the oldest write since `leader` changed.
     attempts: u32,
-    /// The term of the committed record, and the first usable voter.
+    /// The term of the committed record, and the first usable voter. `None` while nothing can be
+    /// sent.
     leader: Option<(u64, NodeId)>,
 }
 
@@ -68,19 +70,21 @@ impl Writer {
             && founding::check_register_support(cx.gossip, record).is_ok();
         let voters = usable_voters(cx.gossip, cx.agreement);
         let Some(first) = voters.first().filter(|_| may_send) else {
-            self.retry_at = None;
+            (self.retry_at, self.leader) = (None, None);
             return;
         };
         // Promotions start with the first voter. A write to another would cause a competing
         // election.
         let leader = Some((record.stamp().term, *first));
-        if core::mem::replace(&mut self.leader, leader) != leader {
+        let is_new_leader = core::mem::replace(&mut self.leader, leader) != leader;
+        if is_new_leader {
             (self.retry_at, self.attempts) = (None, 0);
         }
-        self.attempts += u32::from(self.retry_at.take_if(|at| *at <= cx.now).is_some());
+        let is_due = self.retry_at.take_if(|at| *at <= cx.now).is_some();
+        self.attempts += u32::from(is_due);
         let via = voters[self.attempts as usize % voters.len()];
         for pending in &mut self.pending {
-            if !core::mem::replace(&mut pending.is_sent, true) || self.retry_at.is_none() {
+            if !core::mem::replace(&mut pending.is_sent, true) || is_new_leader || is_due {
                 cx.agreement.send_write(via, &pending.write);
             }
         }

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use rand_core::{Rng, SeedableRng};
 use rand_pcg::Pcg64Mcg;
 use shoal_record::{Bytes, Change, Epoch, InvalidRecord, Message, NodeId, Outcome, Output};
-use shoal_record::{RegisterNode, State, Token, WriteError, WriteId};
+use shoal_record::{Register, RegisterNode, State, Token, WriteError, WriteId};
 
 use crate::network::{A, B, C, D, envelopes, id, token};
 
@@ -202,7 +202,7 @@ fn voter_that_lost_its_state_founds_nothing_and_can_be_replaced() {
 fn pending_writes_are_bounded_and_end_as_unknown_with_their_record() {
     let mut group = Group::new(1, 3, 3);
     group.await_record();
-    for _ in 0..RegisterNode::MAX_PENDING {
+    for _ in 0..Register::MAX_COUNT {
         group.begin(A, b"1").unwrap();
     }
     assert_eq!(group.begin(A, b"1"), Err(WriteError::Busy));
@@ -212,7 +212,7 @@ fn pending_writes_are_bounded_and_end_as_unknown_with_their_record() {
     let outcomes: Vec<_> = std::iter::from_fn(|| node.poll_outcome())
         .map(|it| it.1)
         .collect();
-    assert_eq!(outcomes, [Outcome::Unknown; RegisterNode::MAX_PENDING]);
+    assert_eq!(outcomes, [Outcome::Unknown; Register::MAX_COUNT]);
 }
 
 /// One attempt to increment the counter, or to change another register.
@@ -254,6 +254,9 @@ impl History {
         };
         let write =
             self.group.nodes[node].compare_and_set(name, register.version, value.as_deref());
+        if write == Err(WriteError::Busy) {
+            return;
+        }
         self.pending.insert((node, write.unwrap()), number);
         self.operations.push(Operation {
             read,
