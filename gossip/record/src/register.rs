@@ -15,7 +15,8 @@ pub struct Register {
     /// The value, or `None` if the register is absent.
     pub value: Option<Bytes>,
     /// The version of the record in which the register last changed. It grows with every write,
-    /// even across a removal or a new record, so it can serve as a fencing token.
+    /// even across a removal, so it can serve as a fencing token. It also grows across a new
+    /// record, unless every member of that record has lost its state.
     ///
     /// All absent registers share one version. It grows when any register is removed and, in a
     /// record without registers, when a primary is replaced or loses its last slot.

@@ -23,7 +23,7 @@ const MAX_PENDING: usize = Register::MAX_COUNT;
 /// an example.
 ///
 /// After every call that takes `&mut self`, drain [`Self::poll_output`] and then
-/// [`Self::poll_outcome`].
+/// [`Self::poll_outcome`], before any other call. Until then, a result may depend on unsaved state.
 #[derive(Clone, Debug)]
 pub struct RegisterNode {
     me: NodeId,
@@ -62,8 +62,11 @@ impl RegisterNode {
     }
 
     /// Makes the next calls of [`Self::retry`] found a record with these voters, once all of them
-    /// respond and none has a record. Every node may call this at every start, with the same
-    /// voters. On a node that is not among them, the call has no effect.
+    /// respond and none has a record. On a node that is not among them, the call has no effect.
+    ///
+    /// A node may call this at every start, but only with the group's current voters. If all of
+    /// `voters` have lost their state, they found a second record, even if other members still use
+    /// the first.
     ///
     /// # Errors
     /// Returns an error unless there are between 1 and [`Record::MAX_VOTERS`] voters.
@@ -144,7 +147,7 @@ impl RegisterNode {
             self.write_age = 0;
             self.continue_founding();
         } else if !self.writes.is_empty() {
-            // Each voter gets two intervals, in case that it must first give up an election.
+            // Each voter gets two intervals, in case it must first give up an election.
             if let Some(via) = self
                 .voter(self.write_age / 2)
                 .filter(|_| self.write_age > 0)
