@@ -93,6 +93,12 @@ bitflags! {
 bitflags! {
     /// The Shoal-specific capabilities of the sender. Redis and Valkey leave this header byte zero
     /// and never read it, so it is safe to send to any peer.
+    ///
+    /// All eight bits are in use. Announce a further capability in a new heartbeat
+    /// [`Extension`](super::Extension), sent only to peers with [`Self::VOTERS`]. Those releases
+    /// ignore an extension of an unknown type, and a heartbeat without the extension shows that its
+    /// sender lacks the capability. A node sends such extensions only once it knows the receiver,
+    /// so check that capability when it is used, and not during the handshake.
     #[derive(Clone, Copy, Debug, Default, Eq, Hash, PartialEq)]
     pub struct Capabilities: u8 {
         /// Supports the [`Roster`](super::Roster) extension.
@@ -125,7 +131,5 @@ bitflags! {
         const SENTINEL = 64;
         /// The sender can decode a record with registers.
         const REGISTERS = 128;
-        /// Bits defined by later Shoal versions.
-        const _ = !0;
     }
 }
