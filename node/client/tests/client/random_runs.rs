@@ -195,7 +195,7 @@ fn run(seed: u64) -> History {
             config.response_timeout = millis(&mut random, &[300, 10_000]);
             config.retry_timeout = millis(&mut random, &[500, 30_000]);
             config.max_requests = choose(&mut random, &[3, 1000, 1000]);
-            if seed % 3 == 0 {
+            if seed.is_multiple_of(3) {
                 config.protocol = shoal_client_tokio::shoal_client::Version::Resp2;
             }
         });
