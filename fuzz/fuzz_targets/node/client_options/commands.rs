@@ -1,5 +1,6 @@
 //! The commands that clients send: connection state changes, reads, and writes that cause pushes.
 
+/// The corpus selects commands by index, so add new ones at the end.
 pub(crate) const COMMANDS: &[&str] = &[
     "HELLO",
     "HELLO 2",

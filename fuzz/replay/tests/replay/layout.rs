@@ -1,4 +1,5 @@
-//! Checks that the manifest, the README and the replay tests agree on the targets and their layers.
+//! Checks that the manifest, the README, the corpora and the replay tests agree on the targets and
+//! their layers.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -39,6 +40,19 @@ pub(crate) fn fuzz_dir() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
 }
 
+/// Returns the committed inputs of a target, sorted by name.
+pub(crate) fn corpus(target: &str) -> Vec<PathBuf> {
+    let entries = std::fs::read_dir(fuzz_dir().join("corpus").join(target));
+    let entries = entries.into_iter().flatten();
+    let mut paths: Vec<_> = entries.map(|entry| entry.unwrap().path()).collect();
+    paths.sort();
+    assert!(
+        !paths.is_empty(),
+        "{target} has no corpus; add an input to fuzz/corpus/{target}"
+    );
+    paths
+}
+
 /// Returns the name of each Shoal crate that the fuzz manifest depends on, and its directory.
 fn dependencies() -> impl Iterator<Item = (&'static str, &'static str)> {
     let lines = MANIFEST.lines().filter(|line| line.starts_with("shoal-"));
@@ -60,6 +74,19 @@ fn every_target_has_replay_test_in_its_layer() {
     let targets = targets();
     let listed: Vec<_> = targets.iter().map(|it| (it.layer, it.name)).collect();
     assert_eq!(listed, crate::REPLAYED);
+}
+
+#[test]
+fn every_target_has_corpus_and_every_corpus_has_target() {
+    let names: BTreeSet<_> = targets().into_iter().map(|it| it.name).collect();
+    for name in &names {
+        corpus(name);
+    }
+    let directories = std::fs::read_dir(fuzz_dir().join("corpus")).unwrap();
+    let directories = directories.map(|it| it.unwrap().file_name().into_string().unwrap());
+    for name in directories.chain(crate::STRUCTURED.map(String::from)) {
+        assert!(names.contains(name.as_str()), "{name} is not a target");
+    }
 }
 
 #[test]

@@ -21,8 +21,6 @@ extern crate self as libfuzzer_sys;
 mod campaign;
 mod layout;
 
-use std::path::Path;
-
 pub use arbitrary;
 use rand_core::{Rng, SeedableRng};
 use rand_pcg::Pcg64;
@@ -48,7 +46,19 @@ macro_rules! fuzz_target {
 
 /// Number of mutations per corpus entry.
 const MUTATIONS: usize = 3;
-/// Number of random inputs for a target with structured input, which has no corpus.
+/// The targets that decode their input with `arbitrary`. Any bytes are a valid input for them, and
+/// a corpus entry can lose its meaning when the target changes, so they also run on random inputs.
+const STRUCTURED: [&str; 8] = [
+    "client_options",
+    "cluster_auth",
+    "config_set",
+    "election",
+    "function_load",
+    "jemalloc_slabs",
+    "psync_primary",
+    "script_values",
+];
+/// Number of random inputs for each of those targets.
 const RANDOM_INPUTS: usize = 200;
 
 /// A guard that saves the current input and prints its path if the target panics.
@@ -86,15 +96,7 @@ fn replay(target: &str, run: fn(&[u8])) {
         run(input.bytes);
     };
 
-    let corpus = Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("../corpus")
-        .join(target);
-    let mut entries: Vec<_> = match std::fs::read_dir(corpus) {
-        Ok(entries) => entries.map(|entry| entry.unwrap().path()).collect(),
-        Err(_) => Vec::new(),
-    };
-    entries.sort();
-    for path in &entries {
+    for path in &layout::corpus(target) {
         let name = path.file_name().unwrap().to_string_lossy();
         let bytes = std::fs::read(path).unwrap();
         run_input(&name, &bytes);
@@ -105,7 +107,9 @@ fn replay(target: &str, run: fn(&[u8])) {
             );
         }
     }
-    if entries.is_empty() {
+    if STRUCTURED.contains(&target) {
+        // A new generator keeps these inputs the same when the corpus changes.
+        let mut random = Pcg64::seed_from_u64(seed);
         for input in 0..RANDOM_INPUTS {
             let mut bytes = vec![0; random.next_u32() as usize % 2048];
             random.fill_bytes(&mut bytes);
@@ -130,7 +134,8 @@ fn mutated(bytes: &[u8], random: &mut Pcg64) -> Vec<u8> {
     copy
 }
 
-/// Defines one test per fuzz target, with the target's name, if the feature of its layer is enabled.
+/// Defines one test per fuzz target, with the target's name, if the feature of its layer is
+/// enabled.
 macro_rules! targets {
     ($($layer:literal { $($name:ident $path:literal)* })*) => {
         $($(
