@@ -1,7 +1,7 @@
 //! The driver of the agreements, with a model of each node's disk.
 
 use shoal_record::shoal_slots::Incarnation;
-use shoal_record::{Agreement, Bytes, Change, Epoch, Message, NodeId, Output, Phase, Record};
+use shoal_record::{Agreement, Change, Epoch, Message, NodeId, Output, Phase, Record};
 use shoal_record::{Shard, ShardId, Slot, State, Token};
 
 use super::network::{IN_FLIGHT_MAX, Network, Pair};
@@ -32,7 +32,7 @@ pub struct Cluster {
 struct Node {
     id: NodeId,
     agreement: Agreement,
-    disk: Bytes,
+    disk: State,
     incarnation: Incarnation,
     refuses_records: bool,
 }
@@ -44,7 +44,7 @@ impl Cluster {
             let state = State::new(Token(node as u64));
             Node {
                 id: id(node),
-                disk: state.encode(),
+                disk: state.clone(),
                 agreement: Agreement::new(id(node), state),
                 incarnation: Incarnation(0),
                 refuses_records: false,
@@ -122,14 +122,16 @@ impl Cluster {
     }
 
     pub fn restart(&mut self, node: usize) {
-        let state = State::decode(&self.nodes[node].disk).unwrap();
+        let disk = &self.nodes[node].disk;
+        let state = State::decode(&disk.encode()).unwrap();
+        assert_eq!(state, *disk);
         self.input(node, |it| *it = Agreement::new(id(node), state));
     }
 
     pub fn lose_state(&mut self, node: usize) {
         self.note_forgetful(node);
         self.last_number += 1;
-        self.nodes[node].disk = State::new(Token(self.last_number)).encode();
+        self.nodes[node].disk = State::new(Token(self.last_number));
         self.restart(node);
     }
 
@@ -145,14 +147,14 @@ impl Cluster {
             let Some((pair, message)) = self.network.take_next() else {
                 return;
             };
-            self.deliver(pair, &message);
+            self.deliver(pair, message);
         }
     }
 
     /// Returns `false` if no message is in flight between the pair.
     pub fn deliver_one(&mut self, pair: Pair, newest: bool) -> bool {
         let message = self.network.take(pair, newest);
-        message.map(|it| self.deliver(pair, &it)).is_some()
+        message.map(|it| self.deliver(pair, it)).is_some()
     }
 
     pub fn exchange(&mut self, (one, other): Pair) {
@@ -166,19 +168,17 @@ impl Cluster {
         let Some(message) = self.network.take(pair, false) else {
             return;
         };
-        let mut changed = message.to_vec();
-        changed[offset % message.len()] ^= mask;
-        if mask != 0 && Message::decode(&changed).is_ok() {
-            self.history = None;
+        let mut bytes = message.encode().to_vec();
+        let index = offset % bytes.len();
+        bytes[index] ^= mask;
+        if let Ok(changed) = Message::decode(&bytes) {
+            check_round_trip(&changed);
+            self.history.take_if(|_| changed != message);
+            self.deliver(pair, changed);
         }
-        self.deliver(pair, &changed);
     }
 
-    fn deliver(&mut self, (from, to): Pair, bytes: &[u8]) {
-        let Ok(message) = Message::decode(bytes) else {
-            return;
-        };
-        assert_eq!(Message::decode(&message.encode()).as_ref(), Ok(&message));
+    fn deliver(&mut self, (from, to): Pair, message: Message) {
         let refuses = self.nodes[to].refuses_records;
         let accept = |record: &Record| record.phase() != Phase::Enabling || !refuses;
         self.input(to, |it| it.handle_message(id(from), message, accept));
@@ -195,15 +195,16 @@ impl Cluster {
         input(&mut self.nodes[node].agreement);
         while let Some(output) = self.nodes[node].agreement.poll_output() {
             match output {
-                Output::Save => self.nodes[node].disk = self.agreement(node).state().encode(),
+                Output::Save => self.nodes[node].disk = self.agreement(node).state().clone(),
                 Output::Send(to, message) => {
+                    check_round_trip(&message);
                     // A corrupted record can name an unknown node.
                     if let Some(to) = self.nodes.iter().position(|it| it.id == to) {
-                        self.network.send((node, to), message.encode());
+                        self.network.send((node, to), message);
                     }
                 }
                 Output::Broadcast(message) => {
-                    let message = message.encode();
+                    check_round_trip(&message);
                     for to in (0..SIZE).filter(|to| *to != node) {
                         self.network.send((node, to), message.clone());
                     }
@@ -220,4 +221,8 @@ impl Cluster {
             history.check_members(&self.nodes.each_ref().map(|it| (it.id, &it.agreement)));
         }
     }
+}
+
+fn check_round_trip(message: &Message) {
+    assert_eq!(Message::decode(&message.encode()).as_ref(), Ok(message));
 }

@@ -1,6 +1,6 @@
-//! The encoded messages in flight.
+//! The messages in flight.
 
-use shoal_record::Bytes;
+use shoal_record::Message;
 
 use super::SIZE;
 
@@ -12,12 +12,12 @@ pub type Pair = (usize, usize);
 
 #[derive(Clone, Default)]
 pub struct Network {
-    in_flight: Vec<(Pair, Bytes)>,
+    in_flight: Vec<(Pair, Message)>,
     held: [[bool; SIZE]; SIZE],
 }
 
 impl Network {
-    pub fn send(&mut self, pair: Pair, message: Bytes) {
+    pub fn send(&mut self, pair: Pair, message: Message) {
         if self.in_flight.len() < IN_FLIGHT_MAX {
             self.in_flight.push((pair, message));
         }
@@ -39,14 +39,14 @@ impl Network {
     }
 
     /// Removes the oldest message that is not held.
-    pub fn take_next(&mut self) -> Option<(Pair, Bytes)> {
-        let is_free = |((from, to), _): &(Pair, Bytes)| !self.held[*from][*to];
+    pub fn take_next(&mut self) -> Option<(Pair, Message)> {
+        let is_free = |((from, to), _): &(Pair, Message)| !self.held[*from][*to];
         let index = self.in_flight.iter().position(is_free)?;
         Some(self.in_flight.remove(index))
     }
 
     /// Removes the oldest or the `newest` message between a pair of nodes.
-    pub fn take(&mut self, pair: Pair, newest: bool) -> Option<Bytes> {
+    pub fn take(&mut self, pair: Pair, newest: bool) -> Option<Message> {
         let mut pairs = self.in_flight.iter().map(|(pair, _)| *pair);
         let index = if newest {
             pairs.rposition(|it| it == pair)
