@@ -35,8 +35,8 @@ use crate::{Builder, Error, ErrorKind, Node, migration, standalone};
 /// # Errors
 ///
 /// In addition to the errors that it lists, a method returns [`ErrorKind::InvalidInput`] for a node
-/// of another cluster, and [`ErrorKind::TimedOut`] if it waits in vain. A timeout does not undo the
-/// operation.
+/// of another cluster, and [`ErrorKind::TimedOut`] if a wait exceeds
+/// [`Builder::timeout`]. A timeout does not undo the operation.
 ///
 /// # Examples
 ///
@@ -224,7 +224,8 @@ impl TestCluster {
     /// Swaps the roles of `primary` and one of its replicas with `CLUSTER FAILOVER`, which loses no
     /// writes. Waits for [convergence](Self#convergence), and returns the new primary.
     ///
-    /// Standalone servers swap with `FAILOVER`, and keep their new roles after a restart.
+    /// Standalone servers swap with `FAILOVER`, and keep their new roles after a restart. A paused
+    /// standalone replica stays attached to the old primary, which relays the writes.
     ///
     /// # Errors
     /// Returns [`ErrorKind::InvalidState`] if `primary` is down, is paused, is a replica, owns no
@@ -246,7 +247,10 @@ impl TestCluster {
     ///
     /// Call this after killing, pausing or partitioning a primary. An automatic failover needs a
     /// majority of the primaries, and therefore at least three shards, unless the cluster has
-    /// [voters](Builder::voters).
+    /// [voters](Builder::voters). If `old` is a replica already, this returns its primary.
+    ///
+    /// With synchronous replication, a new primary that has too few replicas does not serve. It
+    /// replies `NOSYNCREPLICAS`, or closes a connection whose reply cannot be committed.
     ///
     /// # Errors
     /// Returns [`ErrorKind::InvalidState`] if all other nodes of the shard are down or paused, or

@@ -86,7 +86,10 @@ fn run_until(
 ) -> Result<(), Error> {
     while let Err(reason) = check(world) {
         if world.elapsed() > TIMEOUT {
-            let message = format!("the cluster did not form: {reason}; check the configuration");
+            let message = format!(
+                "the cluster did not form: {reason}; check the configuration, for example that \
+                 masterauth matches requirepass"
+            );
             return Err(ErrorKind::InvalidInput.error(message));
         }
         world.tick(STEP, unix_time()).map_err(Error::simulation)?;

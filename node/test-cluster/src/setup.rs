@@ -68,6 +68,11 @@ impl Settings {
         let config = self.config.parse(&base)?;
         self.check_mode(&config)?;
         let mut warnings = Vec::from_iter(self.check_sentinel(&config)?);
+        for option in [Id::TLS_PORT, Id::UNIXSOCKET, Id::METRICS_PORT] {
+            warnings.extend(self.config.position_of(option).map(|position| {
+                format!("the listener at {position} is not opened; only plain TCP is served")
+            }));
+        }
         let voters = self.voters(&config, &mut warnings)?;
         let timeout = self.sync_replica_timeout(&config).as_millis();
         let options = Options {
@@ -198,8 +203,8 @@ impl Settings {
         let needed = u16::from(config.sync_options().min_replicas);
         if self.replicas < needed {
             return Err(invalid(format!(
-                "min-sync-replicas is {needed}, but a shard has {} replicas; add replicas, or \
-                 lower that option",
+                "min-sync-replicas is {needed}, but the number of replicas is {}; add replicas, \
+                 or lower that option",
                 self.replicas
             )));
         }

@@ -154,3 +154,13 @@ fn sentinel_port_option_opens_a_free_port_with_a_warning() {
         assert!(log.contains("warning: sentinel-port at line 1") && log.contains(advice));
     }
 }
+
+#[test]
+fn listener_that_is_not_served_causes_a_warning() {
+    let builder = TestCluster::builder(1, 0).config("hz 20\nmetrics-port 9121");
+    let log = builder.start().unwrap().log().unwrap();
+    assert!(
+        log.contains("the listener at line 2 is not opened"),
+        "{log}"
+    );
+}
