@@ -87,7 +87,7 @@ impl Server {
     /// Returns the configuration that the node started with, including its ephemeral ports.
     ///
     /// To restart an exited node on the same ports and files, pass a clone of this to
-    /// [`Self::start`].
+    /// [`Self::start`], or to [`Builder::new`] if the node needs the settings of a builder.
     pub const fn config(&self) -> &Config {
         &self.config
     }

@@ -55,7 +55,8 @@ pub enum MigrationEvent {
         slots: Box<SlotSet>,
     },
     /// A step of a key-by-key migration (`CLUSTER SETSLOT`). The server sends the step before
-    /// applying it, can repeat it, and abandons it if a replica times out.
+    /// applying it, and abandons it if a replica times out. Shoal repeats the state of each open slot
+    /// to all its replicas and captures whenever one of them connects.
     SlotStateChanged {
         /// The slot.
         slot: Slot,
