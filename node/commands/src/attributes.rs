@@ -126,6 +126,9 @@ bitflags! {
         const READS_FUNCTIONS = 1 << 42;
         /// The target of a slot migration skips the command in the source's stream.
         const SKIPPED_BY_IMPORT = 1 << 43;
+        /// The command changes or saves the server's options, so it must not run while an earlier
+        /// change can still be rolled back.
+        const AWAITS_OPTIONS = 1 << 44;
     }
 }
 

@@ -1677,13 +1677,13 @@ macro_rules! full_table {
     config Rewrite "CONFIG REWRITE" => config::rewrite {
         group: Server, since: "2.8.0", cost: "O(1)", flags: "admin noscript loading stale",
         tips: &["request_policy:all_nodes", "response_policy:all_succeeded"],
-    }
+    } with AWAITS_OPTIONS
     /// Changes one or more options atomically.
     config Set "CONFIG SET parameter_value=(parameter value)..." => config::set {
         group: Server, since: "2.0.0", cost: "O(N) where N is the number of options",
         flags: "admin noscript loading stale", tips: &["request_policy:all_nodes", "response_policy:all_succeeded"],
         history: &[("7.0.0", "Accepts several options.")],
-    } with SECRET_CONFIG_VALUES
+    } with AWAITS_OPTIONS | SECRET_CONFIG_VALUES
     /// Manages ACL users and their permissions.
     container Acl "ACL" {
         group: Server, since: "6.0.0", cost: "Depends on the subcommand",

@@ -25,7 +25,10 @@ pub(crate) async fn apply_changes(
     mut changes: mpsc::UnboundedReceiver<Changed>,
 ) {
     while let Some((ticket, options)) = changes.recv().await {
-        let result = apply_all(&data, &mut accepting, &options).await;
+        let mut result = features::check(data.plane.lock().config());
+        if result.is_ok() {
+            result = apply_all(&data, &mut accepting, &options).await;
+        }
         let failed = result.is_err();
         let now = data.clock.now();
         data.call(|plane| plane.options_applied(now, ticket, result));
@@ -44,7 +47,6 @@ async fn apply_all(
     options: &[DriverOption],
 ) -> Result<(), NotApplied> {
     let config = data.plane.lock().config().clone();
-    features::check(&config)?;
     for option in options {
         let applied = apply(data, accepting, option.concern, &config).await;
         applied.map_err(|reason| NotApplied {

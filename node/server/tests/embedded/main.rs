@@ -100,6 +100,46 @@ fn config_rewrite_updates_the_file_that_the_embedded_node_was_configured_from() 
 }
 
 #[test]
+fn concurrent_config_sets_of_an_option_that_cannot_be_applied_all_fail() {
+    let test = Test::new();
+    let node = test.start("a", "");
+    let [mut sleeper, mut first, mut second, mut third] = [(); 4].map(|()| connect(&node));
+    // The node has no certificate, or was built without TLS.
+    let set = ["CONFIG", "SET", "tls-replication", "yes"];
+    assert_eq!(call(&mut third, "MULTI"), "OK");
+    assert_eq!(text_of(&third.call(set).unwrap()), "QUEUED");
+    // The commands that arrive during the sleep run in one batch.
+    sleeper.send(["DEBUG", "SLEEP", "0.1"]).unwrap();
+    first.send(set).unwrap();
+    second.send(set).unwrap();
+    third.send(["EXEC"]).unwrap();
+    for mut client in [first, second, third] {
+        let reply = text_of(&client.receive().unwrap());
+        assert!(reply.starts_with("-ERR CONFIG SET failed"), "{reply}");
+    }
+    let value = send(&node, "CONFIG GET tls-replication");
+    assert_eq!(value, "tls-replication no");
+}
+
+#[test]
+fn config_rewrite_during_a_failing_config_set_saves_the_old_value() {
+    let test = Test::new();
+    let (dir, file) = (test.path(""), test.path("redis.conf"));
+    let text = format!("dir {dir:?}\nport 0\nlogfile log\nenable-debug-command yes");
+    fs::write(&file, text).unwrap();
+    let builder = Builder::from_file(&file).unwrap();
+    let node = builder.require_listener(false).start().unwrap();
+    let [mut sleeper, mut setter, mut rewriter] = [(); 3].map(|()| connect(&node));
+    sleeper.send(["DEBUG", "SLEEP", "0.1"]).unwrap();
+    let set = ["CONFIG", "SET", "tls-replication", "yes"];
+    setter.send(set).unwrap();
+    assert_eq!(call(&mut rewriter, "CONFIG REWRITE"), "OK");
+    assert!(text_of(&setter.receive().unwrap()).starts_with("-ERR"));
+    let text = fs::read_to_string(file).unwrap();
+    assert!(!text.contains("tls-replication yes"), "{text}");
+}
+
+#[test]
 fn maxmemory_ignores_memory_of_other_nodes_in_same_process() {
     let test = Test::new();
     let (small, large) = (test.start("a", "maxmemory 4mb"), test.start("b", ""));

@@ -118,6 +118,8 @@ impl DataPlane {
                 &plane.env.settings,
                 &mut plane.outbox,
             );
+            // Retry the `CONFIG` commands that waited for this result.
+            plane.pause.release(&mut plane.clients, &plane.outbox);
         });
     }
 

@@ -12,6 +12,7 @@ use shoal_keyspace::command::{
 use shoal_resp::{Args, is_cross_protocol};
 
 use super::blocked::execute_for;
+use super::holds::awaits_options;
 use super::import::execute_import;
 use super::internal_queries::execute_internal_query;
 use super::monitor::{CommandSource, feed_monitors};
@@ -244,6 +245,7 @@ pub(super) fn check_and_run(
         && plane.pause.holds(flags.intersects(MAY_WRITE));
     if paused
         || Holds::of(plane).awaits_migration(client, spec, args)
+        || awaits_options(&plane.env.pending_options, &plane.clients, client, spec)
         || CowLimiter::of(plane).waits_for_snapshot(client, spec, args)
         || Holds::of(plane).awaits_payload(client, spec, args)
     {

@@ -7,7 +7,7 @@ use shoal_migration::Message;
 use shoal_resp::Args;
 use shoal_slots::{ClusterView, Slot};
 
-use crate::data_plane::base::{ClientId, Followup, Outbox};
+use crate::data_plane::base::{ClientId, Followup, Outbox, PendingChanges};
 use crate::data_plane::clients::{Clients, Flags};
 use crate::data_plane::dataset::large_payloads::LargePayloads;
 use crate::data_plane::resharding::key_migration::KeyMigrations;
@@ -115,5 +115,27 @@ impl Holds<'_> {
             self.outbox.then(Followup::ReleaseHeld);
         }
         waits
+    }
+}
+
+/// Returns whether `CONFIG SET` or `CONFIG REWRITE` must wait until the driver has applied an
+/// earlier `CONFIG SET`.
+///
+/// The configuration already has the new values, but the driver may still reject them. Setting the
+/// same value again would reply `OK` without effect, and a rewrite would save that value.
+#[inline(always)]
+pub(super) fn awaits_options(
+    pending: &PendingChanges,
+    clients: &Clients,
+    client: ClientId,
+    spec: &CommandSpec,
+) -> bool {
+    if pending.is_empty() {
+        return false;
+    }
+    let waits = |spec: &CommandSpec| attributes(spec).contains(Attributes::AWAITS_OPTIONS);
+    match clients.transaction_to_execute(client, spec) {
+        Some(transaction) => transaction.commands().any(|kept| waits(kept.spec)),
+        None => waits(spec) && !clients.flags_of(client).contains(Flags::MULTI),
     }
 }
