@@ -1,7 +1,7 @@
 //! The replacement for `tls/` in a build without the `tls` feature.
 //!
 //! [`features::check`](crate::features::check) rejects the options that turn TLS on, so all
-//! connections to other nodes are meant to be unencrypted.
+//! connections to other nodes are unencrypted.
 
 use std::io;
 use std::net::IpAddr;

@@ -4,11 +4,12 @@ use std::collections::VecDeque;
 use std::fmt;
 use std::time::{Duration, Instant};
 
-use shoal_resp::{Frame, write_command};
+use shoal_resp::Frame;
 use tokio::io::DuplexStream;
 
 use super::LocalClientError;
 use super::pipe::Pipe;
+use super::request::Request;
 use crate::block_on::block_until;
 
 /// Maximum bytes of push messages that calls set aside. It equals the default output buffer limit
@@ -48,6 +49,9 @@ pub struct LocalClient {
     pushes: VecDeque<(Frame, usize)>,
     /// The sum of the lengths in `pushes`.
     pushes_len: usize,
+    /// A lower bound on the number of sent commands whose reply has not been received. `None` after
+    /// `CLIENT REPLY`, which lets the node omit replies.
+    unanswered: Option<usize>,
     timeout: Option<Duration>,
 }
 
@@ -57,21 +61,25 @@ impl LocalClient {
             pipe: Some(Pipe::new(stream)),
             pushes: VecDeque::new(),
             pushes_len: 0,
+            unanswered: Some(0),
             timeout: None,
         }
     }
 
-    /// Sends a command and returns the next reply, which may be an error reply.
+    /// Sends a command and returns its reply, which may be an error reply.
     ///
-    /// RESP3 push messages that arrive first are kept for [`Self::receive`]. A command such as
-    /// `SUBSCRIBE` returns its first confirmation.
+    /// RESP3 push messages that arrive first are kept for [`Self::receive`]. In RESP3, a command
+    /// such as `SUBSCRIBE` returns the confirmation for its last argument, and keeps the others
+    /// like push messages.
     ///
-    /// The next reply belongs to this command only if all earlier output has been received. Use
-    /// [`Self::send`] and [`Self::receive`] after `MONITOR`, `CLIENT REPLY` or a RESP2 `SUBSCRIBE`.
+    /// After `MONITOR`, `CLIENT REPLY` or a RESP2 `SUBSCRIBE`, replies no longer correspond to
+    /// commands, and this method returns the next one. Use [`Self::send`] and [`Self::receive`]
+    /// on such a connection.
     ///
     /// # Errors
-    /// Returns an error if `command` is empty, the connection is closed, the timeout expires, or
-    /// too many push messages are unread. The last two close the connection.
+    /// Returns an error if `command` is empty, the reply to an earlier [`Self::send`] is unread,
+    /// the connection is closed, the timeout expires, or too many push messages are unread. The
+    /// last two close the connection.
     pub fn call(
         &mut self,
         command: impl IntoIterator<Item: AsRef<[u8]>>,
@@ -91,12 +99,17 @@ impl LocalClient {
         command: impl IntoIterator<Item: AsRef<[u8]>>,
     ) -> Result<Frame, LocalClientError> {
         let request = Request::new(command)?;
+        if self.pipe.is_some() && matches!(self.unanswered, Some(1..)) {
+            return Err(LocalClientError::UnreadReplies);
+        }
         let mut pipe = self.pipe.take().ok_or(LocalClientError::Closed)?;
+        self.unanswered = self.unanswered.filter(|_| !request.sets_reply_mode);
         // If the node closes the connection during the write, its last reply may give the reason.
         let _ = pipe.write(&request.encoded).await;
+        let mut confirmed = 0;
         loop {
             let (frame, len) = pipe.read().await?;
-            if request.is_answered_by(&frame) {
+            if request.is_answered_by(&frame, &mut confirmed) {
                 self.pipe = Some(pipe);
                 return Ok(frame);
             }
@@ -108,7 +121,8 @@ impl LocalClient {
         }
     }
 
-    /// Sends a command without waiting for its reply, as in a pipeline.
+    /// Sends a command without waiting for its reply, as in a pipeline. If the client is dropped
+    /// before the reply is received, the command may not run.
     ///
     /// # Errors
     /// Returns an error if `command` is empty, the connection is closed, or the timeout expires,
@@ -133,6 +147,9 @@ impl LocalClient {
         let mut pipe = self.pipe.take().ok_or(LocalClientError::Closed)?;
         let written = pipe.write(&request.encoded).await;
         self.pipe = Some(pipe);
+        let replies = usize::from(written.is_ok() && request.subscription.is_none());
+        let unanswered = self.unanswered.filter(|_| !request.sets_reply_mode);
+        self.unanswered = unanswered.map(|count| count + replies);
         written
     }
 
@@ -156,6 +173,9 @@ impl LocalClient {
         }
         let pipe = self.pipe.as_mut().ok_or(LocalClientError::Closed)?;
         let (frame, _) = pipe.read().await.inspect_err(|_| self.pipe = None)?;
+        if !matches!(frame.value(), Frame::Push(_)) {
+            self.unanswered = self.unanswered.map(|count| count.saturating_sub(1));
+        }
         Ok(frame)
     }
 
@@ -173,33 +193,6 @@ impl fmt::Debug for LocalClient {
         f.debug_struct("LocalClient")
             .field("timeout", &self.timeout)
             .finish_non_exhaustive()
-    }
-}
-
-/// A command in RESP.
-struct Request {
-    encoded: Vec<u8>,
-    name: Vec<u8>,
-}
-
-impl Request {
-    fn new(command: impl IntoIterator<Item: AsRef<[u8]>>) -> Result<Self, LocalClientError> {
-        let args = Vec::from_iter(command);
-        let args = Vec::from_iter(args.iter().map(AsRef::as_ref));
-        let name = args.first().ok_or(LocalClientError::EmptyCommand)?.to_vec();
-        let mut encoded = Vec::new();
-        write_command(&mut encoded, &args);
-        Ok(Self { encoded, name })
-    }
-
-    /// Returns whether `frame` is a reply. In RESP3, the reply to a command such as `SUBSCRIBE` is
-    /// a push message that starts with the command's name.
-    fn is_answered_by(&self, frame: &Frame) -> bool {
-        let Frame::Push(items) = frame.value() else {
-            return true;
-        };
-        let kind = items.first().and_then(Frame::as_bytes);
-        kind.is_some_and(|kind| kind.eq_ignore_ascii_case(&self.name))
     }
 }
 

@@ -4,8 +4,8 @@ use shoal_resp::DecodeError;
 
 /// The reason why a [`LocalClient`](crate::LocalClient) cannot connect, send or receive.
 ///
-/// An error reply to a command is not such an error, but a [`Frame`](crate::Frame). After any of
-/// these errors but [`Self::EmptyCommand`], a command that was sent may or may not have run.
+/// An error reply is returned as a [`Frame`](crate::Frame) instead. Unless a variant states that
+/// nothing was sent, the command may or may not have run.
 #[derive(Clone, Debug, Eq, PartialEq, thiserror::Error)]
 #[non_exhaustive]
 pub enum LocalClientError {
@@ -21,6 +21,10 @@ pub enum LocalClientError {
     /// The command has no arguments. Nothing was sent, and the connection stays open.
     #[error("the command is empty; pass at least its name")]
     EmptyCommand,
+    /// A call would have returned the reply to an earlier [`send`](crate::LocalClient::send).
+    /// Nothing was sent, and the connection stays open.
+    #[error("the reply to an earlier command is unread; read it with `receive` before a call")]
+    UnreadReplies,
     /// Calls have set aside more than 32 MiB of push messages. The connection is closed.
     #[error("too many push messages are unread; read them with `receive`")]
     TooManyPushes,

@@ -6,6 +6,7 @@
 mod client;
 mod error;
 mod pipe;
+mod request;
 
 use std::rc::Rc;
 
@@ -30,7 +31,7 @@ type Admit = fn(&mut DataPlane, Now, PeerInfo) -> Result<ClientId, Rejected>;
 
 /// Opens connections to a node from any thread.
 #[derive(Clone, Debug)]
-pub(crate) struct Connector(mpsc::Sender<Request>);
+pub(crate) struct Connector(mpsc::Sender<ConnectRequest>);
 
 impl Connector {
     pub(crate) fn new() -> (Self, Listener) {
@@ -45,7 +46,7 @@ impl Connector {
         admit: Admit,
     ) -> Result<LocalClient, LocalClientError> {
         let (answer, answered) = oneshot::channel();
-        let request = Request {
+        let request = ConnectRequest {
             peer,
             admit,
             answer,
@@ -72,12 +73,12 @@ impl Connector {
 }
 
 /// The data thread's end of a [`Connector`].
-pub(crate) struct Listener(mpsc::Receiver<Request>);
+pub(crate) struct Listener(mpsc::Receiver<ConnectRequest>);
 
 impl Listener {
     /// Accepts clients until the node stops.
     pub(crate) async fn accept(mut self, data: Rc<Data>) {
-        while let Some(Request {
+        while let Some(ConnectRequest {
             peer,
             admit,
             answer,
@@ -96,7 +97,7 @@ impl Listener {
 }
 
 /// A request for a connection.
-struct Request {
+struct ConnectRequest {
     peer: PeerInfo,
     admit: Admit,
     answer: oneshot::Sender<Result<DuplexStream, Rejected>>,

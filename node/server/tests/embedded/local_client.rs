@@ -138,6 +138,57 @@ fn resp3_pushes_that_precede_a_reply_are_kept_for_receive() {
 }
 
 #[test]
+fn resp3_subscribe_to_several_channels_leaves_no_reply_for_the_next_call() {
+    let test = Test::new();
+    let node = test.start("a", "user default on nopass ~* &news &a &b +@all");
+    let mut client = resp3_subscriber(&node);
+    let confirmation = call(&mut client, "SUBSCRIBE a b a");
+    let refusal = call(&mut client, "SUBSCRIBE b secret");
+    assert!(refusal.starts_with("-NOPERM"), "{refusal}");
+    assert_eq!(confirmation, "subscribe a 3");
+    for earlier in ["subscribe a 2", "subscribe b 3"] {
+        assert_eq!(text_of(&client.receive().unwrap()), earlier);
+    }
+
+    // Without arguments, the command has one confirmation for each of the three channels.
+    assert!(call(&mut client, "UNSUBSCRIBE").ends_with(" 2"));
+    assert_eq!(
+        call(&mut client, "UNSUBSCRIBE other"),
+        "unsubscribe other 0"
+    );
+    assert_eq!(call(&mut client, "ECHO reply"), "reply");
+}
+
+#[test]
+fn call_before_the_reply_to_a_sent_command_is_refused() {
+    let test = Test::new();
+    let node = test.start("a", "");
+    let (mut client, mut other) = (connect(&node), connect(&node));
+    client.send(["BLPOP", "list", "0"]).unwrap();
+    client.set_timeout(Some(BRIEF));
+    assert_eq!(client.receive(), Err(LocalClientError::TimedOut));
+    client.set_timeout(None);
+    assert_eq!(call(&mut other, "RPUSH list item"), "1");
+    let refused = client.call(["INCR", "count"]);
+    assert_eq!(refused, Err(LocalClientError::UnreadReplies));
+    assert_eq!(text_of(&client.receive().unwrap()), "list item");
+    assert_eq!(call(&mut client, "INCR count"), "1");
+}
+
+#[test]
+fn call_after_sent_commands_without_a_reply_is_accepted() {
+    let test = Test::new();
+    let node = test.start("a", "");
+    let mut client = resp3_subscriber(&node);
+    client.send(["SUBSCRIBE", "other"]).unwrap();
+    assert_eq!(call(&mut client, "ECHO reply"), "reply");
+    client.send(["client", "reply", "off"]).unwrap();
+    client.send(["INCR", "count"]).unwrap();
+    assert_eq!(call(&mut client, "CLIENT REPLY ON"), "OK");
+    assert_eq!(call(&mut client, "GET count"), "1");
+}
+
+#[test]
 fn calls_that_leave_32_mib_of_pushes_unread_close_the_connection() {
     let test = Test::new();
     let node = test.start("a", "");
