@@ -4,7 +4,7 @@
 use alloc::vec::Vec;
 
 use bytes::Bytes;
-use shoal_slots::{NodeId, Now};
+use shoal_slots::{NodeId, Now, Slot, SlotSet};
 
 use crate::authority::Authority;
 use crate::cluster::Cluster;
@@ -138,6 +138,40 @@ impl Gossip {
         }
         self.end();
         is_promoted
+    }
+
+    /// Gives this node's shard the slots in `gained`, after it has left voter mode without learning
+    /// of their commit. `owner` is the shard's entry in the committed record.
+    ///
+    /// The commit counts as a delayed claim with the entry's epoch, so a slot stays with a node that
+    /// claims it with a greater epoch.
+    pub fn apply_missed_slots(&mut self, now: Now, owner: &SlotOwner<'_>, gained: &SlotSet) {
+        self.begin(now);
+        let Cluster {
+            cx,
+            nodes,
+            slots,
+            epochs,
+            ..
+        } = &mut self.cluster;
+        let primary = nodes.me().shard_primary();
+        let may_take = |slot: &Slot| slots.may_take(nodes, *slot, slots.owner(*slot), owner.epoch);
+        let taken: SlotSet = gained.iter().filter(may_take).collect();
+        if !taken.is_empty() {
+            slots.give_all(nodes, &taken, &primary);
+            epochs.see(owner.epoch);
+            // The entry's epoch must not win back a slot that the shard has lost in another commit.
+            if slots.slots_of(&primary).is_subset(owner.slots)
+                && let Some(peer) = nodes.get_mut(&primary)
+            {
+                peer.config_epoch = peer.config_epoch.max(owner.epoch);
+            }
+            cx.out.save_durably();
+            cx.out.cluster_changed();
+            self.options_dirty = true;
+            self.sender.broadcast_pong(&mut self.cluster, false);
+        }
+        self.end();
     }
 }
 

@@ -463,7 +463,13 @@ impl SlotTable {
         outcome
     }
 
-    fn may_take(&self, nodes: &NodeTable, slot: Slot, owner: Option<NodeId>, epoch: Epoch) -> bool {
+    pub(crate) fn may_take(
+        &self,
+        nodes: &NodeTable,
+        slot: Slot,
+        owner: Option<NodeId>,
+        epoch: Epoch,
+    ) -> bool {
         let Some(owner) = owner else { return true };
         let theirs = nodes.get(&owner).map(|peer| peer.config_epoch);
         theirs.unwrap_or_default() < epoch || self.unclaimed.contains(slot)

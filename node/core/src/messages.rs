@@ -131,8 +131,8 @@ pub enum ToData {
     /// The IDs of all voters, including this node if it is one. Empty while the cluster has no
     /// voters. The Sentinel interface lists the voters as Sentinels.
     Voters(Vec<NodeId>),
-    /// Whether the voters may still give this node slots that it requested before a restart. While
-    /// `true`, the keys of an interrupted import must be kept.
+    /// Whether this shard may still receive slots that it requested before a restart or
+    /// `CLUSTER RESETVOTERS`. While `true`, the keys of an interrupted import must be kept.
     MayReceiveSlots(bool),
     /// The state of synchronous replication, or `None` if the cluster has no voters.
     Sync(Option<Box<SyncView>>),

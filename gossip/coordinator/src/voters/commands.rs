@@ -101,8 +101,8 @@ impl Coordinator {
     /// Executes a command like [`Self::execute`], but asks the voters for any change of slot owners
     /// while the cluster has voters. Also enforces that an arbiter holds no data.
     ///
-    /// A pending [`Command::TakeImport`] fails only when it is certain that the slots will not move,
-    /// or after [`Self::abandon_voters`].
+    /// A pending [`Command::TakeImport`] fails only when it is certain that the slots will not move.
+    /// After [`Self::abandon_voters`], that can take as long as [`Self::may_have_missed_slots`].
     ///
     /// # Errors
     /// Returns a [`RequestError`] and leaves the state unchanged.
@@ -165,6 +165,16 @@ impl Coordinator {
     #[must_use]
     pub fn may_receive_slots(&self) -> bool {
         self.voters().is_some_and(Voters::may_receive_slots)
+    }
+
+    /// Returns whether this node has [abandoned](Self::abandon_voters) its voters, and a member may
+    /// still know of a commit that gives this shard slots. The shard takes such slots, so the driver
+    /// must not delete the keys of an interrupted import.
+    ///
+    /// This lasts until every member has answered or is forgotten, and starts again after a restart.
+    #[must_use]
+    pub fn may_have_missed_slots(&self) -> bool {
+        self.voters().is_some_and(Voters::may_have_missed_slots)
     }
 
     /// Returns whether only the voters can change slot owners and epochs.

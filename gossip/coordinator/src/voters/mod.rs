@@ -5,6 +5,7 @@ mod commands;
 mod founding;
 mod goal;
 mod link_watch;
+mod missed_commits;
 mod newest_copy;
 mod proposer;
 mod register_commands;
@@ -31,6 +32,7 @@ use shoal_slots::{Instant, NodeId, Now, SlotSet, SyncOptions};
 
 use goal::Goal;
 use link_watch::LinkWatch;
+use missed_commits::MissedCommits;
 pub use newest_copy::LocalCopy;
 use newest_copy::NewestCopy;
 use proposer::{Context, Proposer};
@@ -64,6 +66,7 @@ pub struct Voters {
     sync: SyncTracker,
     link: LinkWatch,
     newest_copy: NewestCopy,
+    missed_commits: MissedCommits,
     /// Whether the driver supports synchronous replication.
     supports_sync: bool,
     rng: Pcg64Mcg,
@@ -109,6 +112,7 @@ impl Voters {
             link: LinkWatch::default(),
             supports_sync: false,
             newest_copy: NewestCopy::default(),
+            missed_commits: MissedCommits::default(),
             agreement,
             proposer: Proposer::default(),
             writer: Writer::default(),
@@ -144,6 +148,7 @@ impl Voters {
             .chain(abort_at)
             .chain(self.writer.poll_timeout())
             .chain(self.newest_copy.poll_timeout())
+            .chain(self.missed_commits.poll_timeout())
             .min()
     }
 
@@ -160,6 +165,8 @@ impl Voters {
         if let Ok(message) = Message::decode(message)
             && self.is_compatible(gossip, from, &message)
         {
+            self.missed_commits
+                .handle_message(&mut self.agreement, from, &message);
             let accept = |record: &Record| founding::accepts(gossip, record);
             self.agreement.handle_message(from, message, accept);
         }
@@ -199,6 +206,10 @@ impl Voters {
     /// node must keep its data.
     pub(crate) fn may_receive_slots(&self) -> bool {
         self.agreement.undecided().is_some() || self.proposer.has_goal(Goal::is_promotion)
+    }
+
+    pub(crate) fn may_have_missed_slots(&self) -> bool {
+        self.missed_commits.is_searching(&self.agreement)
     }
 
     /// Returns the slots among `loaded` whose keys are left over from a move to another shard.
@@ -241,7 +252,11 @@ impl Voters {
             if self.proposer.set_newest_promotion(promotion) {
                 self.events.push_back(VoterEvent::NewestCopyChosen);
             }
+            self.missed_commits
+                .advance(now, gossip, &mut self.agreement);
             let mut cx = Context {
+                may_have_missed_commit: self.may_have_missed_slots()
+                    && self.agreement.has_abandoned_proposal(),
                 now: now.instant,
                 gossip,
                 agreement: &mut self.agreement,

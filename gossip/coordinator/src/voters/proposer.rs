@@ -77,6 +77,8 @@ pub(super) struct Proposer {
 
 /// The state that a [`Proposer`] reads and changes.
 pub(super) struct Context<'a> {
+    /// Whether the proposal that was undecided when this node abandoned its record may have applied.
+    pub(super) may_have_missed_commit: bool,
     pub(super) now: Instant,
     pub(super) gossip: &'a Gossip,
     pub(super) agreement: &'a mut Agreement,
@@ -198,7 +200,8 @@ impl Proposer {
         let mut step = None;
         self.requests.retain_mut(|request| {
             let is_first = step.is_none();
-            let owns_undecided = request.has_proposed && undecided.is_some();
+            let owns_undecided =
+                request.has_proposed && (undecided.is_some() || cx.may_have_missed_commit);
             let result = match is_first.then(|| request.next_step(cx)) {
                 Some(Ok(Step::Done)) => Ok(()),
                 Some(Err(error)) => Err(error),

@@ -77,8 +77,7 @@ impl Agreement {
     /// Returns whether this node has [abandoned](Self::abandon) its record, and has no new one.
     #[must_use]
     pub fn is_abandoned(&self) -> bool {
-        let replica = self.state.replica.as_ref();
-        replica.is_some_and(|it| it.binding == Binding::Abandoned)
+        self.abandoned().is_some()
     }
 
     /// Returns this node's status.
@@ -263,6 +262,52 @@ impl Agreement {
         true
     }
 
+    /// Returns the committed record that this node has [abandoned](Self::abandon), unless it has a
+    /// new one.
+    #[must_use]
+    pub fn abandoned_record(&self) -> Option<&Arc<Record>> {
+        self.abandoned().map(|replica| &replica.committed)
+    }
+
+    /// Returns whether [`Self::abandoned_record`] leaves this node's last proposal undecided. The
+    /// voters may have committed that proposal, and a majority of them still can.
+    #[must_use]
+    pub fn has_abandoned_proposal(&self) -> bool {
+        self.abandoned().is_some_and(|it| it.undecided.is_some())
+    }
+
+    /// Asks `node` for a later version of [`Self::abandoned_record`], which arrives as a
+    /// [`Message::Commit`]. The request is a [`Change::Touch`], so a voter that is still active also
+    /// cancels this node's undecided proposal.
+    pub fn query_abandoned(&mut self, node: NodeId) {
+        let Some(replica) = self.abandoned().filter(|_| node != self.me) else {
+            return;
+        };
+        let Position { id, version: base } = position(&replica.committed);
+        let key = replica.undecided.map_or(Key::Shard(self.me), |it| it.0);
+        let proposal = Proposal {
+            base,
+            epoch: Epoch::default(),
+            change: Change::Touch(key),
+        };
+        let message = Message::Propose(id, proposal);
+        self.outputs.push_back(Output::Send(node, message));
+    }
+
+    /// Replaces [`Self::abandoned_record`] with the record of a [`Message::Commit`], and stays
+    /// detached. Returns `false` and does nothing unless `record` is a later version of it.
+    pub fn update_abandoned(&mut self, record: &Arc<Record>) -> bool {
+        let is_same = self.has_abandoned(record.id);
+        let replica = self.state.replica.as_mut();
+        let Some(replica) = replica.filter(|it| is_same && record.stamp > it.committed.stamp)
+        else {
+            return false;
+        };
+        replica.commit(Arc::clone(record));
+        self.outputs.push_back(Output::Save);
+        true
+    }
+
     /// Handles the status in a heartbeat, and sends the record to a node that lacks it. Heartbeats
     /// need a status only while [`Status::is_active`]; pass `None` for a heartbeat without one.
     pub fn handle_heartbeat(&mut self, from: NodeId, status: Option<Status>) {
@@ -344,8 +389,12 @@ impl Agreement {
     }
 
     fn has_abandoned(&self, id: RecordId) -> bool {
+        self.abandoned().is_some_and(|it| it.committed.id == id)
+    }
+
+    fn abandoned(&self) -> Option<&Replica> {
         let replica = self.state.replica.as_ref();
-        replica.is_some_and(|it| it.binding == Binding::Abandoned && it.committed.id == id)
+        replica.filter(|it| it.binding == Binding::Abandoned)
     }
 
     fn replica(&self) -> Option<&Replica> {

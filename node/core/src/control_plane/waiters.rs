@@ -25,7 +25,7 @@ pub(super) enum Waiter {
 pub(super) struct Waiters {
     by_request: BTreeMap<RequestId, Waiter>,
     /// Whether the data plane waits for `ToData::MayReceiveSlots(false)`.
-    has_earlier_proposal: bool,
+    keeps_imports: bool,
 }
 
 impl Waiters {
@@ -38,8 +38,8 @@ impl ControlPlane {
     /// Keeps the data plane from discarding an import whose takeover was undecided when the
     /// previous process ended. Call this at startup, before the first view is sent.
     pub(super) fn await_earlier_proposal(&mut self) {
-        if self.coordinator.may_receive_slots() {
-            self.waiters.has_earlier_proposal = true;
+        if self.coordinator.may_receive_slots() || self.coordinator.may_have_missed_slots() {
+            self.waiters.keeps_imports = true;
             self.barrier.send_to_data(ToData::MayReceiveSlots(true));
         }
     }
@@ -67,9 +67,10 @@ impl ControlPlane {
                 _ => {}
             }
         }
-        if self.waiters.has_earlier_proposal && !self.coordinator.may_receive_slots() {
-            self.waiters.has_earlier_proposal = false;
-            self.send_to_data(ToData::MayReceiveSlots(false));
+        let keeps_imports = self.coordinator.may_have_missed_slots()
+            || (self.waiters.keeps_imports && self.coordinator.may_receive_slots());
+        if core::mem::replace(&mut self.waiters.keeps_imports, keeps_imports) != keeps_imports {
+            self.send_to_data(ToData::MayReceiveSlots(keeps_imports));
         }
     }
 

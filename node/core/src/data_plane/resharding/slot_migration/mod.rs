@@ -74,7 +74,7 @@ pub(crate) struct SlotMigrations {
     inherited: Option<(Box<SlotSet>, Instant)>,
     /// The deadline of a manual failover that waits until no slot is paused.
     deferred_failover: Option<Instant>,
-    /// Whether the voters may still complete an import that a restart has interrupted.
+    /// Whether the voters may have completed an interrupted import, or still can.
     pub(crate) may_receive_slots: bool,
     pub(crate) breakpoints: Breakpoints,
 }
