@@ -23,7 +23,7 @@ const PROBE_INTERVAL: Duration = Duration::from_millis(500);
 pub(super) struct MissedCommits {
     /// The members that have no later version, and cannot commit this node's undecided proposal.
     cleared: BTreeSet<NodeId>,
-    /// The latest version that has arrived since the last call of [`Self::advance`].
+    /// The latest version that has arrived, until [`Self::advance`] applies it.
     received: Option<Arc<Record>>,
     probe_at: Option<Instant>,
     /// The number of probe rounds, which selects the voter that is asked to cancel a proposal.
@@ -78,7 +78,7 @@ impl MissedCommits {
         if self.is_finished {
             return;
         }
-        if let Some(new) = self.received.take()
+        if let Some(new) = self.received.take_if(|new| !awaits_owner(gossip, new))
             && agreement.update_abandoned(&new)
         {
             take_gained_slots(now, gossip, &old, &new);
@@ -88,7 +88,7 @@ impl MissedCommits {
             peer.id != gossip.my_id() && !lacks_support && !self.cleared.contains(&peer.id)
         };
         let mut awaited = founding::members(gossip).filter(is_awaited).peekable();
-        if awaited.peek().is_none() {
+        if awaited.peek().is_none() && self.received.is_none() {
             (self.is_finished, self.probe_at) = (true, None);
         } else if self.probe_at.is_none_or(|at| at <= now.instant) {
             awaited.for_each(|peer| agreement.probe(peer.id));
@@ -104,6 +104,23 @@ impl MissedCommits {
             }
         }
     }
+}
+
+/// Returns whether a slot of this shard in `record` seems to belong to a node of another shard
+/// that has a later epoch and has sent no heartbeat yet. nodes.conf does not store that an owner
+/// has stopped claiming a slot, so only the heartbeat shows whether the commit may take the slot.
+fn awaits_owner(gossip: &Gossip, record: &Record) -> bool {
+    let shard = gossip.my_shard();
+    let mut entries = record.shards().values().filter(|entry| entry.id == shard);
+    entries.any(|entry| {
+        founding::members(gossip).any(|peer| {
+            peer.id != gossip.my_id()
+                && peer.repl_offset_at.is_none()
+                && peer.config_epoch >= entry.epoch
+                && peer.shard != shard
+                && gossip.slots_of(&peer.id).intersects(&entry.slots)
+        })
+    })
 }
 
 /// Gives this node's shard the slots that its primary has gained between two versions of the record.

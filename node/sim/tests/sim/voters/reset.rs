@@ -2,6 +2,7 @@
 
 use core::time::Duration;
 
+use shoal_gossip::wire::kind;
 use shoal_sim::{HostId, Slot, World};
 
 use super::{A, B, C, D, call, id, ok};
@@ -186,4 +187,23 @@ fn reset_of_the_target_alone_cancels_a_proposal_that_was_lost() {
     let migrations = call(&mut world, TARGET, "CLUSTER GETSLOTMIGRATIONS");
     assert!(migrations.contains("failed"), "{migrations}");
     assert_serves_key(&mut world, SOURCE);
+}
+
+#[test]
+fn restarted_target_waits_for_the_heartbeat_of_a_source_with_a_greater_epoch() {
+    let mut world = cluster_with_missed_commit(&[]);
+    let lost = lose_and_reset(&mut world, &LOST);
+    assert!(call(&mut world, SOURCE, "CLUSTER BUMPEPOCH").starts_with("+BUMPED"));
+    // The target's shard stores the source's new epoch, but receives no record.
+    let shard = [TARGET, TARGET_REPLICA, F];
+    let filter = format!("DEBUG DROP-CLUSTER-PACKET-FILTER {}", kind::RECORD);
+    shard.iter().for_each(|it| ok(&mut world, *it, &filter));
+    world.network_mut().heal();
+    world.advance_ms(3000);
+    assert!(!sees_move(&world, TARGET));
+    world.suspend_process(SOURCE);
+    shard.iter().for_each(|it| world.reboot(*it));
+    world.advance_ms(800);
+    world.resume_process(SOURCE).unwrap();
+    finish_recovery(&mut world, &lost, TARGET);
 }
