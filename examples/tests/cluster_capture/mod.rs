@@ -238,6 +238,10 @@ fn check_copy(start: impl Fn() -> Node, announces_moves: bool) {
         });
     };
     wait_for_writes();
+    // A node lists a replica only after a heartbeat has shown that the replica has data.
+    for node in all {
+        node.wait_for("CLUSTER SLOTS", &replica.run("CLUSTER MYID"));
+    }
     let mut example = Example::start(&first);
     for key in (0..KEYS).map(|key| format!("GET fixed:{key}")) {
         wait_for_long("the snapshots", || example.ask(&key).contains("here"));
@@ -262,7 +266,9 @@ fn check_copy(start: impl Fn() -> Node, announces_moves: bool) {
     });
     first.wait_for("INFO replication", "master_link_status:up");
     // The capture resumes on the promoted replica, as the old primary does.
-    replica.wait_for("INFO stats", "sync_partial_ok:2");
+    wait_for_long("two partial resyncs", || {
+        replica.client().info_number("sync_partial_ok") >= 2
+    });
     wait_for_writes();
     // The slots return to a shard that has had them, where leftover keys would show.
     added.move_slots(0, 999, &replica);

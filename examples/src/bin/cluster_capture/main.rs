@@ -70,7 +70,7 @@ fn main() -> Result<()> {
 }
 
 /// Returns a shard for each primary. A promoted replica inherits the store and position of its
-/// shard.
+/// shard. If no earlier map has listed the replica, its shard starts again from a snapshot.
 fn match_shards(mut old: Vec<Shard>, map: &SlotMap) -> Vec<Shard> {
     let mut shards: Vec<Shard> = Vec::new();
     for (range, primary) in map.ranges() {
