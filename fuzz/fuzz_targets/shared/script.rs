@@ -1,6 +1,6 @@
 //! Reads an input as a script, in which each step is a letter followed by its operands.
 //!
-//! An operand is one byte, and a digit stands for its value. A target skips the bytes that start no
+//! An operand is one byte, and a digit denotes its value. A target skips the bytes that start no
 //! step, so every input is valid and the corpus is readable text. A new step needs an unused
 //! letter, so that the existing scripts keep their meaning.
 

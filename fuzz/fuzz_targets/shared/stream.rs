@@ -3,7 +3,7 @@
 use shoal_slots::{Epoch, ReplOffset};
 
 /// A replication stream from its start, in which each write or marker takes one byte. It also
-/// stands for the dataset that the stream produces.
+/// represents the dataset that the stream produces.
 #[derive(Clone, Default, Eq, PartialEq)]
 pub struct Stream(Vec<Entry>);
 

@@ -152,7 +152,7 @@ impl Builder {
                 Err(Cause::Rejected(node, text))
                     if self.detects_mode && !config.standalone && lacks_cluster_mode(&text) =>
                 {
-                    // Separate servers cannot stand in for each other.
+                    // Separate servers cannot replace each other.
                     if !config.extra_seed_nodes.is_empty() {
                         let reason = "is not in cluster mode, so the URL must name only one node";
                         return Err(Error::config(format!("{node} {reason}")));

@@ -208,7 +208,7 @@ pub(crate) async fn watch<T, F: Future<Output = Result<T, Error>>>(
         if !std::mem::take(&mut error.restarts_watch) || start.elapsed() >= config.retry_timeout {
             return Err(error);
         }
-        // Of all tasks that watch a key at once, only one succeeds. Random delays spread them out.
+        // Of all tasks that watch the same key, only one succeeds. Random delays spread them out.
         if !handle.pause_up_to(backoff).await {
             return Err(error);
         }

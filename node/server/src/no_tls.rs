@@ -16,7 +16,7 @@ use crate::context;
 use crate::data::Data;
 use crate::socket::{self, Purpose};
 
-/// Handshakes fail at once.
+/// Handshakes fail immediately.
 pub(crate) const HANDSHAKE_TIMEOUT: Duration = Duration::ZERO;
 
 /// A connection to or from another node.

@@ -120,7 +120,7 @@ impl Driver {
     }
 
     /// Sends `request`, which has `count` commands, like [`Self::command`]. Returns the last reply
-    /// or the first error. `name` stands for the request in messages.
+    /// or the first error. `name` identifies the request in messages.
     pub(crate) fn pipeline(
         &self,
         node: Node,

@@ -17,7 +17,7 @@ type Batch = (usize, Vec<Vec<u8>>);
 
 /// A slot that is migrating from one primary to another.
 ///
-/// The nodes store this state, and each step reads it anew. A migration therefore continues after a
+/// The nodes store this state, and each step rereads it. A migration therefore continues after a
 /// failover of either primary.
 #[derive(Clone, Copy)]
 pub(crate) struct OpenSlot {

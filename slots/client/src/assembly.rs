@@ -26,7 +26,7 @@ pub(crate) struct Assembly {
     frames: usize,
     /// The first error reply, and its position among the frames.
     first_error: Option<(usize, Frame)>,
-    /// The reply of a script that the node has executed at once, because MULTI failed.
+    /// The reply of a script that the node has executed directly, because MULTI failed.
     script_reply: Option<Frame>,
 }
 

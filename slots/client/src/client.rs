@@ -110,7 +110,7 @@ impl ClusterClient {
         self.scheduler.submit(now, request, &mut self.network)
     }
 
-    /// Ends a request at once. Does nothing if the request has finished. The cause of the error is
+    /// Ends a request immediately, unless it has finished already. The cause of the error is
     /// [`Cause::Canceled`], or that of the last failed attempt if the request was being retried.
     ///
     /// A request that has not been written is never sent, and its result is

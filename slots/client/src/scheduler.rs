@@ -85,7 +85,7 @@ impl Scheduler {
         Ok(id)
     }
 
-    /// Delivers the reply of a request at once, and prevents any further attempt. Returns the
+    /// Delivers a request's reply immediately, and prevents any further attempt. Returns the
     /// connection that must be closed, if the request has one of its own.
     pub(crate) fn cancel(
         &mut self,

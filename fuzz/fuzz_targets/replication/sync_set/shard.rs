@@ -14,7 +14,7 @@ use super::{SIZE, id};
 const TICK: Duration = Duration::from_millis(100);
 /// The number of links above which the oldest one is closed.
 const LINKS_MAX: usize = 16;
-/// The number of rounds within which all pending work must end while the time stands still.
+/// The number of rounds within which all pending work must end without time advancing.
 const ROUNDS_MAX: usize = 50;
 /// The number of ticks within which the shard must recover after all faults are repaired.
 const RECOVERY_TICKS: usize = 10;

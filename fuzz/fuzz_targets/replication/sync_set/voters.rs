@@ -21,7 +21,7 @@ impl Voters {
     }
 
     /// Queues a proposal of `node`, unless its revision is outdated. [`SyncRequest::Reelect`] also
-    /// stands for the promotion of a replica.
+    /// represents the promotion of a replica.
     pub fn propose(&mut self, node: NodeId, revision: u64, request: SyncRequest) {
         let mut next = self.state.clone();
         match request {

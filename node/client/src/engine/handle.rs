@@ -16,7 +16,7 @@ use super::subscriptions::Subscriptions;
 use super::{Answer, Engine, TimerTask};
 use crate::connector::Connector;
 
-/// The most requests and bytes of one caller to submit at once. A longer pipeline is sent in parts,
+/// The most requests and bytes of one caller in a batch. A longer pipeline is sent in parts,
 /// so that it neither exceeds the client's limits nor delays other callers for long.
 const BATCH_MAX: (usize, usize) = (16_384, 16 << 20);
 
@@ -282,7 +282,7 @@ impl<T> Call<'_, T> {
         result.ok()
     }
 
-    /// Finishes the requests at once, and returns their result.
+    /// Finishes the requests immediately, and returns their result.
     fn cancel(&mut self) -> Option<T> {
         let requests = std::mem::take(&mut self.requests);
         self.handle.engine().with(|state, now| {

@@ -14,7 +14,7 @@ use crate::connector::Stream;
 
 /// The initial size of the read buffer. The buffer doubles whenever a read fills it.
 const INPUT_MIN: usize = 4 << 10;
-/// The most bytes to read or write at once.
+/// The most bytes to read or write in one call.
 const CHUNK_MAX: usize = 64 << 10;
 
 struct Link {
