@@ -30,7 +30,7 @@ fn client_connects_only_with_matching_certificates_and_name() {
     let complete = || anonymous().client_certificate(read("node", "crt"), read("node", "key"));
     assert_eq!(round_trip(complete()), Ok(1 << 20));
 
-    let stranger = std::fs::read(Authority::new().path("ca", "crt")).unwrap();
+    let other_root = std::fs::read(Authority::new().path("ca", "crt")).unwrap();
     for (builder, kind, text) in [
         (anonymous(), ErrorKind::Connection, "127.0.0.1"),
         (
@@ -39,7 +39,7 @@ fn client_connects_only_with_matching_certificates_and_name() {
             "not valid for name",
         ),
         (
-            complete().root_certificates(stranger),
+            complete().root_certificates(other_root),
             ErrorKind::Connection,
             "invalid peer certificate",
         ),
