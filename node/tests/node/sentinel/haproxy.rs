@@ -45,7 +45,7 @@ fn haproxy_sends_writes_only_to_the_primary_through_a_failover() {
     deployment.fail_over();
     wait_until_all_connections_write(port);
     deployment.nodes[0].restart();
-    let mut old = deployment.nodes[0].client();
-    old.wait_for_text(&["INFO", "replication"], "master_link_status:up");
+    // The node closes its clients when it learns of its demotion, so each check must reconnect.
+    deployment.nodes[0].wait_until_synced();
     wait_until_all_connections_write(port);
 }
