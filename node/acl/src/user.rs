@@ -110,7 +110,13 @@ impl User {
     /// Creates the initial `default` user, which is unrestricted and needs no password.
     #[must_use]
     pub fn default_user(policy: Policy) -> Self {
-        let mut user = Self::new(b"default", policy);
+        Self::unrestricted(b"default", policy)
+    }
+
+    /// Creates an enabled user that has all permissions, and accepts any password.
+    #[must_use]
+    pub fn unrestricted(name: &[u8], policy: Policy) -> Self {
+        let mut user = Self::new(name, policy);
         for rule in [&b"+@all"[..], b"~*", b"&*", b"on", b"nopass"] {
             let applied = user.apply(rule, policy);
             debug_assert!(applied.is_ok());

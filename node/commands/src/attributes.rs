@@ -129,6 +129,11 @@ bitflags! {
         /// The command changes or saves the server's options, so it must not run while an earlier
         /// change can still be rolled back.
         const AWAITS_OPTIONS = 1 << 44;
+        /// The command changes the members, roles, voters or slot owners of the cluster, so the
+        /// topology lock of a managed cluster applies to it.
+        const CHANGES_TOPOLOGY = 1 << 45;
+        /// The command changes users or function libraries, which a managed cluster shares.
+        const EDITS_SETTINGS = 1 << 46;
     }
 }
 

@@ -1382,32 +1382,42 @@ macro_rules! full_table {
     cluster Addslots "CLUSTER ADDSLOTS slot..." => cluster::forward(cluster_request::addslots) {
         group: Cluster, since: "3.0.0", cost: "O(N) where N is the number of slots",
         flags: "admin stale no_async_loading",
-    } with DENY_SCRIPT
+    } with DENY_SCRIPT | CHANGES_TOPOLOGY
     /// Assigns ranges of slots to this node.
     cluster Addslotsrange "CLUSTER ADDSLOTSRANGE (start-slot end-slot)..." => cluster::forward(cluster_request::addslotsrange) {
         group: Cluster, since: "7.0.0", cost: "O(N) where N is the number of slots",
         flags: "admin stale no_async_loading",
-    } with DENY_SCRIPT
+    } with DENY_SCRIPT | CHANGES_TOPOLOGY
     /// Makes nodes voters, and turns voter mode on. Shoal only.
     cluster Addvoter "CLUSTER ADDVOTER node-id..." => cluster::addvoter {
         group: Cluster, since: "9.0.0", cost: "O(N) where N is the number of nodes",
         flags: "admin stale no_async_loading",
-    } with DENY_SCRIPT
+    } with DENY_SCRIPT | CHANGES_TOPOLOGY
+    /// Shows what the autopilot is doing, or retires a node. Shoal only.
+    cluster Autopilot "CLUSTER AUTOPILOT subcommand=(STATUS | DRAIN node-id | UNDRAIN node-id)" => management::forward {
+        group: Cluster, since: "9.0.0", cost: "O(N) where N is the number of nodes",
+        flags: "admin noscript loading stale no_multi", tips: &["nondeterministic_output"],
+    }
     /// Gives this node a new config epoch, unless its epoch is already the highest.
     cluster Bumpepoch "CLUSTER BUMPEPOCH" => cluster::ask_control(ClusterRequest::BumpEpoch) {
         group: Cluster, since: "3.0.0", cost: "O(1)", flags: "admin stale no_async_loading",
         tips: &["nondeterministic_output"],
-    } with DENY_SCRIPT
+    } with DENY_SCRIPT | CHANGES_TOPOLOGY
     /// Cancels the atomic slot migrations that this node started.
     cluster Cancelslotmigrations "CLUSTER CANCELSLOTMIGRATIONS" => migrate::cancelslotmigrations {
         group: Cluster, since: "9.0.0", cost: "O(N) where N is the number of migrations",
         flags: "admin stale no_async_loading",
-    } with DENY_SCRIPT | ALL_DATABASES
+    } with DENY_SCRIPT | ALL_DATABASES | CHANGES_TOPOLOGY
     /// Sets a cluster-wide option through the voters. Shoal only.
-    cluster ConfigSet "CLUSTER CONFIG-SET parameter value" => cluster::config_set {
+    cluster ConfigSet "CLUSTER CONFIG-SET data=(parameter value)..." => cluster::config_set {
         group: Cluster, since: "9.0.0", cost: "O(N) where N is the number of nodes",
         flags: "admin stale no_async_loading",
     } with DENY_SCRIPT
+    /// Makes a shared option local again. Shoal only.
+    cluster ConfigUnset "CLUSTER CONFIG-UNSET parameter" => management::forward {
+        group: Cluster, since: "9.0.0", cost: "O(N) where N is the number of nodes",
+        flags: "admin noscript stale no_async_loading no_multi",
+    }
     /// Counts the failure reports that this node holds about the given node.
     cluster CountFailureReports "CLUSTER COUNT-FAILURE-REPORTS node-id" => cluster::forward(cluster_request::count_failure_reports) {
         group: Cluster, since: "3.0.0", cost: "O(N) where N is the number of reports", flags: "admin stale",
@@ -1421,17 +1431,17 @@ macro_rules! full_table {
     cluster Delslots "CLUSTER DELSLOTS slot..." => cluster::forward(cluster_request::delslots) {
         group: Cluster, since: "3.0.0", cost: "O(N) where N is the number of slots",
         flags: "admin stale no_async_loading",
-    } with DENY_SCRIPT
+    } with DENY_SCRIPT | CHANGES_TOPOLOGY
     /// Marks ranges of slots as unassigned in this node's view of the cluster.
     cluster Delslotsrange "CLUSTER DELSLOTSRANGE (start-slot end-slot)..." => cluster::forward(cluster_request::delslotsrange) {
         group: Cluster, since: "7.0.0", cost: "O(N) where N is the number of slots",
         flags: "admin stale no_async_loading",
-    } with DENY_SCRIPT
+    } with DENY_SCRIPT | CHANGES_TOPOLOGY
     /// Removes a voter. Removing the last one turns voter mode off. Shoal only.
     cluster Delvoter "CLUSTER DELVOTER node-id" => cluster::delvoter {
         group: Cluster, since: "9.0.0", cost: "O(N) where N is the number of nodes",
         flags: "admin stale no_async_loading",
-    } with DENY_SCRIPT
+    } with DENY_SCRIPT | CHANGES_TOPOLOGY
     /// Lists this node's recent failure detection and election events. Shoal only.
     cluster Events "CLUSTER EVENTS [id]" => cluster::forward(cluster_request::events) {
         group: Cluster, since: "7.2.0", cost: "O(N) where N is the number of events", flags: "stale",
@@ -1440,7 +1450,7 @@ macro_rules! full_table {
     /// Starts a manual failover, in which this replica replaces its primary.
     cluster Failover "CLUSTER FAILOVER options=[FORCE | TAKEOVER | UNCLEAN]" => cluster::failover {
         group: Cluster, since: "3.0.0", cost: "O(1)", flags: "admin stale no_async_loading",
-    } with DENY_SCRIPT | STARTS_FAILOVER
+    } with DENY_SCRIPT | STARTS_FAILOVER | CHANGES_TOPOLOGY
     /// Deletes all keys in a slot.
     cluster Flushslot "CLUSTER FLUSHSLOT slot flush-type=[ASYNC | SYNC]" => slot_deletion::flushslot {
         group: Cluster, since: "9.0.0", cost: "O(N) where N is the number of keys in the slot",
@@ -1449,11 +1459,11 @@ macro_rules! full_table {
     /// Marks all slots that this node owns as unassigned.
     cluster Flushslots "CLUSTER FLUSHSLOTS" => cluster::ask_control(ClusterRequest::FlushSlots) {
         group: Cluster, since: "3.0.0", cost: "O(1)", flags: "admin stale no_async_loading",
-    } with DENY_SCRIPT
+    } with DENY_SCRIPT | CHANGES_TOPOLOGY
     /// Removes a node from this node's view of the cluster.
     cluster Forget "CLUSTER FORGET node-id" => cluster::forward(cluster_request::forget) {
         group: Cluster, since: "3.0.0", cost: "O(1)", flags: "admin stale no_async_loading",
-    } with DENY_SCRIPT
+    } with DENY_SCRIPT | CHANGES_TOPOLOGY
     /// Returns the names of keys that this node stores in a slot.
     cluster Getkeysinslot "CLUSTER GETKEYSINSLOT slot count" => cluster::getkeysinslot {
         group: Cluster, since: "3.0.0", cost: "O(N) where N is the number of keys returned", flags: "stale",
@@ -1468,6 +1478,10 @@ macro_rules! full_table {
     cluster Help "CLUSTER HELP" => cluster::ask_control(ClusterRequest::Help) {
         group: Cluster, since: "5.0.0", cost: "O(1)", flags: "loading stale",
     } with DENY_REPLAYED_SCRIPT
+    /// Proves to another node of a managed cluster that this node has the secret. Shoal only.
+    cluster Identify "CLUSTER IDENTIFY cluster-name ip nonce signature" => management::identify {
+        group: Cluster, since: "9.0.0", cost: "O(1)", flags: "noscript loading stale no_auth no_multi allow_busy",
+    } with SECRET_ARGS
     /// Returns the state and statistics of the cluster, as seen by this node.
     cluster Info "CLUSTER INFO" => cluster::ask_control(ClusterRequest::Info) {
         group: Cluster, since: "3.0.0", cost: "O(1)", flags: "loading stale", tips: &["nondeterministic_output"],
@@ -1481,16 +1495,25 @@ macro_rules! full_table {
         group: Cluster, since: "7.0.0", cost: "O(N) where N is the number of nodes", flags: "stale",
         tips: &["nondeterministic_output"],
     } with DENY_REPLAYED_SCRIPT
+    /// Takes, uses or releases the topology lock of a managed cluster. Shoal only.
+    cluster Lock "CLUSTER LOCK subcommand=(ACQUIRE [holder] | USE token:integer | RELEASE)" => management::forward {
+        group: Cluster, since: "9.0.0", cost: "O(1)", flags: "admin noscript loading stale no_multi",
+    }
+    /// Carries a request between the nodes of a managed cluster. Shoal only.
+    cluster Manager "CLUSTER MANAGER request [arg...]" => management::request {
+        group: Cluster, since: "9.0.0", cost: "O(N) where N is the size of the shared settings",
+        flags: "admin noscript loading stale no_multi",
+    } with SECRET_ARGS
     /// Starts a handshake with another node, so that both join the same cluster.
     cluster Meet "CLUSTER MEET ip port [cluster_bus_port]" => cluster::forward(cluster_request::meet) {
         group: Cluster, since: "3.0.0", cost: "O(1)", flags: "admin stale no_async_loading",
         added: "4.0.0 cluster_bus_port", history: &[("4.0.0", "Added the cluster bus port.")],
-    } with DENY_SCRIPT
+    } with DENY_SCRIPT | CHANGES_TOPOLOGY
     /// Starts atomic migrations of slot ranges to other nodes.
     cluster Migrateslots "CLUSTER MIGRATESLOTS migrations=(SLOTSRANGE (start-slot end-slot)... NODE node-id)..." => migrate::migrateslots {
         group: Cluster, since: "9.0.0", cost: "O(N) where N is the number of slots",
         flags: "admin stale no_async_loading",
-    } with DENY_SCRIPT | ALL_DATABASES
+    } with DENY_SCRIPT | ALL_DATABASES | CHANGES_TOPOLOGY
     /// Returns the ID of this node.
     cluster Myid "CLUSTER MYID" => cluster::ask_control(ClusterRequest::MyId) {
         group: Cluster, since: "3.0.0", cost: "O(1)", flags: "loading stale",
@@ -1512,15 +1535,15 @@ macro_rules! full_table {
     /// Makes this node a replica of a primary. NO ONE detaches and empties a replica.
     cluster Replicate "CLUSTER REPLICATE args=(node-id | (NO ONE))" => cluster::replicate {
         group: Cluster, since: "3.0.0", cost: "O(1)", flags: "admin stale no_async_loading",
-    } with DENY_SCRIPT
+    } with DENY_SCRIPT | CHANGES_TOPOLOGY
     /// Clears this node's peers and slots. HARD also resets its ID and epochs.
     cluster Reset "CLUSTER RESET hard_soft=[HARD | SOFT]" => cluster::forward(cluster_request::reset) {
         group: Cluster, since: "3.0.0", cost: "O(N) where N is the number of nodes", flags: "admin noscript stale",
-    } with DENY_SCRIPT
+    } with DENY_SCRIPT | CHANGES_TOPOLOGY
     /// Turns voter mode off on this node alone, for disaster recovery. Shoal only.
     cluster Resetvoters "CLUSTER RESETVOTERS" => cluster::ask_voters(VoterRequest::Reset) {
         group: Cluster, since: "9.0.0", cost: "O(1)", flags: "admin stale no_async_loading",
-    } with DENY_SCRIPT
+    } with DENY_SCRIPT | CHANGES_TOPOLOGY
     /// Writes this node's view of the cluster to nodes.conf.
     cluster Saveconfig "CLUSTER SAVECONFIG" => cluster::ask_control(ClusterRequest::SaveConfig) {
         group: Cluster, since: "3.0.0", cost: "O(1)", flags: "admin stale no_async_loading",
@@ -1528,11 +1551,11 @@ macro_rules! full_table {
     /// Sets the config epoch of a node that has not joined a cluster yet.
     cluster SetConfigEpoch "CLUSTER SET-CONFIG-EPOCH config-epoch" => cluster::forward(cluster_request::set_config_epoch) {
         group: Cluster, since: "3.0.0", cost: "O(1)", flags: "admin stale no_async_loading",
-    } with DENY_SCRIPT
+    } with DENY_SCRIPT | CHANGES_TOPOLOGY
     /// Assigns a slot to a node, or sets or clears its migrating or importing state.
     cluster Setslot "CLUSTER SETSLOT slot subcommand=(IMPORTING node-id | MIGRATING node-id | NODE node-id | STABLE)" => cluster::forward(cluster_request::setslot) {
         group: Cluster, since: "3.0.0", cost: "O(1)", flags: "admin stale no_async_loading",
-    } with DENY_SCRIPT | SETS_SLOT
+    } with DENY_SCRIPT | SETS_SLOT | CHANGES_TOPOLOGY
     /// Lists the shards with their slots and nodes.
     cluster Shards "CLUSTER SHARDS" => cluster::ask_control(ClusterRequest::Shards) {
         group: Cluster, since: "7.0.0", cost: "O(N) where N is the number of nodes", flags: "loading stale",
@@ -1697,7 +1720,7 @@ macro_rules! full_table {
     acl Deluser "ACL DELUSER username..." => acl::deluser {
         group: Server, since: "6.0.0", cost: "O(1) for each user", flags: "admin noscript loading stale",
         tips: &["request_policy:all_nodes", "response_policy:all_succeeded"],
-    } with SECRET_ARGS
+    } with SECRET_ARGS | EDITS_SETTINGS
     /// Checks whether a user may run a command, without running the command.
     acl Dryrun "ACL DRYRUN username command [arg...]" => acl::dryrun {
         group: Server, since: "7.0.0", cost: "O(1)", flags: "admin noscript loading stale",
@@ -1726,7 +1749,7 @@ macro_rules! full_table {
     /// Replaces all users with those in the ACL file.
     acl Load "ACL LOAD" => acl::wait_for_file(AclFile::load) {
         group: Server, since: "6.0.0", cost: "O(N) where N is the number of users", flags: "admin noscript loading stale",
-    }
+    } with EDITS_SETTINGS
     /// Lists or clears recent permission denials and failed authentications.
     acl Log "ACL LOG operation=[count | RESET]" => acl::log {
         group: Server, since: "6.0.0", cost: "O(N) where N is the number of entries shown",
@@ -1746,7 +1769,7 @@ macro_rules! full_table {
             ("6.2.0", "Added channel patterns."),
             ("7.0.0", "Added selectors, and read and write permissions for key patterns."),
         ],
-    } with SECRET_ARGS
+    } with SECRET_ARGS | EDITS_SETTINGS
     /// Lists the names of all users.
     acl Users "ACL USERS" => acl::users {
         group: Server, since: "6.0.0", cost: "O(N) where N is the number of users", flags: "admin noscript loading stale",
@@ -2145,7 +2168,7 @@ macro_rules! full_table {
     function Delete "FUNCTION DELETE library-name" => functions::change(functions::delete) {
         group: Scripting, since: "7.0.0", cost: "O(1)", flags: "write noscript",
         tips: &["request_policy:all_shards", "response_policy:all_succeeded"],
-    }
+    } with EDITS_SETTINGS
     /// Serializes all function libraries into a payload for FUNCTION RESTORE.
     function Dump "FUNCTION DUMP" => functions::dump {
         group: Scripting, since: "7.0.0", cost: "O(N) where N is the number of functions", flags: "noscript",
@@ -2154,7 +2177,7 @@ macro_rules! full_table {
     function Flush "FUNCTION FLUSH flush-type=[ASYNC | SYNC]" => functions::change(functions::flush) {
         group: Scripting, since: "7.0.0", cost: "O(N) where N is the number of functions deleted",
         flags: "write noscript", tips: &["request_policy:all_shards", "response_policy:all_succeeded"],
-    }
+    } with EDITS_SETTINGS
     /// Lists the subcommands of FUNCTION.
     function Help "FUNCTION HELP" => help::show(help::FUNCTION) {
         group: Scripting, since: "7.0.0", cost: "O(1)", flags: "loading stale",
@@ -2173,12 +2196,12 @@ macro_rules! full_table {
     function Load "FUNCTION LOAD [REPLACE] function-code" => functions::change(functions::load) {
         group: Scripting, since: "7.0.0", cost: "O(1), plus the time to compile the library",
         flags: "write denyoom noscript", tips: &["request_policy:all_shards", "response_policy:all_succeeded"],
-    }
+    } with EDITS_SETTINGS
     /// Loads function libraries from a FUNCTION DUMP payload.
     function Restore "FUNCTION RESTORE serialized-value policy=[FLUSH | APPEND | REPLACE]" => functions::change(functions::restore) {
         group: Scripting, since: "7.0.0", cost: "O(N) for N restored functions",
         flags: "write denyoom noscript", tips: &["request_policy:all_shards", "response_policy:all_succeeded"],
-    } with RESTORES_FUNCTIONS
+    } with RESTORES_FUNCTIONS | EDITS_SETTINGS
     /// Reports the running function, and counts the loaded libraries and functions.
     function Stats "FUNCTION STATS" => functions::stats {
         group: Scripting, since: "7.0.0", cost: "O(1)", flags: "noscript allow_busy",

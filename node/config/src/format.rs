@@ -142,6 +142,16 @@ pub(crate) const MASTER_NAME: Format<String> = Format {
     },
     ..text(Check::Any)
 };
+/// `auto`, which decodes to `None`, or a number of shards.
+pub(crate) const SHARD_COUNT: Format<Option<u16>> = Format {
+    validate: |value| match value.string().unwrap_or_default() {
+        text if text.eq_ignore_ascii_case("auto") || matches!(text.parse(), Ok(1..=1000u16)) => {
+            Ok(())
+        }
+        _ => Err("argument must be 'auto' or a number between 1 and 1000"),
+    },
+    ..format(Kind::Text(Check::Any), |value| value.string()?.parse().ok())
+};
 
 pub(crate) const RDMA_PORT_NUMBER: Format<u16> = Format {
     validate: |value| match value.number() {
@@ -213,6 +223,7 @@ pub(crate) const SYNC_MODES: Format<SyncMode> = keywords! {
     "yes" = 1 => SyncMode::Yes,
     "optin" = 2 => SyncMode::OptIn,
 };
+pub(crate) const BALANCE_MODES: Format<&str> = keywords!("slots" = 1, "memory" = 2, "no" = 0);
 pub(crate) const CERTIFICATE_FIELDS: Format<&str> = keywords!("CN" = 1, "URI" = 2, "off" = 0);
 pub(crate) const CHANNEL_DEFAULTS: Format<&str> = keywords!("allchannels" = 1, "resetchannels" = 0);
 pub(crate) const CLIENT_AUTH_MODES: Format<TlsAuthClients> = keywords! {

@@ -235,6 +235,20 @@ options! {
     (CLUSTER_AUTH_OTHER_SECRET: Option<Vec<u8>>, "cluster-auth-other-secret", "", CREDENTIAL, "", SENSITIVE),
     /// The shared secret for `cluster-auth`, which must be the same on every node.
     (CLUSTER_AUTH_SECRET: Option<Vec<u8>>, "cluster-auth-secret", "", CREDENTIAL, "", SENSITIVE),
+    /// Whether the autopilot runs, which keeps the cluster at its target layout. Needs
+    /// `cluster-managed`. The configuration file only seeds this option and the next four; change
+    /// them with `CLUSTER CONFIG-SET`.
+    (CLUSTER_AUTOPILOT: bool, "cluster-autopilot", "", BOOL, "no", MUTABLE),
+    /// The quantity that the autopilot evens out between the shards, if any.
+    (CLUSTER_AUTOPILOT_BALANCE: &str, "cluster-autopilot-balance", "", BALANCE_MODES, "slots", MUTABLE),
+    /// Seconds until the autopilot gives up a failed node.
+    (CLUSTER_AUTOPILOT_GRACE: Duration, "cluster-autopilot-grace", "", seconds(1, INT_MAX), "600", MUTABLE),
+    /// The number of replicas that the autopilot keeps in each shard. With synchronous replication,
+    /// it keeps at least one more than `min-sync-replicas`.
+    (CLUSTER_AUTOPILOT_REPLICAS: u16, "cluster-autopilot-replicas", "", int(0, 14), "1", MUTABLE),
+    /// The number of shards that the autopilot keeps. With `auto`, it adds a shard when enough
+    /// nodes are surplus, and never removes one.
+    (CLUSTER_AUTOPILOT_SHARDS: Option<u16>, "cluster-autopilot-shards", "", SHARD_COUNT, "auto", MUTABLE),
     /// Seconds during which a node removed with `CLUSTER FORGET` cannot rejoin. As in Valkey.
     (CLUSTER_BLACKLIST_TTL: Duration, "cluster-blacklist-ttl", "", seconds(0, INT_MAX), "60", MUTABLE) => cluster_blacklist_ttl,
     /// Has no effect. A standalone server does not count the commands that a cluster would reject.
@@ -267,11 +281,17 @@ options! {
     (CLUSTER_ELECTION_TIMEOUT: Option<Duration>, "cluster-election-timeout", "", nonzero_millis(0, INT_MAX), "0", MUTABLE) => cluster_election_timeout,
     /// Whether the node runs in cluster mode.
     (CLUSTER_ENABLED: bool, "cluster-enabled", "", BOOL, "no", IMMUTABLE) => cluster_enabled,
+    /// At least three names, of one node each, that form the cluster on their first start. Needs
+    /// `cluster-managed`.
+    (CLUSTER_FOUNDERS: Vec<UnresolvedAddress>, "cluster-founders", "", SEEDS, "", MULTI | IMMUTABLE),
     /// Maximum size of the unsent output of one cluster bus connection. `0` means no limit.
     (CLUSTER_LINK_SENDBUF_LIMIT: Option<u64>, "cluster-link-sendbuf-limit", "", memory(0, ULONG_MAX), "0", MUTABLE) => cluster_link_sendbuf_limit,
     /// Seconds for which a primary that restarts with missing or older data waits for a replica to
     /// take over. With `0`, the primary immediately serves the data that it has.
     (CLUSTER_LOST_DATA_PATIENCE: Duration, "cluster-lost-data-patience", "", seconds(0, INT_MAX), "60", MUTABLE) => cluster_lost_data_patience,
+    /// Whether this node joins its cluster through `cluster-seeds`, and obeys the shared users,
+    /// options and function libraries. Needs `cluster-name` and `cluster-auth require`.
+    (CLUSTER_MANAGED: bool, "cluster-managed", "", BOOL, "no", IMMUTABLE),
     /// Time limit in milliseconds for `CLUSTER FAILOVER`, as in Valkey. Raise the limit for slow
     /// links.
     (CLUSTER_MANUAL_FAILOVER_TIMEOUT: Duration, "cluster-manual-failover-timeout", "", millis(1, INT_MAX), "5000", MUTABLE) => cluster_manual_failover_timeout,

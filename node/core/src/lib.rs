@@ -10,6 +10,7 @@ pub mod control_plane;
 pub mod data_plane;
 pub mod disk;
 pub mod link;
+pub mod management;
 pub mod messages;
 mod sentinel;
 mod slot_migration;

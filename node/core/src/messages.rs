@@ -20,6 +20,7 @@ use crate::cluster_request::ClusterCall;
 #[doc(hidden)]
 #[expect(deprecated, reason = "kept for compatibility")]
 pub use crate::compat::AdminRequest;
+use crate::management::{RegisterWrite, ToManager};
 use crate::sentinel::SentinelReport;
 pub use crate::topology::Topology;
 
@@ -141,6 +142,8 @@ pub enum ToData {
     Topology(Box<Topology>),
     /// The state of the nodes for `sentinel-port`. Sent when it changes, and once per second.
     Sentinel(Box<SentinelReport>),
+    /// A message that the data plane passes on to the manager.
+    Manager(ToManager),
 }
 
 /// A message from the data plane to the control plane.
@@ -313,6 +316,10 @@ pub enum ToControl {
         /// Whether the client has sent `COORDINATED`, which rules out a forced failover.
         is_coordinated: bool,
     },
+    /// The manager's write of a register.
+    Register(RegisterWrite),
+    /// The manager's lines of `CLUSTER INFO`.
+    ManagerInfo(String),
 }
 
 /// A `CLUSTER` subcommand about voters, with its unvalidated node IDs.

@@ -1,6 +1,6 @@
 //! The data thread, which drives the [`DataPlane`] and executes its events.
 
-use std::cell::RefCell;
+use std::cell::{OnceCell, RefCell};
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use shoal_config::{Config, LINE_LEN_MAX};
+use shoal_core::management::{FromManager, ToManager};
 use shoal_core::{
     AllocatorRequest, ClientId, ClientInput, DataEventHandler, DataLinkId, DataPlane, DiskAnswer,
     DiskRequest, DriverOption, LazyFreeQueue, LogLevel, ProcessInfo, ShutdownRequest, Ticket,
@@ -54,6 +55,8 @@ pub(crate) struct DataIo {
     pub(crate) serve: Notify,
     lazyfree: Lazyfree,
     to_control: Option<ToControlThread>,
+    /// Set at startup if the node has a manager.
+    to_manager: OnceCell<mpsc::UnboundedSender<ToManager>>,
     pub(crate) config_file: Option<PathBuf>,
     lanes: Lanes,
     pub(crate) tls: Tls,
@@ -84,6 +87,7 @@ impl DataIo {
             serve: Notify::new(),
             lazyfree,
             to_control,
+            to_manager: OnceCell::new(),
             config_file,
             lanes,
             tls,
@@ -209,6 +213,19 @@ impl Data {
             let now = self.clock.now();
             self.call_without_activity(|plane| plane.catch_up(now));
         }
+    }
+
+    /// Exchanges messages with the manager thread. Call this before [`Self::start`].
+    pub(crate) fn connect_manager(
+        self: &Rc<Self>,
+        to_manager: mpsc::UnboundedSender<ToManager>,
+        from_manager: mpsc::UnboundedReceiver<FromManager>,
+    ) {
+        self.io.to_manager.get_or_init(|| to_manager);
+        spawn_local(
+            self.clone()
+                .receive(from_manager, DataPlane::handle_manager),
+        );
     }
 
     /// Spawns the data thread's background tasks.
@@ -364,6 +381,13 @@ impl DataEventHandler for Handler<'_> {
     fn disk(&mut self, request: DiskRequest) {
         if let Some(answer) = self.data.io.lanes.submit(request) {
             self.plane.handle_disk_result(self.data.clock.now(), answer);
+        }
+    }
+
+    fn manager(&mut self, message: ToManager) {
+        if let Some(manager) = self.data.io.to_manager.get() {
+            // Ignore a send error, which occurs only while the node is stopping.
+            let _ = manager.send(message);
         }
     }
 

@@ -39,6 +39,7 @@ mod local;
 mod log;
 mod log_format;
 mod logo;
+mod manager;
 #[cfg_attr(not(feature = "metrics"), path = "no_metrics.rs")]
 mod metrics;
 mod neighbors;

@@ -21,6 +21,7 @@ use crate::driver::Shared;
 use crate::io_threads::InlineExecutor;
 use crate::listeners::{self, Accepting, Listeners, Ports};
 use crate::local::Connector;
+use crate::manager::ManagerThread;
 use crate::metrics::Metrics;
 use crate::server::HandleChannels;
 use crate::server_thread::ServerThread;
@@ -50,6 +51,7 @@ pub(crate) fn run(
         clock: Clock::start(),
         addresses: Addresses::default(),
         control: None,
+        manager: None,
         plane: None,
         wrote_pidfile: false,
     };
@@ -69,6 +71,7 @@ struct Node {
     clock: Clock,
     addresses: Addresses,
     control: Option<ServerThread>,
+    manager: Option<ServerThread>,
     /// An extra reference to the data plane, which ensures that the last reference is not dropped
     /// on an I/O thread. The data plane's Lua state must be dropped on the data thread.
     plane: Option<Shared<DataPlane>>,
@@ -87,6 +90,7 @@ impl Node {
         } = &mut self.builder;
         startup::log_banner(warnings.as_deref());
         features::check(config).map_err(|error| StartErrorKind::Config.error(error.reason))?;
+        shoal_manager::check_options(config).map_err(|text| StartErrorKind::Config.error(text))?;
         let mut ports = Ports::default();
         if *ephemeral_ports {
             ports = Ports::ephemeral(config)?;
@@ -112,8 +116,7 @@ impl Node {
     ) -> Result<bool, StartError> {
         let (changed_options, changes) = mpsc::unbounded_channel();
         let (connector, local_listener) = Connector::new();
-        let metrics = Metrics::new(connector.clone());
-        let (data, listeners) = self.start(ports, metrics, changed_options)?;
+        let (data, listeners) = self.start(ports, connector.clone(), changed_options)?;
         spawn_local(local_listener.accept(data.clone()));
         let (supervisor, has_handle) = (self.builder.supervisor, handle.is_some());
         // Clients wait in the listen backlog until the data plane is ready for them.
@@ -157,7 +160,7 @@ impl Node {
     fn start(
         &mut self,
         mut ports: Ports,
-        metrics: Metrics,
+        connector: Connector,
         changed_options: mpsc::UnboundedSender<options::Changed>,
     ) -> Result<(Rc<Data>, Listeners), StartError> {
         let (config, clock) = (self.builder.config.clone(), self.clock);
@@ -206,11 +209,16 @@ impl Node {
             to_control,
             config_file,
             lanes,
-            tls,
-            metrics,
+            tls.clone(),
+            Metrics::new(connector.clone()),
             changed_options,
         );
         let data = Data::new(plane, clock, io);
+        if config.read(shoal_config::options::CLUSTER_MANAGED) {
+            let manager = ManagerThread::start(&config, (clock, seed()), tls, connector)?;
+            data.connect_manager(manager.to_manager, manager.from_manager);
+            self.manager = Some(manager.thread);
+        }
         // Pin the data thread only after starting the other threads, because they would inherit its
         // CPU affinity.
         process::pin(config.server_cpulist().as_deref());
@@ -271,8 +279,8 @@ impl Node {
                 return;
             }
         }
-        if let Some(control) = self.control {
-            control.stop();
+        for thread in [self.manager, self.control].into_iter().flatten() {
+            thread.stop();
         }
         if !exits_process {
             context.lifetime.join_threads();

@@ -1,4 +1,4 @@
-//! A thread with its own runtime and listeners, used for the cluster bus and for metrics.
+//! A thread with its own runtime and listeners, used for the cluster bus, metrics and the manager.
 
 use std::future::Future;
 use std::io;
@@ -15,7 +15,7 @@ use crate::context;
 /// a hung disk.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// A handle to a thread that serves the cluster bus or metrics. Dropping the handle stops the
+/// A handle to such a thread. Dropping the handle stops the
 /// thread.
 #[derive(Debug)]
 pub(crate) struct ServerThread {

@@ -1,5 +1,5 @@
 //! Maps each simulated network connection to its purpose within a node: a cluster bus link, a
-//! client, the replication link or another outgoing link of the data plane.
+//! client, the replication link, or another outgoing link of the data plane or the manager.
 
 use shoal_core::{ClientId, DataLinkId};
 use shoal_gossip::LinkId;
@@ -14,6 +14,7 @@ pub(crate) enum Wire {
     Client(ClientId),
     Primary,
     Data(DataLinkId),
+    Manager(shoal_manager::Id),
 }
 
 /// Maps network connections to their purposes and back. The hash maps are never iterated, so their
@@ -25,6 +26,7 @@ pub(crate) struct Wires {
     clients: HashMap<ClientId, ConnId>,
     primary: Option<ConnId>,
     data: HashMap<DataLinkId, ConnId>,
+    managers: HashMap<shoal_manager::Id, ConnId>,
     accepted: u64,
     /// The bus link that last received an event, cached because the reply usually goes there.
     recent: Option<(LinkId, ConnId)>,
@@ -43,6 +45,9 @@ impl Wires {
             Wire::Primary => self.primary = Some(conn),
             Wire::Data(link) => {
                 self.data.insert(link, conn);
+            }
+            Wire::Manager(link) => {
+                self.managers.insert(link, conn);
             }
         }
     }
@@ -75,6 +80,9 @@ impl Wires {
             Wire::Data(link) => {
                 self.data.remove(&link);
             }
+            Wire::Manager(link) => {
+                self.managers.remove(&link);
+            }
         }
         Some(wire)
     }
@@ -96,6 +104,10 @@ impl Wires {
 
     pub(crate) fn data(&self, link: DataLinkId) -> Option<ConnId> {
         self.data.get(&link).copied()
+    }
+
+    pub(crate) fn manager(&self, link: shoal_manager::Id) -> Option<ConnId> {
+        self.managers.get(&link).copied()
     }
 
     pub(crate) const fn inbound(&mut self) -> LinkId {

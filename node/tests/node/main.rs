@@ -50,6 +50,7 @@ mod kill;
 mod lifecycle;
 mod local;
 mod local_sync;
+mod managed;
 mod manual;
 mod metrics;
 mod nodes_conf;

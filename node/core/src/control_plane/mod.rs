@@ -15,6 +15,7 @@ mod event;
 mod history;
 mod imports;
 mod lookup;
+mod management;
 pub(crate) mod options;
 mod primary_probe;
 mod replicated_migrations;
@@ -103,6 +104,8 @@ pub struct ControlPlane {
     reported_forgotten: bool,
     /// Present only if `sentinel-port` is set.
     sentinel: Option<Box<SentinelAgent>>,
+    /// Present only if `cluster-managed` is set.
+    management: Option<Box<management::Management>>,
     events: VecDeque<ControlEvent>,
     /// The time passed to the current call.
     now: Now,
@@ -150,6 +153,7 @@ impl ControlPlane {
             coordinator,
             reported_buffers: 0,
             sentinel: SentinelAgent::new(&config, now),
+            management: (config.read(shoal_config::options::CLUSTER_MANAGED)).then(Box::default),
             config,
             replicas_online: 0,
             replicated_migrations: ReplicatedMigrations::default(),
@@ -306,6 +310,12 @@ impl ControlPlane {
                 self.primary_probe.start(ticket, primary);
             }
             ToControl::DetachFromPrimary(ticket) => self.detach_from_primary(ticket),
+            ToControl::Register(write) => self.write_register(&write),
+            ToControl::ManagerInfo(text) => {
+                if let Some(management) = &mut self.management {
+                    management.info = text;
+                }
+            }
             ToControl::ResetStats => self.coordinator.reset_stats(),
             ToControl::Voters {
                 ticket,
@@ -365,6 +375,7 @@ impl ControlPlane {
         self.finish_call();
         if self.views.deadline().is_some_and(|due| due <= now.instant) {
             self.send_view();
+            self.report_facts();
             self.barrier.finish_call();
         }
     }
@@ -672,6 +683,7 @@ impl ControlPlane {
             Progress::Pinged => self.drain_coordinator(),
             Progress::Confirmed(ticket) => self.send_to_data(ToData::PrimaryConfirmed(ticket)),
         }
+        self.report_facts();
         let timeout = self.gossip().config().node_timeout;
         self.save_retry
             .watch(self.now.instant, timeout, &self.barrier);
@@ -770,8 +782,11 @@ impl ControlPlane {
         let gossip = self.coordinator.gossip();
         if self.views.take(self.now.instant, gossip) {
             self.history.record_suspects(self.now, gossip);
-            self.barrier
-                .send_to_data(ToData::View(Arc::new(gossip.view())));
+            let view = Arc::new(gossip.view());
+            if let Some(management) = &mut self.management {
+                management.view = Some(Arc::clone(&view));
+            }
+            self.barrier.send_to_data(ToData::View(view));
         }
     }
 

@@ -48,6 +48,7 @@ impl ControlPlane {
         while let Some(event) = self.coordinator.poll_voter_event() {
             match event {
                 VoterEvent::Completed(request, result) => self.complete(request, result),
+                VoterEvent::Written(request, outcome) => self.end_register_write(request, outcome),
                 VoterEvent::AuthorityChanged => self.report_voters(),
                 VoterEvent::NewestCopyChosen => {
                     let text = "No copy is provably complete. Promoting the newest copy, which is \

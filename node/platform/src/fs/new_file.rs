@@ -12,7 +12,7 @@ use std::path::Path;
 pub const FILE_MODE: u32 = 0o644;
 /// The mode of new directories, before the umask.
 const DIRECTORY_MODE: u32 = 0o755;
-const OWNER: u32 = 0o600;
+pub(super) const OWNER: u32 = 0o600;
 const GROUP: u32 = 0o040;
 const OTHERS: u32 = 0o004;
 
@@ -29,21 +29,10 @@ pub fn make_directories(path: &Path, with_parents: bool) -> io::Result<()> {
 /// other permissions of the new file are no wider than those of `replaced`. Removes any file that
 /// an earlier attempt left at `path`.
 pub fn create_to_replace(path: &Path, replaced: &Path) -> io::Result<File> {
-    let create = |mode| {
-        let mut builder = OpenOptions::new();
-        builder.write(true).create_new(true).mode(mode);
-        match builder.open(path) {
-            Err(error) if error.kind() == ErrorKind::AlreadyExists => {
-                std::fs::remove_file(path)?;
-                builder.open(path)
-            }
-            opened => opened,
-        }
-    };
     let Ok(old) = std::fs::metadata(replaced) else {
-        return create(FILE_MODE);
+        return create(path, FILE_MODE);
     };
-    let file = create(OWNER | old.mode() & OTHERS)?;
+    let file = create(path, OWNER | old.mode() & OTHERS)?;
     if old.mode() & GROUP != 0 {
         let new = file.metadata()?;
         // Grant group access only if the new file has the same group as the old one.
@@ -52,6 +41,19 @@ pub fn create_to_replace(path: &Path, replaced: &Path) -> io::Result<File> {
         }
     }
     Ok(file)
+}
+
+/// Creates a file with `mode`, in place of any file at `path`.
+pub(super) fn create(path: &Path, mode: u32) -> io::Result<File> {
+    let mut builder = OpenOptions::new();
+    builder.write(true).create_new(true).mode(mode);
+    match builder.open(path) {
+        Err(error) if error.kind() == ErrorKind::AlreadyExists => {
+            std::fs::remove_file(path)?;
+            builder.open(path)
+        }
+        opened => opened,
+    }
 }
 
 #[cfg(test)]

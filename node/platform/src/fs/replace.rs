@@ -7,13 +7,30 @@ use std::path::{Path, PathBuf};
 use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
 
-use super::new_file::create_to_replace;
+use super::new_file::{OWNER, create, create_to_replace};
 
 /// Atomically replaces the content of a file, and returns the new file.
 ///
 /// With `sync`, the change is durable on return. With `locked`, the new file is locked with
 /// [`lock`] before it is renamed to `path`.
 pub fn replace(path: &Path, content: &[u8], sync: bool, locked: bool) -> io::Result<File> {
+    with_temp_path(path, |temp_path| {
+        let file = create_to_replace(temp_path, path)?;
+        write_and_rename(file, temp_path, path, content, sync, locked)
+    })
+}
+
+/// Atomically and durably replaces a file with one that only its owner can access.
+pub fn replace_secret(path: &Path, content: &[u8]) -> io::Result<()> {
+    let replaced = with_temp_path(path, |temp_path| {
+        let file = create(temp_path, OWNER)?;
+        write_and_rename(file, temp_path, path, content, true, false)
+    });
+    replaced.map(drop)
+}
+
+/// Calls `write` with a temporary path next to `path`, and removes that file if `write` fails.
+fn with_temp_path(path: &Path, write: impl FnOnce(&Path) -> io::Result<File>) -> io::Result<File> {
     let mut name = path.as_os_str().to_owned();
     name.push(format!(
         ".tmp-{}-{}",
@@ -21,7 +38,7 @@ pub fn replace(path: &Path, content: &[u8], sync: bool, locked: bool) -> io::Res
         crate::clock::unix_micros() / 1000
     ));
     let temp_path = PathBuf::from(name);
-    let written = write_and_rename(&temp_path, path, content, sync, locked);
+    let written = write(&temp_path);
     if written.is_err() {
         let _ = std::fs::remove_file(&temp_path);
     }
@@ -29,13 +46,13 @@ pub fn replace(path: &Path, content: &[u8], sync: bool, locked: bool) -> io::Res
 }
 
 fn write_and_rename(
+    mut file: File,
     temp_path: &Path,
     path: &Path,
     content: &[u8],
     sync: bool,
     locked: bool,
 ) -> io::Result<File> {
-    let mut file = create_to_replace(temp_path, path)?;
     // Open the directory before the rename, so that running out of file descriptors leaves the old
     // file in place.
     let directory = sync.then(|| open_directory_of(path)).transpose()?;

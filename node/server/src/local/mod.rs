@@ -1,4 +1,4 @@
-//! Clients inside the node's process: those of the host program, and those of the metrics thread.
+//! Clients inside the node's process: those of the host program, the metrics thread and the manager.
 //!
 //! Such a client exchanges RESP with the data thread over an in-memory pipe. The data thread serves
 //! its end of the pipe like a Unix socket, so commands take the same path as those of any client.
@@ -45,6 +45,15 @@ impl Connector {
         peer: PeerInfo,
         admit: Admit,
     ) -> Result<LocalClient, LocalClientError> {
+        self.open(peer, admit).await.map(LocalClient::new)
+    }
+
+    /// Like [`Self::connect`], but returns the caller's end of the pipe.
+    pub(crate) async fn open(
+        &self,
+        peer: PeerInfo,
+        admit: Admit,
+    ) -> Result<DuplexStream, LocalClientError> {
         let (answer, answered) = oneshot::channel();
         let request = ConnectRequest {
             peer,
@@ -61,7 +70,7 @@ impl Connector {
             () = self.0.closed() => return Err(LocalClientError::Closed),
         };
         match answered {
-            Ok(Ok(stream)) => Ok(LocalClient::new(stream)),
+            Ok(Ok(stream)) => Ok(stream),
             Ok(Err(Rejected { reply })) => {
                 let reply = String::from_utf8_lossy(&reply);
                 let reason = reply.trim_start_matches('-').trim_end();

@@ -81,6 +81,9 @@ impl Node {
                     .data
                     .handle_link(world.now, link, LinkInput::Connected);
             }
+            Some(Wire::Manager(link)) => {
+                process.tell_manager(world.now, link, LinkInput::Connected)
+            }
             Some(Wire::Client(_)) | None => {}
         }
         self.flush(world);
@@ -128,6 +131,9 @@ impl Node {
                 process
                     .data
                     .handle_link(world.now, link, LinkInput::Bytes(payload));
+            }
+            Some(Wire::Manager(link)) => {
+                process.tell_manager(world.now, link, LinkInput::Bytes(payload))
             }
             Some(Wire::Client(client))
                 if process.has_io_threads && process.data.can_execute_inline() =>
@@ -193,6 +199,7 @@ impl Node {
             Some(Wire::Data(link)) => {
                 process.data.handle_link(world.now, link, LinkInput::Closed);
             }
+            Some(Wire::Manager(link)) => process.tell_manager(world.now, link, LinkInput::Closed),
             Some(Wire::Client(client)) => process.data.handle_closed(world.now, client),
             None => {}
         }

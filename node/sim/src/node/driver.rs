@@ -4,6 +4,7 @@
 use core::time::Duration;
 
 use bytes::Bytes;
+use shoal_core::management::ToManager;
 use shoal_core::{
     AllocatorRequest, ClientId, ControlEventHandler, DataEventHandler, DataLinkId, DiskRequest,
     DriverOption, Generation, Lane, LazyFreeQueue, LinkInput, LogLevel, Lookup, PrimaryLinkInput,
@@ -123,20 +124,20 @@ impl Driver<'_, '_> {
         }
     }
 
-    fn send(&mut self, conn: ConnId, bytes: Bytes) {
+    pub(super) fn send(&mut self, conn: ConnId, bytes: Bytes) {
         self.world.log.digest(&bytes);
         let now = self.world.now.instant;
         self.world.network.send(now, conn, self.host, bytes);
     }
 
-    fn dial(&mut self, to: HostId, port: u16, transport: Transport, wire: Wire) {
+    pub(super) fn dial(&mut self, to: HostId, port: u16, transport: Transport, wire: Wire) {
         let now = self.world.now.instant;
         let network = &mut self.world.network;
         let conn = network.dial(now, self.host, to, port, transport);
         self.process.wires.add(conn, wire);
     }
 
-    fn disconnect(&mut self, conn: Option<ConnId>) {
+    pub(super) fn disconnect(&mut self, conn: Option<ConnId>) {
         if let Some(conn) = conn {
             self.process.wires.remove(conn);
             let now = self.world.now.instant;
@@ -144,7 +145,7 @@ impl Driver<'_, '_> {
         }
     }
 
-    fn write_log(&mut self, level: LogLevel, text: &str) {
+    pub(super) fn write_log(&mut self, level: LogLevel, text: &str) {
         if self.trace.is_enabled {
             self.trace.log.push(text.to_owned());
         }
@@ -170,6 +171,7 @@ impl DataEventHandler for Driver<'_, '_> {
     fn close(&mut self, client: ClientId) {
         self.write_output(client);
         self.local.close(&mut self.process.data, |id| id == client);
+        self.close_manager_client(client);
         self.disconnect(self.process.wires.client(client));
         self.process.data.handle_closed(self.world.now, client);
     }
@@ -239,6 +241,12 @@ impl DataEventHandler for Driver<'_, '_> {
     fn options_changed(&mut self, ticket: Ticket, _: Vec<DriverOption>) {
         let now = self.world.now;
         self.process.data.options_applied(now, ticket, Ok(()));
+    }
+
+    fn manager(&mut self, message: ToManager) {
+        if let Some(thread) = &mut self.process.manager {
+            thread.manager.handle_node(self.world.now.instant, message);
+        }
     }
 
     fn shutdown(&mut self, _: ShutdownRequest) {
@@ -319,10 +327,11 @@ impl ControlEventHandler for Driver<'_, '_> {
         self.die(reason);
     }
 
-    // Simulated hosts have no DNS names.
     fn look_up(&mut self, lookup: Lookup) {
         let (now, control) = (self.world.now, &mut self.process.control);
-        control.handle_lookup_result(now, &lookup, Err("unknown host"));
+        let ips = self.world.look_up(lookup.host());
+        let found = (!ips.is_empty()).then_some(&ips[..]);
+        control.handle_lookup_result(now, &lookup, found.ok_or("unknown host"));
     }
 }
 

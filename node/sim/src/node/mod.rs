@@ -5,12 +5,16 @@ mod arrivals;
 pub(crate) mod config;
 mod driver;
 mod local;
+mod manager;
 
+use core::net::IpAddr;
 use core::time::Duration;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
-use shoal_core::{ControlPlane, DataPlane, ToControl, ToData};
+use shoal_config::options;
+use shoal_core::{ControlPlane, DataPlane, DiskAnswer, LinkInput, ToControl, ToData};
+use shoal_manager::Manager;
 use shoal_simnet::{Arrival, ConnId, HostId, Network};
 use shoal_slots::{Instant, Now};
 
@@ -22,6 +26,7 @@ use crate::world::InjectedBug;
 pub(crate) use addresses::Addresses;
 use driver::Driver;
 use local::LocalClients;
+use manager::ManagerThread;
 
 pub(crate) const CLIENT_PORT: u16 = 7000;
 pub(crate) const BUS_PORT: u16 = 17000;
@@ -29,6 +34,8 @@ pub(crate) const BUS_PORT: u16 = 17000;
 pub(crate) struct NodeContext<'a> {
     pub(crate) network: &'a mut Network<Bytes>,
     pub(crate) addresses: &'a Addresses,
+    /// The machines that each DNS name resolves to.
+    pub(crate) names: &'a BTreeMap<String, Vec<HostId>>,
     pub(crate) log: &'a mut EventLog,
     pub(crate) traffic: &'a mut Traffic,
     /// A counter that increases whenever a node's view of the cluster changes.
@@ -43,11 +50,20 @@ pub(crate) struct NodeContext<'a> {
     pub(crate) sent_votes: &'a mut Vec<(Option<HostId>, Bytes)>,
 }
 
+impl NodeContext<'_> {
+    fn look_up(&self, name: &str) -> Vec<IpAddr> {
+        let hosts = self.names.get(name).into_iter().flatten();
+        hosts.map(|host| self.addresses.ip(*host).into()).collect()
+    }
+}
+
 pub(crate) struct Process {
     /// The data plane is large. Boxing it keeps the other fields, which every bus packet needs,
     /// close together in memory.
     pub(crate) data: Box<DataPlane>,
     pub(crate) control: ControlPlane,
+    /// Present only if `cluster-managed` is set.
+    manager: Option<Box<ManagerThread>>,
     pub(crate) wires: Wires,
     /// The time at which the current `DEBUG SLEEP` ends. The data plane's timers do not fire until
     /// then.
@@ -93,6 +109,26 @@ impl Process {
         Some(due.max(self.stalled_until))
     }
 
+    fn next_manager_timeout(&self) -> Option<Instant> {
+        let thread = self.manager.as_ref().filter(|_| !self.is_data_suspended)?;
+        thread.manager.poll_timeout()
+    }
+
+    fn tell_manager(&mut self, now: Now, link: shoal_manager::Id, input: LinkInput<'_>) {
+        if let Some(thread) = &mut self.manager {
+            thread.manager.handle_link(now.instant, link, input);
+        }
+    }
+
+    fn handle_disk_answer(&mut self, now: Now, answer: DiskAnswer) {
+        match &mut self.manager {
+            Some(it) if answer.ticket == manager::TICKET => {
+                it.handle_disk_answer(now.instant, answer)
+            }
+            _ => self.data.handle_disk_result(now, answer),
+        }
+    }
+
     fn poll_to_data(&mut self) -> Option<ToData> {
         if self.is_data_inbox_suspended {
             // The control plane sends as usual, so it cannot merge the delayed messages.
@@ -114,7 +150,7 @@ impl Process {
                 self.control
                     .save_failed(now, generation, "Input/output error");
             }
-            Done::Answer(answer) => self.data.handle_disk_result(now, answer),
+            Done::Answer(answer) => self.handle_disk_answer(now, answer),
         }
     }
 }
@@ -182,6 +218,12 @@ impl Node {
         let control =
             ControlPlane::new(config.clone(), self.disk.read().as_deref(), seed, world.now)
                 .map_err(|error| error.to_string())?;
+        shoal_manager::check_options(&config)?;
+        let manager = config.read(options::CLUSTER_MANAGED).then(|| {
+            let read = |path: &str| Ok(self.disk.file(path).map(Vec::from));
+            Manager::new(config.clone(), read, seed.rotate_left(29))
+        });
+        let manager = manager.transpose()?.map(ManagerThread::new).map(Box::new);
         let mut data = Box::new(DataPlane::from_disk(config, seed, world.now));
         let acl_file = data.acl_path().map(|_| Err("no such file".to_owned()));
         data.load_acl_users(acl_file)?;
@@ -189,6 +231,7 @@ impl Node {
         self.process = Some(Process {
             data,
             control,
+            manager,
             wires: Wires::default(),
             stalled_until: Instant::ORIGIN,
             is_data_suspended: false,
@@ -216,7 +259,7 @@ impl Node {
         self.flush(world);
         while let Some(answer) = self.disk.answer_now() {
             if let Some(process) = &mut self.process {
-                process.data.handle_disk_result(world.now, answer);
+                process.handle_disk_answer(world.now, answer);
             }
             self.flush(world);
         }
@@ -297,6 +340,7 @@ impl Node {
         let process = self.process.as_ref().filter(|it| !it.is_suspended)?;
         [
             process.next_data_timeout(),
+            process.next_manager_timeout(),
             process.catch_up_at,
             process.control.poll_timeout(),
             self.disk.next_done(),
@@ -320,9 +364,13 @@ impl Node {
         if control_due.is_some_and(|at| at <= now.instant) {
             process.control.handle_timeout(now);
         }
+        let is_manager_due = (process.next_manager_timeout()).is_some_and(|at| at <= now.instant);
+        if let Some(thread) = process.manager.as_mut().filter(|_| is_manager_due) {
+            thread.manager.handle_timeout(now.instant);
+        }
         if process.is_data_due(now.instant) {
             process.data.handle_timeout(now);
-        } else if !disk_answered_data && process.catch_up_at.is_none() {
+        } else if !disk_answered_data && !is_manager_due && process.catch_up_at.is_none() {
             return self.flush_control(world);
         }
         self.flush(world);
@@ -391,7 +439,8 @@ impl Node {
                 event.dispatch(&mut driver);
                 busy = true;
             }
-            if !busy {
+            // The manager reads replies, so it must come after the events that they depend on.
+            if !(busy || is_data_running && driver.serve_manager()) {
                 return;
             }
         }

@@ -19,6 +19,11 @@ impl World {
         }
     }
 
+    /// Makes a DNS name resolve to these machines on all nodes. A name without machines is unknown.
+    pub fn set_dns(&mut self, name: &str, hosts: &[HostId]) {
+        self.names.insert(name.to_owned(), hosts.to_vec());
+    }
+
     /// Returns the contents of a node's nodes.conf, including writes that are not yet synced.
     #[must_use]
     pub fn nodes_conf(&self, host: HostId) -> Option<String> {

@@ -61,6 +61,8 @@ pub struct World {
     rng: Pcg64Mcg,
     network: Network<Bytes>,
     addresses: Addresses,
+    /// The machines that each DNS name resolves to.
+    names: std::collections::BTreeMap<String, Vec<HostId>>,
     /// The simulated machines, indexed by host number.
     nodes: Vec<Node>,
     schedule: Schedule,
@@ -132,6 +134,7 @@ impl World {
             origin_unix_micros: START_UNIX_MICROS,
             network,
             addresses: Addresses::Simulated,
+            names: Default::default(),
             nodes,
             schedule: Schedule::default(),
             clients: Clients::none(),
@@ -621,6 +624,7 @@ impl World {
             packs: self.is_large(),
             network: &mut self.network,
             addresses: &self.addresses,
+            names: &self.names,
             log: &mut self.log,
             traffic: &mut self.traffic,
             views: &mut self.views,

@@ -22,6 +22,7 @@ mod disks;
 mod failover;
 mod large_values;
 mod linearizability;
+mod managed;
 mod operator;
 mod random_faults;
 mod regressions;

@@ -19,6 +19,10 @@ const LINES: &[(&str, &str)] = &[
         "Make nodes voters, and turn voter mode on.",
     ),
     (
+        "AUTOPILOT (STATUS|DRAIN <node-id>|UNDRAIN <node-id>)",
+        "Show what the autopilot is doing, or retire a node.",
+    ),
+    (
         "BUMPEPOCH",
         "Give this node a new config epoch, unless it already has the greatest.",
     ),
@@ -27,8 +31,12 @@ const LINES: &[(&str, &str)] = &[
         "Cancel the migrations that MIGRATESLOTS started on this node.",
     ),
     (
-        "CONFIG-SET <parameter> <value>",
-        "Set sync-replication or min-sync-replicas for the whole cluster.",
+        "CONFIG-SET <parameter> <value> [<parameter> <value> ...]",
+        "Set options for the whole cluster.",
+    ),
+    (
+        "CONFIG-UNSET <parameter>",
+        "Make a shared option local again.",
     ),
     (
         "COUNT-FAILURE-REPORTS <node-id>",
@@ -79,10 +87,22 @@ const LINES: &[(&str, &str)] = &[
         "Unassign all slots of this node, which must have no keys.",
     ),
     (
+        "IDENTIFY <cluster-name> <ip> <nonce> <signature>",
+        "Prove that this node has the secret. For use by nodes.",
+    ),
+    (
         "INFO",
         "Show the cluster state and cluster bus message counters.",
     ),
     ("KEYSLOT <key>", "Show the hash slot of a key."),
+    (
+        "LOCK (ACQUIRE [<holder>]|USE <token>|RELEASE)",
+        "Take, use or release the topology lock of a managed cluster.",
+    ),
+    (
+        "MANAGER <request> [<arg> ...]",
+        "Exchange the state of a managed cluster. For use by nodes.",
+    ),
     (
         "MEET <ip> <port> [<bus-port>]",
         "Connect to another node and join its cluster.",

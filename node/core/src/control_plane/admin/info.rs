@@ -9,10 +9,15 @@ use shoal_slots::{ClusterState, NodeId};
 
 use super::{CommandResult, voters};
 
-/// Writes the reply to `CLUSTER INFO`.
-pub(super) fn write_info(coordinator: &Coordinator, out: &mut ReplyWriter<'_>) -> CommandResult {
+/// Writes the reply to `CLUSTER INFO`, which ends with the manager's lines.
+pub(super) fn write_info(
+    coordinator: &Coordinator,
+    managed: &str,
+    out: &mut ReplyWriter<'_>,
+) -> CommandResult {
     let mut text = String::new();
     let _ = write_fields(coordinator, &mut text);
+    text.push_str(managed);
     out.verbatim(b"txt", text.as_bytes());
     Ok(())
 }

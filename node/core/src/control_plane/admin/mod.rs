@@ -9,6 +9,8 @@ mod info;
 mod topology;
 mod voters;
 
+pub(super) use voters::health as voter_health;
+
 use std::error::Error;
 use std::fmt::Display;
 use std::net::IpAddr;
@@ -217,7 +219,10 @@ impl ControlPlane {
             }
             ClusterRequest::Nodes => return self.topology(call).write_nodes(out),
             ClusterRequest::Replicas(node) => return self.topology(call).write_replicas(node, out),
-            ClusterRequest::Info => return info::write_info(&self.coordinator, out),
+            ClusterRequest::Info => {
+                let managed = self.management.as_ref().map_or("", |it| &it.info);
+                return info::write_info(&self.coordinator, managed, out);
+            }
             ClusterRequest::Slots => return self.topology(call).write_slots(out),
             ClusterRequest::Shards => return self.topology(call).write_shards(out),
             ClusterRequest::Links => return info::write_links(self.gossip(), out),

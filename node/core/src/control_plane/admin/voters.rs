@@ -70,7 +70,11 @@ fn is_outside_sync_set(view: &SyncView) -> bool {
 }
 
 /// Returns the `health` field of a voter.
-pub(super) fn health(gossip: &Gossip, voters: &Voters, id: &NodeId) -> &'static str {
+pub(in crate::control_plane) fn health(
+    gossip: &Gossip,
+    voters: &Voters,
+    id: &NodeId,
+) -> &'static str {
     match gossip.node(id) {
         _ if voters.has_lost_state(id) => "lost",
         Some(peer) if peer.is_alive() => "online",

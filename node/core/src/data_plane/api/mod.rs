@@ -3,4 +3,5 @@
 mod clients;
 mod events;
 mod inline;
+mod management;
 mod state;

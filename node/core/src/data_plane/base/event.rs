@@ -11,6 +11,7 @@ use shoal_slots::UnixMillis;
 use super::{ClientId, DriverOption};
 use crate::disk::DiskRequest;
 use crate::link::DataLinkId;
+use crate::management::ToManager;
 use crate::messages::Ticket;
 
 pub use shoal_script::LogLevel;
@@ -261,6 +262,8 @@ pub enum DataEvent {
     },
     /// Perform a file operation, and call `handle_disk_result`.
     Disk(DiskRequest),
+    /// Pass a message to the manager. Emitted only with `cluster-managed`.
+    Manager(ToManager),
     /// Log an unrecoverable error and exit with a failure status.
     Fatal {
         /// The message to log.
@@ -323,6 +326,11 @@ pub trait DataEventHandler {
     fn fatal(&mut self, reason: String);
     /// Writes a line to the server log. See [`DataEvent::Log`].
     fn log(&mut self, level: LogLevel, text: String);
+    /// Passes a message to the manager. See [`DataEvent::Manager`]. By default the node exits,
+    /// because it would never serve a client.
+    fn manager(&mut self, _message: ToManager) {
+        self.fatal("This program does not support cluster-managed".into());
+    }
 }
 
 impl DataEvent {
@@ -353,6 +361,7 @@ impl DataEvent {
             Self::Free(values) => handler.free(values),
             Self::Allocator { ticket, request } => handler.allocator(ticket, request),
             Self::Disk(request) => handler.disk(request),
+            Self::Manager(message) => handler.manager(message),
             Self::Fatal { reason } => handler.fatal(reason),
             Self::Log { level, text } => handler.log(level, text),
         }

@@ -10,7 +10,7 @@ use bitflags::bitflags;
 bitflags! {
     /// The conditions that currently require additional checks.
     #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
-    pub(crate) struct SlowPath: u16 {
+    pub(crate) struct SlowPath: u32 {
         /// Clients are paused, by `CLIENT PAUSE` or for an internal reason such as a failover.
         const PAUSED = 1;
         /// A dataset is being loaded.
@@ -43,6 +43,8 @@ bitflags! {
         const DEPARTED = 1 << 14;
         /// This primary may lack data, and waits for a replica to take over.
         const YIELDING = 1 << 15;
+        /// The manager makes this node refuse clients.
+        const REFUSING = 1 << 16;
     }
 }
 
@@ -55,6 +57,7 @@ impl SlowPath {
         .union(Self::STALE)
         .union(Self::DEPARTED)
         .union(Self::YIELDING)
+        .union(Self::REFUSING)
         .union(Self::MEMORY)
         .union(Self::MONITORED)
         .union(Self::GATE)

@@ -11,6 +11,7 @@ mod buffers;
 pub(crate) mod filter;
 mod leaving_keys;
 pub(crate) mod line;
+pub(crate) mod management;
 pub(crate) mod memory;
 pub(crate) mod monitor;
 mod notifier;
@@ -45,6 +46,7 @@ use super::base::{
 use blocked::Waiting;
 use buffers::Buffers;
 use line::client_line;
+use management::Management;
 use memory::ClientMemory;
 use pending::Pending;
 use pubsub::Message;
@@ -98,6 +100,8 @@ pub(crate) struct Clients {
     pub(crate) memory_max: Option<u64>,
     pub(crate) reply_limits: ReplyLimits,
     barrier: Barrier,
+    /// Present only if `cluster-managed` is set.
+    pub(crate) management: Option<Box<Management>>,
     last_number: u64,
     /// The position in the session table at which the next cron tick continues to check clients for
     /// timeouts and output limits.
@@ -136,6 +140,10 @@ impl Clients {
             memory::limit(config.read(options::MAXMEMORY_CLIENTS), config.maxmemory());
         self.reply_limits = ReplyLimits::new(self.output_limits, self.memory_max);
         self.enable_barrier(settings.syncs_always);
+        if config.read(options::CLUSTER_MANAGED) {
+            let new = || Box::new(Management::new());
+            self.management.get_or_insert_with(new).reconfigure(config);
+        }
     }
 
     pub(crate) fn connect(&mut self, peer: PeerInfo, user: &Arc<User>, now: Now) -> ClientId {
@@ -860,6 +868,7 @@ impl Clients {
                 continue;
             };
             let client = session.id;
+            let timeout = timeout.filter(|_| !session.flags.contains(Flags::NODE));
             if timeout.is_some_and(|timeout| session.idle_for(now) > timeout) {
                 outbox.log(LogLevel::Verbose, "Closing idle client");
                 self.close_now(client, outbox);

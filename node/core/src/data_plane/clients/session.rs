@@ -86,6 +86,10 @@ bitflags! {
         const SYNC_OFF = 1 << 25;
         /// So much output waits for a commit that the client's further commands are postponed.
         const THROTTLED = 1 << 26;
+        /// The client is logged in as `shoal-node`, the user of the nodes of a managed cluster.
+        const NODE = 1 << 27;
+        /// The client is this node's own manager. Implies `NODE`.
+        const MANAGER = 1 << 28;
         /// The cluster is hidden from this client, because `sentinel-port` is set and the client
         /// has not sent `CLIENT CAPA cluster`.
         const STANDALONE = 1 << 29;
@@ -301,6 +305,7 @@ impl Session {
     pub(crate) fn become_user(&mut self, user: &Arc<User>) {
         self.flags
             .set(Flags::ACL_RESTRICTED, !user.is_unrestricted());
+        self.flags.remove(Flags::NODE | Flags::MANAGER);
         self.user = Arc::clone(user);
     }
 

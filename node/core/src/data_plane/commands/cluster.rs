@@ -111,6 +111,9 @@ pub(crate) fn delvoter(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
 
 /// `CLUSTER CONFIG-SET parameter value`
 pub(crate) fn config_set(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
+    if call.args.len() != 4 {
+        return plane.clients.wrong_arity(call).into();
+    }
     let option = if call.arg_is(2, "sync-replication") {
         let mode = call.arg(3).and_then(SyncMode::parse);
         ClusterOption::SyncReplication(mode.ok_or("ERR sync-replication must be no, yes or optin")?)

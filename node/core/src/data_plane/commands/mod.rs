@@ -16,6 +16,7 @@ mod debug;
 pub(crate) mod help;
 mod import_lease;
 pub(crate) mod info;
+mod management;
 pub(crate) mod memory;
 pub(crate) mod migrate;
 mod mode;
@@ -28,7 +29,7 @@ pub(crate) mod sentinel;
 pub(crate) mod server;
 mod waits;
 
-use shoal_keyspace::command::{Attributes, COMMAND_COUNT, number_of, reply};
+use shoal_keyspace::command::{Attributes, COMMAND_COUNT, CommandFlags, number_of, reply};
 use shoal_migration::Message;
 
 use super::DataPlane;
@@ -60,9 +61,15 @@ fn run(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         if !plane.env.settings.cluster_enabled {
             return plane.clients.error(call.client, NO_CLUSTER);
         }
-        // The source of a slot migration is a cluster node, although it sends no `CLIENT CAPA`.
+        // The source of a slot migration is a cluster node, although it sends no `CLIENT CAPA`. So
+        // is a client that has yet to log in as one.
         let caller = plane.clients.flags_of(call.client);
-        if caller.contains(Flags::STANDALONE) && !Message::is_syncslots(call.args) {
+        let is_node = || {
+            caller.contains(Flags::NODE)
+                || call.spec.flags.contains(CommandFlags::NO_AUTH)
+                || Message::is_syncslots(call.args)
+        };
+        if caller.contains(Flags::STANDALONE) && !is_node() {
             return plane.clients.error(call.client, CLUSTER_HIDDEN);
         }
     }

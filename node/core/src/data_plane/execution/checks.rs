@@ -157,6 +157,12 @@ pub(super) fn check_and_run(
         }
     };
     let caller = plane.clients.flags_of(client);
+    if let Some(text) = plane.clients.refusal_for(caller)
+        && !spec.flags.contains(CommandFlags::NO_AUTH)
+    {
+        let text = text.to_owned();
+        return Admission::of(plane).reject(client, spec, &text);
+    }
     if caller.contains(Flags::UNAUTHENTICATED) && !spec.flags.contains(CommandFlags::NO_AUTH) {
         return Admission::of(plane).reject(client, spec, NO_AUTH);
     }

@@ -222,7 +222,10 @@ impl Gate {
     pub(crate) fn admits(&self, input: &Input, clients: &Clients, is_resyncing: bool) -> bool {
         match input {
             Input::Control(
-                ToData::Published { .. } | ToData::BusBuffers(_) | ToData::Sentinel(_),
+                ToData::Published { .. }
+                | ToData::BusBuffers(_)
+                | ToData::Sentinel(_)
+                | ToData::Manager(_),
             ) => true,
             // A reply must not overtake the change that it reports. Operations and monitoring send
             // only queries.

@@ -5,6 +5,7 @@ use shoal_keyspace::ExpiredKeys;
 use super::{Propagator, StateChecks};
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::SlowPath;
+use crate::data_plane::clients::Flags;
 
 pub(crate) fn update_slow_path(plane: &mut DataPlane) {
     let slow = current_flags(plane);
@@ -56,6 +57,8 @@ fn current_flags(plane: &DataPlane) -> SlowPath {
     slow.set(SlowPath::STALE, stale);
     slow.set(SlowPath::DEPARTED, !migrations.departures.is_empty());
     slow.set(SlowPath::YIELDING, plane.persistence.lost_data.is_lost());
+    let refusal = plane.clients.refusal_for(Flags::empty());
+    slow.set(SlowPath::REFUSING, refusal.is_some());
     slow.set(SlowPath::REPLICA, upstream.is_some());
     slow.set(SlowPath::MIN_REPLICAS, wants_replicas);
     slow.set(SlowPath::MEMORY, plane.dataset.evictor.is_over());

@@ -7,6 +7,7 @@ use super::role::mark_diverged;
 use super::sync::handle_sync_view;
 use super::{become_primary, close_primary_link, follow, pause_changed, poll_shutdown};
 use crate::data_plane::DataPlane;
+use crate::data_plane::base::DataEvent;
 use crate::data_plane::clients::Notifier;
 use crate::data_plane::clients::pubsub::Topic;
 use crate::data_plane::replication::{StatusReporter, has_lost_primary, offset};
@@ -15,6 +16,7 @@ use crate::data_plane::sentinel::{SentinelContext, standalone};
 use crate::data_plane::services::{
     Propagator, Publisher, reconcile_clients, scheduler, unblock, update_slow_path,
 };
+use crate::management::ToManager;
 use crate::messages::{ToControl, ToData};
 
 pub(super) fn apply_control(plane: &mut DataPlane, message: ToData) {
@@ -178,6 +180,12 @@ fn dispatch_control(plane: &mut DataPlane, message: ToData) {
             if let Some(sentinel) = &mut plane.sentinel {
                 sentinel.is_forgotten = is_forgotten;
             }
+        }
+        ToData::Manager(message) => {
+            if let (ToManager::Facts(facts), Some(it)) = (&message, &mut plane.clients.management) {
+                it.facts = Some(facts.clone());
+            }
+            plane.outbox.push(DataEvent::Manager(message));
         }
         ToData::BusBuffers(bytes) => plane.env.bus_buffers = bytes,
         ToData::Published {

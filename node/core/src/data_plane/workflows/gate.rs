@@ -131,6 +131,9 @@ fn remove_client(plane: &mut DataPlane, client: ClientId) {
         return;
     };
     plane.registry.tracking.schedule_cleanup(client);
+    if let Some(management) = &mut plane.clients.management {
+        management.handle_closed(client, &mut plane.outbox);
+    }
     if let Some(lease) = &mut plane.dataset.import_lease {
         lease.handle_closed(client, plane.outbox.now.instant);
     }

@@ -6,11 +6,12 @@ use shoal_gossip::raw_text;
 
 use super::follow_up;
 use crate::data_plane::DataPlane;
-use crate::data_plane::base::{Redaction, Settings, settings};
+use crate::data_plane::base::{DataEvent, Redaction, Settings, settings};
 use crate::data_plane::clients::Notifier;
 use crate::data_plane::replication::link_config;
 use crate::data_plane::sentinel::standalone::warn_about_writable_replica;
 use crate::data_plane::services::{check_maxmemory, update_import_mode};
+use crate::management::ToManager;
 use crate::messages::ToControl;
 
 /// Recomputes the cached options.
@@ -62,6 +63,10 @@ pub(crate) fn options_changed(plane: &mut DataPlane, changes: &[Update]) {
     let aof = &mut plane.persistence.aof;
     aof.set_options(options, dir, starting, aof_context, &mut plane.outbox);
     follow_up(plane);
+    if plane.clients.management.is_some() {
+        let message = ToManager::Options(Box::new(plane.env.config.clone()));
+        plane.outbox.push(DataEvent::Manager(message));
+    }
     for change in changes {
         if change.id == Id::REQUIREPASS {
             let password = plane.env.config.requirepass();

@@ -12,7 +12,8 @@ mod reply;
 use std::sync::Arc;
 
 use shoal_acl::{
-    Changed, Context, Entry, Log, PasswordGenerator, Policy, Reason, User, UserFlags, Users,
+    Changed, Context, Entry, Log, NodeLogin, PasswordGenerator, Policy, Reason, User, UserFlags,
+    Users,
 };
 use shoal_config::{Config, options, read_text};
 
@@ -100,6 +101,7 @@ impl Access {
     /// Returns whether a session is authenticated against these users.
     const fn governs(&self, session: &Session) -> bool {
         session.flags.contains(Flags::SENTINEL) == self.is_sentinel_port
+            && !session.flags.contains(Flags::NODE)
     }
 
     /// Returns whether these users may list and close a session. Those of the data port manage the
@@ -268,9 +270,21 @@ impl Access {
         name: &[u8],
         password: &[u8],
     ) -> Result<(), &'static str> {
-        let user = self.users.authenticate(name, password);
+        let management = clients.management.as_ref();
+        let as_node =
+            management.filter(|_| !self.is_sentinel_port && name == NodeLogin::USER.as_bytes());
+        let user = match (as_node, clients.get(call.client)) {
+            (Some(management), Some(session)) => (management.accepts(&session.info.peer, password))
+                .then(|| Arc::clone(&management.node_user)),
+            _ if !self.is_sentinel_port && clients.refusal_for(Flags::empty()).is_some() => {
+                return Err("LOADING This node does not have the users of its cluster yet");
+            }
+            _ => self.users.authenticate(name, password).cloned(),
+        };
+        let is_node = as_node.is_some();
         if let (Some(user), Some(session)) = (user, clients.get_mut(call.client)) {
-            session.become_user(user);
+            session.become_user(&user);
+            session.flags.set(Flags::NODE, is_node);
             session.flags.remove(Flags::UNAUTHENTICATED);
             return Ok(());
         }

@@ -1,0 +1,108 @@
+//! The control plane's part of `cluster-managed`: it reports facts, and writes registers.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use shoal_coordinator::RequestId;
+use shoal_coordinator::shoal_record::{Outcome, Phase, Record};
+use shoal_slots::{ClusterView, NodeId};
+
+use super::ControlPlane;
+use super::admin::voter_health;
+use crate::management::{NodeFacts, RegisterWrite, ToManager};
+use crate::messages::ToData;
+
+/// The state that exists only on a managed node.
+#[derive(Debug, Default)]
+pub(super) struct Management {
+    /// The last view that the data plane was sent.
+    pub(super) view: Option<Arc<ClusterView>>,
+    /// The manager's lines of `CLUSTER INFO`.
+    pub(super) info: String,
+    reported: Option<Arc<NodeFacts>>,
+    /// The manager's ID of each pending write. The coordinator bounds their number.
+    writes: BTreeMap<RequestId, u64>,
+}
+
+impl ControlPlane {
+    pub(super) fn write_register(&mut self, write: &RegisterWrite) {
+        let (name, value) = (&write.name, write.value.as_deref());
+        let submitted = match self.save_retry.is_suspended() {
+            true => Err("this node cannot save nodes.conf".to_owned()),
+            false => (self.coordinator)
+                .compare_and_set(self.now, name, write.version, value)
+                .map_err(|error| error.to_string()),
+        };
+        match (submitted, &mut self.management) {
+            (Ok(request), Some(management)) => drop(management.writes.insert(request, write.id)),
+            (Ok(_), None) => {}
+            (Err(reason), _) => self.send_to_manager(ToManager::Written(write.id, Err(reason))),
+        }
+    }
+
+    pub(super) fn end_register_write(&mut self, request: RequestId, outcome: Outcome) {
+        let writes = self.management.as_mut().map(|it| &mut it.writes);
+        if let Some(id) = writes.and_then(|writes| writes.remove(&request)) {
+            // The manager must see the new value before the outcome.
+            self.report_facts();
+            self.send_to_manager(ToManager::Written(id, Ok(outcome)));
+        }
+    }
+
+    /// Sends the facts to the manager, if they have changed.
+    pub(super) fn report_facts(&mut self) {
+        let Some(management) = &mut self.management else {
+            return;
+        };
+        let (Some(view), false) = (&management.view, self.save_retry.is_suspended()) else {
+            return;
+        };
+        let (gossip, voters) = (self.coordinator.gossip(), self.coordinator.voters());
+        let agreement = voters.map(|it| it.agreement()).filter(|it| it.is_bound());
+        let record = agreement.and_then(|it| it.record());
+        let record = record.filter(|it| it.phase() == Phase::Enabled);
+        let with_health = |health| {
+            let ids = record.iter().flat_map(|it| it.voters().keys().copied());
+            ids.filter(move |id| voters.is_some_and(|it| voter_health(gossip, it, id) == health))
+        };
+        let old = management.reported.as_deref();
+        let old_record = old.and_then(|it| it.record.as_ref());
+        let key = |record: &Arc<Record>| (record.id(), record.stamp());
+        let is_same_record = old_record.map(key) == record.map(key);
+        let are = |ids: &[NodeId], health| with_health(health).eq(ids.iter().copied());
+        if old.is_some_and(|old| {
+            is_same_record
+                && Arc::ptr_eq(&old.view, view)
+                && old.is_forgotten == gossip.is_forgotten()
+                && are(&old.online_voters, "online")
+                && are(&old.lost_voters, "lost")
+        }) {
+            return;
+        }
+        let facts = Arc::new(NodeFacts {
+            view: Arc::clone(view),
+            record: record.cloned(),
+            online_voters: with_health("online").collect(),
+            lost_voters: with_health("lost").collect(),
+            is_forgotten: gossip.is_forgotten(),
+        });
+        // A restart must not take back a register that the node has acted on.
+        if !is_same_record && !registers(old_record).eq(registers(record)) {
+            self.barrier.request_save(true);
+        }
+        management.reported = Some(Arc::clone(&facts));
+        self.send_to_manager(ToManager::Facts(facts));
+    }
+
+    fn send_to_manager(&mut self, message: ToManager) {
+        self.barrier.send_to_data(ToData::Manager(message));
+    }
+}
+
+/// Returns the name and the version of each register.
+fn registers(record: Option<&Arc<Record>>) -> impl Iterator<Item = (&str, u64)> {
+    record.into_iter().flat_map(|record| {
+        let names = record.register_names();
+        names.map(|name| (name, record.register(name).version.version))
+    })
+}

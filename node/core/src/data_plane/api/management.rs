@@ -1,0 +1,45 @@
+//! The inputs from the manager of a node with `cluster-managed`.
+
+use std::sync::Arc;
+
+use shoal_slots::Now;
+
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::{ClientId, PeerInfo};
+use crate::data_plane::clients::Flags;
+use crate::data_plane::workflows::run_call;
+use crate::management::FromManager;
+use crate::messages::ToControl;
+
+impl DataPlane {
+    /// Registers a connection of this node's manager, which is logged in as a node and exempt from
+    /// `maxclients`. Returns `None` without `cluster-managed`.
+    pub fn connect_manager(&mut self, now: Now) -> Option<ClientId> {
+        self.outbox.now = now;
+        let user = Arc::clone(&self.clients.management.as_ref()?.node_user);
+        let peer = PeerInfo {
+            addr: "manager:0".into(),
+            local_addr: "manager:0".into(),
+            // Replies must name the ports that the manager connects to.
+            tls: self.env.config.tls_cluster(),
+            ..PeerInfo::default()
+        };
+        let client = self.clients.connect(peer, &user, now);
+        (self.clients).set_flag(client, Flags::NODE | Flags::MANAGER, true);
+        (self.clients).set_flag(client, Flags::UNAUTHENTICATED, false);
+        Some(client)
+    }
+
+    /// Handles a message from the manager.
+    pub fn handle_manager(&mut self, now: Now, message: FromManager) {
+        run_call(self, now, |plane| {
+            let outbox = &mut plane.outbox;
+            match message {
+                FromManager::Reply(ticket, reply) => outbox.answer(ticket, reply),
+                FromManager::Write(write) => outbox.send_to_control(ToControl::Register(write)),
+                FromManager::Info(text) => outbox.send_to_control(ToControl::ManagerInfo(text)),
+                FromManager::Refuse(reason) => plane.clients.refuse(reason.as_deref(), outbox),
+            }
+        });
+    }
+}

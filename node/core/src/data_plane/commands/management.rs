@@ -1,0 +1,55 @@
+//! The subcommands of `CLUSTER` that need `cluster-managed`.
+
+use core::net::IpAddr;
+
+use shoal_acl::NodeClaim;
+
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::{Call, Outcome, Reply, SYNTAX};
+use crate::data_plane::clients::Flags;
+use crate::data_plane::clients::management::NOT_MANAGED;
+
+/// Passes a subcommand to the manager.
+pub(crate) fn forward(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
+    plane.clients.ask_manager(call, &mut plane.outbox)
+}
+
+/// `CLUSTER MANAGER request [arg...]`, which only nodes may send.
+pub(crate) fn request(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
+    plane.clients.management.as_ref().ok_or(NOT_MANAGED)?;
+    if !plane.clients.flags_of(call.client).contains(Flags::NODE) {
+        return Err("NOPERM Only the user shoal-node may run CLUSTER MANAGER".into());
+    }
+    forward(plane, call)
+}
+
+/// `CLUSTER IDENTIFY cluster-name ip nonce signature`: proves to another node that this one has the
+/// secret and the address `ip`, before that node sends its password.
+pub(crate) fn identify(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
+    let management = plane.clients.management.as_ref().ok_or(NOT_MANAGED)?;
+    let ip: IpAddr = call.arg_lossy(3).parse().map_err(|_| SYNTAX)?;
+    let [name, nonce, signature] = [2, 4, 5].map(|index| call.arg(index).unwrap_or_default());
+    let mut logins = management.logins.iter();
+    let login = logins.find(|it| it.verify(NodeClaim::Challenge(ip, nonce), signature));
+    let login = login.ok_or("WRONGPASS This node has a different cluster-auth-secret")?;
+    if plane
+        .env
+        .config
+        .cluster_name()
+        .unwrap_or_default()
+        .as_bytes()
+        != name
+    {
+        return Err("ERR This node has a different cluster-name".into());
+    }
+    let peer = plane.clients.get(call.client).map(|it| &it.info.peer);
+    if !peer.is_some_and(|peer| management.own_ips(peer).any(|it| it == ip.to_canonical())) {
+        return Err(format!(
+            "ERR {ip} is not an address of this node. Behind NAT, set cluster-announce-ip"
+        ));
+    }
+    let facts = management.facts.as_ref();
+    let id = facts.ok_or("LOADING This node is starting")?.view.me().id;
+    let proof = login.sign(NodeClaim::Identity(ip, nonce, id.as_bytes()));
+    Ok(Reply::Bulks(vec![id.as_bytes().to_vec(), proof.into()]))
+}

@@ -1,0 +1,132 @@
+//! The messages between a node and its *manager*: the state machine of `shoal-manager` that
+//! implements `cluster-managed`.
+//!
+//! The data plane emits [`DataEvent::Manager`](crate::DataEvent::Manager), and receives
+//! [`DataPlane::handle_manager`](crate::DataPlane::handle_manager). For everything else, the manager
+//! is a client ([`DataPlane::connect_manager`](crate::DataPlane::connect_manager)).
+
+use core::fmt;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use shoal_config::Config;
+use shoal_coordinator::shoal_record::{Outcome, Position, Record, Register};
+use shoal_resp::Version;
+use shoal_slots::{ClusterView, NodeId};
+
+use crate::data_plane::ClientId;
+use crate::messages::Ticket;
+
+/// A message from a node to its manager.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub enum ToManager {
+    /// The node's knowledge of its cluster has changed.
+    Facts(Arc<NodeFacts>),
+    /// `CONFIG SET` has changed the options.
+    Options(Box<Config>),
+    /// A client is blocked until the [`FromManager::Reply`] to this command.
+    Command(ManagerCommand),
+    /// A client that has sent a [`Self::Command`] has disconnected.
+    Closed(ClientId),
+    /// The [`RegisterWrite`] with this ID has ended. After an error, it has had no effect.
+    Written(u64, Result<Outcome, String>),
+}
+
+/// A message from a manager to its node.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub enum FromManager {
+    /// The encoded reply to a [`ManagerCommand`].
+    Reply(Ticket, Vec<u8>),
+    /// Asks the voters to change a register.
+    Write(RegisterWrite),
+    /// Replaces the lines that the manager adds to `CLUSTER INFO`.
+    Info(String),
+    /// Makes the node reply `LOADING` with this reason to all clients but other nodes, or ends that
+    /// for `None`. Either change closes those clients. A managed node starts out refusing them.
+    Refuse(Option<String>),
+}
+
+/// What a node knows about its cluster. The registers have reached nodes.conf.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct NodeFacts {
+    /// The members and the slot map.
+    pub view: Arc<ClusterView>,
+    /// The committed record, which may be outdated. `None` unless voter mode is on.
+    pub record: Option<Arc<Record>>,
+    /// The voters that are online, including this node.
+    pub online_voters: Vec<NodeId>,
+    /// The voters that cannot vote, because they have lost their part of nodes.conf.
+    pub lost_voters: Vec<NodeId>,
+    /// Whether a majority of the voters treat this node as a stranger.
+    pub is_forgotten: bool,
+}
+
+impl NodeFacts {
+    /// Returns the voters, in ascending order.
+    pub fn voters(&self) -> impl Iterator<Item = NodeId> {
+        let record = self.record.iter();
+        record.flat_map(|record| record.voters().keys().copied())
+    }
+
+    /// Returns whether a majority of the voters are online, and know this node.
+    #[must_use]
+    pub fn has_majority(&self) -> bool {
+        !self.is_forgotten && self.online_voters.len() * 2 > self.voters().count()
+    }
+
+    /// Returns a register of the record.
+    #[must_use]
+    pub fn register(&self, name: &str) -> Option<Register> {
+        self.record.as_ref().map(|record| record.register(name))
+    }
+}
+
+/// A command that the manager executes. The client has passed all checks.
+#[derive(Clone)]
+#[non_exhaustive]
+pub struct ManagerCommand {
+    /// Identifies the command in [`FromManager::Reply`].
+    pub ticket: Ticket,
+    /// The client.
+    pub client: ClientId,
+    /// The protocol version of the reply.
+    pub version: Version,
+    /// The name in the command table, such as `cluster|lock`. `rename-command` does not change it.
+    pub name: &'static str,
+    /// The arguments after the command and its subcommand.
+    pub args: Vec<Bytes>,
+}
+
+impl fmt::Debug for ManagerCommand {
+    /// Omits the arguments, which can contain a password.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "ManagerCommand({:?}, {})", self.ticket, self.name)
+    }
+}
+
+/// A compare-and-set of a register.
+#[derive(Clone, Debug)]
+pub struct RegisterWrite {
+    pub(crate) id: u64,
+    pub(crate) name: String,
+    pub(crate) version: Position,
+    pub(crate) value: Option<Bytes>,
+}
+
+impl RegisterWrite {
+    /// Sets the register `name` to `value`, or removes it for `None`, if it still has `version`.
+    /// [`ToManager::Written`] reports the outcome with `id`.
+    #[must_use]
+    pub fn new(id: u64, name: &str, version: Position, value: Option<Bytes>) -> Self {
+        let name = name.to_owned();
+        Self {
+            id,
+            name,
+            version,
+            value,
+        }
+    }
+}

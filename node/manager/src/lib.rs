@@ -1,0 +1,15 @@
+#![doc = include_str!("../README.md")]
+#![forbid(unsafe_code)]
+#![allow(dead_code, reason = "the services are not complete")]
+
+mod context;
+mod links;
+mod manager;
+mod options;
+mod output;
+mod runner;
+mod service;
+
+pub use manager::Manager;
+pub use options::check_options;
+pub use output::{Id, Output};

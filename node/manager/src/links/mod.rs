@@ -1,0 +1,144 @@
+//! The manager's connections to its own node and to other nodes.
+
+mod call;
+mod link;
+
+use core::net::SocketAddr;
+use core::time::Duration;
+use std::collections::{BTreeMap, VecDeque};
+
+use rand_core::{Rng, SeedableRng};
+use rand_pcg::Pcg64Mcg;
+use shoal_config::Config;
+use shoal_core::LinkInput;
+use shoal_slots::Instant;
+
+use crate::output::{Id, Outbox, Output};
+use crate::service::Input;
+pub(crate) use call::{Call, CallError, Replies, Response};
+use link::Link;
+
+/// The time after which a connection without calls is closed.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(90);
+
+/// The other end of a connection.
+#[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
+pub(crate) enum Target {
+    /// This node.
+    Local,
+    /// The client port of a node that has to prove that it has the secret.
+    Peer(SocketAddr),
+}
+
+/// Names a connection. Commands that can block need a channel of their own.
+#[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
+pub(crate) struct Channel {
+    pub(crate) purpose: &'static str,
+    pub(crate) target: Target,
+}
+
+/// The open connections, at most one per [`Channel`].
+pub(crate) struct Links {
+    ids: BTreeMap<Channel, Id>,
+    links: BTreeMap<Id, Link>,
+    nonces: Pcg64Mcg,
+}
+
+impl Links {
+    pub(crate) fn new(seed: u64) -> Self {
+        Self {
+            ids: BTreeMap::new(),
+            links: BTreeMap::new(),
+            nonces: Pcg64Mcg::seed_from_u64(seed),
+        }
+    }
+
+    pub(crate) fn call(
+        &mut self,
+        now: Instant,
+        channel: Channel,
+        call: Call,
+        outbox: &mut Outbox,
+    ) -> Id {
+        let link = *self.ids.entry(channel).or_insert_with(|| {
+            let link = outbox.new_id();
+            let peer = match channel.target {
+                Target::Local => None,
+                Target::Peer(address) => Some(address),
+            };
+            outbox.push(Output::Connect { link, peer });
+            link
+        });
+        let new = || Link::new(link, channel, self.nonces.next_u64());
+        self.links
+            .entry(link)
+            .or_insert_with(new)
+            .call(now, call, outbox)
+    }
+
+    pub(crate) fn disconnect(
+        &mut self,
+        channel: Channel,
+        outbox: &mut Outbox,
+        inputs: &mut VecDeque<Input>,
+    ) {
+        if let Some(id) = self.ids.get(&channel).copied() {
+            let error = CallError::Unreachable("the connection was closed".into());
+            self.close(id, &error, outbox, inputs);
+        }
+    }
+
+    pub(crate) fn handle(
+        &mut self,
+        now: Instant,
+        config: &Config,
+        (id, input): (Id, LinkInput<'_>),
+        outbox: &mut Outbox,
+        inputs: &mut VecDeque<Input>,
+    ) {
+        if let Some(link) = self.links.get_mut(&id)
+            && let Err(error) = link.handle(now, config, input, outbox, inputs)
+        {
+            inputs.push_back(Input::Disconnected(link.channel));
+            self.close(id, &error, outbox, inputs);
+        }
+    }
+
+    pub(crate) fn timeout(&self) -> Option<Instant> {
+        self.links.values().filter_map(Link::deadline).min()
+    }
+
+    pub(crate) fn handle_timeout(
+        &mut self,
+        now: Instant,
+        outbox: &mut Outbox,
+        inputs: &mut VecDeque<Input>,
+    ) {
+        let is_due = |link: &&Link| link.deadline().is_some_and(|at| at <= now);
+        let due = self
+            .links
+            .values()
+            .filter(is_due)
+            .map(|it| (it.id, it.channel));
+        for (id, channel) in Vec::from_iter(due) {
+            inputs.push_back(Input::Disconnected(channel));
+            let error = CallError::Unreachable("no reply".into());
+            self.close(id, &error, outbox, inputs);
+        }
+    }
+
+    fn close(
+        &mut self,
+        id: Id,
+        error: &CallError,
+        outbox: &mut Outbox,
+        inputs: &mut VecDeque<Input>,
+    ) {
+        if let Some(link) = self.links.remove(&id) {
+            self.ids.remove(&link.channel);
+            outbox.push(Output::Close(id));
+            let failed = |call| Input::Response(call, Err(error.clone()));
+            inputs.extend(link.into_calls().map(failed));
+        }
+    }
+}

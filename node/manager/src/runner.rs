@@ -1,0 +1,102 @@
+//! Runs an operation of `shoal-lifecycle` over the manager's connections.
+
+use core::net::{IpAddr, SocketAddr};
+use core::time::Duration;
+use std::io;
+
+use shoal_lifecycle::{Action, Address, Operation, Request, Response};
+use shoal_slots::Instant;
+
+use crate::context::Context;
+use crate::links::{Call, Channel, Target};
+use crate::output::Id;
+use crate::service::Input;
+
+/// The timeouts for the replies to a request, and to one that is [slow](Request::is_slow).
+const REPLY_TIMEOUTS: [Duration; 2] = [Duration::from_secs(5), Duration::from_secs(600)];
+
+/// The driver of one [`Operation`].
+pub(crate) struct Runner<T = ()> {
+    operation: Operation<T>,
+    /// The purpose of the operation's channels.
+    purpose: &'static str,
+    /// The call of each request that has been sent, and its response.
+    calls: Vec<(Option<Id>, Option<Response>)>,
+    sleeps_until: Option<Instant>,
+}
+
+impl<T> Runner<T> {
+    pub(crate) const fn new(purpose: &'static str, operation: Operation<T>) -> Self {
+        Self {
+            operation,
+            purpose,
+            calls: Vec::new(),
+            sleeps_until: None,
+        }
+    }
+
+    /// Takes note of an input. Call [`Self::poll`] afterward.
+    pub(crate) fn handle(&mut self, input: &Input) {
+        if let Input::Response(id, response) = input
+            && let Some((_, slot)) = self.calls.iter_mut().find(|it| it.0 == Some(*id))
+        {
+            let frames = response.clone().map(|replies| replies.frames);
+            *slot = Some(frames.map_err(|error| error.to_string()));
+        }
+    }
+
+    pub(crate) const fn timeout(&self) -> Option<Instant> {
+        self.sleeps_until
+    }
+
+    /// Runs the operation until it has to wait, or has an action that is not I/O. Do not call this
+    /// again after [`Action::Finished`].
+    pub(crate) fn poll(&mut self, cx: &mut Context) -> Option<Action<T>> {
+        loop {
+            self.sleeps_until.take_if(|until| *until <= cx.now);
+            if self.sleeps_until.is_some() || self.calls.iter().any(|it| it.1.is_none()) {
+                return None;
+            }
+            if !self.calls.is_empty() {
+                let responses = self.calls.drain(..).filter_map(|it| it.1);
+                self.operation.handle_responses(responses.collect());
+            }
+            match self.operation.poll(cx.now) {
+                Action::Send(requests) => {
+                    self.calls = requests.iter().map(|it| self.send(cx, it)).collect();
+                }
+                Action::Sleep(until) => self.sleeps_until = Some(until),
+                // Members are listed by IP address, so there is nothing to resolve.
+                Action::Probe(address) => {
+                    let ip = address.host.parse::<IpAddr>();
+                    self.operation.handle_probe(ip.map_err(io::Error::other));
+                }
+                action => return Some(action),
+            }
+        }
+    }
+
+    fn send(&self, cx: &mut Context, request: &Request) -> (Option<Id>, Option<Response>) {
+        let Some(target) = target_of(cx, request.address()) else {
+            return (None, Some(Err("the node has no IP address".into())));
+        };
+        let timeout = REPLY_TIMEOUTS[usize::from(request.is_slow())];
+        let call = Call::encoded(request.bytes().to_vec(), request.command_count(), timeout);
+        let purpose = self.purpose;
+        (Some(cx.call(Channel { purpose, target }, call)), None)
+    }
+}
+
+/// Returns the address under which operations know this node, once it has met another.
+pub(crate) fn own_address(cx: &Context) -> Option<Address> {
+    let address = cx.address_of(cx.facts.view.me())?;
+    Some(Address::new(address.ip().to_string(), address.port()))
+}
+
+fn target_of(cx: &Context, address: &Address) -> Option<Target> {
+    let address = SocketAddr::new(address.host.parse().ok()?, address.port);
+    Some(match cx.address_of(cx.facts.view.me()) == Some(address) {
+        true => Target::Local,
+        false => Target::Peer(address),
+    })
+}

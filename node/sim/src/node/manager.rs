@@ -1,0 +1,150 @@
+//! The simulated driver of a node's manager. It pauses whenever the data plane does.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use bytes::Bytes;
+use shoal_core::{
+    ClientId, DiskAnswer, DiskOperation, DiskRequest, DiskTicket, FileKey, Lane, LinkInput,
+};
+use shoal_manager::{Id, Manager, Output};
+use shoal_simnet::Transport;
+use shoal_slots::Instant;
+
+use super::driver::Driver;
+use crate::wires::Wire;
+
+/// The ticket and the file of the manager's disk operations. The data plane counts its own from 0.
+pub(super) const TICKET: DiskTicket = DiskTicket(u64::MAX);
+const FILE: FileKey = FileKey(u64::MAX);
+
+/// A manager and its pending I/O.
+pub(crate) struct ManagerThread {
+    pub(crate) manager: Manager,
+    /// The connection of each client that the manager has on its own node.
+    local: BTreeMap<ClientId, Id>,
+    /// The remaining operations of each save.
+    saves: VecDeque<(Id, VecDeque<DiskOperation>)>,
+    is_disk_busy: bool,
+}
+
+impl ManagerThread {
+    pub(super) const fn new(manager: Manager) -> Self {
+        Self {
+            manager,
+            local: BTreeMap::new(),
+            saves: VecDeque::new(),
+            is_disk_busy: false,
+        }
+    }
+
+    /// Handles the answer to a disk operation with [`TICKET`].
+    pub(super) fn handle_disk_answer(&mut self, now: Instant, answer: DiskAnswer) {
+        self.is_disk_busy = false;
+        let result = answer.result.map(drop).map_err(|error| error.to_string());
+        let has_ended = |(_, rest): &mut (Id, VecDeque<_>)| rest.is_empty() || result.is_err();
+        if let Some((id, _)) = self.saves.pop_front_if(has_ended) {
+            self.manager.handle_saved(now, id, result);
+        }
+    }
+
+    fn save(&mut self, id: Id, to: String, bytes: Bytes) {
+        let (file, path) = (FILE, format!("{to}.tmp"));
+        let from = path.clone();
+        let operations = [
+            DiskOperation::Create { file, path },
+            DiskOperation::Write { file, bytes },
+            DiskOperation::Sync { file },
+            DiskOperation::Close { file },
+            DiskOperation::Rename { from, to },
+        ];
+        self.saves.push_back((id, operations.into()));
+    }
+
+    fn next_disk_request(&mut self) -> Option<DiskRequest> {
+        let (_, rest) = self.saves.front_mut().filter(|_| !self.is_disk_busy)?;
+        let (lane, ticket, operation) = (Lane::Load, TICKET, rest.pop_front()?);
+        self.is_disk_busy = true;
+        Some(DiskRequest {
+            lane,
+            ticket,
+            operation,
+        })
+    }
+
+    fn client_of(&self, link: Id) -> Option<ClientId> {
+        self.local.iter().find(|it| *it.1 == link).map(|it| *it.0)
+    }
+}
+
+impl Driver<'_, '_> {
+    /// Passes the data plane's replies to the manager, and performs the manager's next output.
+    /// Returns whether there was anything to do.
+    pub(super) fn serve_manager(&mut self) -> bool {
+        let (now, data) = (self.world.now, &mut self.process.data);
+        let Some(thread) = &mut self.process.manager else {
+            return false;
+        };
+        for (client, link) in &thread.local {
+            while let bytes @ [_, ..] = data.output(*client) {
+                let len = bytes.len();
+                (thread.manager).handle_link(now.instant, *link, LinkInput::Bytes(bytes));
+                data.output_written(*client, len);
+            }
+        }
+        if let Some(request) = thread.next_disk_request() {
+            (self.disk).submit(now.instant, self.world.disk_delay, request);
+        }
+        let output = thread.manager.poll_output();
+        output.map(|output| self.perform(output)).is_some()
+    }
+
+    /// Tells the manager if `client`, which the data plane has closed, is one of its connections.
+    pub(super) fn close_manager_client(&mut self, client: ClientId) {
+        if let Some(thread) = &mut self.process.manager
+            && let Some(link) = thread.local.remove(&client)
+        {
+            (thread.manager).handle_link(self.world.now.instant, link, LinkInput::Closed);
+        }
+    }
+
+    fn perform(&mut self, output: Output) {
+        let (now, data) = (self.world.now, &mut self.process.data);
+        let Some(thread) = &mut self.process.manager else {
+            return;
+        };
+        match output {
+            Output::Node(message) => data.handle_manager(now, message),
+            Output::Connect { link, peer: None } => {
+                (thread.local).extend(data.connect_manager(now).map(|client| (client, link)));
+                (thread.manager).handle_link(now.instant, link, LinkInput::Connected);
+            }
+            Output::Connect {
+                link,
+                peer: Some(peer),
+            } => match (self.world.addresses).resolve_client(&peer.ip().to_string(), peer.port()) {
+                Some((to, port)) => self.dial(to, port, Transport::Stream, Wire::Manager(link)),
+                None => (thread.manager).handle_link(now.instant, link, LinkInput::Closed),
+            },
+            Output::Write(link, bytes) => {
+                if let Some(client) = thread.client_of(link) {
+                    data.handle_input(now, client, &bytes);
+                } else if let Some(conn) = self.process.wires.manager(link) {
+                    self.send(conn, bytes);
+                }
+            }
+            Output::Close(link) => match thread.client_of(link) {
+                Some(client) => {
+                    thread.local.remove(&client);
+                    data.handle_closed(now, client);
+                }
+                None => self.disconnect(self.process.wires.manager(link)),
+            },
+            Output::LookUp(id, host) => {
+                (thread.manager).handle_lookup(now.instant, id, self.world.look_up(&host));
+            }
+            Output::Save { id, path, content } => thread.save(id, path, content),
+            Output::Log(level, text) => self.write_log(level, &text),
+            _ => {}
+        }
+    }
+}
