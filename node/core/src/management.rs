@@ -82,6 +82,53 @@ impl NodeFacts {
     pub fn register(&self, name: &str) -> Option<Register> {
         self.record.as_ref().map(|record| record.register(name))
     }
+
+    /// Returns whether `token` is that of the topology lock.
+    #[must_use]
+    pub fn token_state(&self, token: u64) -> TokenState {
+        self.register(LOCK_REGISTER)
+            .map_or(TokenState::Unknown, |lock| {
+                TokenState::new(token, lock.version.version, lock.value.is_some())
+            })
+    }
+}
+
+/// The register of the topology lock. While it has a value, its version is the holder's *token*.
+pub const LOCK_REGISTER: &str = "lock";
+
+/// The relation of a token to the topology lock in a node's record.
+#[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
+pub enum TokenState {
+    /// The lock is held with this token.
+    Current,
+    /// The lock of this token has ended.
+    Stale,
+    /// The node has no record, or one from before the token.
+    Unknown,
+}
+
+impl TokenState {
+    /// Compares `token` with the `version` of the register, which has a value if `is_held`.
+    #[must_use]
+    pub const fn new(token: u64, version: u64, is_held: bool) -> Self {
+        if version < token {
+            Self::Unknown
+        } else if version == token && is_held {
+            Self::Current
+        } else {
+            Self::Stale
+        }
+    }
+
+    /// Returns the error for `CLUSTER LOCK USE`, and for a change of the topology with this token.
+    #[must_use]
+    pub const fn error(self) -> Option<&'static str> {
+        match self {
+            Self::Current => None,
+            Self::Stale => Some("STALELOCK The topology lock of this token has ended"),
+            Self::Unknown => Some("NOLOCK This node knows no topology lock with this token"),
+        }
+    }
 }
 
 /// A command that the manager executes. The client has passed all checks.

@@ -320,6 +320,8 @@ pub enum ToControl {
     Register(RegisterWrite),
     /// The manager's lines of `CLUSTER INFO`.
     ManagerInfo(String),
+    /// A client of a managed node has sent a topology command without a token of the lock.
+    ManualChange,
 }
 
 /// A `CLUSTER` subcommand about voters, with its unvalidated node IDs.

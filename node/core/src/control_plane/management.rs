@@ -19,9 +19,19 @@ pub(super) struct Management {
     pub(super) view: Option<Arc<ClusterView>>,
     /// The manager's lines of `CLUSTER INFO`.
     pub(super) info: String,
+    /// The number of topology commands without a token of the lock.
+    pub(super) manual_changes: u64,
     reported: Option<Arc<NodeFacts>>,
     /// The manager's ID of each pending write. The coordinator bounds their number.
     writes: BTreeMap<RequestId, u64>,
+}
+
+impl Management {
+    /// Returns the lines that a managed node adds to `CLUSTER INFO`.
+    pub(super) fn info_lines(&self) -> String {
+        let count = self.manual_changes;
+        format!("{}cluster_manual_changes:{count}\r\n", self.info)
+    }
 }
 
 impl ControlPlane {

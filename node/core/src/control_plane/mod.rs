@@ -316,6 +316,11 @@ impl ControlPlane {
                     management.info = text;
                 }
             }
+            ToControl::ManualChange => {
+                if let Some(management) = &mut self.management {
+                    management.manual_changes += 1;
+                }
+            }
             ToControl::ResetStats => self.coordinator.reset_stats(),
             ToControl::Voters {
                 ticket,

@@ -220,8 +220,8 @@ impl ControlPlane {
             ClusterRequest::Nodes => return self.topology(call).write_nodes(out),
             ClusterRequest::Replicas(node) => return self.topology(call).write_replicas(node, out),
             ClusterRequest::Info => {
-                let managed = self.management.as_ref().map_or("", |it| &it.info);
-                return info::write_info(&self.coordinator, managed, out);
+                let managed = self.management.as_ref().map(|it| it.info_lines());
+                return info::write_info(&self.coordinator, &managed.unwrap_or_default(), out);
             }
             ClusterRequest::Slots => return self.topology(call).write_slots(out),
             ClusterRequest::Shards => return self.topology(call).write_shards(out),

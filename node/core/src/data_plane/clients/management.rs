@@ -8,6 +8,7 @@ use bytes::Bytes;
 use shoal_acl::{NodeClaim, NodeLogin, Policy, User};
 use shoal_config::{Config, options};
 
+use super::lock_tokens::LockTokens;
 use super::{Blocked, Clients, Flags};
 use crate::data_plane::base::{Call, ClientId, DataEvent, Flow, Outbox, Outcome, PeerInfo};
 use crate::management::{ManagerCommand, NodeFacts, ToManager};
@@ -24,6 +25,7 @@ pub(crate) struct Management {
     pub(crate) node_user: Arc<User>,
     /// The credentials of `cluster-auth-secret`, and then those of `cluster-auth-other-secret`.
     pub(crate) logins: Vec<NodeLogin>,
+    pub(crate) lock: LockTokens,
     announced_ip: Option<IpAddr>,
     /// The connected clients that have sent a command to the manager.
     callers: BTreeSet<ClientId>,
@@ -37,6 +39,7 @@ impl Management {
             facts: None,
             node_user: Arc::new(user),
             logins: Vec::new(),
+            lock: LockTokens::default(),
             announced_ip: None,
             callers: BTreeSet::new(),
         }
@@ -68,6 +71,8 @@ impl Management {
 
     /// Tells the manager of a closed connection, if it knows the client.
     pub(crate) fn handle_closed(&mut self, client: ClientId, outbox: &mut Outbox) {
+        self.lock.set_token(client, 0);
+        self.lock.set_acquirer(client, false);
         if self.callers.remove(&client) {
             outbox.push(DataEvent::Manager(ToManager::Closed(client)));
         }

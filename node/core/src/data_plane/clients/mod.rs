@@ -11,6 +11,7 @@ mod buffers;
 pub(crate) mod filter;
 mod leaving_keys;
 pub(crate) mod line;
+mod lock_tokens;
 pub(crate) mod management;
 pub(crate) mod memory;
 pub(crate) mod monitor;
@@ -869,7 +870,8 @@ impl Clients {
             };
             let client = session.id;
             let timeout = timeout.filter(|_| !session.flags.contains(Flags::NODE));
-            if timeout.is_some_and(|timeout| session.idle_for(now) > timeout) {
+            let is_idle = timeout.is_some_and(|timeout| session.idle_for(now) > timeout);
+            if is_idle && !self.may_hold_lock(client) {
                 outbox.log(LogLevel::Verbose, "Closing idle client");
                 self.close_now(client, outbox);
             } else {

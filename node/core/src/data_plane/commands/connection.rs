@@ -62,6 +62,9 @@ pub(crate) fn quit(clients: &mut Clients, call: &Call<'_>) -> Flow {
 pub(crate) fn reset(cx: ConnectionContext<'_>, call: &Call<'_>) -> Outcome {
     cx.clients.deregister(call.client);
     cx.clients.set_waits_for_commit(call.client, None);
+    if let Some(management) = &mut cx.clients.management {
+        management.lock.set_token(call.client, 0);
+    }
     if let Some(session) = cx.clients.get_mut(call.client) {
         session.reset();
         cx.access.make_default(session);

@@ -5,12 +5,34 @@ use core::net::IpAddr;
 use shoal_acl::NodeClaim;
 
 use crate::data_plane::DataPlane;
-use crate::data_plane::base::{Call, Outcome, Reply, SYNTAX};
+use crate::data_plane::base::{Call, NOT_AN_INTEGER, Outcome, Reply, SYNTAX};
 use crate::data_plane::clients::Flags;
 use crate::data_plane::clients::management::NOT_MANAGED;
 
 /// Passes a subcommand to the manager.
 pub(crate) fn forward(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
+    if call.arg_is(1, "LOCK") {
+        return lock(plane, call);
+    }
+    plane.clients.ask_manager(call, &mut plane.outbox)
+}
+
+/// `CLUSTER LOCK ACQUIRE [holder] | USE token | RELEASE`. The manager replies, unless the node
+/// already has the lock that `USE` names.
+fn lock(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
+    let lock = &mut plane.clients.management.as_mut().ok_or(NOT_MANAGED)?.lock;
+    match call.args.len() {
+        4 if call.arg_is(2, "USE") => {
+            let token = call.arg_i64(3).and_then(|it| u64::try_from(it).ok());
+            lock.set_token(call.client, token.ok_or(NOT_AN_INTEGER)?);
+            if plane.clients.token_error(call.client).is_none() {
+                return Ok(Reply::Ok);
+            }
+        }
+        3 | 4 if call.arg_is(2, "ACQUIRE") => lock.set_acquirer(call.client, true),
+        3 if call.arg_is(2, "RELEASE") => lock.set_acquirer(call.client, false),
+        _ => return Err(SYNTAX.into()),
+    }
     plane.clients.ask_manager(call, &mut plane.outbox)
 }
 

@@ -73,6 +73,15 @@ fn run(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
             return plane.clients.error(call.client, CLUSTER_HIDDEN);
         }
     }
+    // Queued and postponed commands pass here too, at the time of their execution.
+    if Attributes::of(number).intersects(Attributes::CHANGES_TOPOLOGY | Attributes::MIGRATES_KEYS) {
+        if let Some(text) = plane.clients.token_error(call.client) {
+            return plane.clients.error(call.client, text);
+        }
+        if Attributes::of(number).contains(Attributes::CHANGES_TOPOLOGY) {
+            plane.clients.count_manual_change(call, &mut plane.outbox);
+        }
+    }
     match HANDLERS[number] {
         Some(handler) => handler(plane, call),
         // A command that requires a subcommand, such as `CLIENT`, was sent without one.
