@@ -43,6 +43,15 @@ pub enum Error {
         /// The condition that the operation was waiting for.
         waiting_for: String,
     },
+    /// The operation did not get the [topology lock](crate::Config::lock), and has changed nothing.
+    #[error("{0}")]
+    Locked(String),
+    /// The operation's [topology lock](crate::Config::lock) has ended.
+    #[error(
+        "The operation has lost the topology lock: another client has taken it, or the connection \
+         to the node that granted it has closed"
+    )]
+    LockLost,
 }
 
 impl Error {

@@ -245,6 +245,16 @@ pub struct Config {
     /// Whether the removal or replacement of a node that is not a member fails, instead of counting
     /// as done. The default is `false`.
     pub require_member: bool,
+    /// The description under which the operation holds the topology lock of a managed cluster, such
+    /// as `shoal rebalance`. The driver must then obey [`Request::holds_lock`](crate::Request).
+    /// The default is `None`, which takes no lock.
+    pub lock: Option<String>,
+}
+
+impl Config {
+    /// The value of [`Self::lock`] that any other holder may take the lock from. Such an operation
+    /// never runs without the lock.
+    pub const AUTOPILOT: &str = "autopilot";
 }
 
 impl Default for Config {
@@ -256,6 +266,7 @@ impl Default for Config {
             allow_eviction: false,
             allow_differences: false,
             require_member: false,
+            lock: None,
         }
     }
 }
@@ -269,6 +280,7 @@ impl fmt::Debug for Config {
             .field("allow_eviction", &self.allow_eviction)
             .field("allow_differences", &self.allow_differences)
             .field("require_member", &self.require_member)
+            .field("lock", &self.lock)
             .finish_non_exhaustive()
     }
 }

@@ -5,6 +5,7 @@ use core::future::poll_fn;
 use core::net::IpAddr;
 use core::task::Poll;
 use core::time::Duration;
+use std::collections::BTreeSet;
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -22,8 +23,9 @@ const QUOTE_LEN_MAX: usize = 600;
 
 /// A pipeline of commands for one node.
 ///
-/// A request leaves the connection as it found it, so the driver may reuse or replace connections.
-/// The driver must not resend a request after a failure.
+/// A request leaves the connection as it found it, so the driver may reuse or replace connections,
+/// unless the request [holds the lock](Self::holds_lock). The driver must not resend a request after
+/// a failure.
 #[derive(Clone, Eq, PartialEq)]
 pub struct Request {
     address: Address,
@@ -31,6 +33,7 @@ pub struct Request {
     names: Vec<&'static str>,
     bytes: Vec<u8>,
     is_slow: bool,
+    holds_lock: bool,
 }
 
 /// One reply per command of a [`Request`], including error replies, or the reason why the
@@ -63,12 +66,23 @@ impl Request {
         self.is_slow
     }
 
+    /// Returns `true` if the request takes or releases the topology lock, which ends with its
+    /// connection. Send all such requests on one connection that carries no others, keep it open, and
+    /// close it when the operation ends or is dropped.
+    ///
+    /// Only an operation with [`Config::lock`](crate::Config::lock) has such requests.
+    #[must_use]
+    pub const fn holds_lock(&self) -> bool {
+        self.holds_lock
+    }
+
     pub(crate) fn to(address: &Address) -> Self {
         Self {
             address: address.clone(),
             names: Vec::new(),
             bytes: Vec::new(),
             is_slow: false,
+            holds_lock: false,
         }
     }
 
@@ -94,6 +108,21 @@ impl Request {
     pub(crate) const fn slow(mut self) -> Self {
         self.is_slow = true;
         self
+    }
+
+    pub(crate) const fn on_lock_connection(mut self) -> Self {
+        self.holds_lock = true;
+        self
+    }
+
+    /// Returns the request between two commands `name`: one with the argument `value`, and one that
+    /// restores the connection's default of 0.
+    fn within(self, name: &'static str, value: u64) -> Self {
+        let mut wrapped = Self::to(&self.address).with_args(name, [value.to_string()]);
+        wrapped.names.extend(self.names);
+        wrapped.bytes.extend(self.bytes);
+        wrapped.is_slow = self.is_slow;
+        wrapped.with_args(name, ["0"])
     }
 
     /// Returns one result per command, or an error if the connection failed.
@@ -146,6 +175,8 @@ pub(crate) enum Effect {
     Probe(Address),
     Notice(String),
     Created(Summary),
+    /// Ends the operation, wherever the procedure is.
+    Abort(Error),
 }
 
 #[derive(Default)]
@@ -155,6 +186,8 @@ struct Mailbox {
     responses: Vec<Response>,
     probe: Option<io::Result<IpAddr>>,
     poll_interval: Option<Duration>,
+    /// The token of the topology lock, and the addresses whose requests carry it.
+    token: (u64, BTreeSet<Address>),
 }
 
 /// A handle to the mailbox. The lock is never contended; it only makes an operation `Send`.
@@ -186,6 +219,11 @@ impl Io {
         self.mailbox().poll_interval = Some(interval);
     }
 
+    /// Makes all further requests to `members` carry `token`.
+    pub(crate) fn set_token(&self, token: u64, members: BTreeSet<Address>) {
+        self.mailbox().token = (token, members);
+    }
+
     /// Returns the IP address that accepts a TCP connection to `address`.
     pub(crate) async fn probe(&self, address: &Address) -> io::Result<IpAddr> {
         self.perform(Effect::Probe(address.clone())).await;
@@ -212,14 +250,35 @@ impl Io {
     }
 
     /// Sends requests concurrently. Returns, for each request, the result of each of its commands.
+    /// Never returns if a node reports that the operation's lock has ended.
     pub(crate) async fn exchange(
         &self,
         requests: Vec<Request>,
     ) -> Vec<Result<Vec<Result<Frame, Error>>, Error>> {
+        let (token, members) = self.mailbox().token.clone();
+        let wrap = |request: Request| match members.contains(&request.address) {
+            true => request.within("CLUSTER LOCK USE", token),
+            false => request,
+        };
+        let requests = Vec::from_iter(requests.into_iter().map(wrap));
         self.set_responses(Vec::new());
         self.perform(Effect::Send(requests.clone())).await;
-        let mut responses = core::mem::take(&mut self.mailbox().responses).into_iter();
-        let pair = |request: &Request| request.pair(responses.next());
+        let responses = core::mem::take(&mut self.mailbox().responses);
+        let frames = responses.iter().flatten().flatten();
+        let is_stale = |text: &[u8]| token != 0 && text.starts_with(b"STALELOCK ");
+        if frames.filter_map(Frame::as_error).any(is_stale) {
+            self.perform(Effect::Abort(Error::LockLost)).await;
+        }
+        let mut responses = responses.into_iter();
+        let pair = |request: &Request| {
+            let mut results = request.pair(responses.next())?;
+            // After any other failure of `USE`, the node itself refuses the changes that follow.
+            if members.contains(&request.address) {
+                results.pop();
+                drop(results.remove(0));
+            }
+            Ok(results)
+        };
         requests.iter().map(pair).collect()
     }
 
@@ -245,11 +304,7 @@ impl Io {
         db: u32,
         request: Request,
     ) -> Result<Vec<Frame>, Error> {
-        let mut wrapped = Request::to(&request.address).with_args("SELECT", [db.to_string()]);
-        wrapped.names.extend(request.names);
-        wrapped.bytes.extend(request.bytes);
-        wrapped.is_slow = request.is_slow;
-        let mut replies = self.query(wrapped.with_args("SELECT", ["0"])).await?;
+        let mut replies = self.query(request.within("SELECT", db.into())).await?;
         replies.pop();
         replies.remove(0);
         Ok(replies)

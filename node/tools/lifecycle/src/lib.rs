@@ -8,6 +8,7 @@ mod execute;
 mod fitness;
 mod goal;
 mod io;
+mod lock;
 mod memory;
 mod operation;
 mod placement;

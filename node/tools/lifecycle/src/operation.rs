@@ -49,11 +49,12 @@ pub enum Action<T = ()> {
     /// The operation has ended.
     Finished(Result<T, Error>),
     /// Open a TCP connection to this address, unless one is open, and send nothing. Then pass the
-    /// result to [`Operation::handle_probe`]. Only [`Goal::Create`] has this and the next actions.
+    /// result to [`Operation::handle_probe`]. Only [`Goal::Create`] has this action.
     Probe(Address),
-    /// Show this text at once. It explains a delay that the operator may be able to end.
+    /// Show this text at once. It explains a delay of [`Goal::Create`] that the operator may be able
+    /// to end, or why an operation with [`Config::lock`] runs without the lock.
     Notice(String),
-    /// The cluster is ready. The next action is [`Self::Finished`].
+    /// The cluster of [`Goal::Create`] is ready. The next action is [`Self::Finished`].
     Created(Summary),
 }
 
@@ -104,6 +105,10 @@ impl<T> Operation<T> {
             Effect::Probe(address) => Action::Probe(address),
             Effect::Notice(text) => Action::Notice(text),
             Effect::Created(summary) => Action::Created(summary),
+            Effect::Abort(error) => {
+                self.procedure = None;
+                Action::Finished(Err(error))
+            }
             Effect::Progress(text, counters) => {
                 self.counters = counters;
                 Action::Progress(text)

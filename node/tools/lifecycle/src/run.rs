@@ -15,6 +15,7 @@ use crate::execute::Executor;
 use crate::fitness::{self, Report};
 use crate::goal::{Config, Force, Goal, NodeRef};
 use crate::io::{Counters, Effect, Io, Wait};
+use crate::lock::Lock;
 use crate::planner::{Next, Planner, Prediction};
 use crate::step::Step;
 use crate::survey::Surveyor;
@@ -47,11 +48,16 @@ pub(crate) async fn run(io: Io, member: Address, goal: Goal, config: Config) -> 
         goal: &goal,
         config: &config,
         surveyor,
+        lock: Lock::new(&io, &goal, &config),
         expects_eviction: false,
         expects_empty_slots: false,
     };
-    let planner = run.plan().await?;
-    run.execute(&planner).await
+    let result = match run.plan().await {
+        Ok(planner) => run.execute(&planner).await,
+        Err(error) => Err(error),
+    };
+    run.lock.release().await;
+    result
 }
 
 /// Returns the address that `name` stands for, unless it is a word that can only be meant as the
@@ -84,6 +90,7 @@ struct Run<'a> {
     goal: &'a Goal,
     config: &'a Config,
     surveyor: Surveyor,
+    lock: Lock<'a>,
     expects_eviction: bool,
     /// Whether the confirmed plan assigns slots without their keys.
     expects_empty_slots: bool,
@@ -135,6 +142,7 @@ impl Run<'_> {
             let steps = match planner.next(&cluster)? {
                 Next::Done => match (planner, cluster.recovering()) {
                     (Planner::Create(creation), _) => {
+                        self.lock.release().await;
                         io.perform(Effect::Created(Summary::new(creation, &cluster)?))
                             .await;
                         return Ok(());
@@ -222,7 +230,7 @@ impl Run<'_> {
     /// Surveys the cluster until all members have replied or are down, and agree on its layout.
     async fn settled_survey(&mut self, wait: &mut Wait<'_>) -> Result<Cluster, Error> {
         loop {
-            let cluster = self.surveyor.survey().await?;
+            let cluster = self.lock.survey(&mut self.surveyor, wait).await?;
             // Nodes that do not form a cluster yet cannot agree. The planner has its own waits.
             if let Goal::Create(_) = self.goal {
                 return Ok(cluster);

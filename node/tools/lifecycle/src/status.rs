@@ -11,7 +11,7 @@ use shoal_resp::Frame;
 use shoal_slots::{Address, NodeId, Slot, SlotSet};
 
 use crate::error::Error;
-use crate::io::Request;
+use crate::io::{Request, printable};
 use crate::memory::Memory;
 
 pub(crate) const REPLICA_MIGRATION: &str = "cluster-allow-replica-migration";
@@ -97,6 +97,9 @@ pub(crate) struct Status {
     pub(crate) voters: Voters,
     /// Whether the node has left voter mode with `CLUSTER RESETVOTERS`.
     pub(crate) has_reset_voters: bool,
+    /// Whether the node has `cluster-managed yes`, and so obeys the topology lock.
+    pub(crate) is_managed: bool,
+    pub(crate) lock_holder: Option<String>,
 }
 
 impl Status {
@@ -158,6 +161,8 @@ impl Status {
             current_epoch: cluster.number("cluster_current_epoch").unwrap_or(0),
             config_epoch: cluster.number("cluster_my_epoch").unwrap_or(0),
             has_reset_voters: cluster.get("cluster_voters_reset") == Some("1"),
+            is_managed: cluster.get("cluster_managed") == Some("1"),
+            lock_holder: (cluster.get("cluster_lock_holder")).map(|it| printable(it.as_bytes())),
             migrations: migrations.map(running),
             options: options.map(|it| (text_of(it.0), text_of(it.1))).collect(),
             voters: voters.map(|it| Voters::parse(&it)).unwrap_or_default(),

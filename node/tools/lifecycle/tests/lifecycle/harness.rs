@@ -9,7 +9,7 @@ use shoal_lifecycle::{
     Step,
 };
 use shoal_resp::{Decoder, Limits};
-use shoal_sim::{HostId, Loss, Options, World};
+use shoal_sim::{Connection, HostId, Loss, Options, World};
 
 use crate::writer::Writer;
 
@@ -101,6 +101,8 @@ pub struct Harness {
     pub dialed: BTreeSet<String>,
     /// Runs while the next plan awaits its confirmation.
     pub before_confirmation: Option<fn(&mut Self)>,
+    /// The connection on which the running operation has requested the topology lock.
+    pub lock_connection: Option<Connection>,
     is_dry_run: bool,
 }
 
@@ -136,6 +138,7 @@ impl Harness {
             names: BTreeMap::new(),
             dialed: BTreeSet::new(),
             before_confirmation: None,
+            lock_connection: None,
             is_dry_run: false,
         }
     }
@@ -211,7 +214,15 @@ impl Harness {
 
     /// Runs an operation through `A`. After each request that changes the cluster, `proceed` gets
     /// the number of such requests so far, and returns `false` to kill the operation.
-    pub fn run(&mut self, goal: &Goal, mut proceed: impl FnMut(&mut Self, usize) -> bool) -> Trace {
+    pub fn run(&mut self, goal: &Goal, proceed: impl FnMut(&mut Self, usize) -> bool) -> Trace {
+        let trace = self.drive(goal, proceed);
+        if let Some(connection) = self.lock_connection.take() {
+            self.world.disconnect(connection);
+        }
+        trace
+    }
+
+    fn drive(&mut self, goal: &Goal, mut proceed: impl FnMut(&mut Self, usize) -> bool) -> Trace {
         let mut operation = Operation::new(address(A), goal.clone(), self.config.clone());
         let mut trace = Trace::default();
         let deadline = self.world.elapsed() + Duration::from_secs(90);
@@ -269,7 +280,8 @@ impl Harness {
         self.dialed.insert(name.clone());
         let host = HostId::from_ip(name).or_else(|| self.names.get(name).copied());
         let host = host.filter(|host| HOSTS.contains(host));
-        let connection = host.and_then(|host| self.world.connect(host));
+        let kept = self.lock_connection.filter(|_| request.holds_lock());
+        let connection = kept.or_else(|| self.world.connect(host?));
         let connection = connection.ok_or("connection refused")?;
         self.world.send(connection, request.bytes());
         let (mut decoder, mut input) = (Decoder::new(Limits::default()), BytesMut::new());
@@ -278,7 +290,10 @@ impl Harness {
             input.extend(self.world.receive(connection));
             frames.extend(core::iter::from_fn(|| decoder.decode(&mut input).unwrap()));
             if frames.len() == request.command_count() {
-                self.world.disconnect(connection);
+                match request.holds_lock() {
+                    true => self.lock_connection = Some(connection),
+                    false => self.world.disconnect(connection),
+                }
                 return Ok(frames);
             }
             if !self.world.is_connected(connection) {

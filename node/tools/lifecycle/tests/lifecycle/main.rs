@@ -9,6 +9,7 @@ mod failover;
 mod goals;
 mod harness;
 mod interruptions;
+mod lock;
 mod refusals;
 mod removal;
 mod sync;

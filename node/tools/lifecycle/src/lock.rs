@@ -1,0 +1,165 @@
+//! Takes, uses and releases the topology lock of a managed cluster.
+
+use core::time::Duration;
+use std::collections::BTreeSet;
+
+use shoal_resp::Frame;
+use shoal_slots::NodeId;
+
+use crate::cluster::{Cluster, Node};
+use crate::error::Error;
+use crate::goal::{Config, Goal};
+use crate::io::{Effect, Io, Request, Wait};
+use crate::survey::Surveyor;
+
+/// The time for which `ACQUIRE` is repeated. The connection of a holder that has just exited may
+/// still be open.
+const ACQUIRE_PATIENCE: Duration = Duration::from_millis(500);
+const ACQUIRE_INTERVAL: Duration = Duration::from_millis(100);
+
+/// An operation's relation to the lock.
+pub(crate) struct Lock<'a> {
+    io: &'a Io,
+    goal: &'a Goal,
+    /// The holder's description, until the first survey has shown whether there is a lock.
+    wanted: Option<&'a str>,
+    held: Option<Held>,
+}
+
+struct Held {
+    token: u64,
+    release: Request,
+    /// The running members that have replied to `USE`.
+    informed: BTreeSet<NodeId>,
+}
+
+impl<'a> Lock<'a> {
+    pub(crate) fn new(io: &'a Io, goal: &'a Goal, config: &'a Config) -> Self {
+        Self {
+            io,
+            goal,
+            wanted: config.lock.as_deref(),
+            held: None,
+        }
+    }
+
+    /// Surveys the cluster. With the lock, every running member of the result had accepted the token
+    /// before the survey began, so no earlier holder has changed that member since.
+    pub(crate) async fn survey(
+        &mut self,
+        surveyor: &mut Surveyor,
+        wait: &mut Wait<'_>,
+    ) -> Result<Cluster, Error> {
+        loop {
+            let cluster = surveyor.survey().await?;
+            if let Some(holder) = self.wanted.take() {
+                self.held = self.acquire(holder, &cluster).await?;
+            }
+            let Some(held) = &mut self.held else {
+                return Ok(cluster);
+            };
+            let obeys = |it: &&Node| it.status.is_managed && !it.status.has_reset_voters;
+            let mut members = Vec::from_iter(cluster.up().filter(obeys));
+            let addresses = members.iter().map(|it| it.address.clone()).collect();
+            self.io.set_token(held.token, addresses);
+            (held.informed).retain(|id| members.iter().any(|it| it.id == *id));
+            members.retain(|it| !held.informed.contains(&it.id));
+            if members.is_empty() {
+                return Ok(cluster);
+            }
+            if let Some(text) = held.inform(self.io, &members).await {
+                wait.pause(text).await?;
+            }
+        }
+    }
+
+    /// Releases the lock, if it is held. After a failure, the lock ends with its connection.
+    pub(crate) async fn release(&mut self) {
+        if let Some(held) = self.held.take() {
+            self.io.set_token(0, BTreeSet::new());
+            self.io.exchange(vec![held.release]).await;
+        }
+    }
+
+    /// Asks the root of `cluster` for the lock. No plan removes that node.
+    async fn acquire(&self, holder: &str, cluster: &Cluster) -> Result<Option<Held>, Error> {
+        let root = cluster.node(cluster.root);
+        let root = root.expect("the root of a survey has replied");
+        // The nodes of a new cluster have no voters yet.
+        let is_new = matches!(self.goal, Goal::Create(_)) && !root.is_in_voter_mode();
+        if (!root.status.is_managed || is_new) && holder != Config::AUTOPILOT {
+            return Ok(None);
+        }
+        if self.goal.is_forced_failover() || matches!(self.goal, Goal::Replace { force: true, .. })
+        {
+            return self.go_without(holder, "The failover is forced").await;
+        }
+        let request = Request::to(&root.address).on_lock_connection();
+        let acquire = (request.clone().slow()).with_args("CLUSTER LOCK ACQUIRE", [holder]);
+        let deadline = self.io.now() + ACQUIRE_PATIENCE;
+        loop {
+            let error = match self.io.query(acquire.clone()).await.as_deref() {
+                Ok([Frame::Integer(token @ 1..)]) => {
+                    return Ok(Some(Held {
+                        token: token.unsigned_abs(),
+                        release: request.with("CLUSTER LOCK RELEASE"),
+                        informed: BTreeSet::new(),
+                    }));
+                }
+                Ok(_) => return self.go_without(holder, "The node has sent no token").await,
+                Err(error) => error.clone(),
+            };
+            let Error::Reply { reply, .. } = &error else {
+                return Err(error);
+            };
+            let other = root.status.lock_holder.as_deref();
+            match (reply.split_once(' '), other) {
+                (Some(("LOCKED", text)), _) if self.io.now() >= deadline => {
+                    return Err(Error::Locked(text.into()));
+                }
+                (Some(("LOCKED", _)), _) => self.io.sleep(ACQUIRE_INTERVAL).await,
+                (Some(("NOLOCK", text)), _) => return self.go_without(holder, text).await,
+                (Some(("NOPERM", _)), Some(other)) if other != Config::AUTOPILOT => {
+                    return Err(Error::Locked(format!(
+                        "The topology lock is held by '{other}'. Wait until that client has \
+                         finished, or stop it"
+                    )));
+                }
+                (Some(("NOPERM", text)), _) => return self.go_without(holder, text).await,
+                _ => return Err(error),
+            }
+        }
+    }
+
+    /// Lets an operator's repair go on without the lock. The autopilot never does.
+    async fn go_without(&self, holder: &str, reason: &str) -> Result<Option<Held>, Error> {
+        if holder == Config::AUTOPILOT {
+            let text = format!("The topology lock is unavailable. {reason}");
+            return Err(Error::Locked(text));
+        }
+        let text = format!("Continuing without the topology lock. {reason}");
+        self.io.perform(Effect::Notice(text)).await;
+        Ok(None)
+    }
+}
+
+impl Held {
+    /// Sends `USE` to `members`. Returns a description of the wait if one of them must get it again.
+    async fn inform(&mut self, io: &Io, members: &[&Node]) -> Option<String> {
+        let token = [self.token.to_string()];
+        let request = |it: &&Node| Request::to(&it.address).with_args("CLUSTER LOCK USE", &token);
+        let results = io.exchange(members.iter().map(request).collect()).await;
+        let mut awaited = None;
+        for (node, result) in members.iter().zip(results) {
+            match result.and_then(|mut replies| replies.remove(0)) {
+                // Without the permission, the connection gets no token, and is never refused.
+                Err(error) if !error.is_reply_with("NOPERM") => {
+                    let name = node.name();
+                    awaited = Some(format!("Waiting for {name} to accept the lock ({error})"));
+                }
+                _ => drop(self.informed.insert(node.id)),
+            }
+        }
+        awaited
+    }
+}
