@@ -4,6 +4,7 @@
 
 mod context;
 mod links;
+mod lock;
 mod manager;
 mod options;
 mod output;

@@ -53,9 +53,7 @@ impl Manager {
             // membership
 
             // settings
-
-            // lock
-
+            Box::new(crate::lock::Lock::default()),
             // autopilot
         ];
         Ok(Self {

@@ -14,14 +14,21 @@ use crate::service::Input;
 
 /// The timeouts for the replies to a request, and to one that is [slow](Request::is_slow).
 const REPLY_TIMEOUTS: [Duration; 2] = [Duration::from_secs(5), Duration::from_secs(600)];
+/// The purpose of the channel on which an operation holds the topology lock.
+const LOCK_PURPOSE: &str = "lock holder";
 
-/// The driver of one [`Operation`].
+/// The driver of one [`Operation`]. Call [`Self::stop`] before dropping one that has not ended, or
+/// it keeps the topology lock.
 pub(crate) struct Runner<T = ()> {
     operation: Operation<T>,
     /// The purpose of the operation's channels.
     purpose: &'static str,
     /// The call of each request that has been sent, and its response.
     calls: Vec<(Option<Id>, Option<Response>)>,
+    /// The channels of those calls.
+    channels: Vec<Channel>,
+    /// The open channel on which the operation has requested the lock.
+    lock: Option<Channel>,
     sleeps_until: Option<Instant>,
 }
 
@@ -31,18 +38,32 @@ impl<T> Runner<T> {
             operation,
             purpose,
             calls: Vec::new(),
+            channels: Vec::new(),
+            lock: None,
             sleeps_until: None,
         }
     }
 
     /// Takes note of an input. Call [`Self::poll`] afterward.
     pub(crate) fn handle(&mut self, input: &Input) {
+        if let Input::Disconnected(channel) = input {
+            self.lock.take_if(|it| it == channel);
+        }
         if let Input::Response(id, response) = input
             && let Some((_, slot)) = self.calls.iter_mut().find(|it| it.0 == Some(*id))
         {
             let frames = response.clone().map(|replies| replies.frames);
             *slot = Some(frames.map_err(|error| error.to_string()));
         }
+    }
+
+    /// Ends the operation: gives up its lock, and closes the connections of its pending requests. A
+    /// step that has begun may continue on the nodes. Do not call [`Self::poll`] afterward.
+    pub(crate) fn stop(&mut self, cx: &mut Context) {
+        for channel in self.channels.drain(..).chain(self.lock.take()) {
+            cx.disconnect(channel);
+        }
+        self.sleeps_until = None;
     }
 
     pub(crate) const fn timeout(&self) -> Option<Instant> {
@@ -58,6 +79,7 @@ impl<T> Runner<T> {
                 return None;
             }
             if !self.calls.is_empty() {
+                self.channels.clear();
                 let responses = self.calls.drain(..).filter_map(|it| it.1);
                 self.operation.handle_responses(responses.collect());
             }
@@ -71,19 +93,34 @@ impl<T> Runner<T> {
                     let ip = address.host.parse::<IpAddr>();
                     self.operation.handle_probe(ip.map_err(io::Error::other));
                 }
+                action @ (Action::Finished(_) | Action::Created(_)) => {
+                    self.stop(cx);
+                    return Some(action);
+                }
                 action => return Some(action),
             }
         }
     }
 
-    fn send(&self, cx: &mut Context, request: &Request) -> (Option<Id>, Option<Response>) {
+    fn send(&mut self, cx: &mut Context, request: &Request) -> (Option<Id>, Option<Response>) {
         let Some(target) = target_of(cx, request.address()) else {
             return (None, Some(Err("the node has no IP address".into())));
         };
         let timeout = REPLY_TIMEOUTS[usize::from(request.is_slow())];
         let call = Call::encoded(request.bytes().to_vec(), request.command_count(), timeout);
-        let purpose = self.purpose;
-        (Some(cx.call(Channel { purpose, target }, call)), None)
+        if !request.holds_lock() {
+            let purpose = self.purpose;
+            self.channels.push(Channel { purpose, target });
+            return (Some(cx.call(Channel { purpose, target }, call)), None);
+        }
+        let purpose = LOCK_PURPOSE;
+        let channel = Channel { purpose, target };
+        if self.lock.is_none() && cx.links.is_open(channel) {
+            let reason = "another operation of this node has the topology lock";
+            return (None, Some(Err(reason.into())));
+        }
+        self.lock = Some(channel);
+        (Some(cx.call(channel, call.keep_open())), None)
     }
 }
 

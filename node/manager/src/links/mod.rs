@@ -76,6 +76,11 @@ impl Links {
             .call(now, call, outbox)
     }
 
+    /// Returns whether the channel has a connection, or is opening one.
+    pub(crate) fn is_open(&self, channel: Channel) -> bool {
+        self.ids.contains_key(&channel)
+    }
+
     pub(crate) fn disconnect(
         &mut self,
         channel: Channel,

@@ -8,7 +8,7 @@ mod login;
 
 // distribution
 
-// lock
+mod lock;
 
 // autopilot
 
