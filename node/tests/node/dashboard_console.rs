@@ -119,6 +119,7 @@ fn read_only_dashboard_refuses_every_change() {
         ("/plan", r#"{"do":"rebalance","by":"slots"}"#),
         ("/start", r#"{"id":1}"#),
         ("/cancel", r#"{"id":1}"#),
+        ("/discard", r#"{"id":1}"#),
         ("/cancel-migrations", r#"{"source":"x"}"#),
     ] {
         let response = dashboard.post(path, request);

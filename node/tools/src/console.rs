@@ -205,6 +205,10 @@ impl Console {
         self.options.json
     }
 
+    pub(crate) const fn is_dry_run(&self) -> bool {
+        self.options.dry_run
+    }
+
     pub(crate) fn warn(&self, text: &str) {
         let event = json!({"event": "warning", "text": text});
         self.emit(event, &format!("Warning: {text}"));

@@ -91,6 +91,7 @@ pub(crate) async fn form(
 ) -> Result<Summary, String> {
     let mut config = Config::default();
     (config.timeout, config.transfer_timeout) = (TIMEOUT, TIMEOUT);
+    config.lock = Some("shoal create".into());
     let operation = Operation::new(blueprint.nodes[0].clone(), Goal::Create(blueprint), config);
     let mut driver = OperationDriver::new(access, operation);
     loop {

@@ -336,6 +336,8 @@ fn reach(
         config.allow_differences = common.allow_differences;
         config.require_member = common.require_member;
         config.migrate_auth = access.auth_args();
+        // A dry run must not interrupt the autopilot.
+        config.lock = (!console.is_dry_run()).then(|| format!("shoal {}", command_of(&goal)));
         let operation = Operation::new(node.address.clone().into(), goal, config);
         let mut driver = OperationDriver::new(access, operation);
         let plan = loop {
@@ -355,6 +357,7 @@ fn reach(
                     break plan;
                 }
                 Action::Progress(text) => console.progress(text),
+                Action::Notice(text) => console.warn(&text),
                 Action::Finished(Err(error)) => return Err(explain(&error)),
                 _ => {}
             }
@@ -366,6 +369,19 @@ fn reach(
     };
     let pasteable = |text: String| login.insert_into(&text);
     (common.console).run(async |console| work(console).await.map(pasteable).map_err(pasteable))
+}
+
+/// Returns the subcommand that has `goal`.
+const fn command_of(goal: &Goal) -> &'static str {
+    match goal {
+        Goal::AddShard { .. } => "add-shard",
+        Goal::AddReplica { .. } => "add-replica",
+        Goal::RemoveShard(_) => "remove-shard",
+        Goal::RemoveReplica(_) => "remove-replica",
+        Goal::Replace { .. } => "replace",
+        Goal::Failover { .. } => "failover",
+        _ => "rebalance",
+    }
 }
 
 async fn execute(

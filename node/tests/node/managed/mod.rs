@@ -6,7 +6,7 @@
 
 // settings
 
-// lock
+mod lock;
 
 // autopilot
 

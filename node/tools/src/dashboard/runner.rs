@@ -9,7 +9,7 @@ use serde::Serialize;
 use shoal_lifecycle::{Action as Stage, Config, Goal, Name, Operation, Step};
 use shoal_observer::{Health, Kind, Node};
 use tokio::sync::{Mutex, watch};
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::action::{Action, Task, find, parse};
 use super::feed::Feed;
@@ -81,7 +81,6 @@ struct Pending {
     task: Task,
     steps: usize,
     driver: OperationDriver,
-    expires: Instant,
 }
 
 /// Executes the operator's actions, one at a time.
@@ -118,8 +117,10 @@ impl Runner {
     /// # Errors
     /// Returns a message for the operator if the action is invalid or unnecessary, or if another
     /// operation is running.
-    pub(super) async fn plan(&self, action: &Action) -> Result<Proposal, String> {
+    pub(super) async fn plan(self: &Arc<Self>, action: &Action) -> Result<Proposal, String> {
         self.await_end(BUSY_TIMEOUT).await.ok_or(BUSY)?;
+        // The previous plan has the topology lock.
+        *self.pending.lock().await = None;
         let nodes = self.nodes().await?;
         let task = action.resolve(&nodes)?;
         let member = parse(&action.entry_point(&nodes)?.address)?;
@@ -127,12 +128,13 @@ impl Runner {
         config.migrate_auth = self.access.auth_args();
         // The page shows expected evictions as a warning, which the operator confirms with the plan.
         config.allow_eviction = true;
+        config.lock = Some("shoal dashboard".into());
         let operation = Operation::new(member, task.goal.clone(), config);
         let mut driver = OperationDriver::new(self.access.clone(), operation);
         // A rebalance measures every slot, which can take longer in a large cluster.
         let is_slow = matches!(task.goal, Goal::Rebalance(_));
         let deadline = Instant::now() + if is_slow { PLAN_LIFETIME } else { PLAN_TIMEOUT };
-        let mut obstacle = String::new();
+        let (mut obstacle, mut warnings) = (String::new(), Vec::new());
         let plan = loop {
             let Ok(stage) = timeout_at(deadline, driver.next()).await else {
                 return Err(format!(
@@ -143,6 +145,7 @@ impl Runner {
                 Stage::Confirm(plan) if plan.steps.is_empty() => return Err(task.unneeded),
                 Stage::Confirm(plan) => break plan,
                 Stage::Progress(text) => obstacle = text,
+                Stage::Notice(text) => warnings.push(text),
                 Stage::Finished(result) => {
                     return Err(result.map_or_else(|error| error.to_string(), |()| task.unneeded));
                 }
@@ -158,14 +161,24 @@ impl Runner {
             task,
             steps: plan.steps.len(),
             driver,
-            expires: Instant::now() + PLAN_LIFETIME,
         });
+        let runner = Arc::clone(self);
+        tokio::spawn(async move {
+            sleep(PLAN_LIFETIME).await;
+            runner.discard(id).await;
+        });
+        warnings.extend(plan.warnings);
         Ok(Proposal {
             id,
             title,
             steps: plan.steps.iter().map(ToString::to_string).collect(),
-            warnings: plan.warnings,
+            warnings,
         })
+    }
+
+    /// Drops the plan `id`, and with it the topology lock. A plan that has started is unaffected.
+    pub(super) async fn discard(&self, id: u64) {
+        self.pending.lock().await.take_if(|it| it.id == id);
     }
 
     /// Starts to execute the plan `id` in the background.
@@ -178,7 +191,7 @@ impl Runner {
         if self.status.borrow().is_active() {
             return Err(BUSY.into());
         }
-        let pending = slot.take_if(|it| it.id == id && Instant::now() < it.expires);
+        let pending = slot.take_if(|it| it.id == id);
         let pending = pending.ok_or("This plan is out of date. Request a new plan")?;
         let title = pending.task.title.clone();
         self.status.send_replace(Status {

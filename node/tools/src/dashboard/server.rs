@@ -146,6 +146,7 @@ impl Dashboard {
             .route("/feed", get(stream_feed))
             .route("/charts", get(charts))
             .route("/plan", post(plan))
+            .route("/discard", post(discard))
             .route("/start", post(start))
             .route("/cancel", post(cancel))
             .route("/cancel-migrations", post(cancel_migrations))
@@ -244,6 +245,16 @@ async fn plan(State(site): Shared, headers: HeaderMap, body: Bytes) -> Result<Re
 async fn start(State(site): Shared, headers: HeaderMap, body: Bytes) -> Result<Response, Refusal> {
     let (runner, OperationId { id }) = site.change_request(&headers, &body)?;
     Ok(outcome(runner.start(id).await))
+}
+
+async fn discard(
+    State(site): Shared,
+    headers: HeaderMap,
+    body: Bytes,
+) -> Result<Response, Refusal> {
+    let (runner, OperationId { id }) = site.change_request(&headers, &body)?;
+    runner.discard(id).await;
+    Ok(outcome(Ok("Discarded the plan".into())))
 }
 
 async fn cancel(State(site): Shared, headers: HeaderMap, body: Bytes) -> Result<Response, Refusal> {

@@ -22,6 +22,8 @@ pub(crate) struct OperationDriver<T = ()> {
     access: Access,
     clock: Clock,
     connections: BTreeMap<NodeAddress, Client>,
+    /// The connection with which the topology lock ends.
+    lock_connection: Option<Client>,
 }
 
 impl<T> OperationDriver<T> {
@@ -31,6 +33,7 @@ impl<T> OperationDriver<T> {
             access,
             clock: Clock::start(),
             connections: BTreeMap::new(),
+            lock_connection: None,
         }
     }
 
@@ -48,7 +51,8 @@ impl<T> OperationDriver<T> {
                 }
                 Action::Sleep(until) => sleep_until(self.clock.deadline(Some(until))).await,
                 action @ Action::Confirm(_) => {
-                    // The nodes may close idle connections while the operator reads the plan.
+                    // The nodes may close idle connections while the operator reads the plan. They
+                    // spare the one that holds the lock.
                     self.connections.clear();
                     return action;
                 }
@@ -83,12 +87,19 @@ impl<T> OperationDriver<T> {
     async fn send(&mut self, requests: &[Request]) -> Vec<Response> {
         let mut exchanges = Vec::new();
         for request in requests {
-            let client = self.connections.remove(request.address());
+            let client = match request.holds_lock() {
+                true => self.lock_connection.take(),
+                false => self.connections.remove(request.address()),
+            };
             exchanges.push(exchange(&self.access, client, request));
         }
         let mut responses = Vec::new();
         for (request, result) in requests.iter().zip(join_all(exchanges).await) {
             responses.push(match result {
+                Ok((client, frames)) if request.holds_lock() => {
+                    self.lock_connection = Some(client);
+                    Ok(frames)
+                }
                 Ok((client, frames)) => {
                     self.connections.insert(request.address().clone(), client);
                     Ok(frames)

@@ -43,6 +43,7 @@ async function post(path, value) {
  * @property {string} verb The label of the submit button.
  * @property {() => Promise<Question | Node | void>} go Handles the submission. Returns the next
  *   question, a result to display, or nothing to close the dialog.
+ * @property {() => void} [abandon] Runs if the user closes the dialog instead of answering.
  * @property {boolean} [wide]
  * @property {boolean} [again] Whether the form can be submitted again after a result.
  * @property {boolean} [isDangerous] Whether to highlight the submit button as destructive.
@@ -60,6 +61,10 @@ class Dialog {
 
   constructor() {
     this.#closeButton.addEventListener("click", () => this.#dialog.close());
+    this.#dialog.addEventListener("close", () => {
+      // A disabled button means that the question has been answered.
+      if (!this.#dialog.open && !this.#submitButton.disabled) this.#question?.abandon?.();
+    });
     query("#dialog form", HTMLFormElement).addEventListener("submit", (event) => {
       event.preventDefault();
       if (this.#question) this.#submit(this.#question);
@@ -89,7 +94,10 @@ class Dialog {
     this.#showResult("Working…");
     const result = await question.go().catch((error) => new Error(error.message));
     // The user may have closed the dialog, or opened another question, during the request.
-    if (this.#question !== question || !this.#dialog.open) return;
+    if (this.#question !== question || !this.#dialog.open) {
+      if (result && "abandon" in result) result.abandon?.();
+      return;
+    }
     this.#submitButton.disabled = false;
     if (result instanceof Error) {
       this.#showResult(result.message, true);
@@ -100,6 +108,7 @@ class Dialog {
     } else if (result) {
       this.ask(result);
     } else {
+      this.#question = null;
       this.#dialog.close();
     }
   }

@@ -200,5 +200,7 @@ function planQuestion({ id, title, steps, warnings }, isDangerous) {
     await post("/start", { id });
     query("#activity-anchor", HTMLElement).scrollIntoView({ block: "nearest" });
   };
-  return { title, body, verb: "Run plan", go, wide: true, isDangerous };
+  // A plan holds the topology lock of a managed cluster until it is discarded or expires.
+  const abandon = () => void post("/discard", { id }).catch(() => {});
+  return { title, body, verb: "Run plan", go, abandon, wide: true, isDangerous };
 }
