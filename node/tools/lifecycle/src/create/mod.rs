@@ -39,6 +39,11 @@ pub struct Blueprint {
     pub min_sync_replicas: Option<u8>,
     /// The longest wait for the nodes to start and to load their data.
     pub start_timeout: Duration,
+    /// If set, the cluster gets as many shards as the nodes allow, but at least one and at most this
+    /// many. The roles and slots that an interrupted run has assigned are kept, even if that run had
+    /// other nodes. Slots without an owner are assigned even if the cluster has keys, so set this
+    /// only for a cluster in which those slots have never been served.
+    pub shards_max: Option<u16>,
 }
 
 impl Blueprint {

@@ -51,9 +51,10 @@ impl Creation {
             replicas: Vec::new(),
             notes: Vec::new(),
         };
-        match creation.is_new {
-            true => creation.choose_shards(&nodes)?,
-            false => creation.extend_shards(cluster, &nodes),
+        match blueprint.shards_max {
+            Some(max) => creation.complete_shards(&nodes, max.into())?,
+            None if creation.is_new => creation.choose_shards(&nodes)?,
+            None => creation.extend_shards(cluster, &nodes),
         }
         Ok(creation)
     }
@@ -109,6 +110,34 @@ impl Creation {
             "Creating a cluster of {} with {} ...",
             plural(all.len(), "node", "nodes"),
             plural(primaries, "primary", "primaries")
+        ));
+        Ok(())
+    }
+
+    /// Gives a role to each node that has none, so that there are up to `max` shards.
+    fn complete_shards(&mut self, all: &[&Node], max: usize) -> Result<(), Error> {
+        let nodes = Vec::from_iter(with_data(all));
+        let replicas = usize::from(self.blueprint.replicas.unwrap_or(1));
+        let wanted = (nodes.len() / (replicas + 1)).min(max).max(1);
+        (self.blueprint).check_sync((nodes.len() / wanted).saturating_sub(1))?;
+        let index_of = |id| nodes.iter().position(|it| it.id == id);
+        let roles = Vec::from_iter(nodes.iter().map(|node| match node.primary {
+            Some(primary) => roles::Role::Replica(index_of(primary)),
+            None if node.slots.is_empty() => roles::Role::Empty,
+            None => roles::Role::Owner,
+        }));
+        let is_covered = all[0].status.known_slots() == SlotSet::full();
+        let domains = Vec::from_iter(nodes.iter().map(|it| &it.domain));
+        let plan = roles::complete(&domains, &roles, if is_covered { 0 } else { wanted });
+        if plan.primaries.is_empty() {
+            refuse!("Cannot create a shard, because all running nodes are arbiters or replicas");
+        }
+        let ids = |(replica, primary): (usize, usize)| (nodes[replica].id, nodes[primary].id);
+        self.replicas = plan.replicas.into_iter().map(ids).collect();
+        self.notes.push(format!(
+            "Creating a cluster of {} with {} ...",
+            plural(all.len(), "node", "nodes"),
+            plural(plan.primaries.len(), "primary", "primaries")
         ));
         Ok(())
     }
@@ -269,7 +298,8 @@ impl Creation {
     ///
     /// If some slots had an owner already, this completes an interrupted run. It then fails if any
     /// node has keys: such a cluster is in use and may have lost the slots, so the operator must
-    /// decide how to repair it. It also fails if `nodes` is not the whole cluster.
+    /// decide how to repair it. It also fails if `nodes` is not the whole cluster. Neither applies
+    /// with [`Blueprint::shards_max`], where the owners get the slots if no other primary is left.
     fn add_slots(&self, cluster: &Cluster, nodes: &[&Node]) -> Result<Next, Error> {
         let owned = (cluster.members()).fold(nodes[0].status.known_slots(), |all, node| {
             all.union(&node.slots)
@@ -278,10 +308,13 @@ impl Creation {
         if free.is_empty() {
             return Ok(Next::Done);
         }
-        let empty = with_data(nodes).filter(|it| it.primary.is_none() && it.slots.is_empty());
+        let is_resumed = self.blueprint.shards_max.is_some();
+        let primaries = with_data(nodes).filter(|it| it.primary.is_none());
+        let takes_owners = is_resumed && primaries.clone().all(|it| !it.slots.is_empty());
+        let empty = primaries.filter(|it| it.slots.is_empty() || takes_owners);
         let (count, all, mut left) = (empty.clone().count(), free.len(), free.iter());
         let is_unused = nodes.iter().all(|it| it.keys() == 0) && cluster.nodes.len() == nodes.len();
-        if count == 0 || !(self.is_new || is_unused) {
+        if count == 0 || !(self.is_new || is_unused || is_resumed) {
             refuse!(
                 "Slots {free} have no owner. To assign them, run: redis-cli --cluster fix {}",
                 nodes[0].address

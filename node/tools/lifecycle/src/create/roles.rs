@@ -31,6 +31,56 @@ pub(super) fn plan<D: Copy + Eq>(domains: &[D], primaries: usize) -> Plan {
     }
 }
 
+/// The role that a node has before [`complete`].
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(super) enum Role {
+    /// A primary without slots.
+    Empty,
+    /// A primary with slots.
+    Owner,
+    /// A replica, with the index of its primary unless that node is absent.
+    Replica(Option<usize>),
+}
+
+/// Like [`plan`], but keeps the primaries that have slots or replicas, and their replicas. Adds
+/// primaries until there are `primaries`. The result lists only the new replicas.
+pub(super) fn complete<D: Copy + Eq>(domains: &[D], roles: &[Role], primaries: usize) -> Plan {
+    let replicas_of =
+        |node| (0..roles.len()).filter(move |it| roles[*it] == Role::Replica(Some(node)));
+    let is_kept = |node: &usize| roles[*node] == Role::Owner || replicas_of(*node).next().is_some();
+    let order = interleave_by_domain(domains).into_iter();
+    let (mut chosen, mut others): (Vec<_>, Vec<_>) = order
+        .filter(|node| !matches!(roles[*node], Role::Replica(_)))
+        .partition(is_kept);
+    while chosen.len() < primaries {
+        let in_domain = |node: usize| {
+            chosen
+                .iter()
+                .filter(move |it| domains[**it] == domains[node])
+        };
+        let Some(best) = (0..others.len()).min_by_key(|it| in_domain(others[*it]).count()) else {
+            break;
+        };
+        chosen.push(others.remove(best));
+    }
+    let shard = |node: &usize| {
+        replicas_of(*node)
+            .chain([*node])
+            .map(|it| domains[it])
+            .collect()
+    };
+    let mut shards: Vec<Vec<D>> = chosen.iter().map(shard).collect();
+    let new = Vec::from_iter(others.iter().map(|node| domains[*node]));
+    let assigned = assign_replicas(&mut shards, &new).into_iter();
+    Plan {
+        replicas: others
+            .into_iter()
+            .zip(assigned.map(|it| chosen[it]))
+            .collect(),
+        primaries: chosen,
+    }
+}
+
 /// Returns all node indices, ordered round-robin by domain.
 fn interleave_by_domain<D: Copy + Eq>(domains: &[D]) -> Vec<usize> {
     let round = |node: usize, domain: &D| {
@@ -150,6 +200,21 @@ mod tests {
                 assert_eq!(shard.len(), hosts.len() / primaries, "{hosts:?} {plan:?}");
             }
         }
+    }
+
+    #[test]
+    fn completed_plan_of_empty_nodes_equals_a_new_plan() {
+        let domains = [1, 1, 2, 2, 3, 3];
+        assert_eq!(complete(&domains, &[Role::Empty; 6], 3), plan(&domains, 3));
+    }
+
+    #[test]
+    fn completed_plan_keeps_the_roles_of_an_interrupted_run() {
+        let mut roles = [Role::Empty; 7];
+        (roles[0], roles[5], roles[6]) = (Role::Replica(Some(3)), Role::Owner, Role::Replica(None));
+        let plan = complete(&[1, 1, 2, 2, 3, 3, 3], &roles, 3);
+        assert_eq!(plan.primaries, [3, 5, 1]);
+        assert_eq!(plan.replicas, [(2, 5), (4, 1)]);
     }
 
     #[test]
