@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use bytes::Bytes;
 use shoal_core::{
     ClientId, DiskAnswer, DiskOperation, DiskRequest, DiskTicket, FileKey, Lane, LinkInput,
+    PeerInfo,
 };
 use shoal_manager::{Id, Manager, Output};
 use shoal_simnet::Transport;
@@ -122,6 +123,18 @@ impl Driver<'_, '_> {
                 link,
                 peer: Some(peer),
             } => match (self.world.addresses).resolve_client(&peer.ip().to_string(), peer.port()) {
+                // The simulated network cannot connect a host to itself.
+                Some((to, _)) if to == self.host => {
+                    let info = PeerInfo {
+                        addr: format!("{}:50000", peer.ip()),
+                        local_addr: peer.to_string(),
+                        ..PeerInfo::default()
+                    };
+                    let client = data.connect(now, info).ok();
+                    thread.local.extend(client.map(|client| (client, link)));
+                    let input = client.map_or(LinkInput::Closed, |_| LinkInput::Connected);
+                    thread.manager.handle_link(now.instant, link, input);
+                }
                 Some((to, port)) => self.dial(to, port, Transport::Stream, Wire::Manager(link)),
                 None => (thread.manager).handle_link(now.instant, link, LinkInput::Closed),
             },
