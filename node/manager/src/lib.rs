@@ -6,6 +6,7 @@ mod context;
 mod links;
 mod lock;
 mod manager;
+mod membership;
 mod options;
 mod output;
 mod runner;

@@ -14,6 +14,7 @@ use shoal_slots::Instant;
 
 use crate::context::{Context, Shared, path_of};
 use crate::links::Links;
+use crate::membership::{self, MembershipService};
 use crate::options::check_options;
 use crate::output::{Id, Outbox, Output};
 use crate::service::{Input, Service};
@@ -50,8 +51,7 @@ impl Manager {
             Ok::<_, String>((path, content))
         };
         let services: Vec<Box<dyn Service>> = vec![
-            // membership
-
+            Box::new(MembershipService::new(_load(membership::FILE)?)?),
             // settings
             Box::new(crate::lock::Lock::default()),
             // autopilot

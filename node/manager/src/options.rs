@@ -1,6 +1,7 @@
 //! The options that a managed node needs.
 
 use shoal_config::{Config, options};
+use shoal_record::Record;
 use shoal_slots::ClusterAuth;
 
 /// The minimum number of founders. They become the first voters.
@@ -36,6 +37,12 @@ pub fn check_options(config: &Config) -> Result<(), String> {
     if (1..FOUNDERS_MIN).contains(&founders.len()) {
         return Err(format!(
             "cluster-founders needs at least {FOUNDERS_MIN} names"
+        ));
+    }
+    if founders.len() > Record::MAX_VOTERS {
+        return Err(format!(
+            "cluster-founders takes at most {} names, because the founders become voters",
+            Record::MAX_VOTERS
         ));
     }
     let mut listed = founders.iter().enumerate();

@@ -2,7 +2,7 @@
 
 // login
 
-// founding
+mod founding;
 
 // settings
 
@@ -14,13 +14,21 @@ mod lock;
 
 // deployment
 
+use shoal_acl::{NodeClaim, NodeLogin};
+use shoal_observer::Info;
+
 use crate::harness::cluster::Node;
-use crate::harness::shoal;
+use crate::harness::netns::Host;
+use crate::harness::{free_port, shoal};
 
 const SECRET: &str = "0123456789abcdef0123456789abcdef";
 
 /// Starts a managed node that also has `lines`. It may still refuse clients.
 fn start_node(lines: &[&str]) -> Node {
+    start_node_at(free_port(), lines)
+}
+
+fn start_node_at(port: u16, lines: &[&str]) -> Node {
     let secret = format!("cluster-auth-secret {SECRET}");
     let managed = [
         "cluster-name orders",
@@ -28,7 +36,35 @@ fn start_node(lines: &[&str]) -> Node {
         &secret,
         "cluster-managed yes",
     ];
-    Node::start(shoal(), &[&managed, lines].concat())
+    Node::start_at(shoal(), Host::local(), port, &[&managed, lines].concat())
+}
+
+/// Returns the lines that make `ports` the seeds, and the first three of them the founders.
+fn founding_lines(ports: &[u16]) -> String {
+    let names = Vec::from_iter(ports.iter().map(|port| format!("127.0.0.1:{port}")));
+    let (seeds, founders) = (names.join(" "), names[..3].join(" "));
+    format!("cluster-seeds {seeds}\ncluster-founders {founders}")
+}
+
+/// Starts `count` nodes with `lines`, and waits for the cluster that they found. Further nodes join
+/// it if they have the [`founding_lines`] of these nodes' ports.
+fn founded(count: usize, lines: &[&str]) -> Vec<Node> {
+    let ports = Vec::from_iter((0..count).map(|_| free_port()));
+    let founding = founding_lines(&ports);
+    let start = |port: &u16| start_node_at(*port, &[&[&*founding], lines].concat());
+    let nodes = Vec::from_iter(ports.iter().map(start));
+    for node in &nodes {
+        crate::harness::cluster::wait_long("the first layout", || {
+            let mut client = node.try_client()?;
+            let password = NodeLogin::new(SECRET.as_bytes()).sign(NodeClaim::Password(None));
+            client.try_ask(&["AUTH", NodeLogin::USER, &password])?;
+            let info = Info::from(&client.try_ask(&["CLUSTER", "INFO"])?);
+            let pending = ["cluster_membership_detail", "cluster_refusing_clients"];
+            let is_settled = pending.iter().all(|name| info.get(name).is_none());
+            (is_settled && info.get("cluster_state") == Some("ok")).then_some(())
+        });
+    }
+    nodes
 }
 
 #[test]

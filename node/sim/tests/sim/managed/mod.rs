@@ -2,7 +2,7 @@
 
 mod login;
 
-// founding
+mod founding;
 
 // document
 
@@ -43,6 +43,59 @@ pub fn cluster(seed: u64, nodes: u32, shards: u16, lines: &str) -> World {
     world.add_voters(&world.hosts()[..3]).unwrap();
     world.run_for(Duration::from_secs(2)).unwrap();
     world
+}
+
+/// Returns `machines` stopped machines that have `lines`, and the seed `nodes`, which resolves to the
+/// first `started` of them. The first three are the founders `node-0`, `node-1` and `node-2`.
+pub fn unfounded(seed: u64, machines: u32, started: usize, lines: &str) -> World {
+    let lines = format!("cluster-seeds nodes\ncluster-founders node-0 node-1 node-2\n{lines}");
+    let mut world = World::stopped(seed, options(machines, &lines));
+    let hosts = world.hosts();
+    for host in &hosts {
+        world.set_dns(&format!("node-{}", host.0), &[*host]);
+    }
+    world.set_dns("nodes", &hosts[..started]);
+    world
+}
+
+/// Starts the first `started` machines of [`unfounded`], and waits for the cluster that they found.
+pub fn founded(seed: u64, machines: u32, started: usize, lines: &str) -> World {
+    let mut world = unfounded(seed, machines, started, lines);
+    for host in &world.hosts()[..started] {
+        world.restart(*host).unwrap();
+    }
+    await_founded(&mut world);
+    world
+}
+
+/// Waits until the first layout is complete, and all running nodes serve clients.
+pub fn await_founded(world: &mut World) {
+    let is_ready = |world: &mut World, host| {
+        !world.is_running(host)
+            || field(world, host, "cluster_membership").is_some_and(|it| it == "member")
+                && field(world, host, "cluster_membership_detail").is_none()
+                && field(world, host, "cluster_refusing_clients").is_none()
+                && world.is_in_sync(host)
+    };
+    wait_for(world, "the first layout", |world| {
+        world.is_healthy() && world.hosts().into_iter().all(|host| is_ready(world, host))
+    });
+}
+
+/// Advances time until `is_met`, for at most two minutes. A failure shows each node's `CLUSTER INFO`.
+pub fn wait_for(world: &mut World, what: &str, mut is_met: impl FnMut(&mut World) -> bool) {
+    let deadline = world.elapsed() + Duration::from_secs(120);
+    while !is_met(world) {
+        if world.elapsed() > deadline {
+            for host in world.hosts() {
+                let info = world.connect_internal(host);
+                let info = info.map(|it| text_on(world, it, &["CLUSTER", "INFO"]));
+                println!("{host:?}: {}", info.unwrap_or_default());
+            }
+            panic!("seed {}: timed out waiting for {what}", world.seed());
+        }
+        world.run_for(Duration::from_millis(100)).unwrap();
+    }
 }
 
 /// Sends a command, and advances time until its reply. Returns `None` if the connection closes.

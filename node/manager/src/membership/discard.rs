@@ -1,0 +1,148 @@
+//! Deletes the keys of a forgotten node and resets it, if the cluster has no use for them.
+
+use core::net::SocketAddr;
+
+use shoal_autopilot::membership::{Obstacle, Remains, check_discard};
+use shoal_core::LogLevel;
+use shoal_lifecycle::{Action, Address, Cluster, Operation};
+use shoal_observer::Info;
+use shoal_resp::Frame;
+use shoal_slots::{Instant, NodeId, ShardId, Slot};
+
+use super::requests::Request;
+use super::{COMMAND_TIMEOUT, LOCAL, first_error, layout, probe};
+use crate::context::Context;
+use crate::links::{Call, Response};
+use crate::output::Id;
+use crate::runner::Runner;
+use crate::service::Input;
+
+/// One attempt to discard the keys.
+pub(super) struct Discard {
+    /// The member that has confirmed the removal.
+    member: SocketAddr,
+    remains: Remains,
+    needs_replicas: bool,
+    phase: Phase,
+}
+
+enum Phase {
+    ReadingOwnShard(Id),
+    AskingForSuccessor(Id),
+    Surveying(Runner<Cluster>),
+    Resetting(Id),
+}
+
+impl Discard {
+    pub(super) fn start(cx: &mut Context, member: SocketAddr) -> Self {
+        let view = &cx.facts.view;
+        let is_own = |slot: &Slot| view.is_mine(*slot) || view.is_owned_by_my_primary(*slot);
+        let slots = Slot::all().filter(is_own).count();
+        let call = Call::new(COMMAND_TIMEOUT)
+            .with(&[b"CLUSTER", b"MYSHARDID"])
+            .with(&[b"INFO", b"keyspace"]);
+        Self {
+            member,
+            remains: Remains::new(cx.my_id(), 0, slots, None),
+            needs_replicas: true,
+            phase: Phase::ReadingOwnShard(cx.call(LOCAL, call)),
+        }
+    }
+
+    pub(super) const fn timeout(&self) -> Option<Instant> {
+        match &self.phase {
+            Phase::Surveying(runner) => runner.timeout(),
+            _ => None,
+        }
+    }
+
+    /// Handles an input, and returns the result once the attempt has ended.
+    pub(super) fn handle(
+        &mut self,
+        cx: &mut Context,
+        input: &Input,
+    ) -> Option<Result<(), Obstacle>> {
+        match self.advance(cx, input) {
+            Ok(has_ended) => has_ended.then_some(Ok(())),
+            Err(obstacle) => Some(Err(obstacle)),
+        }
+    }
+
+    fn advance(&mut self, cx: &mut Context, input: &Input) -> Result<bool, Obstacle> {
+        match (&mut self.phase, input) {
+            (Phase::ReadingOwnShard(call), Input::Response(id, response)) if call == id => {
+                let frames = frames_of(response)?;
+                let shard = ShardId::parse(frames[0].as_bytes().unwrap_or_default());
+                let call = Request::Successor(shard.map_err(failure)?).call();
+                self.remains.keys = Info::from(&frames[1]).key_count();
+                self.phase = Phase::AskingForSuccessor(cx.call(probe::channel(self.member), call));
+            }
+            (Phase::AskingForSuccessor(call), Input::Response(id, response)) if call == id => {
+                let info = Info::from(&frames_of(response)?[0]);
+                let successor = info.get("successor").unwrap_or_default();
+                self.remains.successor = NodeId::parse(successor.as_bytes()).ok();
+                self.needs_replicas = info.get("replicas") != Some("0");
+                let member = Address::new(self.member.ip().to_string(), self.member.port());
+                self.phase = Phase::Surveying(Runner::new("membership", Operation::survey(member)));
+                return self.advance(cx, input);
+            }
+            (Phase::Surveying(runner), _) => {
+                runner.handle(input);
+                if let Some(Action::Finished(cluster)) = runner.poll(cx) {
+                    check_discard(
+                        &self.remains,
+                        &cluster.map_err(failure)?,
+                        self.needs_replicas,
+                    )?;
+                    self.reset(cx)?;
+                }
+            }
+            (Phase::Resetting(call), Input::Response(id, response)) if call == id => {
+                return frames_of(response).map(|_| true);
+            }
+            _ => {}
+        }
+        Ok(false)
+    }
+
+    fn reset(&mut self, cx: &mut Context) -> Result<(), Obstacle> {
+        if !cx.facts.is_forgotten || cx.my_id() != self.remains.node {
+            return Err(Obstacle::wait("the state of this node has just changed"));
+        }
+        let text = format!(
+            "This node was forgotten, and its shard is healthy without it. Deleting its {} keys \
+             and resetting it, to join as a new node",
+            self.remains.keys
+        );
+        cx.log(LogLevel::Warning, text);
+        // A replica refuses FLUSHALL, but deletes its keys when it is reset.
+        let call = match cx.facts.view.my_role() {
+            shoal_slots::Role::Primary => Call::new(COMMAND_TIMEOUT).with(&[b"FLUSHALL"]),
+            shoal_slots::Role::Replica => Call::new(COMMAND_TIMEOUT),
+        };
+        self.phase = Phase::Resetting(cx.call(LOCAL, call.with(&[b"CLUSTER", b"RESET", b"HARD"])));
+        Ok(())
+    }
+}
+
+/// Returns a member's reply to [`Request::Successor`].
+pub(super) fn describe_shard(cx: &Context, shard: ShardId) -> String {
+    let mut shards = cx.facts.record.iter().flat_map(|it| it.shards());
+    let successor = shards
+        .find(|it| it.1.id == shard)
+        .map_or("", |it| it.0.as_str());
+    let replicas = layout::target_replicas(cx);
+    format!("successor:{successor}\r\nreplicas:{replicas}\r\n")
+}
+
+/// Returns one reply per command, if all have succeeded.
+fn frames_of(response: &Response) -> Result<&[Frame], Obstacle> {
+    first_error(response).map_or(Ok(()), |error| Err(failure(error)))?;
+    response.as_ref().map(|it| &*it.frames).map_err(failure)
+}
+
+fn failure(error: impl core::fmt::Display) -> Obstacle {
+    Obstacle::wait(format!(
+        "this node was forgotten, and cannot start over yet: {error}"
+    ))
+}
