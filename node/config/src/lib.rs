@@ -15,6 +15,7 @@ mod getters;
 mod kind;
 mod line;
 mod load;
+mod local;
 mod newer;
 mod number;
 pub mod options;

@@ -19,6 +19,8 @@
 use core::fmt;
 
 use crate::format::{Format, Validate};
+#[doc(hidden)]
+pub use crate::local::is_local;
 pub use crate::table::*;
 use crate::{Flags, Kind, Value};
 

@@ -1,6 +1,6 @@
 //! Classifies each option by what a difference between two nodes means.
 //!
-//! Every option is compared unless this file exempts it, so a new option cannot be overlooked.
+//! Every option is compared unless it is exempt or local, so a new option cannot be overlooked.
 
 use shoal_config::{Flags, options};
 
@@ -77,58 +77,14 @@ const IMPORTANT: &[&str] = &[
     "tls-replication",
 ];
 
-const LOCAL: &[&str] = &[
-    "aclfile",
-    "appenddirname",
-    "appendfilename",
-    "availability-zone",
-    "cluster-arbiter",
-    "cluster-founders",
-    "cluster-outside-host",
-    "cluster-replica-no-failover",
-    "cluster-seeds",
-    "daemonize",
-    "dbfilename",
-    "debug-context",
-    "dir",
-    "ignore-warnings",
-    "io-uring",
-    "pidfile",
-    "replicaof",
-    "socket-mark-id",
-    "supervised",
-    "sync-eligible",
-    "tls-ca-cert-dir",
-];
-
-/// An option is also local if its name contains one of these parts.
-const LOCAL_PARTS: &[&str] = &[
-    "-announce",
-    "-file",
-    "-path",
-    "-port",
-    "bind",
-    "cpulist",
-    "io-threads",
-    "logfile",
-    "oom-score",
-    "proc-title",
-    "rdma-",
-    "replica-priority",
-    "syslog-",
-    "unixsocket",
-];
-
 pub(crate) fn class(name: &str) -> Class {
-    // `rdb-del-sync-files` names no file.
-    let has_part = |part: &&str| name.contains(part) && !name.ends_with("-files");
     if PRESENCE.contains(&name) {
         Class::Presence
     } else if INDIRECT.contains(&name) {
         Class::Indirect
     } else if IMPORTANT.contains(&name) {
         Class::Important
-    } else if LOCAL.contains(&name) || LOCAL_PARTS.iter().any(has_part) {
+    } else if options::is_local(name) {
         Class::Local
     } else {
         Class::Tuning
@@ -233,7 +189,7 @@ mod tests {
 
     #[test]
     fn listed_options_have_their_canonical_name_and_one_class() {
-        let lists = [PRESENCE, INDIRECT, IMPORTANT, LOCAL].concat();
+        let lists = [PRESENCE, INDIRECT, IMPORTANT].concat();
         for name in &lists {
             assert!(options::find(name.as_bytes()).is_some(), "{name}");
             assert_eq!(canonical_name(name.as_bytes()), *name);
