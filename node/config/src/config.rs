@@ -263,7 +263,15 @@ impl Config {
     /// ```
     #[must_use]
     pub fn rewrite(&self, old: &[u8], users: Option<&[Vec<u8>]>) -> Vec<u8> {
-        rewrite::rewrite(self, old, users)
+        rewrite::rewrite(self, old, users, |_| true)
+    }
+
+    /// Like [`Config::rewrite`], but keeps the `user` lines and the lines of the options for which
+    /// `is_written` returns `false`.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn rewrite_only(&self, old: &[u8], is_written: impl Fn(Id) -> bool) -> Vec<u8> {
+        rewrite::rewrite(self, old, None, is_written)
     }
 
     /// Returns the process title for `ps`, or `None` if the title should not be changed.

@@ -8,18 +8,23 @@ use crate::config::Config;
 use crate::kind::Kind;
 use crate::line::{quote, split_args};
 use crate::number::show_memory;
-use crate::options::{self, Definition};
+use crate::options::{self, Definition, Id};
 use crate::rewrite_lines::Rewriter;
 use crate::text::{normalize_lines, read_text};
 use crate::value::{BufferLimit, Value, show};
 
-pub(crate) fn rewrite(config: &Config, old: &[u8], users: Option<&[Vec<u8>]>) -> Vec<u8> {
+pub(crate) fn rewrite(
+    config: &Config,
+    old: &[u8],
+    users: Option<&[Vec<u8>]>,
+    is_written: impl Fn(Id) -> bool,
+) -> Vec<u8> {
     // If the old file cannot be decoded, still convert its line endings to LF. Its lines are
     // commented out in the new file. A stray CR would end such a comment early, and the next load
     // would parse the rest of the line as configuration.
     let old = read_text(old).unwrap_or_else(|_| normalize_lines(old).into());
     let mut rewriter = Rewriter::read(&old);
-    for spec in options::all() {
+    for spec in options::all().iter().filter(|spec| is_written(spec.id)) {
         rewrite_option(config, spec, &mut rewriter);
     }
     if let Some(users) = users {
@@ -156,7 +161,6 @@ fn rewrite_limits(name: &[u8], limits: &[BufferLimit; 3], changed: bool, rewrite
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::options::Id;
     use crate::{Host, SetContext};
 
     fn rewritten(old: &str, pairs: &[(&str, &str)]) -> String {
