@@ -1,2 +1,7 @@
 #![doc = include_str!("../README.md")]
 #![forbid(unsafe_code)]
+
+pub mod document;
+
+// The crates that appear in the public API.
+pub use {shoal_acl, shoal_config};

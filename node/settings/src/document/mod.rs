@@ -1,0 +1,133 @@
+//! The settings that a cluster shares, their encoding, and the commands that edit them.
+
+mod edit;
+mod encoding;
+mod error;
+mod options;
+mod users;
+
+use core::fmt;
+use std::collections::BTreeMap;
+
+use shoal_acl::{Policy, Users};
+use shoal_config::Config;
+
+pub use edit::{EditHost, EditReply, LibraryEdit};
+pub use error::{DecodeError, EditError};
+pub use options::{OptionChanges, can_share, is_always_shared};
+
+/// The source code of each function library, by the library's name.
+pub type Libraries = BTreeMap<Vec<u8>, Vec<u8>>;
+
+/// One section of a document: values by name.
+type Section = BTreeMap<Vec<u8>, Vec<u8>>;
+
+/// The ACL users, the shared options and the function libraries of a cluster.
+///
+/// A document always has the user `default`, never has `shoal-node`, and encodes to at most
+/// [`Self::LEN_MAX`] bytes. Entries are kept as text, so an edit preserves those that only a later
+/// release understands.
+#[derive(Clone, Eq, PartialEq)]
+pub struct Document {
+    libraries: Libraries,
+    options: Section,
+    users: Section,
+}
+
+/// The entries of a document that a node cannot put into force as they are written.
+#[derive(Clone, Debug, Default, Eq, PartialEq)]
+#[non_exhaustive]
+pub struct Remarks {
+    /// Messages for the server log, such as one about an option that this release lacks.
+    pub warnings: Vec<String>,
+    /// The options and users that differ from the document, each with the reason.
+    pub failures: Vec<String>,
+}
+
+impl Document {
+    /// The maximum length of an encoded document, in bytes.
+    pub const LEN_MAX: usize = 1 << 20;
+
+    /// Creates the document of a node's own users, libraries and
+    /// [always shared](is_always_shared) options. A local user named `shoal-node` is left out.
+    ///
+    /// # Errors
+    /// Fails if the document would exceed [`Self::LEN_MAX`].
+    pub fn export(users: &Users, config: &Config, libraries: Libraries) -> Result<Self, EditError> {
+        let document = Self {
+            libraries,
+            options: options::export(config),
+            users: users::export(users),
+        };
+        EditError::check_len(encoding::len(&document))?;
+        Ok(document)
+    }
+
+    /// Parses the result of [`Self::encode`], of this release or of an earlier one.
+    ///
+    /// # Errors
+    /// Fails if `bytes` is too long, has a later format, or is not a canonical encoding.
+    pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
+        encoding::decode(bytes)
+    }
+
+    /// Returns the canonical encoding: equal documents give equal bytes.
+    #[must_use]
+    pub fn encode(&self) -> Vec<u8> {
+        encoding::encode(self)
+    }
+
+    /// Executes a command on a copy of this document, and returns the copy and the client's reply.
+    ///
+    /// `name` is the name in the command table, such as `acl|setuser`, and `args` are the arguments
+    /// after the subcommand. Those of `acl|load` are the file's content and, optionally, its path.
+    ///
+    /// # Errors
+    /// Returns the client's error reply.
+    pub fn edit(
+        &self,
+        name: &str,
+        args: &[&[u8]],
+        host: &mut impl EditHost,
+    ) -> Result<(Self, EditReply), EditError> {
+        let mut edited = self.clone();
+        let reply = edit::execute(&mut edited, name, args, host)?;
+        EditError::check_len(encoding::len(&edited))?;
+        Ok((edited, reply))
+    }
+
+    /// Returns the users. Their permissions do not depend on `policy`, which governs only later
+    /// changes and descriptions.
+    ///
+    /// A rule for a command that this release lacks is skipped with a warning. A user with any
+    /// other unknown rule is disabled, and reported as a failure.
+    #[must_use]
+    pub fn users(&self, policy: Policy, remarks: &mut Remarks) -> Users {
+        users::read(&self.users, policy, remarks)
+    }
+
+    /// Sets each shared option in `config`, independently of the others.
+    ///
+    /// An option that this release lacks or cannot share is skipped with a warning. An option with
+    /// an invalid value is left unchanged, and reported as a failure.
+    pub fn apply_options(&self, config: &mut Config, remarks: &mut Remarks) -> OptionChanges {
+        options::apply(&self.options, config, remarks)
+    }
+
+    /// Returns the function libraries.
+    #[must_use]
+    pub const fn libraries(&self) -> &Libraries {
+        &self.libraries
+    }
+}
+
+impl fmt::Debug for Document {
+    /// Shows only counts, because a weak password can be recovered from its hash.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Document")
+            .field("libraries", &self.libraries.len())
+            .field("options", &self.options.len())
+            .field("users", &self.users.len())
+            .finish()
+    }
+}
