@@ -1412,9 +1412,9 @@ macro_rules! full_table {
     cluster ConfigSet "CLUSTER CONFIG-SET data=(parameter value)..." => cluster::config_set {
         group: Cluster, since: "9.0.0", cost: "O(N) where N is the number of nodes",
         flags: "admin stale no_async_loading",
-    } with DENY_SCRIPT
+    } with DENY_SCRIPT | SECRET_CONFIG_VALUES
     /// Makes a shared option local again. Shoal only.
-    cluster ConfigUnset "CLUSTER CONFIG-UNSET parameter" => management::forward {
+    cluster ConfigUnset "CLUSTER CONFIG-UNSET parameter" => management::config_unset {
         group: Cluster, since: "9.0.0", cost: "O(N) where N is the number of nodes",
         flags: "admin noscript stale no_async_loading no_multi",
     }

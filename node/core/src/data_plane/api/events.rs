@@ -10,6 +10,7 @@ use crate::data_plane::base::{
 };
 use crate::data_plane::clients::Flags;
 use crate::data_plane::commands::config::answer_set;
+use crate::data_plane::commands::shared_settings;
 use crate::data_plane::gate::Input;
 use crate::data_plane::persistence::shutdown;
 use crate::data_plane::workflows::{
@@ -97,6 +98,12 @@ impl DataPlane {
         run_call(self, now, |plane| {
             let pending_options = &mut plane.env.pending_options;
             let changes = pending_options.remove(&ticket).unwrap_or_default();
+            let settings = plane.clients.management.as_mut().map(|it| &mut it.settings);
+            let applying = settings.and_then(|it| it.applying.take_if(|it| it.0 == ticket));
+            if let Some((_, failures)) = applying {
+                shared_settings::options_applied(plane, ticket, changes, failures, result);
+                return plane.pause.release(&mut plane.clients, &plane.outbox);
+            }
             let mut reply = Vec::new();
             let mut writer = ReplyWriter::new(&mut reply, Version::Resp2);
             match result {

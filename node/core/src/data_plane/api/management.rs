@@ -35,7 +35,12 @@ impl DataPlane {
         run_call(self, now, |plane| {
             let outbox = &mut plane.outbox;
             match message {
-                FromManager::Reply(ticket, reply) => outbox.answer(ticket, reply),
+                FromManager::Reply(ticket, reply) => {
+                    outbox.answer(ticket, reply);
+                    if let Some(management) = &mut plane.clients.management {
+                        management.settings.handle_answered(ticket, outbox);
+                    }
+                }
                 FromManager::Write(write) => outbox.send_to_control(ToControl::Register(write)),
                 FromManager::Info(text) => outbox.send_to_control(ToControl::ManagerInfo(text)),
                 FromManager::Refuse(reason) => plane.clients.refuse(reason.as_deref(), outbox),

@@ -129,6 +129,11 @@ impl DataPlane {
     /// Returns the contents that `CONFIG REWRITE` writes, given the file's `old` contents.
     #[must_use]
     pub fn rewritten_config(&self, old: &[u8]) -> Vec<u8> {
+        if self.clients.shares_settings() {
+            // The file's own lines only seed the shared settings, and stay as they are.
+            let is_local = |id| !self.clients.shares_option(id);
+            return self.env.config.rewrite_only(old, is_local);
+        }
         // With an `aclfile`, users are not stored in the configuration file.
         let users = match self.acl_path() {
             Some(_) => Vec::new(),

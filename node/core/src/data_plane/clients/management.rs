@@ -9,6 +9,7 @@ use shoal_acl::{NodeClaim, NodeLogin, Policy, User};
 use shoal_config::{Config, options};
 
 use super::lock_tokens::LockTokens;
+use super::shared_settings::SharedSettings;
 use super::{Blocked, Clients, Flags};
 use crate::data_plane::base::{Call, ClientId, DataEvent, Flow, Outbox, Outcome, PeerInfo};
 use crate::management::{ManagerCommand, NodeFacts, ToManager};
@@ -21,6 +22,7 @@ pub(crate) struct Management {
     /// The `LOADING` error that all clients but nodes get, if there is one.
     pub(crate) refusal: Option<String>,
     pub(crate) facts: Option<Arc<NodeFacts>>,
+    pub(crate) settings: SharedSettings,
     /// The user of the connections that have [`Flags::NODE`].
     pub(crate) node_user: Arc<User>,
     /// The credentials of `cluster-auth-secret`, and then those of `cluster-auth-other-secret`.
@@ -37,6 +39,7 @@ impl Management {
         Self {
             refusal: Some(loading_error("the node is starting")),
             facts: None,
+            settings: SharedSettings::default(),
             node_user: Arc::new(user),
             logins: Vec::new(),
             lock: LockTokens::default(),
@@ -69,11 +72,17 @@ impl Management {
         claims.any(|claim| self.logins.iter().any(|it| it.verify(claim, password)))
     }
 
+    pub(super) fn send_command(&mut self, command: ManagerCommand, outbox: &mut Outbox) {
+        self.callers.insert(command.client);
+        outbox.push(DataEvent::Manager(ToManager::Command(command)));
+    }
+
     /// Tells the manager of a closed connection, if it knows the client.
     pub(crate) fn handle_closed(&mut self, client: ClientId, outbox: &mut Outbox) {
         self.lock.set_token(client, 0);
         self.lock.set_acquirer(client, false);
         if self.callers.remove(&client) {
+            self.settings.handle_closed(client);
             outbox.push(DataEvent::Manager(ToManager::Closed(client)));
         }
     }
@@ -106,30 +115,20 @@ impl Clients {
     pub(crate) fn ask_manager(&mut self, call: &Call<'_>, outbox: &mut Outbox) -> Outcome {
         let args = call.args.slice(2..);
         let args = args.iter().map(Bytes::copy_from_slice).collect();
-        self.ask_manager_with(call, args, outbox)
-    }
-
-    /// Like [`Self::ask_manager`], with other arguments than the client's.
-    pub(crate) fn ask_manager_with(
-        &mut self,
-        call: &Call<'_>,
-        args: Vec<Bytes>,
-        outbox: &mut Outbox,
-    ) -> Outcome {
         let version = self.get(call.client).map(|session| session.version);
         let management = self.management.as_mut().ok_or(NOT_MANAGED)?;
         let (Some(version), client) = (version, call.client) else {
             return Flow::Stop.into();
         };
-        management.callers.insert(client);
         let ticket = outbox.new_ticket();
-        outbox.push(DataEvent::Manager(ToManager::Command(ManagerCommand {
+        let command = ManagerCommand {
             ticket,
             client,
             version,
             name: call.spec.name,
             args,
-        })));
+        };
+        management.send_command(command, outbox);
         self.block(client, Blocked::Driver(ticket));
         Flow::Stop.into()
     }

@@ -26,6 +26,7 @@ mod replicas;
 pub(crate) mod replies;
 pub(crate) mod session;
 mod sessions;
+mod shared_settings;
 pub(crate) mod tracking;
 pub(crate) mod transactions;
 pub(crate) mod wait;

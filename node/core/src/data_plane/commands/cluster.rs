@@ -109,8 +109,13 @@ pub(crate) fn delvoter(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     ask_voters(plane, call, VoterRequest::Remove(node.into()))
 }
 
-/// `CLUSTER CONFIG-SET parameter value`
+/// `CLUSTER CONFIG-SET parameter value [parameter value...]`
 pub(crate) fn config_set(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
+    let is_for_voters = call.args.len() == 4
+        && (call.arg_is(2, "sync-replication") || call.arg_is(2, "min-sync-replicas"));
+    if plane.clients.management.is_some() && !is_for_voters {
+        return plane.clients.forward_edit(call, &mut plane.outbox);
+    }
     if call.args.len() != 4 {
         return plane.clients.wrong_arity(call).into();
     }

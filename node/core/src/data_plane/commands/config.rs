@@ -1,6 +1,6 @@
 //! `CONFIG GET`, `SET`, `REWRITE` and `RESETSTAT`. The options are defined in `shoal-config`.
 
-use shoal_config::{Allowed, Config, SetContext, SetError, Update};
+use shoal_config::{Allowed, Config, SetContext, SetError, Update, options};
 
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{
@@ -53,11 +53,10 @@ pub(crate) fn set(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
     let is_cluster_wide =
         |name| is_word(name, "sync-replication") || is_word(name, "min-sync-replicas");
     if let Some((name, _)) = pairs.iter().find(|(name, _)| is_cluster_wide(name)) {
-        return Err(format!(
-            "ERR CONFIG SET failed (possibly related to argument '{}') - can't set immutable config. \
-             This option is cluster-wide: use CLUSTER CONFIG-SET",
-            name.escape_ascii()
-        ));
+        return Err(cluster_wide_error(name));
+    }
+    for (name, _) in &pairs {
+        check_not_shared(name, plane, call)?;
     }
     let protected = plane.env.config.enable_protected_configs();
     let context = SetContext {
@@ -94,6 +93,30 @@ pub(crate) fn set(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
             .push(DataEvent::OptionsChanged { ticket, names });
     }
     Flow::Stop.into()
+}
+
+/// Refuses an option that a managed cluster shares. The user `shoal-node` may override one until the
+/// next document, to repair a value that keeps the cluster from committing an edit.
+fn check_not_shared(name: &[u8], plane: &mut DataPlane, call: &Call<'_>) -> Result<(), String> {
+    let option = options::find(name).map(|(option, _)| option);
+    let Some(option) = option.filter(|it| plane.clients.shares_option(it.id)) else {
+        return Ok(());
+    };
+    if option.is_sensitive() || !plane.clients.flags_of(call.client).contains(Flags::NODE) {
+        return Err(cluster_wide_error(name));
+    }
+    let name = option.name;
+    let text = format!("CONFIG SET overrides the shared option '{name}' until the next edit");
+    plane.outbox.log(LogLevel::Warning, text);
+    Ok(())
+}
+
+fn cluster_wide_error(name: &[u8]) -> String {
+    format!(
+        "ERR CONFIG SET failed (possibly related to argument '{}') - can't set immutable config. \
+         This option is cluster-wide: use CLUSTER CONFIG-SET",
+        name.escape_ascii()
+    )
 }
 
 /// Sends `reply` to the client that is blocked in `CONFIG SET`, as soon as the control plane has
@@ -162,7 +185,7 @@ pub(super) fn is_allowed(allowed: Allowed, clients: &Clients, call: &Call<'_>) -
 
 #[cfg(test)]
 mod tests {
-    use shoal_config::{Kind, options};
+    use shoal_config::Kind;
 
     use super::*;
     use crate::control_plane::options::{coordinator, membership};

@@ -4,6 +4,7 @@ use core::net::IpAddr;
 
 use shoal_acl::NodeClaim;
 
+use super::shared_settings;
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{Call, NOT_AN_INTEGER, Outcome, Reply, SYNTAX};
 use crate::data_plane::clients::Flags;
@@ -42,7 +43,18 @@ pub(crate) fn request(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
     if !plane.clients.flags_of(call.client).contains(Flags::NODE) {
         return Err("NOPERM Only the user shoal-node may run CLUSTER MANAGER".into());
     }
-    forward(plane, call)
+    match &call.arg(2).unwrap_or_default().to_ascii_uppercase()[..] {
+        b"EXPORT" => shared_settings::export(plane, call),
+        b"EDIT" => shared_settings::edit(plane, call),
+        b"APPLY" => shared_settings::apply(plane, call),
+        b"APPLY-LIBRARIES" => shared_settings::apply_libraries(plane, call),
+        _ => forward(plane, call),
+    }
+}
+
+/// `CLUSTER CONFIG-UNSET parameter`.
+pub(crate) fn config_unset(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
+    plane.clients.forward_edit(call, &mut plane.outbox)
 }
 
 /// `CLUSTER IDENTIFY cluster-name ip nonce signature`: proves to another node that this one has the

@@ -27,6 +27,7 @@ pub(crate) mod replication;
 mod role;
 pub(crate) mod sentinel;
 pub(crate) mod server;
+pub(crate) mod shared_settings;
 mod waits;
 
 use shoal_keyspace::command::{Attributes, COMMAND_COUNT, CommandFlags, number_of, reply};

@@ -4,6 +4,7 @@ use bytes::Bytes;
 use shoal_config::REDIS_VERSION;
 use shoal_resp::Args;
 use shoal_script::{HostCall, Libraries, LogLevel, Refused, ScriptHost, Tick};
+use shoal_settings::document;
 
 use crate::data_plane::base::{Outbox, printable};
 
@@ -29,6 +30,11 @@ impl Functions {
     pub(crate) fn sources(&self) -> impl Iterator<Item = &[u8]> {
         let libraries = self.libraries.iter();
         libraries.map(|library| library.source.as_slice())
+    }
+
+    /// Returns whether the libraries are exactly those of a document of shared settings.
+    pub(crate) fn are(&self, shared: &document::Libraries) -> bool {
+        self.sources().eq(shared.values().map(Vec::as_slice))
     }
 
     /// Loads a library from a snapshot.

@@ -17,6 +17,7 @@ use super::import::execute_import;
 use super::internal_queries::execute_internal_query;
 use super::monitor::{CommandSource, feed_monitors};
 use super::run::{run_blocking, run_on_keyspace, run_server_command};
+use super::shared_settings::checked_as;
 use super::sync_checks::Verdict;
 use super::{Admission, Holds, KnownKeys, SyncChecks, serve_ready};
 use crate::data_plane::DataPlane;
@@ -166,7 +167,10 @@ pub(super) fn check_and_run(
     if caller.contains(Flags::UNAUTHENTICATED) && !spec.flags.contains(CommandFlags::NO_AUTH) {
         return Admission::of(plane).reject(client, spec, NO_AUTH);
     }
-    if caller.contains(Flags::MULTI) && spec.flags.contains(CommandFlags::NO_MULTI) {
+    let checked = checked_as(plane, caller, spec, args);
+    if caller.contains(Flags::MULTI)
+        && (spec.flags | checked.flags).contains(CommandFlags::NO_MULTI)
+    {
         let text = "ERR Command not allowed inside a transaction";
         return Admission::of(plane).reject(client, spec, text);
     }
@@ -179,7 +183,7 @@ pub(super) fn check_and_run(
         let busy_text = scripts.slow_script().map(|it| it.busy_text());
         match plane
             .gate
-            .check_command(spec, caller, busy_text, plane.is_loading())
+            .check_command(checked, caller, busy_text, plane.is_loading())
         {
             Some(Busy::Hold) => return Flow::Hold,
             Some(Busy::Refuse(text)) => return Admission::of(plane).reject(client, spec, text),
@@ -193,7 +197,7 @@ pub(super) fn check_and_run(
             .executor
             .scripts
             .declared_flags(spec, args, &plane.dataset.functions)
-            .unwrap_or(spec.flags),
+            .unwrap_or(checked.flags),
     };
     if Holds::of(plane).awaits_slot_state(client, spec, args)
         || Holds::of(plane).awaits_slot_cleanup(spec, args)

@@ -26,6 +26,7 @@ mod recorder;
 mod replicated;
 mod run;
 pub(crate) mod scripts;
+mod shared_settings;
 pub(crate) mod slot_deletion;
 mod slots_cache;
 mod sync_checks;

@@ -126,7 +126,8 @@ fn has_crossed_limit(plane: &mut DataPlane) -> bool {
 
 /// Returns whether keys may be evicted now. Eviction is disabled during a pause, during
 /// loading, on a restarted primary that waits for its replicas, and on a replica with
-/// `replica-ignore-maxmemory yes`.
+/// `replica-ignore-maxmemory yes`. A managed node that refuses clients may not have the shared
+/// `maxmemory` yet.
 fn may_evict(plane: &DataPlane) -> bool {
     let ignores =
         plane.replication.upstream.is_some() && plane.env.settings.replica_ignore_maxmemory;
@@ -134,4 +135,5 @@ fn may_evict(plane: &DataPlane) -> bool {
         && !plane.persistence.lost_data.is_lost()
         && !plane.pause.is_active()
         && !plane.is_loading()
+        && plane.clients.refusal_for(Flags::empty()).is_none()
 }

@@ -53,6 +53,7 @@ mod script_snapshots;
 mod scripts;
 mod sentinel;
 mod sentinel_access;
+mod shared_settings;
 mod shutdown;
 mod slow_replica;
 mod threads;

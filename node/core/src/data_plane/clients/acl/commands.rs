@@ -56,6 +56,9 @@ pub(crate) fn wait_for_file(
 
 /// Handles `ACL SETUSER name [rule …]`.
 pub(crate) fn setuser(cx: AclContext<'_>, call: &Call<'_>) -> Outcome {
+    if cx.access.is_shared(cx.clients) {
+        return cx.clients.forward_edit(call, cx.outbox);
+    }
     let name = call.arg(2).unwrap_or_default();
     if !is_name(name) {
         return Err("ERR Usernames can't contain spaces or null characters".into());
@@ -74,6 +77,9 @@ pub(crate) fn setuser(cx: AclContext<'_>, call: &Call<'_>) -> Outcome {
 
 /// Handles `ACL DELUSER name [name …]`.
 pub(crate) fn deluser(cx: AclContext<'_>, call: &Call<'_>) -> Outcome {
+    if cx.access.is_shared(cx.clients) {
+        return cx.clients.forward_edit(call, cx.outbox);
+    }
     let names = call.args.slice(2..);
     if names.iter().any(|name| name == b"default") {
         return Err("ERR The 'default' user cannot be removed".into());

@@ -1,17 +1,13 @@
 //! `ACL LOAD` and `ACL SAVE`. The client blocks while a disk thread reads or replaces the file.
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
-
 use bytes::Bytes;
-use shoal_acl::User;
 use shoal_resp::{ReplyWriter, Version};
 
-use super::{Access, users_removed};
+use super::Access;
 use crate::data_plane::base::{
     AclStep, ClientId, DiskPurpose, DiskResult, Followup, LogLevel, Outbox,
 };
-use crate::data_plane::clients::{Clients, Session};
+use crate::data_plane::clients::Clients;
 use crate::disk::{DiskDone, DiskError, DiskOperation, Lane};
 use crate::messages::Ticket;
 
@@ -107,32 +103,26 @@ impl AclFile {
         }
     }
 
-    /// Replaces all users with those of the file. Clients of a user that still exists get its new
-    /// rules, and clients of a removed user are closed.
+    /// Replaces all users with those of the file, or passes the file to the manager.
     fn loaded(&self, text: &[u8], access: &mut Access, clients: &mut Clients, outbox: &mut Outbox) {
-        let by_name = |user: &Arc<User>| (user.name().to_vec(), Arc::clone(user));
-        let old: BTreeMap<_, _> = access.users.iter().map(by_name).collect();
-        if let Err(why) = access.load(text, &self.path) {
-            return self.answer(Err(&format!("ERR {why}")), outbox);
-        }
         let issuer = clients
             .waiting()
             .client_for(self.ticket)
             .unwrap_or(ClientId::REPLAY);
-        let replacement = |session: &Session| {
-            let name = session.user.name();
-            // Match sessions by user identity, not only by name. A client of a deleted user may
-            // still be closing, and must not get the permissions of a newer user with the same
-            // name.
-            let is_current = name == b"default" || Arc::ptr_eq(old.get(name)?, &session.user);
-            access.users.get(name).filter(|_| is_current)
-        };
-        let lost_channel = access.update_sessions(replacement, issuer, clients, outbox);
-        let is_removed = |name: &Vec<u8>| access.users.get(name).is_none();
-        let removed: Vec<_> = old.into_keys().filter(is_removed).collect();
-        let lost_user = users_removed(access, &removed, issuer, clients, outbox);
+        if access.is_shared(clients) {
+            let args = [text, self.path.as_bytes()];
+            if let Err(error) = clients.send_edit(issuer, self.ticket, "acl|load", &args, outbox) {
+                self.answer(Err(&error), outbox);
+            }
+            return;
+        }
+        let old = access.users.clone();
+        if let Err(why) = access.load(text, &self.path) {
+            return self.answer(Err(&format!("ERR {why}")), outbox);
+        }
+        let closes_issuer = access.users_replaced(&old, issuer, clients, outbox);
         self.answer(Ok(()), outbox);
-        if lost_channel || lost_user {
+        if closes_issuer {
             outbox.then(Followup::CloseAfterReply(issuer));
         }
     }

@@ -184,6 +184,50 @@ impl Access {
         self.users.load(&text, path)
     }
 
+    /// Returns whether a managed cluster shares these users. Those of the Sentinel port are local.
+    fn is_shared(&self, clients: &Clients) -> bool {
+        !self.is_sentinel_port && clients.shares_settings()
+    }
+
+    /// Replaces all users with those that a managed cluster shares. `issuer` is logged in as a node.
+    pub(crate) fn replace_users(
+        &mut self,
+        users: Users,
+        issuer: ClientId,
+        clients: &mut Clients,
+        outbox: &mut Outbox,
+    ) {
+        if !self.users.iter().eq(users.iter()) {
+            let old = core::mem::replace(&mut self.users, users);
+            self.users_replaced(&old, issuer, clients, outbox);
+        }
+    }
+
+    /// Updates the clients after all users have been replaced. Clients of a user that still exists
+    /// get its new rules, and clients of a removed user are closed.
+    ///
+    /// Returns `true` if the caller must close `issuer` after replying to it.
+    fn users_replaced(
+        &self,
+        old: &Users,
+        issuer: ClientId,
+        clients: &mut Clients,
+        outbox: &mut Outbox,
+    ) -> bool {
+        let replacement = |session: &Session| {
+            let name = session.user.name();
+            // Match sessions by user identity, not only by name. A client of a deleted user may
+            // still be closing, and must not get the permissions of a newer user with the same
+            // name.
+            let is_current = name == b"default" || Arc::ptr_eq(old.get(name)?, &session.user);
+            self.users.get(name).filter(|_| is_current)
+        };
+        let lost_channel = self.update_sessions(replacement, issuer, clients, outbox);
+        let names = old.iter().map(|user| user.name().to_vec());
+        let removed = Vec::from_iter(names.filter(|name| self.users.get(name).is_none()));
+        users_removed(self, &removed, issuer, clients, outbox) || lost_channel
+    }
+
     /// Returns each user as a `user` directive, without the leading keyword.
     pub(crate) fn lines(&self) -> Vec<Vec<u8>> {
         let line = |line: Vec<u8>| line.strip_prefix(b"user ").map(<[u8]>::to_vec);
@@ -384,7 +428,9 @@ fn close_all(
     outbox: &mut Outbox,
 ) -> bool {
     for id in to_close.iter().filter(|id| **id != issuer) {
-        clients.close_now(*id, outbox);
+        if !clients.close_after_edit(*id) {
+            clients.close_now(*id, outbox);
+        }
     }
     to_close.contains(&issuer)
 }

@@ -5,10 +5,11 @@ use shoal_keyspace::glob_matches;
 use shoal_rdb::{VERSION_MAX, dump_functions};
 use shoal_resp::{Args, ReplyWriter};
 use shoal_script::{Libraries, Library, LoadLibraryError};
+use shoal_settings::document::{self, LibraryEdit};
 
 use super::{NO_SCRIPTING, ScriptsContext};
 use crate::data_plane::DataPlane;
-use crate::data_plane::base::{Call, Flow, is_word};
+use crate::data_plane::base::{Call, ClientId, Flow, is_word};
 use crate::data_plane::dataset::functions::LoadHost;
 use crate::data_plane::services::{Propagator, note_offset};
 
@@ -30,32 +31,23 @@ pub(crate) fn change(
     apply: fn(&mut Libraries, Args<'_>, &mut LoadHost<'_>) -> Changed,
 ) -> Flow {
     let replayed = call.client.is_replay();
+    if !replayed && plane.clients.shares_settings() {
+        let outcome = plane.clients.forward_edit(call, &mut plane.outbox);
+        return plane.clients.respond(call.client, outcome);
+    }
     let mut args: Vec<&[u8]> = call.args.iter().collect();
-    let check = plane.keyspace.options().version_check;
     let portable;
     if attributes(call.spec).contains(Attributes::RESTORES_FUNCTIONS)
         && let Some(payload) = args.get_mut(2)
-        && let Ok(body) = shoal_rdb::dump::strip_footer_with(payload, check)
     {
-        // Rewrite the payload's footer with an older RDB version, so that older replicas accept
-        // it. Libraries are encoded identically in all RDB versions.
-        portable = shoal_rdb::dump::append_footer(body.to_vec(), PROPAGATED_RDB_VERSION);
+        portable = portable_payload(plane, payload);
         *payload = &portable;
     }
     let mut host = LoadHost::new(&mut plane.outbox, replayed);
     let libraries = &mut plane.dataset.functions.libraries;
     let changed = apply(libraries, Args::from_slices(&args), &mut host);
     if changed.is_ok() && !replayed {
-        plane.persistence.dirty += 1;
-        Propagator::of(plane).command(0, &args);
-        if !plane.replication.stream.is_open() {
-            note_offset(
-                &mut plane.clients,
-                call.client,
-                &plane.replication.primary,
-                &plane.persistence.aof,
-            );
-        }
+        propagate(plane, call.client, &args);
     }
     let mut reply = plane.clients.reply(call.client);
     match changed {
@@ -64,6 +56,94 @@ pub(crate) fn change(
         Err(text) => reply.error_bytes(&text),
     }
     Flow::Next
+}
+
+/// Rewrites the footer of a valid payload with an older RDB version, so that older replicas accept
+/// it. Libraries are encoded identically in all RDB versions.
+fn portable_payload(plane: &DataPlane, payload: &[u8]) -> Vec<u8> {
+    match shoal_rdb::dump::strip_footer_with(payload, plane.keyspace.options().version_check) {
+        Ok(body) => shoal_rdb::dump::append_footer(body.to_vec(), PROPAGATED_RDB_VERSION),
+        Err(_) => payload.to_vec(),
+    }
+}
+
+fn propagate(plane: &mut DataPlane, client: ClientId, args: &[&[u8]]) {
+    plane.persistence.dirty += 1;
+    Propagator::of(plane).command(0, args);
+    if !plane.replication.stream.is_open() {
+        note_offset(
+            &mut plane.clients,
+            client,
+            &plane.replication.primary,
+            &plane.persistence.aof,
+        );
+    }
+}
+
+/// Executes `edit` on the libraries of a document instead of the node's own. `args` are the
+/// arguments after the subcommand.
+pub(crate) fn change_copy(
+    plane: &mut DataPlane,
+    edit: LibraryEdit,
+    args: &[&[u8]],
+    sources: &mut document::Libraries,
+) -> Changed {
+    let mut libraries = compile_shared(plane, sources)?;
+    let mut args = [&[b"FUNCTION".as_slice(), b""], args].concat();
+    let portable;
+    let apply = match edit {
+        LibraryEdit::Load => load,
+        LibraryEdit::Restore => {
+            if let Some(payload) = args.get_mut(2) {
+                portable = portable_payload(plane, payload);
+                *payload = &portable;
+            }
+            restore
+        }
+    };
+    let mut host = LoadHost::new(&mut plane.outbox, false);
+    let name = apply(&mut libraries, Args::from_slices(&args), &mut host)?;
+    *sources = sources_by_name(&libraries);
+    Ok(name)
+}
+
+/// Replaces all libraries with those of a document, and propagates that as one `FUNCTION RESTORE`.
+pub(crate) fn replace_all(
+    plane: &mut DataPlane,
+    client: ClientId,
+    sources: &document::Libraries,
+) -> Result<(), String> {
+    plane.dataset.functions.libraries = compile_shared(plane, sources)?;
+    let sources = sources.values().map(Vec::as_slice);
+    let payload = dump_functions::write(PROPAGATED_RDB_VERSION, true, sources);
+    let name = plane.env.names.new_name_of(b"FUNCTION");
+    let name = name.as_deref().unwrap_or(b"FUNCTION");
+    propagate(plane, client, &[name, b"RESTORE", &payload, b"FLUSH"]);
+    Ok(())
+}
+
+/// Compiles the libraries of a document beside the node's own.
+fn compile_shared(
+    plane: &mut DataPlane,
+    sources: &document::Libraries,
+) -> Result<Libraries, String> {
+    let mut libraries = plane.dataset.functions.libraries.empty_with_same_state();
+    for (name, source) in sources {
+        let loaded = libraries.load(&mut LoadHost::new(&mut plane.outbox, true), source, false);
+        loaded.map_err(|error| {
+            format!(
+                "ERR The shared library '{}' does not load on this node. Remove it with FUNCTION \
+                 DELETE: {error}",
+                name.escape_ascii()
+            )
+        })?;
+    }
+    Ok(libraries)
+}
+
+pub(crate) fn sources_by_name(libraries: &Libraries) -> document::Libraries {
+    let entry = |library: &Library| (library.name.clone(), library.source.clone());
+    libraries.iter().map(entry).collect()
 }
 
 /// Handles `FUNCTION DELETE library`.

@@ -1,0 +1,181 @@
+//! The requests with which a manager exports, edits and applies the document of shared settings.
+
+use shoal_acl::Policy;
+use shoal_config::{Config, Update};
+use shoal_resp::{ReplyWriter, Version};
+use shoal_settings::document::{
+    Document, EditError, EditHost, EditReply, Libraries, LibraryEdit, Remarks,
+};
+
+use super::config::answer_set;
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::{
+    Call, DataEvent, Flow, LogLevel, NotApplied, Outcome, Reply, SYNTAX, driver_option_names,
+};
+use crate::data_plane::clients::Blocked;
+use crate::data_plane::clients::management::NOT_MANAGED;
+use crate::data_plane::execution::scripts::functions;
+use crate::data_plane::workflows::options_changed;
+use crate::messages::Ticket;
+
+const LOADING: &str = "LOADING Redis is loading the dataset in memory";
+
+/// `CLUSTER MANAGER EXPORT`.
+pub(super) fn export(plane: &mut DataPlane, _: &Call<'_>) -> Outcome {
+    if plane.is_loading() {
+        return Err(LOADING.into());
+    }
+    let libraries = functions::sources_by_name(&plane.dataset.functions.libraries);
+    let document = Document::export(plane.registry.access.users(), &plane.env.config, libraries);
+    Ok(Reply::Bulk(document.map_err(|it| it.to_string())?.encode()))
+}
+
+/// `CLUSTER MANAGER EDIT document name [arg...]`.
+pub(super) fn edit(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
+    let args = Vec::from_iter(call.args.iter().skip(5));
+    match document_of(call)?.edit(&call.arg_lossy(4), &args, &mut Host(plane)) {
+        Ok((edited, reply)) => Ok(Reply::Bulks(vec![edited.encode(), reply.encode()])),
+        Err(error) => {
+            plane
+                .clients
+                .reply(call.client)
+                .error_bytes(error.as_bytes());
+            Flow::Next.into()
+        }
+    }
+}
+
+/// `CLUSTER MANAGER APPLY document`: replaces the users, and sets the shared options.
+pub(super) fn apply(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
+    if !plane.env.pending_options.is_empty() {
+        // The driver may still refuse an earlier change, whose rollback would undo this one.
+        return Flow::Hold.into();
+    }
+    let (document, mut remarks) = (document_of(call)?, Remarks::default());
+    let management = plane.clients.management.as_mut().ok_or(NOT_MANAGED)?;
+    let changes = document.apply_options(&mut plane.env.config, &mut remarks);
+    management.settings.options = Some(changes.shared);
+    let access = &mut plane.registry.access;
+    let users = document.users(access.users().policy(), &mut remarks);
+    access.replace_users(users, call.client, &mut plane.clients, &mut plane.outbox);
+    for warning in remarks.warnings {
+        let warning = plane.outbox.redaction.text(warning);
+        plane.outbox.log(LogLevel::Warning, warning);
+    }
+    options_changed(plane, &changes.updates);
+    let ticket = plane.outbox.new_ticket();
+    plane.clients.block(call.client, Blocked::Driver(ticket));
+    continue_apply(plane, ticket, changes.updates, remarks.failures);
+    Flow::Stop.into()
+}
+
+/// Passes `changes` to the driver, or replies to `APPLY` if none of them concerns the driver.
+fn continue_apply(
+    plane: &mut DataPlane,
+    ticket: Ticket,
+    changes: Vec<Update>,
+    failures: Vec<String>,
+) {
+    let names = driver_option_names(&changes);
+    match &mut plane.clients.management {
+        Some(management) if !names.is_empty() => {
+            management.settings.applying = Some((ticket, failures));
+            plane.env.pending_options.insert(ticket, changes);
+            plane
+                .outbox
+                .push(DataEvent::OptionsChanged { ticket, names });
+        }
+        _ => answer_apply(plane, ticket, &changes, &failures),
+    }
+}
+
+/// Handles the driver's result for the options of `APPLY`. Unlike `CONFIG SET`, reverts only the
+/// option that has failed, and passes the others to the driver again.
+pub(crate) fn options_applied(
+    plane: &mut DataPlane,
+    ticket: Ticket,
+    changes: Vec<Update>,
+    mut failures: Vec<String>,
+    result: Result<(), NotApplied>,
+) {
+    let Err(NotApplied { option, reason }) = result else {
+        return answer_apply(plane, ticket, &changes, &failures);
+    };
+    failures.push(format!("option '{option}' ({reason})"));
+    // If the driver names an option that has not changed, a retry would fail in the same way.
+    let mut suspects = driver_option_names(&changes);
+    if suspects.contains(&option) {
+        suspects = vec![option];
+    }
+    let is_suspect = |it: &Update| suspects.contains(&it.id.definition().name);
+    let (failed, others): (Vec<_>, _) = changes.into_iter().partition(is_suspect);
+    plane.env.config.revert(failed.clone());
+    options_changed(plane, &failed);
+    continue_apply(plane, ticket, others, failures);
+}
+
+fn answer_apply(plane: &mut DataPlane, ticket: Ticket, changes: &[Update], failures: &[String]) {
+    let mut reply = Vec::new();
+    let mut writer = ReplyWriter::new(&mut reply, Version::Resp2);
+    if failures.is_empty() {
+        writer.ok();
+    } else {
+        let failures = failures.join(", ");
+        writer.error(&format!(
+            "PARTIAL This node has applied all shared settings but {failures}"
+        ));
+    }
+    answer_set(
+        ticket,
+        reply,
+        changes,
+        &plane.env.settings,
+        &mut plane.outbox,
+    );
+}
+
+/// `CLUSTER MANAGER APPLY-LIBRARIES document`: replaces the libraries of a primary.
+pub(super) fn apply_libraries(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
+    let document = document_of(call)?;
+    if plane.is_replica() {
+        return Err("READONLY A replica receives the shared libraries from its primary".into());
+    }
+    if plane.is_loading() {
+        return Err(LOADING.into());
+    }
+    if plane.persistence.lost_data.is_lost() {
+        // A write would begin a history that the replicas, which may have newer data, do not share.
+        return Err("TRYAGAIN This primary is waiting for the offsets of its replicas".into());
+    }
+    if !plane.dataset.functions.are(document.libraries()) {
+        functions::replace_all(plane, call.client, document.libraries())?;
+    }
+    Ok(Reply::Ok)
+}
+
+fn document_of(call: &Call<'_>) -> Result<Document, String> {
+    Document::decode(call.arg(3).ok_or(SYNTAX)?).map_err(|error| format!("ERR {error}"))
+}
+
+/// This node as the place where an edit is executed.
+struct Host<'a>(&'a mut DataPlane);
+
+impl EditHost for Host<'_> {
+    fn config(&self) -> &Config {
+        &self.0.env.config
+    }
+
+    fn policy(&self) -> Policy {
+        self.0.registry.access.users().policy()
+    }
+
+    fn compile(
+        &mut self,
+        edit: LibraryEdit,
+        args: &[&[u8]],
+        libraries: &mut Libraries,
+    ) -> Result<EditReply, EditError> {
+        let name = functions::change_copy(self.0, edit, args, libraries).map_err(EditError::new)?;
+        Ok(name.map_or(EditReply::Ok, EditReply::Name))
+    }
+}
