@@ -24,7 +24,8 @@ pub struct NodeLogin(Vec<u8>);
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub enum NodeClaim<'a> {
-    /// The password of [`NodeLogin::USER`] at this address, or at any address for `None`.
+    /// The password of [`NodeLogin::USER`] at this address. `None` stands for any address, and is
+    /// meant for Unix sockets and forwarded ports. Nodes never send that password.
     Password(Option<IpAddr>),
     /// Asks the node at an address to identify itself, with a nonce.
     Challenge(IpAddr, &'a [u8]),

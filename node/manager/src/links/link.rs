@@ -1,33 +1,29 @@
-//! One connection: its login, and its calls.
-//!
-//! A peer gets no password and no command before it has answered `CLUSTER IDENTIFY` with a proof of
-//! the secret. The proof covers the peer's IP address, so a server at a stale address cannot obtain
-//! one by relaying the challenge to a member.
+//! One connection: its login, and its calls. A peer gets no command before the login has ended.
 
 use core::net::IpAddr;
 use std::collections::VecDeque;
 
 use bytes::BytesMut;
-use shoal_acl::{NodeClaim, NodeLogin};
+use shoal_acl::{HandshakeStep, NodeHandshake, NodeLogin};
 use shoal_config::{Config, options};
 use shoal_core::LinkInput;
-use shoal_resp::{Decoder, Frame, Limits, write_command};
+use shoal_resp::{Decoder, Frame, Limits};
 use shoal_slots::{Instant, NodeId};
 
 use super::{Call, CallError, Channel, IDLE_TIMEOUT, Replies, Target};
 use crate::output::{Id, Outbox, Output};
 use crate::service::Input;
 
-/// The maximum size of one reply before the login, and after it.
-const REPLY_LEN_MAX: [usize; 2] = [4096, 64 << 20];
-/// The maximum number of characters that an error quotes from a stranger's reply.
-const QUOTE_LEN_MAX: usize = 200;
+/// The maximum size of one reply, in bytes.
+const REPLY_LEN_MAX: usize = 64 << 20;
+/// The beginnings of the errors during a login that do not show the server to be a stranger.
+const TEMPORARY_ERRORS: [&str; 3] = ["LOADING", "BUSY", "ERR max number of clients"];
 
 pub(super) struct Link {
     pub(super) id: Id,
     pub(super) channel: Channel,
     state: State,
-    nonce: [u8; 8],
+    nonce: u64,
     node: Option<NodeId>,
     /// The commands that wait for the login.
     unsent: Vec<u8>,
@@ -42,8 +38,7 @@ pub(super) struct Link {
 
 enum State {
     Connecting,
-    Identifying(IpAddr, NodeLogin),
-    LoggingIn,
+    LoggingIn(Box<NodeHandshake>),
     Ready,
 }
 
@@ -57,12 +52,12 @@ struct Pending {
 impl Link {
     pub(super) fn new(id: Id, channel: Channel, nonce: u64) -> Self {
         let mut limits = Limits::default();
-        limits.bulk_len_max = REPLY_LEN_MAX[1] as u64;
+        limits.bulk_len_max = REPLY_LEN_MAX as u64;
         Self {
             id,
             channel,
             state: State::Connecting,
-            nonce: nonce.to_be_bytes(),
+            nonce,
             node: None,
             unsent: Vec::new(),
             calls: VecDeque::new(),
@@ -113,7 +108,7 @@ impl Link {
         self.last_active = now;
         match (input, self.channel.target) {
             (LinkInput::Connected, Target::Local) => self.open(outbox),
-            (LinkInput::Connected, Target::Peer(peer)) => self.identify(config, peer.ip(), outbox),
+            (LinkInput::Connected, Target::Peer(peer)) => self.log_in(config, peer.ip(), outbox),
             (LinkInput::Written(_), _) => {}
             (LinkInput::Closed, _) => {
                 return Err(CallError::Unreachable(match self.state {
@@ -121,78 +116,46 @@ impl Link {
                     _ => "the connection was closed".into(),
                 }));
             }
-            (LinkInput::Bytes(bytes), _) => {
-                self.input.extend_from_slice(bytes);
-                self.partial_len += bytes.len();
-                while let Some(frame) = self.next_frame()? {
-                    self.handle_frame(frame, outbox, inputs)?;
+            (LinkInput::Bytes(bytes), _) => match &mut self.state {
+                State::Connecting => {}
+                State::LoggingIn(handshake) => {
+                    let step = handshake.handle_bytes(bytes);
+                    self.node = handshake.node();
+                    self.continue_login(step, outbox)?;
                 }
-            }
+                State::Ready => self.read(bytes, inputs).map_err(CallError::Unreachable)?,
+            },
         }
         Ok(())
     }
 
-    fn next_frame(&mut self) -> Result<Option<Frame>, CallError> {
-        let max = REPLY_LEN_MAX[usize::from(matches!(self.state, State::Ready))];
-        match self.decoder.decode(&mut self.input) {
-            Ok(None) if self.partial_len > max => Err(self.failure("a reply is too long".into())),
-            Ok(None) => Ok(None),
-            Ok(frame) => {
-                self.partial_len = self.input.len();
-                Ok(frame)
-            }
-            Err(error) => Err(self.failure(format!("a reply is invalid: {error}"))),
-        }
-    }
-
-    fn handle_frame(
-        &mut self,
-        frame: Frame,
-        outbox: &mut Outbox,
-        inputs: &mut VecDeque<Input>,
-    ) -> Result<(), CallError> {
-        match (&self.state, frame.as_error()) {
-            (State::Ready, _) => {
-                let Some(call) = self.calls.front_mut() else {
-                    return Err(self.failure("a reply is unexpected".into()));
-                };
-                call.frames.push(frame);
-                if let Some(call) = self.calls.pop_front_if(|it| it.frames.len() >= it.count) {
-                    let (node, frames) = (self.node, call.frames);
-                    inputs.push_back(Input::Response(call.id, Ok(Replies { node, frames })));
-                }
-            }
-            (_, Some(text)) => return Err(refusal(text)),
-            (State::Identifying(ip, login), None) => {
-                let node = verified_id(&frame, login, *ip, &self.nonce);
-                let no_proof = || self.failure("the server has not proved the secret".into());
-                self.node = Some(node.ok_or_else(no_proof)?);
-                let password = login.sign(NodeClaim::Password(Some(*ip)));
-                let user = NodeLogin::USER.as_bytes();
-                self.send(&[b"AUTH", user, password.as_bytes()], outbox);
-                self.state = State::LoggingIn;
-            }
-            (State::LoggingIn | State::Connecting, None) => self.open(outbox),
-        }
-        Ok(())
-    }
-
-    fn identify(&mut self, config: &Config, ip: IpAddr, outbox: &mut Outbox) {
+    fn log_in(&mut self, config: &Config, ip: IpAddr, outbox: &mut Outbox) {
         let secret = config.read(options::CLUSTER_AUTH_SECRET);
         let login = NodeLogin::new(&secret.unwrap_or_default());
-        let signature = login.sign(NodeClaim::Challenge(ip, &self.nonce));
-        let (name, address) = (config.cluster_name().unwrap_or_default(), ip.to_string());
-        let [name, address, signature] = [&name, &address, &signature].map(String::as_bytes);
-        let command = [
-            b"CLUSTER",
-            &b"IDENTIFY"[..],
-            name,
-            address,
-            &self.nonce,
-            signature,
-        ];
-        self.send(&command, outbox);
-        self.state = State::Identifying(ip, login);
+        let name = config.cluster_name().unwrap_or_default();
+        let handshake = NodeHandshake::new(login, &name, ip, self.nonce);
+        outbox.push(Output::Write(self.id, handshake.challenge().into()));
+        self.state = State::LoggingIn(Box::new(handshake));
+    }
+
+    fn continue_login(
+        &mut self,
+        step: HandshakeStep,
+        outbox: &mut Outbox,
+    ) -> Result<(), CallError> {
+        let is_temporary = |text: &str| TEMPORARY_ERRORS.iter().any(|it| text.starts_with(it));
+        match step {
+            HandshakeStep::Read => {}
+            HandshakeStep::Write(bytes) => outbox.push(Output::Write(self.id, bytes.into())),
+            HandshakeStep::LoggedIn => self.open(outbox),
+            HandshakeStep::Refused(text) if is_temporary(&text) => {
+                return Err(CallError::Unreachable(text));
+            }
+            HandshakeStep::Refused(text) | HandshakeStep::Invalid(text) => {
+                return Err(CallError::Refused(text));
+            }
+        }
+        Ok(())
     }
 
     fn open(&mut self, outbox: &mut Outbox) {
@@ -201,44 +164,23 @@ impl Link {
         outbox.push(Output::Write(self.id, bytes.into()));
     }
 
-    fn send(&self, command: &[&[u8]], outbox: &mut Outbox) {
-        let mut bytes = Vec::new();
-        write_command(&mut bytes, command);
-        outbox.push(Output::Write(self.id, bytes.into()));
-    }
-
-    const fn failure(&self, reason: String) -> CallError {
-        match self.state {
-            State::Ready => CallError::Unreachable(reason),
-            _ => CallError::Refused(reason),
+    /// Passes the complete replies to their calls.
+    fn read(&mut self, bytes: &[u8], inputs: &mut VecDeque<Input>) -> Result<(), String> {
+        self.input.extend_from_slice(bytes);
+        self.partial_len += bytes.len();
+        let invalid = |error| format!("a reply is invalid: {error}");
+        while let Some(frame) = self.decoder.decode(&mut self.input).map_err(invalid)? {
+            self.partial_len = self.input.len();
+            let call = self.calls.front_mut().ok_or("a reply is unexpected")?;
+            call.frames.push(frame);
+            if let Some(call) = self.calls.pop_front_if(|it| it.frames.len() >= it.count) {
+                let (node, frames) = (self.node, call.frames);
+                inputs.push_back(Input::Response(call.id, Ok(Replies { node, frames })));
+            }
         }
-    }
-}
-
-/// Returns the node ID in a reply to `CLUSTER IDENTIFY`, if its proof is valid.
-fn verified_id(reply: &Frame, login: &NodeLogin, ip: IpAddr, nonce: &[u8]) -> Option<NodeId> {
-    let [id, proof] = reply.as_items()? else {
-        return None;
-    };
-    let (id, proof) = (id.as_bytes()?, proof.as_bytes()?);
-    let is_valid = login.verify(NodeClaim::Identity(ip, nonce, id), proof);
-    NodeId::parse(id).ok().filter(|_| is_valid)
-}
-
-/// Classifies an error reply during the login.
-fn refusal(text: &[u8]) -> CallError {
-    let is_temporary = [&b"LOADING"[..], b"BUSY", b"ERR max number of clients"];
-    let quoted = text.iter().take(QUOTE_LEN_MAX);
-    let printable = |byte: &u8| {
-        if matches!(byte, b' '..=b'~') {
-            char::from(*byte)
-        } else {
-            '?'
+        if self.partial_len > REPLY_LEN_MAX {
+            return Err("a reply is too long".into());
         }
-    };
-    let quoted = quoted.map(printable).collect();
-    match is_temporary.iter().any(|code| text.starts_with(code)) {
-        true => CallError::Unreachable(quoted),
-        false => CallError::Refused(quoted),
+        Ok(())
     }
 }
