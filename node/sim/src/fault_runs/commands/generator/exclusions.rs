@@ -12,6 +12,9 @@ pub(crate) fn exclusion(name: &str) -> Option<&'static str> {
         | ("migrate", _) => "a step of an operator's procedure, which needs the cluster's topology",
         ("psync" | "sync" | "replconf" | "trimslots", _)
         | ("cluster", "syncslots" | "slotimport") => "part of a protocol between nodes",
+        ("cluster", "autopilot" | "config-unset" | "identify" | "lock" | "manager") => {
+            "needs cluster-managed"
+        }
         ("replicaof" | "slaveof" | "failover" | "swapdb", _) => "refused in cluster mode",
         ("module", "load" | "loadex" | "unload") => "modules are not supported",
         ("config", "rewrite") | ("acl", "load" | "save") => "a simulated node has no such file",
