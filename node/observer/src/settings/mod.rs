@@ -166,8 +166,11 @@ impl Settings {
     }
 
     /// Returns whether `primary` would accept this node's `masteruser` and `masterauth`, or `None`
-    /// if that is unknown.
+    /// if that is unknown. Two managed nodes need neither.
     pub(crate) fn can_log_in_to(&self, primary: &Self) -> Option<bool> {
+        if [self, primary].map(|node| node.get("cluster-managed")) == [Some("yes"); 2] {
+            return Some(true);
+        }
         let (name, users) = (self.get("masteruser")?, primary.users.as_ref()?);
         let login = |name| {
             let login = users.get(name).map(|user| &user.login);

@@ -39,7 +39,7 @@ impl DataPlane {
     pub fn handle_link(&mut self, now: Now, link: DataLinkId, input: LinkInput<'_>) {
         run_call(self, now, |plane| {
             let migrations = &mut plane.resharding.slot_migrations;
-            if !migrations.handle_link(now, link, input) {
+            if !migrations.handle_link(link, input, &mut plane.outbox) {
                 plane
                     .resharding
                     .key_migrations

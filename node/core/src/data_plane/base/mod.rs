@@ -10,6 +10,7 @@ mod env;
 mod event;
 mod followup;
 mod lines;
+mod member_login;
 mod names;
 mod notifications;
 mod outbox;
@@ -36,6 +37,7 @@ pub use event::{
 };
 pub(crate) use followup::{Followup, LoadedPart, ReloadOptions, Target};
 pub(crate) use lines::{Lines, lines};
+pub(crate) use member_login::MemberLogin;
 pub(crate) use names::Names;
 pub(crate) use notifications::Notifications;
 pub(crate) use outbox::Outbox;

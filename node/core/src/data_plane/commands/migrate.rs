@@ -6,7 +6,7 @@ use shoal_migration::{Message, Plan};
 use shoal_slots::{ClusterView, Slot};
 
 use crate::data_plane::DataPlane;
-use crate::data_plane::base::{Call, Flow, Outbox, Outcome, Reply};
+use crate::data_plane::base::{Call, Flow, MemberLogin, Outbox, Outcome, Reply};
 use crate::data_plane::clients::{Blocked, Clients, Flags};
 use crate::data_plane::replication::sync::{NOT_PROMOTED, SyncReplication};
 use crate::data_plane::resharding::Resharding;
@@ -58,6 +58,16 @@ pub(crate) fn migrate(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
             && !request.copy
             && !has_user,
     };
+    let (host, env) = (
+        String::from_utf8_lossy(&request.target.host),
+        &mut plane.env,
+    );
+    let port = request
+        .target
+        .port()
+        .filter(|_| request.credentials.is_none());
+    let member =
+        port.and_then(|port| MemberLogin::at((&host, port), &env.config, &env.view, &mut env.rng));
     let ticket = plane.outbox.new_ticket();
     plane.clients.block(call.client, Blocked::Migrate(ticket));
     let spec = KeyMigrationSpec {
@@ -69,7 +79,7 @@ pub(crate) fn migrate(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         restore,
     };
     let migrations = &mut plane.resharding.key_migrations;
-    migrations.send_keys(spec, &mut plane.outbox);
+    migrations.send_keys(spec, member, &mut plane.outbox);
     advance_key_migrations(plane);
     Flow::Stop
 }
@@ -113,7 +123,9 @@ pub(crate) fn migrateslots(cx: SlotMigrationContext<'_>, call: &Call<'_>) -> Out
         user: cx.config.masteruser(),
         password,
     });
-    for request in requests {
+    for mut request in requests {
+        let address = (request.host.as_str(), request.port);
+        request.member = MemberLogin::at(address, cx.config, cx.view, cx.rng);
         cx.resharding.slot_migrations.begin_export(
             call.now,
             request,

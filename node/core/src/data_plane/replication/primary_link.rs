@@ -7,14 +7,15 @@ use core::time::Duration;
 use std::sync::Arc;
 
 use bytes::BytesMut;
-use shoal_acl::{Policy, User};
+use shoal_acl::{HandshakeStep, NodeHandshake, Policy, User};
 use shoal_replication::{
-    DisconnectReason, History, LinkState, Received, Replica, ReplicaConfig, ReplicaEvent,
+    Credentials, DisconnectReason, History, LinkState, Received, Replica, ReplicaConfig,
+    ReplicaEvent,
 };
 use shoal_slots::{Instant, NodeId, Now, ReplOffset};
 
 use crate::data_plane::base::{
-    ClientId, DataEvent, LogLevel, Outbox, PeerInfo, PrimaryLinkInput, Redaction,
+    ClientId, DataEvent, LogLevel, MemberLogin, Outbox, PeerInfo, PrimaryLinkInput, Redaction,
 };
 use crate::data_plane::clients::Session;
 use crate::data_plane::persistence::loading::IncomingSnapshot;
@@ -56,6 +57,19 @@ pub(crate) struct PrimaryLink {
     pub(crate) has_skipped_keys: bool,
     /// The reason why the link is down, if known.
     pub(crate) failure: Option<String>,
+    login: Login,
+    /// `masteruser` and `masterauth`, which `link` gets unless it is logged in as a node.
+    credentials: Option<Credentials>,
+}
+
+/// The state of the connection's login as `shoal-node`.
+#[derive(Debug)]
+enum Login {
+    /// This node is not managed, or the primary has refused the login.
+    None,
+    /// The output of the replication handshake waits for this one.
+    Pending(Box<NodeHandshake>),
+    Done,
 }
 
 impl PrimaryLink {
@@ -70,6 +84,8 @@ impl PrimaryLink {
             node: None,
             host: host.to_owned(),
             port,
+            login: Login::None,
+            credentials: config.credentials.clone(),
             link: Replica::new(config, history, now),
             incoming: None,
             awaited: None,
@@ -94,6 +110,9 @@ impl PrimaryLink {
             PrimaryLinkInput::Connected => {
                 self.sync_times = Some((now, now));
                 self.link.handle_connected(now);
+                if let Login::Pending(handshake) = &self.login {
+                    outbox.push(DataEvent::PrimaryLinkWrite(handshake.challenge().into()));
+                }
             }
             PrimaryLinkInput::Closed => {
                 if self.is_up() {
@@ -107,10 +126,45 @@ impl PrimaryLink {
                 self.failure.get_or_insert_with(|| why.to_owned());
                 self.link.handle_closed(now);
             }
-            PrimaryLinkInput::Bytes(bytes) => {
-                self.link.handle_bytes(now, &mut BytesMut::from(bytes));
+            PrimaryLinkInput::Bytes(bytes) => match &mut self.login {
+                Login::Pending(handshake) => {
+                    let step = handshake.handle_bytes(bytes);
+                    self.continue_login(step, outbox);
+                }
+                _ => self.link.handle_bytes(now, &mut BytesMut::from(bytes)),
+            },
+        }
+    }
+
+    fn continue_login(&mut self, step: HandshakeStep, outbox: &mut Outbox) {
+        match step {
+            HandshakeStep::Read => {}
+            HandshakeStep::Write(bytes) => outbox.push(DataEvent::PrimaryLinkWrite(bytes.into())),
+            HandshakeStep::LoggedIn => self.set_login(Login::Done),
+            HandshakeStep::Refused(reason) => {
+                let reason = outbox.redaction.error(reason);
+                let text = format!("Connecting to MASTER without the node login: {reason}");
+                outbox.log(LogLevel::Notice, text);
+                self.set_login(Login::None);
+            }
+            HandshakeStep::Invalid(reason) => {
+                let text = format!("Bad protocol from MASTER: {reason}");
+                outbox.log(LogLevel::Warning, &text);
+                self.failure = Some(text);
+                outbox.push(DataEvent::ClosePrimaryLink);
+                self.link.handle_closed(outbox.now);
             }
         }
+    }
+
+    fn set_login(&mut self, login: Login) {
+        self.login = login;
+        self.update_credentials();
+    }
+
+    fn update_credentials(&mut self) {
+        let is_needed = !matches!(self.login, Login::Done);
+        self.link.config_mut().credentials = self.credentials.clone().filter(|_| is_needed);
     }
 
     /// Returns the next event of the protocol state machine.
@@ -123,7 +177,9 @@ impl PrimaryLink {
     /// If the handshake could not verify the primary's node ID, also asks the control plane to
     /// verify that ID over the cluster bus.
     pub(crate) fn send(&mut self, outbox: &mut Outbox) {
-        while let Some(bytes) = self.link.poll_transmit() {
+        while !matches!(self.login, Login::Pending(_))
+            && let Some(bytes) = self.link.poll_transmit()
+        {
             outbox.push(DataEvent::PrimaryLinkWrite(bytes));
         }
         if let Some(primary) = self.link.unconfirmed_primary()
@@ -143,13 +199,21 @@ impl PrimaryLink {
     }
 
     /// Asks the I/O driver to connect to the primary. In a cluster, `expected` is the node ID that
-    /// the server at that address must have.
-    pub(crate) fn connect(&mut self, expected: Option<NodeId>, outbox: &mut Outbox) {
+    /// the server at that address must have. With a `member`, the link logs in as a node.
+    pub(crate) fn connect(
+        &mut self,
+        expected: Option<NodeId>,
+        member: Option<MemberLogin>,
+        outbox: &mut Outbox,
+    ) {
+        let host = member.as_ref().map(|member| member.ip.to_string());
+        let pending = member.map(|mut member| Login::Pending(Box::new(member.begin())));
+        self.set_login(pending.unwrap_or(Login::None));
         self.link.announce_coordinated_failover();
         self.link.expect_primary(expected);
         self.confirmation = None;
         self.paused = false;
-        let (host, port) = (self.host.clone(), self.port);
+        let (host, port) = (host.unwrap_or_else(|| self.host.clone()), self.port);
         let text = format!("Connecting to MASTER {host}:{port}");
         outbox.log(LogLevel::Notice, text);
         outbox.push(DataEvent::ConnectPrimary { host, port });
@@ -331,7 +395,9 @@ impl PrimaryLink {
     }
 
     pub(crate) fn set_config(&mut self, config: ReplicaConfig) {
+        self.credentials.clone_from(&config.credentials);
         *self.link.config_mut() = config;
+        self.update_credentials();
     }
 
     /// Returns whether more input can be accepted.

@@ -2,6 +2,7 @@
 //! slots, and `CLUSTER SETSLOT` changes the state of a slot.
 
 pub(crate) mod key_migration;
+pub(crate) mod link_login;
 pub(crate) mod slot_changes;
 pub(crate) mod slot_migration;
 

@@ -8,7 +8,7 @@ use shoal_slots::{ReplId, ReplOffset, Slot};
 use super::follow_up;
 use super::role::{complete_failover, mark_diverged};
 use crate::data_plane::DataPlane;
-use crate::data_plane::base::{DataEvent, LogLevel, PrimaryLinkInput};
+use crate::data_plane::base::{DataEvent, LogLevel, MemberLogin, PrimaryLinkInput};
 use crate::data_plane::execution::{apply_replicated, serve_ready};
 use crate::data_plane::persistence::snapshots::CowLimiter;
 use crate::data_plane::replication::StatusReporter;
@@ -25,7 +25,9 @@ impl ReplicaEventHandler for DataPlane {
             let expected = self.env.view.my_primary().map(|primary| primary.id);
             let declines = crate::sentinel::declines_failover(&self.env.config);
             upstream.link.announce_no_failover(declines);
-            upstream.connect(expected, &mut self.outbox);
+            let (address, env) = ((upstream.host.as_str(), upstream.port), &mut self.env);
+            let member = MemberLogin::at(address, &env.config, &env.view, &mut env.rng);
+            upstream.connect(expected, member, &mut self.outbox);
         }
     }
 

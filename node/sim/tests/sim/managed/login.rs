@@ -1,8 +1,67 @@
 //! The login of nodes as `shoal-node`.
 
-use shoal_acl::{NodeClaim, NodeLogin};
+use core::time::Duration;
 
-use super::{SECRET, cluster, field, text, text_on};
+use shoal_acl::{NodeClaim, NodeLogin};
+use shoal_sim::{Connection, HostId, Loss, World};
+use shoal_slots::Slot;
+
+use super::{SECRET, cluster, field, options, text, text_on};
+
+const LIMIT: Duration = Duration::from_secs(60);
+/// Only `shoal-node` may replicate or import keys.
+const RESTRICTED: &str = "user default on nopass ~* &* +@all -psync -sync -restore-asking \
+                          -cluster|syncslots\n";
+
+/// Opens a connection that is logged in as a node.
+fn log_in(world: &mut World, host: HostId, secret: &str) -> Connection {
+    let password = NodeLogin::new(secret.as_bytes()).sign(NodeClaim::Password(None));
+    let connection = world.connect(host).unwrap();
+    let reply = text_on(world, connection, &["AUTH", "shoal-node", &password]);
+    assert_eq!(reply, "OK");
+    connection
+}
+
+/// Returns the owner of the key `k`, which it sets, and another primary.
+fn source_and_target(world: &mut World) -> (HostId, HostId) {
+    let (source, target) = (world.owner_of(b"k").unwrap(), world.owner_of(b"a").unwrap());
+    assert_ne!(source, target);
+    assert_eq!(text(world, source, &["SET", "k", "v"]), "OK");
+    (source, target)
+}
+
+/// Returns the user of each replica's connection.
+fn replica_users(world: &mut World, connection: Connection) -> Vec<String> {
+    let list = text_on(world, connection, &["CLIENT", "LIST", "TYPE", "replica"]);
+    let users = list.split(' ').filter_map(|it| it.strip_prefix("user="));
+    users.map(Into::into).collect()
+}
+
+fn restart(world: &mut World, host: HostId) {
+    world.crash(host, Loss::Nothing);
+    world.restart(host).unwrap();
+    world.run_for(Duration::from_secs(5)).unwrap();
+    world.run_until(LIMIT, World::is_fully_healthy).unwrap();
+}
+
+fn migrate_slot_of_k(world: &mut World, source: HostId, target: HostId) {
+    let slot = Slot::of_key(b"k").to_string();
+    let id = world.id_of(target).unwrap().to_string();
+    let command = [
+        "CLUSTER",
+        "MIGRATESLOTS",
+        "SLOTSRANGE",
+        &slot,
+        &slot,
+        "NODE",
+        &id,
+    ];
+    assert_eq!(text(world, source, &command), "OK");
+    let has_moved = |world: &World| world.owner_of(b"k") == Some(target);
+    world.run_until(LIMIT, has_moved).unwrap();
+    world.run_for(Duration::from_secs(1)).unwrap();
+    assert_eq!(text(world, target, &["GET", "k"]), "v");
+}
 
 #[test]
 fn node_password_works_only_at_the_address_that_it_names() {
@@ -23,4 +82,68 @@ fn node_password_works_only_at_the_address_that_it_names() {
         text_on(&mut world, connection, &request),
         "-ERR syntax error"
     );
+}
+
+#[test]
+fn replicas_log_in_as_nodes_despite_a_wrong_masterauth() {
+    let mut world = cluster(2, 3, 1, &format!("{RESTRICTED}masterauth wrong\n"));
+    let primary = world.owner_of(b"k").unwrap();
+    let connection = world.connect(primary).unwrap();
+    assert_eq!(replica_users(&mut world, connection), ["shoal-node"; 2]);
+}
+
+#[test]
+fn atomic_slot_migration_logs_in_as_a_node() {
+    let mut world = cluster(3, 3, 3, &format!("{RESTRICTED}masterauth wrong\n"));
+    let (source, target) = source_and_target(&mut world);
+    migrate_slot_of_k(&mut world, source, target);
+}
+
+#[test]
+fn migrate_logs_in_as_a_node_unless_it_has_credentials() {
+    let mut world = cluster(4, 3, 3, RESTRICTED);
+    let (source, target) = source_and_target(&mut world);
+    let hostname = ["CONFIG", "SET", "cluster-announce-hostname", "target"];
+    assert_eq!(text(&mut world, target, &hostname), "OK");
+    world.run_for(Duration::from_secs(3)).unwrap();
+    let slot = Slot::of_key(b"k").to_string();
+    let id = world.id_of(source).unwrap().to_string();
+    let importing = ["CLUSTER", "SETSLOT", &slot, "IMPORTING", &id];
+    assert_eq!(text(&mut world, target, &importing), "OK");
+    let me = world.data(target).unwrap().view().me().clone();
+    let (ip, port) = (target.ip().to_string(), me.port.to_string());
+    let mut migrate = |host: &str, rest: &[&str]| {
+        let command = ["MIGRATE", host, &port, "k", "0", "5000", "COPY", "REPLACE"];
+        text(&mut world, source, &[&command, rest].concat())
+    };
+    assert_eq!(migrate(&ip, &[]), "OK");
+    // The second command reuses the connection.
+    assert_eq!(migrate(&ip, &[]), "OK");
+    assert_eq!(migrate("TARGET", &[]), "OK");
+    let reply = migrate(&ip, &["AUTH2", "default", "any"]);
+    assert!(reply.contains("NOPERM"), "{reply}");
+}
+
+#[test]
+fn cluster_replicates_and_migrates_while_it_becomes_managed_node_by_node() {
+    let with_user = "user copy on >pass ~* &* +@all\nmasteruser copy\nmasterauth pass\n";
+    for lines in [String::new(), format!("{RESTRICTED}{with_user}")] {
+        let mut options = options(4, &lines);
+        options.conf.push_str("cluster-managed no\n");
+        let mut world = World::preconfigured(5, options, 2).unwrap();
+        world.run_until(LIMIT, World::is_fully_healthy).unwrap();
+        for host in world.hosts().into_iter().rev() {
+            world.append_conf(host, "cluster-managed yes\n");
+            restart(&mut world, host);
+            if host == world.hosts()[1] {
+                // Exactly one of the two shards is managed by now.
+                let (source, target) = source_and_target(&mut world);
+                migrate_slot_of_k(&mut world, source, target);
+                migrate_slot_of_k(&mut world, target, source);
+            }
+        }
+        let primary = world.owner_of(b"k").unwrap();
+        let connection = log_in(&mut world, primary, SECRET);
+        assert_eq!(replica_users(&mut world, connection), ["shoal-node"]);
+    }
 }

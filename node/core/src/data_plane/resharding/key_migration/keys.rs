@@ -15,6 +15,7 @@ use shoal_slots::{Instant, UnixMillis};
 use super::sender::{Outcome, Response, Sender};
 use super::{Request, RestoreOptions};
 use crate::data_plane::base::ClientId;
+use crate::data_plane::resharding::link_login::LinkLogin;
 use crate::link::LinkInput;
 use crate::messages::Ticket;
 
@@ -56,6 +57,7 @@ enum Stage {
 #[derive(Debug)]
 pub(super) struct KeyMigration {
     spec: KeyMigrationSpec,
+    pub(super) login: LinkLogin,
     stage: Stage,
     sender: Sender,
     /// The index of the next key to send.
@@ -77,10 +79,11 @@ pub(super) struct KeyMigration {
 }
 
 impl KeyMigration {
-    pub(super) fn new(spec: KeyMigrationSpec, now: Instant) -> Self {
+    pub(super) fn new(spec: KeyMigrationSpec, login: LinkLogin, now: Instant) -> Self {
         let deadline = now + spec.request.timeout;
         Self {
             spec,
+            login,
             stage: Stage::Connecting,
             sender: Sender::default(),
             next: 0,
@@ -286,6 +289,8 @@ impl KeyMigration {
 
     /// Returns whether the connection can be reused, which requires that no reply is pending.
     pub(super) fn is_link_reusable(&self) -> bool {
-        self.link_is_good && self.is_answered()
+        // The next `MIGRATE` must try again to log in.
+        let lacks_login = self.login.succeeded == Some(false) && self.first_error.is_some();
+        self.link_is_good && self.is_answered() && !lacks_login
     }
 }

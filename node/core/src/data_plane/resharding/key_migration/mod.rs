@@ -32,7 +32,8 @@ use shoal_keyspace::command::CommandSpec;
 use shoal_resp::{Args, ReplyWriter, Version};
 use shoal_slots::{Instant, Now, SlotSet};
 
-use crate::data_plane::base::{DataEvent, Followup, Outbox};
+use super::link_login::LinkLogin;
+use crate::data_plane::base::{DataEvent, Followup, MemberLogin, Outbox};
 use crate::link::{DataLinkId, LinkInput};
 use held::HeldKeys;
 use keys::KeyMigration;
@@ -91,8 +92,13 @@ impl KeyMigrations {
         self.keys.values().filter_map(KeyMigration::deadline).min()
     }
 
-    /// Starts a `MIGRATE`.
-    pub(crate) fn send_keys(&mut self, spec: KeyMigrationSpec, outbox: &mut Outbox) {
+    /// Starts a `MIGRATE`. With a `member`, a new connection logs in as a node.
+    pub(crate) fn send_keys(
+        &mut self,
+        spec: KeyMigrationSpec,
+        member: Option<MemberLogin>,
+        outbox: &mut Outbox,
+    ) {
         let now = outbox.now.instant;
         let request = &spec.request;
         if !request.copy {
@@ -101,7 +107,7 @@ impl KeyMigrations {
         let idle = self
             .idle
             .take(&request.target, request.credentials.as_ref());
-        let mut migration = KeyMigration::new(spec, now);
+        let mut migration = KeyMigration::new(spec, LinkLogin::new(member), now);
         match idle {
             Some(idle) => {
                 migration.connected(now, idle.db);
@@ -121,7 +127,8 @@ impl KeyMigrations {
     fn dial(&mut self, mut migration: KeyMigration, outbox: &mut Outbox) {
         let link = self.next_link_id();
         let target = &migration.spec().request.target;
-        let host = String::from_utf8_lossy(&target.host).into_owned();
+        let requested = || String::from_utf8_lossy(&target.host).into_owned();
+        let host = migration.login.host().unwrap_or_else(requested);
         match target.port() {
             Some(port) => outbox.push(DataEvent::LinkConnect { link, host, port }),
             None => migration.fail_io(),
@@ -138,7 +145,8 @@ impl KeyMigrations {
     ) {
         let now = outbox.now;
         if let Some(migration) = self.keys.get_mut(&link) {
-            if migration.handle_link(now.instant, input)
+            if let Some(input) = migration.login.filter(link, input, outbox)
+                && migration.handle_link(now.instant, input)
                 && let Some(migration) = self.keys.remove(&link)
             {
                 self.dial(migration, outbox);

@@ -8,8 +8,10 @@ use shoal_slots::{ClusterState, ClusterView, Instant, NodeId, Now, Role};
 
 use super::ExportRequest;
 use super::status::{Entry, Progress};
+use crate::data_plane::base::Outbox;
 use crate::data_plane::persistence::snapshots::Pace;
 use crate::data_plane::resharding::key_migration::{Credentials, KeyMigrations};
+use crate::data_plane::resharding::link_login::LinkLogin;
 use crate::link::{DataLinkId, LinkInput};
 use crate::messages::Ticket;
 
@@ -31,6 +33,8 @@ pub(super) struct ExportJob {
     pace: Pace,
     pub(super) host: String,
     pub(super) port: u16,
+    login: LinkLogin,
+    /// `masteruser` and `masterauth`, for a connection that is not logged in as a node.
     credentials: Option<Credentials>,
     /// The target's replicas at the start, until [`Self::take_target_failover`] reports one.
     target_replicas: Vec<NodeId>,
@@ -60,6 +64,7 @@ impl ExportJob {
             host: request.host,
             port: request.port,
             target_replicas: request.target_replicas,
+            login: LinkLogin::new(request.member),
             credentials,
             link: None,
             requester: Some((requester, now.instant + ACCEPT_WAIT_MAX)),
@@ -116,10 +121,19 @@ impl ExportJob {
         is_replaced
     }
 
-    pub(super) fn handle_link(&mut self, now: Now, input: LinkInput<'_>) {
+    pub(super) fn handle_link(
+        &mut self,
+        link: DataLinkId,
+        input: LinkInput<'_>,
+        outbox: &mut Outbox,
+    ) {
+        let (now, Some(input)) = (outbox.now, self.login.filter(link, input, outbox)) else {
+            return;
+        };
         match input {
             LinkInput::Connected => {
-                let credentials = self.credentials.as_ref();
+                let is_needed = self.login.succeeded != Some(true);
+                let credentials = self.credentials.as_ref().filter(|_| is_needed);
                 let user = credentials.and_then(|it| it.user.as_deref());
                 let password = credentials.map(|it| it.password.as_slice());
                 self.machine.handle_connected(user, password);

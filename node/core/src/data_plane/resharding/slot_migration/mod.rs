@@ -32,7 +32,7 @@ use shoal_resp::RequestError;
 use shoal_slots::{ClusterView, Instant, Now, Role, Slot, SlotSet};
 
 use super::key_migration::Credentials;
-use crate::data_plane::base::ClientId;
+use crate::data_plane::base::{ClientId, Outbox};
 use crate::data_plane::replication::stream::Exports;
 use crate::link::{DataLinkId, LinkInput};
 use crate::messages::Ticket;
@@ -210,9 +210,15 @@ impl SlotMigrations {
     }
 
     /// Handles an event of an export's connection. Returns `false` if no export uses `link`.
-    pub(crate) fn handle_link(&mut self, now: Now, link: DataLinkId, input: LinkInput<'_>) -> bool {
+    pub(crate) fn handle_link(
+        &mut self,
+        link: DataLinkId,
+        input: LinkInput<'_>,
+        outbox: &mut Outbox,
+    ) -> bool {
         let job = self.exports.iter_mut().find(|job| job.link == Some(link));
-        job.map(|job| job.handle_link(now, input)).is_some()
+        job.map(|job| job.handle_link(link, input, outbox))
+            .is_some()
     }
 
     /// Handles the end of a client connection, which may be that of an import.

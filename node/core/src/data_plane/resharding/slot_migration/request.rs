@@ -6,7 +6,7 @@ use shoal_migration::{MigrationId, Owner, Plan, parse_slot_ranges};
 use shoal_resp::Args;
 use shoal_slots::{ClusterView, NodeId, NodeIndex, Role, Slot, SlotSet, ViewNode};
 
-use crate::data_plane::base::{SYNTAX, is_word, printable};
+use crate::data_plane::base::{MemberLogin, SYNTAX, is_word, printable};
 
 const NOT_A_PRIMARY: &str = "ERR Slot migration can only be used on primary nodes.";
 
@@ -17,6 +17,8 @@ pub(crate) struct ExportRequest {
     pub(crate) host: String,
     pub(crate) port: u16,
     pub(crate) target_replicas: Vec<NodeId>,
+    /// The login as a node, if this node is managed.
+    pub(crate) member: Option<MemberLogin>,
 }
 
 impl ExportRequest {
@@ -51,6 +53,7 @@ impl ExportRequest {
                 host: target.ip.clone(),
                 port: target.client_port(tls),
                 target_replicas: view.replicas_of(index).map(|node| node.id).collect(),
+                member: None,
             });
             args = rest.slice(1..);
         }
