@@ -3,7 +3,7 @@
 use core::net::IpAddr;
 use std::collections::BTreeMap;
 
-use shoal_observer::{SyncState, VoterMode};
+use shoal_observer::{SyncState, VoterHealth, VoterMode};
 use shoal_slots::{Address, NodeId, Slot, SlotSet};
 
 use crate::error::{Error, refuse};
@@ -41,6 +41,7 @@ pub struct Node {
     /// The IP address and client port that other nodes use.
     pub(crate) announced: Address,
     pub(crate) bus_port: u16,
+    hostname: String,
     /// The zone or host, as [`failure_domains`] determines it.
     pub(crate) domain: String,
     pub(crate) status: Status,
@@ -84,6 +85,7 @@ impl Node {
             slots: peer.slots(),
             announced: peer.address.clone(),
             bus_port: peer.bus_port,
+            hostname: peer.hostname.clone(),
             domain: String::new(),
             is_voter: false,
             avoids_failover: peer.avoids_failover || status.has_zero_priority,
@@ -130,6 +132,61 @@ impl Node {
         self.status.offset
     }
 
+    /// Returns the IP address and client port that other nodes use. The host is empty if the members
+    /// have lost the address.
+    #[must_use]
+    pub const fn announced(&self) -> &Address {
+        &self.announced
+    }
+
+    /// Returns the announced hostname, which is empty if the node has none.
+    #[must_use]
+    pub fn hostname(&self) -> &str {
+        &self.hostname
+    }
+
+    /// Returns the node's [failure domain](failure_domains). A node that has not replied has no zone.
+    #[must_use]
+    pub fn domain(&self) -> &str {
+        &self.domain
+    }
+
+    /// Returns the `run_id` of the process, which is empty if the node has not replied.
+    #[must_use]
+    pub fn run_id(&self) -> &str {
+        &self.status.run_id
+    }
+
+    /// Returns a field of the node's reply to `CLUSTER INFO`.
+    #[must_use]
+    pub fn cluster_info(&self, name: &str) -> Option<&str> {
+        self.status.cluster_info.get(name)
+    }
+
+    /// Returns the memory usage in bytes, without that of an empty node and of replication buffers.
+    #[must_use]
+    pub const fn data_size(&self) -> u64 {
+        self.status.memory.data
+    }
+
+    /// Returns the number of function libraries, or 0 if the node has not replied.
+    #[must_use]
+    pub const fn function_libraries(&self) -> u64 {
+        self.status.function_libraries
+    }
+
+    /// Returns `true` if the node's options ask that another replica is promoted instead.
+    #[must_use]
+    pub const fn avoids_failover(&self) -> bool {
+        self.avoids_failover
+    }
+
+    /// Returns `true` if the node has replied, and neither knows nor is meeting another node.
+    #[must_use]
+    pub fn is_alone(&self) -> bool {
+        self.status.is_alone()
+    }
+
     /// Returns `true` if the node has a slot in the migrating or importing state.
     #[must_use]
     pub const fn has_open_slots(&self) -> bool {
@@ -137,12 +194,14 @@ impl Node {
     }
 
     /// Returns `true` if the node is the source or the target of a slot migration.
-    pub(crate) fn is_migrating(&self) -> bool {
+    #[must_use]
+    pub fn is_migrating(&self) -> bool {
         self.has_open_slots() || self.status.migrations.iter().flatten().next().is_some()
     }
 
     /// Returns `false` if the node reports that it never joins a sync set.
-    pub(crate) fn is_sync_eligible(&self) -> bool {
+    #[must_use]
+    pub fn is_sync_eligible(&self) -> bool {
         self.status.sync.as_ref().is_none_or(|it| it.is_eligible)
     }
 
@@ -152,7 +211,8 @@ impl Node {
     }
 
     /// Returns `true` if the node is a primary that has restarted, and serves only once promoted.
-    pub(crate) fn awaits_promotion(&self) -> bool {
+    #[must_use]
+    pub fn awaits_promotion(&self) -> bool {
         let sync = self.status.sync.as_ref();
         sync.is_some_and(|it| it.state == SyncState::AwaitingPromotion)
     }
@@ -247,6 +307,49 @@ impl Cluster {
         members.filter(move |node| node.primary == Some(primary))
     }
 
+    /// Returns `true` if this voter has lost its voting state, as the surveyed member reports.
+    #[must_use]
+    pub fn has_lost_vote(&self, id: NodeId) -> bool {
+        let root = self.node(self.root).into_iter();
+        let mut voters = root.flat_map(|it| &it.status.voters.voters);
+        voters.any(|it| it.id == id.as_str() && it.health == VoterHealth::Lost)
+    }
+
+    /// Returns the value of `min-sync-replicas`, or `None` if synchronous replication is off.
+    #[must_use]
+    pub fn min_sync_replicas(&self) -> Option<usize> {
+        let reports = self.up().filter_map(|it| it.status.sync.as_ref());
+        reports.map(|it| it.min_replicas).max()
+    }
+
+    /// Returns the reason why the survey is no reliable basis for a change, if there is one: a member
+    /// has neither replied nor failed, or the members disagree about health, roles, slots or voters.
+    #[must_use]
+    pub fn disagreement(&self) -> Option<String> {
+        self.unsettled(false).or_else(|| {
+            let root = self.node(self.root)?;
+            let is_flagged = |it: &&Node| root.status.view.get(&it.id).is_some_and(|it| it.is_down);
+            let (root, node) = (root.name(), self.up().find(is_flagged)?.name());
+            Some(format!(
+                "Waiting for {root} to reach {node} on the cluster bus"
+            ))
+        })
+    }
+
+    /// Returns a copy with only these nodes, for a prediction that concerns no others.
+    pub(crate) fn only(&self, ids: &[NodeId]) -> Self {
+        Self {
+            root: self.root,
+            nodes: ids
+                .iter()
+                .filter_map(|id| self.node(*id))
+                .cloned()
+                .collect(),
+            ids: BTreeMap::new(),
+            is_predicted: true,
+        }
+    }
+
     pub(crate) fn node_mut(&mut self, id: NodeId) -> Option<&mut Node> {
         self.nodes.iter_mut().find(|node| node.id == id)
     }
@@ -281,8 +384,10 @@ impl Cluster {
         chain.take(self.nodes.len()).last().unwrap_or(node)
     }
 
-    /// Like [`Self::primary_of`], but also follows a primary that is down to its successor.
-    pub(crate) fn current_primary_of<'a>(&'a self, node: &'a Node) -> &'a Node {
+    /// Returns the primary of the shard of `node`. If `node` or its primary was failed over while it
+    /// was down, that is the node that has replaced it.
+    #[must_use]
+    pub fn current_primary_of<'a>(&'a self, node: &'a Node) -> &'a Node {
         let primary = self.primary_of(node);
         let successor = primary.successor.and_then(|id| self.node(id));
         successor.unwrap_or(primary)

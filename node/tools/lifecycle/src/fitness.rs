@@ -18,7 +18,7 @@ const LISTED_MAX: usize = 40;
 /// A node that receives data or clients, and the primary that it must resemble.
 #[derive(Clone, Debug, Eq, Ord, PartialEq, PartialOrd)]
 pub(crate) struct Handover {
-    receiver: NodeId,
+    pub(crate) receiver: NodeId,
     model: NodeId,
     /// The current replicas of `model`, if `receiver` is to be a replica too.
     replicas: Option<Vec<NodeId>>,
@@ -174,6 +174,16 @@ impl Report {
                 lines.join("\n  ")
             ))),
         }
+    }
+
+    /// Returns the result of [`Self::check`] for each node that would fail it.
+    pub(crate) fn by_receiver(self) -> BTreeMap<NodeId, Error> {
+        let mut entries = BTreeMap::<_, Vec<_>>::new();
+        for entry in self.0 {
+            entries.entry(entry.receiver.id).or_default().push(entry);
+        }
+        let check = |(id, entries)| Some((id, Self(entries).check().err()?));
+        entries.into_iter().filter_map(check).collect()
     }
 
     /// Describes all differences, the unsafe ones first.

@@ -12,6 +12,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use shoal_resp::{Frame, write_command};
 use shoal_slots::{Address, Instant};
 
+use crate::change::{Change, Failure};
+use crate::cluster::Cluster;
 use crate::create::Summary;
 use crate::error::Error;
 use crate::step::{Plan, Step};
@@ -175,6 +177,8 @@ pub(crate) enum Effect {
     Probe(Address),
     Notice(String),
     Created(Summary),
+    Surveyed(Arc<Cluster>),
+    Changed(Vec<Result<(), Failure>>),
     /// Ends the operation, wherever the procedure is.
     Abort(Error),
 }
@@ -185,6 +189,7 @@ struct Mailbox {
     effect: Option<Effect>,
     responses: Vec<Response>,
     probe: Option<io::Result<IpAddr>>,
+    changes: Vec<Change>,
     poll_interval: Option<Duration>,
     /// The token of the topology lock, and the addresses whose requests carry it.
     token: (u64, BTreeSet<Address>),
@@ -215,6 +220,10 @@ impl Io {
         self.mailbox().probe = Some(result);
     }
 
+    pub(crate) fn set_changes(&self, changes: Vec<Change>) {
+        self.mailbox().changes = changes;
+    }
+
     pub(crate) fn set_poll_interval(&self, interval: Duration) {
         self.mailbox().poll_interval = Some(interval);
     }
@@ -229,6 +238,13 @@ impl Io {
         self.perform(Effect::Probe(address.clone())).await;
         let result = self.mailbox().probe.take();
         result.unwrap_or_else(|| Err(io::ErrorKind::Unsupported.into()))
+    }
+
+    /// Returns the changes that the driver chooses for `cluster`.
+    pub(crate) async fn ask_for_changes(&self, cluster: Arc<Cluster>) -> Vec<Change> {
+        self.set_changes(Vec::new());
+        self.perform(Effect::Surveyed(cluster)).await;
+        core::mem::take(&mut self.mailbox().changes)
     }
 
     /// Suspends the procedure until the driver has performed `effect` and polls again.

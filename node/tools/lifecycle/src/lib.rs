@@ -1,6 +1,7 @@
 #![doc = include_str!("../README.md")]
 #![forbid(unsafe_code)]
 
+mod change;
 mod cluster;
 mod create;
 mod error;
@@ -15,10 +16,12 @@ mod placement;
 mod planner;
 mod run;
 mod status;
+mod steer;
 mod step;
 mod survey;
 mod weights;
 
+pub use change::{Change, Failure};
 pub use cluster::{Cluster, Node, State};
 pub use create::{Blueprint, Summary};
 pub use error::Error;

@@ -12,7 +12,7 @@ pub(crate) struct Memory {
     /// The usage of the node without keys.
     baseline: u64,
     /// The usage beyond the baseline, without replication buffers.
-    data: u64,
+    pub(crate) data: u64,
     /// `maxmemory`, or 0 for no limit.
     limit: u64,
     /// Whether the node evicts keys at the limit, instead of refusing writes.

@@ -4,15 +4,18 @@ use core::fmt;
 use core::net::IpAddr;
 use core::pin::Pin;
 use core::task::{Context, Poll, Waker};
+use std::sync::Arc;
 
 use shoal_slots::{Address, Instant};
 
+use crate::change::{Change, Failure};
 use crate::cluster::Cluster;
 use crate::create::Summary;
 use crate::error::Error;
 use crate::goal::{Config, Goal};
 use crate::io::{Counters, Effect, Io, Request, Response};
 use crate::run::run;
+use crate::steer::steer;
 use crate::step::{Plan, Step};
 use crate::survey::Surveyor;
 
@@ -56,6 +59,11 @@ pub enum Action<T = ()> {
     Notice(String),
     /// The cluster of [`Goal::Create`] is ready. The next action is [`Self::Finished`].
     Created(Summary),
+    /// Choose the next changes from this survey, and pass them to [`Operation::handle_changes`].
+    /// Only [`Operation::steer`] has this and the next action.
+    Surveyed(Arc<Cluster>),
+    /// The changes have ended, each with this result.
+    Changed(Vec<Result<(), Failure>>),
 }
 
 impl Operation {
@@ -64,6 +72,20 @@ impl Operation {
     #[must_use]
     pub fn new(member: Address, goal: Goal, config: Config) -> Self {
         Self::start(|io| Box::pin(run(io, member, goal, config)))
+    }
+
+    /// Creates an operation that surveys the cluster of `member`, makes the changes that its driver
+    /// chooses, and repeats that until the driver chooses none. It never forces anything, moves slots
+    /// only atomically, and ignores the `allow_*` settings.
+    #[must_use]
+    pub fn steer(member: Address, config: Config) -> Self {
+        Self::start(|io| Box::pin(steer(io, member, config)))
+    }
+
+    /// Passes the answer to the last [`Action::Surveyed`]. The changes must be independent of each
+    /// other, because they can be made in any order. Without any, the operation ends.
+    pub fn handle_changes(&mut self, changes: Vec<Change>) {
+        self.io.set_changes(changes);
     }
 }
 
@@ -109,6 +131,8 @@ impl<T> Operation<T> {
                 self.procedure = None;
                 Action::Finished(Err(error))
             }
+            Effect::Surveyed(cluster) => Action::Surveyed(cluster),
+            Effect::Changed(results) => Action::Changed(results),
             Effect::Progress(text, counters) => {
                 self.counters = counters;
                 Action::Progress(text)

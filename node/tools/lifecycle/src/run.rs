@@ -217,6 +217,7 @@ impl Run<'_> {
             cluster,
             listed,
             expects_eviction: self.expects_eviction,
+            allows_key_by_key: true,
         };
         executor.execute_all(steps).await
     }

@@ -30,6 +30,7 @@ pub(crate) struct Peer {
     /// The IP address and client port. The host is empty if it is unknown.
     pub(crate) address: Address,
     pub(crate) bus_port: u16,
+    pub(crate) hostname: String,
     pub(crate) primary: Option<NodeId>,
     pub(crate) ranges: Vec<RangeInclusive<Slot>>,
     pub(crate) is_connected: bool,
@@ -52,6 +53,7 @@ impl Peer {
         Self {
             address: Address::new(line.ip.as_str(), line.port),
             bus_port: line.cport,
+            hostname: (line.hostname.as_ref()).map_or_else(String::new, |it| it.as_str().into()),
             primary: line.primary,
             ranges: line.slots.ranges().collect(),
             is_connected: line.connected,
@@ -95,6 +97,9 @@ pub(crate) struct Status {
     /// The values of [`OPTIONS`], as far as they can be read.
     pub(crate) options: BTreeMap<String, String>,
     pub(crate) voters: Voters,
+    pub(crate) run_id: String,
+    /// The reply to `CLUSTER INFO`.
+    pub(crate) cluster_info: Info,
     /// Whether the node has left voter mode with `CLUSTER RESETVOTERS`.
     pub(crate) has_reset_voters: bool,
     /// Whether the node has `cluster-managed yes`, and so obeys the topology lock.
@@ -166,6 +171,8 @@ impl Status {
             migrations: migrations.map(running),
             options: options.map(|it| (text_of(it.0), text_of(it.1))).collect(),
             voters: voters.map(|it| Voters::parse(&it)).unwrap_or_default(),
+            run_id: info.get("run_id").unwrap_or_default().into(),
+            cluster_info: cluster,
         };
         Ok((myself.id, status))
     }

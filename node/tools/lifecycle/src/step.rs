@@ -124,6 +124,8 @@ pub enum Step {
         /// Its new value.
         value: String,
     },
+    /// Makes this replica an empty primary without slots.
+    Detach(Name),
 }
 
 impl Step {
@@ -151,6 +153,7 @@ impl Step {
             Self::SetEpoch { .. } => "set-epoch",
             Self::AddSlots { .. } => "add-slots",
             Self::SetOption { .. } => "set-option",
+            Self::Detach(_) => "detach",
         }
     }
 
@@ -306,6 +309,7 @@ impl fmt::Display for Step {
             Self::SetEpoch { node, epoch } => write!(f, "Give {node} the config epoch {epoch}"),
             Self::AddSlots { slots, node } => write!(f, "Assign slots {slots} to {node}"),
             Self::SetOption { name, value } => write!(f, "Set {name} to {value} in the cluster"),
+            Self::Detach(node) => write!(f, "Take {node} out of its shard, which deletes its data"),
         }
     }
 }

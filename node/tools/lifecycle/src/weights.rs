@@ -32,7 +32,8 @@ impl Weights {
         for primary in cluster.primaries() {
             let text = format!("Measuring the slots of {}", primary.address);
             io.perform(Effect::Progress(text, Counters::new())).await;
-            measure_primary(io, primary, by, &mut weights).await?;
+            let slots = Vec::from_iter(primary.slots.iter());
+            measure_slots(io, primary, &slots, by, &mut weights).await?;
         }
         Ok(Self::measured(weights))
     }
@@ -58,13 +59,42 @@ impl Weights {
     }
 }
 
-async fn measure_primary(
+/// Returns up to `count` of the highest slots of `primary`, whose keys use at most `bytes` of memory
+/// together. Skips the slots without keys, and measures no more slots than necessary.
+pub(crate) async fn highest_within(
     io: &Io,
     primary: &Node,
+    count: usize,
+    mut bytes: u64,
+) -> Result<SlotSet, Error> {
+    let (mut selected, mut weights) = (Vec::new(), vec![0; Slot::all().count()]);
+    let slots = Vec::from_iter(primary.slots.iter());
+    for slots in slots.rchunks(SLOTS_PER_REQUEST) {
+        measure_slots(io, primary, slots, Measure::Memory, &mut weights).await?;
+        let mut is_full = false;
+        for slot in slots.iter().rev() {
+            let weight = weights[usize::from(slot.get())];
+            is_full |= weight > bytes || selected.len() == count;
+            if (1..=bytes).contains(&weight) && selected.len() < count {
+                bytes -= weight;
+                selected.push(*slot);
+            }
+        }
+        if is_full && !selected.is_empty() {
+            break;
+        }
+    }
+    Ok(selected.into_iter().collect())
+}
+
+async fn measure_slots(
+    io: &Io,
+    primary: &Node,
+    slots: &[Slot],
     by: Measure,
     weights: &mut [u64],
 ) -> Result<(), Error> {
-    let (address, slots) = (&primary.address, Vec::from_iter(primary.slots.iter()));
+    let address = &primary.address;
     for &db in &primary.status.databases {
         for slots in slots.chunks(SLOTS_PER_REQUEST) {
             let counts = count_keys(io, address, db, slots).await?;

@@ -31,6 +31,8 @@ pub(crate) struct Executor<'a> {
     pub(crate) listed: &'a [&'a Node],
     /// Whether the confirmed plan has warned of evictions.
     pub(crate) expects_eviction: bool,
+    /// Whether slots move key by key if a node turns out to lack atomic migration.
+    pub(crate) allows_key_by_key: bool,
 }
 
 impl Executor<'_> {
@@ -49,6 +51,22 @@ impl Executor<'_> {
         Ok(())
     }
 
+    /// Executes independent groups of steps, and returns the result of each. All changes of a role
+    /// are sent first and together, so that none is made long after the survey.
+    pub(crate) async fn execute_each(&self, groups: &[&[Step]]) -> Vec<Result<(), Error>> {
+        let request = |steps: &&[Step]| steps.first().and_then(role_change);
+        let requests = groups.iter().filter_map(request).collect();
+        let mut replies = self.io.exchange(requests).await.into_iter();
+        let mut results = Vec::new();
+        for steps in groups {
+            results.push(match request(steps).and_then(|_| replies.next()) {
+                Some(reply) => reply.and_then(|mut it| it.remove(0).map(drop)),
+                None => self.execute_all(steps).await,
+            });
+        }
+        results
+    }
+
     async fn execute(&self, step: &Step) -> Result<(), Error> {
         let to = |node: &Name| Request::to(&node.address);
         let request = match step {
@@ -65,8 +83,8 @@ impl Executor<'_> {
                 let args = [dump[0].as_bytes().unwrap_or_default(), b"REPLACE"];
                 to(target).with_args("FUNCTION RESTORE", args)
             }
-            Step::Replicate { replica, primary } => {
-                to(replica).with_args("CLUSTER REPLICATE", [primary.id.as_str()])
+            Step::Replicate { .. } | Step::Detach(_) => {
+                return self.send_all(Vec::from_iter(role_change(step))).await;
             }
             Step::AssignSlots { slots, node } => {
                 // A node that joined after the old owner died has never learned of its slots.
@@ -163,7 +181,7 @@ impl Executor<'_> {
     ) -> Result<(), Error> {
         if is_atomic {
             match self.migrate_atomically(slots, source, target).await {
-                Err(error) if atomic::is_unsupported(&error) => {}
+                Err(error) if self.allows_key_by_key && atomic::is_unsupported(&error) => {}
                 result => return result,
             }
         }
@@ -302,6 +320,16 @@ impl Executor<'_> {
         }
         Ok(())
     }
+}
+
+/// Returns the command of a step that changes whose replica a node is.
+fn role_change(step: &Step) -> Option<Request> {
+    let (node, args) = match step {
+        Step::Replicate { replica, primary } => (replica, vec![primary.id.as_str()]),
+        Step::Detach(node) => (node, vec!["NO", "ONE"]),
+        _ => return None,
+    };
+    Some(Request::to(&node.address).with_args("CLUSTER REPLICATE", args))
 }
 
 /// Returns the first and the last slot of each range, as the arguments of a command.

@@ -61,7 +61,7 @@ fn best_single(slots: &SlotSet, weights: &Weights, gap: u64) -> Option<SlotSet> 
     Some([best].into_iter().collect())
 }
 
-pub(super) fn descending(slots: &SlotSet) -> impl Iterator<Item = Slot> {
+pub(crate) fn descending(slots: &SlotSet) -> impl Iterator<Item = Slot> {
     Vec::from_iter(slots.iter()).into_iter().rev()
 }
 

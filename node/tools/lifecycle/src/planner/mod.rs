@@ -25,6 +25,7 @@ use crate::goal::{Config, Force, Goal, NodeRef, Shards};
 use crate::memory::{self, Shortage};
 use crate::step::{Plan, Step};
 use crate::weights::Weights;
+pub(crate) use balance::descending;
 use failover::Failover;
 
 /// The maximum number of steps in a plan. A longer plan means that the prediction does not converge.

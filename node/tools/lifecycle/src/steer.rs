@@ -1,0 +1,228 @@
+//! The main loop of an operation whose driver chooses the changes, after a survey for each batch.
+
+use core::time::Duration;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use shoal_observer::Info;
+use shoal_slots::{Address, NodeId, SlotSet};
+
+use crate::change::{Change, Failure};
+use crate::cluster::{Cluster, Node};
+use crate::error::{Error, refuse};
+use crate::execute::Executor;
+use crate::fitness::{self, Report};
+use crate::goal::{Config, Goal, Measure};
+use crate::io::{Effect, Io, Request, Wait};
+use crate::lock::Lock;
+use crate::memory;
+use crate::planner::{descending, member};
+use crate::status::is_synced;
+use crate::step::Step;
+use crate::survey::Surveyor;
+use crate::weights::{self, Weights};
+
+/// For the lock and the fitness checks, changes are like this goal: they add no node to the cluster,
+/// and force nothing.
+const UNFORCED: &Goal = &Goal::Rebalance(Measure::Slots);
+/// The pauses before further surveys, while the members disagree about the last change.
+const SETTLE_DELAYS_MS: [u64; 4] = [100, 200, 400, 800];
+/// The maximum age of the evidence that a shard can spare a node.
+const EVIDENCE_AGE_MAX: Duration = Duration::from_secs(2);
+
+pub(crate) async fn steer(io: Io, member: Address, config: Config) -> Result<(), Error> {
+    let mut surveyor = Surveyor::new(io.clone(), member, Vec::new());
+    let mut lock = Lock::new(&io, UNFORCED, &config);
+    let result = loop {
+        let cluster = match survey(&io, &config, &mut lock, &mut surveyor).await {
+            Ok(cluster) => Arc::new(cluster),
+            Err(error) => break Err(error),
+        };
+        let changes = io.ask_for_changes(Arc::clone(&cluster)).await;
+        if changes.is_empty() {
+            break Ok(());
+        }
+        let batch = Batch {
+            io: &io,
+            config: &config,
+            cluster: &cluster,
+        };
+        let results = batch.apply(&changes).await;
+        io.perform(Effect::Changed(results)).await;
+    };
+    lock.release().await;
+    result
+}
+
+async fn survey(
+    io: &Io,
+    config: &Config,
+    lock: &mut Lock<'_>,
+    surveyor: &mut Surveyor,
+) -> Result<Cluster, Error> {
+    let mut wait = Wait::new(io, config.timeout);
+    let mut delays = SETTLE_DELAYS_MS.into_iter();
+    loop {
+        let cluster = lock.survey(surveyor, &mut wait).await?;
+        match cluster.disagreement().and_then(|_| delays.next()) {
+            Some(delay) => io.sleep(Duration::from_millis(delay)).await,
+            None => return Ok(cluster),
+        }
+    }
+}
+
+/// The changes that were chosen from one survey.
+struct Batch<'a> {
+    io: &'a Io,
+    config: &'a Config,
+    cluster: &'a Cluster,
+}
+
+impl Batch<'_> {
+    async fn apply(&self, changes: &[Change]) -> Vec<Result<(), Failure>> {
+        let mut plans = Vec::new();
+        for change in changes {
+            plans.push(self.steps(change).await.map_err(Failure::from));
+        }
+        let checked = self.check_fitness(&mut plans).await;
+        let steps = Vec::from_iter(plans.iter().flatten().flatten());
+        if let Err(error) = checked.and(self.confirm_copies(&steps).await) {
+            return vec![Err(error.into()); changes.len()];
+        }
+        let executor = Executor {
+            io: self.io,
+            config: self.config,
+            cluster: self.cluster,
+            listed: &[],
+            expects_eviction: false,
+            allows_key_by_key: false,
+        };
+        let groups = Vec::from_iter(plans.iter().flatten().map(Vec::as_slice));
+        let mut done = executor.execute_each(&groups).await.into_iter();
+        let result = |plan: Result<_, _>| plan.and_then(|_| Ok(done.next().unwrap_or(Ok(()))?));
+        plans.into_iter().map(result).collect()
+    }
+
+    /// Returns the steps of `change`, unless its data would not fit into the receiving node.
+    async fn steps(&self, change: &Change) -> Result<Vec<Step>, Error> {
+        let name = |id: &NodeId| member(self.cluster, *id).map(Node::name);
+        let step = match change {
+            Change::Attach { node, primary } => Step::Replicate {
+                replica: name(node)?,
+                primary: name(primary)?,
+            },
+            Change::Detach(node) => Step::Detach(name(node)?),
+            Change::Promote(node) => Step::Promote(name(node)?),
+            Change::AddVoters(nodes) => {
+                return nodes
+                    .iter()
+                    .map(|id| name(id).map(Step::AddVoter))
+                    .collect();
+            }
+            Change::RemoveVoter(node) => Step::RemoveVoter(name(node)?),
+            Change::MoveSlots {
+                from,
+                to,
+                count,
+                bytes,
+            } => Step::Migrate {
+                slots: Box::new(self.select(*from, *count, *bytes).await?),
+                source: name(from)?,
+                target: name(to)?,
+                is_atomic: true,
+            },
+            Change::Reset(node) => Step::Reset(name(node)?),
+            Change::Forget(node) => Step::Forget(name(node)?),
+        };
+        if let Change::Attach {
+            node: a,
+            primary: b,
+        }
+        | Change::MoveSlots { from: a, to: b, .. } = *change
+        {
+            let mut pair = self.cluster.only(&[a, b]);
+            if let Some(shortage) = memory::predict(&step, &Weights::default(), &mut pair) {
+                refuse!("{}. Raise its maxmemory", shortage.text);
+            }
+        }
+        Ok(vec![step])
+    }
+
+    async fn select(
+        &self,
+        from: NodeId,
+        count: usize,
+        bytes: Option<u64>,
+    ) -> Result<SlotSet, Error> {
+        let source = member(self.cluster, from)?;
+        let slots = match bytes {
+            None => descending(&source.slots).take(count).collect(),
+            Some(bytes) => weights::highest_within(self.io, source, count, bytes).await?,
+        };
+        if slots.is_empty() {
+            refuse!("{} has no slot that is small enough to move", source.name());
+        }
+        Ok(slots)
+    }
+
+    /// Fails the plans that would give data or clients to a node that is unfit for them.
+    async fn check_fitness(&self, plans: &mut [Result<Vec<Step>, Failure>]) -> Result<(), Error> {
+        let of_step = |step: &Step| fitness::handovers(self.cluster, UNFORCED, step);
+        let handovers = BTreeSet::from_iter(plans.iter().flatten().flatten().flat_map(of_step));
+        let unfit = Report::collect(self.io, self.cluster, &handovers).await?;
+        let unfit = unfit.by_receiver();
+        for plan in plans {
+            let mut handovers = plan.iter().flatten().flat_map(of_step);
+            let found = handovers.find_map(|it| unfit.get_key_value(&it.receiver));
+            if let Some((id, error)) = found {
+                let (error, unfit) = (error.clone(), Some(*id));
+                *plan = Err(Failure { error, unfit });
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks that the shards that lose a member still have the copies that the survey has found. A
+    /// survey can take seconds, which is enough for a primary to fail.
+    async fn confirm_copies(&self, steps: &[&Step]) -> Result<(), Error> {
+        let mut copies = BTreeMap::new();
+        for step in steps {
+            if let Step::Replicate { replica: name, .. } | Step::Detach(name) | Step::Forget(name) =
+                step
+                && let primary = self
+                    .cluster
+                    .current_primary_of(member(self.cluster, name.id)?)
+                && !primary.slots.is_empty()
+            {
+                let replicas = self.cluster.replicas_of(primary.id);
+                let shard = replicas.filter(|it| it.is_synced()).chain([primary]);
+                copies.extend(shard.map(|it| (it.id, it)));
+            }
+        }
+        if copies.is_empty() {
+            return Ok(());
+        }
+        let request = |it: &&Node| Request::to(&it.address).with("INFO");
+        let began = self.io.now();
+        let responses = (self.io)
+            .exchange(copies.values().map(request).collect())
+            .await;
+        for (node, response) in copies.values().zip(responses) {
+            let info = Info::from(&response?.remove(0)?);
+            let has_role = match node.primary {
+                None => info.get("role") == Some("master"),
+                Some(_) => is_synced(&info),
+            };
+            if !has_role || info.get("run_id").unwrap_or_default() != node.run_id() {
+                let text = format!("The shard of {} has changed since the survey", node.name());
+                return Err(Error::Failed(text));
+            }
+        }
+        match self.io.now().since(began) <= EVIDENCE_AGE_MAX {
+            true => Ok(()),
+            false => Err(Error::Failed(
+                "The nodes reply too slowly to show that a shard can spare a member".into(),
+            )),
+        }
+    }
+}
