@@ -1,0 +1,72 @@
+//! Chooses the next goal, as a pure function of the layout, the policy and the timers.
+//!
+//! No goal depends on the memory of an earlier one, so a new leader continues from any state.
+
+mod copies;
+mod growth;
+mod planner;
+mod removal;
+mod slots;
+mod spread;
+mod votes;
+
+use crate::guard;
+use crate::layout::Layout;
+use crate::policy::Policy;
+use crate::timers::Timers;
+pub use planner::Goal;
+use planner::Planner;
+
+/// The result of [`decide`]. The enum is exhaustive because a driver must handle every variant.
+#[derive(Clone, Debug, Eq, PartialEq)]
+pub enum Decision {
+    /// The cluster is at its target.
+    Idle,
+    /// The cluster is not at its target, but no change is possible now, for this reason.
+    Wait(String),
+    /// These changes are next.
+    Goal(Goal),
+}
+
+/// The sources of goals, in order of priority.
+const STAGES: [fn(&mut Planner<'_>) -> Option<Goal>; 10] = [
+    votes::repair,
+    copies::refill,
+    removal::forget,
+    removal::drain,
+    slots::empty_surplus_shard,
+    growth::place,
+    votes::spread,
+    spread::copies,
+    spread::primaries,
+    slots::rebalance,
+];
+
+/// Returns the most urgent goal whose changes are safe, or else the most important reason to wait.
+///
+/// The goal is valid only for the survey that `layout` describes. Decide again after each goal.
+#[must_use]
+pub fn decide(layout: &Layout, policy: &Policy, timers: &Timers) -> Decision {
+    if let Err(reason) = guard::check_quorum(layout) {
+        return Decision::Wait(reason);
+    }
+    if let Some(member) = timers.manual_change(policy) {
+        return Decision::Wait(format!(
+            "Paused for one grace period, because of a manual change of the topology on {member}"
+        ));
+    }
+    if let Some(reason) = &layout.disagreement {
+        return Decision::Wait(reason.clone());
+    }
+    let mut planner = Planner::new(layout, policy, timers);
+    if let Err(reason) = guard::check_coverage(layout) {
+        planner.wait(reason);
+    }
+    if let Some(goal) = STAGES.iter().find_map(|stage| stage(&mut planner)) {
+        return Decision::Goal(goal);
+    }
+    let reason = planner.obstacle.take();
+    let reason = reason.or_else(|| planner.unhealthy_member());
+    let reason = reason.or_else(|| copies::shortage(&planner));
+    reason.map_or(Decision::Idle, Decision::Wait)
+}

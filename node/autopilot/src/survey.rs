@@ -1,0 +1,70 @@
+//! Describes a surveyed cluster as a [`Layout`].
+
+use shoal_lifecycle::{Cluster, Node, State};
+
+use crate::layout::{Health, Layout, Member, Vote};
+
+impl Layout {
+    /// Describes `cluster`, whose voters have committed the shared settings with this version, or
+    /// none for 0. No member is draining.
+    #[must_use]
+    pub fn of(cluster: &Cluster, settings_version: u64) -> Self {
+        let owners = cluster.nodes().iter().filter(|it| !it.slots.is_empty());
+        let libraries = owners.map(Node::function_libraries).max().unwrap_or(0);
+        let describe = |node: &Node| {
+            let number = |name| node.cluster_info(name).and_then(|it| it.parse().ok());
+            let is_current = |name| number(name).unwrap_or(0) >= settings_version;
+            Member {
+                id: node.id,
+                address: node.announced().clone(),
+                hostname: node.hostname().into(),
+                domain: node.domain().into(),
+                health: health(node),
+                vote: match (node.is_voter(), cluster.has_lost_vote(node.id)) {
+                    (false, _) => Vote::None,
+                    (true, false) => Vote::Held,
+                    (true, true) => Vote::Lost,
+                },
+                primary: match node.is_up() {
+                    true => node.primary,
+                    false => Some(cluster.current_primary_of(node).id).filter(|id| *id != node.id),
+                },
+                slots: node.slots.len(),
+                bytes: node.data_size(),
+                has_keys: node.keys() > 0,
+                is_arbiter: node.is_arbiter(),
+                is_draining: false,
+                is_synced: node.is_synced(),
+                is_sync_eligible: node.is_sync_eligible(),
+                avoids_failover: node.avoids_failover(),
+                awaits_promotion: node.awaits_promotion() && !node.slots.is_empty(),
+                is_migrating: node.is_migrating(),
+                has_settings: is_current("cluster_settings_version"),
+                has_libraries: match settings_version {
+                    0 => node.function_libraries() >= libraries,
+                    _ => is_current("cluster_libraries_version"),
+                },
+                manual_changes: number("cluster_manual_changes").unwrap_or(0),
+                run_id: node.run_id().into(),
+            }
+        };
+        let members = cluster.nodes().iter();
+        let members = members.filter(|it| it.state != State::Outside);
+        Self {
+            members: members.map(describe).collect(),
+            disagreement: cluster.disagreement(),
+            min_sync_replicas: cluster.min_sync_replicas(),
+        }
+    }
+}
+
+fn health(node: &Node) -> Health {
+    let membership = node.cluster_info("cluster_membership");
+    let is_joining = matches!(membership, Some("searching" | "joining"));
+    match node.state {
+        State::Up => Health::Up,
+        State::Down => Health::Down,
+        State::Detached if node.is_alone() && node.keys() == 0 && !is_joining => Health::Reset,
+        _ => Health::Unclear,
+    }
+}

@@ -1,0 +1,3 @@
+//! The tests of `shoal-autopilot`.
+
+mod decide;
