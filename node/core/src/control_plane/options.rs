@@ -55,7 +55,9 @@ pub(crate) fn membership(config: &Config) -> shoal_gossip::Config {
     client.port = config.read(options::CLUSTER_ANNOUNCE_CLIENT_PORT);
     client.tls_port = config.read(options::CLUSTER_ANNOUNCE_CLIENT_TLS_PORT);
     gossip.require_full_coverage = config.cluster_require_full_coverage();
-    gossip.allow_replica_migration = config.cluster_allow_replica_migration();
+    // A replica that changes its shard by itself would compete with the autopilot.
+    gossip.allow_replica_migration =
+        config.cluster_allow_replica_migration() && !config.read(options::CLUSTER_AUTOPILOT);
     gossip.replica_no_failover = crate::sentinel::declines_failover(config);
     gossip.replica_priority = config.read(options::CLUSTER_REPLICA_PRIORITY);
     gossip.arbiter = config.read(options::CLUSTER_ARBITER);
