@@ -2,6 +2,7 @@
 #![forbid(unsafe_code)]
 #![allow(dead_code, reason = "the services are not complete")]
 
+mod autopilot;
 mod context;
 mod links;
 mod lock;

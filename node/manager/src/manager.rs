@@ -12,6 +12,7 @@ use shoal_core::LinkInput;
 use shoal_core::management::{FromManager, NodeFacts, ToManager};
 use shoal_slots::Instant;
 
+use crate::autopilot::Autopilot;
 use crate::context::{Context, Shared, path_of};
 use crate::links::Links;
 use crate::membership::{self, MembershipService};
@@ -54,7 +55,7 @@ impl Manager {
             Box::new(MembershipService::new(_load(membership::FILE)?)?),
             // settings
             Box::new(crate::lock::Lock::default()),
-            // autopilot
+            Box::new(Autopilot::default()),
         ];
         Ok(Self {
             services,

@@ -66,6 +66,10 @@ impl<T> Runner<T> {
         self.sleeps_until = None;
     }
 
+    pub(crate) const fn operation(&mut self) -> &mut Operation<T> {
+        &mut self.operation
+    }
+
     pub(crate) const fn timeout(&self) -> Option<Instant> {
         self.sleeps_until
     }

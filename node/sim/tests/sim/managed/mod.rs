@@ -10,7 +10,7 @@ mod founding;
 
 mod lock;
 
-// autopilot
+mod autopilot;
 
 // runs
 

@@ -1,0 +1,148 @@
+//! Keeps a node that has returned empty from counting as ready until it has replaced its former ID.
+//!
+//! A rolling restart without volumes would otherwise wipe the next voter, or the last copy of a
+//! shard. A new node does not learn of all failed members, so it asks the leader.
+
+use core::time::Duration;
+
+use shoal_config::options;
+use shoal_core::management::ManagerCommand;
+use shoal_resp::Frame;
+use shoal_slots::{Instant, NodeId, Role};
+
+use super::facts::{self, AddressBook};
+use crate::context::Context;
+use crate::links::{Call, Channel, Response};
+use crate::output::Id;
+use crate::service::Input;
+
+/// `CLUSTER MANAGER PREDECESSOR id` returns another member with the name of the node `id`: nothing,
+/// or its ID and 1 if it has failed.
+pub(super) const ASK: &[u8] = b"PREDECESSOR";
+const PURPOSE: &str = "autopilot succession";
+const INTERVAL: Duration = Duration::from_millis(500);
+const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
+/// The number of node timeouts after which a member with the same name is evidently running.
+const NODE_TIMEOUTS: u32 = 3;
+const UNCHECKED: &str = "Checking whether this new node replaces a failed member";
+
+#[derive(Default)]
+pub(super) struct Succession {
+    /// The ID with which this node has joined.
+    joined_as: Option<NodeId>,
+    check: Option<Check>,
+    is_on: bool,
+}
+
+struct Check {
+    began: Instant,
+    reason: String,
+    /// The pending call, or the time of the next one.
+    call: Result<Id, Instant>,
+}
+
+impl Succession {
+    /// Returns the reason why this node is not ready.
+    pub(super) fn reason(&self) -> Option<&str> {
+        let check = self.check.as_ref().filter(|_| self.is_on)?;
+        Some(&check.reason)
+    }
+
+    pub(super) fn timeout(&self) -> Option<Instant> {
+        self.check.as_ref().filter(|_| self.is_on)?.call.err()
+    }
+
+    pub(super) fn handle(&mut self, cx: &mut Context, input: &Input) {
+        match input {
+            Input::Changed => self.note_facts(cx),
+            Input::Response(id, response) => {
+                if let Some(check) = self.check.take_if(|it| it.call == Ok(*id)) {
+                    self.check = check.after(cx, response);
+                }
+            }
+            _ => {}
+        }
+        if self.timeout().is_some_and(|at| at <= cx.now)
+            && let Some(check) = &mut self.check
+        {
+            check.ask(cx);
+        }
+    }
+
+    fn note_facts(&mut self, cx: &Context) {
+        self.is_on = cx.config.read(options::CLUSTER_AUTOPILOT);
+        let (me, view) = (cx.my_id(), &cx.facts.view);
+        if cx.facts.record.is_none() {
+            (self.joined_as, self.check) = (None, None);
+        } else if self.joined_as.replace(me) != Some(me) {
+            let is_empty = view.my_role() == Role::Primary && view.my_slots().is_empty();
+            let is_new = is_empty && cx.facts.voters().all(|id| id != me);
+            self.check = is_new.then(|| Check {
+                began: cx.now,
+                reason: UNCHECKED.into(),
+                call: Err(cx.now),
+            });
+        }
+    }
+}
+
+impl Check {
+    fn ask(&mut self, cx: &mut Context) {
+        let me = cx.my_id();
+        // This node may have become the leader by taking the vote, and knows the fewest members.
+        let voter = cx.facts.online_voters.iter().find(|id| **id != me);
+        let voter = voter.copied().or(facts::leader(&cx.facts));
+        let call = Call::new(REPLY_TIMEOUT).with(&[b"CLUSTER", b"MANAGER", ASK, me.as_bytes()]);
+        let purpose = PURPOSE;
+        self.call = match voter.and_then(|id| cx.target_of(id)) {
+            Some(target) => Ok(cx.call(Channel { purpose, target }, call)),
+            None => Err(cx.now + INTERVAL),
+        };
+    }
+
+    /// Returns the check, unless `response` shows that there is no member to replace.
+    fn after(mut self, cx: &Context, response: &Response) -> Option<Self> {
+        self.call = Err(cx.now + INTERVAL);
+        // A former ID of this node can be a voter that is still listed at this node's address.
+        let replies = response.as_ref().ok();
+        let replies = replies.filter(|it| it.node != Some(cx.my_id()));
+        let patience = cx.config.cluster_node_timeout() * NODE_TIMEOUTS;
+        match replies.and_then(|it| it.frames.first()?.as_items()) {
+            Some([]) => return None,
+            Some([_, Frame::Integer(0)]) if cx.now.since(self.began) >= patience => return None,
+            Some([id, _]) => {
+                let id = String::from_utf8_lossy(id.as_bytes().unwrap_or_default());
+                self.reason = format!("This node has yet to replace the member {id}");
+            }
+            _ => {}
+        }
+        Some(self)
+    }
+}
+
+/// Executes [`ASK`].
+pub(super) fn answer(cx: &mut Context, command: &ManagerCommand, addresses: &AddressBook) {
+    let id = command.args.get(1).and_then(|it| NodeId::parse(it).ok());
+    let is_voter = cx.facts.voters().any(|id| id == cx.my_id());
+    let asker = id.and_then(|id| cx.facts.view.find(&id));
+    let Some(asker) = asker.filter(|_| is_voter).map(|it| addresses.name(it.1)) else {
+        let text = "TRYAGAIN This node is no voter, or does not know that node";
+        return cx.reply(command, |out| out.error(text));
+    };
+    let nodes = cx.facts.view.nodes().iter().filter(|it| it.id != asker.id);
+    let namesakes = nodes.filter(|it| asker.has_name_of(&addresses.name(it)));
+    let (failed, running): (Vec<_>, Vec<_>) =
+        namesakes.partition(|it| it.failing || it.suspected || !it.has_address());
+    let found = match (&failed[..], &running[..]) {
+        ([old, ..], []) => Some((old.id, true)),
+        (_, [old]) => Some((old.id, false)),
+        _ => None,
+    };
+    cx.reply(command, |out| {
+        out.array(if found.is_some() { 2 } else { 0 });
+        if let Some((id, has_failed)) = found {
+            out.bulk(id.as_bytes());
+            out.integer(has_failed.into());
+        }
+    });
+}
