@@ -1,6 +1,7 @@
 #![doc = include_str!("../README.md")]
 #![forbid(unsafe_code)]
 
+pub mod distribution;
 pub mod document;
 
 // The crates that appear in the public API.

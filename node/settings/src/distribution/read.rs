@@ -1,0 +1,37 @@
+//! The read of the register from a majority of the voters.
+//!
+//! An edit is acknowledged only after a majority of the voters have applied it, and each of those
+//! has stored a record that includes the edit. A node whose record is as new as those of a majority
+//! therefore knows every edit that was acknowledged before it asked.
+
+use super::context::Context;
+use super::message::{Answer, Question};
+use super::poll::Poll;
+
+/// Asks the voters for the versions of their records. Returns whether this node's record is as new
+/// as those of a majority. `poll` must have been stopped since the previous read.
+///
+/// If `counts_unmanaged`, a voter that does not take part in the protocol counts as having no newer
+/// record.
+pub(super) fn advance(poll: &mut Poll, counts_unmanaged: bool, cx: &mut Context) -> bool {
+    let Some(record) = cx.facts.record.clone() else {
+        return false;
+    };
+    let question = Question::Version(record.position.id);
+    if poll.question() != Some(&question) {
+        poll.start(question);
+    }
+    // A newer record may have other voters.
+    let is_newer = |it: &Answer| matches!(it, Answer::Version(at) if *at > record.position.version);
+    let is_current = !poll.answers().any(is_newer)
+        && record.has_majority(|voter| match poll.answer(voter) {
+            Some(Answer::Version(_)) => record.online_voters.contains(voter),
+            Some(Answer::Unmanaged) => counts_unmanaged,
+            _ => false,
+        });
+    match is_current {
+        true => poll.stop(),
+        false => poll.ask(&record.online_voters, cx),
+    }
+    is_current
+}

@@ -1,0 +1,10 @@
+//! Tests of the protocol that commits and spreads documents.
+
+#![allow(clippy::unwrap_used, clippy::panic, reason = "a test may fail")]
+
+mod edits;
+mod file;
+mod first_document;
+mod libraries;
+mod startup;
+mod world;
