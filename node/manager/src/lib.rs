@@ -12,6 +12,7 @@ mod options;
 mod output;
 mod runner;
 mod service;
+mod settings;
 
 pub use manager::Manager;
 pub use options::check_options;

@@ -19,6 +19,7 @@ use crate::membership::{self, MembershipService};
 use crate::options::check_options;
 use crate::output::{Id, Outbox, Output};
 use crate::service::{Input, Service};
+use crate::settings::{self, Settings};
 
 /// The management of one node with `cluster-managed yes`.
 ///
@@ -46,14 +47,14 @@ impl Manager {
     ) -> Result<Self, String> {
         check_options(&config)?;
         // Returns the path of the file with a suffix, for error messages, and its content.
-        let mut _load = |suffix: &str| {
+        let mut load = |suffix: &str| {
             let path = path_of(&config, suffix);
             let content = read(&path).map_err(|reason| format!("Cannot read {path}: {reason}"))?;
             Ok::<_, String>((path, content))
         };
         let services: Vec<Box<dyn Service>> = vec![
-            Box::new(MembershipService::new(_load(membership::FILE)?)?),
-            // settings
+            Box::new(MembershipService::new(load(membership::FILE)?)?),
+            Box::new(Settings::new(load(settings::FILE)?)?),
             Box::new(crate::lock::Lock::default()),
             Box::new(Autopilot::default()),
         ];

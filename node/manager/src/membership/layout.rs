@@ -139,7 +139,7 @@ impl Work {
 
 /// Returns whether the cluster is new, and the register `settings` does not exist yet.
 pub(super) fn awaits_settings(cx: &Context) -> bool {
-    false && is_new(cx) && (cx.facts.register("settings")).is_none_or(|it| it.value.is_none())
+    is_new(cx) && (cx.facts.register("settings")).is_none_or(|it| it.value.is_none())
 }
 
 /// Returns the number of replicas that each shard should have.

@@ -6,7 +6,7 @@ mod founding;
 
 // document
 
-// distribution
+mod distribution;
 
 mod lock;
 

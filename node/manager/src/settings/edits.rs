@@ -1,0 +1,128 @@
+//! The edits that wait for their turn, and the replies to them.
+
+use core::time::Duration;
+use std::collections::VecDeque;
+
+use bytes::Bytes;
+use shoal_core::LogLevel;
+use shoal_core::management::ManagerCommand;
+use shoal_settings::distribution::{EditError, Edited, Edition, Part};
+use shoal_slots::Instant;
+
+use super::reply_with;
+use crate::context::Context;
+
+/// The maximum number of commands that wait for the current edit.
+const QUEUED_MAX: usize = 64;
+/// The longest wait of a command for the edits before it.
+const QUEUE_TIMEOUT: Duration = Duration::from_secs(10);
+
+#[derive(Default)]
+pub(super) struct Edits {
+    current: Option<Edit>,
+    carry_over: Option<CarryOver>,
+    /// The commands with their deadlines, oldest first.
+    queue: VecDeque<(Instant, ManagerCommand)>,
+}
+
+pub(super) enum Edit {
+    Command(ManagerCommand),
+    CarryOver(CarryOver),
+}
+
+impl Edits {
+    pub(super) fn push(&mut self, cx: &mut Context, command: &ManagerCommand) {
+        if self.queue.len() >= QUEUED_MAX {
+            return refuse(cx, command, "too many changes are waiting on this node");
+        }
+        (self.queue).push_back((cx.now + QUEUE_TIMEOUT, command.clone()));
+    }
+
+    /// Queues the local changes that the first document has replaced, if there are any.
+    pub(super) fn carry_over(&mut self, first: &Edition, local: Option<Bytes>) {
+        let first = first.content().clone();
+        let local = local.filter(|it| *it != first);
+        self.carry_over = local.map(|local| CarryOver { first, local });
+    }
+
+    pub(super) fn timeout(&self) -> Option<Instant> {
+        self.queue.front().map(|(deadline, _)| *deadline)
+    }
+
+    pub(super) fn expire(&mut self, cx: &mut Context) {
+        while let Some((_, command)) = self.queue.pop_front_if(|it| it.0 <= cx.now) {
+            refuse(cx, &command, "earlier changes on this node have not ended");
+        }
+    }
+
+    /// Makes the next edit the current one, if there is none. Returns the part that it changes.
+    pub(super) fn begin_next(&mut self) -> Option<Part> {
+        if self.current.is_some() {
+            return None;
+        }
+        let queued = || Some(Edit::Command(self.queue.pop_front()?.1));
+        self.current = self.carry_over.take().map(Edit::CarryOver).or_else(queued);
+        match self.current.as_ref()? {
+            Edit::Command(command) => part_of(command),
+            Edit::CarryOver(_) => Some(Part::Users),
+        }
+    }
+
+    pub(super) const fn current(&self) -> Option<&Edit> {
+        self.current.as_ref()
+    }
+
+    pub(super) fn finish(&mut self, cx: &mut Context, result: Result<Bytes, EditError>) {
+        match (self.current.take(), result) {
+            (Some(Edit::Command(command)), Ok(reply)) => {
+                reply_with(cx, command.ticket, reply.into());
+            }
+            (Some(Edit::Command(command)), Err(error)) => {
+                cx.reply(&command, |out| out.error(&error.to_string()));
+            }
+            (Some(Edit::CarryOver(_)), Ok(reply)) if reply == CarryOver::KEPT => {}
+            (Some(Edit::CarryOver(_)), Err(EditError::Lagging(..))) | (None, _) => {}
+            (Some(Edit::CarryOver(_)), _) => {
+                let text = "The first shared settings have replaced a change that a client made on \
+                            this node at the same time. Repeat that change";
+                cx.log(LogLevel::Warning, text);
+            }
+        }
+    }
+}
+
+/// A local change that a client has made after this node agreed to the first document, and before
+/// it learned of that document. The client has had its reply, so the change must not be lost.
+pub(super) struct CarryOver {
+    first: Bytes,
+    /// The local settings with the change.
+    local: Bytes,
+}
+
+impl CarryOver {
+    const KEPT: &[u8] = b"+OK\r\n";
+
+    /// Replaces the first document, but no other edit of it.
+    pub(super) fn effect_on(&self, edition: &Edition) -> Edited {
+        if ![&self.first, &self.local].contains(&edition.content()) {
+            return Edited::Invalid(Bytes::new());
+        }
+        let (document, reply) = (self.local.clone(), Bytes::from_static(Self::KEPT));
+        Edited::Valid { document, reply }
+    }
+}
+
+/// Returns the part of the document that a command changes, or `None` if it is no edit.
+pub(super) fn part_of(command: &ManagerCommand) -> Option<Part> {
+    match command.name.split_once('|')? {
+        ("acl", _) => Some(Part::Users),
+        ("function", _) => Some(Part::Libraries),
+        ("cluster", "config-set" | "config-unset") => Some(Part::Options),
+        _ => None,
+    }
+}
+
+fn refuse(cx: &mut Context, command: &ManagerCommand, reason: &'static str) {
+    let error = EditError::NotCommitted(reason);
+    cx.reply(command, |out| out.error(&error.to_string()));
+}

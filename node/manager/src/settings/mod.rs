@@ -1,0 +1,316 @@
+//! Shared settings: the driver of [`Distribution`]. The README of `shoal-settings` has the rules.
+
+mod edits;
+mod facts;
+mod local;
+mod notices;
+mod timers;
+
+use core::time::Duration;
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use shoal_core::management::{FromManager, ManagerCommand};
+use shoal_core::{LogLevel, Ticket};
+use shoal_record::Position;
+use shoal_resp::{ReplyWriter, Version};
+use shoal_settings::distribution::{
+    Applied, Distribution, Edition, Facts, Output, Request, Response, Revision, Store, Topic,
+};
+use shoal_slots::{Instant, NodeId};
+
+use crate::context::{Context, path_of};
+use crate::links::{self, Call, CallError, Channel};
+use crate::output::{self, Id};
+use crate::service::{Input, Service};
+use edits::{Edit, Edits};
+use facts::REGISTER;
+use notices::{Activity, Notices};
+use timers::Timers;
+
+/// The suffix of the file with the [`Store`].
+pub(crate) const FILE: &str = "settings";
+/// The request between managers: `CLUSTER MANAGER SETTINGS message`.
+const REQUEST: &[u8] = b"SETTINGS";
+/// A register that exists only briefly. Its removal raises the version of all absent registers.
+const FENCE_REGISTER: &str = "settings-fence";
+/// The timeout of every call, which may wait for one save.
+const CALL_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Commits, fetches and applies the documents.
+pub(crate) struct Settings {
+    /// The content of the file, until the first input creates the driver.
+    loaded: Store,
+    driver: Option<Driver>,
+}
+
+impl Settings {
+    pub(crate) fn new((path, content): (String, Option<Vec<u8>>)) -> Result<Self, String> {
+        let loaded = content.map_or(Ok(Store::default()), |it| Store::decode(&it));
+        let loaded = loaded.map_err(|error| {
+            format!(
+                "Cannot read {path}: {error}. If another member has the shared settings, delete the \
+                 file, and this node fetches them"
+            )
+        })?;
+        let driver = None;
+        Ok(Self { loaded, driver })
+    }
+}
+
+impl Service for Settings {
+    fn handle(&mut self, cx: &mut Context, input: &Input) {
+        let new = || Driver::new(cx, core::mem::take(&mut self.loaded));
+        let driver = self.driver.get_or_insert_with(new);
+        if driver.handle(cx, input) {
+            driver.run(cx);
+        }
+    }
+
+    fn accepts(&self, command: &ManagerCommand) -> bool {
+        let is_request = command.args.first().is_some_and(|it| it == REQUEST);
+        edits::part_of(command).is_some() || command.name == "cluster|manager" && is_request
+    }
+
+    fn timeout(&self) -> Option<Instant> {
+        let driver = self.driver.as_ref()?;
+        let timeouts = [driver.timers.timeout(), driver.edits.timeout()];
+        timeouts.into_iter().flatten().min()
+    }
+
+    fn info(&self, cx: &Context, fields: &mut Vec<(&'static str, String)>) {
+        let Some(Driver {
+            machine, notices, ..
+        }) = &self.driver
+        else {
+            return;
+        };
+        fields.push(("cluster_settings_version", machine.version().to_string()));
+        if facts::is_primary(cx) {
+            let version = machine.libraries_version().to_string();
+            fields.push(("cluster_libraries_version", version));
+        }
+        let obstacle = machine.obstacle().map(ToString::to_string);
+        let pending = obstacle.or_else(|| facts::reason_without_document(cx));
+        fields.extend(pending.map(|text| ("cluster_settings_pending", text)));
+        fields.extend(notices.failure().map(|it| ("cluster_settings_error", it)));
+    }
+
+    fn refusal(&self, _: &Context) -> Option<String> {
+        let refusal = self.driver.as_ref()?.machine.refusal();
+        refusal.map(|it| it.to_string())
+    }
+}
+
+struct Driver {
+    machine: Distribution,
+    /// The last facts that the machine has received.
+    facts: Option<(NodeId, Facts)>,
+    pending: BTreeMap<Id, Pending>,
+    edits: Edits,
+    timers: Timers,
+    notices: Notices,
+}
+
+/// The output of the machine that a call, a write or a save performs.
+enum Pending {
+    Send(NodeId, Topic),
+    Save,
+    Write(Topic),
+    Export,
+    Edit,
+    Apply(Edition),
+    ApplyLibraries,
+}
+
+impl Driver {
+    fn new(cx: &Context, store: Store) -> Self {
+        Self {
+            machine: Distribution::new(cx.my_id(), store),
+            facts: None,
+            pending: BTreeMap::new(),
+            edits: Edits::default(),
+            timers: Timers::default(),
+            notices: Notices::default(),
+        }
+    }
+
+    /// Passes an input to the machine. Returns `false` if the input concerns only other services.
+    fn handle(&mut self, cx: &mut Context, input: &Input) -> bool {
+        match input {
+            Input::Changed => {
+                let facts = (cx.my_id(), facts::read(cx));
+                if self.facts.as_ref() == Some(&facts) {
+                    return false;
+                }
+                if !facts.1.is_primary {
+                    self.notices.set(cx, Activity::Libraries, None);
+                }
+                self.machine.handle_facts(facts.0, facts.1.clone());
+                self.facts = Some(facts);
+                self.timers.hasten_retries(cx.now);
+            }
+            Input::Timeout => {
+                self.edits.expire(cx);
+                self.timers.fire(cx.now, &mut self.machine);
+            }
+            Input::Command(command) if command.name == "cluster|manager" => {
+                match command.args.get(1).and_then(|it| Request::decode(it)) {
+                    Some(request) => self.machine.handle_request(command.ticket.0, request),
+                    None => cx.reply(command, |out| out.error("ERR The request is invalid")),
+                }
+            }
+            Input::Command(command) => self.edits.push(cx, command),
+            Input::Response(id, response) => match self.pending.remove(id) {
+                Some(pending) => self.handle_response(cx, pending, response),
+                None => return false,
+            },
+            Input::Saved(id, result) if self.pending.remove(id).is_some() => {
+                let path = path_of(&cx.config, FILE);
+                let failure = result.as_ref().err().map(|it| format!("{path}: {it}"));
+                self.notices.set(cx, Activity::Save, failure);
+                self.machine.handle_saved(result.is_ok());
+            }
+            Input::Written(id, result) => match self.pending.remove(id) {
+                Some(Pending::Write(topic)) => {
+                    (self.machine).handle_written(topic, result.as_ref().ok().copied());
+                }
+                _ => return false,
+            },
+            _ => return false,
+        }
+        true
+    }
+
+    fn handle_response(&mut self, cx: &mut Context, pending: Pending, response: &links::Response) {
+        match pending {
+            Pending::Send(node, topic) => {
+                (self.machine).handle_response(node, topic, response_of(node, response));
+            }
+            Pending::Export => self.machine.handle_exported(local::exported(response)),
+            Pending::Edit => self.machine.handle_edited(local::edited(response)),
+            Pending::Apply(edition) => {
+                let (result, failure) = local::applied(response);
+                self.notices.set(cx, Activity::Apply, failure);
+                if result != Applied::Failed {
+                    let version = edition.revision().version();
+                    let text = format!("Applied version {version} of the shared settings");
+                    cx.log(LogLevel::Notice, text);
+                    if self.machine.has_offered(&edition) {
+                        self.edits.carry_over(&edition, local::exported(response));
+                    }
+                }
+                self.machine.handle_applied(result);
+            }
+            Pending::ApplyLibraries => {
+                let (result, failure) = local::applied(response);
+                let failure = failure.filter(|_| facts::is_primary(cx));
+                self.notices.set(cx, Activity::Libraries, failure);
+                self.machine.handle_libraries_applied(result);
+            }
+            Pending::Save | Pending::Write(_) => {}
+        }
+    }
+
+    /// Performs the machine's outputs, and begins the next edit.
+    fn run(&mut self, cx: &mut Context) {
+        loop {
+            while let Some(output) = self.machine.poll_output() {
+                let started = self.perform(cx, output);
+                self.pending.extend(started);
+            }
+            let Some(part) = self.edits.begin_next() else {
+                break;
+            };
+            let has_begun = self.machine.begin_edit(part);
+            debug_assert!(has_begun, "the previous edit has finished");
+            self.timers.hasten_retries(cx.now);
+        }
+        if self.machine.needs_retry() {
+            self.timers.schedule_retry(cx.now);
+        }
+        let obstacle = self.machine.obstacle().map(ToString::to_string);
+        self.notices.set(cx, Activity::Publish, obstacle);
+    }
+
+    fn perform(&mut self, cx: &mut Context, output: Output) -> Option<(Id, Pending)> {
+        match output {
+            Output::Send(node, topic, request) => {
+                if let Some(id) = send(cx, node, &request) {
+                    return Some((id, Pending::Send(node, topic)));
+                }
+                self.machine.handle_response(node, topic, Response::FAILED);
+            }
+            Output::Respond(asker, response) => {
+                let mut reply = Vec::new();
+                ReplyWriter::new(&mut reply, Version::Resp2).bulk(&response.encode());
+                reply_with(cx, Ticket(asker), reply);
+            }
+            Output::Save(store) => {
+                return Some((cx.save(FILE, store.encode().into()), Pending::Save));
+            }
+            Output::Write(topic, version, value) => {
+                return Some((write(cx, version, value), Pending::Write(topic)));
+            }
+            Output::Export => return Some((local::export(cx), Pending::Export)),
+            Output::Edit(edition) => match self.edits.current()? {
+                Edit::Command(command) => {
+                    return Some((local::edit(cx, &edition, command), Pending::Edit));
+                }
+                Edit::CarryOver(change) => self.machine.handle_edited(change.effect_on(&edition)),
+            },
+            Output::Apply(edition) => {
+                let id = local::apply(cx, &edition, self.machine.has_offered(&edition));
+                return Some((id, Pending::Apply(edition)));
+            }
+            Output::ApplyLibraries(edition) => {
+                let id = local::apply_libraries(cx, &edition);
+                return Some((id, Pending::ApplyLibraries));
+            }
+            Output::Finish(result) => {
+                self.pending.retain(|_, it| !matches!(it, Pending::Edit));
+                self.edits.finish(cx, result);
+            }
+            Output::Start(timer) => self.timers.start(cx, timer),
+            _ => {}
+        }
+        None
+    }
+}
+
+/// Sends a request to a member's manager. Returns `None` if the member has no address.
+fn send(cx: &mut Context, node: NodeId, request: &Request) -> Option<Id> {
+    let (purpose, target) = ("settings", cx.target_of(node)?);
+    let call = Call::new(CALL_TIMEOUT).with(&[b"CLUSTER", b"MANAGER", REQUEST, &request.encode()]);
+    Some(cx.call(Channel { purpose, target }, call))
+}
+
+fn response_of(node: NodeId, response: &links::Response) -> Response {
+    match response {
+        // Another node may have taken over the address.
+        Ok(replies) if replies.node.is_none_or(|it| it == node) => {
+            let bytes = replies.frames.first().and_then(|it| it.as_bytes());
+            bytes.and_then(Response::decode).unwrap_or(Response::FAILED)
+        }
+        Err(CallError::Refused(_)) => Response::UNMANAGED,
+        _ => Response::FAILED,
+    }
+}
+
+fn write(cx: &mut Context, version: Position, value: Option<Revision>) -> Id {
+    if let Some(revision) = value {
+        return cx.write_register(REGISTER, version, Some(revision.to_register().into()));
+    }
+    // The machine repeats the fence until it has worked, so one write creates the register, and the
+    // next one removes it.
+    let existing = cx.facts.register(FENCE_REGISTER);
+    match existing.filter(|it| it.value.is_some()) {
+        Some(register) => cx.write_register(FENCE_REGISTER, register.version, None),
+        None => cx.write_register(FENCE_REGISTER, version, Some(Bytes::new())),
+    }
+}
+
+/// Sends an encoded reply that is the same in RESP2 and RESP3.
+fn reply_with(cx: &mut Context, ticket: Ticket, reply: Vec<u8>) {
+    (cx.outbox).push(output::Output::Node(FromManager::Reply(ticket, reply)));
+}

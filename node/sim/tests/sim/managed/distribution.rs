@@ -1,0 +1,370 @@
+//! The commit and the spread of the shared settings, and the refusal of clients without them.
+
+use core::time::Duration;
+
+use shoal_sim::{DiskFault, HostId, Loss, World};
+
+use super::{await_founded, cluster, field, founded, options, text, text_on, wait_for};
+
+const FILE: &str = "nodes.conf.settings";
+const LIBRARY: &str = "#!lua name=lib\nredis.register_function('seven', function() return 7 end)";
+
+/// Returns four nodes in two shards that have applied their first document.
+fn shared(seed: u64) -> World {
+    let mut world = cluster(seed, 4, 2, "");
+    await_version(&mut world, 1);
+    world
+}
+
+fn version(world: &mut World, host: HostId) -> u64 {
+    let version = field(world, host, "cluster_settings_version");
+    version.map_or(0, |it| it.parse().expect("a number"))
+}
+
+fn await_version(world: &mut World, expected: u64) {
+    wait_for(world, "the version of the settings", |world| {
+        let mut hosts = world.hosts().into_iter();
+        hosts.all(|it| !world.is_running(it) || version(world, it) == expected)
+    });
+}
+
+fn set_user(world: &mut World, host: HostId, rules: &str) -> String {
+    let command = ["ACL", "SETUSER"].into_iter().chain(rules.split(' '));
+    text(world, host, &Vec::from_iter(command))
+}
+
+fn accepts(world: &mut World, host: HostId, user: &str, password: &str) -> bool {
+    text(world, host, &["AUTH", user, password]) == "OK"
+}
+
+fn is_refusing(world: &mut World, host: HostId) -> bool {
+    let reply = world.command(host, &["ACL", "WHOAMI"]);
+    reply.is_none_or(|it| it.starts_with(b"-LOADING"))
+}
+
+/// Advances time in small steps, so that the caller's next command is the node's first.
+fn await_open(world: &mut World, host: HostId) {
+    for _ in 0..20_000 {
+        if !is_refusing(world, host) {
+            return;
+        }
+        run(world, 1);
+    }
+    panic!("{:?}", field(world, host, "cluster_refusing_clients"));
+}
+
+fn run(world: &mut World, millis: u64) {
+    let time = Duration::from_millis(millis);
+    world.run_for(time).expect("the invariants hold");
+}
+
+/// Sends a command to each host at the same instant, and returns the raw replies.
+fn send_to_all(world: &mut World, hosts: &[HostId], command: &[&str]) -> Vec<String> {
+    let connect = |host: &HostId| world.connect(*host).expect("a running node");
+    let connections = Vec::from_iter(hosts.iter().map(connect));
+    let mut replies = Vec::from_iter(connections.iter().map(|it| world.request(*it, command)));
+    wait_for(world, "all replies", |world| {
+        for (connection, reply) in connections.iter().zip(&mut replies) {
+            reply.extend(world.receive(*connection));
+        }
+        replies.iter().all(|it| !it.is_empty())
+    });
+    let text = |reply: &Vec<u8>| String::from_utf8_lossy(reply).into_owned();
+    replies.iter().map(text).collect()
+}
+
+#[test]
+fn edit_is_in_force_on_every_node_when_it_is_acknowledged() {
+    let mut world = shared(1);
+    let hosts = world.hosts();
+    assert_eq!(set_user(&mut world, hosts[3], "app on >old +@all"), "OK");
+    let sessions = Vec::from_iter(hosts.iter().map(|it| world.connect(*it).unwrap()));
+    for session in &sessions {
+        assert_eq!(text_on(&mut world, *session, &["AUTH", "app", "old"]), "OK");
+    }
+    assert_eq!(set_user(&mut world, hosts[0], "app >new <old"), "OK");
+    let share = ["CLUSTER", "CONFIG-SET", "maxmemory-samples", "9"];
+    assert_eq!(text(&mut world, hosts[1], &share), "OK");
+    let load = ["FUNCTION", "LOAD", LIBRARY];
+    assert_eq!(text(&mut world, hosts[2], &load), "lib");
+    for (host, session) in hosts.iter().zip(sessions) {
+        if field(&mut world, *host, "cluster_libraries_version").is_some() {
+            assert_eq!(text(&mut world, *host, &["FCALL", "seven", "0"]), "7");
+        }
+        assert_eq!(text_on(&mut world, session, &["ACL", "WHOAMI"]), "app");
+        assert!(accepts(&mut world, *host, "app", "new"));
+        assert!(!accepts(&mut world, *host, "app", "old"));
+        let option = text(&mut world, *host, &["CONFIG", "GET", "maxmemory-samples"]);
+        assert_eq!(option, "maxmemory-samples 9");
+        assert_eq!(version(&mut world, *host), 5);
+    }
+}
+
+#[test]
+fn restarted_node_has_the_edits_that_it_missed_before_its_first_client() {
+    let mut world = shared(2);
+    let hosts = world.hosts();
+    assert_eq!(set_user(&mut world, hosts[0], "app on >old"), "OK");
+    world.crash(hosts[2], Loss::Unsynced);
+    world.crash(hosts[3], Loss::Unsynced);
+    assert_eq!(set_user(&mut world, hosts[0], "app <old >new"), "OK");
+    assert_eq!(set_user(&mut world, hosts[1], "default resetpass"), "OK");
+    for host in &hosts[2..] {
+        world.restart(*host).unwrap();
+        let early = world.connect(*host).unwrap();
+        await_open(&mut world, *host);
+        assert!(!world.is_connected(early));
+        assert!(text(&mut world, *host, &["GET", "key"]).starts_with("-NOAUTH"));
+        assert!(!accepts(&mut world, *host, "app", "old"));
+        assert!(accepts(&mut world, *host, "app", "new"));
+    }
+}
+
+#[test]
+fn command_sent_to_all_nodes_is_committed_once_and_gets_equal_replies() {
+    let mut world = shared(3);
+    let hosts = world.hosts();
+    let commands: [(&[&str], &str); 4] = [
+        (&["ACL", "SETUSER", "app", "on", ">secret"], "+OK\r\n"),
+        (&["ACL", "DELUSER", "app"], ":1\r\n"),
+        (&["FUNCTION", "LOAD", LIBRARY], "$3\r\nlib\r\n"),
+        (&["FUNCTION", "DELETE", "lib"], "+OK\r\n"),
+    ];
+    for (expected, (command, reply)) in (2..).zip(commands) {
+        assert_eq!(send_to_all(&mut world, &hosts[..3], command), [reply; 3]);
+        assert_eq!(send_to_all(&mut world, &hosts[3..], command), [reply]);
+        assert_eq!(version(&mut world, hosts[0]), expected);
+    }
+    for reply in send_to_all(&mut world, &hosts, &["FUNCTION", "DELETE", "lib"]) {
+        assert!(reply.starts_with("-ERR Library not found"), "{reply}");
+    }
+}
+
+#[test]
+fn members_that_differ_get_no_document_until_they_agree() {
+    let mut world = World::preconfigured(4, options(4, ""), 2).unwrap();
+    world.enable_traces();
+    wait_for(&mut world, "a cluster", |world| world.is_fully_healthy());
+    let hosts = world.hosts();
+    assert_eq!(set_user(&mut world, hosts[3], "app on >secret"), "OK");
+    let sessions = Vec::from_iter(hosts.iter().map(|it| world.connect(*it).unwrap()));
+    world.add_voters(&hosts[..3]).unwrap();
+    run(&mut world, 5000);
+    let lowest = *hosts[..3]
+        .iter()
+        .min_by_key(|it| world.id_of(**it))
+        .unwrap();
+    let reason = field(&mut world, lowest, "cluster_settings_pending").unwrap();
+    let differing = world.id_of(hosts[3]).unwrap();
+    assert!(reason.contains(&format!("{differing} differ")), "{reason}");
+    let log = &world.trace(lowest).unwrap().log;
+    assert_eq!(log.iter().filter(|it| it.contains(&reason)).count(), 1);
+
+    for host in &hosts[..3] {
+        assert_eq!(set_user(&mut world, *host, "app on >secret"), "OK");
+    }
+    await_version(&mut world, 1);
+    assert_eq!(field(&mut world, lowest, "cluster_settings_pending"), None);
+    assert!(sessions.iter().all(|it| world.is_connected(*it)));
+}
+
+#[test]
+fn local_edit_that_races_with_the_first_document_is_kept() {
+    let mut world = World::preconfigured(5, options(4, ""), 2).unwrap();
+    wait_for(&mut world, "a cluster", |world| world.is_fully_healthy());
+    let hosts = world.hosts();
+    assert_eq!(set_user(&mut world, hosts[3], "delay"), "OK");
+    world.add_voters(&hosts[..3]).unwrap();
+    run(&mut world, 500);
+    assert_eq!(
+        text(&mut world, hosts[3], &["ACL", "DELUSER", "delay"]),
+        "1"
+    );
+    // A staged document shows that the survey has ended.
+    let is_staged = |world: &World| {
+        world
+            .files(hosts[0])
+            .iter()
+            .any(|it| it.0.starts_with(FILE))
+    };
+    while !is_staged(&world) {
+        assert!(world.elapsed().as_secs() < 60);
+        run(&mut world, 1);
+    }
+    let reply = world.command(hosts[3], &["ACL", "SETUSER", "app", "on", ">secret"]);
+    assert_eq!(reply.unwrap(), b"+OK\r\n", "a local edit replies at once");
+    await_version(&mut world, 2);
+    assert!((hosts.iter()).all(|it| accepts(&mut world, *it, "app", "secret")));
+}
+
+#[test]
+fn joining_node_has_the_users_and_libraries_before_its_first_client() {
+    let mut world = founded(6, 4, 3, "");
+    let hosts = world.hosts();
+    let load = ["FUNCTION", "LOAD", LIBRARY];
+    assert_eq!(text(&mut world, hosts[1], &load), "lib");
+    assert_eq!(set_user(&mut world, hosts[1], "default >secret"), "OK");
+    world.restart(hosts[3]).unwrap();
+    await_open(&mut world, hosts[3]);
+    let session = world.connect(hosts[3]).unwrap();
+    assert!(text_on(&mut world, session, &["PING"]).starts_with("-NOAUTH"));
+    assert_eq!(text_on(&mut world, session, &["AUTH", "secret"]), "OK");
+    assert!(text_on(&mut world, session, &["FUNCTION", "LIST"]).contains("seven"));
+}
+
+#[test]
+#[ignore = "slow"]
+fn libraries_reach_all_nodes_with_synchronous_replication_and_a_spare_primary() {
+    let mut world = founded(7, 4, 3, "sync-replication yes");
+    let hosts = world.hosts();
+    world.restart(hosts[3]).unwrap();
+    await_founded(&mut world);
+    let load = ["FUNCTION", "LOAD", LIBRARY];
+    assert_eq!(text(&mut world, hosts[1], &load), "lib");
+    for host in hosts {
+        assert!(text(&mut world, host, &["FUNCTION", "LIST"]).contains("seven"));
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn promoted_replica_applies_the_libraries_that_its_primary_missed() {
+    let mut world = shared(8);
+    let primary = world.owner_of(b"key").unwrap();
+    let other = world.hosts().into_iter().find(|it| *it != primary).unwrap();
+    assert_eq!(
+        text(&mut world, primary, &["CLIENT", "PAUSE", "60000", "WRITE"]),
+        "OK"
+    );
+    let reply = text(&mut world, other, &["FUNCTION", "LOAD", LIBRARY]);
+    let laggard = world.id_of(primary).unwrap();
+    assert!(reply.contains("is committed"), "{reply}");
+    assert!(
+        reply.contains(&format!("in force on {laggard}.")),
+        "{reply}"
+    );
+    assert_eq!(set_user(&mut world, other, "app"), "OK");
+    world.crash(primary, Loss::Nothing);
+    wait_for(&mut world, "the library on the new primary", |world| {
+        let owner = world.owner_of(b"key").filter(|it| *it != primary);
+        owner.is_some_and(|it| text(world, it, &["FCALL", "seven", "0"]) == "7")
+    });
+}
+
+#[test]
+#[ignore = "slow"]
+fn node_without_voters_refuses_edits_and_starts_only_with_a_stored_document() {
+    let mut world = shared(9);
+    let hosts = world.hosts();
+    assert_eq!(set_user(&mut world, hosts[0], "app on >secret"), "OK");
+    (hosts[..2].iter()).for_each(|it| world.crash(*it, Loss::Unsynced));
+    let reply = set_user(&mut world, hosts[3], "other");
+    assert!(reply.starts_with("-CLUSTERDOWN"), "{reply}");
+
+    (hosts[2..].iter()).for_each(|it| world.crash(*it, Loss::Unsynced));
+    world.remove_file(hosts[3], FILE);
+    world.restart(hosts[3]).unwrap();
+    run(&mut world, 6000);
+    assert!(is_refusing(&mut world, hosts[3]));
+    world.restart(hosts[2]).unwrap();
+    run(&mut world, 1500);
+    for host in &hosts[2..] {
+        await_open(&mut world, *host);
+        assert!(accepts(&mut world, *host, "app", "secret"));
+    }
+}
+
+#[test]
+fn nodes_that_all_restart_together_open_with_their_users() {
+    let mut world = shared(10);
+    let hosts = world.hosts();
+    assert_eq!(set_user(&mut world, hosts[0], "app on >secret"), "OK");
+    hosts.iter().for_each(|it| world.lose_power(*it));
+    hosts.iter().for_each(|it| world.restart(*it).unwrap());
+    run(&mut world, 1000);
+    for host in hosts {
+        assert!(!is_refusing(&mut world, host) && accepts(&mut world, host, "app", "secret"));
+    }
+}
+
+#[test]
+fn damaged_file_stops_the_start_and_names_the_remedy() {
+    let mut world = shared(11);
+    let host = world.hosts()[3];
+    world.crash(host, Loss::Nothing);
+    world.truncate_file(host, FILE, 60);
+    let error = world.restart(host).unwrap_err().to_string();
+    assert!(
+        error.contains("nodes.conf.settings: the file is damaged"),
+        "{error}"
+    );
+}
+
+#[test]
+fn documents_outlast_resetvoters_and_are_published_again() {
+    let mut world = shared(13);
+    let hosts = world.hosts();
+    assert_eq!(set_user(&mut world, hosts[0], "app on >secret"), "OK");
+    for host in &hosts {
+        assert_eq!(text(&mut world, *host, &["CLUSTER", "RESETVOTERS"]), "OK");
+    }
+    world.crash(hosts[3], Loss::Unsynced);
+    world.restart(hosts[3]).unwrap();
+    await_open(&mut world, hosts[3]);
+    assert!(accepts(&mut world, hosts[3], "app", "secret"));
+    assert!(set_user(&mut world, hosts[3], "app off").contains("without voters"));
+    wait_for(&mut world, "the node's return", |it| it.is_fully_healthy());
+    world.add_voters(&hosts[1..]).unwrap();
+    await_version(&mut world, 3);
+    assert!(accepts(&mut world, hosts[0], "app", "secret"));
+    assert_eq!(set_user(&mut world, hosts[3], "app off"), "OK");
+}
+
+#[test]
+#[ignore = "slow"]
+fn idle_cluster_needs_no_disk() {
+    let mut world = shared(14);
+    let hosts = world.hosts();
+    assert_eq!(set_user(&mut world, hosts[0], "app"), "OK");
+    run(&mut world, 1000);
+    // Any save would fail, and be logged or stop the node.
+    world.enable_traces();
+    for host in &hosts {
+        world.set_disk_fault(*host, Some(DiskFault::Broken));
+        world.fail_nodes_conf_saves(*host, true);
+    }
+    run(&mut world, 30_000);
+    for host in hosts {
+        let log = &world.trace(host).unwrap().log;
+        assert!(
+            log.iter().all(|it| !it.to_lowercase().contains("sav")),
+            "{log:?}"
+        );
+        assert_eq!(field(&mut world, host, "cluster_settings_error"), None);
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn burst_of_different_edits_loses_none_and_overflows_with_tryagain() {
+    let mut world = shared(15);
+    let hosts = world.hosts();
+    let targets = hosts.iter().cycle().take(12).chain([&hosts[0]; 70]);
+    let mut sessions = Vec::new();
+    for (index, host) in targets.enumerate() {
+        let (session, user) = (world.connect(*host).unwrap(), format!("user-{index}"));
+        let reply = world.request(session, &["ACL", "SETUSER", &user]);
+        sessions.push((session, user, reply));
+    }
+    run(&mut world, 12_000);
+    let users = text(&mut world, hosts[3], &["ACL", "USERS"]);
+    let mut refused = 0;
+    for (session, user, mut reply) in sessions {
+        reply.extend(world.receive(session));
+        let exists = users.split(' ').any(|it| it == user);
+        let expected: &[u8] = if exists { b"+OK" } else { b"-TRYAGAIN" };
+        assert!(reply.starts_with(expected), "{}", reply.escape_ascii());
+        refused += usize::from(!exists);
+    }
+    assert_eq!(refused, 3 + 70 - 65);
+}
