@@ -16,6 +16,9 @@ use crate::survey::Surveyor;
 /// still be open.
 const ACQUIRE_PATIENCE: Duration = Duration::from_millis(500);
 const ACQUIRE_INTERVAL: Duration = Duration::from_millis(100);
+/// The time for which a tool waits for a member to accept the token. A member that is cut off from
+/// the cluster bus never does, and may be the very node to replace.
+const USE_PATIENCE: Duration = Duration::from_secs(5);
 
 /// An operation's relation to the lock.
 pub(crate) struct Lock<'a> {
@@ -28,9 +31,12 @@ pub(crate) struct Lock<'a> {
 
 struct Held {
     token: u64,
+    is_autopilot: bool,
     release: Request,
     /// The running members that have replied to `USE`.
     informed: BTreeSet<NodeId>,
+    /// The members that have not accepted the token in time, and get requests without it.
+    exempt: BTreeSet<NodeId>,
 }
 
 impl<'a> Lock<'a> {
@@ -50,6 +56,7 @@ impl<'a> Lock<'a> {
         surveyor: &mut Surveyor,
         wait: &mut Wait<'_>,
     ) -> Result<Cluster, Error> {
+        let mut deadline = None;
         loop {
             let cluster = surveyor.survey().await?;
             if let Some(holder) = self.wanted.take() {
@@ -58,17 +65,22 @@ impl<'a> Lock<'a> {
             let Some(held) = &mut self.held else {
                 return Ok(cluster);
             };
-            let obeys = |it: &&Node| it.status.is_managed && !it.status.has_reset_voters;
-            let mut members = Vec::from_iter(cluster.up().filter(obeys));
-            let addresses = members.iter().map(|it| it.address.clone()).collect();
-            self.io.set_token(held.token, addresses);
-            (held.informed).retain(|id| members.iter().any(|it| it.id == *id));
-            members.retain(|it| !held.informed.contains(&it.id));
-            if members.is_empty() {
+            let uninformed = held.update(self.io, &cluster);
+            if uninformed.is_empty() {
                 return Ok(cluster);
             }
-            if let Some(text) = held.inform(self.io, &members).await {
+            let deadline = *deadline.get_or_insert(self.io.now() + USE_PATIENCE);
+            let Some((node, error)) = held.inform(self.io, &uninformed).await else {
+                continue;
+            };
+            let name = node.name();
+            if held.is_autopilot || self.io.now() < deadline {
+                let text = format!("Waiting for {name} to accept the lock ({error})");
                 wait.pause(text).await?;
+            } else {
+                held.exempt.insert(node.id);
+                let text = format!("Continuing without the topology lock on {name} ({error})");
+                self.io.perform(Effect::Notice(text)).await;
             }
         }
     }
@@ -102,8 +114,10 @@ impl<'a> Lock<'a> {
                 Ok([Frame::Integer(token @ 1..)]) => {
                     return Ok(Some(Held {
                         token: token.unsigned_abs(),
+                        is_autopilot: holder == Config::AUTOPILOT,
                         release: request.with("CLUSTER LOCK RELEASE"),
                         informed: BTreeSet::new(),
+                        exempt: BTreeSet::new(),
                     }));
                 }
                 Ok(_) => return self.go_without(holder, "The node has sent no token").await,
@@ -144,22 +158,38 @@ impl<'a> Lock<'a> {
 }
 
 impl Held {
-    /// Sends `USE` to `members`. Returns a description of the wait if one of them must get it again.
-    async fn inform(&mut self, io: &Io, members: &[&Node]) -> Option<String> {
+    /// Makes the requests to the running members carry the token. Returns the members that have yet
+    /// to accept it.
+    fn update<'a>(&mut self, io: &Io, cluster: &'a Cluster) -> Vec<&'a Node> {
+        let obeys = |it: &&Node| {
+            it.status.is_managed && !it.status.has_reset_voters && !self.exempt.contains(&it.id)
+        };
+        let mut members = Vec::from_iter(cluster.up().filter(obeys));
+        let addresses = members.iter().map(|it| it.address.clone());
+        io.set_token(self.token, addresses.collect());
+        (self.informed).retain(|id| members.iter().any(|it| it.id == *id));
+        // A member that is cut off from the cluster bus must not stop the autopilot's other work.
+        let view = cluster.node(cluster.root).map(|it| &it.status.view);
+        let is_cut_off = |id| view.and_then(|it| it.get(&id)).is_some_and(|it| it.is_down);
+        members.retain(|it| {
+            !(self.informed.contains(&it.id) || self.is_autopilot && is_cut_off(it.id))
+        });
+        members
+    }
+
+    /// Sends `USE` to `members`. Returns one that has not accepted the token, and the reason.
+    async fn inform<'a>(&mut self, io: &Io, members: &[&'a Node]) -> Option<(&'a Node, Error)> {
         let token = [self.token.to_string()];
         let request = |it: &&Node| Request::to(&it.address).with_args("CLUSTER LOCK USE", &token);
         let results = io.exchange(members.iter().map(request).collect()).await;
-        let mut awaited = None;
+        let mut failure = None;
         for (node, result) in members.iter().zip(results) {
             match result.and_then(|mut replies| replies.remove(0)) {
                 // Without the permission, the connection gets no token, and is never refused.
-                Err(error) if !error.is_reply_with("NOPERM") => {
-                    let name = node.name();
-                    awaited = Some(format!("Waiting for {name} to accept the lock ({error})"));
-                }
+                Err(error) if !error.is_reply_with("NOPERM") => failure = Some((*node, error)),
                 _ => drop(self.informed.insert(node.id)),
             }
         }
-        awaited
+        failure
     }
 }

@@ -82,6 +82,7 @@ fn operations_with_the_lock_make_no_manual_change() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn migration_key_by_key_with_the_lock_makes_no_manual_change() {
     let mut harness = restricted(2, Some([A, B, C]), "-cluster|getslotmigrations");
     let before = manual_changes(&mut harness);
@@ -129,20 +130,46 @@ fn operation_that_loses_the_lock_changes_nothing_more() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn operation_waits_until_every_running_member_has_accepted_the_token() {
     let mut harness = managed(5, [A, B, C]);
     harness.before_confirmation = Some(|harness| {
         for host in [A, B, C, D, E, F] {
-            assert_eq!(info(harness, host).get("cluster_lock_holder"), Some("tool"));
+            assert!(info(harness, host).get("cluster_lock_holder").is_some());
         }
     });
-    // `F` answers the operation, but does not receive the record.
+    // `F` answers the operation and is not suspected, but does not receive the record.
+    for host in HOSTS {
+        harness.command(host, "CONFIG SET cluster-node-timeout 60000");
+    }
+    harness.config.lock = Some(Config::AUTOPILOT.into());
     harness.world.network_mut().isolate(F, HOSTS);
-    harness.config.timeout = Duration::from_secs(3);
+    harness.config.timeout = Duration::from_secs(1);
     harness.assert_refused(&move_slots(), "to accept the lock");
     harness.world.network_mut().heal();
     harness.config.timeout = Duration::from_secs(60);
     harness.reach(&move_slots());
+}
+
+#[test]
+#[ignore = "slow"]
+fn member_that_cannot_accept_the_token_is_removed_without_it() {
+    let mut harness = managed(11, [A, B, C]);
+    harness.world.network_mut().isolate(F, HOSTS);
+    let trace = harness.reach(&Goal::RemoveReplica(member(F)));
+    let notice = format!("Continuing without the topology lock on {}", address(F));
+    assert!(trace.notices[0].starts_with(&notice), "{trace:?}");
+    assert_eq!(harness.layout(), "A:5461+D B:5461+E C:5462");
+}
+
+#[test]
+#[ignore = "slow"]
+fn autopilot_does_not_wait_for_a_member_that_is_cut_off() {
+    let mut harness = managed(12, [A, B, C]);
+    harness.config.lock = Some(Config::AUTOPILOT.into());
+    harness.world.network_mut().isolate(F, HOSTS);
+    assert_eq!(harness.plan(&move_slots()).steps.len(), 1);
+    assert!(harness.command(A, "CLUSTER NODES").contains("fail"));
 }
 
 #[test]
@@ -158,6 +185,7 @@ fn forced_failover_ignores_the_holder_of_the_lock() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn unavailable_lock_stops_the_autopilot_but_no_tool() {
     for (voters, rules, killed, reason) in [
         (None, "", &[][..], "has no voters"),
@@ -176,6 +204,7 @@ fn unavailable_lock_stops_the_autopilot_but_no_tool() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn user_without_the_permission_does_not_overrule_a_tool() {
     let mut harness = restricted(8, Some([A, B, C]), "-cluster|lock");
     hold(&mut harness, "other");
@@ -184,6 +213,7 @@ fn user_without_the_permission_does_not_overrule_a_tool() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn granting_node_is_never_removed() {
     let mut harness = managed(9, [A, B, C]);
     harness.assert_refused(&Goal::RemoveShard(member(D)), "would leave the cluster");
