@@ -126,6 +126,22 @@ fn failed_use_sets_the_token_until_use_0_or_reset() {
 }
 
 #[test]
+fn use_waits_until_the_lock_has_reached_the_disk() {
+    let mut world = cluster(8, 4, 1, "");
+    let (world, slow) = (&mut world, HostId(3));
+    world.suspend_disk(slow);
+    let (_, token) = hold(world, HostId(0), "tool");
+    let connection = world.connect(slow).unwrap();
+    let mut reply = world.request(connection, &["CLUSTER", "LOCK", "USE", &token]);
+    world.run_for(SECOND / 2).unwrap();
+    reply.extend(world.receive(connection));
+    assert_eq!(reply, b"");
+    world.resume_disk(slow).unwrap();
+    world.run_for(SECOND / 2).unwrap();
+    assert_eq!(world.receive(connection), b"+OK\r\n");
+}
+
+#[test]
 fn changes_without_a_token_are_counted_and_never_refused() {
     let mut world = cluster(4, 3, 1, "");
     let (world, hosts) = (&mut world, [0, 1, 2].map(HostId));
