@@ -203,6 +203,7 @@ targets! {
         hyperloglog "../../../fuzz_targets/node/hyperloglog.rs"
         jemalloc_slabs "../../../fuzz_targets/node/jemalloc_slabs.rs"
         lifecycle "../../../fuzz_targets/node/lifecycle.rs"
+        manager "../../../fuzz_targets/node/manager.rs"
         observer "../../../fuzz_targets/node/observer.rs"
         rdb_restore "../../../fuzz_targets/node/rdb_restore.rs"
         redis_conf "../../../fuzz_targets/node/redis_conf.rs"
