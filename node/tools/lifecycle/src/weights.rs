@@ -60,7 +60,7 @@ impl Weights {
 }
 
 /// Returns up to `count` of the highest slots of `primary`, whose keys use at most `bytes` of memory
-/// together. Skips the slots without keys, and measures no more slots than necessary.
+/// together. Skips the slots without keys, and stops measuring once most of `bytes` is used.
 pub(crate) async fn highest_within(
     io: &Io,
     primary: &Node,
@@ -68,19 +68,17 @@ pub(crate) async fn highest_within(
     mut bytes: u64,
 ) -> Result<SlotSet, Error> {
     let (mut selected, mut weights) = (Vec::new(), vec![0; Slot::all().count()]);
-    let slots = Vec::from_iter(primary.slots.iter());
+    let (slots, remainder) = (Vec::from_iter(primary.slots.iter()), bytes / 8);
     for slots in slots.rchunks(SLOTS_PER_REQUEST) {
         measure_slots(io, primary, slots, Measure::Memory, &mut weights).await?;
-        let mut is_full = false;
         for slot in slots.iter().rev() {
             let weight = weights[usize::from(slot.get())];
-            is_full |= weight > bytes || selected.len() == count;
             if (1..=bytes).contains(&weight) && selected.len() < count {
                 bytes -= weight;
                 selected.push(*slot);
             }
         }
-        if is_full && !selected.is_empty() {
+        if selected.len() == count || bytes <= remainder {
             break;
         }
     }

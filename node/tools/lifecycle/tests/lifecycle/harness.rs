@@ -275,7 +275,7 @@ impl Harness {
         }
     }
 
-    fn exchange(&mut self, request: &Request) -> Response {
+    pub fn exchange(&mut self, request: &Request) -> Response {
         let name = &request.address().host;
         self.dialed.insert(name.clone());
         let host = HostId::from_ip(name).or_else(|| self.names.get(name).copied());

@@ -12,6 +12,7 @@ mod interruptions;
 mod lock;
 mod refusals;
 mod removal;
+mod steer;
 mod sync;
 mod voters;
 mod writer;
