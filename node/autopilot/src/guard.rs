@@ -58,7 +58,11 @@ pub(crate) fn check_coverage(layout: &Layout) -> Verdict {
         unowned == 0,
         "{unowned} slots have no owner. Assign them with CLUSTER ADDSLOTSRANGE"
     );
-    Ok(())
+    // A primary that has restarted without its data reports this until a replica takes over.
+    match layout.up().find(|it| it.slots > 0 && !it.is_cluster_ok) {
+        Some(primary) => Err(format!("Waiting for cluster_state:ok on {primary}")),
+        None => Ok(()),
+    }
 }
 
 /// Checks one change against a cluster that has passed [`check_quorum`].
@@ -220,7 +224,8 @@ impl<'a> Guard<'a> {
             Some(primary) if primary.primary.is_some() && primary.is_up() => {
                 Err(format!("Waiting for {node} to follow its new primary"))
             }
-            Some(primary) => check_no_migration(primary),
+            // The shard may just have imported slots, of which only their source still knows.
+            Some(_) => self.layout.up().try_for_each(check_no_migration),
             None if node.primary.is_none() && node.has_keys => Err(format!(
                 "{node} has keys but no slots. To delete them, run FLUSHALL on it"
             )),

@@ -56,6 +56,8 @@ pub struct Member {
     pub avoids_failover: bool,
     /// Whether the node is a primary that has restarted, and serves only once promoted.
     pub awaits_promotion: bool,
+    /// Whether the node reports `cluster_state:ok`.
+    pub is_cluster_ok: bool,
     /// Whether the node is the source or the target of a slot migration.
     pub is_migrating: bool,
     /// Whether the node has applied the committed users and options.
@@ -216,6 +218,7 @@ impl Member {
             is_sync_eligible: true,
             avoids_failover: false,
             awaits_promotion: false,
+            is_cluster_ok: true,
             is_migrating: false,
             has_settings: true,
             has_libraries: true,

@@ -1,6 +1,7 @@
 //! Describes a surveyed cluster as a [`Layout`].
 
 use shoal_lifecycle::{Cluster, Node, State};
+use shoal_slots::Address;
 
 use crate::layout::{Health, Layout, Member, Vote};
 
@@ -16,7 +17,7 @@ impl Layout {
             let is_current = |name| number(name).unwrap_or(0) >= settings_version;
             Member {
                 id: node.id,
-                address: node.announced().clone(),
+                address: last_address(cluster, node).clone(),
                 hostname: node.hostname().into(),
                 domain: node.domain().into(),
                 health: health(node),
@@ -38,6 +39,7 @@ impl Layout {
                 is_sync_eligible: node.is_sync_eligible(),
                 avoids_failover: node.avoids_failover(),
                 awaits_promotion: node.awaits_promotion() && !node.slots.is_empty(),
+                is_cluster_ok: node.cluster_info("cluster_state") == Some("ok"),
                 is_migrating: node.is_migrating(),
                 has_settings: is_current("cluster_settings_version"),
                 has_libraries: match settings_version {
@@ -56,6 +58,16 @@ impl Layout {
             min_sync_replicas: cluster.min_sync_replicas(),
         }
     }
+}
+
+/// Returns the address of `node`. If the members have erased it, the node that has taken it over
+/// reports whom it replaces.
+fn last_address<'a>(cluster: &'a Cluster, node: &'a Node) -> &'a Address {
+    let mut others = cluster.nodes().iter();
+    let replaces = |it: &&Node| it.cluster_info("cluster_replaces") == Some(node.id.as_str());
+    let is_erased = node.announced().host.is_empty();
+    let heir = is_erased.then(|| others.find(replaces)).flatten();
+    heir.unwrap_or(node).announced()
 }
 
 fn health(node: &Node) -> Health {

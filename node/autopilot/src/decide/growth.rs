@@ -20,7 +20,10 @@ pub(super) fn place(planner: &mut Planner<'_>) -> Option<Goal> {
     let (mut groups, mut rest): (Vec<_>, Vec<_>) =
         (roles.groups.iter().cloned()).partition(|it| is_usable(it.primary));
     let unused = groups.iter().map(|it| it.staying().count()).sum::<usize>();
-    let spares = roles.shards.iter().map(|it| it.surplus(copies));
+    let spares = roles.shards.iter().map(|shard| {
+        let movable = shard.spares(copies).filter(|it| planner.can_place(it));
+        movable.count().min(shard.surplus(copies))
+    });
     let count = room.min((unused + spares.sum::<usize>()) / copies);
 
     // The replicas of primaries without slots have no data, so taking them apart costs nothing.

@@ -64,8 +64,7 @@ impl Service for Autopilot {
 
     fn info(&self, _: &Context, fields: &mut Vec<(&'static str, String)>) {
         self.report.info(fields);
-        let awaited = self.succession.reason();
-        fields.extend(awaited.map(|it| ("cluster_awaits_autopilot", it.into())));
+        self.succession.info(fields);
     }
 }
 

@@ -36,16 +36,23 @@ pub(super) struct Succession {
 
 struct Check {
     began: Instant,
-    reason: String,
+    /// The member that this node is to replace, once a voter has named one.
+    predecessor: Option<NodeId>,
     /// The pending call, or the time of the next one.
     call: Result<Id, Instant>,
 }
 
 impl Succession {
-    /// Returns the reason why this node is not ready.
-    pub(super) fn reason(&self) -> Option<&str> {
-        let check = self.check.as_ref().filter(|_| self.is_on)?;
-        Some(&check.reason)
+    pub(super) fn info(&self, fields: &mut Vec<(&'static str, String)>) {
+        let Some(check) = self.check.as_ref().filter(|_| self.is_on) else {
+            return;
+        };
+        let reason = check.predecessor.map_or(UNCHECKED.into(), |id| {
+            format!("This node has yet to replace the member {id}")
+        });
+        fields.push(("cluster_awaits_autopilot", reason));
+        // A leader that has joined after the predecessor lost its address has no other evidence.
+        fields.extend((check.predecessor).map(|id| ("cluster_replaces", id.to_string())));
     }
 
     pub(super) fn timeout(&self) -> Option<Instant> {
@@ -79,7 +86,7 @@ impl Succession {
             let is_new = is_empty && cx.facts.voters().all(|id| id != me);
             self.check = is_new.then(|| Check {
                 began: cx.now,
-                reason: UNCHECKED.into(),
+                predecessor: None,
                 call: Err(cx.now),
             });
         }
@@ -111,8 +118,7 @@ impl Check {
             Some([]) => return None,
             Some([_, Frame::Integer(0)]) if cx.now.since(self.began) >= patience => return None,
             Some([id, _]) => {
-                let id = String::from_utf8_lossy(id.as_bytes().unwrap_or_default());
-                self.reason = format!("This node has yet to replace the member {id}");
+                self.predecessor = id.as_bytes().and_then(|it| NodeId::parse(it).ok());
             }
             _ => {}
         }

@@ -67,6 +67,18 @@ fn single_new_node_becomes_a_spare_and_later_part_of_a_shard() {
 }
 
 #[test]
+fn spare_that_cannot_be_detached_does_not_count_toward_a_new_shard() {
+    let mut model = Model::new("Abc Bca Ca");
+    model.wait(60);
+    for spare in [1, 2] {
+        let change = Change::Detach(id(spare));
+        (model.timers).record_failure(model.now, &change, None, "no reply");
+    }
+    model.run();
+    assert_eq!(model.goals.len(), 0);
+}
+
+#[test]
 fn no_shard_is_added_beyond_the_fixed_count_or_for_unsharded_clients() {
     for (count, is_unsharded) in [(Some(1), false), (None, true)] {
         let mut model = Model::new("ABC");

@@ -46,7 +46,7 @@ proptest! {
 
     #[test]
     fn any_history_keeps_the_copies_and_ends_at_the_target(
-        start in prop::sample::select(&["Ab Bc Ca", "ABC", "Abc Bca Cab", "Aa Aa Ab", "A B C"][..]),
+        start in prop::sample::select(model::STARTS),
         script in prop::collection::vec(
             (prop::sample::select(&b"aaakuuwdvmsrbyltttnnnggggf"[..]), 0..16_u8),
             0..80,

@@ -8,6 +8,8 @@ use shoal_autopilot::{
 };
 
 pub(crate) const SLOTS: usize = 16384;
+/// The layouts from which scripts start.
+pub(crate) const STARTS: &[&str] = &["Ab Bc Ca", "ABC", "Abc Bca Cab", "Aa Aa Ab", "A B C"];
 /// The number of goals within which every layout of the tests must come to rest.
 const GOALS_MAX: usize = 2000;
 const MEMBERS_MAX: usize = 24;

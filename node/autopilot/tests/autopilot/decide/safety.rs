@@ -73,6 +73,26 @@ fn primary_that_awaits_its_promotion_stops_removals() {
 }
 
 #[test]
+fn replica_of_a_primary_that_has_restarted_empty_stays_even_without_a_target() {
+    let mut model = Model::new("Ab B C");
+    model.policy.replicas = 0;
+    (model.node(0).is_cluster_ok, model.node(1).is_draining) = (false, true);
+    assert_waits(model.settle(), "cluster_state:ok on n0:6379");
+    assert_eq!(model.goals.len(), 0);
+}
+
+#[test]
+fn replicas_of_a_failed_migration_target_keep_their_data_until_the_source_has_finished() {
+    let mut model = Model::new("Ab Bc Ca");
+    model.add("ab");
+    model.node(7).primary = Some(id(6));
+    model.node(0).is_migrating = true;
+    model.kill(6);
+    model.settle();
+    assert_eq!(model.goals.len(), 0);
+}
+
+#[test]
 fn draining_replica_leaves_only_once_its_replacement_is_synchronized() {
     let mut model = Model::new("Ab Bc Ca");
     model.node(1).is_draining = true;
