@@ -195,6 +195,7 @@ targets! {
     }
     "node" {
         acl_rules "../../../fuzz_targets/node/acl_rules.rs"
+        autopilot "../../../fuzz_targets/node/autopilot.rs"
         client_options "../../../fuzz_targets/node/client_options/main.rs"
         cluster_commands "../../../fuzz_targets/node/cluster_commands.rs"
         commands "../../../fuzz_targets/node/commands/main.rs"
