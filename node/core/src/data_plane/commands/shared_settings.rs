@@ -60,7 +60,10 @@ pub(super) fn apply(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
     access.replace_users(users, call.client, &mut plane.clients, &mut plane.outbox);
     for warning in remarks.warnings {
         let warning = plane.outbox.redaction.text(warning);
-        plane.outbox.log(LogLevel::Warning, warning);
+        plane.outbox.log(
+            LogLevel::Warning,
+            format!("Applying the shared settings: {warning}"),
+        );
     }
     options_changed(plane, &changes.updates);
     let ticket = plane.outbox.new_ticket();
