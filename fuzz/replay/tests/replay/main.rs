@@ -210,5 +210,6 @@ targets! {
         redis_conf "../../../fuzz_targets/node/redis_conf.rs"
         script_libraries "../../../fuzz_targets/node/script_libraries.rs"
         script_values "../../../fuzz_targets/node/script_values.rs"
+        settings_document "../../../fuzz_targets/node/settings_document.rs"
     }
 }
