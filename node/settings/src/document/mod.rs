@@ -4,6 +4,8 @@ mod edit;
 mod encoding;
 mod error;
 mod options;
+#[cfg(test)]
+mod tests;
 mod users;
 
 use core::fmt;

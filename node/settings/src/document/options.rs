@@ -15,6 +15,9 @@ const ALWAYS_SHARED: [Id; 5] = [
     Id::CLUSTER_AUTOPILOT_SHARDS,
 ];
 
+/// The cluster-wide options that the voters store in their record instead.
+const VOTED: [Id; 2] = [Id::SYNC_REPLICATION, Id::MIN_SYNC_REPLICAS];
+
 /// The lowest shared `maxclients`. Other nodes and the operator need connections to raise it again.
 const CLIENTS_MIN: u32 = 32;
 /// The lowest shared limit on a normal client's buffers, in bytes. A request between nodes can hold
@@ -56,25 +59,22 @@ fn reason_not_to_share(option: &Definition) -> Option<&'static str> {
         option.id,
         Id::CLUSTER_ALLOW_REPLICA_MIGRATION | Id::IMPORT_MODE
     );
-    Some(
-        if matches!(option.id, Id::SYNC_REPLICATION | Id::MIN_SYNC_REPLICAS) {
-            "the voters store it. Set it in a CLUSTER CONFIG-SET of its own"
-        } else if has(Flags::SENSITIVE) {
-            "its value is a secret. Use CONFIG SET on each node"
-        } else if has(Flags::IMMUTABLE) || has(Flags::PROTECTED) || has(Flags::DENY_LOADING) {
-            // A node that starts without a shared `appendonly yes` would load an outdated snapshot.
-            "a node needs it before it has the shared settings. Set it in each configuration file"
-        } else if name.starts_with("tls-")
-            || name.starts_with("cluster-auth")
-            || name == "cluster-name"
-        {
-            "a wrong value would disconnect the nodes. Use CONFIG SET on each node"
-        } else if options::is_local(name) || option.id == Id::PORT || is_set_by_tools {
-            "it describes a single node. Use CONFIG SET"
-        } else {
-            return None;
-        },
-    )
+    let reason = if VOTED.contains(&option.id) {
+        "the voters store it. Set it in a CLUSTER CONFIG-SET of its own"
+    } else if has(Flags::SENSITIVE) {
+        "its value is a secret. Use CONFIG SET on each node"
+    } else if has(Flags::IMMUTABLE) || has(Flags::PROTECTED) || has(Flags::DENY_LOADING) {
+        // A node that starts without a shared `appendonly yes` would load an outdated snapshot.
+        "a node needs it before it has the shared settings. Set it in each configuration file"
+    } else if name.starts_with("tls-") || name.starts_with("cluster-auth") || name == "cluster-name"
+    {
+        "a wrong value would disconnect the nodes. Use CONFIG SET on each node"
+    } else if options::is_local(name) || option.id == Id::PORT || is_set_by_tools {
+        "it describes a single node. Use CONFIG SET"
+    } else {
+        return None;
+    };
+    Some(reason)
 }
 
 pub(super) fn export(config: &Config) -> Section {
@@ -173,8 +173,7 @@ pub(super) fn unset(section: &mut Section, name: &[u8]) -> Result<(), EditError>
         Err(_) if section.remove(&name.to_ascii_lowercase()).is_some() => return Ok(()),
         found => found?,
     };
-    let is_recorded = matches!(option.id, Id::SYNC_REPLICATION | Id::MIN_SYNC_REPLICAS);
-    if is_always_shared(option.id) || is_recorded || option.id == Id::REQUIREPASS {
+    if is_always_shared(option.id) || VOTED.contains(&option.id) || option.id == Id::REQUIREPASS {
         return Err(EditError::new(format!(
             "ERR The option '{}' is always shared. Change it with CLUSTER CONFIG-SET",
             option.name
