@@ -286,6 +286,19 @@ fn applied_libraries_are_one_write_that_waits_for_a_pause() {
 }
 
 #[test]
+fn applied_libraries_wait_for_a_running_script() {
+    let mut node = Node::shared("");
+    node.load(&library("one", "f"));
+    let script: [&[u8]; 3] = [b"EVAL", b"for _ = 1, 5e6 do end return 1", b"0"];
+    assert_eq!(node.rig.call(node.client, &script), "");
+    assert_eq!(node.apply("APPLY-LIBRARIES"), "");
+    node.rig.advance_ms(50);
+    node.rig.expect_output(node.client, ":1\r\n");
+    node.rig.expect_output(node.manager, OK);
+    assert_eq!(node.ask("FCALL f 0"), ":7\r\n");
+}
+
+#[test]
 fn applied_libraries_are_refused_like_other_writes_unless_nothing_changes() {
     let mut node = Node::shared("min-replicas-to-write 1");
     assert_eq!(node.apply("APPLY-LIBRARIES"), OK);
