@@ -208,3 +208,46 @@ fn quote(error: &[u8]) -> String {
     };
     error.iter().take(QUOTE_LEN_MAX).map(printable).collect()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn handshake(ip: [u8; 4]) -> NodeHandshake {
+        NodeHandshake::new(NodeLogin::new(b"secret"), "orders", ip.into(), 0)
+    }
+
+    #[test]
+    fn proof_of_another_secret_or_address_gets_no_password() {
+        for (secret, ip) in [("other", [10, 0, 0, 1]), ("secret", [10, 0, 0, 2])] {
+            let claim = NodeClaim::Identity(ip.into(), &[0; 8], &[b'a'; 40]);
+            let proof = NodeLogin::new(secret.as_bytes()).sign(claim);
+            let reply = encode(&[&[b'a'; 40], proof.as_bytes()]);
+            let step = handshake([10, 0, 0, 1]).handle_bytes(&reply);
+            assert!(matches!(step, HandshakeStep::Invalid(_)), "{step:?}");
+        }
+    }
+
+    #[test]
+    fn member_with_another_id_gets_no_password() {
+        let (id, ip) = ([b'a'; 40], [10, 0, 0, 1]);
+        let proof = NodeLogin::new(b"secret").sign(NodeClaim::Identity(ip.into(), &[0; 8], &id));
+        let step = |expected: [u8; 40]| {
+            let mut handshake = handshake(ip).expecting(vec![NodeId::parse(&expected).unwrap()]);
+            handshake.handle_bytes(&encode(&[&id, proof.as_bytes()]))
+        };
+        assert!(matches!(step(id), HandshakeStep::Write(_)));
+        assert!(matches!(step([b'b'; 40]), HandshakeStep::Refused(_)));
+    }
+
+    #[test]
+    fn password_for_any_address_is_sent_only_to_a_forwarded_loopback_port() {
+        let is_sent = |mut handshake: NodeHandshake| {
+            let step = handshake.handle_bytes(b"-WRONGADDR not an address of this node\r\n");
+            matches!(step, HandshakeStep::Write(_))
+        };
+        assert!(is_sent(handshake([127, 0, 0, 1]).allowing_forwarded_port()));
+        assert!(!is_sent(handshake([127, 0, 0, 1])));
+        assert!(!is_sent(handshake([10, 0, 0, 1]).allowing_forwarded_port()));
+    }
+}

@@ -184,3 +184,134 @@ impl Link {
         Ok(())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use core::time::Duration;
+
+    use shoal_acl::NodeClaim;
+    use shoal_config::SetContext;
+    use shoal_resp::write_command;
+
+    use super::*;
+
+    const SECRET: &[u8] = b"0123456789abcdef0123456789abcdef";
+    const IP: [u8; 4] = [10, 0, 0, 1];
+    const NONCE: u64 = 7;
+    const ID: [u8; 40] = [b'a'; 40];
+
+    /// A connection to [`IP`] that has sent its challenge, with one call waiting.
+    struct Rig {
+        link: Link,
+        outbox: Outbox,
+        inputs: VecDeque<Input>,
+    }
+
+    impl Rig {
+        fn new() -> Self {
+            let mut outbox = Outbox::default();
+            let (purpose, target) = ("test", Target::Peer((IP, 6379).into()));
+            let mut link = Link::new(outbox.new_id(), Channel { purpose, target }, NONCE);
+            let call = Call::new(Duration::from_secs(1)).with(&[b"PING"]);
+            link.call(Instant::ORIGIN, call, &mut outbox);
+            let inputs = VecDeque::new();
+            let mut rig = Self {
+                link,
+                outbox,
+                inputs,
+            };
+            assert_eq!(rig.handle(LinkInput::Connected), Ok(()));
+            let challenge = rig.written();
+            assert!(challenge.contains("IDENTIFY") && !challenge.contains("PING"));
+            rig
+        }
+
+        fn handle(&mut self, input: LinkInput<'_>) -> Result<(), CallError> {
+            let (mut config, secret) = (Config::new(), (&b"cluster-auth-secret"[..], SECRET));
+            assert!(config.update(&[secret], SetContext::default()).is_ok());
+            let (outbox, inputs) = (&mut self.outbox, &mut self.inputs);
+            self.link
+                .handle(Instant::ORIGIN, &config, input, outbox, inputs)
+        }
+
+        fn receive(&mut self, bytes: &[u8]) -> Result<(), CallError> {
+            self.handle(LinkInput::Bytes(bytes))
+        }
+
+        fn written(&mut self) -> String {
+            let text = |output| match output {
+                Output::Write(_, bytes) => String::from_utf8_lossy(&bytes).into_owned(),
+                other => panic!("{other:?}"),
+            };
+            core::iter::from_fn(|| self.outbox.pop())
+                .map(text)
+                .collect()
+        }
+    }
+
+    /// Returns the reply to `CLUSTER IDENTIFY` of a node with this secret and address.
+    fn proof(secret: &[u8], ip: [u8; 4], nonce: u64) -> Vec<u8> {
+        let nonce = nonce.to_be_bytes();
+        let proof = NodeLogin::new(secret).sign(NodeClaim::Identity(ip.into(), &nonce, &ID));
+        let mut reply = Vec::new();
+        write_command(&mut reply, &[&ID, proof.as_bytes()]);
+        reply
+    }
+
+    #[track_caller]
+    fn assert_gets_no_password(reply: &[u8]) {
+        let mut rig = Rig::new();
+        assert!(matches!(rig.receive(reply), Err(CallError::Refused(_))));
+        assert_eq!(rig.written(), "");
+    }
+
+    #[test]
+    fn peer_with_the_proof_gets_the_password_of_its_address_and_then_the_commands() {
+        let mut rig = Rig::new();
+        for byte in proof(SECRET, IP, NONCE) {
+            assert_eq!(rig.written(), "");
+            rig.receive(&[byte]).unwrap();
+        }
+        let password = NodeLogin::new(SECRET).sign(NodeClaim::Password(Some(IP.into())));
+        assert!(rig.written().ends_with(&format!("{password}\r\n")));
+        rig.receive(b"+OK\r\n").unwrap();
+        assert!(rig.written().contains("PING"));
+        rig.receive(b"+PONG\r\n").unwrap();
+        let Some(Input::Response(_, Ok(replies))) = rig.inputs.pop_front() else {
+            panic!("no response");
+        };
+        assert_eq!(replies.node, NodeId::parse(&ID).ok());
+    }
+
+    #[test]
+    fn server_without_the_proof_gets_no_password() {
+        assert_gets_no_password(b"+OK\r\n");
+        assert_gets_no_password(b"-ERR unknown subcommand\r\n");
+        assert_gets_no_password(b"-WRONGADDR 10.0.0.1 is not an address of this node\r\n");
+        assert_gets_no_password(&proof(b"another secret", IP, NONCE));
+    }
+
+    #[test]
+    fn relayed_or_replayed_proof_gets_no_password() {
+        assert_gets_no_password(&proof(SECRET, [10, 0, 0, 2], NONCE));
+        assert_gets_no_password(&proof(SECRET, IP, NONCE + 1));
+    }
+
+    #[test]
+    fn oversized_reply_ends_the_connection() {
+        assert_gets_no_password(&[&b"$5000\r\n"[..], &[b'x'; 4096]].concat());
+        let mut rig = Rig::new();
+        rig.receive(&proof(SECRET, IP, NONCE)).unwrap();
+        rig.receive(b"+OK\r\n").unwrap();
+        let element = [&b"$1048576\r\n"[..], &vec![b'x'; 1 << 20], b"\r\n"].concat();
+        rig.receive(b"*100\r\n").unwrap();
+        let accepted = (0..100).take_while(|_| rig.receive(&element).is_ok());
+        assert_eq!(accepted.count(), (REPLY_LEN_MAX >> 20) - 1);
+    }
+
+    #[test]
+    fn starting_peer_is_unreachable_and_not_a_stranger() {
+        let result = Rig::new().receive(b"-LOADING This node is starting\r\n");
+        assert!(matches!(result, Err(CallError::Unreachable(_))));
+    }
+}
