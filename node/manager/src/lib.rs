@@ -8,12 +8,11 @@ mod links;
 mod lock;
 mod manager;
 mod membership;
-mod options;
 mod output;
 mod runner;
 mod service;
 mod settings;
 
 pub use manager::Manager;
-pub use options::check_options;
 pub use output::{Id, Output};
+pub use shoal_core::management::check_options;

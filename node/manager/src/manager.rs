@@ -9,14 +9,13 @@ use rand_core::{Rng, SeedableRng};
 use rand_pcg::Pcg64Mcg;
 use shoal_config::Config;
 use shoal_core::LinkInput;
-use shoal_core::management::{FromManager, NodeFacts, ToManager};
+use shoal_core::management::{FromManager, NodeFacts, ToManager, check_options};
 use shoal_slots::Instant;
 
 use crate::autopilot::Autopilot;
 use crate::context::{Context, Shared, path_of};
 use crate::links::Links;
 use crate::membership::{self, MembershipService};
-use crate::options::check_options;
 use crate::output::{Id, Outbox, Output};
 use crate::service::{Input, Service};
 use crate::settings::{self, Settings};

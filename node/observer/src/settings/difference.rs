@@ -317,6 +317,18 @@ mod tests {
     }
 
     #[test]
+    fn managed_node_needs_no_masterauth_and_its_fingerprint_equals_the_secret() {
+        let (users, managed) = ("default on SECRET +@all", "cluster-managed=yes");
+        let model = node(managed, users);
+        assert_eq!(node(managed, users).compare_as_replica(&model, &[]), []);
+        let hash = crate::settings::Checksum::of(b"fingerprint:own").0;
+        let model = node(&format!("cluster-auth-secret=fingerprint:{hash}"), OPEN);
+        let differences = |options| node(options, OPEN).compare_as_primary(&model).len();
+        assert_eq!(differences("cluster-auth-secret=own"), 0);
+        assert_eq!(differences("cluster-auth-secret=other"), 1);
+    }
+
+    #[test]
     fn local_tuning_and_ineffective_options_are_no_difference() {
         let options = |n| format!("port=700{n};dir=/{n};hz={n};databases={n};slave-priority={n}");
         let (one, other) = (node(&options(1), OPEN), node(&options(2), OPEN));

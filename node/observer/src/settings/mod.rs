@@ -195,6 +195,14 @@ impl Value {
         if policy::class(name) == Class::Presence && !matches!(bytes, b"" | b"0") {
             return Self::Present;
         }
+        if !bytes.is_empty() && name.starts_with("cluster-auth-") && name.ends_with("-secret") {
+            // A managed node shows the hash of this prefix and the secret, after the same prefix.
+            const FINGERPRINT: &[u8] = b"fingerprint:";
+            return Self::Hidden(match bytes.strip_prefix(FINGERPRINT) {
+                Some(digits) => Checksum(String::from_utf8_lossy(digits).into_owned()),
+                None => Checksum::of(&[FINGERPRINT, bytes].concat()),
+            });
+        }
         if !bytes.is_empty() && policy::is_hidden(name) {
             return Self::Hidden(Checksum::of(bytes));
         }

@@ -9,6 +9,7 @@ use crate::data_plane::base::{
 };
 use crate::data_plane::clients::{Blocked, Clients, Flags};
 use crate::data_plane::workflows::{concerns_control, options_changed};
+use crate::managed_options::{check_options, hide_secrets};
 use crate::messages::{Ticket, ToControl};
 
 /// The parts of the data plane that `CONFIG GET` and `CONFIG REWRITE` use.
@@ -29,6 +30,9 @@ pub(crate) fn get(cx: ConfigContext<'_>, call: &Call<'_>) -> Flow {
             .find(|(name, _)| name == b"cluster-enabled")
     {
         *value = b"no".to_vec();
+    }
+    if cx.clients.management.is_some() {
+        hide_secrets(&mut found);
     }
     if found.iter().any(|(name, _)| name == b"cluster-databases") {
         cx.clients
@@ -63,8 +67,7 @@ pub(crate) fn set(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
         protected_allowed: is_allowed(protected, &plane.clients, call),
         loading: plane.is_loading() || plane.is_async_loading(),
     };
-    let changes = plane.env.config.update(&pairs, context);
-    let changes = changes.map_err(|error| error.to_string())?;
+    let changes = update(&mut plane.env.config, &pairs, context)?;
     for warning in changes.iter().filter_map(|it| it.warning.as_deref()) {
         plane.outbox.log(LogLevel::Warning, warning);
     }
@@ -117,6 +120,24 @@ fn cluster_wide_error(name: &[u8]) -> String {
          This option is cluster-wide: use CLUSTER CONFIG-SET",
         name.escape_ascii()
     )
+}
+
+/// Changes the options, unless the node could not start with the result.
+fn update(
+    config: &mut Config,
+    pairs: &[(&[u8], &[u8])],
+    context: SetContext,
+) -> Result<Vec<Update>, String> {
+    let was_valid = check_options(config).is_ok();
+    let changes = config.update(pairs, context);
+    let changes = changes.map_err(|error| error.to_string())?;
+    match check_options(config) {
+        Err(reason) if was_valid => {
+            config.revert(changes);
+            Err(format!("ERR CONFIG SET failed - {reason}"))
+        }
+        _ => Ok(changes),
+    }
 }
 
 /// Sends `reply` to the client that is blocked in `CONFIG SET`, as soon as the control plane has

@@ -1,11 +1,19 @@
 //! The options that a managed node needs.
 
+use core::net::IpAddr;
+
+use shoal_acl::PasswordHash;
 use shoal_config::{Config, options};
-use shoal_record::Record;
+use shoal_coordinator::shoal_record::Record;
 use shoal_slots::ClusterAuth;
 
 /// The minimum number of founders. They become the first voters.
 const FOUNDERS_MIN: usize = 3;
+/// The options whose values a managed node does not reveal.
+const SECRETS: [&[u8]; 2] = [b"cluster-auth-secret", b"cluster-auth-other-secret"];
+/// The start of a secret's fingerprint. The rest is the SHA-256 hash, in hexadecimal, of this text
+/// and the secret. The hash of the secret alone would be the HMAC key of a long secret.
+const FINGERPRINT: &[u8] = b"fingerprint:";
 
 /// Checks that the options of self-management fit together.
 ///
@@ -21,6 +29,11 @@ pub fn check_options(config: &Config) -> Result<(), String> {
         };
     }
     let has_secret = config.read(options::CLUSTER_AUTH_SECRET).is_some();
+    let announced = config.read(options::CLUSTER_ANNOUNCE_IP);
+    let is_fingerprint = |key| {
+        let secret: Option<Vec<u8>> = config.read(key);
+        secret.is_some_and(|it| it.starts_with(FINGERPRINT))
+    };
     for (is_met, needed) in [
         (config.cluster_enabled(), "'cluster-enabled yes'"),
         (config.cluster_name().is_some(), "a cluster-name"),
@@ -29,6 +42,15 @@ pub fn check_options(config: &Config) -> Result<(), String> {
             "'cluster-auth require'",
         ),
         (has_secret, "a cluster-auth-secret"),
+        (
+            !is_fingerprint(options::CLUSTER_AUTH_SECRET)
+                && !is_fingerprint(options::CLUSTER_AUTH_OTHER_SECRET),
+            "a secret, not the fingerprint that CONFIG GET shows",
+        ),
+        (
+            announced.is_none_or(|ip| ip.parse::<IpAddr>().is_ok()),
+            "an IP address in cluster-announce-ip. For a name, use cluster-announce-hostname",
+        ),
     ] {
         if !is_met {
             return Err(format!("cluster-managed needs {needed}"));
@@ -49,5 +71,16 @@ pub fn check_options(config: &Config) -> Result<(), String> {
     match listed.find(|(index, founder)| founders[..*index].contains(founder)) {
         Some((_, founder)) => Err(format!("cluster-founders lists {} twice", founder.host)),
         None => Ok(()),
+    }
+}
+
+/// Replaces the secrets in a reply to `CONFIG GET` with fingerprints, which tools can compare.
+pub(crate) fn hide_secrets(values: &mut [(Vec<u8>, Vec<u8>)]) {
+    for (name, value) in values {
+        if SECRETS.iter().any(|it| it.eq_ignore_ascii_case(name)) && !value.is_empty() {
+            let hash = PasswordHash::of(&[FINGERPRINT, value].concat());
+            let digits = hash.as_bytes().iter().map(|byte| format!("{byte:02x}"));
+            *value = [FINGERPRINT, String::from_iter(digits).as_bytes()].concat();
+        }
     }
 }
