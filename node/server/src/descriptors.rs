@@ -6,7 +6,7 @@
 //! determines the pool size.
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-use shoal_config::Config;
+use shoal_config::{Config, options};
 use shoal_platform::gate::{self, POOL_MAX, descriptor_limit};
 
 use crate::{ProcessControl, context, log};
@@ -64,8 +64,9 @@ fn reserve(config: &Config, pool_size: u64) -> u64 {
     // Reserve `pool_size` descriptors for each kind of connection that `maxclients` does not count.
     // Metrics requests are one kind, and so are the TLS handshakes on each port. The cluster bus
     // has three kinds: links from unidentified peers, inbound links from members, and outbound
-    // links.
+    // links. A managed node also has its manager's connections, and a reserve for other nodes.
     let pools = 3 * u64::from(config.cluster_enabled())
+        + u64::from(config.read(options::CLUSTER_MANAGED))
         + u64::from(config.metrics_port() != 0)
         + u64::from(config.tls_port() != 0)
         + u64::from(config.tls_port() != 0 && config.sentinel_port() != 0);

@@ -10,6 +10,7 @@ use shoal_slots::Now;
 use crate::DataEvent;
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{ClientId, ClientInput, PeerInfo, Rejected, Settings};
+use crate::data_plane::clients::node_logins::RESERVED_CONNECTIONS;
 use crate::data_plane::clients::pending::Pending;
 use crate::data_plane::clients::{Flags, Written, key_of};
 use crate::data_plane::execution::{process_input, process_inputs};
@@ -29,7 +30,8 @@ impl DataPlane {
     /// Registers a new client connection.
     ///
     /// # Errors
-    /// Returns [`Rejected`] if `maxclients` is reached or protected mode forbids the peer.
+    /// Returns [`Rejected`] if `maxclients` is reached or protected mode forbids the peer. A
+    /// managed node accepts such a connection for the moment, in case it logs in as a node.
     pub fn connect(&mut self, now: Now, peer: PeerInfo) -> Result<ClientId, Rejected> {
         let users = self.registry.access.users();
         let (user, has_password) = (Arc::clone(users.default_user()), users.must_authenticate());
@@ -74,7 +76,7 @@ impl DataPlane {
     pub fn connect_internal(&mut self, now: Now, peer: PeerInfo) -> Result<ClientId, Rejected> {
         self.outbox.now = now;
         let has_password = self.registry.access.users().must_authenticate();
-        check_protected_mode(&self.env.settings, has_password, &peer)?;
+        check_protected_mode(&self.env.settings, has_password, &peer).map_err(Rejected::because)?;
         let user = Arc::new(User::default_user(Policy::default()));
         let client = self.clients.connect(peer, &user, now);
         if let Some(session) = self.clients.get_mut(client) {
@@ -101,14 +103,23 @@ impl DataPlane {
         flags: Flags,
     ) -> Result<ClientId, Rejected> {
         self.outbox.now = now;
-        let admitted = if self.clients.len() >= self.env.settings.clients_max {
-            Err(Rejected::because("ERR max number of clients reached"))
+        let (count, max) = (self.clients.len(), self.env.settings.clients_max);
+        // While the node refuses clients, it may not know the default user's password yet.
+        let is_protected = has_password || self.clients.refusal_for(flags).is_some();
+        let admitted = if count >= max {
+            Err("ERR max number of clients reached")
         } else {
-            check_protected_mode(&self.env.settings, has_password, &peer)
+            check_protected_mode(&self.env.settings, is_protected, &peer)
         };
-        if let Err(rejected) = admitted {
+        if let Err(error) = admitted {
+            if self.clients.management.is_some()
+                && !flags.contains(Flags::SENTINEL)
+                && count < max.saturating_add(RESERVED_CONNECTIONS)
+            {
+                return Ok(self.clients.connect_provisionally(peer, error, now));
+            }
             self.telemetry.stats.connections_rejected += 1;
-            return Err(rejected);
+            return Err(Rejected::because(error));
         }
         self.telemetry.stats.connections_received += 1;
         let client = self.clients.connect(peer, user, now);
@@ -244,9 +255,9 @@ fn check_protected_mode(
     settings: &Settings,
     has_password: bool,
     peer: &PeerInfo,
-) -> Result<(), Rejected> {
+) -> Result<(), &'static str> {
     if settings.protected_mode && !has_password && !peer.is_local() {
-        return Err(Rejected::because(PROTECTED_MODE));
+        return Err(PROTECTED_MODE);
     }
     Ok(())
 }

@@ -3,12 +3,14 @@
 use core::time::Duration;
 use std::sync::Arc;
 
+use shoal_acl::NodeLogin;
 use shoal_config::{Commit, Config};
 use shoal_keyspace::{DefragHint, Keyspace};
 use shoal_slots::ClusterView;
 
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{CertificateInfo, MemoryStats, ProcessInfo};
+use crate::data_plane::clients::management::RESERVED_USER;
 use crate::data_plane::services::{check_maxmemory, memory_usage};
 use crate::data_plane::stats::timing::Stopwatch;
 use crate::messages::ReplicationStatus;
@@ -24,7 +26,14 @@ impl DataPlane {
         let lines = &self.env.config.directives().users;
         let path = self.acl_path();
         let access = &mut self.registry.access;
-        access.start(lines, path, file, &mut self.outbox)
+        access.start(lines, path, file, &mut self.outbox)?;
+        let reserved = access.users().get(NodeLogin::USER.as_bytes());
+        if self.clients.management.is_some() && reserved.is_some() {
+            return Err(format!(
+                "{RESERVED_USER}. Remove that user from the ACL file or the 'user' lines"
+            ));
+        }
+        Ok(())
     }
 
     /// Creates the users of the Sentinel port from `sentinel-aclfile`, which `read` reads given its

@@ -2,7 +2,7 @@
 
 use core::mem::discriminant;
 
-use shoal_acl::Users;
+use shoal_acl::{NodeLogin, Users};
 use shoal_slots::Instant;
 
 use super::line::{ClientType, flag_letters};
@@ -129,6 +129,9 @@ impl ClientFilter {
                     let kind = ClientType::parse(value);
                     let unknown = || format!("ERR Unknown client type '{}'", text());
                     Attribute::Type(kind.ok_or_else(unknown)?)
+                }
+                (b"user", _) if value == NodeLogin::USER.as_bytes() => {
+                    Attribute::User(value.to_vec())
                 }
                 (b"user", _) => {
                     let user = users.get(value).map(|user| user.name().to_vec());

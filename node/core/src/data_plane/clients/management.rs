@@ -1,20 +1,22 @@
 //! The clients' part of `cluster-managed`: who may connect, and whose commands the manager has.
 
-use core::net::IpAddr;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use shoal_acl::{NodeClaim, NodeLogin, Policy, User};
-use shoal_config::{Config, options};
+use shoal_acl::{NodeLogin, Policy, User};
+use shoal_slots::{Instant, Now};
 
 use super::lock_tokens::LockTokens;
+use super::node_logins::NodeLogins;
 use super::shared_settings::SharedSettings;
 use super::{Blocked, Clients, Flags};
 use crate::data_plane::base::{Call, ClientId, DataEvent, Flow, Outbox, Outcome, PeerInfo};
 use crate::management::{ManagerCommand, NodeFacts, ToManager};
 
 pub(crate) const NOT_MANAGED: &str = "ERR This node does not have 'cluster-managed yes'";
+pub(crate) const RESERVED_USER: &str =
+    "The user name shoal-node is reserved for the nodes of a managed cluster";
 
 /// The state that exists only on a managed node.
 #[derive(Debug)]
@@ -25,10 +27,8 @@ pub(crate) struct Management {
     pub(crate) settings: SharedSettings,
     /// The user of the connections that have [`Flags::NODE`].
     pub(crate) node_user: Arc<User>,
-    /// The credentials of `cluster-auth-secret`, and then those of `cluster-auth-other-secret`.
-    pub(crate) logins: Vec<NodeLogin>,
+    pub(crate) logins: NodeLogins,
     pub(crate) lock: LockTokens,
-    announced_ip: Option<IpAddr>,
     /// The connected clients that have sent a command to the manager.
     callers: BTreeSet<ClientId>,
 }
@@ -41,35 +41,10 @@ impl Management {
             facts: None,
             settings: SharedSettings::default(),
             node_user: Arc::new(user),
-            logins: Vec::new(),
+            logins: NodeLogins::default(),
             lock: LockTokens::default(),
-            announced_ip: None,
             callers: BTreeSet::new(),
         }
-    }
-
-    pub(super) fn reconfigure(&mut self, config: &Config) {
-        let keys = [
-            options::CLUSTER_AUTH_SECRET,
-            options::CLUSTER_AUTH_OTHER_SECRET,
-        ];
-        let secrets = keys.into_iter().filter_map(|key| config.read(key));
-        self.logins = secrets.map(|secret| NodeLogin::new(&secret)).collect();
-        let announced = config.read(options::CLUSTER_ANNOUNCE_IP);
-        self.announced_ip = announced.and_then(|ip| ip.parse().ok());
-    }
-
-    /// Returns the addresses under which `peer` can have reached this node.
-    pub(crate) fn own_ips(&self, peer: &PeerInfo) -> impl Iterator<Item = IpAddr> {
-        let local = peer.local_ip().parse::<IpAddr>().ok();
-        let ips = local.into_iter().chain(self.announced_ip);
-        ips.map(|ip| ip.to_canonical())
-    }
-
-    /// Returns whether `password` logs `peer` in as a node.
-    pub(crate) fn accepts(&self, peer: &PeerInfo, password: &[u8]) -> bool {
-        let mut claims = (self.own_ips(peer).map(Some).chain([None])).map(NodeClaim::Password);
-        claims.any(|claim| self.logins.iter().any(|it| it.verify(claim, password)))
     }
 
     pub(super) fn send_command(&mut self, command: ManagerCommand, outbox: &mut Outbox) {
@@ -107,6 +82,70 @@ impl Clients {
                 if !self.flags_of(client).intersects(NEVER_REFUSED) {
                     self.close_now(client, outbox);
                 }
+            }
+        }
+    }
+
+    /// Registers a connection that gets `error` and is closed, unless it logs in as a node.
+    pub(crate) fn connect_provisionally(
+        &mut self,
+        peer: PeerInfo,
+        error: &'static str,
+        now: Now,
+    ) -> ClientId {
+        // A user without rights keeps the connection off the fast path.
+        let user = Arc::new(User::new(b"(provisional)", Policy::default()));
+        let client = self.connect(peer, &user, now);
+        if let Some(management) = &mut self.management {
+            management
+                .logins
+                .add_provisional(client, error, now.instant);
+        }
+        client
+    }
+
+    /// Returns the user of nodes, if `password` logs the client in as one.
+    pub(super) fn log_in_node(&mut self, client: ClientId, password: &[u8]) -> Option<Arc<User>> {
+        let (management, session) = (self.management.as_mut()?, self.sessions.get(client)?);
+        let is_accepted = management
+            .logins
+            .log_in(client, &session.info.peer, password);
+        is_accepted.then(|| Arc::clone(&management.node_user))
+    }
+
+    /// Returns the error for a connection that may only log in as a node, or `None` for any other.
+    pub(crate) fn provisional_error(&self, client: ClientId) -> Option<&'static str> {
+        self.management.as_ref()?.logins.provisional_error(client)
+    }
+
+    /// Sends a provisional connection its error, and closes it.
+    pub(crate) fn reject_provisional(&mut self, client: ClientId) -> Flow {
+        if let Some(error) = self.provisional_error(client)
+            && !self.flags_of(client).contains(Flags::CLOSING)
+        {
+            self.error(client, error);
+            self.close_after_reply(client);
+        }
+        Flow::Stop
+    }
+
+    /// Rejects the provisional connections that have not logged in as nodes in time.
+    pub(super) fn reject_overdue(&mut self, now: Instant, outbox: &mut Outbox) {
+        let overdue = self.management.as_ref().map(|it| it.logins.overdue(now));
+        for client in overdue.into_iter().flatten() {
+            if !self.flags_of(client).contains(Flags::CLOSING) {
+                self.reject_provisional(client);
+                self.announce(client, outbox);
+            }
+        }
+    }
+
+    /// Closes the connections that have logged in with a secret that is no longer accepted.
+    pub(crate) fn close_revoked(&mut self, outbox: &mut Outbox) {
+        let revoked = self.management.as_mut().map(|it| it.logins.take_revoked());
+        for client in revoked.into_iter().flatten() {
+            if self.flags_of(client).contains(Flags::NODE) {
+                self.close_now(client, outbox);
             }
         }
     }

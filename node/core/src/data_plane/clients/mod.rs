@@ -15,6 +15,7 @@ mod lock_tokens;
 pub(crate) mod management;
 pub(crate) mod memory;
 pub(crate) mod monitor;
+pub(crate) mod node_logins;
 mod notifier;
 pub(crate) mod pause;
 pub(crate) mod pending;
@@ -144,7 +145,8 @@ impl Clients {
         self.enable_barrier(settings.syncs_always);
         if config.read(options::CLUSTER_MANAGED) {
             let new = || Box::new(Management::new());
-            self.management.get_or_insert_with(new).reconfigure(config);
+            let management = self.management.get_or_insert_with(new);
+            management.logins.reconfigure(config);
         }
     }
 
@@ -322,7 +324,7 @@ impl Clients {
     }
 
     /// Logs a warning that any client can trigger, at most once per second.
-    fn warn_rate_limited(&mut self, text: &str, outbox: &mut Outbox) {
+    pub(crate) fn warn_rate_limited(&mut self, text: &str, outbox: &mut Outbox) {
         let now = outbox.now.instant;
         let is_recent = |last| now.since(last) < Duration::from_secs(1);
         if !self.last_warning.is_some_and(is_recent) {
@@ -614,7 +616,7 @@ impl Clients {
 
     /// Updates the error statistics if the reply at offset `start` is an error.
     pub(crate) fn count_error_at(&mut self, client: ClientId, start: usize) {
-        let session = self.sessions.get(client);
+        let session = self.sessions.get(client).filter(|it| !it.is_managing());
         let reply = session.and_then(|session| session.output.get(start..));
         self.errors.count_reply(reply.unwrap_or_default());
     }
@@ -763,7 +765,7 @@ impl Clients {
     }
 
     fn evict_above(&mut self, max: u64, outbox: &mut Outbox) {
-        let exempt = Flags::NO_EVICT | Flags::REPLICA | Flags::CLOSING;
+        let exempt = Flags::NO_EVICT | Flags::NODE | Flags::REPLICA | Flags::CLOSING;
         while self.memory.limited(self.len()) > max {
             let others = self.iter().filter(|it| !it.flags.intersects(exempt));
             let Some(session) = others.max_by_key(|session| session.counted.total()) else {
@@ -860,6 +862,7 @@ impl Clients {
     ) {
         let now = outbox.now.instant;
         self.memory.advance(now);
+        self.reject_overdue(now, outbox);
         let slab_len = self.sessions.slab_len();
         for _ in 0..(slab_len / ticks_per_second)
             .max(CHECKED_PER_TICK_MIN)

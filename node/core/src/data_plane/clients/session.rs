@@ -15,6 +15,7 @@ use shoal_slots::{Instant, Now, ReplOffset};
 use super::Blocked;
 use super::blocking::Waiter;
 use super::memory::ClientUsage;
+use super::node_logins::is_management_traffic;
 use super::pending::Pending;
 use super::pubsub::{Subscriptions, Topic};
 use super::replies::barrier::HeldOutput;
@@ -285,6 +286,13 @@ impl Session {
     /// subscriber, which could not tell replies from messages.
     pub(crate) fn is_in_subscriber_mode(&self) -> bool {
         self.flags.contains(Flags::SUBSCRIBED) && self.version == Version::Resp2
+    }
+
+    /// Returns whether the last command is excluded from the statistics as a manager's.
+    #[inline]
+    pub(crate) fn is_managing(&self) -> bool {
+        self.last_command
+            .is_some_and(|spec| is_management_traffic(self.flags, spec))
     }
 
     pub(crate) const fn is_closing(&self) -> bool {

@@ -2,7 +2,7 @@
 
 use core::net::IpAddr;
 
-use shoal_acl::NodeClaim;
+use shoal_acl::{NodeClaim, NodeHandshake};
 
 use super::shared_settings;
 use crate::data_plane::DataPlane;
@@ -58,32 +58,43 @@ pub(crate) fn config_unset(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
 }
 
 /// `CLUSTER IDENTIFY cluster-name ip nonce signature`: proves to another node that this one has the
-/// secret and the address `ip`, before that node sends its password.
+/// secret and the address `ip`, before that node sends its password. Tools send an empty name.
 pub(crate) fn identify(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
     let management = plane.clients.management.as_ref().ok_or(NOT_MANAGED)?;
     let ip: IpAddr = call.arg_lossy(3).parse().map_err(|_| SYNTAX)?;
     let [name, nonce, signature] = [2, 4, 5].map(|index| call.arg(index).unwrap_or_default());
-    let mut logins = management.logins.iter();
-    let login = logins.find(|it| it.verify(NodeClaim::Challenge(ip, nonce), signature));
-    let login = login.ok_or("WRONGPASS This node has a different cluster-auth-secret")?;
-    if plane
-        .env
-        .config
-        .cluster_name()
-        .unwrap_or_default()
-        .as_bytes()
-        != name
-    {
-        return Err("ERR This node has a different cluster-name".into());
+    let login = management
+        .logins
+        .signer(NodeClaim::Challenge(ip, nonce), signature);
+    let Some(login) = login else {
+        return refuse(plane, call, "WRONGPASS", "cluster-auth-secret");
+    };
+    let own_name = plane.env.config.cluster_name().unwrap_or_default();
+    if !name.is_empty() && name != own_name.as_bytes() {
+        return refuse(plane, call, "ERR", "cluster-name");
     }
     let peer = plane.clients.get(call.client).map(|it| &it.info.peer);
-    if !peer.is_some_and(|peer| management.own_ips(peer).any(|it| it == ip.to_canonical())) {
+    if !peer.is_some_and(|peer| {
+        management
+            .logins
+            .own_ips(peer)
+            .any(|it| it == ip.to_canonical())
+    }) {
         return Err(format!(
-            "ERR {ip} is not an address of this node. Behind NAT, set cluster-announce-ip"
+            "{} {ip} is not an address of this node. Behind NAT, set cluster-announce-ip",
+            NodeHandshake::WRONG_ADDRESS
         ));
     }
     let facts = management.facts.as_ref();
     let id = facts.ok_or("LOADING This node is starting")?.view.me().id;
     let proof = login.sign(NodeClaim::Identity(ip, nonce, id.as_bytes()));
     Ok(Reply::Bulks(vec![id.as_bytes().to_vec(), proof.into()]))
+}
+
+/// Logs that the sender of `CLUSTER IDENTIFY` has another value of `option`, and returns the error.
+fn refuse(plane: &mut DataPlane, call: &Call<'_>, code: &str, option: &str) -> Outcome {
+    let peer = plane.clients.peer_addr(call.client);
+    let text = format!("Refused the node login of {peer}, which has a different {option}");
+    plane.clients.warn_rate_limited(&text, &mut plane.outbox);
+    Err(format!("{code} This node has a different {option}"))
 }

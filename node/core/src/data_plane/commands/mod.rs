@@ -30,12 +30,13 @@ pub(crate) mod server;
 pub(crate) mod shared_settings;
 mod waits;
 
-use shoal_keyspace::command::{Attributes, COMMAND_COUNT, CommandFlags, number_of, reply};
+use shoal_keyspace::command::{Attributes, COMMAND_COUNT, number_of, reply};
 use shoal_migration::Message;
 
 use super::DataPlane;
 use super::base::{AllocatorRequest, Call, Flow, NO_CLUSTER};
 use super::clients::acl::{AclFile, commands as acl};
+use super::clients::node_logins::is_node_login;
 use super::clients::pubsub::Topic;
 use super::clients::{Flags, monitor, tracking, transactions};
 use super::execution::scripts::{eval, functions, manage};
@@ -65,11 +66,7 @@ fn run(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         // The source of a slot migration is a cluster node, although it sends no `CLIENT CAPA`. So
         // is a client that has yet to log in as one.
         let caller = plane.clients.flags_of(call.client);
-        let is_node = || {
-            caller.contains(Flags::NODE)
-                || call.spec.flags.contains(CommandFlags::NO_AUTH)
-                || Message::is_syncslots(call.args)
-        };
+        let is_node = || Message::is_syncslots(call.args) || is_node_login(call.spec, call.args);
         if caller.contains(Flags::STANDALONE) && !is_node() {
             return plane.clients.error(call.client, CLUSTER_HIDDEN);
         }

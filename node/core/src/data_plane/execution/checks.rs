@@ -8,6 +8,7 @@ use std::borrow::Cow;
 
 use shoal_keyspace::command::{
     Attributes, CommandError, CommandFlags, CommandSpec, Handler, attributes, find_by_full_name,
+    resolve,
 };
 use shoal_resp::{Args, is_cross_protocol};
 
@@ -24,6 +25,7 @@ use crate::data_plane::DataPlane;
 use crate::data_plane::base::{ClientId, Flow, MAY_WRITE, OwnedRequest, Request, SlowPath};
 use crate::data_plane::clients::acl::Permissions;
 use crate::data_plane::clients::blocking::Attempt;
+use crate::data_plane::clients::node_logins::{is_management_traffic, is_node_login};
 use crate::data_plane::clients::transactions::Transaction;
 use crate::data_plane::clients::{Blocked, Flags, Notifier, Session, refuse_replica};
 use crate::data_plane::dataset::evict::OUT_OF_MEMORY;
@@ -121,6 +123,21 @@ pub(super) fn execute_slow(plane: &mut DataPlane, client: ClientId, request: Req
     if closed { Flow::Stop } else { flow }
 }
 
+/// Returns the command of a request that another node must be able to run despite `rename-command`
+/// and pauses: a step of its login, or anything but a write afterward. A write is excluded because
+/// the replicas and the AOF need its new name.
+#[inline]
+fn command_of_node(
+    plane: &DataPlane,
+    client: ClientId,
+    args: Args<'_>,
+) -> Option<&'static CommandSpec> {
+    plane.clients.management.as_ref()?;
+    let spec = resolve(args).ok()?;
+    let is_node = plane.clients.flags_of(client).contains(Flags::NODE);
+    ((is_node && !spec.flags.intersects(MAY_WRITE)) || is_node_login(spec, args)).then_some(spec)
+}
+
 /// Checks a command, and executes or queues it if all checks pass.
 pub(super) fn check_and_run(
     plane: &mut DataPlane,
@@ -129,7 +146,11 @@ pub(super) fn check_and_run(
     request: Request<'_>,
 ) -> Flow {
     let args = request.args;
-    let resolved = plane.env.names.resolve(args);
+    let from_node = command_of_node(plane, client, args);
+    if from_node.is_none() && plane.clients.provisional_error(client).is_some() {
+        return plane.clients.reject_provisional(client);
+    }
+    let resolved = from_node.map_or_else(|| plane.env.names.resolve(args), Ok);
     let named = match &resolved {
         Ok(spec) => Some(*spec),
         Err(error) => command_with_wrong_arity(error),
@@ -251,6 +272,7 @@ pub(super) fn check_and_run(
     // `CLIENT UNPAUSE` must work during a pause, and replicas are never paused.
     let paused = plane.slow_path.contains(SlowPath::PAUSED)
         && !is_replica
+        && (from_node.is_none() || flags.intersects(MAY_WRITE))
         && !attributes(spec).contains(Attributes::ALLOW_PAUSED)
         && plane.pause.holds(flags.intersects(MAY_WRITE));
     if paused
@@ -270,8 +292,8 @@ pub(super) fn check_and_run(
     if let Some(sync) = &mut plane.replication.sync {
         sync.data_commands += u64::from(accesses_data(spec, flags));
     }
-    let first = attempt.again.is_none();
-    if first {
+    let is_monitored = attempt.again.is_none() && !is_management_traffic(caller, spec);
+    if is_monitored {
         feed_monitors(plane, CommandSource::Client(client), false, spec, args);
     }
     let counted = plane.telemetry.slot_stats.is_on().then(|| {
@@ -305,7 +327,7 @@ pub(super) fn check_and_run(
             None => plane.telemetry.slot_stats.cancel(),
         }
     }
-    if first {
+    if is_monitored {
         feed_monitors(plane, CommandSource::Client(client), true, spec, args);
     }
     flow
@@ -357,7 +379,8 @@ pub(super) fn recheck_queued(
 ///
 /// `start` is the offset of the command's reply in the client's output buffer.
 pub(super) fn finish_command(plane: &mut DataPlane, client: ClientId, start: usize) -> bool {
-    plane.telemetry.stats.commands += 1;
+    let is_managing = plane.clients.get(client).is_some_and(Session::is_managing);
+    plane.telemetry.stats.commands += u64::from(!is_managing);
     // After `DEBUG SLEEP`, advance the current time by the duration of the sleep. The driver
     // performs the actual sleep later, after the data plane has returned.
     plane.outbox.pass_time(plane.telemetry.timing.take_sleep());

@@ -9,6 +9,7 @@ use super::{KnownKeys, Recorder};
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{Call, ClientId, Flow, OwnedRequest, Request};
 use crate::data_plane::clients::blocking::{Attempt, Waiter};
+use crate::data_plane::clients::node_logins::is_management_traffic;
 use crate::data_plane::clients::{Flags, Notifier};
 use crate::data_plane::services::{apply_import_mode, propagate_effects, update_slow_path};
 
@@ -206,15 +207,20 @@ pub(super) fn run_server_command(
     spec: &'static CommandSpec,
     args: Args<'_>,
 ) -> Flow {
-    let timing = &mut plane.telemetry.timing;
-    let began = timing.begin(plane.outbox.now.instant, spec, 0);
-    let start = plane.clients.output_len(client);
     let call = Call {
         now: plane.outbox.now,
         client,
         spec,
         args,
     };
+    if is_management_traffic(plane.clients.flags_of(client), spec) {
+        let flow = run_handler(plane, &call);
+        update_slow_path(plane);
+        return flow;
+    }
+    let timing = &mut plane.telemetry.timing;
+    let began = timing.begin(plane.outbox.now.instant, spec, 0);
+    let start = plane.clients.output_len(client);
     let flow = run_handler(plane, &call);
     update_slow_path(plane);
     let reply = plane

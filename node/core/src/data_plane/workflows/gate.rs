@@ -133,6 +133,8 @@ fn remove_client(plane: &mut DataPlane, client: ClientId) {
     plane.registry.tracking.schedule_cleanup(client);
     if let Some(management) = &mut plane.clients.management {
         management.handle_closed(client, &mut plane.outbox);
+        let was_provisional = management.logins.handle_closed(client);
+        plane.telemetry.stats.connections_rejected += u64::from(was_provisional);
     }
     if let Some(lease) = &mut plane.dataset.import_lease {
         lease.handle_closed(client, plane.outbox.now.instant);

@@ -47,6 +47,7 @@ pub(crate) fn options_changed(plane: &mut DataPlane, changes: &[Update]) {
     resolve_dir(&mut plane.env.config, changes);
     load_settings(plane);
     configure_components(plane);
+    plane.clients.close_revoked(&mut plane.outbox);
     plane.registry.access.reconfigure(&plane.env.config);
     let primary = &mut plane.replication.primary;
     primary.set_config(settings::primary_config(&plane.env.config));

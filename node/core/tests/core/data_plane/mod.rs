@@ -38,6 +38,7 @@ mod memory;
 mod migrate;
 mod monitor;
 mod newer_options;
+mod node_login;
 mod pipeline;
 mod propagation;
 mod pubsub;

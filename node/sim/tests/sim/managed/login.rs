@@ -147,3 +147,47 @@ fn cluster_replicates_and_migrates_while_it_becomes_managed_node_by_node() {
         assert_eq!(replica_users(&mut world, connection), ["shoal-node"]);
     }
 }
+
+#[test]
+fn rotation_of_the_secret_keeps_replication_and_closes_old_logins() {
+    const NEW: &str = "fedcba9876543210fedcba9876543210";
+    let mut world = cluster(6, 3, 1, RESTRICTED);
+    let primary = world.owner_of(b"k").unwrap();
+    let old = log_in(&mut world, primary, SECRET);
+    let full_syncs = |world: &mut World| {
+        let info = shoal_observer::Info::new(text(world, primary, &["INFO", "stats"]));
+        info.number::<u64>("sync_full").unwrap()
+    };
+    let before = full_syncs(&mut world);
+    for (secret, other) in [(SECRET, NEW), (NEW, SECRET), (NEW, "")] {
+        assert!(world.is_connected(old));
+        for host in world.hosts() {
+            let names = ["cluster-auth-secret", "cluster-auth-other-secret"];
+            let command = ["CONFIG", "SET", names[0], secret, names[1], other];
+            assert_eq!(text(&mut world, host, &command), "OK");
+            assert_eq!(text(&mut world, primary, &["SET", "k", secret]), "OK");
+            world.run_for(Duration::from_secs(2)).unwrap();
+            assert!(world.is_fully_healthy() && world.replicas_caught_up());
+        }
+    }
+    assert!(!world.is_connected(old));
+    assert_eq!(full_syncs(&mut world), before);
+}
+
+#[test]
+fn replicas_reconnect_to_a_primary_that_admits_no_client() {
+    let mut world = cluster(7, 3, 1, "");
+    let primary = world.owner_of(b"k").unwrap();
+    let admin = log_in(&mut world, primary, SECRET);
+    for command in [
+        "CONFIG SET protected-mode yes maxclients 1",
+        "CLIENT PAUSE 100000 ALL",
+    ] {
+        let words = Vec::from_iter(command.split(' '));
+        assert_eq!(text_on(&mut world, admin, &words), "OK");
+    }
+    let kill = ["CLIENT", "KILL", "TYPE", "replica"];
+    assert_eq!(text_on(&mut world, admin, &kill), "2");
+    world.run_for(Duration::from_secs(3)).unwrap();
+    assert_eq!(replica_users(&mut world, admin), ["shoal-node"; 2]);
+}

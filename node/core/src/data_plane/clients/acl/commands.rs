@@ -1,6 +1,6 @@
 //! `ACL` and its subcommands.
 
-use shoal_acl::{Databases, PasswordGenerator, is_name};
+use shoal_acl::{Databases, NodeLogin, PasswordGenerator, is_name};
 use shoal_config::Config;
 use shoal_keyspace::command::{AclCategories, CommandSpec, commands, find};
 
@@ -9,6 +9,7 @@ use super::{Access, AclFile, reply, users_removed};
 use crate::data_plane::base::{
     Call, Flow, Outbox, Outcome, ProcessInfo, Reply, ReplyWriterExt, Settings,
 };
+use crate::data_plane::clients::management::RESERVED_USER;
 use crate::data_plane::clients::{Blocked, Clients};
 
 /// The default number of entries that `ACL LOG` returns.
@@ -62,6 +63,10 @@ pub(crate) fn setuser(cx: AclContext<'_>, call: &Call<'_>) -> Outcome {
     let name = call.arg(2).unwrap_or_default();
     if !is_name(name) {
         return Err("ERR Usernames can't contain spaces or null characters".into());
+    }
+    let is_managed = cx.clients.management.is_some() && !cx.access.is_sentinel_port;
+    if is_managed && name == NodeLogin::USER.as_bytes() {
+        return Err(format!("ERR {RESERVED_USER}"));
     }
     let rules: Vec<&[u8]> = call.args.slice(3..).iter().collect();
     let changed = cx.access.users.set(name, &rules);

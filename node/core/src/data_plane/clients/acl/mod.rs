@@ -314,22 +314,25 @@ impl Access {
         name: &[u8],
         password: &[u8],
     ) -> Result<(), &'static str> {
-        let management = clients.management.as_ref();
-        let as_node =
-            management.filter(|_| !self.is_sentinel_port && name == NodeLogin::USER.as_bytes());
-        let user = match (as_node, clients.get(call.client)) {
-            (Some(management), Some(session)) => (management.accepts(&session.info.peer, password))
-                .then(|| Arc::clone(&management.node_user)),
-            _ if !self.is_sentinel_port && clients.refusal_for(Flags::empty()).is_some() => {
-                return Err("LOADING This node does not have the users of its cluster yet");
-            }
-            _ => self.users.authenticate(name, password).cloned(),
+        let is_node = !self.is_sentinel_port
+            && clients.management.is_some()
+            && name == NodeLogin::USER.as_bytes();
+        let user = if is_node {
+            clients.log_in_node(call.client, password)
+        } else if let Some(error) = clients.provisional_error(call.client) {
+            return Err(error);
+        } else if !self.is_sentinel_port && clients.refusal_for(Flags::empty()).is_some() {
+            return Err("LOADING This node does not have the users of its cluster yet");
+        } else {
+            self.users.authenticate(name, password).cloned()
         };
-        let is_node = as_node.is_some();
         if let (Some(user), Some(session)) = (user, clients.get_mut(call.client)) {
             session.become_user(&user);
-            session.flags.set(Flags::NODE, is_node);
             session.flags.remove(Flags::UNAUTHENTICATED);
+            if is_node {
+                session.flags.insert(Flags::NODE);
+                session.flags.remove(Flags::STANDALONE);
+            }
             return Ok(());
         }
         let context = context_of(clients.flags_of(call.client));
@@ -349,6 +352,9 @@ impl Access {
         names: &[Vec<u8>],
         outbox: &mut Outbox,
     ) {
+        if clients.provisional_error(client).is_some() {
+            return;
+        }
         let (Some(session), Some(last)) = (clients.get_mut(client), names.last()) else {
             return;
         };

@@ -39,8 +39,8 @@ impl ReplyLimits {
     /// there is no limit.
     #[inline]
     pub(crate) fn of_reply(&self, flags: Flags) -> usize {
-        let has = |flag| usize::from(flags.contains(flag));
-        self.0[has(Flags::SUBSCRIBED)][has(Flags::NO_EVICT)]
+        let has = |flag| usize::from(flags.intersects(flag));
+        self.0[has(Flags::SUBSCRIBED)][has(Flags::NO_EVICT | Flags::NODE)]
     }
 
     /// Returns the limit on the length of a client's output buffer, in bytes. This is the reply
