@@ -5,7 +5,7 @@ use std::io::{self, Write};
 use clap::Command;
 use clap_mangen::roff::{Roff, bold, roman};
 
-use crate::remote::{OTHER_PASSWORD, PASSWORD};
+use crate::remote::{CLUSTER_SECRET, OTHER_PASSWORD, PASSWORD};
 
 /// Each exit status, the subcommand that it is limited to, and its meaning.
 const STATUSES: [(&str, Option<&str>, &str); 6] = [
@@ -38,8 +38,14 @@ const STATUSES: [(&str, Option<&str>, &str); 6] = [
 ];
 
 /// Each environment variable, an option of the subcommands that read it, and its purpose.
-const VARIABLES: [(&str, &str, &str); 6] = [
+const VARIABLES: [(&str, &str, &str); 7] = [
     (PASSWORD, "pass", "The password for the nodes."),
+    (
+        CLUSTER_SECRET,
+        "pass",
+        "The cluster-auth-secret of a managed cluster, to log in as a node unless a user or \
+         password is given.",
+    ),
     (
         OTHER_PASSWORD,
         "other-pass",

@@ -137,6 +137,7 @@ pub(crate) fn shoal() -> PathBuf {
 pub(crate) fn shoal_command(args: &[&str]) -> Command {
     let mut command = Command::new(shoal());
     command.args(args).env_remove("REDISCLI_AUTH");
+    command.env_remove("SHOAL_CLUSTER_SECRET");
     command
 }
 

@@ -1,6 +1,7 @@
 //! Client credentials: a password and TLS certificates. The options are named as in redis-cli.
 
 use clap::Args;
+use shoal_acl::NodeLogin;
 use shoal_config::{Config, SetContext};
 use shoal_platform::tls::Contexts;
 use tokio_rustls::TlsConnector;
@@ -13,6 +14,8 @@ use super::advice::Advice;
 pub(crate) const PASSWORD: &str = "REDISCLI_AUTH";
 /// The environment variable that holds the password to try if a node refuses the first.
 pub(crate) const OTHER_PASSWORD: &str = "SHOAL_OTHER_PASS";
+/// The environment variable that holds the `cluster-auth-secret` of a managed cluster.
+pub(crate) const CLUSTER_SECRET: &str = "SHOAL_CLUSTER_SECRET";
 /// The environment variable that holds the password for the source of an import.
 const SOURCE_PASSWORD: &str = "SHOAL_FROM_PASS";
 /// The places where Debian, Fedora, and Alpine or macOS keep the system's CA certificates.
@@ -128,6 +131,7 @@ impl SourceLogin {
             user,
             password: password.filter(|password| !password.is_empty()),
             other_passwords: Vec::new(),
+            node_login: None,
             connector: tls.then(|| certificates.connector()).transpose()?,
             setup: None,
             is_source: true,
@@ -148,6 +152,8 @@ pub(crate) struct Access {
     pub(super) password: Option<String>,
     /// The passwords to try, in order, on a node that refuses `password`.
     other_passwords: Vec<String>,
+    /// The login as `shoal-node`. The passwords are then used only on nodes that are not managed.
+    pub(super) node_login: Option<NodeLogin>,
     pub(super) connector: Option<TlsConnector>,
     pub(super) advice: Advice,
     /// A command that is sent on each new connection. An error reply to it is ignored.
@@ -185,6 +191,11 @@ impl Access {
         user.unwrap_or("default")
     }
 
+    /// Returns whether connections to managed nodes run as `shoal-node` instead of [`Self::user`].
+    pub(crate) const fn has_node_login(&self) -> bool {
+        self.node_login.is_some()
+    }
+
     /// Returns the remedy for a `NOAUTH` error.
     pub(crate) fn missing_password_advice(&self) -> String {
         self.advice.missing_password()
@@ -194,12 +205,14 @@ impl Access {
     /// restricts access. The dashboard uses this to decide whether viewing it requires an access
     /// token.
     pub(crate) const fn has_credentials(&self) -> bool {
-        self.password.is_some() || self.connector.is_some()
+        self.password.is_some() || self.node_login.is_some() || self.connector.is_some()
     }
 
     /// Returns the `AUTH` or `AUTH2` arguments for `MIGRATE`.
     pub(crate) fn auth_args(&self) -> Vec<String> {
         let args = match (&self.user, &self.password) {
+            // The source logs in as a node by itself.
+            _ if self.node_login.is_some() => Vec::new(),
             (_, None) => Vec::new(),
             (None, Some(password)) => vec!["AUTH", password],
             (Some(user), Some(password)) => vec!["AUTH2", user, password],
@@ -222,7 +235,9 @@ impl Login {
             return Err("A CA certificate needs TLS. Add --tls, or use a rediss:// URL".into());
         }
         let user = endpoint.user.clone().or_else(|| self.user.clone());
+        let secret = environment(CLUSTER_SECRET).filter(|_| user.is_none() && password.is_none());
         Ok(Access {
+            node_login: secret.map(|secret| NodeLogin::new(secret.as_bytes())),
             advice: Advice::for_target(endpoint, user.clone(), tls, self.cert.is_some()),
             user,
             password: password.map(Into::into).or_else(|| environment(PASSWORD)),

@@ -5,18 +5,19 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use bytes::BytesMut;
+use shoal_acl::{HandshakeStep, NodeHandshake, NodeLogin};
 use shoal_observer::Info;
 use shoal_observer::reply::text_of;
 use shoal_platform::error_text;
 use shoal_platform::tls::{self, Stream};
-use shoal_resp::{Decoder, Frame, Limits, write_command};
+use shoal_resp::{Decoder, Frame, Limits, Version, write_command};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::error::Elapsed;
 use tokio::time::timeout;
 
 use super::advice::Advice;
-use super::{Access, Address};
+use super::{Access, Address, CLUSTER_SECRET};
 
 /// The timeout for connecting and for a single command. Callers retry if the node is starting.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
@@ -88,7 +89,13 @@ impl Client {
             advice: access.advice.clone(),
             has_replied: false,
         };
-        client.log_in(access).await?;
+        let is_node = match &access.node_login {
+            Some(login) => timeout(REPLY_TIMEOUT, client.log_in_as_node(login)).await??,
+            None => false,
+        };
+        if !is_node {
+            client.log_in(access).await?;
+        }
         if !access.is_source {
             client.reveal_cluster().await?;
         }
@@ -98,6 +105,36 @@ impl Client {
             return Err(failure);
         }
         Ok(client)
+    }
+
+    /// Logs in as `shoal-node`. Returns `false` if the server is not a managed node.
+    async fn log_in_as_node(&mut self, login: &NodeLogin) -> Result<bool, Failure> {
+        let ip = self.stream.tcp().peer_addr()?.ip().to_canonical();
+        let nonce = getrandom::u64().map_err(|error| Failure::Unreachable(error.to_string()))?;
+        let mut handshake =
+            NodeHandshake::new(login.clone(), "", ip, nonce).allowing_forwarded_port();
+        let mut step = HandshakeStep::Write(handshake.challenge());
+        loop {
+            let request = match step {
+                HandshakeStep::Read => Vec::new(),
+                HandshakeStep::Write(bytes) => bytes,
+                HandshakeStep::LoggedIn => return Ok(true),
+                HandshakeStep::Refused(error) if error.starts_with("WRONGPASS") => {
+                    let advice = format!("check {CLUSTER_SECRET}");
+                    return Err(Failure::Refused(append(&error, &advice)));
+                }
+                HandshakeStep::Refused(error) if is_from_unmanaged_node(&error) => {
+                    return Ok(false);
+                }
+                HandshakeStep::Refused(error) => return Err(Failure::Refused(error)),
+                HandshakeStep::Invalid(reason) => return Err(Failure::Unreachable(reason)),
+            };
+            let mut reply = Vec::new();
+            for frame in self.exchange(&request, 1).await? {
+                shoal_resp::encode(&frame, Version::Resp2, &mut reply);
+            }
+            step = handshake.handle_bytes(&reply);
+        }
     }
 
     /// Sends `AUTH` with each password in turn, until the node accepts one.
@@ -210,6 +247,13 @@ impl Client {
     pub(crate) async fn closed(&mut self) {
         let _ = self.stream.read_buf(&mut self.input).await;
     }
+}
+
+/// Returns whether an error in reply to `CLUSTER IDENTIFY` shows that the server lacks
+/// `cluster-managed`, or the command.
+fn is_from_unmanaged_node(error: &str) -> bool {
+    let starts = ["ERR This", "ERR unknown", "ERR Unknown", "NOAUTH", "NOPERM"];
+    starts.iter().any(|start| error.starts_with(start))
 }
 
 /// Appends `advice` to an error reply, whose code stays the first word.

@@ -16,7 +16,9 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-pub(crate) use access::{Access, Login, OTHER_PASSWORD, PASSWORD, SourceLogin, environment};
+pub(crate) use access::{
+    Access, CLUSTER_SECRET, Login, OTHER_PASSWORD, PASSWORD, SourceLogin, environment,
+};
 pub(crate) use address::Address;
 pub(crate) use client::{Client, Failure, encode};
 pub(crate) use cluster::{Cluster, connect_cluster};
