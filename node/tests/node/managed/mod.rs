@@ -1,6 +1,6 @@
 //! Real processes with `cluster-managed yes`.
 
-// login
+mod login;
 
 mod founding;
 

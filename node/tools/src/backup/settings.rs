@@ -32,6 +32,9 @@ pub(super) type Values = BTreeMap<String, Vec<u8>>;
 pub(crate) struct Settings {
     pub(super) users: Users,
     pub(super) options: Values,
+    /// Whether this is a node of a managed cluster that has shared settings. A change of a user or
+    /// of a shared option on one node then applies to all.
+    pub(super) is_shared: bool,
 }
 
 impl Settings {
@@ -41,7 +44,12 @@ impl Settings {
         Ok(Self {
             users: parse_users(&read(&manifest.users)?),
             options: parse_options(&read(&manifest.options)?),
+            is_shared: false,
         })
+    }
+
+    pub(super) fn is_managed(&self) -> bool {
+        self.option("cluster-managed") == Some(b"yes")
     }
 
     /// Returns the value of an option, unless it is unknown or empty.

@@ -41,8 +41,6 @@ pub(super) async fn copy(
     if libraries.is_empty() {
         return Ok(outcome);
     }
-    let lists = target.broadcast(&LIST.map(str::as_bytes)).await?;
-    let present: Vec<_> = lists.iter().map(parse_list).collect();
     // Retry the failed libraries until a round makes no progress. The load order can matter,
     // because function names are unique across libraries. If a function has moved to another
     // library, that library can be loaded only after the function's old library has been replaced.
@@ -50,7 +48,7 @@ pub(super) async fn copy(
         let before = outcome.copied;
         let mut failed = Vec::new();
         for code in libraries {
-            match load(target, &code, &present, replace).await? {
+            match load(target, &code, replace).await? {
                 None => outcome.copied += 1,
                 Some(error) => failed.push((code, error)),
             }
@@ -70,22 +68,22 @@ pub(super) async fn copy(
 /// Sends `FUNCTION LOAD` for one library to every primary. Returns the first error reply, or `None`
 /// on success.
 ///
-/// `present` holds the source code of each primary's existing libraries. An error from a primary
-/// that already has exactly this library is ignored.
-async fn load(
-    target: &mut Target,
-    code: &Bytes,
-    present: &[Option<Vec<Bytes>>],
-    replace: bool,
-) -> Result<Option<String>, String> {
+/// An error from a primary that has exactly this library afterward is ignored. In a managed cluster,
+/// the first primary to get the command loads the library into all.
+async fn load(target: &mut Target, code: &Bytes, replace: bool) -> Result<Option<String>, String> {
     let args: &[&[u8]] = if replace {
         &[b"FUNCTION", b"LOAD", b"REPLACE", code]
     } else {
         &[b"FUNCTION", b"LOAD", code]
     };
     let replies = target.broadcast(args).await?;
-    let error = replies.iter().zip(present).find_map(|(reply, present)| {
-        let has_code = present.as_ref().is_some_and(|all| all.contains(code));
+    if replies.iter().all(|reply| reply.as_error().is_none()) {
+        return Ok(None);
+    }
+    let lists = target.broadcast(&LIST.map(str::as_bytes)).await?;
+    let error = replies.iter().enumerate().find_map(|(index, reply)| {
+        let present = lists.get(index).and_then(parse_list);
+        let has_code = present.is_some_and(|all| all.contains(code));
         reply.as_error().filter(|_| !has_code)
     });
     Ok(error.map(|error| String::from_utf8_lossy(error).into_owned()))

@@ -134,7 +134,10 @@ impl Changes {
             changes.options = options::plan(backup, &nodes, &mut changes.warnings);
         }
         changes.save = selection.save;
-        if !selection.save && !changes.steps().is_empty() {
+        let mut commands = changes.options.iter().flat_map(|stage| &stage.commands);
+        let is_stored = nodes.iter().all(|node| node.is_shared)
+            && commands.all(|command| command.args[0] == b"CLUSTER");
+        if !selection.save && !is_stored && !changes.steps().is_empty() {
             let warning = "Without --save, a node loses these users and options when it restarts";
             changes.warnings.push(warning.into());
         }
@@ -229,10 +232,17 @@ impl Changes {
 
 async fn query(access: &Access, address: &Address) -> Result<Settings, Failure> {
     let mut client = Client::connect(access, address).await?;
-    Ok(Settings {
+    let mut settings = Settings {
         users: parse_users(&query_users(&mut client).await?),
         options: parse_options(&query_options(&mut client).await?),
-    })
+        is_shared: false,
+    };
+    if settings.is_managed() {
+        let info = client.info(&["CLUSTER", "INFO"]).await?;
+        let version = info.number::<u64>("cluster_settings_version");
+        settings.is_shared = version.is_some_and(|version| version > 0);
+    }
+    Ok(settings)
 }
 
 /// Returns the warnings for a restore without `--users`. Nodes that cannot be queried are ignored.

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use shoal_config::{Flags, options};
+use shoal_settings::document::can_share;
 
 use super::{Command, Stage};
 use crate::backup::settings::Settings;
@@ -19,7 +20,7 @@ fn is_node_local(name: &str) -> bool {
 fn is_excluded(name: &str) -> bool {
     const NAMES: &str =
         "cluster-name import-mode min-sync-replicas protected-mode sync-replication";
-    const PREFIXES: [&str; 3] = ["cluster-auth", "sentinel-", "tls-"];
+    const PREFIXES: [&str; 4] = ["cluster-auth", "cluster-autopilot", "sentinel-", "tls-"];
     shoal_config::is_sensitive(name.as_bytes())
         || NAMES.split(' ').any(|excluded| excluded == name)
         || PREFIXES.iter().any(|prefix| name.starts_with(prefix))
@@ -58,8 +59,21 @@ pub(super) fn plan(
                     Some(_) => format!("{name} \"{}\"", value.escape_ascii()),
                     None => name.clone(),
                 });
-                let args: [&[u8]; 4] = [b"CONFIG", b"SET", name.as_bytes(), value];
-                commands.extend(differing.map(|node| Command::new(node, label(name), &args)));
+                let sharing = nodes.iter().position(|node| node.is_shared);
+                if let Some(node) =
+                    sharing.filter(|_| definition.is_some_and(|it| can_share(it.id)))
+                {
+                    let args: [&[u8]; 4] = [b"CLUSTER", b"CONFIG-SET", name.as_bytes(), value];
+                    commands.push(Command::new(
+                        node,
+                        format!("CLUSTER CONFIG-SET {name}"),
+                        &args,
+                    ));
+                } else {
+                    let args: [&[u8]; 4] = [b"CONFIG", b"SET", name.as_bytes(), value];
+                    let label = format!("CONFIG SET {name}");
+                    commands.extend(differing.map(|node| Command::new(node, label.clone(), &args)));
+                }
                 continue;
             }
         };
@@ -75,17 +89,13 @@ pub(super) fn plan(
     (!commands.is_empty()).then_some(Stage { text, commands })
 }
 
-fn label(name: &str) -> String {
-    format!("CONFIG SET {name}")
-}
-
 /// Removes `maxmemory` from `stage` if a node uses more, because it could evict the restored keys.
 /// Returns a message in that case.
 pub(super) async fn drop_low_memory_limit(
     stage: &mut Stage,
     clients: &mut [Client],
 ) -> Option<String> {
-    let is_limit = |command: &Command| command.label == label("maxmemory");
+    let is_limit = |command: &Command| command.args[2] == b"maxmemory";
     let value = stage.commands.iter().find(|it| is_limit(it))?.args.last()?;
     let limit: u64 = str::from_utf8(value)
         .ok()?
@@ -136,6 +146,18 @@ mod tests {
         let names = warnings.iter().filter_map(|it| it.split(": ").nth(1));
         let expected = ["newer", "databases", "cluster-auth-secret, tls-cluster"];
         assert_eq!(Vec::from_iter(names), expected);
+    }
+
+    #[test]
+    fn managed_cluster_gets_each_option_once_and_keeps_its_target_layout() {
+        let backup = settings("cluster-enabled yes, maxmemory 5, cluster-autopilot-shards 1");
+        let node = || Settings {
+            is_shared: true,
+            ..settings("cluster-enabled yes, maxmemory 0, cluster-autopilot-shards 3")
+        };
+        let stage = plan(&backup, &[node(), node()], &mut Vec::new()).unwrap();
+        let commands = Vec::from_iter(stage.commands.iter().map(|it| it.args.join(&b' ')));
+        assert_eq!(commands, [b"CLUSTER CONFIG-SET maxmemory 5"]);
     }
 
     #[test]

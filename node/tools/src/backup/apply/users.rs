@@ -3,7 +3,7 @@
 //! Two users are *kept*: the one that the tool is logged in as, and the one that replicas will log in
 //! as. They keep their rights and their passwords, and gain the passwords of the backup. Every other
 //! user is replaced, but a user that replicas still log in as is replaced only after they have
-//! switched.
+//! switched. In a managed cluster, replicas log in as `shoal-node`, and so can the tool.
 
 use std::collections::BTreeSet;
 
@@ -48,14 +48,25 @@ pub(super) fn plan(
     access: &Access,
     warnings: &mut Vec<String>,
 ) -> Vec<Stage> {
+    let is_managed = nodes.iter().all(Settings::is_managed);
+    let replicating = nodes.iter().filter(|_| !is_managed).map(replication_user);
+    let replicating = replicating.collect();
+    // Shared users are changed on one node.
+    let sharing = nodes
+        .first()
+        .is_some_and(|node| node.is_shared && is_managed);
+    let nodes = if sharing { &nodes[..1] } else { nodes };
     let planner = Planner {
         backup,
         nodes,
         access,
-        replicating: nodes.iter().map(replication_user).collect(),
+        replicating,
     };
     let switch = planner.replication_login();
-    let mut kept = BTreeSet::from([access.user().as_bytes()]);
+    let mut kept = BTreeSet::new();
+    if !(is_managed && access.has_node_login()) {
+        kept.insert(access.user().as_bytes());
+    }
     kept.extend(
         planner
             .replicating
@@ -214,7 +225,8 @@ impl<'a> Planner<'a> {
                 continue;
             }
             // The option replaces all passwords, so it must come first.
-            if let Some(password) = password.filter(|_| is_open && name == DEFAULT) {
+            let is_settable = is_open && name == DEFAULT && !node.is_shared;
+            if let Some(password) = password.filter(|_| is_settable) {
                 let args: [&[u8]; 4] = [b"CONFIG", b"SET", b"requirepass", password];
                 commands.push(Command::new(index, "CONFIG SET requirepass".into(), &args));
             }
@@ -316,6 +328,7 @@ mod tests {
         Settings {
             users: parse_users(text.as_bytes()),
             options: parse_options(text.as_bytes()),
+            is_shared: false,
         }
     }
 
