@@ -306,7 +306,7 @@ fn write(cx: &mut Context, version: Position, value: Option<Revision>) -> Id {
     let existing = cx.facts.register(FENCE_REGISTER);
     match existing.filter(|it| it.value.is_some()) {
         Some(register) => cx.write_register(FENCE_REGISTER, register.version, None),
-        None => cx.write_register(FENCE_REGISTER, version, Some(Bytes::new())),
+        None => cx.write_register(FENCE_REGISTER, version, Some(Bytes::from_static(b"1"))),
     }
 }
 

@@ -6,5 +6,6 @@ mod edits;
 mod file;
 mod first_document;
 mod libraries;
+mod search;
 mod startup;
 mod world;

@@ -26,6 +26,8 @@ pub(crate) struct World {
     pub(crate) writes: Vec<Write>,
     /// The last commit that an acknowledged edit depends on.
     acknowledged: usize,
+    /// Whether to check that each message and file decodes to the encoded value.
+    pub(crate) checks_encodings: bool,
 }
 
 /// The sender, the receiver and the topic of a request.
@@ -127,6 +129,7 @@ impl World {
             requests: Vec::new(),
             writes: Vec::new(),
             acknowledged: 0,
+            checks_encodings: false,
         };
         (0..nodes).for_each(|it| world.apply(&Action::Restart(it)));
         world
@@ -430,6 +433,13 @@ impl World {
     }
 
     fn perform(&mut self, index: usize, output: Output) {
+        match &output {
+            _ if !self.checks_encodings => {}
+            Output::Send(.., it) => assert_eq!(Request::decode(&it.encode()).as_ref(), Some(it)),
+            Output::Respond(_, it) => assert_eq!(Response::decode(&it.encode()).as_ref(), Some(it)),
+            Output::Save(it) => assert_eq!(Store::decode(&it.encode()).as_ref(), Ok(it)),
+            _ => {}
+        }
         let node = self.node_mut(index);
         match output {
             Output::Send(to, topic, request) => {
