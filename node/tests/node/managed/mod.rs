@@ -4,7 +4,7 @@ mod login;
 
 mod founding;
 
-// settings
+mod settings;
 
 mod lock;
 

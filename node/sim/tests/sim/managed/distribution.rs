@@ -4,7 +4,7 @@ use core::time::Duration;
 
 use shoal_sim::{DiskFault, HostId, Loss, World};
 
-use super::{await_founded, cluster, field, founded, options, text, text_on, wait_for};
+use super::{await_founded, cluster, field, founded, options, text, text_on, unfounded, wait_for};
 
 const FILE: &str = "nodes.conf.settings";
 const LIBRARY: &str = "#!lua name=lib\nredis.register_function('seven', function() return 7 end)";
@@ -198,6 +198,39 @@ fn local_edit_that_races_with_the_first_document_is_kept() {
 }
 
 #[test]
+fn founders_have_the_first_document_within_half_a_second_of_their_record() {
+    let mut world = unfounded(12, 6, 6, "");
+    let hosts = world.hosts();
+    hosts.iter().for_each(|it| world.restart(*it).unwrap());
+    let has_voters = |world: &World| {
+        let gossip = world.gossip(hosts[0]);
+        gossip.is_some_and(|it| it.authority().voters().is_some())
+    };
+    world
+        .run_until(Duration::from_secs(30), has_voters)
+        .unwrap();
+    run(&mut world, 500);
+    assert!(hosts[..3].iter().all(|it| version(&mut world, *it) == 1));
+}
+
+#[test]
+fn lone_node_that_is_met_refuses_clients_until_it_has_the_document() {
+    let mut world = founded(16, 4, 3, "");
+    let hosts = world.hosts();
+    assert_eq!(set_user(&mut world, hosts[0], "app on >secret"), "OK");
+    world.append_conf(hosts[3], "cluster-seeds \"\"\ncluster-founders \"\"\n");
+    world.restart(hosts[3]).unwrap();
+    await_open(&mut world, hosts[3]);
+    let session = world.connect(hosts[3]).unwrap();
+    let meet = ["CLUSTER", "MEET", &hosts[3].ip().to_string(), "7000"];
+    assert_eq!(text(&mut world, hosts[0], &meet), "OK");
+    let is_closed = |world: &World| !world.is_connected(session);
+    world.run_until(Duration::from_secs(30), is_closed).unwrap();
+    await_open(&mut world, hosts[3]);
+    assert!(accepts(&mut world, hosts[3], "app", "secret"));
+}
+
+#[test]
 fn joining_node_has_the_users_and_libraries_before_its_first_client() {
     let mut world = founded(6, 4, 3, "");
     let hosts = world.hosts();
@@ -335,6 +368,7 @@ fn idle_cluster_needs_no_disk() {
     }
     run(&mut world, 30_000);
     for host in hosts {
+        assert!(world.is_running(host));
         let log = &world.trace(host).unwrap().log;
         assert!(
             log.iter().all(|it| !it.to_lowercase().contains("sav")),
