@@ -210,6 +210,7 @@ targets! {
         redis_conf "../../../fuzz_targets/node/redis_conf.rs"
         script_libraries "../../../fuzz_targets/node/script_libraries.rs"
         script_values "../../../fuzz_targets/node/script_values.rs"
+        settings_distribution "../../../fuzz_targets/node/settings_distribution.rs"
         settings_document "../../../fuzz_targets/node/settings_document.rs"
     }
 }
