@@ -193,9 +193,16 @@ pub(crate) fn check_identity(
         return false;
     };
     let (id, is_probe) = (peer.id, peer.is_probe);
+    let must_resend = cluster.links.get(link).is_some_and(Link::must_resend);
+    let is_meet_pending = peer.send_meet && must_resend;
     if peer.handshake {
         match sender {
-            Some(_) => {
+            Some(sender) => {
+                // With `cluster-auth`, the peer has not applied the first packet of this link. It
+                // may not know this node, so send it the MEET on the existing link.
+                if is_meet_pending && let Some(known) = cluster.nodes.get_mut_transient(&sender) {
+                    known.send_meet = true;
+                }
                 if kind != kind::MEET {
                     update_address(cluster, link, header);
                 }

@@ -42,6 +42,26 @@ fn nodes_with_same_secret_form_cluster_and_detect_failure() {
 }
 
 #[test]
+fn meet_of_a_known_node_adds_the_sender_to_that_node() {
+    for mode in [ClusterAuth::Off, ClusterAuth::Require] {
+        let mut cluster = Cluster::unconnected(7, 0, Faults::default());
+        cluster.transport = Transport::Stream;
+        for _ in 0..2 {
+            cluster.add_node(with(mode, &["s"]));
+        }
+        cluster.meet(0, 1);
+        cluster.run_until("both know each other", Cluster::is_meshed);
+        cluster.run_for(T * 3);
+        let id = cluster.id(0);
+        cluster.command(1, |gossip, now| gossip.forget(now, id.as_str()));
+        cluster.run_for(T * 3);
+        assert!(cluster.knows_all(0) && !cluster.knows_all(1));
+        cluster.meet(0, 1);
+        cluster.run_until("the peer knows the sender", |it| it.knows_all(1));
+    }
+}
+
+#[test]
 fn node_with_wrong_or_no_secret_cannot_join() {
     for outsider in [
         config(),
