@@ -39,6 +39,8 @@ pub(crate) struct ClusterClient {
     connections: BTreeMap<String, Client>,
     /// The address that failed most recently, which is skipped when choosing a seed.
     last_failed: Option<String>,
+    /// The user and the password for new connections.
+    login: Option<[&'static str; 2]>,
 }
 
 impl ClusterClient {
@@ -51,7 +53,14 @@ impl ClusterClient {
             owners: BTreeMap::new(),
             connections: BTreeMap::new(),
             last_failed: None,
+            login: None,
         }
+    }
+
+    /// Makes the client log in on each connection. A failed login counts as the command's reply.
+    pub(crate) const fn with_login(mut self, login: [&'static str; 2]) -> Self {
+        self.login = Some(login);
+        self
     }
 
     /// Sends a command to the node that owns `key`.
@@ -111,7 +120,13 @@ impl ClusterClient {
 
     fn exchange(&mut self, address: &str, asking: bool, args: &[&str]) -> Option<Frame> {
         if !self.connections.contains_key(address) {
-            let client = Host::local().connect(address)?.with_timeout(self.timeout);
+            let mut client = Host::local().connect(address)?.with_timeout(self.timeout);
+            if let Some([user, password]) = self.login {
+                let reply = client.try_ask(&["AUTH", user, password])?;
+                if reply.as_error().is_some() {
+                    return Some(reply);
+                }
+            }
             self.connections.insert(address.to_owned(), client);
         }
         let client = self.connections.get_mut(address)?;
@@ -186,10 +201,13 @@ pub(crate) struct Load {
 
 impl Load {
     pub(crate) fn start(seeds: Vec<String>, keys: Vec<String>, kept: Kept) -> Self {
+        Self::with_client(ClusterClient::new(seeds), keys, kept)
+    }
+
+    pub(crate) fn with_client(mut client: ClusterClient, keys: Vec<String>, kept: Kept) -> Self {
         let report = Arc::<Mutex<Report>>::default();
         let shared = report.clone();
         let worker = Worker::start(move |is_running| {
-            let mut client = ClusterClient::new(seeds);
             if kept == Kept::All {
                 client.timeout = PAUSED_REPLY_TIMEOUT;
             }

@@ -8,7 +8,7 @@ mod settings;
 
 mod lock;
 
-// autopilot
+mod autopilot;
 
 // visibility
 
