@@ -144,6 +144,7 @@ impl ScenarioEvent {
             | Self::Stands(_)
             | Self::Voted(_)
             | Self::Served(_)
+            | Self::Autopilot(..)
             | Self::WritesChecked { .. } => "",
         }
     }

@@ -25,8 +25,9 @@ pub use check::Violation;
 pub use compat::*;
 pub use disk::{DiskFault, Loss};
 pub use fault_runs::{
-    CommandOutcome, CommandRun, DiskFaultRun, Fsync, MigrationOutcome, MigrationRun, OperatorRun,
-    Outcome, SyncOutcome, SyncRun, VoterRun,
+    CommandOutcome, CommandRun, DiskFaultRun, Fsync, GrowthOutcome, GrowthRun, ManagedOutcome,
+    ManagedRun, MigrationOutcome, MigrationRun, OperatorRun, Outcome, SyncOutcome, SyncRun,
+    VoterRun,
 };
 pub use linearizability::{Anomaly, LogHistory};
 pub use log::{EventLog, Traffic};

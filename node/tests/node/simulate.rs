@@ -189,3 +189,21 @@ fn split_brain_loses_writes_only_without_sync_replication() {
         assert_eq!(!text.contains("check: 0 of "), loses, "{text}");
     }
 }
+
+#[test]
+#[ignore = "slow"]
+fn autopilot_scenario_shows_its_goals_in_text_and_html() {
+    let home = tempfile::tempdir().unwrap();
+    let page = home.path().join("run.html");
+    let view = page.to_str().unwrap();
+    let output = run(
+        &shoal(),
+        &["simulate", "--scenario", "autopilot", "--view", view],
+    );
+    let text = String::from_utf8_lossy(&output.stdout);
+    assert!(output.status.success(), "{text}");
+    let page = std::fs::read_to_string(page).unwrap();
+    for goal in ["Rebalancing: move", "forget 10.0.0.1"] {
+        assert!(text.contains(goal) && page.contains(goal), "{goal}: {text}");
+    }
+}

@@ -18,6 +18,9 @@ use crate::scenario::Draw;
 const PIPELINE_DEPTH: usize = 3;
 const SCRIPT: &str = "return redis.call('RPUSH', KEYS[1], ARGV[1])";
 
+/// The user and the password of [`Workload::LoggedIn`].
+pub(crate) const LOGIN: [&str; 2] = ["app", "app-password"];
+
 /// The commands that an [`Appender`] sends.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum Workload {
@@ -33,6 +36,8 @@ pub(crate) enum Workload {
     ReplicaReads,
     /// Like `ReplicaReads`, after `CLIENT SYNC-REPLICATION ON`.
     OptedInReplicaReads,
+    /// Like `Mixed`, after `AUTH` with [`LOGIN`]. The login must never be rejected.
+    LoggedIn,
 }
 
 impl Workload {
@@ -46,6 +51,7 @@ impl Workload {
         match self {
             Self::Appends | Self::Mixed => &[&["READWRITE"]],
             Self::OptedIn => &[OPT_IN],
+            Self::LoggedIn => &[&["AUTH", LOGIN[0], LOGIN[1]]],
             Self::OptedOut => &[&["CLIENT", "SYNC-REPLICATION", "OFF"]],
             Self::ReplicaReads => &[&["READONLY"]],
             Self::OptedInReplicaReads => &[OPT_IN, &["READONLY"]],
@@ -174,7 +180,8 @@ impl Appender {
                 let commands = [append, &["WAIT", "1", "200"]];
                 self.send(context, Operation::AppendAndWait(entry), &commands);
             }
-            (Workload::Appends, _) | (Workload::Mixed | Workload::OptedIn, 0..4) => {
+            (Workload::Appends, _)
+            | (Workload::Mixed | Workload::OptedIn | Workload::LoggedIn, 0..4) => {
                 self.send(context, Operation::Append(entry), &[append]);
             }
             (Workload::ReplicaReads | Workload::OptedInReplicaReads, _) | (_, 4..8) => {
@@ -259,7 +266,13 @@ impl Appender {
             Operation::Transaction(_) => &replies[replies.len() - 1],
             _ => &replies[0],
         };
-        refusal(reply).map_or(Ok(()), Err)?;
+        if let Some(error) = refusal(reply) {
+            let codes = ["WRONGPASS", "NOAUTH", "NOPERM"];
+            if self.workload == Workload::LoggedIn && codes.iter().any(|it| error.starts_with(it)) {
+                list.reject(reply);
+            }
+            return Err(error);
+        }
         match request.operation {
             Operation::Setup => (self.is_ready, self.next) = (true, now),
             Operation::AppendAndWait(entry) if replies[1].as_integer().unwrap_or(0) == 0 => {

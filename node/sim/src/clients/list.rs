@@ -96,12 +96,18 @@ impl List {
         lost.map(|(entry, _)| *entry)
     }
 
-    /// Checks that the history is linearizable.
+    /// Checks that no client has received an unexpected reply.
+    pub(crate) fn check_replies(&self) -> Result<(), String> {
+        match &self.malformed {
+            Some(reply) => Err(format!("unexpected reply for {}: {reply:?}", self.key)),
+            None => Ok(()),
+        }
+    }
+
+    /// Checks the replies, and that the history is linearizable.
     pub(crate) fn check(&self) -> Result<(), String> {
         let key = &self.key;
-        if let Some(reply) = &self.malformed {
-            return Err(format!("unexpected reply for {key}: {reply:?}"));
-        }
+        self.check_replies()?;
         let result = self.history.check();
         result.map_err(|anomaly| format!("the history of {key} is not linearizable: {anomaly}"))
     }

@@ -17,7 +17,7 @@ use rand_pcg::Pcg64Mcg;
 use shoal_simnet::{Arrival, HostId};
 use shoal_slots::Instant;
 
-pub(crate) use appender::Workload;
+pub(crate) use appender::{LOGIN, Workload};
 pub(crate) use history::{Group, WriteHistory};
 pub(crate) use list::List;
 pub(crate) use write::{Kind, slot_of};

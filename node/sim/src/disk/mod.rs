@@ -52,6 +52,8 @@ pub(crate) struct Disk {
     bug: InjectedBug,
     /// No queued operation completes while this is set.
     pub(crate) is_suspended: bool,
+    /// The number of saves of nodes.conf, and of writes and renames of other files.
+    pub(crate) changes: u64,
 }
 
 #[derive(Debug)]
@@ -84,6 +86,7 @@ impl Disk {
         text: NodesConfText,
         fsync: bool,
     ) {
+        self.changes += 1;
         let done = self.writes.back().map_or(done, |last| last.done.max(done));
         self.writes.push_back(Write {
             done,
@@ -188,6 +191,10 @@ impl Disk {
             }
             _ => request.operation,
         };
+        self.changes += u64::from(matches!(
+            operation,
+            DiskOperation::Write { .. } | DiskOperation::Rename { .. }
+        ));
         let result = match &mut self.fault {
             Some(fault) => fault.carry_out(&mut self.files, operation),
             None => self.files.execute(operation),

@@ -2,6 +2,7 @@
 
 mod commands;
 mod disks;
+mod managed;
 mod migration;
 mod operator;
 mod sync;
@@ -15,6 +16,7 @@ use shoal_simnet::{Faults, HostId};
 
 pub use commands::{CommandOutcome, CommandRun};
 pub use disks::{DiskFaultRun, Fsync};
+pub use managed::{GrowthOutcome, GrowthRun, ManagedOutcome, ManagedRun};
 pub use migration::{MigrationOutcome, MigrationRun};
 pub use operator::OperatorRun;
 pub use sync::{SyncOutcome, SyncRun};

@@ -6,6 +6,11 @@ use shoal_config::{Config, Host};
 
 use super::CLIENT_PORT;
 
+/// The options that turn on self-management, except for the seeds and the founders.
+pub(crate) const MANAGED: &str = "cluster-name simulated\ncluster-auth require\n\
+    cluster-auth-secret 0123456789abcdef0123456789abcdef\ncluster-managed yes\n\
+    cluster-autopilot yes\n";
+
 struct NoFiles;
 
 impl Host for NoFiles {

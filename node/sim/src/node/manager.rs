@@ -2,21 +2,51 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
+use shoal_core::management::FromManager;
 use shoal_core::{
     ClientId, DiskAnswer, DiskOperation, DiskRequest, DiskTicket, FileKey, Lane, LinkInput,
     PeerInfo,
 };
 use shoal_manager::{Id, Manager, Output};
+use shoal_resp::{Decoder, Frame, Limits};
 use shoal_simnet::Transport;
 use shoal_slots::Instant;
 
 use super::driver::Driver;
+use crate::scenario::ScenarioEvent;
 use crate::wires::Wire;
 
 /// The ticket and the file of the manager's disk operations. The data plane counts its own from 0.
 pub(super) const TICKET: DiskTicket = DiskTicket(u64::MAX);
 const FILE: FileKey = FileKey(u64::MAX);
+
+/// The subcommands of `CLUSTER` that change roles, slots, voters or members.
+const TOPOLOGY_COMMANDS: [&str; 12] = [
+    "ADDSLOTS",
+    "ADDSLOTSRANGE",
+    "ADDVOTER",
+    "DELSLOTS",
+    "DELVOTER",
+    "FAILOVER",
+    "FORGET",
+    "MIGRATESLOTS",
+    "REPLICATE",
+    "RESET",
+    "RESETVOTERS",
+    "SETSLOT",
+];
+/// The number of [`SentCommand`]s that a manager keeps.
+const SENT_MAX: usize = 1024;
+
+/// A command with which a manager has changed the topology.
+#[derive(Debug)]
+pub(crate) struct SentCommand {
+    /// Whether the command went to the manager's own node.
+    pub(crate) is_local: bool,
+    /// The words after `CLUSTER`.
+    pub(crate) words: Vec<String>,
+}
 
 /// A manager and its pending I/O.
 pub(crate) struct ManagerThread {
@@ -26,6 +56,9 @@ pub(crate) struct ManagerThread {
     /// The remaining operations of each save.
     saves: VecDeque<(Id, VecDeque<DiskOperation>)>,
     is_disk_busy: bool,
+    /// The manager's fields of `CLUSTER INFO`.
+    info: BTreeMap<String, String>,
+    pub(crate) sent: VecDeque<SentCommand>,
 }
 
 impl ManagerThread {
@@ -35,6 +68,44 @@ impl ManagerThread {
             local: BTreeMap::new(),
             saves: VecDeque::new(),
             is_disk_busy: false,
+            info: BTreeMap::new(),
+            sent: VecDeque::new(),
+        }
+    }
+
+    pub(crate) fn field(&self, name: &str) -> Option<&str> {
+        self.info.get(name).map(String::as_str)
+    }
+
+    /// Stores the lines of `CLUSTER INFO`. Returns the autopilot's activity if that has changed.
+    fn set_info(&mut self, info: &str) -> Option<String> {
+        let old = self.activity();
+        let fields = info.lines().filter_map(|line| line.split_once(':'));
+        self.info = fields.map(|it| (it.0.into(), it.1.into())).collect();
+        self.activity().filter(|new| Some(new) != old.as_ref())
+    }
+
+    fn activity(&self) -> Option<String> {
+        let detail = self.field("cluster_autopilot_detail")?;
+        Some(format!("{}: {detail}", self.field("cluster_autopilot")?))
+    }
+
+    fn record_commands(&mut self, link: Id, bytes: &[u8]) {
+        let is_local = self.client_of(link).is_some();
+        let (mut input, mut decoder) = (BytesMut::from(bytes), Decoder::new(Limits::default()));
+        while let Ok(Some(frame)) = decoder.decode(&mut input) {
+            let words = frame.as_items().unwrap_or_default().iter();
+            let words = words.filter_map(Frame::as_bytes);
+            let mut words = words.map(|it| String::from_utf8_lossy(it));
+            if words.next().is_some_and(|it| it == "CLUSTER")
+                && (words.clone().next()).is_some_and(|it| TOPOLOGY_COMMANDS.contains(&&*it))
+            {
+                if self.sent.len() == SENT_MAX {
+                    self.sent.pop_front();
+                }
+                let words = words.map(String::from).collect();
+                self.sent.push_back(SentCommand { is_local, words });
+            }
         }
     }
 
@@ -114,7 +185,15 @@ impl Driver<'_, '_> {
             return;
         };
         match output {
-            Output::Node(message) => data.handle_manager(now, message),
+            Output::Node(message) => {
+                if let FromManager::Info(info) = &message
+                    && let Some(activity) = thread.set_info(info)
+                {
+                    let event = || ScenarioEvent::Autopilot(self.host, activity);
+                    self.world.log.emit(now.instant, event);
+                }
+                data.handle_manager(now, message);
+            }
             Output::Connect { link, peer: None } => {
                 (thread.local).extend(data.connect_manager(now).map(|client| (client, link)));
                 (thread.manager).handle_link(now.instant, link, LinkInput::Connected);
@@ -139,6 +218,7 @@ impl Driver<'_, '_> {
                 None => (thread.manager).handle_link(now.instant, link, LinkInput::Closed),
             },
             Output::Write(link, bytes) => {
+                thread.record_commands(link, &bytes);
                 if let Some(client) = thread.client_of(link) {
                     data.handle_input(now, client, &bytes);
                 } else if let Some(conn) = self.process.wires.manager(link) {

@@ -27,6 +27,7 @@ pub(crate) use addresses::Addresses;
 use driver::Driver;
 use local::LocalClients;
 use manager::ManagerThread;
+pub(crate) use manager::SentCommand;
 
 pub(crate) const CLIENT_PORT: u16 = 7000;
 pub(crate) const BUS_PORT: u16 = 17000;
@@ -63,7 +64,7 @@ pub(crate) struct Process {
     pub(crate) data: Box<DataPlane>,
     pub(crate) control: ControlPlane,
     /// Present only if `cluster-managed` is set.
-    manager: Option<Box<ManagerThread>>,
+    pub(crate) manager: Option<Box<ManagerThread>>,
     pub(crate) wires: Wires,
     /// The time at which the current `DEBUG SLEEP` ends. The data plane's timers do not fire until
     /// then.

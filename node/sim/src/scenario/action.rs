@@ -47,6 +47,9 @@ pub enum Action {
     /// Starts this many clients that append to lists. The scenario ends with
     /// [`ScenarioEvent::WritesChecked`](crate::ScenarioEvent::WritesChecked).
     Appenders(u16),
+    /// Starts the nodes for the first time. In a scenario with `cluster-founders`, they are absent
+    /// until then.
+    Add(Nodes),
 }
 
 /// A sudden change of a node's wall clock.
@@ -66,7 +69,7 @@ impl Action {
                 let hosts = nodes.in_world(world).into_iter();
                 hosts.for_each(|host| world.crash(host, *loss));
             }
-            Self::Start(nodes) => {
+            Self::Start(nodes) | Self::Add(nodes) => {
                 let mut hosts = nodes.in_world(world).into_iter();
                 hosts.try_for_each(|host| world.restart(host))?;
             }

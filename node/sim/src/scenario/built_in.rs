@@ -9,6 +9,7 @@ use shoal_slots::SLOT_COUNT;
 
 use super::{Action, Jump, Nodes, Scenario, Step};
 use crate::disk::Loss;
+use crate::node::config::MANAGED;
 
 /// A built-in scenario, applied with [`Scenario::with`].
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -40,6 +41,12 @@ pub enum BuiltInScenario {
     /// One primary is partitioned from the other nodes, but not from its clients. The scenario
     /// counts the acknowledged writes that are lost.
     SplitBrain,
+    /// Half of the nodes found a managed cluster, and the autopilot grows it when the others start.
+    /// The first node is then killed and replaced by a spare, and finally returns as a new node.
+    ///
+    /// [`Scenario::with`] adds the necessary options, and leaves a spare by lowering the number of
+    /// shards. It uses at least four nodes.
+    Autopilot,
 }
 
 impl BuiltInScenario {
@@ -57,6 +64,7 @@ impl BuiltInScenario {
             Self::Reshard,
             Self::BadDay,
             Self::SplitBrain,
+            Self::Autopilot,
         ]
         .into_iter()
     }
@@ -76,6 +84,7 @@ impl BuiltInScenario {
             Self::Reshard => "reshard",
             Self::BadDay => "bad-day",
             Self::SplitBrain => "split-brain",
+            Self::Autopilot => "autopilot",
         }
     }
 }
@@ -99,6 +108,7 @@ impl Scenario {
         // Select just under half of the voters, so that a majority survives the fault.
         let minority = Self::first((count.saturating_sub(1) / 2).min(self.shards.into()));
         self.steps = match built_in {
+            BuiltInScenario::Autopilot => return self.autopilot(mode.is_some()),
             BuiltInScenario::KillOne => kill(Self::first(1)),
             BuiltInScenario::KillHalf if voters.is_some() => kill(minority),
             BuiltInScenario::KillHalf => kill(self.half(minority)),
@@ -153,6 +163,37 @@ impl Scenario {
         let half = usize::try_from(self.options.nodes / 2).unwrap_or(usize::MAX);
         let chosen = lost.clone().chain(spare).take(half.max(lost.count()));
         chosen.map(HostId).collect()
+    }
+
+    fn autopilot(mut self, is_synchronous: bool) -> Self {
+        let copies = self.options.nodes / u32::from(self.shards.max(1));
+        let copies = copies.clamp(2 + u32::from(is_synchronous), 15);
+        let nodes = self.options.nodes.max(copies + 1).max(4);
+        self.options.nodes = nodes;
+        self.shards = u16::try_from((nodes - 1) / copies).unwrap_or(u16::MAX);
+        let founders = [0, 1, 2].map(|it| HostId(it).to_string()).join(" ");
+        self.options.conf += &format!(
+            "{MANAGED}cluster-seeds {founders}\ncluster-founders {founders}\n\
+             cluster-autopilot-shards {}\ncluster-autopilot-replicas {}\n\
+             cluster-autopilot-grace {}\n",
+            self.shards,
+            copies - 1,
+            (self.options.node_timeout * 5).as_secs().max(1),
+        );
+        if is_synchronous {
+            self.options.conf += "sync-replication yes\n";
+        }
+        let later = self.hosts().skip((nodes / 2).max(3) as usize);
+        self.steps = vec![
+            Step::Act(Action::Add(later.collect())),
+            Step::UntilSettled,
+            Step::Act(Action::Kill(Self::first(1), Loss::Nothing)),
+            Step::UntilServed,
+            Step::UntilSettled,
+            Step::Act(Action::Start(Self::first(1))),
+            Step::UntilSettled,
+        ];
+        self
     }
 
     fn flapping(&self) -> Vec<Step> {

@@ -54,6 +54,9 @@ pub enum ScenarioEvent {
         /// The number of acknowledged appends that the lists do not contain.
         lost: u64,
     },
+    /// The autopilot on this node has a new goal, or a new reason to wait. The text has the form
+    /// `working: GOAL`.
+    Autopilot(HostId, String),
 }
 
 impl fmt::Display for TimedEvent {
@@ -99,6 +102,7 @@ impl ScenarioEvent {
     pub(super) const fn kind(&self) -> Kind {
         match self {
             Self::Done(_) | Self::WritesChecked { .. } => Kind::Done,
+            Self::Autopilot(..) => Kind::Noted,
             Self::Refused(..) => Kind::Refused,
             Self::Noted(..) => Kind::Noted,
             Self::Suspected(_) => Kind::Suspected,
@@ -131,13 +135,14 @@ impl ScenarioEvent {
             Self::Served(_) => "served",
             Self::Well => "well",
             Self::WritesChecked { .. } => "checked",
+            Self::Autopilot(..) => "autopilot",
         }
     }
 
     /// Returns the event's payload as text:
     ///
     /// - The action, for `Done`.
-    /// - The message, for `Refused` and `Noted`.
+    /// - The message, for `Refused`, `Noted` and `Autopilot`.
     /// - The number of slots, for `Served`.
     /// - A sentence with both numbers, for `WritesChecked`.
     /// - An empty string, for all other events.
@@ -145,7 +150,9 @@ impl ScenarioEvent {
     pub fn text(&self) -> String {
         match self {
             Self::Done(action) => action.to_string(),
-            Self::Refused(_, text) | Self::Noted(_, text) => text.clone(),
+            Self::Refused(_, text) | Self::Noted(_, text) | Self::Autopilot(_, text) => {
+                text.clone()
+            }
             Self::Served(slots) => slots.to_string(),
             Self::WritesChecked { acknowledged, lost } => {
                 format!("check: {lost} of {acknowledged} acknowledged writes were lost")
@@ -158,9 +165,10 @@ impl ScenarioEvent {
     #[must_use]
     pub const fn hosts(&self) -> &[HostId] {
         match self {
-            Self::Refused(host, _) | Self::Noted(host, _) | Self::Stands(host) => {
-                core::slice::from_ref(host)
-            }
+            Self::Refused(host, _)
+            | Self::Noted(host, _)
+            | Self::Autopilot(host, _)
+            | Self::Stands(host) => core::slice::from_ref(host),
             Self::Voted(hosts) => hosts,
             Self::Suspected(hosts)
             | Self::Failed(hosts)

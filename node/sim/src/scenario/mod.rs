@@ -18,6 +18,7 @@ mod watch;
 
 use core::time::Duration;
 
+use shoal_config::options;
 use shoal_observer::Message;
 use shoal_simnet::HostId;
 
@@ -31,6 +32,7 @@ pub use report::Report;
 pub use shrink::Shrunk;
 
 use crate::fault_runs::{Outcome, check_replicas_converge};
+use crate::node::config::config;
 use crate::world::{InjectedBug, Options, SimError, World};
 use feed::Feed;
 use watch::Watch;
@@ -41,6 +43,9 @@ const RECOVERY_TIMEOUT: Duration = Duration::from_secs(300);
 /// A reproducible simulation run. `Display` and `FromStr` use the scenario file format.
 ///
 /// After the last step, all faults are repaired and the cluster must recover.
+///
+/// If the nodes have the option `cluster-founders`, they start empty and form the cluster
+/// themselves, regardless of [`shards`](Self::shards) and [`meet`](Self::meet).
 #[derive(Clone, Debug)]
 pub struct Scenario {
     /// The random seed.
@@ -75,6 +80,9 @@ pub enum Step {
     UntilWell,
     /// Executes an action.
     Act(Action),
+    /// Waits until the autopilot has given each running node a shard, has removed all other
+    /// members, and is idle.
+    UntilSettled,
 }
 
 impl Default for Scenario {
@@ -132,7 +140,9 @@ impl Scenario {
             report.outcome.result = Err(SimError::CannotStart(reason));
             return report;
         }
-        let world = if self.meet {
+        let world = if self.has_founders() {
+            Ok(World::stopped(self.seed, self.options.clone()))
+        } else if self.meet {
             Ok(World::new(self.seed, self.options.clone()))
         } else {
             World::preconfigured(self.seed, self.options.clone(), self.shards)
@@ -159,7 +169,10 @@ impl Scenario {
         progress: &'a mut (dyn FnMut(Duration) + 'a),
         report: &mut Report,
     ) -> Result<(), SimError> {
-        if self.meet {
+        if self.has_founders() {
+            let mut first = world.hosts().into_iter().filter(|it| !self.adds(*it));
+            first.try_for_each(|host| world.restart(host))?;
+        } else if self.meet {
             world.form_cluster(self.shards)?;
         }
         let mut watch = Watch::new(world, on_event, feed, progress);
@@ -175,7 +188,7 @@ impl Scenario {
         watch: &mut Watch<'_>,
         report: &mut Report,
     ) -> Result<(), SimError> {
-        watch.until(world, RECOVERY_TIMEOUT, World::is_fully_healthy)?;
+        watch.until(world, RECOVERY_TIMEOUT, is_well)?;
         watch.emit(world, ScenarioEvent::Well);
 
         let (begin, before) = (world.elapsed(), world.traffic());
@@ -192,7 +205,7 @@ impl Scenario {
             step.take(world, watch, begin)?;
         }
         self.repair(world, watch)?;
-        watch.until(world, RECOVERY_TIMEOUT, World::is_fully_healthy)?;
+        watch.until(world, RECOVERY_TIMEOUT, is_well)?;
         watch.emit(world, ScenarioEvent::Well);
         report.busy = report::rate(world, begin, before);
         if let Some(event) = check_lists(world)? {
@@ -235,9 +248,26 @@ impl Scenario {
         Ok(())
     }
 
+    fn has_founders(&self) -> bool {
+        let config = config(self.options.node_timeout, &self.options.conf);
+        config.is_ok_and(|it| !it.read(options::CLUSTER_FOUNDERS).is_empty())
+    }
+
+    fn adds(&self, host: HostId) -> bool {
+        let adds = |step: &Step| matches!(step, Step::Act(Action::Add(it)) if it.names(host));
+        self.steps.iter().any(adds)
+    }
+
     fn first(count: usize) -> Nodes {
         (0..).map(HostId).take(count).collect()
     }
+}
+
+/// Like [`World::is_fully_healthy`], but ignores the nodes that have yet to be added. A managed node
+/// must also serve clients.
+fn is_well(world: &World) -> bool {
+    let serves = |host| (world.manager_field(host, "cluster_refusing_clients")).is_none();
+    world.is_healthy() && (world.used_hosts()).all(|host| world.is_in_sync(host) && serves(host))
 }
 
 /// Stops the appenders, and counts their lost writes. Returns `None` if there are no appenders.
@@ -267,7 +297,8 @@ impl Step {
                 watch.follow(world, left)
             }
             Self::UntilServed => watch.until_served(world, RECOVERY_TIMEOUT),
-            Self::UntilWell => watch.until(world, RECOVERY_TIMEOUT, World::is_fully_healthy),
+            Self::UntilWell => watch.until(world, RECOVERY_TIMEOUT, is_well),
+            Self::UntilSettled => watch.until(world, RECOVERY_TIMEOUT, World::is_settled),
             Self::Act(action) => watch.execute(world, action),
         }
     }

@@ -150,6 +150,7 @@ impl Step {
         match action {
             Action::Kill(nodes, _)
             | Action::Start(nodes)
+            | Action::Add(nodes)
             | Action::Voters(nodes)
             | Action::Isolate(nodes)
             | Action::Disk(nodes, _)

@@ -10,12 +10,13 @@ use super::time::{self, Time};
 use super::{Action, Jump, Nodes, Step};
 use crate::disk::{DiskFault, Loss};
 
-const USAGE: [(&str, &str); 17] = [
+const USAGE: [(&str, &str); 18] = [
     ("wait", "wait TIME"),
     ("at", "at TIME"),
-    ("until", "until served|well"),
+    ("until", "until served|well|settled"),
     ("kill", "kill NODES [unsynced|torn]"),
     ("start", "start NODES"),
+    ("add", "add NODES"),
     ("isolate", "isolate NODES"),
     ("cut", "cut NODES NODES"),
     ("slow", "slow NODES NODES TIME"),
@@ -41,10 +42,12 @@ pub(super) fn parse(words: &[&str], count: u32) -> Result<Step, String> {
         ["at", time] => return Ok(Step::At(time::parse(time)?)),
         ["until", "served"] => return Ok(Step::UntilServed),
         ["until", "well"] => return Ok(Step::UntilWell),
+        ["until", "settled"] => return Ok(Step::UntilSettled),
         ["kill", selector] => Action::Kill(nodes(selector)?, Loss::Nothing),
         ["kill", selector, "unsynced"] => Action::Kill(nodes(selector)?, Loss::Unsynced),
         ["kill", selector, "torn"] => Action::Kill(nodes(selector)?, Loss::Torn),
         ["start", selector] => Action::Start(nodes(selector)?),
+        ["add", selector] => Action::Add(nodes(selector)?),
         ["isolate", selector] => Action::Isolate(nodes(selector)?),
         ["cut", from, to] => Action::Cut(nodes(from)?, nodes(to)?),
         ["slow", from, to, by] => Action::Slow(nodes(from)?, nodes(to)?, time::parse(by)?),
@@ -119,6 +122,7 @@ impl fmt::Display for Step {
             Self::At(time) => write!(f, "at {}", Time(*time)),
             Self::UntilServed => f.write_str("until served"),
             Self::UntilWell => f.write_str("until well"),
+            Self::UntilSettled => f.write_str("until settled"),
             Self::Act(action) => action.fmt(f),
         }
     }
@@ -131,6 +135,7 @@ impl fmt::Display for Action {
             Self::Kill(selector, Loss::Unsynced) => write!(f, "kill {selector} unsynced"),
             Self::Kill(selector, Loss::Torn) => write!(f, "kill {selector} torn"),
             Self::Start(selector) => write!(f, "start {selector}"),
+            Self::Add(selector) => write!(f, "add {selector}"),
             Self::Isolate(selector) => write!(f, "isolate {selector}"),
             Self::Cut(from, to) => write!(f, "cut {from} {to}"),
             Self::Slow(from, to, by) => write!(f, "slow {from} {to} {}", Time(*by)),
@@ -182,6 +187,8 @@ mod tests {
             "at 1500ms",
             "until served",
             "until well",
+            "until settled",
+            "add 4-6",
             "kill 1-3,5",
             "kill 2 unsynced",
             "kill 2 torn",

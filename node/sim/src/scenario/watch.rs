@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use foldhash::fast::FixedState;
 use shoal_gossip::Gossip;
-use shoal_observer::{Health, Snapshot, Status};
+use shoal_observer::{Health, Kind, Snapshot, Status};
 use shoal_simnet::HostId;
 use shoal_slots::{ClusterState, NodeId, SLOT_COUNT, SlotSet};
 
@@ -203,7 +203,14 @@ impl<'a> Watch<'a> {
         {
             let snapshot = self.snapshot(world);
             let before = core::mem::replace(&mut self.seen, snapshot);
-            for (kind, hosts) in self.seen.changes_since(&before) {
+            for (kind, mut hosts) in self.seen.changes_since(&before) {
+                // A node also loses its flags when it is forgotten.
+                if kind == Kind::Recovered {
+                    hosts.retain(|host| world.is_running(*host));
+                    if hosts.is_empty() {
+                        continue;
+                    }
+                }
                 if let Some(what) = ScenarioEvent::from_change(kind, hosts, self.seen.served) {
                     self.emit(world, what);
                 }
@@ -239,8 +246,7 @@ impl<'a> Watch<'a> {
                 () => Health::Well,
             }
         };
-        let hosts = world.hosts().into_iter();
-        let probes = hosts.map(|host| Probe {
+        let probes = world.used_hosts().map(|host| Probe {
             host,
             health: health(host),
             answers: answers(host),
@@ -314,7 +320,7 @@ impl<'a> Watch<'a> {
 /// During a partition, the clients are assumed to be on this node's side. A slot counts as
 /// unavailable if its owner is on another side.
 fn best_connected(world: &World) -> Option<HostId> {
-    let (network, hosts) = (world.network(), world.hosts());
+    let (network, hosts) = (world.network(), Vec::from_iter(world.used_hosts()));
     let reached = |from: &HostId| {
         let joined = |to: &&HostId| network.can_communicate(*from, **to);
         hosts.iter().filter(joined).count()

@@ -5,6 +5,7 @@ mod cluster;
 mod connection;
 mod error;
 mod machine;
+mod managed;
 mod options;
 mod prefetch;
 mod query;

@@ -39,6 +39,16 @@ impl Session {
         })
     }
 
+    /// Sends further commands, which are already encoded.
+    pub(crate) fn send(&self, world: &mut World, bytes: &[u8]) {
+        world.send(self.connection, bytes);
+    }
+
+    /// Returns whether the node has neither closed the connection nor exited.
+    pub(crate) fn is_open(&self, world: &World) -> bool {
+        world.is_connected(self.connection)
+    }
+
     pub(crate) fn poll_reply(&mut self, world: &mut World) -> Option<Frame> {
         if self.is_alive(world) {
             self.input.extend(world.receive(self.connection));

@@ -127,7 +127,9 @@ mod tests {
                 .text
                 .parse()
                 .expect("a built-in scenario should parse");
-            assert_eq!((scenario.options.nodes, scenario.shards), (12, 4));
+            // The autopilot's scenario has one shard less, so that it has spares.
+            let shards = if named.name == "autopilot" { 3 } else { 4 };
+            assert_eq!((scenario.options.nodes, scenario.shards), (12, shards));
             assert_eq!(scenario.options.node_timeout, timeout);
             assert!(!scenario.steps.is_empty(), "{}", named.name);
         }

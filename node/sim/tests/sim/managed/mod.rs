@@ -12,7 +12,7 @@ mod lock;
 
 mod autopilot;
 
-// runs
+mod fault_runs;
 
 use core::time::Duration;
 

@@ -1,0 +1,150 @@
+//! The operator's connections: single commands, and operations of `shoal-lifecycle`.
+
+use core::time::Duration;
+use std::collections::BTreeMap;
+
+use shoal_lifecycle::{Action, Address, Config, Goal, Operation, Request, Response};
+use shoal_resp::Frame;
+use shoal_simnet::HostId;
+use shoal_slots::Instant;
+
+use crate::node::CLIENT_PORT;
+use crate::world::{Session, World};
+
+/// The time after which the operator gives up on a command.
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
+/// The time after which a tool gives up on a request.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// A command that awaits its reply.
+pub(super) struct Command {
+    host: HostId,
+    session: Option<Session>,
+    deadline: Duration,
+}
+
+impl Command {
+    pub(super) fn send(world: &mut World, host: HostId, words: &[&str]) -> Self {
+        let text = words.join(" ").replace('\n', " ");
+        world.note(host, format_args!("> operator sends {text}"));
+        Self {
+            host,
+            session: Session::open(world, host, &[words]),
+            deadline: world.elapsed() + COMMAND_TIMEOUT,
+        }
+    }
+
+    /// Returns the reply or the error once the command has ended. The connection stays open.
+    pub(super) fn poll(&mut self, world: &mut World) -> Option<Result<Frame, String>> {
+        let result = match self.session.as_mut().map(|it| (it.poll_reply(world), it)) {
+            Some((Some(reply), _)) => match reply.as_error() {
+                Some(error) => Err(String::from_utf8_lossy(error).into_owned()),
+                None => Ok(reply),
+            },
+            Some((None, it)) if it.is_open(world) && world.elapsed() < self.deadline => {
+                return None;
+            }
+            _ => Err("no reply".into()),
+        };
+        let text = result.as_ref().err().map_or("success", String::as_str);
+        world.note(self.host, format_args!("> operator receives {text}"));
+        Some(result)
+    }
+
+    pub(super) fn close(self, world: &mut World) {
+        if let Some(session) = self.session {
+            session.disconnect(world);
+        }
+    }
+}
+
+/// A lifecycle command that holds the topology lock. Partitions do not affect its connections.
+pub(super) struct Tool {
+    operation: Operation,
+    sessions: BTreeMap<HostId, Session>,
+    /// The requests that were sent, and their replies so far.
+    requests: Vec<(Request, Response)>,
+    /// The time at which the requests time out, or the operation's sleep ends.
+    deadline: Instant,
+}
+
+impl Tool {
+    pub(super) fn new(member: HostId, goal: Goal) -> Self {
+        let mut config = Config::default();
+        config.lock = Some("operator".into());
+        (config.timeout, config.transfer_timeout) = (REQUEST_TIMEOUT, REQUEST_TIMEOUT);
+        let member = Address::new(member.to_string(), CLIENT_PORT);
+        Self {
+            operation: Operation::new(member, goal, config),
+            sessions: BTreeMap::new(),
+            requests: Vec::new(),
+            deadline: Instant::ORIGIN,
+        }
+    }
+
+    /// Advances the operation, and returns its result once it has ended.
+    pub(super) fn poll(&mut self, world: &mut World) -> Option<Result<(), String>> {
+        loop {
+            if !self.requests.is_empty() {
+                let responses = self.take_responses(world)?;
+                self.operation.handle_responses(responses);
+            } else if world.now() < self.deadline {
+                return None;
+            }
+            self.deadline = world.now();
+            match self.operation.poll(world.now()) {
+                Action::Send(requests) => {
+                    self.deadline = world.now() + REQUEST_TIMEOUT;
+                    requests.into_iter().for_each(|it| self.send(world, it));
+                }
+                Action::Sleep(until) => self.deadline = until,
+                Action::Begin(step) => world.note(HostId(0), format_args!("> tool: {step}")),
+                Action::Finished(result) => return Some(result.map_err(|it| it.to_string())),
+                _ => {}
+            }
+        }
+    }
+
+    fn send(&mut self, world: &mut World, request: Request) {
+        if let Some(host) = HostId::from_ip(&request.address().host) {
+            if !self.sessions.get(&host).is_some_and(|it| it.is_open(world)) {
+                self.sessions.remove(&host);
+                let session = Session::open(world, host, &[]);
+                self.sessions.extend(session.map(|it| (host, it)));
+            }
+            if let Some(session) = self.sessions.get(&host) {
+                session.send(world, request.bytes());
+            }
+        }
+        self.requests.push((request, Ok(Vec::new())));
+    }
+
+    /// Returns the responses, once all requests have ended.
+    fn take_responses(&mut self, world: &mut World) -> Option<Vec<Response>> {
+        for (request, response) in &mut self.requests {
+            let host = HostId::from_ip(&request.address().host);
+            while let Ok(frames) = response
+                && frames.len() < request.command_count()
+            {
+                let Some(session) = host.and_then(|it| self.sessions.get_mut(&it)) else {
+                    *response = Err("connection refused".into());
+                    break;
+                };
+                match session.poll_reply(world) {
+                    Some(frame) => frames.push(frame),
+                    None if session.is_open(world) && world.now() < self.deadline => return None,
+                    None => {
+                        let session = host.and_then(|it| self.sessions.remove(&it));
+                        session.into_iter().for_each(|it| it.disconnect(world));
+                    }
+                }
+            }
+        }
+        Some(self.requests.drain(..).map(|it| it.1).collect())
+    }
+
+    pub(super) fn close(self, world: &mut World) {
+        let sessions = self.sessions.into_values();
+        sessions.for_each(|session| session.disconnect(world));
+    }
+}
