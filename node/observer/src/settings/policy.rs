@@ -142,6 +142,7 @@ mod tests {
     const SHARED_TEXTS: &[&str] = &[
         "cluster-auth-other-secret",
         "cluster-auth-secret",
+        "cluster-autopilot-shards",
         "cluster-name",
         "hash-seed",
         "locale-collate",
