@@ -84,7 +84,7 @@ impl Succession {
         } else if self.joined_as.replace(me) != Some(me) {
             let is_empty = view.my_role() == Role::Primary && view.my_slots().is_empty();
             let is_new = is_empty && cx.facts.voters().all(|id| id != me);
-            self.check = is_new.then(|| Check {
+            self.check = is_new.then_some(Check {
                 began: cx.now,
                 predecessor: None,
                 call: Err(cx.now),

@@ -99,8 +99,14 @@ impl Batch<'_> {
         };
         let groups = Vec::from_iter(plans.iter().flatten().map(Vec::as_slice));
         let mut done = executor.execute_each(&groups).await.into_iter();
-        let result = |plan: Result<_, _>| plan.and_then(|_| Ok(done.next().unwrap_or(Ok(()))?));
-        plans.into_iter().map(result).collect()
+        let mut results = Vec::new();
+        for plan in plans {
+            results.push(match plan {
+                Ok(_) => done.next().unwrap_or(Ok(())).map_err(Failure::from),
+                Err(failure) => Err(failure),
+            });
+        }
+        results
     }
 
     /// Returns the steps of `change`, unless its data would not fit into the receiving node.
