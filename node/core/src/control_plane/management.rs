@@ -59,6 +59,36 @@ impl ControlPlane {
         }
     }
 
+    /// Returns the error for a `CLUSTER DELVOTER` of the last voter while the record has registers.
+    /// A node that is no longer managed begins to remove them, so that a later attempt succeeds.
+    pub(super) fn clear_registers_for_removal(&mut self, voter: &str) -> Result<(), &'static str> {
+        let agreement = self.coordinator.voters().map(|it| it.agreement());
+        let record = agreement
+            .filter(|it| it.is_bound())
+            .and_then(|it| it.record());
+        let is_last = |it: &&Arc<Record>| it.voters().keys().map(NodeId::as_str).eq([voter]);
+        let record = record.filter(is_last).filter(|it| !it.has_sync_sets());
+        let Some(record) = record
+            .filter(|it| it.register_names().next().is_some())
+            .cloned()
+        else {
+            return Ok(());
+        };
+        if self.management.is_some() {
+            return Err(
+                "ERR A managed cluster needs voters. Restart all nodes without cluster-managed first",
+            );
+        }
+        for name in record.register_names() {
+            // The next attempt repeats a write that fails.
+            let version = record.register(name).version;
+            let _ = self
+                .coordinator
+                .compare_and_set(self.now, name, version, None);
+        }
+        Err("TRYAGAIN Removing the state of cluster-managed from the cluster record")
+    }
+
     /// Sends the facts to the manager, if they have changed.
     pub(super) fn report_facts(&mut self) {
         let Some(management) = &mut self.management else {

@@ -6,6 +6,7 @@ use shoal_gossip::Gossip;
 use shoal_resp::{ReplyWriter, Version};
 use shoal_slots::NodeId;
 
+use super::CommandError;
 use crate::control_plane::ControlPlane;
 use crate::control_plane::waiters::Waiter;
 use crate::data_plane::LogLevel;
@@ -23,7 +24,10 @@ impl ControlPlane {
                 let nodes: Vec<&str> = nodes.iter().map(String::as_str).collect();
                 self.coordinator.add_voters(self.now, &nodes)
             }
-            VoterRequest::Remove(node) => self.coordinator.remove_voter(self.now, node),
+            VoterRequest::Remove(node) => match self.clear_registers_for_removal(node) {
+                Ok(()) => self.coordinator.remove_voter(self.now, node),
+                Err(text) => return self.reply(ticket, Err(CommandError(text.into()))),
+            },
             VoterRequest::SetOption(option) => {
                 self.coordinator.set_cluster_option(self.now, *option)
             }

@@ -1,6 +1,7 @@
 //! Clusters with `cluster-managed yes`.
 
 mod login;
+mod turning_off;
 
 mod founding;
 
