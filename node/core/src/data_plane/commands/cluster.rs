@@ -225,6 +225,15 @@ pub(crate) fn ask_control_for(
     if let Some(slot) = slot_to_set(&request) {
         plane.resharding.slot_changes.note_asked(ticket, slot);
     }
+    // The manager of a forgotten node deletes the keys after the reset. With synchronous
+    // replication, the node accepts no write before it.
+    let ignores_keys = matches!(request, ClusterRequest::Reset { hard: true })
+        && plane.clients.flags_of(client).contains(Flags::MANAGER);
+    let keys = if ignores_keys {
+        0
+    } else {
+        plane.keyspace.total_keys() as u64
+    };
     let request = ClusterCall {
         ticket,
         request,
@@ -232,7 +241,7 @@ pub(crate) fn ask_control_for(
         tls,
         outside,
         ipv6,
-        keys: plane.keyspace.total_keys() as u64,
+        keys,
         replication: plane.replication.status(&plane.env.view, &plane.keyspace),
     };
     plane.outbox.send_to_control(ToControl::Cluster(request));
