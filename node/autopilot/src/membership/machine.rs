@@ -57,10 +57,10 @@ pub enum Action {
         /// Whether the cluster was founded, and needs its first layout.
         is_new: bool,
     },
-    /// Run `CLUSTER RESET HARD`, which fails on a primary with keys.
+    /// Run `CLUSTER RESET HARD`. The node has no keys.
     Reset,
     /// Survey the cluster of this member. If [`check_discard`](super::check_discard) succeeds,
-    /// delete all keys and then [reset](Self::Reset).
+    /// run `CLUSTER RESET HARD`, and delete all keys.
     Discard(NodeId),
 }
 
@@ -337,7 +337,7 @@ impl Membership {
         let founders = founding::founders(survey)?;
         let ids = Vec::from_iter(founders.iter().map(|it| it.1.node));
         let mut unbound = Vec::new();
-        for (answer, report) in founders {
+        for (answer, report) in &founders {
             if report.standing != Standing::Founding(cluster) {
                 founding::check_fresh(answer, report)?;
                 unbound.push(report.node);
@@ -348,8 +348,9 @@ impl Membership {
                 "no name in cluster-founders leads to this node",
             ));
         }
-        let later = ids.iter().skip_while(|id| **id != local.node).skip(1);
-        let unmet = Vec::from_iter(later.filter(|id| !local.peers.contains(id)).copied());
+        // Both sides send `CLUSTER MEET`, because a power failure can undo either side of a handshake.
+        let is_unmet = |id: &&NodeId| **id != local.node && !local.peers.contains(id);
+        let unmet = Vec::from_iter(ids.iter().filter(is_unmet).copied());
         let stale = Vec::from_iter(local.down.iter().filter(|id| !ids.contains(id)).copied());
         match stage {
             Stage::Founder if !unbound.is_empty() => Ok(Action::Offer(cluster, unbound)),
@@ -397,7 +398,8 @@ impl Membership {
                 "this node was removed while it was running, and stays out until it restarts",
             ));
         }
-        if !witness.has_autopilot {
+        // An empty node loses nothing. It may have joined just before the members lost power.
+        if !witness.has_autopilot && local.data == Data::Keys {
             return Err(Obstacle::fault(
                 "this node was forgotten, and stays out because cluster-autopilot is off. To let it \
                  join, stop it, move its files away, and start it again",

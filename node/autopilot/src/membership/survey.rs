@@ -11,8 +11,8 @@ use super::ClusterId;
 #[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
 #[non_exhaustive]
 pub struct Survey {
-    /// One answer per address, and one per name without an address. Every founder has at least
-    /// one, and the founders come first, in the order of `cluster-founders`.
+    /// One answer per address, and one per name without an address. The founders come first, in
+    /// the order of `cluster-founders`. A founder may be missing only if a member has answered.
     pub answers: Vec<Answer>,
     /// Whether every address was asked, and not only a sample of the seeds.
     pub is_complete: bool,

@@ -115,12 +115,11 @@ impl Discard {
             self.remains.keys
         );
         cx.log(LogLevel::Warning, text);
-        // A replica refuses FLUSHALL, but deletes its keys when it is reset.
-        let call = match cx.facts.view.my_role() {
-            shoal_slots::Role::Primary => Call::new(COMMAND_TIMEOUT).with(&[b"FLUSHALL"]),
-            shoal_slots::Role::Replica => Call::new(COMMAND_TIMEOUT),
-        };
-        self.phase = Phase::Resetting(cx.call(LOCAL, call.with(&[b"CLUSTER", b"RESET", b"HARD"])));
+        // After a crash between the two commands, the node has keys, and so stays out.
+        let call = Call::new(COMMAND_TIMEOUT)
+            .with(&[b"CLUSTER", b"RESET", b"HARD"])
+            .with(&[b"FLUSHALL"]);
+        self.phase = Phase::Resetting(cx.call(LOCAL, call));
         Ok(())
     }
 }

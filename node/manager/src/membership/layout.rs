@@ -113,6 +113,11 @@ impl Work {
                 let runner = is_due.then(|| create(cx)).flatten();
                 Some(runner.map_or(Phase::Pausing(cx.now + PAUSE_MIN), Phase::Creating))
             }
+            // The operation would go on to wait for the replicas, and keep the lock meanwhile.
+            Phase::Creating(runner) if is_covered(cx) => {
+                runner.stop(cx);
+                finish(cx)
+            }
             Phase::Creating(runner) => {
                 runner.handle(input);
                 let result = loop {
@@ -201,8 +206,8 @@ fn create(cx: &Context) -> Option<Runner> {
     } else {
         shards.unwrap_or(u16::MAX)
     });
-    // The cluster has voters and the mode already. Naming them makes the operation check the sizes
-    // of the shards, and wait for their sync sets.
+    // The cluster has voters and the mode already. Naming them makes the operation check that the
+    // shards are large enough to commit writes.
     blueprint.voters = 1;
     blueprint.min_sync_replicas = min_sync_replicas(cx);
     blueprint.sync_replication = blueprint.min_sync_replicas.is_some();

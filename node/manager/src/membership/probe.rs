@@ -1,13 +1,14 @@
 //! One round of questions: resolves the founders and the seeds, and asks their addresses.
 
 use core::net::{IpAddr, SocketAddr};
+use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
 use rand_core::Rng;
 use shoal_autopilot::membership::{Answer, Report, Scope, Silence, Standing, Survey};
 use shoal_config::{UnresolvedAddress, options};
 use shoal_observer::Info;
-use shoal_slots::NodeId;
+use shoal_slots::{Instant, NodeId};
 
 use super::requests::{Contact, Request, parse_report};
 use super::{facts, first_error};
@@ -21,11 +22,16 @@ const BATCH_LEN: usize = 16;
 /// The maximum number of addresses per name. A name with more makes the survey incomplete.
 const ADDRESSES_MAX: usize = 4096;
 
+/// The time for which a round still waits for other answers once a member has answered.
+const STRAGGLER_TIMEOUT: Duration = Duration::from_millis(500);
+
 /// A round in progress.
 pub(super) struct Probe {
     scope: Scope,
     /// Whether an established member ends the round.
     ends_at_member: bool,
+    /// The time at which the round ends, once such a member has answered.
+    deadline: Option<Instant>,
     names: Vec<Name>,
     lookups: BTreeMap<Id, usize>,
     /// The addresses of peers that are asked as well.
@@ -75,6 +81,7 @@ impl Probe {
         Self {
             scope,
             ends_at_member: scope != Scope::AllPeers,
+            deadline: None,
             names,
             lookups,
             peers: peers.map(|it| (it.id, cx.address_of(it))).collect(),
@@ -93,6 +100,10 @@ impl Probe {
         }
     }
 
+    pub(super) const fn timeout(&self) -> Option<Instant> {
+        self.deadline
+    }
+
     /// Handles an input, and returns the findings once the round has ended.
     pub(super) fn handle(&mut self, cx: &mut Context, input: &Input) -> Option<Findings> {
         match input {
@@ -106,17 +117,22 @@ impl Probe {
             Input::Response(id, response) => {
                 if let Some(address) = self.calls.remove(id) {
                     let reply = self.read(address, response);
+                    let is_member = |it: &Report| matches!(it.standing, Standing::Established(_));
+                    if self.ends_at_member && reply.as_ref().is_ok_and(is_member) {
+                        self.deadline.get_or_insert(cx.now + STRAGGLER_TIMEOUT);
+                    }
                     self.replies.insert(address, reply);
                 }
             }
             _ => {}
         }
+        if self.deadline.is_some_and(|at| at <= cx.now) {
+            return Some(self.finish());
+        }
         if !self.lookups.is_empty() || !self.calls.is_empty() {
             return None;
         }
-        let is_member = |it: &Report| matches!(it.standing, Standing::Established(_));
-        let has_member = self.ends_at_member && self.replies.values().flatten().any(is_member);
-        if self.queue.is_none() || self.scope != Scope::Sample && !has_member {
+        if self.queue.is_none() || self.scope != Scope::Sample && self.deadline.is_none() {
             self.ask_next_batch(cx);
         }
         self.calls.is_empty().then(|| self.finish())
@@ -158,7 +174,8 @@ impl Probe {
 
     fn finish(&mut self) -> Findings {
         let mut survey = Survey::default();
-        survey.is_complete = self.queue.as_ref().is_some_and(Vec::is_empty)
+        survey.is_complete = self.calls.is_empty()
+            && self.queue.as_ref().is_some_and(Vec::is_empty)
             && (self.names.iter()).all(|it| it.addresses.len() < ADDRESSES_MAX);
         let no_address = || Err(Silence::Unreachable("it has no address".into()));
         for name in &self.names {
