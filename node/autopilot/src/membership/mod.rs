@@ -7,7 +7,11 @@ mod founding;
 mod identity;
 mod local;
 mod machine;
+#[cfg(test)]
+mod search;
 mod survey;
+#[cfg(test)]
+mod tests;
 
 pub use discard::{Remains, check_discard};
 pub use identity::{ClusterId, Identity, InvalidIdentity};
