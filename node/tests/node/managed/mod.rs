@@ -50,21 +50,27 @@ fn founding_lines(ports: &[u16]) -> String {
 /// it if they have the [`founding_lines`] of these nodes' ports.
 fn founded(count: usize, lines: &[&str]) -> Vec<Node> {
     let ports = Vec::from_iter((0..count).map(|_| free_port()));
-    let founding = founding_lines(&ports);
+    let founding = founding_lines(&ports) + "\nrepl-diskless-sync-delay 0";
     let start = |port: &u16| start_node_at(*port, &[&[&*founding], lines].concat());
     let nodes = Vec::from_iter(ports.iter().map(start));
     for node in &nodes {
         crate::harness::cluster::wait_long("the first layout", || {
-            let mut client = node.try_client()?;
-            let password = NodeLogin::new(SECRET.as_bytes()).sign(NodeClaim::Password(None));
-            client.try_ask(&["AUTH", NodeLogin::USER, &password])?;
-            let info = Info::from(&client.try_ask(&["CLUSTER", "INFO"])?);
+            let info = cluster_info(node)?;
             let pending = ["cluster_membership_detail", "cluster_refusing_clients"];
-            let is_settled = pending.iter().all(|name| info.get(name).is_none());
-            (is_settled && info.get("cluster_state") == Some("ok")).then_some(())
+            let is_settled = pending.iter().all(|name| info.get(name).is_none())
+                && info.get("cluster_state") == Some("ok");
+            (is_settled && (!node.is_replica() || node.is_synced_replica())).then_some(())
         });
     }
     nodes
+}
+
+/// Returns `CLUSTER INFO`, even while the node refuses clients.
+fn cluster_info(node: &Node) -> Option<Info> {
+    let mut client = node.try_client()?;
+    let password = NodeLogin::new(SECRET.as_bytes()).sign(NodeClaim::Password(None));
+    client.try_ask(&["AUTH", NodeLogin::USER, &password])?;
+    Some(Info::from(&client.try_ask(&["CLUSTER", "INFO"])?))
 }
 
 #[test]

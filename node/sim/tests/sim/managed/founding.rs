@@ -1,10 +1,71 @@
 //! Founding, joining and the first layout.
 
+use core::time::Duration;
 use std::collections::BTreeSet;
 
-use shoal_sim::{HostId, World};
+use shoal_acl::{NodeClaim, NodeLogin};
+use shoal_sim::{HostId, Loss, World};
 
-use super::{cluster, field, founded, text, wait_for};
+use super::{
+    SECRET, await_founded, cluster, field, founded, options, text, text_on, unfounded, wait_for,
+};
+
+const NO_DELAY: &str = "repl-diskless-sync-delay 0\n";
+
+fn run_secs(world: &mut World, seconds: u64) {
+    world.run_for(Duration::from_secs(seconds)).unwrap();
+}
+
+fn start(world: &mut World, hosts: &[HostId]) {
+    hosts.iter().for_each(|it| world.restart(*it).unwrap());
+}
+
+/// Sends a command as `shoal-node`, which a node serves even while it refuses clients.
+fn as_node(world: &mut World, host: HostId, args: &[&str]) -> String {
+    let connection = world.connect(host).unwrap();
+    let password = NodeLogin::new(SECRET.as_bytes()).sign(NodeClaim::Password(None));
+    text_on(world, connection, &["AUTH", NodeLogin::USER, &password]);
+    let reply = text_on(world, connection, args);
+    world.disconnect(connection);
+    reply
+}
+
+fn await_field(world: &mut World, host: HostId, name: &str, part: &str) {
+    wait_for(world, part, |world| {
+        field(world, host, name).is_some_and(|it| it.contains(part))
+    });
+}
+
+/// Waits for an obstacle, and checks that it lasts, and is logged once.
+#[track_caller]
+fn expect_obstacle(world: &mut World, host: HostId, part: &str) {
+    world.enable_traces();
+    await_field(world, host, "cluster_membership_detail", part);
+    run_secs(world, 12);
+    let detail = field(world, host, "cluster_membership_detail").unwrap_or_default();
+    assert!(detail.contains(part), "{detail}");
+    let log = &world.trace(host).unwrap().log;
+    assert_eq!(
+        log.iter().filter(|it| it.contains(part)).count(),
+        1,
+        "{log:#?}"
+    );
+}
+
+fn known_nodes(world: &World, host: HostId) -> usize {
+    world.gossip(host).unwrap().nodes().len()
+}
+
+/// Waits until `host` serves clients as a member that `witness` knows.
+fn await_joined(world: &mut World, host: HostId, witness: HostId) {
+    wait_for(world, "the node to join", |world| {
+        let id = world.id_of(host).unwrap();
+        world.gossip(witness).unwrap().node(&id).is_some()
+            && field(world, host, "cluster_membership").is_some_and(|it| it == "member")
+            && field(world, host, "cluster_refusing_clients").is_none()
+    });
+    common_id(world, &[host, witness]);
+}
 
 /// Returns the cluster ID, which all `hosts` must have.
 fn common_id(world: &mut World, hosts: &[HostId]) -> String {
@@ -25,7 +86,7 @@ fn shard_sizes(world: &World, host: HostId) -> Vec<usize> {
 
 #[test]
 fn six_fresh_nodes_form_three_shards_with_the_founders_as_voters() {
-    let mut world = founded(1, 6, 6, "");
+    let mut world = founded(1, 6, 6, NO_DELAY);
     assert!(world.elapsed().as_secs() < 3, "{:?}", world.elapsed());
     let hosts = world.hosts();
     common_id(&mut world, &hosts);
@@ -56,4 +117,543 @@ fn cluster_that_an_operator_has_created_gets_an_id_from_its_voters() {
         field(&mut world, hosts[3], "cluster_membership_detail"),
         None
     );
+}
+
+#[test]
+#[ignore = "slow"]
+fn first_layout_follows_the_options() {
+    for (nodes, line, sizes) in [
+        (3, "", &[3][..]),
+        (7, "", &[2, 2, 3]),
+        (3, "cluster-autopilot-replicas 0", &[1, 1, 1]),
+        (3, "cluster-autopilot-replicas 5", &[3]),
+        (6, "cluster-autopilot-shards 2", &[3, 3]),
+        (4, "cluster-autopilot-shards 9", &[2, 2]),
+        (4, "sentinel-port 26379", &[4]),
+        (4, "cluster-allow-cross-slot-keys yes", &[4]),
+    ] {
+        let world = founded(3, nodes, nodes as usize, &format!("{NO_DELAY}{line}"));
+        assert_eq!(
+            shard_sizes(&world, HostId(0)),
+            sizes,
+            "{nodes} nodes with {line}"
+        );
+    }
+}
+
+#[test]
+fn first_layout_spreads_each_shard_over_the_zones_and_omits_an_arbiter() {
+    let mut world = unfounded(4, 7, 7, NO_DELAY);
+    let hosts = world.hosts();
+    let zones = ["a", "a", "a", "b", "b", "c", "c"];
+    for (host, zone) in hosts.iter().zip(zones) {
+        world.append_conf(*host, &format!("availability-zone {zone}\n"));
+    }
+    world.append_conf(hosts[0], "cluster-arbiter yes\n");
+    start(&mut world, &hosts);
+    await_founded(&mut world);
+    assert_eq!(shard_sizes(&world, hosts[0]), [2, 2, 2]);
+    let shards = hosts.iter().zip(zones).map(|(host, zone)| {
+        let me = world.gossip(*host).unwrap().myself();
+        (me.primary.unwrap_or(me.id), zone)
+    });
+    assert_eq!(BTreeSet::from_iter(shards).len(), 7);
+}
+
+#[test]
+fn synchronous_replication_is_on_before_the_first_slot_is_served() {
+    let mut world = unfounded(5, 6, 6, &format!("{NO_DELAY}sync-replication yes"));
+    let hosts = world.hosts();
+    start(&mut world, &hosts);
+    let has_slots = |world: &World| world.gossip(hosts[0]).unwrap().size() > 0;
+    world.run_until(Duration::from_secs(30), has_slots).unwrap();
+    let mode = as_node(&mut world, hosts[0], &["CONFIG", "GET", "sync-replication"]);
+    assert!(mode.contains("yes"), "{mode}");
+    await_founded(&mut world);
+    assert_eq!(shard_sizes(&world, hosts[0]), [3, 3]);
+    let owner = world.owner_of(b"key").unwrap();
+    wait_for(&mut world, "a write", |it| {
+        text(it, owner, &["SET", "key", "1"]) == "OK"
+    });
+    assert_eq!(world.replication_info(owner, "sync_state").unwrap(), "ok");
+}
+
+#[test]
+fn silent_seed_delays_founding_and_clients_are_refused_meanwhile() {
+    let mut world = unfounded(6, 4, 4, NO_DELAY);
+    let hosts = world.hosts();
+    start(&mut world, &hosts[..3]);
+    expect_obstacle(
+        &mut world,
+        hosts[0],
+        "nodes (10.0.0.4:7000) does not answer",
+    );
+    for host in &hosts[..3] {
+        assert_eq!(field(&mut world, *host, "cluster_id"), None);
+        assert!(text(&mut world, *host, &["PING"]).starts_with("-LOADING"));
+    }
+    run_secs(&mut world, 60);
+    start(&mut world, &hosts[3..]);
+    await_founded(&mut world);
+    assert_eq!(shard_sizes(&world, hosts[0]), [2, 2]);
+}
+
+/// Founds a cluster, and calls `interrupt` at one of `moments`, in milliseconds, in each run.
+fn interrupt_founding(moments: impl IntoIterator<Item = u64>, interrupt: impl Fn(&mut World, u64)) {
+    for (seed, millis) in (0..).zip(moments) {
+        let mut world = unfounded(seed, 5, 5, NO_DELAY);
+        let hosts = world.hosts();
+        start(&mut world, &hosts);
+        world.run_for(Duration::from_millis(millis)).unwrap();
+        interrupt(&mut world, seed);
+        await_founded(&mut world);
+        let running = Vec::from_iter(hosts.into_iter().filter(|it| world.is_running(*it)));
+        common_id(&mut world, &running);
+        let shards = shard_sizes(&world, running[0]).len();
+        assert_eq!(shards, 2, "seed {seed}");
+    }
+}
+
+fn lose_power(world: &mut World, seed: u64) {
+    let hosts = match seed % 2 {
+        0 => world.hosts(),
+        _ => vec![HostId(seed as u32 / 2 % 3)],
+    };
+    hosts.iter().for_each(|it| world.crash(*it, Loss::Torn));
+    start(world, &hosts);
+}
+
+#[test]
+fn founding_resumes_after_a_power_failure() {
+    interrupt_founding([308, 450], lose_power);
+}
+
+#[test]
+#[ignore = "slow"]
+fn founding_resumes_after_a_power_failure_at_any_point() {
+    interrupt_founding(
+        (0..800).step_by(22).skip(8).take(16).chain([1000, 1400]),
+        lose_power,
+    );
+}
+
+#[test]
+#[ignore = "slow"]
+fn another_voter_completes_the_layout_that_a_failed_voter_has_begun() {
+    for seed in 0..4 {
+        let mut world = unfounded(seed, 7, 7, NO_DELAY);
+        let hosts = world.hosts();
+        start(&mut world, &hosts);
+        let has_begun = |world: &World| {
+            let mut nodes = hosts.iter().map(|it| world.gossip(*it).unwrap());
+            nodes.any(|it| {
+                if seed % 2 == 0 {
+                    it.myself().is_replica()
+                } else {
+                    it.size() > 0
+                }
+            })
+        };
+        world.run_until(Duration::from_secs(30), has_begun).unwrap();
+        let leader = *hosts[..3]
+            .iter()
+            .min_by_key(|it| world.id_of(**it))
+            .unwrap();
+        world.crash(leader, Loss::Nothing);
+        let witness = hosts[6];
+        wait_for(&mut world, "the layout", |world| {
+            world.is_healthy() && field(world, witness, "cluster_membership_detail").is_none()
+        });
+    }
+}
+
+#[test]
+fn cofounder_that_is_wiped_while_founding_is_replaced() {
+    let mut world = unfounded(7, 3, 3, NO_DELAY);
+    let hosts = world.hosts();
+    start(&mut world, &hosts);
+    let has_met = |world: &World| known_nodes(world, hosts[2]) > 1;
+    world.run_until(Duration::from_secs(30), has_met).unwrap();
+    world.crash(hosts[2], Loss::Nothing);
+    world.replace_disk(hosts[2], None);
+    start(&mut world, &hosts);
+    await_founded(&mut world);
+    assert_eq!(known_nodes(&world, hosts[0]), 3);
+}
+
+#[test]
+fn founders_need_a_hard_reset_if_the_first_is_wiped_while_founding() {
+    let mut world = unfounded(8, 3, 3, NO_DELAY);
+    let hosts = world.hosts();
+    start(&mut world, &hosts);
+    await_field(&mut world, hosts[1], "cluster_membership", "founding");
+    world.crash(hosts[0], Loss::Nothing);
+    world.replace_disk(hosts[0], None);
+    start(&mut world, &hosts);
+    expect_obstacle(&mut world, hosts[1], "the first founder has lost its files");
+    assert_eq!(field(&mut world, hosts[0], "cluster_id"), None);
+    for host in &hosts[1..] {
+        assert_eq!(
+            as_node(&mut world, *host, &["CLUSTER", "RESET", "HARD"]),
+            "OK"
+        );
+    }
+    await_founded(&mut world);
+}
+
+#[test]
+fn founders_that_lose_nodes_conf_found_no_second_cluster() {
+    let mut world = founded(9, 3, 3, NO_DELAY);
+    let hosts = world.hosts();
+    let id = common_id(&mut world, &hosts);
+    for host in &hosts {
+        world.crash(*host, Loss::Nothing);
+        world.remove_nodes_conf(*host);
+    }
+    start(&mut world, &hosts);
+    expect_obstacle(
+        &mut world,
+        hosts[0],
+        "no seed is a member of this node's cluster",
+    );
+    assert_eq!(common_id(&mut world, &hosts), id);
+    assert_eq!(known_nodes(&world, hosts[0]), 1);
+}
+
+#[test]
+fn damaged_cluster_id_file_prevents_the_start() {
+    let mut world = founded(10, 3, 3, NO_DELAY);
+    world.crash(HostId(2), Loss::Nothing);
+    world.truncate_file(HostId(2), "nodes.conf.cluster-id", 30);
+    let error = world.restart(HostId(2)).unwrap_err().to_string();
+    assert!(
+        error.contains("nodes.conf.cluster-id: the file is damaged"),
+        "{error}"
+    );
+    world.remove_file(HostId(2), "nodes.conf.cluster-id");
+    start(&mut world, &[HostId(2)]);
+    await_field(&mut world, HostId(2), "cluster_id", "");
+    await_joined(&mut world, HostId(2), HostId(0));
+}
+
+#[test]
+fn wiped_first_founder_joins_at_its_old_address() {
+    let mut world = founded(11, 4, 4, NO_DELAY);
+    world.crash(HostId(0), Loss::Nothing);
+    world.replace_disk(HostId(0), None);
+    start(&mut world, &[HostId(0)]);
+    await_joined(&mut world, HostId(0), HostId(3));
+}
+
+#[test]
+fn lost_meet_is_repeated() {
+    let mut world = founded(12, 4, 3, &format!("{NO_DELAY}enable-debug-command yes"));
+    let hosts = world.hosts();
+    let drop_packets = |world: &mut World, kind| {
+        for host in &hosts[..3] {
+            assert_eq!(
+                text(world, *host, &["DEBUG", "DROP-CLUSTER-PACKET-FILTER", kind]),
+                "OK"
+            );
+        }
+    };
+    drop_packets(&mut world, "2");
+    start(&mut world, &hosts);
+    expect_obstacle(
+        &mut world,
+        hosts[3],
+        "waiting for the others on the cluster bus",
+    );
+    assert_eq!(
+        field(&mut world, hosts[3], "cluster_membership").unwrap(),
+        "joining"
+    );
+    assert!(text(&mut world, hosts[3], &["PING"]).starts_with("-LOADING"));
+    drop_packets(&mut world, "-1");
+    await_joined(&mut world, hosts[3], hosts[0]);
+}
+
+#[test]
+fn node_that_has_crashed_in_its_handshake_joins() {
+    let mut world = founded(23, 4, 3, NO_DELAY);
+    let (host, member) = (HostId(3), HostId(0));
+    start(&mut world, &[host]);
+    let has_met = |world: &World| {
+        world
+            .nodes_conf(host)
+            .is_some_and(|it| it.contains("10.0.0.1:"))
+    };
+    world.run_until(Duration::from_secs(30), has_met).unwrap();
+    let id = world.id_of(host).unwrap();
+    world.crash(host, Loss::Nothing);
+    run_secs(&mut world, 4);
+    assert!(world.gossip(member).unwrap().node(&id).is_none());
+    start(&mut world, &[host]);
+    await_joined(&mut world, host, member);
+}
+
+#[test]
+fn node_joins_without_asking_all_of_200_seeds() {
+    let mut world = founded(13, 200, 3, NO_DELAY);
+    let hosts = world.hosts();
+    world.set_dns("nodes", &hosts);
+    // A search of all seeds would then take 25 seconds.
+    world
+        .network_mut()
+        .isolate(hosts[3], hosts[4..].iter().copied());
+    let started = world.elapsed();
+    start(&mut world, &hosts[3..4]);
+    await_joined(&mut world, hosts[3], hosts[0]);
+    let elapsed = world.elapsed() - started;
+    assert!(elapsed < Duration::from_secs(6), "{elapsed:?}");
+}
+
+#[test]
+fn node_with_another_secret_or_name_is_refused_and_changes_nothing() {
+    for (line, reason) in [
+        (
+            "cluster-auth-secret fedcba9876543210fedcba9876543210\n",
+            "different cluster-auth-secret",
+        ),
+        ("cluster-name invoices\n", "different cluster-name"),
+    ] {
+        let mut world = founded(14, 4, 3, NO_DELAY);
+        let before = world.nodes_conf(HostId(0)).map(|it| it.lines().count());
+        world.append_conf(HostId(3), line);
+        start(&mut world, &[HostId(3)]);
+        expect_obstacle(&mut world, HostId(3), reason);
+        assert_eq!(
+            world.nodes_conf(HostId(0)).map(|it| it.lines().count()),
+            before
+        );
+        assert_eq!(
+            (known_nodes(&world, HostId(3)), world.files(HostId(3))),
+            (1, vec![])
+        );
+    }
+}
+
+#[test]
+fn two_clusters_behind_the_seeds_stay_apart() {
+    let mut world = founded(15, 7, 3, NO_DELAY);
+    let hosts = world.hosts();
+    world.set_dns("others", &hosts[3..6]);
+    for host in &hosts[3..6] {
+        // Arbiters serve no slots, for which the simulator allows only one cluster.
+        world.append_conf(*host, "cluster-arbiter yes\n");
+        world.append_conf(
+            *host,
+            "cluster-seeds others\ncluster-founders node-3 node-4 node-5\n",
+        );
+    }
+    start(&mut world, &hosts[3..6]);
+    await_field(&mut world, hosts[5], "cluster_membership", "member");
+    world.set_dns("nodes", &hosts);
+    start(&mut world, &hosts[6..]);
+    expect_obstacle(&mut world, hosts[6], "joins neither");
+    assert_eq!(field(&mut world, hosts[6], "cluster_id"), None);
+
+    world.crash(hosts[5], Loss::Nothing);
+    world.remove_nodes_conf(hosts[5]);
+    world.append_conf(
+        hosts[5],
+        "cluster-seeds node-0\ncluster-founders node-0 node-1 node-2\n",
+    );
+    start(&mut world, &hosts[5..6]);
+    expect_obstacle(&mut world, hosts[5], "but the seeds lead to the cluster");
+    assert_eq!(known_nodes(&world, hosts[0]), 3);
+}
+
+#[test]
+fn node_without_founders_serves_once_the_seeds_show_no_cluster_and_joins_later() {
+    let mut world = World::stopped(16, options(5, "cluster-seeds nodes"));
+    let hosts = world.hosts();
+    world.set_dns("nodes", &hosts);
+    world.enable_traces();
+    start(&mut world, &hosts[..4]);
+    assert!(text(&mut world, hosts[0], &["PING"]).starts_with("-LOADING"));
+    await_field(&mut world, hosts[0], "cluster_membership", "alone");
+    start(&mut world, &hosts[4..]);
+    let started = world.elapsed();
+    await_field(&mut world, hosts[4], "cluster_membership", "alone");
+    assert!(world.elapsed() - started < Duration::from_secs(1));
+
+    assert_eq!(
+        text(&mut world, hosts[4], &["CLUSTER", "ADDSLOTS", "1"]),
+        "OK"
+    );
+    for host in &hosts[1..3] {
+        let ip = host.ip().to_string();
+        assert_eq!(
+            text(&mut world, hosts[0], &["CLUSTER", "MEET", &ip, "7000"]),
+            "OK"
+        );
+    }
+    run_secs(&mut world, 3);
+    let ids = [0, 1, 2].map(|it| world.id_of(hosts[it]).unwrap());
+    let command = [
+        "CLUSTER",
+        "ADDVOTER",
+        ids[0].as_str(),
+        ids[1].as_str(),
+        ids[2].as_str(),
+    ];
+    assert_eq!(text(&mut world, hosts[0], &command), "OK");
+    await_joined(&mut world, hosts[3], hosts[0]);
+    expect_obstacle(&mut world, hosts[4], "has keys or slots of its own");
+    assert_eq!(known_nodes(&world, hosts[0]), 4);
+    assert_eq!(world.gossip(hosts[0]).unwrap().size(), 0);
+}
+
+#[test]
+fn new_voters_register_the_stored_id_after_resetvoters() {
+    let mut world = founded(17, 4, 3, NO_DELAY);
+    let hosts = world.hosts();
+    let id = common_id(&mut world, &hosts[..3]);
+    for host in &hosts[..3] {
+        assert_eq!(text(&mut world, *host, &["CLUSTER", "RESETVOTERS"]), "OK");
+    }
+    run_secs(&mut world, 3);
+    world.add_voters(&hosts[..3]).unwrap();
+    start(&mut world, &hosts);
+    await_joined(&mut world, hosts[3], hosts[0]);
+    assert_eq!(common_id(&mut world, &hosts), id);
+}
+
+#[test]
+fn reset_node_stays_out_until_it_restarts_and_then_joins_as_a_new_node() {
+    let mut world = founded(18, 4, 4, &format!("{NO_DELAY}cluster-autopilot-shards 1"));
+    let (host, old) = (HostId(3), world.id_of(HostId(3)).unwrap());
+    assert_eq!(text(&mut world, host, &["CLUSTER", "RESET", "SOFT"]), "OK");
+    assert!(world.forget_node(old).unwrap());
+    run_secs(&mut world, 20);
+    assert_eq!(
+        field(&mut world, host, "cluster_membership").unwrap(),
+        "out"
+    );
+    assert_eq!(text(&mut world, host, &["PING"]), "PONG");
+    assert_eq!(known_nodes(&world, HostId(0)), 3);
+    world.crash(host, Loss::Nothing);
+    start(&mut world, &[host]);
+    await_joined(&mut world, host, HostId(0));
+    assert_ne!(world.id_of(host), Some(old));
+}
+
+/// Returns two shards with `lines`, and a primary that has a key on its disk, but no vote.
+fn with_stored_key(seed: u64, lines: &str) -> (World, HostId, String) {
+    let durable = "cluster-autopilot-shards 2\nappendonly yes\nappendfsync always";
+    let mut world = founded(seed, 7, 7, &format!("{NO_DELAY}{durable}\n{lines}"));
+    let host = HostId(6);
+    assert_eq!(text(&mut world, host, &["CLUSTER", "FAILOVER"]), "OK");
+    let mut keys = (0..20).map(|it| format!("key{it}"));
+    run_secs(&mut world, 6);
+    let key = keys
+        .find(|it| world.owner_of(it.as_bytes()) == Some(host))
+        .unwrap();
+    assert_eq!(text(&mut world, host, &["SET", &key, "1"]), "OK");
+    run_secs(&mut world, 1);
+    (world, host, key)
+}
+
+/// Stops `host`, forgets it after the failover, and starts it again.
+fn return_forgotten(world: &mut World, host: HostId, key: &str) {
+    let old = world.id_of(host).unwrap();
+    world.crash(host, Loss::Nothing);
+    wait_for(world, "the failover", |world| {
+        world.owner_of(key.as_bytes()).is_some_and(|it| it != host) && world.is_healthy()
+    });
+    wait_for(world, "the removal", |world| {
+        world.forget_node(old).unwrap()
+    });
+    start(world, &[host]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn forgotten_node_deletes_its_keys_and_joins_as_a_new_node() {
+    for lines in [
+        "cluster-autopilot yes",
+        "cluster-autopilot yes\nsync-replication yes",
+    ] {
+        let (mut world, host, key) = with_stored_key(19, lines);
+        let old = world.id_of(host);
+        return_forgotten(&mut world, host, &key);
+        wait_for(&mut world, "the reset", |world| world.id_of(host) != old);
+        await_joined(&mut world, host, HostId(0));
+        let owner = world.owner_of(key.as_bytes()).unwrap();
+        assert_eq!(text(&mut world, owner, &["GET", &key]), "1");
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn forgotten_node_keeps_its_keys_without_the_autopilot() {
+    let (mut world, host, key) = with_stored_key(20, "");
+    return_forgotten(&mut world, host, &key);
+    expect_obstacle(&mut world, host, "cluster-autopilot is off");
+    assert_eq!(
+        field(&mut world, host, "cluster_membership").unwrap(),
+        "out"
+    );
+    assert_eq!(as_node(&mut world, host, &["DBSIZE"]), "1");
+}
+
+#[test]
+#[ignore = "slow"]
+fn forgotten_node_keeps_the_keys_of_slots_that_were_given_away_empty() {
+    let (mut world, host, key) = with_stored_key(21, "cluster-autopilot yes");
+    let gossip = world.gossip(host).unwrap();
+    let (shard, slots) = (gossip.my_shard(), gossip.slots_of(&gossip.my_id()));
+    let is_lost = |it: &HostId| world.gossip(*it).unwrap().my_shard() == shard;
+    let (lost, kept): (Vec<_>, Vec<_>) = world.hosts().into_iter().partition(is_lost);
+    let is_primary = |it: &&HostId| world.gossip(**it).unwrap().myself().is_primary();
+    let heir = *kept.iter().find(is_primary).unwrap();
+    let ids = Vec::from_iter(lost.iter().filter_map(|it| world.id_of(*it)));
+    world.add_voters(&kept).unwrap();
+    for id in &ids {
+        text(&mut world, heir, &["CLUSTER", "DELVOTER", id.as_str()]);
+    }
+    lost.iter().for_each(|it| world.crash(*it, Loss::Nothing));
+    run_secs(&mut world, 6);
+    let range = slots.ranges().next().unwrap();
+    let [first, last] = [range.start(), range.end()].map(ToString::to_string);
+    for command in ["DELSLOTSRANGE", "ADDSLOTSRANGE"] {
+        assert_eq!(
+            text(&mut world, heir, &["CLUSTER", command, &first, &last]),
+            "OK"
+        );
+    }
+    for id in ids {
+        wait_for(&mut world, "the removal", |world| {
+            world.forget_node(id).unwrap()
+        });
+    }
+    wait_for(&mut world, "a new key", |it| {
+        text(it, heir, &["SET", &key, "2"]) == "OK"
+    });
+    start(&mut world, &[host]);
+    expect_obstacle(&mut world, host, "may have the only copy of its keys");
+    assert_eq!(as_node(&mut world, host, &["DBSIZE"]), "1");
+}
+
+#[test]
+#[ignore = "slow"]
+fn node_that_is_forgotten_while_it_runs_stays_out_unless_it_was_cut_off() {
+    let lines = format!("{NO_DELAY}cluster-autopilot yes\ncluster-autopilot-shards 1");
+    let mut world = founded(22, 5, 5, &lines);
+    let hosts = world.hosts();
+    run_secs(&mut world, 10);
+    let [removed, cut_off] = [3, 4].map(|it| world.id_of(hosts[it]).unwrap());
+    world
+        .network_mut()
+        .isolate(hosts[4], hosts[..4].iter().copied());
+    run_secs(&mut world, 6);
+    for id in [removed, cut_off] {
+        assert!(world.forget_node(id).unwrap());
+    }
+    world.network_mut().heal();
+    expect_obstacle(&mut world, hosts[3], "stays out until it restarts");
+    await_joined(&mut world, hosts[4], hosts[0]);
+    assert_eq!(world.id_of(hosts[3]), Some(removed));
+    assert_ne!(world.id_of(hosts[4]), Some(cut_off));
 }

@@ -77,10 +77,20 @@ pub fn await_founded(world: &mut World) {
                 && field(world, host, "cluster_membership_detail").is_none()
                 && field(world, host, "cluster_refusing_clients").is_none()
                 && world.is_in_sync(host)
+                && knows_all_roles(world, host)
     };
     wait_for(world, "the first layout", |world| {
         world.is_healthy() && world.hosts().into_iter().all(|host| is_ready(world, host))
     });
+}
+
+/// Returns whether `host` lists each running node with the role that the node has.
+fn knows_all_roles(world: &World, host: HostId) -> bool {
+    let mut nodes = world.hosts().into_iter().filter_map(|it| world.gossip(it));
+    nodes.all(|node| {
+        let listed = world.gossip(host).and_then(|it| it.node(&node.my_id()));
+        listed.is_some_and(|it| it.primary == node.myself().primary)
+    })
 }
 
 /// Advances time until `is_met`, for at most two minutes. A failure shows each node's `CLUSTER INFO`.
