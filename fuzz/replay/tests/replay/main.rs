@@ -205,6 +205,7 @@ targets! {
         jemalloc_slabs "../../../fuzz_targets/node/jemalloc_slabs.rs"
         lifecycle "../../../fuzz_targets/node/lifecycle.rs"
         manager "../../../fuzz_targets/node/manager.rs"
+        membership "../../../fuzz_targets/node/membership.rs"
         observer "../../../fuzz_targets/node/observer.rs"
         rdb_restore "../../../fuzz_targets/node/rdb_restore.rs"
         redis_conf "../../../fuzz_targets/node/redis_conf.rs"
