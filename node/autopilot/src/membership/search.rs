@@ -427,7 +427,6 @@ fn search(initial: World) -> BTreeMap<usize, usize> {
         }
     }
     assert!(search.is_complete(), "{counts:?}");
-    println!("{counts:?}");
     counts
 }
 

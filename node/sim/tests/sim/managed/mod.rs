@@ -98,12 +98,13 @@ pub fn wait_for(world: &mut World, what: &str, mut is_met: impl FnMut(&mut World
     let deadline = world.elapsed() + Duration::from_secs(120);
     while !is_met(world) {
         if world.elapsed() > deadline {
+            let mut infos = String::new();
             for host in world.hosts() {
                 let info = world.connect_internal(host);
                 let info = info.map(|it| text_on(world, it, &["CLUSTER", "INFO"]));
-                println!("{host:?}: {}", info.unwrap_or_default());
+                infos += &format!("\n{host:?}: {}", info.unwrap_or_default());
             }
-            panic!("seed {}: timed out waiting for {what}", world.seed());
+            panic!("seed {}: timed out waiting for {what}{infos}", world.seed());
         }
         world.run_for(Duration::from_millis(100)).unwrap();
     }
