@@ -1,5 +1,6 @@
 //! `shoal backup` and `shoal restore`.
 
+use std::net::{Shutdown, TcpListener, TcpStream};
 use std::path::PathBuf;
 
 use super::*;
@@ -33,6 +34,34 @@ fn back_up_and_restore_cluster(program: &Path) {
         .for_each(|key| assert_eq!(target.text(&["GET", key]), *key));
     assert!((1..=1000).contains(&target.client().number(&["TTL", &keys[0]])));
     assert_eq!(target.text(&["FCALL", "one", "0"]), "1");
+}
+
+/// Returns an address that forwards its connections to each of `targets` in turn.
+fn start_load_balancer(targets: Vec<String>) -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap().to_string();
+    std::thread::spawn(move || {
+        for (client, target) in listener.incoming().zip(targets.iter().cycle()) {
+            let (client, server) = (client.unwrap(), TcpStream::connect(target).unwrap());
+            for ends in [[&client, &server], [&server, &client]] {
+                let [mut from, mut to] = ends.map(|it| it.try_clone().unwrap());
+                std::thread::spawn(move || {
+                    let _ = std::io::copy(&mut from, &mut to);
+                    to.shutdown(Shutdown::Both)
+                });
+            }
+        }
+    });
+    address
+}
+
+#[test]
+fn backup_through_a_load_balancer_fails_instead_of_saving_the_wrong_shard() {
+    let (nodes, dir) = (start(&shoal(), 3), tempfile::tempdir().unwrap());
+    create(&nodes);
+    let address = start_load_balancer(nodes.iter().map(Node::address).collect());
+    let result = crate::harness::run_shoal(&["backup", &address, path_of(&dir), "--yes"]);
+    crate::harness::expect_failure(result, "leads to different nodes");
 }
 
 #[test]

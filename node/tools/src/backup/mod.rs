@@ -20,7 +20,8 @@ use indicatif::HumanBytes;
 use jiff::Timestamp;
 use serde_json::json;
 use shoal_lifecycle::Cluster;
-use shoal_slots::SlotSet;
+use shoal_observer::reply::Topology;
+use shoal_slots::{NodeId, SlotSet};
 use tokio::time::Instant;
 
 use crate::console::{Console, ConsoleOptions, PlanStep};
@@ -56,6 +57,8 @@ struct Part {
     /// The shard's primary, or the standalone server.
     primary: Address,
     source: Address,
+    /// The ID of `source` in a cluster.
+    source_id: Option<NodeId>,
     is_from_replica: bool,
     /// The replication offset that `source` must reach first, if it is not `primary`.
     offset: Option<u64>,
@@ -184,6 +187,7 @@ fn parts(deployment: &Deployment) -> Result<Vec<Part>, String> {
         Deployment::Standalone(address, info) => Ok(vec![Part {
             primary: address.clone(),
             source: address.clone(),
+            source_id: None,
             is_from_replica: deployment.is_replica(),
             offset: None,
             slots: SlotSet::full(),
@@ -217,6 +221,7 @@ fn cluster_parts(cluster: &Cluster) -> Result<Vec<Part>, String> {
         parts.push(Part {
             primary: address.into(),
             source: (&replica.unwrap_or(primary).address).into(),
+            source_id: Some(replica.unwrap_or(primary).id),
             is_from_replica: replica.is_some(),
             offset: replica.map(|_| primary.offset()),
             slots: primary.slots.clone(),
@@ -265,6 +270,9 @@ async fn save(
     let failed = |reason: String| format!("{address}: {reason}. The backup is incomplete");
     let client = Client::connect(access, address).await;
     let mut client = client.map_err(|failure| failed(failure.to_string()))?;
+    if let Some(id) = part.source_id {
+        check_identity(&mut client, id).await.map_err(failed)?;
+    }
     if let Some(offset) = part.offset {
         catch_up(&mut client, offset).await.map_err(failed)?;
     }
@@ -285,6 +293,17 @@ async fn save(
         bytes,
         sha256,
     })
+}
+
+/// Checks that `client` has reached the node `id`. Behind a load balancer or a name of several nodes,
+/// each connection can reach another node, whose snapshot would pass for that of the wrong shard.
+async fn check_identity(client: &mut Client, id: NodeId) -> Result<(), String> {
+    let nodes = client.query(&["CLUSTER", "NODES"]).await;
+    let nodes = Topology::parse(&nodes.map_err(|failure| failure.to_string())?)?;
+    match nodes.myself().is_some_and(|line| line.id == id) {
+        true => Ok(()),
+        false => Err("this address leads to different nodes. Name a single node instead".into()),
+    }
 }
 
 /// Waits until a replica has applied its primary's stream up to `offset`.
