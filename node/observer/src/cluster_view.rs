@@ -9,7 +9,9 @@ use shoal_gossip::nodes_conf::{NodeLine, OpenSlot};
 use shoal_gossip::wire::NodeFlags;
 use shoal_slots::{Instant, NodeId, SlotSet};
 
+use crate::management::Management;
 use crate::member::{Contact, Member, is, micros, ranges};
+use crate::message::autopilot::{Autopilot, AutopilotState};
 use crate::message::sync::SyncStatus;
 use crate::message::voters::Voters;
 use crate::message::{self, Health, Move, Role};
@@ -132,6 +134,55 @@ impl ClusterView {
     pub(crate) fn sync_nodes(&self) -> impl Iterator<Item = (NodeId, &SyncStatus)> + Clone {
         let ids = self.lines.keys();
         ids.filter_map(|id| Some((*id, self.sync(*id)?)))
+    }
+
+    /// Returns the managed nodes that respond.
+    pub(crate) fn managed_nodes(&self) -> impl Iterator<Item = (NodeId, &Management)> {
+        let members = self.members.iter();
+        members.filter_map(|(id, member)| Some((*id, member.management.as_ref()?)))
+    }
+
+    /// Returns the newest version of the shared settings that a node has applied, or 0 for none.
+    pub(crate) fn settings_version(&self) -> u64 {
+        let versions = self.managed_nodes().map(|(_, it)| it.settings_version);
+        versions.max().unwrap_or(0)
+    }
+
+    /// Returns `true` if a change of a user or a library on one node applies to all nodes.
+    pub(crate) fn shares_settings(&self) -> bool {
+        self.settings_version() > 0
+    }
+
+    pub(crate) fn has_autopilot(&self) -> bool {
+        let mut nodes = self.managed_nodes();
+        nodes.any(|(_, node)| node.autopilot != AutopilotState::Off)
+    }
+
+    /// Returns the node that runs the autopilot. During a partition there can be several, of which
+    /// this prefers one that the reference node has not flagged.
+    pub(crate) fn autopilot_leader(&self) -> Option<(NodeId, &Management)> {
+        let leaders = self.managed_nodes().filter(|(_, node)| node.is_leader());
+        leaders.min_by_key(|(id, _)| self.lines.is_flagged(*id))
+    }
+
+    /// Returns the state of the autopilot and the lock with the timestamp 0, or `None` if no
+    /// responding node is managed.
+    pub(crate) fn autopilot(&self) -> Option<Autopilot> {
+        let reference = self.lines.myself().map(|line| line.id);
+        let nodes = self.managed_nodes();
+        let (_, witness) = nodes.min_by_key(|(id, _)| Some(*id) != reference)?;
+        let leader = self.autopilot_leader();
+        Some(Autopilot {
+            at: 0,
+            state: match leader {
+                Some((_, node)) => node.autopilot,
+                None if witness.autopilot == AutopilotState::Off => AutopilotState::Off,
+                None => AutopilotState::Standby,
+            },
+            leader: leader.map(|(id, _)| id.to_string()),
+            detail: leader.and_then(|(_, node)| node.detail.clone()),
+            lock_holder: witness.lock_holder.clone(),
+        })
     }
 
     /// Returns the slots that are available to clients.

@@ -8,6 +8,7 @@ use shoal_gossip::wire::NodeFlags;
 use shoal_slots::{Epoch, Instant, NodeId, Now, SlotSet};
 
 use crate::doctor::Inspection;
+use crate::management::{Management, refusal_in};
 use crate::migration::MigrationLog;
 use crate::node_info::NodeInfo;
 use crate::request::{HEALTH_CHECKS, Query};
@@ -35,6 +36,8 @@ pub(crate) struct Member {
     pub(crate) is_in_voter_mode: bool,
     /// Whether the node has left voter mode with `CLUSTER RESETVOTERS`.
     pub(crate) has_reset_voters: bool,
+    /// `None` unless the node responds, and `CLUSTER INFO` shows that it is managed.
+    pub(crate) management: Option<Management>,
     /// Round-trip time of the last request that contained only cheap queries. Requests with
     /// expensive queries are not measured, because they would overstate the latency.
     pub(crate) latency: Option<Duration>,
@@ -172,8 +175,18 @@ impl Member {
         self.is_unreachable() && self.responded_at.is_some() && !self.rejects_login()
     }
 
+    /// Returns `true` if the node answers clients with `LOADING`.
     pub(crate) fn is_loading(&self) -> bool {
-        self.info.as_ref().is_some_and(|info| info.loading)
+        self.info.as_ref().is_some_and(|info| info.loading) || self.refusal().is_some()
+    }
+
+    /// Returns the reason why a managed node refuses clients. Unless the observer has logged in as a
+    /// node, it is one of those clients.
+    pub(crate) fn refusal(&self) -> Option<&str> {
+        match &self.contact {
+            Contact::Failed(why) => refusal_in(why),
+            _ => self.management.as_ref()?.refusal.as_deref(),
+        }
     }
 }
 

@@ -8,11 +8,14 @@
 //! Callers must send `CLUSTER INFO` before `INFO`. A restarted primary reports `cluster_state:ok`
 //! as soon as it is demoted to a replica. If `INFO` were sent first, its reply could predate the
 //! demotion and describe a primary. The node would then appear ready before it has synchronized.
+//! For the same reason, the commands of [`check_role`] also precede `INFO`.
 
+use shoal_resp::Frame;
 use shoal_slots::Address;
 
+use crate::management::Management;
 use crate::topology::Topology;
-use crate::{Info, SyncState, SyncStatus};
+use crate::{AutopilotState, Info, SyncState, SyncStatus, Voters};
 
 /// Checks the replication, AOF and shutdown state in the reply to `INFO`.
 ///
@@ -50,11 +53,20 @@ pub fn check_node(info: &Info) -> Result<(), String> {
     Err(format!("master_link_status:down ({reason})"))
 }
 
-/// Checks that the reply to `CLUSTER INFO` contains `cluster_state:ok`.
+/// Checks that the reply to `CLUSTER INFO` contains `cluster_state:ok`, and that a managed node
+/// neither refuses clients nor awaits the autopilot.
 ///
 /// # Errors
-/// Returns a message if `cluster_state` is missing or has another value.
+/// Returns the reason why the node is not ready.
 pub fn check_cluster(cluster_info: &Info) -> Result<(), String> {
+    if let Some(node) = Management::parse(cluster_info) {
+        if let Some(reason) = node.refusal {
+            return Err(format!("refuses clients ({reason})"));
+        }
+        if let Some(reason) = node.awaits_autopilot {
+            return Err(format!("awaits the autopilot ({reason})"));
+        }
+    }
     match cluster_info.get("cluster_state") {
         Some("ok") => Ok(()),
         Some(state) if awaits_creation(cluster_info) => {
@@ -62,6 +74,32 @@ pub fn check_cluster(cluster_info: &Info) -> Result<(), String> {
         }
         Some(state) => Err(format!("cluster_state:{state}")),
         None => Err("CLUSTER INFO has no cluster_state".into()),
+    }
+}
+
+/// Returns `true` if `CLUSTER INFO` reports that the autopilot is on. The node must then also pass
+/// [`check_role`].
+#[must_use]
+pub fn needs_role(cluster_info: &Info) -> bool {
+    Management::parse(cluster_info).is_some_and(|node| node.autopilot != AutopilotState::Off)
+}
+
+/// Checks that a node belongs to a shard or is an arbiter, given its replies to `CLUSTER NODES` and
+/// `CLUSTER VOTERS`. A node that has just joined is neither, until the autopilot assigns it.
+///
+/// # Errors
+/// Returns a message if the node has no role.
+pub fn check_role(nodes: &str, voters: &Frame) -> Result<(), String> {
+    let lines = Topology::parse(nodes).unwrap_or_default();
+    let has_role = lines.myself().is_some_and(|line| {
+        line.primary.is_some()
+            || !line.slots.is_empty()
+            || lines.replicas(line.id).next().is_some()
+            || Voters::parse(voters).is_arbiter(line.id.as_str())
+    });
+    match has_role {
+        true => Ok(()),
+        false => Err("has no role (the autopilot has not added it to a shard yet)".into()),
     }
 }
 

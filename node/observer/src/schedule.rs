@@ -34,6 +34,8 @@ const BATCH_WINDOW: Duration = Duration::from_millis(20);
 /// How long to postpone a Shoal- or Valkey-specific query while the node's `INFO` reply has not yet
 /// identified the server.
 const UNKNOWN_SERVER_RETRY: Duration = Duration::from_millis(100);
+/// The interval of `CLUSTER INFO` on the leader of the autopilot, between cluster events.
+const LEADER_PERIOD: Duration = Duration::from_millis(250);
 pub(crate) const NEVER: Instant = Instant::from_micros(u64::MAX);
 
 /// The due times of one node's queries.
@@ -52,6 +54,8 @@ pub(crate) struct Schedule {
     /// Whether `CLUSTER GETSLOTMIGRATIONS` is sent only rarely, because its reply is long and lists
     /// no running migration.
     pub(crate) has_long_migration_log: bool,
+    /// The node's part in self-management, which determines how often it gets `CLUSTER INFO`.
+    pub(crate) duty: Duty,
     /// ID of the last `CLUSTER EVENTS` entry received from this node.
     pub(crate) last_event: u64,
     /// The delay from the start of each polling period until this node is polled.
@@ -60,6 +64,14 @@ pub(crate) struct Schedule {
     /// same time, which gives an accurate replication lag. Different shards have different delays,
     /// which spreads the requests over time.
     phase: Duration,
+}
+
+/// A node's part in self-management.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(crate) enum Duty {
+    Unmanaged,
+    Managed,
+    AutopilotLeader,
 }
 
 impl Schedule {
@@ -72,6 +84,7 @@ impl Schedule {
             is_reference: false,
             is_standalone: false,
             has_long_migration_log: false,
+            duty: Duty::Unmanaged,
             last_event: 0,
             phase: Duration::ZERO,
         }
@@ -141,6 +154,14 @@ impl Schedule {
             } else if sent.iter().any(matches_query) {
                 let period = match query {
                     Query::Migrations if !self.has_long_migration_log => Duration::from_secs(1),
+                    // Many goals of the autopilot take less than a second.
+                    Query::State if self.duty == Duty::AutopilotLeader && fast => {
+                        period(query, true, true)
+                    }
+                    Query::State if self.duty == Duty::AutopilotLeader => LEADER_PERIOD,
+                    Query::State if self.duty == Duty::Managed => {
+                        period(query, true, self.is_reference && fast)
+                    }
                     _ => period(query, self.is_reference, fast),
                 };
                 // The node is polled at the times `n * period + self.phase`. Choose the first such
@@ -163,7 +184,7 @@ impl Schedule {
         self.last_event = 0;
     }
 
-    /// Repeats `queries` soon, because the node has rejected them only temporarily.
+    /// Repeats `queries` soon, because their replies were temporary errors or are outdated.
     pub(crate) fn retry_soon(&mut self, now: Instant, queries: &[Query]) {
         for (query, due) in PERIODIC_QUERIES.into_iter().zip(&mut self.due) {
             if queries.contains(&query) {

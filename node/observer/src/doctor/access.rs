@@ -5,9 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use shoal_slots::{Instant, NodeId};
 
-use super::{
-    Findings, SET_PASSWORD, finding, member_address, names, on_all_nodes, plural, responsive,
-};
+use super::advice::{set_options, set_password, set_user};
+use super::{Findings, finding, member_address, names, plural, responsive};
 use crate::cluster_view::ClusterView;
 use crate::member::Member;
 use crate::message::Level;
@@ -51,8 +50,8 @@ pub(super) fn users(cluster: &ClusterView, _: Instant, findings: &mut Findings) 
     let advice = format!(
         "Clients can be rejected after a failover or a redirection. To define a user everywhere, \
          run: {}. For the password of 'default', run: {}",
-        on_all_nodes(cluster, "ACL SETUSER NAME reset RULE..."),
-        on_all_nodes(cluster, SET_PASSWORD)
+        set_user(cluster, "NAME reset RULE..."),
+        set_password(cluster)
     );
     report_differences(cluster, "ACL users", differences, &advice, findings);
 }
@@ -82,6 +81,10 @@ pub(super) fn libraries(cluster: &ClusterView, _: Instant, findings: &mut Findin
     let command = "FUNCTION LOAD REPLACE CODE";
     let advice = match cluster.is_standalone {
         true => format!("Run {command} on the primary"),
+        false if cluster.shares_settings() => format!(
+            "The result of FCALL depends on the shard. To load a library everywhere, send {command} \
+             to any primary"
+        ),
         false => format!(
             "The result of FCALL depends on the shard. To load a library everywhere, run: shoal \
              call {} --primaries {command}",
@@ -154,7 +157,7 @@ pub(super) fn primary_passwords(cluster: &ClusterView, _: Instant, findings: &mu
             ),
             format!(
                 "Replication fails after the next reconnection or failover. Run: {}",
-                on_all_nodes(cluster, "CONFIG SET masterauth PASSWORD")
+                set_options(cluster, "masterauth PASSWORD")
             ),
         ));
     }
@@ -195,7 +198,7 @@ pub(super) fn certificates(cluster: &ClusterView, _: Instant, findings: &mut Fin
             format!("{label} certificate of {} {expiry}", names(cluster, &nodes)),
             format!(
                 "Replace the files. If tls-auto-reload-interval is 0, then run: {}",
-                on_all_nodes(cluster, &format!("CONFIG SET {option} FILE"))
+                set_options(cluster, &format!("{option} FILE"))
             ),
         ));
     }

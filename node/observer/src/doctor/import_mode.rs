@@ -2,7 +2,8 @@
 
 use shoal_slots::Instant;
 
-use super::{Findings, finding, names, on_all_nodes, responsive};
+use super::advice::set_options;
+use super::{Findings, finding, names, responsive};
 use crate::cluster_view::ClusterView;
 use crate::message::Level;
 
@@ -19,7 +20,7 @@ pub(super) fn is_on(cluster: &ClusterView, _: Instant, findings: &mut Findings) 
             leased.push(id);
         }
     }
-    let turn_off = on_all_nodes(cluster, "CONFIG SET import-mode no");
+    let turn_off = set_options(cluster, "import-mode no");
     for (level, nodes, advice) in [
         (
             Level::Warning,

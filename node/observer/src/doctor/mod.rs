@@ -4,10 +4,12 @@
 //! each problem. A finding's advice names only commands that the manual documents.
 
 mod access;
+mod advice;
 mod builds;
 mod import_mode;
 mod inspection;
 mod majority;
+mod management;
 mod nodes;
 mod options;
 mod placement;
@@ -28,8 +30,6 @@ use crate::message::{Finding, Level};
 pub(crate) use inspection::{Inspection, certificate_lifetimes};
 
 const NAMES_MAX: usize = 5;
-/// The command that changes the password. A node needs `masterauth` to replicate afterwards.
-const SET_PASSWORD: &str = "CONFIG SET masterauth PASSWORD requirepass PASSWORD";
 
 type Findings = Vec<Finding>;
 type Rule = fn(&ClusterView, Instant, &mut Findings);
@@ -64,6 +64,12 @@ const CLUSTER_RULES: &[Rule] = &[
     sync::same_zone,
     sync::open_slots,
     strays::unknown_replicas,
+    management::cluster_ids,
+    management::unmanaged_members,
+    management::refusals,
+    management::settings_obstacles,
+    management::lagging_settings,
+    management::autopilot,
 ];
 
 const STANDALONE_RULES: &[Rule] = &[
@@ -136,14 +142,6 @@ fn responsive(cluster: &ClusterView) -> impl Iterator<Item = (NodeId, &Member)> 
 fn member_address(cluster: &ClusterView) -> &str {
     let member = responsive(cluster).min_by_key(|(_, member)| !member.is_seed);
     member.map_or("NODE", |(_, member)| &member.address)
-}
-
-/// Returns the instruction that runs `command` on all nodes and saves its effect.
-fn on_all_nodes(cluster: &ClusterView, command: &str) -> String {
-    match cluster.is_standalone {
-        true => format!("{command} on each server, and CONFIG REWRITE"),
-        false => format!("shoal call {} {command} --save", member_address(cluster)),
-    }
 }
 
 /// Formats a list of nodes, such as `127.0.0.1:7000, 127.0.0.1:7001 and 3 more`.

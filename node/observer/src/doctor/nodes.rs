@@ -3,7 +3,8 @@
 use shoal_gossip::wire::NodeFlags;
 use shoal_slots::{Instant, NodeId};
 
-use super::{Findings, cli, finding, member_address, names, on_all_nodes, responsive};
+use super::advice::{by_autopilot, set_options};
+use super::{Findings, cli, finding, member_address, names, responsive};
 use crate::cluster_view::ClusterView;
 use crate::member::is;
 use crate::message::Level;
@@ -29,13 +30,18 @@ pub(super) fn flagged(cluster: &ClusterView, _: Instant, findings: &mut Findings
             true => String::new(),
             false => format!(". To remove it, run: shoal remove-replica {seed} {address}"),
         };
+        let replacement = by_autopilot(
+            cluster,
+            "Otherwise the autopilot replaces them after cluster-autopilot-grace, if it has a \
+             spare. To provide one, start another node",
+            format!("To replace a node instead, run: shoal replace {seed} {address} NEW{removal}"),
+        );
         findings.push(finding(
             Level::Warning,
             &failed,
             format!("Marked as failed (FAIL): {}", names(cluster, &failed)),
             format!(
-                "A majority of the {} cannot reach these nodes. Restart them. To replace a node \
-                 instead, run: shoal replace {seed} {address} NEW{removal}",
+                "A majority of the {} cannot reach these nodes. Restart them. {replacement}",
                 cluster.electorate()
             ),
         ));
@@ -120,7 +126,7 @@ pub(super) fn memory(cluster: &ClusterView, _: Instant, findings: &mut Findings)
             ),
             format!(
                 "The node {effect}. Delete keys, add a shard, or run: {}",
-                on_all_nodes(cluster, "CONFIG SET maxmemory BYTES")
+                set_options(cluster, "maxmemory BYTES")
             ),
         ));
     }

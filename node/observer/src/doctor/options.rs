@@ -4,8 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use shoal_slots::{Instant, NodeId};
 
+use super::advice::set_options;
 use super::settings::differences;
-use super::{Findings, finding, on_all_nodes};
+use super::{Findings, finding};
 use crate::cluster_view::ClusterView;
 use crate::message::{Finding, Level};
 use crate::settings::Value;
@@ -35,6 +36,8 @@ pub(super) fn differ(cluster: &ClusterView, _: Instant, findings: &mut Findings)
     let mut found = Findings::new();
     for ((name, _), values) in groups {
         match (name, policy::class(name)) {
+            // `management::unmanaged_members` reports this, also for servers without the option.
+            ("cluster-managed", _) => {}
             ("maxmemory", _) => found.extend(memory_limits(cluster, &values)),
             (_, Class::Tuning) => found.extend(compare(cluster, Level::Note, name, &values)),
             _ => found.extend(compare(cluster, Level::Warning, name, &values)),
@@ -97,7 +100,7 @@ fn compare(
         (_, true) => format!("Set one {name} in each node's configuration, and restart the nodes"),
         (_, false) => format!(
             "To set one value, run: {}",
-            on_all_nodes(cluster, &format!("CONFIG SET {name} VALUE"))
+            set_options(cluster, &format!("{name} VALUE"))
         ),
     };
     let title = format!("{name} differs between nodes: {text}");

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use shoal_slots::{Instant, NodeId};
 
+use super::advice::by_autopilot;
 use super::{Findings, finding, member_address, names, responsive};
 use crate::cluster_view::ClusterView;
 use crate::message::Level;
@@ -86,6 +87,9 @@ fn relocate(cluster: &ClusterView, replica: NodeId, location: &str) -> String {
     if cluster.is_standalone {
         return format!("Start a replica {location}");
     }
+    if cluster.has_autopilot() {
+        return format!("Start a node {location}, with which the autopilot can spread the shard");
+    }
     let (primary, replica) = (
         cluster.address(cluster.shard(replica)),
         cluster.address(replica),
@@ -132,6 +136,9 @@ pub(super) fn majority(cluster: &ClusterView, _: Instant, findings: &mut Finding
             && nodes.len() * 2 >= count
         {
             let remedy = match has_voters {
+                true if cluster.has_autopilot() => {
+                    format!("The autopilot spreads the votes, if nodes run in a third {kind}")
+                }
                 true => "Add a voter elsewhere with CLUSTER ADDVOTER, and remove one of these \
                          with CLUSTER DELVOTER"
                     .into(),
@@ -191,9 +198,14 @@ pub(super) fn uneven_shards(cluster: &ClusterView, _: Instant, findings: &mut Fi
         Level::Note,
         &[spread.most.1, spread.least.1],
         format!("Shards are uneven: {most}, and {least}"),
-        format!(
-            "Unless this is intended, run: shoal rebalance {}{option}",
-            member_address(cluster)
+        by_autopilot(
+            cluster,
+            "The autopilot evens out the quantity that cluster-autopilot-balance names, once all \
+             members are healthy. It can undo a manual rebalance",
+            format!(
+                "Unless this is intended, run: shoal rebalance {}{option}",
+                member_address(cluster)
+            ),
         ),
     ));
 }

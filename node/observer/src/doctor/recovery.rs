@@ -4,8 +4,9 @@ use std::collections::BTreeSet;
 
 use shoal_slots::{Instant, NodeId};
 
+use super::advice::set_options;
 use super::sync::{lacks_successor, members, owners};
-use super::{Findings, cluster_command, finding, names, on_all_nodes, plural};
+use super::{Findings, cluster_command, finding, names, plural};
 use crate::Info;
 use crate::cluster_view::ClusterView;
 use crate::message::Level;
@@ -167,8 +168,8 @@ pub(super) fn needs_operator(cluster: &ClusterView, _: Instant, findings: &mut F
     });
     let primaries = Vec::from_iter(affected.map(|(id, _)| id));
     if !primaries.is_empty() {
-        let durable = "CONFIG SET appendonly yes appendfsync always no-appendfsync-on-rewrite no";
-        let lossy = "CONFIG SET appendonly yes sync-promote-newest-copy yes";
+        let durable = "appendonly yes appendfsync always no-appendfsync-on-rewrite no";
+        let lossy = "appendonly yes sync-promote-newest-copy yes";
         findings.push(finding(
             Level::Note,
             &primaries,
@@ -179,8 +180,8 @@ pub(super) fn needs_operator(cluster: &ClusterView, _: Instant, findings: &mut F
             format!(
                 "To recover from future power losses automatically, run: {}. If such a recovery \
                  may lose the last writes, run instead: {}",
-                on_all_nodes(cluster, durable),
-                on_all_nodes(cluster, lossy)
+                set_options(cluster, durable),
+                set_options(cluster, lossy)
             ),
         ));
     }

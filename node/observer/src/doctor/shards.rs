@@ -3,6 +3,7 @@
 use shoal_gossip::wire::NodeFlags;
 use shoal_slots::{Instant, NodeId};
 
+use super::advice::by_autopilot;
 use super::{Findings, cli, finding, host_and_port, member_address, names, plural, responsive};
 use crate::cluster_view::ClusterView;
 use crate::member::{error_code, is};
@@ -37,10 +38,15 @@ pub(super) fn without_replica(cluster: &ClusterView, _: Instant, findings: &mut 
                 "No replica is available for failover of {}",
                 names(cluster, &unprotected)
             ),
-            format!(
-                "Start the replica if it is down. To add one, start an empty node and run: shoal \
-                 add-replica {} NEW",
-                member_address(cluster)
+            by_autopilot(
+                cluster,
+                "Start the replica if it is down. To add one, start another node, which the \
+                 autopilot assigns to the shard with the fewest copies",
+                format!(
+                    "Start the replica if it is down. To add one, start an empty node and run: \
+                     shoal add-replica {} NEW",
+                    member_address(cluster)
+                ),
             ),
         ));
     }

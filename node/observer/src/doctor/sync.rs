@@ -4,9 +4,10 @@
 use shoal_gossip::wire::NodeFlags;
 use shoal_slots::{Instant, NodeId};
 
+use super::advice::{by_autopilot, set_options};
 use super::placement::zone;
 use super::voters::lacks_majority;
-use super::{Findings, finding, member_address, names, on_all_nodes, responsive};
+use super::{Findings, finding, member_address, names, responsive};
 use crate::cluster_view::ClusterView;
 use crate::member::{Member, is};
 use crate::message::Level;
@@ -46,6 +47,8 @@ pub(super) fn too_few_replicas(cluster: &ClusterView, _: Instant, findings: &mut
     for (id, status) in owners(cluster) {
         let (address, seed) = (cluster.address(id), member_address(cluster));
         let (replicas, min) = (status.replicas, status.min_replicas);
+        let manual = format!("and run: shoal add-replica {seed} NEW --of {address}");
+        let addition = by_autopilot(cluster, "for the autopilot to add", manual);
         match status.state {
             SyncState::TooFewReplicas => findings.push(finding(
                 Level::Error,
@@ -55,10 +58,9 @@ pub(super) fn too_few_replicas(cluster: &ClusterView, _: Instant, findings: &mut
                      {min} replicas are in sync"
                 ),
                 format!(
-                    "Restart the missing replica, or start an empty node and run: shoal \
-                     add-replica {seed} NEW --of {address}. To let all shards continue with fewer \
-                     copies instead, send CLUSTER CONFIG-SET min-sync-replicas {replicas} to any \
-                     node"
+                    "Restart the missing replica, or start an empty node {addition}. To let all \
+                     shards continue with fewer copies instead, send CLUSTER CONFIG-SET \
+                     min-sync-replicas {replicas} to any node"
                 ),
             )),
             SyncState::Starting => findings.push(finding(
@@ -141,6 +143,8 @@ pub(super) fn no_spare_replica(cluster: &ClusterView, _: Instant, findings: &mut
         ),
         _ => ("stop serving", "continue with fewer copies instead"),
     };
+    let manual = format!("shoal add-replica {} NEW", member_address(cluster));
+    let addition = by_autopilot(cluster, "start more nodes for the autopilot", manual);
     findings.push(finding(
         Level::Note,
         &primaries,
@@ -149,9 +153,8 @@ pub(super) fn no_spare_replica(cluster: &ClusterView, _: Instant, findings: &mut
             names(cluster, &primaries)
         ),
         format!(
-            "To avoid that, give each shard another replica: shoal add-replica {} NEW. To \
-             {alternative}, send CLUSTER CONFIG-SET min-sync-replicas {} to any node",
-            member_address(cluster),
+            "To avoid that, give each shard another replica: {addition}. To {alternative}, send \
+             CLUSTER CONFIG-SET min-sync-replicas {} to any node",
             min.checked_sub(1).unwrap_or(1)
         ),
     ));
@@ -174,7 +177,7 @@ pub(super) fn eviction(cluster: &ClusterView, _: Instant, findings: &mut Finding
             format!(
                 "Synchronous replication does not protect keys from eviction. To refuse writes at \
                  maxmemory instead, run: {}",
-                on_all_nodes(cluster, "CONFIG SET maxmemory-policy noeviction")
+                set_options(cluster, "maxmemory-policy noeviction")
             ),
         ));
     }

@@ -5,8 +5,10 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 use shoal_slots::{Instant, NodeId};
 
-use super::{Findings, SET_PASSWORD, cli, finding, member_address};
+use super::advice::{SET_PASSWORD, by_autopilot, set_user};
+use super::{Findings, cli, finding, member_address};
 use crate::cluster_view::ClusterView;
+use crate::management::refusal_in;
 use crate::member::{Contact, Member, error_code};
 use crate::message::{self, Level};
 use crate::request::Query;
@@ -143,6 +145,11 @@ fn remedy(cluster: &ClusterView, nodes: &[NodeId], check: Check, reason: &str) -
             let advice = "Check the files with 'openssl x509 -noout -enddate -in FILE'";
             return (Level::Note, advice.into());
         }
+        (Some("NOAUTH" | "WRONGPASS"), _) if cluster.shares_settings() => {
+            "These nodes reject the login that the others accept, so they may lack the shared \
+             settings. To examine them, set SHOAL_CLUSTER_SECRET to the cluster-auth-secret"
+                .into()
+        }
         (Some("NOAUTH" | "WRONGPASS"), _) => {
             let addresses = Vec::from_iter(nodes.iter().map(|id| cluster.address(*id)));
             let first = addresses.first().map_or("NODE", String::as_str);
@@ -158,8 +165,11 @@ fn remedy(cluster: &ClusterView, nodes: &[NodeId], check: Check, reason: &str) -
         }
         (Some("NOPERM"), _) => format!(
             "Use another --user, or have an administrator run: {}",
-            super::on_all_nodes(cluster, &format!("ACL SETUSER USER {}", check.permissions))
+            set_user(cluster, &format!("USER {}", check.permissions))
         ),
+        (_, reason) if refusal_in(reason).is_some() => {
+            "To examine them anyway, set SHOAL_CLUSTER_SECRET to the cluster-auth-secret".into()
+        }
         (Some("LOADING" | "MASTERDOWN"), _) => "Check again when the data has been loaded".into(),
         (Some(_), _) => "The command may be disabled by rename-command or a hosting service".into(),
         (None, NO_REPLY) => "Check whether the nodes are overloaded, and try again".into(),
@@ -202,9 +212,13 @@ fn unreachable(cluster: &ClusterView, id: NodeId, member: &Member, why: &str) ->
             cli(cluster, replica)
         ),
         (Some(_), false) => "Failover begins after cluster-node-timeout".into(),
-        (None, false) if !owns_slots => format!(
-            "To replace it instead, run: shoal replace {} {address} NEW",
-            member_address(cluster)
+        (None, false) if !owns_slots => by_autopilot(
+            cluster,
+            "Otherwise the autopilot replaces it after cluster-autopilot-grace, if it has a spare",
+            format!(
+                "To replace it instead, run: shoal replace {} {address} NEW",
+                member_address(cluster)
+            ),
         ),
         (None, _) => "Its server log may show the cause".into(),
     };

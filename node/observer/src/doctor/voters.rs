@@ -2,6 +2,7 @@
 
 use shoal_slots::{Instant, NodeId};
 
+use super::advice::by_autopilot;
 use super::{Findings, finding, member_address, names, plural, responsive};
 use crate::cluster_view::ClusterView;
 use crate::message::Level;
@@ -32,17 +33,24 @@ pub(super) fn unavailable(cluster: &ClusterView, _: Instant, findings: &mut Find
     let lost = with_health(cluster, VoterHealth::Lost);
     let available = all.len().saturating_sub(missing(cluster).len());
     if let Some(first) = unreachable.first() {
+        let replacement = by_autopilot(
+            cluster,
+            "Otherwise the autopilot moves their votes after cluster-autopilot-grace",
+            format!(
+                "To move a vote to a new node instead, run: shoal replace {} {} NEW",
+                member_address(cluster),
+                cluster.address(*first)
+            ),
+        );
         findings.push(finding(
             Level::Warning,
             &unreachable,
             format!("Unreachable voters: {}", names(cluster, &unreachable)),
             format!(
-                "{available} of {} voters remain, and failover needs {}. Restart the nodes. To \
-                 move a vote to a new node instead, run: shoal replace {} {} NEW",
+                "{available} of {} voters remain, and failover needs {}. Restart the nodes. \
+                 {replacement}",
                 all.len(),
                 all.len() / 2 + 1,
-                member_address(cluster),
-                cluster.address(*first)
             ),
         ));
     }
@@ -51,7 +59,11 @@ pub(super) fn unavailable(cluster: &ClusterView, _: Instant, findings: &mut Find
             Level::Warning,
             &lost,
             format!("Voters that lost their state: {}", names(cluster, &lost)),
-            format!("To let such a node vote again, send CLUSTER ADDVOTER {first} to any node"),
+            by_autopilot(
+                cluster,
+                "The autopilot restores or moves their votes",
+                format!("To let such a node vote again, send CLUSTER ADDVOTER {first} to any node"),
+            ),
         ));
     }
 }
@@ -76,7 +88,11 @@ pub(super) fn count(cluster: &ClusterView, _: Instant, findings: &mut Findings) 
         ),
         _ => return,
     };
-    let advice = "Use three or five voters. CLUSTER ADDVOTER adds one, which may be an arbiter";
+    let advice = by_autopilot(
+        cluster,
+        "The autopilot keeps three or five voters, if enough nodes are running",
+        "Use three or five voters. CLUSTER ADDVOTER adds one, which may be an arbiter".into(),
+    );
     findings.push(finding(level, &all, title, advice));
 }
 

@@ -1,6 +1,7 @@
 //! The messages that describe a cluster. Timestamps are in milliseconds since the Unix epoch, or
 //! since the start of a simulation. Unknown values are omitted when serialized.
 
+pub(crate) mod autopilot;
 pub(crate) mod inferred;
 pub(crate) mod sync;
 pub(crate) mod voters;
@@ -11,6 +12,7 @@ use serde::Serialize;
 use shoal_slots::SLOT_COUNT;
 
 use crate::migration::Migrations;
+use autopilot::Autopilot;
 use inferred::Inferred;
 use sync::SyncReplication;
 use voters::Voters;
@@ -51,6 +53,8 @@ pub enum Message {
     SyncReplication(SyncReplication),
     /// The time or the duration of the next `Event` is not exact.
     Inferred(Inferred),
+    /// The autopilot and the topology lock. Sent only for a managed cluster.
+    Autopilot(Autopilot),
 }
 
 /// A notice that the nodes are a standalone server and its replicas.
@@ -280,6 +284,9 @@ impl fmt::Display for Event {
             Kind::Well => {
                 f.write_str("cluster is healthy: all nodes agree, and all replicas are connected")
             }
+            Kind::Autopilot => write!(f, "the autopilot is {text}"),
+            Kind::Lock if text.is_empty() => f.write_str("the topology lock was released"),
+            Kind::Lock => write!(f, "the topology lock was taken by {text}"),
         }
     }
 }
@@ -319,6 +326,12 @@ pub enum Kind {
     Moved,
     /// The cluster is healthy again: all nodes agree, and every replica is connected.
     Well,
+    /// The autopilot has changed its state, its goal or its reason to wait. `text` is a phrase such as
+    /// `working: GOAL`, and the event's node is the leader, if there is one.
+    Autopilot,
+    /// A holder other than the autopilot has taken or released the topology lock. `text` describes
+    /// the new holder, and is empty after a release.
+    Lock,
 }
 
 /// A heat map of the slots, in 256 groups of 64 consecutive slots.

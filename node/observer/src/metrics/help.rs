@@ -225,8 +225,12 @@ pub(super) const HELP: &[(&str, &str)] = &[
     ("redis_up", "1 if the server replied to `INFO`, otherwise 0."),
     ("redis_uptime_in_seconds", "Time since startup."),
     ("redis_watching_clients", "Clients that watch at least one key."),
+    ("shoal_autopilot_goals_total", "Goals that the autopilot has ended on this node, by outcome. Only the current leader has this metric."),
+    ("shoal_autopilot_state", "1 for the state of the autopilot on this managed node, and 0 for the other states. Only the leader is `idle`, `working` or `waiting`."),
     ("shoal_build_info", "Always 1. The labels give Shoal's version and commit, and whether the source had uncommitted changes."),
     ("shoal_lock_held_seconds_total", "Time for which any thread has held the lock under which commands run."),
+    ("shoal_refusing_clients", "1 while a managed node answers clients with `LOADING`, because it lacks its cluster or the shared settings."),
+    ("shoal_settings_version", "Version of the shared users and options that this managed node has applied, or 0 if it has none."),
     ("shoal_slot_migrations_bytes_done", "Bytes that the running slot migrations have transferred, by direction."),
     ("shoal_slot_migrations_bytes_remaining", "Estimated bytes that the running slot exports have yet to send."),
     ("shoal_slot_migrations_keys_done", "Keys that the running slot migrations have transferred, by direction."),
@@ -247,6 +251,8 @@ pub(super) const HELP: &[(&str, &str)] = &[
     ("shoal_sync_state", "1 for the node's current state of synchronous replication, and 0 for the other states."),
     ("shoal_sync_survives_crash", "1 if this node would stay in its sync set after a crash, otherwise 0."),
     ("shoal_tls_cert_expires_in_seconds", "Remaining lifetime of each loaded TLS certificate, or 0 after its expiry."),
+    ("shoal_topology_lock_held", "1 while the autopilot or a tool holds the topology lock, otherwise 0."),
+    ("shoal_topology_manual_changes_total", "Commands that changed the topology on this managed node without the topology lock."),
 ];
 
 /// Returns the description of a metric. `name` has only letters, digits and underscores.

@@ -3,6 +3,7 @@
 
 mod families;
 mod help;
+mod management;
 #[cfg(test)]
 mod reference;
 mod series;
@@ -13,6 +14,7 @@ use std::collections::BTreeMap;
 use shoal_resp::Frame;
 
 use crate::Info;
+use crate::management::Management;
 use families::Families;
 use families::Kind::{Counter, Gauge, Histogram, Summary};
 use series::series;
@@ -63,9 +65,7 @@ pub fn page(now: u64, replies: &[Frame]) -> String {
     page.add_info(now, &info);
     sync::add(&mut page.families, &info);
     page.add_config(&config);
-    for (field, value) in reply(2).map(Info::from).unwrap_or_default().fields() {
-        page.add_field(field, value);
-    }
+    page.add_cluster_info(&reply(2).map(Info::from).unwrap_or_default());
     page.add_databases(&info, &config);
     page.add_slow_log(reply(3), reply(4));
     page.add_spikes(reply(5));
@@ -102,6 +102,15 @@ impl Page {
     fn add_field(&mut self, field: &str, value: &str) {
         if let (Some((kind, name)), Some(value)) = (series(field), number(value)) {
             self.families.add(kind, &redis(name), &[], value);
+        }
+    }
+
+    fn add_cluster_info(&mut self, info: &Info) {
+        for (field, value) in info.fields().filter(|it| !Management::is_field(it.0)) {
+            self.add_field(field, value);
+        }
+        if let Some(node) = Management::parse(info) {
+            management::add(&mut self.families, &node);
         }
     }
 

@@ -7,6 +7,7 @@
 //!
 //! If a seed is a standalone server, the topology comes from the `INFO` replies of all servers.
 
+mod autopilot;
 mod standalone;
 mod sync;
 
@@ -23,6 +24,7 @@ use crate::doctor::{self, unexamined};
 use crate::events;
 use crate::heat::Heat;
 use crate::info::Info;
+use crate::management::{Management, refusal_in};
 use crate::member::{Contact, Member, SlotView};
 use crate::message::voters::Voters;
 use crate::message::{Cluster, Findings, Message, Nodes, Standalone};
@@ -30,8 +32,9 @@ use crate::migration::{Migration, MigrationLog, Migrations};
 use crate::node_info::NodeInfo;
 use crate::reply::{Topology, text_of};
 use crate::request::{Query, Request, Response};
-use crate::schedule::{NEVER, Schedule};
+use crate::schedule::{Duty, NEVER, Schedule};
 use crate::timeline::Timeline;
+use autopilot::AutopilotFeed;
 use standalone::ReplicationGroup;
 use sync::SyncFeed;
 
@@ -90,6 +93,7 @@ pub struct Observer {
     /// The content of the last `Message::Migrations`.
     migrations: Vec<Migration>,
     sync: SyncFeed,
+    autopilot: AutopilotFeed,
     /// Nodes that changed since the last `Message::Nodes`.
     changed: BTreeSet<NodeId>,
     gone: Vec<NodeId>,
@@ -124,6 +128,7 @@ impl Observer {
             findings: Findings::default(),
             migrations: Vec::new(),
             sync: SyncFeed::default(),
+            autopilot: AutopilotFeed::default(),
             changed: BTreeSet::new(),
             gone: Vec::new(),
             next_batch: now,
@@ -210,8 +215,10 @@ impl Observer {
             Response::Silence(why) => self.handle_failure(now, request, why),
             Response::Replies { frames, took } => {
                 // After these errors, the node rejects every command.
-                let is_total =
-                    |error: &&[u8]| error.starts_with(b"NOAUTH ") || error.starts_with(b"BUSY ");
+                let is_total = |error: &&[u8]| {
+                    let is_refusal = str::from_utf8(error).ok().and_then(refusal_in).is_some();
+                    error.starts_with(b"NOAUTH ") || error.starts_with(b"BUSY ") || is_refusal
+                };
                 match frames.iter().filter_map(Frame::as_error).find(is_total) {
                     Some(error) => {
                         self.handle_failure(now, request, String::from_utf8_lossy(error).into())
@@ -280,6 +287,7 @@ impl Observer {
             messages.push(self.voters_message(now));
         }
         messages.extend(self.sync.message());
+        messages.extend(self.autopilot.message());
         messages.extend(self.heat.message(at).map(Message::Heat));
         messages
     }
@@ -365,6 +373,7 @@ impl Observer {
         member.contact = Contact::Failed(why);
         member.view = None;
         member.migrations = None;
+        self.autopilot.is_stale |= member.management.take().is_some();
         if changed {
             self.boost_polling(now);
         }
@@ -481,6 +490,7 @@ impl Observer {
                     member.is_in_voter_mode = info.get("cluster_voters").is_some();
                     member.has_reset_voters = info.get("cluster_voters_reset") == Some("1");
                 }
+                self.record_management(now, node, Management::parse(&info));
             }
             Query::Voters => self.record_voters(now, node, frame),
             Query::Info => {
@@ -515,6 +525,26 @@ impl Observer {
             Query::SlotStats(..) => self.heat.record_stats(now.instant, frame),
             Query::KeysInSlot(slot) => self.heat.record_count(slot, frame),
         }
+    }
+
+    fn record_management(&mut self, now: Now, node: NodeId, new: Option<Management>) {
+        let member = self.cluster.members.get_mut(&node);
+        let Some((member, schedule)) = member.zip(self.schedules.get_mut(&node)) else {
+            return;
+        };
+        schedule.duty = match &new {
+            None => Duty::Unmanaged,
+            Some(new) if new.is_leader() => Duty::AutopilotLeader,
+            Some(_) => Duty::Managed,
+        };
+        if let Some((old, new)) = member.management.as_ref().zip(new.as_ref())
+            && old.settings_version != new.settings_version
+        {
+            let outdated = [Query::Settings, Query::Users, Query::Libraries];
+            schedule.retry_soon(now.instant, &outdated);
+        }
+        self.autopilot.is_stale |= member.management != new;
+        member.management = new;
     }
 
     fn record_voters(&mut self, now: Now, node: NodeId, frame: &Frame) {
@@ -783,6 +813,14 @@ impl Observer {
             self.messages.push_back(message);
             self.boost_polling(now);
             self.next_batch = now.instant;
+        }
+        // The leader is unknown until every node has replied.
+        if self.autopilot.is_stale && (self.autopilot.has_begun() || self.is_discovery_complete()) {
+            let messages = self.autopilot.take_changed(at, self.cluster.autopilot());
+            if messages.len() > 1 {
+                self.boost_polling(now);
+            }
+            self.messages.extend(messages);
         }
         if (!self.changed.is_empty() || !self.gone.is_empty()) && now.instant >= self.next_batch {
             let changed = core::mem::take(&mut self.changed).into_iter();

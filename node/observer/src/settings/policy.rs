@@ -3,6 +3,7 @@
 //! Every option is compared unless it is exempt or local, so a new option cannot be overlooked.
 
 use shoal_config::{Flags, options};
+use shoal_settings::document::can_share;
 
 /// The meaning of a difference in one option.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -101,6 +102,11 @@ pub(crate) fn applies_to_arbiters(name: &str) -> bool {
 /// Returns `true` if the option takes effect only when the node starts.
 pub(crate) fn needs_restart(name: &str) -> bool {
     options::find(name.as_bytes()).is_some_and(|(it, _)| it.flags.contains(Flags::IMMUTABLE))
+}
+
+/// Returns `true` if `CLUSTER CONFIG-SET` accepts the option in a managed cluster.
+pub(crate) fn can_be_shared(name: &str) -> bool {
+    options::find(name.as_bytes()).is_some_and(|(it, _)| can_share(it.id))
 }
 
 /// Returns the compared options that `CONFIG GET` returns only for their exact name.

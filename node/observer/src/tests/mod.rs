@@ -2,6 +2,7 @@
 
 mod builds;
 mod doctor;
+mod management;
 pub(crate) mod replies;
 mod standalone;
 mod sync;

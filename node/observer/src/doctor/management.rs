@@ -1,0 +1,176 @@
+//! Checks of a managed cluster: its members, the shared settings, the lock and the autopilot.
+
+use std::collections::BTreeMap;
+
+use shoal_slots::{Instant, NodeId};
+
+use super::settings::differences;
+use super::{Findings, cluster_command, finding, names, plural, responsive};
+use crate::cluster_view::ClusterView;
+use crate::management::Management;
+use crate::message::Level;
+use crate::message::autopilot::AutopilotState;
+use crate::request::Query;
+
+pub(super) fn unmanaged_members(cluster: &ClusterView, _: Instant, findings: &mut Findings) {
+    let unmanaged = responsive(cluster).filter(|(_, member)| {
+        let has_replied = member.inspection.outcomes.get(&Query::State) == Some(&Ok(()));
+        has_replied && member.management.is_none()
+    });
+    let unmanaged = Vec::from_iter(unmanaged.map(|(id, _)| id));
+    if !unmanaged.is_empty() && cluster.managed_nodes().next().is_some() {
+        findings.push(finding(
+            Level::Warning,
+            &unmanaged,
+            format!(
+                "Members that are not managed, unlike the others: {}",
+                names(cluster, &unmanaged)
+            ),
+            "They receive no shared users, options or function libraries. Restart them, one at a \
+             time, with 'cluster-managed yes'",
+        ));
+    }
+}
+
+pub(super) fn cluster_ids(cluster: &ClusterView, _: Instant, findings: &mut Findings) {
+    let nodes = cluster.managed_nodes();
+    let ids = nodes.filter_map(|(id, node)| Some((node.cluster_id.clone()?, id)));
+    if let Some((text, outliers)) = differences(cluster, ids) {
+        findings.push(finding(
+            Level::Error,
+            &outliers,
+            format!("Nodes have different cluster IDs: {text}"),
+            "These nodes belong to clusters that were founded separately, and have different data. \
+             Keep clients away from the wrong one, and save its data with shoal backup. Then stop \
+             its nodes, and delete their files before you start them again",
+        ));
+    }
+}
+
+pub(super) fn refusals(cluster: &ClusterView, _: Instant, findings: &mut Findings) {
+    for (id, member) in &cluster.members {
+        let Some(reason) = member.refusal() else {
+            continue;
+        };
+        let owns_slots = cluster.owners().any(|line| line.id == *id);
+        findings.push(finding(
+            if owns_slots {
+                Level::Error
+            } else {
+                Level::Warning
+            },
+            &[*id],
+            format!("{} refuses clients: {reason}", cluster.address(*id)),
+            "A managed node serves clients once it has found its cluster and applied the shared \
+             settings. If this persists, read its server log, and check that it can reach the \
+             client ports of the voters",
+        ));
+    }
+}
+
+pub(super) fn settings_obstacles(cluster: &ClusterView, _: Instant, findings: &mut Findings) {
+    let mut pending: BTreeMap<&str, Vec<NodeId>> = BTreeMap::new();
+    for (id, node) in cluster.managed_nodes() {
+        if let Some(reason) = &node.settings_pending {
+            pending.entry(reason).or_default().push(id);
+        }
+        if let Some(reason) = &node.settings_error {
+            let title = format!("{}: {reason}", cluster.address(id));
+            let advice = "The node keeps trying. Check its server log and its free disk space";
+            findings.push(finding(Level::Warning, &[id], title, advice));
+        }
+    }
+    // Only the voter that compares the members has the cause. The other nodes refer to that voter.
+    let rarest = pending.into_iter().min_by_key(|(_, nodes)| nodes.len());
+    if let Some((reason, nodes)) = rarest.filter(|_| !cluster.shares_settings()) {
+        let title = format!("Users and libraries are not shared yet: {reason}");
+        let advice = "Until then, a change applies only to the node that receives it. Sharing \
+                      begins once the cluster has voters, and all members are managed and have the \
+                      same users and libraries";
+        findings.push(finding(Level::Warning, &nodes, title, advice));
+    }
+}
+
+pub(super) fn lagging_settings(cluster: &ClusterView, _: Instant, findings: &mut Findings) {
+    let newest = cluster.settings_version();
+    let mut report = |subject, effect, lags: &dyn Fn(&Management) -> bool| {
+        let nodes = cluster.managed_nodes();
+        let nodes = nodes.filter(|(_, node)| node.refusal.is_none() && lags(node));
+        let nodes: Vec<NodeId> = nodes.map(|(id, _)| id).collect();
+        if !nodes.is_empty() {
+            findings.push(finding(
+                Level::Warning,
+                &nodes,
+                format!(
+                    "Version {newest} of the shared {subject} is not in force on {}",
+                    names(cluster, &nodes)
+                ),
+                format!("{effect}. If this persists, their server logs show the cause"),
+            ));
+        }
+    };
+    report(
+        "users and options",
+        "A revoked password can still work on these nodes",
+        &|node| node.settings_version < newest,
+    );
+    report(
+        "function libraries",
+        "FCALL can run older code on these primaries, and their shards get no further slots",
+        &|node| {
+            let is_older = |version| version < newest;
+            node.settings_version == newest && node.libraries_version.is_some_and(is_older)
+        },
+    );
+}
+
+/// Reports what the autopilot is doing. These are notes, because other checks report the faults that
+/// make it work or wait.
+pub(super) fn autopilot(cluster: &ClusterView, _: Instant, findings: &mut Findings) {
+    let Some(autopilot) = cluster.autopilot() else {
+        return;
+    };
+    if let Some(holder) = autopilot.other_lock_holder() {
+        findings.push(finding(
+            Level::Note,
+            &[],
+            format!("The topology lock is held by {holder}"),
+            "The autopilot and other lifecycle commands cannot change the cluster meanwhile. The \
+             lock is released when its holder finishes or disconnects",
+        ));
+    }
+    for (id, node) in cluster.managed_nodes() {
+        if let Some(reason) = &node.awaits_autopilot {
+            let title = format!("{} awaits the autopilot: {reason}", cluster.address(id));
+            let advice = "The node is not ready until then, which pauses a rolling restart";
+            findings.push(finding(Level::Note, &[id], title, advice));
+        }
+    }
+    let Some((id, leader)) = cluster.autopilot_leader() else {
+        if autopilot.state == AutopilotState::Standby {
+            let title = "The autopilot is on, but no responding node runs it".into();
+            let advice = "The autopilot runs on a voter. Check that the cluster has voters, and \
+                          that they are running";
+            findings.push(finding(Level::Warning, &[], title, advice));
+        }
+        return;
+    };
+    if autopilot.state != AutopilotState::Idle {
+        let title = format!("The autopilot is {}", autopilot.activity());
+        let advice = format!(
+            "For details, run: {}",
+            cluster_command(cluster, id, "autopilot status")
+        );
+        findings.push(finding(Level::Note, &[id], title, advice));
+    }
+    if let Ok(count @ 1..) = usize::try_from(leader.goals_failed) {
+        let title = format!(
+            "{} of the autopilot failed since {} started",
+            plural(count, "goal", "goals"),
+            cluster.address(id)
+        );
+        let advice = "The autopilot retries a goal that is still needed. The server log of that \
+                      node shows the cause";
+        findings.push(finding(Level::Note, &[id], title, advice));
+    }
+}

@@ -1,0 +1,254 @@
+//! Tests of managed clusters.
+
+use super::*;
+use crate::{AutopilotState, metrics, readiness};
+
+const MANAGED: &str = "cluster_state:ok\ncluster_managed:1\n";
+const DEFAULTS: &str = "cluster_id:c1\ncluster_settings_version:7\ncluster_autopilot:standby\n";
+
+/// Returns a managed cluster whose autopilot is idle, its leader, and its seed.
+fn managed() -> (MockCluster, String, String) {
+    let mut servers = MockCluster::new(&SHOAL);
+    servers.state = format!("{MANAGED}{DEFAULTS}").leak();
+    let (leader, seed) = (servers.at(" slave "), servers.at("myself"));
+    servers.report(&leader, "cluster_autopilot:idle");
+    (servers, leader, seed)
+}
+
+impl MockCluster {
+    /// Gives a node `fields` in `CLUSTER INFO`, which take precedence over the defaults.
+    fn report(&mut self, address: &str, fields: &str) {
+        let reply = Frame::bulk(format!("{MANAGED}{fields}\n{DEFAULTS}"));
+        self.overrides.insert((address.into(), Query::State), reply);
+        self.run(Duration::from_secs(2));
+    }
+
+    fn set_option(&mut self, address: &str, name: &'static str, value: &'static str) {
+        let options = self.settings.entry(address.into()).or_default();
+        options.push((name, value));
+    }
+}
+
+#[test]
+fn idle_managed_cluster_has_the_findings_of_an_unmanaged_one_and_no_events() {
+    let (mut servers, ..) = managed();
+    let titles = |it: Findings| Vec::from_iter(it.findings.into_iter().map(|it| it.title));
+    let expected = titles(MockCluster::new(&SHOAL).findings());
+    assert_eq!(titles(servers.findings()), expected);
+    assert_eq!(servers.kinds(), []);
+    let state = servers.observer.current_state(servers.now);
+    let is_idle =
+        |it: &Message| matches!(it, Message::Autopilot(it) if it.state == AutopilotState::Idle);
+    assert!(state.iter().any(is_idle), "{state:#?}");
+}
+
+#[test]
+fn each_change_of_the_autopilot_or_the_lock_is_one_event() {
+    let (mut servers, leader, seed) = managed();
+    let working = "cluster_autopilot:working\ncluster_autopilot_detail:adding a shard";
+    servers.report(&leader, working);
+    servers.report(&seed, "cluster_lock_holder:autopilot");
+    let advice = servers.expect(Level::Note, "The autopilot is working: adding a shard");
+    assert!(advice.ends_with("cluster autopilot status"), "{advice}");
+    servers.expect_none("lock");
+    servers.report(&seed, "cluster_lock_holder:shoal rebalance");
+    servers.expect(Level::Note, "lock is held by shoal rebalance");
+    servers.report(&seed, "");
+    servers.report(&leader, "");
+    servers.expect(Level::Warning, "no responding node runs it");
+    let events = Vec::from_iter(servers.events().iter().map(ToString::to_string));
+    let expected = [
+        "the autopilot is working: adding a shard",
+        "the topology lock was taken by shoal rebalance",
+        "the topology lock was released",
+        "the autopilot is without a leader",
+    ];
+    assert_eq!(events, expected);
+}
+
+#[test]
+fn faults_of_a_managed_node_are_reported() {
+    for (fields, level, title) in [
+        ("cluster_id:c2", Level::Error, "cluster IDs: 'c2' on"),
+        (
+            "cluster_settings_version:6",
+            Level::Warning,
+            "Version 7 of the shared users and options is not in force on",
+        ),
+        (
+            "cluster_libraries_version:6",
+            Level::Warning,
+            "Version 7 of the shared function libraries",
+        ),
+        (
+            "cluster_settings_error:Cannot save",
+            Level::Warning,
+            ": Cannot save",
+        ),
+        (
+            "cluster_refusing_clients:no voters",
+            Level::Warning,
+            "refuses clients: no voters",
+        ),
+        (
+            "cluster_awaits_autopilot:a vote",
+            Level::Note,
+            "awaits the autopilot: a vote",
+        ),
+        (
+            "cluster_autopilot:idle\ncluster_autopilot_goals_failed:2",
+            Level::Note,
+            "2 goals of the autopilot failed",
+        ),
+    ] {
+        let (mut servers, leader, _) = managed();
+        servers.report(&leader, fields);
+        servers.expect(level, title);
+    }
+}
+
+#[test]
+fn cluster_without_shared_settings_has_a_finding_with_the_reason() {
+    let mut servers = MockCluster::new(&SHOAL);
+    servers.state = format!("{MANAGED}cluster_settings_pending:users differ").leak();
+    servers.expect(Level::Warning, "not shared yet: users differ");
+}
+
+#[test]
+fn unmanaged_member_is_reported() {
+    let (mut servers, leader, _) = managed();
+    let reply = Frame::bulk("cluster_state:ok");
+    servers
+        .overrides
+        .insert((leader.clone(), Query::State), reply);
+    servers.run(Duration::from_secs(1));
+    servers.expect(Level::Warning, &format!("unlike the others: {leader}"));
+}
+
+#[test]
+fn primary_that_refuses_the_observer_is_an_error_and_serves_no_slots() {
+    let (mut servers, ..) = managed();
+    let primary = servers.at(" 5461-10922");
+    let error = Frame::error("LOADING This node does not serve clients yet: no voters");
+    for query in crate::request::HEALTH_CHECKS {
+        servers
+            .overrides
+            .insert((primary.clone(), query), error.clone());
+    }
+    servers.run(Duration::from_secs(1));
+    servers.expect(Level::Error, "refuses clients: no voters");
+    let advice = servers.expect(Level::Warning, "Could not examine");
+    assert!(advice.contains("SHOAL_CLUSTER_SECRET"), "{advice}");
+    assert_eq!(servers.observer.unexamined().len(), 1);
+    assert!(servers.kinds().contains(&Kind::Unserved));
+}
+
+#[test]
+fn masterauth_is_needed_only_between_unmanaged_nodes() {
+    for is_managed in [false, true] {
+        let mut servers = MockCluster::new(&SHOAL);
+        let user = format!("user default on #{} ~* &* +@all", "a".repeat(64));
+        for address in Vec::from_iter(servers.infos.keys().cloned()) {
+            servers.set_option(&address, "masteruser", "");
+            let value = if is_managed { "yes" } else { "no" };
+            servers.set_option(&address, "cluster-managed", value);
+            let users = Frame::array([Frame::bulk(user.clone())]);
+            servers.overrides.insert((address, Query::Users), users);
+        }
+        let findings = servers.findings().findings;
+        let is_reported = findings.iter().any(|it| it.title.contains("masterauth"));
+        assert_eq!(is_reported, !is_managed, "{findings:#?}");
+    }
+}
+
+#[test]
+fn advice_uses_the_shared_settings_and_leaves_the_topology_to_the_autopilot() {
+    let (mut servers, leader, seed) = managed();
+    for (address, policy, protocols) in [
+        (&leader, "noeviction", ""),
+        (&seed, "allkeys-lru", "TLSv1.3"),
+    ] {
+        servers.set_option(address, "maxmemory-policy", policy);
+        servers.set_option(address, "tls-protocols", protocols);
+        // A new version makes the observer read the options again.
+        servers.report(address, "cluster_settings_version:8");
+    }
+    servers.nodes = (servers.nodes.replace(" 0-5460", " 0-9999")).replace(" 5461-", " 10000-");
+    servers.run(Duration::from_secs(12));
+    let advice = servers.expect(Level::Warning, "maxmemory-policy differs");
+    assert!(
+        advice.ends_with("cluster config-set maxmemory-policy VALUE"),
+        "{advice}"
+    );
+    let advice = servers.expect(Level::Note, "tls-protocols differs");
+    assert!(
+        advice.contains("CONFIG SET tls-protocols VALUE"),
+        "{advice}"
+    );
+    for (level, title) in [
+        (Level::Note, "Shards are uneven"),
+        (Level::Warning, "No replica is available"),
+    ] {
+        let advice = servers.expect(level, title);
+        assert!(
+            advice.contains("autopilot") && !advice.contains("shoal "),
+            "{advice}"
+        );
+    }
+}
+
+#[test]
+fn managed_node_is_ready_only_with_clients_and_a_role() {
+    let info = |fields: &str| Info::new(format!("{MANAGED}{fields}"));
+    assert_eq!(readiness::check_cluster(&info("")), Ok(()));
+    for field in [
+        "cluster_refusing_clients:why",
+        "cluster_awaits_autopilot:why",
+    ] {
+        let error = readiness::check_cluster(&info(field)).unwrap_err();
+        assert!(error.ends_with("(why)"), "{error}");
+    }
+    assert!(readiness::needs_role(&info("cluster_autopilot:standby")));
+    assert!(!readiness::needs_role(&info("cluster_autopilot:off")));
+
+    let (me, other) = ("1".repeat(40), "2".repeat(40));
+    let has_role = |mine: &str, slots: &str, others: &str, arbiter: &str| {
+        let nodes = format!(
+            "{me} 10.0.0.1:1@2 myself,{mine} 0 0 1 connected{slots}\n\
+             {other} 10.0.0.2:1@2 {others} 0 0 2 connected\n"
+        );
+        let arbiters = Frame::array([Frame::bulk(arbiter.to_owned())]);
+        readiness::check_role(&nodes, &Frame::array([Frame::bulk("arbiters"), arbiters])).is_ok()
+    };
+    assert!(!has_role("master -", "", "master -", &other));
+    assert!(has_role("master -", "", "master -", &me));
+    assert!(has_role("master -", " 0-9", "master -", &other));
+    assert!(has_role("master -", "", &format!("slave {me}"), &other));
+    assert!(has_role(&format!("slave {other}"), "", "master -", &other));
+}
+
+#[test]
+fn metrics_of_a_managed_node_have_descriptions_and_no_free_text() {
+    let fields = "cluster_id:4242\ncluster_lock_holder:4242\ncluster_refusing_clients:4242\n\
+                  cluster_autopilot:waiting\ncluster_autopilot_detail:4242\n\
+                  cluster_autopilot_goals_completed:5\ncluster_autopilot_goals_failed:2\n\
+                  cluster_settings_version:7\ncluster_manual_changes:3\n";
+    let info = Frame::bulk(format!("{MANAGED}{fields}"));
+    let page = metrics::page(0, &[Frame::Null, Frame::Null, info]);
+    for line in [
+        "shoal_autopilot_state{state=\"waiting\"} 1",
+        "shoal_autopilot_state{state=\"idle\"} 0",
+        "shoal_autopilot_goals_total{outcome=\"completed\"} 5",
+        "shoal_autopilot_goals_total{outcome=\"failed\"} 2",
+        "shoal_refusing_clients 1",
+        "shoal_settings_version 7",
+        "shoal_topology_lock_held 1",
+        "shoal_topology_manual_changes_total 3",
+    ] {
+        assert!(page.lines().any(|it| it == line), "{line}: {page}");
+    }
+    assert!(
+        !page.contains("4242") && !page.contains("The server's field"),
+        "{page}"
+    );
+}
