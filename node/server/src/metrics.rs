@@ -14,6 +14,7 @@ use axum::routing::get;
 use shoal_config::Config;
 use shoal_core::{DataPlane, PeerInfo};
 use shoal_observer::metrics::{COMMANDS, page};
+use shoal_observer::reply::text_of;
 use shoal_observer::{Info, readiness};
 use shoal_platform::error_text;
 use shoal_platform::http;
@@ -149,18 +150,24 @@ async fn ready(
     State(connector): State<Connector>,
     ConnectInfo(peer): ConnectInfo<SocketAddr>,
 ) -> Response {
-    let queries: [&[&str]; 3] = [&["PING"], &["CLUSTER", "INFO"], &["INFO"]];
-    match query(&connector, peer, &queries).await {
-        Ok(replies) => match check_ready(&replies) {
-            Ok(()) => text_response(StatusCode::OK, "ok"),
-            Err(reason) => text_response(StatusCode::SERVICE_UNAVAILABLE, &reason),
-        },
+    let mut commands: Vec<&[&str]> = vec![&["PING"], &["CLUSTER", "INFO"], &["INFO"]];
+    let mut replies = query(&connector, peer, &commands).await;
+    if let Ok([_, cluster_info, _]) = replies.as_deref()
+        && readiness::needs_role(&cluster_info.into())
+    {
+        // `CLUSTER NODES` is slow in a large cluster, so it is sent only if necessary.
+        commands.splice(2..2, [&["CLUSTER", "NODES"][..], &["CLUSTER", "VOTERS"]]);
+        replies = query(&connector, peer, &commands).await;
+    }
+    match replies.map(|replies| check_ready(&replies)) {
+        Ok(Ok(())) => text_response(StatusCode::OK, "ok"),
+        Ok(Err(reason)) => text_response(StatusCode::SERVICE_UNAVAILABLE, &reason),
         Err(response) => response,
     }
 }
 
 fn check_ready(replies: &[Frame]) -> Result<(), String> {
-    let [pong, cluster_info, info] = replies else {
+    let [pong, cluster_info, role @ .., info] = replies else {
         return Err("the node is not responding".into());
     };
     if let Some(error) = pong.as_error() {
@@ -169,6 +176,9 @@ fn check_ready(replies: &[Frame]) -> Result<(), String> {
     let info = Info::from(info);
     if readiness::is_cluster_node(&info) {
         readiness::check_cluster(&cluster_info.into())?;
+    }
+    if let [nodes, voters] = role {
+        readiness::check_role(&text_of(nodes), voters)?;
     }
     readiness::check_node(&info)
 }

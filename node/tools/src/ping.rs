@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::Parser;
 use serde_json::json;
-use shoal_observer::{Info, readiness};
+use shoal_observer::{Frame, Info, readiness};
 use tokio::time::{Instant, timeout};
 
 use crate::console::ConsoleOptions;
@@ -20,7 +20,7 @@ const WITNESS_TIMEOUT: Duration = Duration::from_millis(700);
 ///
 /// A node is ready when it serves clients and, if it is a replica, is synchronized with its
 /// primary. A new cluster node that knows of no assigned slot also passes, so that scripts can wait
-/// for it before `shoal create`.
+/// for it before `shoal create`. With the autopilot, a member must also have been given a role.
 #[derive(Clone, Debug, Parser)]
 #[command(name = "shoal ping", bin_name = "shoal ping", version)]
 pub(crate) struct Options {
@@ -46,6 +46,25 @@ pub(crate) struct Options {
     json: bool,
     #[command(flatten)]
     login: Login,
+}
+
+/// The condition that a node must meet.
+#[derive(Clone, Copy, Eq, PartialEq)]
+enum Depth {
+    Alive,
+    Ready,
+    /// Ready, and a member of a working cluster.
+    Member,
+}
+
+impl Options {
+    const fn depth(&self) -> Depth {
+        match (self.alive, self.cluster) {
+            (true, _) => Depth::Alive,
+            (false, false) => Depth::Ready,
+            (false, true) => Depth::Member,
+        }
+    }
 }
 
 /// Runs `shoal ping` with the arguments of the process.
@@ -89,7 +108,7 @@ async fn ping(options: &Options) -> Result<(), String> {
 
 /// Checks one node. Returns the text to print for it, as an error if it is not ready.
 async fn query(options: &Options, access: &Access, node: &Address) -> Result<String, String> {
-    match check(options, access, node).await {
+    match check(options.depth(), access, node).await {
         Ok(result) => result,
         Err(Failure::Refused(text)) if options.alive => Ok(text),
         Err(failure) if failure.is("NOAUTH") => {
@@ -100,19 +119,26 @@ async fn query(options: &Options, access: &Access, node: &Address) -> Result<Str
     }
 }
 
+/// Checks one node as `shoal ping --cluster` does. Returns the reason why it is not ready.
+pub(crate) async fn check_member(access: &Access, node: &Address) -> Result<(), String> {
+    let result = check(Depth::Member, access, node).await;
+    result.map_err(|failure| failure.to_string())?.map(drop)
+}
+
 async fn check(
-    options: &Options,
+    depth: Depth,
     access: &Access,
     node: &Address,
 ) -> Result<Result<String, String>, Failure> {
     let mut client = Client::connect(access, node).await?;
     let mut answer = client.query(&["PING"]).await?;
-    if options.alive {
+    if depth == Depth::Alive {
         return Ok(Ok(answer));
     }
     let mut cluster = Ok(());
-    if options.cluster {
-        cluster = readiness::check_cluster(&client.info(&["CLUSTER", "INFO"]).await?);
+    if depth == Depth::Member {
+        let state = client.info(&["CLUSTER", "INFO"]).await?;
+        cluster = check_cluster(&mut client, &state).await?;
         cluster = check_membership(access, &mut client).await.and(cluster);
         answer = "cluster_state:ok".into();
     } else if let Some(info) = query_if_allowed(&mut client, node, &["INFO", "cluster"]).await? {
@@ -120,7 +146,7 @@ async fn check(
             && let Some(state) = query_if_allowed(&mut client, node, &["CLUSTER", "INFO"]).await?
             && !readiness::awaits_creation(&state)
         {
-            cluster = readiness::check_cluster(&state);
+            cluster = check_cluster(&mut client, &state).await?;
         }
     } else {
         return Ok(Ok(answer));
@@ -128,6 +154,21 @@ async fn check(
     let info = query_if_allowed(&mut client, node, &["INFO"]).await?;
     let replication = info.map_or(Ok(()), |info| readiness::check_node(&info));
     Ok(cluster.and(replication).map(|()| answer))
+}
+
+/// Checks `state`, the node's reply to `CLUSTER INFO`, and the node's role if it needs one.
+async fn check_cluster(client: &mut Client, state: &Info) -> Result<Result<(), String>, Failure> {
+    let result = readiness::check_cluster(state);
+    if result.is_err() || !readiness::needs_role(state) {
+        return Ok(result);
+    }
+    let nodes = client.query(&["CLUSTER", "NODES"]).await?;
+    // Only an arbiter needs this reply, so the other nodes pass for a user who may not request it.
+    let voters = client.query_frame(&["CLUSTER", "VOTERS"]).await;
+    Ok(readiness::check_role(
+        &nodes,
+        &voters.unwrap_or(Frame::Null),
+    ))
 }
 
 /// Asks a primary whether it lists the node of `client`. Passes if that cannot be determined,
