@@ -44,6 +44,25 @@ function sixNodes(down) {
 }
 
 const SCENARIOS = {
+  /** Needs any replay. Its recording is replaced with the messages of a managed cluster. */
+  async autopilot(page) {
+    assert.ok(await page.locator("#autopilot").isHidden());
+    const [detail, holder] = ["<b>no majority</b>", "<i>shoal rebalance</i>"];
+    await replay(page, [
+      sixNodes({}),
+      { what: "autopilot", at: 9000, state: "waiting", leader: "n1", detail, lock_holder: holder },
+      { what: "event", at: 9000, kind: "autopilot", nodes: ["n1"], text: `waiting: ${detail}` },
+      { what: "event", at: 9000, kind: "lock", text: holder },
+      { what: "event", at: 9000, kind: "lock" },
+    ]);
+    await waitForText(page, "#autopilot", `Waiting: ${detail}`);
+    await waitForText(page, "#autopilot", `Leader: 10.0.0.1:6379. Lock: held by ${holder}`);
+    await waitForText(page, "#events", `The autopilot is waiting: ${detail}`);
+    await waitForText(page, "#events", `The topology lock was taken by ${holder}`);
+    await waitForText(page, "#events", "The topology lock was released");
+    assert.strictEqual(await page.locator("aside :is(b, i)").count(), 0);
+  },
+
   /** Needs any replay. Its recording is replaced with outages of a live cluster. */
   async outage(page) {
     const findings = Array.from({ length: 11 }, (_, index) => ({

@@ -77,6 +77,12 @@ fn outage_page_shows_all_problems_stalls_inexact_totals_and_the_lost_majority() 
     browse_replay("outage");
 }
 
+#[test]
+#[ignore = "needs Chromium and Node.js with playwright-core"]
+fn page_shows_the_autopilot_and_the_lock_holder_as_text() {
+    browse_replay("autopilot");
+}
+
 /// Runs a scenario of `console.cjs` on the page of a short simulation.
 fn browse_replay(name: &str) {
     let home = tempfile::tempdir().unwrap();

@@ -25,6 +25,7 @@ const SCRIPT: &str = concat!(
     include_str!("page/views/dialog.js"),
     include_str!("page/views/operations.js"),
     include_str!("page/views/activity.js"),
+    include_str!("page/views/autopilot.js"),
     include_str!("page/views/node-panel.js"),
     include_str!("page/views/topology.js"),
     include_str!("page/views/time-chart.js"),

@@ -6,6 +6,8 @@ const EVENTS_KEPT = 3000;
 const SAME_MATTER = 10_000;
 /** How long the charts reach back, in milliseconds. */
 const HISTORY = 5 * 60_000;
+/** The titles of the notes that have a section of their own. */
+const SHOWN_ELSEWHERE = /^(Migration of |The autopilot is |The topology lock is )/;
 
 class Cluster {
   nodes = new Map();
@@ -23,6 +25,8 @@ class Cluster {
   voters = { voters: [], arbiters: [] };
   /** The status of synchronous replication by node ID. Empty if the mode is off. */
   sync = {};
+  /** The latest `autopilot` message. Only a managed cluster has one. */
+  autopilot = null;
   commands = null;
   heat = null;
   /** The acknowledged writes per second in a simulation. */
@@ -37,7 +41,7 @@ class Cluster {
   /** The time of the newest message. */
   at = 0;
   /** Grows with every change of the nodes, the events, and so on: who shows them sees whether there is news. */
-  version = { nodes: 0, events: 0, findings: 0, migrations: 0, operation: 0, commands: 0, heat: 0, history: 0 };
+  version = { nodes: 0, events: 0, findings: 0, migrations: 0, operation: 0, autopilot: 0, commands: 0, heat: 0, history: 0 };
 
   #shardOf = new Map();
   #shardCount = 0;
@@ -69,6 +73,10 @@ class Cluster {
         for (const node of this.nodes.values()) node.sync = this.sync[node.id];
         this.version.nodes += 1;
         break;
+      case "autopilot":
+        this.autopilot = message;
+        this.version.autopilot += 1;
+        break;
       case "inferred":
         this.#inferred = message;
         break;
@@ -81,8 +89,7 @@ class Cluster {
         this.version.heat += 1;
         break;
       case "findings":
-        // Running migrations have their own section.
-        this.findings = message.findings.filter(({ level, title }) => level !== "note" || !title.startsWith("Migration of "));
+        this.findings = message.findings.filter(({ level, title }) => level !== "note" || !SHOWN_ELSEWHERE.test(title));
         this.version.findings += 1;
         break;
       case "migrations":

@@ -22,6 +22,8 @@ const EVENTS = {
   served: ["✓", ({ outage, inferred }, _, cluster) => servedText(cluster) + (outage ? ` again after an outage of ${elapsed(outage, inferred)}` : "")],
   moved: ["→", ({ nodes, text }, names) => `Slots ${text} moved from ${names(nodes.slice(0, 1))} to ${names(nodes.slice(1))}`],
   well: ["✓", () => "Cluster is healthy: all nodes agree, and all replicas are connected"],
+  autopilot: ["»", ({ text }) => `The autopilot is ${text}`],
+  lock: ["»", ({ text }) => (text ? `The topology lock was taken by ${text}` : "The topology lock was released")],
 };
 
 class EventsView {

@@ -12,6 +12,7 @@ class Page {
     /** Which part shows what, by the versions of the cluster that it depends on. */
     this.views = [
       [new FindingsView(), ["findings"]],
+      [new AutopilotView(), ["autopilot", "nodes"]],
       [new SlotsView(), ["nodes", "heat", "migrations"]],
       [new ActivityView(operations), ["nodes", "migrations", "operation"]],
       [new TopologyView(operations), ["nodes"]],

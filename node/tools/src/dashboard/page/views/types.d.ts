@@ -66,6 +66,14 @@ interface Migration {
   stalled?: number;
 }
 
+/** `shoal_observer::Autopilot`. */
+interface Autopilot {
+  state: "off" | "standby" | "idle" | "working" | "waiting" | "unknown";
+  leader?: string;
+  detail?: string;
+  lock_holder?: string;
+}
+
 /** `shoal_observer::Command`. */
 interface LoggedCommand {
   at: number;
@@ -117,6 +125,7 @@ declare class Cluster {
   shards: Shard[];
   migrations: Migration[];
   operation: OperationStatus | null;
+  autopilot: Autopilot | null;
   commands: CommandLists | null;
   history: { at: number; writes: number }[];
   span: [number, number] | null;
