@@ -10,7 +10,7 @@ mod lock;
 
 mod autopilot;
 
-// visibility
+mod visibility;
 
 // deployment
 

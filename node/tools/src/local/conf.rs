@@ -16,8 +16,9 @@ cluster-node-timeout 2000
 ";
 
 /// Creates or updates the redis.conf in the node directory `home`, and returns the path of the
-/// file. Required options that are missing are appended, and existing lines are kept.
-pub(super) fn complete(home: &Path, port: u16) -> io::Result<PathBuf> {
+/// file. Required options that are missing are appended, and existing lines are kept. One of them
+/// includes the file `shared`, if there is one.
+pub(super) fn complete(home: &Path, port: u16, shared: Option<&Path>) -> io::Result<PathBuf> {
     // `CONFIG REWRITE` saves `dir` as a canonical path. Write the same form here, so that the next
     // start finds the option unchanged and does not append it again.
     let home = home.canonicalize()?;
@@ -29,7 +30,7 @@ pub(super) fn complete(home: &Path, port: u16) -> io::Result<PathBuf> {
         }
         Err(error) => return Err(error),
     };
-    more.extend(missing(&old, port, &home));
+    more.extend(missing(&old, port, &home, shared));
     if !more.is_empty() {
         let mut file = OpenOptions::new()
             .create(true)
@@ -43,7 +44,7 @@ pub(super) fn complete(home: &Path, port: u16) -> io::Result<PathBuf> {
 
 /// Returns the lines to append to the redis.conf content `old`: one for each required option that
 /// is absent or whose last occurrence has a different value.
-fn missing(old: &[u8], port: u16, home: &Path) -> Vec<u8> {
+fn missing(old: &[u8], port: u16, home: &Path, shared: Option<&Path>) -> Vec<u8> {
     let port = port.to_string();
     let wanted: [(&str, &[u8]); 6] = [
         ("port", port.as_bytes()),
@@ -58,7 +59,8 @@ fn missing(old: &[u8], port: u16, home: &Path) -> Vec<u8> {
         .filter_map(split_args)
         .collect();
     let mut more = Vec::new();
-    for (name, value) in wanted {
+    let include = shared.map(|path| ("include", path.as_os_str().as_bytes()));
+    for (name, value) in wanted.into_iter().chain(include) {
         let is_about = |line: &&Vec<Vec<u8>>| {
             let first = line.first();
             first.is_some_and(|word| word.eq_ignore_ascii_case(name.as_bytes()))
@@ -67,7 +69,7 @@ fn missing(old: &[u8], port: u16, home: &Path) -> Vec<u8> {
         if last != Some(&[value.to_vec()]) {
             more.extend([name.as_bytes(), b" "].concat());
             match name {
-                "dir" => quote(value, &mut more),
+                "dir" | "include" => quote(value, &mut more),
                 _ => more.extend(value),
             }
             more.push(b'\n');
@@ -90,13 +92,13 @@ mod tests {
         let path = home.path().join("redis.conf");
         std::fs::write(&path, "Port 1\nmaxclients 7\ncluster-enabled \"yes\"").unwrap();
         assert_eq!(
-            complete(home.path(), 7000).unwrap(),
+            complete(home.path(), 7000, None).unwrap(),
             path.canonicalize().unwrap()
         );
         let text = std::fs::read_to_string(&path).unwrap();
         assert!(text.contains("\nmaxclients 7\ncluster-enabled \"yes\"\nport 7000\n"));
         assert_eq!(text.matches("cluster-enabled").count(), 1);
-        complete(home.path(), 7000).unwrap();
+        complete(home.path(), 7000, None).unwrap();
         assert_eq!(std::fs::read_to_string(&path).unwrap(), text);
     }
 }

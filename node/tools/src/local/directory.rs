@@ -11,6 +11,7 @@ pub(super) struct Shape {
     /// The number of replicas per primary.
     pub(super) replicas: u16,
     pub(super) is_sync: bool,
+    pub(super) has_autopilot: bool,
 }
 
 impl Shape {
@@ -21,6 +22,10 @@ impl Shape {
     pub(super) fn directory(self, parent: &Path, first_port: u16) -> PathBuf {
         let (primaries, replicas) = (usize::from(self.primaries), usize::from(self.replicas));
         let suffix = if self.is_sync { "-sync" } else { "" };
+        if self.has_autopilot {
+            let name = format!("shoal-local-{first_port}-{primaries}x{replicas}{suffix}-autopilot");
+            return parent.join(name);
+        }
         let plain = parent.join(format!("shoal-local-{first_port}{suffix}"));
         let own = parent.join(format!(
             "shoal-local-{first_port}-{primaries}x{replicas}{suffix}"
@@ -63,6 +68,7 @@ mod tests {
             primaries,
             replicas,
             is_sync,
+            has_autopilot: false,
         };
         let path = shape.directory(parent, 7000);
         path.file_name().unwrap().to_str().unwrap().to_owned()

@@ -6,14 +6,17 @@ use tokio::time::Instant;
 
 use super::nodes::{Node, Nodes, POLL};
 use super::{Options, print};
-use crate::create;
 use crate::remote::{Access, Address, may_retry};
+use crate::{create, ping};
 
 const START_MAX: Duration = Duration::from_secs(30);
 
 /// Forms a new cluster from `nodes`, unless they were restarted from an existing one. In both
 /// cases, waits until the cluster serves clients.
 pub(crate) async fn form(options: &Options, nodes: &mut Nodes) -> Result<(), String> {
+    if options.autopilot {
+        return wait_until_ready(nodes).await;
+    }
     wait_for_processes(nodes).await?;
     let formed = form_or_wait(options, nodes).await;
     // On failure, report the log of a node that has exited, if there is one. That log explains the
@@ -47,6 +50,26 @@ async fn form_or_wait(options: &Options, nodes: &mut Nodes) -> Result<(), String
     let summary = create::form(Access::default(), blueprint, |_| {}, print_notice).await?;
     summary.notes.iter().for_each(|note| print(note));
     Ok(())
+}
+
+/// Waits until managed nodes have formed or restored their cluster, and each of them is ready.
+async fn wait_until_ready(nodes: &mut Nodes) -> Result<(), String> {
+    print("Waiting for the nodes to find each other and to take their roles ...");
+    let deadline = Instant::now() + 2 * START_MAX;
+    for port in Vec::from_iter(nodes.0.iter().map(|node| node.port)) {
+        while let Err(why) = ping::check_member(&Access::default(), &Address::local(port)).await {
+            if let Some(reason) = nodes.0.iter_mut().find_map(Node::exit_error) {
+                return Err(reason);
+            }
+            if !may_retry(deadline, 5 * POLL).await {
+                return Err(format!(
+                    "Node {port} is not ready after {:?}: {why}",
+                    2 * START_MAX
+                ));
+            }
+        }
+    }
+    wait_for_processes(nodes).await
 }
 
 /// Waits until each node's child process answers on its port. Checks the process ID in `INFO`, so

@@ -7,6 +7,12 @@ pub(super) const HELP: &str = "  k [port]   kill a node to simulate a crash (def
   r [port]   restart or resume a node (default: all stopped and paused nodes)
   Enter      show all nodes
   q          stop all nodes, like Ctrl-C";
+/// The commands that need `--autopilot`.
+pub(super) const AUTOPILOT_HELP: &str = "  a [count]  add empty nodes (default: one)
+  w [port]   wipe a node: kill it, delete its files, and start it again (default: a primary)
+  d [port]   drain a node, so that it leaves the cluster (default: the one with the highest port)";
+/// The maximum number of nodes that one command adds. A larger number is probably a port.
+const ADDED_MAX: u16 = 100;
 
 /// An interactive command, with the port of the node that it applies to, if given.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -19,6 +25,10 @@ pub(super) enum UserCommand {
     Pause(Option<u16>),
     Cut(Option<u16>),
     Revive(Option<u16>),
+    /// Adds this many nodes.
+    Add(u16),
+    Wipe(Option<u16>),
+    Drain(Option<u16>),
 }
 
 impl UserCommand {
@@ -34,6 +44,11 @@ impl UserCommand {
             (Some("p" | "pause"), port) => Self::Pause(port),
             (Some("c" | "cut"), port) => Self::Cut(port),
             (Some("r" | "revive"), port) => Self::Revive(port),
+            (Some("a" | "add"), count @ (None | Some(1..=ADDED_MAX))) => {
+                Self::Add(count.unwrap_or(1))
+            }
+            (Some("w" | "wipe"), port) => Self::Wipe(port),
+            (Some("d" | "drain"), port) => Self::Drain(port),
             (Some("q" | "quit" | "exit"), None) => Self::Quit,
             (Some("h" | "help" | "?"), None) => Self::Help,
             _ => return None,
@@ -56,6 +71,11 @@ mod tests {
             ("p", Some(UserCommand::Pause(None))),
             ("cut 7002", Some(UserCommand::Cut(Some(7002)))),
             ("r 7000", Some(UserCommand::Revive(Some(7000)))),
+            ("a", Some(UserCommand::Add(1))),
+            ("add 4", Some(UserCommand::Add(4))),
+            ("a 7000", None),
+            ("w 7001", Some(UserCommand::Wipe(Some(7001)))),
+            ("d", Some(UserCommand::Drain(None))),
             ("?", Some(UserCommand::Help)),
             ("q", Some(UserCommand::Quit)),
             ("q 7000", None),

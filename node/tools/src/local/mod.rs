@@ -1,13 +1,16 @@
 //! `shoal local`: starts and forms a cluster on this machine, and runs it until Ctrl-C.
 //!
 //! Each node is a child process of this binary with its own directory. The cluster is formed with
-//! ordinary commands. Every step polls for a condition with a deadline instead of sleeping.
+//! ordinary commands, or by the nodes themselves with `--autopilot`. Every step polls for a
+//! condition with a deadline instead of sleeping.
 
+mod changes;
 mod conf;
 mod cut;
 mod directory;
 mod form;
 mod input;
+mod managed;
 mod nodes;
 mod ports;
 mod table;
@@ -22,7 +25,7 @@ use clap::builder::ArgPredicate::IsPresent;
 use shoal_lifecycle::Blueprint;
 
 use directory::Shape;
-use nodes::Nodes;
+use nodes::{Launcher, Nodes};
 
 use crate::create::SyncOptions;
 use crate::dashboard;
@@ -60,6 +63,10 @@ pub(crate) struct Options {
     voters: u16,
     #[command(flatten)]
     sync: SyncOptions,
+    /// Start identical managed nodes, which form the cluster themselves, use the nodes that you add,
+    /// and replace a node that has been down for 10 seconds. Needs at least three nodes.
+    #[arg(long, conflicts_with = "voters")]
+    autopilot: bool,
     /// Sentinel port of the first node; the others use consecutive ports. Changes the defaults to
     /// one primary, two replicas and three voters.
     #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..=65_000))]
@@ -85,6 +92,12 @@ impl Options {
             return Err(format!(
                 "Too few nodes for --voters {} (got {count})",
                 self.voters
+            ));
+        }
+        if self.autopilot && (count as usize) < managed::FOUNDERS {
+            return Err(format!(
+                "--autopilot needs at least {} nodes (got {count}). Raise --primaries or --replicas",
+                managed::FOUNDERS
             ));
         }
         let checked = self.blueprint().check_sync(self.replicas.into());
@@ -114,6 +127,7 @@ impl Options {
             primaries: self.primaries,
             replicas: self.replicas,
             is_sync: self.sync.sync_replication,
+            has_autopilot: self.autopilot,
         };
         let default = || shape.directory(&std::env::temp_dir(), first_port);
         self.dir.clone().unwrap_or_else(default)
@@ -128,10 +142,14 @@ pub fn main() -> ExitCode {
 async fn run(options: &Options) -> Result<(), String> {
     let started = Instant::now();
     let stopped = terminal::stop_signal()?;
-    let ports = options.ports()?;
-    let mut nodes = Nodes::start(options, &ports)?;
+    let mut ports = options.ports()?;
+    let launcher = Launcher::new(options, &ports)?;
+    if options.autopilot {
+        ports.extend(managed::added_ports(launcher.directory(), &ports));
+    }
+    let mut nodes = Nodes::start(&launcher, &ports)?;
     let outcome = tokio::select! {
-        ended = serve(options, &mut nodes, started) => ended,
+        ended = serve(options, &launcher, &mut nodes, started) => ended,
         () = stopped => Ok(()),
     };
     print("\nStopping all nodes ...");
@@ -140,11 +158,16 @@ async fn run(options: &Options) -> Result<(), String> {
 }
 
 /// Forms the cluster, prints its layout, and monitors it until the user quits.
-async fn serve(options: &Options, nodes: &mut Nodes, started: Instant) -> Result<(), String> {
+async fn serve(
+    options: &Options,
+    launcher: &Launcher,
+    nodes: &mut Nodes,
+    started: Instant,
+) -> Result<(), String> {
     form::form(options, nodes).await?;
     let page = open_dashboard(nodes).await;
     table::show(options, nodes, started.elapsed(), &page).await;
-    watch::watch(nodes).await
+    watch::watch(launcher, nodes).await
 }
 
 /// Starts the dashboard, and returns its URL. A failure is not fatal for the cluster, so in that

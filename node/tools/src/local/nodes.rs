@@ -1,7 +1,7 @@
 //! The child processes of a local cluster.
 
 use std::os::unix::process::CommandExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use shoal_observer::reply::Topology;
 use shoal_platform::fs::make_directories;
 use tokio::time::Instant;
 
-use super::{Options, conf, print};
+use super::{Options, conf, managed, print};
 use crate::remote::{Access, Address, Client, may_retry};
 
 /// The interval between checks while waiting for a node.
@@ -38,41 +38,88 @@ pub(super) enum State {
     Exited,
 }
 
+/// The settings from which every node is started.
+pub(super) struct Launcher {
+    directory: PathBuf,
+    first_port: u16,
+    node_timeout: Option<u32>,
+    first_sentinel_port: Option<u16>,
+    /// The file that all nodes include, if they are managed.
+    shared: Option<PathBuf>,
+}
+
+impl Launcher {
+    /// Prepares the directory of a cluster whose initial nodes have `ports`.
+    pub(super) fn new(options: &Options, ports: &[u16]) -> Result<Self, String> {
+        let first_port = ports.first().copied().unwrap_or_default();
+        let directory = options.directory(first_port);
+        Ok(Self {
+            shared: managed::prepare(options, &directory, ports)?,
+            directory,
+            first_port,
+            node_timeout: options.node_timeout,
+            first_sentinel_port: options.sentinel_port,
+        })
+    }
+
+    pub(super) fn directory(&self) -> &Path {
+        &self.directory
+    }
+
+    pub(super) const fn has_autopilot(&self) -> bool {
+        self.shared.is_some()
+    }
+
+    /// Starts the node at `port`, with its existing files if it has some.
+    pub(super) fn start(&self, port: u16) -> Result<Node, String> {
+        let home = self.directory.join(port.to_string());
+        make_directories(&home, true)
+            .map_err(|error| format!("Cannot create directory {}: {error}", home.display()))?;
+        let conf = conf::complete(&home, port, self.shared.as_deref())
+            .map_err(|error| format!("Cannot write redis.conf for node {port}: {error}"))?;
+        let mut args = vec![conf.to_string_lossy().into_owned()];
+        if let Some(timeout) = self.node_timeout {
+            args.extend(["--cluster-node-timeout".into(), timeout.to_string()]);
+        }
+        if let Some(first) = self.first_sentinel_port {
+            let port = u32::from(first) + u32::from(port - self.first_port);
+            args.extend(["--sentinel-port".into(), port.to_string()]);
+        }
+        Ok(Node {
+            port,
+            child: spawn(&args)?,
+            args,
+            log: home.join("node.log"),
+            client: None,
+            state: State::Running,
+        })
+    }
+
+    /// Kills `node`, deletes its files, and starts it again as a new node.
+    pub(super) fn start_empty(&self, node: &mut Node) -> Result<(), String> {
+        node.end();
+        let home = self.directory.join(node.port.to_string());
+        std::fs::remove_dir_all(&home)
+            .map_err(|error| format!("Cannot delete {}: {error}", home.display()))?;
+        *node = self.start(node.port)?;
+        Ok(())
+    }
+}
+
 /// All nodes of the local cluster. At startup, the list holds the primaries followed by the
 /// replicas. `view` may reorder it later.
 pub(crate) struct Nodes(pub(crate) Vec<Node>);
 
 impl Nodes {
-    pub(crate) fn start(options: &Options, ports: &[u16]) -> Result<Self, String> {
-        let directory = options.directory(ports.first().copied().unwrap_or_default());
+    pub(super) fn start(launcher: &Launcher, ports: &[u16]) -> Result<Self, String> {
         print(&format!(
             "Starting {} nodes in {} ...",
             ports.len(),
-            directory.display()
+            launcher.directory.display()
         ));
         let mut nodes = Self(Vec::new());
-        for (index, port) in ports.iter().enumerate() {
-            let home = directory.join(port.to_string());
-            make_directories(&home, true)
-                .map_err(|error| format!("Cannot create directory {}: {error}", home.display()))?;
-            let conf = conf::complete(&home, *port)
-                .map_err(|error| format!("Cannot write redis.conf for node {port}: {error}"))?;
-            let mut args = vec![conf.to_string_lossy().into_owned()];
-            if let Some(timeout) = options.node_timeout {
-                args.extend(["--cluster-node-timeout".into(), timeout.to_string()]);
-            }
-            if let Some(first) = options.sentinel_port {
-                let port = usize::from(first) + index;
-                args.extend(["--sentinel-port".into(), port.to_string()]);
-            }
-            nodes.0.push(Node {
-                port: *port,
-                child: spawn(&args)?,
-                args,
-                log: home.join("node.log"),
-                client: None,
-                state: State::Running,
-            });
+        for port in ports {
+            nodes.0.push(launcher.start(*port)?);
         }
         Ok(nodes)
     }
@@ -83,13 +130,15 @@ impl Nodes {
         node.filter(|node| node.state == State::Running)
     }
 
-    /// Returns the parsed `CLUSTER NODES` reply of the first node that responds. Also rotates that
-    /// node to the front of the list, so that the next call queries it first.
+    /// Returns the parsed `CLUSTER NODES` reply of the first node that responds and lists an owner
+    /// of slots. Also rotates that node to the front of the list, so that the next call queries it
+    /// first.
     pub(super) async fn view(&mut self) -> Topology {
         for (index, node) in self.0.iter_mut().enumerate() {
             if node.state == State::Running
                 && let Ok(text) = node.query(&["CLUSTER", "NODES"]).await
                 && let Ok(view) = Topology::parse(&text)
+                && view.owners().next().is_some()
             {
                 self.0.rotate_left(index);
                 return view;
@@ -118,12 +167,7 @@ impl Nodes {
 impl Drop for Nodes {
     /// Kills the remaining processes, so that no node outlives the tool.
     fn drop(&mut self) {
-        for node in &mut self.0 {
-            if let Ok(None) = node.child.try_wait() {
-                let _ = node.child.kill();
-                let _ = node.child.wait();
-            }
-        }
+        self.0.iter_mut().for_each(Node::end);
     }
 }
 
@@ -193,6 +237,14 @@ impl Node {
     /// Sends SIGKILL to simulate a crash.
     pub(super) fn kill(&self) {
         self.signal(Signal::KILL);
+    }
+
+    /// Kills the process if it is running, and waits for its exit.
+    fn end(&mut self) {
+        if let Ok(None) = self.child.try_wait() {
+            let _ = self.child.kill();
+            let _ = self.child.wait();
+        }
     }
 
     /// Starts a graceful shutdown in which a replica is promoted first.

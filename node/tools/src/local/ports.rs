@@ -62,6 +62,13 @@ pub(super) fn choose_base(
     })
 }
 
+/// Returns the first port after `last` that is free, and whose bus port is free.
+pub(super) fn next_after(last: u16) -> Result<u16, String> {
+    let mut candidates = (last + 1..=u16::MAX - BUS_OFFSET).take(STEP.into());
+    let found = candidates.find(|port| is_free(*port) && is_free(port + BUS_OFFSET));
+    found.ok_or_else(|| format!("Cannot find a free port after {last}"))
+}
+
 /// Returns `true` if no socket listens on `port` of the loopback interface.
 pub(super) fn is_free(port: u16) -> bool {
     // Test both addresses. On BSD, binding the loopback address succeeds even while another socket

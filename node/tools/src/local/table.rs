@@ -7,7 +7,7 @@ use shoal_gossip::nodes_conf::NodeLine;
 use shoal_observer::Info;
 
 use super::nodes::Nodes;
-use super::{Options, print};
+use super::{Options, managed, print};
 
 /// Prints the nodes, their roles and slots, and how to connect.
 pub(crate) async fn show(options: &Options, nodes: &mut Nodes, took: Duration, page: &str) {
@@ -35,6 +35,14 @@ pub(crate) async fn show(options: &Options, nodes: &mut Nodes, took: Duration, p
         ));
     }
     print(&format!("Dashboard:     {page}"));
+    if options.autopilot {
+        return print(&format!(
+            "The autopilot replaces a node that has been down for {} s, if it has a spare.\n\
+             Ctrl-C stops all nodes. Type a to add a node, k to kill one, w to wipe one, d to drain \
+             one or h for help, then press Enter.",
+            managed::GRACE_SECONDS
+        ));
+    }
     print(
         "Ctrl-C stops all nodes. Type k to kill a node, r to restart it, c to cut the network \
          or h for help, then press Enter.",

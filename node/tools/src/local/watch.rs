@@ -4,15 +4,17 @@ use std::time::Duration;
 
 use shoal_gossip::nodes_conf::NodeLine;
 use shoal_observer::reply::Topology;
-use shoal_observer::{Event, Kind, Snapshot, SyncStatus};
+use shoal_observer::{Event, Kind, Message, SyncStatus};
 use shoal_slots::Slot;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::{Instant, sleep};
 
+use super::changes::Changes;
 use super::cut::Cut;
-use super::input::{HELP, UserCommand};
-use super::nodes::{Node, Nodes, POLL, State};
-use super::{print, table};
+use super::input::{AUTOPILOT_HELP, HELP, UserCommand};
+use super::nodes::{Launcher, Node, Nodes, POLL, State};
+use super::{ports, print, table};
+use crate::remote::{Access, Address, Watcher};
 
 /// The polling interval while all slots are served.
 const IDLE: Duration = Duration::from_secs(1);
@@ -33,24 +35,30 @@ struct Outage {
     cut: Option<Cut>,
 }
 
-struct Watch {
+struct Watch<'a> {
+    launcher: &'a Launcher,
     /// The time at which the cluster came up. Printed times are relative to it.
     began: Instant,
     /// The latest reply to `CLUSTER NODES`.
     view: Topology,
+    changes: Changes,
     lost: Vec<Outage>,
     /// Whether a node has exited or changed its status since the cluster was last reported healthy.
     degraded: bool,
 }
 
 /// Prints cluster events and executes interactive commands until the user quits.
-pub(super) async fn watch(nodes: &mut Nodes) -> Result<(), String> {
+pub(super) async fn watch(launcher: &Launcher, nodes: &mut Nodes) -> Result<(), String> {
     let mut child_exits = signal(SignalKind::child()).map_err(|error| error.to_string())?;
     let mut lines = crate::terminal::lines();
     let view = nodes.view().await;
+    let addresses = Vec::from_iter(nodes.0.iter().map(|node| Address::local(node.port)));
+    let mut watcher = Watcher::new(Access::default(), &addresses);
     let mut watch = Watch {
+        launcher,
         began: Instant::now(),
         view,
+        changes: Changes::default(),
         lost: Vec::new(),
         degraded: false,
     };
@@ -61,20 +69,30 @@ pub(super) async fn watch(nodes: &mut Nodes) -> Result<(), String> {
         tokio::select! {
             _ = child_exits.recv() => {}
             () = sleep(pause) => {}
+            event = autopilot_event(&mut watcher), if launcher.has_autopilot() => {
+                watch.report(&event.to_string());
+            }
             Some(line) = lines.recv() => match UserCommand::parse(&line) {
                 Some(UserCommand::Quit) => return Ok(()),
                 Some(command) => watch.execute(command, nodes).await,
-                None => print(&format!("Unknown command '{}'. Available commands:\n{HELP}", line.trim())),
+                None => print(&format!("Unknown command '{}'. Available commands:\n{}", line.trim(), watch.help())),
             },
         }
         watch.poll(nodes).await;
     }
 }
 
-impl Watch {
+impl Watch<'_> {
     fn report(&self, text: &str) {
         let since = self.began.elapsed().as_secs_f64();
         print(&format!("{since:>10.3} s  {text}"));
+    }
+
+    fn help(&self) -> String {
+        match self.launcher.has_autopilot() {
+            true => format!("{AUTOPILOT_HELP}\n{HELP}"),
+            false => HELP.into(),
+        }
     }
 
     /// Checks the processes and the cluster state once, and prints any changes.
@@ -82,11 +100,13 @@ impl Watch {
         self.report_exits(nodes);
         let view = nodes.view().await;
         if !view.is_empty() {
-            let before = snapshot(&std::mem::replace(&mut self.view, view));
-            for (kind, ports) in snapshot(&self.view).changes_since(&before) {
-                self.report(&Event::new(0, kind, ports, "").to_string());
-                self.degraded = true;
+            let before = std::mem::replace(&mut self.view, view);
+            for text in self.changes.between(&before, &self.view) {
+                self.report(&text);
             }
+            self.degraded |= self.view.keys().any(|id| self.view.is_flagged(*id));
+            // After a manual failover, the former primary must synchronize.
+            self.degraded |= (before.owners()).any(|line| self.view.shard(line.id) != line.id);
         }
         self.report_failovers(nodes).await;
         if self.degraded && self.lost.is_empty() && is_healthy(nodes, &self.view).await {
@@ -139,7 +159,8 @@ impl Watch {
                 .view
                 .values()
                 .find(|line| line.slots.contains(lost.slot));
-            let owner = owner.map(|line| line.port);
+            // A primary has no address once a wiped node has taken its port.
+            let owner = owner.map(|line| line.port).filter(|port| *port != 0);
             if let Some(promoted) = owner.filter(|port| *port != lost.port)
                 && lost.promoted.is_none()
             {
@@ -173,41 +194,80 @@ impl Watch {
     async fn execute(&mut self, command: UserCommand, nodes: &mut Nodes) {
         let port = match command {
             UserCommand::Quit => return,
-            UserCommand::Help => return print(HELP),
+            UserCommand::Help => return print(&self.help()),
             UserCommand::Show => return table::show_state(nodes).await,
             UserCommand::Revive(port) => return self.revive(port, nodes),
+            UserCommand::Add(_) | UserCommand::Wipe(_) | UserCommand::Drain(_)
+                if !self.launcher.has_autopilot() =>
+            {
+                return print("This command needs: shoal local --autopilot");
+            }
+            UserCommand::Add(count) => return print_failure(self.add(count, nodes)),
+            UserCommand::Wipe(port) => return print_failure(self.wipe(port, nodes)),
+            UserCommand::Drain(port) => return print_failure(self.drain(port, nodes).await),
             UserCommand::Kill(port)
             | UserCommand::Shutdown(port)
             | UserCommand::Pause(port)
             | UserCommand::Cut(port) => port,
         };
-        let port = port.or_else(|| {
-            let owners = self.view.owners();
-            let mut ports = owners.map(|line| line.port);
-            ports.find(|port| nodes.running(*port).is_some())
-        });
+        let port = port.or_else(|| self.running_primary(nodes));
         let Some(node) = port.and_then(|port| nodes.running(port)) else {
             return print("No such node is running. Press Enter to list all nodes");
         };
         let port = node.port;
         match command {
             UserCommand::Kill(_) => node.kill(),
-            UserCommand::Cut(_) => {
-                if let Err(why) = self.cut(port, nodes).await {
-                    print(&why);
-                }
-            }
-            UserCommand::Shutdown(_) => {
-                if let Err(why) = node.shut_down_with_failover().await {
-                    print(&why);
-                }
-            }
+            UserCommand::Cut(_) => print_failure(self.cut(port, nodes).await),
+            UserCommand::Shutdown(_) => print_failure(node.shut_down_with_failover().await),
             _ => {
                 node.pause();
                 self.report(&format!("{port} is paused"));
                 self.track_outage(port);
             }
         }
+    }
+
+    fn running_primary(&self, nodes: &mut Nodes) -> Option<u16> {
+        let mut ports = self.view.owners().map(|line| line.port);
+        ports.find(|port| nodes.running(*port).is_some())
+    }
+
+    fn add(&self, count: u16, nodes: &mut Nodes) -> Result<(), String> {
+        for _ in 0..count {
+            let last = nodes.0.iter().map(|node| node.port).max();
+            let port = ports::next_after(last.unwrap_or_default())?;
+            nodes.0.push(self.launcher.start(port)?);
+            self.report(&format!(
+                "{port} was started, with the options of all other nodes"
+            ));
+        }
+        Ok(())
+    }
+
+    fn wipe(&mut self, port: Option<u16>, nodes: &mut Nodes) -> Result<(), String> {
+        let port = port.or_else(|| self.running_primary(nodes));
+        let node = nodes.0.iter_mut().find(|node| Some(node.port) == port);
+        let node = node.ok_or("No such node. Press Enter to list all nodes")?;
+        self.launcher.start_empty(node)?;
+        self.report(&format!("{} was restarted without its files", node.port));
+        self.track_outage(node.port);
+        Ok(())
+    }
+
+    async fn drain(&self, port: Option<u16>, nodes: &mut Nodes) -> Result<(), String> {
+        let members = self.view.values();
+        let members = members.filter(|line| port.is_none_or(|port| port == line.port));
+        let line = members.max_by_key(|line| line.port);
+        let line = line.ok_or("No such member. Press Enter to list all nodes")?;
+        // `Nodes::view` has moved a responding member to the front.
+        let member = nodes.0.first_mut().ok_or("No node is running")?;
+        let command = ["CLUSTER", "AUTOPILOT", "DRAIN", line.id.as_str()];
+        member.query(&command).await?;
+        let port = line.port;
+        self.report(&format!(
+            "{port} is being drained. Afterwards, w {port} makes it join again"
+        ));
+        Ok(())
     }
 
     /// Cuts the primary at `port` off. [`Self::report_failovers`] ends the cut.
@@ -271,11 +331,21 @@ impl Outage {
     }
 }
 
-/// Returns the status of each node, identified by its port.
-fn snapshot(view: &Topology) -> Snapshot<u16> {
-    let mut snapshot = Snapshot::default();
-    snapshot.nodes = view.values().map(|line| (line.port, line.into())).collect();
-    snapshot
+fn print_failure(result: Result<(), String>) {
+    if let Err(why) = result {
+        print(&why);
+    }
+}
+
+/// Returns the next event of the autopilot or the topology lock. This function is cancel safe.
+async fn autopilot_event(watcher: &mut Watcher) -> Event {
+    loop {
+        if let Message::Event(event) = watcher.next().await
+            && matches!(event.kind, Kind::Autopilot | Kind::Lock)
+        {
+            return event;
+        }
+    }
 }
 
 /// Returns a key that hashes to `slot`. The search takes about 16384 attempts on average.
@@ -285,13 +355,16 @@ fn key_in(slot: Slot) -> String {
     key.unwrap_or_default()
 }
 
-/// Returns `true` if all nodes run, none is flagged PFAIL or FAIL, and all replicas are in sync.
+/// Returns `true` if all members run, none is flagged PFAIL or FAIL, and all replicas are in sync.
 async fn is_healthy(nodes: &mut Nodes, view: &Topology) -> bool {
-    let runs = |node: &Node| node.state() == State::Running;
-    if view.keys().any(|id| view.is_flagged(*id)) || !nodes.0.iter().all(runs) {
+    if view.keys().any(|id| view.is_down(*id)) {
         return false;
     }
-    for node in &mut nodes.0 {
+    let is_member = |node: &&mut Node| view.values().any(|line| line.port == node.port);
+    for node in nodes.0.iter_mut().filter(is_member) {
+        if node.state() != State::Running {
+            return false;
+        }
         let info = node.info("replication").await;
         let is_joining = SyncStatus::parse(&info).is_some_and(|it| it.awaits_membership());
         let is_primary = info.get("role") == Some("master");
