@@ -12,7 +12,7 @@ mod autopilot;
 
 mod visibility;
 
-// deployment
+mod deployment;
 
 use shoal_acl::{NodeClaim, NodeLogin};
 use shoal_observer::Info;

@@ -1,0 +1,99 @@
+{{/* The prefix of all names. A StatefulSet's name must leave room for the suffixes of its pods. */}}
+{{- define "shoal.name" -}}
+{{- $name := ternary .Release.Name (printf "%s-shoal" .Release.Name) (contains "shoal" .Release.Name) -}}
+{{- if not (regexMatch "^[a-z][a-z0-9-]{0,44}$" $name) -}}
+{{- fail (printf "The name %s must begin with a letter, and have no dot and at most 45 characters. Choose another release name" $name) -}}
+{{- end -}}
+{{- $name -}}
+{{- end -}}
+
+{{/* The DNS name of the headless Service, which resolves to all pods. */}}
+{{- define "shoal.domain" -}}
+{{ include "shoal.name" . }}-nodes.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
+{{- end -}}
+
+{{- define "shoal.secretName" -}}
+{{ .Values.auth.existingSecret | default (include "shoal.name" .) }}
+{{- end -}}
+
+{{- define "shoal.labels" -}}
+app.kubernetes.io/name: shoal
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- end -}}
+
+{{/* Selects the nodes, but not the pods of the backups. */}}
+{{- define "shoal.selector" -}}
+{{ include "shoal.labels" . }}
+app.kubernetes.io/component: node
+{{- end -}}
+
+{{/* The metadata of an object. The arguments are the root context and the suffix of the name. */}}
+{{- define "shoal.metadata" -}}
+{{- $root := index . 0 -}}
+name: {{ include "shoal.name" $root }}{{ index . 1 }}
+namespace: {{ $root.Release.Namespace | quote }}
+labels:
+  {{- include "shoal.labels" $root | nindent 2 }}
+  app.kubernetes.io/managed-by: {{ $root.Release.Service }}
+{{- end -}}
+
+{{/* The pod settings of the nodes and the backups, which meet the restricted Pod Security Standard. */}}
+{{- define "shoal.pod" -}}
+automountServiceAccountToken: false
+enableServiceLinks: false
+securityContext:
+  runAsNonRoot: true
+  runAsUser: 999
+  runAsGroup: 999
+  fsGroup: 999
+  # Otherwise every start would make the files with secrets readable by the group.
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: {type: RuntimeDefault}
+imagePullSecrets: {{ toJson .Values.image.pullSecrets }}
+nodeSelector: {{ toJson .Values.nodeSelector }}
+tolerations: {{ toJson .Values.tolerations }}
+{{- end -}}
+
+{{- define "shoal.container" -}}
+image: {{ printf "%s:%s" .Values.image.repository .Values.image.tag | quote }}
+imagePullPolicy: {{ .Values.image.pullPolicy }}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: {drop: [ALL]}
+{{- end -}}
+
+{{/* A variable from the Secret. The arguments are the root context, the variable and the key. */}}
+{{- define "shoal.secretVariable" -}}
+- name: {{ index . 1 }}
+  valueFrom: {secretKeyRef: {name: {{ include "shoal.secretName" (index . 0) | quote }}, key: {{ index . 2 }}}}
+{{- end -}}
+
+{{/* The TLS options of the shoal commands, each after a comma. */}}
+{{- define "shoal.tlsArgs" -}}
+{{- if .Values.tls.existingSecret -}}
+, --tls, --cacert, /tls/ca.crt, --cert, /tls/tls.crt, --key, /tls/tls.key
+{{- end -}}
+{{- end -}}
+
+{{/* Fails for the combinations of values that values.schema.json cannot express. */}}
+{{- define "shoal.validate" -}}
+{{- $shards := ternary 1 (int .Values.autopilot.shards) (eq (toString .Values.autopilot.shards) "auto") -}}
+{{- $replicas := int .Values.autopilot.replicas -}}
+{{- if .Values.syncReplication.enabled -}}
+{{- $replicas = max $replicas (add1 .Values.syncReplication.minReplicas) -}}
+{{- end -}}
+{{- $needed := mul $shards (add1 $replicas) -}}
+{{- if lt (int64 .Values.nodes) $needed -}}
+{{- fail (printf "nodes must be at least %d, for %d shard(s) with %d replica(s) each" $needed $shards $replicas) -}}
+{{- end -}}
+{{- if and .Values.sentinel.enabled (gt $shards 1) -}}
+{{- fail "sentinel.enabled supports only one shard. Set autopilot.shards to 1" -}}
+{{- end -}}
+{{- if and .Values.tls.requireClientCertificate (not .Values.tls.existingSecret) -}}
+{{- fail "tls.requireClientCertificate needs tls.existingSecret" -}}
+{{- end -}}
+{{- if regexMatch "(?mi)^\\s*(\\S*(requirepass|-secret|-file-pass)|masterauth|primaryauth)\\s|^\\s*user\\s.*>" .Values.config -}}
+{{- fail "config must contain no password, because it goes into a ConfigMap. Use auth.existingSecret or ACL SETUSER" -}}
+{{- end -}}
+{{- end -}}

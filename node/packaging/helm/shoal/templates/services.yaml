@@ -1,0 +1,48 @@
+# The entry point for clients, which routes to any node that is ready.
+apiVersion: v1
+kind: Service
+metadata:
+  {{- include "shoal.metadata" (list . "") | nindent 2 }}
+spec:
+  selector:
+    {{- include "shoal.selector" . | nindent 4 }}
+  ports:
+    - {name: client, port: 6379}
+    {{- if .Values.sentinel.enabled }}
+    - {name: sentinel, port: 26379}
+    {{- end }}
+---
+# Gives each pod a DNS name. It includes pods that are not ready, because nodes must find each other
+# before they can become ready.
+apiVersion: v1
+kind: Service
+metadata:
+  {{- include "shoal.metadata" (list . "-nodes") | nindent 2 }}
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector:
+    {{- include "shoal.selector" . | nindent 4 }}
+  ports:
+    - {name: client, port: 6379}
+    - {name: bus, port: 16379}
+    {{- if .Values.sentinel.enabled }}
+    - {name: sentinel, port: 26379}
+    {{- end }}
+{{- if .Values.metrics.enabled }}
+---
+# Lists every pod, because the metrics of a node that is not ready matter most.
+apiVersion: v1
+kind: Service
+metadata:
+  {{- include "shoal.metadata" (list . "-metrics") | nindent 2 }}
+    app.kubernetes.io/component: metrics
+  annotations: {{ toJson .Values.metrics.annotations }}
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector:
+    {{- include "shoal.selector" . | nindent 4 }}
+  ports:
+    - {name: metrics, port: 9121}
+{{- end }}
