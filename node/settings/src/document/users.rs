@@ -1,6 +1,8 @@
 //! The users of a document. Each is stored as its rules in the format of `ACL LIST`, which has
 //! password hashes only.
 
+use std::collections::BTreeSet;
+
 use shoal_acl::{NodeLogin, Policy, RuleError, SetUserError, User, Users, is_name};
 use shoal_config::read_text;
 
@@ -124,8 +126,20 @@ pub(super) fn set(
         _ => Users::new(policy),
     };
     let changed = users.set(name, rules).map_err(redact)?;
-    section.extend([entry(&changed.after)]);
+    let (name, rules) = entry(&changed.after);
+    section.insert(name, without_repeated_selectors(&rules));
     Ok(())
+}
+
+/// Keeps the first of equal selectors. Cluster clients send `ACL SETUSER` to every node, and each
+/// of those commands would add its selectors again.
+fn without_repeated_selectors(rules: &[u8]) -> Vec<u8> {
+    // No rule contains a space, so a word that starts with a parenthesis starts a selector.
+    let words = Vec::from_iter(rules.split(|byte| *byte == b' '));
+    let mut seen = BTreeSet::new();
+    let parts = words.chunk_by(|_, next| !next.starts_with(b"("));
+    let kept = parts.filter(|part| seen.insert(*part)).flatten();
+    Vec::from_iter(kept.copied()).join(&b' ')
 }
 
 /// Replaces the passwords of `default`, as `requirepass` does. An empty password sets `nopass`.

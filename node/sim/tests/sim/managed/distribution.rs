@@ -402,3 +402,21 @@ fn burst_of_different_edits_loses_none_and_overflows_with_tryagain() {
     }
     assert_eq!(refused, 3 + 70 - 65);
 }
+
+#[test]
+fn selector_sent_to_all_nodes_is_added_once() {
+    let mut world = shared(17);
+    let hosts = world.hosts();
+    let add = ["ACL", "SETUSER", "app", ">old", "(~a +get)", "(~b +get)"];
+    assert_eq!(send_to_all(&mut world, &hosts, &add), ["+OK\r\n"; 4]);
+    for host in &hosts {
+        assert_eq!(set_user(&mut world, *host, "app (~c +get)"), "OK");
+    }
+    for host in &hosts {
+        assert_eq!(set_user(&mut world, *host, "app <old"), "OK");
+    }
+    let users = text(&mut world, hosts[0], &["ACL", "LIST"]);
+    let counts = ["(~a ", "(~b ", "(~c "].map(|it| users.matches(it).count());
+    assert_eq!(counts, [1; 3], "{users}");
+    assert_eq!(version(&mut world, hosts[0]), 4);
+}
