@@ -1,5 +1,6 @@
 //! `CONFIG GET`, `SET`, `REWRITE` and `RESETSTAT`. The options are defined in `shoal-config`.
 
+use shoal_acl::PasswordHash;
 use shoal_config::{Allowed, Config, SetContext, SetError, Update, options};
 
 use crate::data_plane::DataPlane;
@@ -7,6 +8,7 @@ use crate::data_plane::base::{
     Call, DataEvent, Flow, LogLevel, Outbox, Outcome, PeerInfo, ProcessInfo, Reply, Settings,
     driver_option_names, is_word,
 };
+use crate::data_plane::clients::acl::Access;
 use crate::data_plane::clients::{Blocked, Clients, Flags};
 use crate::data_plane::workflows::{concerns_control, options_changed};
 use crate::managed_options::{check_options, hide_secrets};
@@ -16,6 +18,7 @@ use crate::messages::{Ticket, ToControl};
 pub(crate) struct ConfigContext<'a> {
     pub(crate) clients: &'a mut Clients,
     pub(crate) outbox: &'a mut Outbox,
+    pub(crate) access: &'a Access,
     pub(crate) config: &'a Config,
     pub(crate) process: &'a ProcessInfo,
 }
@@ -33,6 +36,14 @@ pub(crate) fn get(cx: ConfigContext<'_>, call: &Call<'_>) -> Flow {
     }
     if cx.clients.management.is_some() {
         hide_secrets(&mut found);
+    }
+    // The shared settings have only hashes, so they cannot update the option.
+    let is_password = |name: &[u8]| is_word(name, "requirepass");
+    if cx.clients.shares_settings()
+        && let Some((_, value)) = found.iter_mut().find(|(name, _)| is_password(name))
+        && !(cx.access.users().default_user().passwords()).contains(&PasswordHash::of(value))
+    {
+        value.clear();
     }
     if found.iter().any(|(name, _)| name == b"cluster-databases") {
         cx.clients

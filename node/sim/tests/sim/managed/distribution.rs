@@ -420,3 +420,24 @@ fn selector_sent_to_all_nodes_is_added_once() {
     assert_eq!(counts, [1; 3], "{users}");
     assert_eq!(version(&mut world, hosts[0]), 4);
 }
+
+#[test]
+fn config_get_shows_no_requirepass_that_has_been_replaced() {
+    let mut world = World::preconfigured(18, options(3, ""), 1).unwrap();
+    wait_for(&mut world, "a cluster", |world| world.is_fully_healthy());
+    let hosts = world.hosts();
+    let session = world.connect(hosts[0]).unwrap();
+    let ask = |world: &mut World, command: &str| {
+        text_on(world, session, &Vec::from_iter(command.split(' ')))
+    };
+    assert_eq!(ask(&mut world, "CONFIG SET requirepass old"), "OK");
+    let reopen = "ACL SETUSER default nopass";
+    assert_eq!(ask(&mut world, reopen), "OK");
+    world.add_voters(&hosts).unwrap();
+    await_version(&mut world, 1);
+    for (password, shown) in [("old", "requirepass old"), ("new", "requirepass")] {
+        let set = format!("CLUSTER CONFIG-SET requirepass {password}");
+        assert_eq!(ask(&mut world, &set), "OK");
+        assert_eq!(ask(&mut world, "CONFIG GET requirepass").trim_end(), shown);
+    }
+}
