@@ -147,6 +147,9 @@ pub struct ManagerCommand {
     pub name: &'static str,
     /// The arguments after the command and its subcommand.
     pub args: Vec<Bytes>,
+    /// For an edit of the shared settings, the shared user whose permissions it needs. `None` for
+    /// other commands, and for clients that do not depend on the shared users.
+    pub user: Option<Bytes>,
 }
 
 impl fmt::Debug for ManagerCommand {

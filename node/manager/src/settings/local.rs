@@ -31,7 +31,11 @@ pub(super) fn exported(response: &Response) -> Option<Bytes> {
 }
 
 pub(super) fn edit(cx: &mut Context, edition: &Edition, command: &ManagerCommand) -> Id {
-    let mut args = vec![&b"CLUSTER"[..], b"MANAGER", b"EDIT", edition.content()];
+    let mut args = vec![&b"CLUSTER"[..], b"MANAGER"];
+    match &command.user {
+        Some(user) => args.extend([&b"EDIT-AS"[..], edition.content(), user]),
+        None => args.extend([&b"EDIT"[..], edition.content()]),
+    }
     args.push(command.name.as_bytes());
     args.extend(command.args.iter().map(|it| &it[..]));
     cx.call(DOCUMENTS, Call::new(CALL_TIMEOUT).with(&args))

@@ -10,8 +10,9 @@ mod users;
 
 use core::fmt;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
-use shoal_acl::{Policy, Users};
+use shoal_acl::{Policy, User, Users};
 use shoal_config::Config;
 
 pub use edit::{EditHost, EditReply, LibraryEdit};
@@ -106,6 +107,14 @@ impl Document {
     #[must_use]
     pub fn users(&self, policy: Policy, remarks: &mut Remarks) -> Users {
         users::read(&self.users, policy, remarks)
+    }
+
+    /// Returns one of the [`Self::users`], without parsing the others.
+    #[must_use]
+    pub fn user(&self, name: &[u8]) -> Option<Arc<User>> {
+        let section = [(name.to_vec(), self.users.get(name)?.clone())].into();
+        let users = users::read(&section, Policy::default(), &mut Remarks::default());
+        users.get(name).cloned()
     }
 
     /// Sets each shared option in `config`, independently of the others.

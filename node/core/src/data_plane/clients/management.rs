@@ -166,6 +166,7 @@ impl Clients {
             version,
             name: call.spec.name,
             args,
+            user: None,
         };
         management.send_command(command, outbox);
         self.block(client, Blocked::Driver(ticket));

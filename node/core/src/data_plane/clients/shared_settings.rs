@@ -89,6 +89,8 @@ impl Clients {
     ) -> Result<(), String> {
         let session = self.get(client).ok_or("ERR The client has disconnected")?;
         let (flags, version) = (session.flags, session.version);
+        let is_shared_user = !flags.intersects(Flags::NODE | Flags::INTERNAL);
+        let user = is_shared_user.then(|| Bytes::copy_from_slice(session.user.name()));
         let management = self.management.as_mut().ok_or(NOT_MANAGED)?;
         // A waiting transaction closes the gate, at which the manager's own commands would wait.
         // The transaction may have queued the command before the settings were shared.
@@ -105,6 +107,7 @@ impl Clients {
             version,
             name,
             args: args.iter().copied().map(Bytes::copy_from_slice).collect(),
+            user,
         };
         management.send_command(command, outbox);
         Ok(())

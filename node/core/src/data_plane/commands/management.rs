@@ -46,6 +46,7 @@ pub(crate) fn request(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
     match &call.arg(2).unwrap_or_default().to_ascii_uppercase()[..] {
         b"EXPORT" => shared_settings::export(plane, call),
         b"EDIT" => shared_settings::edit(plane, call),
+        b"EDIT-AS" => shared_settings::edit_as(plane, call),
         b"APPLY" => shared_settings::apply(plane, call),
         b"APPLY-LIBRARIES" => shared_settings::apply_libraries(plane, call),
         _ => forward(plane, call),

@@ -1,8 +1,9 @@
 //! The requests with which a manager exports, edits and applies the document of shared settings.
 
-use shoal_acl::Policy;
+use shoal_acl::{Databases, Policy};
 use shoal_config::{Config, Update};
-use shoal_resp::{ReplyWriter, Version};
+use shoal_keyspace::command::find_by_full_name;
+use shoal_resp::{Args, ReplyWriter, Version};
 use shoal_settings::document::{
     Document, EditError, EditHost, EditReply, Libraries, LibraryEdit, Remarks,
 };
@@ -32,8 +33,38 @@ pub(super) fn export(plane: &mut DataPlane, _: &Call<'_>) -> Outcome {
 
 /// `CLUSTER MANAGER EDIT document name [arg...]`.
 pub(super) fn edit(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
-    let args = Vec::from_iter(call.args.iter().skip(5));
-    match document_of(call)?.edit(&call.arg_lossy(4), &args, &mut Host(plane)) {
+    execute_edit(plane, call, &document_of(call)?, 4)
+}
+
+/// `CLUSTER MANAGER EDIT-AS document user name [arg...]`: like `EDIT`, if the document permits
+/// `user` the command. Another edit may have revoked that since the client sent it.
+pub(super) fn edit_as(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
+    let (document, name) = (document_of(call)?, call.arg(5).unwrap_or_default());
+    let spec = find_by_full_name(name).ok_or(SYNTAX)?;
+    // No edit has keys or channels, or depends on the selected database.
+    let words = Vec::from_iter(name.split(|byte| *byte == b'|'));
+    let (args, count) = (Args::from_slices(&words), plane.env.settings.databases);
+    let mut databases = (0..count).map(|selected| Databases { selected, count });
+    let user = document.user(call.arg(4).unwrap_or_default());
+    if !user.is_some_and(|user| databases.any(|it| user.check_in(it, spec, args).is_ok())) {
+        return Err(format!(
+            "NOPERM The shared settings were not changed: another change has revoked this user's \
+             permission to run the '{}' command",
+            spec.name
+        ));
+    }
+    execute_edit(plane, call, &document, 5)
+}
+
+/// Executes the edit whose name is the argument at index `start`.
+fn execute_edit(
+    plane: &mut DataPlane,
+    call: &Call<'_>,
+    document: &Document,
+    start: usize,
+) -> Outcome {
+    let args = Vec::from_iter(call.args.iter().skip(start + 1));
+    match document.edit(&call.arg_lossy(start), &args, &mut Host(plane)) {
         Ok((edited, reply)) => Ok(Reply::Bulks(vec![edited.encode(), reply.encode()])),
         Err(error) => {
             plane

@@ -441,3 +441,22 @@ fn config_get_shows_no_requirepass_that_has_been_replaced() {
         assert_eq!(ask(&mut world, "CONFIG GET requirepass").trim_end(), shown);
     }
 }
+
+#[test]
+fn waiting_edit_of_a_revoked_user_changes_nothing() {
+    let mut world = shared(19);
+    let host = world.hosts()[0];
+    for revocation in [["DELUSER", "app", "app"], ["SETUSER", "app", "-acl"]] {
+        assert_eq!(set_user(&mut world, host, "app on >secret +@all"), "OK");
+        let [admin, app] = [(); 2].map(|()| world.connect(host).unwrap());
+        assert_eq!(text_on(&mut world, app, &["AUTH", "app", "secret"]), "OK");
+        world.request(admin, &[&["ACL"], &revocation[..]].concat());
+        let reply = text_on(
+            &mut world,
+            app,
+            &["ACL", "SETUSER", "app", "on", ">other", "+@all"],
+        );
+        assert!(reply.starts_with("-NOPERM"), "{reply}");
+        assert!(!accepts(&mut world, host, "app", "other"));
+    }
+}
