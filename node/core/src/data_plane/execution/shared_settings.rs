@@ -32,7 +32,9 @@ pub(super) fn checked_as(
         && let Some(Ok(document)) = args.get(3).map(Document::decode)
         && !plane.dataset.functions.are(document.libraries())
     {
-        return named("function|restore");
+        // Unlike `FUNCTION RESTORE`, this write is allowed above `maxmemory`. The document may
+        // delete a library, and its size is limited.
+        return named("function|flush");
     }
     spec
 }

@@ -460,3 +460,45 @@ fn waiting_edit_of_a_revoked_user_changes_nothing() {
         assert!(!accepts(&mut world, host, "app", "other"));
     }
 }
+
+#[test]
+fn library_is_deleted_from_a_primary_above_maxmemory() {
+    let mut world = shared(20);
+    let primary = world.owner_of(b"key").unwrap();
+    assert_eq!(
+        text(&mut world, primary, &["FUNCTION", "LOAD", LIBRARY]),
+        "lib"
+    );
+    assert_eq!(text(&mut world, primary, &["SET", "key", "1"]), "OK");
+    assert_eq!(
+        text(&mut world, primary, &["CONFIG", "SET", "maxmemory", "1"]),
+        "OK"
+    );
+    assert!(text(&mut world, primary, &["SET", "key", "2"]).starts_with("-OOM"));
+    assert_eq!(
+        text(&mut world, primary, &["FUNCTION", "DELETE", "lib"]),
+        "OK"
+    );
+    assert!(!text(&mut world, primary, &["FUNCTION", "LIST"]).contains("seven"));
+}
+
+#[test]
+#[ignore = "slow"]
+fn libraries_that_waited_for_a_pause_do_not_replace_newer_ones() {
+    let mut world = shared(21);
+    let primary = world.owner_of(b"key").unwrap();
+    let pause = ["CLIENT", "PAUSE", "60000", "WRITE"];
+    assert_eq!(text(&mut world, primary, &pause), "OK");
+    let reply = text(&mut world, primary, &["FUNCTION", "LOAD", LIBRARY]);
+    assert!(reply.contains("is committed"), "{reply}");
+    run(&mut world, 2000);
+    assert_eq!(
+        text(&mut world, primary, &["FUNCTION", "DELETE", "lib"]),
+        "OK"
+    );
+    assert_eq!(text(&mut world, primary, &["CLIENT", "UNPAUSE"]), "OK");
+    run(&mut world, 1000);
+    for host in world.hosts() {
+        assert!(!text(&mut world, host, &["FUNCTION", "LIST"]).contains("seven"));
+    }
+}
