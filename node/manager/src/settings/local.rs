@@ -55,13 +55,17 @@ pub(super) fn edited(response: &Response) -> Edited {
     Edited::Invalid(reply.into())
 }
 
-/// Applies the users and options. If `exports_first`, the response also has the replaced settings.
-pub(super) fn apply(cx: &mut Context, edition: &Edition, exports_first: bool) -> Id {
+/// Applies the users and options in place of those of version `previous`. If `exports_first`, the
+/// response also has the replaced settings.
+pub(super) fn apply(cx: &mut Context, edition: &Edition, previous: u64, exports_first: bool) -> Id {
     let mut call = Call::new(CALL_TIMEOUT);
     if exports_first {
         call = call.with(EXPORT);
     }
-    let command = [&b"CLUSTER"[..], b"MANAGER", b"APPLY", edition.content()];
+    let mut command = vec![&b"CLUSTER"[..], b"MANAGER", b"APPLY", edition.content()];
+    if edition.revision().version().saturating_sub(previous) > 1 {
+        command.push(b"SKIPPED");
+    }
     cx.call(DOCUMENTS, call.with(&command))
 }
 

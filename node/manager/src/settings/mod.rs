@@ -106,6 +106,8 @@ struct Driver {
     machine: Distribution,
     /// The last facts that the machine has received.
     facts: Option<(NodeId, Facts)>,
+    /// The version whose users are in force, whether or not it is saved.
+    applied: u64,
     pending: BTreeMap<Id, Pending>,
     edits: Edits,
     timers: Timers,
@@ -128,6 +130,7 @@ impl Driver {
         Self {
             machine: Distribution::new(cx.my_id(), store),
             facts: None,
+            applied: 0,
             pending: BTreeMap::new(),
             edits: Edits::default(),
             timers: Timers::default(),
@@ -194,6 +197,7 @@ impl Driver {
                 self.notices.set(cx, Activity::Apply, failure);
                 if result != Applied::Failed {
                     let version = edition.revision().version();
+                    self.applied = version;
                     let text = format!("Applied version {version} of the shared settings");
                     cx.log(LogLevel::Notice, text);
                     if self.machine.has_offered(&edition) {
@@ -260,7 +264,8 @@ impl Driver {
                 Edit::CarryOver(change) => self.machine.handle_edited(change.effect_on(&edition)),
             },
             Output::Apply(edition) => {
-                let id = local::apply(cx, &edition, self.machine.has_offered(&edition));
+                let has_offered = self.machine.has_offered(&edition);
+                let id = local::apply(cx, &edition, self.applied, has_offered);
                 return Some((id, Pending::Apply(edition)));
             }
             Output::ApplyLibraries(edition) => {

@@ -76,7 +76,8 @@ fn execute_edit(
     }
 }
 
-/// `CLUSTER MANAGER APPLY document`: replaces the users, and sets the shared options.
+/// `CLUSTER MANAGER APPLY document [SKIPPED]`: replaces the users, and sets the shared options.
+/// `SKIPPED` means that this node has not applied the previous version.
 pub(super) fn apply(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
     if !plane.env.pending_options.is_empty() {
         // The driver may still refuse an earlier change, whose rollback would undo this one.
@@ -88,7 +89,14 @@ pub(super) fn apply(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
     management.settings.options = Some(changes.shared);
     let access = &mut plane.registry.access;
     let users = document.users(access.users().policy(), &mut remarks);
-    access.replace_users(users, call.client, &mut plane.clients, &mut plane.outbox);
+    let has_skipped = call.arg_is(4, "SKIPPED");
+    access.replace_users(
+        users,
+        has_skipped,
+        call.client,
+        &mut plane.clients,
+        &mut plane.outbox,
+    );
     for warning in remarks.warnings {
         let warning = plane.outbox.redaction.text(warning);
         plane.outbox.log(

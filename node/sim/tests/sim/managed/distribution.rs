@@ -502,3 +502,25 @@ fn libraries_that_waited_for_a_pause_do_not_replace_newer_ones() {
         assert!(!text(&mut world, host, &["FUNCTION", "LIST"]).contains("seven"));
     }
 }
+
+#[test]
+fn node_that_missed_the_deletion_of_a_recreated_user_closes_its_clients() {
+    let mut world = shared(22);
+    let hosts = world.hosts();
+    let [app, other] = ["app", "other"].map(|user| {
+        let rules = format!("{user} on >old +@all");
+        assert_eq!(set_user(&mut world, hosts[0], &rules), "OK");
+        let session = world.connect(hosts[3]).unwrap();
+        assert_eq!(text_on(&mut world, session, &["AUTH", user, "old"]), "OK");
+        session
+    });
+    world.suspend_process(hosts[3]);
+    run(&mut world, 5000);
+    assert_eq!(text(&mut world, hosts[0], &["ACL", "DELUSER", "app"]), "1");
+    assert_eq!(set_user(&mut world, hosts[0], "app on >new +@all"), "OK");
+    assert_eq!(set_user(&mut world, hosts[0], "other >new"), "OK");
+    world.resume_process(hosts[3]).unwrap();
+    await_version(&mut world, 6);
+    assert!(!world.is_connected(app));
+    assert_eq!(text_on(&mut world, other, &["ACL", "WHOAMI"]), "other");
+}

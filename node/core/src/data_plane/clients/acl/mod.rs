@@ -190,9 +190,13 @@ impl Access {
     }
 
     /// Replaces all users with those that a managed cluster shares. `issuer` is logged in as a node.
+    ///
+    /// If this node `has_skipped` a version, a user may have been deleted and created again in
+    /// between. The clients of each user that has lost a way to log in are then closed.
     pub(crate) fn replace_users(
         &mut self,
         users: Users,
+        has_skipped: bool,
         issuer: ClientId,
         clients: &mut Clients,
         outbox: &mut Outbox,
@@ -200,6 +204,13 @@ impl Access {
         if !self.users.iter().eq(users.iter()) {
             let old = core::mem::replace(&mut self.users, users);
             self.users_replaced(&old, issuer, clients, outbox);
+            let may_be_new = |user: &&Arc<User>| {
+                let before = old.get(user.name()).filter(|it| it.name() != b"default");
+                has_skipped && before.is_some_and(|before| loses_login(before, user))
+            };
+            let names = self.users.iter().filter(may_be_new);
+            let names = Vec::from_iter(names.map(|user| user.name().to_vec()));
+            users_removed(self, &names, issuer, clients, outbox);
         }
     }
 
@@ -448,6 +459,14 @@ fn belongs_to(session: &Session, changed: &Changed) -> bool {
         Some(before) if before.name() != b"default" => Arc::ptr_eq(before, &session.user),
         _ => changed.after.name() == b"default" && session.user.name() == b"default",
     }
+}
+
+/// Returns whether `after` refuses a password that `before` accepts.
+fn loses_login(before: &User, after: &User) -> bool {
+    let is_on = |user: &User| !user.flags().contains(UserFlags::OFF);
+    let keeps_passwords = !before.accepts_any_password()
+        && (before.passwords().iter()).all(|it| after.passwords().contains(it));
+    is_on(before) && !(after.accepts_any_password() || is_on(after) && keeps_passwords)
 }
 
 /// Returns whether the session is subscribed to a channel or pattern that `after` forbids.
