@@ -78,6 +78,7 @@ impl Clients {
         };
         let old = core::mem::replace(&mut management.refusal, reason.map(loading_error));
         if old.is_some() != reason.is_some() {
+            management.settings.tentative.clear();
             for client in self.ids() {
                 if !self.flags_of(client).intersects(NEVER_REFUSED) {
                     self.close_now(client, outbox);

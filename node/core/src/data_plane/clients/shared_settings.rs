@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use shoal_config::options::Id;
-use shoal_settings::document::{EditError, is_always_shared};
+use shoal_config::{Config, Update};
+use shoal_settings::document::{EditError, OptionChanges, is_always_shared};
 
 use super::management::NOT_MANAGED;
 use super::{Blocked, Clients, Flags};
@@ -21,6 +22,9 @@ const REGISTER: &str = "settings";
 pub(crate) struct SharedSettings {
     /// The options of the last applied document. `None` before the first document.
     pub(crate) options: Option<BTreeSet<Id>>,
+    /// The first change of each option that documents have made during the current refusal of
+    /// clients.
+    pub(super) tentative: Vec<Update>,
     /// The `APPLY` that waits for the driver, and its failures so far.
     pub(crate) applying: Option<(Ticket, Vec<String>)>,
     /// The clients that wait for the reply to an edit.
@@ -35,6 +39,20 @@ struct Editor {
 }
 
 impl SharedSettings {
+    /// Reverts the options that only an earlier document of the current refusal has set, and adds
+    /// them to `changes`. A starting node first applies its stored document, which may be outdated.
+    pub(crate) fn revert_outdated(&mut self, changes: &mut OptionChanges, config: &mut Config) {
+        for update in &changes.updates {
+            if self.tentative.iter().all(|it| it.id != update.id) {
+                self.tentative.push(update.clone());
+            }
+        }
+        let is_unset = |it: &mut Update| !changes.shared.contains(&it.id);
+        let outdated = Vec::from_iter(self.tentative.extract_if(.., is_unset));
+        config.revert(outdated.clone());
+        changes.updates.extend(outdated);
+    }
+
     /// Forgets the edit that the manager has answered, and closes a client that has lost its user.
     pub(crate) fn handle_answered(&mut self, ticket: Ticket, outbox: &mut Outbox) {
         if let Some(editor) = self.editors.remove(&ticket).filter(|it| it.is_revoked) {

@@ -85,7 +85,11 @@ pub(super) fn apply(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
     }
     let (document, mut remarks) = (document_of(call)?, Remarks::default());
     let management = plane.clients.management.as_mut().ok_or(NOT_MANAGED)?;
-    let changes = document.apply_options(&mut plane.env.config, &mut remarks);
+    let config = &mut plane.env.config;
+    let mut changes = document.apply_options(config, &mut remarks);
+    if management.refusal.is_some() {
+        management.settings.revert_outdated(&mut changes, config);
+    }
     management.settings.options = Some(changes.shared);
     let access = &mut plane.registry.access;
     let users = document.users(access.users().policy(), &mut remarks);

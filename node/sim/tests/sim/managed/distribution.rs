@@ -524,3 +524,20 @@ fn node_that_missed_the_deletion_of_a_recreated_user_closes_its_clients() {
     assert!(!world.is_connected(app));
     assert_eq!(text_on(&mut world, other, &["ACL", "WHOAMI"]), "other");
 }
+
+#[test]
+fn restarted_node_keeps_no_option_that_was_unset_while_it_was_down() {
+    let mut world = shared(23);
+    let hosts = world.hosts();
+    let share = |size| ["CLUSTER", "CONFIG-SET", "maxmemory", size];
+    assert_eq!(text(&mut world, hosts[0], &share("100mb")), "OK");
+    world.crash(hosts[3], Loss::Nothing);
+    assert_eq!(text(&mut world, hosts[0], &share("10gb")), "OK");
+    let unset = ["CLUSTER", "CONFIG-UNSET", "maxmemory"];
+    assert_eq!(text(&mut world, hosts[0], &unset), "OK");
+    world.append_conf(hosts[3], "maxmemory 5000000000\n");
+    world.restart(hosts[3]).unwrap();
+    await_open(&mut world, hosts[3]);
+    let option = text(&mut world, hosts[3], &["CONFIG", "GET", "maxmemory"]);
+    assert_eq!(option, "maxmemory 5000000000");
+}
