@@ -18,6 +18,14 @@ const ALWAYS_SHARED: [Id; 5] = [
 /// The cluster-wide options that the voters store in their record instead.
 const VOTED: [Id; 2] = [Id::SYNC_REPLICATION, Id::MIN_SYNC_REPLICAS];
 
+/// The options that decide which data a starting node loads, or discards.
+const LOAD_OPTIONS: [Id; 4] = [
+    Id::AOF_LOAD_CORRUPT_TAIL_MAX_SIZE,
+    Id::AOF_LOAD_TRUNCATED,
+    Id::RDB_SKIP_UNKNOWN,
+    Id::RDB_VERSION_CHECK,
+];
+
 /// The lowest shared `maxclients`. Other nodes and the operator need connections to raise it again.
 const CLIENTS_MIN: u32 = 32;
 /// The lowest shared limit on a normal client's buffers, in bytes. A request between nodes can hold
@@ -59,7 +67,9 @@ fn reason_not_to_share(option: &Definition) -> Option<&'static str> {
         option.id,
         Id::CLUSTER_ALLOW_REPLICA_MIGRATION | Id::IMPORT_MODE
     );
-    let reason = if VOTED.contains(&option.id) {
+    let reason = if LOAD_OPTIONS.contains(&option.id) {
+        "a node loads its data before it has the shared settings. Set it in each configuration file"
+    } else if VOTED.contains(&option.id) {
         "the voters store it. Set it in a CLUSTER CONFIG-SET of its own"
     } else if has(Flags::SENSITIVE) {
         "its value is a secret. Use CONFIG SET on each node"

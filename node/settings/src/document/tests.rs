@@ -206,10 +206,13 @@ fn error_for_an_invalid_rule_quotes_no_password() {
 #[test]
 fn no_secret_path_address_or_per_node_option_can_be_shared() {
     let single = [
+        "aof-load-truncated",
         "appendonly",
         "cluster-allow-replica-migration",
         "cluster-replica-no-failover",
         "import-mode",
+        "rdb-skip-unknown",
+        "rdb-version-check",
         "replica-announced",
         "sync-eligible",
     ];
