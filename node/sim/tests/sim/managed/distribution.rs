@@ -541,3 +541,20 @@ fn restarted_node_keeps_no_option_that_was_unset_while_it_was_down() {
     let option = text(&mut world, hosts[3], &["CONFIG", "GET", "maxmemory"]);
     assert_eq!(option, "maxmemory 5000000000");
 }
+
+#[test]
+fn edits_commit_in_protected_mode_without_a_password() {
+    let mut world = shared(24);
+    let hosts = world.hosts();
+    let sessions = Vec::from_iter(hosts.iter().map(|it| world.connect(*it).unwrap()));
+    let protect = ["CLUSTER", "CONFIG-SET", "protected-mode", "yes"];
+    assert_eq!(text_on(&mut world, sessions[0], &protect), "OK");
+    for session in &sessions {
+        let kill = ["CLIENT", "KILL", "USER", "shoal-node"];
+        assert_ne!(text_on(&mut world, *session, &kill), "0");
+    }
+    run(&mut world, 100);
+    let set = ["ACL", "SETUSER", "default", ">secret"];
+    assert_eq!(text_on(&mut world, sessions[3], &set), "OK");
+    assert!((hosts.iter()).all(|it| accepts(&mut world, *it, "default", "secret")));
+}
