@@ -117,8 +117,6 @@ struct Driver {
     /// The time at which to report a failed save, which the machine then repeats.
     save_fails_at: Option<Instant>,
     search_ends_at: Option<Instant>,
-    /// The time since which this node has had peers that do not list it.
-    one_sided_since: Option<Instant>,
     notice: Notice,
     layout: FirstLayout,
 }
@@ -147,7 +145,6 @@ impl Driver {
             save: None,
             offer: None,
             save_fails_at: None,
-            one_sided_since: None,
             search_ends_at: Some(cx.now + cx.config.cluster_node_timeout()),
             notice: Notice::default(),
             layout: FirstLayout::default(),
@@ -286,9 +283,6 @@ impl Driver {
                 contacts.map(offer).fold(None, |_, id| Some(id))
             }
             Action::Meet(nodes) => {
-                if self.is_stuck_in_handshake(cx, findings) {
-                    cx.call(LOCAL, call.with(&[b"CLUSTER", b"RESET", b"SOFT"]));
-                }
                 let contacts = nodes.iter().filter_map(|id| findings.contacts.get(id));
                 contacts.for_each(|it| _ = cx.call(LOCAL, it.meet()));
                 let text = "this node is waiting for the others on the cluster bus. Their bus ports \
@@ -328,20 +322,6 @@ impl Driver {
             Some(id) => self.round = Round::Acting(id),
             None => self.end_round(cx, None),
         }
-    }
-
-    /// Returns whether this joining node has had peers for two node timeouts, while no member has
-    /// listed it. A restart in the middle of a handshake causes that. With `cluster-auth`, another
-    /// `CLUSTER MEET` then has no effect until this node has dropped its peers.
-    fn is_stuck_in_handshake(&mut self, cx: &Context, findings: &Findings) -> bool {
-        let mut reports = findings.survey.answers.iter().flat_map(|it| &it.reply);
-        let is_one_sided = matches!(self.machine.standing(&self.local), Standing::Bound(_))
-            && !self.local.peers.is_empty()
-            && !reports.any(|it| it.knows_asker && it.node != self.local.node);
-        let since = self.one_sided_since.take().unwrap_or(cx.now);
-        let is_stuck = cx.now.since(since) > cx.config.cluster_node_timeout() * 2;
-        self.one_sided_since = (is_one_sided && !is_stuck).then_some(since);
-        is_one_sided && is_stuck
     }
 
     fn end_round(&mut self, cx: &mut Context, obstacle: Option<Obstacle>) {
