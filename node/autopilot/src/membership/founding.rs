@@ -1,5 +1,7 @@
 //! The checks that keep the founders from forming a second cluster.
 
+use shoal_slots::NodeId;
+
 use super::{Answer, ClusterId, Obstacle, Report, Standing, Survey};
 
 /// The remedy for founders whose founding cannot complete.
@@ -73,5 +75,20 @@ pub(super) fn check_first_founder(survey: &Survey, cluster: ClusterId) -> Result
             "the first founder has lost its files while founding the cluster {cluster}. {START_OVER}"
         ))),
         false => Ok(()),
+    }
+}
+
+/// Checks that a node without a cluster ID has `peers` because a founder has met its address. That
+/// `CLUSTER MEET` was meant for a founder that has since lost its files.
+pub(super) fn check_met_by_founder(survey: &Survey, peers: &[NodeId]) -> Result<(), Obstacle> {
+    let is_founding = |it: &Report| matches!(it.standing, Standing::Founding(_));
+    match survey
+        .reports()
+        .any(|it| is_founding(it) && peers.contains(&it.node))
+    {
+        true => Ok(()),
+        false => Err(Obstacle::wait(
+            "this node has peers but no cluster ID, and waits for them to have voters",
+        )),
     }
 }

@@ -147,7 +147,9 @@ impl Membership {
                 false => self.must_clear = true,
             }
         }
-        let is_in_cluster = !local.peers.is_empty() || local.record.is_some();
+        // Peers alone do not end the search of a node that has started fresh with founders.
+        let is_searching = self.has_founders && self.refuses_clients && self.cluster().is_none();
+        let is_in_cluster = local.record.is_some() || !local.peers.is_empty() && !is_searching;
         let is_founding = self.stage().is_some_and(Stage::is_founding);
         self.was_member |= is_in_cluster && !self.is_entering();
         let has_own_data = local.has_slots || local.data == Data::Keys;
@@ -269,6 +271,11 @@ impl Membership {
                        let it join, stop it, move its files away, and start it again"
                         .into(),
             });
+        }
+        if self.cluster().is_none() && !local.peers.is_empty() {
+            founding::check_met_by_founder(survey, &local.peers)?;
+            self.is_resetting = true;
+            return Ok(Action::Reset);
         }
         match (self.cluster(), &Vec::from_iter(clusters)[..]) {
             (_, []) => self.found(local, survey, unused_id),

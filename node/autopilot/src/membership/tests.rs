@@ -136,6 +136,21 @@ fn founder_name_must_stand_for_one_node_of_its_own() {
 }
 
 #[test]
+fn fresh_node_that_a_founder_has_met_by_mistake_resets_itself() {
+    let mut local = Local::new(id(0));
+    let mut machine = started(None, &local);
+    local.peers.push(id(1));
+    settle(&mut machine, &local);
+    let unrelated = survey(1, &[Standing::Occupied, Standing::Established(X)]);
+    obstacle(&mut machine, &local, &unrelated);
+    let action = machine.decide(&local, &survey(1, &[Standing::Founding(X)]), UNUSED);
+    assert_eq!(action, Ok(Action::Reset));
+    let blank = Local::new(id(9));
+    settle(&mut machine, &blank);
+    assert_eq!(machine.standing(&blank), Standing::Fresh);
+}
+
+#[test]
 fn founder_with_an_id_accepts_no_other() {
     let local = Local::new(id(0));
     let mut machine = started(None, &local);

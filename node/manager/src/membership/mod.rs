@@ -305,7 +305,7 @@ impl Driver {
             }),
             Action::Reset => {
                 let text =
-                    "This empty node has left its cluster. Resetting it, to join as a new node";
+                    "This node is empty and in no cluster. Resetting it, to join as a new node";
                 self.notice.log_once(cx, LogLevel::Notice, text);
                 Some(cx.call(LOCAL, call.with(&[b"CLUSTER", b"RESET", b"HARD"])))
             }
