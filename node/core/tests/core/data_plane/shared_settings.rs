@@ -89,7 +89,7 @@ impl Node {
                 self.document = item(0);
                 item(1)
             }
-            error => format!("{}\r\n", shoal_testkit::text_of(&error)).into_bytes(),
+            error => [b"-", error.as_error().expect("an error"), b"\r\n"].concat(),
         }
     }
 
