@@ -91,8 +91,11 @@ const HELLO_NEEDS_AUTH: &str = "NOAUTH HELLO must be called with the client alre
 /// `AUTH [user] password`.
 pub(crate) fn auth(cx: ConnectionContext<'_>, call: &Call<'_>) -> Outcome {
     let default_flags = cx.access.users().default_user().flags();
+    // A node that refuses clients may not know the default user's password yet.
+    let is_refused = (cx.clients.refusal_for(cx.clients.flags_of(call.client))).is_some();
+    let has_no_password = default_flags.contains(UserFlags::NOPASS) && !is_refused;
     let (user, password) = match (call.args.len(), call.arg(1), call.arg(2)) {
-        (2, ..) if default_flags.contains(UserFlags::NOPASS) => return Err(NO_PASSWORD_SET.into()),
+        (2, ..) if has_no_password => return Err(NO_PASSWORD_SET.into()),
         (2, Some(password), _) => (&b"default"[..], password),
         (3, Some(user), Some(password)) => (user, password),
         _ => return Err(SYNTAX.into()),

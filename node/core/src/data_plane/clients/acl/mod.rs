@@ -324,16 +324,18 @@ impl Access {
         call: &Call<'_>,
         name: &[u8],
         password: &[u8],
-    ) -> Result<(), &'static str> {
+    ) -> Result<(), String> {
+        let refusal = clients.refusal_for(Flags::empty());
+        let refusal = refusal.filter(|_| !self.is_sentinel_port).map(String::from);
         let is_node = !self.is_sentinel_port
             && clients.management.is_some()
             && name == NodeLogin::USER.as_bytes();
         let user = if is_node {
             clients.log_in_node(call.client, password)
         } else if let Some(error) = clients.provisional_error(call.client) {
+            return Err(error.into());
+        } else if let Some(error) = refusal {
             return Err(error);
-        } else if !self.is_sentinel_port && clients.refusal_for(Flags::empty()).is_some() {
-            return Err("LOADING This node does not have the users of its cluster yet");
         } else {
             self.users.authenticate(name, password).cloned()
         };
@@ -351,7 +353,7 @@ impl Access {
         let line = clients.client_list_line(call.client, call.now.instant, encoded_len(call.args));
         let entry = Entry::new(Reason::Auth, context, object, name, line, call.now.unix());
         self.record_denial(entry);
-        Err("WRONGPASS invalid username-password pair or user is disabled.")
+        Err("WRONGPASS invalid username-password pair or user is disabled.".into())
     }
 
     /// Authenticates a new client as the first enabled user among `names`, which come from its
