@@ -431,11 +431,21 @@ proptest! {
             prop_assert_eq!(edited.is_ok(), local.set(args[0], &args[1..]).is_ok());
             document = edited.map_or(document, |it| it.0);
         }
-        let exported = Document::export(&local, &node.config, Libraries::new()).unwrap();
-        prop_assert_eq!(exported.encode(), document.encode());
         let mut remarks = Remarks::default();
         let users = Document::decode(&document.encode()).unwrap().users(last, &mut remarks);
-        prop_assert!(users.iter().eq(local.iter()));
+        let exported = Document::export(&users, &node.config, Libraries::new()).unwrap();
+        prop_assert_eq!(exported.encode(), document.encode());
+        prop_assert_eq!(users.iter().len(), local.iter().len());
+        for (user, local) in users.iter().zip(local.iter()) {
+            prop_assert_eq!(
+                (user.name(), user.flags(), user.passwords(), user.root()),
+                (local.name(), local.flags(), local.passwords(), local.root())
+            );
+            // Unlike the local command, an edit keeps only the first of equal selectors.
+            let all = local.selectors();
+            let distinct = all.iter().enumerate().filter(|(at, it)| !all[..*at].contains(it));
+            prop_assert!(distinct.map(|it| it.1).eq(user.selectors()));
+        }
         prop_assert_eq!((users.policy(), remarks), (last, Remarks::default()));
     }
 
