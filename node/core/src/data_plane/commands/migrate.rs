@@ -8,6 +8,7 @@ use shoal_slots::{ClusterView, Slot};
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{Call, Flow, MemberLogin, Outbox, Outcome, Reply};
 use crate::data_plane::clients::{Blocked, Clients, Flags};
+use crate::data_plane::persistence::lost_data::LostData;
 use crate::data_plane::replication::sync::{NOT_PROMOTED, SyncReplication};
 use crate::data_plane::resharding::Resharding;
 use crate::data_plane::resharding::key_migration::{
@@ -95,6 +96,7 @@ pub(crate) struct SlotMigrationContext<'a> {
     pub(crate) config: &'a Config,
     pub(crate) sentinel: &'a Option<Box<Sentinel>>,
     pub(crate) sync: &'a Option<Box<SyncReplication>>,
+    pub(crate) lost_data: &'a LostData,
 }
 
 /// `CLUSTER MIGRATESLOTS SLOTSRANGE first last [first last …] NODE id [SLOTSRANGE … NODE id …]`
@@ -108,6 +110,9 @@ pub(crate) fn migrateslots(cx: SlotMigrationContext<'_>, call: &Call<'_>) -> Out
     // A primary without a promotion may have lost keys, which the target would then lack as well.
     if cx.sync.as_ref().is_some_and(|sync| !sync.is_leading()) {
         return Err(NOT_PROMOTED.into());
+    }
+    if cx.lost_data.is_lost() {
+        return Err("CLUSTERDOWN The source is waiting for a replica to take over".into());
     }
     let changing =
         |request: &ExportRequest| cx.resharding.slot_changes.is_changing(&request.plan.slots);
@@ -166,6 +171,10 @@ pub(crate) fn syncslots(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
         .is_some_and(|sync| !sync.can_commit())
     {
         return Err("ERR The target has fewer replicas in sync than min-sync-replicas".into());
+    }
+    // The replica that takes over would own the slots without their keys.
+    if plane.persistence.lost_data.is_lost() {
+        return Err("ERR The target is waiting for a replica to take over".into());
     }
     let importing = plane.resharding.slot_migrations.importing();
     check_import(&plan, &importing, &plane.env.view, &plane.keyspace)?;
