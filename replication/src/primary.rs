@@ -464,6 +464,13 @@ impl Primary {
         self.peers.get(&key).is_some_and(|it| it.capa_no_failover)
     }
 
+    /// Returns whether a connection has announced `capa foreign-data`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_foreign_data(&self, key: ReplicaKey) -> bool {
+        self.peers.get(&key).is_some_and(|it| it.capa_foreign_data)
+    }
+
     /// Returns the identity that a connection has announced for synchronous replication. This also
     /// works before the connection has sent PSYNC.
     #[must_use]

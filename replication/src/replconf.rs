@@ -63,6 +63,8 @@ pub enum ReplconfOption {
     CapaCoordinatedFailover,
     /// `capa no-failover`: the replica has `cluster-replica-no-failover yes`.
     CapaNoFailover,
+    /// `capa foreign-data`: the replica's dataset and offset are still those of another shard.
+    CapaForeignData,
 }
 
 impl ReplconfOption {
@@ -93,6 +95,7 @@ impl ReplconfOption {
                 Ok(Self::CapaCoordinatedFailover)
             }
             b"capa" if value.eq_ignore_ascii_case(b"no-failover") => Ok(Self::CapaNoFailover),
+            b"capa" if value.eq_ignore_ascii_case(b"foreign-data") => Ok(Self::CapaForeignData),
             b"capa" => Ok(Self::CapaOther),
             b"ack" => number(value).map(position).map(Self::Ack),
             b"fack" => number(value).map(position).map(Self::FsyncedAck),

@@ -158,6 +158,7 @@ pub struct Replica {
     announce_fallback: bool,
     announce_coordinated_failover: bool,
     announce_no_failover: bool,
+    announce_foreign_data: bool,
     /// When the next ACK or keepalive newline is due.
     next_heartbeat: Instant,
     out: VecDeque<Bytes>,
@@ -206,6 +207,7 @@ impl Replica {
             announce_fallback: false,
             announce_coordinated_failover: false,
             announce_no_failover: false,
+            announce_foreign_data: false,
             next_heartbeat: now.instant,
             out: VecDeque::new(),
             events: VecDeque::new(),

@@ -76,6 +76,9 @@ pub enum ToData {
     TargetFenced(MigrationId),
     /// Whether the cluster has forgotten this node. Sent when that changes.
     Forgotten(bool),
+    /// Whether this replica has not synchronized since it joined its shard. Sent when that changes,
+    /// before the [`Self::BecomeReplicaOf`] that it concerns.
+    ForeignData(bool),
     /// Asks the data plane which slots contain keys. It replies with [`ToControl::Loaded`].
     ///
     /// Sent after this node is promoted, because the old primary may have replicated keys of slots

@@ -95,6 +95,7 @@ pub(super) struct Peer {
     pub(super) capa_sync_replica: bool,
     pub(super) capa_coordinated_failover: bool,
     pub(super) capa_no_failover: bool,
+    pub(super) capa_foreign_data: bool,
     pub(super) epoch: Option<Epoch>,
     pub(super) incarnation: Option<Incarnation>,
     pub(super) snapshot_only: bool,

@@ -247,6 +247,7 @@ impl Peer {
             ReplconfOption::CapaSyncReplica => self.capa_sync_replica = true,
             ReplconfOption::CapaCoordinatedFailover => self.capa_coordinated_failover = true,
             ReplconfOption::CapaNoFailover => self.capa_no_failover = true,
+            ReplconfOption::CapaForeignData => self.capa_foreign_data = true,
             ReplconfOption::Epoch(epoch) => self.epoch = Some(epoch),
             ReplconfOption::Incarnation(incarnation) => self.incarnation = Some(incarnation),
             ReplconfOption::CapaOther

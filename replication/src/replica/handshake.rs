@@ -70,6 +70,12 @@ impl Replica {
         self.announce_no_failover = is_on;
     }
 
+    /// Sets whether subsequent handshakes add `capa foreign-data` to the node ID.
+    #[doc(hidden)]
+    pub const fn announce_foreign_data(&mut self, is_on: bool) {
+        self.announce_foreign_data = is_on;
+    }
+
     /// Returns the expected primary while the handshake waits for [`Replica::confirm_primary`].
     #[must_use]
     pub const fn unconfirmed_primary(&self) -> Option<NodeId> {
@@ -186,6 +192,9 @@ impl Replica {
             }
             if self.announce_no_failover {
                 args.extend([b"capa".as_slice(), b"no-failover"]);
+            }
+            if self.announce_foreign_data {
+                args.extend([b"capa".as_slice(), b"foreign-data"]);
             }
             write_command(&mut out, &args);
             awaited.push_back(Reply::Replconf);

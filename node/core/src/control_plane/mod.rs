@@ -102,6 +102,7 @@ pub struct ControlPlane {
     /// The state of synchronous replication last sent to the data plane.
     reported_sync: Option<SyncView>,
     reported_forgotten: bool,
+    reported_foreign_data: bool,
     /// Present only if `sentinel-port` is set.
     sentinel: Option<Box<SentinelAgent>>,
     /// Present only if `cluster-managed` is set.
@@ -166,6 +167,7 @@ impl ControlPlane {
             waiters: waiters::Waiters::default(),
             reported_sync: None,
             reported_forgotten: false,
+            reported_foreign_data: false,
             events: VecDeque::new(),
             now,
         };
@@ -696,6 +698,10 @@ impl ControlPlane {
     }
 
     fn drain_coordinator(&mut self) {
+        if self.reported_foreign_data != self.gossip().has_foreign_data() {
+            self.reported_foreign_data = !self.reported_foreign_data;
+            self.send_to_data(ToData::ForeignData(self.reported_foreign_data));
+        }
         while let Some(output) = self.coordinator.poll_output() {
             match output {
                 Output::Transmit(transmit) => self.barrier.transmit(transmit),

@@ -184,6 +184,8 @@ impl LostData {
         // Offset 0 means that the replica has no data either: a freshly started replica reports its
         // own new replication ID with that offset.
         let history = history.filter(|history| history.offset.0 > 0);
+        // The offset of another shard can be the highest, but stands for none of this shard's data.
+        let history = history.filter(|_| !primary.has_foreign_data(replica));
         let may_take_over = !primary.declines_failover(replica);
         let history = history.filter(|it| {
             let is_ahead = |own: LoadedCopy| may_take_over && own.is_behind(*it, primary);

@@ -24,6 +24,8 @@ pub(crate) struct Lineage {
     restored: Option<(History, ReplPosition)>,
     /// Whether this primary waits for a replica to take over, and may use that replica's history.
     is_yielding: bool,
+    /// Whether this replica has not synchronized since it joined its shard.
+    pub(crate) is_foreign: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]

@@ -176,6 +176,7 @@ fn dispatch_control(plane: &mut DataPlane, message: ToData) {
             SentinelContext::of(plane).update();
         }
         ToData::Sentinel(report) => SentinelContext::of(plane).handle_report(*report),
+        ToData::ForeignData(is_foreign) => plane.replication.lineage.is_foreign = is_foreign,
         ToData::Forgotten(is_forgotten) => {
             if let Some(sentinel) = &mut plane.sentinel {
                 sentinel.is_forgotten = is_forgotten;

@@ -25,6 +25,8 @@ impl ReplicaEventHandler for DataPlane {
             let expected = self.env.view.my_primary().map(|primary| primary.id);
             let declines = crate::sentinel::declines_failover(&self.env.config);
             upstream.link.announce_no_failover(declines);
+            let is_foreign = self.replication.lineage.is_foreign;
+            upstream.link.announce_foreign_data(is_foreign);
             let (address, env) = ((upstream.host.as_str(), upstream.port), &mut self.env);
             let member = MemberLogin::at(address, &env.config, &env.view, &mut env.rng);
             upstream.connect(expected, member, &mut self.outbox);
