@@ -16,6 +16,9 @@ use crate::service::Input;
 const REPLY_TIMEOUTS: [Duration; 2] = [Duration::from_secs(5), Duration::from_secs(600)];
 /// The purpose of the channel on which an operation holds the topology lock.
 const LOCK_PURPOSE: &str = "lock holder";
+/// The time after a survey for which its changes must use its connections. A migration that takes
+/// longer may find the connection to its target closed for being idle.
+const PINNED_FOR: Duration = Duration::from_secs(60);
 
 /// The driver of one [`Operation`]. Call [`Self::stop`] before dropping one that has not ended, or
 /// it keeps the topology lock.
@@ -30,6 +33,8 @@ pub(crate) struct Runner<T = ()> {
     /// The open channel on which the operation has requested the lock.
     lock: Option<Channel>,
     sleeps_until: Option<Instant>,
+    /// The time of the survey whose changes are being made.
+    surveyed_at: Option<Instant>,
 }
 
 impl<T> Runner<T> {
@@ -41,6 +46,7 @@ impl<T> Runner<T> {
             channels: Vec::new(),
             lock: None,
             sleeps_until: None,
+            surveyed_at: None,
         }
     }
 
@@ -101,6 +107,10 @@ impl<T> Runner<T> {
                     self.stop(cx);
                     return Some(action);
                 }
+                action @ (Action::Surveyed(_) | Action::Changed(_)) => {
+                    self.surveyed_at = matches!(action, Action::Surveyed(_)).then_some(cx.now);
+                    return Some(action);
+                }
                 action => return Some(action),
             }
         }
@@ -114,8 +124,15 @@ impl<T> Runner<T> {
         let call = Call::encoded(request.bytes().to_vec(), request.command_count(), timeout);
         if !request.holds_lock() {
             let purpose = self.purpose;
-            self.channels.push(Channel { purpose, target });
-            return (Some(cx.call(Channel { purpose, target }, call)), None);
+            let channel = Channel { purpose, target };
+            // A new connection could reach a restarted process, or another member at that address.
+            let is_pinned = (self.surveyed_at).is_some_and(|at| cx.now.since(at) < PINNED_FOR);
+            if is_pinned && !cx.links.is_open(channel) {
+                let reason = "the connection has closed since the survey";
+                return (None, Some(Err(reason.into())));
+            }
+            self.channels.push(channel);
+            return (Some(cx.call(channel, call)), None);
         }
         let purpose = LOCK_PURPOSE;
         let channel = Channel { purpose, target };
