@@ -117,6 +117,9 @@ struct Driver {
     /// The time at which to report a failed save, which the machine then repeats.
     save_fails_at: Option<Instant>,
     search_ends_at: Option<Instant>,
+    /// The node ID under which the keys may be the only copy, and the reason. That verdict lasts
+    /// until a restart, because clients soon fill an emptied shard with other keys.
+    only_copy: Option<(NodeId, Obstacle)>,
     notice: Notice,
     layout: FirstLayout,
 }
@@ -146,6 +149,7 @@ impl Driver {
             offer: None,
             save_fails_at: None,
             search_ends_at: Some(cx.now + cx.config.cluster_node_timeout()),
+            only_copy: None,
             notice: Notice::default(),
             layout: FirstLayout::default(),
         }
@@ -249,7 +253,10 @@ impl Driver {
             }
             (Round::Discarding(discard), _) => {
                 if let Some(result) = discard.handle(cx, input) {
-                    self.end_round(cx, result.err());
+                    let obstacle = result.err();
+                    let verdict = obstacle.clone().filter(|it| it.needs_operator);
+                    self.only_copy = verdict.map(|it| (cx.my_id(), it));
+                    self.end_round(cx, obstacle);
                 }
             }
             _ => {}
@@ -310,6 +317,9 @@ impl Driver {
                 Some(cx.call(LOCAL, call.with(&[b"CLUSTER", b"RESET", b"HARD"])))
             }
             Action::Discard(member) => {
+                if let Some((_, reason)) = self.only_copy.clone().filter(|it| it.0 == cx.my_id()) {
+                    return self.end_round(cx, Some(reason));
+                }
                 if let Some(contact) = findings.contacts.get(&member) {
                     self.round = Round::Discarding(Box::new(Discard::start(cx, contact.address)));
                     return;
