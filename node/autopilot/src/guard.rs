@@ -28,8 +28,11 @@ pub(crate) fn check_quorum(layout: &Layout) -> Verdict {
         layout.voters().filter(can_vote).count() * 2 > layout.voters().count(),
         "No majority of the voters is running. Restart the missing voters"
     );
-    let down = layout.members.iter().filter(|it| it.health == Health::Down);
-    let (down, all) = (down.count(), layout.members.len());
+    // A member with an heir is not behind a partition. Each wipe of a node leaves one.
+    let is_counted = |it: &&Member| layout.heir_of(it).is_none();
+    let members = layout.members.iter().filter(is_counted);
+    let down = members.clone().filter(|it| it.health == Health::Down);
+    let (down, all) = (down.count(), members.count());
     require!(
         down * 3 <= all,
         "More than a third of the members are down ({down} of {all}), which may be a partition or \

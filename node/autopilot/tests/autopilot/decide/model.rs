@@ -191,8 +191,11 @@ impl Model {
 
     fn apply(&mut self, change: &Change) {
         let members = &self.layout.members;
+        let has_namesake =
+            |old: &&Member| members.iter().any(|it| is_up(it) && it.has_name_of(old));
         let down = members.iter().filter(|it| it.health == Health::Down);
-        assert!(self.has_majority() && down.count() * 3 <= members.len());
+        let (wiped, down): (Vec<_>, Vec<_>) = down.partition(has_namesake);
+        assert!(self.has_majority() && down.len() * 3 <= members.len() - wiped.len());
         let member = |id| self.layout.member(id).expect("a member");
         if let Change::Attach { node, .. }
         | Change::Detach(node)
