@@ -7,7 +7,7 @@ use shoal_slots::{NodeId, SyncMode};
 
 use super::{await_founded, field, founded, text, text_on, unfounded, wait_for};
 
-const GRACE: Duration = Duration::from_secs(4);
+pub(super) const GRACE: Duration = Duration::from_secs(4);
 const KEYS: usize = 20;
 
 fn conf(lines: &str) -> String {
@@ -16,7 +16,7 @@ fn conf(lines: &str) -> String {
 }
 
 /// Returns an idle cluster with keys, of the first `started` of `machines`.
-fn piloted(machines: u32, started: usize, lines: &str) -> World {
+pub(super) fn piloted(machines: u32, started: usize, lines: &str) -> World {
     filled(founded(1, machines, started, &conf(lines)))
 }
 
@@ -41,17 +41,17 @@ fn filled(mut world: World) -> World {
     world
 }
 
-fn pass(world: &mut World, time: Duration) {
+pub(super) fn pass(world: &mut World, time: Duration) {
     world.run_for(time).expect("no invariant is broken");
 }
 
-fn start(world: &mut World, hosts: impl IntoIterator<Item = u32>) {
+pub(super) fn start(world: &mut World, hosts: impl IntoIterator<Item = u32>) {
     for host in hosts {
         world.restart(HostId(host)).expect("the node starts");
     }
 }
 
-fn id(world: &World, host: HostId) -> NodeId {
+pub(super) fn id(world: &World, host: HostId) -> NodeId {
     world.id_of(host).expect("a running node")
 }
 
@@ -67,7 +67,7 @@ fn members(world: &World) -> Vec<HostId> {
 }
 
 /// Returns the running nodes of each shard with slots, the primary first, and the largest shard last.
-fn shards(world: &World) -> Vec<Vec<HostId>> {
+pub(super) fn shards(world: &World) -> Vec<Vec<HostId>> {
     let primary_of = |host| world.gossip(host).and_then(|it| it.myself().primary);
     let owners = members(world)
         .into_iter()
@@ -81,7 +81,7 @@ fn shards(world: &World) -> Vec<Vec<HostId>> {
     shards
 }
 
-fn sizes(world: &World) -> Vec<usize> {
+pub(super) fn sizes(world: &World) -> Vec<usize> {
     shards(world).iter().map(Vec::len).collect()
 }
 
@@ -94,7 +94,7 @@ fn voters(world: &World) -> Vec<HostId> {
     members(world).into_iter().filter(is_voter).collect()
 }
 
-fn is_listed(world: &World, id: NodeId) -> bool {
+pub(super) fn is_listed(world: &World, id: NodeId) -> bool {
     let lists = |it: HostId| {
         world
             .gossip(it)
@@ -103,13 +103,13 @@ fn is_listed(world: &World, id: NodeId) -> bool {
     members(world).into_iter().any(lists)
 }
 
-fn leader(world: &World) -> HostId {
+pub(super) fn leader(world: &World) -> HostId {
     let voters = voters(world).into_iter();
     voters.min_by_key(|it| id(world, *it)).expect("a voter")
 }
 
 /// Waits until the leader's detail contains `part`, and `is_met` holds.
-fn await_detail(world: &mut World, part: &str, is_met: impl Fn(&World) -> bool) {
+pub(super) fn await_detail(world: &mut World, part: &str, is_met: impl Fn(&World) -> bool) {
     for _ in 0..600 {
         let detail = field(world, leader(world), "cluster_autopilot_detail");
         if detail.is_some_and(|it| it.contains(part)) && is_met(world) {
@@ -129,7 +129,7 @@ fn await_idle(world: &mut World) {
 }
 
 /// Waits until the autopilot is idle and `is_met` holds, and checks that no key is lost.
-fn await_target(world: &mut World, is_met: impl Fn(&World) -> bool) {
+pub(super) fn await_target(world: &mut World, is_met: impl Fn(&World) -> bool) {
     await_detail(world, "at its target", is_met);
     for key in (0..KEYS).map(|it| it.to_string()) {
         let owner = world.owner_of(key.as_bytes()).expect("an owner");
@@ -141,7 +141,7 @@ fn autopilot(world: &mut World, host: HostId, args: &[&str]) -> String {
     text(world, host, &[&["CLUSTER", "AUTOPILOT"], args].concat())
 }
 
-fn drain(world: &mut World, host: HostId) -> NodeId {
+pub(super) fn drain(world: &mut World, host: HostId) -> NodeId {
     let id = id(world, host);
     assert_eq!(autopilot(world, host, &["DRAIN", id.as_str()]), "OK");
     id
@@ -152,7 +152,7 @@ fn share(world: &mut World, name: &str, value: &str) {
     assert_eq!(text(world, leader(world), &command), "OK");
 }
 
-fn kill(world: &mut World, host: HostId) -> NodeId {
+pub(super) fn kill(world: &mut World, host: HostId) -> NodeId {
     let id = id(world, host);
     world.crash(host, Loss::Unsynced);
     id

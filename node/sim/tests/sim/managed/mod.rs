@@ -13,6 +13,8 @@ mod lock;
 
 mod autopilot;
 
+mod races;
+
 mod fault_runs;
 
 use core::time::Duration;
