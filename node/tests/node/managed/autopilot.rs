@@ -2,7 +2,7 @@
 
 #![allow(clippy::print_stdout, reason = "a test prints its measurements")]
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use shoal_slots::SLOT_COUNT;
 
@@ -10,10 +10,12 @@ use super::SECRET;
 use crate::harness::cluster::{Line, Node, View, wait_long};
 use crate::harness::load::{ClusterClient, Kept, Load, Report, keys_in};
 use crate::harness::netns::Host;
-use crate::harness::{free_port, shoal};
+use crate::harness::{free_port, shoal, wait_up_to};
 
 const LOGIN: [&str; 2] = ["app", "app-password"];
 const FIRST_NODES: usize = 6;
+/// The time for a new layout, which takes dozens of goals, even on an overloaded machine.
+const LAYOUT_TIMEOUT: Duration = Duration::from_secs(240);
 
 /// The processes of a cluster.
 struct Deployment {
@@ -72,7 +74,7 @@ impl Deployment {
     /// Waits until the running nodes are the only members, and form `count` complete shards that are
     /// within 10% of an even share.
     fn wait_for_shards(&self, count: usize) -> View {
-        wait_long(&format!("{count} even shards"), || {
+        wait_up_to(LAYOUT_TIMEOUT, &format!("{count} even shards"), || {
             let view = view_of(&self.nodes[0]).filter(|it| it.0.len() == self.nodes.len())?;
             let primaries = Vec::from_iter(view.0.iter().filter(|it| it.1.is_primary()));
             let mean = usize::from(SLOT_COUNT) / count;
