@@ -102,7 +102,7 @@ impl ScenarioEvent {
     pub(super) const fn kind(&self) -> Kind {
         match self {
             Self::Done(_) | Self::WritesChecked { .. } => Kind::Done,
-            Self::Autopilot(..) => Kind::Noted,
+            Self::Autopilot(..) => Kind::Autopilot,
             Self::Refused(..) => Kind::Refused,
             Self::Noted(..) => Kind::Noted,
             Self::Suspected(_) => Kind::Suspected,
