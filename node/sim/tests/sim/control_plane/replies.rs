@@ -311,7 +311,10 @@ fn help_lists_redis_subcommands_in_same_order() {
         topics.retain(|topic| !topic.ends_with("SLOTMIGRATIONS"));
         // `CLUSTER EVENTS` and the subcommands for voters are specific to Shoal.
         topics.retain(|topic| topic != "+EVENTS" && !topic.contains("VOTER"));
-        topics.retain(|topic| topic != "+CONFIG-SET");
+        topics.retain(|topic| !topic.starts_with("+CONFIG-"));
+        // So are those of managed clusters.
+        let managed = ["+AUTOPILOT", "+IDENTIFY", "+LOCK", "+MANAGER"];
+        topics.retain(|topic| !managed.contains(&topic.as_str()));
         // Shoal lists `REPLICATE` twice, because `REPLICATE NO ONE` has its own entry.
         topics.dedup();
         assert_eq!(topics, help_topics(expected));
