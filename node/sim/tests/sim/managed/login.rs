@@ -196,6 +196,7 @@ fn replicas_reconnect_to_a_primary_that_admits_no_client() {
 fn auth_on_a_node_that_cannot_found_gets_loading_with_the_reason() {
     let mut world = super::unfounded(1, 3, 1, "");
     let host = world.hosts()[0];
+    world.restart(host).unwrap();
     world.run_for(core::time::Duration::from_secs(5)).unwrap();
     let reason = field(&mut world, host, "cluster_refusing_clients").unwrap();
     for command in [&["AUTH", "password"][..], &["AUTH", "app", "password"]] {
