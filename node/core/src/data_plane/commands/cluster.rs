@@ -178,6 +178,9 @@ pub(crate) fn forward(
         {
             return Err(NOT_PROMOTED.into());
         }
+        if plane.persistence.lost_data.is_lost() && !call.arg_is(3, "STABLE") {
+            return Err("CLUSTERDOWN This primary is waiting for a replica to take over".into());
+        }
         if plane.resharding.slot_migrations.exporting().contains(slot) {
             return Err("ERR Slot export in progress.".into());
         }

@@ -105,6 +105,35 @@ fn primary_without_its_data_imports_no_slots() {
 
 #[test]
 #[ignore = "slow"]
+fn primary_without_its_data_gives_no_slot_away_key_by_key() {
+    let mut world = piloted(4, 4, "save \"\"");
+    let (shards, world) = (shards(&world), &mut world);
+    let (source, target) = (shards[0][0], shards[1][0]);
+    let (from, to) = (id(world, source), id(world, target));
+    let key = key_of(world, source);
+    let slot = Slot::of_key(key.as_bytes());
+    world.suspend_replication(shards[0][1]);
+    restart_empty(world, source);
+    pass(world, SECOND);
+    // A tool finds no key to move between the second command and the third.
+    for (host, change) in [
+        (target, format!("IMPORTING {from}")),
+        (source, format!("MIGRATING {to}")),
+        (target, format!("NODE {to}")),
+    ] {
+        let command = format!("CLUSTER SETSLOT {slot} {change}");
+        if text(world, host, &Vec::from_iter(command.split(' '))) != "OK" {
+            break;
+        }
+    }
+    (world.resume_replication(shards[0][1])).expect("no invariant is broken");
+    pass(world, SECOND * 8);
+    let owner = world.owner_of(key.as_bytes()).unwrap();
+    assert_eq!(text(world, owner, &["EXISTS", &key]), "1");
+}
+
+#[test]
+#[ignore = "slow"]
 fn replica_stays_until_the_remaining_one_has_its_writes() {
     let mut world = piloted(3, 3, "");
     let (shard, world) = (shards(&world).remove(0), &mut world);
