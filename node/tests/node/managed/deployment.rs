@@ -375,6 +375,8 @@ fn compose_file_forms_a_cluster_that_takes_in_scaled_containers() {
     for key in KEYS {
         assert_eq!(cli(&format!("set {key} 1")), "OK");
     }
+    // A single new node would otherwise wait a minute for another, with which to form a shard.
+    assert_eq!(cli("cluster config-set cluster-autopilot-grace 2"), "OK");
     up(Some(4));
     wait_for("the new replica", || {
         cli("cluster nodes").matches("slave").count() == 4
