@@ -116,5 +116,5 @@ context! { &mut ModuleContext { outbox clients; env: config } }
 context! { &mut ReplicationContext { replication clients outbox keyspace env slow_path; telemetry: stats; persistence: lost_data } }
 context! { &mut ServerContext { clients; env: rng; executor: scripts } }
 context! { &mut SlotContext { clients keyspace; env: view settings } }
-context! { &mut SlotMigrationContext { resharding clients outbox sentinel; env: rng view config; replication: sync; persistence: lost_data } }
+context! { &mut SlotMigrationContext { resharding clients outbox env sentinel; replication: sync; persistence: lost_data } }
 context! { &mut SubscriptionContext { clients outbox; registry: pubsub } }

@@ -1,12 +1,10 @@
 //! `MIGRATE`, and the `CLUSTER` subcommands that start and cancel atomic slot migrations.
 
-use rand_pcg::Pcg64Mcg;
-use shoal_config::Config;
 use shoal_migration::{Message, Plan};
-use shoal_slots::{ClusterView, Slot};
+use shoal_slots::Slot;
 
 use crate::data_plane::DataPlane;
-use crate::data_plane::base::{Call, Flow, MemberLogin, Outbox, Outcome, Reply};
+use crate::data_plane::base::{Call, Env, Flow, MemberLogin, Outbox, Outcome, Reply};
 use crate::data_plane::clients::{Blocked, Clients, Flags};
 use crate::data_plane::persistence::lost_data::LostData;
 use crate::data_plane::replication::sync::{NOT_PROMOTED, SyncReplication};
@@ -91,9 +89,7 @@ pub(crate) struct SlotMigrationContext<'a> {
     pub(crate) resharding: &'a mut Resharding,
     pub(crate) clients: &'a mut Clients,
     pub(crate) outbox: &'a mut Outbox,
-    pub(crate) rng: &'a mut Pcg64Mcg,
-    pub(crate) view: &'a ClusterView,
-    pub(crate) config: &'a Config,
+    pub(crate) env: &'a mut Env,
     pub(crate) sentinel: &'a Option<Box<Sentinel>>,
     pub(crate) sync: &'a Option<Box<SyncReplication>>,
     pub(crate) lost_data: &'a LostData,
@@ -102,11 +98,12 @@ pub(crate) struct SlotMigrationContext<'a> {
 /// `CLUSTER MIGRATESLOTS SLOTSRANGE first last [first last …] NODE id [SLOTSRANGE … NODE id …]`
 pub(crate) fn migrateslots(cx: SlotMigrationContext<'_>, call: &Call<'_>) -> Outcome {
     check_slot_move(cx.sentinel.as_deref())?;
+    let (config, view, rng) = (&cx.env.config, &*cx.env.view, &mut cx.env.rng);
     let (exporting, tls) = (
         cx.resharding.slot_migrations.exporting(),
-        cx.config.tls_cluster(),
+        config.tls_cluster(),
     );
-    let requests = ExportRequest::parse(call.args.slice(2..), cx.view, &exporting, tls, cx.rng)?;
+    let requests = ExportRequest::parse(call.args.slice(2..), view, &exporting, tls, rng)?;
     // A primary without a promotion may have lost keys, which the target would then lack as well.
     if cx.sync.as_ref().is_some_and(|sync| !sync.is_leading()) {
         return Err(NOT_PROMOTED.into());
@@ -124,13 +121,13 @@ pub(crate) fn migrateslots(cx: SlotMigrationContext<'_>, call: &Call<'_>) -> Out
     }
     let requester = cx.outbox.new_ticket();
     cx.clients.block(call.client, Blocked::Migrate(requester));
-    let credentials = cx.config.masterauth().map(|password| Credentials {
-        user: cx.config.masteruser(),
+    let credentials = config.masterauth().map(|password| Credentials {
+        user: config.masteruser(),
         password,
     });
     for mut request in requests {
         let address = (request.host.as_str(), request.port);
-        request.member = MemberLogin::at(address, cx.config, cx.view, cx.rng);
+        request.member = MemberLogin::at(address, config, view, rng);
         cx.resharding.slot_migrations.begin_export(
             call.now,
             request,
