@@ -1478,7 +1478,7 @@ macro_rules! full_table {
     cluster Help "CLUSTER HELP" => cluster::ask_control(ClusterRequest::Help) {
         group: Cluster, since: "5.0.0", cost: "O(1)", flags: "loading stale",
     } with DENY_REPLAYED_SCRIPT
-    /// Proves to another node of a managed cluster that this node has the secret. Shoal only.
+    /// Proves to another node that this one has the secret. Shoal only.
     cluster Identify "CLUSTER IDENTIFY cluster-name ip nonce signature" => management::identify {
         group: Cluster, since: "9.0.0", cost: "O(1)", flags: "noscript loading stale no_auth no_multi allow_busy",
     } with SECRET_ARGS

@@ -319,9 +319,9 @@ fn command_list_filters_by_category_and_pattern() {
     assert_eq!(text("COMMAND LIST FILTERBY ACLCAT foo"), "*0");
     assert_eq!(text("COMMAND LIST FILTERBY MODULE foo"), "*0");
     assert_eq!(text("COMMAND LIST FILTERBY PATTERN CONFIG"), "*1 $6 config");
-    let matching = "*9 $24 cluster|set-config-epoch $6 config $10 config|get $11 config|help \
+    let matching = "*10 $24 cluster|set-config-epoch $6 config $10 config|get $11 config|help \
                     $16 config|resetstat $14 config|rewrite $10 config|set $18 cluster|saveconfig \
-                    $18 cluster|config-set";
+                    $18 cluster|config-set $20 cluster|config-unset";
     let mut ours: Vec<String> = text("COMMAND LIST FILTERBY PATTERN *onfi*")
         .split(' ')
         .map(String::from)
