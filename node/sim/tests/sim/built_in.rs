@@ -32,7 +32,9 @@ fn any_node_failed(events: &[TimedEvent]) -> bool {
 
 #[test]
 fn all_built_in_scenarios_pass() {
-    for built_in in BuiltInScenario::all() {
+    // The autopilot's scenario takes longer than all others together.
+    let skipped = shoal_testkit::by_tier(Some(BuiltInScenario::Autopilot), None);
+    for built_in in BuiltInScenario::all().filter(|it| Some(*it) != skipped) {
         let (report, _) = run(1, 10, built_in);
         assert!(report.idle.packets > 0, "{built_in}: no bus traffic");
     }

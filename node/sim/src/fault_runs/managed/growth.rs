@@ -66,6 +66,7 @@ impl GrowthRun {
                 replicas: 1,
                 balance: "slots",
             },
+            fixed_shards: None,
             min_sync_replicas: None,
             persistence: Persistence::None,
             node_timeout: Duration::from_secs(5),

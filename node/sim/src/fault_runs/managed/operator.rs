@@ -101,7 +101,8 @@ impl Operator {
                 ("pause or resume", command)
             }
             7 | 8 => {
-                (self.policy, self.has_changed_options) = (Policy::draw(&mut stage.draw), true);
+                self.policy = Policy::draw(&mut stage.draw, stage.setup.fixed_shards);
+                self.has_changed_options = true;
                 let command = format!("CLUSTER CONFIG-SET {}", self.policy.options(' '));
                 ("new target", command)
             }
@@ -131,7 +132,7 @@ impl Operator {
             1 => {
                 let first = stage.draw.below(u32::from(SLOT_COUNT)) as u16;
                 let mut slots = Box::new(SlotSet::new());
-                for slot in (first..first + stage.draw.pick(&[10, 1500])).filter_map(Slot::new) {
+                for slot in (first..first + stage.draw.pick(&[10, 1000])).filter_map(Slot::new) {
                     slots.insert(slot);
                 }
                 let to = NodeRef::Id(id);

@@ -26,9 +26,9 @@ pub(super) struct Policy {
 }
 
 impl Policy {
-    pub(super) fn draw(draw: &mut Draw) -> Self {
+    pub(super) fn draw(draw: &mut Draw, fixed_shards: Option<usize>) -> Self {
         Self {
-            shards: draw.pick(&[None, None, Some(1), Some(2)]),
+            shards: fixed_shards.or(draw.pick(&[None, None, Some(1), Some(2)])),
             replicas: draw.pick(&[1, 1, 1, 2]),
             balance: draw.pick(&["slots", "slots", "slots", "memory", "no"]),
         }
@@ -54,6 +54,9 @@ pub(super) struct Setup {
     pub(super) zones: u32,
     pub(super) has_hostnames: bool,
     pub(super) policy: Policy,
+    /// The number of shards, if the operator never changes it. Most runs have one, because adding
+    /// or removing a shard takes dozens of goals, and more time than everything else.
+    pub(super) fixed_shards: Option<usize>,
     /// `None` unless replication is synchronous.
     pub(super) min_sync_replicas: Option<usize>,
     pub(super) persistence: Persistence,
@@ -67,11 +70,23 @@ pub(super) struct Setup {
 impl Setup {
     pub(super) fn draw(draw: &mut Draw) -> Self {
         let min_sync_replicas = draw.pick(&[None, None, None, Some(0), Some(1)]);
+        let nodes = 3 + draw.below(4);
+        let shards = if nodes == 6 || nodes > 3 && min_sync_replicas != Some(1) {
+            2
+        } else {
+            1
+        };
+        let fixed_shards = (!draw.one_in(5)).then_some(shards);
+        let mut policy = Policy::draw(draw, fixed_shards);
+        if fixed_shards == Some(2) && nodes < 6 {
+            policy.replicas = 1;
+        }
         Self {
-            nodes: 3 + draw.below(4),
+            nodes,
+            fixed_shards,
             zones: draw.pick(&[0, 3, 3]),
             has_hostnames: draw.one_in(2),
-            policy: Policy::draw(draw),
+            policy,
             min_sync_replicas,
             persistence: draw.pick(&[
                 Persistence::None,
