@@ -271,6 +271,19 @@ pub(crate) fn save_flushed(plane: &mut DataPlane) {
     }
 }
 
+/// Like [`save_flushed`], for a replica that has left its shard.
+///
+/// Even without save points, a full resync leaves an RDB file. A managed node deletes it, because a
+/// node that starts with keys but no slots joins no shard.
+pub(crate) fn save_reset(plane: &mut DataPlane) {
+    save_flushed(plane);
+    if plane.clients.management.is_some() && plane.env.settings.saving.points.is_empty() {
+        let path = rdb_path(&plane.env.config);
+        let remove = DiskOperation::Remove { path };
+        (plane.outbox).submit_disk_op(Lane::Snapshot, remove, DiskPurpose::Cleanup);
+    }
+}
+
 /// Starts the snapshot that an AOF rewrite waits for, unless another one is running or a full
 /// resync has discarded the data.
 pub(crate) fn begin_queued_rewrite(plane: &mut DataPlane) {

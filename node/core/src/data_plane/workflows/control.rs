@@ -157,7 +157,7 @@ fn dispatch_control(plane: &mut DataPlane, message: ToData) {
             mark_diverged(plane, "the node was reset");
             plane.keyspace.flush(None);
             plane.persistence.dirty += 1;
-            scheduler::save_flushed(plane);
+            scheduler::save_reset(plane);
             Propagator::of(plane).command(0, &[b"FLUSHALL"]);
         }
         ToData::AdminReply { ticket, reply } => plane.outbox.answer(ticket, reply),

@@ -2,10 +2,14 @@
 
 #![allow(clippy::print_stdout, reason = "a test prints its totals")]
 
+use core::time::Duration;
 use std::collections::BTreeMap;
 
-use shoal_sim::{BuiltInScenario, GrowthRun, ManagedRun, Scenario, ScenarioEvent};
+use shoal_sim::{
+    BuiltInScenario, GrowthRun, HostId, Loss, ManagedRun, Scenario, ScenarioEvent, World,
+};
 
+use super::{cluster, text};
 use crate::seeds::seeds;
 
 /// The number of seeds in the full tier.
@@ -85,6 +89,22 @@ fn managed_run_is_deterministic() {
     let [one, other] = [1, 1].map(|seed| ManagedRun::from_seed(seed).run().outcome);
     assert_eq!(one.result, Ok(()), "{}", one.log);
     assert_eq!(one.log.fingerprint(), other.log.fingerprint());
+}
+
+#[test]
+fn detached_replica_without_save_points_restarts_empty() {
+    let mut world = cluster(1, 4, 1, "save \"\"\n");
+    let (primary, replica) = (HostId(0), HostId(3));
+    assert_eq!(text(&mut world, primary, &["SET", "key", "1"]), "OK");
+    let limit = Duration::from_secs(5);
+    world.run_until(limit, World::replicas_caught_up).unwrap();
+    for command in [&["SAVE"][..], &["CLUSTER", "REPLICATE", "NO", "ONE"]] {
+        assert_eq!(text(&mut world, replica, command), "OK");
+    }
+    world.run_for(Duration::from_millis(100)).unwrap();
+    world.crash(replica, Loss::Nothing);
+    world.restart(replica).unwrap();
+    assert_eq!(world.data(replica).unwrap().keyspace().total_keys(), 0);
 }
 
 /// `SHOAL_GROWTH_NODES` sets the final number of nodes.
