@@ -200,7 +200,7 @@ fn encode(command: &[&[u8]]) -> Vec<u8> {
     bytes
 }
 
-/// Makes a stranger's error reply fit for the log.
+/// Makes an unverified server's error reply fit for the log.
 fn quote(error: &[u8]) -> String {
     let printable = |byte: &u8| match byte {
         b' '..=b'~' => char::from(*byte),

@@ -62,7 +62,7 @@ pub struct NodeFacts {
     pub online_voters: Vec<NodeId>,
     /// The voters that cannot vote, because they have lost their part of nodes.conf.
     pub lost_voters: Vec<NodeId>,
-    /// Whether a majority of the voters treat this node as a stranger.
+    /// Whether a majority of the voters do not know this node.
     pub is_forgotten: bool,
 }
 

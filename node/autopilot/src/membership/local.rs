@@ -74,6 +74,6 @@ pub struct RecordState {
     pub has_shards: bool,
     /// Whether this node is the online voter with the lowest ID, and reaches a majority.
     pub is_leader: bool,
-    /// Whether a majority of the voters treat this node as a stranger.
+    /// Whether a majority of the voters do not know this node.
     pub is_forgotten: bool,
 }

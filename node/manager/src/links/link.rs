@@ -16,7 +16,7 @@ use crate::service::Input;
 
 /// The maximum size of one reply, in bytes.
 const REPLY_LEN_MAX: usize = 64 << 20;
-/// The beginnings of the errors during a login that do not show the server to be a stranger.
+/// The beginnings of the errors during a login that a member of this cluster can also return.
 const TEMPORARY_ERRORS: [&str; 3] = ["LOADING", "BUSY", "ERR max number of clients"];
 
 pub(super) struct Link {
@@ -310,7 +310,7 @@ mod tests {
     }
 
     #[test]
-    fn starting_peer_is_unreachable_and_not_a_stranger() {
+    fn starting_peer_is_unreachable_and_not_refused() {
         let result = Rig::new().receive(b"-LOADING This node is starting\r\n");
         assert!(matches!(result, Err(CallError::Unreachable(_))));
     }

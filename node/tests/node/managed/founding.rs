@@ -29,13 +29,13 @@ fn six_identical_processes_form_a_cluster() {
 fn node_with_a_wrong_secret_or_of_another_cluster_is_refused_and_changes_nothing() {
     let (nodes, mut others) = (founded(3, &[]), founded(3, &[]));
     let lines = founding_lines(&Vec::from_iter(nodes.iter().map(|it| it.port)));
-    let stranger = start_node(&[
+    let outsider = start_node(&[
         &lines,
         "cluster-auth-secret fedcba9876543210fedcba9876543210",
     ]);
-    stranger.wait_for_log("This node has a different cluster-auth-secret");
-    assert_contains!(stranger.text(&["PING"]), "different cluster-auth-secret");
-    assert!(!stranger.file("nodes.conf.cluster-id").exists());
+    outsider.wait_for_log("This node has a different cluster-auth-secret");
+    assert_contains!(outsider.text(&["PING"]), "different cluster-auth-secret");
+    assert!(!outsider.file("nodes.conf.cluster-id").exists());
 
     // This node is empty, and has nothing left of its cluster but the ID.
     let mut foreign = others.remove(2);
@@ -56,7 +56,7 @@ fn node_with_a_wrong_secret_or_of_another_cluster_is_refused_and_changes_nothing
     for node in &nodes {
         assert_eq!(node.view().unwrap().0.len(), 3);
     }
-    assert!(!stranger.log().contains("fedcba9876543210") && !foreign.log().contains(SECRET));
+    assert!(!outsider.log().contains("fedcba9876543210") && !foreign.log().contains(SECRET));
 }
 
 #[test]
