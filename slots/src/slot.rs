@@ -76,6 +76,29 @@ impl Slot {
     pub fn all() -> impl DoubleEndedIterator<Item = Self> + ExactSizeIterator {
         (0..SLOT_COUNT).map(Self)
     }
+
+    /// Returns four printable characters that hash to this slot, for use as a hash tag.
+    ///
+    /// ```
+    /// use shoal_slots::Slot;
+    ///
+    /// assert!(Slot::all().all(|slot| Slot::of_key(&slot.tag()) == slot));
+    /// ```
+    #[must_use]
+    pub fn tag(self) -> [u8; 4] {
+        // No search is needed, because CRC16 is linear. The tag `@@@@` maps to `BASE_SLOT`, and
+        // flipping the tag bits in `BIT_FLIPS[n]` flips exactly bit `n` of the slot.
+        const BASE_SLOT: u16 = 13881;
+        const BIT_FLIPS: [u16; 14] = [
+            0x88d4, 0x808a, 0x9007, 0x9efb, 0x19a2, 0x0c93, 0x1184, 0x8eed, 0x1efb, 0x8022, 0x89c4,
+            0x82aa, 0x9447, 0x967b,
+        ];
+        let changed = self.0 ^ BASE_SLOT;
+        let changes = BIT_FLIPS.iter().enumerate();
+        let changes = changes.filter(|(bit, _)| changed >> bit & 1 == 1);
+        let letters = changes.fold(0, |letters, (_, change)| letters ^ change);
+        [0, 4, 8, 12].map(|shift| b'@' + (letters >> shift & 15) as u8)
+    }
 }
 
 impl fmt::Display for Slot {

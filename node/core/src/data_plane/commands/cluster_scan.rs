@@ -105,7 +105,7 @@ pub(crate) fn clusterscan(cx: SlotContext<'_>, call: &Call<'_>) -> Outcome {
         || "0".to_owned(),
         |(slot, position)| {
             let seed_fingerprint = if position == 0 { 0 } else { seed_fingerprint };
-            format!("{seed_fingerprint}-{{{}}}-{position}", tag_of(slot))
+            format!("{seed_fingerprint}-{{{}}}-{position}", slot.tag().escape_ascii())
         },
     );
     let mut reply = cx.clients.reply(call.client);
@@ -177,34 +177,4 @@ fn parse_cursor(cursor: &[u8], seed_fingerprint: u16) -> Option<(Slot, u64)> {
         Slot::of_key(cursor),
         if is_own_cursor { position } else { 0 },
     ))
-}
-
-/// Returns a four-character hash tag that maps to `slot`.
-///
-/// No search is needed, because CRC16 is linear. The tag `@@@@` maps to slot `BASE_SLOT`, and
-/// flipping the tag bits in `BIT_FLIPS[n]` flips exactly bit `n` of the slot.
-fn tag_of(slot: Slot) -> String {
-    const BASE_SLOT: u16 = 13881;
-    const BIT_FLIPS: [u16; 14] = [
-        0x88d4, 0x808a, 0x9007, 0x9efb, 0x19a2, 0x0c93, 0x1184, 0x8eed, 0x1efb, 0x8022, 0x89c4,
-        0x82aa, 0x9447, 0x967b,
-    ];
-    let changed = slot.get() ^ BASE_SLOT;
-    let changes = BIT_FLIPS.iter().enumerate();
-    let changes = changes.filter(|(bit, _)| changed >> bit & 1 == 1);
-    let letters = changes.fold(0, |letters, (_, change)| letters ^ change);
-    let letter = |at: u16| char::from(b'@' + (letters >> (4 * at) & 15) as u8);
-    (0..4).map(letter).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn hash_tag_generated_for_each_slot_hashes_to_that_slot() {
-        for slot in Slot::all() {
-            assert_eq!(Slot::of_key(tag_of(slot).as_bytes()), slot);
-        }
-    }
 }
