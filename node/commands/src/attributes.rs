@@ -134,6 +134,8 @@ bitflags! {
         const CHANGES_TOPOLOGY = 1 << 45;
         /// The command changes users or function libraries, which a managed cluster shares.
         const EDITS_SETTINGS = 1 << 46;
+        /// Executed although `CLIENT ORDERED` has stopped the connection.
+        const NOT_SKIPPED = 1 << 47;
     }
 }
 

@@ -1332,6 +1332,10 @@ macro_rules! full_table {
     client NoTouch "CLIENT NO-TOUCH enabled=(ON | OFF)" => client::no_touch {
         group: Connection, since: "7.2.0", cost: "O(1)", flags: "noscript loading stale",
     }
+    /// Skips all commands behind a temporary rejection, until `OFF`. Shoal only.
+    client Ordered "CLIENT ORDERED enabled=(ON | OFF)" => client::ordered {
+        group: Connection, since: "9.0.0", cost: "O(1)", flags: "noscript loading stale no_auth allow_busy",
+    } with NOT_QUEUED | NOT_SKIPPED | QUICK
     /// Pauses all client commands, or only writes, for a time in milliseconds.
     client Pause "CLIENT PAUSE timeout:integer mode=[WRITE | ALL]" => client_control::pause {
         group: Connection, since: "2.9.50", cost: "O(1)", flags: "admin noscript loading stale", added: "6.2.0 mode",

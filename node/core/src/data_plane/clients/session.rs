@@ -27,7 +27,7 @@ use crate::data_plane::base::{ClientId, PeerInfo};
 bitflags! {
     /// The state flags of a connection.
     #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
-    pub(crate) struct Flags: u32 {
+    pub(crate) struct Flags: u64 {
         /// The client must still authenticate.
         const UNAUTHENTICATED = 1;
         /// `ASKING` was received, and applies to the next command.
@@ -99,6 +99,10 @@ bitflags! {
         /// An internal connection that the node opened for metrics or a health probe
         /// (`internal_queries.rs`).
         const INTERNAL = 1 << 31;
+        /// The client has sent `CLIENT ORDERED ON`.
+        const ORDERED = 1 << 32;
+        /// A command was rejected under `CLIENT ORDERED ON`, so all later ones are skipped.
+        const SKIPPING = 1 << 33;
     }
 }
 
@@ -116,6 +120,7 @@ impl Flags {
         .union(Self::SENTINEL)
         .union(Self::CLOSING)
         .union(Self::MULTI)
+        .union(Self::SKIPPING)
         .union(Self::SUBSCRIBED);
     /// If a client has any of these flags, at least some of its commands take the slow path, which
     /// runs every pre-execution check.

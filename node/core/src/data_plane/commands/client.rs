@@ -126,6 +126,24 @@ pub(crate) fn no_touch(clients: &mut Clients, call: &Call<'_>) -> Outcome {
     on_off(clients, call, Flags::NO_TOUCH)
 }
 
+/// `CLIENT ORDERED ON|OFF`. `OFF` returns whether a command was rejected since `ON`.
+pub(crate) fn ordered(clients: &mut Clients, call: &Call<'_>) -> Outcome {
+    // Only a client that follows redirections has a use for this command.
+    clients.set_flag(call.client, Flags::STANDALONE, false);
+    let reply = on_off(clients, call, Flags::ORDERED)?;
+    let flags = clients.flags_of(call.client);
+    if flags.contains(Flags::ORDERED) {
+        return Ok(reply);
+    }
+    let has_stopped = flags.contains(Flags::SKIPPING);
+    clients.set_flag(call.client, Flags::SKIPPING, false);
+    // Outside of `MULTI`, watched keys stay watched.
+    if has_stopped && flags.contains(Flags::MULTI) {
+        clients.end_transaction(call.client);
+    }
+    Ok(Reply::count(u64::from(has_stopped)))
+}
+
 /// `CLIENT SYNC-REPLICATION ON|OFF`.
 pub(crate) fn sync_replication(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
     let on = call

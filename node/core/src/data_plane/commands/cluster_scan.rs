@@ -105,7 +105,10 @@ pub(crate) fn clusterscan(cx: SlotContext<'_>, call: &Call<'_>) -> Outcome {
         || "0".to_owned(),
         |(slot, position)| {
             let seed_fingerprint = if position == 0 { 0 } else { seed_fingerprint };
-            format!("{seed_fingerprint}-{{{}}}-{position}", slot.tag().escape_ascii())
+            format!(
+                "{seed_fingerprint}-{{{}}}-{position}",
+                slot.tag().escape_ascii()
+            )
         },
     );
     let mut reply = cx.clients.reply(call.client);

@@ -111,6 +111,10 @@ pub(super) const CLIENT: Lines = &[
         "Do not alter LRU/LFU stats for the keys touched by this client.",
     ),
     (
+        "ORDERED (ON|OFF)",
+        "Skip all commands behind a redirection or temporary error, until OFF.",
+    ),
+    (
         "PAUSE <timeout> [WRITE|ALL]",
         "Suspend clients for <timeout> milliseconds.",
     ),

@@ -10,6 +10,19 @@ use crate::data_plane::clients::transactions::{Queued, Transaction};
 use crate::data_plane::clients::{Clients, Flags};
 use crate::data_plane::stats::timing::Timing;
 
+/// The codes of the errors after which a client may send the command again.
+const TEMPORARY: [&str; 9] = [
+    "ASK",
+    "BUSY",
+    "CLUSTERDOWN",
+    "LOADING",
+    "MASTERDOWN",
+    "MOVED",
+    "NOSYNCREPLICAS",
+    "READONLY",
+    "TRYAGAIN",
+];
+
 /// Queues, rejects or redirects a command, and updates the client's transaction accordingly.
 pub(crate) struct Admission<'a> {
     pub(crate) clients: &'a mut Clients,
@@ -57,8 +70,13 @@ impl Admission<'_> {
 
     /// Rejects a command with the error `text`. Inside `MULTI`, this makes the later `EXEC` fail.
     /// If the rejected command is `EXEC` itself, the transaction is discarded.
-    pub(crate) fn reject(self, client: ClientId, spec: &'static CommandSpec, text: &str) -> Flow {
-        self.timing.count_rejected(spec);
+    pub(crate) fn reject(
+        mut self,
+        client: ClientId,
+        spec: &'static CommandSpec,
+        text: &str,
+    ) -> Flow {
+        self.note_rejection(client, spec, text);
         if Transaction::is_exec(spec) {
             return self.abort_exec(client, text);
         }
@@ -68,14 +86,28 @@ impl Admission<'_> {
 
     /// Rejects a command with a routing error such as `MOVED`. If the command is `EXEC`, the error
     /// is returned unchanged, whereas [`Self::reject`] would wrap it in `EXECABORT`.
-    pub(crate) fn redirect(self, client: ClientId, spec: &'static CommandSpec, text: &str) -> Flow {
-        self.timing.count_rejected(spec);
+    pub(crate) fn redirect(
+        mut self,
+        client: ClientId,
+        spec: &'static CommandSpec,
+        text: &str,
+    ) -> Flow {
+        self.note_rejection(client, spec, text);
         if Transaction::is_exec(spec) {
             self.clients.end_transaction(client);
         } else {
             self.clients.fail_transaction(client);
         }
         self.clients.error(client, text)
+    }
+
+    /// Counts a rejection. Under `CLIENT ORDERED ON`, a temporary one stops the connection.
+    fn note_rejection(&mut self, client: ClientId, spec: &'static CommandSpec, text: &str) {
+        self.timing.count_rejected(spec);
+        let code = text.split(' ').next().unwrap_or_default();
+        if self.clients.flags_of(client).contains(Flags::ORDERED) && TEMPORARY.contains(&code) {
+            self.clients.set_flag(client, Flags::SKIPPING, true);
+        }
     }
 
     /// Discards the transaction and replies with `EXECABORT`.

@@ -39,6 +39,7 @@ use crate::data_plane::services::{Router, StateChecks, is_out_of_memory, schedul
 /// a pause.
 const TOUCHES_KEYS: CommandFlags = MAY_WRITE.union(CommandFlags::READONLY);
 
+const SKIPPED: &str = "SKIPPED An earlier command was rejected";
 pub(crate) const NO_AUTH: &str = "NOAUTH Authentication required.";
 
 /// Returns the error reply to a RESP2 subscriber that sends the command `name`.
@@ -151,6 +152,13 @@ pub(super) fn check_and_run(
         return plane.clients.reject_provisional(client);
     }
     let resolved = from_node.map_or_else(|| plane.env.names.resolve(args), Ok);
+    let is_exempt =
+        |spec: &&'static CommandSpec| attributes(spec).contains(Attributes::NOT_SKIPPED);
+    if plane.clients.flags_of(client).contains(Flags::SKIPPING)
+        && !resolved.as_ref().is_ok_and(is_exempt)
+    {
+        return plane.clients.error(client, SKIPPED);
+    }
     let named = match &resolved {
         Ok(spec) => Some(*spec),
         Err(error) => command_with_wrong_arity(error),

@@ -39,6 +39,7 @@ mod migrate;
 mod monitor;
 mod newer_options;
 mod node_login;
+mod ordered;
 mod pipeline;
 mod propagation;
 mod pubsub;
