@@ -263,6 +263,7 @@ pub(crate) const LOAD_MODES: Format<DisklessLoad> = keywords! {
     "flush-before-load" = 3 => DisklessLoad::FlushBeforeLoad,
     "flushdb" = 4 => DisklessLoad::FlushBeforeLoad,
 };
+pub(crate) const PROXY_ORDERS: Format<&str> = keywords!("slot" = 0, "strict" = 1);
 pub(crate) const LOG_FORMATS: Format<&str> = keywords!("legacy" = 0, "logfmt" = 1, "json" = 2);
 pub(crate) const LOG_LEVELS: Format<LogLevel> = keywords! {
     "debug" = 0 => LogLevel::Debug,

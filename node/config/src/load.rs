@@ -343,6 +343,11 @@ impl Loader<'_> {
                 reason: "sync-replication needs cluster-enabled yes".into(),
             });
         }
+        if !cluster && self.config.read(options::PROXY_PORT) != 0 {
+            return Err(FatalError::Whole {
+                reason: "proxy-port needs cluster-enabled yes".into(),
+            });
+        }
         let databases = self.config.read(options::DATABASES);
         if self.config.sentinel_port() != 0 {
             if !cluster {

@@ -597,6 +597,16 @@ options! {
     (PROTECTED_MODE: bool, "protected-mode", "", BOOL, "yes", MUTABLE),
     /// Maximum size of one request argument, and of a string value.
     (PROTO_MAX_BULK_LEN: u64, "proto-max-bulk-len", "", memory(1 << 20, LONG_MAX), "536870912", MUTABLE) => proto_max_bulk_len,
+    /// Milliseconds for which the proxy lets a command wait for a failover or a migration.
+    (PROXY_HOLD_TIMEOUT: Duration, "proxy-hold-timeout", "", millis(0, INT_MAX), "30000", MUTABLE),
+    /// Limit for all buffers and cached scripts of the proxy. A request may take a third of it.
+    (PROXY_MAXMEMORY: u64, "proxy-maxmemory", "", memory(1 << 20, LONG_MAX), "268435456", MUTABLE),
+    /// Which commands of a pipeline the proxy executes in the order sent: those of one `slot`, or
+    /// all (`strict`).
+    (PROXY_ORDER: &str, "proxy-order", "", PROXY_ORDERS, "slot", MUTABLE),
+    /// Port on which the node presents its whole cluster as one standalone server, on the `bind`
+    /// addresses. `0` disables the proxy.
+    (PROXY_PORT: u16, "proxy-port", "", int(0, 65535), "0", IMMUTABLE),
     /// Whether the RDB file of a full resync is deleted after use. Applies only if both `save` and
     /// `appendonly` are off.
     (RDB_DEL_SYNC_FILES: bool, "rdb-del-sync-files", "", BOOL, "no", MUTABLE),
