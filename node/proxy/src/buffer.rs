@@ -1,0 +1,59 @@
+//! A queue of bytes.
+
+/// The capacity that an empty buffer keeps for its next use.
+pub(crate) const KEPT_MAX: usize = 128 << 10;
+
+/// Bytes that are appended at the end and consumed from the start.
+#[derive(Default)]
+pub(crate) struct Buffer {
+    data: Vec<u8>,
+    start: usize,
+}
+
+impl Buffer {
+    #[inline]
+    pub(crate) fn as_slice(&self) -> &[u8] {
+        self.data.get(self.start..).unwrap_or_default()
+    }
+
+    #[inline]
+    pub(crate) const fn len(&self) -> usize {
+        self.data.len() - self.start
+    }
+
+    #[inline]
+    pub(crate) const fn is_empty(&self) -> bool {
+        self.len() == 0
+    }
+
+    #[inline]
+    pub(crate) const fn capacity(&self) -> usize {
+        self.data.capacity()
+    }
+
+    #[inline]
+    pub(crate) fn extend(&mut self, bytes: &[u8]) {
+        self.data.extend_from_slice(bytes);
+    }
+
+    /// Removes up to `count` bytes from the start.
+    #[inline]
+    pub(crate) fn consume(&mut self, count: usize) {
+        self.start += count.min(self.len());
+        // Moving the rest costs no more than the bytes consumed since the last move.
+        if self.start >= self.len() {
+            self.data.drain(..self.start);
+            self.start = 0;
+            if self.capacity() > KEPT_MAX.max(self.len() * 4) {
+                self.data.shrink_to_fit();
+            }
+        }
+    }
+
+    /// Frees the memory of an empty buffer.
+    pub(crate) fn release(&mut self) {
+        if self.is_empty() {
+            *self = Self::default();
+        }
+    }
+}

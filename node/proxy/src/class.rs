@@ -1,0 +1,158 @@
+//! The way in which the proxy handles each command.
+//!
+//! The tips of the command table cannot decide this: they allow `MSETEX` to be split despite `NX`,
+//! and send `PING` to all shards.
+
+use shoal_commands::{Attributes, Command, CommandFlags, TABLE};
+
+use crate::merge::Merge;
+use crate::profile::Setting;
+
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(crate) enum Class {
+    /// Goes to the owner of its keys, or of slot 0 if it has none.
+    Keyed,
+    /// Like `Keyed`, but is split if its keys are in several slots.
+    Split,
+    /// Like `Keyed`, but may return any error after it has written.
+    Script,
+    /// Like `Keyed`, but may block its link.
+    Blocking,
+    /// Changes nothing, and any primary can answer it.
+    Any,
+    /// Goes to several nodes.
+    Broadcast(Merge),
+    /// Changes the users or options that a managed cluster shares.
+    Edit,
+    /// Changes the client's profile.
+    Setting(Setting),
+    Scan,
+    Hello,
+    Reset,
+    Quit,
+    /// Is answered by the proxy, after a node has checked the permission.
+    Connection,
+    Multi,
+    Exec,
+    Discard,
+    Watch,
+    Unwatch,
+    Wait,
+    Subscribe,
+    Unsubscribe,
+    Tracking,
+    Caching,
+    /// Exists only in cluster mode.
+    Cluster,
+    /// Concerns one node.
+    Refused,
+}
+
+impl Class {
+    /// Returns the classes of all commands, by their numbers in the table.
+    pub(crate) fn table() -> Vec<Self> {
+        let class = |command| Self::of(command).unwrap_or(Self::Refused);
+        TABLE.all().iter().map(class).collect()
+    }
+
+    fn of(command: &'static Command) -> Option<Self> {
+        const SCRIPTS: Attributes = Attributes::RUNS_SCRIPT
+            .union(Attributes::RUNS_CACHED_SCRIPT)
+            .union(Attributes::RUNS_FUNCTION);
+        let (container, own) = command.name.split_once('|').unwrap_or((command.name, ""));
+        Some(match (container, own) {
+            ("cluster" | "clusterscan" | "asking" | "restore-asking" | "trimslots", _) => {
+                Self::Cluster
+            }
+            (
+                "bgrewriteaof" | "bgsave" | "commandlog" | "debug" | "failover" | "hotkeys"
+                | "latency" | "migrate" | "module" | "monitor" | "pfselftest" | "psync"
+                | "replconf" | "replicaof" | "save" | "shutdown" | "slaveof" | "slowlog" | "swapdb"
+                | "sync",
+                _,
+            )
+            | ("acl", "load" | "log" | "save")
+            | ("client", "import-lease" | "import-source" | "kill" | "list" | "ordered")
+            | ("client", "pause" | "reply" | "unblock" | "unpause")
+            | ("config", "rewrite")
+            | ("memory", "doctor" | "malloc-stats" | "purge" | "stats")
+            | ("script", "debug") => Self::Refused,
+
+            ("del" | "exists" | "mget" | "mset" | "touch" | "unlink", _) => Self::Split,
+            ("publish", _) => Self::Keyed,
+            ("scan", _) => Self::Scan,
+            ("dbsize", _) => Self::Broadcast(Merge::Count),
+            ("keys", _) => Self::Broadcast(Merge::Keys),
+            ("randomkey", _) => Self::Broadcast(Merge::RandomKey),
+            ("flushall" | "flushdb", _) => Self::Broadcast(Merge::Write),
+            ("info", _) => Self::Broadcast(Merge::Info),
+            ("config", "resetstat") => Self::Broadcast(Merge::Same),
+            ("function", "delete" | "flush" | "load" | "restore") => {
+                Self::Broadcast(Merge::Libraries)
+            }
+            ("function" | "script", "kill") => Self::Broadcast(Merge::Kill),
+            ("script", "exists") => Self::Broadcast(Merge::ScriptExists),
+            ("script", "flush") => Self::Broadcast(Merge::ScriptFlush),
+            ("script", "load") => Self::Broadcast(Merge::ScriptLoad),
+            ("pubsub", "channels" | "shardchannels") => Self::Broadcast(Merge::Channels),
+            ("pubsub", "numsub" | "shardnumsub") => Self::Broadcast(Merge::Subscribers),
+            ("pubsub", "numpat") => Self::Broadcast(Merge::Patterns),
+            ("acl", "deluser" | "setuser") | ("config", "set") => Self::Edit,
+
+            ("auth", _) => Self::Setting(Setting::Login),
+            ("select", _) => Self::Setting(Setting::Database),
+            ("readonly" | "readwrite", _) => Self::Setting(Setting::ReplicaReads),
+            ("client", "no-evict") => Self::Setting(Setting::NoEvict),
+            ("client", "no-touch") => Self::Setting(Setting::NoTouch),
+            ("client", "sync-replication") => Self::Setting(Setting::SyncReplication),
+            ("hello", _) => Self::Hello,
+            ("reset", _) => Self::Reset,
+            ("quit", _) => Self::Quit,
+            ("client", "capa" | "getname" | "id" | "info" | "setinfo" | "setname")
+            | ("role", _) => Self::Connection,
+            ("client", "tracking") => Self::Tracking,
+            ("client", "caching") => Self::Caching,
+            ("multi", _) => Self::Multi,
+            ("exec", _) => Self::Exec,
+            ("discard", _) => Self::Discard,
+            ("watch", _) => Self::Watch,
+            ("unwatch", _) => Self::Unwatch,
+            ("wait" | "waitaof", _) => Self::Wait,
+            ("subscribe" | "psubscribe" | "ssubscribe", _) => Self::Subscribe,
+            ("unsubscribe" | "punsubscribe" | "sunsubscribe", _) => Self::Unsubscribe,
+
+            ("command" | "echo" | "lastsave" | "lolwut" | "ping" | "time", _)
+            | ("acl", "cat" | "dryrun" | "genpass" | "getuser" | "list" | "users" | "whoami")
+            | ("client", "getredir" | "trackinginfo")
+            | ("config", "get")
+            | ("function", "dump" | "list" | "stats")
+            | ("script", "show")
+            | (_, "help") => Self::Any,
+            // A container without a subcommand is an arity error.
+            _ if !command.subcommands.is_empty() => Self::Any,
+            _ if command.key_specs.is_empty() => return None,
+            _ if Attributes::of(TABLE.number_of(command)).intersects(SCRIPTS) => Self::Script,
+            _ if command.flags.contains(CommandFlags::BLOCKING) => Self::Blocking,
+            _ => Self::Keyed,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_command_has_a_class() {
+        let missing = TABLE.all().iter().filter(|it| Class::of(it).is_none());
+        assert_eq!(Vec::from_iter(missing.map(|it| it.name)), [""; 0]);
+    }
+
+    #[test]
+    fn no_administrative_command_is_routed_by_keys_except_pfdebug() {
+        let is_forwarded = |it: &&'static Command| Class::of(it) == Some(Class::Keyed);
+        let admin = TABLE.all().iter().filter(is_forwarded);
+        let admin = admin.filter(|it| it.flags.contains(CommandFlags::ADMIN));
+        assert_eq!(Vec::from_iter(admin.map(|it| it.name)), ["pfdebug"]);
+    }
+}

@@ -1,0 +1,314 @@
+//! A client's connection: its unparsed input, its session, and its end.
+
+use core::net::SocketAddr;
+use core::time::Duration;
+
+use shoal_resp::{Limits, Progress, RequestError, RequestParser, write_args};
+use shoal_slots::Instant;
+
+use crate::buffer::Buffer;
+use crate::context::Context;
+use crate::id::ClientId;
+use crate::session::{Access, OUTPUT_MAX, Session};
+use crate::{Output, wire};
+
+/// The input from which a client is not read while its login is being checked.
+const UNCHECKED_INPUT_MAX: usize = 64 << 10;
+/// The output from which replies are written without waiting for the rest of a pipeline.
+const FLUSH_SIZE: usize = 16 << 10;
+/// The time for which the commands of a client that has left may make no progress.
+const LEAVE_TIMEOUT: Duration = Duration::from_secs(1);
+/// The silence after which a client whose input is being discarded is closed. Closing it earlier
+/// would reset the connection before the client has read the error.
+const LINGER: Duration = Duration::from_secs(1);
+
+const TOO_LARGE: &str = "OOM The request exceeds a third of proxy-maxmemory";
+const TOO_MANY: &str =
+    "OOM The proxy has reached proxy-maxmemory, and this client has sent too much ahead";
+
+pub(crate) struct Client {
+    id: ClientId,
+    input: Buffer,
+    parser: RequestParser,
+    pub(crate) session: Session,
+    /// Set once the client's input has ended. Its remaining commands are dropped at this time.
+    leaves_at: Option<Instant>,
+    /// Set while the client's input is being discarded. It is not closed before this time.
+    lingers_until: Option<Instant>,
+    /// Whether the connection no longer accepts output.
+    is_disconnected: bool,
+    is_announced: bool,
+    /// Whether the client is in the context's list of unflushed sessions.
+    is_unflushed: bool,
+    is_paused: bool,
+    /// Whether the client has been active since the last sweep.
+    is_active: bool,
+    /// Whether the client is in the proxy's queue of clients to run.
+    pub(crate) is_queued: bool,
+    /// This client's share of the context's `client_memory`.
+    pub(crate) accounted: usize,
+}
+
+impl Client {
+    pub(crate) fn new(cx: &mut Context, id: ClientId, peer: SocketAddr) -> Self {
+        Self {
+            id,
+            input: Buffer::default(),
+            parser: RequestParser::new(Limits::unauthenticated()),
+            session: Session::new(cx, id, peer),
+            leaves_at: None,
+            lingers_until: None,
+            is_disconnected: false,
+            is_announced: false,
+            is_unflushed: false,
+            is_paused: false,
+            is_active: true,
+            is_queued: false,
+            accounted: 0,
+        }
+    }
+
+    /// Takes the client's input. Call [`Self::run`] afterward.
+    #[inline]
+    pub(crate) fn handle_input(&mut self, cx: &mut Context, mut bytes: &[u8]) {
+        if !self.session.is_open() {
+            self.lingers_until = self.lingers_until.map(|_| cx.now + LINGER);
+            return;
+        }
+        if self.input.is_empty() && self.session.is_idle() {
+            bytes = &bytes[self.plan(cx, bytes)..];
+        }
+        if self.session.is_open() {
+            self.input.extend(bytes);
+        }
+        if self.input.len() > cx.config.query_buffer_max {
+            self.input = Buffer::default();
+            self.session
+                .abort(cx, "it has exceeded client-query-buffer-limit");
+        }
+    }
+
+    /// Plans the next job from the start of `input`. Returns the number of bytes consumed.
+    #[inline]
+    fn plan(&mut self, cx: &mut Context, input: &[u8]) -> usize {
+        let mut at = 0;
+        while self.session.has_room() && at < input.len() {
+            if self.session.access == Access::Unscreened {
+                break;
+            }
+            let limits = self.parser.limits_mut();
+            limits.unauthenticated = self.session.access != Access::Granted;
+            (limits.bulk_len_max, limits.query_buffer_max) = (i64::MAX as u64, usize::MAX);
+            let rest = &input[at..];
+            at += match self.parser.parse(rest) {
+                Ok(Progress::Request { consumed }) if consumed > cx.config.request_max() => {
+                    self.session.refuse_with(&wire::error(TOO_LARGE));
+                    consumed
+                }
+                Ok(Progress::Request { consumed }) => {
+                    let args = self.parser.args(rest);
+                    let mut encoded = Vec::new();
+                    if self.parser.is_inline() {
+                        write_args(&mut encoded, args);
+                    }
+                    let bytes = if encoded.is_empty() {
+                        &rest[..consumed]
+                    } else {
+                        &encoded
+                    };
+                    if !self.session.plan(cx, args, bytes) {
+                        break;
+                    }
+                    consumed
+                }
+                Ok(Progress::Skipped { consumed }) => consumed,
+                Ok(Progress::Incomplete) => {
+                    let missing = self.parser.bytes_wanted(rest.len()).unwrap_or(0);
+                    if rest.len().saturating_add(missing) > cx.config.request_max() {
+                        self.discard_input(cx, TOO_LARGE);
+                    }
+                    break;
+                }
+                Err(error) => {
+                    self.handle_protocol_error(error);
+                    break;
+                }
+            };
+        }
+        at
+    }
+
+    #[cold]
+    fn handle_protocol_error(&mut self, error: RequestError) {
+        use RequestError::{UnauthenticatedBulkLength, UnauthenticatedMultibulkLength};
+        self.parser = RequestParser::new(Limits::unauthenticated());
+        if self.session.access == Access::Unknown
+            && matches!(
+                error,
+                UnauthenticatedBulkLength | UnauthenticatedMultibulkLength
+            )
+        {
+            return self.session.try_anonymous_login();
+        }
+        let mut reply = Vec::new();
+        error.write_reply(&mut reply);
+        self.session.close_with(reply);
+    }
+
+    /// Closes the client after its current job, with `error` as the reply to the next command.
+    fn discard_input(&mut self, cx: &Context, error: &str) {
+        self.session.close_with(wire::error(error));
+        self.parser = RequestParser::new(Limits::unauthenticated());
+        self.lingers_until = Some(cx.now + LINGER);
+    }
+
+    /// Records that the client will send nothing more, and possibly read nothing more.
+    pub(crate) fn leave(&mut self, cx: &Context, is_disconnected: bool) {
+        self.leaves_at.get_or_insert(cx.now + LEAVE_TIMEOUT);
+        self.is_disconnected |= is_disconnected;
+    }
+
+    /// Makes as much progress as possible. Returns whether the connection can be closed.
+    pub(crate) fn run(&mut self, cx: &mut Context) -> bool {
+        self.is_active = true;
+        loop {
+            self.check_departure(cx);
+            if !self.session.advance(cx) || !self.plan_next(cx) {
+                break;
+            }
+        }
+        self.check_departure(cx);
+        if !self.session.is_open() {
+            self.input = Buffer::default();
+        }
+        self.update_flow(cx);
+        self.account(cx);
+        let is_lingering =
+            self.leaves_at.is_none() && self.lingers_until.is_some_and(|it| cx.now < it);
+        let is_drained = self.session.output.is_empty() && !is_lingering;
+        self.session
+            .closes_at
+            .is_some_and(|at| is_drained || cx.now >= at)
+    }
+
+    /// Plans the next job of an idle session. Returns whether there is anything new to do.
+    #[inline]
+    fn plan_next(&mut self, cx: &mut Context) -> bool {
+        if self.is_disconnected {
+            self.session.output = Buffer::default();
+        }
+        if cx.is_shutting_down {
+            self.session.end(cx);
+            return false;
+        }
+        if self.session.access == Access::Unscreened {
+            self.session.try_anonymous_login();
+            return true;
+        }
+        let mut consumed = 0;
+        if !self.input.is_empty() {
+            let mut input = core::mem::take(&mut self.input);
+            consumed = self.plan(cx, input.as_slice());
+            input.consume(consumed);
+            self.input = input;
+        }
+        let has_work = consumed > 0 || !self.session.is_idle() || !self.session.is_open();
+        match &mut self.leaves_at {
+            Some(at) if has_work => *at = cx.now + LEAVE_TIMEOUT,
+            Some(_) if self.session.has_room() => self.session.end(cx),
+            _ => {}
+        }
+        has_work
+    }
+
+    /// Ends the session if nobody would learn the result of its job. The client may already have
+    /// sent the commands again on another connection.
+    #[inline]
+    fn check_departure(&mut self, cx: &mut Context) {
+        let has_given_up =
+            |at| cx.now >= at || self.session.is_blocking() || self.session.is_held();
+        if self.leaves_at.is_some_and(has_given_up)
+            || (cx.is_shutting_down && self.session.is_blocking())
+        {
+            self.session.end(cx);
+        }
+    }
+
+    /// Tells the driver what to write and to read.
+    #[inline]
+    fn update_flow(&mut self, cx: &mut Context) {
+        let session = &mut self.session;
+        if self.is_disconnected {
+            session.output = Buffer::default();
+        }
+        let is_due =
+            core::mem::take(&mut session.is_flush_due) || session.output.len() >= FLUSH_SIZE;
+        if session.output.is_empty() {
+            self.is_announced = false;
+        } else if self.is_announced {
+        } else if is_due {
+            self.is_announced = true;
+            cx.outbox.push_back(Output::Write(self.id));
+        } else if !core::mem::replace(&mut self.is_unflushed, true) {
+            cx.flush_later(self.id);
+        }
+        for link in core::mem::take(&mut session.paused_links) {
+            match session.is_congested(link, OUTPUT_MAX) {
+                true => session.paused_links.push(link),
+                false => _ = cx.links.set_paused(link, false, &mut cx.outbox),
+            }
+        }
+        let should_pause = session.access != Access::Granted
+            && !session.is_idle()
+            && self.input.len() >= UNCHECKED_INPUT_MAX;
+        if core::mem::replace(&mut self.is_paused, should_pause) != should_pause {
+            cx.outbox.push_back(match should_pause {
+                true => Output::Pause(self.id),
+                false => Output::Resume(self.id),
+            });
+        }
+    }
+
+    pub(crate) fn consume_output(&mut self, cx: &Context, count: usize) {
+        self.session.output.consume(count);
+        self.is_announced &= !self.session.output.is_empty();
+        if count > 0 && self.session.is_idle() {
+            self.leaves_at = self.leaves_at.map(|_| cx.now + LEAVE_TIMEOUT);
+        }
+    }
+
+    pub(crate) const fn flush(&mut self) {
+        (self.is_unflushed, self.session.is_flush_due) = (false, true);
+    }
+
+    /// Frees memory because the proxy has reached its limit.
+    pub(crate) fn evict(&mut self, cx: &mut Context) {
+        if self.input.capacity() >= self.accounted / 2 {
+            self.discard_input(cx, TOO_MANY);
+        } else {
+            self.session
+                .abort(cx, "it is the largest client at proxy-maxmemory");
+            (self.is_disconnected, self.lingers_until) = (true, None);
+        }
+    }
+
+    /// Does periodic work. Returns whether the client has a deadline that [`Self::run`] must check.
+    pub(crate) fn sweep(&mut self, cx: &mut Context) -> bool {
+        if !core::mem::take(&mut self.is_active) {
+            self.input.release();
+            self.parser.release();
+            self.session.release_buffers();
+            self.account(cx);
+        }
+        self.session.reach_all_primaries(cx);
+        self.leaves_at.is_some() || self.session.has_ended()
+    }
+
+    #[inline]
+    fn account(&mut self, cx: &mut Context) {
+        let arguments = self.parser.ranges().map_or(0, size_of_val);
+        let memory = size_of::<Self>() + self.input.capacity() + arguments + self.session.memory();
+        cx.client_memory = cx.client_memory - self.accounted + memory;
+        self.accounted = memory;
+    }
+}

@@ -1,0 +1,8 @@
+//! The proxy's knowledge of the cluster.
+
+mod discovery;
+mod report;
+mod topology;
+
+pub(crate) use discovery::Discovery;
+pub(crate) use topology::{NodeIndex, Topology};

@@ -1,0 +1,97 @@
+//! A node's description of its cluster.
+
+use std::collections::BTreeMap;
+
+use shoal_resp::Frame;
+use shoal_slots::topology::{Health, TopologyNode, parse_shards};
+use shoal_slots::{Address, Host, NodeId, SlotMap};
+
+use crate::Config;
+
+/// The result of a topology query.
+pub(crate) struct Report {
+    pub(crate) map: SlotMap,
+    pub(crate) nodes: Vec<ReportedNode>,
+    /// Whether changes of users, options and libraries on one node reach all nodes.
+    pub(crate) shares_settings: bool,
+    /// Whether the node is a Shoal node.
+    pub(crate) is_shoal: bool,
+}
+
+pub(crate) struct ReportedNode {
+    pub(crate) id: Option<NodeId>,
+    pub(crate) address: Address,
+    pub(crate) has_failed: bool,
+    /// For a primary, the replicas that should serve this proxy's reads.
+    pub(crate) readers: Vec<Address>,
+}
+
+impl Report {
+    /// Parses the replies of the node at `host` to `CLUSTER SHARDS` and `CLUSTER INFO`.
+    pub(crate) fn parse(
+        [shards, info]: [&Frame; 2],
+        host: &str,
+        config: &Config,
+    ) -> Result<Self, String> {
+        let mut topology = parse_shards(shards).map_err(|error| error.to_string())?;
+        for shard in &mut topology.shards {
+            for node in shard.primary.iter_mut().chain(&mut shard.replicas) {
+                // An empty endpoint is meant for clients behind a load balancer.
+                if node.host == Host::Same && node.ip.is_some() {
+                    node.host = Host::Unknown;
+                }
+            }
+        }
+        let zones = zones(shards);
+        let address = |node: &TopologyNode| node.address(host, config.tls);
+        let is_near = |node: &TopologyNode| {
+            let zone = node.id.and_then(|id| zones.get(&id).copied());
+            (config.zone.as_ref()).is_none_or(|own| zone == Some(own.as_bytes()))
+        };
+        let mut nodes = Vec::new();
+        for shard in &topology.shards {
+            let online = shard
+                .replicas
+                .iter()
+                .filter(|it| it.health == Health::Online);
+            let mut readers = Some(
+                online
+                    .filter(|it| is_near(it))
+                    .filter_map(address)
+                    .collect(),
+            );
+            for node in shard.primary.iter().chain(&shard.replicas) {
+                let readers = readers.take().unwrap_or_default();
+                nodes.extend(address(node).map(|address| ReportedNode {
+                    id: node.id,
+                    address,
+                    has_failed: node.health == Health::Failed,
+                    readers,
+                }));
+            }
+        }
+        let mut lines = info.as_bytes().unwrap_or_default().split(|it| *it == b'\n');
+        let version = lines.find_map(|line| line.strip_prefix(b"cluster_settings_version:"));
+        Ok(Self {
+            map: SlotMap::from_topology(&topology, host, config.tls),
+            nodes,
+            shares_settings: version.is_some_and(|it| it.trim_ascii() != b"0"),
+            is_shoal: false,
+        })
+    }
+}
+
+/// Returns the availability zones in a reply to `CLUSTER SHARDS`.
+fn zones(shards: &Frame) -> BTreeMap<NodeId, &[u8]> {
+    fn field<'a>(map: &'a Frame, name: &str) -> Option<&'a Frame> {
+        let pair = (map.as_pairs()?).find(|it| it.0.as_bytes() == Some(name.as_bytes()));
+        Some(pair?.1)
+    }
+    let shards = shards.as_items().unwrap_or_default().iter();
+    let nodes = shards.filter_map(|shard| field(shard, "nodes")?.as_items());
+    let zones = nodes.flatten().filter_map(|node| {
+        let id = NodeId::parse(field(node, "id")?.as_bytes()?).ok()?;
+        Some((id, field(node, "availability-zone")?.as_bytes()?))
+    });
+    zones.collect()
+}

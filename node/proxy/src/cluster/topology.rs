@@ -1,0 +1,252 @@
+//! The nodes, and the slots that they own.
+
+use core::time::Duration;
+use std::collections::{BTreeMap, BTreeSet};
+
+use shoal_slots::{Address, Host, Instant, NodeId, Patch, Redirect, SLOT_COUNT, Slot, SlotMap};
+
+use super::report::Report;
+
+/// The pause between two attempts to connect to a node.
+const RECONNECT_DELAY: Duration = Duration::from_millis(100);
+
+/// Identifies a node's address for as long as the node is listed or has links.
+#[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
+pub(crate) struct NodeIndex(u16);
+
+impl NodeIndex {
+    const NONE: Self = Self(u16::MAX);
+
+    #[inline]
+    pub(crate) const fn get(self) -> usize {
+        self.0 as usize
+    }
+}
+
+struct Node {
+    address: Address,
+    id: Option<NodeId>,
+    /// Whether the last report lists the node, and not as failed.
+    is_alive: bool,
+    /// No new link is opened before this time, because the last one failed.
+    down_until: Instant,
+    readers: Vec<NodeIndex>,
+}
+
+/// A primary that owns slots.
+#[derive(Clone, Copy)]
+pub(crate) struct Shard {
+    pub(crate) primary: NodeIndex,
+    /// The lowest slot, by which a request can follow the shard through a failover.
+    pub(crate) slot: Slot,
+}
+
+pub(crate) struct Topology {
+    map: SlotMap,
+    nodes: BTreeMap<NodeIndex, Node>,
+    indexes: BTreeMap<Address, NodeIndex>,
+    /// The owner of each slot. This field and the next three are derived from `map`.
+    owners: Vec<NodeIndex>,
+    shards: Vec<Shard>,
+    partition: u64,
+    identity: u64,
+    has_changed: bool,
+    pub(crate) shares_settings: bool,
+    pub(crate) is_shoal: bool,
+}
+
+impl Topology {
+    pub(crate) fn new() -> Self {
+        Self {
+            map: SlotMap::new(),
+            nodes: BTreeMap::new(),
+            indexes: BTreeMap::new(),
+            owners: vec![NodeIndex::NONE; SLOT_COUNT.into()],
+            shards: Vec::new(),
+            partition: 0,
+            identity: 0,
+            has_changed: false,
+            shares_settings: false,
+            is_shoal: false,
+        }
+    }
+
+    pub(crate) fn load(&mut self, report: Report) {
+        (self.shares_settings, self.is_shoal) = (report.shares_settings, report.is_shoal);
+        for node in self.nodes.values_mut() {
+            node.is_alive = false;
+        }
+        // A failed node may be listed at the address of its successor.
+        let (failed, alive): (Vec<_>, _) = report.nodes.into_iter().partition(|it| it.has_failed);
+        for reported in failed.into_iter().chain(alive) {
+            let readers = reported
+                .readers
+                .iter()
+                .map(|it| self.index_of(it))
+                .collect();
+            let index = self.index_of(&reported.address);
+            if let Some(node) = self.nodes.get_mut(&index) {
+                (node.id, node.is_alive, node.readers) =
+                    (reported.id, !reported.has_failed, readers);
+            }
+        }
+        if self.map != report.map {
+            self.map = report.map;
+            self.derive();
+        }
+    }
+
+    /// Returns whether a report can be about this cluster. A node that was reset may have joined
+    /// another one.
+    pub(crate) fn overlaps(&self, report: &Report) -> bool {
+        let known = BTreeSet::from_iter(self.nodes.values().filter_map(|it| it.id));
+        let mut ids = report.nodes.iter().filter_map(|it| it.id);
+        ids.any(|id| known.contains(&id))
+    }
+
+    /// Returns the node to which a redirection points.
+    pub(crate) fn target_of(&mut self, redirect: &Redirect) -> Option<NodeIndex> {
+        if let Host::Named(host) = &redirect.host {
+            return Some(self.index_of(&Address::new(host, redirect.port)));
+        }
+        let mut candidates = self.indexes.iter().filter(|it| it.0.port == redirect.port);
+        let first = *candidates.next()?.1;
+        candidates.next().is_none().then_some(first)
+    }
+
+    /// Applies `MOVED`.
+    pub(crate) fn set_owner(&mut self, slot: Slot, owner: NodeIndex) {
+        if let Some(address) = self.address(owner).cloned()
+            && self.map.patch(slot, address) != Patch::Unchanged
+        {
+            self.derive();
+        }
+    }
+
+    fn derive(&mut self) {
+        let mix = |hash: u64, value: u64| (hash ^ value).wrapping_mul(0x0100_0000_01b3);
+        let ranges = Vec::from_iter(self.map.ranges().map(|(slots, it)| (slots, it.clone())));
+        let mut numbers = BTreeMap::new();
+        self.owners.fill(NodeIndex::NONE);
+        self.shards.clear();
+        (self.partition, self.identity, self.has_changed) = (1, 1, true);
+        for (slots, address) in ranges {
+            let (primary, (slot, last)) = (self.index_of(&address), slots.into_inner());
+            self.owners[slot.index()..=last.index()].fill(primary);
+            let number = *numbers.entry(primary).or_insert_with(|| {
+                self.shards.push(Shard { primary, slot });
+                self.shards.len() as u64
+            });
+            let range = [slot.get().into(), last.get().into(), number];
+            self.partition = range.into_iter().fold(self.partition, mix);
+            let host = address.host.bytes().map(u64::from);
+            let values = host.chain([address.port.into(), self.partition]);
+            self.identity = values.fold(self.identity, mix);
+        }
+    }
+
+    fn index_of(&mut self, address: &Address) -> NodeIndex {
+        if let Some(index) = self.indexes.get(address) {
+            return *index;
+        }
+        let mut unused = (0..u16::MAX).map(NodeIndex);
+        let Some(index) = unused.find(|it| !self.nodes.contains_key(it)) else {
+            return NodeIndex::NONE;
+        };
+        self.indexes.insert(address.clone(), index);
+        let node = Node {
+            address: address.clone(),
+            id: None,
+            is_alive: false,
+            down_until: Instant::ORIGIN,
+            readers: Vec::new(),
+        };
+        self.nodes.insert(index, node);
+        index
+    }
+
+    /// Forgets the nodes that [are gone](Self::is_gone), except those in `used`.
+    pub(crate) fn remove_unused(&mut self, used: &BTreeSet<NodeIndex>) {
+        let unused = self.nodes.keys().copied().filter(|it| !used.contains(it));
+        for index in Vec::from_iter(unused.filter(|it| self.is_gone(*it))) {
+            if let Some(node) = self.nodes.remove(&index) {
+                self.indexes.remove(&node.address);
+            }
+        }
+    }
+
+    /// Returns whether the slot map has changed since the last call.
+    #[inline]
+    pub(crate) const fn take_change(&mut self) -> bool {
+        core::mem::replace(&mut self.has_changed, false)
+    }
+
+    #[inline]
+    pub(crate) fn owner(&self, slot: Slot) -> Option<NodeIndex> {
+        Some(self.owners[slot.index()]).filter(|it| *it != NodeIndex::NONE)
+    }
+
+    /// Returns a primary for a command that any node can answer. `choice` selects one of those that
+    /// seem to work.
+    pub(crate) fn any_primary(&self, choice: usize, now: Instant) -> Option<NodeIndex> {
+        let primaries = self.shards.iter().map(|it| it.primary).cycle();
+        let start = choice.checked_rem(self.shards.len())?;
+        let mut primaries = primaries.skip(start).take(self.shards.len());
+        let first = primaries.clone().next();
+        let works = |it: &NodeIndex| self.is_alive(*it) && !self.is_down(*it, now);
+        primaries.find(works).or(first)
+    }
+
+    /// Returns the node that should serve reads for the shard of `primary`.
+    pub(crate) fn reader(&self, primary: NodeIndex, choice: usize, now: Instant) -> NodeIndex {
+        let readers = self.nodes.get(&primary).map_or(&[][..], |it| &it.readers);
+        let reader = choice.checked_rem(readers.len()).map(|at| readers[at]);
+        reader
+            .filter(|it| !self.is_down(*it, now))
+            .unwrap_or(primary)
+    }
+
+    #[inline]
+    pub(crate) fn shards(&self) -> &[Shard] {
+        &self.shards
+    }
+
+    pub(crate) fn alive_nodes(&self) -> impl Iterator<Item = (NodeIndex, &Address)> {
+        let alive = self.nodes.iter().filter(|(_, node)| node.is_alive);
+        alive.map(|(index, node)| (*index, &node.address))
+    }
+
+    pub(crate) fn address(&self, index: NodeIndex) -> Option<&Address> {
+        self.nodes.get(&index).map(|it| &it.address)
+    }
+
+    /// Returns a hash of the way in which the slots are divided. A failover does not change it.
+    pub(crate) const fn partition(&self) -> u64 {
+        self.partition
+    }
+
+    /// Returns a hash of the slot map, which is the same in every proxy.
+    pub(crate) const fn identity(&self) -> u64 {
+        self.identity
+    }
+
+    fn is_alive(&self, index: NodeIndex) -> bool {
+        self.nodes.get(&index).is_some_and(|it| it.is_alive)
+    }
+
+    /// Returns whether a node has failed or left, and owns no slots.
+    pub(crate) fn is_gone(&self, index: NodeIndex) -> bool {
+        !self.is_alive(index) && self.shards.iter().all(|it| it.primary != index)
+    }
+
+    pub(crate) fn is_down(&self, index: NodeIndex, now: Instant) -> bool {
+        self.nodes.get(&index).is_none_or(|it| now < it.down_until)
+    }
+
+    /// Records that a link to the node could not be opened.
+    pub(crate) fn mark_down(&mut self, index: NodeIndex, now: Instant) {
+        if let Some(node) = self.nodes.get_mut(&index) {
+            node.down_until = now + RECONNECT_DELAY;
+        }
+    }
+}

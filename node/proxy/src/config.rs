@@ -1,0 +1,94 @@
+//! The options of a proxy.
+
+use core::fmt;
+use core::time::Duration;
+
+use shoal_slots::Address;
+
+/// The options of a [`Proxy`](crate::Proxy).
+#[derive(Clone, Eq, PartialEq)]
+#[non_exhaustive]
+pub struct Config {
+    /// The nodes to ask for the topology first.
+    pub seeds: Vec<Address>,
+    /// Whether the proxy runs inside the first seed. If so, it asks only that node for the
+    /// topology, through [`Output::ConnectLocal`](crate::Output::ConnectLocal).
+    pub is_inside_node: bool,
+    /// The user for topology queries. Clients' commands never run as this user.
+    pub topology_user: Option<Vec<u8>>,
+    /// The password for topology queries.
+    pub topology_password: Option<Vec<u8>>,
+    /// Whether the driver connects to the nodes with TLS, and therefore needs their TLS ports.
+    pub tls: bool,
+    /// The availability zone whose replicas serve the clients that have sent `READONLY`. Without a
+    /// zone, all replicas do.
+    pub zone: Option<String>,
+    /// The time for which a command may wait for a failover or a migration. Default: 30 seconds.
+    pub hold_timeout: Duration,
+    /// The commands of a client that execute in the order sent.
+    pub order: Order,
+    /// The limit in bytes for all buffers and cached scripts. A request, a transaction or a merged
+    /// reply may take a third of it. Default: 256 MiB.
+    pub max_memory: usize,
+    /// The maximum number of clients. Default: 10,000.
+    pub max_clients: usize,
+    /// The maximum number of bytes that a client may send ahead. Default: 1 GiB.
+    pub query_buffer_max: usize,
+    /// Whether only local clients are accepted while the `default` user has no password.
+    /// Default: `true`.
+    pub protected_mode: bool,
+}
+
+/// The commands of a client that execute in the order sent. Replies are always in that order.
+#[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
+#[non_exhaustive]
+pub enum Order {
+    /// The commands for one slot, so that a pipeline runs on all shards in parallel.
+    #[default]
+    Slot,
+    /// All commands.
+    Strict,
+}
+
+impl Config {
+    /// Creates the default options for the cluster of the node `seed`.
+    #[must_use]
+    pub fn new(seed: Address) -> Self {
+        Self {
+            seeds: vec![seed],
+            is_inside_node: false,
+            topology_user: None,
+            topology_password: None,
+            tls: false,
+            zone: None,
+            hold_timeout: Duration::from_secs(30),
+            order: Order::Slot,
+            max_memory: 256 << 20,
+            max_clients: 10_000,
+            query_buffer_max: 1 << 30,
+            protected_mode: true,
+        }
+    }
+
+    /// Returns the size limit of a request. Up to three copies of it exist at the same time.
+    pub(crate) const fn request_max(&self) -> usize {
+        self.max_memory / 3
+    }
+
+    /// Returns the size limit of the script cache.
+    pub(crate) const fn scripts_max(&self) -> usize {
+        self.max_memory / 8
+    }
+}
+
+/// Omits the login.
+impl fmt::Debug for Config {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Config")
+            .field("seeds", &self.seeds)
+            .field("hold_timeout", &self.hold_timeout)
+            .field("order", &self.order)
+            .field("max_memory", &self.max_memory)
+            .finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,115 @@
+//! The state that all sessions share.
+
+use core::time::Duration;
+use std::collections::BTreeSet;
+
+use rand_core::SeedableRng;
+use rand_pcg::Pcg32;
+use shoal_slots::{Instant, SlotSet};
+
+use crate::class::Class;
+use crate::cluster::{Discovery, Topology};
+use crate::id::ClientId;
+use crate::link::Links;
+use crate::output::Outbox;
+use crate::scripts::Scripts;
+use crate::{Config, Output, Stats};
+
+/// The time for which the first replies of a pipeline may wait for the others, so that the client
+/// gets them in one write.
+const FLUSH_DELAY: Duration = Duration::from_millis(20);
+/// The maximum number of log lines about clients between two sweeps.
+pub(crate) const NOTICES_MAX: u32 = 10;
+
+pub(crate) struct Context {
+    pub(crate) config: Config,
+    pub(crate) now: Instant,
+    pub(crate) random: Pcg32,
+    pub(crate) classes: Vec<Class>,
+    pub(crate) topology: Topology,
+    pub(crate) discovery: Discovery,
+    pub(crate) links: Links,
+    pub(crate) scripts: Scripts,
+    pub(crate) outbox: Outbox,
+    stats: Stats,
+    /// The memory of all sessions.
+    pub(crate) client_memory: usize,
+    /// The sessions that wait, by the time at which they try again.
+    pub(crate) waiting: BTreeSet<(Instant, ClientId)>,
+    /// The sessions whose output waits for further replies, and the time at which it is written.
+    pub(crate) unflushed: Vec<ClientId>,
+    pub(crate) flush_at: Option<Instant>,
+    /// Scratch space for the slots of an attempt. Empty between attempts.
+    pub(crate) slots_seen: SlotSet,
+    /// The *stamp* of the latest change of any session's profile. A link may carry a session's
+    /// commands once it has repeated the profile after that session's stamp.
+    pub(crate) stamp: u64,
+    pub(crate) notices_left: u32,
+    pub(crate) is_shutting_down: bool,
+}
+
+impl Context {
+    pub(crate) fn new(config: Config, now: Instant, seed: u64) -> Self {
+        Self {
+            config,
+            now,
+            random: Pcg32::seed_from_u64(seed),
+            classes: Class::table(),
+            topology: Topology::new(),
+            discovery: Discovery::new(now),
+            links: Links::new(),
+            scripts: Scripts::default(),
+            outbox: Outbox::new(),
+            stats: Stats::default(),
+            client_memory: 0,
+            waiting: BTreeSet::new(),
+            unflushed: Vec::new(),
+            flush_at: None,
+            slots_seen: SlotSet::new(),
+            stamp: 0,
+            notices_left: NOTICES_MAX,
+            is_shutting_down: false,
+        }
+    }
+
+    #[inline]
+    pub(crate) const fn memory(&self) -> usize {
+        self.client_memory + self.links.memory() + self.scripts.memory()
+    }
+
+    #[inline]
+    pub(crate) const fn counters(&mut self) -> &mut Stats {
+        &mut self.stats
+    }
+
+    pub(crate) fn stats(&self) -> Stats {
+        Stats {
+            links: self.links.len() as u64,
+            shards: self.topology.shards().len() as u64,
+            memory: self.memory() as u64,
+            ..self.stats
+        }
+    }
+
+    pub(crate) const fn next_stamp(&mut self) -> u64 {
+        self.stamp += 1;
+        self.stamp
+    }
+
+    pub(crate) fn cache_script(&mut self, body: &[u8]) {
+        self.scripts.insert(body, self.config.scripts_max());
+    }
+
+    pub(crate) fn flush_later(&mut self, client: ClientId) {
+        self.unflushed.push(client);
+        self.flush_at.get_or_insert(self.now + FLUSH_DELAY);
+    }
+
+    /// Logs an event that can happen to thousands of clients at the same time.
+    pub(crate) fn notice(&mut self, text: String) {
+        if let Some(left) = self.notices_left.checked_sub(1) {
+            self.notices_left = left;
+            self.outbox.push_back(Output::Notice(text));
+        }
+    }
+}

@@ -1,0 +1,30 @@
+#![doc = include_str!("../README.md")]
+#![forbid(unsafe_code)]
+
+mod buffer;
+mod class;
+mod client;
+mod cluster;
+mod config;
+mod context;
+mod id;
+mod link;
+mod merge;
+mod output;
+mod profile;
+mod proxy;
+mod rejection;
+mod scanner;
+mod scripts;
+mod session;
+mod stats;
+mod wire;
+
+pub use config::{Config, Order};
+pub use id::ConnectionId;
+pub use output::Output;
+pub use proxy::Proxy;
+pub use stats::Stats;
+
+// The crates that appear in the public API, and their most used types.
+pub use shoal_slots::{self, Address, Instant};

@@ -1,0 +1,190 @@
+//! The commands by which a link finds out what the node allows.
+
+use shoal_slots::Instant;
+
+use super::{Expect, Link};
+use crate::id::ClientId;
+use crate::rejection::Rejection;
+use crate::wire;
+
+/// The purpose of a command of the handshake.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(crate) enum Step {
+    /// Finds out whether the node needs a password. A failed `AUTH` would show the same, but would
+    /// appear in the node's ACL log.
+    Greeting,
+    /// A command of the profile.
+    Setting,
+    /// Finds out whether the node knows `CLIENT ORDERED`.
+    Ordered,
+    Multi,
+    Exec,
+}
+
+/// Whether the link's user may run transactions. If the node refused `MULTI`, the commands behind
+/// it would run one by one.
+#[derive(Default)]
+pub(crate) enum Permission {
+    #[default]
+    Unknown,
+    Checking,
+    Allowed,
+    /// With the node's error.
+    Denied(Vec<u8>),
+}
+
+/// The result of a handshake, for the sessions that have waited for it.
+pub(crate) enum Verdict {
+    /// The sessions may try again.
+    Done,
+    /// The node cannot serve clients yet.
+    Unavailable,
+    /// The node has refused the profile of the sessions up to `stamp`.
+    Refused { stamp: u64, error: Vec<u8> },
+}
+
+/// A repetition of the profile that is in flight.
+struct Verification {
+    stamp: u64,
+    since: Instant,
+    /// The commands that wait for the reply to the greeting.
+    unsent: Vec<Vec<u8>>,
+    outstanding: usize,
+    error: Option<Vec<u8>>,
+    tracking_commands: usize,
+}
+
+#[derive(Default)]
+pub(crate) struct Handshake {
+    /// Sessions up to this [stamp](crate::context::Context::stamp) may use the link. It is 0 for a
+    /// new link.
+    pub(crate) verified: u64,
+    /// The number of the session's `CLIENT TRACKING` commands that the node has accepted.
+    pub(crate) tracking_commands: usize,
+    pub(crate) is_ordered: bool,
+    pub(crate) transactions: Permission,
+    /// The sessions that wait for a verdict.
+    pub(crate) waiters: Vec<ClientId>,
+    verification: Option<Verification>,
+}
+
+impl Handshake {
+    /// Returns the start of the verification in flight.
+    pub(crate) fn verifying_since(&self) -> Option<Instant> {
+        self.verification.as_ref().map(|it| it.since)
+    }
+}
+
+impl Link {
+    /// Sends the commands of a profile, after which sessions up to `stamp` may use the link. They
+    /// include the session's tracking commands up to the number `tracking_commands`.
+    pub(crate) fn verify(
+        &mut self,
+        now: Instant,
+        stamp: u64,
+        commands: Vec<Vec<u8>>,
+        is_anonymous: bool,
+        tracking_commands: usize,
+    ) {
+        let greets = is_anonymous && self.handshake.verified == 0;
+        self.handshake.verification = Some(Verification {
+            stamp,
+            since: now,
+            unsent: commands,
+            outstanding: usize::from(greets),
+            error: None,
+            tracking_commands,
+        });
+        match greets {
+            true => self.send_step(&[b"HELLO", b"2"], Step::Greeting),
+            false => self.send_profile(),
+        }
+    }
+
+    fn send_profile(&mut self) {
+        let is_new = self.handshake.verified == 0;
+        let Some(verification) = &mut self.handshake.verification else {
+            return;
+        };
+        let commands = core::mem::take(&mut verification.unsent);
+        verification.outstanding = commands.len() + usize::from(is_new);
+        for command in commands {
+            self.send(&command, Expect::Handshake(Step::Setting));
+        }
+        if is_new {
+            self.send_step(&[b"CLIENT", b"ORDERED", b"OFF"], Step::Ordered);
+        }
+    }
+
+    /// Runs an empty transaction. The link must not watch any key.
+    pub(crate) fn check_transactions(&mut self) {
+        self.handshake.transactions = Permission::Checking;
+        self.send_step(&[b"MULTI"], Step::Multi);
+        self.send_step(&[b"EXEC"], Step::Exec);
+    }
+
+    fn send_step(&mut self, args: &[&[u8]], step: Step) {
+        self.send(&wire::command(args), Expect::Handshake(step));
+    }
+
+    /// Handles the reply to a step. Returns a verdict after the last one.
+    pub(crate) fn handle_step(&mut self, step: Step, reply: &[u8]) -> Option<Verdict> {
+        let is_error = wire::is_error(reply);
+        let is_temporary = is_error && Rejection::parse(reply).is_some();
+        if let Step::Multi | Step::Exec = step {
+            return self.handle_transaction_step(step, reply);
+        }
+        let verification = self.handshake.verification.as_mut()?;
+        verification.outstanding -= 1;
+        let has_failed = match step {
+            // HELLO may have been renamed.
+            Step::Greeting => {
+                is_temporary
+                    || ["NOAUTH", "DENIED"]
+                        .iter()
+                        .any(|it| wire::has_code(reply, it))
+            }
+            Step::Ordered => {
+                self.handshake.is_ordered = !is_error;
+                is_temporary
+            }
+            _ => is_error,
+        };
+        if has_failed {
+            verification.error.get_or_insert_with(|| reply.to_vec());
+        } else if step == Step::Greeting {
+            self.send_profile();
+            return None;
+        }
+        // A node that refuses a connection closes it after one reply.
+        let is_over = verification.outstanding == 0 || (has_failed && self.handshake.verified == 0);
+        let verification = self.handshake.verification.take_if(|_| is_over)?;
+        let stamp = verification.stamp;
+        Some(match verification.error {
+            Some(error) if Rejection::parse(&error).is_some() => Verdict::Unavailable,
+            Some(error) => Verdict::Refused { stamp, error },
+            None => {
+                self.handshake.verified = stamp;
+                self.handshake.tracking_commands = verification.tracking_commands;
+                Verdict::Done
+            }
+        })
+    }
+
+    fn handle_transaction_step(&mut self, step: Step, reply: &[u8]) -> Option<Verdict> {
+        let permission = &mut self.handshake.transactions;
+        if matches!(permission, Permission::Checking) && wire::is_error(reply) {
+            *permission = Permission::Denied(reply.to_vec());
+        }
+        match permission {
+            _ if step == Step::Multi => return None,
+            Permission::Denied(error) if Rejection::parse(error).is_some() => {
+                *permission = Permission::Unknown;
+                return Some(Verdict::Unavailable);
+            }
+            Permission::Checking => *permission = Permission::Allowed,
+            _ => {}
+        }
+        Some(Verdict::Done)
+    }
+}

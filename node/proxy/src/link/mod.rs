@@ -1,0 +1,272 @@
+//! A connection to a node, and the replies that it is waiting for.
+
+mod handshake;
+mod pools;
+mod table;
+
+use std::borrow::Cow;
+use std::collections::{BTreeSet, VecDeque};
+
+use shoal_slots::Instant;
+
+pub(crate) use handshake::{Handshake, Permission, Step, Verdict};
+pub(crate) use table::Links;
+
+use crate::buffer::Buffer;
+use crate::cluster::NodeIndex;
+use crate::id::{ClientId, PoolId};
+use crate::scanner::{BadReply, Scanner};
+use crate::scripts::{Scripts, Sha};
+use crate::wire;
+
+/// The number of scripts for which a link remembers that it has loaded them.
+const LOADED_MAX: usize = 1024;
+
+/// The sessions that may send new commands on a link.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(crate) enum Owner {
+    Pool(PoolId),
+    Session(ClientId),
+    /// The link has left its pool. It stays open while replies are outstanding, or while a session
+    /// may need it for `WAIT`.
+    Retired,
+}
+
+/// A part of a session's job.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct PartRef {
+    pub(crate) client: ClientId,
+    pub(crate) index: usize,
+}
+
+/// The purpose of an outstanding reply.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Expect {
+    /// The reply of a part, whose request ends at offset `end` of the link's output.
+    Reply {
+        part: PartRef,
+        end: u64,
+    },
+    /// `count` replies that precede that of a part, and matter only if they are errors.
+    Preamble {
+        part: PartRef,
+        count: usize,
+    },
+    /// The reply to the `MULTI` of a part.
+    Multi(PartRef),
+    /// Either `count` confirmations of a subscription change, or one error.
+    Confirmations {
+        part: PartRef,
+        count: usize,
+    },
+    /// The reply to the empty script that shows whether the node has rejected a part.
+    Witness(PartRef),
+    /// The reply to `CLIENT ORDERED ON`.
+    Begin,
+    /// The reply to a session's `CLIENT ORDERED OFF`.
+    End(ClientId),
+    /// The reply to `SCRIPT LOAD`.
+    Load,
+    Handshake(Step),
+    Ignored,
+}
+
+impl Expect {
+    /// Returns the session that is waiting for the reply.
+    pub(crate) const fn client(self) -> Option<ClientId> {
+        match self {
+            Self::Reply { part, .. }
+            | Self::Preamble { part, .. }
+            | Self::Multi(part)
+            | Self::Confirmations { part, .. }
+            | Self::Witness(part) => Some(part.client),
+            Self::End(client) => Some(client),
+            Self::Begin | Self::Load | Self::Handshake(_) | Self::Ignored => None,
+        }
+    }
+}
+
+/// Something that has arrived on a link.
+pub(crate) enum Event<'a> {
+    /// A piece of a part's reply that is not an error.
+    Piece {
+        part: PartRef,
+        bytes: &'a [u8],
+        is_last: bool,
+    },
+    /// Any other reply.
+    Reply(Expect, Cow<'a, [u8]>),
+    Push(Cow<'a, [u8]>),
+}
+
+pub(crate) struct Link {
+    pub(crate) node: NodeIndex,
+    pub(crate) owner: Owner,
+    pub(crate) handshake: Handshake,
+    /// The time at which the link was opened, or has last received something.
+    pub(crate) heard_at: Instant,
+    output: Buffer,
+    /// The number of bytes that the driver has taken.
+    written: u64,
+    expected: VecDeque<Expect>,
+    scanner: Scanner,
+    /// The start of a message that is not streamed.
+    partial: Vec<u8>,
+    loaded: BTreeSet<Sha>,
+    /// The generation of the script cache to which `loaded` refers.
+    loaded_generation: u64,
+    is_announced: bool,
+    is_paused: bool,
+    /// This link's share of [`Links::memory`].
+    accounted: usize,
+}
+
+impl Link {
+    fn new(node: NodeIndex, owner: Owner, now: Instant) -> Self {
+        Self {
+            node,
+            owner,
+            handshake: Handshake::default(),
+            heard_at: now,
+            output: Buffer::default(),
+            written: 0,
+            expected: VecDeque::new(),
+            scanner: Scanner::default(),
+            partial: Vec::new(),
+            loaded: BTreeSet::new(),
+            loaded_generation: 0,
+            is_announced: false,
+            is_paused: false,
+            accounted: 0,
+        }
+    }
+
+    /// Queues a command. Call [`Links::flush`] afterward.
+    pub(crate) fn send(&mut self, command: &[u8], expect: Expect) {
+        self.output.extend(command);
+        self.expected.push_back(expect);
+    }
+
+    /// Queues the request of a part, whose last reply is the part's.
+    #[inline]
+    pub(crate) fn send_part(&mut self, request: &[u8], part: PartRef) {
+        self.output.extend(request);
+        let end = self.written + self.output.len() as u64;
+        self.expected.push_back(Expect::Reply { part, end });
+    }
+
+    /// Announces a reply to the request that is sent next.
+    pub(crate) fn expect(&mut self, expect: Expect) {
+        self.expected.push_back(expect);
+    }
+
+    /// Loads a script, unless it is unknown or this link has loaded it before.
+    pub(crate) fn load_script(&mut self, sha: &Sha, scripts: &Scripts) {
+        if self.loaded_generation != scripts.generation() || self.loaded.len() >= LOADED_MAX {
+            self.forget_scripts();
+            self.loaded_generation = scripts.generation();
+        }
+        if !self.loaded.contains(sha)
+            && let Some(command) = scripts.load_command(sha)
+        {
+            self.loaded.insert(*sha);
+            self.send(command, Expect::Load);
+        }
+    }
+
+    pub(crate) fn forget_scripts(&mut self) {
+        self.loaded.clear();
+    }
+
+    /// Removes the next event from `input`. Returns `None` once all of it is consumed.
+    #[inline]
+    pub(crate) fn read<'a>(&mut self, input: &mut &'a [u8]) -> Result<Option<Event<'a>>, BadReply> {
+        let Some(&first) = input.first() else {
+            return Ok(None);
+        };
+        let is_streamed = match self.scanner.is_between_replies() {
+            true => !matches!(first, b'-' | b'!' | b'>'),
+            false => self.partial.is_empty(),
+        };
+        let end = self.scanner.scan(input)?;
+        let (bytes, rest) = input.split_at(end.unwrap_or(input.len()));
+        *input = rest;
+        if is_streamed && let Some(&Expect::Reply { part, .. }) = self.expected.front() {
+            let is_last = end.is_some();
+            if is_last {
+                self.expected.pop_front();
+            }
+            return Ok(Some(Event::Piece {
+                part,
+                bytes,
+                is_last,
+            }));
+        }
+        let message = if end.is_some() && self.partial.is_empty() {
+            Cow::Borrowed(bytes)
+        } else {
+            self.partial.extend_from_slice(bytes);
+            if end.is_none() {
+                return Ok(None);
+            }
+            Cow::Owned(core::mem::take(&mut self.partial))
+        };
+        if message.starts_with(b">") {
+            return Ok(Some(Event::Push(message)));
+        }
+        let expect = self.expected.pop_front().ok_or(BadReply)?;
+        match expect {
+            Expect::Preamble { part, count } if count > 1 => {
+                let count = count - 1;
+                self.expected.push_front(Expect::Preamble { part, count });
+            }
+            // The commands behind it are running without a guarantee of their order.
+            Expect::Begin | Expect::End(_) if wire::is_error(&message) => {
+                self.expected.push_front(expect);
+                return Err(BadReply);
+            }
+            _ => {}
+        }
+        Ok(Some(Event::Reply(expect, message)))
+    }
+
+    /// Counts a confirmation of a subscription change. Returns the part that it belongs to and
+    /// whether it is the last, or `None` if none was expected.
+    pub(crate) fn count_confirmation(&mut self) -> Option<(PartRef, bool)> {
+        let Expect::Confirmations { part, count } = self.expected.front_mut()? else {
+            return None;
+        };
+        *count -= 1;
+        let (part, is_last) = (*part, *count == 0);
+        if is_last {
+            self.expected.pop_front();
+        }
+        Some((part, is_last))
+    }
+
+    /// Returns the sessions that are waiting for replies, with repetitions.
+    pub(crate) fn clients(&self) -> impl Iterator<Item = ClientId> {
+        self.expected.iter().filter_map(|it| it.client())
+    }
+
+    /// Returns the outstanding replies of a lost link. Each comes with whether the node may have
+    /// received the whole request.
+    pub(crate) fn outstanding(&self) -> impl Iterator<Item = (Expect, bool)> {
+        self.expected.iter().map(|expect| match *expect {
+            Expect::Reply { end, .. } => (*expect, end <= self.written),
+            _ => (*expect, true),
+        })
+    }
+
+    #[inline]
+    pub(crate) const fn output(&self) -> &Buffer {
+        &self.output
+    }
+
+    #[inline]
+    pub(crate) fn memory(&self) -> usize {
+        let queue = self.expected.capacity() * size_of::<Expect>();
+        let scripts = self.loaded.len() * size_of::<Sha>();
+        size_of::<Self>() + self.output.capacity() + self.partial.capacity() + queue + scripts
+    }
+}

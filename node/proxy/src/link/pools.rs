@@ -1,0 +1,112 @@
+//! The shared links of each profile.
+
+use core::time::Duration;
+use std::collections::BTreeMap;
+
+use shoal_slots::Instant;
+
+use crate::cluster::NodeIndex;
+use crate::id::{Kind, LinkId, PoolId, Table};
+use crate::profile::Profile;
+
+/// The time for which a pool without sessions is kept, for applications that connect per request.
+const IDLE_TIME: Duration = Duration::from_secs(10);
+/// The maximum number of pools without sessions.
+const IDLE_MAX: usize = 16;
+
+struct Pool {
+    profile: Profile,
+    /// The link to each node, by its index.
+    links: Vec<LinkId>,
+    sessions: usize,
+}
+
+pub(crate) struct Pools {
+    pools: Table<Pool>,
+    by_key: BTreeMap<[u8; 32], PoolId>,
+    /// The pools without sessions and the times since when, oldest first.
+    idle: Vec<(PoolId, Instant)>,
+}
+
+impl Pools {
+    pub(crate) const fn new() -> Self {
+        Self {
+            pools: Table::new(Kind::Pool),
+            by_key: BTreeMap::new(),
+            idle: Vec::new(),
+        }
+    }
+
+    /// Adds a session to the pool of `profile`.
+    pub(crate) fn join(&mut self, profile: Profile) -> PoolId {
+        let id = *self.by_key.entry(profile.key()).or_insert_with(|| {
+            self.pools.insert_with(|_| Pool {
+                profile,
+                links: Vec::new(),
+                sessions: 0,
+            })
+        });
+        self.idle.retain(|it| it.0 != id);
+        if let Some(pool) = self.pools.get_mut(id) {
+            pool.sessions += 1;
+        }
+        id
+    }
+
+    /// Removes a session from a pool. Returns the links that are no longer needed.
+    pub(crate) fn leave(&mut self, id: PoolId, now: Instant) -> Vec<LinkId> {
+        let Some(pool) = self.pools.get_mut(id) else {
+            return Vec::new();
+        };
+        pool.sessions -= 1;
+        if pool.sessions > 0 {
+            return Vec::new();
+        }
+        // A wrong password leaves no link, and must not displace the pools that have some.
+        if pool.links.iter().all(|it| *it == LinkId::NONE) {
+            return self.remove(id);
+        }
+        self.idle.push((id, now));
+        self.expire(now)
+    }
+
+    /// Removes the pools that have had no sessions for too long. Returns their links.
+    pub(crate) fn expire(&mut self, now: Instant) -> Vec<LinkId> {
+        let mut links = Vec::new();
+        while let Some(&(id, since)) = self.idle.first()
+            && (self.idle.len() > IDLE_MAX || now >= since + IDLE_TIME)
+        {
+            self.idle.remove(0);
+            links.extend(self.remove(id));
+        }
+        links
+    }
+
+    fn remove(&mut self, id: PoolId) -> Vec<LinkId> {
+        let Some(pool) = self.pools.remove(id) else {
+            return Vec::new();
+        };
+        self.pools.release(id);
+        self.by_key.remove(&pool.profile.key());
+        pool.links
+    }
+
+    pub(crate) fn profile(&self, id: PoolId) -> Profile {
+        let pool = self.pools.get(id);
+        pool.map_or_else(Profile::anonymous, |it| it.profile.clone())
+    }
+
+    /// Returns the pool's link to a node, or [`LinkId::NONE`].
+    #[inline]
+    pub(crate) fn link(&self, id: PoolId, node: NodeIndex) -> LinkId {
+        let link = self.pools.get(id).and_then(|it| it.links.get(node.get()));
+        link.copied().unwrap_or(LinkId::NONE)
+    }
+
+    pub(crate) fn set_link(&mut self, id: PoolId, node: NodeIndex, link: LinkId) {
+        if let Some(Pool { links, .. }) = self.pools.get_mut(id) {
+            links.resize(links.len().max(node.get() + 1), LinkId::NONE);
+            links[node.get()] = link;
+        }
+    }
+}

@@ -1,0 +1,155 @@
+//! All links of the proxy.
+
+use shoal_slots::{Address, Instant};
+
+use super::pools::Pools;
+use super::{Link, Owner, Permission};
+use crate::Output;
+use crate::cluster::NodeIndex;
+use crate::id::{Kind, LinkId, PoolId, Table};
+use crate::output::Outbox;
+
+pub(crate) struct Links {
+    table: Table<Link>,
+    pub(crate) pools: Pools,
+    memory: usize,
+}
+
+impl Links {
+    pub(crate) const fn new() -> Self {
+        Self {
+            table: Table::new(Kind::Link),
+            pools: Pools::new(),
+            memory: 0,
+        }
+    }
+
+    pub(crate) const fn len(&self) -> usize {
+        self.table.len()
+    }
+
+    #[inline]
+    pub(crate) const fn memory(&self) -> usize {
+        self.memory
+    }
+
+    #[inline]
+    pub(crate) fn get(&self, id: LinkId) -> Option<&Link> {
+        self.table.get(id)
+    }
+
+    #[inline]
+    pub(crate) fn get_mut(&mut self, id: LinkId) -> Option<&mut Link> {
+        self.table.get_mut(id)
+    }
+
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (LinkId, &Link)> {
+        self.table.iter()
+    }
+
+    pub(crate) fn open(
+        &mut self,
+        now: Instant,
+        (node, address): (NodeIndex, Address),
+        owner: Owner,
+        outbox: &mut Outbox,
+    ) -> LinkId {
+        let id = self.table.insert_with(|_| Link::new(node, owner, now));
+        if let Owner::Pool(pool) = owner {
+            self.pools.set_link(pool, node, id);
+        }
+        outbox.push_back(Output::Connect { id, address });
+        id
+    }
+
+    /// Closes a link. The caller must deal with its outstanding replies.
+    pub(crate) fn close(&mut self, id: LinkId, outbox: &mut Outbox) -> Option<Link> {
+        self.retire(id);
+        let link = self.table.remove(id)?;
+        self.memory -= link.accounted;
+        outbox.push_back(Output::Close(id));
+        Some(link)
+    }
+
+    pub(crate) fn release(&mut self, id: LinkId) {
+        self.table.release(id);
+    }
+
+    /// Removes a shared link from its pool, so that new commands use another one.
+    pub(crate) fn retire(&mut self, id: LinkId) {
+        if let Some(link) = self.table.get_mut(id)
+            && let Owner::Pool(pool) = link.owner
+        {
+            link.owner = Owner::Retired;
+            self.pools.set_link(pool, link.node, LinkId::NONE);
+        }
+    }
+
+    pub(crate) fn leave_pool(&mut self, pool: PoolId, now: Instant) {
+        let unused = self.pools.leave(pool, now);
+        unused.into_iter().for_each(|id| self.retire(id));
+    }
+
+    /// Has the driver write what was queued on a link, and updates the link's memory.
+    #[inline]
+    pub(crate) fn flush(&mut self, id: LinkId, outbox: &mut Outbox) {
+        let Some(link) = self.table.get_mut(id) else {
+            return;
+        };
+        if !link.is_announced && !link.output.is_empty() {
+            link.is_announced = true;
+            outbox.push_back(Output::Write(id));
+        }
+        self.memory -= link.accounted;
+        link.accounted = link.memory();
+        self.memory += link.accounted;
+    }
+
+    pub(crate) fn consume_output(&mut self, id: LinkId, count: usize, outbox: &mut Outbox) {
+        if let Some(link) = self.table.get_mut(id) {
+            link.written += count.min(link.output.len()) as u64;
+            link.output.consume(count);
+            link.is_announced &= !link.output.is_empty();
+            self.flush(id, outbox);
+        }
+    }
+
+    /// Starts or stops reading from a link. Returns whether that is a change.
+    #[inline]
+    pub(crate) fn set_paused(&mut self, id: LinkId, is_paused: bool, outbox: &mut Outbox) -> bool {
+        let Some(link) = self
+            .table
+            .get_mut(id)
+            .filter(|it| it.is_paused != is_paused)
+        else {
+            return false;
+        };
+        link.is_paused = is_paused;
+        outbox.push_back(match is_paused {
+            true => Output::Pause(id),
+            false => Output::Resume(id),
+        });
+        true
+    }
+
+    /// Retires the links of expired pools, forgets refusals, and frees the buffers of the links that
+    /// have been idle since `idle_since`.
+    pub(crate) fn sweep(&mut self, now: Instant, idle_since: Instant) {
+        let unused = self.pools.expire(now);
+        unused.into_iter().for_each(|id| self.retire(id));
+        self.memory = 0;
+        for (_, link) in self.table.iter_mut() {
+            if link.expected.is_empty() {
+                if let Permission::Denied(_) = link.handshake.transactions {
+                    link.handshake.transactions = Permission::Unknown;
+                }
+                if link.heard_at <= idle_since {
+                    link.output.release();
+                    link.expected.shrink_to_fit();
+                }
+            }
+            link.accounted = link.memory();
+            self.memory += link.accounted;
+        }
+    }
+}

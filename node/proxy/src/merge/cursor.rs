@@ -1,0 +1,147 @@
+//! The cursor of `SCAN`. It holds the whole state of a scan, so it works through any proxy.
+//!
+//! The position takes the highest bits. It is small unless a slot or node has millions of keys, so
+//! the cursor is usually below 2^53, which JavaScript numbers can represent.
+
+use shoal_slots::Slot;
+
+const SLOT_BITS: u32 = 14;
+/// The fingerprint of `CLUSTERSCAN` has 16 bits, of which the lowest is always set.
+const FINGERPRINT_BITS: u32 = 15;
+const SHARD_BITS: u32 = 10;
+const MAP_BITS: u32 = 12;
+
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(crate) enum Cursor {
+    /// A cursor of Shoal's `CLUSTERSCAN`, which follows its slot to any node.
+    Slot {
+        slot: Slot,
+        fingerprint: u64,
+        position: u64,
+    },
+    /// A cursor of one node's `SCAN`, which is valid only while the slot map has the hash `map`.
+    Shard {
+        index: usize,
+        map: u64,
+        position: u64,
+    },
+}
+
+impl Cursor {
+    /// Returns the start of a scan that goes shard by shard.
+    pub(crate) const fn first_shard(map_identity: u64) -> Self {
+        Self::Shard {
+            index: 0,
+            // Never 0, so that no cursor is.
+            map: (map_identity >> 16) % ((1 << MAP_BITS) - 1) + 1,
+            position: 0,
+        }
+    }
+
+    pub(crate) fn unpack(mut number: u64) -> Option<Self> {
+        let mut take = |bits: u32| {
+            let field = number % (1 << bits);
+            number >>= bits;
+            field
+        };
+        Some(if take(1) == 1 {
+            Self::Slot {
+                slot: Slot::new(take(SLOT_BITS) as u16)?,
+                fingerprint: take(FINGERPRINT_BITS) * 2 + 1,
+                position: number,
+            }
+        } else {
+            Self::Shard {
+                index: take(SHARD_BITS) as usize,
+                map: take(MAP_BITS),
+                position: number,
+            }
+        })
+    }
+
+    /// Returns the number for the client, or `None` if a field does not fit.
+    pub(crate) fn pack(self) -> Option<u64> {
+        let (position, fields) = match self {
+            Self::Slot {
+                slot,
+                fingerprint,
+                position,
+            } => {
+                // The fingerprint is irrelevant at the start of a slot.
+                let half = (fingerprint % 2 == 1 || position == 0).then_some(fingerprint / 2)?;
+                let slot = slot.get().into();
+                (
+                    position,
+                    [(half, FINGERPRINT_BITS), (slot, SLOT_BITS), (1, 1)],
+                )
+            }
+            Self::Shard {
+                index,
+                map,
+                position,
+            } => (
+                position,
+                [(map, MAP_BITS), (index as u64, SHARD_BITS), (0, 1)],
+            ),
+        };
+        fields
+            .into_iter()
+            .try_fold(position, |high, (field, bits)| {
+                let shifted = high.checked_mul(1 << bits)?;
+                (field < 1 << bits).then_some(shifted | field)
+            })
+    }
+
+    /// Parses a cursor of `CLUSTERSCAN`, which has the form `fingerprint-{tag}-position`.
+    pub(crate) fn parse_slot(text: &[u8]) -> Option<Self> {
+        let (fingerprint, rest) = str::from_utf8(text).ok()?.split_once('-')?;
+        Some(Self::Slot {
+            slot: Slot::of_key(text),
+            fingerprint: fingerprint.parse().ok()?,
+            position: rest.rsplit_once('-')?.1.parse().ok()?,
+        })
+    }
+
+    /// Returns the argument for the node.
+    pub(crate) fn to_argument(self) -> String {
+        match self {
+            Self::Slot {
+                slot,
+                fingerprint,
+                position,
+            } => format!("{fingerprint}-{{{}}}-{position}", slot.tag().escape_ascii()),
+            Self::Shard { position, .. } => position.to_string(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn cursor_survives_packing_and_stays_below_2_to_the_53() {
+        let by_slot = Cursor::parse_slot(b"65535-{foo}-8388607").unwrap();
+        let by_shard = Cursor::Shard {
+            index: 1023,
+            map: 4095,
+            position: (1 << 30) - 1,
+        };
+        for cursor in [by_slot, by_shard, Cursor::first_shard(0)] {
+            let number = cursor.pack().unwrap();
+            assert!((1..1 << 53).contains(&number));
+            assert_eq!(Cursor::unpack(number), Some(cursor));
+        }
+        assert_eq!(
+            Cursor::parse_slot(by_slot.to_argument().as_bytes()),
+            Some(by_slot)
+        );
+    }
+
+    #[test]
+    fn cursor_with_a_field_that_does_not_fit_is_not_packed() {
+        for text in ["2-{a}-1", "65537-{a}-1", "1-{a}-17179869184"] {
+            assert_eq!(Cursor::parse_slot(text.as_bytes()).unwrap().pack(), None);
+        }
+    }
+}

@@ -1,0 +1,68 @@
+//! The settings of a connection that every link has to repeat.
+
+use sha2::{Digest, Sha256};
+use shoal_resp::Version;
+
+/// The commands that make up a profile, in the order in which a link sends them.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(crate) enum Setting {
+    Login,
+    Protocol,
+    Database,
+    NoEvict,
+    NoTouch,
+    SyncReplication,
+    ReplicaReads,
+}
+
+/// Succeeds exactly if the `default` user needs no password. Without it, a link could keep a login
+/// that new connections no longer get, or have the user of the proxy's TLS certificate.
+const ANONYMOUS: &[u8] = b"*3\r\n$4\r\nAUTH\r\n$7\r\ndefault\r\n$0\r\n\r\n";
+
+/// The last command of each [`Setting`]. Sending a profile twice has the same effect as sending it
+/// once.
+#[derive(Clone)]
+pub(crate) struct Profile {
+    /// An empty command stands for a setting that the client has never changed.
+    commands: [Vec<u8>; Setting::ReplicaReads as usize + 1],
+    pub(crate) version: Version,
+    pub(crate) reads_replicas: bool,
+}
+
+impl Profile {
+    /// Creates the profile of a new connection.
+    pub(crate) fn anonymous() -> Self {
+        let mut profile = Self {
+            commands: Default::default(),
+            version: Version::Resp2,
+            reads_replicas: false,
+        };
+        profile.set(Setting::Login, ANONYMOUS.to_vec());
+        profile
+    }
+
+    pub(crate) fn set(&mut self, setting: Setting, command: Vec<u8>) {
+        self.commands[setting as usize] = command;
+    }
+
+    pub(crate) fn login(&self) -> &[u8] {
+        &self.commands[Setting::Login as usize]
+    }
+
+    pub(crate) fn is_anonymous(&self) -> bool {
+        self.login() == ANONYMOUS
+    }
+
+    pub(crate) fn commands(&self) -> impl Iterator<Item = &[u8]> {
+        let commands = self.commands.iter().map(Vec::as_slice);
+        commands.filter(|it| !it.is_empty())
+    }
+
+    /// Returns a key for finding equal profiles. It is a hash, so that the time of a comparison
+    /// reveals nothing about another client's password.
+    pub(crate) fn key(&self) -> [u8; 32] {
+        let mut hasher = Sha256::new();
+        self.commands().for_each(|command| hasher.update(command));
+        hasher.finalize().into()
+    }
+}

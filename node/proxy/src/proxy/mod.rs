@@ -1,0 +1,325 @@
+//! The interface to the driver.
+
+mod links;
+
+use core::fmt;
+use core::net::SocketAddr;
+use core::time::Duration;
+use std::collections::VecDeque;
+
+use shoal_slots::Instant;
+
+use crate::client::Client;
+use crate::context::{Context, NOTICES_MAX};
+use crate::id::{ClientId, Kind, Table};
+use crate::session::Session;
+use crate::{Config, ConnectionId, Output, Stats, wire};
+
+/// The interval of the periodic work, during which the proxy has connections.
+const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
+
+/// A proxy, with all its connections to clients and nodes.
+///
+/// After any call that takes the time, call [`poll_output`](Self::poll_output) until it returns
+/// `None`, and read the [`deadline`](Self::deadline) again. Calls with the ID of a closed connection
+/// have no effect.
+pub struct Proxy {
+    cx: Context,
+    clients: Clients,
+    sweep_at: Instant,
+}
+
+/// The clients, and those among them that have something to do.
+struct Clients {
+    table: Table<Client>,
+    queue: VecDeque<ClientId>,
+}
+
+impl Clients {
+    /// Returns a client, which will run before the current call ends.
+    #[inline]
+    fn touch(&mut self, id: ClientId) -> Option<&mut Client> {
+        let client = self.table.get_mut(id)?;
+        if !core::mem::replace(&mut client.is_queued, true) {
+            self.queue.push_back(id);
+        }
+        Some(client)
+    }
+
+    #[inline]
+    fn session(&mut self, id: ClientId) -> Option<&mut Session> {
+        self.touch(id).map(|it| &mut it.session)
+    }
+
+    fn ids(&self) -> Vec<ClientId> {
+        self.table.iter().map(|it| it.0).collect()
+    }
+}
+
+impl Proxy {
+    /// Creates a proxy, which starts by asking a seed for the topology. `seed` determines its
+    /// random choices.
+    #[must_use]
+    pub fn new(config: Config, now: Instant, seed: u64) -> Self {
+        let mut proxy = Self {
+            cx: Context::new(config, now, seed),
+            clients: Clients {
+                table: Table::new(Kind::Client),
+                queue: VecDeque::new(),
+            },
+            sweep_at: now,
+        };
+        proxy.run();
+        proxy
+    }
+
+    /// Returns the options.
+    #[must_use]
+    pub const fn config(&self) -> &Config {
+        &self.cx.config
+    }
+
+    /// Changes the options. They apply from the next command or connection.
+    pub fn set_config(&mut self, config: Config) {
+        self.cx.config = config;
+        self.cx.scripts.shrink_to(self.cx.config.scripts_max());
+    }
+
+    /// Registers the connection of a client at the address `peer`.
+    pub fn accept(&mut self, now: Instant, peer: SocketAddr) -> ConnectionId {
+        let cx = &mut self.cx;
+        cx.now = now;
+        let is_full = self.clients.table.len() >= cx.config.max_clients;
+        let id = self
+            .clients
+            .table
+            .insert_with(|id| Client::new(cx, id, peer));
+        cx.counters().clients += 1;
+        if let Some(session) = self.clients.session(id).filter(|_| is_full) {
+            cx.counters().refused_connections += 1;
+            session.close_with(wire::error("ERR max number of clients reached"));
+        }
+        self.run();
+        id
+    }
+
+    /// Handles bytes that were read from a connection.
+    pub fn handle_input(&mut self, now: Instant, id: ConnectionId, bytes: &[u8]) {
+        let cx = &mut self.cx;
+        cx.now = now;
+        match id.kind() {
+            Kind::Client => {
+                if let Some(client) = self.clients.touch(id) {
+                    client.handle_input(cx, bytes);
+                }
+            }
+            Kind::Link => self.read_link(id, bytes),
+            _ => cx
+                .discovery
+                .handle_input(id, bytes, &mut cx.topology, &cx.config, &mut cx.outbox),
+        }
+        self.run();
+    }
+
+    /// Handles the end of a connection's input. A client still gets the replies to the commands that
+    /// it has sent, unless they would have to wait. Stop reading from the connection.
+    pub fn handle_end_of_input(&mut self, now: Instant, id: ConnectionId) {
+        self.handle_end(now, id, false);
+    }
+
+    /// Handles a connection that could not be opened, read or written.
+    pub fn handle_closed(&mut self, now: Instant, id: ConnectionId) {
+        self.handle_end(now, id, true);
+    }
+
+    fn handle_end(&mut self, now: Instant, id: ConnectionId, is_disconnected: bool) {
+        self.cx.now = now;
+        match id.kind() {
+            Kind::Client => {
+                if let Some(client) = self.clients.touch(id) {
+                    client.leave(&self.cx, is_disconnected);
+                }
+            }
+            Kind::Link => self.lose_link(id),
+            _ => self.cx.discovery.handle_closed(id, &mut self.cx.outbox),
+        }
+        self.run();
+    }
+
+    /// Returns the bytes to write to a connection.
+    #[must_use]
+    pub fn output(&self, id: ConnectionId) -> &[u8] {
+        let buffer = match id.kind() {
+            Kind::Client => self.clients.table.get(id).map(|it| &it.session.output),
+            Kind::Link => self.cx.links.get(id).map(|it| it.output()),
+            _ => self.cx.discovery.output(id),
+        };
+        buffer.map_or(&[], |it| it.as_slice())
+    }
+
+    /// Removes `count` bytes from the start of a connection's output.
+    ///
+    /// The proxy assumes that a node has received none of the bytes that are not consumed, and may
+    /// send them elsewhere. Report every write before any other call, and a write whose result is
+    /// unknown as complete.
+    pub fn consume_output(&mut self, now: Instant, id: ConnectionId, count: usize) {
+        let cx = &mut self.cx;
+        cx.now = now;
+        match id.kind() {
+            Kind::Client => {
+                if let Some(client) = self.clients.touch(id) {
+                    client.consume_output(cx, count);
+                    self.run_clients();
+                }
+            }
+            Kind::Link => cx.links.consume_output(id, count, &mut cx.outbox),
+            _ => cx.discovery.consume_output(id, count),
+        }
+    }
+
+    /// Returns the next action for the driver.
+    pub fn poll_output(&mut self) -> Option<Output> {
+        let output = self.cx.outbox.pop_front()?;
+        if let Output::Close(id) = output {
+            match id.kind() {
+                Kind::Client => self.clients.table.release(id),
+                Kind::Link => self.cx.links.release(id),
+                _ => self.cx.discovery.release(id),
+            }
+        }
+        Some(output)
+    }
+
+    /// Returns the time at which to call [`handle_timeout`](Self::handle_timeout).
+    #[must_use]
+    pub fn deadline(&self) -> Instant {
+        let (cx, has_clients) = (&self.cx, self.clients.table.len() > 0);
+        let others = [
+            cx.waiting.first().map(|it| it.0),
+            cx.flush_at,
+            (has_clients || cx.links.len() > 0).then_some(self.sweep_at),
+        ];
+        (others.into_iter().flatten()).fold(cx.discovery.deadline(has_clients), Instant::min)
+    }
+
+    /// Does the work that is due.
+    pub fn handle_timeout(&mut self, now: Instant) {
+        self.cx.now = now;
+        self.wake_until(now);
+        if self.cx.flush_at.take_if(|at| *at <= now).is_some() {
+            for id in self.cx.unflushed.drain(..) {
+                self.clients.touch(id).into_iter().for_each(Client::flush);
+            }
+        }
+        if now >= self.sweep_at {
+            (self.sweep_at, self.cx.notices_left) = (now + SWEEP_INTERVAL, NOTICES_MAX);
+            let clients = self.clients.table.iter_mut();
+            let due = clients.filter_map(|(id, client)| client.sweep(&mut self.cx).then_some(id));
+            for id in Vec::from_iter(due) {
+                self.clients.touch(id);
+            }
+            self.sweep_links();
+        }
+        self.run();
+    }
+
+    /// Asks a node for the topology soon. A driver inside a node calls this when the node's own
+    /// view of the cluster has changed.
+    pub const fn refresh_topology(&mut self) {
+        self.cx.discovery.request();
+    }
+
+    /// Starts a graceful shutdown. Every client is closed once its commands in flight are answered,
+    /// and a blocked client immediately. The shutdown is complete when [`Stats::clients`] is 0.
+    pub fn shut_down(&mut self, now: Instant) {
+        (self.cx.now, self.cx.is_shutting_down) = (now, true);
+        for id in self.clients.ids() {
+            self.clients.touch(id);
+        }
+        self.run();
+    }
+
+    /// Returns the current figures.
+    #[must_use]
+    pub fn stats(&self) -> Stats {
+        self.cx.stats()
+    }
+
+    /// Carries out everything that the current call has made possible.
+    fn run(&mut self) {
+        loop {
+            self.run_clients();
+            if self.cx.topology.take_change() {
+                for id in self.clients.ids() {
+                    if let Some(session) = self.clients.session(id) {
+                        session.handle_new_map(&mut self.cx);
+                        session.reach_all_primaries(&mut self.cx);
+                    }
+                }
+                self.close_links_of_gone_nodes();
+            } else if self.cx.discovery.take_confirmation() {
+                self.wake_until(Instant::from_micros(u64::MAX));
+            } else if self.cx.memory() <= self.cx.config.max_memory || !self.evict() {
+                break;
+            }
+        }
+        let cx = &mut self.cx;
+        if cx.now >= cx.discovery.deadline(self.clients.table.len() > 0) {
+            cx.discovery
+                .handle_timeout(cx.now, &cx.topology, &cx.config, &mut cx.outbox);
+        }
+    }
+
+    #[inline]
+    fn run_clients(&mut self) {
+        let cx = &mut self.cx;
+        while let Some(id) = self.clients.queue.pop_front() {
+            let Some(client) = self.clients.table.get_mut(id) else {
+                continue;
+            };
+            client.is_queued = false;
+            if client.run(cx) {
+                cx.client_memory -= client.accounted;
+                cx.counters().clients -= 1;
+                cx.outbox.push_back(Output::Close(id));
+                self.clients.table.remove(id);
+            }
+        }
+    }
+
+    /// Ends the pauses that last at most until `time`.
+    fn wake_until(&mut self, time: Instant) {
+        while self.cx.waiting.first().is_some_and(|it| it.0 <= time)
+            && let Some((_, id)) = self.cx.waiting.pop_first()
+        {
+            if let Some(session) = self.clients.session(id) {
+                session.wake(&mut self.cx);
+            }
+        }
+    }
+
+    /// Frees the memory of the largest connection. Returns `false` if there is none.
+    #[cold]
+    fn evict(&mut self) -> bool {
+        let clients = self.clients.table.iter().map(|(id, it)| (it.accounted, id));
+        let links = self.cx.links.iter().map(|(id, it)| (it.memory(), id));
+        match clients.chain(links).max() {
+            Some((_, id)) if id.is_client() => {
+                if let Some(client) = self.clients.touch(id) {
+                    client.evict(&mut self.cx);
+                }
+            }
+            Some((_, id)) => self.lose_link(id),
+            None => return false,
+        }
+        self.cx.counters().evictions += 1;
+        true
+    }
+}
+
+/// Omits all buffers, which contain keys, values and passwords.
+impl fmt::Debug for Proxy {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        (f.debug_struct("Proxy").field("stats", &self.stats())).finish_non_exhaustive()
+    }
+}

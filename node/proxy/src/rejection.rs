@@ -1,0 +1,41 @@
+//! The errors with which a node declines a command that it has not executed.
+
+use shoal_slots::Redirect;
+
+use crate::wire::error_text;
+
+/// Precedes the reason when a node refuses `EXEC`.
+pub(crate) const ABORTED: &str = "EXECABORT Transaction discarded because of: ";
+
+/// A reason to send a command again.
+#[derive(Debug, Eq, PartialEq)]
+pub(crate) enum Rejection {
+    Redirect(Redirect),
+    /// The node cannot execute the command yet.
+    Unavailable,
+}
+
+impl Rejection {
+    /// Classifies a reply. The result is meaningful only if the node wrote it, and not a script.
+    pub(crate) fn parse(reply: &[u8]) -> Option<Self> {
+        const UNAVAILABLE: [&str; 9] = [
+            "BUSY ",
+            "CLUSTERDOWN ",
+            "ERR max number of clients",
+            "LOADING ",
+            "MASTERDOWN ",
+            "NOSYNCREPLICAS ",
+            "READONLY ",
+            // Other messages with this code leave the outcome open.
+            "TRYAGAIN Multiple keys request",
+            // The node has become a replica while the command was blocked.
+            "UNBLOCKED force unblock",
+        ];
+        let text = error_text(reply);
+        let text = text.strip_prefix(ABORTED.as_bytes()).unwrap_or(text);
+        if UNAVAILABLE.iter().any(|it| text.starts_with(it.as_bytes())) {
+            return Some(Self::Unavailable);
+        }
+        Redirect::parse(text).map(Self::Redirect)
+    }
+}

@@ -1,0 +1,261 @@
+//! The commands that a session is working on.
+
+use core::ops::Range;
+use core::time::Duration;
+
+use bitflags::bitflags;
+use shoal_slots::{Instant, Slot};
+
+use super::commands::{Blocking, Finish};
+use crate::buffer::KEPT_MAX;
+use crate::cluster::NodeIndex;
+use crate::id::LinkId;
+use crate::scripts::Sha;
+
+/// The maximum number of a session's parts in flight.
+pub(crate) const WINDOW_MAX: usize = 1024;
+/// A job takes no further commands once its requests have this size.
+const REQUESTS_MAX: usize = 256 << 10;
+/// The largest request that a shared link carries. A node closes a connection that exceeds its
+/// limits, and the lowest possible limit is 1 MiB.
+const SHARED_MAX: usize = 512 << 10;
+
+/// The node to which a part goes.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(crate) enum Target {
+    /// The owner of the slot.
+    Slot(Slot),
+    /// Any primary.
+    Any,
+    Node(NodeIndex),
+    Link(LinkId),
+}
+
+bitflags! {
+    /// The properties of a part.
+    #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
+    pub(crate) struct Traits: u16 {
+        /// Executing the part twice does no harm.
+        const REPEATABLE = 1;
+        /// A replica may execute the part.
+        const STALE = 1 << 1;
+        /// The part must stay in order with all others, and not only with those of its slot.
+        const WIDE = 1 << 2;
+        /// An error reply may come from a script.
+        const SCRIPT = 1 << 3;
+        /// The request is a whole transaction.
+        const TRANSACTION = 1 << 4;
+        /// The part needs a link on which transactions are allowed.
+        const WATCH = 1 << 5;
+        const PRIVATE = 1 << 6;
+        /// The part uses a shared link even if the session has private ones.
+        const SHARED = 1 << 7;
+        /// The part uses a private RESP3 link that has the client's login and no other setting.
+        const CONTROL = 1 << 8;
+        /// The part has no request, and only waits until its link has accepted the profile.
+        const PROBE = 1 << 9;
+        /// The part is not retried. If its node is unavailable, it ends without a reply.
+        const OPTIONAL = 1 << 10;
+        /// The part is preceded by `CLIENT CACHING YES` or `NO`.
+        const CACHING_YES = 1 << 11;
+        const CACHING_NO = 1 << 12;
+    }
+}
+
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(crate) enum State {
+    Unsent,
+    Sent,
+    /// Some of the reply has arrived.
+    Receiving,
+    /// The reply is being dropped, because an earlier part must be executed first.
+    Discarding,
+    /// The reply is an error, and a later reply will show whether the part was executed.
+    Doubtful,
+    Done,
+}
+
+/// How a part in flight is kept in order with the parts that it depends on.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(crate) enum Ordering {
+    Independent,
+    /// It is between `CLIENT ORDERED ON` and `OFF`.
+    Bracketed,
+    /// It is a read, which is repeated if an earlier part is rejected.
+    Follows,
+}
+
+/// One request to one node.
+pub(crate) struct Part {
+    /// The request's place in [`Job::requests`].
+    pub(crate) request: Range<usize>,
+    pub(crate) target: Target,
+    pub(crate) traits: Traits,
+    pub(crate) state: State,
+    pub(crate) ordering: Ordering,
+    /// The number of failed attempts.
+    pub(crate) tries: u8,
+    /// The link of the last attempt.
+    pub(crate) link: LinkId,
+    /// The node to which `ASK` has redirected the part.
+    pub(crate) ask: Option<NodeIndex>,
+    /// The bytes of the reply that have not been forwarded.
+    pub(crate) reply: Vec<u8>,
+    pub(crate) extra: Option<Box<Extra>>,
+}
+
+/// The fields that most parts do not need.
+#[derive(Default)]
+pub(crate) struct Extra {
+    /// The scripts that the link must have loaded.
+    pub(crate) scripts: Vec<Sha>,
+    /// The number of commands between `MULTI` and `EXEC`.
+    pub(crate) queued: usize,
+    /// The number of confirmations with which the node answers a subscription change.
+    pub(crate) confirmations: usize,
+    /// The most relevant error among the replies that precede the part's own.
+    pub(crate) early_error: Vec<u8>,
+    /// Whether the node has refused `MULTI`, and may have executed the commands one by one.
+    pub(crate) is_torn: bool,
+    pub(crate) last_rejection: Vec<u8>,
+    /// The pushes that follow the reply.
+    pub(crate) pushes: Vec<u8>,
+}
+
+impl Part {
+    pub(crate) fn extra(&mut self) -> &mut Extra {
+        self.extra.get_or_insert_default()
+    }
+
+    #[inline]
+    pub(crate) const fn is(&self, traits: Traits) -> bool {
+        self.traits.intersects(traits)
+    }
+}
+
+/// The state of a job that has met a failover or a migration.
+#[derive(Default)]
+pub(crate) struct Hold {
+    /// The start of the hold timeout.
+    pub(crate) since: Option<Instant>,
+    /// The number of pauses so far.
+    pub(crate) pauses: u32,
+    /// Whether the next attempt must be preceded by a pause.
+    pub(crate) needs_pause: bool,
+    /// The end of the current pause, which is also in the context's list of waiting sessions.
+    pub(crate) wake_at: Option<Instant>,
+    /// The link whose handshake the job is waiting for.
+    pub(crate) awaited_link: Option<LinkId>,
+    /// The maximum number of parts in the next attempt. It restarts at 1 after a rejection, because
+    /// the parts behind a rejected one are sent in vain.
+    pub(crate) window: Option<usize>,
+    /// Whether a part of the attempt in flight was not, or may not have been, executed.
+    pub(crate) has_rejection: bool,
+}
+
+impl Hold {
+    /// Starts the timeout unless it is running, and returns whether it has passed.
+    pub(crate) fn has_expired(&mut self, now: Instant, timeout: Duration) -> bool {
+        now >= *self.since.get_or_insert(now) + timeout
+    }
+}
+
+#[derive(Default)]
+pub(crate) struct Job {
+    pub(crate) parts: Vec<Part>,
+    pub(crate) requests: Vec<u8>,
+    /// The index of the first part that is not done.
+    pub(crate) head: usize,
+    /// The number of parts and brackets for which a reply is outstanding.
+    pub(crate) in_flight: usize,
+    /// Turns the replies of the parts into the client's reply. Without it, each part is a command
+    /// of the client, whose reply is forwarded as soon as the earlier ones have been.
+    pub(crate) finish: Option<Box<Finish>>,
+    /// The client's request, if the job may have to plan it again.
+    pub(crate) original: Vec<u8>,
+    pub(crate) blocking: Option<Box<Blocking>>,
+    pub(crate) hold: Hold,
+    /// The `CLIENT CACHING` of the command that is being planned.
+    pub(crate) caching: Traits,
+    /// The index of the first part whose outcome is unknown. The client is closed at that point.
+    pub(crate) cut: Option<usize>,
+    /// The pushes that follow the reply of a job with a `finish`.
+    pub(crate) pushes: Vec<u8>,
+    /// The bytes of all replies and pushes that the job holds.
+    pub(crate) buffered: usize,
+    /// Whether a reply has been dropped because of its size.
+    pub(crate) is_oversized: bool,
+    /// Whether the slot map has been refreshed since the command arrived.
+    pub(crate) has_fresh_map: bool,
+}
+
+impl Job {
+    #[inline]
+    pub(crate) const fn is_empty(&self) -> bool {
+        self.parts.is_empty() && self.finish.is_none()
+    }
+
+    /// Returns whether the job can take another command.
+    #[inline]
+    pub(crate) const fn has_room(&self) -> bool {
+        self.finish.is_none()
+            && self.blocking.is_none()
+            && self.parts.len() < WINDOW_MAX
+            && self.requests.len() + self.buffered < REQUESTS_MAX
+    }
+
+    #[inline]
+    pub(crate) fn push(&mut self, request: &[u8], target: Target, traits: Traits) -> &mut Part {
+        let (start, index) = (self.requests.len(), self.parts.len());
+        self.requests.extend_from_slice(request);
+        let mut traits = traits | self.caching;
+        if request.len() > SHARED_MAX {
+            traits |= Traits::PRIVATE;
+        }
+        self.parts.push(Part {
+            request: start..self.requests.len(),
+            target,
+            traits,
+            state: State::Unsent,
+            ordering: Ordering::Independent,
+            tries: 0,
+            link: LinkId::NONE,
+            ask: None,
+            reply: Vec::new(),
+            extra: None,
+        });
+        &mut self.parts[index]
+    }
+
+    /// Returns the replies of all parts. That of an optional part may be empty.
+    pub(crate) fn replies(&self) -> Vec<&[u8]> {
+        self.parts.iter().map(|it| &it.reply[..]).collect()
+    }
+
+    /// Removes the parts, so that the command can continue with new ones.
+    pub(crate) fn clear_parts(&mut self) {
+        self.parts.clear();
+        self.requests.clear();
+        (self.head, self.buffered) = (0, self.pushes.len());
+    }
+
+    /// Prepares for the next job, and keeps buffers of moderate size.
+    #[inline]
+    pub(crate) fn reset(&mut self) {
+        self.clear_parts();
+        *self = Self {
+            parts: core::mem::take(&mut self.parts),
+            requests: core::mem::take(&mut self.requests),
+            ..Self::default()
+        };
+        if self.requests.capacity() > KEPT_MAX {
+            self.requests = Vec::new();
+        }
+    }
+
+    #[inline]
+    pub(crate) const fn memory(&self) -> usize {
+        let parts = self.parts.capacity() * size_of::<Part>();
+        parts + self.requests.capacity() + self.original.capacity() + self.buffered
+    }
+}

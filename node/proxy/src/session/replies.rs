@@ -1,0 +1,307 @@
+//! Receives the replies to a job's parts, and forwards them in order.
+
+use super::Session;
+use super::commands::Finish;
+use super::job::{Ordering, Part, State, Traits};
+use crate::context::Context;
+use crate::id::LinkId;
+use crate::link::{Expect, PartRef};
+use crate::rejection::{ABORTED, Rejection};
+use crate::wire;
+
+impl Session {
+    /// Handles a piece of a reply that is not an error.
+    #[inline]
+    pub(crate) fn handle_piece(&mut self, cx: &Context, index: usize, bytes: &[u8], is_last: bool) {
+        let job = &mut self.job;
+        let Some(part) = job.parts.get_mut(index) else {
+            return;
+        };
+        if part.state == State::Sent {
+            part.state = match part.ordering == Ordering::Follows && job.hold.has_rejection {
+                true => State::Discarding,
+                false => State::Receiving,
+            };
+        }
+        if part.state == State::Discarding {
+            if is_last {
+                (part.state, job.in_flight) = (State::Unsent, job.in_flight - 1);
+            }
+            return;
+        }
+        if job.finish.is_none() && index == job.head {
+            self.output.extend(bytes);
+        } else if job.finish.is_some()
+            && part.is(Traits::REPEATABLE)
+            && !part.is(Traits::CONTROL)
+            && (job.is_oversized || job.buffered + bytes.len() > cx.config.request_max())
+        {
+            job.is_oversized = true;
+        } else {
+            part.reply.extend_from_slice(bytes);
+            job.buffered += bytes.len();
+        }
+        if is_last {
+            job.in_flight -= 1;
+            if part.tries > 0 {
+                (job.hold.since, job.hold.pauses) = (None, 0);
+            }
+            self.accept(cx, index);
+        }
+    }
+
+    /// Handles any other reply on the link `link`.
+    pub(crate) fn handle_reply(
+        &mut self,
+        cx: &mut Context,
+        link: LinkId,
+        expect: Expect,
+        reply: &[u8],
+    ) {
+        match expect {
+            _ if self.has_ended() => {}
+            Expect::Reply { part, .. } | Expect::Confirmations { part, .. } => {
+                self.handle_error(cx, part, reply);
+            }
+            Expect::Preamble { part, .. } if wire::is_error(reply) => {
+                self.handle_early_error(part.index, reply);
+            }
+            Expect::Multi(PartRef { index, .. }) if wire::is_error(reply) => {
+                let part = &mut self.job.parts[index];
+                let has_stopped = is_skipped(reply) || Rejection::parse(reply).is_some();
+                part.extra().is_torn = !has_stopped || part.ordering != Ordering::Bracketed;
+                self.handle_early_error(index, reply);
+            }
+            Expect::Witness(PartRef { index, .. }) => {
+                self.job.in_flight -= 1;
+                match Rejection::parse(reply) {
+                    Some(_) => self.retry(cx, index, reply),
+                    None => self.accept(cx, index),
+                }
+            }
+            Expect::End(_) => self.handle_end(cx, link, wire::integer(reply) == Some(1)),
+            _ => {}
+        }
+    }
+
+    fn handle_early_error(&mut self, index: usize, error: &[u8]) {
+        let part = &mut self.job.parts[index];
+        let is_cached = part.is(Traits::CACHING_YES | Traits::CACHING_NO);
+        let earlier = &mut part.extra().early_error;
+        let is_more_relevant = earlier.is_empty()
+            || (Rejection::parse(earlier).is_none() && Rejection::parse(error).is_some());
+        if is_more_relevant && !is_skipped(error) {
+            error.clone_into(earlier);
+        }
+        if is_cached {
+            self.invalidate_cache();
+        }
+    }
+
+    fn handle_error(&mut self, cx: &mut Context, at: PartRef, error: &[u8]) {
+        let (job, index) = (&mut self.job, at.index);
+        let part = &mut job.parts[index];
+        job.in_flight -= 1;
+        if part.extra.as_ref().is_some_and(|it| it.is_torn) {
+            return self.mark_unknown(index);
+        }
+        if part.ordering == Ordering::Follows && job.hold.has_rejection {
+            part.state = State::Unsent;
+            return;
+        }
+        part.reply = explain(part, error);
+        job.buffered += part.reply.len();
+        if part.ordering == Ordering::Bracketed {
+            part.state = State::Doubtful;
+        } else if part.is(Traits::SCRIPT) && Rejection::parse(error).is_some() {
+            let witness = witness(&job.requests[part.request.clone()]);
+            let Some(link) = cx.links.get_mut(part.link) else {
+                return self.mark_unknown(index);
+            };
+            if part.ask.is_some() {
+                link.send(&wire::command(&[b"ASKING"]), Expect::Ignored);
+            }
+            link.send(&witness, Expect::Witness(at));
+            cx.links.flush(part.link, &mut cx.outbox);
+            (part.state, job.hold.has_rejection) = (State::Doubtful, true);
+            job.in_flight += 1;
+        } else {
+            self.settle(cx, index);
+        }
+    }
+
+    /// Decides the doubtful parts of a bracket. If the node has stopped, the last parts are one
+    /// rejected part and the skipped ones behind it. All other errors are final.
+    fn handle_end(&mut self, cx: &mut Context, link: LinkId, mut has_stopped: bool) {
+        self.job.in_flight -= 1;
+        for index in (self.job.head..self.job.parts.len()).rev() {
+            let part = &self.job.parts[index];
+            if part.link == link && part.state == State::Doubtful {
+                let is_unexecuted = has_stopped;
+                has_stopped &= is_skipped(&part.reply);
+                match is_unexecuted {
+                    true => self.settle(cx, index),
+                    false => self.accept(cx, index),
+                }
+            }
+        }
+    }
+
+    /// Acts on a part's error, which is known to come from the node.
+    fn settle(&mut self, cx: &mut Context, index: usize) {
+        let error = &self.job.parts[index].reply;
+        if is_skipped(error) {
+            self.requeue(index);
+        } else if Rejection::parse(error).is_some() {
+            self.retry(cx, index, &error.clone());
+        } else {
+            self.accept(cx, index);
+        }
+    }
+
+    /// Handles an outstanding reply of a lost link. `was_written` is whether the node may have
+    /// received the request.
+    pub(crate) fn handle_loss(
+        &mut self,
+        cx: &mut Context,
+        link: LinkId,
+        expect: Expect,
+        was_written: bool,
+    ) {
+        match expect {
+            _ if self.has_ended() => {}
+            Expect::Reply { part, .. }
+            | Expect::Confirmations { part, .. }
+            | Expect::Witness(part) => {
+                self.job.in_flight -= 1;
+                self.handle_lost_part(cx, part.index, was_written);
+            }
+            Expect::End(_) => {
+                self.job.in_flight -= 1;
+                for index in self.job.head..self.job.parts.len() {
+                    let part = &self.job.parts[index];
+                    if part.link == link && part.state == State::Doubtful {
+                        match part.is(Traits::SCRIPT) {
+                            true => self.handle_lost_part(cx, index, true),
+                            false => self.settle(cx, index),
+                        }
+                    }
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn handle_lost_part(&mut self, cx: &mut Context, index: usize, was_written: bool) {
+        let (job, part) = (&self.job, &self.job.parts[index]);
+        let is_forwarding =
+            job.finish.is_none() && index == job.head && part.state == State::Receiving;
+        if is_forwarding || (was_written && !part.is(Traits::REPEATABLE)) {
+            self.mark_unknown(index);
+        } else {
+            self.retry(cx, index, &[]);
+        }
+    }
+
+    /// Accepts the reply that a part has received.
+    #[inline]
+    fn accept(&mut self, cx: &Context, index: usize) {
+        let part = &self.job.parts[index];
+        if !part.is(Traits::REPEATABLE) {
+            self.written.note(&cx.links, part.link);
+        }
+        if part.ask.is_some() {
+            // The slot is moving, and ASKING has canceled any CLIENT CACHING.
+            self.invalidate_cache();
+        }
+        self.job.parts[index].state = State::Done;
+        self.forward();
+    }
+
+    /// Ends a part that is not in flight with `reply`.
+    pub(super) fn complete(&mut self, index: usize, reply: &[u8]) {
+        let part = &mut self.job.parts[index];
+        self.job.buffered = self.job.buffered - part.reply.len() + reply.len();
+        (part.state, part.reply) = (State::Done, reply.to_vec());
+        self.forward();
+    }
+
+    /// Advances the head past the parts that are done, and forwards their replies.
+    #[inline]
+    fn forward(&mut self) {
+        let job = &mut self.job;
+        while let Some(part) = job.parts.get_mut(job.head)
+            && matches!(part.state, State::Done | State::Receiving)
+        {
+            let is_forwarded = job.finish.is_none();
+            if is_forwarded && !part.reply.is_empty() {
+                job.buffered -= part.reply.len();
+                self.output.extend(&core::mem::take(&mut part.reply));
+            }
+            if part.state == State::Receiving {
+                break;
+            }
+            if is_forwarded && let Some(extra) = part.extra.take() {
+                job.buffered -= extra.pushes.len();
+                self.output.extend(&extra.pushes);
+            }
+            job.head += 1;
+        }
+    }
+
+    /// Delivers a push after the replies that have arrived before it on `link`.
+    pub(super) fn deliver_push(&mut self, link: LinkId, pieces: [&[u8]; 2]) {
+        let job = &mut self.job;
+        let precedes =
+            |it: &Part| it.link == link && matches!(it.state, State::Done | State::Doubtful);
+        let queue = match job.finish.as_deref() {
+            Some(Finish::Subscribe(_) | Finish::Again { .. } | Finish::Confirm(_)) => {
+                Some(&mut job.pushes)
+            }
+            Some(Finish::Unsubscribe(_) | Finish::Wait(_)) => None,
+            Some(_) => job.parts.iter().any(precedes).then_some(&mut job.pushes),
+            None => {
+                let unforwarded = &mut job.parts[job.head..];
+                let is_streaming = unforwarded
+                    .first()
+                    .is_some_and(|it| it.state == State::Receiving);
+                let at = unforwarded
+                    .iter()
+                    .rposition(precedes)
+                    .or(is_streaming.then_some(0));
+                at.map(|at| &mut unforwarded[at].extra().pushes)
+            }
+        };
+        if let Some(queue) = queue {
+            pieces.iter().for_each(|it| queue.extend_from_slice(it));
+            job.buffered += pieces[0].len() + pieces[1].len();
+        } else {
+            pieces.iter().for_each(|it| self.output.extend(it));
+            self.is_flush_due = true;
+        }
+    }
+}
+
+fn is_skipped(reply: &[u8]) -> bool {
+    wire::has_code(reply, "SKIPPED")
+}
+
+/// Returns the error of a part, with its cause if the node has reported that earlier.
+fn explain(part: &Part, error: &[u8]) -> Vec<u8> {
+    let cause = part.extra.as_ref().map_or(&[][..], |it| &it.early_error);
+    let is_transaction = part.is(Traits::TRANSACTION);
+    let is_consequence =
+        is_skipped(error) || (is_transaction && wire::has_code(error, "EXECABORT"));
+    match (is_consequence && !cause.is_empty(), is_transaction) {
+        (true, true) => wire::wrap_error(ABORTED, cause),
+        (true, false) => cause.to_vec(),
+        (false, _) => error.to_vec(),
+    }
+}
+
+/// Returns a call with the command and the keys of `request`, which executes nothing.
+fn witness(request: &[u8]) -> Vec<u8> {
+    // As a script it is a comment, and as a name it matches nothing.
+    let nothing = [b'-'; 40];
+    wire::with_args(request, |args| wire::with_argument(args, 1, &nothing)).unwrap_or_default()
+}

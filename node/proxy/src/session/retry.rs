@@ -1,0 +1,181 @@
+//! Decides whether and when a part that was not executed is sent again.
+
+use core::time::Duration;
+
+use shoal_slots::RedirectKind;
+
+use super::Session;
+use super::commands::Finish;
+use super::job::{State, Traits};
+use super::route::{Obstacle, SLOW_HANDSHAKE};
+use crate::context::Context;
+use crate::id::LinkId;
+use crate::link::Verdict;
+use crate::rejection::{ABORTED, Rejection};
+use crate::wire;
+
+/// The number of redirections and lost links after which a part pauses between attempts.
+const IMMEDIATE_TRIES: u8 = 4;
+const FIRST_PAUSE: Duration = Duration::from_millis(5);
+pub(super) const LONGEST_PAUSE: Duration = Duration::from_millis(200);
+
+pub(super) const UNREACHABLE: &str =
+    "CLUSTERDOWN The proxy found no node for this command within proxy-hold-timeout";
+
+impl Session {
+    /// Makes a part that was not executed a candidate for the next attempt.
+    pub(super) fn requeue(&mut self, index: usize) {
+        let part = &mut self.job.parts[index];
+        self.job.buffered -= core::mem::take(&mut part.reply).len();
+        (part.state, self.job.hold.has_rejection) = (State::Unsent, true);
+    }
+
+    /// Handles a part that was rejected with `error`, or whose link was lost if that is empty.
+    pub(super) fn retry(&mut self, cx: &mut Context, index: usize, error: &[u8]) {
+        self.requeue(index);
+        if !self.may_block_again(cx.now, index) {
+            return self.mark_unknown(index);
+        }
+        let part = &mut self.job.parts[index];
+        (part.tries, part.ask) = (part.tries.saturating_add(1), None);
+        cx.counters().retries += 1;
+        cx.discovery.request();
+        let mut has_new_route = error.is_empty();
+        match Rejection::parse(error) {
+            Some(Rejection::Redirect(redirect)) => {
+                let node = cx.topology.target_of(&redirect);
+                has_new_route = node.is_some();
+                match (redirect.kind, node) {
+                    (RedirectKind::Moved, Some(node)) => cx.topology.set_owner(redirect.slot, node),
+                    _ => part.ask = node,
+                }
+            }
+            Some(_) if !wire::has_code(error, "UNBLOCKED") => {
+                error.clone_into(&mut part.extra().last_rejection);
+            }
+            _ => {}
+        }
+        if part.is(Traits::OPTIONAL) {
+            self.job.hold.needs_pause |= !has_new_route;
+            self.complete(index, &[]);
+        } else if !has_new_route || part.tries > IMMEDIATE_TRIES {
+            self.hold(cx, index);
+        }
+    }
+
+    /// Lets a part wait, or fails it if the hold timeout has passed.
+    fn hold(&mut self, cx: &mut Context, index: usize) {
+        cx.discovery.request_elsewhere();
+        if !self.job.hold.has_expired(cx.now, cx.config.hold_timeout) {
+            self.job.hold.needs_pause = true;
+            return;
+        }
+        cx.counters().hold_timeouts += 1;
+        let last = core::mem::take(&mut self.job.parts[index].extra().last_rejection);
+        self.complete(
+            index,
+            &if last.is_empty() {
+                wire::error(UNREACHABLE)
+            } else {
+                last
+            },
+        );
+    }
+
+    /// Handles the first part of an attempt if it cannot be sent.
+    pub(super) fn handle_obstacle(&mut self, cx: &mut Context, index: usize, obstacle: Obstacle) {
+        let part = &mut self.job.parts[index];
+        let mut handshake = None;
+        match obstacle {
+            Obstacle::Denied(error) => {
+                let is_wrapped = part.is(Traits::WATCH) || wire::has_code(&error, "EXECABORT");
+                let reply = wire::wrap_error(if is_wrapped { "" } else { ABORTED }, &error);
+                return self.complete(index, &reply);
+            }
+            Obstacle::Handshake(id) => handshake = cx.links.get_mut(id).map(|link| (id, link)),
+            Obstacle::Down => {}
+        }
+        if let Some((id, link)) = handshake {
+            if self.job.hold.awaited_link.replace(id) != Some(id) {
+                link.handshake.waiters.push(self.id);
+            }
+            let since = link.handshake.verifying_since().unwrap_or(link.heard_at);
+            if cx.now < since + SLOW_HANDSHAKE {
+                return self.sleep(cx, LONGEST_PAUSE);
+            }
+        }
+        // The node of an earlier ASK may be gone.
+        if part.is(Traits::OPTIONAL) {
+            self.complete(index, &[]);
+        } else {
+            (part.tries, part.ask) = (part.tries.wrapping_add(1).max(1), None);
+            self.hold(cx, index);
+        }
+    }
+
+    /// Handles the end of a handshake for which the session may be waiting.
+    pub(crate) fn handle_verdict(&mut self, cx: &mut Context, link: LinkId, verdict: &Verdict) {
+        if self
+            .job
+            .hold
+            .awaited_link
+            .take_if(|it| *it == link)
+            .is_none()
+        {
+            return;
+        }
+        self.wake(cx);
+        let Verdict::Refused { stamp, error } = verdict else {
+            return;
+        };
+        // The job may have moved on to another link.
+        let is_waiting = self.job.in_flight == 0 && self.job.head < self.job.parts.len();
+        if self.membership.stamp > *stamp || !is_waiting {
+            return;
+        }
+        if self
+            .job
+            .finish
+            .as_deref()
+            .is_some_and(Finish::verifies_profile)
+        {
+            return self.complete(self.job.head, error);
+        }
+        // Another part of a merged command may have been applied, so no error would be true.
+        if self.job.finish.is_none() {
+            self.output.extend(error);
+        }
+        self.abort(cx, "a node has refused its login or settings");
+    }
+
+    /// Records that the client cannot be told the outcome of a part.
+    pub(super) fn mark_unknown(&mut self, index: usize) {
+        self.requeue(index);
+        let index = if self.job.finish.is_some() { 0 } else { index };
+        self.job.cut = Some(self.job.cut.map_or(index, |cut| cut.min(index)));
+    }
+
+    pub(super) fn end_at_cut(&mut self, cx: &mut Context) {
+        cx.counters().unknown_outcomes += 1;
+        self.abort(cx, "the outcome of a command is unknown");
+    }
+
+    /// Waits before the next attempt, for longer each time.
+    pub(super) fn pause(&mut self, cx: &mut Context) {
+        let hold = &mut self.job.hold;
+        let time = LONGEST_PAUSE.min(FIRST_PAUSE * (1 << hold.pauses.min(8)));
+        (hold.needs_pause, hold.pauses) = (false, hold.pauses.saturating_add(1));
+        self.sleep(cx, time);
+    }
+
+    pub(super) fn sleep(&mut self, cx: &mut Context, time: Duration) {
+        self.job.hold.wake_at = Some(cx.now + time);
+        cx.waiting.insert((cx.now + time, self.id));
+    }
+
+    pub(crate) fn wake(&mut self, cx: &mut Context) {
+        if let Some(at) = self.job.hold.wake_at.take() {
+            cx.waiting.remove(&(at, self.id));
+        }
+    }
+}

@@ -1,0 +1,48 @@
+//! The figures for `INFO` and metrics.
+
+/// The current figures of a proxy, and its totals since it was created.
+#[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
+#[non_exhaustive]
+pub struct Stats {
+    /// The number of connected clients.
+    pub clients: u64,
+    /// The number of connections to nodes that carry clients' commands.
+    pub links: u64,
+    /// The number of primaries that own slots. It is 0 until the topology is known.
+    pub shards: u64,
+    /// The bytes that count toward the memory limit.
+    pub memory: u64,
+    /// The total of accepted connections.
+    pub connections: u64,
+    /// The total of connections that the client limit or protected mode refused.
+    pub refused_connections: u64,
+    /// The total of commands received.
+    pub commands: u64,
+    /// The total of requests that had to be sent again.
+    pub retries: u64,
+    /// The total of requests that failed because the hold timeout had passed.
+    pub hold_timeouts: u64,
+    /// The total of clients that were closed because the outcome of a command was unknown.
+    pub unknown_outcomes: u64,
+    /// The total of connections that were closed because of the memory limit.
+    pub evictions: u64,
+}
+
+impl Stats {
+    /// Returns the fields of the section `proxy` of `INFO`.
+    pub(crate) const fn fields(&self) -> [(&'static str, u64); 11] {
+        [
+            ("proxy_clients", self.clients),
+            ("proxy_links", self.links),
+            ("proxy_shards", self.shards),
+            ("proxy_memory", self.memory),
+            ("proxy_connections", self.connections),
+            ("proxy_refused_connections", self.refused_connections),
+            ("proxy_commands", self.commands),
+            ("proxy_retries", self.retries),
+            ("proxy_hold_timeouts", self.hold_timeouts),
+            ("proxy_unknown_outcomes", self.unknown_outcomes),
+            ("proxy_evictions", self.evictions),
+        ]
+    }
+}
