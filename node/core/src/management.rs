@@ -95,6 +95,12 @@ impl NodeFacts {
     }
 }
 
+/// Returns the name of the RDB file in `dir` that `CLUSTER MANAGER SET-ASIDE` writes on `node`.
+#[must_use]
+pub fn set_aside_file(node: NodeId) -> String {
+    format!("forgotten-{node}.rdb")
+}
+
 /// The register of the topology lock. While it has a value, its version is the holder's *token*.
 pub const LOCK_REGISTER: &str = "lock";
 

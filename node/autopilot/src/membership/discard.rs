@@ -1,4 +1,4 @@
-//! The conditions under which a forgotten node may delete its keys.
+//! The conditions under which a forgotten node may set its keys aside and start over.
 
 use shoal_lifecycle::{Cluster, Node};
 use shoal_slots::{NodeId, SlotSet};

@@ -60,7 +60,7 @@ pub enum Action {
     /// Run `CLUSTER RESET HARD`. The node has no keys.
     Reset,
     /// Survey the cluster of this member. If [`check_discard`](super::check_discard) succeeds,
-    /// run `CLUSTER RESET HARD`, and delete all keys.
+    /// save the keys in a separate file, run `CLUSTER RESET HARD`, and delete them.
     Discard(NodeId),
 }
 

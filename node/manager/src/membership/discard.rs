@@ -1,9 +1,14 @@
-//! Deletes the keys of a forgotten node and resets it, if the cluster has no use for them.
+//! Moves the keys of a forgotten node to a file and resets it, if the cluster has no use for them.
+//!
+//! No survey proves that the cluster has those keys: an operator may have promoted an empty node,
+//! which clients have filled since.
 
 use core::net::SocketAddr;
+use core::time::Duration;
 
 use shoal_autopilot::membership::{Obstacle, Remains, check_discard};
 use shoal_core::LogLevel;
+use shoal_core::management::set_aside_file;
 use shoal_lifecycle::{Action, Address, Cluster, Operation};
 use shoal_observer::Info;
 use shoal_resp::Frame;
@@ -16,6 +21,9 @@ use crate::links::{Call, Response};
 use crate::output::Id;
 use crate::runner::Runner;
 use crate::service::Input;
+
+/// The timeout for writing the whole dataset.
+const SAVE_TIMEOUT: Duration = Duration::from_secs(3600);
 
 /// One attempt to discard the keys.
 pub(super) struct Discard {
@@ -30,6 +38,7 @@ enum Phase {
     ReadingOwnShard(Id),
     AskingForSuccessor(Id),
     Surveying(Runner<Cluster>),
+    SettingAside(Id),
     Resetting(Id),
 }
 
@@ -94,8 +103,19 @@ impl Discard {
                         &cluster.map_err(failure)?,
                         self.needs_replicas,
                     )?;
-                    self.reset(cx)?;
+                    let call =
+                        Call::new(SAVE_TIMEOUT).with(&[b"CLUSTER", b"MANAGER", b"SET-ASIDE"]);
+                    self.phase = Phase::SettingAside(cx.call(LOCAL, call));
                 }
+            }
+            (Phase::SettingAside(call), Input::Response(id, response)) if call == id => {
+                if first_error(response).is_some() {
+                    return Err(failure(format!(
+                        "it cannot save its keys in {}. The server log has the cause",
+                        set_aside_file(self.remains.node)
+                    )));
+                }
+                self.reset(cx)?;
             }
             (Phase::Resetting(call), Input::Response(id, response)) if call == id => {
                 return frames_of(response).map(|_| true);
@@ -110,9 +130,10 @@ impl Discard {
             return Err(Obstacle::wait("the state of this node has just changed"));
         }
         let text = format!(
-            "This node was forgotten, and its shard is healthy without it. Deleting its {} keys \
-             and resetting it, to join as a new node",
-            self.remains.keys
+            "This node was forgotten, and its shard is healthy without it. Resetting it, to join \
+             as a new node. Its {} keys are now in {}. Delete that file unless they are missing",
+            self.remains.keys,
+            set_aside_file(self.remains.node)
         );
         cx.log(LogLevel::Warning, text);
         // After a crash between the two commands, the node has keys, and so stays out.

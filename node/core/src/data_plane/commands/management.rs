@@ -4,11 +4,12 @@ use core::net::IpAddr;
 
 use shoal_acl::{NodeClaim, NodeHandshake};
 
-use super::shared_settings;
+use super::{persistence, shared_settings};
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{Call, NOT_AN_INTEGER, Outcome, Reply, SYNTAX};
 use crate::data_plane::clients::Flags;
 use crate::data_plane::clients::management::NOT_MANAGED;
+use crate::data_plane::persistence::snapshots::Purpose;
 
 /// Passes a subcommand to the manager.
 pub(crate) fn forward(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
@@ -49,6 +50,7 @@ pub(crate) fn request(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
         b"EDIT-AS" => shared_settings::edit_as(plane, call),
         b"APPLY" => shared_settings::apply(plane, call),
         b"APPLY-LIBRARIES" => shared_settings::apply_libraries(plane, call),
+        b"SET-ASIDE" => persistence::save_for(plane, call, Purpose::SetAside).into(),
         _ => forward(plane, call),
     }
 }

@@ -5,6 +5,7 @@ use crate::data_plane::base::{Call, Flow, LogLevel};
 use crate::data_plane::clients::{Blocked, Flags};
 use crate::data_plane::persistence::snapshots::Purpose;
 use crate::data_plane::services::scheduler;
+use crate::messages::Ticket;
 
 const IN_PROGRESS: &str = "ERR Background save already in progress";
 const OTHER_JOB: &str = "ERR Another child process is active (AOF?): can't BGSAVE right now. Use BGSAVE SCHEDULE in \
@@ -16,9 +17,14 @@ pub(crate) fn save(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         return plane.clients.error(call.client, IN_PROGRESS);
     }
     plane.persistence.snapshots.count_save();
+    save_for(plane, call, Purpose::Save)
+}
+
+/// Blocks the client until a snapshot has ended.
+pub(super) fn save_for(plane: &mut DataPlane, call: &Call<'_>, why: fn(Ticket) -> Purpose) -> Flow {
     let ticket = plane.outbox.new_ticket();
     plane.clients.block(call.client, Blocked::Job(ticket));
-    scheduler::want_snapshot(plane, Purpose::Save(ticket));
+    scheduler::want_snapshot(plane, why(ticket));
     Flow::Stop
 }
 

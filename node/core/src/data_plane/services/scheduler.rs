@@ -12,6 +12,7 @@ use crate::data_plane::persistence::snapshots::{
     CowGauge, CowLimiter, Header, NewSnapshot, Purpose, SnapshotFile, SnapshotResult,
 };
 use crate::disk::{DiskOperation, Lane};
+use crate::management::set_aside_file;
 
 /// Starts a snapshot, or queues it if another one is running or the dataset is being loaded.
 pub(crate) fn want_snapshot(plane: &mut DataPlane, purpose: Purpose) {
@@ -38,7 +39,12 @@ fn begin_snapshot(plane: &mut DataPlane, purpose: Purpose) {
             None,
         )),
         _ => {
-            let target = rdb_path(&plane.env.config);
+            let target = match purpose {
+                Purpose::SetAside(_) => {
+                    path_of(&plane.env.config, &set_aside_file(plane.env.view.me().id))
+                }
+                _ => rdb_path(&plane.env.config),
+            };
             Some((
                 path_of(&plane.env.config, &format!("temp-{pid}.rdb")),
                 Some(target),
@@ -123,7 +129,7 @@ pub(crate) fn snapshot_ended(plane: &mut DataPlane, ended: SnapshotResult) {
             return plane.outbox.then(Followup::ReloadSnapshot(ticket, options));
         }
         Purpose::Shutdown => return plane.outbox.then(Followup::FinalSnapshotEnded { done }),
-        Purpose::Save(ticket) | Purpose::Reload(ticket, _) => {
+        Purpose::Save(ticket) | Purpose::SetAside(ticket) | Purpose::Reload(ticket, _) => {
             let reply = if done { "+OK\r\n" } else { "-ERR\r\n" };
             plane.outbox.answer(ticket, reply);
         }

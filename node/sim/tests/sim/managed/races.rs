@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use shoal_sim::{Connection, HostId, World};
+use shoal_sim::{Connection, DiskFault, HostId, World};
 use shoal_slots::Slot;
 
 use super::autopilot::{
@@ -250,4 +250,47 @@ fn forgotten_node_keeps_the_only_copy_although_its_shard_fills_again() {
     }
     pass(world, SECOND * 15);
     assert_eq!(id(world, shard[0]), old);
+}
+
+#[test]
+#[ignore = "slow"]
+fn forgotten_node_saves_its_keys_if_its_shard_was_emptied_and_refilled_unseen() {
+    let mut world = piloted(5, 5, "");
+    let (shard, world) = (shards(&world).remove(0), &mut world);
+    let (host, key) = (shard[0], key_of(world, shard[0]));
+    assert_eq!(text(world, host, &["SET", &key, "the only copy"]), "OK");
+    assert_eq!(text(world, host, &["SAVE"]), "OK");
+    let old = kill(world, host);
+    await_detail(world, "at its target", |it| !is_listed(it, old));
+    // For the forgotten node, this is like the forced promotion of an empty replica.
+    let primary = world.owner_of(key.as_bytes()).unwrap();
+    assert_eq!(text(world, primary, &["FLUSHALL"]), "OK");
+    for number in 0..20 {
+        let command = ["SET", &format!("{{{key}}}{number}"), "new"];
+        assert_eq!(text(world, primary, &command), "OK");
+    }
+
+    // The pause lets the node write nodes.conf before its disk is full.
+    let switch = |value| ["CLUSTER", "CONFIG-SET", "cluster-autopilot", value];
+    assert_eq!(text(world, primary, &switch("no")), "OK");
+    start(world, [host.0]);
+    pass(world, SECOND * 5);
+    world.set_disk_fault(host, Some(DiskFault::Full { room: 0 }));
+    assert_eq!(text(world, primary, &switch("yes")), "OK");
+    pass(world, SECOND * 3);
+    assert_eq!(id(world, host), old);
+    let detail = field(world, host, "cluster_membership_detail").unwrap();
+    assert!(detail.contains("cannot save its keys"), "{detail}");
+
+    world.set_disk_fault(host, None);
+    await_detail(world, "at its target", |it| sizes(it) == [2, 3]);
+    let name = format!("forgotten-{old}.rdb");
+    kill(world, host);
+    world.lose_files(host, |path| !path.ends_with(&name));
+    world.append_conf(host, &format!("\ndbfilename {name}\n"));
+    start(world, [host.0]);
+    pass(world, SECOND);
+    let connection = world.connect_internal(host).unwrap();
+    let keys = text_on(world, connection, &["KEYS", "*"]);
+    assert!(keys.split(' ').any(|it| it == key), "{keys}");
 }

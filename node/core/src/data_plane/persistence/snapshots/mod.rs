@@ -53,6 +53,8 @@ pub(crate) enum Purpose {
     Background,
     /// `SAVE`, with the ID of the request to answer.
     Save(Ticket),
+    /// Like `Save`, but to a file that the node never loads or replaces.
+    SetAside(Ticket),
     /// `DEBUG RELOAD`, which loads the file afterward, with the ID of the request to answer.
     Reload(Ticket, ReloadOptions),
     /// The save that follows `FLUSHALL`, so that the RDB file does not keep the deleted keys.
@@ -77,7 +79,7 @@ impl Purpose {
 
     /// Returns whether the snapshot is saved as `dbfilename`.
     const fn is_saved(self) -> bool {
-        !matches!(self, Self::Sync(_) | Self::Rewrite)
+        !matches!(self, Self::Sync(_) | Self::Rewrite | Self::SetAside(_))
     }
 
     /// Returns which part of the dataset the snapshot includes.
