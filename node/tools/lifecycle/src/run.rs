@@ -186,6 +186,10 @@ impl Run<'_> {
                 Err(error @ (Error::Refused(_) | Error::Unfit(_) | Error::Timeout { .. })) => {
                     return Err(error);
                 }
+                Err(error) if error.is_reply_with("may have the last copy") => {
+                    wait.pause(format!("Waiting for a replication link ({error})"))
+                        .await?;
+                }
                 Err(error) if failures + 1 == ATTEMPTS => return Err(error),
                 Err(error) => {
                     failures += 1;

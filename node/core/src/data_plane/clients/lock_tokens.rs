@@ -24,6 +24,10 @@ impl LockTokens {
         };
     }
 
+    pub(crate) fn has_token(&self, client: ClientId) -> bool {
+        self.tokens.contains_key(&client)
+    }
+
     pub(crate) fn set_acquirer(&mut self, client: ClientId, is_acquirer: bool) {
         match is_acquirer {
             true => self.acquirers.insert(client),
@@ -49,7 +53,7 @@ impl Clients {
     /// Counts a command that changes the topology, if an operator has sent it without a token.
     pub(crate) fn count_manual_change(&self, call: &Call<'_>, outbox: &mut Outbox) {
         if let Some(management) = &self.management
-            && !management.lock.tokens.contains_key(&call.client)
+            && !management.lock.has_token(call.client)
             && !self.flags_of(call.client).contains(Flags::MANAGER)
             && !call.arg_is(1, "MEET")
         {

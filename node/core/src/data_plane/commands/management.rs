@@ -1,6 +1,7 @@
 //! The subcommands of `CLUSTER` that need `cluster-managed`.
 
 use core::net::IpAddr;
+use core::time::Duration;
 
 use shoal_acl::{NodeClaim, NodeHandshake};
 
@@ -36,6 +37,22 @@ fn lock(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
         _ => return Err(SYNTAX.into()),
     }
     plane.clients.ask_manager(call, &mut plane.outbox)
+}
+
+/// Refuses to delete a replica's keys for a lock holder, if the primary may have died since that
+/// holder has checked it. A holder gives up its token if a command takes more than a few seconds.
+pub(super) fn last_copy_error(plane: &DataPlane, call: &Call<'_>) -> Option<&'static str> {
+    let link = plane.replication.upstream.as_ref()?;
+    let is_at_risk = link.down_for(plane.outbox.now)? < Duration::from_secs(10)
+        && (call.arg_is(1, "REPLICATE") || call.arg_is(1, "RESET"))
+        && plane
+            .clients
+            .management
+            .as_ref()?
+            .lock
+            .has_token(call.client)
+        && plane.keyspace.total_keys() > 0;
+    is_at_risk.then_some("TRYAGAIN This replica has just lost its link, and may have the last copy")
 }
 
 /// `CLUSTER MANAGER request [arg...]`, which only nodes may send.

@@ -73,7 +73,8 @@ fn run(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     }
     // Queued and postponed commands pass here too, at the time of their execution.
     if Attributes::of(number).intersects(Attributes::CHANGES_TOPOLOGY | Attributes::MIGRATES_KEYS) {
-        if let Some(text) = plane.clients.token_error(call.client) {
+        let error = plane.clients.token_error(call.client);
+        if let Some(text) = error.or_else(|| management::last_copy_error(plane, call)) {
             return plane.clients.error(call.client, text);
         }
         if Attributes::of(number).contains(Attributes::CHANGES_TOPOLOGY) {

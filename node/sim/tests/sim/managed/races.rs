@@ -294,3 +294,28 @@ fn forgotten_node_saves_its_keys_if_its_shard_was_emptied_and_refilled_unseen() 
     let keys = text_on(world, connection, &["KEYS", "*"]);
     assert!(keys.split(' ').any(|it| it == key), "{keys}");
 }
+
+#[test]
+#[ignore = "slow"]
+fn surplus_replica_keeps_the_last_copy_if_its_primary_dies_before_the_command() {
+    let lines = "cluster-autopilot-shards 2\ncluster-autopilot-replicas 0";
+    let mut world = piloted(7, 7, lines);
+    let (shard, world) = (shards_without_the_leader(&world).remove(0), &mut world);
+    let (pilot, key) = (leader(world), key_of(world, shard[0]));
+    for replica in &shard[2..] {
+        let old = drain(world, *replica);
+        await_target(world, |it| !is_listed(it, old));
+    }
+    assert_eq!(leader(world), pilot);
+    let tool = take_lock(world, pilot);
+    drain(world, shard[1]);
+    await_detail(world, "held by 'a tool'", |it| leader(it) == pilot);
+    world.network_mut().slow_down(pilot, shard[1], LATENCY);
+    world.disconnect(tool);
+    await_goal(world, "out of its shard");
+    // Both nodes have confirmed their roles by now, and the command is under way.
+    pass(world, LATENCY * 7 / 4);
+    kill(world, shard[0]);
+    pass(world, SECOND * 10);
+    assert_eq!(text(world, shard[1], &["GET", &key]), key);
+}
