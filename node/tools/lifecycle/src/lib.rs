@@ -3,6 +3,7 @@
 
 mod change;
 mod cluster;
+mod copies;
 mod create;
 mod error;
 mod execute;
