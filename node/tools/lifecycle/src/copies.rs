@@ -24,13 +24,39 @@ pub(crate) struct Copies<'a> {
 }
 
 impl Copies<'_> {
+    /// Like [`Self::confirm`], for the steps of a goal. A forced plan may leave a shard without a
+    /// running primary, so only the removal of a running node needs the other copies.
+    ///
+    /// Also checks that each node that loses its data is still the surveyed process. A driver that
+    /// keeps its connections then sends the step to that process, or fails.
+    pub(crate) async fn confirm_targets(&self, steps: &[Step]) -> Result<(), Error> {
+        for step in steps {
+            if let Step::Reset(name) | Step::Replicate { replica: name, .. } = step
+                && let Some(node) = self.cluster.node(name.id)
+            {
+                if matches!(step, Step::Reset(_)) && self.cluster.current_primary_of(node).is_up() {
+                    self.confirm(&[step]).await?;
+                }
+                let request = Request::to(&node.address).with("INFO");
+                let info = Info::from(&self.io.query(request).await?[0]);
+                if info.get("run_id").unwrap_or_default() != node.run_id() {
+                    let text = format!("Another process replies at {name} than in the survey");
+                    return Err(Error::Failed(text));
+                }
+            }
+        }
+        Ok(())
+    }
+
     /// Checks that the shards that lose a member still have the copies that the survey has found. A
     /// survey can take seconds, which is enough for a primary to fail.
     pub(crate) async fn confirm(&self, steps: &[&Step]) -> Result<(), Error> {
         let (mut copies, mut leaving) = (BTreeMap::new(), BTreeSet::new());
         for step in steps {
-            if let Step::Replicate { replica: name, .. } | Step::Detach(name) | Step::Forget(name) =
-                step
+            if let Step::Replicate { replica: name, .. }
+            | Step::Detach(name)
+            | Step::Reset(name)
+            | Step::Forget(name) = step
                 && let primary = self
                     .cluster
                     .current_primary_of(member(self.cluster, name.id)?)

@@ -26,10 +26,11 @@ pub(crate) struct Lock<'a> {
     goal: &'a Goal,
     /// The holder's description, until the first survey has shown whether there is a lock.
     wanted: Option<&'a str>,
-    held: Option<Held>,
+    held: Option<Held<'a>>,
 }
 
-struct Held {
+struct Held<'a> {
+    holder: &'a str,
     token: u64,
     is_autopilot: bool,
     release: Request,
@@ -93,8 +94,19 @@ impl<'a> Lock<'a> {
         }
     }
 
+    /// Ends the token, if there is one. The next survey takes the lock again.
+    pub(crate) async fn renew(&mut self) -> Result<(), Error> {
+        if let Some(held) = self.held.take() {
+            self.io.set_token(0, BTreeSet::new());
+            self.wanted = Some(held.holder);
+            let released = self.io.query(held.release).await;
+            released.map_err(|_| Error::LockLost)?;
+        }
+        Ok(())
+    }
+
     /// Asks the root of `cluster` for the lock. No plan removes that node.
-    async fn acquire(&self, holder: &str, cluster: &Cluster) -> Result<Option<Held>, Error> {
+    async fn acquire(&self, holder: &'a str, cluster: &Cluster) -> Result<Option<Held<'a>>, Error> {
         let root = cluster.node(cluster.root);
         let root = root.expect("the root of a survey has replied");
         // The nodes of a new cluster have no voters yet.
@@ -113,6 +125,7 @@ impl<'a> Lock<'a> {
             let error = match self.io.query(acquire.clone()).await.as_deref() {
                 Ok([Frame::Integer(token @ 1..)]) => {
                     return Ok(Some(Held {
+                        holder,
                         token: token.unsigned_abs(),
                         is_autopilot: holder == Config::AUTOPILOT,
                         release: request.with("CLUSTER LOCK RELEASE"),
@@ -146,7 +159,7 @@ impl<'a> Lock<'a> {
     }
 
     /// Lets an operator's repair go on without the lock. The autopilot never does.
-    async fn go_without(&self, holder: &str, reason: &str) -> Result<Option<Held>, Error> {
+    async fn go_without(&self, holder: &str, reason: &str) -> Result<Option<Held<'a>>, Error> {
         if holder == Config::AUTOPILOT {
             let text = format!("The topology lock is unavailable. {reason}");
             return Err(Error::Locked(text));
@@ -157,7 +170,7 @@ impl<'a> Lock<'a> {
     }
 }
 
-impl Held {
+impl Held<'_> {
     /// Makes the requests to the running members carry the token. Returns the members that have yet
     /// to accept it.
     fn update<'a>(&mut self, io: &Io, cluster: &'a Cluster) -> Vec<&'a Node> {

@@ -9,6 +9,7 @@ use std::collections::BTreeSet;
 use shoal_slots::Address;
 
 use crate::cluster::{Cluster, Node, State};
+use crate::copies::Copies;
 use crate::create::{BusWatch, Summary};
 use crate::error::{Error, refuse};
 use crate::execute::Executor;
@@ -193,6 +194,10 @@ impl Run<'_> {
                 Err(error) if failures + 1 == ATTEMPTS => return Err(error),
                 Err(error) => {
                     failures += 1;
+                    // A command without a reply can still arrive. Only a new token stops it.
+                    if let Error::Unreachable { .. } = error {
+                        self.lock.renew().await?;
+                    }
                     let text = format!("Retrying after an error: {error}");
                     io.perform(Effect::Progress(text, Counters::new())).await;
                     io.sleep(RETRY_DELAY).await;
@@ -215,6 +220,8 @@ impl Run<'_> {
             let report = Report::collect(self.io, cluster, &handovers).await?;
             report.check()?;
         }
+        let io = self.io;
+        Copies { io, cluster }.confirm_targets(steps).await?;
         let executor = Executor {
             io: self.io,
             config: self.config,

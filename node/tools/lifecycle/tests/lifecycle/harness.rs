@@ -103,8 +103,12 @@ pub struct Harness {
     pub before_confirmation: Option<fn(&mut Self)>,
     /// The connection on which the running operation has requested the topology lock.
     pub lock_connection: Option<Connection>,
+    /// Runs before each request. A response takes the place of the node's.
+    pub intercept: Option<Interceptor>,
     is_dry_run: bool,
 }
+
+pub type Interceptor = Box<dyn FnMut(&mut Harness, &Request) -> Option<Response>>;
 
 impl Harness {
     pub fn new(seed: u64) -> Self {
@@ -139,6 +143,7 @@ impl Harness {
             dialed: BTreeSet::new(),
             before_confirmation: None,
             lock_connection: None,
+            intercept: None,
             is_dry_run: false,
         }
     }
@@ -276,6 +281,13 @@ impl Harness {
     }
 
     pub fn exchange(&mut self, request: &Request) -> Response {
+        if let Some(mut intercept) = self.intercept.take() {
+            let response = intercept(self, request);
+            self.intercept = Some(intercept);
+            if let Some(response) = response {
+                return response;
+            }
+        }
         let name = &request.address().host;
         self.dialed.insert(name.clone());
         let host = HostId::from_ip(name).or_else(|| self.names.get(name).copied());

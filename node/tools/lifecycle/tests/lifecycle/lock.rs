@@ -13,7 +13,7 @@ const MANAGED: &str = "cluster-name orders\ncluster-auth require\ncluster-manage
 const UNCHANGED: &str = "A:5461+D B:5461+E C:5462+F";
 
 /// Returns a managed cluster whose operations take the lock as `tool`.
-fn managed(seed: u64, voters: [HostId; 3]) -> Harness {
+pub fn managed(seed: u64, voters: [HostId; 3]) -> Harness {
     restricted(seed, Some(voters), "")
 }
 

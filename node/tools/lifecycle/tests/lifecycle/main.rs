@@ -10,6 +10,7 @@ mod goals;
 mod harness;
 mod interruptions;
 mod lock;
+mod races;
 mod refusals;
 mod removal;
 mod steer;
