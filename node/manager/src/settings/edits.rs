@@ -7,6 +7,7 @@ use bytes::Bytes;
 use shoal_core::LogLevel;
 use shoal_core::management::ManagerCommand;
 use shoal_settings::distribution::{EditError, Edited, Edition, Part};
+use shoal_settings::document::Document;
 use shoal_slots::Instant;
 
 use super::reply_with;
@@ -39,10 +40,9 @@ impl Edits {
     }
 
     /// Queues the local changes that the first document has replaced, if there are any.
-    pub(super) fn carry_over(&mut self, first: &Edition, local: Option<Bytes>) {
-        let first = first.content().clone();
-        let local = local.filter(|it| *it != first);
-        self.carry_over = local.map(|local| CarryOver { first, local });
+    pub(super) fn carry_over(&mut self, offered: Bytes, local: Option<Bytes>) {
+        let local = local.filter(|it| *it != offered);
+        self.carry_over = local.map(|local| CarryOver { offered, local });
     }
 
     pub(super) fn timeout(&self) -> Option<Instant> {
@@ -94,7 +94,7 @@ impl Edits {
 /// A local change that a client has made after this node agreed to the first document, and before
 /// it learned of that document. The client has had its reply, so the change must not be lost.
 pub(super) struct CarryOver {
-    first: Bytes,
+    offered: Bytes,
     /// The local settings with the change.
     local: Bytes,
 }
@@ -102,13 +102,17 @@ pub(super) struct CarryOver {
 impl CarryOver {
     const KEPT: &[u8] = b"+OK\r\n";
 
-    /// Replaces the first document, but no other edit of it.
+    /// Merges the change into `edition`. The reply is [`Self::KEPT`] if nothing is left out.
     pub(super) fn effect_on(&self, edition: &Edition) -> Edited {
-        if ![&self.first, &self.local].contains(&edition.content()) {
-            return Edited::Invalid(Bytes::new());
+        let documents = [edition.content(), &self.offered, &self.local];
+        if let [Ok(mut document), Ok(offered), Ok(local)] = documents.map(|it| Document::decode(it))
+            && let Ok(is_complete) = document.merge(&offered, &local)
+        {
+            let reply = Bytes::from_static(if is_complete { Self::KEPT } else { b"" });
+            let document = document.encode().into();
+            return Edited::Valid { document, reply };
         }
-        let (document, reply) = (self.local.clone(), Bytes::from_static(Self::KEPT));
-        Edited::Valid { document, reply }
+        Edited::Invalid(Bytes::new())
     }
 }
 

@@ -200,8 +200,8 @@ impl Driver {
                     self.applied = version;
                     let text = format!("Applied version {version} of the shared settings");
                     cx.log(LogLevel::Notice, text);
-                    if self.machine.has_offered(&edition) {
-                        self.edits.carry_over(&edition, local::exported(response));
+                    if let Some(offered) = self.machine.offered(&edition) {
+                        self.edits.carry_over(offered, local::exported(response));
                     }
                 }
                 self.machine.handle_applied(result);
@@ -264,7 +264,7 @@ impl Driver {
                 Edit::CarryOver(change) => self.machine.handle_edited(change.effect_on(&edition)),
             },
             Output::Apply(edition) => {
-                let has_offered = self.machine.has_offered(&edition);
+                let has_offered = self.machine.offered(&edition).is_some();
                 let id = local::apply(cx, &edition, self.applied, has_offered);
                 return Some((id, Pending::Apply(edition)));
             }

@@ -92,13 +92,11 @@ impl Distribution {
         self.libraries.applied.map_or(0, Revision::version)
     }
 
-    /// Returns whether `edition` is the first document, and equals the local settings that this
-    /// node has last offered for it. Any local change since then is missing from the document.
+    /// Returns the local settings that this node has offered for the first document, if `edition` is
+    /// about to replace them. Any local change since that offer is missing from `edition`.
     #[must_use]
-    pub fn has_offered(&self, edition: &Edition) -> bool {
-        let exported = self.offer.exported.as_ref();
-        edition.revision().version == 1
-            && exported.is_some_and(|it| it.revision().digest == edition.revision().digest)
+    pub fn offered(&self, edition: &Edition) -> Option<Bytes> {
+        self.offer.base(edition).cloned()
     }
 
     /// Starts an edit, which ends with [`Output::Finish`]. Returns `false` while another edit is
@@ -114,6 +112,7 @@ impl Distribution {
         if (facts.cluster.as_ref()).is_some_and(|it| self.keeper.enter(it)) {
             self.users.reset();
             self.libraries.reset();
+            self.offer.forget();
             self.fetcher.poll.stop();
             self.editor.copies = Copies::default();
         }
@@ -185,7 +184,7 @@ impl Distribution {
     pub fn handle_applied(&mut self, result: Applied) {
         self.users.handle_result(result);
         if self.users.applied.is_some() {
-            self.offer.exported = None;
+            self.offer.forget();
         }
         self.advance();
     }

@@ -99,6 +99,32 @@ impl Document {
         Ok((edited, reply))
     }
 
+    /// Makes the changes that lead from `before` to `after`, entry by entry. Returns `false` if an
+    /// entry keeps its value, because it has changed in this document too.
+    ///
+    /// # Errors
+    /// Fails without a change if the result would exceed [`Self::LEN_MAX`].
+    pub fn merge(&mut self, before: &Self, after: &Self) -> Result<bool, EditError> {
+        let (mut merged, mut is_complete) = (self.clone(), true);
+        for (section, before, after) in [
+            (&mut merged.users, &before.users, &after.users),
+            (&mut merged.options, &before.options, &after.options),
+            (&mut merged.libraries, &before.libraries, &after.libraries),
+        ] {
+            for name in before.keys().chain(after.keys()) {
+                match (before.get(name), after.get(name)) {
+                    (old, new) if old == new || section.get(name) == new => {}
+                    (old, _) if section.get(name) != old => is_complete = false,
+                    (_, Some(new)) => drop(section.insert(name.clone(), new.clone())),
+                    (_, None) => drop(section.remove(name)),
+                }
+            }
+        }
+        EditError::check_len(encoding::len(&merged))?;
+        *self = merged;
+        Ok(is_complete)
+    }
+
     /// Returns the users. Their permissions do not depend on `policy`, which governs only later
     /// changes and descriptions.
     ///

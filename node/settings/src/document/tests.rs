@@ -459,3 +459,19 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn merge_makes_each_change_unless_the_same_entry_has_changed() {
+    let edited = |document: &Document, commands: &[&str]| {
+        (commands.iter()).fold(document.clone(), |it, command| edit(&it, command).unwrap())
+    };
+    let before = edited(&fresh(), &["acl|setuser both", "acl|setuser old"]);
+    let changes = ["acl|deluser old", "acl|setuser new"];
+    let after = edited(&before, &changes);
+    let mut other = edited(&before, &["acl|setuser both on"]);
+    let expected = edited(&other, &changes);
+    assert_eq!(other.merge(&before, &after), Ok(true));
+    let conflicting = edited(&after, &["acl|setuser both nopass"]);
+    assert_eq!(other.merge(&before, &conflicting), Ok(false));
+    assert_eq!(other, expected);
+}

@@ -168,8 +168,8 @@ fn members_that_differ_get_no_document_until_they_agree() {
     assert!(sessions.iter().all(|it| world.is_connected(*it)));
 }
 
-#[test]
-fn local_edit_that_races_with_the_first_document_is_kept() {
+/// Returns four nodes that have agreed to their first document, and have not committed it yet.
+fn agreed() -> World {
     let mut world = World::preconfigured(5, options(4, ""), 2).unwrap();
     wait_for(&mut world, "a cluster", |world| world.is_fully_healthy());
     let hosts = world.hosts();
@@ -191,10 +191,42 @@ fn local_edit_that_races_with_the_first_document_is_kept() {
         assert!(world.elapsed().as_secs() < 60);
         run(&mut world, 1);
     }
-    let reply = world.command(hosts[3], &["ACL", "SETUSER", "app", "on", ">secret"]);
-    assert_eq!(reply.unwrap(), b"+OK\r\n", "a local edit replies at once");
-    await_version(&mut world, 2);
-    assert!((hosts.iter()).all(|it| accepts(&mut world, *it, "app", "secret")));
+    world
+}
+
+fn add_local_user(world: &mut World, host: HostId, user: &str) {
+    let reply = world.command(host, &["ACL", "SETUSER", user, "on", ">secret"]);
+    assert_eq!(
+        reply,
+        Some(b"+OK\r\n".into()),
+        "a local edit replies at once"
+    );
+}
+
+fn await_users(world: &mut World, users: [&str; 2]) {
+    wait_for(world, "both users on all nodes", |world| {
+        let mut hosts = world.hosts().into_iter();
+        hosts.all(|host| users.iter().all(|it| accepts(world, host, it, "secret")))
+    });
+}
+
+#[test]
+fn local_edits_that_race_with_the_first_document_are_kept() {
+    let mut world = agreed();
+    add_local_user(&mut world, HostId(2), "one");
+    add_local_user(&mut world, HostId(3), "other");
+    await_users(&mut world, ["one", "other"]);
+}
+
+#[test]
+fn local_edit_is_kept_by_a_node_that_skips_the_first_document() {
+    let mut world = agreed();
+    add_local_user(&mut world, HostId(3), "local");
+    world.suspend_process(HostId(3));
+    run(&mut world, 5000);
+    assert_eq!(set_user(&mut world, HostId(0), "shared on >secret"), "OK");
+    world.resume_process(HostId(3)).unwrap();
+    await_users(&mut world, ["local", "shared"]);
 }
 
 #[test]
