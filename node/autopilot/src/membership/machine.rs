@@ -33,6 +33,9 @@ pub struct Membership {
     is_resetting: bool,
     /// Whether an operator's `CLUSTER RESET HARD` has yet to clear the stored ID.
     must_clear: bool,
+    /// Whether this node has data of its own, and has found a cluster behind its seeds. It may be a
+    /// member that has lost its files, whose local users the cluster has revoked.
+    is_shut_out: bool,
     refuses_clients: bool,
 }
 
@@ -89,10 +92,15 @@ impl Membership {
             was_member: false,
             is_resetting: false,
             must_clear: false,
+            is_shut_out: false,
             refuses_clients: false,
         };
         // A node that has lost its nodes.conf claims the slots of the keys that it loads.
-        let is_stray = membership.stage() == Some(Stage::Left) && local.peers.is_empty();
+        let is_stray = local.peers.is_empty()
+            && match membership.stage() {
+                Some(stage) => stage == Stage::Left,
+                None => local.record.is_none(),
+            };
         membership.refuses_clients = local.is_blank() || is_stray || membership.is_entering();
         membership
     }
@@ -155,7 +163,7 @@ impl Membership {
         let has_own_data = local.has_slots || local.data == Data::Keys;
         if local.register().is_some()
             || local.record.is_some() && !is_founding
-            || has_own_data && self.cluster().is_none()
+            || has_own_data && self.cluster().is_none() && !local.peers.is_empty()
         {
             self.refuses_clients = false;
         }
@@ -190,10 +198,12 @@ impl Membership {
         (self.standing(local) == Standing::Fresh).then(|| self.bind(cluster, Stage::Cofounder))
     }
 
-    /// Lets a fresh node without founders serve clients. Call this one node timeout after its start.
+    /// Lets a lone node without founders serve clients. Call this one node timeout after its start.
     pub fn handle_search_timeout(&mut self) {
-        self.refuses_clients &=
-            self.has_founders || self.cluster().is_some() || self.saving.is_some();
+        self.refuses_clients &= self.has_founders
+            || self.is_shut_out
+            || self.cluster().is_some()
+            || self.saving.is_some();
     }
 
     /// Returns an obstacle if an operator has added this node to a cluster with another ID.
@@ -218,7 +228,10 @@ impl Membership {
             }
             None if self.was_member => None,
             None if self.is_first_founder && self.cluster().is_none() => Some(Scope::AllSeeds),
-            None if self.refuses_clients && !self.has_founders => Some(Scope::AllSeeds),
+            None if self.is_shut_out => Some(Scope::Sample),
+            None if self.refuses_clients && (!self.has_founders || local.has_slots) => {
+                Some(Scope::AllSeeds)
+            }
             None => Some(Scope::Sample),
         }
     }
@@ -257,13 +270,20 @@ impl Membership {
         let clusters = survey.clusters();
         let is_silent = |it: &Answer| matches!(it.reply, Err(Silence::Unreachable(_)));
         let has_searched = survey.is_complete && !survey.answers.iter().any(is_silent);
-        if has_searched && clusters.is_empty() && !self.has_founders && local.peers.is_empty() {
+        let has_own_data = local.has_slots || local.data == Data::Keys;
+        let is_stray = has_own_data && local.peers.is_empty() && self.cluster().is_none();
+        let has_members = survey.reports().any(|it| it.standing.cluster().is_some());
+        self.is_shut_out = is_stray && (self.is_shut_out || has_members);
+        let stays_alone = clusters.is_empty() && (is_stray || !self.has_founders);
+        if self.is_shut_out {
+            self.refuses_clients = true;
+        } else if has_searched && stays_alone && local.peers.is_empty() {
             self.refuses_clients &= self.stage().is_some_and(Stage::is_founding);
         }
         if local.data == Data::Unknown {
             return Err(Obstacle::wait("this node is loading its data"));
         }
-        if local.has_slots || local.data == Data::Keys {
+        if has_own_data {
             return Err(Obstacle {
                 needs_operator: !clusters.is_empty() || self.refuses_clients,
                 text:

@@ -270,3 +270,19 @@ fn forgotten_node_starts_over_only_after_its_own_cluster_confirms_the_removal() 
         (Some(X), "searching")
     );
 }
+
+#[test]
+fn lone_node_with_data_serves_only_until_it_finds_a_cluster() {
+    let mut local = Local::new(id(0));
+    (local.data, local.has_slots) = (Data::Keys, true);
+    let mut machine = started(None, &local);
+    assert!(machine.refuses_clients());
+    let mut empty = survey(1, &[Standing::Fresh]);
+    empty.is_complete = true;
+    obstacle(&mut machine, &local, &empty);
+    assert!(!machine.refuses_clients());
+    for survey in [survey(1, &[Standing::Bound(X)]), empty] {
+        obstacle(&mut machine, &local, &survey);
+        assert!(machine.refuses_clients());
+    }
+}

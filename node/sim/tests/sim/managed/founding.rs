@@ -657,3 +657,23 @@ fn node_that_is_forgotten_while_it_runs_stays_out_unless_it_was_cut_off() {
     assert_eq!(world.id_of(hosts[3]), Some(removed));
     assert_ne!(world.id_of(hosts[4]), Some(cut_off));
 }
+
+#[test]
+#[ignore = "slow"]
+fn node_with_keys_but_no_cluster_files_accepts_no_revoked_password() {
+    let (mut world, host, _) = with_stored_key(23, "user app on >revoked +@all ~*");
+    assert_eq!(text(&mut world, host, &["ACL", "DELUSER", "app"]), "1");
+    for lines in ["", "\ncluster-founders \"\"\n"] {
+        world.crash(host, Loss::Nothing);
+        world.lose_files(host, |path| path.contains("nodes.conf"));
+        world.append_conf(host, lines);
+        start(&mut world, &[host]);
+        for _ in 0..60 {
+            let reply = text(&mut world, host, &["AUTH", "app", "revoked"]);
+            assert!(reply.starts_with("-LOADING"), "{reply}");
+            world.run_for(Duration::from_millis(100)).unwrap();
+        }
+        await_field(&mut world, host, "cluster_refusing_clients", "has keys");
+        assert_eq!(as_node(&mut world, host, &["DBSIZE"]), "1");
+    }
+}
