@@ -4,6 +4,7 @@ use bytes::Bytes;
 use shoal_core::management::ManagerCommand;
 use shoal_resp::{Frame, ReplyWriter, Version};
 use shoal_settings::distribution::{Applied, Edited, Edition};
+use shoal_settings::document::Document;
 
 use super::CALL_TIMEOUT;
 use crate::context::Context;
@@ -55,18 +56,40 @@ pub(super) fn edited(response: &Response) -> Edited {
     Edited::Invalid(reply.into())
 }
 
-/// Applies the users and options in place of those of version `previous`. If `exports_first`, the
+/// Applies the users and options in place of those of `previous`. If `exports_first`, the
 /// response also has the replaced settings.
-pub(super) fn apply(cx: &mut Context, edition: &Edition, previous: u64, exports_first: bool) -> Id {
+pub(super) fn apply(
+    cx: &mut Context,
+    edition: &Edition,
+    previous: Option<&Edition>,
+    exports_first: bool,
+) -> Id {
     let mut call = Call::new(CALL_TIMEOUT);
     if exports_first {
         call = call.with(EXPORT);
     }
-    let mut command = vec![&b"CLUSTER"[..], b"MANAGER", b"APPLY", edition.content()];
-    if edition.revision().version().saturating_sub(previous) > 1 {
-        command.push(b"SKIPPED");
+    let previous_version = previous.map_or(0, |it| it.revision().version());
+    let has_skipped = edition
+        .revision()
+        .version()
+        .saturating_sub(previous_version)
+        > 1;
+    let missed = has_skipped.then(|| with_missed_options(edition, previous));
+    for document in [missed.flatten().as_deref(), Some(edition.content())]
+        .into_iter()
+        .flatten()
+    {
+        let mut command = vec![&b"CLUSTER"[..], b"MANAGER", b"APPLY", document];
+        command.extend(has_skipped.then_some(&b"SKIPPED"[..]));
+        call = call.with(&command);
     }
-    cx.call(DOCUMENTS, call.with(&command))
+    cx.call(DOCUMENTS, call)
+}
+
+/// Returns `edition` with the options that were shared only in the versions since `previous`.
+fn with_missed_options(edition: &Edition, previous: Option<&Edition>) -> Option<Vec<u8>> {
+    let [new, old] = [edition, previous?].map(|it| Document::decode(it.content()).ok());
+    Some(new?.with_options_unset_since(&old?)?.encode())
 }
 
 pub(super) fn apply_libraries(cx: &mut Context, edition: &Edition) -> Id {

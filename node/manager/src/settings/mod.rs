@@ -106,8 +106,8 @@ struct Driver {
     machine: Distribution,
     /// The last facts that the machine has received.
     facts: Option<(NodeId, Facts)>,
-    /// The version whose users are in force, whether or not it is saved.
-    applied: u64,
+    /// The document whose users are in force, whether or not it is saved.
+    applied: Option<Edition>,
     pending: BTreeMap<Id, Pending>,
     edits: Edits,
     timers: Timers,
@@ -130,7 +130,7 @@ impl Driver {
         Self {
             machine: Distribution::new(cx.my_id(), store),
             facts: None,
-            applied: 0,
+            applied: None,
             pending: BTreeMap::new(),
             edits: Edits::default(),
             timers: Timers::default(),
@@ -197,7 +197,7 @@ impl Driver {
                 self.notices.set(cx, Activity::Apply, failure);
                 if result != Applied::Failed {
                     let version = edition.revision().version();
-                    self.applied = version;
+                    self.applied = Some(edition.clone());
                     let text = format!("Applied version {version} of the shared settings");
                     cx.log(LogLevel::Notice, text);
                     if let Some(offered) = self.machine.offered(&edition) {
@@ -265,7 +265,7 @@ impl Driver {
             },
             Output::Apply(edition) => {
                 let has_offered = self.machine.offered(&edition).is_some();
-                let id = local::apply(cx, &edition, self.applied, has_offered);
+                let id = local::apply(cx, &edition, self.applied.as_ref(), has_offered);
                 return Some((id, Pending::Apply(edition)));
             }
             Output::ApplyLibraries(edition) => {

@@ -151,6 +151,16 @@ impl Document {
         options::apply(&self.options, config, remarks)
     }
 
+    /// Returns this document with the last values of the options that have been unset since
+    /// `earlier`, or `None` if there are none. A node that has skipped the versions in between
+    /// applies the result first, and so keeps the same values as the other nodes.
+    #[must_use]
+    pub fn with_options_unset_since(&self, earlier: &Self) -> Option<Self> {
+        let mut restored = self.clone();
+        options::restore_unset(&mut restored.options, &earlier.options);
+        (restored.options != self.options).then_some(restored)
+    }
+
     /// Returns the function libraries.
     #[must_use]
     pub const fn libraries(&self) -> &Libraries {

@@ -26,6 +26,10 @@ const LOAD_OPTIONS: [Id; 4] = [
     Id::RDB_VERSION_CHECK,
 ];
 
+/// Precedes the name of a *tombstone*: the entry that records an option's last `CONFIG-UNSET`. Its
+/// value is the number of such removals, a space, and the option's last value.
+const TOMBSTONE: &[u8] = b"-";
+
 /// The lowest shared `maxclients`. Other nodes and the operator need connections to raise it again.
 const CLIENTS_MIN: u32 = 32;
 /// The lowest shared limit on a normal client's buffers, in bytes. A request between nodes can hold
@@ -106,7 +110,7 @@ pub(super) fn apply(
     remarks: &mut Remarks,
 ) -> OptionChanges {
     let mut changes = OptionChanges::default();
-    for (name, value) in section {
+    for (name, value) in section.iter().filter(|it| !it.0.starts_with(TOMBSTONE)) {
         let shown = name.escape_ascii();
         let id = options::find(name).map(|(option, _)| option.id);
         let Some(id) = id.filter(|id| can_share(*id)) else {
@@ -180,7 +184,9 @@ fn check_keeps_nodes_connected(config: &Config, id: Id) -> Result<(), EditError>
 /// Executes `CLUSTER CONFIG-UNSET`. The name may be one that only a later release knows.
 pub(super) fn unset(section: &mut Section, name: &[u8]) -> Result<(), EditError> {
     let option = match find(name) {
-        Err(_) if section.remove(&name.to_ascii_lowercase()).is_some() => return Ok(()),
+        Err(_) if !name.starts_with(TOMBSTONE) && bury(section, &name.to_ascii_lowercase()) => {
+            return Ok(());
+        }
         found => found?,
     };
     if is_always_shared(option.id) || VOTED.contains(&option.id) || option.id == Id::REQUIREPASS {
@@ -189,8 +195,37 @@ pub(super) fn unset(section: &mut Section, name: &[u8]) -> Result<(), EditError>
             option.name
         )));
     }
-    section.remove(option.name.as_bytes());
+    bury(section, option.name.as_bytes());
     Ok(())
+}
+
+/// Replaces an option with its tombstone. Returns `false` if the option is not shared.
+fn bury(section: &mut Section, name: &[u8]) -> bool {
+    let Some(value) = section.remove(name) else {
+        return false;
+    };
+    let tombstone = section.entry([TOMBSTONE, name].concat()).or_default();
+    let count = parse_tombstone(tombstone).map_or(0, |it| it.0);
+    *tombstone = [format!("{} ", count.wrapping_add(1)).as_bytes(), &value].concat();
+    true
+}
+
+fn parse_tombstone(text: &[u8]) -> Option<(u64, &[u8])> {
+    let (count, rest) = text.split_at(text.iter().position(|byte| *byte == b' ')?);
+    Some((str::from_utf8(count).ok()?.parse().ok()?, &rest[1..]))
+}
+
+/// Turns each tombstone that `earlier` lacks back into its option, unless that is shared again.
+pub(super) fn restore_unset(section: &mut Section, earlier: &Section) {
+    let is_new = |name: &Vec<u8>, value: &mut Vec<u8>| {
+        name.starts_with(TOMBSTONE) && earlier.get(name) != Some(value)
+    };
+    for (name, tombstone) in Vec::from_iter(section.extract_if(.., is_new)) {
+        if let Some((_, value)) = parse_tombstone(&tombstone) {
+            let option = section.entry(name[TOMBSTONE.len()..].into());
+            option.or_insert_with(|| value.into());
+        }
+    }
 }
 
 fn find(name: &[u8]) -> Result<&'static Definition, EditError> {

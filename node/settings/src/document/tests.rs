@@ -325,7 +325,7 @@ fn options_of_a_later_release_are_skipped_preserved_and_removable() {
         Ok(&later)
     );
     let unset = edit(&later, "cluster|config-unset FUTURE").unwrap();
-    assert!(!contains(&unset.encode(), "future"));
+    assert!(!unset.options.contains_key(&b"future"[..]));
     assert!(edit(&unset, "cluster|config-unset future").is_err());
 }
 

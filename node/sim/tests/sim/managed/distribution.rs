@@ -590,3 +590,46 @@ fn edits_commit_in_protected_mode_without_a_password() {
     assert_eq!(text_on(&mut world, sessions[3], &set), "OK");
     assert!((hosts.iter()).all(|it| accepts(&mut world, *it, "default", "secret")));
 }
+
+#[test]
+#[ignore = "slow"]
+fn running_node_that_missed_an_option_and_its_removal_gets_its_last_value() {
+    let mut world = shared(25);
+    let (editor, host) = (HostId(0), HostId(3));
+    let run_on = |world: &mut World, host, command: &str| {
+        text(world, host, &Vec::from_iter(command.split(' ')))
+    };
+    for version in [3, 8] {
+        world.suspend_process(host);
+        run(&mut world, 5000);
+        for command in [
+            "CLUSTER CONFIG-SET timeout 700",
+            "CLUSTER CONFIG-UNSET timeout",
+        ] {
+            assert_eq!(run_on(&mut world, editor, command), "OK");
+        }
+        world.resume_process(host).unwrap();
+        await_version(&mut world, version);
+        assert_eq!(
+            run_on(&mut world, host, "CONFIG GET timeout"),
+            "timeout 700"
+        );
+
+        // The option is local again, whichever later versions the node skips.
+        assert_eq!(run_on(&mut world, host, "CONFIG SET timeout 900"), "OK");
+        world.suspend_process(host);
+        run(&mut world, 5000);
+        for user in 0..3 {
+            assert_eq!(
+                set_user(&mut world, editor, &format!("u{version}{user}")),
+                "OK"
+            );
+        }
+        world.resume_process(host).unwrap();
+        await_version(&mut world, version + 3);
+        assert_eq!(
+            run_on(&mut world, host, "CONFIG GET timeout"),
+            "timeout 900"
+        );
+    }
+}
