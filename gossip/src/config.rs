@@ -32,6 +32,11 @@ pub struct Config {
     pub seeds: Vec<UnresolvedAddress>,
     /// `cluster-name`: unknown nodes with a different cluster name are refused.
     pub cluster: ClusterTag,
+    /// The hash of an ID that distinguishes clusters of one name, if this node has one. Unknown
+    /// nodes with another ID are refused, except with probability 2^-20. A node without an ID
+    /// accepts one with an ID only under `cluster-auth require`, and then compares 20 bits of the
+    /// name's hash.
+    pub cluster_id: ClusterTag,
     /// `cluster-auth` and its secrets.
     pub auth: Auth,
     /// `tls-cluster`: whether the cluster bus uses TLS. If so, packet headers announce the TLS port
@@ -135,6 +140,7 @@ impl Config {
             client_info: ClientInfo::default(),
             seeds: Vec::new(),
             cluster: ClusterTag::default(),
+            cluster_id: ClusterTag::default(),
             auth: Auth::default(),
             tls_cluster: false,
             require_full_coverage: true,

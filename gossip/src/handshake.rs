@@ -140,16 +140,18 @@ pub(crate) enum Admission {
     RefusedWithReply,
 }
 
-/// Refuses a heartbeat from an unknown node that has a different cluster name, or that lacks the
-/// voter mode which this cluster uses.
+/// Refuses a heartbeat from an unknown node that has a different cluster name or ID, or that lacks
+/// the voter mode which this cluster uses.
 pub(crate) fn admit(cluster: &mut Cluster, kind: u16, link: LinkId, header: &Header) -> Admission {
     let is_capable =
         cluster.slots.follows_gossip() || header.abilities.contains(cluster.record.required());
     let Cluster {
         cx, nodes, links, ..
     } = cluster;
-    let (ours, theirs) = (cx.config.cluster, header.cluster);
-    let same = ours == theirs || !ours.is_named() || !theirs.is_named();
+    let (ours, id, theirs) = (cx.config.cluster, cx.config.cluster_id, header.cluster);
+    let may_join = !id.is_named() && cx.config.auth.mode == ClusterAuth::Require;
+    let has_our_id = theirs == ours.with_id(id) || may_join && ours.is_name_of(theirs);
+    let same = ours == theirs || has_our_id || !ours.is_named() || !theirs.is_named();
     if same && is_capable || nodes.known(&header.sender).is_some() {
         return Admission::Granted;
     }

@@ -76,7 +76,7 @@ pub enum Notice {
         /// `true` if the report was added, `false` if it was withdrawn.
         failing: bool,
     },
-    /// A node with a different `cluster-name` was refused.
+    /// A node with a different `cluster-name` or cluster ID was refused.
     KeptOut {
         /// The refused node.
         node: NodeId,
@@ -220,7 +220,7 @@ impl fmt::Display for Notice {
             ),
             Self::KeptOut { node, ip } => write!(
                 f,
-                "Rejecting node {node} at {ip}: it has a different cluster-name"
+                "Rejecting node {node} at {ip}: it has a different cluster-name or cluster ID"
             ),
             Self::Unproven { ip } => write!(
                 f,

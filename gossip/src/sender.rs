@@ -302,7 +302,7 @@ fn header(cluster: &Cluster, mut mflags: MessageFlags) -> Header {
         flags: me.flags() | NodeFlags::MYSELF,
         state: cluster.health.state(),
         mflags,
-        cluster: config.cluster,
+        cluster: config.cluster.with_id(config.cluster_id),
         abilities,
     }
 }

@@ -5,6 +5,9 @@
 //!
 //! - The name must be checked on the first MEET, before any extension can be sent.
 //! - Redis and Valkey would log the extension as unknown.
+//!
+//! The header has no room for a second hash. A node that has a cluster ID therefore replaces the
+//! last 20 bits with those of the ID's hash.
 
 use sha2::{Digest, Sha256};
 
@@ -30,5 +33,24 @@ impl ClusterTag {
     #[must_use]
     pub fn is_named(&self) -> bool {
         *self != Self::default()
+    }
+
+    /// Returns the tag that a node with this name and the hashed cluster ID `id` sends.
+    pub(crate) fn with_id(self, id: Self) -> Self {
+        match self.is_named() && id.is_named() {
+            true => self.spliced(id),
+            false => self,
+        }
+    }
+
+    /// Returns whether `other` can be the result of [`Self::with_id`] for some ID.
+    pub(crate) fn is_name_of(self, other: Self) -> bool {
+        self.spliced(other) == other
+    }
+
+    /// Returns the first 20 bits of this tag, followed by the last 20 bits of `other`.
+    const fn spliced(self, other: Self) -> Self {
+        let ([a, b, high, ..], [.., low, d, e]) = (self.0, other.0);
+        Self([a, b, high & 0xf0 | low & 0x0f, d, e])
     }
 }

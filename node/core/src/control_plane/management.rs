@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use shoal_coordinator::RequestId;
 use shoal_coordinator::shoal_record::{Outcome, Phase, Record};
+use shoal_gossip::wire::ClusterTag;
 use shoal_slots::{ClusterView, NodeId};
 
 use super::ControlPlane;
@@ -132,6 +133,18 @@ impl ControlPlane {
         }
         management.reported = Some(Arc::clone(&facts));
         self.send_to_manager(ToManager::Facts(facts));
+        if self.cluster_id().unwrap_or_default() != self.gossip().config().cluster_id {
+            self.apply_options();
+        }
+    }
+
+    /// Returns the hash of the cluster ID, which is the first word of the register `cluster`.
+    pub(super) fn cluster_id(&self) -> Option<ClusterTag> {
+        let facts = self.management.as_ref()?.reported.as_ref()?;
+        let value = facts.register("cluster")?.value?;
+        Some(ClusterTag::of_name(
+            str::from_utf8(&value).ok()?.split(' ').next()?,
+        ))
     }
 
     fn send_to_manager(&mut self, message: ToManager) {

@@ -594,7 +594,8 @@ impl ControlPlane {
     /// Passes the current configuration to the coordinator.
     fn apply_options(&mut self) {
         self.barrier.is_best_effort = options::saves_best_effort(&self.config);
-        let membership = options::membership(&self.config);
+        let mut membership = options::membership(&self.config);
+        membership.cluster_id = self.cluster_id().unwrap_or_default();
         let options = options::coordinator(&self.config);
         self.report(Input::Options(Box::new(membership), options));
     }

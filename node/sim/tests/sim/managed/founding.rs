@@ -433,8 +433,8 @@ fn node_with_another_secret_or_name_is_refused_and_changes_nothing() {
     }
 }
 
-#[test]
-fn two_clusters_behind_the_seeds_stay_apart() {
+/// Returns two clusters with one name and one secret, on the machines 0 to 2 and 3 to 5.
+fn two_clusters() -> World {
     let mut world = founded(15, 7, 3, NO_DELAY);
     let hosts = world.hosts();
     world.set_dns("others", &hosts[3..6]);
@@ -448,6 +448,31 @@ fn two_clusters_behind_the_seeds_stay_apart() {
     }
     start(&mut world, &hosts[3..6]);
     await_field(&mut world, hosts[5], "cluster_membership", "member");
+    world
+}
+
+#[test]
+fn meet_between_clusters_with_one_name_and_secret_is_refused_and_changes_nothing() {
+    let mut world = two_clusters();
+    let hosts = world.hosts();
+    run_secs(&mut world, 1);
+    world.enable_traces();
+    for (host, other) in [(hosts[0], hosts[3]), (hosts[4], hosts[1])] {
+        let meet = ["CLUSTER", "MEET", &other.ip().to_string(), "7000"];
+        assert_eq!(text(&mut world, host, &meet), "OK");
+    }
+    run_secs(&mut world, 3);
+    assert!(hosts[..6].iter().all(|it| known_nodes(&world, *it) == 3));
+    for index in [0, 4] {
+        let log = &world.trace(hosts[index]).unwrap().log;
+        assert!(log.iter().any(|it| it.contains("or cluster ID")), "{log:?}");
+    }
+}
+
+#[test]
+fn two_clusters_behind_the_seeds_stay_apart() {
+    let mut world = two_clusters();
+    let hosts = world.hosts();
     world.set_dns("nodes", &hosts);
     start(&mut world, &hosts[6..]);
     expect_obstacle(&mut world, hosts[6], "joins neither");
