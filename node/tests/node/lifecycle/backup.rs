@@ -37,7 +37,7 @@ fn back_up_and_restore_cluster(program: &Path) {
 }
 
 /// Returns an address that forwards its connections to each of `targets` in turn.
-fn start_load_balancer(targets: Vec<String>) -> String {
+pub(super) fn start_load_balancer(targets: Vec<String>) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap().to_string();
     std::thread::spawn(move || {

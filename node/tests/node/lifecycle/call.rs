@@ -97,3 +97,18 @@ fn call_on_a_standalone_server_includes_its_replicas_and_asks_only_before_change
     let values = [primary, replica].map(|it| it.client().text(&["CONFIG", "GET", "hz"]));
     assert_eq!(values, ["hz 10", "hz 20"]);
 }
+
+#[test]
+fn call_through_a_load_balancer_reaches_each_node_once() {
+    let nodes = start(&shoal(), 3);
+    create(&nodes);
+    let address = backup::start_load_balancer(nodes.iter().map(Node::address).collect());
+    let result = run(&["call", &address, "CONFIG", "SET", "timeout", "700", "--yes"]);
+    expect_success(result);
+    for node in &nodes {
+        assert_eq!(
+            node.client().text(&["CONFIG", "GET", "timeout"]),
+            "timeout 700"
+        );
+    }
+}

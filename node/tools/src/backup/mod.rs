@@ -20,7 +20,6 @@ use indicatif::HumanBytes;
 use jiff::Timestamp;
 use serde_json::json;
 use shoal_lifecycle::Cluster;
-use shoal_observer::reply::Topology;
 use shoal_slots::{NodeId, SlotSet};
 use tokio::time::Instant;
 
@@ -271,7 +270,8 @@ async fn save(
     let client = Client::connect(access, address).await;
     let mut client = client.map_err(|failure| failed(failure.to_string()))?;
     if let Some(id) = part.source_id {
-        check_identity(&mut client, id).await.map_err(failed)?;
+        let checked = client.check_identity(id).await;
+        checked.map_err(|failure| failed(failure.to_string()))?;
     }
     if let Some(offset) = part.offset {
         catch_up(&mut client, offset).await.map_err(failed)?;
@@ -293,17 +293,6 @@ async fn save(
         bytes,
         sha256,
     })
-}
-
-/// Checks that `client` has reached the node `id`. Behind a load balancer or a name of several nodes,
-/// each connection can reach another node, whose snapshot would pass for that of the wrong shard.
-async fn check_identity(client: &mut Client, id: NodeId) -> Result<(), String> {
-    let nodes = client.query(&["CLUSTER", "NODES"]).await;
-    let nodes = Topology::parse(&nodes.map_err(|failure| failure.to_string())?)?;
-    match nodes.myself().is_some_and(|line| line.id == id) {
-        true => Ok(()),
-        false => Err("this address leads to different nodes. Name a single node instead".into()),
-    }
 }
 
 /// Waits until a replica has applied its primary's stream up to `offset`.

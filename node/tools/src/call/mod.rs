@@ -216,7 +216,7 @@ async fn call_node(
     if let Some(problem) = &node.problem {
         return Err(Failure::Unreachable(problem.clone()));
     }
-    let mut client = Client::connect(access, &node.address).await?;
+    let mut client = node.connect(access).await?;
     Ok(execute(&mut client, request, save).await)
 }
 
@@ -287,6 +287,7 @@ mod tests {
             [("70017001", 7000), ("abcd1234", 7002), ("abcd5678", 7003)].map(|(id, port)| Server {
                 address: Address::local(port),
                 id: shoal_slots::NodeId::parse(id.repeat(5).as_bytes()).ok(),
+                announced: None,
                 role: Role::Primary,
                 problem: None,
             });
@@ -306,6 +307,7 @@ mod tests {
         let nodes = [("cafe0000", "db01"), ("12345678", "cafe")].map(|(id, host)| Server {
             address: host.parse().unwrap(),
             id: shoal_slots::NodeId::parse(id.repeat(5).as_bytes()).ok(),
+            announced: None,
             role: Role::Primary,
             problem: None,
         });

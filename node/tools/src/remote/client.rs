@@ -7,10 +7,11 @@ use std::time::Duration;
 use bytes::BytesMut;
 use shoal_acl::{HandshakeStep, NodeHandshake, NodeLogin};
 use shoal_observer::Info;
-use shoal_observer::reply::text_of;
+use shoal_observer::reply::{Topology, text_of};
 use shoal_platform::error_text;
 use shoal_platform::tls::{self, Stream};
 use shoal_resp::{Decoder, Frame, Limits, Version, write_command};
+use shoal_slots::NodeId;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::error::Elapsed;
@@ -169,6 +170,18 @@ impl Client {
             }
             Ok(_) | Err(Failure::Refused(_)) => Ok(()),
             Err(failure) => Err(failure),
+        }
+    }
+
+    /// Checks that this connection has reached the node `id`. Behind a load balancer or a name of
+    /// several nodes, each connection can reach another node.
+    pub(crate) async fn check_identity(&mut self, id: NodeId) -> Result<(), Failure> {
+        let nodes = Topology::parse(&self.query(&["CLUSTER", "NODES"]).await?);
+        match nodes.map_err(Failure::Unreachable)?.myself() {
+            Some(line) if line.id == id => Ok(()),
+            _ => Err(Failure::Unreachable(
+                "this address leads to different nodes. Name a single node instead".into(),
+            )),
         }
     }
 

@@ -25,6 +25,8 @@ pub(crate) struct Server {
     pub(crate) address: Address,
     /// The node ID, in cluster mode.
     pub(crate) id: Option<NodeId>,
+    /// The address that the other members use, in cluster mode.
+    pub(crate) announced: Option<Address>,
     pub(crate) role: Role,
     /// The reason why the server must not be sent a command. Another server may have its address.
     pub(crate) problem: Option<String>,
@@ -65,6 +67,7 @@ impl Deployment {
             Server {
                 address,
                 id: None,
+                announced: None,
                 role: Role::Replica,
                 problem,
             }
@@ -72,6 +75,7 @@ impl Deployment {
         let mut servers = vec![Server {
             address: address.clone(),
             id: None,
+            announced: None,
             role: if is_replica(own) {
                 Role::Replica
             } else {
@@ -89,11 +93,32 @@ impl Deployment {
     }
 }
 
+impl Server {
+    /// Connects to this server. If the operator's address now leads to another member, as that of a
+    /// load balancer does, uses the announced one.
+    pub(crate) async fn connect(&self, access: &Access) -> Result<Client, Failure> {
+        let connect = async |address| {
+            let mut client = Client::connect(access, address).await?;
+            if let Some(id) = self.id {
+                client.check_identity(id).await?;
+            }
+            Ok(client)
+        };
+        match (connect(&self.address).await, &self.announced) {
+            (Err(failure @ Failure::Unreachable(_)), Some(other)) if *other != self.address => {
+                connect(other).await.map_err(|_| failure)
+            }
+            (result, _) => result,
+        }
+    }
+}
+
 impl From<&Node> for Server {
     fn from(node: &Node) -> Self {
         Self {
             address: (&node.address).into(),
             id: Some(node.id),
+            announced: Some(node.announced().into()),
             role: match node.primary {
                 Some(_) => Role::Replica,
                 None if node.is_arbiter() => Role::WithoutData,

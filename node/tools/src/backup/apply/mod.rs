@@ -12,7 +12,7 @@ use super::manifest::Manifest;
 use super::settings::{Settings, parse_options, parse_users, query_options, query_users};
 use crate::call::save_configuration;
 use crate::console::{Console, PlanStep};
-use crate::remote::{Access, Address, Client, Deployment, Failure, encode, text_of};
+use crate::remote::{Access, Client, Deployment, Failure, Server, encode, text_of};
 use crate::terminal::plural;
 
 /// The settings to apply.
@@ -90,7 +90,7 @@ impl Command {
 /// The changes that give the target the selected settings.
 #[derive(Default)]
 pub(crate) struct Changes {
-    nodes: Vec<Address>,
+    nodes: Vec<Server>,
     /// The stages of `--users`. Each depends on the earlier ones.
     users: Vec<Stage>,
     options: Option<Stage>,
@@ -114,17 +114,17 @@ impl Changes {
             return Ok(changes);
         }
         for server in deployment.servers(access).await {
-            if let Some(problem) = server.problem {
+            if let Some(problem) = &server.problem {
                 return Err(format!(
                     "{} cannot be given the users and options: {problem}. Nothing was changed",
                     server.address
                 ));
             }
-            changes.nodes.push(server.address);
+            changes.nodes.push(server);
         }
-        let query = async |address| {
-            let settings = query(access, address).await;
-            settings.map_err(|failure| format!("{address}: {failure}"))
+        let query = async |server: &Server| {
+            let settings = query(access, server).await;
+            settings.map_err(|failure| format!("{}: {failure}", server.address))
         };
         let nodes = try_join_all(changes.nodes.iter().map(query)).await?;
         if selection.users {
@@ -164,9 +164,9 @@ impl Changes {
         }
         let mut steps = steps.iter();
         let mut begin = || steps.next().inspect(|step| console.begin(step));
-        let connect = async |address| {
-            let client = Client::connect(access, address).await;
-            client.map_err(|failure| format!("{address}: {failure}"))
+        let connect = async |server: &Server| {
+            let client = server.connect(access).await;
+            client.map_err(|failure| format!("{}: {failure}", server.address))
         };
         let mut clients = try_join_all(self.nodes.iter().map(connect)).await?;
         // Options do not depend on each other, so one that is refused stops nothing else.
@@ -192,7 +192,7 @@ impl Changes {
         if self.save {
             begin();
             let results = join_all(clients.iter_mut().map(save_configuration)).await;
-            let failed = self.nodes.iter().zip(results);
+            let failed = self.nodes.iter().map(|it| &it.address).zip(results);
             errors.extend(failed.filter_map(|(node, result)| {
                 Some(format!("{node}: applied, but not saved: {}", result.err()?))
             }));
@@ -206,7 +206,7 @@ impl Changes {
     /// Sends each node its commands of `stage`, and returns a message for each that has failed.
     async fn execute(&self, stage: &Stage, clients: &mut [Client]) -> Vec<String> {
         let send = async |(index, client): (usize, &mut Client)| {
-            let (node, mut errors) = (&self.nodes[index], Vec::new());
+            let (node, mut errors) = (&self.nodes[index].address, Vec::new());
             for command in stage.commands.iter().filter(|it| it.node == index) {
                 let error = match client.exchange(&encode(&command.args), 1).await.as_deref() {
                     Ok([reply]) if reply.as_integer().is_some() || text_of(reply) == "OK" => {
@@ -230,8 +230,8 @@ impl Changes {
     }
 }
 
-async fn query(access: &Access, address: &Address) -> Result<Settings, Failure> {
-    let mut client = Client::connect(access, address).await?;
+async fn query(access: &Access, server: &Server) -> Result<Settings, Failure> {
+    let mut client = server.connect(access).await?;
     let mut settings = Settings {
         users: parse_users(&query_users(&mut client).await?),
         options: parse_options(&query_options(&mut client).await?),
@@ -249,10 +249,10 @@ async fn query(access: &Access, address: &Address) -> Result<Settings, Failure> 
 async fn warn_of_users(backup: &Settings, access: &Access, deployment: &Deployment) -> Vec<String> {
     let mut servers = deployment.servers(access).await;
     servers.retain(|server| server.problem.is_none());
-    let query = async |address| {
-        let mut client = Client::connect(access, address).await.ok()?;
+    let query = async |server: &Server| {
+        let mut client = server.connect(access).await.ok()?;
         Some(parse_users(&query_users(&mut client).await.ok()?))
     };
-    let nodes = join_all(servers.iter().map(|server| query(&server.address))).await;
+    let nodes = join_all(servers.iter().map(query)).await;
     users::omissions(&backup.users, &Vec::from_iter(nodes.into_iter().flatten()))
 }
