@@ -69,7 +69,11 @@ pub fn check_options(config: &Config) -> Result<(), String> {
     }
     let mut listed = founders.iter().enumerate();
     match listed.find(|(index, founder)| founders[..*index].contains(founder)) {
-        Some((_, founder)) => Err(format!("cluster-founders lists {} twice", founder.host)),
+        Some((_, it)) if it.port == 0 => Err(format!("cluster-founders lists {} twice", it.host)),
+        Some((_, it)) => Err(format!(
+            "cluster-founders lists {} twice",
+            shoal_slots::Address::new(&it.host, it.port)
+        )),
         None => Ok(()),
     }
 }

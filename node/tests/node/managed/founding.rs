@@ -79,7 +79,7 @@ fn invalid_founders_prevent_the_start() {
         (
             &managed,
             names(2) + " " + &ports[0],
-            "lists 127.0.0.1 twice",
+            &format!("lists {} twice", ports[0]),
         ),
     ] {
         let (home, port) = (tempfile::tempdir().unwrap(), free_port());
