@@ -68,7 +68,7 @@ pub(crate) fn set(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
     let is_cluster_wide =
         |name| is_word(name, "sync-replication") || is_word(name, "min-sync-replicas");
     if let Some((name, _)) = pairs.iter().find(|(name, _)| is_cluster_wide(name)) {
-        return Err(cluster_wide_error(name));
+        return Err(cluster_wide_error(name, "can't set immutable config. "));
     }
     for (name, _) in &pairs {
         check_not_shared(name, plane, call)?;
@@ -117,7 +117,7 @@ fn check_not_shared(name: &[u8], plane: &mut DataPlane, call: &Call<'_>) -> Resu
         return Ok(());
     };
     if option.is_sensitive() || !plane.clients.flags_of(call.client).contains(Flags::NODE) {
-        return Err(cluster_wide_error(name));
+        return Err(cluster_wide_error(name, ""));
     }
     let name = option.name;
     let text = format!("CONFIG SET overrides the shared option '{name}' until the next edit");
@@ -125,10 +125,10 @@ fn check_not_shared(name: &[u8], plane: &mut DataPlane, call: &Call<'_>) -> Resu
     Ok(())
 }
 
-fn cluster_wide_error(name: &[u8]) -> String {
+fn cluster_wide_error(name: &[u8], prefix: &str) -> String {
     format!(
-        "ERR CONFIG SET failed (possibly related to argument '{}') - can't set immutable config. \
-         This option is cluster-wide: use CLUSTER CONFIG-SET",
+        "ERR CONFIG SET failed (possibly related to argument '{}') - {prefix}This option \
+         is cluster-wide: use CLUSTER CONFIG-SET",
         name.escape_ascii()
     )
 }
