@@ -5,7 +5,7 @@ use std::collections::{BTreeSet, VecDeque};
 use bytes::Bytes;
 use shoal_core::LogLevel;
 use shoal_core::management::{ManagerCommand, NodeFacts};
-use shoal_record::{Outcome, Register};
+use shoal_record::{Outcome, Position, Register};
 use shoal_slots::NodeId;
 
 use crate::context::Context;
@@ -34,6 +34,8 @@ struct Edit {
     /// `None` for the removal of nodes that have left.
     command: Option<ManagerCommand>,
     attempts: u32,
+    /// The version of the register that the last write has expected.
+    expected: Option<Position>,
 }
 
 pub(super) fn read(facts: &NodeFacts) -> BTreeSet<NodeId> {
@@ -76,6 +78,7 @@ impl DrainList {
             adds,
             command,
             attempts: 0,
+            expected: None,
         });
         self.advance(cx);
     }
@@ -84,9 +87,13 @@ impl DrainList {
         if let Input::Written(id, outcome) = input
             && self.write.take_if(|it| it == id).is_some()
         {
+            let version = cx.facts.register(REGISTER).map(|it| it.version);
+            let is_outdated = self.queue.front().is_some_and(|it| it.expected != version);
             match outcome {
                 Ok(Outcome::Applied(_)) => self.finish(cx, Ok(())),
                 Ok(Outcome::Rejected) => {}
+                // The node has refused the write, because it had a newer record than the manager.
+                Err(_) if is_outdated => {}
                 Ok(Outcome::Unknown) => {
                     let text = "TRYAGAIN The voters have not confirmed the change, which may still \
                                 take effect";
@@ -158,6 +165,7 @@ impl Edit {
             ));
         }
         self.attempts += 1;
+        self.expected = Some(register.version);
         if self.attempts > ATTEMPTS {
             return Err("TRYAGAIN Other nodes keep changing the drain list".into());
         }
