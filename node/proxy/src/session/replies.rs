@@ -149,8 +149,10 @@ impl Session {
 
     /// Acts on a part's error, which is known to come from the node.
     fn settle(&mut self, cx: &mut Context, index: usize) {
-        let error = &self.job.parts[index].reply;
-        if is_skipped(error) {
+        let part = &self.job.parts[index];
+        let error = &part.reply;
+        // Outside of a bracket, only a script returns this code.
+        if part.ordering == Ordering::Bracketed && is_skipped(error) {
             self.requeue(index);
         } else if Rejection::parse(error).is_some() {
             self.retry(cx, index, &error.clone());
