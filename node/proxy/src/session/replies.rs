@@ -178,19 +178,26 @@ impl Session {
                 self.job.in_flight -= 1;
                 self.handle_lost_part(cx, part.index, was_written);
             }
-            Expect::End(_) => {
-                self.job.in_flight -= 1;
-                for index in self.job.head..self.job.parts.len() {
-                    let part = &self.job.parts[index];
-                    if part.link == link && part.state == State::Doubtful {
-                        match part.is(Traits::SCRIPT) {
-                            true => self.handle_lost_part(cx, index, true),
-                            false => self.settle(cx, index),
-                        }
-                    }
-                }
-            }
+            Expect::End(_) => self.handle_lost_end(cx, link),
             _ => {}
+        }
+    }
+
+    /// Decides the doubtful parts of a bracket without the reply to `CLIENT ORDERED OFF`.
+    fn handle_lost_end(&mut self, cx: &mut Context, link: LinkId) {
+        self.job.in_flight -= 1;
+        for index in self.job.head..self.job.parts.len() {
+            let part = &self.job.parts[index];
+            if part.link != link || part.state != State::Doubtful {
+                continue;
+            }
+            // Even a read-only script is not repeated, because a later write may have executed.
+            let may_be_rejected =
+                is_skipped(&part.reply) || Rejection::parse(&part.reply).is_some();
+            match part.is(Traits::SCRIPT) && may_be_rejected {
+                true => self.mark_unknown(index),
+                false => self.settle(cx, index),
+            }
         }
     }
 
