@@ -29,6 +29,7 @@ impl Session {
     /// Sends the next parts. If none can be sent, fails the first one or starts to wait.
     pub(super) fn attempt(&mut self, cx: &mut Context) {
         let hold = &mut self.job.hold;
+        hold.is_circling = false;
         hold.window = match core::mem::take(&mut hold.has_rejection) {
             true => Some(1),
             false => hold.window.map(|it| WINDOW_MAX.min(it * 2)),

@@ -142,6 +142,9 @@ pub(crate) struct Hold {
     pub(crate) pauses: u32,
     /// Whether the next attempt must be preceded by a pause.
     pub(crate) needs_pause: bool,
+    /// Whether the job pauses because nodes keep redirecting it. Each `MOVED` changes the slot map,
+    /// so a new map must not end such a pause.
+    pub(crate) is_circling: bool,
     /// The end of the current pause, which is also in the context's list of waiting sessions.
     pub(crate) wake_at: Option<Instant>,
     /// The link whose handshake the job is waiting for.

@@ -237,7 +237,9 @@ impl Session {
     pub(crate) fn handle_new_map(&mut self, cx: &mut Context) {
         self.invalidate_cache();
         self.check_notifiers(cx);
-        self.wake(cx);
+        if !self.job.hold.is_circling {
+            self.wake(cx);
+        }
     }
 
     /// Returns whether the client cannot take more than `limit` bytes from `link` for now.

@@ -59,6 +59,7 @@ impl Session {
             self.job.hold.needs_pause |= !has_new_route;
             self.complete(index, &[]);
         } else if !has_new_route || part.tries > IMMEDIATE_TRIES {
+            self.job.hold.is_circling = has_new_route;
             self.hold(cx, index);
         }
     }
