@@ -27,7 +27,8 @@ pub(crate) enum Step {
 pub(crate) enum Permission {
     #[default]
     Unknown,
-    Checking,
+    /// With the start of the check.
+    Checking(Instant),
     Allowed,
     /// With the node's error.
     Denied(Vec<u8>),
@@ -73,6 +74,14 @@ impl Handshake {
     pub(crate) fn verifying_since(&self) -> Option<Instant> {
         self.verification.as_ref().map(|it| it.since)
     }
+
+    /// Returns the start of the verification or the check of transactions that is in flight.
+    pub(crate) fn pending_since(&self) -> Option<Instant> {
+        match self.transactions {
+            Permission::Checking(since) => Some(since),
+            _ => self.verifying_since(),
+        }
+    }
 }
 
 impl Link {
@@ -117,8 +126,8 @@ impl Link {
     }
 
     /// Runs an empty transaction. The link must not watch any key.
-    pub(crate) fn check_transactions(&mut self) {
-        self.handshake.transactions = Permission::Checking;
+    pub(crate) fn check_transactions(&mut self, now: Instant) {
+        self.handshake.transactions = Permission::Checking(now);
         self.send_step(&[b"MULTI"], Step::Multi);
         self.send_step(&[b"EXEC"], Step::Exec);
     }
@@ -173,7 +182,7 @@ impl Link {
 
     fn handle_transaction_step(&mut self, step: Step, reply: &[u8]) -> Option<Verdict> {
         let permission = &mut self.handshake.transactions;
-        if matches!(permission, Permission::Checking) && wire::is_error(reply) {
+        if matches!(permission, Permission::Checking(_)) && wire::is_error(reply) {
             *permission = Permission::Denied(reply.to_vec());
         }
         match permission {
@@ -182,7 +191,7 @@ impl Link {
                 *permission = Permission::Unknown;
                 return Some(Verdict::Unavailable);
             }
-            Permission::Checking => *permission = Permission::Allowed,
+            Permission::Checking(_) => *permission = Permission::Allowed,
             _ => {}
         }
         Some(Verdict::Done)

@@ -104,7 +104,9 @@ impl Proxy {
     /// Stops reading from a link whose next reply is for a client that cannot take it.
     fn apply_backpressure(&mut self, id: LinkId) {
         let cx = &mut self.cx;
-        let Some(link) = cx.links.get(id) else {
+        // A handshake has a timeout, which must not depend on the client's pace.
+        let may_pause = |it: &&Link| it.handshake.pending_since().is_none();
+        let Some(link) = cx.links.get(id).filter(may_pause) else {
             return;
         };
         let (client, limit) = match (link.owner, link.clients().next()) {

@@ -100,7 +100,8 @@ impl Session {
             if self.job.hold.awaited_link.replace(id) != Some(id) {
                 link.handshake.waiters.push(self.id);
             }
-            let since = link.handshake.verifying_since().unwrap_or(link.heard_at);
+            let since = link.handshake.pending_since().unwrap_or(link.heard_at);
+            cx.links.set_paused(id, false, &mut cx.outbox);
             if cx.now < since + SLOW_HANDSHAKE {
                 return self.sleep(cx, LONGEST_PAUSE);
             }

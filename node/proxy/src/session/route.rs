@@ -122,8 +122,8 @@ impl Session {
             Permission::Unknown if cx.topology.is_down(link.node, cx.now) => {
                 return Err(Obstacle::Down);
             }
-            Permission::Unknown => link.check_transactions(),
-            Permission::Checking => {}
+            Permission::Unknown => link.check_transactions(cx.now),
+            Permission::Checking(_) => {}
         }
         cx.links.flush(id, &mut cx.outbox);
         Err(Obstacle::Handshake(id))
