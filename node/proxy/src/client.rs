@@ -272,7 +272,7 @@ impl Client {
     pub(crate) fn consume_output(&mut self, cx: &Context, count: usize) {
         self.session.output.consume(count);
         self.is_announced &= !self.session.output.is_empty();
-        if count > 0 && self.session.is_idle() {
+        if count > 0 {
             self.leaves_at = self.leaves_at.map(|_| cx.now + LEAVE_TIMEOUT);
         }
     }
