@@ -2,6 +2,9 @@
 
 /// The capacity that an empty buffer keeps for its next use.
 pub(crate) const KEPT_MAX: usize = 128 << 10;
+/// The size above which a buffer grows by an eighth, because its capacity counts toward the memory
+/// limit.
+const DOUBLED_MAX: usize = 256 << 10;
 
 /// Bytes that are appended at the end and consumed from the start.
 #[derive(Default)]
@@ -33,6 +36,10 @@ impl Buffer {
 
     #[inline]
     pub(crate) fn extend(&mut self, bytes: &[u8]) {
+        let len = self.data.len() + bytes.len();
+        if len > self.capacity() && len > DOUBLED_MAX {
+            self.data.reserve_exact(bytes.len() + len / 8);
+        }
         self.data.extend_from_slice(bytes);
     }
 
