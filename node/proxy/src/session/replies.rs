@@ -268,6 +268,7 @@ impl Session {
                 Some(&mut job.pushes)
             }
             Some(Finish::Unsubscribe(_) | Finish::Wait(_)) => None,
+            Some(_) if !job.pushes.is_empty() => Some(&mut job.pushes),
             Some(_) => job.parts.iter().any(precedes).then_some(&mut job.pushes),
             None => {
                 let unforwarded = &mut job.parts[job.head..];
