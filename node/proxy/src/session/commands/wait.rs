@@ -135,6 +135,8 @@ impl Session {
                 .zip(&wait.wanted)
                 .any(|(count, wanted)| count < wanted)
         {
+            // A node may answer before its turn is over.
+            self.sleep(cx, Duration::from_millis(1));
             return self.with_original(cx, |session, cx, request| {
                 session.send_wait(cx, request, wait)
             });
