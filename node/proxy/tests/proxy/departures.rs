@@ -1,0 +1,100 @@
+//! Rule 11: nothing runs long after its client has left. Also the shutdown.
+
+use crate::harness::{Fault, State};
+use crate::on_both;
+
+#[test]
+fn blocked_command_of_a_client_that_leaves_is_canceled() {
+    on_both(|mut net| {
+        let client = net.client();
+        assert_eq!(net.call(client, "BLPOP b 0"), "");
+        assert!(net.links.values().any(|it| it.is_blocked));
+        net.disconnect(client);
+        assert!(net.links.values().all(|it| !it.is_blocked));
+    });
+}
+
+#[test]
+fn commands_before_the_end_of_input_execute_up_to_a_blocking_one() {
+    on_both(|mut net| {
+        let client = net.connect();
+        net.send(client, "SET a 1; MSET b 2 c 3; BLPOP a 0; SET a 4");
+        net.proxy.handle_end_of_input(net.now, client);
+        assert_eq!(net.wait(client, 0), "OK; OK; closed");
+        assert_eq!(net.cluster.executed.len(), 3);
+    });
+}
+
+#[test]
+fn held_write_of_a_client_that_leaves_is_dropped() {
+    on_both(|mut net| {
+        let client = net.client();
+        net.cluster.nodes[1].once("SET", Fault::reject("CLUSTERDOWN now"));
+        assert_eq!(net.call(client, "SET b 1"), "");
+        net.disconnect(client);
+        assert_eq!(net.wait(client, 1000), "closed");
+        assert_eq!(net.cluster.executed, [""; 0]);
+    });
+}
+
+#[test]
+fn reply_for_a_client_that_has_left_reaches_no_other_client() {
+    on_both(|mut net| {
+        let [gone, other] = [(); 2].map(|()| net.client());
+        net.cluster.nodes[1].state = State::Frozen;
+        net.send(gone, "HGET b 1; HGET b 2");
+        net.disconnect(gone);
+        assert_eq!(net.wait(gone, 2500), "closed");
+        let successor = net.connect();
+        assert_eq!(successor.index(), gone.index());
+        net.send(successor, "HGET b 3");
+        net.send(other, "HGET b 4");
+        net.cluster.nodes[1].state = State::Up;
+        assert_eq!(net.wait(successor, 0), "3");
+        assert_eq!(net.wait(other, 0), "4");
+    });
+}
+
+#[test]
+fn client_that_reads_slowly_after_the_end_of_its_input_gets_the_whole_reply() {
+    on_both(|mut net| {
+        let client = net.client();
+        net.cluster.nodes[1].once("GET", Fault::Large(4_000_000));
+        net.send(client, "GET b");
+        net.proxy.handle_end_of_input(net.now, client);
+        for _ in 0..6 {
+            net.peer(client).read_size = 0;
+            net.advance(500);
+            net.peer(client).read_size = 1000;
+            net.round(1000);
+        }
+        net.peer(client).read_size = usize::MAX;
+        assert_eq!(net.wait(client, 0).len(), 4_000_000 + "; closed".len());
+    });
+}
+
+#[test]
+fn links_and_memory_are_freed_after_the_last_client() {
+    on_both(|mut net| {
+        let client = net.client();
+        net.call(client, "SET a 1; WAIT 1 0; WATCH b; SUBSCRIBE news");
+        net.disconnect(client);
+        net.advance(12_000);
+        let stats = net.proxy.stats();
+        assert_eq!((stats.clients, stats.links, stats.memory), (0, 0, 0));
+    });
+}
+
+#[test]
+fn shutdown_answers_the_commands_in_flight_and_starts_no_others() {
+    on_both(|mut net| {
+        let [busy, blocked, idle] = [(); 3].map(|()| net.client());
+        assert_eq!(net.call(blocked, "BLPOP a 0"), "");
+        net.send(busy, "SET b 1");
+        net.send(busy, "SET b 2");
+        net.proxy.shut_down(net.now);
+        assert_eq!(net.wait(busy, 0), "OK; closed");
+        assert_eq!([blocked, idle].map(|it| net.is_open(it)), [false; 2]);
+        assert_eq!(net.cluster.executed, ["0: BLPOP a 0", "1: SET b 1"]);
+    });
+}

@@ -1,0 +1,246 @@
+//! A scripted node's side of a connection.
+//!
+//! The nodes store no data. They check logins and slots, and run transactions. A command without
+//! a fixed reply returns its last argument, so that a reply shows to which request it belongs.
+
+use shoal_resp::{Limits, Progress, ReplyWriter, RequestParser, Version};
+
+use super::cluster::{Cluster, Fault, redirection};
+
+/// The codes of the errors that stop a connection after `CLIENT ORDERED ON`.
+const STOPPING: [&str; 7] = [
+    "ASK",
+    "BUSY",
+    "CLUSTERDOWN",
+    "LOADING",
+    "MOVED",
+    "READONLY",
+    "TRYAGAIN",
+];
+
+pub(crate) struct Link {
+    pub(crate) node: usize,
+    pub(super) input: Vec<u8>,
+    parser: RequestParser,
+    pub(crate) output: Vec<u8>,
+    /// The bytes of a generated string that follow `output`.
+    pub(super) to_generate: usize,
+    /// Whether the node closes the connection after `output`.
+    pub(crate) is_closing: bool,
+    /// Whether a blocking command has not been answered.
+    pub(crate) is_blocked: bool,
+    pub(crate) is_subscribed: bool,
+    pub(crate) is_tracking: bool,
+    pub(crate) version: Version,
+    user: Option<String>,
+    is_asking: bool,
+    is_ordered: bool,
+    has_stopped: bool,
+    /// The queued commands, and whether one was rejected.
+    transaction: Option<(Vec<String>, bool)>,
+}
+
+impl Link {
+    pub(super) fn new(node: usize) -> Self {
+        Self {
+            node,
+            input: Vec::new(),
+            parser: RequestParser::new(Limits::default()),
+            output: Vec::new(),
+            to_generate: 0,
+            is_closing: false,
+            is_blocked: false,
+            is_subscribed: false,
+            is_tracking: false,
+            version: Version::Resp2,
+            user: None,
+            is_asking: false,
+            is_ordered: false,
+            has_stopped: false,
+            transaction: None,
+        }
+    }
+
+    /// Handles the requests that have arrived. Returns whether there were any.
+    pub(super) fn serve(&mut self, cluster: &mut Cluster) -> bool {
+        let mut at = 0;
+        while !self.is_blocked && !self.is_closing && self.to_generate == 0 {
+            let rest = &self.input[at..];
+            let Progress::Request { consumed } = self.parser.parse(rest).unwrap() else {
+                break;
+            };
+            let args = self.parser.args(rest).iter().map(String::from_utf8_lossy);
+            let mut words = Vec::from_iter(args);
+            words[0] = words[0].to_uppercase().into();
+            self.handle(cluster, &words.join(" "));
+            at += consumed;
+        }
+        self.input.drain(..at);
+        at > 0
+    }
+
+    fn handle(&mut self, cluster: &mut Cluster, command: &str) {
+        cluster.received.push(format!("{}: {command}", self.node));
+        let words = Vec::from_iter(command.split(' '));
+        if self.has_stopped && !command.starts_with("CLIENT ORDERED") {
+            return self.reply().error("SKIPPED");
+        }
+        let is_asking = self.is_asking;
+        self.is_asking &= self.transaction.is_some() || command == "MULTI";
+        let fault = cluster.nodes[self.node].take_fault(command);
+        let is_locked = self.user.is_none() && cluster.passwords.contains_key("default");
+        let misplaced = key(&words).filter(|key| cluster.owner(key) != self.node && !is_asking);
+        match (&fault, misplaced, &mut self.transaction) {
+            (Some(Fault::Reject(error)), ..) => return self.reject(command, error),
+            _ if is_locked && words[0] != "AUTH" && !command.starts_with("CLIENT ORDERED") => {
+                return self.reject(command, "NOAUTH Authentication required.");
+            }
+            (_, Some(key), _) => {
+                return self.reject(command, &redirection("MOVED", key, cluster.owner(key)));
+            }
+            (.., Some((queue, _))) if command != "EXEC" && !self.has_stopped => {
+                queue.push(command.to_owned());
+                return self.output.extend(b"+QUEUED\r\n");
+            }
+            _ => {}
+        }
+        let start = self.output.len();
+        self.execute(cluster, command);
+        let replacement = match fault {
+            Some(Fault::Reply(bytes) | Fault::Crash(bytes)) => bytes.to_owned(),
+            Some(Fault::Large(len)) => {
+                self.to_generate = len;
+                format!("${len}\r\n")
+            }
+            _ => return,
+        };
+        (self.is_closing, self.is_blocked) = (matches!(fault, Some(Fault::Crash(_))), false);
+        self.output.truncate(start);
+        self.output.extend(replacement.bytes());
+    }
+
+    fn reject(&mut self, command: &str, error: &str) {
+        self.has_stopped |= self.is_ordered && STOPPING.iter().any(|it| error.starts_with(it));
+        if command == "EXEC" {
+            self.transaction = None;
+        } else if let Some((_, has_failed)) = &mut self.transaction {
+            *has_failed = true;
+        }
+        self.reply().error(error);
+    }
+
+    fn execute(&mut self, cluster: &mut Cluster, command: &str) {
+        let words = Vec::from_iter(command.split(' '));
+        match words[..] {
+            ["CLUSTER", "SHARDS"] => return cluster.write_shards(&mut self.output),
+            ["CLIENT", "ORDERED", _] if !cluster.knows_ordered => {
+                return self.reply().error("ERR unknown subcommand 'ORDERED'");
+            }
+            ["CLIENT", "ORDERED", "ON"] => self.is_ordered = true,
+            ["CLIENT", "ORDERED", "OFF"] => {
+                let has_stopped = self.has_stopped;
+                (self.is_ordered, self.has_stopped, self.transaction) = (false, false, None);
+                return self.reply().integer(has_stopped.into());
+            }
+            ["CLIENT", "TRACKING", mode, ..] => self.is_tracking = mode == "ON",
+            ["AUTH", password] => return self.log_in(cluster, "default", password),
+            ["AUTH", user, password] => return self.log_in(cluster, user, password),
+            ["HELLO", ..] => {
+                self.version = match words.get(1) {
+                    Some(&"2") => Version::Resp2,
+                    Some(_) => Version::Resp3,
+                    None => self.version,
+                };
+                self.reply().map(1);
+                return self.output.extend(b"+mode\r\n+cluster\r\n");
+            }
+            ["ASKING"] => self.is_asking = true,
+            ["MULTI"] => self.transaction = Some(Default::default()),
+            ["EXEC"] => return self.exec(cluster),
+            ["CLIENT" | "CLUSTER" | "READONLY" | "SELECT" | "WATCH", ..] => {}
+            _ => return self.execute_on_data(cluster, command, &words),
+        }
+        self.reply().ok();
+    }
+
+    fn execute_on_data(&mut self, cluster: &mut Cluster, command: &str, words: &[&str]) {
+        let (node, user) = (self.node, self.user.as_ref());
+        cluster.executed.push(match user {
+            Some(user) if user != "default" => format!("{node}: {user}: {command}"),
+            _ => format!("{node}: {command}"),
+        });
+        match words[0] {
+            "BLPOP" | "XREAD" => self.is_blocked = true,
+            "FLUSHALL" | "MSET" | "SET" => self.reply().ok(),
+            "DBSIZE" | "DEL" => self.reply().integer(1),
+            "WAIT" => self.reply().integer(words[1].parse().unwrap_or(0)),
+            "MGET" => {
+                self.reply().array(words.len() - 1);
+                (words[1..].iter()).for_each(|key| self.reply().bulk(key.as_bytes()));
+            }
+            name if name.ends_with("SUBSCRIBE") => {
+                self.is_subscribed = true;
+                for channel in &words[1..] {
+                    self.push(&[&name.to_lowercase(), channel, "1"]);
+                }
+            }
+            _ => self.reply().bulk(words[words.len() - 1].as_bytes()),
+        }
+    }
+
+    fn log_in(&mut self, cluster: &Cluster, user: &str, password: &str) {
+        let expected = cluster.passwords.get(user);
+        if expected.map_or(user != "default", |it| *it != password) {
+            return self.reply().error("WRONGPASS");
+        }
+        self.user = Some(user.to_owned());
+        self.reply().ok();
+    }
+
+    fn exec(&mut self, cluster: &mut Cluster) {
+        self.is_asking = false;
+        match self.transaction.take() {
+            None => self.reply().error("ERR EXEC without MULTI"),
+            Some((_, true)) => self.reply().error("EXECABORT"),
+            Some((queue, false)) => {
+                self.reply().array(queue.len());
+                for command in queue {
+                    self.execute(cluster, &command);
+                    if core::mem::take(&mut self.is_blocked) {
+                        self.reply().null();
+                    }
+                }
+            }
+        }
+    }
+
+    /// Sends a RESP3 push.
+    pub(crate) fn push(&mut self, words: &[&str]) {
+        let mut out = ReplyWriter::new(&mut self.output, Version::Resp3);
+        out.push(words.len());
+        words.iter().for_each(|word| out.bulk(word.as_bytes()));
+    }
+
+    /// Answers a blocked command with `bytes`.
+    pub(crate) fn unblock(&mut self, bytes: &str) {
+        if core::mem::take(&mut self.is_blocked) {
+            self.output.extend(bytes.bytes());
+        }
+    }
+
+    fn reply(&mut self) -> ReplyWriter<'_> {
+        ReplyWriter::new(&mut self.output, self.version)
+    }
+}
+
+/// Returns the first key of a command.
+fn key<'a>(words: &[&'a str]) -> Option<&'a str> {
+    let index = match words[0] {
+        "EVAL" | "EVAL_RO" | "EVALSHA" => 3,
+        "XREAD" => words.len().checked_sub(2)?,
+        "BLPOP" | "DEL" | "GET" | "HGET" | "LPUSH" | "MGET" | "MSET" | "SET" | "SSUBSCRIBE"
+        | "WATCH" => 1,
+        _ => return None,
+    };
+    words.get(index).copied()
+}

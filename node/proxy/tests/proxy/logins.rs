@@ -1,0 +1,199 @@
+//! Rules 4, 6 and 7: the nodes decide what a client may do.
+
+use crate::harness::{Fault, State};
+use crate::on_both;
+
+const REMOTE: &str = "192.0.2.1:50000";
+
+#[test]
+fn commands_about_the_connection_need_the_permission_of_a_node() {
+    on_both(|mut net| {
+        let client = net.client();
+        for command in ["PING", "ECHO x", "CLIENT ID", "CLIENT SETNAME", "ROLE"] {
+            for node in &mut net.cluster.nodes {
+                node.always(command, Fault::reject("NOPERM"));
+            }
+        }
+        assert_eq!(
+            net.call(client, "PING; ECHO x; CLIENT ID; CLIENT SETNAME n; ROLE"),
+            ["-NOPERM"; 5].join("; ")
+        );
+        assert_eq!(net.call(client, "CLIENT GETNAME"), "nil");
+    });
+}
+
+#[test]
+fn link_that_refuses_a_setting_carries_no_command() {
+    on_both(|mut net| {
+        let client = net.connect();
+        net.cluster.nodes[2].always("CLIENT SYNC", Fault::reject("NOPERM"));
+        assert_eq!(net.call(client, "CLIENT SYNC-REPLICATION ON"), "OK");
+        assert_eq!(net.call(client, "SET a 1; SET c 2"), "OK; -NOPERM; closed");
+        assert_eq!(net.cluster.executed, ["0: SET a 1"]);
+    });
+}
+
+#[test]
+fn refused_setting_leaves_the_profile_unchanged() {
+    on_both(|mut net| {
+        net.cluster.passwords.insert("alice", "1");
+        let client = net.connect();
+        assert_eq!(
+            net.call(
+                client,
+                "AUTH alice 1; AUTH bob 2; HELLO 3 AUTH bob 2; GET c"
+            ),
+            "OK; -WRONGPASS; -WRONGPASS; c"
+        );
+        assert_eq!(net.cluster.executed, ["2: alice: GET c"]);
+    });
+}
+
+#[test]
+fn commands_run_as_the_user_of_their_client() {
+    on_both(|mut net| {
+        (net.cluster.passwords).extend([("default", "0"), ("alice", "1"), ("bob", "2")]);
+        let [one, other, stranger] = [(); 3].map(|()| net.connect());
+        assert_eq!(net.call(one, "AUTH alice 1; GET a"), "OK; a");
+        assert_eq!(net.call(other, "AUTH bob 2; GET a"), "OK; a");
+        assert_eq!(net.call(stranger, "GET a; PING"), "-NOAUTH; -NOAUTH");
+        assert_eq!(net.call(one, "RESET; GET a"), "RESET; -NOAUTH");
+        assert_eq!(net.cluster.executed, ["0: alice: GET a", "0: bob: GET a"]);
+    });
+}
+
+#[test]
+fn private_link_changes_its_user_with_the_client() {
+    on_both(|mut net| {
+        net.cluster.passwords.extend([("alice", "1"), ("bob", "2")]);
+        net.cluster.nodes[0].always("BLPOP", Fault::Reply("*-1\r\n"));
+        let client = net.connect();
+        assert_eq!(
+            net.call(client, "AUTH alice 1; BLPOP a 1; AUTH bob 2; BLPOP a 2"),
+            "OK; nil; OK; nil"
+        );
+        assert_eq!(
+            net.cluster.executed,
+            ["0: alice: BLPOP a 1", "0: bob: BLPOP a 2"]
+        );
+    });
+}
+
+#[test]
+fn former_password_is_refused_although_a_shared_link_has_used_it() {
+    on_both(|mut net| {
+        net.cluster.passwords.insert("alice", "old");
+        let early = net.connect();
+        assert_eq!(net.call(early, "AUTH alice old; MGET a b c"), "OK; [a b c]");
+        net.cluster.passwords.insert("alice", "new");
+        let late = net.connect();
+        assert_eq!(net.call(late, "AUTH alice old"), "-WRONGPASS");
+        assert_eq!(net.call(early, "MGET a b c"), "[a b c]");
+    });
+}
+
+#[test]
+fn new_password_of_the_default_user_applies_to_new_clients() {
+    on_both(|mut net| {
+        let early = net.client();
+        net.cluster.passwords.insert("default", "1");
+        let late = net.connect();
+        assert_eq!(net.call(late, "GET a; AUTH 1; GET a"), "-NOAUTH; OK; a");
+        assert_eq!(net.call(early, "GET a"), "a");
+    });
+}
+
+#[test]
+fn login_that_only_one_node_refuses_closes_the_client() {
+    on_both(|mut net| {
+        net.client();
+        net.cluster.nodes[1].always("AUTH", Fault::reject("WRONGPASS"));
+        let late = net.connect();
+        assert_eq!(net.call(late, "GET a; SET b 1"), "a; -WRONGPASS; closed");
+        assert_eq!(net.cluster.executed, ["0: GET a"]);
+    });
+}
+
+#[test]
+fn login_does_not_rely_on_a_check_that_began_before_it() {
+    on_both(|mut net| {
+        net.client();
+        let early = net.connect();
+        assert_eq!(net.call(early, "GET a"), "a");
+        net.cluster.nodes[1].state = State::Frozen;
+        assert_eq!(net.call(early, "GET b"), "");
+        let late = net.connect();
+        assert_eq!(net.call(late, "GET b"), "");
+        net.cluster.nodes[1].once("AUTH", Fault::Reply("+OK\r\n"));
+        net.cluster.nodes[1].once("AUTH", Fault::reject("WRONGPASS"));
+        net.cluster.nodes[1].state = State::Up;
+        assert_eq!(net.wait(early, 0), "b");
+        assert_eq!(net.wait(late, 0), "-WRONGPASS; closed");
+    });
+}
+
+#[test]
+fn client_without_a_login_cannot_send_a_large_request() {
+    on_both(|mut net| {
+        let large = format!("SET a {}", "x".repeat(100_000));
+        let client = net.connect();
+        assert_eq!(net.call(client, &large), "OK");
+        net.cluster.passwords.insert("default", "1");
+        let client = net.connect();
+        assert_eq!(net.call(client, &large), "-ERR; closed");
+    });
+}
+
+#[test]
+fn transaction_of_a_user_without_multi_executes_nothing() {
+    on_both(|mut net| {
+        let client = net.client();
+        net.cluster.nodes[0].always("MULTI", Fault::reject("NOPERM"));
+        assert_eq!(
+            net.call(client, "MULTI; SET a 1; EXEC"),
+            "OK; QUEUED; -EXECABORT"
+        );
+        assert_eq!(net.cluster.executed, [""; 0]);
+    });
+}
+
+#[test]
+fn remote_client_in_protected_mode_is_refused_without_a_password() {
+    for commands in ["SET a 1", "AUTH default x; SET a 1", "RESET; SET a 1"] {
+        on_both(|mut net| {
+            let client = net.connect_from(REMOTE);
+            assert_eq!(net.call(client, commands), "-DENIED; closed");
+            assert_eq!(net.cluster.executed, [""; 0]);
+        });
+    }
+}
+
+#[test]
+fn remote_client_is_accepted_with_a_password_or_without_protected_mode() {
+    on_both(|mut net| {
+        net.cluster.passwords.insert("default", "1");
+        let client = net.connect_from(REMOTE);
+        assert_eq!(net.call(client, "GET a; AUTH 1; GET a"), "-NOAUTH; OK; a");
+
+        net.cluster.passwords.clear();
+        let mut config = net.proxy.config().clone();
+        config.protected_mode = false;
+        net.proxy.set_config(config);
+        let client = net.connect_from(REMOTE);
+        assert_eq!(net.call(client, "GET a"), "a");
+    });
+}
+
+#[test]
+fn commands_that_a_local_link_would_allow_are_never_forwarded() {
+    for command in ["DEBUG SLEEP 0", "MODULE LIST", "CONFIG SET dir x"] {
+        on_both(|mut net| {
+            let client = net.client();
+            assert_eq!(
+                net.call(client, &format!("{command}; MULTI; {command}; EXEC")),
+                "-ERR; OK; -ERR; -EXECABORT"
+            );
+            assert_eq!(net.cluster.received, [""; 0]);
+        });
+    }
+}
