@@ -53,7 +53,9 @@ impl Session {
 
     pub(super) fn finish_scan(&mut self, cx: &mut Context, cursor: Cursor) {
         let reply = &self.job.parts[0].reply;
-        let text = wire::bulks(reply).next().unwrap_or_default();
+        let is_pair = wire::array(reply).is_some_and(|(len, _)| len == 2);
+        let text = wire::bulks(reply).next().filter(|_| is_pair);
+        let text = text.unwrap_or_default();
         let next = match cursor {
             Cursor::Slot { .. } if text == b"0" => Some(0),
             Cursor::Slot { .. } => Cursor::parse_slot(text).and_then(Cursor::pack),
@@ -86,7 +88,7 @@ impl Session {
                 self.conclude_with_part(0);
             } else {
                 self.conclude(&wire::error(
-                    "ERR The node's cursor is too large for the proxy",
+                    "ERR The node's cursor is invalid or too large for the proxy",
                 ));
             };
         };
