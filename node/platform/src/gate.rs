@@ -21,6 +21,10 @@ use tokio::time::{Instant, sleep_until};
 /// A longer time would delay new connections while the gate is full of idle ones.
 pub const SHORT_GRACE: Duration = Duration::from_millis(25);
 
+/// Minimum time that a TLS handshake gets before it can be dropped to make room for a new client.
+/// It is long enough that legitimate clients in a connection burst do not displace each other.
+pub const HANDSHAKE_GRACE: Duration = Duration::from_secs(2);
+
 const POOL_MIN: usize = 16;
 /// The upper bound of [`pool_size`].
 pub const POOL_MAX: usize = 256;

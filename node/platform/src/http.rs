@@ -26,6 +26,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 
 use crate::gate::{Gate, Permit, SHORT_GRACE, pool_size};
+use crate::net::ACCEPT_PAUSE;
 
 /// The timeout of an HTTP connection. A client must send its whole request within this time. A
 /// response may not stall for longer than this, so a streaming response must produce data more
@@ -33,8 +34,6 @@ use crate::gate::{Gate, Permit, SHORT_GRACE, pool_size};
 pub const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum size of a request body, in bytes.
 const BODY_MAX: usize = 64 << 10;
-/// Delay after a failed `accept`, which usually means that descriptors are exhausted.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// Serves `router` on all listeners. Handlers can extract `ConnectInfo<SocketAddr>`.
 pub async fn serve(listeners: Vec<TcpListener>, router: Router) {

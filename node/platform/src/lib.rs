@@ -1,5 +1,5 @@
 #![doc = include_str!("../README.md")]
-#![forbid(unsafe_code)]
+#![deny(unsafe_code)]
 
 pub mod clock;
 mod compat;
@@ -7,6 +7,7 @@ pub mod fs;
 pub mod gate;
 #[cfg(feature = "http")]
 pub mod http;
+pub mod net;
 #[cfg(feature = "tls")]
 pub mod tls;
 

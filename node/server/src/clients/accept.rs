@@ -3,10 +3,9 @@
 use std::io;
 use std::net::SocketAddr;
 use std::rc::Rc;
-use std::time::Duration;
 
 use shoal_core::{ClientId, Config, PeerInfo, Rejected};
-use shoal_platform::gate::{Gate, pool_size};
+use shoal_platform::gate::{Gate, HANDSHAKE_GRACE, pool_size};
 use tokio::io::{AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream, UnixListener};
 
@@ -17,9 +16,6 @@ use crate::data::Data;
 use crate::tls::HANDSHAKE_TIMEOUT;
 use crate::{neighbors, socket};
 
-/// Minimum time that a TLS handshake gets before it can be dropped to make room for a new client.
-/// It is long enough that legitimate clients in a connection burst do not displace each other.
-const HANDSHAKE_GRACE: Duration = Duration::from_secs(2);
 /// The text that identifies the kind of connection in the log line for a failed `accept`.
 const CLIENT: &str = "a client connection";
 

@@ -8,7 +8,7 @@ use shoal_core::{ClientId, ClientInput, PreparedInputs};
 /// pipelines, and small enough that a batch fits in the CPU cache.
 const BYTES_MAX: usize = 48 * 1024;
 /// Number of reads at which a batch is full.
-pub(super) const INPUTS_MAX: usize = 128;
+pub(super) const INPUTS_MAX: usize = shoal_platform::net::RING_SOCKETS_MAX;
 
 /// The input read from several clients, stored in one shared buffer. Connections have no read
 /// buffers of their own.

@@ -13,16 +13,15 @@ use std::task::{Context, Poll, Waker, ready};
 use bytes::BufMut;
 use shoal_core::{ClientId, DataPlane, LogLevel};
 use shoal_platform::error_text;
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, Interest, ReadBuf};
+use shoal_platform::net::{RING_SOCKETS_MIN, ReadyList, Ring, wait_for_input};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
 use tokio::runtime::Handle;
 
 use super::batch::INPUTS_MAX;
-use super::ready::ReadyList;
-use super::ring::Ring;
 use super::{Batch, ClientStream, ClientTable};
 use crate::driver::Shared;
 use crate::fairness::continue_after_others;
-use crate::log;
+use crate::{context, log};
 
 /// Maximum bytes read from one connection before the next connection is served. The limit is small
 /// because executing the commands in those bytes may be slow, which delays the other clients.
@@ -37,8 +36,6 @@ const READ_PER_POLL_MAX: usize = 64 * 1024;
 const SHORT_READ: usize = 1024 + 64;
 /// Maximum number of pieces of output in one vectored write.
 const WRITE_PIECES_MAX: usize = 64;
-/// Minimum number of sockets for which io_uring beats one system call per socket.
-const RING_SOCKETS_MIN: usize = 3;
 
 /// A source of pending client output.
 pub(crate) trait Outputs {
@@ -68,7 +65,7 @@ pub(crate) enum Close {
 #[derive(Default)]
 pub(crate) struct Connections {
     table: ClientTable<Connection>,
-    woken: ReadyList,
+    woken: ReadyList<ClientId>,
     to_read: VecDeque<ClientId>,
     to_write: Vec<ClientId>,
     closed: Vec<ClientId>,
@@ -255,7 +252,8 @@ impl Connections {
         let buffers = batch
             .spare_mut(count * SHORT_READ)
             .chunks_exact_mut(SHORT_READ);
-        ring.read(sockets.zip(buffers), &mut self.lens);
+        let read = ring.read(sockets.zip(buffers), &mut self.lens);
+        read.unwrap_or_else(|error| context::crash(error.to_string()));
         let starts = batch.advance(count * SHORT_READ).step_by(SHORT_READ);
         for ((client, &len), start) in self.to_read.drain(..count).zip(&self.lens).zip(starts) {
             let Some(connection) = self.table.get_mut(client) else {
@@ -266,7 +264,11 @@ impl Connections {
                 batch.push(client, start..start + len);
             }
             match len {
-                1..SHORT_READ => connection.wait_for_input(),
+                1..SHORT_READ => {
+                    if let Some(tcp) = connection.stream.plain_tcp() {
+                        wait_for_input(tcp, &connection.waker);
+                    }
+                }
                 _ if batch.reads_left() > 0 => connection.read(batch, len, READ_PER_POLL),
                 _ => {
                     connection.last_read_was_small = false;
@@ -331,7 +333,8 @@ impl Connections {
             self.ring_clients.push(client);
             Some((socket, output))
         });
-        ring.write(writes, &mut self.lens);
+        let written = ring.write(writes, &mut self.lens);
+        written.unwrap_or_else(|error| context::crash(error.to_string()));
         for (&client, &len) in self.ring_clients.iter().zip(&self.lens) {
             if len > 0 {
                 outputs.written(client, len);
@@ -450,25 +453,6 @@ impl Connection {
             }
         }
         continue_after_others(cx);
-    }
-
-    /// Clears tokio's "readable" flag for the socket after an io_uring read has drained it. That
-    /// read bypasses tokio, so tokio cannot clear the flag itself.
-    ///
-    /// Clearing the flag cannot hide data that arrived after the read. tokio polls for I/O on this
-    /// same thread, so it receives the event for that data only after this call.
-    fn wait_for_input(&self) {
-        let Some(tcp) = self.stream.plain_tcp() else {
-            return;
-        };
-        let drained = || Err::<(), _>(io::ErrorKind::WouldBlock.into());
-        let _ = tcp.try_io(Interest::READABLE, drained);
-        // Register the waker for the next input. If tokio still reports the socket as readable, the
-        // client has closed its sending side. Schedule another read to detect that EOF.
-        let ready = tcp.poll_read_ready(&mut Context::from_waker(&self.waker));
-        if ready.is_ready() {
-            self.waker.wake_by_ref();
-        }
     }
 
     fn poll_write(&mut self, outputs: &mut impl Outputs) -> Poll<io::Result<()>> {

@@ -14,9 +14,6 @@ mod accept_pace;
 mod batch;
 mod connections;
 mod data_thread;
-mod ready;
-#[cfg_attr(not(target_os = "linux"), path = "no_ring.rs")]
-mod ring;
 mod stream;
 mod table;
 

@@ -7,25 +7,26 @@
 //! keeps no pointer to its buffer. A failed operation reports zero bytes. The caller repeats it
 //! with an ordinary system call to get the error.
 
-use std::io;
+#![allow(unsafe_code, reason = "the kernel accesses the buffers of a batch")]
+
 use std::os::fd::{AsRawFd, BorrowedFd};
+use std::{fmt, io};
 
 use io_uring::{IoUring, opcode, squeue, types};
 
-use super::batch::INPUTS_MAX;
-use crate::context;
+use super::RING_SOCKETS_MAX;
 
 /// The ring of one thread, or `None` after it has failed.
-pub(super) struct Ring(Option<IoUring>);
+pub struct Ring(Option<IoUring>);
 
 impl Ring {
     /// Creates a ring for the calling thread. Fails before Linux 6.1, and where io_uring is
     /// forbidden, as in most containers.
-    pub(super) fn new() -> io::Result<Self> {
+    pub fn new() -> io::Result<Self> {
         let mut builder = IoUring::builder();
         builder.setup_single_issuer().setup_defer_taskrun();
         builder.setup_submit_all();
-        let ring = builder.build(INPUTS_MAX as u32)?;
+        let ring = builder.build(RING_SOCKETS_MAX as u32)?;
         // Test the ring with an empty submission, because a seccomp filter may allow
         // `io_uring_setup` but forbid `io_uring_enter`.
         ring.submit()?;
@@ -33,11 +34,14 @@ impl Ring {
     }
 
     /// Reads from each socket into its buffer, and stores the byte counts in `lens`.
-    pub(super) fn read<'a>(
+    ///
+    /// # Errors
+    /// Fails if the ring has become unusable. Any of the reads may then have happened.
+    pub fn read<'a>(
         &mut self,
         reads: impl Iterator<Item = (BorrowedFd<'a>, &'a mut [u8])>,
         lens: &mut Vec<usize>,
-    ) {
+    ) -> io::Result<()> {
         let entries = reads.map(|(socket, buffer)| {
             let socket = types::Fd(socket.as_raw_fd());
             let read = opcode::Recv::new(socket, buffer.as_mut_ptr(), len_of(buffer));
@@ -49,11 +53,14 @@ impl Ring {
     }
 
     /// Writes to each socket, and stores the byte counts in `lens`.
-    pub(super) fn write<'a>(
+    ///
+    /// # Errors
+    /// Fails if the ring has become unusable. Any of the writes may then have happened.
+    pub fn write<'a>(
         &mut self,
         writes: impl Iterator<Item = (BorrowedFd<'a>, &'a [u8])>,
         lens: &mut Vec<usize>,
-    ) {
+    ) -> io::Result<()> {
         let entries = writes.map(|(socket, bytes)| {
             let socket = types::Fd(socket.as_raw_fd());
             let write = opcode::Send::new(socket, bytes.as_ptr(), len_of(bytes));
@@ -68,10 +75,15 @@ impl Ring {
     ///
     /// # Safety
     /// The sockets and buffers that the entries refer to must stay valid until this returns.
-    unsafe fn run(&mut self, entries: impl Iterator<Item = squeue::Entry>, lens: &mut Vec<usize>) {
+    unsafe fn run(
+        &mut self,
+        entries: impl Iterator<Item = squeue::Entry>,
+        lens: &mut Vec<usize>,
+    ) -> io::Result<()> {
         lens.clear();
         let Some(ring) = &mut self.0 else {
-            return lens.extend(entries.map(|_| 0));
+            lens.extend(entries.map(|_| 0));
+            return Ok(());
         };
         let mut queue = ring.submission();
         let mut open = 0;
@@ -87,18 +99,24 @@ impl Ring {
             if let Err(error) = ring.submit_and_wait(open)
                 && !matches!(error.raw_os_error(), Some(libc::EINTR | libc::EAGAIN))
             {
-                // Close the ring before calling `crash`, to discard the operations that are still
-                // queued. They point to buffers that are freed when `crash` unwinds the stack.
+                // Close the ring to discard the operations that are still queued. They point to
+                // buffers that the caller may free.
                 self.0 = None;
-                context::crash(format!(
-                    "io_uring failed: {error}. Start with `io-uring no`"
-                ));
+                let text = format!("io_uring failed: {error}. Start with `io-uring no`");
+                return Err(io::Error::other(text));
             }
             for done in ring.completion() {
                 lens[done.user_data() as usize] = usize::try_from(done.result()).unwrap_or(0);
                 open -= 1;
             }
         }
+        Ok(())
+    }
+}
+
+impl fmt::Debug for Ring {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Ring").finish_non_exhaustive()
     }
 }
 

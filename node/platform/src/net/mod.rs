@@ -1,0 +1,87 @@
+//! TCP sockets, and the parts of a loop that serves all connections of a thread in one task.
+
+mod listen;
+mod ready;
+#[cfg_attr(not(target_os = "linux"), path = "no_ring.rs")]
+mod ring;
+
+use std::io;
+use std::net::{IpAddr, SocketAddr};
+use std::task::{Context, Waker};
+use std::time::Duration;
+
+use socket2::{SockRef, TcpKeepalive};
+use tokio::io::Interest;
+use tokio::net::{TcpSocket, TcpStream, lookup_host};
+
+pub use listen::{backlog, listen};
+pub use ready::ReadyList;
+pub use ring::Ring;
+
+/// Delay after a failed `accept`, which usually means that descriptors are exhausted.
+pub const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+/// Minimum number of sockets for which io_uring beats one system call per socket.
+pub const RING_SOCKETS_MIN: usize = 3;
+/// Maximum number of sockets in one call to a [`Ring`].
+pub const RING_SOCKETS_MAX: usize = 128;
+
+/// Connects to `host`, from `source` (`bind-source-addr`) if that address can be bound. Tries each
+/// address of the host, and returns the last error if all fail.
+pub async fn connect(host: &str, port: u16, source: Option<IpAddr>) -> io::Result<TcpStream> {
+    let Some(source) = source else {
+        return TcpStream::connect((host, port)).await;
+    };
+    let mut result = Err(io::ErrorKind::AddrNotAvailable.into());
+    for target in lookup_host((host, port)).await? {
+        result = match bind_source(source, target) {
+            Ok(socket) => socket.connect(target).await,
+            Err(_) => TcpStream::connect(target).await,
+        };
+        if result.is_ok() {
+            break;
+        }
+    }
+    result
+}
+
+fn bind_source(source: IpAddr, target: SocketAddr) -> io::Result<TcpSocket> {
+    let socket = match target {
+        SocketAddr::V4(_) => TcpSocket::new_v4()?,
+        SocketAddr::V6(_) => TcpSocket::new_v6()?,
+    };
+    socket.bind(SocketAddr::new(source, 0))?;
+    Ok(socket)
+}
+
+/// Sets `TCP_NODELAY`, and enables TCP keepalive if `keepalive` is given.
+pub fn tune(stream: &TcpStream, keepalive: Option<Duration>) {
+    let socket = SockRef::from(stream);
+    // Ignore errors. Setting an option fails only on a dead connection, which the first read will
+    // detect.
+    let _ = socket.set_tcp_nodelay(true);
+    if let Some(period) = keepalive {
+        let interval = (period / 3).max(Duration::from_secs(1));
+        let probes = TcpKeepalive::new()
+            .with_time(period)
+            .with_interval(interval)
+            .with_retries(3);
+        let _ = socket.set_tcp_keepalive(&probes);
+    }
+}
+
+/// Clears tokio's "readable" flag for a socket after an io_uring read has drained it, and registers
+/// `waker` for the next input. That read bypasses tokio, so tokio cannot clear the flag itself.
+///
+/// The runtime must be single-threaded. Clearing the flag then cannot hide data that arrived after
+/// the read, because tokio receives the event for that data only after this call.
+#[inline]
+pub fn wait_for_input(tcp: &TcpStream, waker: &Waker) {
+    let drained = || Err::<(), _>(io::ErrorKind::WouldBlock.into());
+    let _ = tcp.try_io(Interest::READABLE, drained);
+    // If tokio still reports the socket as readable, the peer has closed its sending side.
+    // Schedule another read to detect that EOF.
+    let ready = tcp.poll_read_ready(&mut Context::from_waker(waker));
+    if ready.is_ready() {
+        waker.wake_by_ref();
+    }
+}
