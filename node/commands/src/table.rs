@@ -1335,7 +1335,7 @@ macro_rules! full_table {
     /// Skips all commands behind a temporary rejection, until `OFF`. Shoal only.
     client Ordered "CLIENT ORDERED enabled=(ON | OFF)" => client::ordered {
         group: Connection, since: "9.0.0", cost: "O(1)", flags: "noscript loading stale no_auth allow_busy",
-    } with NOT_QUEUED | NOT_SKIPPED | QUICK
+    } with NOT_QUEUED | NOT_SKIPPED | QUICK | INTERNAL_QUERY
     /// Pauses all client commands, or only writes, for a time in milliseconds.
     client Pause "CLIENT PAUSE timeout:integer mode=[WRITE | ALL]" => client_control::pause {
         group: Connection, since: "2.9.50", cost: "O(1)", flags: "admin noscript loading stale", added: "6.2.0 mode",
@@ -1564,7 +1564,7 @@ macro_rules! full_table {
     cluster Shards "CLUSTER SHARDS" => cluster::ask_control(ClusterRequest::Shards) {
         group: Cluster, since: "7.0.0", cost: "O(N) where N is the number of nodes", flags: "loading stale",
         tips: &["nondeterministic_output"],
-    } with DENY_REPLAYED_SCRIPT
+    } with INTERNAL_QUERY | DENY_REPLAYED_SCRIPT
     /// Lists the replicas of a primary.
     cluster Slaves "CLUSTER SLAVES node-id" => cluster::forward(cluster_request::replicas) {
         group: Cluster, since: "3.0.0", cost: "O(N) where N is the number of nodes", flags: "admin stale",

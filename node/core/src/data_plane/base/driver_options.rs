@@ -5,9 +5,21 @@
 use std::collections::BTreeMap;
 
 use shoal_config::options::Id;
-use shoal_config::{Update, options};
+use shoal_config::{Config, Update, options};
 
 use crate::messages::Ticket;
+
+/// The options that concern the driver only if it runs a proxy. Their [`Concern`] is the one that
+/// costs other drivers the least.
+const PROXY_OPTIONS: [Id; 7] = [
+    Id::AVAILABILITY_ZONE,
+    Id::CLIENT_QUERY_BUFFER_LIMIT,
+    Id::PROTECTED_MODE,
+    Id::PROXY_HOLD_TIMEOUT,
+    Id::PROXY_MAXMEMORY,
+    Id::PROXY_ORDER,
+    Id::TCP_KEEPALIVE,
+];
 
 /// A changed option that the driver must apply.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -82,6 +94,7 @@ impl Concern {
             Id::OOM_SCORE_ADJ | Id::OOM_SCORE_ADJ_VALUES => Self::OomScore,
             Id::PROC_TITLE_TEMPLATE => Self::ProcessTitle,
             Id::IO_THREADS | Id::IO_THREADS_ALWAYS_ACTIVE | Id::IO_URING => Self::IoThreads,
+            _ if PROXY_OPTIONS.contains(&id) => Self::ProcessTitle,
             _ if id.definition().name.starts_with("tls-") => Self::Tls,
             _ => return None,
         })
@@ -98,8 +111,10 @@ pub struct NotApplied {
 }
 
 /// Returns the names of the changed options that the driver has to apply.
-pub(crate) fn driver_option_names(changes: &[Update]) -> Vec<&'static str> {
+pub(crate) fn driver_option_names(changes: &[Update], config: &Config) -> Vec<&'static str> {
     let changes = changes.iter().filter(|it| Concern::of(it.id).is_some());
+    let has_proxy = config.read(options::PROXY_PORT) != 0;
+    let changes = changes.filter(|it| has_proxy || !PROXY_OPTIONS.contains(&it.id));
     changes.map(|it| it.id.definition().name).collect()
 }
 

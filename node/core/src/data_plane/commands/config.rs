@@ -83,7 +83,7 @@ pub(crate) fn set(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
         plane.outbox.log(LogLevel::Warning, warning);
     }
     options_changed(plane, &changes);
-    let names = driver_option_names(&changes);
+    let names = driver_option_names(&changes, &plane.env.config);
     if names.is_empty() && !awaits_control(&changes, &plane.env.settings) {
         return Ok(Reply::Ok);
     }

@@ -122,7 +122,7 @@ fn continue_apply(
     changes: Vec<Update>,
     failures: Vec<String>,
 ) {
-    let names = driver_option_names(&changes);
+    let names = driver_option_names(&changes, &plane.env.config);
     match &mut plane.clients.management {
         Some(management) if !names.is_empty() => {
             management.settings.applying = Some((ticket, failures));
@@ -149,7 +149,7 @@ pub(crate) fn options_applied(
     };
     failures.push(format!("option '{option}' ({reason})"));
     // If the driver names an option that has not changed, a retry would fail in the same way.
-    let mut suspects = driver_option_names(&changes);
+    let mut suspects = driver_option_names(&changes, &plane.env.config);
     if suspects.contains(&option) {
         suspects = vec![option];
     }
