@@ -30,7 +30,7 @@ pub struct Stats {
 
 impl Stats {
     /// Returns the fields of the section `proxy` of `INFO`.
-    pub(crate) const fn fields(&self) -> [(&'static str, u64); 11] {
+    pub fn fields(&self) -> impl Iterator<Item = (&'static str, u64)> + use<> {
         [
             ("proxy_clients", self.clients),
             ("proxy_links", self.links),
@@ -44,5 +44,6 @@ impl Stats {
             ("proxy_unknown_outcomes", self.unknown_outcomes),
             ("proxy_evictions", self.evictions),
         ]
+        .into_iter()
     }
 }

@@ -4,6 +4,7 @@
 mod families;
 mod help;
 mod management;
+mod proxy;
 #[cfg(test)]
 mod reference;
 mod series;
@@ -18,6 +19,8 @@ use crate::management::Management;
 use families::Families;
 use families::Kind::{Counter, Gauge, Histogram, Summary};
 use series::series;
+
+pub use proxy::proxy_page;
 
 #[doc(hidden)]
 #[allow(deprecated, reason = "re-exports the old name")]

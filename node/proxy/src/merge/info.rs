@@ -55,7 +55,7 @@ pub(crate) fn merge_info(texts: &[String], stats: &Stats, has_proxy_section: boo
             .map(|(name, value)| (name, value.to_string()));
         merged.push(Section {
             name: "Proxy",
-            fields: fields.into(),
+            fields: fields.collect(),
         });
     }
     let texts = merged.iter().map(|section| section.render(stats));
