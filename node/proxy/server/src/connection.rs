@@ -1,0 +1,167 @@
+//! The reads and writes of one connection.
+
+use std::io;
+use std::pin::Pin;
+use std::task::{Context, Poll, Waker};
+
+use shoal_proxy::{ConnectionId, Instant, Proxy};
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::net::TcpStream;
+use tokio::task::AbortHandle;
+
+use crate::task::wake_after_others;
+
+/// The maximum number of bytes written to a connection before the others are served.
+pub(crate) const WRITE_MAX: usize = 256 << 10;
+
+pub(crate) trait Transport: AsyncRead + AsyncWrite + Send + Unpin {}
+
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> Transport for T {}
+
+pub(crate) enum Stream {
+    Connecting(AbortHandle),
+    Tcp(TcpStream),
+    /// A TLS stream or an in-memory pipe.
+    Layered(Box<dyn Transport>),
+}
+
+impl Stream {
+    pub(crate) fn layered(stream: impl Transport + 'static) -> Self {
+        Self::Layered(Box::new(stream))
+    }
+
+    fn transport(&mut self) -> Option<Pin<&mut dyn Transport>> {
+        match self {
+            Self::Connecting(_) => None,
+            Self::Tcp(stream) => Some(Pin::new(stream)),
+            Self::Layered(stream) => Some(Pin::new(stream.as_mut())),
+        }
+    }
+}
+
+pub(crate) struct Connection {
+    pub(crate) id: ConnectionId,
+    pub(crate) stream: Stream,
+    /// Adds the connection to the list of ready connections.
+    pub(crate) waker: Waker,
+    pub(crate) is_paused: bool,
+    /// Whether the input has ended.
+    has_ended: bool,
+    /// Whether a write has failed. The proxy learns that only after the input that has already
+    /// arrived, which may contain replies or the reason.
+    is_broken: bool,
+    /// Whether output is waiting for the connection to become ready.
+    pub(crate) is_blocked: bool,
+    pub(crate) in_read_queue: bool,
+    pub(crate) in_write_queue: bool,
+}
+
+impl Connection {
+    pub(crate) const fn new(id: ConnectionId, stream: Stream, waker: Waker) -> Self {
+        Self {
+            id,
+            stream,
+            waker,
+            is_paused: false,
+            has_ended: false,
+            is_broken: false,
+            is_blocked: false,
+            in_read_queue: false,
+            in_write_queue: false,
+        }
+    }
+
+    pub(crate) const fn wants_input(&self) -> bool {
+        !self.is_paused && !self.has_ended
+    }
+
+    /// Returns the socket if io_uring can use it.
+    pub(crate) const fn socket(&self) -> Option<&TcpStream> {
+        match &self.stream {
+            Stream::Tcp(socket) if !self.is_broken => Some(socket),
+            _ => None,
+        }
+    }
+
+    /// Passes at most one `buffer` of input to the proxy.
+    pub(crate) fn read(&mut self, proxy: &mut Proxy, now: Instant, buffer: &mut [u8]) {
+        let wants_input = self.wants_input();
+        let Some(mut stream) = self.stream.transport().filter(|_| wants_input) else {
+            return;
+        };
+        let (cx, mut input) = (&mut Context::from_waker(&self.waker), ReadBuf::new(buffer));
+        // After a short read, tokio returns `Pending` without a system call, unless the peer has
+        // closed the connection.
+        let end = loop {
+            let before = input.filled().len();
+            if input.remaining() == 0 {
+                wake_after_others(cx);
+                break None;
+            }
+            match stream.as_mut().poll_read(cx, &mut input) {
+                Poll::Ready(Ok(())) if input.filled().len() > before => {}
+                Poll::Ready(end) => break Some(end),
+                Poll::Pending => break self.is_broken.then_some(Ok(())),
+            }
+        };
+        if !input.filled().is_empty() {
+            proxy.handle_input(now, self.id, input.filled());
+        }
+        let Some(end) = end else { return };
+        self.has_ended = true;
+        // Many TLS clients omit `close_notify`. A truncated command is never executed anyway.
+        let is_orderly = end
+            .err()
+            .is_none_or(|it| it.kind() == io::ErrorKind::UnexpectedEof);
+        if is_orderly && !self.is_broken {
+            proxy.handle_end_of_input(now, self.id);
+        } else {
+            proxy.handle_closed(now, self.id);
+        }
+    }
+
+    /// Writes the proxy's output, but at most [`WRITE_MAX`] bytes.
+    pub(crate) fn write(&mut self, proxy: &mut Proxy, now: Instant) {
+        let mut budget = WRITE_MAX;
+        let is_layered = matches!(self.stream, Stream::Layered(_));
+        self.is_blocked = !self.is_broken;
+        let Some(mut stream) = self.stream.transport().filter(|_| !self.is_broken) else {
+            return;
+        };
+        let cx = &mut Context::from_waker(&self.waker);
+        let has_failed = loop {
+            let output = proxy.output(self.id);
+            if output.is_empty() {
+                match stream.poll_flush(cx) {
+                    Poll::Ready(result) => break result.is_err(),
+                    Poll::Pending => return,
+                }
+            }
+            let offered = output.len().min(budget);
+            if offered == 0 {
+                return wake_after_others(cx);
+            }
+            match stream.as_mut().poll_write(cx, &output[..offered]) {
+                Poll::Ready(Ok(len @ 1..)) => {
+                    budget -= len;
+                    proxy.consume_output(now, self.id, len);
+                }
+                Poll::Ready(_) => {
+                    // TLS can fail after it has sent some of the bytes. The proxy must not send
+                    // those elsewhere.
+                    if is_layered {
+                        proxy.consume_output(now, self.id, offered);
+                    }
+                    break true;
+                }
+                Poll::Pending => return,
+            }
+        };
+        (self.is_blocked, self.is_broken) = (false, has_failed);
+        if has_failed && self.has_ended {
+            proxy.handle_closed(now, self.id);
+        } else if has_failed {
+            wake_after_others(cx);
+        }
+    }
+}

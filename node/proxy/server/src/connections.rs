@@ -1,0 +1,243 @@
+//! All connections, with their read and write queues.
+
+use std::collections::VecDeque;
+use std::io;
+use std::mem::replace;
+use std::os::fd::AsFd;
+use std::pin::Pin;
+use std::task::{Context, Poll, Waker};
+use std::time::Duration;
+
+use shoal_platform::gate::pool_size;
+use shoal_platform::net::{RING_SOCKETS_MAX, RING_SOCKETS_MIN, ReadyList, Ring, wait_for_input};
+use shoal_proxy::{ConnectionId, Instant, Proxy};
+use tokio::io::{AsyncWrite, AsyncWriteExt};
+use tokio::task::JoinSet;
+use tokio::time::timeout;
+
+use crate::connection::{Connection, Stream, WRITE_MAX};
+use crate::task::poll_finished;
+
+/// The maximum number of bytes read from a connection before the others are served.
+const READ_MAX: usize = 64 << 10;
+/// The size of each io_uring read. With a power of two, the adjacent buffers would all compete for
+/// the same CPU cache sets.
+const SHORT_READ: usize = 4096 + 64;
+/// The time that a closed client has for accepting the bytes that TLS has buffered.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
+
+pub(crate) struct Connections {
+    table: Table,
+    ready: ReadyList<ConnectionId>,
+    to_read: VecDeque<ConnectionId>,
+    to_write: Vec<ConnectionId>,
+    /// The tasks that send the last bytes to closed clients.
+    closing: JoinSet<()>,
+    buffer: Vec<u8>,
+    ring: Option<Ring>,
+    /// The connection and the byte count of each operation in the last call to the ring.
+    batch: Vec<ConnectionId>,
+    lens: Vec<usize>,
+}
+
+impl Connections {
+    pub(crate) fn new() -> Self {
+        Self {
+            table: Table::default(),
+            ready: ReadyList::default(),
+            to_read: VecDeque::new(),
+            to_write: Vec::new(),
+            closing: JoinSet::new(),
+            buffer: vec![0; READ_MAX + RING_SOCKETS_MAX * SHORT_READ],
+            ring: None,
+            batch: Vec::new(),
+            lens: Vec::new(),
+        }
+    }
+
+    /// Turns io_uring on or off. Fails if it is not available.
+    pub(crate) fn use_ring(&mut self, is_wanted: bool) -> io::Result<()> {
+        if !is_wanted {
+            self.ring = None;
+        } else if self.ring.is_none() {
+            self.ring = Some(Ring::new()?);
+        }
+        Ok(())
+    }
+
+    pub(crate) fn add(&mut self, id: ConnectionId, stream: Stream) {
+        let waker = self.ready.waker(id);
+        waker.wake_by_ref();
+        self.table.insert(Connection::new(id, stream, waker));
+    }
+
+    /// Sets the stream of a connection that was connecting, unless it has been closed meanwhile.
+    pub(crate) fn set_stream(&mut self, id: ConnectionId, stream: Stream) {
+        if let Some(connection) = self.table.get_mut(id) {
+            connection.stream = stream;
+            connection.waker.wake_by_ref();
+        }
+    }
+
+    pub(crate) fn set_paused(&mut self, id: ConnectionId, is_paused: bool) {
+        if let Some(connection) = self.table.get_mut(id) {
+            connection.is_paused = is_paused;
+            if !is_paused {
+                connection.waker.wake_by_ref();
+            }
+        }
+    }
+
+    pub(crate) fn close(&mut self, id: ConnectionId) {
+        match self.table.remove(id).map(|it| it.stream) {
+            Some(Stream::Connecting(attempt)) => attempt.abort(),
+            Some(Stream::Layered(mut stream)) => {
+                let cx = &mut Context::from_waker(Waker::noop());
+                let is_pending = Pin::new(&mut stream).poll_shutdown(cx).is_pending();
+                if is_pending && id.is_client() && self.closing.len() < pool_size() {
+                    let finish = async move { _ = timeout(CLOSE_TIMEOUT, stream.shutdown()).await };
+                    self.closing.spawn(finish);
+                }
+            }
+            Some(Stream::Tcp(_)) | None => {}
+        }
+    }
+
+    /// Returns `Ready` if all closed clients have got their last bytes.
+    pub(crate) fn poll_closed(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        while !self.closing.is_empty() {
+            std::task::ready!(poll_finished(&mut self.closing, cx));
+        }
+        Poll::Ready(())
+    }
+
+    pub(crate) fn schedule_write(&mut self, id: ConnectionId) {
+        if let Some(connection) = self.table.get_mut(id)
+            && !replace(&mut connection.in_write_queue, true)
+        {
+            self.to_write.push(id);
+        }
+    }
+
+    /// Queues the connections that have become ready.
+    pub(crate) fn queue_ready(&mut self) {
+        self.ready.drain_into(&mut self.to_read, |id| {
+            self.table.get_mut(*id).is_some_and(|connection| {
+                if connection.is_blocked && !replace(&mut connection.in_write_queue, true) {
+                    self.to_write.push(*id);
+                }
+                !replace(&mut connection.in_read_queue, true)
+            })
+        });
+    }
+
+    /// Wakes `task` as soon as any connection is ready.
+    pub(crate) fn wait(&self, task: &Waker) {
+        self.ready.wait(task);
+    }
+
+    pub(crate) fn has_reads(&self) -> bool {
+        !self.to_read.is_empty()
+    }
+
+    pub(crate) const fn has_writes(&self) -> bool {
+        !self.to_write.is_empty()
+    }
+
+    /// Passes the input of the next queued connections to the proxy.
+    pub(crate) fn read(&mut self, proxy: &mut Proxy, now: Instant) -> io::Result<()> {
+        let count = self.to_read.len().min(RING_SOCKETS_MAX);
+        let (buffer, short_buffers) = self.buffer.split_at_mut(READ_MAX);
+        self.batch.clear();
+        if let Some(ring) = self.ring.as_mut().filter(|_| count >= RING_SOCKETS_MIN) {
+            let sockets = self.to_read.iter().take(count).filter_map(|&id| {
+                let socket = self.table.get(id).filter(|it| it.wants_input())?.socket()?;
+                self.batch.push(id);
+                Some(socket.as_fd())
+            });
+            let buffers = short_buffers.chunks_exact_mut(SHORT_READ);
+            ring.read(sockets.zip(buffers), &mut self.lens)?;
+        }
+        let inputs =
+            (short_buffers.chunks_exact(SHORT_READ).zip(&self.lens)).map(|(it, len)| &it[..*len]);
+        let mut inputs = self.batch.iter().zip(inputs).peekable();
+        for id in self.to_read.drain(..count) {
+            let Some(connection) = self.table.get_mut(id) else {
+                continue;
+            };
+            connection.in_read_queue = false;
+            let input = inputs.next_if(|it| *it.0 == id).map_or(&[][..], |it| it.1);
+            if !input.is_empty() {
+                proxy.handle_input(now, id, input);
+            }
+            match (input.len(), connection.socket()) {
+                (1..SHORT_READ, Some(socket)) => wait_for_input(socket, &connection.waker),
+                (len, _) => connection.read(proxy, now, &mut buffer[len..]),
+            }
+        }
+        Ok(())
+    }
+
+    /// Writes the output of all queued connections.
+    pub(crate) fn write(&mut self, proxy: &mut Proxy, now: Instant) -> io::Result<()> {
+        for ids in self.to_write.chunks(RING_SOCKETS_MAX) {
+            self.batch.clear();
+            if let Some(ring) = self.ring.as_mut().filter(|_| ids.len() >= RING_SOCKETS_MIN) {
+                let writes = ids.iter().filter_map(|&id| {
+                    let socket = self.table.get(id).filter(|it| !it.is_blocked)?.socket()?;
+                    let output =
+                        Some(proxy.output(id)).filter(|it| (1..WRITE_MAX).contains(&it.len()))?;
+                    self.batch.push(id);
+                    Some((socket.as_fd(), output))
+                });
+                ring.write(writes, &mut self.lens)?;
+            }
+            // Reporting a write to a client runs its session, which must already know everything
+            // that the nodes may have received.
+            for is_client in [false, true] {
+                for (&id, &len) in self.batch.iter().zip(&self.lens) {
+                    if id.is_client() == is_client && len > 0 {
+                        proxy.consume_output(now, id, len);
+                    }
+                }
+            }
+            for &id in ids {
+                if let Some(connection) = self.table.get_mut(id) {
+                    connection.in_write_queue = false;
+                    connection.write(proxy, now);
+                }
+            }
+        }
+        self.to_write.clear();
+        Ok(())
+    }
+}
+
+/// The connections, by the index of their ID.
+#[derive(Default)]
+struct Table(Vec<Option<Connection>>);
+
+impl Table {
+    fn insert(&mut self, connection: Connection) {
+        let index = connection.id.index();
+        if self.0.len() <= index {
+            self.0.resize_with(index + 1, || None);
+        }
+        self.0[index] = Some(connection);
+    }
+
+    fn get(&self, id: ConnectionId) -> Option<&Connection> {
+        self.0.get(id.index())?.as_ref().filter(|it| it.id == id)
+    }
+
+    fn get_mut(&mut self, id: ConnectionId) -> Option<&mut Connection> {
+        self.0
+            .get_mut(id.index())?
+            .as_mut()
+            .filter(|it| it.id == id)
+    }
+
+    fn remove(&mut self, id: ConnectionId) -> Option<Connection> {
+        self.0.get_mut(id.index())?.take_if(|it| it.id == id)
+    }
+}

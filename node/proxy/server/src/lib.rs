@@ -1,0 +1,24 @@
+#![doc = include_str!("../README.md")]
+#![forbid(unsafe_code)]
+
+mod connection;
+mod connections;
+mod dialer;
+mod driver;
+mod handle;
+mod listeners;
+mod log;
+mod options;
+mod server;
+mod task;
+
+pub use handle::Handle;
+pub use options::Options;
+pub use server::Server;
+
+// The crates that appear in the public API, and their most used types.
+pub use shoal_config::{self, LogLevel};
+#[cfg(feature = "tls")]
+pub use shoal_platform::tokio_rustls;
+pub use shoal_proxy::{self, Address, Stats};
+pub use tokio;
