@@ -29,8 +29,10 @@ use crate::fairness::yield_to_others;
 use crate::io_threads::{self, InlineExecutor, IoThreads, Notifier};
 use crate::lazyfree::Lazyfree;
 use crate::links::{Links, Remote};
+use crate::local::Connector;
 use crate::metrics::Metrics;
 use crate::options::Changed;
+use crate::proxy::ProxyPort;
 use crate::timer::Timer;
 use crate::tls::{self, Tls};
 use crate::{Exit, allocator, log, process, stats};
@@ -49,6 +51,7 @@ pub(crate) struct DataIo {
     pub(crate) batch: RefCell<Batch>,
     pub(crate) io_threads: RefCell<IoThreads>,
     pub(crate) metrics: Metrics,
+    pub(crate) proxy: ProxyPort,
     notifier: Arc<Notifier>,
     pub(crate) links: Links,
     /// Notified when the data plane is ready to accept clients.
@@ -72,16 +75,18 @@ impl DataIo {
         config_file: Option<PathBuf>,
         lanes: Lanes,
         tls: Tls,
-        metrics: Metrics,
+        connector: Connector,
         changed_options: mpsc::UnboundedSender<Changed>,
     ) -> Self {
         let notifier = executor.notifier.clone();
         let lazyfree = Lazyfree::start(executor.plane.lock().config().bio_cpulist());
+        let proxy = ProxyPort::new(connector.clone(), tls.clone());
         Self {
             connections: RefCell::default(),
             batch: RefCell::default(),
             io_threads: RefCell::new(IoThreads::new(tls.clone(), executor)),
-            metrics,
+            metrics: Metrics::new(connector, proxy.stats().clone()),
+            proxy,
             notifier,
             links: Links::default(),
             serve: Notify::new(),
@@ -123,6 +128,7 @@ impl Plane for DataPlane {
                 control.send(message);
             }
         }
+        data.io.proxy.handle_view(self.view());
     }
 
     fn before_unlock(&mut self, held: Duration) {
@@ -144,14 +150,16 @@ impl Plane for DataPlane {
 }
 
 impl Data {
-    /// Waits up to [`FINAL_FLUSH_TIMEOUT`] for pending replies to be written.
+    /// Waits up to [`FINAL_FLUSH_TIMEOUT`] for pending replies to be written, also by a proxy that
+    /// is still running because `SHUTDOWN` has stopped the node.
     pub(crate) async fn finish_output(&self) {
         let written = async {
             while self.plane.lock().has_output() || self.io.io_threads.borrow().has_output() {
                 yield_to_others().await;
             }
         };
-        let _ = tokio::time::timeout(FINAL_FLUSH_TIMEOUT, written).await;
+        let both = async { tokio::join!(written, self.io.proxy.drain(FINAL_FLUSH_TIMEOUT)) };
+        let _ = tokio::time::timeout(FINAL_FLUSH_TIMEOUT, both).await;
     }
 
     pub(crate) fn execute(self: &Rc<Self>, buffer: &[u8], inputs: &[ClientInput]) {
@@ -200,9 +208,10 @@ impl Data {
 
     /// Passes the current allocator statistics to the data plane.
     pub(crate) fn refresh_memory(self: &Rc<Self>, probe: &Probe) {
+        let proxy = self.io.proxy.stats().memory();
         // Read the allocator statistics while the data plane is locked. Otherwise an I/O thread
         // could execute a command in between, whose memory would be counted twice or not at all.
-        self.call_without_activity(|plane| plane.set_memory_stats(stats::memory(probe)));
+        self.call_without_activity(|plane| plane.set_memory_stats(stats::memory(probe, proxy)));
     }
 
     /// Completes the work that I/O threads leave to the data thread when they execute commands
@@ -240,7 +249,7 @@ impl Data {
         self.plane.lock().set_commit(crate::cli::commit());
         self.plane
             .lock()
-            .set_memory_stats(stats::memory(&Probe::default()));
+            .set_memory_stats(stats::memory(&Probe::default(), 0));
         tls::report_certificates(self);
         spawn_local(tls::watch_files(self.clone()));
         spawn_local(clients::serve(self.clone()));

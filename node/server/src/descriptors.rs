@@ -31,7 +31,9 @@ pub(crate) struct Shortage {
 /// Returns an error if the resulting limit is too low for `maxclients`.
 pub(crate) fn raise_limit(config: &Config) -> Result<(), Shortage> {
     let clients = u64::from(config.maxclients());
-    let wanted = clients + reserve(config, POOL_MAX as u64);
+    // The limit applies to the proxy's clients separately, and each of those may need a link.
+    let per_client = if has_proxy(config) { 3 } else { 1 };
+    let wanted = clients * per_client + reserve(config, POOL_MAX as u64);
     if descriptor_limit() < wanted && context::controls(ProcessControl::LIMITS) {
         let maximum = getrlimit(Resource::Nofile).maximum;
         let current = Some(maximum.map_or(wanted, |maximum| maximum.min(wanted)));
@@ -39,7 +41,7 @@ pub(crate) fn raise_limit(config: &Config) -> Result<(), Shortage> {
         let _ = setrlimit(Resource::Nofile, Rlimit { current, maximum });
     }
     let limit = descriptor_limit();
-    let available = limit.saturating_sub(reserve(config, gate::pool_size() as u64));
+    let available = limit.saturating_sub(reserve(config, gate::pool_size() as u64)) / per_client;
     if clients <= available {
         return Ok(());
     }
@@ -65,10 +67,16 @@ fn reserve(config: &Config, pool_size: u64) -> u64 {
     // Metrics requests are one kind, and so are the TLS handshakes on each port. The cluster bus
     // has three kinds: links from unidentified peers, inbound links from members, and outbound
     // links. A managed node also has its manager's connections, and a reserve for other nodes.
+    // A proxy has shared links, and with TLS also handshakes and connections that are closing.
     let pools = 3 * u64::from(config.cluster_enabled())
         + u64::from(config.read(options::CLUSTER_MANAGED))
         + u64::from(config.metrics_port() != 0)
         + u64::from(config.tls_port() != 0)
-        + u64::from(config.tls_port() != 0 && config.sentinel_port() != 0);
+        + u64::from(config.tls_port() != 0 && config.sentinel_port() != 0)
+        + u64::from(has_proxy(config)) * (1 + 2 * u64::from(config.tls_port() != 0));
     BASE + pools * pool_size
+}
+
+fn has_proxy(config: &Config) -> bool {
+    config.read(options::PROXY_PORT) != 0
 }

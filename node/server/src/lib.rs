@@ -11,8 +11,9 @@
 //   servers, `CONFIG SET`
 // - `listeners.rs`, `clients/`, `io_threads/`: client connections
 // - `control.rs`, `bus.rs`, `resolver.rs`: the control thread, the cluster bus, DNS lookups
+// - `proxy.rs`: `proxy-port`
 // - `disk/`: RDB files, the AOF and nodes.conf
-// - `features.rs`, `no_metrics.rs`, `no_tls.rs`: builds without the default Cargo features
+// - `features.rs`, `no_*.rs`: builds without the default Cargo features
 
 mod allocator;
 mod block_on;
@@ -47,6 +48,8 @@ mod node;
 mod options;
 mod outbox;
 mod process;
+#[cfg_attr(not(feature = "proxy"), path = "no_proxy.rs")]
+mod proxy;
 mod resolver;
 mod server;
 mod server_thread;

@@ -51,6 +51,13 @@ impl Kind {
     }
 }
 
+/// Returns whether `sentinel-port` and `proxy-port` use TLS, and refer to the TLS ports of other
+/// nodes. If a node has both kinds of data port, `tls-replication` decides, as it does for the ports
+/// that Sentinel reports.
+pub(crate) fn prefers_tls(config: &Config) -> bool {
+    config.tls_port() != 0 && (config.port() == 0 || config.tls_replication())
+}
+
 /// Listeners on ports that the operating system chose, keyed by port. They are bound at the
 /// beginning of startup, so that the port numbers can be written into the configuration before
 /// anything reads it.
@@ -70,6 +77,7 @@ impl Ports {
             ("cluster-port", config.cluster_enabled()),
             ("sentinel-port", config.sentinel_port() != 0),
             ("metrics-port", config.metrics_port() != 0),
+            ("proxy-port", config.read(options::PROXY_PORT) != 0),
         ] {
             if !enabled {
                 continue;

@@ -6,14 +6,14 @@ use std::cell::RefCell;
 use std::net::SocketAddr;
 use std::time::{Duration, SystemTime};
 
-use axum::Router;
 use axum::extract::{ConnectInfo, State};
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
+use axum::{Extension, Router};
 use shoal_config::Config;
 use shoal_core::{DataPlane, PeerInfo};
-use shoal_observer::metrics::{COMMANDS, page};
+use shoal_observer::metrics::{COMMANDS, page, proxy_page};
 use shoal_observer::reply::text_of;
 use shoal_observer::{Info, readiness};
 use shoal_platform::error_text;
@@ -23,6 +23,7 @@ use tokio::time::timeout;
 
 use crate::listeners::{self, Ports};
 use crate::local::Connector;
+use crate::proxy::ProxyStats;
 use crate::server_thread::ServerThread;
 use crate::{LocalClientError, StartError, StartErrorKind, descriptors, log};
 
@@ -36,13 +37,15 @@ const TEXT: &str = "text/plain; version=0.0.4; charset=utf-8";
 pub(crate) struct Metrics {
     thread: RefCell<Option<ServerThread>>,
     connector: Connector,
+    proxy: ProxyStats,
 }
 
 impl Metrics {
-    pub(crate) fn new(connector: Connector) -> Self {
+    pub(crate) fn new(connector: Connector, proxy: ProxyStats) -> Self {
         Self {
             thread: RefCell::default(),
             connector,
+            proxy,
         }
     }
 
@@ -68,10 +71,10 @@ impl Metrics {
         };
         let listeners = ports.listen(config, port).map_err(failed)?;
         let addresses = listeners::addresses(&listeners);
-        let connector = self.connector.clone();
+        let (connector, proxy) = (self.connector.clone(), self.proxy.clone());
         let run = |listeners: Vec<_>| async move {
             let routes = Router::new()
-                .route("/metrics", get(metrics))
+                .route("/metrics", get(metrics).layer(Extension(proxy)))
                 .route("/health", get(health))
                 .route("/ready", get(ready))
                 .with_state(connector);
@@ -122,13 +125,15 @@ fn text_response(status: StatusCode, text: &str) -> Response {
 
 async fn metrics(
     State(connector): State<Connector>,
+    Extension(proxy): Extension<ProxyStats>,
     ConnectInfo(peer): ConnectInfo<SocketAddr>,
 ) -> Response {
     match query(&connector, peer, &COMMANDS).await {
         Ok(replies) => {
             let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
             let now = now.unwrap_or_default().as_secs();
-            ([(header::CONTENT_TYPE, TEXT)], page(now, &replies)).into_response()
+            let text = page(now, &replies) + &proxy_page(proxy.fields());
+            ([(header::CONTENT_TYPE, TEXT)], text).into_response()
         }
         Err(response) => response,
     }

@@ -9,12 +9,13 @@ use shoal_config::Config;
 use crate::StartError;
 use crate::listeners::Ports;
 use crate::local::Connector;
+use crate::proxy::ProxyStats;
 
 /// A metrics server that never listens.
 pub(crate) struct Metrics;
 
 impl Metrics {
-    pub(crate) fn new(_: Connector) -> Self {
+    pub(crate) fn new(_: Connector, _: ProxyStats) -> Self {
         Self
     }
 

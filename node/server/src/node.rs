@@ -22,7 +22,6 @@ use crate::io_threads::InlineExecutor;
 use crate::listeners::{self, Accepting, Listeners, Ports};
 use crate::local::Connector;
 use crate::manager::ManagerThread;
-use crate::metrics::Metrics;
 use crate::server::HandleChannels;
 use crate::server_thread::ServerThread;
 use crate::tls::Tls;
@@ -210,7 +209,7 @@ impl Node {
             config_file,
             lanes,
             tls.clone(),
-            Metrics::new(connector.clone()),
+            connector.clone(),
             changed_options,
         );
         let data = Data::new(plane, clock, io);
@@ -219,6 +218,7 @@ impl Node {
             data.connect_manager(manager.to_manager, manager.from_manager);
             self.manager = Some(manager.thread);
         }
+        self.addresses.proxy = data.io.proxy.start(&config, &mut ports)?;
         // Pin the data thread only after starting the other threads, because they would inherit its
         // CPU affinity.
         process::pin(config.server_cpulist().as_deref());

@@ -54,6 +54,7 @@ async fn apply_all(
             reason,
         })?;
     }
+    data.io.proxy.configure(&config);
     // Update the process title, which may include ports and addresses that have just changed.
     process::show_title(&config, data.io.config_file.as_deref());
     Ok(())
@@ -101,6 +102,7 @@ async fn apply(
                     .await
                     .map_err(|()| NO_ADDRESS)?;
             }
+            data.io.proxy.rebind(config).await.map_err(|_| NO_ADDRESS)?;
         }
         Concern::TlsPort => {
             descriptors::raise_limit_for_port("tls-port", config);
@@ -116,7 +118,7 @@ async fn apply(
             served.map_err(|error| error.to_string())?;
         }
         Concern::IoThreads => data.use_io_threads(config)?,
-        // Nothing to do here: `apply_all` updates the process title whenever options change.
+        // `apply_all` updates the proxy and the process title whenever options change.
         Concern::ProcessTitle => {}
     }
     Ok(())

@@ -66,6 +66,8 @@ pub struct Addresses {
     pub metrics: Vec<SocketAddr>,
     /// The addresses for Sentinel clients (`sentinel-port`).
     pub sentinel: Vec<SocketAddr>,
+    /// The addresses of the proxy (`proxy-port`).
+    pub proxy: Vec<SocketAddr>,
     /// The path of the Unix socket (`unixsocket`).
     pub unix: Option<PathBuf>,
 }

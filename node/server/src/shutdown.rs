@@ -1,19 +1,24 @@
 //! Shutdown requests from signals and from the [`Server`](crate::Server) handle.
 
+use std::error::Error;
 use std::rc::Rc;
 use std::time::Duration;
 
 use shoal_config::{Config, ShutdownFlags, options};
-use shoal_core::ShutdownRequest;
+use shoal_core::{DataPlane, ShutdownRequest};
+use shoal_slots::Now;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{mpsc, oneshot};
 
 use crate::data::Data;
+use crate::listeners::Ports;
 use crate::{Exit, ShutdownError, context, log};
 
 /// Interval between checks of whether a shutdown has failed. Polling is necessary because the data
 /// plane emits no event for a failed shutdown.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
+/// Maximum time for which the commands in flight in the proxy delay a shutdown.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Executes shutdown requests from the [`Server`](crate::Server) handle, and sends an error to the
 /// callers if the shutdown fails or is aborted.
@@ -30,14 +35,53 @@ pub(crate) async fn serve_requests(
             () = tokio::time::sleep(POLL_INTERVAL), if !reports.is_empty() => None,
             else => return,
         };
-        if !data.plane.lock().is_shutting_down() && context::current().lifetime.exit().is_none() {
+        if is_canceled(&data) {
             reports.drain(..).for_each(|it| _ = it.send(ShutdownError));
         }
         if let Some(report) = request {
             reports.push(report);
-            data.call(|plane| plane.request_shutdown(data.clock.now(), ShutdownRequest::default()));
+            shut_down(
+                &data,
+                DataPlane::request_shutdown,
+                ShutdownRequest::default(),
+            )
+            .await;
         }
     }
+}
+
+/// Drains the proxy, and then calls `start`. The proxy comes first, because the shutdown pauses
+/// writes and the node must not keep running after its final save.
+async fn shut_down(
+    data: &Rc<Data>,
+    start: fn(&mut DataPlane, Now, ShutdownRequest),
+    request: ShutdownRequest,
+) {
+    let had_proxy = data.io.proxy.drain(DRAIN_TIMEOUT).await;
+    data.call(|plane| start(plane, data.clock.now(), request));
+    if had_proxy {
+        context::spawn_local(restart_proxy_if_canceled(data.clone()));
+    }
+}
+
+async fn restart_proxy_if_canceled(data: Rc<Data>) {
+    while !is_canceled(&data) {
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+    let config = data.plane.lock().config().clone();
+    if let Err(error) = data.io.proxy.start(&config, &mut Ports::default()) {
+        // The dataset may be unsaved, so the node continues without its proxy.
+        let port = config.read(options::PROXY_PORT);
+        let cause = error.source().map(ToString::to_string).unwrap_or_default();
+        log::warning(&format!(
+            "Cannot reopen proxy-port {port}: {cause}. Restart the node."
+        ));
+    }
+}
+
+/// Returns whether the node keeps running after a request to shut down.
+fn is_canceled(data: &Data) -> bool {
+    !data.plane.lock().is_shutting_down() && context::current().lifetime.exit().is_none()
 }
 
 /// Converts the flags of `shutdown-on-sigterm` or `shutdown-on-sigint` into a request.
@@ -92,11 +136,10 @@ pub(crate) async fn handle_signals(data: Rc<Data>) {
         }
         let (flags, safe) = flags_of(name, data.plane.lock().config());
         log::warning(&format!("Received {name} scheduling shutdown..."));
-        let now = data.clock.now();
-        if safe {
-            data.call(|plane| plane.request_safe_shutdown(now, request_of(flags)));
-        } else {
-            data.call(|plane| plane.request_shutdown(now, request_of(flags)));
-        }
+        let start = match safe {
+            true => DataPlane::request_safe_shutdown,
+            false => DataPlane::request_shutdown,
+        };
+        shut_down(&data, start, request_of(flags)).await;
     }
 }

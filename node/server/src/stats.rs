@@ -38,9 +38,9 @@ pub(crate) fn refresh_cpu_time(info: &mut ProcessInfo) {
     }
 }
 
-/// Returns the current memory statistics of the process. If the allocator provides none, the
-/// resident set size is used instead.
-pub(crate) fn memory(probe: &Probe) -> MemoryStats {
+/// Returns the current memory statistics of the process, without the proxy's share. If the
+/// allocator provides none, the resident set size minus `proxy_buffers` is used instead.
+pub(crate) fn memory(probe: &Probe, proxy_buffers: u64) -> MemoryStats {
     if !context::controls(ProcessControl::ALLOCATOR) {
         // An embedded node shares the process with other code, so process-wide statistics would be
         // misleading. Return zeros, which makes the data plane use its own memory accounting.
@@ -49,7 +49,8 @@ pub(crate) fn memory(probe: &Probe) -> MemoryStats {
     let mut stats = probe.read();
     stats.rss = usage::resident_memory().unwrap_or(0);
     if stats.allocated == 0 {
-        (stats.allocated, stats.active, stats.resident) = (stats.rss, stats.rss, stats.rss);
+        let used = stats.rss.saturating_sub(proxy_buffers);
+        (stats.allocated, stats.active, stats.resident) = (used, used, used);
     }
     stats
 }

@@ -7,6 +7,8 @@
 #[cfg(feature = "jemalloc")]
 mod defrag;
 #[cfg(feature = "jemalloc")]
+mod exempt;
+#[cfg(feature = "jemalloc")]
 mod slabs;
 
 use shoal_core::{AllocatorAnswer, AllocatorRequest, MemoryStats};
@@ -73,6 +75,13 @@ pub(crate) fn flush_thread_cache() {
     if_jemalloc!(jemalloc::flush_thread_cache());
 }
 
+/// Excludes the calling thread's later allocations from the statistics, so that they never cause
+/// the eviction of keys.
+#[cfg_attr(not(feature = "proxy"), expect(dead_code))]
+pub(crate) fn exempt_thread() {
+    if_jemalloc!(exempt::enter());
+}
+
 /// Enables or disables the allocator's background threads, which return memory to the OS.
 #[cfg_attr(not(feature = "jemalloc"), allow(unused_variables))]
 pub(crate) fn work_in_background(enabled: bool) {
@@ -132,12 +141,14 @@ mod jemalloc {
             // jemalloc refreshes its statistics only when the epoch advances.
             names.epoch.advance().ok()?;
             let cached: usize = CACHED.name().read().unwrap_or(0);
-            Some(MemoryStats {
+            let mut stats = MemoryStats {
                 allocated: names.allocated.read().ok()?.saturating_sub(cached) as u64,
                 active: names.active.read().ok()? as u64,
                 resident: names.resident.read().ok()? as u64,
                 ..MemoryStats::default()
-            })
+            };
+            super::exempt::subtract(&mut stats);
+            Some(stats)
         }
     }
 

@@ -4,7 +4,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::rc::Rc;
 
-use shoal_core::{ClientId, Config, PeerInfo, Rejected};
+use shoal_core::{ClientId, PeerInfo, Rejected};
 use shoal_platform::gate::{Gate, HANDSHAKE_GRACE, pool_size};
 use tokio::io::{AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream, UnixListener};
@@ -13,6 +13,7 @@ use super::ClientStream;
 use super::accept_pace::AcceptPace;
 use crate::context::spawn_local;
 use crate::data::Data;
+use crate::listeners::prefers_tls;
 use crate::tls::HANDSHAKE_TIMEOUT;
 use crate::{neighbors, socket};
 
@@ -109,9 +110,9 @@ pub(crate) async fn accept_sentinel(data: Rc<Data>, listener: TcpListener) {
     let handshakes = Gate::new(HANDSHAKE_GRACE, HANDSHAKE_TIMEOUT);
     let mut pace = AcceptPace::default();
     loop {
-        pace.wait(&data, sentinel_uses_tls).await;
+        pace.wait(&data, prefers_tls).await;
         let stream = next_client(&data, &listener).await;
-        let tls = sentinel_uses_tls(data.plane.lock().config());
+        let tls = prefers_tls(data.plane.lock().config());
         let peer = peer_info(&stream, tls);
         if !tls {
             serve_sentinel(&data, stream, peer);
@@ -124,12 +125,6 @@ pub(crate) async fn accept_sentinel(data: Rc<Data>, listener: TcpListener) {
             }
         });
     }
-}
-
-/// Returns whether the Sentinel port uses TLS, and therefore reports TLS ports. If a node has both
-/// kinds of data port, `tls-replication` decides, as it does for the ports that Sentinel reports.
-fn sentinel_uses_tls(config: &Config) -> bool {
-    config.tls_port() != 0 && (config.port() == 0 || config.tls_replication())
 }
 
 fn serve_sentinel(data: &Rc<Data>, stream: impl ClientStream, peer: PeerInfo) {

@@ -83,6 +83,11 @@ impl Tls {
         context::lock(&self.state).clone()
     }
 
+    #[cfg(feature = "proxy")]
+    pub(crate) fn contexts(&self) -> Option<Contexts> {
+        self.state().contexts
+    }
+
     /// Performs the TLS handshake with a client, and logs a failure.
     pub(crate) async fn accept(&self, stream: TcpStream) -> io::Result<TlsStream<TcpStream>> {
         let contexts = self.state().contexts.ok_or(io::ErrorKind::NotConnected)?;

@@ -67,6 +67,7 @@ async fn watch(data: &Data, files: Arc<Files>, interval: Duration) {
                 drop(state);
                 (loaded, last_error) = (fingerprint, None);
                 super::report_certificates(data);
+                data.io.proxy.configure(data.plane.lock().config());
                 log::notice("Reloaded the TLS certificates");
             }
             // The same files are tried again, because a certificate may only become valid later.

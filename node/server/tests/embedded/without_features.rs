@@ -1,4 +1,4 @@
-//! Nodes that are built without `tls`, `metrics` and `scripting`. `.ci/minimal` runs these tests.
+//! Nodes that are built without their default features. `.ci/minimal` runs these tests.
 
 use std::fs;
 use std::net::TcpListener;
@@ -37,6 +37,17 @@ fn options_of_missing_features_fail_at_startup_and_in_config_set() {
         assert_eq!(value, format!("{option} {off}"));
     }
     ok(&node, "CONFIG SET bind-source-addr 127.0.0.1");
+}
+
+#[test]
+fn proxy_port_without_its_feature_fails_at_startup() {
+    let test = Test::new();
+    let error = test
+        .builder("a", "cluster-enabled yes\nproxy-port 1")
+        .start()
+        .unwrap_err();
+    let reason = "proxy-port: shoal-server was built without the 'proxy' feature";
+    assert!(error.to_string().contains(reason), "{error}");
 }
 
 #[test]

@@ -81,7 +81,14 @@ fn is_read(option: &Definition, code: &str) -> bool {
 #[test]
 fn every_option_that_claims_to_work_is_read_by_the_server() {
     let mut code = String::new();
-    for folder in ["config", "core", "manager", "platform", "server"] {
+    for folder in [
+        "config",
+        "core",
+        "manager",
+        "platform",
+        "proxy/server",
+        "server",
+    ] {
         let node = Path::new(env!("CARGO_MANIFEST_DIR"));
         append_code(&node.join(folder).join("src"), &mut code);
     }

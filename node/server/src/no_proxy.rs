@@ -1,0 +1,59 @@
+//! The replacement for `proxy.rs` in a build without the `proxy` feature.
+//!
+//! [`features::check`](crate::features::check) ensures that `proxy-port` is 0.
+
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use shoal_config::Config;
+use shoal_slots::ClusterView;
+
+use crate::StartError;
+use crate::listeners::Ports;
+use crate::local::Connector;
+use crate::tls::Tls;
+
+/// A proxy that never runs.
+pub(crate) struct ProxyPort;
+
+impl ProxyPort {
+    pub(crate) fn new(_: Connector, _: Tls) -> Self {
+        Self
+    }
+
+    pub(crate) fn start(&self, _: &Config, _: &mut Ports) -> Result<Vec<SocketAddr>, StartError> {
+        Ok(Vec::new())
+    }
+
+    pub(crate) fn configure(&self, _: &Config) {}
+
+    pub(crate) async fn rebind(&self, _: &Config) -> io::Result<()> {
+        Ok(())
+    }
+
+    pub(crate) fn handle_view(&self, _: &Arc<ClusterView>) {}
+
+    pub(crate) async fn drain(&self, _: Duration) -> bool {
+        false
+    }
+
+    pub(crate) const fn stats(&self) -> &ProxyStats {
+        &ProxyStats
+    }
+}
+
+#[derive(Clone)]
+pub(crate) struct ProxyStats;
+
+impl ProxyStats {
+    #[cfg(feature = "metrics")]
+    pub(crate) fn fields(&self) -> Vec<(&'static str, u64)> {
+        Vec::new()
+    }
+
+    pub(crate) const fn memory(&self) -> u64 {
+        0
+    }
+}

@@ -1,0 +1,199 @@
+//! `proxy-port`, which a thread of its own serves.
+
+use std::cell::{Cell, RefCell};
+use std::io;
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex, Weak};
+use std::time::Duration;
+
+use shoal_config::{Config, options};
+use shoal_core::{DataPlane, PeerInfo};
+use shoal_platform::error_text;
+use shoal_proxy_server::{Address, Handle, LogLevel, Options, Server};
+use shoal_slots::ClusterView;
+
+use crate::listeners::{self, Ports};
+use crate::local::Connector;
+use crate::tls::Tls;
+use crate::{StartError, allocator, context, log};
+
+/// The address of the connection for topology queries in `CLIENT LIST`.
+const LOCAL_ADDRESS: &str = "proxy:0";
+
+/// The data thread's handle to the proxy, which runs only if `proxy-port` is set. Dropping the
+/// handle stops the proxy.
+pub(crate) struct ProxyPort {
+    running: RefCell<Option<Handle>>,
+    stats: ProxyStats,
+    /// The last view that the proxy was notified of.
+    view: Cell<Weak<ClusterView>>,
+    connector: Connector,
+    #[cfg_attr(not(feature = "tls"), expect(dead_code))]
+    tls: Tls,
+}
+
+impl ProxyPort {
+    pub(crate) fn new(connector: Connector, tls: Tls) -> Self {
+        Self {
+            running: RefCell::default(),
+            stats: ProxyStats::default(),
+            view: Cell::default(),
+            connector,
+            tls,
+        }
+    }
+
+    /// Starts the proxy if `proxy-port` is set, and returns the addresses that it listens on.
+    pub(crate) fn start(
+        &self,
+        config: &Config,
+        ports: &mut Ports,
+    ) -> Result<Vec<SocketAddr>, StartError> {
+        let port = config.read(options::PROXY_PORT);
+        if port == 0 {
+            return Ok(Vec::new());
+        }
+        let listeners = ports.listen(config, port);
+        let listeners =
+            listeners.map_err(|error| listeners::cannot_listen(port, "proxy", error))?;
+        let (addresses, connector) = (listeners::addresses(&listeners), self.connector.clone());
+        let server = Server::new(self.options(config))
+            .with_log(write_log)
+            .with_local_node(move || connect_local(connector.clone()));
+        let handle = server.handle();
+        let run = move || {
+            allocator::exempt_thread();
+            if let Err(error) = server.run(listeners) {
+                context::fail(format!("The proxy has failed: {}", error_text(&error)));
+            }
+        };
+        context::spawn_thread("shoal-proxy", config.server_cpulist(), run)
+            .map_err(|error| StartError::cannot_start("the proxy thread", error))?;
+        *context::lock(&self.stats.0) = Some(handle.clone());
+        self.running.replace(Some(handle));
+        log::notice(&format!("Serving the whole cluster on proxy port {port}"));
+        Ok(addresses)
+    }
+
+    /// Applies the current options and certificates.
+    pub(crate) fn configure(&self, config: &Config) {
+        if let Some(handle) = &*self.running.borrow() {
+            handle.set_options(self.options(config));
+        }
+    }
+
+    /// Moves the listeners to the current `bind` addresses.
+    pub(crate) async fn rebind(&self, config: &Config) -> io::Result<()> {
+        let Some(handle) = self.running.borrow().clone() else {
+            return Ok(());
+        };
+        // The old listeners may hold some of the new addresses.
+        handle.set_listeners(Vec::new()).await?;
+        let listeners = Ports::default().listen(config, config.read(options::PROXY_PORT))?;
+        handle.set_listeners(listeners).await
+    }
+
+    /// Makes the proxy ask for the topology if `view` is new.
+    pub(crate) fn handle_view(&self, view: &Arc<ClusterView>) {
+        if let Some(handle) = &*self.running.borrow() {
+            let previous = self.view.replace(Arc::downgrade(view));
+            if previous.as_ptr() != Arc::as_ptr(view) {
+                handle.refresh_topology();
+            }
+        }
+    }
+
+    /// Stops the proxy once the commands in flight are answered, or after `timeout`. Returns
+    /// whether it was running.
+    pub(crate) async fn drain(&self, timeout: Duration) -> bool {
+        let Some(handle) = self.running.take() else {
+            return false;
+        };
+        handle.shut_down(timeout);
+        handle.stopped().await;
+        true
+    }
+
+    pub(crate) const fn stats(&self) -> &ProxyStats {
+        &self.stats
+    }
+
+    fn options(&self, config: &Config) -> Options {
+        let uses_tls = listeners::prefers_tls(config);
+        let port = if uses_tls {
+            config.tls_port()
+        } else {
+            config.port()
+        };
+        let mut options = Options::new(Address::new(own_host(config), port));
+        options.apply(config);
+        #[cfg(feature = "tls")]
+        if let Some(contexts) = self.tls.contexts().filter(|_| uses_tls) {
+            options.acceptor = Some(contexts.clients);
+            options.connector = Some(contexts.connector);
+        }
+        options
+    }
+}
+
+impl Drop for ProxyPort {
+    fn drop(&mut self) {
+        if let Some(handle) = context::lock(&self.stats.0).take() {
+            handle.shut_down(Duration::ZERO);
+        }
+    }
+}
+
+/// The figures of the proxy that was started last, for any thread.
+#[derive(Clone, Default)]
+pub(crate) struct ProxyStats(Arc<Mutex<Option<Handle>>>);
+
+impl ProxyStats {
+    /// Returns the fields of `INFO proxy`, or none if the node has no proxy.
+    #[cfg(feature = "metrics")]
+    pub(crate) fn fields(&self) -> Vec<(&'static str, u64)> {
+        let stats = context::lock(&self.0).as_ref().map(Handle::stats);
+        stats.into_iter().flat_map(|it| it.fields()).collect()
+    }
+
+    /// Returns the size of the proxy's buffers in bytes.
+    pub(crate) fn memory(&self) -> u64 {
+        context::lock(&self.0)
+            .as_ref()
+            .map_or(0, |it| it.stats().memory)
+    }
+}
+
+/// Returns a host at which this node reaches itself. The proxy needs it while the node has met no
+/// other node, and therefore does not know its IP address.
+fn own_host(config: &Config) -> String {
+    let addresses = config.bind();
+    let required = addresses.iter().find(|it| !it.starts_with('-'));
+    match required
+        .or(addresses.first())
+        .map(|it| it.trim_start_matches('-'))
+    {
+        None | Some("*" | "0.0.0.0") => "127.0.0.1".into(),
+        Some("::*" | "::") => "::1".into(),
+        Some(host) => host.into(),
+    }
+}
+
+async fn connect_local(connector: Connector) -> io::Result<tokio::io::DuplexStream> {
+    let peer = PeerInfo {
+        addr: LOCAL_ADDRESS.into(),
+        local_addr: LOCAL_ADDRESS.into(),
+        unix: true,
+        ..PeerInfo::default()
+    };
+    let stream = connector.open(peer, DataPlane::connect_internal).await;
+    stream.map_err(io::Error::other)
+}
+
+fn write_log(level: LogLevel, text: &str) {
+    match level {
+        LogLevel::Warning => log::warning(text),
+        LogLevel::Notice => log::notice(text),
+        _ => log::log(shoal_core::LogLevel::Verbose, text),
+    }
+}
