@@ -15,6 +15,8 @@ const READY_MAX: Duration = Duration::from_secs(if cfg!(debug_assertions) { 12 }
 #[test]
 fn cluster_starts_within_time_limit_and_stops_on_sigint() {
     let (first, home) = (free_ports(6), tempfile::tempdir().unwrap());
+    // The proxy's default port is in use, by this listener or by another program.
+    let _taken = std::net::TcpListener::bind("127.0.0.1:7979");
     let started = Instant::now();
     let local = Local::start(first, home.path(), &[]);
 
@@ -36,6 +38,13 @@ fn cluster_starts_within_time_limit_and_stops_on_sigint() {
     for key in ["user:1", "user:2"] {
         assert_eq!(client.text(&["SET", key, "Alice"]), "OK");
     }
+
+    let line = output
+        .iter()
+        .find_map(|line| line.strip_prefix("Proxy:         port "));
+    let proxy = line.unwrap().split(',').next().unwrap().parse().unwrap();
+    let mut client = Client::try_connect(proxy).unwrap();
+    assert_eq!(client.text(&["MGET", "user:1", "user:2"]), "Alice Alice");
 
     local.interrupt();
     for port in ports {

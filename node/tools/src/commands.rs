@@ -10,7 +10,7 @@ use clap_complete::Shell;
 use crate::terminal::{options, print, print_error};
 use crate::{
     backup, call, check_aof, check_rdb, create, dashboard, doctor, import, lifecycle, local, ping,
-    simulate, top,
+    proxy, simulate, top,
 };
 
 /// The exit code for invalid arguments, which clap uses too.
@@ -75,6 +75,8 @@ const SUBCOMMANDS: &[Subcommand] = subcommands! {
         top::Options::command, top::main;
     "dashboard" "[NODE...]", "Serve a web dashboard",
         dashboard::Options::command, dashboard::main;
+    "proxy" "NODE [--port 6379]", "Present a cluster as one standalone server",
+        proxy::Options::command, proxy::main;
     "check-aof" "[--fix] FILE", "Verify or repair an AOF",
         check_aof_definition, || run_check(check_aof_definition, check_aof::main);
     "check-rdb" "FILE", "Verify an RDB file",

@@ -15,6 +15,7 @@ mod lifecycle;
 mod local;
 mod man;
 mod ping;
+mod proxy;
 mod remote;
 mod simulate;
 mod terminal;

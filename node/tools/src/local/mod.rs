@@ -13,6 +13,7 @@ mod input;
 mod managed;
 mod nodes;
 mod ports;
+mod proxy;
 mod table;
 mod watch;
 
@@ -71,6 +72,10 @@ pub(crate) struct Options {
     /// one primary, two replicas and three voters.
     #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..=65_000))]
     sentinel_port: Option<u16>,
+    /// Port on which the cluster looks like one standalone server, or 0 for none [default: 7979, or
+    /// any free port].
+    #[arg(long, value_name = "PORT")]
+    proxy_port: Option<u16>,
     /// Port of the first node; the others use consecutive ports. Bus ports are 10000 higher
     /// [default: the first free of 7000, 7100, ...].
     #[arg(long)]
@@ -166,7 +171,8 @@ async fn serve(
 ) -> Result<(), String> {
     form::form(options, nodes).await?;
     let page = open_dashboard(nodes).await;
-    table::show(options, nodes, started.elapsed(), &page).await;
+    let proxy_port = proxy::open(options.proxy_port, nodes)?;
+    table::show(options, nodes, started.elapsed(), proxy_port, &page).await;
     watch::watch(launcher, nodes).await
 }
 

@@ -10,7 +10,13 @@ use super::nodes::Nodes;
 use super::{Options, managed, print};
 
 /// Prints the nodes, their roles and slots, and how to connect.
-pub(crate) async fn show(options: &Options, nodes: &mut Nodes, took: Duration, page: &str) {
+pub(crate) async fn show(
+    options: &Options,
+    nodes: &mut Nodes,
+    took: Duration,
+    proxy_port: Option<u16>,
+    page: &str,
+) {
     let Some(first) = nodes.0.first_mut() else {
         return;
     };
@@ -32,6 +38,11 @@ pub(crate) async fn show(options: &Options, nodes: &mut Nodes, took: Duration, p
         let last = usize::from(first) + view.len().saturating_sub(1);
         print(&format!(
             "Sentinels:     ports {first} to {last}, with the master name mymaster"
+        ));
+    }
+    if let Some(port) = proxy_port {
+        print(&format!(
+            "Proxy:         port {port}, for clients without cluster support"
         ));
     }
     print(&format!("Dashboard:     {page}"));

@@ -220,6 +220,10 @@ impl Access {
         args.into_iter().map(Into::into).collect()
     }
 
+    pub(crate) fn connector(&self) -> Option<TlsConnector> {
+        self.connector.clone()
+    }
+
     pub(crate) const fn has_tls(&self) -> bool {
         self.connector.is_some()
     }
