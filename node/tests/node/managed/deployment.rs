@@ -241,6 +241,9 @@ fn chart_with_tls_forms_shards_grows_with_new_pods_and_is_backed_up() {
         assert_eq!(cli(&format!("set {key} 1")), "OK");
     }
 
+    let through_proxy = format!("-h {SEEDS} -p 6380 {tls} exists {}", KEYS.join(" "));
+    assert_eq!(redis_cli(&client, &through_proxy), KEYS.len().to_string());
+
     let doctor = format!("shoal doctor orders-shoal-0.{SEEDS} {tls}");
     assert_contains!(
         client.wait_for_success(&words(&doctor)),
@@ -298,7 +301,11 @@ fn chart_with_one_shard_keeps_its_data_when_the_primary_returns_empty() {
     assert_eq!(cli("mset a 1 b 2"), "OK");
     assert_contains!(cli("info replication"), "sync_replication:yes");
     assert_contains!(cli("config get availability-zone"), "machine-");
-    for port in [6379, 26379] {
+    assert_eq!(
+        redis_cli(&client, &format!("-h {SEEDS} -p 6380 mget a b")),
+        "1\n2"
+    );
+    for port in [6379, 6380, 26379] {
         let anonymous = format!("redis-cli -h {SEEDS} -p {port} ping");
         assert_contains!(pods[0].container.run(&words(&anonymous)).1, "NOAUTH");
     }

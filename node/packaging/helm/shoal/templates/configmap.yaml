@@ -29,6 +29,9 @@ data:
     cluster-autopilot-replicas {{ int .Values.autopilot.replicas }}
     cluster-autopilot-grace {{ int .Values.autopilot.grace }}
     cluster-autopilot-balance {{ .Values.autopilot.balance }}
+    proxy-port 6380
+    # This is in addition to maxmemory.
+    proxy-maxmemory 64mb
     {{- if .Values.syncReplication.enabled }}
     sync-replication yes
     min-sync-replicas {{ int .Values.syncReplication.minReplicas }}

@@ -8,6 +8,7 @@ spec:
     {{- include "shoal.selector" . | nindent 4 }}
   ports:
     - {name: client, port: 6379}
+    - {name: proxy, port: 6380}
     {{- if .Values.sentinel.enabled }}
     - {name: sentinel, port: 26379}
     {{- end }}

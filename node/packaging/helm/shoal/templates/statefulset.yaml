@@ -67,6 +67,7 @@ spec:
             {{- end }}
           ports:
             - {name: client, containerPort: 6379}
+            - {name: proxy, containerPort: 6380}
             - {name: bus, containerPort: 16379}
             {{- if .Values.sentinel.enabled }}
             - {name: sentinel, containerPort: 26379}
