@@ -11,7 +11,7 @@ use std::thread;
 use shoal_keyspace::{Store, UnixMillis};
 use shoal_resp::{Frame, Version, encode};
 use shoal_slots::Slot;
-use shoal_testkit::{Connection, Process, request, run, succeeded};
+use shoal_testkit::{Client, Connection, Process, request, run, succeeded};
 
 /// Runs a program, asserts that it succeeds, and returns its standard output.
 fn output(program: &str, args: &[&str]) -> String {
@@ -177,14 +177,13 @@ fn mock_cluster() -> String {
             move |key: &str| (first..=last).contains(&Slot::of_key(key.as_bytes()).get().into());
         mock_node(listener, move |args| match *args {
             ["CLUSTER", "SLOTS"] => slots(&ranges),
-            ["SET" | "MSET", key, value] if owns(key) => {
+            ["SET", key, value] if owns(key) => {
                 values.insert(key.to_owned(), Frame::bulk(value.to_owned()));
                 Frame::bulk("OK")
             }
             ["HELLO", "3"] => Frame::array([]),
             ["INCR", key] if owns(key) => Frame::Integer(1),
             ["GET", key] if owns(key) => values[key].clone(),
-            ["MGET", key] if owns(key) => Frame::array([values[key].clone()]),
             _ => Frame::error("ERR unexpected command"),
         });
     }
@@ -238,15 +237,24 @@ fn introductory_examples_stay_within_their_line_limits() {
 }
 
 #[test]
-fn proxy_splits_multi_key_commands_across_nodes() {
+fn proxy_accepts_keys_of_several_slots_in_one_command() {
+    let home = tempfile::tempdir().unwrap();
+    let config = format!(
+        "dir {:?}\nbind 127.0.0.1\nlogfile log.txt\ncluster-enabled yes",
+        home.path()
+    );
+    let builder = shoal_server::Builder::parse(config).unwrap();
+    let node = builder.ephemeral_ports(true).start().unwrap();
+    let seed = node.addresses().client[0];
+    let mut client = Client::try_connect(seed.port()).unwrap();
+    client.ok(&["CLUSTER", "ADDSLOTSRANGE", "0", "16383"]);
+
     let mut command = Command::new(env!("CARGO_BIN_EXE_proxy"));
-    let mut proxy = Process::piped(command.args(["127.0.0.1:0", &mock_cluster()]));
+    let mut proxy = Process::piped(command.args(["127.0.0.1:0", &seed.to_string()]));
     let output = proxy.lines();
     let banner = output.recv().unwrap();
-    let mut stream = TcpStream::connect(banner.trim_start_matches("listening on ")).unwrap();
-    let requests = [&["MSET", "a", "1", "b", "2"][..], &["MGET", "a", "b"]].map(request);
-    stream.write_all(&requests.concat()).unwrap();
-    stream.shutdown(std::net::Shutdown::Write).unwrap();
-    let replies = std::io::read_to_string(stream).unwrap();
-    assert_eq!(replies, "$2\r\nOK\r\n*2\r\n$1\r\n1\r\n$1\r\n2\r\n");
+    let stream = TcpStream::connect(banner.trim_start_matches("listening on ")).unwrap();
+    let mut client = Client::over(stream);
+    client.ok(&["MSET", "a", "1", "b", "2"]);
+    assert_eq!(client.text(&["MGET", "a", "b"]), "1 2");
 }
