@@ -60,6 +60,7 @@ mod packaging;
 mod peers;
 mod persistence;
 mod process;
+mod proxy;
 mod readiness;
 mod redis_cli;
 mod releases;

@@ -23,12 +23,12 @@ impl Authority {
         });
     }
 
-    fn certificate(&self) -> CertificateDer<'static> {
+    pub(super) fn certificate(&self) -> CertificateDer<'static> {
         CertificateDer::from_pem_file(self.file("node", "crt")).unwrap()
     }
 
     /// Returns the certificate that the server on `port` presents to a new connection.
-    fn presented(&self, port: u16) -> CertificateDer<'static> {
+    pub(super) fn presented(&self, port: u16) -> CertificateDer<'static> {
         let mut stream = self.client(Some("client")).connect(port);
         stream.write_all(b"PING\r\n").unwrap();
         stream.read_exact(&mut [0; 7]).unwrap();
