@@ -261,6 +261,10 @@ impl Session {
     /// Delivers a push after the replies that have arrived before it on `link`.
     pub(super) fn deliver_push(&mut self, link: LinkId, pieces: [&[u8]; 2]) {
         let job = &mut self.job;
+        // The client is about to be closed, and would read the push as the rest of a partial reply.
+        if job.cut.is_some_and(|cut| job.head >= cut) {
+            return;
+        }
         let precedes =
             |it: &Part| it.link == link && matches!(it.state, State::Done | State::Doubtful);
         let queue = match job.finish.as_deref() {

@@ -107,6 +107,15 @@ fn tracking_client_drops_its_cache_when_a_link_is_lost_or_a_slot_moves() {
 }
 
 #[test]
+fn invalidation_never_completes_a_truncated_reply() {
+    on_both(|mut net| {
+        let client = resp3_client(&mut net, "CLIENT TRACKING ON", "OK");
+        net.cluster.nodes[1].once("GET", Fault::Crash("$4\r\nhe"));
+        assert_eq!(net.call(client, "GET b"), "closed");
+    });
+}
+
+#[test]
 fn invalidation_follows_the_reply_that_it_outdates() {
     on_both(|mut net| {
         let client = resp3_client(&mut net, "CLIENT TRACKING ON; GET a; GET b", "OK; a; b");
