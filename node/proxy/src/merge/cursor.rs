@@ -10,6 +10,9 @@ const SLOT_BITS: u32 = 14;
 const FINGERPRINT_BITS: u32 = 15;
 const SHARD_BITS: u32 = 10;
 const MAP_BITS: u32 = 12;
+/// A cursor of Shoal's `SCAN` has a slot above this many bits, of which the highest are mostly 0.
+/// It fits only if it is *folded*: the slot moves to the lowest bits.
+const IN_SLOT_BITS: u32 = 38;
 
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum Cursor {
@@ -51,10 +54,12 @@ impl Cursor {
                 position: number,
             }
         } else {
+            let (is_folded, index, map) = (take(1) == 1, take(SHARD_BITS), take(MAP_BITS));
+            let slot = if is_folded { take(SLOT_BITS) } else { 0 };
             Self::Shard {
-                index: take(SHARD_BITS) as usize,
-                map: take(MAP_BITS),
-                position: number,
+                index: index as usize,
+                map,
+                position: slot << IN_SLOT_BITS | number,
             }
         })
     }
@@ -79,10 +84,16 @@ impl Cursor {
                 index,
                 map,
                 position,
-            } => (
-                position,
-                [(map, MAP_BITS), (index as u64, SHARD_BITS), (0, 1)],
-            ),
+            } => {
+                let slot = position >> IN_SLOT_BITS;
+                let is_folded = (1..1 << SLOT_BITS).contains(&slot);
+                let folded = (position % (1 << IN_SLOT_BITS)) << SLOT_BITS | slot;
+                let kind = u64::from(is_folded) << 1;
+                (
+                    if is_folded { folded } else { position },
+                    [(map, MAP_BITS), (index as u64, SHARD_BITS), (kind, 2)],
+                )
+            }
         };
         fields
             .into_iter()
@@ -125,7 +136,7 @@ mod tests {
         let by_shard = Cursor::Shard {
             index: 1023,
             map: 4095,
-            position: (1 << 30) - 1,
+            position: (1 << 29) - 1,
         };
         for cursor in [by_slot, by_shard, Cursor::first_shard(0)] {
             let number = cursor.pack().unwrap();
@@ -136,6 +147,16 @@ mod tests {
             Cursor::parse_slot(by_slot.to_argument().as_bytes()),
             Some(by_slot)
         );
+    }
+
+    #[test]
+    fn cursor_of_a_shoal_node_survives_packing() {
+        let cursor = Cursor::Shard {
+            index: 1023,
+            map: 4095,
+            position: 16383 << IN_SLOT_BITS | ((1 << 26) - 1),
+        };
+        assert_eq!(cursor.pack().and_then(Cursor::unpack), Some(cursor));
     }
 
     #[test]
