@@ -91,7 +91,9 @@ impl Deployment {
     fn fail_over(&mut self) -> &Node {
         self.nodes[0].kill();
         wait_long("a promotion", || {
-            let accepts_writes = |node: &&Node| node.text(&["SET", "probe", "1"]) == "OK";
+            // A node may close its clients when its role changes.
+            let write = |node: &Node| node.try_client()?.try_text(&["SET", "probe", "1"]);
+            let accepts_writes = |node: &&Node| write(node).as_deref() == Some("OK");
             self.nodes[1..].iter().find(accepts_writes)
         })
     }

@@ -89,7 +89,9 @@ pub(crate) fn check_slot_move(sentinel: Option<&Sentinel>) -> Result<(), &'stati
 /// the primary again.
 pub(crate) fn close_if_deposed(old: &ClusterView, new: &ClusterView, clients: &mut Clients) {
     let went_down = old.state() == ClusterState::Ok && new.state() == ClusterState::Fail;
-    if old.my_role() == Role::Replica || !(went_down || new.my_role() == Role::Replica) {
+    // An arbiter counts as a primary, but has never accepted writes.
+    let has_stopped = new.my_role() == Role::Replica || (went_down && owns_slots(old));
+    if old.my_role() == Role::Replica || !has_stopped {
         return;
     }
     for client in clients.ids() {

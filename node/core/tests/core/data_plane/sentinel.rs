@@ -314,6 +314,14 @@ fn primary_that_is_demoted_or_down_closes_only_standalone_clients() {
 }
 
 #[test]
+fn arbiter_keeps_its_clients_when_the_cluster_goes_down() {
+    let mut rig = Rig::cluster(view(2, 0, None), CONF);
+    let client = rig.client();
+    rig.set_view(view(2, 0, Some(0)));
+    assert!(!rig.closed.contains(&client));
+}
+
+#[test]
 fn moving_slots_to_a_second_shard_is_refused() {
     let mut rig = Rig::cluster(view(0, 0, None), CONF);
     let (client, target) = (rig.client(), node(2).id);
