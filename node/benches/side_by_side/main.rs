@@ -1,7 +1,7 @@
 //! Compares Shoal with Redis and Valkey on loopback.
 //!
 //! The scenarios in `scenarios/` and the I/O thread benchmark in `threads.rs` run first, on all
-//! cores, followed by `sync_replication.rs` and the memory benchmark.
+//! cores, followed by `sync_replication.rs`, `self_management.rs` and the memory benchmark.
 //!
 //! For the command benchmarks, the servers and the load generator share one core. The generator
 //! writes one pipeline to every connection and then reads all replies, so the server always finds
@@ -13,8 +13,8 @@
 //! runs one short round. Environment variables:
 //!
 //! - `SIDE_BY_SIDE=GET,zset` selects rows by a part of their name. The filters `commands`,
-//!   `families`, `memory`, `threads`, `scenarios` and `sync-replication` each select a whole
-//!   section.
+//!   `families`, `memory`, `threads`, `scenarios`, `sync-replication` and `self-management` each
+//!   select a whole section.
 //! - `SIDE_BY_SIDE_SHOAL=path` measures another build.
 //! - `SIDE_BY_SIDE_PEER=redis8,valkey` lists the servers to compare with. Each is `redis` (the
 //!   default), `redis8`, `valkey` or a path.
@@ -33,6 +33,7 @@ mod operations;
 mod parts;
 mod proxy;
 mod scenarios;
+mod self_management;
 mod sessions;
 mod sync_replication;
 mod threads;
@@ -109,6 +110,7 @@ fn compare(scale: Scale) -> Result<(), Box<dyn Error>> {
     scenarios::compare(scale)?;
     threads::compare(scale)?;
     sync_replication::compare(scale)?;
+    self_management::compare(scale)?;
     compare_memory(scale)?;
     let _pinned = OneCore::pin()?;
     compare_speed(scale)?;
