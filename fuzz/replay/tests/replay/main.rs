@@ -48,13 +48,15 @@ macro_rules! fuzz_target {
 const MUTATIONS: usize = 3;
 /// The targets that decode their input with `arbitrary`. Any bytes are a valid input for them, and
 /// a corpus entry can lose its meaning when the target changes, so they also run on random inputs.
-const STRUCTURED: [&str; 8] = [
+/// The script of `proxy` does too, because random bytes contain many of its steps.
+const STRUCTURED: [&str; 9] = [
     "client_options",
     "cluster_auth",
     "config_set",
     "election",
     "function_load",
     "jemalloc_slabs",
+    "proxy",
     "psync_primary",
     "script_values",
 ];
@@ -207,6 +209,7 @@ targets! {
         manager "../../../fuzz_targets/node/manager.rs"
         membership "../../../fuzz_targets/node/membership.rs"
         observer "../../../fuzz_targets/node/observer.rs"
+        proxy "../../../fuzz_targets/node/proxy.rs"
         rdb_restore "../../../fuzz_targets/node/rdb_restore.rs"
         redis_conf "../../../fuzz_targets/node/redis_conf.rs"
         script_libraries "../../../fuzz_targets/node/script_libraries.rs"

@@ -62,9 +62,9 @@ impl Link {
     }
 
     /// Handles the requests that have arrived. Returns whether there were any.
-    pub(super) fn serve(&mut self, cluster: &mut Cluster) -> bool {
+    pub(crate) fn serve(&mut self, cluster: &mut Cluster) -> bool {
         let mut at = 0;
-        while !self.is_blocked && !self.is_closing && self.to_generate == 0 {
+        while !self.is_blocked && self.is_between_replies() {
             let rest = &self.input[at..];
             let Progress::Request { consumed } = self.parser.parse(rest).unwrap() else {
                 break;
@@ -212,6 +212,11 @@ impl Link {
                 }
             }
         }
+    }
+
+    /// Returns whether `output` ends with a whole reply, so that a push can follow.
+    pub(crate) const fn is_between_replies(&self) -> bool {
+        self.to_generate == 0 && !self.is_closing
     }
 
     /// Sends a RESP3 push.
