@@ -37,6 +37,7 @@ pub(crate) struct Client {
     lingers_until: Option<Instant>,
     /// Whether the connection no longer accepts output.
     is_disconnected: bool,
+    /// Whether the driver has an [`Output::Write`] for the current output.
     is_announced: bool,
     /// Whether the client is in the context's list of unflushed sessions.
     is_unflushed: bool,
@@ -246,6 +247,7 @@ impl Client {
         if session.output.is_empty() {
             self.is_announced = false;
         } else if self.is_announced {
+            // The driver writes until the output is empty.
         } else if is_due {
             self.is_announced = true;
             cx.outbox.push_back(Output::Write(self.id));

@@ -115,6 +115,7 @@ pub(crate) struct Link {
     loaded: BTreeSet<Sha>,
     /// The generation of the script cache to which `loaded` refers.
     loaded_generation: u64,
+    /// Whether the driver has an [`Output::Write`](crate::Output::Write) for the current output.
     is_announced: bool,
     is_paused: bool,
     /// This link's share of [`Links::memory`].

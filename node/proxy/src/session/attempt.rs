@@ -115,7 +115,7 @@ impl Session {
         let (earlier, rest) = self.job.parts.split_at_mut(index);
         let part = &mut rest[0];
         let is_same_link = attempt.count == 0 || earlier[attempt.last].link == id;
-        // The traits of all parts on which this one depends, if there are any.
+        // The traits that all parts on which this one depends have in common, if there are any.
         let dependencies = match part.target {
             _ if attempt.count == 0 || !is_sequence => None,
             _ if (attempt.some | part.traits).contains(Traits::WIDE) => {

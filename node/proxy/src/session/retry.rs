@@ -106,10 +106,11 @@ impl Session {
                 return self.sleep(cx, LONGEST_PAUSE);
             }
         }
-        // The node of an earlier ASK may be gone.
         if part.is(Traits::OPTIONAL) {
             self.complete(index, &[]);
         } else {
+            // The node of an earlier ASK may be gone. `tries` wraps, because it also selects the
+            // next primary for a part that any node can answer.
             (part.tries, part.ask) = (part.tries.wrapping_add(1).max(1), None);
             self.hold(cx, index);
         }

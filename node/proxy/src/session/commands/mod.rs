@@ -67,7 +67,8 @@ pub(crate) enum Planned {
 }
 
 impl Session {
-    /// Adds a command to the job. `bytes` is the command as an array of bulk strings.
+    /// Adds a command to the job. `bytes` is the command as an array of bulk strings. Returns
+    /// `false` if the command must be planned again after the current job.
     #[inline]
     pub(crate) fn plan(&mut self, cx: &mut Context, args: Args<'_>, bytes: &[u8]) -> bool {
         let planned = match Request::new(cx, args, bytes) {
