@@ -1,5 +1,7 @@
 //! The parser of `INFO` and `CLUSTER INFO` replies.
 
+use core::fmt;
+use core::ops::Range;
 use core::str::FromStr;
 
 use shoal_resp::Frame;
@@ -17,26 +19,39 @@ use shoal_resp::Frame;
 /// assert_eq!(info.get("db3").and_then(|db| Info::subfield(db, "expires")), Some("1"));
 /// assert_eq!(Vec::from_iter(info.databases()), [(3, 12)]);
 /// ```
-#[derive(Clone, Debug, Default, Eq, PartialEq)]
-pub struct Info(String);
+#[derive(Clone, Default, Eq, PartialEq)]
+pub struct Info {
+    text: String,
+    /// The positions of each field's name and value in `text`.
+    fields: Vec<(Range<usize>, Range<usize>)>,
+}
 
 impl Info {
-    /// Wraps the text of a reply.
+    /// Parses the text of a reply.
     pub fn new(text: impl Into<String>) -> Self {
-        Self(text.into())
+        let (text, mut fields, mut start) = (text.into(), Vec::new(), 0);
+        for line in text.split('\n') {
+            if let Some(colon) = line.bytes().position(|byte| byte == b':') {
+                let (colon, end) = (start + colon, start + line.trim_end().len());
+                fields.push((start..colon, colon + 1..end));
+            }
+            start += line.len() + 1;
+        }
+        Self { text, fields }
     }
 
     /// Returns the name and value of each field, in the order of the reply.
     pub fn fields(&self) -> impl Iterator<Item = (&str, &str)> {
-        let lines = self.0.lines();
-        lines.filter_map(|line| line.trim_end().split_once(':'))
+        let fields = self.fields.iter().cloned();
+        fields.map(|(name, value)| (&self.text[name], &self.text[value]))
     }
 
     /// Returns the value of a field.
     #[must_use]
     pub fn get(&self, name: &str) -> Option<&str> {
-        let mut fields = self.fields();
-        fields.find_map(|(found, value)| (found == name).then_some(value))
+        let mut candidates = self.fields.iter().filter(|it| it.0.len() == name.len());
+        let (_, value) = candidates.find(|it| self.text[it.0.clone()] == *name)?;
+        Some(&self.text[value.clone()])
     }
 
     /// Returns the value of a field, or `None` if it is missing or not a valid `T`.
@@ -122,9 +137,24 @@ impl From<&Frame> for Info {
     }
 }
 
+impl fmt::Debug for Info {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Info").field(&self.text).finish()
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn field_ends_at_the_line_end_and_its_name_at_the_first_colon() {
+        let info = Info::new("# Café\r\n\r\nempty: \r\né:[::1]:7000\nempty:again\r\n:\nlast:1");
+        let fields = Vec::from_iter(info.fields());
+        assert_eq!(fields[..2], [("empty", ""), ("é", "[::1]:7000")]);
+        assert_eq!(fields[2..], [("empty", "again"), ("", ""), ("last", "1")]);
+        assert_eq!((info.get("empty"), info.get("emptx")), (Some(""), None));
+    }
 
     #[test]
     fn application_commands_omit_monitoring_if_command_statistics_are_present() {
