@@ -5,7 +5,7 @@ mod link;
 
 use core::net::SocketAddr;
 use core::time::Duration;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use rand_core::{Rng, SeedableRng};
 use rand_pcg::Pcg64Mcg;
@@ -41,6 +41,9 @@ pub(crate) struct Channel {
 pub(crate) struct Links {
     ids: BTreeMap<Channel, Id>,
     links: BTreeMap<Id, Link>,
+    /// The [`Link::deadline`] of each link that has one. A manager can have a link to every member,
+    /// and its driver asks for the earliest deadline after each event.
+    deadlines: BTreeSet<(Instant, Id)>,
     nonces: Pcg64Mcg,
 }
 
@@ -49,6 +52,7 @@ impl Links {
         Self {
             ids: BTreeMap::new(),
             links: BTreeMap::new(),
+            deadlines: BTreeSet::new(),
             nonces: Pcg64Mcg::seed_from_u64(seed),
         }
     }
@@ -70,10 +74,8 @@ impl Links {
             link
         });
         let new = || Link::new(link, channel, self.nonces.next_u64());
-        self.links
-            .entry(link)
-            .or_insert_with(new)
-            .call(now, call, outbox)
+        let link = self.links.entry(link).or_insert_with(new);
+        update(&mut self.deadlines, link, |it| it.call(now, call, outbox))
     }
 
     /// Returns whether the channel has a connection, or is opening one.
@@ -101,8 +103,9 @@ impl Links {
         outbox: &mut Outbox,
         inputs: &mut VecDeque<Input>,
     ) {
+        let handle = |link: &mut Link| link.handle(now, config, input, outbox, inputs);
         if let Some(link) = self.links.get_mut(&id)
-            && let Err(error) = link.handle(now, config, input, outbox, inputs)
+            && let Err(error) = update(&mut self.deadlines, link, handle)
         {
             inputs.push_back(Input::Disconnected(link.channel));
             self.close(id, &error, outbox, inputs);
@@ -110,7 +113,7 @@ impl Links {
     }
 
     pub(crate) fn timeout(&self) -> Option<Instant> {
-        self.links.values().filter_map(Link::deadline).min()
+        self.deadlines.first().map(|it| it.0)
     }
 
     pub(crate) fn handle_timeout(
@@ -119,12 +122,8 @@ impl Links {
         outbox: &mut Outbox,
         inputs: &mut VecDeque<Input>,
     ) {
-        let is_due = |link: &&Link| link.deadline().is_some_and(|at| at <= now);
-        let due = self
-            .links
-            .values()
-            .filter(is_due)
-            .map(|it| (it.id, it.channel));
+        let due = self.deadlines.iter().take_while(|it| it.0 <= now);
+        let due = due.map(|(_, id)| (*id, self.links[id].channel));
         for (id, channel) in Vec::from_iter(due) {
             inputs.push_back(Input::Disconnected(channel));
             let error = CallError::Unreachable("no reply".into());
@@ -141,9 +140,26 @@ impl Links {
     ) {
         if let Some(link) = self.links.remove(&id) {
             self.ids.remove(&link.channel);
+            if let Some(at) = link.deadline() {
+                self.deadlines.remove(&(at, id));
+            }
             outbox.push(Output::Close(id));
             let failed = |call| Input::Response(call, Err(error.clone()));
             inputs.extend(link.into_calls().map(failed));
         }
     }
+}
+
+/// Calls `change` on `link`, and updates the link's entry in `deadlines`.
+fn update<T>(
+    deadlines: &mut BTreeSet<(Instant, Id)>,
+    link: &mut Link,
+    change: impl FnOnce(&mut Link) -> T,
+) -> T {
+    if let Some(at) = link.deadline() {
+        deadlines.remove(&(at, link.id));
+    }
+    let result = change(link);
+    deadlines.extend(link.deadline().map(|at| (at, link.id)));
+    result
 }
