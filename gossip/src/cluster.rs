@@ -347,6 +347,12 @@ impl Cluster {
         self.health.recognition.is_forgotten(&self.slots)
     }
 
+    /// Returns the number of reachable voters that do not know this node.
+    #[must_use]
+    pub fn unaware_voters(&self) -> usize {
+        (self.health.recognition).unaware_voters(&self.nodes, &self.slots)
+    }
+
     /// Returns the number of votes that make a majority of the voters.
     #[must_use]
     pub fn quorum(&self) -> usize {

@@ -62,6 +62,8 @@ pub struct NodeFacts {
     pub online_voters: Vec<NodeId>,
     /// The voters that cannot vote, because they have lost their part of nodes.conf.
     pub lost_voters: Vec<NodeId>,
+    /// The number of reachable voters that do not know this node.
+    pub unaware_voters: usize,
     /// Whether a majority of the voters do not know this node.
     pub is_forgotten: bool,
 }
@@ -76,7 +78,8 @@ impl NodeFacts {
     /// Returns whether a majority of the voters are online, and know this node.
     #[must_use]
     pub fn has_majority(&self) -> bool {
-        !self.is_forgotten && self.online_voters.len() * 2 > self.voters().count()
+        let aware = self.online_voters.len().saturating_sub(self.unaware_voters);
+        !self.is_forgotten && aware * 2 > self.voters().count()
     }
 
     /// Returns a register of the record.

@@ -114,6 +114,7 @@ impl ControlPlane {
         if old.is_some_and(|old| {
             is_same_record
                 && Arc::ptr_eq(&old.view, view)
+                && old.unaware_voters == gossip.unaware_voters()
                 && old.is_forgotten == gossip.is_forgotten()
                 && are(&old.online_voters, "online")
                 && are(&old.lost_voters, "lost")
@@ -125,6 +126,7 @@ impl ControlPlane {
             record: record.cloned(),
             online_voters: with_health("online").collect(),
             lost_voters: with_health("lost").collect(),
+            unaware_voters: gossip.unaware_voters(),
             is_forgotten: gossip.is_forgotten(),
         });
         // A restart must not take back a register that the node has acted on.
