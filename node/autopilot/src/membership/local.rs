@@ -48,8 +48,8 @@ impl Local {
         self.record?.cluster
     }
 
-    pub(super) fn is_forgotten(&self) -> bool {
-        self.record.is_some_and(|it| it.is_forgotten)
+    pub(super) fn is_cut_off(&self) -> bool {
+        (self.record).is_some_and(|it| it.is_cut_off || it.is_forgotten)
     }
 }
 
@@ -76,4 +76,7 @@ pub struct RecordState {
     pub is_leader: bool,
     /// Whether a majority of the voters do not know this node.
     pub is_forgotten: bool,
+    /// Whether the voters that are online and know this node are no majority. The cluster may have
+    /// replaced the others, and forgotten this node.
+    pub is_cut_off: bool,
 }

@@ -6,7 +6,8 @@ use shoal_slots::NodeId;
 
 use super::identity::{Binding, Stage};
 use super::{
-    Answer, ClusterId, Data, Identity, Local, Obstacle, Silence, Standing, Survey, founding,
+    Answer, ClusterId, Data, Identity, Local, Obstacle, RecordState, Report, Silence, Standing,
+    Survey, founding,
 };
 
 /// The maximum number of members that a joining node meets at once.
@@ -29,6 +30,8 @@ pub struct Membership {
     is_first_founder: bool,
     /// Whether the node has been in a cluster since it started or last reset itself.
     was_member: bool,
+    /// Whether the last survey has confirmed the removal of this node, which is still cut off.
+    is_removed: bool,
     /// Whether the next change of the node ID is the result of an [`Action::Reset`].
     is_resetting: bool,
     /// Whether an operator's `CLUSTER RESET HARD` has yet to clear the stored ID.
@@ -90,6 +93,7 @@ impl Membership {
             has_founders,
             is_first_founder: false,
             was_member: false,
+            is_removed: false,
             is_resetting: false,
             must_clear: false,
             is_shut_out: false,
@@ -123,7 +127,7 @@ impl Membership {
         match self.stage() {
             Some(Stage::Founder | Stage::Cofounder) => "founding",
             Some(Stage::Joining) => "joining",
-            _ if self.is_out(local) || local.is_forgotten() => "out",
+            _ if self.is_out(local) || self.is_forgotten(local) => "out",
             _ if self.refuses_clients => "searching",
             _ if local.peers.is_empty() && local.record.is_none() => "alone",
             _ => "member",
@@ -136,7 +140,7 @@ impl Membership {
         let is_unused = local.is_blank() && !self.was_member;
         match (self.cluster().zip(self.stage()), local.data) {
             (Some((id, Stage::Left)), _) => Standing::Left(id),
-            (Some((id, _)), _) if local.register() == Some(id) && !local.is_forgotten() => {
+            (Some((id, _)), _) if local.register() == Some(id) && !self.is_forgotten(local) => {
                 Standing::Established(id)
             }
             (Some((id, stage)), _) if stage.is_founding() => Standing::Founding(id),
@@ -155,6 +159,7 @@ impl Membership {
                 false => self.must_clear = true,
             }
         }
+        self.is_removed &= local.is_cut_off();
         // Peers alone do not end the search of a node that has started fresh with founders.
         let is_searching = self.has_founders && self.refuses_clients && self.cluster().is_none();
         let is_in_cluster = local.record.is_some() || !local.peers.is_empty() && !is_searching;
@@ -222,7 +227,7 @@ impl Membership {
     #[must_use]
     pub fn scope(&self, local: &Local) -> Option<Scope> {
         match local.record {
-            Some(record) if record.is_forgotten => Some(Scope::Sample),
+            Some(_) if local.is_cut_off() => Some(Scope::Sample),
             Some(record) => {
                 (record.is_leader && record.cluster.is_none()).then_some(Scope::AllPeers)
             }
@@ -250,7 +255,7 @@ impl Membership {
             return Err(Obstacle::wait("the state of this node has just changed"));
         }
         match local.record {
-            Some(record) if record.is_forgotten => self.rejoin(local, survey),
+            Some(record) if local.is_cut_off() => self.rejoin(local, record, survey),
             Some(record) => {
                 let cluster = self.agreed_id(survey)?.unwrap_or(unused_id);
                 let is_new = self.stage().is_some_and(Stage::is_founding) && !record.has_shards;
@@ -408,17 +413,28 @@ impl Membership {
         }
     }
 
-    /// Lets a forgotten node start over, once the cluster has confirmed its removal.
-    fn rejoin(&mut self, local: &Local, survey: &Survey) -> Result<Action, Obstacle> {
+    /// Lets a node that is cut off start over, once the cluster has confirmed its removal.
+    fn rejoin(
+        &mut self,
+        local: &Local,
+        record: RecordState,
+        survey: &Survey,
+    ) -> Result<Action, Obstacle> {
         let members = self
             .cluster()
             .into_iter()
             .flat_map(|id| survey.members_of(id));
         let witness = members.clone().find(|it| it.has_majority);
-        let Some(witness) = witness.filter(|_| !members.clone().any(|it| it.knows_asker)) else {
-            return Err(Obstacle::wait(
-                "the voters do not list this node at present",
-            ));
+        // Until the bus shows the removal, this node reports itself as a member, and so do others
+        // that were removed with it.
+        let objects = |it: &Report| it.knows_asker && (it.has_majority || record.is_forgotten);
+        let witness = witness.filter(|_| !members.clone().any(objects));
+        self.is_removed = witness.is_some();
+        let Some(witness) = witness else {
+            return Err(Obstacle::wait(match record.is_forgotten {
+                true => "the voters do not list this node at present",
+                false => "this node reaches no majority of its voters",
+            }));
         };
         if !local.was_away {
             return Err(Obstacle::wait(
@@ -447,6 +463,10 @@ impl Membership {
             false => Stage::Left,
         };
         self.stored.0.map(stage)
+    }
+
+    fn is_forgotten(&self, local: &Local) -> bool {
+        (local.record).is_some_and(|it| it.is_forgotten || it.is_cut_off && self.is_removed)
     }
 
     fn is_entering(&self) -> bool {

@@ -286,3 +286,25 @@ fn lone_node_with_data_serves_only_until_it_finds_a_cluster() {
         assert!(machine.refuses_clients());
     }
 }
+
+#[test]
+fn node_without_a_majority_starts_over_only_if_no_member_with_one_lists_it() {
+    let mut local = member();
+    local.was_away = true;
+    local.record.as_mut().unwrap().is_cut_off = true;
+    let mut machine = started(Some("member"), &local);
+    for (reports, label) in [
+        ([(true, true), (true, false)], "member"),
+        ([(false, false), (false, false)], "member"),
+        ([(false, true), (true, false)], "out"),
+    ] {
+        let mut survey = survey(1, &[Standing::Established(X); 2]);
+        for (answer, flags) in survey.answers.iter_mut().zip(reports) {
+            let report = answer.reply.as_mut().unwrap();
+            (report.has_majority, report.knows_asker) = flags;
+        }
+        let action = machine.decide(&local, &survey, UNUSED).ok();
+        assert_eq!(action, (label == "out").then_some(Action::Reset));
+        assert_eq!(machine.label(&local), label);
+    }
+}

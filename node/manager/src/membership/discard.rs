@@ -126,7 +126,7 @@ impl Discard {
     }
 
     fn reset(&mut self, cx: &mut Context) -> Result<(), Obstacle> {
-        if !cx.facts.is_forgotten || cx.my_id() != self.remains.node {
+        if cx.facts.has_majority() || cx.my_id() != self.remains.node {
             return Err(Obstacle::wait("the state of this node has just changed"));
         }
         let text = format!(

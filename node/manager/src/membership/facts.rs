@@ -45,6 +45,7 @@ pub(super) fn local(cx: &Context, data: Data, was_away: bool) -> Local {
         state.has_shards = !record.shards().is_empty();
         state.is_leader = is_leader(cx);
         state.is_forgotten = cx.facts.is_forgotten;
+        state.is_cut_off = !cx.facts.has_majority();
         state
     });
     local
@@ -54,7 +55,7 @@ pub(super) fn local(cx: &Context, data: Data, was_away: bool) -> Local {
 pub(super) struct Absence {
     /// The time since which the node has reached a majority of the voters without a break.
     present_since: Option<Instant>,
-    /// The verdict at the time when the node found itself forgotten.
+    /// The verdict at the time when voters that do not know the node took its majority.
     verdict: Option<bool>,
 }
 
@@ -68,7 +69,8 @@ impl Absence {
 
     /// Takes note of new facts, and returns [`Local::was_away`].
     pub(super) fn update(&mut self, cx: &Context) -> bool {
-        if cx.facts.is_forgotten {
+        let has_majority = cx.facts.has_majority();
+        if cx.facts.is_forgotten || !has_majority && cx.facts.unaware_voters > 0 {
             // Unreachable voters count as online for up to one and a half node timeouts.
             let is_recent = |since| cx.now.since(since) < cx.config.cluster_node_timeout() * 2;
             let was_away = self.present_since.take().is_none_or(is_recent);
@@ -76,7 +78,7 @@ impl Absence {
         }
         self.verdict = None;
         let since = self.present_since.unwrap_or(cx.now);
-        self.present_since = cx.facts.has_majority().then_some(since);
-        false
+        self.present_since = has_majority.then_some(since);
+        !has_majority
     }
 }

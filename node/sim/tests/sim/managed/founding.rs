@@ -612,6 +612,27 @@ fn forgotten_node_deletes_its_keys_and_joins_as_a_new_node() {
 
 #[test]
 #[ignore = "slow"]
+fn forgotten_voter_joins_again_after_the_other_voters_were_replaced() {
+    let lines = "cluster-autopilot yes\ncluster-autopilot-shards 1\ncluster-autopilot-grace 2";
+    for replaced in [2, 3] {
+        let mut world = founded(23, 6, 6, &format!("{NO_DELAY}{lines}"));
+        let (hosts, old) = (world.hosts(), world.id_of(HostId(0)));
+        for host in &hosts[..replaced] {
+            let id = world.id_of(*host).unwrap();
+            world.crash(*host, Loss::Nothing);
+            wait_for(&mut world, "the removal", |world| {
+                let mut views = hosts.iter().filter_map(|it| world.gossip(*it));
+                views.all(|it| it.node(&id).is_none())
+            });
+        }
+        start(&mut world, &hosts[..1]);
+        wait_for(&mut world, "the reset", |it| it.id_of(hosts[0]) != old);
+        await_joined(&mut world, hosts[0], hosts[5]);
+    }
+}
+
+#[test]
+#[ignore = "slow"]
 fn forgotten_node_keeps_its_keys_without_the_autopilot() {
     let (mut world, host, key) = with_stored_key(20, "");
     return_forgotten(&mut world, host, &key);
