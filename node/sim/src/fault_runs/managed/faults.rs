@@ -8,7 +8,7 @@ use super::Stage;
 use super::fleet::shard_of;
 use super::setup::Persistence;
 use crate::disk::Loss;
-use crate::world::SimError;
+use crate::world::{SimError, World};
 
 /// The number of machines beyond which no fault adds one.
 const MACHINES_MAX: usize = 9;
@@ -80,16 +80,21 @@ impl Injector {
                 }
             }
             _ => {
-                // Machines that are added later join the larger side.
-                let all = (0..4 * MACHINES_MAX as u32).map(HostId);
-                let rest = Vec::from_iter(all.filter(|it| !victims.contains(it)));
-                stage.world.network_mut().partition(&[victims, &rest]);
+                partition(stage, victims);
                 for host in victims {
                     stage.record(*host, &format!("fault: partition {scope}"));
                 }
             }
         }
         Ok(())
+    }
+
+    /// Cuts the autopilot's node off from all others, until a repair.
+    pub(super) fn isolate_leader(&self, stage: &mut Stage) {
+        if let Some(leader) = stage.pick(leads) {
+            stage.record(leader, "fault: isolate the leader");
+            partition(stage, &[leader]);
+        }
     }
 
     /// Repairs each fault with a probability of one half.
@@ -116,9 +121,7 @@ impl Injector {
 /// autopilot's own node is chosen more often than the others.
 fn pick_victims(stage: &mut Stage) -> (Vec<HostId>, &'static str) {
     let prefers_leader = stage.draw.one_in(4);
-    let leader = stage.pick(|world, host| {
-        prefers_leader && (world.manager_field(host, "cluster_autopilot_detail")).is_some()
-    });
+    let leader = stage.pick(|world, host| prefers_leader && leads(world, host));
     let Some(host) = leader.or_else(|| stage.pick(|_, _| true)) else {
         return (Vec::new(), "a node");
     };
@@ -129,6 +132,17 @@ fn pick_victims(stage: &mut Stage) -> (Vec<HostId>, &'static str) {
     let hosts = stage.world.running_hosts();
     let hosts = hosts.filter(|it| stage.fleet.machine(*it).zone == zone);
     (hosts.collect(), "a node with its zone")
+}
+
+fn leads(world: &World, host: HostId) -> bool {
+    (world.manager_field(host, "cluster_autopilot_detail")).is_some()
+}
+
+/// Separates `victims` from all other machines, including those that are added later.
+fn partition(stage: &mut Stage, victims: &[HostId]) {
+    let all = (0..4 * MACHINES_MAX as u32).map(HostId);
+    let rest = Vec::from_iter(all.filter(|it| !victims.contains(it)));
+    stage.world.network_mut().partition(&[victims, &rest]);
 }
 
 /// Restarts a node, in some runs before its peers can suspect it.

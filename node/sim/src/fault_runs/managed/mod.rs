@@ -34,8 +34,15 @@ const TICK: Duration = Duration::from_millis(50);
 const TARGET_INTERVAL: Duration = Duration::from_millis(250);
 /// The time that the cluster has to reach its target.
 const RECOVERY: Duration = Duration::from_secs(150);
+/// The time within which the last writes reach all disks, and the autopilot notices a change.
+const SETTLING: Duration = Duration::from_millis(1500);
 /// The number of grace periods for which a cluster at its target must not write to disk.
 const STILL_PERIODS: u32 = 3;
+/// The duration of the leader's isolation. A survey of silent nodes takes five seconds, so other
+/// faults end before a leader without a majority could act.
+const ISOLATION: Duration = Duration::from_secs(20);
+/// The leader is isolated in one of this many runs.
+const ISOLATION_ODDS: u64 = 7;
 const LISTS: usize = 4;
 /// The maximum pause between two operations of a client.
 const THINK: Duration = Duration::from_millis(400);
@@ -100,7 +107,7 @@ impl ManagedRun {
             edits: Edits::default(),
             safety: Safety::default(),
         };
-        let result = run.simulate();
+        let result = run.simulate(self.seed.is_multiple_of(ISOLATION_ODDS));
         let Stage {
             mut world, counts, ..
         } = run.stage;
@@ -165,7 +172,7 @@ struct Run {
 }
 
 impl Run {
-    fn simulate(&mut self) -> Result<(), SimError> {
+    fn simulate(&mut self, isolates_leader: bool) -> Result<(), SimError> {
         self.found()?;
         self.start_clients()?;
         for _ in 0..6 + self.stage.draw.below(10) {
@@ -176,6 +183,12 @@ impl Run {
                 _ => self.operator.act(&mut self.stage).unwrap_or_default(),
             }
             self.pause()?;
+        }
+        if isolates_leader && !self.stage.setup.is_gentle {
+            self.injector.repair_all(&mut self.stage)?;
+            self.run_for(self.stage.setup.node_timeout)?;
+            self.injector.isolate_leader(&mut self.stage);
+            self.run_for(ISOLATION)?;
         }
         self.injector.repair_all(&mut self.stage)?;
         self.operator.leave(&mut self.stage);
@@ -296,8 +309,12 @@ impl Run {
     }
 
     fn check_stillness(&mut self) -> Result<(), SimError> {
-        // Let the last writes of the clients and of the autopilot reach all disks.
-        self.run_for(Duration::from_millis(1500))?;
+        self.run_for(SETTLING)?;
+        // The autopilot reports the result of its last survey, which may have preceded a failover.
+        if !self.stage.world.is_settled() {
+            self.reach_target()?;
+            self.run_for(SETTLING)?;
+        }
         let disks = |world: &World| {
             let disk = |it| {
                 (

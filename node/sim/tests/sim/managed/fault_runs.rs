@@ -17,12 +17,13 @@ const SEEDS: u64 = 100;
 /// The number of failed runs whose log is printed.
 const LOGS_MAX: usize = 20;
 /// Events that each half of the full tier must have.
-const COVERED: [&str; 16] = [
+const COVERED: [&str; 17] = [
     "check: linearizable lists",
     "check: revoked password after a start",
     "edit: acknowledged",
     "fault: any during the founding",
     "fault: destroy a node",
+    "fault: isolate the leader",
     "fault: kill a node",
     "fault: partition a node with its zone",
     "fault: wipe a node",
