@@ -631,6 +631,18 @@ impl Clients {
         }
     }
 
+    /// Moves the timeout of a client that is blocked on keys. Returns `false` for any other client.
+    pub(crate) fn postpone_timeout(&mut self, client: ClientId, until: Instant) -> bool {
+        let blocked = self.get(client).and_then(|session| session.blocked);
+        let waits_for_keys = matches!(blocked, Some(Blocked::Keys { .. }));
+        if waits_for_keys {
+            let deadline = Some(until);
+            self.clear_blocked(client);
+            self.block(client, Blocked::Keys { deadline });
+        }
+        waits_for_keys
+    }
+
     /// Unblocks a client. Its buffered input is executed before the data plane returns to the
     /// driver.
     pub(crate) fn unblock(&mut self, client: ClientId, now: Instant) -> Option<Blocked> {

@@ -1,6 +1,8 @@
 //! Unblocks a client without executing its command again: after a timeout, an acknowledgment, or a
 //! change of role or slots.
 
+use core::time::Duration;
+
 use shoal_keyspace::command::CommandFlags;
 use shoal_slots::{RouteRequest, Slot, route_blocked};
 
@@ -13,6 +15,24 @@ use crate::data_plane::clients::{Blocked, Flags};
 /// The error for blocked clients when this node becomes a replica.
 pub(crate) const ROLE_CHANGED: &str =
     "UNBLOCKED force unblock from blocking operation, instance state changed (master -> replica?)";
+
+/// The interval at which a postponed timeout is tried again.
+const TIMEOUT_RETRY: Duration = Duration::from_millis(10);
+
+/// Ends a blocking command whose deadline has passed.
+///
+/// The reply shows that the keys had nothing to serve, so it needs a commit like that of a read. A
+/// primary that is handing over cannot commit, and would have to close the connection. It postpones
+/// the timeout instead, as it postpones reads.
+pub(crate) fn time_out(plane: &mut DataPlane, client: ClientId) {
+    let cannot_commit = plane.pause.for_handover_or_shutdown()
+        && plane.clients.waits_for_commit(client)
+        && (plane.replication.sync.as_ref()).is_some_and(|sync| sync.is_leading());
+    let later = plane.outbox.now.instant + TIMEOUT_RETRY;
+    if !(cannot_commit && plane.clients.postpone_timeout(client, later)) {
+        end_wait(plane, client, None);
+    }
+}
 
 /// Ends a client's blocking command. Replies with `error` if it is given, and otherwise as if
 /// the command had timed out.
@@ -75,9 +95,9 @@ pub(crate) fn unblock_all(plane: &mut DataPlane, redirect: &str) {
         let follows =
             session.flags.contains(Flags::CAPA_REDIRECT) && !plane.env.settings.cluster_enabled;
         if follows && waiter.is_some() {
-            end_wait(plane, client, Some(redirect));
+            send_away(plane, client, redirect);
         } else {
-            end_wait(plane, client, Some(ROLE_CHANGED));
+            send_away(plane, client, ROLE_CHANGED);
             plane.clients.close_after_reply(client);
         }
     }
@@ -101,9 +121,17 @@ pub(crate) fn redirect_blocked(plane: &mut DataPlane) {
             .filter(|slot| !router.is_stale_read(&request, *slot))
             .find_map(|slot| route_blocked(&plane.env.view, &request, slot));
         if let Some(text) = route.and_then(|route| router.route_error(session, &route)) {
-            end_wait(plane, client, Some(&text));
+            send_away(plane, client, &text);
         }
     }
+}
+
+/// Ends a blocking command that this node cannot serve. The error reveals no data, so it needs no
+/// commit, which a former primary could not obtain.
+fn send_away(plane: &mut DataPlane, client: ClientId, error: &str) {
+    let start = plane.clients.output_len(client);
+    end_wait(plane, client, Some(error));
+    plane.clients.exempt_output(client, start);
 }
 
 /// Replies to the clients in `WAIT` or `WAITAOF` whose writes have enough acknowledgments.

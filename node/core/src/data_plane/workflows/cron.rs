@@ -82,7 +82,7 @@ macro_rules! timers {
 timers! { |plane, now|
     Always: plane.pause.deadline() => if plane.pause.expire(now) { pause_changed(plane) },
     Always: plane.clients.waiting().next_deadline() => while let Some(client) = plane.clients.waiting().expired(now) {
-        unblock::end_wait(plane, client, None);
+        unblock::time_out(plane, client);
     },
     Gated: next_ready_key(&plane.keyspace, plane.outbox.now) => {
         plane.keyspace.mark_due_keys_ready(plane.outbox.now.unix());

@@ -188,6 +188,25 @@ fn manual_failover_waits_for_the_held_replies() {
 }
 
 #[test]
+fn manual_failover_answers_blocked_clients() {
+    let mut world = shard("");
+    let blocked = ["BLPOP list 0", "BLPOP list 0.2"].map(|command| held(&mut world, A, command));
+    // The failover waits for this reply, beyond the timeout of the second client.
+    world.suspend_data_plane(C);
+    held(&mut world, A, "SET key 1");
+    ok(&mut world, B, "CLUSTER FAILOVER");
+    world.advance_ms(250);
+    resume(&mut world, C);
+    await_primary(&mut world, &[B]);
+    world.advance_ms(50);
+    for client in blocked {
+        let reply = world.read(client);
+        let is_sent_away = reply.starts_with("-UNBLOCKED ") || reply.starts_with("-MOVED ");
+        assert!(is_sent_away, "{reply:?}");
+    }
+}
+
+#[test]
 fn shutdown_failover_chooses_a_member() {
     for (ineligible, member) in [(B, C), (C, B)] {
         let mut world = shard("");
