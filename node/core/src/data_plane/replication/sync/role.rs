@@ -10,7 +10,8 @@ use super::{LoadedData, SyncReplication};
 use crate::data_plane::base::{Env, LogLevel, Outbox};
 use crate::data_plane::clients::Clients;
 
-/// The role that the withheld output belongs to. The awaited offsets mean nothing in another role.
+/// The role that the withheld output belongs to. The awaited offsets mean nothing in another role,
+/// except after the promotion of a replica.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) enum SyncRole {
     /// Synchronous replication has just been turned on.
@@ -103,8 +104,13 @@ impl SyncReplication {
             return false;
         }
 
-        if old != SyncRole::Undecided {
+        // A promoted replica continues its stream, so its own commits cover what its clients saw.
+        let keeps_offsets = old == SyncRole::Replica && matches!(role, SyncRole::Leader(..));
+        if old != SyncRole::Undecided && !keeps_offsets {
             self.closed_clients += clients.close_uncommitted(outbox);
+        }
+        if !keeps_offsets {
+            self.publishes.discard(|_| true);
         }
         if role != SyncRole::Inactive {
             self.succession = Succession::default();
@@ -115,7 +121,6 @@ impl SyncReplication {
         for link in self.links.drain(..) {
             clients.close_now(link.client, outbox);
         }
-        self.publishes.discard(|_| true);
         (self.unconfirmed, self.is_stalled) = (None, false);
         true
     }
