@@ -7,6 +7,9 @@ use crate::wire::error_text;
 /// Precedes the reason when a node refuses `EXEC`.
 pub(crate) const ABORTED: &str = "EXECABORT Transaction discarded because of: ";
 
+/// Starts the error of a node that has become a replica while the command was blocked.
+const DEMOTED: &str = "UNBLOCKED force unblock";
+
 /// A reason to send a command again.
 #[derive(Debug, Eq, PartialEq)]
 pub(crate) enum Rejection {
@@ -16,6 +19,11 @@ pub(crate) enum Rejection {
 }
 
 impl Rejection {
+    /// Returns whether a reply is the error after which a demoted node closes the connection.
+    pub(crate) fn is_demotion(reply: &[u8]) -> bool {
+        error_text(reply).starts_with(DEMOTED.as_bytes())
+    }
+
     /// Classifies a reply. The result is meaningful only if the node wrote it, and not a script.
     pub(crate) fn parse(reply: &[u8]) -> Option<Self> {
         const UNAVAILABLE: [&str; 9] = [
@@ -28,8 +36,7 @@ impl Rejection {
             "READONLY ",
             // Other messages with this code leave the outcome open.
             "TRYAGAIN Multiple keys request",
-            // The node has become a replica while the command was blocked.
-            "UNBLOCKED force unblock",
+            DEMOTED,
         ];
         let text = error_text(reply);
         let text = text.strip_prefix(ABORTED.as_bytes()).unwrap_or(text);

@@ -57,7 +57,14 @@ impl Proxy {
 
     fn handle_reply(&mut self, id: LinkId, expect: Expect, reply: &[u8]) {
         if let Some(session) = expect.client().and_then(|it| self.clients.session(it)) {
-            return session.handle_reply(&mut self.cx, id, expect, reply);
+            session.handle_reply(&mut self.cx, id, expect, reply);
+            // The node is closing the link, so the outcome of a further write would be unknown. If
+            // a script has made up the error, the reply that shows so is still outstanding.
+            let is_unused = |link: &Link| link.outstanding().next().is_none();
+            if Rejection::is_demotion(reply) && self.cx.links.get(id).is_some_and(is_unused) {
+                self.close_link(id);
+            }
+            return;
         }
         let Some(link) = self.cx.links.get_mut(id) else {
             return;
