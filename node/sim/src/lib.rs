@@ -14,6 +14,7 @@ mod linearizability;
 mod log;
 mod node;
 mod packed;
+mod proxy;
 pub mod regressions;
 mod scenario;
 mod trace;
@@ -26,8 +27,8 @@ pub use compat::*;
 pub use disk::{DiskFault, Loss};
 pub use fault_runs::{
     CommandOutcome, CommandRun, DiskFaultRun, Fsync, GrowthOutcome, GrowthRun, ManagedOutcome,
-    ManagedRun, MigrationOutcome, MigrationRun, OperatorRun, Outcome, SyncOutcome, SyncRun,
-    VoterRun,
+    ManagedRun, MigrationOutcome, MigrationRun, OperatorRun, Outcome, ProxyOutcome, ProxyRun,
+    SyncOutcome, SyncRun, VoterRun,
 };
 pub use linearizability::{Anomaly, LogHistory};
 pub use log::{EventLog, Traffic};

@@ -14,7 +14,7 @@ use rand_core::Rng;
 use shoal_resp::Frame;
 use shoal_simnet::{Faults, HostId};
 
-pub use commands::{CommandOutcome, CommandRun};
+pub use commands::{CommandOutcome, CommandRun, ProxyOutcome, ProxyRun};
 pub use disks::{DiskFaultRun, Fsync};
 pub use managed::{GrowthOutcome, GrowthRun, ManagedOutcome, ManagedRun};
 pub use migration::{MigrationOutcome, MigrationRun};

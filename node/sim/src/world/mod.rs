@@ -4,6 +4,7 @@ mod appenders;
 mod cluster;
 mod connection;
 mod error;
+mod guests;
 mod machine;
 mod managed;
 mod options;
@@ -68,6 +69,8 @@ pub struct World {
     nodes: Vec<Node>,
     schedule: Schedule,
     pub(crate) clients: Clients,
+    /// The unread network events of each host from [`Self::add_guest`].
+    guests: std::collections::BTreeMap<HostId, Vec<Arrival<Bytes>>>,
     checker: Checker,
     /// Whether a node with a working disk may exit with a fatal error without failing the run.
     allows_fatal_errors: bool,
@@ -139,6 +142,7 @@ impl World {
             nodes,
             schedule: Schedule::default(),
             clients: Clients::none(),
+            guests: Default::default(),
             checker: Checker::default(),
             allows_fatal_errors: false,
             log: EventLog::default(),
@@ -484,6 +488,10 @@ impl World {
     }
 
     fn deliver(&mut self, arrival: Arrival<Bytes>) -> Result<(), SimError> {
+        if let Some(unread) = self.guests.get_mut(&arrival.host()) {
+            unread.push(arrival);
+            return Ok(());
+        }
         if arrival.host().0 >= FIRST_CLIENT {
             self.deliver_to_client(arrival.host(), arrival);
             return Ok(());

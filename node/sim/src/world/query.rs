@@ -20,6 +20,11 @@ impl World {
         self.gossip(host).is_some()
     }
 
+    /// Returns how often a node has started on the machine.
+    pub(crate) fn starts_of(&self, host: HostId) -> Option<u64> {
+        Some(self.node(host)?.starts)
+    }
+
     /// Returns whether the node is running and is a primary, or a replica whose link is up.
     #[must_use]
     pub fn is_in_sync(&self, host: HostId) -> bool {

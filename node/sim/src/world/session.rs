@@ -32,7 +32,7 @@ impl Session {
         Some(Self {
             host,
             connection,
-            start: starts_of(world, host)?,
+            start: world.starts_of(host)?,
             awaits_greeting: hides_cluster,
             input: BytesMut::new(),
             decoder: Decoder::new(Limits::default()),
@@ -62,14 +62,10 @@ impl Session {
 
     /// Returns whether the process that received the commands is still running.
     pub(crate) fn is_alive(&self, world: &World) -> bool {
-        world.is_running(self.host) && starts_of(world, self.host) == Some(self.start)
+        world.is_running(self.host) && world.starts_of(self.host) == Some(self.start)
     }
 
     pub(crate) fn disconnect(self, world: &mut World) {
         world.disconnect(self.connection);
     }
-}
-
-fn starts_of(world: &World, host: HostId) -> Option<u64> {
-    Some(world.node(host)?.starts)
 }

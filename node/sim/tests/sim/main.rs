@@ -24,6 +24,7 @@ mod large_values;
 mod linearizability;
 mod managed;
 mod operator;
+mod proxy_runs;
 mod random_faults;
 mod regressions;
 mod sentinel;

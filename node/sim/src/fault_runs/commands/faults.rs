@@ -68,6 +68,20 @@ const LOSSY: [Fault; 16] = [
     Fault::Partition,
 ];
 
+/// The faults that interrupt a node's clients, and leave its files intact.
+const OUTAGES: [Fault; 10] = [
+    Fault::KillClients,
+    Fault::ForcedFailover,
+    Fault::Crash,
+    Fault::Crash,
+    Fault::Shutdown,
+    Fault::StallReplication,
+    Fault::StallProcess,
+    Fault::StallProcess,
+    Fault::DelayControlPlane,
+    Fault::Partition,
+];
+
 /// A short-lived state of a node, which ends the pause before the next fault.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Trigger {
@@ -151,6 +165,29 @@ impl Injector {
             repairs: Vec::new(),
             next_backup: draw.one_in(3).then_some(Instant::ORIGIN),
             restarts_shards: draw.one_in(3),
+            draw,
+        }
+    }
+
+    /// Creates a short schedule of planned failovers and slot migrations, and optionally of some
+    /// of the [`OUTAGES`].
+    pub(super) fn for_proxies(mut draw: Draw, setup: &Setup, has_outages: bool) -> Self {
+        let mut enabled = vec![Fault::PlannedFailover];
+        if setup.topology.shards > 1 {
+            enabled.push(Fault::MigrateSlot);
+        }
+        if has_outages {
+            enabled.extend((0..2 + draw.below(3)).map(|_| draw.pick(&OUTAGES)));
+        }
+        Self {
+            enabled,
+            trigger: Trigger::Disconnected,
+            consequence: None,
+            faults_left: 2 + draw.below(4),
+            focus: HostId(0),
+            repairs: Vec::new(),
+            next_backup: None,
+            restarts_shards: false,
             draw,
         }
     }

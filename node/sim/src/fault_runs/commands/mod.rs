@@ -5,6 +5,7 @@ mod cluster;
 mod faults;
 mod generator;
 mod lag;
+mod proxy;
 mod recovery;
 mod setup;
 mod workloads;
@@ -13,6 +14,8 @@ use core::time::Duration;
 use std::collections::BTreeSet;
 
 use shoal_simnet::HostId;
+
+pub use proxy::{ProxyOutcome, ProxyRun};
 
 use super::Outcome;
 use crate::scenario::Draw;

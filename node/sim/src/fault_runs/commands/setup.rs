@@ -177,6 +177,35 @@ impl Setup {
         }
     }
 
+    /// Draws a cluster whose nodes keep their data through a crash. `conf` has further options.
+    pub(super) fn for_proxies(draw: &mut Draw, is_synchronous: bool, conf: &str) -> Self {
+        let (shards, copies) = draw.pick(&[(1, 2), (1, 3), (2, 2), (2, 2), (2, 2), (3, 2)]);
+        let mode = if is_synchronous { "yes" } else { "no" };
+        let conf = format!(
+            "appendonly yes\nappendfsync always\nsave \"\"\nshutdown-timeout 1\n\
+             cluster-allow-replica-migration no\nsync-replication {mode}\n\
+             sync-replica-timeout 300\nmin-sync-replicas {}\ncluster-require-full-coverage {}\n\
+             cluster-allow-reads-when-down {}\n{conf}",
+            draw.below(2),
+            draw.pick(&["yes", "no"]),
+            draw.pick(&["yes", "no"]),
+        );
+        Self {
+            topology: Topology::new(shards, copies),
+            is_synchronous,
+            has_voters: is_synchronous || shards < 3,
+            has_sentinel_port: false,
+            has_aof: true,
+            has_save_points: false,
+            databases: 1,
+            has_ballast: false,
+            lag: Duration::from_millis(draw.pick(&[2, 6, 20])),
+            network_delay: Duration::from_millis(draw.pick(&[1, 4, 12])),
+            disk_delay: Duration::from_millis(draw.pick(&[1, 3])),
+            conf,
+        }
+    }
+
     pub(super) fn options(&self) -> Options {
         Options {
             nodes: self.topology.nodes(),

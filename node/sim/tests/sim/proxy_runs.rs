@@ -1,0 +1,73 @@
+//! Plain clients behind proxies, during faults.
+
+#![allow(clippy::print_stdout, reason = "a test prints its totals")]
+
+use shoal_sim::{ProxyOutcome, ProxyRun};
+
+use crate::seeds::seeds;
+
+/// The number of seeds in each mode in the full tier.
+const SEEDS: u64 = 100;
+
+/// Runs all seeds, and then fails with a list of those that failed. A single seed prints its log.
+fn run_all(create: fn(u64) -> ProxyRun) {
+    let is_replay = seeds(SEEDS).count() == 1;
+    let (mut passed, mut failed) = (Vec::new(), Vec::new());
+    for seed in seeds(SEEDS) {
+        let Ok(mut report) = std::panic::catch_unwind(|| create(seed).run()) else {
+            println!("seed {seed}: panicked");
+            failed.push(seed);
+            continue;
+        };
+        let log = std::mem::take(&mut report.outcome.log);
+        if is_replay {
+            println!("{log}");
+        }
+        if let Err(error) = &report.outcome.result {
+            println!("seed {seed}: {error}");
+            failed.push(seed);
+        } else {
+            passed.push(report);
+        }
+    }
+    let sum = |count: fn(&ProxyOutcome) -> u64| passed.iter().map(count).sum::<u64>();
+    let (runs, lossless) = (sum(|_| 1), sum(|it| it.is_lossless.into()));
+    let (appends, retries) = (sum(|it| it.outcome.acknowledged), sum(|it| it.retries));
+    let (errors, closed) = (sum(|it| it.errors), sum(|it| it.closed));
+    let (promoted, moved) = (sum(|it| it.outcome.promoted), sum(|it| it.outcome.moved));
+    println!(
+        "{runs} runs passed, {lossless} lossless: {appends} appends, {retries} retries, {errors} \
+         errors, {closed} clients closed, {promoted} promotions, {moved} slots moved"
+    );
+    assert!(
+        failed.is_empty(),
+        "failed seeds: {failed:?}\nreplay: SHOAL_SEED=<n> cargo test -p shoal-sim {} \
+         -- --include-ignored",
+        std::thread::current().name().unwrap_or_default()
+    );
+    if runs >= SEEDS {
+        assert!(lossless > runs / 4);
+        assert!(appends > 50 * runs);
+        assert!(retries > 2 * runs);
+        assert!(errors > runs / 10);
+        assert!(closed > runs / 2);
+        assert!(promoted > runs / 2);
+        assert!(moved > runs / 5);
+    }
+}
+
+#[test]
+fn proxy_runs_pass_with_sync_replication() {
+    run_all(ProxyRun::from_seed);
+}
+
+#[test]
+fn proxy_runs_pass_without_sync_replication() {
+    run_all(|seed| ProxyRun::from_seed(seed).with_mode_off());
+}
+
+#[test]
+fn proxy_run_is_deterministic() {
+    let fingerprint = |seed| ProxyRun::from_seed(seed).run().outcome.log.fingerprint();
+    assert_eq!(fingerprint(2), fingerprint(2));
+}
