@@ -75,7 +75,7 @@ const VARIABLES: [(&str, &str, &str); 7] = [
 ];
 
 /// Each example's arguments, and its purpose.
-const EXAMPLES: [(&str, &str); 18] = [
+const EXAMPLES: [(&str, &str); 19] = [
     (
         "/etc/shoal/6379.conf --loglevel verbose",
         "Run a server, and override one option.",
@@ -106,6 +106,10 @@ const EXAMPLES: [(&str, &str); 18] = [
         "Drain the shard of db4:7000, and remove its nodes.",
     ),
     ("remove-replica db1:7000 db6:7000", "Remove one replica."),
+    (
+        "proxy db1:7000 --bind 127.0.0.1",
+        "Serve the whole cluster on the local port 6379.",
+    ),
     (
         "failover db1:7000 --from db2:7000",
         "Promote a replica of db2:7000.",
