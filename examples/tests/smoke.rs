@@ -11,7 +11,7 @@ use std::thread;
 use shoal_keyspace::{Store, UnixMillis};
 use shoal_resp::{Frame, Version, encode};
 use shoal_slots::Slot;
-use shoal_testkit::{Client, Connection, Process, request, run, succeeded};
+use shoal_testkit::{Client, Connection, Process, run, succeeded};
 
 /// Runs a program, asserts that it succeeds, and returns its standard output.
 fn output(program: &str, args: &[&str]) -> String {
