@@ -75,7 +75,9 @@ impl Session {
             Expect::Witness(PartRef { index, .. }) => {
                 self.job.in_flight -= 1;
                 match Rejection::parse(reply) {
-                    Some(_) => self.retry(cx, index, reply),
+                    Some(_) if self.job.parts[index].reply == reply => self.retry(cx, index, reply),
+                    // The script may have made up its error just before a real rejection.
+                    Some(_) => self.mark_unknown(index),
                     None => self.accept(cx, index),
                 }
             }
@@ -304,8 +306,8 @@ fn is_skipped(reply: &[u8]) -> bool {
 fn explain(part: &Part, error: &[u8]) -> Vec<u8> {
     let cause = part.extra.as_ref().map_or(&[][..], |it| &it.early_error);
     let is_transaction = part.is(Traits::TRANSACTION);
-    let is_consequence =
-        is_skipped(error) || (is_transaction && wire::has_code(error, "EXECABORT"));
+    let is_consequence = (part.ordering == Ordering::Bracketed && is_skipped(error))
+        || (is_transaction && wire::has_code(error, "EXECABORT"));
     match (is_consequence && !cause.is_empty(), is_transaction) {
         (true, true) => wire::wrap_error(ABORTED, cause),
         (true, false) => cause.to_vec(),

@@ -1,7 +1,7 @@
 //! Rule 1: no write is repeated.
 
 use crate::harness::{Fault, State};
-use crate::{on_both, shoal};
+use crate::{on_both, redis, shoal};
 
 #[test]
 fn write_with_a_lost_reply_closes_the_client_after_the_earlier_replies() {
@@ -162,4 +162,26 @@ fn xread_from_the_latest_entry_is_not_repeated_after_it_has_blocked() {
         net.restart(1);
         assert_eq!(net.wait(client, 0), "closed");
     });
+}
+
+#[test]
+fn script_whose_witness_gets_another_rejection_closes_the_client() {
+    let mut net = redis();
+    let client = net.client();
+    net.cluster.nodes[1].once("EVAL x", Fault::Reply("-LOADING own\r\n"));
+    net.cluster.nodes[1].once("EVAL --", Fault::redirect("ASK", "b", 2));
+    assert_eq!(net.call(client, "EVAL x 1 b"), "closed");
+    assert_eq!(net.cluster.executed, ["1: EVAL x 1 b"]);
+}
+
+#[test]
+fn script_that_claims_to_be_skipped_outside_of_a_bracket_is_not_repeated() {
+    let mut net = redis();
+    let client = net.connect();
+    net.call(client, "HELLO 3; CLIENT TRACKING ON OPTIN");
+    net.cluster.nodes[1].once("CLIENT CACHING", Fault::reject("BUSY now"));
+    net.cluster.nodes[1].once("EVAL", Fault::Reply("-SKIPPED\r\n"));
+    net.send(client, "CLIENT CACHING YES; EVAL x 1 b");
+    assert!(net.wait(client, 100).contains("-SKIPPED"));
+    assert_eq!(net.cluster.executed, ["1: EVAL x 1 b"]);
 }
