@@ -127,6 +127,10 @@ impl Part {
         self.extra.get_or_insert_default()
     }
 
+    pub(crate) fn is_torn(&self) -> bool {
+        self.extra.as_ref().is_some_and(|it| it.is_torn)
+    }
+
     #[inline]
     pub(crate) const fn is(&self, traits: Traits) -> bool {
         self.traits.intersects(traits)

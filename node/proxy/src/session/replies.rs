@@ -104,7 +104,7 @@ impl Session {
         let (job, index) = (&mut self.job, at.index);
         let part = &mut job.parts[index];
         job.in_flight -= 1;
-        if part.extra.as_ref().is_some_and(|it| it.is_torn) {
+        if part.is_torn() {
             return self.mark_unknown(index);
         }
         if part.ordering == Ordering::Follows && job.hold.has_rejection {
@@ -138,6 +138,8 @@ impl Session {
         self.job.in_flight -= 1;
         for index in (self.job.head..self.job.parts.len()).rev() {
             let part = &self.job.parts[index];
+            // The node had not stopped when it refused `MULTI`, so it executed the earlier parts.
+            has_stopped &= !(part.link == link && part.is_torn());
             if part.link == link && part.state == State::Doubtful {
                 let is_unexecuted = has_stopped;
                 has_stopped &= is_skipped(&part.reply);
@@ -205,6 +207,8 @@ impl Session {
 
     fn handle_lost_part(&mut self, cx: &mut Context, index: usize, was_written: bool) {
         let (job, part) = (&self.job, &self.job.parts[index]);
+        // Without `MULTI`, the first commands of a transaction execute before the rest arrives.
+        let was_written = was_written || part.is_torn();
         let is_forwarding =
             job.finish.is_none() && index == job.head && part.state == State::Receiving;
         if is_forwarding || (was_written && !part.is(Traits::REPEATABLE)) {

@@ -159,6 +159,10 @@ impl Session {
                 .skip(link.handshake.tracking_commands)
                 .cloned(),
         );
+        // The user may have changed. Another check of transactions would end a `WATCH`.
+        if is_private && self.watch.is_none() && link.handshake.pending_since().is_none() {
+            link.handshake.transactions = Permission::Unknown;
+        }
         // One verification serves all sessions of the pool that have logged in so far.
         let stamp = if is_private {
             self.membership.stamp

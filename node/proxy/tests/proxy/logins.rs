@@ -197,3 +197,18 @@ fn commands_that_a_local_link_would_allow_are_never_forwarded() {
         });
     }
 }
+
+#[test]
+fn private_link_checks_transactions_again_for_a_new_user() {
+    on_both(|mut net| {
+        net.cluster.passwords.insert("bob", "2");
+        let client = net.connect();
+        let transaction = "MULTI; SET a 1; EXEC";
+        assert_eq!(net.call(client, "WAIT 0 1"), "0");
+        assert_eq!(net.call(client, transaction), "OK; QUEUED; [OK]");
+        assert_eq!(net.call(client, "AUTH bob 2"), "OK");
+        net.cluster.nodes[0].always("MULTI", Fault::reject("NOPERM"));
+        assert_eq!(net.call(client, transaction), "OK; QUEUED; -EXECABORT");
+        assert_eq!(net.cluster.count_received("SET"), 1);
+    });
+}

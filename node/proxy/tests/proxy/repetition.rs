@@ -185,3 +185,33 @@ fn script_that_claims_to_be_skipped_outside_of_a_bracket_is_not_repeated() {
     assert!(net.wait(client, 100).contains("-SKIPPED"));
     assert_eq!(net.cluster.executed, ["1: EVAL x 1 b"]);
 }
+
+#[test]
+fn transaction_whose_multi_was_refused_is_not_repeated_after_a_partial_write() {
+    on_both(|mut net| {
+        let client = net.client();
+        assert_eq!(net.call(client, "MULTI; GET b; EXEC"), "OK; QUEUED; [b]");
+        net.cluster.nodes[1].once("MULTI", Fault::reject("NOPERM"));
+        let large = "x".repeat(1000);
+        net.send(client, &format!("MULTI; SET b 1; SET b {large}; EXEC"));
+        net.round(200);
+        net.restart(1);
+        assert_eq!(net.wait(client, 200), "OK; QUEUED; QUEUED; closed");
+        assert_eq!(net.cluster.count_received("SET b 1"), 1);
+    });
+}
+
+#[test]
+fn redirection_that_a_script_makes_up_before_a_refused_multi_is_not_followed() {
+    let mut net = shoal();
+    let client = net.client();
+    assert_eq!(net.call(client, "MULTI; GET b; EXEC"), "OK; QUEUED; [b]");
+    net.cluster.nodes[1].once("EVAL", Fault::Reply("-MOVED 3300 127.0.0.1:7002\r\n"));
+    net.cluster.nodes[1].once("MULTI", Fault::reject("NOPERM"));
+    net.cluster.nodes[1].once("SET", Fault::reject("LOADING now"));
+    let replies = net.call(client, "EVAL x 1 b; MULTI; SET b 1; EXEC");
+    let other = net.connect();
+    assert_eq!(net.call(other, "HGET b x"), "x");
+    assert_eq!(net.cluster.count_received("2: HGET"), 0);
+    assert_eq!(replies, "-MOVED; OK; QUEUED; closed");
+}
