@@ -212,3 +212,22 @@ fn private_link_checks_transactions_again_for_a_new_user() {
         assert_eq!(net.cluster.count_received("SET"), 1);
     });
 }
+
+#[test]
+fn wait_needs_the_permission_of_the_current_user() {
+    for (change, reply) in [("AUTH bob 2", "OK"), ("RESET", "RESET")] {
+        on_both(|mut net| {
+            net.cluster.passwords.extend([("alice", "1"), ("bob", "2")]);
+            let client = net.connect();
+            assert_eq!(net.call(client, "AUTH alice 1; SET a 1"), "OK; OK");
+            assert_eq!(net.call(client, change), reply);
+            assert_eq!(net.call(client, "WAIT 2 0"), "2");
+            // The write's link is still logged in as alice, who may wait.
+            net.cluster.nodes[0].always("WAIT 2", Fault::Reply(":2\r\n"));
+            for node in &mut net.cluster.nodes {
+                node.always("WAIT", Fault::reject("NOPERM"));
+            }
+            assert_eq!(net.call(client, "WAIT 2 0"), "-NOPERM");
+        });
+    }
+}

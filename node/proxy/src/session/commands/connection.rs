@@ -198,6 +198,7 @@ impl Session {
             return self.conclude_with_part(0);
         }
         cx.links.leave_pool(change.previous.pool, cx.now);
+        self.written.note_new_profile();
         self.access = Access::Granted;
         if let Some(name) = change.name {
             self.name = name;
@@ -237,6 +238,7 @@ impl Session {
             Membership::new(cx, Profile::anonymous()),
         );
         cx.links.leave_pool(previous.pool, cx.now);
+        self.written.note_new_profile();
         self.access = Access::Unknown;
         self.reply(b"+RESET\r\n");
     }

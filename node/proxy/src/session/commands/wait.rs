@@ -26,6 +26,8 @@ pub(crate) struct Written {
     has_lost_link: bool,
     /// Whether the next write starts a new list.
     has_waited: bool,
+    /// Whether a link may be logged in as another user than the session is now.
+    has_former_user: bool,
 }
 
 impl Written {
@@ -33,7 +35,7 @@ impl Written {
     pub(crate) fn note(&mut self, links: &Links, id: LinkId) {
         if self.has_waited {
             self.links.clear();
-            (self.has_waited, self.has_lost_link) = (false, false);
+            (self.has_waited, self.has_lost_link, self.has_former_user) = (false, false, false);
         }
         if self.links.iter().any(|it| it.1 == id) {
             return;
@@ -46,6 +48,10 @@ impl Written {
         self.links
             .retain(|it| it.0 != node && links.get(it.1).is_some());
         self.links.push((node, id));
+    }
+
+    pub(super) const fn note_new_profile(&mut self) {
+        self.has_former_user |= !self.links.is_empty();
     }
 }
 
@@ -92,6 +98,13 @@ impl Session {
         };
         let millis = timeout.map_or(0, |it| it.as_millis().max(1)).to_string();
         let bytes = wire::with_argument(request.args, request.args.len() - 1, millis.as_bytes());
+        if self.written.has_former_user {
+            // Checks the current user's permission, with a call that waits for nothing.
+            let mut args = vec![&b"0"[..]; request.args.len()];
+            args[0] = request.command.name.as_bytes();
+            self.job
+                .push(&wire::command(&args), Target::Any, Traits::REPEATABLE);
+        }
         let traits = Traits::REPEATABLE | Traits::OPTIONAL;
         if self.written.has_lost_link {
             self.job.push(&bytes, Target::Link(LinkId::NONE), traits);
@@ -120,7 +133,7 @@ impl Session {
         }
         let mut counts = vec![i64::MAX; wait.wanted.len()];
         let mut is_final = !wait.is_shortened || wait.until.is_some_and(|it| cx.now >= it);
-        for reply in replies {
+        for reply in &replies[usize::from(self.written.has_former_user)..] {
             let frame = wire::decode(reply).unwrap_or(Frame::Null);
             let numbers = frame.as_items().unwrap_or(core::slice::from_ref(&frame));
             for (index, count) in counts.iter_mut().enumerate() {
