@@ -58,6 +58,11 @@ impl Profile {
         commands.filter(|it| !it.is_empty())
     }
 
+    /// Returns the size of the commands in bytes.
+    pub(crate) fn size(&self) -> usize {
+        self.commands().map(<[u8]>::len).sum()
+    }
+
     /// Returns a key for finding equal profiles. It is a hash, so that the time of a comparison
     /// reveals nothing about another client's password.
     pub(crate) fn key(&self) -> [u8; 32] {

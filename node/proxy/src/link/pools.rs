@@ -13,6 +13,8 @@ use crate::profile::Profile;
 const IDLE_TIME: Duration = Duration::from_secs(10);
 /// The maximum number of pools without sessions.
 const IDLE_MAX: usize = 16;
+/// The largest profile of a pool without sessions, which counts toward no memory limit.
+const IDLE_PROFILE_MAX: usize = 4 << 10;
 
 struct Pool {
     profile: Profile,
@@ -63,7 +65,8 @@ impl Pools {
             return Vec::new();
         }
         // A wrong password leaves no link, and must not displace the pools that have some.
-        if pool.links.iter().all(|it| *it == LinkId::NONE) {
+        if pool.links.iter().all(|it| *it == LinkId::NONE) || pool.profile.size() > IDLE_PROFILE_MAX
+        {
             return self.remove(id);
         }
         self.idle.push((id, now));

@@ -48,6 +48,8 @@ struct Membership {
     stamp: u64,
     version: Version,
     reads_replicas: bool,
+    /// The size of the profile, which counts toward the memory of every session that uses it.
+    size: usize,
 }
 
 impl Membership {
@@ -55,6 +57,7 @@ impl Membership {
         Self {
             version: profile.version,
             reads_replicas: profile.reads_replicas,
+            size: profile.size(),
             stamp: cx.next_stamp(),
             pool: cx.links.pools.join(profile),
         }
@@ -266,7 +269,12 @@ impl Session {
 
     #[inline]
     pub(crate) fn memory(&self) -> usize {
+        let previous_profile = match self.job.finish.as_deref() {
+            Some(Finish::Setting(change)) => change.previous.size,
+            _ => 0,
+        };
         (self.output.capacity() + self.job.memory() + self.name.capacity())
+            + (self.membership.size + previous_profile)
             + self.transaction.as_ref().map_or(0, |it| it.memory())
             + self.watch.as_ref().map_or(0, |it| it.memory())
             + self.subscriptions.as_ref().map_or(0, |it| it.memory())

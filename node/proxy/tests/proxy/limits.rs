@@ -257,3 +257,19 @@ fn five_thousand_clients_over_ten_shards_share_ten_links_and_need_little_memory(
     assert_eq!(net.proxy.stats().links, 10);
     assert!(net.peak_memory < 25 * MB as u64, "{}", net.peak_memory);
 }
+
+#[test]
+fn large_logins_count_toward_the_memory_limit() {
+    let mut net = shoal();
+    let clients = [(); 20].map(|()| net.client());
+    for (number, client) in clients.iter().enumerate() {
+        let login = format!("AUTH default {number}{}", "x".repeat(39_000));
+        assert_eq!(net.call(*client, &login), "OK");
+    }
+    // Idle connections free their buffers.
+    net.advance(3000);
+    assert!(net.proxy.stats().memory >= 20 * 39_000);
+    clients.into_iter().for_each(|it| net.disconnect(it));
+    net.advance(2000);
+    assert!(net.proxy.stats().links <= 3);
+}
