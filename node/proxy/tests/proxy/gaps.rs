@@ -138,3 +138,19 @@ fn broadcast_tracking_reconnects_and_drops_the_cache_again() {
         assert_eq!(net.wait(client, 0), "[invalidate c]");
     });
 }
+
+#[test]
+fn repeated_subscription_drops_only_the_messages_of_its_failed_attempt() {
+    on_both(|mut net| {
+        let client = net.client();
+        assert_eq!(net.call(client, "SUBSCRIBE old"), "[subscribe old 1]");
+        net.cluster.nodes[2].state = State::Frozen;
+        assert_eq!(net.call(client, "PSUBSCRIBE *"), "");
+        let home = net.link(|it| it.node == 0 && it.is_subscribed);
+        home.push(&["pmessage", "*", "new", "1"]);
+        home.push(&["message", "old", "2"]);
+        net.settle();
+        net.restart(2);
+        assert_eq!(net.wait(client, 500), "[psubscribe * 2]; [message old 2]");
+    });
+}

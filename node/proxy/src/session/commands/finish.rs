@@ -161,7 +161,6 @@ impl Session {
         cx.discovery.request_elsewhere();
         if self.job.hold.has_expired(cx.now, cx.config.hold_timeout) {
             cx.counters().hold_timeouts += 1;
-            self.drop_pushes_unless_expected();
             return self.conclude(&wire::error(UNREACHABLE));
         }
         self.job.clear_parts();

@@ -17,6 +17,7 @@ use super::{Finish, Request};
 use crate::cluster::NodeIndex;
 use crate::context::Context;
 use crate::id::LinkId;
+use crate::scanner::Scanner;
 use crate::session::Session;
 use crate::session::job::{Target, Traits};
 use crate::wire;
@@ -38,6 +39,16 @@ impl Kind {
             "subscribe" | "unsubscribe" => Self::Channel,
             "psubscribe" | "punsubscribe" => Self::Pattern,
             _ => Self::Shard,
+        }
+    }
+
+    /// Returns the kind of subscription that receives a push, or `None` if it is no message.
+    fn of_message(event: &[u8]) -> Option<Self> {
+        match event {
+            b"message" => Some(Self::Channel),
+            b"pmessage" => Some(Self::Pattern),
+            b"smessage" => Some(Self::Shard),
+            _ => None,
         }
     }
 
@@ -236,10 +247,10 @@ impl Session {
             let added = topics.names.iter().zip(&topics.added).filter(|it| *it.1);
             added.for_each(|(name, _)| subscriptions.remove(kind, name));
             self.tidy_subscriptions();
+            self.drop_unsubscribed_messages();
             let Some(index) = failed else {
                 return self.start_over(cx);
             };
-            self.drop_pushes_unless_expected();
             return self.conclude_with_part(index);
         }
         subscriptions.is_notified |= is_notified;
@@ -260,11 +271,26 @@ impl Session {
         }));
     }
 
-    /// Drops the messages that a client without subscriptions would mistake for replies.
-    pub(super) fn drop_pushes_unless_expected(&mut self) {
-        if self.subscriptions.is_none() && self.membership.version == Version::Resp2 {
-            self.job.buffered -= core::mem::take(&mut self.job.pushes).len();
+    /// Drops the waiting messages of the subscriptions that a failed attempt has taken back. If
+    /// another attempt succeeded, they would be followed by a gap.
+    fn drop_unsubscribed_messages(&mut self) {
+        let pushes = core::mem::take(&mut self.job.pushes);
+        let mut rest = &pushes[..];
+        while let Ok(Some(end)) = Scanner::default().scan(rest) {
+            let push;
+            (push, rest) = rest.split_at(end);
+            let mut words = wire::bulks(push);
+            let kind = words.next().and_then(Kind::of_message);
+            let name = words.next().unwrap_or_default();
+            let is_subscribed = |kind: Kind| {
+                (self.subscriptions.as_ref())
+                    .is_some_and(|it| it.names[kind as usize].contains_key(name))
+            };
+            if kind.is_none_or(is_subscribed) {
+                self.job.pushes.extend_from_slice(push);
+            }
         }
+        self.job.buffered -= pushes.len() - self.job.pushes.len();
     }
 
     pub(super) fn unsubscribe(&mut self, request: Request<'_>) {
@@ -335,12 +361,11 @@ impl Session {
             words.next().unwrap_or_default(),
             words.next().unwrap_or_default(),
         );
-        let (kind, channel) = match event {
-            b"message" => (Kind::Channel, name),
-            b"pmessage" => (Kind::Pattern, words.next().unwrap_or_default()),
-            b"smessage" => (Kind::Shard, name),
-            b"invalidate" => return self.handle_invalidation(id, push),
-            _ => return self.handle_confirmation(cx, id, event, name),
+        let (kind, channel) = match Kind::of_message(event) {
+            Some(Kind::Pattern) => (Kind::Pattern, words.next().unwrap_or_default()),
+            Some(kind) => (kind, name),
+            None if event == b"invalidate" => return self.handle_invalidation(id, push),
+            None => return self.handle_confirmation(cx, id, event, name),
         };
         let (Some(subscriptions), Some(link)) = (&self.subscriptions, cx.links.get(id)) else {
             return;
