@@ -1,6 +1,7 @@
 //! Cluster setup for benchmarks.
 
 use std::error::Error;
+use std::ops::Range;
 
 use shoal_resp::Frame;
 
@@ -26,8 +27,8 @@ pub(crate) fn create(
         let mut admin = server.connect()?;
         if number < primaries {
             let epoch = (number + 1).to_string();
-            let edge = |number: usize| SLOTS * number / primaries;
-            let (first, last) = (edge(number).to_string(), (edge(number + 1) - 1).to_string());
+            let slots = slots_of(number, primaries);
+            let (first, last) = (slots.start.to_string(), (slots.end - 1).to_string());
             admin.run_all(&[
                 &["CLUSTER", "SET-CONFIG-EPOCH", &epoch],
                 &["CLUSTER", "ADDSLOTSRANGE", &first, &last],
@@ -50,6 +51,11 @@ pub(crate) fn create(
     let all: Vec<&Server> = servers.iter().collect();
     wait_until_healthy(&all, replicas)?;
     Ok(servers)
+}
+
+/// Returns the slots that [`create`] assigns to the primary at `index`.
+pub(crate) const fn slots_of(index: usize, primaries: usize) -> Range<usize> {
+    SLOTS * index / primaries..SLOTS * (index + 1) / primaries
 }
 
 /// Waits until all nodes know each other, none is failing, and every replica is in sync.

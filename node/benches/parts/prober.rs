@@ -38,9 +38,7 @@ impl Prober {
     }
 
     pub(crate) fn stop(self) -> io::Result<Latencies> {
-        let mut sorted = self.0.stop()?;
-        sorted.sort();
-        Ok(Latencies { sorted })
+        self.0.stop().map(Latencies::new)
     }
 }
 
@@ -65,6 +63,11 @@ pub(crate) struct Latencies {
 }
 
 impl Latencies {
+    pub(crate) fn new(mut samples: Vec<Duration>) -> Self {
+        samples.sort_unstable();
+        Self { sorted: samples }
+    }
+
     /// Returns the latency quantile `part / 1000`, in milliseconds.
     pub(crate) fn per_mille(&self, part: usize) -> f64 {
         let rank = (self.sorted.len() * part).div_ceil(1000).max(1);

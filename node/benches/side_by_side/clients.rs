@@ -7,13 +7,75 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use shoal_testkit::Connection;
 
 use crate::load::Random;
-use crate::operations::set_string;
+use crate::operations::{Operation, SET};
+use crate::prober::Latencies;
 
 /// The maximum wait for any reply.
 const TIMEOUT: Timespec = Timespec {
     tv_sec: 30,
     tv_nsec: 0,
 };
+
+/// The commands that the clients send.
+#[derive(Clone, Copy)]
+pub(crate) struct Workload {
+    pub(crate) operation: Operation,
+    pub(crate) clients: usize,
+    pub(crate) pipeline: usize,
+    /// The number of keys, from which each command picks one at random.
+    pub(crate) keys: u32,
+}
+
+/// The result of a run.
+pub(crate) struct Outcome {
+    pub(crate) replies: usize,
+    pub(crate) elapsed: Duration,
+    /// The time from sending each pipeline to reading its last reply.
+    pub(crate) latencies: Latencies,
+}
+
+/// Clients that are connected, and have no command in flight.
+pub(crate) struct Clients {
+    all: Vec<Client>,
+    workload: Workload,
+    random: Random,
+}
+
+impl Clients {
+    pub(crate) fn connect(port: u16, workload: Workload) -> io::Result<Self> {
+        let all = (0..workload.clients).map(|_| Client::connect(port));
+        Ok(Self {
+            all: all.collect::<io::Result<_>>()?,
+            workload,
+            random: Random::default(),
+        })
+    }
+
+    /// Sends pipelines for `time`, and waits for the remaining replies.
+    pub(crate) fn run(&mut self, time: Duration) -> io::Result<Outcome> {
+        let (began, mut replies, mut latencies) = (Instant::now(), 0, Vec::new());
+        for client in &mut self.all {
+            client.send(&self.workload, &mut self.random)?;
+        }
+        while self.all.iter().any(|client| client.unanswered > 0) {
+            for index in ready(&self.all)? {
+                let client = &mut self.all[index];
+                replies += client.receive()?;
+                if client.unanswered == 0 {
+                    latencies.push(client.sent_at.elapsed());
+                    if began.elapsed() < time {
+                        client.send(&self.workload, &mut self.random)?;
+                    }
+                }
+            }
+        }
+        Ok(Outcome {
+            replies,
+            elapsed: began.elapsed(),
+            latencies: Latencies::new(latencies),
+        })
+    }
+}
 
 /// Returns the `SET` throughput per second of `clients` clients that run for `time`. Each writes
 /// pipelines of `pipeline` commands to keys chosen at random from `keys`.
@@ -24,21 +86,14 @@ pub(crate) fn writes_per_second(
     keys: u32,
     time: Duration,
 ) -> io::Result<f64> {
-    let mut random = Random::default();
-    let mut all = Vec::new();
-    for _ in 0..clients {
-        all.push(Client::start(port, pipeline, keys, &mut random)?);
-    }
-    let began = Instant::now();
-    let mut answered = 0;
-    while began.elapsed() < time {
-        for index in ready(&all)? {
-            if let Some(client) = all.get_mut(index) {
-                answered += client.advance(pipeline, keys, &mut random)?;
-            }
-        }
-    }
-    Ok(answered as f64 / began.elapsed().as_secs_f64())
+    let workload = Workload {
+        operation: SET,
+        clients,
+        pipeline,
+        keys,
+    };
+    let outcome = Clients::connect(port, workload)?.run(time)?;
+    Ok(outcome.replies as f64 / outcome.elapsed.as_secs_f64())
 }
 
 /// Waits for readable connections, and returns their indices.
@@ -59,36 +114,34 @@ struct Client {
     connection: Connection,
     batch: Vec<u8>,
     unanswered: usize,
+    sent_at: Instant,
 }
 
 impl Client {
-    fn start(port: u16, pipeline: usize, keys: u32, random: &mut Random) -> io::Result<Self> {
-        let mut client = Self {
+    fn connect(port: u16) -> io::Result<Self> {
+        Ok(Self {
             connection: Connection::open(port)?,
             batch: Vec::new(),
             unanswered: 0,
-        };
-        client.send(pipeline, keys, random)?;
-        Ok(client)
+            sent_at: Instant::now(),
+        })
     }
 
-    fn send(&mut self, pipeline: usize, keys: u32, random: &mut Random) -> io::Result<()> {
+    fn send(&mut self, workload: &Workload, random: &mut Random) -> io::Result<()> {
         self.batch.clear();
-        for _ in 0..pipeline {
-            set_string(random.next() % keys, &mut self.batch);
+        for _ in 0..workload.pipeline {
+            let key = random.next() % workload.keys;
+            self.unanswered += (workload.operation.write)(key, random.next(), &mut self.batch);
         }
-        self.unanswered = pipeline;
+        self.sent_at = Instant::now();
         self.connection.send(&self.batch)
     }
 
-    /// Reads and counts the available replies. Sends the next pipeline after the last reply.
-    fn advance(&mut self, pipeline: usize, keys: u32, random: &mut Random) -> io::Result<usize> {
+    /// Reads the available replies, and returns their number.
+    fn receive(&mut self) -> io::Result<usize> {
         self.connection.read_some()?;
         let answered = self.connection.take_replies(self.unanswered)?;
         self.unanswered -= answered;
-        if self.unanswered == 0 {
-            self.send(pipeline, keys, random)?;
-        }
         Ok(answered)
     }
 }

@@ -1,7 +1,8 @@
 //! Compares Shoal with Redis and Valkey on loopback.
 //!
 //! The scenarios in `scenarios/` and the I/O thread benchmark in `threads.rs` run first, on all
-//! cores, followed by `sync_replication.rs`, `self_management.rs` and the memory benchmark.
+//! cores, followed by `sync_replication.rs`, `self_management.rs`, `cluster_proxy.rs` and the
+//! memory benchmark.
 //!
 //! For the command benchmarks, the servers and the load generator share one core. The generator
 //! writes one pipeline to every connection and then reads all replies, so the server always finds
@@ -13,8 +14,8 @@
 //! runs one short round. Environment variables:
 //!
 //! - `SIDE_BY_SIDE=GET,zset` selects rows by a part of their name. The filters `commands`,
-//!   `families`, `memory`, `threads`, `scenarios`, `sync-replication` and `self-management` each
-//!   select a whole section.
+//!   `families`, `memory`, `threads`, `scenarios`, `sync-replication`, `self-management` and `proxy`
+//!   each select a whole section.
 //! - `SIDE_BY_SIDE_SHOAL=path` measures another build.
 //! - `SIDE_BY_SIDE_PEER=redis8,valkey` lists the servers to compare with. Each is `redis` (the
 //!   default), `redis8`, `valkey` or a path.
@@ -25,6 +26,7 @@
 mod affinity;
 mod chart;
 mod clients;
+mod cluster_proxy;
 mod datasets;
 mod families;
 mod load;
@@ -60,6 +62,8 @@ struct Scale {
     /// The maximum number of distinct keys, and of commands per dataset.
     keys: u32,
     connections: usize,
+    /// The number of shards over which the memory of a proxy is measured.
+    shards: usize,
     /// The number of runs per program and row. The median is reported. With many short runs, other
     /// load on the machine affects few of them.
     runs: usize,
@@ -71,7 +75,7 @@ struct Scale {
     failovers: usize,
     /// The factor applied to the duration of timed runs.
     time: f64,
-    /// The number of scenarios or datasets that run concurrently.
+    /// The number of scenarios, sections or datasets that run concurrently.
     concurrency: usize,
     /// The idle time before memory is measured. Servers need some seconds to finish background
     /// cleanup and return freed memory to the system.
@@ -81,6 +85,7 @@ struct Scale {
 const FULL: Scale = Scale {
     keys: 1_000_000,
     connections: 50,
+    shards: 10,
     runs: 21,
     commands: 60_000,
     scenarios: 3,
@@ -92,6 +97,7 @@ const FULL: Scale = Scale {
 const SMOKE: Scale = Scale {
     keys: 2_000,
     connections: 10,
+    shards: 3,
     runs: 1,
     commands: 2_000,
     scenarios: 1,
@@ -110,7 +116,9 @@ fn compare(scale: Scale) -> Result<(), Box<dyn Error>> {
     scenarios::compare(scale)?;
     threads::compare(scale)?;
     sync_replication::compare(scale)?;
-    self_management::compare(scale)?;
+    // In a smoke test, both sections mostly wait for their clusters to start.
+    let sections = [self_management::compare, cluster_proxy::compare];
+    parts::for_each(&sections, scale.concurrency, |compare| compare(scale))?;
     compare_memory(scale)?;
     let _pinned = OneCore::pin()?;
     compare_speed(scale)?;

@@ -25,6 +25,9 @@ impl fmt::Display for Operation {
     }
 }
 
+pub(crate) const SET: Operation = OPERATIONS[0];
+pub(crate) const GET: Operation = OPERATIONS[1];
+
 /// All operations. The order matters, because later ones use the keys that earlier ones wrote.
 pub(crate) const OPERATIONS: [Operation; 13] = [
     Operation {

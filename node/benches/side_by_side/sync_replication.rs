@@ -14,15 +14,13 @@ use shoal_testkit::{Connection, command};
 
 use crate::affinity::OneCore;
 use crate::load::Load;
-use crate::operations::{OPERATIONS, Operation, set_string};
+use crate::operations::{GET, Operation, SET, set_string};
 use crate::parts::comparison::Comparison;
 use crate::parts::{cluster, median};
 use crate::program::Program;
 use crate::server::Server;
 use crate::{Scale, chosen};
 
-const SET: Operation = OPERATIONS[0];
-const GET: Operation = OPERATIONS[1];
 const SET_AND_WAIT: Operation = Operation {
     write: |key, _, out| set_string(key, out) + command(out, &["WAIT", "1", "0"]),
     ..SET
