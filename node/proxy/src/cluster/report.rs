@@ -1,6 +1,6 @@
 //! A node's description of its cluster.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use shoal_resp::Frame;
 use shoal_slots::topology::{Health, TopologyNode, parse_shards};
@@ -12,6 +12,8 @@ use crate::Config;
 pub(crate) struct Report {
     pub(crate) map: SlotMap,
     pub(crate) nodes: Vec<ReportedNode>,
+    /// Online nodes that `nodes` omits, because a failover has left their shard with two primaries.
+    pub(crate) second_primaries: BTreeSet<NodeId>,
     /// Whether changes of users, options and libraries on one node reach all nodes.
     pub(crate) shares_settings: bool,
     /// Whether the node is a Shoal node.
@@ -42,7 +44,9 @@ impl Report {
                 }
             }
         }
-        let zones = zones(shards);
+        let zones = node_fields(shards, "availability-zone");
+        let mut second_primaries = node_fields(shards, "health");
+        second_primaries.retain(|_, health| *health == b"online");
         let address = |node: &TopologyNode| node.address(host, config.tls);
         let is_near = |node: &TopologyNode| {
             let zone = node.id.and_then(|id| zones.get(&id).copied());
@@ -61,6 +65,9 @@ impl Report {
                     .collect(),
             );
             for node in shard.primary.iter().chain(&shard.replicas) {
+                if let Some(id) = node.id {
+                    second_primaries.remove(&id);
+                }
                 let readers = readers.take().unwrap_or_default();
                 nodes.extend(address(node).map(|address| ReportedNode {
                     id: node.id,
@@ -75,23 +82,24 @@ impl Report {
         Ok(Self {
             map: SlotMap::from_topology(&topology, host, config.tls),
             nodes,
+            second_primaries: second_primaries.into_keys().collect(),
             shares_settings: version.is_some_and(|it| it.trim_ascii() != b"0"),
             is_shoal: false,
         })
     }
 }
 
-/// Returns the availability zones in a reply to `CLUSTER SHARDS`.
-fn zones(shards: &Frame) -> BTreeMap<NodeId, &[u8]> {
+/// Returns the field `name` of each node in a reply to `CLUSTER SHARDS`.
+fn node_fields<'a>(shards: &'a Frame, name: &str) -> BTreeMap<NodeId, &'a [u8]> {
     fn field<'a>(map: &'a Frame, name: &str) -> Option<&'a Frame> {
         let pair = (map.as_pairs()?).find(|it| it.0.as_bytes() == Some(name.as_bytes()));
         Some(pair?.1)
     }
     let shards = shards.as_items().unwrap_or_default().iter();
     let nodes = shards.filter_map(|shard| field(shard, "nodes")?.as_items());
-    let zones = nodes.flatten().filter_map(|node| {
+    let values = nodes.flatten().filter_map(|node| {
         let id = NodeId::parse(field(node, "id")?.as_bytes()?).ok()?;
-        Some((id, field(node, "availability-zone")?.as_bytes()?))
+        Some((id, field(node, name)?.as_bytes()?))
     });
-    zones.collect()
+    values.collect()
 }

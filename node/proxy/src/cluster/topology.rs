@@ -74,7 +74,8 @@ impl Topology {
     pub(crate) fn load(&mut self, report: Report) {
         (self.shares_settings, self.is_shoal) = (report.shares_settings, report.is_shoal);
         for node in self.nodes.values_mut() {
-            node.is_alive = false;
+            let id = node.id.as_ref();
+            node.is_alive = id.is_some_and(|it| report.second_primaries.contains(it));
         }
         // A failed node may be listed at the address of its successor.
         let (failed, alive): (Vec<_>, _) = report.nodes.into_iter().partition(|it| it.has_failed);
