@@ -76,10 +76,10 @@ impl Session {
             }
         };
         let is_by_slot = matches!(cursor, Cursor::Slot { .. });
-        let lacks_command =
-            wire::has_code(reply, "NOPERM") || reply.starts_with(b"-ERR unknown command");
+        // Unlike SCAN, CLUSTERSCAN also refuses an unknown type name.
+        let needs_scan = wire::has_code(reply, "NOPERM") || reply.starts_with(b"-ERR unknown ");
         let Some(next) = next else {
-            return if is_by_slot && (lacks_command || !wire::is_error(reply)) {
+            return if is_by_slot && (needs_scan || !wire::is_error(reply)) {
                 let first = Cursor::first_shard(cx.topology.identity());
                 self.with_original(cx, |session, cx, request| {
                     session.scan_from(cx, request, first)
