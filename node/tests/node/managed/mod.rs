@@ -48,7 +48,7 @@ fn founding_lines(ports: &[u16]) -> String {
 
 /// Starts `count` nodes with `lines`, and waits for the cluster that they found. Further nodes join
 /// it if they have the [`founding_lines`] of these nodes' ports.
-fn founded(count: usize, lines: &[&str]) -> Vec<Node> {
+pub(crate) fn founded(count: usize, lines: &[&str]) -> Vec<Node> {
     let ports = Vec::from_iter((0..count).map(|_| free_port()));
     let founding = founding_lines(&ports) + "\nrepl-diskless-sync-delay 0";
     let start = |port: &u16| start_node_at(*port, &[&[&*founding], lines].concat());

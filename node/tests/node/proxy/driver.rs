@@ -13,7 +13,7 @@ use crate::harness::{
 use crate::metrics::{get, scrape};
 
 /// Starts a node that owns all slots. Returns it with its `proxy-port`.
-fn lone_node(lines: &[&str]) -> (Node, u16) {
+pub(super) fn lone_node(lines: &[&str]) -> (Node, u16) {
     let port = free_port();
     let line = format!("proxy-port {port}");
     let node = Node::start(shoal(), &[&[&line, "bind 127.0.0.1"], lines].concat());

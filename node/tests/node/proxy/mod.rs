@@ -1,13 +1,15 @@
 //! The proxy, on the `proxy-port` of a node and as `shoal proxy`.
 
+mod commands;
 mod driver;
+mod maintenance;
 
 use std::fs::File;
 use std::process::Stdio;
 
 use crate::harness::cluster::{Cluster, Node, wait_long};
 use crate::harness::netns::Host;
-use crate::harness::{Client, Process, free_port, shoal, wait_for};
+use crate::harness::{Client, Process, free_port, request, shoal, text_of, wait_for, words};
 
 /// Keys on the first, the second and the third shard of [`Proxied`].
 pub(crate) const KEYS: [&str; 3] = ["b", "c", "a"];
@@ -138,4 +140,31 @@ impl Drop for ProxyProcess {
 /// Connects to a loopback port, once it is open.
 pub(crate) fn connect(port: u16) -> Client {
     wait_for("a connection", || Client::try_connect(port))
+}
+
+/// Sends each command line, and expects its reply. An expected error may be only the beginning.
+#[track_caller]
+fn check(client: &mut Client, exchanges: &[(&str, &str)]) {
+    for (line, expected) in exchanges {
+        let reply = client.text(&words(line));
+        let is_that_error = expected.starts_with('-') && reply.starts_with(expected);
+        assert!(
+            reply == *expected || is_that_error,
+            "{line}: expected {expected}, got {reply}"
+        );
+    }
+}
+
+/// Sends command lines as one pipeline, without reading their replies.
+fn send(client: &mut Client, lines: &[&str]) {
+    let requests = lines.iter().flat_map(|line| request(&words(line)));
+    client.send(&Vec::from_iter(requests));
+}
+
+/// Expects the proxy to close the connection without sending anything more.
+#[track_caller]
+fn expect_closed(client: &mut Client) {
+    assert_eq!(client.try_receive().as_ref().map(text_of), None);
+    // A read that has merely timed out would leave the connection able to answer.
+    assert_eq!(client.try_text(&["PING"]), None);
 }
