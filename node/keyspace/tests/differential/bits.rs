@@ -3,7 +3,7 @@
 use rand_core::Rng;
 use shoal_testkit::differential::{Family, pick};
 
-use crate::compare::compare;
+use super::compare::compare;
 
 /// Templates of random commands. Placeholders: `B` bitmap, `O` bit offset, `R` range bound, `T`
 /// bitfield type, `I` integer.

@@ -6,8 +6,8 @@ use shoal_resp::Frame;
 use shoal_testkit::VALKEY_9;
 use shoal_testkit::differential::{Family, frame, pick};
 
-use crate::compare::{compare, compare_newer};
-use crate::zsets;
+use super::compare::{compare, compare_newer};
+use super::zsets;
 
 /// Templates of random commands. Placeholders: `o` longitude, `a` latitude, `m` member, `d`
 /// distance, `u` unit, `n` count, `s` score.

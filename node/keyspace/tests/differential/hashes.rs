@@ -2,7 +2,7 @@
 
 use shoal_testkit::differential::{Family, random_choices};
 
-use crate::compare::compare;
+use super::compare::compare;
 
 const TEMPLATES: &[&str] = &[
     "HSET K f V",

@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 use rand_core::Rng;
 use shoal_testkit::differential::{Family, Redis, pick};
 
-use crate::compare::compare;
+use super::compare::compare;
 
 /// Templates of random commands. Placeholders: `E` element, `H` possibly corrupt HyperLogLog
 /// string, `N` single byte.

@@ -4,7 +4,7 @@ use rand_core::Rng;
 use rand_pcg::Pcg64Mcg;
 use shoal_testkit::differential::Family;
 
-use crate::compare::compare;
+use super::compare::compare;
 
 const TEMPLATES: &[&str] = &[
     "SET K T",

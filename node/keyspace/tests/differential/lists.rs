@@ -5,7 +5,7 @@ use rand_core::Rng;
 use rand_pcg::Pcg64Mcg;
 use shoal_testkit::differential::{Family, pick, value};
 
-use crate::compare::compare;
+use super::compare::compare;
 
 /// Templates of random commands. Placeholders: `L` list, `E` element, `i` index, `C` count, `R`
 /// rank.

@@ -6,7 +6,7 @@ use rand_core::{Rng, SeedableRng};
 use rand_pcg::Pcg64Mcg;
 use shoal_testkit::differential::{Family, Redis, canonical, frame, unix_millis};
 
-use crate::compare::{compare, node};
+use super::compare::{compare, node};
 
 const TEMPLATES: &[&str] = &[
     "SADD K m",

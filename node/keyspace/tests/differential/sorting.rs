@@ -4,7 +4,7 @@ use rand_core::Rng;
 use rand_pcg::Pcg64Mcg;
 use shoal_testkit::differential::{Family, canonical, pick};
 
-use crate::compare::compare;
+use super::compare::compare;
 
 /// Templates of random commands. Placeholders: `L` list, `S` set, `Z` sorted set, `w_W` and `h_W`
 /// keys for BY and GET, `E` element, `c` LIMIT argument.

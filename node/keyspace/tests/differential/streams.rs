@@ -9,7 +9,7 @@ use shoal_resp::Frame;
 use shoal_testkit::VALKEY_9;
 use shoal_testkit::differential::{Family, frame, is_of_7_0, pick};
 
-use crate::compare::{compare, compare_newer};
+use super::compare::{compare, compare_newer};
 
 /// Templates of random commands. Placeholders: `k` key, `j` ID, `r` range bound, `g` group, `c`
 /// consumer, `n` small number, `t` min-idle-time, `f` field.

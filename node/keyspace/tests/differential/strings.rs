@@ -2,7 +2,7 @@
 
 use shoal_testkit::differential::Family;
 
-use crate::compare::compare;
+use super::compare::compare;
 
 const TEMPLATES: &[&str] = &[
     "SET K V",

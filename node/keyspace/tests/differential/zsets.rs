@@ -8,7 +8,7 @@ use shoal_resp::Frame;
 use shoal_testkit::REDIS_8_8;
 use shoal_testkit::differential::{Family, frame, is_of_7_0, pick};
 
-use crate::compare::{compare, compare_newer};
+use super::compare::{compare, compare_newer};
 
 /// Templates of random commands. Placeholders: `s` score, `m` member, `r` score bound, `x`
 /// lexicographic bound, `w` weight, `n` count, `L` key whose members all have the same score.

@@ -269,6 +269,11 @@ impl Cluster {
     /// Forms a cluster from empty nodes: the first half as primaries, the rest as their replicas.
     pub(crate) fn form(nodes: Vec<Node>) -> Self {
         let primaries = nodes.len() / 2;
+        Self::form_with_primaries(nodes, primaries)
+    }
+
+    /// Like [`Self::form`], with this many primaries.
+    pub(crate) fn form_with_primaries(nodes: Vec<Node>, primaries: usize) -> Self {
         for (index, node) in nodes.iter().enumerate() {
             let epoch = (index + 1).to_string();
             node.ok(&["CLUSTER", "SET-CONFIG-EPOCH", &epoch]);

@@ -1,6 +1,7 @@
 //! The proxy, on the `proxy-port` of a node and as `shoal proxy`.
 
 mod commands;
+mod differential;
 mod driver;
 mod maintenance;
 
