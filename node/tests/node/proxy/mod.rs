@@ -4,6 +4,7 @@ mod commands;
 mod differential;
 mod driver;
 mod maintenance;
+mod recipes;
 
 use std::fs::File;
 use std::process::Stdio;
