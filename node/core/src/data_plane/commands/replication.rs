@@ -250,6 +250,7 @@ pub(crate) fn psync(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
             call.client,
             identity,
             plane.replication.primary.offset(),
+            &plane.env.view,
         );
     }
     let flow = register_replica(plane.into(), call, answer);

@@ -92,6 +92,41 @@ fn ineligible_replica_leaves_the_set_and_delays_no_reply() {
     await_field(&mut world, B, "sync_state", "member");
 }
 
+/// Removes D from the node tables of A, B and C.
+fn forget_d(world: &mut World, id: &str) {
+    for host in [A, B, C] {
+        ok(world, host, &format!("CLUSTER FORGET {id}"));
+    }
+}
+
+#[test]
+fn forgotten_replica_that_resyncs_stays_out_of_the_set() {
+    let mut world = plain_cluster(4, 1, "");
+    enable(&mut world, SyncMode::Yes);
+    let forgotten = id(&world, D);
+    world.kill(D);
+    await_field(&mut world, A, "sync_set_size", "3");
+    forget_d(&mut world, &forgotten);
+    world.restart(D).unwrap();
+    world.wait_for(5000, |world| world.is_in_sync(D));
+    world.advance_ms(3000);
+    assert_eq!(members(&mut world, A), [A, B, C]);
+}
+
+#[test]
+fn forgotten_member_does_not_count_toward_the_minimum() {
+    let mut world = plain_cluster(4, 1, "min-sync-replicas 3\n");
+    enable(&mut world, SyncMode::Yes);
+    let forgotten = id(&world, D);
+    forget_d(&mut world, &forgotten);
+    held(&mut world, A, "SET key 1");
+    await_field(&mut world, A, "sync_state", "too-few-replicas");
+    assert!(world.is_in_sync(D));
+    ok(&mut world, A, "CLUSTER CONFIG-SET min-sync-replicas 2");
+    until(&mut world, |world| members(world, A) == [A, B, C]);
+    ok(&mut world, A, "SET key 2");
+}
+
 #[test]
 fn member_keeps_its_incarnation_in_a_full_resync() {
     for load in ["disabled", "swapdb"] {

@@ -87,7 +87,8 @@ impl Committer<'_> {
                 set.disconnect(now, &link.identity);
                 return false;
             };
-            if core::mem::replace(&mut link.acked, replica.acked) != replica.acked {
+            if link.is_known && core::mem::replace(&mut link.acked, replica.acked) != replica.acked
+            {
                 set.acknowledge(now, &link.identity, replica.acked, start);
             }
             true

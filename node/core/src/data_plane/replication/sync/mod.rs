@@ -87,6 +87,9 @@ struct Link {
     client: ClientId,
     identity: SyncIdentity,
     acked: ReplOffset,
+    /// Whether the cluster view has the replica. A forgotten node cannot be promoted, so its
+    /// acknowledgments do not count (rule S4).
+    is_known: bool,
 }
 
 impl SyncReplication {
@@ -137,6 +140,9 @@ impl SyncReplication {
         if let Some(set) = self.node.set_mut() {
             set.set_suspects(is_suspected);
         }
+        for link in &mut self.links {
+            link.is_known = view.find(&link.identity.node).is_some();
+        }
     }
 
     /// Returns whether this shard has no slots, and so no data that clients could wait for. An arbiter
@@ -180,14 +186,15 @@ impl SyncReplication {
         client: ClientId,
         identity: SyncIdentity,
         end: ReplOffset,
+        view: &ClusterView,
     ) {
         if let Some(set) = self.node.set_mut() {
             set.connect(now, &identity, end);
-            let acked = ReplOffset(0);
             self.links.push(Link {
                 client,
                 identity,
-                acked,
+                acked: ReplOffset(0),
+                is_known: view.find(&identity.node).is_some(),
             });
         }
     }
