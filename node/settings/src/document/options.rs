@@ -84,7 +84,7 @@ fn reason_not_to_share(option: &Definition) -> Option<&'static str> {
     {
         "a wrong value would disconnect the nodes. Use CONFIG SET on each node"
     } else if options::is_local(name) || option.id == Id::PORT || is_set_by_tools {
-        "it describes a single node. Use CONFIG SET"
+        "it describes a single node. Use CONFIG SET on that node"
     } else {
         return None;
     };
