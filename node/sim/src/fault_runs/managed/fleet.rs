@@ -155,7 +155,17 @@ impl Fleet {
     /// Returns the members that the running voters know.
     pub(super) fn members(&self, world: &World) -> BTreeSet<NodeId> {
         let voters = world.newest_record().into_iter().flat_map(Record::voters);
-        let views = voters.filter_map(|(id, _)| world.gossip(self.host_of(*id)?));
+        self.known_to(world, voters.map(|(id, _)| *id))
+    }
+
+    /// Returns the members that any of the running `nodes` knows.
+    pub(super) fn known_to(
+        &self,
+        world: &World,
+        nodes: impl IntoIterator<Item = NodeId>,
+    ) -> BTreeSet<NodeId> {
+        let hosts = nodes.into_iter().filter_map(|id| self.host_of(id));
+        let views = hosts.filter_map(|host| world.gossip(host));
         let peers = views.flat_map(|gossip| gossip.nodes());
         peers.filter(|it| !it.handshake).map(|it| it.id).collect()
     }

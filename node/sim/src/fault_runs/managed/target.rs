@@ -20,7 +20,8 @@ pub(super) fn needs_node(stage: &Stage, operator: &Operator) -> bool {
     let machines = fleet.machines().count();
     let staying = fleet.machines().map(|(_, it)| it.id);
     let staying = staying.filter(|id| !id.is_some_and(|it| operator.wants_drained(it)));
-    let members = fleet.members(world);
+    // A survey also finds the dead members that failed before the current voters joined.
+    let members = fleet.known_to(world, fleet.members(world));
     let dead = members.iter().filter(|it| fleet.host_of(**it).is_none());
     // The autopilot does nothing while more than a third of the members are down.
     machines < MACHINES_MAX
