@@ -215,6 +215,7 @@ fn config_set_and_get_replies_match_redis() {
             "array-",
             "max-new-",
             "prefetch-",
+            "proxy-",
             "set-max-listpack",
             "slowlog-entry-",
             "stream-idmp-",

@@ -22,6 +22,16 @@ fn name(cell: &str) -> &str {
     cell.split('`').nth(1).unwrap()
 }
 
+/// Returns a default as the option table writes it.
+fn default(cell: &str) -> String {
+    let text = cell.trim_matches('`');
+    match text.strip_suffix("mb").map(str::parse::<u64>) {
+        Some(Ok(megabytes)) => (megabytes << 20).to_string(),
+        _ if text == "Empty" => String::new(),
+        _ => text.to_owned(),
+    }
+}
+
 #[test]
 fn manual_lists_exactly_the_options_that_have_no_effect() {
     let listed: BTreeSet<&str> = rows("Options that do nothing")
@@ -37,15 +47,14 @@ fn manual_lists_exactly_the_options_that_have_no_effect() {
 
 #[test]
 fn manual_lists_options_that_redis_lacks_with_their_defaults() {
-    let listed: BTreeMap<&str, &str> = rows("Options that Redis does not have")
-        .map(|row| (name(row[0]), row[2].trim_matches('`')))
-        .map(|(name, default)| (name, if default == "Empty" { "" } else { default }))
+    let listed: BTreeMap<&str, String> = rows("Options that Redis does not have")
+        .map(|row| (name(row[0]), default(row[2])))
         .collect();
     let redis: BTreeSet<&str> = REDIS.lines().collect();
-    let own: BTreeMap<&str, &str> = options::all()
+    let own: BTreeMap<&str, String> = options::all()
         .iter()
         .filter(|spec| spec.is_implemented() && !redis.contains(spec.name))
-        .map(|spec| (spec.name, spec.default))
+        .map(|spec| (spec.name, spec.default.to_owned()))
         .collect();
     assert_eq!(listed, own);
 }

@@ -41,8 +41,8 @@ fn off_discards_the_transaction_of_a_rejected_command() {
 
 #[test]
 fn ordered_needs_no_permission_and_grants_none() {
-    let conf = "user default on nopass ~* +get";
-    let (mut rig, [client]) = Rig::cluster(half_a_cluster(), conf).with_clients();
+    let (mut rig, [client]) = Rig::cluster(half_a_cluster(), "").with_clients();
+    rig.expect(client, "ACL SETUSER default -@all +get", "+OK\r\n");
     rig.expect(client, "CLIENT ORDERED ON", "+OK\r\n");
     rig.expect_prefix(client, "INCR bar", "-NOPERM");
     rig.expect(client, "CLIENT ORDERED OFF", ":0\r\n");
