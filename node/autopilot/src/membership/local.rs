@@ -22,6 +22,9 @@ pub struct Local {
     pub record: Option<RecordState>,
     /// Whether the node has recently started, or has recently been cut off from the voters.
     pub was_away: bool,
+    /// Whether too few of the voting peers know this node. Unlike [`RecordState::is_forgotten`],
+    /// this needs no record.
+    pub is_unknown: bool,
 }
 
 impl Local {
@@ -36,6 +39,7 @@ impl Local {
             data: Data::Empty,
             record: None,
             was_away: false,
+            is_unknown: false,
         }
     }
 

@@ -30,6 +30,8 @@ pub struct Membership {
     is_first_founder: bool,
     /// Whether the node has been in a cluster since it started or last reset itself.
     was_member: bool,
+    /// Whether the node had left its cluster when it started, and has had no record since.
+    has_started_outside: bool,
     /// Whether the last survey has confirmed the removal of this node, which is still cut off.
     is_removed: bool,
     /// Whether the next change of the node ID is the result of an [`Action::Reset`].
@@ -93,12 +95,14 @@ impl Membership {
             has_founders,
             is_first_founder: false,
             was_member: false,
+            has_started_outside: false,
             is_removed: false,
             is_resetting: false,
             must_clear: false,
             is_shut_out: false,
             refuses_clients: false,
         };
+        membership.has_started_outside = membership.stage() == Some(Stage::Left);
         // A node that has lost its nodes.conf claims the slots of the keys that it loads.
         let is_stray = local.peers.is_empty()
             && match membership.stage() {
@@ -160,6 +164,7 @@ impl Membership {
             }
         }
         self.is_removed &= local.is_cut_off();
+        self.has_started_outside &= local.record.is_none();
         // Peers alone do not end the search of a node that has started fresh with founders.
         let is_searching = self.has_founders && self.refuses_clients && self.cluster().is_none();
         let is_in_cluster = local.record.is_some() || !local.peers.is_empty() && !is_searching;
@@ -231,6 +236,7 @@ impl Membership {
             Some(record) => {
                 (record.is_leader && record.cluster.is_none()).then_some(Scope::AllPeers)
             }
+            None if self.has_started_outside && self.has_stray_peers(local) => Some(Scope::Sample),
             None if self.was_member => None,
             None if self.is_first_founder && self.cluster().is_none() => Some(Scope::AllSeeds),
             None if self.is_shut_out => Some(Scope::Sample),
@@ -474,8 +480,14 @@ impl Membership {
     }
 
     /// Returns whether an operator or the autopilot has reset this node since it started.
-    const fn is_out(&self, local: &Local) -> bool {
-        self.was_member && local.is_blank()
+    fn is_out(&self, local: &Local) -> bool {
+        self.was_member && (local.is_blank() || self.has_stray_peers(local))
+    }
+
+    /// Returns whether this node has left, and has since learned of members that do not know it. A
+    /// joining node causes that if its `CLUSTER MEET` arrives just after the reset.
+    fn has_stray_peers(&self, local: &Local) -> bool {
+        self.stage() == Some(Stage::Left) && local.record.is_none() && local.is_unknown
     }
 
     fn bind(&mut self, cluster: ClusterId, stage: Stage) -> Action {

@@ -308,3 +308,23 @@ fn node_without_a_majority_starts_over_only_if_no_member_with_one_lists_it() {
         assert_eq!(machine.label(&local), label);
     }
 }
+
+#[test]
+fn reset_node_with_stray_peers_stays_out_until_it_restarts() {
+    let mut local = member();
+    let mut machine = started(Some("member"), &local);
+    let peers = core::mem::take(&mut local.peers);
+    (local.record, local.has_slots) = (None, false);
+    assert!(matches!(machine.observe(&local), Some(Action::Save(_))));
+    machine.handle_saved(true);
+
+    (local.peers, local.is_unknown) = (peers, true);
+    assert_eq!(machine.observe(&local), None);
+    assert_eq!(machine.label(&local), "out");
+    assert_eq!(machine.scope(&local), None);
+
+    let mut machine = started(Some("left"), &local);
+    let survey = survey(1, &[Standing::Established(X); 2]);
+    let action = machine.decide(&local, &survey, UNUSED).ok();
+    assert_eq!(action, Some(Action::Reset));
+}

@@ -39,6 +39,7 @@ pub(super) fn local(cx: &Context, data: Data, was_away: bool) -> Local {
     local.down = peers.filter(|it| is_down(it)).map(|it| it.id).collect();
     local.has_slots = !view.my_slots().is_empty();
     (local.data, local.was_away) = (data, was_away);
+    local.is_unknown = cx.facts.is_forgotten;
     local.record = cx.facts.record.as_ref().map(|record| {
         let mut state = RecordState::default();
         state.cluster = registered(cx).map(|it| it.0);
