@@ -16,6 +16,10 @@ use super::{SimError, TAGS, ensure};
 use crate::proxy::{Pipe, ProxyHost};
 use crate::world::World;
 
+/// With `cluster-allow-reads-when-down`, a script starts and fails at its first write. The proxy
+/// cannot hold it, because the error is the script's.
+const SCRIPT_REFUSED: &str = "ERR Script attempted to execute a write command while the cluster";
+
 /// The codes of the errors that a proxy may return once its hold timeout has passed.
 const TIMEOUT_CODES: [&str; 7] = [
     "BUSY",
@@ -140,7 +144,14 @@ impl Session {
             );
             history.closed += 1;
             // The slot of a shard channel may have moved.
-            let may_close = self.subscription.is_some_and(|it| it.0 == 1);
+            let has_shard_channel = self.subscription.is_some_and(|it| it.0 == 1);
+            // Without `CLIENT ORDERED`, a script's outcome is unknown if the node's rejection
+            // changes before the proxy has confirmed it, such as from ASK to MOVED.
+            let is_resharded = |it: &(Request, Duration)| {
+                matches!(it.0, Request::Append { .. }) && it.1 <= history.resharded_until
+            };
+            let has_doubt = !history.rules.has_ordered && self.pending.iter().any(is_resharded);
+            let may_close = has_shard_channel || has_doubt;
             ensure!(
                 may_close || history.rules.allows_failures(),
                 "client {number} was closed without a fault"
@@ -217,7 +228,8 @@ impl Session {
         }
         let cause = error.trim_start_matches("EXECABORT Transaction discarded because of: ");
         let code = cause.split(' ').next().unwrap_or_default();
-        history.rules.allows_failures() && TIMEOUT_CODES.contains(&code)
+        let is_expected = TIMEOUT_CODES.contains(&code) || error.starts_with(SCRIPT_REFUSED);
+        history.rules.allows_failures() && is_expected
     }
 
     /// Checks the reply of a request that has executed. Returns `None` if it has the wrong form.
