@@ -18,7 +18,7 @@ impl Layout {
             Member {
                 id: node.id,
                 address: last_address(cluster, node).clone(),
-                hostname: node.hostname().into(),
+                hostname: last_hostname(cluster, node).into(),
                 domain: node.domain().into(),
                 health: health(node),
                 vote: match (node.is_voter(), cluster.has_lost_vote(node.id)) {
@@ -60,14 +60,25 @@ impl Layout {
     }
 }
 
-/// Returns the address of `node`. If the members have erased it, the node that has taken it over
-/// reports whom it replaces.
-fn last_address<'a>(cluster: &'a Cluster, node: &'a Node) -> &'a Address {
-    let mut others = cluster.nodes().iter();
+/// Returns the node that reports that it replaces `node`.
+fn successor<'a>(cluster: &'a Cluster, node: &Node) -> Option<&'a Node> {
     let replaces = |it: &&Node| it.cluster_info("cluster_replaces") == Some(node.id.as_str());
+    cluster.nodes().iter().find(replaces)
+}
+
+/// Returns the address of `node`. If the members have erased it, its successor has that address.
+fn last_address<'a>(cluster: &'a Cluster, node: &'a Node) -> &'a Address {
     let is_erased = node.announced().host.is_empty();
-    let heir = is_erased.then(|| others.find(replaces)).flatten();
+    let heir = is_erased.then(|| successor(cluster, node)).flatten();
     heir.unwrap_or(node).announced()
+}
+
+/// Returns the hostname of `node`. Only a node itself announces it, so a leader that has joined
+/// after `node` stopped has to take it from the successor.
+fn last_hostname<'a>(cluster: &'a Cluster, node: &'a Node) -> &'a str {
+    let is_unknown = node.hostname().is_empty() && !node.is_up();
+    let heir = is_unknown.then(|| successor(cluster, node)).flatten();
+    heir.unwrap_or(node).hostname()
 }
 
 fn health(node: &Node) -> Health {
