@@ -153,10 +153,14 @@ impl<'a> Convergence<'a> {
             if !peer.is_alive() {
                 return Err(format!("{node} flags {other} as failing"));
             }
+            let is_link_up = |it: &Peer| it.sentinel.as_ref().map(|status| status.is_link_up);
             if view.myself().primary == Some(peer.id) {
                 self.check_replication(node)?;
+                // A node's Sentinel status follows the state of its link with a delay.
+                if is_link_up(view.myself()) == Some(false) {
+                    return Err(format!("{node} has not announced that its link is up"));
+                }
             }
-            let is_link_up = |it: &Peer| it.sentinel.as_ref().map(|status| status.is_link_up);
             if is_link_up(peer) != is_link_up(actual) {
                 return Err(format!(
                     "{node} has an outdated Sentinel status for {other}"
