@@ -28,8 +28,8 @@ pub(crate) fn check_quorum(layout: &Layout) -> Verdict {
         layout.voters().filter(can_vote).count() * 2 > layout.voters().count(),
         "No majority of the voters is running. Restart the missing voters"
     );
-    // A member with an heir is not behind a partition. Each wipe of a node leaves one.
-    let is_counted = |it: &&Member| layout.heir_of(it).is_none();
+    // A member with a replacement is not behind a partition. Each wipe of a node leaves one.
+    let is_counted = |it: &&Member| layout.replacement_of(it).is_none();
     let members = layout.members.iter().filter(is_counted);
     let down = members.clone().filter(|it| it.health == Health::Down);
     let (down, all) = (down.count(), members.count());
@@ -193,9 +193,9 @@ impl<'a> Guard<'a> {
         if node.health == Health::Reset || node.is_arbiter {
             return check_no_dependents(self.layout, node);
         }
-        // An heir that has the data has restored the shard to what it was, even below the target.
-        let heir = self.layout.heir_of(node).filter(|it| it.is_copy());
-        let shard = heir.and_then(|it| self.layout.member(it.primary.unwrap_or(it.id)));
+        // A replacement that has the data has restored the shard, even below the target.
+        let replacement = self.layout.replacement_of(node).filter(|it| it.is_copy());
+        let shard = replacement.and_then(|it| self.layout.member(it.primary.unwrap_or(it.id)));
         let is_restored = |primary: &Member| {
             primary.slots > 0
                 && node.primary.is_none_or(|id| id == primary.id)

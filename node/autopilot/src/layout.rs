@@ -187,13 +187,15 @@ impl Layout {
         SLOTS.saturating_sub(serving.map(|it| it.slots).sum())
     }
 
-    /// Returns the *heir* of a member that is down: the only running node with its name.
-    pub(crate) fn heir_of(&self, old: &Member) -> Option<&Member> {
+    /// Returns the *replacement* of a member that is down: the only running node with its name.
+    pub(crate) fn replacement_of(&self, old: &Member) -> Option<&Member> {
         if old.health != Health::Down {
             return None;
         }
-        let mut heirs = self.up().filter(|it| it.has_name_of(old));
-        heirs.next().filter(|_| heirs.next().is_none())
+        let mut replacements = self.up().filter(|it| it.has_name_of(old));
+        replacements
+            .next()
+            .filter(|_| replacements.next().is_none())
     }
 }
 

@@ -13,8 +13,8 @@ pub(crate) struct Roles<'a> {
     pub(crate) groups: Vec<Shard<'a>>,
     /// The running replicas whose primary is in neither list.
     pub(crate) orphans: Vec<&'a Member>,
-    /// The empty heirs of failed members, each with the index of the shard that it is to join.
-    pub(crate) heirs: Vec<(&'a Member, usize)>,
+    /// The empty replacements of failed members, each with the index of its future shard.
+    pub(crate) replacements: Vec<(&'a Member, usize)>,
 }
 
 /// A primary and its replicas, in any state.
@@ -43,15 +43,15 @@ impl<'a> Roles<'a> {
         };
         let mut groups = Vec::from_iter(layout.up().filter(is_available).map(&mut shard));
         groups.sort_by_cached_key(|it| Reverse(it.staying().count()));
-        let mut heirs = Vec::new();
+        let mut replacements = Vec::new();
         for old in &layout.members {
             let primary = old.primary.unwrap_or(old.id);
-            if let Some(heir) = layout.heir_of(old)
+            if let Some(replacement) = layout.replacement_of(old)
                 && let Some(index) = shards.iter().position(|it| it.primary.id == primary)
-                && let Some(at) = (groups.iter()).position(|it| it.primary.id == heir.id)
+                && let Some(at) = (groups.iter()).position(|it| it.primary.id == replacement.id)
                 && groups[at].is_single()
             {
-                heirs.push((groups.remove(at).primary, index));
+                replacements.push((groups.remove(at).primary, index));
             }
         }
         let orphans = replicas.into_values().flatten();
@@ -59,7 +59,7 @@ impl<'a> Roles<'a> {
             shards,
             groups,
             orphans: orphans.filter(|it| it.is_up()).collect(),
-            heirs,
+            replacements,
         }
     }
 }

@@ -61,24 +61,24 @@ impl Layout {
 }
 
 /// Returns the node that reports that it replaces `node`.
-fn successor<'a>(cluster: &'a Cluster, node: &Node) -> Option<&'a Node> {
+fn replacement_of<'a>(cluster: &'a Cluster, node: &Node) -> Option<&'a Node> {
     let replaces = |it: &&Node| it.cluster_info("cluster_replaces") == Some(node.id.as_str());
     cluster.nodes().iter().find(replaces)
 }
 
-/// Returns the address of `node`. If the members have erased it, its successor has that address.
+/// Returns the address of `node`. If the members have erased it, its replacement has it.
 fn last_address<'a>(cluster: &'a Cluster, node: &'a Node) -> &'a Address {
     let is_erased = node.announced().host.is_empty();
-    let heir = is_erased.then(|| successor(cluster, node)).flatten();
-    heir.unwrap_or(node).announced()
+    let replacement = is_erased.then(|| replacement_of(cluster, node)).flatten();
+    replacement.unwrap_or(node).announced()
 }
 
 /// Returns the hostname of `node`. Only a node itself announces it, so a leader that has joined
-/// after `node` stopped has to take it from the successor.
+/// after `node` stopped has to take it from the replacement.
 fn last_hostname<'a>(cluster: &'a Cluster, node: &'a Node) -> &'a str {
     let is_unknown = node.hostname().is_empty() && !node.is_up();
-    let heir = is_unknown.then(|| successor(cluster, node)).flatten();
-    heir.unwrap_or(node).hostname()
+    let replacement = is_unknown.then(|| replacement_of(cluster, node)).flatten();
+    replacement.unwrap_or(node).hostname()
 }
 
 fn health(node: &Node) -> Health {

@@ -6,15 +6,15 @@ use super::planner::{Goal, Planner, attach};
 use crate::layout::Member;
 use crate::roles::Shard;
 
-/// Places heirs, and fills the shards: with empty nodes immediately, and with nodes from other
-/// shards once the missing members are given up.
+/// Places replacements, and fills the shards: with empty nodes immediately, and with nodes from
+/// other shards once the missing members are given up.
 pub(super) fn refill(planner: &mut Planner<'_>) -> Option<Goal> {
     let (copies, roles) = (planner.copies, &planner.roles);
     let (mut shards, mut changes) = (roles.shards.clone(), Vec::new());
-    for &(heir, index) in &roles.heirs {
-        changes.push(attach(heir, shards[index].primary));
-        if planner.can_place(heir) {
-            shards[index].replicas.push(heir);
+    for &(replacement, index) in &roles.replacements {
+        changes.push(attach(replacement, shards[index].primary));
+        if planner.can_place(replacement) {
+            shards[index].replicas.push(replacement);
         }
     }
     let is_usable = |it: &&Member| {

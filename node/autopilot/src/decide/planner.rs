@@ -133,7 +133,7 @@ impl<'a> Planner<'a> {
             && (member.health == Health::Reset
                 || member.is_draining
                 || self.timers.is_past_grace(member, self.policy)
-                || self.layout.heir_of(member).is_some())
+                || self.layout.replacement_of(member).is_some())
     }
 
     /// Returns the reason to wait while `subject` backs off.

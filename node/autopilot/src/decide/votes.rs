@@ -37,10 +37,10 @@ pub(super) fn repair(planner: &mut Planner<'_>) -> Option<Goal> {
         return resize(planner, voters, wanted);
     }
     let old = *old?;
-    let heir = planner.layout.heir_of(old);
+    let replacement = planner.layout.replacement_of(old).map(|it| it.id);
     let staying = Vec::from_iter(voters.iter().copied().filter(|it| it.id != old.id));
-    let heir = candidates(planner).find(|it| heir.is_some_and(|heir| heir.id == it.id));
-    let Some(new) = heir.or_else(|| best_candidate(planner, &staying)) else {
+    let replacement = candidates(planner).find(|it| Some(it.id) == replacement);
+    let Some(new) = replacement.or_else(|| best_candidate(planner, &staying)) else {
         planner.wait(format!("No node can take the vote of {old}. Add a node"));
         return None;
     };

@@ -207,8 +207,8 @@ impl Model {
             let primary = node.primary.and_then(|id| self.layout.member(id));
             if let Some(primary) = primary.filter(|it| it.slots > 0) {
                 let kept = self.copies(primary.id) - usize::from(is_up(node) && node.is_synced);
-                let has_heir = members.iter().any(|it| is_up(it) && it.has_name_of(node));
-                let is_replaced = !is_up(node) && has_heir && kept >= 2;
+                let has_replacement = members.iter().any(|it| is_up(it) && it.has_name_of(node));
+                let is_replaced = !is_up(node) && has_replacement && kept >= 2;
                 let is_enough = kept >= self.policy.copies(&self.layout);
                 assert!(is_up(primary) && (is_enough || is_replaced), "{change:?}");
             }

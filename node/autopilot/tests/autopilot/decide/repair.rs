@@ -78,7 +78,7 @@ fn empty_node_replaces_its_former_id_after_the_failover_without_any_delay() {
 }
 
 #[test]
-fn heir_is_recognized_by_hostname_and_port_even_in_a_shard_below_its_target() {
+fn replacement_is_recognized_by_hostname_and_port_even_in_a_shard_below_its_target() {
     let mut model = Model::new("Ab Bc Ca");
     model.policy.replicas = 2;
     model.kill(1);

@@ -653,11 +653,11 @@ fn forgotten_node_keeps_the_keys_of_slots_that_were_given_away_empty() {
     let is_lost = |it: &HostId| world.gossip(*it).unwrap().my_shard() == shard;
     let (lost, kept): (Vec<_>, Vec<_>) = world.hosts().into_iter().partition(is_lost);
     let is_primary = |it: &&HostId| world.gossip(**it).unwrap().myself().is_primary();
-    let heir = *kept.iter().find(is_primary).unwrap();
+    let owner = *kept.iter().find(is_primary).unwrap();
     let ids = Vec::from_iter(lost.iter().filter_map(|it| world.id_of(*it)));
     world.add_voters(&kept).unwrap();
     for id in &ids {
-        text(&mut world, heir, &["CLUSTER", "DELVOTER", id.as_str()]);
+        text(&mut world, owner, &["CLUSTER", "DELVOTER", id.as_str()]);
     }
     lost.iter().for_each(|it| world.crash(*it, Loss::Nothing));
     run_secs(&mut world, 6);
@@ -665,7 +665,7 @@ fn forgotten_node_keeps_the_keys_of_slots_that_were_given_away_empty() {
     let [first, last] = [range.start(), range.end()].map(ToString::to_string);
     for command in ["DELSLOTSRANGE", "ADDSLOTSRANGE"] {
         assert_eq!(
-            text(&mut world, heir, &["CLUSTER", command, &first, &last]),
+            text(&mut world, owner, &["CLUSTER", command, &first, &last]),
             "OK"
         );
     }
@@ -675,7 +675,7 @@ fn forgotten_node_keeps_the_keys_of_slots_that_were_given_away_empty() {
         });
     }
     wait_for(&mut world, "a new key", |it| {
-        text(it, heir, &["SET", &key, "2"]) == "OK"
+        text(it, owner, &["SET", &key, "2"]) == "OK"
     });
     start(&mut world, &[host]);
     expect_obstacle(&mut world, host, "may have the only copy of its keys");
