@@ -225,6 +225,13 @@ fn rolling_restart_without_volumes_keeps_the_data_and_needs_no_grace_period() {
 #[test]
 #[ignore = "slow"]
 fn empty_node_at_another_address_replaces_the_member_with_its_hostname() {
+    for becomes_leader in [false, true] {
+        replace_by_hostname(becomes_leader);
+    }
+}
+
+/// A replacement that becomes the leader has never heard the hostname from the member itself.
+fn replace_by_hostname(becomes_leader: bool) {
     let mut world = unfounded(1, 5, 4, &conf("cluster-autopilot-grace 3600"));
     for (host, number) in world.hosts().into_iter().zip([0, 1, 2, 3, 1]) {
         world.append_conf(host, &format!("\ncluster-announce-hostname pod-{number}\n"));
@@ -233,13 +240,20 @@ fn empty_node_at_another_address_replaces_the_member_with_its_hostname() {
     await_founded(&mut world);
     let mut world = filled(world);
     let old = kill(&mut world, HostId(1));
+    let lowest = id(&world, leader(&world));
     start(&mut world, [4]);
+    while (id(&world, HostId(4)) < lowest) != becomes_leader {
+        kill(&mut world, HostId(4));
+        world.replace_disk(HostId(4), None);
+        start(&mut world, [4]);
+    }
     wait_for(&mut world, "the reason", |world| {
         let reason = field(world, HostId(4), "cluster_awaits_autopilot");
         reason.is_some_and(|it| it.contains(old.as_str()))
     });
     await_target(&mut world, |it| sizes(it) == [2, 2] && !is_listed(it, old));
     assert_eq!(voters(&world), [0, 2, 4].map(HostId));
+    assert_eq!(leader(&world) == HostId(4), becomes_leader);
 }
 
 #[test]
