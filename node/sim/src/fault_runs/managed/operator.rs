@@ -13,7 +13,7 @@ use super::fleet::shard_of;
 use super::setup::Policy;
 use super::tool::{Command, Tool};
 use crate::disk::Loss;
-use crate::world::SimError;
+use crate::world::{SimError, World};
 
 /// The pause before a command that has failed is repeated.
 const RETRY_INTERVAL: Duration = Duration::from_millis(300);
@@ -186,15 +186,17 @@ impl Operator {
     }
 
     /// Switches off or restarts a node that has been reset. A forgotten node first gets time to
-    /// rejoin by itself, which it does not do if it may have the only copy of a key.
+    /// rejoin by itself, which it does not do if it may have the only copy of a key, or has crashed
+    /// during its reset.
     fn attend_if_out(&mut self, stage: &mut Stage, host: HostId) -> Result<(), SimError> {
         let (world, now) = (&stage.world, stage.world.elapsed());
-        if world.manager_field(host, "cluster_membership") != Some("out") {
+        let is_out = world.manager_field(host, "cluster_membership") == Some("out");
+        if !is_out && !has_crashed_during_reset(world, host) {
             self.out_since.remove(&host);
             return Ok(());
         }
         let since = *self.out_since.entry(host).or_insert(now);
-        let is_reset = world.gossip(host).is_some_and(|it| it.nodes().len() == 1);
+        let is_reset = is_out && world.gossip(host).is_some_and(|it| it.nodes().len() == 1);
         if now < since + if is_reset { RESET_DELAY } else { REJOIN_TIME } {
             return Ok(());
         }
@@ -231,6 +233,14 @@ impl Operator {
         }
         Some(())
     }
+}
+
+/// Returns whether a node has saved its keys and taken a new ID, but has then loaded the keys again.
+fn has_crashed_during_reset(world: &World, host: HostId) -> bool {
+    let is_set_aside = |(name, _): &(String, usize)| name.contains("forgotten-");
+    let refusal = world.manager_field(host, "cluster_refusing_clients");
+    refusal.is_some_and(|it| it.contains("keys or slots of its own"))
+        && world.files(host).iter().any(is_set_aside)
 }
 
 /// Returns a name and a topology command for `host` that does not use the lock, and is harmless.

@@ -612,6 +612,24 @@ fn forgotten_node_deletes_its_keys_and_joins_as_a_new_node() {
 
 #[test]
 #[ignore = "slow"]
+fn forgotten_node_that_crashes_during_its_reset_stays_out_with_its_keys() {
+    let (mut world, host, key) = with_stored_key(19, "cluster-autopilot yes");
+    let old = world.id_of(host).unwrap();
+    return_forgotten(&mut world, host, &key);
+    let deadline = world.elapsed() + Duration::from_secs(60);
+    while world.id_of(host) == Some(old) && world.elapsed() < deadline {
+        world.run_for(Duration::from_micros(100)).unwrap();
+    }
+    world.crash(host, Loss::Nothing);
+    start(&mut world, &[host]);
+    expect_obstacle(&mut world, host, "keys or slots of its own");
+    assert_eq!(as_node(&mut world, host, &["DBSIZE"]), "1");
+    let is_saved = |(name, _): &(String, usize)| name.contains(old.as_str());
+    assert!(world.files(host).iter().any(is_saved));
+}
+
+#[test]
+#[ignore = "slow"]
 fn forgotten_voter_joins_again_after_the_other_voters_were_replaced() {
     let lines = "cluster-autopilot yes\ncluster-autopilot-shards 1\ncluster-autopilot-grace 2";
     for replaced in [2, 3] {
