@@ -523,7 +523,14 @@ impl Cluster {
                         "Waiting for {observer_at} to connect to {subject_at} on the cluster bus"
                     ));
                 };
-                if (seen.primary, &seen.ranges) != (own.primary, &own.ranges) {
+                // A node that has joined after the primary lost its address never learns of it.
+                let is_out_of_sight = |primary| {
+                    !observer.status.view.contains_key(&primary)
+                        && !self.node(primary).is_some_and(Node::is_up)
+                };
+                let knows_role =
+                    seen.primary == own.primary || own.primary.is_some_and(is_out_of_sight);
+                if !knows_role || seen.ranges != own.ranges {
                     return Some(format!(
                         "Waiting for {observer_at} to learn the role and the slots of {subject_at}"
                     ));

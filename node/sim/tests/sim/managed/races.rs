@@ -230,6 +230,30 @@ fn node_that_is_wiped_twice_replaces_both_of_its_former_ids() {
 
 #[test]
 #[ignore = "slow"]
+fn replica_of_an_empty_primary_that_a_new_node_never_knew_is_placed() {
+    let mut world = piloted(6, 3, "cluster-autopilot-shards 1");
+    let (pilot, world) = (leader(&world), &mut world);
+    let tool = take_lock(world, pilot);
+    start(world, [3, 4]);
+    let old = id(world, HostId(3));
+    wait_for(world, "the replica", |world| {
+        text(world, HostId(4), &["CLUSTER", "REPLICATE", old.as_str()]) == "OK"
+    });
+    pass(world, SECOND);
+    kill(world, HostId(3));
+    world.replace_disk(HostId(3), None);
+    start(world, [3]);
+    pass(world, SECOND * 8);
+    // The members have erased the address, so they do not gossip about that node.
+    start(world, [5]);
+    pass(world, SECOND * 4);
+    assert!(world.gossip(HostId(5)).unwrap().node(&old).is_none());
+    world.disconnect(tool);
+    await_target(world, |it| sizes(it) == [6] && !is_listed(it, old));
+}
+
+#[test]
+#[ignore = "slow"]
 fn forgotten_node_keeps_the_only_copy_although_its_shard_fills_again() {
     let mut world = piloted(5, 5, "");
     let (shard, world) = (shards(&world).remove(0), &mut world);
