@@ -110,6 +110,8 @@ impl ReplicaEventHandler for DataPlane {
         if let Some(upstream) = &mut self.replication.upstream {
             upstream.note_up();
         }
+        // The control plane must learn of a complete copy, even if the primary dies right away.
+        StatusReporter::of(self).report();
     }
 }
 

@@ -69,6 +69,19 @@ fn replica_does_not_count_as_synced_until_its_link_to_the_new_primary_is_up() {
 }
 
 #[test]
+fn replica_is_promoted_if_its_new_primary_dies_right_after_the_sync() {
+    let mut world = cluster(&[A]);
+    world.cmd(D, &format!("CLUSTER REPLICATE {}", id(B)));
+    world.wait_for(15_000, |world| {
+        let status = world.data(D).map(|it| it.replication_status());
+        status.is_some_and(|it| it.primary == id(B).parse().ok()) && world.is_in_sync(D)
+    });
+    assert!(!world.view(D).has_foreign_data());
+    world.advance_ms(5);
+    world.kill_and_await_promotion(B, D);
+}
+
+#[test]
 fn failover_promotes_one_replica_and_other_follows() {
     // Prevent the spare replica from migrating to a primary without replicas.
     let mut world = cluster_with(&[A, A], "cluster-migration-barrier 2\n");
