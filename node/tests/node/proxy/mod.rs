@@ -4,7 +4,9 @@ mod commands;
 mod differential;
 mod driver;
 mod maintenance;
+mod order;
 mod recipes;
+mod resharding;
 
 use std::fs::File;
 use std::process::Stdio;
@@ -137,6 +139,13 @@ impl Drop for ProxyProcess {
             eprintln!("output of the proxy on port {}:\n{}", self.port, self.log());
         }
     }
+}
+
+/// Starts three primaries that own the same slots as those of [`Proxied`]. Only the last one gets
+/// `lines` in its redis.conf.
+fn without_replicas(lines: &[&str]) -> Cluster {
+    let nodes = [&[], &[], lines].map(|lines| Node::start(shoal(), lines));
+    Cluster::form_with_primaries(nodes.into(), 3)
 }
 
 /// Connects to a loopback port, once it is open.
