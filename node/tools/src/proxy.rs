@@ -129,8 +129,11 @@ impl Options {
         let mut options = shoal_proxy_server::Options::new(Clone::clone(&seeds[0]));
         options.apply(config);
         options.proxy.seeds = seeds;
-        options.proxy.topology_user = Some(access.user().into());
-        options.proxy.topology_password = access.passwords().next().map(Into::into);
+        // A user with `nopass` accepts any password, so a user name alone is a valid login.
+        let user = access.named_user();
+        let password = access.passwords().next().or(user.and(Some("")));
+        options.proxy.topology_user = user.map(Into::into);
+        options.proxy.topology_password = password.map(Into::into);
         options.proxy.max_clients = fit_clients(options.proxy.max_clients);
         options.connector = access.connector();
         if self.tls_cert_file.is_some() {

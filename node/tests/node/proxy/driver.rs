@@ -110,6 +110,18 @@ fn clients_need_their_own_login_whereas_the_topology_needs_none_in_a_node() {
 }
 
 #[test]
+fn process_with_a_user_but_no_password_logs_in_as_that_user() {
+    let (node, _) = lone_node(&[
+        "requirepass secret",
+        "user watcher on nopass +cluster|shards +cluster|info",
+        "user guarded on >guarding +cluster|shards +cluster|info",
+    ]);
+    for (user, line) in [("watcher", "(shards: 1)"), ("guarded", "WRONGPASS")] {
+        ProxyProcess::start(&node.address(), &["--user", user]).wait_for_log(line);
+    }
+}
+
+#[test]
 fn topology_queries_in_a_node_ignore_renamed_commands_and_are_not_counted() {
     let port = free_port();
     let line = format!("proxy-port {port}");

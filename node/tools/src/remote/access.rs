@@ -191,6 +191,11 @@ impl Access {
         user.unwrap_or("default")
     }
 
+    /// Returns the user from the URL or the options, with or without a password.
+    pub(crate) fn named_user(&self) -> Option<&str> {
+        self.user.as_deref()
+    }
+
     /// Returns whether connections to managed nodes run as `shoal-node` instead of [`Self::user`].
     pub(crate) const fn has_node_login(&self) -> bool {
         self.node_login.is_some()
