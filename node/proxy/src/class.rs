@@ -61,6 +61,9 @@ impl Class {
             .union(Attributes::RUNS_FUNCTION);
         let (container, own) = command.name.split_once('|').unwrap_or((command.name, ""));
         Some(match (container, own) {
+            ("acl", "deluser" | "setuser")
+            | ("cluster", "config-set" | "config-unset")
+            | ("config", "set") => Self::Edit,
             ("cluster" | "clusterscan" | "asking" | "restore-asking" | "trimslots", _) => {
                 Self::Cluster
             }
@@ -97,7 +100,6 @@ impl Class {
             ("pubsub", "channels" | "shardchannels") => Self::Broadcast(Merge::Channels),
             ("pubsub", "numsub" | "shardnumsub") => Self::Broadcast(Merge::Subscribers),
             ("pubsub", "numpat") => Self::Broadcast(Merge::Patterns),
-            ("acl", "deluser" | "setuser") | ("config", "set") => Self::Edit,
 
             ("auth", _) => Self::Setting(Setting::Login),
             ("select", _) => Self::Setting(Setting::Database),

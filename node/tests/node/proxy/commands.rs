@@ -323,6 +323,7 @@ fn commands_about_one_node_are_refused(proxied: &Proxied) {
             ("MONITOR", "-ERR MONITOR concerns a single node"),
             ("DEBUG HELP", "-ERR DEBUG concerns a single node"),
             ("CONFIG SET maxmemory-samples 9", not_managed),
+            ("CLUSTER CONFIG-UNSET maxmemory-samples", not_managed),
             ("ACL SETUSER new", not_managed),
             ("ACL DELUSER limited", not_managed),
             ("CONFIG GET maxmemory-samples", "maxmemory-samples 5"),
@@ -461,6 +462,13 @@ fn edits_reach_every_node_of_a_managed_cluster() {
         direct.wait_for_text(&words("CONFIG GET maxmemory-samples"), " 9");
         direct.wait_for_text(&words("FUNCTION LIST"), "incr");
     }
+
+    // A node refuses CONFIG SET for as long as the option is shared.
+    let local_change = words("CONFIG SET maxmemory-samples 7");
+    assert_ne!(nodes[1].text(&local_change), "OK");
+    client.ask(&words("CLUSTER CONFIG-UNSET maxmemory-samples"));
+    nodes[1].client().wait_for_reply(&local_change, "OK");
+
     client.ask(&words("ACL DELUSER app"));
     for node in &nodes {
         node.client()
