@@ -13,7 +13,8 @@ const FIXED: [(&str, &str); 5] = [
     ("connected_slaves", "0"),
 ];
 
-/// The sections whose numbers are added up. All other fields come from the first node.
+/// The sections whose numbers are added up. The other sections come from the first node, except for
+/// some fields of `Persistence`.
 const SUMMED: [&str; 6] = [
     "Clients",
     "Memory",
@@ -45,6 +46,7 @@ pub(crate) fn merge_info(texts: &[String], stats: &Stats, has_proxy_section: boo
     for section in texts.iter().flat_map(|text| parse(text)) {
         match merged.iter_mut().find(|it| it.name == section.name) {
             Some(total) if SUMMED.contains(&total.name) => total.add(section),
+            Some(total) if total.name == "Persistence" => total.add_persistence(section),
             Some(_) => {}
             None => merged.push(section),
         }
@@ -88,6 +90,20 @@ impl Section<'_> {
         }
     }
 
+    /// Adds another node's unsaved changes, and adopts its failed and running saves.
+    fn add_persistence(&mut self, other: Self) {
+        for (name, value) in other.fields {
+            let Some((_, total)) = self.fields.iter_mut().find(|it| it.0 == name) else {
+                continue;
+            };
+            if name == "rdb_changes_since_last_save" {
+                *total = add_numbers(name, total, &value);
+            } else if value == "err" || (name.ends_with("_in_progress") && value == "1") {
+                *total = value;
+            }
+        }
+    }
+
     fn render(&self, stats: &Stats) -> String {
         let mut text = format!("# {}\r\n", self.name);
         for (name, value) in &self.fields {
@@ -119,17 +135,18 @@ fn add_numbers(name: &str, one: &str, other: &str) -> String {
     }
 }
 
-/// Adds values of the form `keys=1,expires=0`.
+/// Adds values of the form `keys=1,expires=0`. A node may omit the items that are zero.
 fn add_lists(one: &str, other: &str) -> String {
-    let sums = one.split(',').zip(other.split(',')).map(|pair| {
-        match (pair.0.split_once('='), pair.1.split_once('=')) {
-            (Some((name, one)), Some((other_name, other))) if name == other_name => {
-                format!("{name}={}", add_numbers(name, one, other))
-            }
-            _ => pair.0.to_owned(),
+    let mut sums: Vec<(&str, String)> = Vec::new();
+    let items = one.split(',').chain(other.split(','));
+    for (name, value) in items.filter_map(|it| it.split_once('=')) {
+        match sums.iter_mut().find(|it| it.0 == name) {
+            Some((_, total)) => *total = add_numbers(name, total, value),
+            None => sums.push((name, value.to_owned())),
         }
-    });
-    Vec::from_iter(sums).join(",")
+    }
+    let items = sums.iter().map(|(name, total)| format!("{name}={total}"));
+    Vec::from_iter(items).join(",")
 }
 
 fn human_size(bytes: u64) -> String {
@@ -159,5 +176,28 @@ mod tests {
              used_memory_human:2.00K\r\n\r\n# Replication\r\n\r\n# Keyspace\r\ndb0:keys=4,avg_ttl=5\r\n\
              db1:keys=1,avg_ttl=0\r\ndb2:keys=1,avg_ttl=0\r\n"
         );
+    }
+
+    #[test]
+    fn item_that_only_some_nodes_list_is_kept() {
+        let nodes = ["", ",subexpiry=2", "", ",subexpiry=3"]
+            .map(|item| format!("# Keyspace\r\ndb0:keys=5{item}\r\n"));
+        assert_eq!(
+            merge_info(&nodes, &Stats::default(), false),
+            "# Keyspace\r\ndb0:keys=20,subexpiry=5\r\n"
+        );
+    }
+
+    #[test]
+    fn persistence_shows_the_changes_saves_and_failures_of_every_node() {
+        let node = |changes: u32, is_saving: u8, status: &str| {
+            format!(
+                "# Persistence\r\nrdb_changes_since_last_save:{changes}\r\naof_enabled:1\r\n\
+                 rdb_bgsave_in_progress:{is_saving}\r\naof_last_write_status:{status}\r\n"
+            )
+        };
+        let nodes = [node(1, 0, "ok"), node(2, 1, "err"), node(4, 0, "ok")];
+        let merged = merge_info(&nodes, &Stats::default(), false);
+        assert_eq!(merged, node(7, 1, "err"));
     }
 }
