@@ -16,6 +16,7 @@ use crate::client_info::ClientInfo;
 use crate::cluster::Cluster;
 use crate::event::LinkId;
 use crate::gossip_section;
+use crate::peer::Peer;
 use crate::record_api;
 use crate::sentinel_api;
 use crate::wire::{
@@ -155,7 +156,8 @@ impl Sender {
 
     /// Broadcasts a PONG to announce a change immediately; only within this shard if `shard_only`.
     pub(crate) fn broadcast_pong(&self, cluster: &mut Cluster, shard_only: bool) {
-        for link in links_to(cluster, shard_only) {
+        let is_wanted = |peer: &Peer| !shard_only || cluster.nodes.is_in_my_shard(peer);
+        for link in links_to(cluster, is_wanted) {
             self.heartbeat(cluster, kind::PONG, link);
         }
     }
@@ -206,7 +208,11 @@ impl Sender {
         if self.silent {
             return;
         }
-        let links = links_to(cluster, shard_only);
+        // After a failover, the other nodes of the shard still appear to follow the old primary.
+        let (nodes, shard) = (&cluster.nodes, cluster.myself().shard);
+        let links = links_to(cluster, |peer| {
+            !shard_only || peer.shard == shard || nodes.is_in_my_shard(peer)
+        });
         if links.is_empty() {
             return;
         }
@@ -257,9 +263,9 @@ impl Sender {
 }
 
 /// Returns the established outbound links, except those of nodes in handshake.
-fn links_to(cluster: &Cluster, shard_only: bool) -> Vec<LinkId> {
+fn links_to(cluster: &Cluster, is_wanted: impl Fn(&Peer) -> bool) -> Vec<LinkId> {
     let peers = cluster.nodes.iter().filter(|peer| !peer.handshake);
-    let wanted = peers.filter(|peer| !shard_only || cluster.nodes.is_in_my_shard(peer));
+    let wanted = peers.filter(|peer| is_wanted(peer));
     let links = wanted.filter_map(|peer| cluster.links.connected_to(peer));
     links.collect()
 }

@@ -4,7 +4,7 @@ use core::time::Duration;
 
 use shoal_sim::{HostId, World};
 
-use crate::support::{C, D, OK, WorldExt, cluster, formed};
+use crate::support::{A, B, C, D, OK, WorldExt, cluster, formed, preconfigured};
 
 /// Runs until `done` holds, and fails with the seed and the log otherwise.
 #[track_caller]
@@ -264,4 +264,20 @@ fn blocked_readonly_reader_survives_demotion_and_receives_next_entry() {
     world.advance_ms(100);
     let received = world.read(reader);
     assert!(received.contains("1-1"), "{received}");
+}
+
+#[test]
+fn promoted_primary_sends_shard_messages_to_a_node_that_does_not_follow_it_yet() {
+    let mut world = preconfigured(1, 3, 1, "");
+    let subscriber = world.client(C);
+    world.call(subscriber, "SSUBSCRIBE news");
+    world.suspend_process(C);
+    assert_eq!(world.cmd(B, "CLUSTER FAILOVER"), OK);
+    world.wait_for(500, |world| world.is_primary(B) && !world.is_primary(A));
+    let late = world.view(B).node(&world.id_of(C).unwrap()).unwrap();
+    assert_eq!(late.primary, world.id_of(A));
+    assert_eq!(world.cmd(B, "SPUBLISH news early"), ":0\r\n");
+    world.resume_process(C).unwrap();
+    world.advance_ms(50);
+    assert!(world.read(subscriber).ends_with("early\r\n"));
 }
