@@ -79,6 +79,22 @@ fn full_resync_discards_a_held_read() {
 }
 
 #[test]
+fn promoted_replica_releases_a_held_read_with_its_own_commit() {
+    let mut world = shard("");
+    let client = reader(&mut world, B);
+    world.suspend_data_plane(C);
+    held(&mut world, A, "SET key 1");
+    assert_eq!(world.ask(client, "GET key"), "");
+    world.kill(A);
+    resume(&mut world, C);
+    assert_silent(&mut world, client);
+    ok(&mut world, B, "CLUSTER FAILOVER FORCE");
+    await_primary(&mut world, &[B]);
+    assert_eq!(call(&mut world, B, "GET key"), bulk("1"));
+    assert_eq!(world.read(client), bulk("1"));
+}
+
+#[test]
 fn replica_is_read_only_despite_its_options() {
     let mut world = shard("replica-read-only no\n");
     ok(&mut world, A, "SET key 1");
