@@ -216,9 +216,8 @@ impl Run {
             5 => (prefix, Fault::Crash("$9\r\nxx")),
             6 => ("CLIENT ORDERED", Fault::Crash("")),
             7 => ("HGET", Fault::Large(MEMORY_MAX / 3)),
-            // Without CLIENT ORDERED, a real rejection of the empty script would confirm this one.
-            8 if cluster.knows_ordered => ("EVAL", Fault::Reply("-LOADING own\r\n")),
-            8 => ("EVAL w", Fault::Reply("-SKIPPED own\r\n")),
+            8 if node % 2 == 0 => ("EVAL", Fault::Reply("-SKIPPED own\r\n")),
+            8 => ("EVAL", Fault::Reply("-LOADING own\r\n")),
             _ => (prefix, Fault::reject("CLUSTERDOWN now")),
         };
         cluster.nodes[node].once(prefix, fault);
@@ -300,8 +299,7 @@ impl Run {
     fn check_executions(&self) {
         let mut positions: BTreeMap<usize, Vec<usize>> = BTreeMap::new();
         for (position, entry) in self.net.cluster.executed.iter().enumerate() {
-            // An empty script with the same arguments checks a script's rejection.
-            if let Some(token) = tokens(entry).next().filter(|_| !entry.contains("--")) {
+            if let Some(token) = tokens(entry).next() {
                 positions.entry(token).or_default().push(position);
             }
         }

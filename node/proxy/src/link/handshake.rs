@@ -70,6 +70,13 @@ pub(crate) struct Handshake {
 }
 
 impl Handshake {
+    /// Makes the next transaction check the permission again, after the node has refused `MULTI`.
+    pub(crate) fn revoke_transactions(&mut self) {
+        if let Permission::Allowed = self.transactions {
+            self.transactions = Permission::Unknown;
+        }
+    }
+
     /// Returns the start of the verification in flight.
     pub(crate) fn verifying_since(&self) -> Option<Instant> {
         self.verification.as_ref().map(|it| it.since)

@@ -21,6 +21,8 @@ use crate::wire;
 
 /// The number of scripts for which a link remembers that it has loaded them.
 const LOADED_MAX: usize = 1024;
+/// The start of the reply to the `EXEC` of one command.
+const WRAPPER: &[u8] = b"*1\r\n";
 
 /// The sessions that may send new commands on a link.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -46,6 +48,8 @@ pub(crate) enum Expect {
     Reply {
         part: PartRef,
         end: u64,
+        /// The number of bytes of [`WRAPPER`] that must arrive before the part's own reply.
+        wrapper: u8,
     },
     /// `count` replies that precede that of a part, and matter only if they are errors.
     Preamble {
@@ -59,8 +63,6 @@ pub(crate) enum Expect {
         part: PartRef,
         count: usize,
     },
-    /// The reply to the empty script that shows whether the node has rejected a part.
-    Witness(PartRef),
     /// The reply to `CLIENT ORDERED ON`.
     Begin,
     /// The reply to a session's `CLIENT ORDERED OFF`.
@@ -78,8 +80,7 @@ impl Expect {
             Self::Reply { part, .. }
             | Self::Preamble { part, .. }
             | Self::Multi(part)
-            | Self::Confirmations { part, .. }
-            | Self::Witness(part) => Some(part.client),
+            | Self::Confirmations { part, .. } => Some(part.client),
             Self::End(client) => Some(client),
             Self::Begin | Self::Load | Self::Handshake(_) | Self::Ignored => None,
         }
@@ -88,7 +89,7 @@ impl Expect {
 
 /// Something that has arrived on a link.
 pub(crate) enum Event<'a> {
-    /// A piece of a part's reply that is not an error.
+    /// A piece of a part's reply that is not an error of the node.
     Piece {
         part: PartRef,
         bytes: &'a [u8],
@@ -153,7 +154,22 @@ impl Link {
     pub(crate) fn send_part(&mut self, request: &[u8], part: PartRef) {
         self.output.extend(request);
         let end = self.written + self.output.len() as u64;
-        self.expected.push_back(Expect::Reply { part, end });
+        self.expected.push_back(Expect::Reply {
+            part,
+            end,
+            wrapper: 0,
+        });
+    }
+
+    /// Queues the request of a part as a transaction of its own. Only the node can then cause an
+    /// [`Event::Reply`]. An error of the command itself arrives as an [`Event::Piece`].
+    pub(crate) fn send_wrapped(&mut self, request: &[u8], part: PartRef) {
+        self.send(b"*1\r\n$5\r\nMULTI\r\n", Expect::Multi(part));
+        self.send(request, Expect::Preamble { part, count: 1 });
+        self.output.extend(b"*1\r\n$4\r\nEXEC\r\n");
+        let (end, wrapper) = (self.written + self.output.len() as u64, WRAPPER.len() as u8);
+        self.expected
+            .push_back(Expect::Reply { part, end, wrapper });
     }
 
     /// Announces a reply to the request that is sent next.
@@ -190,10 +206,17 @@ impl Link {
             false => self.partial.is_empty(),
         };
         let end = self.scanner.scan(input)?;
-        let (bytes, rest) = input.split_at(end.unwrap_or(input.len()));
+        let (mut bytes, rest) = input.split_at(end.unwrap_or(input.len()));
         *input = rest;
-        if is_streamed && let Some(&Expect::Reply { part, .. }) = self.expected.front() {
-            let is_last = end.is_some();
+        if is_streamed && let Some(Expect::Reply { part, wrapper, .. }) = self.expected.front_mut()
+        {
+            if *wrapper > 0 {
+                bytes = strip_wrapper(bytes, wrapper)?;
+                if bytes.is_empty() {
+                    return Ok(None);
+                }
+            }
+            let (part, is_last) = (*part, end.is_some());
             if is_last {
                 self.expected.pop_front();
             }
@@ -270,4 +293,13 @@ impl Link {
         let scripts = self.loaded.len() * size_of::<Sha>();
         size_of::<Self>() + self.output.capacity() + self.partial.capacity() + queue + scripts
     }
+}
+
+/// Removes the last `missing` bytes of [`WRAPPER`] from the start of `bytes`, as far as they have
+/// arrived.
+fn strip_wrapper<'a>(bytes: &'a [u8], missing: &mut u8) -> Result<&'a [u8], BadReply> {
+    let expected = &WRAPPER[WRAPPER.len() - usize::from(*missing)..];
+    let count = expected.len().min(bytes.len());
+    *missing -= count as u8;
+    bytes.strip_prefix(&expected[..count]).ok_or(BadReply)
 }

@@ -5,7 +5,7 @@ use super::commands::Finish;
 use super::job::{Ordering, Part, State, Target, Traits, WINDOW_MAX};
 use crate::context::Context;
 use crate::id::LinkId;
-use crate::link::{Expect, Link, PartRef};
+use crate::link::{Expect, Link, PartRef, Permission};
 use crate::wire;
 
 const BEGIN: &[u8] = b"*3\r\n$6\r\nCLIENT\r\n$7\r\nORDERED\r\n$2\r\nON\r\n";
@@ -146,6 +146,14 @@ impl Session {
             }
             part.ordering = Ordering::Follows;
         }
+        if part.is(Traits::SCRIPT) {
+            // `EXEC` would end a `WATCH` on the same link.
+            let is_wrapped = !link.handshake.is_ordered
+                && matches!(link.handshake.transactions, Permission::Allowed)
+                && !part.is(Traits::BARE)
+                && self.watch.as_ref().is_none_or(|it| it.link != id);
+            part.traits.set(Traits::WRAPPED, is_wrapped);
+        }
         if let Some(extra) = &mut part.extra {
             extra.early_error.clear();
             // Scripts are loaded outside of the bracket, because other sessions rely on them.
@@ -179,6 +187,9 @@ fn send(link: &mut Link, part: &Part, request: &[u8], at: PartRef) {
     }
     if part.ask.is_some() {
         link.send(&wire::command(&[b"ASKING"]), preamble(1));
+    }
+    if part.is(Traits::WRAPPED) {
+        return link.send_wrapped(request, at);
     }
     if part.is(Traits::TRANSACTION) {
         link.expect(Expect::Multi(at));

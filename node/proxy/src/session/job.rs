@@ -59,6 +59,10 @@ bitflags! {
         /// The part is preceded by `CLIENT CACHING YES` or `NO`.
         const CACHING_YES = 1 << 11;
         const CACHING_NO = 1 << 12;
+        /// The script's last attempt was between `MULTI` and `EXEC`.
+        const WRAPPED = 1 << 13;
+        /// The script must not be wrapped, because the node has no memory for queuing it.
+        const BARE = 1 << 14;
     }
 }
 

@@ -10,7 +10,7 @@ use crate::rejection::{ABORTED, Rejection};
 use crate::wire;
 
 impl Session {
-    /// Handles a piece of a reply that is not an error.
+    /// Handles a piece of a reply that is not an error of the node.
     #[inline]
     pub(crate) fn handle_piece(&mut self, cx: &Context, index: usize, bytes: &[u8], is_last: bool) {
         let job = &mut self.job;
@@ -70,16 +70,10 @@ impl Session {
                 let part = &mut self.job.parts[index];
                 let has_stopped = is_skipped(reply) || Rejection::parse(reply).is_some();
                 part.extra().is_torn = !has_stopped || part.ordering != Ordering::Bracketed;
-                self.handle_early_error(index, reply);
-            }
-            Expect::Witness(PartRef { index, .. }) => {
-                self.job.in_flight -= 1;
-                match Rejection::parse(reply) {
-                    Some(_) if self.job.parts[index].reply == reply => self.retry(cx, index, reply),
-                    // The script may have made up its error just before a real rejection.
-                    Some(_) => self.mark_unknown(index),
-                    None => self.accept(cx, index),
+                if let Some(link) = cx.links.get_mut(link).filter(|_| !has_stopped) {
+                    link.handshake.revoke_transactions();
                 }
+                self.handle_early_error(index, reply);
             }
             Expect::End(_) => self.handle_end(cx, link, wire::integer(reply) == Some(1)),
             _ => {}
@@ -115,18 +109,17 @@ impl Session {
         job.buffered += part.reply.len();
         if part.ordering == Ordering::Bracketed {
             part.state = State::Doubtful;
-        } else if part.is(Traits::SCRIPT) && Rejection::parse(error).is_some() {
-            let witness = witness(&job.requests[part.request.clone()]);
-            let Some(link) = cx.links.get_mut(part.link) else {
-                return self.mark_unknown(index);
-            };
-            if part.ask.is_some() {
-                link.send(&wire::command(&[b"ASKING"]), Expect::Ignored);
-            }
-            link.send(&witness, Expect::Witness(at));
-            cx.links.flush(part.link, &mut cx.outbox);
-            (part.state, job.hold.has_rejection) = (State::Doubtful, true);
-            job.in_flight += 1;
+        } else if part.is(Traits::WRAPPED) && wire::has_code(&part.reply, "OOM") {
+            // The script may only read or delete, which the node would allow.
+            part.traits |= Traits::BARE;
+            self.requeue(index);
+        } else if part.is(Traits::SCRIPT)
+            && !part.is(Traits::WRAPPED)
+            && Rejection::parse(error).is_some()
+        {
+            // The script may have made up the error. If not, the client's next try needs a new map.
+            cx.discovery.request();
+            self.mark_unknown(index);
         } else {
             self.settle(cx, index);
         }
@@ -176,9 +169,7 @@ impl Session {
     ) {
         match expect {
             _ if self.has_ended() => {}
-            Expect::Reply { part, .. }
-            | Expect::Confirmations { part, .. }
-            | Expect::Witness(part) => {
+            Expect::Reply { part, .. } | Expect::Confirmations { part, .. } => {
                 self.job.in_flight -= 1;
                 self.handle_lost_part(cx, part.index, was_written);
             }
@@ -309,19 +300,15 @@ fn is_skipped(reply: &[u8]) -> bool {
 /// Returns the error of a part, with its cause if the node has reported that earlier.
 fn explain(part: &Part, error: &[u8]) -> Vec<u8> {
     let cause = part.extra.as_ref().map_or(&[][..], |it| &it.early_error);
-    let is_transaction = part.is(Traits::TRANSACTION);
-    let is_consequence = (part.ordering == Ordering::Bracketed && is_skipped(error))
-        || (is_transaction && wire::has_code(error, "EXECABORT"));
-    match (is_consequence && !cause.is_empty(), is_transaction) {
-        (true, true) => wire::wrap_error(ABORTED, cause),
-        (true, false) => cause.to_vec(),
+    let is_aborted =
+        part.is(Traits::TRANSACTION | Traits::WRAPPED) && wire::has_code(error, "EXECABORT");
+    let is_consequence = is_aborted || (part.ordering == Ordering::Bracketed && is_skipped(error));
+    let reason = wire::error_text(error).strip_prefix(ABORTED.as_bytes());
+    match (is_consequence && !cause.is_empty(), reason) {
+        (true, _) if part.is(Traits::TRANSACTION) => wire::wrap_error(ABORTED, cause),
+        (true, _) => cause.to_vec(),
+        // The client has sent no transaction.
+        (false, Some(reason)) if part.is(Traits::WRAPPED) => [b"-", reason, b"\r\n"].concat(),
         (false, _) => error.to_vec(),
     }
-}
-
-/// Returns a call with the command and the keys of `request`, which executes nothing.
-fn witness(request: &[u8]) -> Vec<u8> {
-    // As a script it is a comment, and as a name it matches nothing.
-    let nothing = [b'-'; 40];
-    wire::with_args(request, |args| wire::with_argument(args, 1, &nothing)).unwrap_or_default()
 }

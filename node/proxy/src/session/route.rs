@@ -113,11 +113,13 @@ impl Session {
         if link.handshake.verified < self.membership.stamp {
             return Err(self.verify(cx, id, traits.contains(Traits::CONTROL)));
         }
-        if !traits.intersects(Traits::TRANSACTION | Traits::WATCH) {
+        let wraps_script = traits.contains(Traits::SCRIPT) && !link.handshake.is_ordered;
+        if !wraps_script && !traits.intersects(Traits::TRANSACTION | Traits::WATCH) {
             return Ok(id);
         }
         match &link.handshake.transactions {
             Permission::Allowed => return Ok(id),
+            Permission::Denied(_) if wraps_script => return Ok(id),
             Permission::Denied(error) => return Err(Obstacle::Denied(error.clone())),
             Permission::Unknown if cx.topology.is_down(link.node, cx.now) => {
                 return Err(Obstacle::Down);

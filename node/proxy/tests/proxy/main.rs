@@ -13,6 +13,7 @@ mod limits;
 mod logins;
 mod order;
 mod repetition;
+mod scripts;
 mod watch;
 
 use harness::{Cluster, Driver};

@@ -132,15 +132,13 @@ fn script_with_an_ordinary_error_is_final_although_the_bracket_is_lost() {
 }
 
 #[test]
-fn script_with_a_possible_rejection_closes_the_client_if_the_proof_is_lost() {
-    on_both(|mut net| {
-        let client = net.client();
-        net.cluster.nodes[1].once("EVAL x", Fault::Reply("-LOADING own\r\n"));
-        net.cluster.nodes[1].once("EVAL --", Fault::Crash(""));
-        net.cluster.nodes[1].once("CLIENT ORDERED OFF", Fault::Crash(""));
-        assert_eq!(net.call(client, "EVAL x 1 b"), "closed");
-        assert_eq!(net.cluster.count_received("EVAL x"), 1);
-    });
+fn script_with_a_possible_rejection_closes_the_client_if_the_bracket_is_lost() {
+    let mut net = shoal();
+    let client = net.client();
+    net.cluster.nodes[1].once("EVAL x", Fault::Reply("-LOADING own\r\n"));
+    net.cluster.nodes[1].once("CLIENT ORDERED OFF", Fault::Crash(""));
+    assert_eq!(net.call(client, "EVAL x 1 b"), "closed");
+    assert_eq!(net.cluster.count_received("EVAL x"), 1);
 }
 
 #[test]
@@ -165,20 +163,11 @@ fn xread_from_the_latest_entry_is_not_repeated_after_it_has_blocked() {
 }
 
 #[test]
-fn script_whose_witness_gets_another_rejection_closes_the_client() {
-    let mut net = redis();
-    let client = net.client();
-    net.cluster.nodes[1].once("EVAL x", Fault::Reply("-LOADING own\r\n"));
-    net.cluster.nodes[1].once("EVAL --", Fault::redirect("ASK", "b", 2));
-    assert_eq!(net.call(client, "EVAL x 1 b"), "closed");
-    assert_eq!(net.cluster.executed, ["1: EVAL x 1 b"]);
-}
-
-#[test]
 fn script_that_claims_to_be_skipped_outside_of_a_bracket_is_not_repeated() {
     let mut net = redis();
     let client = net.connect();
     net.call(client, "HELLO 3; CLIENT TRACKING ON OPTIN");
+    net.cluster.nodes[1].always("MULTI", Fault::reject("NOPERM"));
     net.cluster.nodes[1].once("CLIENT CACHING", Fault::reject("BUSY now"));
     net.cluster.nodes[1].once("EVAL", Fault::Reply("-SKIPPED\r\n"));
     net.send(client, "CLIENT CACHING YES; EVAL x 1 b");

@@ -44,7 +44,7 @@ impl Transaction {
 /// The keys that a session watches.
 pub(crate) struct Watch {
     /// The link that watches them, or [`LinkId::NONE`] if no single link watches them all.
-    link: LinkId,
+    pub(in crate::session) link: LinkId,
     /// The node, if it is still importing the slot.
     ask: Option<NodeIndex>,
     slots: Slots,

@@ -18,6 +18,9 @@ const STOPPING: [&str; 7] = [
     "TRYAGAIN",
 ];
 
+/// A queued command, and the fault of its execution.
+type Queued = (String, Option<Fault>);
+
 pub(crate) struct Link {
     pub(crate) node: usize,
     pub(super) input: Vec<u8>,
@@ -37,7 +40,7 @@ pub(crate) struct Link {
     is_ordered: bool,
     has_stopped: bool,
     /// The queued commands, and whether one was rejected.
-    transaction: Option<(Vec<String>, bool)>,
+    transaction: Option<(Vec<Queued>, bool)>,
 }
 
 impl Link {
@@ -99,13 +102,20 @@ impl Link {
                 return self.reject(command, &redirection("MOVED", key, cluster.owner(key)));
             }
             (.., Some((queue, _))) if command != "EXEC" && !self.has_stopped => {
-                queue.push(command.to_owned());
+                queue.push((command.to_owned(), fault));
                 return self.output.extend(b"+QUEUED\r\n");
             }
             _ => {}
         }
+        self.execute_with_fault(cluster, command, fault);
+    }
+
+    fn execute_with_fault(&mut self, cluster: &mut Cluster, command: &str, fault: Option<Fault>) {
         let start = self.output.len();
         self.execute(cluster, command);
+        if fault.is_some() {
+            self.to_generate = 0;
+        }
         let replacement = match fault {
             Some(Fault::Reply(bytes) | Fault::Crash(bytes)) => bytes.to_owned(),
             Some(Fault::Large(len)) => {
@@ -114,7 +124,8 @@ impl Link {
             }
             _ => return,
         };
-        (self.is_closing, self.is_blocked) = (matches!(fault, Some(Fault::Crash(_))), false);
+        self.is_closing |= matches!(fault, Some(Fault::Crash(_)));
+        self.is_blocked = false;
         self.output.truncate(start);
         self.output.extend(replacement.bytes());
     }
@@ -204,14 +215,26 @@ impl Link {
             Some((_, true)) => self.reply().error("EXECABORT"),
             Some((queue, false)) => {
                 self.reply().array(queue.len());
-                for command in queue {
-                    self.execute(cluster, &command);
+                for (command, fault) in queue {
+                    // Nothing can follow a crash or a generated string.
+                    if !self.is_between_replies() {
+                        self.is_closing = true;
+                        self.execute_unanswered(cluster, &command);
+                        continue;
+                    }
+                    self.execute_with_fault(cluster, &command, fault);
                     if core::mem::take(&mut self.is_blocked) {
                         self.reply().null();
                     }
                 }
             }
         }
+    }
+
+    fn execute_unanswered(&mut self, cluster: &mut Cluster, command: &str) {
+        let start = self.output.len();
+        self.execute(cluster, command);
+        self.output.truncate(start);
     }
 
     /// Returns whether `output` ends with a whole reply, so that a push can follow.

@@ -9,7 +9,7 @@ use super::request::{
     APPEND, CHANNELS, COUNTER, FORGE, FORGERIES, LISTS, QUEUE, Request, list_key,
 };
 use super::session::Session;
-use super::{Phase, Rules, SimError, TAGS};
+use super::{SimError, TAGS};
 use crate::proxy::ProxyHost;
 use crate::scenario::Draw;
 use crate::world::World;
@@ -100,7 +100,7 @@ impl Client {
         self.must_wait = true;
         match self.role {
             _ if is_new => pipeline.greet(self.role),
-            Role::Worker => self.must_wait = pipeline.work(history.rules),
+            Role::Worker => self.must_wait = pipeline.work(),
             Role::Scanner => pipeline.scan(),
             Role::Subscriber => {}
             Role::Tracker => pipeline.fill_cache(),
@@ -155,7 +155,7 @@ impl Pipeline<'_> {
     }
 
     /// Adds a worker's commands. Returns whether the next ones depend on their replies.
-    fn work(&mut self, rules: Rules) -> bool {
+    fn work(&mut self) -> bool {
         if let Some(value) = self.session.counter.take() {
             self.add(Request::Prepare, "MULTI");
             self.add(Request::Prepare, &format!("SET {COUNTER} {}", value + 1));
@@ -166,7 +166,7 @@ impl Pipeline<'_> {
             let any = self.draw.below(LISTS as u32) as usize;
             let list = self.draw.pick(&[favorite, any]);
             match self.draw.below(8) {
-                0..5 => self.append(list, rules),
+                0..5 => self.append(list),
                 5 => {
                     let read = Request::Read(list, self.session.stamp());
                     self.add(read, &format!("LRANGE {} 0 -1", list_key(list)));
@@ -182,19 +182,17 @@ impl Pipeline<'_> {
         watches
     }
 
-    fn append(&mut self, list: usize, rules: Rules) {
+    fn append(&mut self, list: usize) {
         let (key, stamp) = (list_key(list), self.session.stamp());
         let (mut entries, value) = (vec![(list, stamp)], stamp.0.to_string());
         let append = |entries, forgery| Request::Append { entries, forgery };
-        // Without `CLIENT ORDERED`, a forged rejection just before a real one is indistinguishable.
-        let may_forge = rules.has_ordered || rules.phase == Phase::Calm;
         match self.draw.below(10) {
             0 => self.add_words(append(entries, None), ["EVAL", APPEND, "1", &key, &value]),
             1 => self.add_words(
                 append(entries, None),
                 ["EVALSHA", APPEND_SHA, "1", &key, &value],
             ),
-            2 if may_forge => {
+            2 => {
                 let error = self.draw.pick(&FORGERIES);
                 let words = ["EVAL", FORGE, "1", &key, &value, error];
                 self.add_words(append(entries, Some(error)), words);

@@ -49,8 +49,7 @@ const IDLE_MEMORY_MAX: u64 = 1024;
 ///   update under `WATCH` is lost, and `SCAN` and `KEYS` return every key that existed throughout,
 ///   unless they overlap a key-by-key migration.
 /// - Without outages, no client gets an error or is closed, and no subscriber misses a message. Only
-///   the subscriber of a shard channel may be closed, and, without `CLIENT ORDERED`, a writer during
-///   a key-by-key migration.
+///   the subscriber of a shard channel may be closed.
 /// - After the last repair, commands succeed again, and the cache of a tracking client is current.
 /// - Without clients, the proxies and the nodes release their links and their memory.
 ///

@@ -145,15 +145,8 @@ impl Session {
             history.closed += 1;
             // The slot of a shard channel may have moved.
             let has_shard_channel = self.subscription.is_some_and(|it| it.0 == 1);
-            // Without `CLIENT ORDERED`, a script's outcome is unknown if the node's rejection
-            // changes before the proxy has confirmed it, such as from ASK to MOVED.
-            let is_resharded = |it: &(Request, Duration)| {
-                matches!(it.0, Request::Append { .. }) && it.1 <= history.resharded_until
-            };
-            let has_doubt = !history.rules.has_ordered && self.pending.iter().any(is_resharded);
-            let may_close = has_shard_channel || has_doubt;
             ensure!(
-                may_close || history.rules.allows_failures(),
+                has_shard_channel || history.rules.allows_failures(),
                 "client {number} was closed without a fault"
             );
         }
