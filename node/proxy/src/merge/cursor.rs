@@ -9,7 +9,7 @@ const SLOT_BITS: u32 = 14;
 /// The fingerprint of `CLUSTERSCAN` has 16 bits, of which the lowest is always set.
 const FINGERPRINT_BITS: u32 = 15;
 const SHARD_BITS: u32 = 10;
-const MAP_BITS: u32 = 12;
+const CHECK_BITS: u32 = 12;
 /// A cursor of Shoal's `SCAN` has a slot above this many bits, of which the highest are mostly 0.
 /// It fits only if it is *folded*: the slot moves to the lowest bits.
 const IN_SLOT_BITS: u32 = 38;
@@ -22,23 +22,29 @@ pub(crate) enum Cursor {
         fingerprint: u64,
         position: u64,
     },
-    /// A cursor of one node's `SCAN`, which is valid only while the slot map has the hash `map`.
+    /// A cursor of one node's `SCAN`, which is valid only while its [`Cursor::check`] is the same.
     Shard {
         index: usize,
-        map: u64,
+        check: u64,
         position: u64,
     },
 }
 
 impl Cursor {
     /// Returns the start of a scan that goes shard by shard.
-    pub(crate) const fn first_shard(map_identity: u64) -> Self {
+    pub(crate) fn first_shard(map_identity: u64) -> Self {
         Self::Shard {
             index: 0,
-            // Never 0, so that no cursor is.
-            map: (map_identity >> 16) % ((1 << MAP_BITS) - 1) + 1,
+            check: Self::check(map_identity, &[]),
             position: 0,
         }
+    }
+
+    /// Returns a hash of the slot map and of a node's run ID. The latter is empty at the start of a
+    /// shard, and if it is unknown. The hash is never 0, so that no cursor is.
+    pub(crate) fn check(map_identity: u64, run_id: &[u8]) -> u64 {
+        let mix = |hash: u64, byte: &u8| (hash ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3);
+        (run_id.iter().fold(map_identity, mix) >> 16) % ((1 << CHECK_BITS) - 1) + 1
     }
 
     pub(crate) fn unpack(mut number: u64) -> Option<Self> {
@@ -54,11 +60,11 @@ impl Cursor {
                 position: number,
             }
         } else {
-            let (is_folded, index, map) = (take(1) == 1, take(SHARD_BITS), take(MAP_BITS));
+            let (is_folded, index, check) = (take(1) == 1, take(SHARD_BITS), take(CHECK_BITS));
             let slot = if is_folded { take(SLOT_BITS) } else { 0 };
             Self::Shard {
                 index: index as usize,
-                map,
+                check,
                 position: slot << IN_SLOT_BITS | number,
             }
         })
@@ -82,7 +88,7 @@ impl Cursor {
             }
             Self::Shard {
                 index,
-                map,
+                check,
                 position,
             } => {
                 let slot = position >> IN_SLOT_BITS;
@@ -91,7 +97,7 @@ impl Cursor {
                 let kind = u64::from(is_folded) << 1;
                 (
                     if is_folded { folded } else { position },
-                    [(map, MAP_BITS), (index as u64, SHARD_BITS), (kind, 2)],
+                    [(check, CHECK_BITS), (index as u64, SHARD_BITS), (kind, 2)],
                 )
             }
         };
@@ -135,7 +141,7 @@ mod tests {
         let by_slot = Cursor::parse_slot(b"65535-{foo}-8388607").unwrap();
         let by_shard = Cursor::Shard {
             index: 1023,
-            map: 4095,
+            check: 4095,
             position: (1 << 29) - 1,
         };
         for cursor in [by_slot, by_shard, Cursor::first_shard(0)] {
@@ -153,7 +159,7 @@ mod tests {
     fn cursor_of_a_shoal_node_survives_packing() {
         let cursor = Cursor::Shard {
             index: 1023,
-            map: 4095,
+            check: 4095,
             position: 16383 << IN_SLOT_BITS | ((1 << 26) - 1),
         };
         assert_eq!(cursor.pack().and_then(Cursor::unpack), Some(cursor));

@@ -1,7 +1,7 @@
 //! Rule 12: a command for all shards is checked against the slot map.
 
-use crate::harness::{Fault, State};
-use crate::on_both;
+use crate::harness::{Driver, Fault, State};
+use crate::{on_both, redis};
 
 #[test]
 fn read_of_all_shards_is_repeated_if_a_slot_has_moved() {
@@ -85,4 +85,53 @@ fn replies_of_the_wrong_type_are_merged_into_one_reply() {
             assert_eq!((replies.len(), &*replies[12]), (13, "end"), "{replies:?}");
         });
     }
+}
+
+/// Runs a whole scan, and calls `disturb` before its fourth step. Returns the keys.
+fn scan(net: &mut Driver, disturb: fn(&mut Driver)) -> String {
+    let client = net.client();
+    let (mut cursor, mut keys) = ("0".to_owned(), Vec::new());
+    while keys.is_empty() || cursor != "0" {
+        if keys.len() == 3 {
+            disturb(net);
+        }
+        net.send(client, &format!("SCAN {cursor}"));
+        let reply = net.wait(client, 300).replace(['[', ']'], "");
+        let (next, key) = reply.split_once(' ').unwrap();
+        cursor = next.to_owned();
+        keys.push(key.to_owned());
+    }
+    keys.join(" ")
+}
+
+const ALL_KEYS: &str = "0/0 0/1 1/0 1/1 2/0 2/1";
+
+#[test]
+fn scan_by_shard_starts_again_if_its_node_restarts_or_a_slot_moves() {
+    let again = format!("0/0 0/1 1/0 {ALL_KEYS}");
+    assert_eq!(scan(&mut redis(), |net| net.restart(1)), again);
+    assert_eq!(scan(&mut redis(), |net| net.restart(2)), ALL_KEYS);
+    let move_slot = |net: &mut Driver| {
+        net.cluster.assign("c", 0);
+        net.advance(1500);
+    };
+    assert_eq!(scan(&mut redis(), move_slot), again);
+}
+
+#[test]
+fn scan_by_shard_does_not_pair_a_position_with_the_run_id_of_another_link() {
+    let mut net = redis();
+    net.cluster.nodes[1].once("INFO", Fault::Crash(""));
+    assert_eq!(scan(&mut net, |_| {}), ALL_KEYS);
+    assert_eq!(net.cluster.count_received("1: SCAN 0"), 2);
+}
+
+#[test]
+fn scan_by_shard_of_a_user_without_info_asks_each_node_once() {
+    let mut net = redis();
+    for node in &mut net.cluster.nodes {
+        node.always("INFO", Fault::reject("NOPERM"));
+    }
+    assert_eq!(scan(&mut net, |_| {}), ALL_KEYS);
+    assert_eq!(net.cluster.count_received("INFO server"), 3);
 }

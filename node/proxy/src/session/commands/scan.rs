@@ -9,6 +9,8 @@ use crate::session::Session;
 use crate::session::job::{Target, Traits};
 use crate::wire;
 
+const BAD_CURSOR: &str = "ERR The node's cursor is invalid or too large for the proxy";
+
 impl Session {
     pub(super) fn scan(&mut self, cx: &Context, request: Request<'_>) {
         let text = str::from_utf8(request.args.get(1).unwrap_or_default());
@@ -26,20 +28,26 @@ impl Session {
         }
     }
 
-    fn scan_from(&mut self, cx: &Context, request: Request<'_>, mut cursor: Cursor) {
-        let (shards, first) = (
-            cx.topology.shards(),
-            Cursor::first_shard(cx.topology.identity()),
-        );
-        if let (Cursor::Shard { index, map, .. }, Cursor::Shard { map: current, .. }) =
-            (cursor, first)
-            && (map != current || index >= shards.len())
-        {
-            cursor = first;
-        }
-        let (name, slot) = match cursor {
-            Cursor::Slot { slot, .. } => ("CLUSTERSCAN", Some(slot)),
-            Cursor::Shard { index, .. } => ("SCAN", shards.get(index).map(|it| it.slot)),
+    fn scan_from(&mut self, cx: &Context, request: Request<'_>, cursor: Cursor) {
+        let (shards, map) = (cx.topology.shards(), cx.topology.identity());
+        let (name, slot, needs_run_id) = match cursor {
+            Cursor::Slot { slot, .. } => ("CLUSTERSCAN", Some(slot), false),
+            Cursor::Shard {
+                index,
+                check,
+                position,
+            } => {
+                let has_run_id = check != Cursor::check(map, &[]);
+                if index >= shards.len().max(1) || (position == 0 && has_run_id) {
+                    return self.scan_from(cx, request, Cursor::first_shard(map));
+                }
+                // A node that has refused INFO is not asked again, which would fill its ACL log.
+                (
+                    "SCAN",
+                    shards.get(index).map(|it| it.slot),
+                    position == 0 || has_run_id,
+                )
+            }
         };
         let argument = cursor.to_argument();
         let mut args = Vec::from_iter(request.args);
@@ -47,49 +55,65 @@ impl Session {
         let target = slot.map_or(Target::Any, Target::Slot);
         self.job
             .push(&wire::command(&args), target, Traits::REPEATABLE);
+        if needs_run_id {
+            // A restart changes the order of the node's keys.
+            let info = wire::command(&[b"INFO", b"server"]);
+            self.job.push(&info, target, Traits::REPEATABLE);
+        }
         self.job.original = request.bytes.to_vec();
         self.finish_with(Finish::Scan(cursor));
     }
 
     pub(super) fn finish_scan(&mut self, cx: &mut Context, cursor: Cursor) {
-        let reply = &self.job.parts[0].reply;
+        let (scan, info) = (&self.job.parts[0], self.job.parts.get(1));
+        let (reply, map) = (&scan.reply, cx.topology.identity());
         let is_pair = wire::array(reply).is_some_and(|(len, _)| len == 2);
         let text = wire::bulks(reply).next().filter(|_| is_pair);
         let text = text.unwrap_or_default();
         let next = match cursor {
             Cursor::Slot { .. } if text == b"0" => Some(0),
-            Cursor::Slot { .. } => Cursor::parse_slot(text).and_then(Cursor::pack),
-            Cursor::Shard { index, map, .. } => {
+            Cursor::Slot { .. } => {
+                let next = Cursor::parse_slot(text).and_then(Cursor::pack);
+                // Unlike SCAN, CLUSTERSCAN also refuses an unknown type name.
+                let needs_scan =
+                    wire::has_code(reply, "NOPERM") || reply.starts_with(b"-ERR unknown ");
+                if needs_scan || (next.is_none() && !wire::is_error(reply)) {
+                    return self.restart_scan(cx);
+                }
+                next
+            }
+            Cursor::Shard { .. } if wire::is_error(reply) => None,
+            // Only one link proves that both replies come from the same process.
+            Cursor::Shard { .. } if info.is_some_and(|it| it.link != scan.link) => {
+                return self.start_over(cx);
+            }
+            Cursor::Shard {
+                index,
+                check,
+                position,
+            } => {
+                let run_id = info.map_or(&[][..], |it| run_id(&it.reply));
+                let check_at =
+                    |position| Cursor::check(map, if position == 0 { &[] } else { run_id });
+                if check != check_at(position) {
+                    return self.restart_scan(cx);
+                }
                 match str::from_utf8(text).ok().and_then(|it| it.parse().ok()) {
                     Some(0) if index + 1 >= cx.topology.shards().len() => Some(0),
-                    Some(position) => {
-                        let index = index + usize::from(position == 0);
-                        Cursor::Shard {
-                            index,
-                            map,
-                            position,
-                        }
-                        .pack()
+                    Some(position) => Cursor::Shard {
+                        index: index + usize::from(position == 0),
+                        check: check_at(position),
+                        position,
                     }
+                    .pack(),
                     None => None,
                 }
             }
         };
-        let is_by_slot = matches!(cursor, Cursor::Slot { .. });
-        // Unlike SCAN, CLUSTERSCAN also refuses an unknown type name.
-        let needs_scan = wire::has_code(reply, "NOPERM") || reply.starts_with(b"-ERR unknown ");
         let Some(next) = next else {
-            return if is_by_slot && (needs_scan || !wire::is_error(reply)) {
-                let first = Cursor::first_shard(cx.topology.identity());
-                self.with_original(cx, |session, cx, request| {
-                    session.scan_from(cx, request, first)
-                });
-            } else if wire::is_error(reply) {
-                self.conclude_with_part(0);
-            } else {
-                self.conclude(&wire::error(
-                    "ERR The node's cursor is invalid or too large for the proxy",
-                ));
+            return match wire::is_error(reply) {
+                true => self.conclude_with_part(0),
+                false => self.conclude(&wire::error(BAD_CURSOR)),
             };
         };
         // The keys are the second element, which follows three line ends.
@@ -103,13 +127,23 @@ impl Session {
             out.raw(keys);
         });
         match cursor {
-            Cursor::Shard { map, .. } if next == 0 => {
-                match Cursor::first_shard(cx.topology.identity()) {
-                    Cursor::Shard { map: current, .. } if current != map => self.start_over(cx),
-                    _ => self.confirm(cx, reply, false, cx.topology.identity()),
-                }
-            }
+            Cursor::Shard { .. } if next == 0 => self.confirm(cx, reply, false, map),
             _ => self.conclude(&reply),
         }
     }
+
+    /// Goes on with the start of the first shard. `SCAN` may return a key more than once.
+    fn restart_scan(&mut self, cx: &mut Context) {
+        let first = Cursor::first_shard(cx.topology.identity());
+        self.with_original(cx, |session, cx, request| {
+            session.scan_from(cx, request, first)
+        });
+    }
+}
+
+/// Returns the run ID in a reply to `INFO`, or nothing if the node has refused the command.
+fn run_id(info: &[u8]) -> &[u8] {
+    let mut lines = info.split(|byte| *byte == b'\n');
+    let id = lines.find_map(|line| line.strip_prefix(b"run_id:"));
+    id.unwrap_or_default().trim_ascii_end()
 }

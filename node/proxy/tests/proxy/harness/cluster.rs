@@ -49,6 +49,8 @@ pub(crate) struct Node {
     pub(crate) state: State,
     /// Whether `CLUSTER SHARDS` lists the node as failed.
     pub(crate) has_failed: bool,
+    /// The number of restarts, which is the run ID.
+    pub(crate) restarts: usize,
     /// The start of a command, its fault, and whether the fault repeats.
     pub(crate) faults: Vec<(String, Fault, bool)>,
 }

@@ -151,6 +151,7 @@ impl Driver {
     /// Closes a node's connections. The node loses the requests that it has not handled.
     pub(crate) fn restart(&mut self, node: usize) {
         self.cluster.nodes[node].state = State::Down;
+        self.cluster.nodes[node].restarts += 1;
         self.round(0);
         self.cluster.nodes[node].state = State::Up;
     }

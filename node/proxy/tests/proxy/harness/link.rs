@@ -185,6 +185,18 @@ impl Link {
             "FLUSHALL" | "MSET" | "SET" => self.reply().ok(),
             "DBSIZE" | "DEL" => self.reply().integer(1),
             "WAIT" => self.reply().integer(words[1].parse().unwrap_or(0)),
+            "INFO" => {
+                let text = format!("# Server\r\nrun_id:{}\r\n", cluster.nodes[node].restarts);
+                self.reply().bulk(text.as_bytes());
+            }
+            // A scan has two steps, whose keys name the node and the cursor.
+            "SCAN" => {
+                let (mut out, key) = (self.reply(), format!("{node}/{}", words[1]));
+                out.array(2);
+                out.bulk(if words[1] == "0" { b"1" } else { b"0" });
+                out.array(1);
+                out.bulk(key.as_bytes());
+            }
             "MGET" => {
                 self.reply().array(words.len() - 1);
                 (words[1..].iter()).for_each(|key| self.reply().bulk(key.as_bytes()));
