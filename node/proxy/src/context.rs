@@ -8,9 +8,9 @@ use rand_pcg::Pcg32;
 use shoal_slots::{Instant, SlotSet};
 
 use crate::class::Class;
-use crate::cluster::{Discovery, Topology};
-use crate::id::ClientId;
-use crate::link::Links;
+use crate::cluster::{Discovery, NodeIndex, Topology};
+use crate::id::{ClientId, LinkId};
+use crate::link::{Links, Owner};
 use crate::output::Outbox;
 use crate::scripts::Scripts;
 use crate::{Config, Output, Stats};
@@ -94,6 +94,15 @@ impl Context {
     pub(crate) const fn next_stamp(&mut self) -> u64 {
         self.stamp += 1;
         self.stamp
+    }
+
+    /// Opens a link, unless the node is unknown or has just failed.
+    pub(crate) fn open_link(&mut self, node: NodeIndex, owner: Owner) -> Option<LinkId> {
+        let address = self.topology.address(node).cloned();
+        let address = address.filter(|_| !self.topology.is_down(node, self.now))?;
+        let id = (self.links).open(self.now, (node, address), owner, &mut self.outbox);
+        self.links.get_mut(id)?.handshake.opened = self.next_stamp();
+        Some(id)
     }
 
     pub(crate) fn cache_script(&mut self, body: &[u8]) {

@@ -17,7 +17,7 @@ pub(crate) enum Setting {
 
 /// Succeeds exactly if the `default` user needs no password. Without it, a link could keep a login
 /// that new connections no longer get, or have the user of the proxy's TLS certificate.
-const ANONYMOUS: &[u8] = b"*3\r\n$4\r\nAUTH\r\n$7\r\ndefault\r\n$0\r\n\r\n";
+pub(crate) const ANONYMOUS: &[u8] = b"*3\r\n$4\r\nAUTH\r\n$7\r\ndefault\r\n$0\r\n\r\n";
 
 /// The last command of each [`Setting`]. Sending a profile twice has the same effect as sending it
 /// once.
@@ -32,13 +32,18 @@ pub(crate) struct Profile {
 impl Profile {
     /// Creates the profile of a new connection.
     pub(crate) fn anonymous() -> Self {
-        let mut profile = Self {
+        let mut profile = Self::screening();
+        profile.set(Setting::Login, ANONYMOUS.to_vec());
+        profile
+    }
+
+    /// Creates the profile of the links that never log in, and only apply protected mode.
+    pub(crate) fn screening() -> Self {
+        Self {
             commands: Default::default(),
             version: Version::Resp2,
             reads_replicas: false,
-        };
-        profile.set(Setting::Login, ANONYMOUS.to_vec());
-        profile
+        }
     }
 
     pub(crate) fn set(&mut self, setting: Setting, command: Vec<u8>) {

@@ -4,8 +4,12 @@ use shoal_slots::Instant;
 
 use super::{Expect, Link};
 use crate::id::ClientId;
+use crate::profile::ANONYMOUS;
 use crate::rejection::Rejection;
 use crate::wire;
+
+const PROTECTED: &str = "DENIED The proxy is in protected mode and the default user has no password, \
+    so it accepts only clients on its own machine. Set a password, or turn protected-mode off.";
 
 /// The purpose of a command of the handshake.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -19,6 +23,10 @@ pub(crate) enum Step {
     Ordered,
     Multi,
     Exec,
+    /// Finds out whether the `default` user has a password, on a link that has not logged in.
+    Ping,
+    /// Finds out the same if the link needs no login, for example because of its certificate.
+    EmptyPassword,
 }
 
 /// Whether the link's user may run transactions. If the node refused `MULTI`, the commands behind
@@ -60,6 +68,10 @@ pub(crate) struct Handshake {
     /// Sessions up to this [stamp](crate::context::Context::stamp) may use the link. It is 0 for a
     /// new link.
     pub(crate) verified: u64,
+    /// The stamp at which the link was opened. An earlier screening may concern an earlier process.
+    pub(crate) opened: u64,
+    /// Remote clients that arrived up to this stamp have passed the node's protected mode.
+    pub(crate) screened: u64,
     /// The number of the session's `CLIENT TRACKING` commands that the node has accepted.
     pub(crate) tracking_commands: usize,
     pub(crate) is_ordered: bool,
@@ -132,6 +144,20 @@ impl Link {
         }
     }
 
+    /// Checks that the node's `default` user has a password. If so, the link counts as verified up
+    /// to `stamp`.
+    pub(crate) fn screen(&mut self, now: Instant, stamp: u64) {
+        self.handshake.verification = Some(Verification {
+            stamp,
+            since: now,
+            unsent: Vec::new(),
+            outstanding: 1,
+            error: None,
+            tracking_commands: 0,
+        });
+        self.send_step(&[b"PING"], Step::Ping);
+    }
+
     /// Runs an empty transaction. The link must not watch any key.
     pub(crate) fn check_transactions(&mut self, now: Instant) {
         self.handshake.transactions = Permission::Checking(now);
@@ -145,11 +171,16 @@ impl Link {
 
     /// Handles the reply to a step. Returns a verdict after the last one.
     pub(crate) fn handle_step(&mut self, step: Step, reply: &[u8]) -> Option<Verdict> {
+        match step {
+            Step::Multi | Step::Exec => self.handle_transaction_step(step, reply),
+            Step::Ping | Step::EmptyPassword => self.handle_screening_step(step, reply),
+            Step::Greeting | Step::Setting | Step::Ordered => self.handle_profile_step(step, reply),
+        }
+    }
+
+    fn handle_profile_step(&mut self, step: Step, reply: &[u8]) -> Option<Verdict> {
         let is_error = wire::is_error(reply);
         let is_temporary = is_error && Rejection::parse(reply).is_some();
-        if let Step::Multi | Step::Exec = step {
-            return self.handle_transaction_step(step, reply);
-        }
         let verification = self.handshake.verification.as_mut()?;
         verification.outstanding -= 1;
         let has_failed = match step {
@@ -184,6 +215,27 @@ impl Link {
                 self.handshake.tracking_commands = verification.tracking_commands;
                 Verdict::Done
             }
+        })
+    }
+
+    fn handle_screening_step(&mut self, step: Step, reply: &[u8]) -> Option<Verdict> {
+        let has_password = wire::has_code(reply, "NOAUTH") || wire::has_code(reply, "WRONGPASS");
+        if step == Step::Ping && !has_password && !wire::has_code(reply, "DENIED") {
+            self.send(ANONYMOUS, Expect::Handshake(Step::EmptyPassword));
+            return None;
+        }
+        let stamp = self.handshake.verification.take()?.stamp;
+        Some(if has_password {
+            self.handshake.verified = stamp;
+            Verdict::Done
+        } else if Rejection::parse(reply).is_some() {
+            Verdict::Unavailable
+        } else {
+            let error = match wire::is_error(reply) {
+                true => reply.to_vec(),
+                false => wire::error(PROTECTED),
+            };
+            Verdict::Refused { stamp, error }
         })
     }
 

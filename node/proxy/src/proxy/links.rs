@@ -7,7 +7,7 @@ use shoal_slots::Instant;
 
 use super::{Proxy, SWEEP_INTERVAL};
 use crate::id::LinkId;
-use crate::link::{Event, Expect, Link, Owner, Verdict};
+use crate::link::{Event, Expect, Link, Owner, Step, Verdict};
 use crate::rejection::Rejection;
 use crate::scanner::BadReply;
 use crate::session::OUTPUT_MAX;
@@ -75,6 +75,10 @@ impl Proxy {
                 let is_new = link.handshake.verified == 0;
                 if let Some(verdict) = link.handle_step(step, reply) {
                     self.handle_verdict(id, &verdict, is_new);
+                    // The link has logged in, so each further screening would be a failed login.
+                    if step == Step::EmptyPassword && !matches!(verdict, Verdict::Done) {
+                        self.close_link(id);
+                    }
                 }
             }
             _ => {}

@@ -9,6 +9,7 @@ mod job;
 mod replies;
 mod retry;
 mod route;
+mod screening;
 
 use core::net::SocketAddr;
 use core::time::Duration;
@@ -23,6 +24,7 @@ use crate::profile::Profile;
 use commands::{Finish, Subscriptions, Tracking, Transaction, Watch, Written};
 use job::{Job, State, Target, Traits};
 use route::PrivateLink;
+use screening::Screening;
 
 /// The unsent output from which a client gets no further replies until it has read some.
 pub(crate) const OUTPUT_MAX: usize = 64 << 10;
@@ -32,7 +34,7 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// What is known about a client's login.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum Access {
-    /// Protected mode refuses the client unless the `default` user has a password.
+    /// Protected mode applies to the client, and no node has been asked yet.
     Unscreened,
     /// The client has not logged in, and may not have to.
     Unknown,
@@ -71,6 +73,8 @@ pub(crate) struct Session {
     peer: SocketAddr,
     name: Vec<u8>,
     pub(crate) access: Access,
+    /// Set if protected mode applies to the client.
+    screening: Option<Screening>,
     membership: Membership,
     pub(crate) output: Buffer,
     /// Whether `output` should be written without waiting for further replies.
@@ -106,6 +110,7 @@ impl Session {
             } else {
                 Access::Unscreened
             },
+            screening: (!is_trusted).then(|| Screening::new(cx)),
             membership: Membership::new(cx, Profile::anonymous()),
             output: Buffer::default(),
             is_flush_due: false,
@@ -230,6 +235,7 @@ impl Session {
             cx.links.leave_pool(change.previous.pool, cx.now);
         }
         cx.links.leave_pool(self.membership.pool, cx.now);
+        self.screening.take().into_iter().for_each(|it| it.end(cx));
         (self.job, self.written) = Default::default();
         (self.transaction, self.watch) = (None, None);
         (self.subscriptions, self.tracking) = (None, None);

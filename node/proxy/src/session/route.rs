@@ -69,14 +69,11 @@ impl Session {
             cx.links.pools.link(self.membership.pool, node)
         };
         if id == LinkId::NONE {
-            let address = cx.topology.address(node).cloned();
-            let address = address.filter(|_| !cx.topology.is_down(node, cx.now));
             let owner = match is_private {
                 true => Owner::Session(self.id),
                 false => Owner::Pool(self.membership.pool),
             };
-            let to = (node, address.ok_or(Obstacle::Down)?);
-            id = cx.links.open(cx.now, to, owner, &mut cx.outbox);
+            id = cx.open_link(node, owner).ok_or(Obstacle::Down)?;
             let link = PrivateLink {
                 id,
                 node,
@@ -109,6 +106,9 @@ impl Session {
     /// Checks that the node has accepted what a part needs, and asks it otherwise.
     #[inline]
     fn prepare(&self, cx: &mut Context, id: LinkId, traits: Traits) -> Result<LinkId, Obstacle> {
+        if let Some(screening) = &self.screening {
+            screening.check(cx, id)?;
+        }
         let link = cx.links.get_mut(id).ok_or(Obstacle::Down)?;
         if link.handshake.verified < self.membership.stamp {
             return Err(self.verify(cx, id, traits.contains(Traits::CONTROL)));

@@ -185,6 +185,79 @@ fn remote_client_is_accepted_with_a_password_or_without_protected_mode() {
 }
 
 #[test]
+fn remote_client_cannot_use_a_node_without_a_password() {
+    for login in ["AUTH default 1", "AUTH alice 2"] {
+        for command in ["SET b 1", "BLPOP b 1", "SSUBSCRIBE b", "EVAL x 1 b"] {
+            on_both(|mut net| {
+                net.cluster
+                    .passwords
+                    .extend([("default", "1"), ("alice", "2")]);
+                net.cluster.nodes[1].is_open = true;
+                // The third client asks node 0 first, and finds shared links that a local one uses.
+                let [local, _] = [(); 2].map(|()| net.connect());
+                assert_eq!(net.call(local, &format!("{login}; GET b")), "OK; b");
+                let remote = net.connect_from(REMOTE);
+                assert_eq!(net.call(remote, &format!("{login}; GET a")), "OK; a");
+                net.cluster.executed.clear();
+                assert!(net.call(remote, command).ends_with("closed"), "{command}");
+                assert_eq!(net.cluster.executed, [""; 0]);
+                assert_eq!(net.call(local, "GET b"), "b");
+            });
+        }
+    }
+}
+
+#[test]
+fn removed_password_stops_new_remote_clients_and_new_links() {
+    on_both(|mut net| {
+        net.cluster.passwords.insert("default", "1");
+        let [_, early] = [(); 2].map(|()| net.connect_from(REMOTE));
+        assert_eq!(net.call(early, "AUTH default 1; GET b"), "OK; b");
+        net.cluster.nodes[1].is_open = true;
+        assert_eq!(net.call(early, "GET b"), "b");
+        let late = net.connect_from(REMOTE);
+        let replies = net.call(late, "AUTH default 1; GET b");
+        assert_eq!(replies, "OK; -DENIED; closed");
+        net.restart(1);
+        assert_eq!(net.call(early, "GET b"), "-DENIED; closed");
+    });
+}
+
+#[test]
+fn screening_of_remote_clients_needs_no_failed_login_and_no_new_link() {
+    on_both(|mut net| {
+        net.cluster.passwords.insert("default", "1");
+        for _ in 0..5 {
+            let client = net.connect_from(REMOTE);
+            assert_eq!(net.call(client, "AUTH 1; MGET a b c"), "OK; [a b c]");
+            assert_eq!(net.proxy.stats().links, 6);
+        }
+        assert_eq!(net.cluster.count_received("AUTH default"), 0);
+    });
+}
+
+#[test]
+fn user_of_the_proxys_certificate_is_never_that_of_a_client() {
+    on_both(|mut net| {
+        net.cluster.certificate_user = Some("admin");
+        let (local, remote) = (net.connect(), net.connect_from(REMOTE));
+        assert_eq!(net.call(local, "GET a"), "a");
+        assert_eq!(net.wait(remote, 0), "-DENIED; closed");
+        net.cluster
+            .passwords
+            .extend([("default", "1"), ("alice", "2")]);
+        for client in [net.connect(), net.connect_from(REMOTE)] {
+            let replies = net.call(client, "GET b; AUTH alice 2; GET c");
+            assert_eq!(replies, "-NOAUTH; OK; c");
+        }
+        assert_eq!(
+            net.cluster.executed.join(", "),
+            "0: GET a, 2: alice: GET c, 2: alice: GET c"
+        );
+    });
+}
+
+#[test]
 fn commands_that_a_local_link_would_allow_are_never_forwarded() {
     for command in ["DEBUG SLEEP 0", "MODULE LIST", "CONFIG SET dir x"] {
         on_both(|mut net| {

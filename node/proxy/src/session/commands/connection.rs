@@ -14,8 +14,6 @@ const NO_AUTH: &str = "NOAUTH Authentication required.";
 const HELLO_NEEDS_AUTH: &str = "NOAUTH HELLO must be called with the client already authenticated, \
     otherwise the HELLO <proto> AUTH <user> <pass> option can be used to authenticate the client and \
     select the RESP protocol version at the same time";
-const PROTECTED: &str = "DENIED The proxy is in protected mode and the default user has no password, \
-    so it accepts only clients on its own machine. Set a password, or turn protected-mode off.";
 const BAD_NAME: &str = "ERR Client names cannot contain spaces, newlines or special characters.";
 /// The longest command that can change a setting. A node accepts no longer one before the login.
 const SETTING_MAX: usize = 40 << 10;
@@ -109,10 +107,8 @@ impl Session {
         if wire::has_code(&reply, "NOAUTH") || wire::has_code(&reply, "WRONGPASS") {
             self.access = Access::Locked;
         } else if wire::is_error(&reply) {
+            cx.counters().refused_connections += u64::from(wire::has_code(&reply, "DENIED"));
             self.close_with(reply);
-        } else if self.access == Access::Unscreened {
-            cx.counters().refused_connections += 1;
-            self.close_with(wire::error(PROTECTED));
         } else {
             self.access = Access::Granted;
         }

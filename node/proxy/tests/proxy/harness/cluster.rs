@@ -49,6 +49,8 @@ pub(crate) struct Node {
     pub(crate) state: State,
     /// Whether `CLUSTER SHARDS` lists the node as failed.
     pub(crate) has_failed: bool,
+    /// Whether `default` needs no password, whatever [`Cluster::passwords`] contains.
+    pub(crate) is_open: bool,
     /// The number of restarts, which is the run ID.
     pub(crate) restarts: usize,
     /// The start of a command, its fault, and whether the fault repeats.
@@ -80,6 +82,8 @@ pub(crate) struct Cluster {
     pub(crate) knows_ordered: bool,
     /// The password of each user. Without an entry, `default` needs none.
     pub(crate) passwords: BTreeMap<&'static str, &'static str>,
+    /// The user as which the proxy's TLS certificate logs in each new link.
+    pub(crate) certificate_user: Option<&'static str>,
     /// Every request that a node has handled, as `node: command`.
     pub(crate) received: Vec<String>,
     /// The executed commands that are not about the connection, as `node: command`. A user other
@@ -98,6 +102,7 @@ impl Cluster {
             nodes: (0..shards).map(|_| Node::default()).collect(),
             knows_ordered,
             passwords: BTreeMap::new(),
+            certificate_user: None,
             received: Vec::new(),
             executed: Vec::new(),
             owners: (0..shards).map(|node| (first_slot(node), node)).collect(),

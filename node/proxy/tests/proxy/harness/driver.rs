@@ -266,7 +266,7 @@ impl Driver {
                 Output::Connect { id, address } => {
                     self.register(id);
                     match self.cluster.node_at(&address) {
-                        Some(node) => _ = self.links.insert(id, Link::new(node)),
+                        Some(node) => _ = self.links.insert(id, Link::new(node, &self.cluster)),
                         None => unreachable.push(id),
                     }
                 }

@@ -44,7 +44,7 @@ pub(crate) struct Link {
 }
 
 impl Link {
-    pub(super) fn new(node: usize) -> Self {
+    pub(super) fn new(node: usize, cluster: &Cluster) -> Self {
         Self {
             node,
             input: Vec::new(),
@@ -56,7 +56,7 @@ impl Link {
             is_subscribed: false,
             is_tracking: false,
             version: Version::Resp2,
-            user: None,
+            user: cluster.certificate_user.map(str::to_owned),
             is_asking: false,
             is_ordered: false,
             has_stopped: false,
@@ -91,7 +91,7 @@ impl Link {
         let is_asking = self.is_asking;
         self.is_asking &= self.transaction.is_some() || command == "MULTI";
         let fault = cluster.nodes[self.node].take_fault(command);
-        let is_locked = self.user.is_none() && cluster.passwords.contains_key("default");
+        let is_locked = self.user.is_none() && self.password(cluster, "default").is_some();
         let misplaced = key(&words).filter(|key| cluster.owner(key) != self.node && !is_asking);
         match (&fault, misplaced, &mut self.transaction) {
             (Some(Fault::Reject(error)), ..) => return self.reject(command, error),
@@ -168,7 +168,10 @@ impl Link {
             ["ASKING"] => self.is_asking = true,
             ["MULTI"] => self.transaction = Some(Default::default()),
             ["EXEC"] => return self.exec(cluster),
-            ["CLIENT" | "CLUSTER" | "READONLY" | "SELECT" | "WATCH", ..] => {}
+            [
+                "CLIENT" | "CLUSTER" | "PING" | "READONLY" | "SELECT" | "WATCH",
+                ..,
+            ] => {}
             _ => return self.execute_on_data(cluster, command, &words),
         }
         self.reply().ok();
@@ -211,9 +214,14 @@ impl Link {
         }
     }
 
+    fn password(&self, cluster: &Cluster, user: &str) -> Option<&'static str> {
+        let is_open = user == "default" && cluster.nodes[self.node].is_open;
+        cluster.passwords.get(user).copied().filter(|_| !is_open)
+    }
+
     fn log_in(&mut self, cluster: &Cluster, user: &str, password: &str) {
-        let expected = cluster.passwords.get(user);
-        if expected.map_or(user != "default", |it| *it != password) {
+        let expected = self.password(cluster, user);
+        if expected.map_or(user != "default", |it| it != password) {
             return self.reply().error("WRONGPASS");
         }
         self.user = Some(user.to_owned());
