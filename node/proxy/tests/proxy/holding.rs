@@ -73,6 +73,36 @@ fn links_to_a_frozen_node_are_closed_once_it_has_been_replaced() {
 }
 
 #[test]
+fn links_to_the_old_primary_stay_open_during_a_planned_failover() {
+    on_both(|mut net| {
+        let [subscriber, blocked, writer] = [(); 3].map(|()| net.client());
+        assert_eq!(net.call(subscriber, "SSUBSCRIBE b"), "[ssubscribe b 1]");
+        assert_eq!(net.call(blocked, "BLPOP b 0"), "");
+        net.cluster.hand_over(1);
+        assert_eq!(net.wait(subscriber, 3000), "");
+        assert_eq!(net.wait(blocked, 0), "");
+        assert_eq!(net.call(writer, "SET b 1"), "OK");
+        assert_eq!(net.cluster.count_received("SET"), 1, "the map is outdated");
+    });
+}
+
+#[test]
+fn blocked_command_of_a_demoted_node_is_repeated_on_another_link() {
+    on_both(|mut net| {
+        let client = net.client();
+        assert_eq!(net.call(client, "BLPOP b 0"), "");
+        net.cluster.hand_over(1);
+        let id = *net.links.iter().find(|it| it.1.is_blocked).unwrap().0;
+        (net.link(|it| it.is_blocked)).unblock("-UNBLOCKED force unblock\r\n");
+        // The node closes the link too, but that may show only after the next command was sent.
+        assert_eq!(net.wait(client, 0), "");
+        assert!(!net.is_open(id));
+        assert_eq!(net.wait(client, 200), "");
+        assert_eq!(net.cluster.executed, ["1: BLPOP b 0", "3: BLPOP b 0"]);
+    });
+}
+
+#[test]
 fn node_that_never_answers_a_handshake_ends_as_clusterdown() {
     on_both(|mut net| {
         net.cluster.nodes[2].state = State::Frozen;

@@ -49,6 +49,8 @@ pub(crate) struct Node {
     pub(crate) state: State,
     /// Whether `CLUSTER SHARDS` lists the node as failed.
     pub(crate) has_failed: bool,
+    /// The node in whose shard `CLUSTER SHARDS` lists this one, as a second primary.
+    successor: Option<usize>,
     /// Whether `default` needs no password, whatever [`Cluster::passwords`] contains.
     pub(crate) is_open: bool,
     /// The number of restarts, which is the run ID.
@@ -141,6 +143,16 @@ impl Cluster {
     /// Marks a node as failed, and gives its slots to a new node.
     pub(crate) fn replace(&mut self, node: usize) {
         self.nodes[node].has_failed = true;
+        self.give_slots_to_new_node(node);
+    }
+
+    /// Gives a node's slots to a new node of its shard, while it still appears to be a primary.
+    pub(crate) fn hand_over(&mut self, node: usize) {
+        self.nodes[node].successor = Some(self.nodes.len());
+        self.give_slots_to_new_node(node);
+    }
+
+    fn give_slots_to_new_node(&mut self, node: usize) {
         for owner in self.owners.values_mut().filter(|it| **it == node) {
             *owner = self.nodes.len();
         }
@@ -156,8 +168,9 @@ impl Cluster {
         let bounds = BTreeSet::from_iter(self.owners.keys().copied().chain([SLOT_COUNT]));
         let ranges = Vec::from_iter(self.owners.iter().zip(bounds.into_iter().skip(1)));
         let mut out = ReplyWriter::new(out, Version::Resp2);
-        out.array(self.nodes.len());
-        for (index, node) in self.nodes.iter().enumerate() {
+        let shards = (0..self.nodes.len()).filter(|it| self.nodes[*it].successor.is_none());
+        out.array(shards.clone().count());
+        for index in shards {
             let own = ranges.iter().filter(|((_, owner), _)| **owner == index);
             out.array(4);
             out.bulk(b"slots");
@@ -167,16 +180,27 @@ impl Cluster {
                 out.integer((end - 1).into());
             }
             out.bulk(b"nodes");
-            out.array(1);
-            out.array(10);
-            let (id, address) = (format!("{index:040}"), Self::address(index));
-            let health = if node.has_failed { "fail" } else { "online" };
-            let fields = ["id", &id, "endpoint", &address.host, "role", "master"];
-            for word in fields.into_iter().chain(["health", health, "port"]) {
-                out.bulk(word.as_bytes());
+            let former = (0..index).filter(|it| self.nodes[*it].successor == Some(index));
+            out.array(1 + former.clone().count());
+            for member in [index].into_iter().chain(former) {
+                self.write_node(member, &mut out);
             }
-            out.integer(address.port.into());
         }
+    }
+
+    fn write_node(&self, index: usize, out: &mut ReplyWriter<'_>) {
+        out.array(10);
+        let (id, address) = (format!("{index:040}"), Self::address(index));
+        let health = if self.nodes[index].has_failed {
+            "fail"
+        } else {
+            "online"
+        };
+        let fields = ["id", &id, "endpoint", &address.host, "role", "master"];
+        for word in fields.into_iter().chain(["health", health, "port"]) {
+            out.bulk(word.as_bytes());
+        }
+        out.integer(address.port.into());
     }
 }
 
