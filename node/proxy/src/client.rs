@@ -9,7 +9,9 @@ use shoal_slots::Instant;
 use crate::buffer::Buffer;
 use crate::context::Context;
 use crate::id::ClientId;
-use crate::session::{Access, OUTPUT_MAX, Session};
+use crate::session::commands::Access;
+use crate::session::exchange::Abort;
+use crate::session::{OUTPUT_MAX, Session};
 use crate::{Output, wire};
 
 /// The input from which a client is not read while its login is being checked.
@@ -85,7 +87,7 @@ impl Client {
         if self.input.len() > cx.config.query_buffer_max {
             self.input = Buffer::default();
             self.session
-                .abort(cx, "it has exceeded client-query-buffer-limit");
+                .abort(cx, Abort("it has exceeded client-query-buffer-limit"));
         }
     }
 
@@ -94,11 +96,11 @@ impl Client {
     fn plan(&mut self, cx: &mut Context, input: &[u8]) -> usize {
         let mut at = 0;
         while self.session.has_room() && at < input.len() {
-            if self.session.access == Access::Unscreened {
+            if self.session.access() == Access::Unscreened {
                 break;
             }
             let limits = self.parser.limits_mut();
-            limits.unauthenticated = self.session.access != Access::Granted;
+            limits.unauthenticated = self.session.access() != Access::Granted;
             (limits.bulk_len_max, limits.query_buffer_max) = (i64::MAX as u64, usize::MAX);
             let rest = &input[at..];
             at += match self.parser.parse(rest) {
@@ -143,7 +145,7 @@ impl Client {
     fn handle_protocol_error(&mut self, error: RequestError) {
         use RequestError::{UnauthenticatedBulkLength, UnauthenticatedMultibulkLength};
         self.parser = RequestParser::new(Limits::unauthenticated());
-        if self.session.access == Access::Unknown
+        if self.session.access() == Access::Unknown
             && matches!(
                 error,
                 UnauthenticatedBulkLength | UnauthenticatedMultibulkLength
@@ -186,7 +188,7 @@ impl Client {
         self.account(cx);
         let is_lingering =
             self.leaves_at.is_none() && self.lingers_until.is_some_and(|it| cx.now < it);
-        let is_drained = self.session.output.is_empty() && !is_lingering;
+        let is_drained = self.session.exchange.output.is_empty() && !is_lingering;
         self.session
             .closes_at
             .is_some_and(|at| is_drained || cx.now >= at)
@@ -196,13 +198,13 @@ impl Client {
     #[inline]
     fn plan_next(&mut self, cx: &mut Context) -> bool {
         if self.is_disconnected {
-            self.session.output = Buffer::default();
+            self.session.exchange.output = Buffer::default();
         }
         if cx.is_shutting_down {
             self.session.end(cx);
             return false;
         }
-        if self.session.access == Access::Unscreened {
+        if self.session.access() == Access::Unscreened {
             self.session.try_anonymous_login();
             return true;
         }
@@ -240,11 +242,11 @@ impl Client {
     fn update_flow(&mut self, cx: &mut Context) {
         let session = &mut self.session;
         if self.is_disconnected {
-            session.output = Buffer::default();
+            session.exchange.output = Buffer::default();
         }
-        let is_due =
-            core::mem::take(&mut session.is_flush_due) || session.output.len() >= FLUSH_SIZE;
-        if session.output.is_empty() {
+        let is_due = core::mem::take(&mut session.exchange.is_flush_due)
+            || session.exchange.output.len() >= FLUSH_SIZE;
+        if session.exchange.output.is_empty() {
             self.is_announced = false;
         } else if self.is_announced {
             // The driver writes until the output is empty.
@@ -254,13 +256,13 @@ impl Client {
         } else if !core::mem::replace(&mut self.is_unflushed, true) {
             cx.flush_later(self.id);
         }
-        for link in core::mem::take(&mut session.paused_links) {
-            match session.is_congested(link, OUTPUT_MAX) {
-                true => session.paused_links.push(link),
+        for link in core::mem::take(&mut session.exchange.paused_links) {
+            match session.exchange.is_congested(link, OUTPUT_MAX) {
+                true => session.exchange.paused_links.push(link),
                 false => _ = cx.links.set_paused(link, false, &mut cx.outbox),
             }
         }
-        let should_pause = session.access != Access::Granted
+        let should_pause = session.access() != Access::Granted
             && !session.is_idle()
             && self.input.len() >= UNCHECKED_INPUT_MAX;
         if core::mem::replace(&mut self.is_paused, should_pause) != should_pause {
@@ -272,15 +274,15 @@ impl Client {
     }
 
     pub(crate) fn consume_output(&mut self, cx: &Context, count: usize) {
-        self.session.output.consume(count);
-        self.is_announced &= !self.session.output.is_empty();
+        self.session.exchange.output.consume(count);
+        self.is_announced &= !self.session.exchange.output.is_empty();
         if count > 0 {
             self.leaves_at = self.leaves_at.map(|_| cx.now + LEAVE_TIMEOUT);
         }
     }
 
     pub(crate) const fn flush(&mut self) {
-        (self.is_unflushed, self.session.is_flush_due) = (false, true);
+        (self.is_unflushed, self.session.exchange.is_flush_due) = (false, true);
     }
 
     /// Frees memory because the proxy has reached its limit.
@@ -289,7 +291,7 @@ impl Client {
             self.discard_input(cx, TOO_MANY);
         } else {
             self.session
-                .abort(cx, "it is the largest client at proxy-maxmemory");
+                .abort(cx, Abort("it is the largest client at proxy-maxmemory"));
             (self.is_disconnected, self.lingers_until) = (true, None);
         }
     }
@@ -299,7 +301,7 @@ impl Client {
         if !core::mem::take(&mut self.is_active) {
             self.input.release();
             self.parser.release();
-            self.session.release_buffers();
+            self.session.exchange.release_buffers();
             self.account(cx);
         }
         self.session.reach_all_primaries(cx);

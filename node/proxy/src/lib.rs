@@ -14,6 +14,7 @@ mod output;
 mod profile;
 mod proxy;
 mod rejection;
+mod request;
 mod scanner;
 mod scripts;
 mod session;

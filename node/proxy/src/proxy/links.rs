@@ -31,7 +31,9 @@ impl Proxy {
                     is_last,
                 })) => {
                     if let Some(session) = self.clients.session(part.client) {
-                        session.handle_piece(&self.cx, part.index, bytes, is_last);
+                        session
+                            .exchange
+                            .handle_piece(&self.cx, part.index, bytes, is_last);
                     }
                 }
                 Ok(Some(Event::Reply(expect, reply))) => self.handle_reply(id, expect, &reply),
@@ -129,15 +131,15 @@ impl Proxy {
         let Some(session) = self.clients.table.get_mut(client).map(|it| &mut it.session) else {
             return;
         };
-        if session.has_ended() || !session.is_congested(id, limit) {
+        if session.has_ended() || !session.exchange.is_congested(id, limit) {
             return;
         }
         // The replies of other sessions are behind this one, so it has to be buffered until then.
         let is_alone = link.clients().all(|it| it == client);
-        session.prefers_private |= link.owner != Owner::Session(client);
+        session.exchange.router.prefers_private |= link.owner != Owner::Session(client);
         cx.links.retire(id);
         if is_alone && cx.links.set_paused(id, true, &mut cx.outbox) {
-            session.paused_links.push(id);
+            session.exchange.paused_links.push(id);
         }
     }
 
@@ -209,7 +211,7 @@ impl Proxy {
         let mut unused = self.select_links(|_, it| it.owner == Owner::Retired && !is_awaited(it));
         if !unused.is_empty() {
             let sessions = self.clients.table.iter().map(|it| &it.1.session);
-            let needed = BTreeSet::from_iter(sessions.flat_map(|it| it.written_links()));
+            let needed = BTreeSet::from_iter(sessions.flat_map(|it| it.exchange.written.links()));
             unused.retain(|id| !needed.contains(id));
             unused.into_iter().for_each(|id| self.close_link(id));
         }

@@ -150,7 +150,11 @@ impl Proxy {
     #[must_use]
     pub fn output(&self, id: ConnectionId) -> &[u8] {
         let buffer = match id.kind() {
-            Kind::Client => self.clients.table.get(id).map(|it| &it.session.output),
+            Kind::Client => self
+                .clients
+                .table
+                .get(id)
+                .map(|it| &it.session.exchange.output),
             Kind::Link => self.cx.links.get(id).map(|it| it.output()),
             _ => self.cx.discovery.output(id),
         };
@@ -293,7 +297,7 @@ impl Proxy {
             && let Some((_, id)) = self.cx.waiting.pop_first()
         {
             if let Some(session) = self.clients.session(id) {
-                session.wake(&mut self.cx);
+                session.exchange.wake(&mut self.cx);
             }
         }
     }

@@ -1,10 +1,9 @@
 //! Sends the parts of a job that can be in flight together.
 
-use super::Session;
-use super::commands::Finish;
-use super::job::{Ordering, Part, State, Target, Traits, WINDOW_MAX};
+use super::Exchange;
+use super::job::{Job, Mode, Ordering, Part, State, Target, Traits, WINDOW_MAX};
 use crate::context::Context;
-use crate::id::LinkId;
+use crate::id::{ClientId, LinkId};
 use crate::link::{Expect, Link, PartRef, Permission};
 use crate::wire;
 
@@ -12,8 +11,10 @@ const BEGIN: &[u8] = b"*3\r\n$6\r\nCLIENT\r\n$7\r\nORDERED\r\n$2\r\nON\r\n";
 const END: &[u8] = b"*3\r\n$6\r\nCLIENT\r\n$7\r\nORDERED\r\n$3\r\nOFF\r\n";
 
 /// The parts that have been selected so far.
-struct Attempt {
+pub(super) struct Attempt {
     count: usize,
+    /// The index at which the selection began.
+    first: usize,
     /// The index of the last part.
     last: usize,
     /// Whether all parts use the same link.
@@ -25,81 +26,62 @@ struct Attempt {
     bracketed: Vec<LinkId>,
 }
 
-impl Session {
+impl Attempt {
     /// Sends the next parts. If none can be sent, fails the first one or starts to wait.
-    pub(super) fn attempt(&mut self, cx: &mut Context) {
-        let hold = &mut self.job.hold;
-        hold.is_circling = false;
-        hold.window = match core::mem::take(&mut hold.has_rejection) {
+    #[inline]
+    pub(super) fn run(cx: &mut Context, exchange: &mut Exchange) {
+        let job = &mut exchange.job;
+        job.hold.is_circling = false;
+        job.hold.window = match core::mem::take(&mut job.hold.has_rejection) {
             true => Some(1),
-            false => hold.window.map(|it| WINDOW_MAX.min(it * 2)),
+            false => job.hold.window.map(|it| WINDOW_MAX.min(it * 2)),
         };
-        self.update_block_timeout(cx.now);
-        let first = self.job.head;
-        let attempt = self.select(cx);
-        if attempt.count == 0 {
-            return;
+        if let (Some(blocking), [part]) = (&mut job.blocking, &mut job.parts[..])
+            && let Some(request) = blocking.restart(cx.now, &job.requests, part.tries > 0)
+        {
+            (part.request, job.requests) = (0..request.len(), request);
         }
-        self.job.in_flight = attempt.count + attempt.bracketed.len();
-        for id in &attempt.bracketed {
-            if let Some(link) = cx.links.get_mut(*id) {
-                link.send(BEGIN, Expect::Begin);
-            }
-        }
-        for (index, part) in (first..).zip(&mut self.job.parts[first..=attempt.last]) {
-            let Some(link) = cx
-                .links
-                .get_mut(part.link)
-                .filter(|_| part.state == State::Sent)
-            else {
-                continue;
-            };
-            if let Target::Slot(slot) = part.target {
-                cx.slots_seen.remove(slot);
-            }
-            if attempt.bracketed.contains(&part.link) {
-                part.ordering = Ordering::Bracketed;
-            }
-            let (client, request) = (self.id, &self.job.requests[part.request.clone()]);
-            send(link, part, request, PartRef { client, index });
-            cx.links.flush(part.link, &mut cx.outbox);
-        }
-        for id in attempt.bracketed {
-            if let Some(link) = cx.links.get_mut(id) {
-                link.send(END, Expect::End(self.id));
-            }
+        let attempt = Self::select(cx, exchange);
+        if attempt.count > 0 {
+            attempt.send(cx, &mut exchange.job, exchange.router.client);
         }
     }
 
     /// Marks the parts of the next attempt as sent, and assigns their links.
-    fn select(&mut self, cx: &mut Context) -> Attempt {
-        let mut attempt = Attempt {
+    fn select(cx: &mut Context, exchange: &mut Exchange) -> Self {
+        let mut attempt = Self {
             count: 0,
+            first: exchange.job.head,
             last: 0,
             has_one_link: true,
             some: Traits::empty(),
             all: Traits::all(),
             bracketed: Vec::new(),
         };
-        let window = self.job.hold.window.unwrap_or(WINDOW_MAX);
-        for index in self.job.head..self.job.parts.len() {
+        let window = exchange.job.hold.window.unwrap_or(WINDOW_MAX);
+        for index in attempt.first..exchange.job.parts.len() {
             if attempt.count == window {
                 break;
             }
-            if self.job.parts[index].state != State::Unsent {
+            let part = &mut exchange.job.parts[index];
+            if part.state != State::Unsent {
                 continue;
             }
-            match self.route(cx, index) {
-                Ok(link) if self.job.parts[index].is(Traits::PROBE) => {
-                    self.job.parts[index].link = link;
-                    self.complete(index, wire::OK);
+            match exchange.router.route(cx, part) {
+                Ok(link) if part.is(Traits::PROBE) => {
+                    part.link = link;
+                    exchange.complete(index, wire::OK);
                 }
-                Ok(link) if self.add(cx, &mut attempt, index, link) => {}
+                Ok(link) => {
+                    if !attempt.add(cx, exchange, index, link) {
+                        break;
+                    }
+                }
                 Err(obstacle) if attempt.count == 0 => {
-                    self.handle_obstacle(cx, index, obstacle);
+                    exchange.handle_obstacle(cx, index, obstacle);
                     break;
                 }
-                _ => break,
+                Err(_) => break,
             }
         }
         attempt
@@ -107,22 +89,22 @@ impl Session {
 
     /// Adds a part to the attempt, unless it must wait for the replies of earlier parts.
     #[inline]
-    fn add(&mut self, cx: &mut Context, attempt: &mut Attempt, index: usize, id: LinkId) -> bool {
+    fn add(&mut self, cx: &mut Context, exchange: &mut Exchange, index: usize, id: LinkId) -> bool {
         let Some(link) = cx.links.get_mut(id) else {
             return false;
         };
-        let is_sequence = matches!(self.job.finish.as_deref(), None | Some(Finish::WatchedExec));
-        let (earlier, rest) = self.job.parts.split_at_mut(index);
+        let is_sequence = matches!(exchange.job.mode, Mode::Pipeline | Mode::Chain);
+        let (earlier, rest) = exchange.job.parts.split_at_mut(index);
         let part = &mut rest[0];
-        let is_same_link = attempt.count == 0 || earlier[attempt.last].link == id;
+        let is_same_link = self.count == 0 || earlier[self.last].link == id;
         // The traits that all parts on which this one depends have in common, if there are any.
         let dependencies = match part.target {
-            _ if attempt.count == 0 || !is_sequence => None,
-            _ if (attempt.some | part.traits).contains(Traits::WIDE) => {
-                if !attempt.has_one_link || !is_same_link {
+            _ if self.count == 0 || !is_sequence => None,
+            _ if (self.some | part.traits).contains(Traits::WIDE) => {
+                if !self.has_one_link || !is_same_link {
                     return false;
                 }
-                Some(attempt.all)
+                Some(self.all)
             }
             Target::Slot(slot) if cx.slots_seen.contains(slot) => {
                 let is_rival = |it: &&Part| it.target == part.target && it.state == State::Sent;
@@ -137,8 +119,8 @@ impl Session {
         if link.handshake.is_ordered {
             let needs_bracket =
                 dependencies.is_some() || part.is(Traits::SCRIPT | Traits::TRANSACTION);
-            if needs_bracket && !attempt.bracketed.contains(&id) {
-                attempt.bracketed.push(id);
+            if needs_bracket && !self.bracketed.contains(&id) {
+                self.bracketed.push(id);
             }
         } else if let Some(traits) = dependencies {
             if !(traits & part.traits).contains(Traits::REPEATABLE) {
@@ -151,7 +133,7 @@ impl Session {
             let is_wrapped = !link.handshake.is_ordered
                 && matches!(link.handshake.transactions, Permission::Allowed)
                 && !part.is(Traits::BARE)
-                && self.watch.as_ref().is_none_or(|it| it.link != id);
+                && exchange.router.watching != Some(id);
             part.traits.set(Traits::WRAPPED, is_wrapped);
         }
         if let Some(extra) = &mut part.extra {
@@ -165,17 +147,49 @@ impl Session {
             cx.slots_seen.insert(slot);
         }
         (part.state, part.link) = (State::Sent, id);
-        (attempt.count, attempt.last) = (attempt.count + 1, index);
-        attempt.has_one_link &= is_same_link;
-        attempt.some |= part.traits;
-        attempt.all &= part.traits;
+        (self.count, self.last) = (self.count + 1, index);
+        self.has_one_link &= is_same_link;
+        self.some |= part.traits;
+        self.all &= part.traits;
         true
+    }
+
+    fn send(self, cx: &mut Context, job: &mut Job, client: ClientId) {
+        job.in_flight = self.count + self.bracketed.len();
+        for id in &self.bracketed {
+            if let Some(link) = cx.links.get_mut(*id) {
+                link.send(BEGIN, Expect::Begin);
+            }
+        }
+        for (index, part) in (self.first..).zip(&mut job.parts[self.first..=self.last]) {
+            let Some(link) = cx
+                .links
+                .get_mut(part.link)
+                .filter(|_| part.state == State::Sent)
+            else {
+                continue;
+            };
+            if let Target::Slot(slot) = part.target {
+                cx.slots_seen.remove(slot);
+            }
+            if self.bracketed.contains(&part.link) {
+                part.ordering = Ordering::Bracketed;
+            }
+            let request = &job.requests[part.request.clone()];
+            send_part(link, part, request, PartRef { client, index });
+            cx.links.flush(part.link, &mut cx.outbox);
+        }
+        for id in self.bracketed {
+            if let Some(link) = cx.links.get_mut(id) {
+                link.send(END, Expect::End(client));
+            }
+        }
     }
 }
 
 /// Queues a part's request, and the commands that must precede it.
 #[inline]
-fn send(link: &mut Link, part: &Part, request: &[u8], at: PartRef) {
+fn send_part(link: &mut Link, part: &Part, request: &[u8], at: PartRef) {
     let preamble = |count| Expect::Preamble { part: at, count };
     if part.is(Traits::CACHING_YES | Traits::CACHING_NO) {
         let mode: &[u8] = if part.is(Traits::CACHING_YES) {

@@ -1,12 +1,12 @@
 //! The commands that a session is working on.
 
 use core::ops::Range;
-use core::time::Duration;
 
 use bitflags::bitflags;
-use shoal_slots::{Instant, Slot};
+use shoal_slots::Slot;
 
-use super::commands::{Blocking, Finish};
+use super::blocking::Blocking;
+use super::hold::Hold;
 use crate::buffer::KEPT_MAX;
 use crate::cluster::NodeIndex;
 use crate::id::LinkId;
@@ -141,34 +141,24 @@ impl Part {
     }
 }
 
-/// The state of a job that has met a failover or a migration.
-#[derive(Default)]
-pub(crate) struct Hold {
-    /// The start of the hold timeout.
-    pub(crate) since: Option<Instant>,
-    /// The number of pauses so far.
-    pub(crate) pauses: u32,
-    /// Whether the next attempt must be preceded by a pause.
-    pub(crate) needs_pause: bool,
-    /// Whether the job pauses because nodes keep redirecting it. Each `MOVED` changes the slot map,
-    /// so a new map must not end such a pause.
-    pub(crate) is_circling: bool,
-    /// The end of the current pause, which is also in the context's list of waiting sessions.
-    pub(crate) wake_at: Option<Instant>,
-    /// The link whose handshake the job is waiting for.
-    pub(crate) awaited_link: Option<LinkId>,
-    /// The maximum number of parts in the next attempt. It restarts at 1 after a rejection, because
-    /// the parts behind a rejected one are sent in vain.
-    pub(crate) window: Option<usize>,
-    /// Whether a part of the attempt in flight was not, or may not have been, executed.
-    pub(crate) has_rejection: bool,
-}
-
-impl Hold {
-    /// Starts the timeout unless it is running, and returns whether it has passed.
-    pub(crate) fn has_expired(&mut self, now: Instant, timeout: Duration) -> bool {
-        now >= *self.since.get_or_insert(now) + timeout
-    }
+/// The relation between the parts of a job and the client's commands.
+#[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
+pub(crate) enum Mode {
+    /// Each part is a command of the client, whose reply is forwarded as soon as the earlier ones
+    /// have been. In all other modes, the job is one command and keeps the replies of its parts.
+    #[default]
+    Pipeline,
+    /// The parts are independent. A push that follows a part's reply follows the command's.
+    Merged,
+    /// Like `Merged`, but the parts stay in order, and none is sent after one has ended without a
+    /// reply.
+    Chain,
+    /// Like `Merged`, but a node's refusal of the profile is the reply of a part.
+    Verification,
+    /// Like `Merged`, but all pushes follow the command's reply.
+    HoldingPushes,
+    /// Like `Merged`, but no push waits for the command's reply.
+    PassingPushes,
 }
 
 #[derive(Default)]
@@ -179,9 +169,7 @@ pub(crate) struct Job {
     pub(crate) head: usize,
     /// The number of parts and brackets for which a reply is outstanding.
     pub(crate) in_flight: usize,
-    /// Turns the replies of the parts into the client's reply. Without it, each part is a command
-    /// of the client, whose reply is forwarded as soon as the earlier ones have been.
-    pub(crate) finish: Option<Box<Finish>>,
+    pub(crate) mode: Mode,
     /// The client's request, if the job may have to plan it again.
     pub(crate) original: Vec<u8>,
     pub(crate) blocking: Option<Box<Blocking>>,
@@ -190,7 +178,7 @@ pub(crate) struct Job {
     pub(crate) caching: Traits,
     /// The index of the first part whose outcome is unknown. The client is closed at that point.
     pub(crate) cut: Option<usize>,
-    /// The pushes that follow the reply of a job with a `finish`.
+    /// The pushes that follow the reply of a job that is not a pipeline.
     pub(crate) pushes: Vec<u8>,
     /// The bytes of all replies and pushes that the job holds.
     pub(crate) buffered: usize,
@@ -203,13 +191,26 @@ pub(crate) struct Job {
 impl Job {
     #[inline]
     pub(crate) const fn is_empty(&self) -> bool {
-        self.parts.is_empty() && self.finish.is_none()
+        self.parts.is_empty() && self.is_pipeline()
+    }
+
+    #[inline]
+    pub(crate) const fn is_pipeline(&self) -> bool {
+        matches!(self.mode, Mode::Pipeline)
+    }
+
+    /// Returns whether a part remains that may be sent.
+    #[inline]
+    pub(crate) fn has_work(&self) -> bool {
+        let is_lost = |it: &Part| it.state == State::Done && it.reply.is_empty();
+        self.head < self.parts.len()
+            && !(self.mode == Mode::Chain && self.parts.iter().any(is_lost))
     }
 
     /// Returns whether the job can take another command.
     #[inline]
     pub(crate) const fn has_room(&self) -> bool {
-        self.finish.is_none()
+        self.is_pipeline()
             && self.blocking.is_none()
             && self.parts.len() < WINDOW_MAX
             && self.requests.len() + self.buffered < REQUESTS_MAX

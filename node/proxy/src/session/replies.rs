@@ -1,7 +1,6 @@
-//! Receives the replies to a job's parts, and forwards them in order.
+//! Decides what a reply, or the loss of its link, says about the execution of a part.
 
-use super::Session;
-use super::commands::Finish;
+use super::Exchange;
 use super::job::{Ordering, Part, State, Traits};
 use crate::context::Context;
 use crate::id::LinkId;
@@ -9,11 +8,12 @@ use crate::link::{Expect, PartRef};
 use crate::rejection::{ABORTED, Rejection};
 use crate::wire;
 
-impl Session {
+impl Exchange {
     /// Handles a piece of a reply that is not an error of the node.
     #[inline]
     pub(crate) fn handle_piece(&mut self, cx: &Context, index: usize, bytes: &[u8], is_last: bool) {
         let job = &mut self.job;
+        let is_pipeline = job.is_pipeline();
         let Some(part) = job.parts.get_mut(index) else {
             return;
         };
@@ -29,9 +29,9 @@ impl Session {
             }
             return;
         }
-        if job.finish.is_none() && index == job.head {
+        if is_pipeline && index == job.head {
             self.output.extend(bytes);
-        } else if job.finish.is_some()
+        } else if !is_pipeline
             && part.is(Traits::REPEATABLE)
             && !part.is(Traits::CONTROL)
             && (job.is_oversized || job.buffered + bytes.len() > cx.config.request_max())
@@ -59,7 +59,6 @@ impl Session {
         reply: &[u8],
     ) {
         match expect {
-            _ if self.has_ended() => {}
             Expect::Reply { part, .. } | Expect::Confirmations { part, .. } => {
                 self.handle_error(cx, part, reply);
             }
@@ -168,7 +167,6 @@ impl Session {
         was_written: bool,
     ) {
         match expect {
-            _ if self.has_ended() => {}
             Expect::Reply { part, .. } | Expect::Confirmations { part, .. } => {
                 self.job.in_flight -= 1;
                 self.handle_lost_part(cx, part.index, was_written);
@@ -201,7 +199,7 @@ impl Session {
         // Without `MULTI`, the first commands of a transaction execute before the rest arrives.
         let was_written = was_written || part.is_torn();
         let is_forwarding =
-            job.finish.is_none() && index == job.head && part.state == State::Receiving;
+            job.is_pipeline() && index == job.head && part.state == State::Receiving;
         if is_forwarding || (was_written && !part.is(Traits::REPEATABLE)) {
             self.mark_unknown(index);
         } else {
@@ -222,74 +220,6 @@ impl Session {
         }
         self.job.parts[index].state = State::Done;
         self.forward();
-    }
-
-    /// Ends a part that is not in flight with `reply`.
-    pub(super) fn complete(&mut self, index: usize, reply: &[u8]) {
-        let part = &mut self.job.parts[index];
-        self.job.buffered = self.job.buffered - part.reply.len() + reply.len();
-        (part.state, part.reply) = (State::Done, reply.to_vec());
-        self.forward();
-    }
-
-    /// Advances the head past the parts that are done, and forwards their replies.
-    #[inline]
-    fn forward(&mut self) {
-        let job = &mut self.job;
-        while let Some(part) = job.parts.get_mut(job.head)
-            && matches!(part.state, State::Done | State::Receiving)
-        {
-            let is_forwarded = job.finish.is_none();
-            if is_forwarded && !part.reply.is_empty() {
-                job.buffered -= part.reply.len();
-                self.output.extend(&core::mem::take(&mut part.reply));
-            }
-            if part.state == State::Receiving {
-                break;
-            }
-            if is_forwarded && let Some(extra) = part.extra.take() {
-                job.buffered -= extra.pushes.len();
-                self.output.extend(&extra.pushes);
-            }
-            job.head += 1;
-        }
-    }
-
-    /// Delivers a push after the replies that have arrived before it on `link`.
-    pub(super) fn deliver_push(&mut self, link: LinkId, pieces: [&[u8]; 2]) {
-        let job = &mut self.job;
-        // The client is about to be closed, and would read the push as the rest of a partial reply.
-        if job.cut.is_some_and(|cut| job.head >= cut) {
-            return;
-        }
-        let precedes =
-            |it: &Part| it.link == link && matches!(it.state, State::Done | State::Doubtful);
-        let queue = match job.finish.as_deref() {
-            Some(Finish::Subscribe(_) | Finish::Again { .. } | Finish::Confirm(_)) => {
-                Some(&mut job.pushes)
-            }
-            Some(Finish::Unsubscribe(_) | Finish::Wait(_)) => None,
-            Some(_) if !job.pushes.is_empty() => Some(&mut job.pushes),
-            Some(_) => job.parts.iter().any(precedes).then_some(&mut job.pushes),
-            None => {
-                let unforwarded = &mut job.parts[job.head..];
-                let is_streaming = unforwarded
-                    .first()
-                    .is_some_and(|it| it.state == State::Receiving);
-                let at = unforwarded
-                    .iter()
-                    .rposition(precedes)
-                    .or(is_streaming.then_some(0));
-                at.map(|at| &mut unforwarded[at].extra().pushes)
-            }
-        };
-        if let Some(queue) = queue {
-            pieces.iter().for_each(|it| queue.extend_from_slice(it));
-            job.buffered += pieces[0].len() + pieces[1].len();
-        } else {
-            pieces.iter().for_each(|it| self.output.extend(it));
-            self.is_flush_due = true;
-        }
     }
 }
 

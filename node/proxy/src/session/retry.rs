@@ -1,13 +1,11 @@
 //! Decides whether and when a part that was not executed is sent again.
 
-use core::time::Duration;
-
 use shoal_slots::RedirectKind;
 
-use super::Session;
-use super::commands::Finish;
-use super::job::{State, Traits};
+use super::hold::LONGEST_PAUSE;
+use super::job::{Mode, State, Traits};
 use super::route::{Obstacle, SLOW_HANDSHAKE};
+use super::{Abort, Exchange};
 use crate::context::Context;
 use crate::id::LinkId;
 use crate::link::Verdict;
@@ -16,13 +14,11 @@ use crate::wire;
 
 /// The number of redirections and lost links after which a part pauses between attempts.
 const IMMEDIATE_TRIES: u8 = 4;
-const FIRST_PAUSE: Duration = Duration::from_millis(5);
-pub(super) const LONGEST_PAUSE: Duration = Duration::from_millis(200);
 
-pub(super) const UNREACHABLE: &str =
+pub(crate) const UNREACHABLE: &str =
     "CLUSTERDOWN The proxy found no node for this command within proxy-hold-timeout";
 
-impl Session {
+impl Exchange {
     /// Makes a part that was not executed a candidate for the next attempt.
     pub(super) fn requeue(&mut self, index: usize) {
         let part = &mut self.job.parts[index];
@@ -33,8 +29,17 @@ impl Session {
     /// Handles a part that was rejected with `error`, or whose link was lost if that is empty.
     pub(super) fn retry(&mut self, cx: &mut Context, index: usize, error: &[u8]) {
         self.requeue(index);
-        if !self.may_block_again(cx.now, index) {
-            return self.mark_unknown(index);
+        if let Some(blocking) = self
+            .job
+            .blocking
+            .as_ref()
+            .filter(|it| it.has_blocked(cx.now))
+        {
+            // The time spent blocked does not count toward the hold timeout.
+            (self.job.hold.since, self.job.parts[index].tries) = (None, 0);
+            if blocking.starts_now {
+                return self.mark_unknown(index);
+            }
         }
         let part = &mut self.job.parts[index];
         (part.tries, part.ask) = (part.tries.saturating_add(1), None);
@@ -98,7 +103,7 @@ impl Session {
         }
         if let Some((id, link)) = handshake {
             if self.job.hold.awaited_link.replace(id) != Some(id) {
-                link.handshake.waiters.push(self.id);
+                link.handshake.waiters.push(self.router.client);
             }
             let since = link.handshake.pending_since().unwrap_or(link.heard_at);
             cx.links.set_paused(id, false, &mut cx.outbox);
@@ -117,68 +122,41 @@ impl Session {
     }
 
     /// Handles the end of a handshake for which the session may be waiting.
-    pub(crate) fn handle_verdict(&mut self, cx: &mut Context, link: LinkId, verdict: &Verdict) {
-        if self
-            .job
-            .hold
-            .awaited_link
-            .take_if(|it| *it == link)
-            .is_none()
-        {
-            return;
+    pub(crate) fn handle_verdict(
+        &mut self,
+        cx: &mut Context,
+        link: LinkId,
+        verdict: &Verdict,
+    ) -> Result<(), Abort> {
+        let awaited = self.job.hold.awaited_link.take_if(|it| *it == link);
+        if awaited.is_none() {
+            return Ok(());
         }
         self.wake(cx);
         let Verdict::Refused { stamp, error } = verdict else {
-            return;
+            return Ok(());
         };
         // The job may have moved on to another link.
         let is_waiting = self.job.in_flight == 0 && self.job.head < self.job.parts.len();
-        if self.membership.stamp > *stamp || !is_waiting {
-            return;
+        if self.router.stamp() > *stamp || !is_waiting {
+            return Ok(());
         }
-        if self
-            .job
-            .finish
-            .as_deref()
-            .is_some_and(Finish::verifies_profile)
-        {
-            return self.complete(self.job.head, error);
+        match self.job.mode {
+            Mode::Verification => {
+                self.complete(self.job.head, error);
+                return Ok(());
+            }
+            Mode::Pipeline => self.output.extend(error),
+            // Another part of the command may have been applied, so no error would be true.
+            _ => {}
         }
-        // Another part of a merged command may have been applied, so no error would be true.
-        if self.job.finish.is_none() {
-            self.output.extend(error);
-        }
-        self.abort(cx, "a node has refused its login or settings");
+        Err(Abort("a node has refused its login or settings"))
     }
 
     /// Records that the client cannot be told the outcome of a part.
     pub(super) fn mark_unknown(&mut self, index: usize) {
         self.requeue(index);
-        let index = if self.job.finish.is_some() { 0 } else { index };
+        let index = if self.job.is_pipeline() { index } else { 0 };
         self.job.cut = Some(self.job.cut.map_or(index, |cut| cut.min(index)));
-    }
-
-    pub(super) fn end_at_cut(&mut self, cx: &mut Context) {
-        cx.counters().unknown_outcomes += 1;
-        self.abort(cx, "the outcome of a command is unknown");
-    }
-
-    /// Waits before the next attempt, for longer each time.
-    pub(super) fn pause(&mut self, cx: &mut Context) {
-        let hold = &mut self.job.hold;
-        let time = LONGEST_PAUSE.min(FIRST_PAUSE * (1 << hold.pauses.min(8)));
-        (hold.needs_pause, hold.pauses) = (false, hold.pauses.saturating_add(1));
-        self.sleep(cx, time);
-    }
-
-    pub(super) fn sleep(&mut self, cx: &mut Context, time: Duration) {
-        self.job.hold.wake_at = Some(cx.now + time);
-        cx.waiting.insert((cx.now + time, self.id));
-    }
-
-    pub(crate) fn wake(&mut self, cx: &mut Context) {
-        if let Some(at) = self.job.hold.wake_at.take() {
-            cx.waiting.remove(&(at, self.id));
-        }
     }
 }

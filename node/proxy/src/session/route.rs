@@ -2,28 +2,74 @@
 
 use core::time::Duration;
 
-use super::Session;
+use shoal_resp::Version;
+
 use super::job::{Part, Target, Traits};
+use super::screening::Screening;
 use crate::cluster::NodeIndex;
 use crate::context::Context;
-use crate::id::LinkId;
+use crate::id::{ClientId, LinkId, PoolId};
 use crate::link::{Owner, Permission};
+use crate::profile::Profile;
 use crate::wire;
 
 /// The time from which a handshake counts as slow.
 pub(super) const SLOW_HANDSHAKE: Duration = Duration::from_secs(1);
 
+/// A session's profile, and the links on which the nodes have accepted it.
+pub(crate) struct Router {
+    pub(crate) client: ClientId,
+    /// Spreads the sessions over the nodes that can answer the same command.
+    choice: usize,
+    /// Set if protected mode applies to the client.
+    screening: Option<Screening>,
+    membership: Membership,
+    /// The membership to return to if a node refuses the current one.
+    previous: Option<Membership>,
+    private_links: Vec<PrivateLink>,
+    /// Whether all commands use private links, because the client waits for replicas or reads slowly.
+    pub(crate) prefers_private: bool,
+    /// Every `CLIENT TRACKING ON` so far, because each can add prefixes.
+    tracking: Vec<Vec<u8>>,
+    tracking_size: usize,
+    /// Set while the session watches keys. It is [`LinkId::NONE`] if no single link watches them all.
+    pub(crate) watching: Option<LinkId>,
+}
+
+/// A session's place in the pool of its profile.
+#[derive(Clone, Copy)]
+struct Membership {
+    pool: PoolId,
+    stamp: u64,
+    version: Version,
+    reads_replicas: bool,
+    /// The size of the profile, which counts toward the memory of every session that uses it.
+    size: usize,
+}
+
+impl Membership {
+    fn new(cx: &mut Context, profile: Profile) -> Self {
+        Self {
+            version: profile.version,
+            reads_replicas: profile.reads_replicas,
+            size: profile.size(),
+            stamp: cx.next_stamp(),
+            pool: cx.links.pools.join(profile),
+        }
+    }
+}
+
 /// A link that only one session uses.
 #[derive(Clone, Copy)]
-pub(super) struct PrivateLink {
-    pub(super) id: LinkId,
-    pub(super) node: NodeIndex,
+pub(crate) struct PrivateLink {
+    id: LinkId,
+    node: NodeIndex,
     /// Whether the link is for the parts with [`Traits::CONTROL`].
-    pub(super) is_control: bool,
+    pub(crate) is_control: bool,
 }
 
 /// The reason why a part cannot be sent now.
-pub(super) enum Obstacle {
+pub(crate) enum Obstacle {
     /// The node is unknown or unreachable.
     Down,
     /// The link is waiting for replies to its handshake.
@@ -32,11 +78,95 @@ pub(super) enum Obstacle {
     Denied(Vec<u8>),
 }
 
-impl Session {
-    /// Returns a link on which the part at `index` can be sent now.
+impl Router {
+    pub(crate) fn new(cx: &mut Context, client: ClientId, choice: usize, is_remote: bool) -> Self {
+        Self {
+            client,
+            choice,
+            screening: is_remote.then(|| Screening::new(cx)),
+            membership: Membership::new(cx, Profile::anonymous()),
+            previous: None,
+            private_links: Vec::new(),
+            prefers_private: false,
+            tracking: Vec::new(),
+            tracking_size: 0,
+            watching: None,
+        }
+    }
+
     #[inline]
-    pub(super) fn route(&mut self, cx: &mut Context, index: usize) -> Result<LinkId, Obstacle> {
-        let part = &self.job.parts[index];
+    pub(crate) const fn version(&self) -> Version {
+        self.membership.version
+    }
+
+    /// Returns whether a replica may serve the client's reads.
+    #[inline]
+    pub(crate) const fn allows_stale_reads(&self) -> bool {
+        self.membership.reads_replicas && self.watching.is_none() && !self.is_tracking()
+    }
+
+    /// Returns the stamp of the last change of the profile or the tracking commands.
+    pub(super) const fn stamp(&self) -> u64 {
+        self.membership.stamp
+    }
+
+    pub(crate) fn profile(&self, cx: &Context) -> Profile {
+        cx.links.pools.profile(self.membership.pool)
+    }
+
+    /// Uses `profile` until [`Self::keep_profile`] or [`Self::revert_profile`] decides.
+    pub(crate) fn propose_profile(&mut self, cx: &mut Context, profile: Profile) {
+        let proposed = Membership::new(cx, profile);
+        self.previous = Some(core::mem::replace(&mut self.membership, proposed));
+    }
+
+    pub(crate) fn keep_profile(&mut self, cx: &mut Context) {
+        if let Some(previous) = self.previous.take() {
+            cx.links.leave_pool(previous.pool, cx.now);
+        }
+    }
+
+    pub(crate) fn revert_profile(&mut self, cx: &mut Context) {
+        if let Some(previous) = self.previous.take() {
+            let refused = core::mem::replace(&mut self.membership, previous);
+            cx.links.leave_pool(refused.pool, cx.now);
+        }
+    }
+
+    /// Returns to the state of a new connection, as `RESET` does.
+    pub(crate) fn reset(&mut self, cx: &mut Context) {
+        self.close_private_links(cx, |_| true);
+        (self.tracking, self.tracking_size, self.watching) = (Vec::new(), 0, None);
+        self.propose_profile(cx, Profile::anonymous());
+        self.keep_profile(cx);
+    }
+
+    #[inline]
+    pub(crate) const fn is_tracking(&self) -> bool {
+        !self.tracking.is_empty()
+    }
+
+    /// Adds a `CLIENT TRACKING ON`, which each private link sends before it is used again.
+    pub(crate) fn push_tracking(&mut self, cx: &mut Context, command: &[u8]) {
+        self.tracking.push(command.to_vec());
+        self.tracking_size += command.len();
+        self.membership.stamp = cx.next_stamp();
+    }
+
+    /// Removes the last `CLIENT TRACKING ON`.
+    pub(crate) fn pop_tracking(&mut self) {
+        self.tracking_size -= self.tracking.pop().unwrap_or_default().len();
+    }
+
+    /// Closes the links that have received tracking commands, and forgets those.
+    pub(crate) fn stop_tracking(&mut self, cx: &mut Context) {
+        (self.tracking, self.tracking_size) = (Vec::new(), 0);
+        self.close_private_links(cx, |it| !it.is_control);
+    }
+
+    /// Returns a link on which `part` can be sent now.
+    #[inline]
+    pub(super) fn route(&mut self, cx: &mut Context, part: &Part) -> Result<LinkId, Obstacle> {
         let traits = part.traits;
         if let Target::Link(id) = part.target {
             return match cx.links.get(id).map(|it| it.owner) {
@@ -51,15 +181,14 @@ impl Session {
 
     /// Returns a link to `node` that can carry a part with `traits` now.
     #[inline]
-    pub(super) fn route_to(
+    pub(crate) fn route_to(
         &mut self,
         cx: &mut Context,
         node: NodeIndex,
         traits: Traits,
     ) -> Result<LinkId, Obstacle> {
         let is_private = traits.intersects(Traits::PRIVATE | Traits::CONTROL)
-            || ((self.prefers_private || self.tracking.is_some())
-                && !traits.contains(Traits::SHARED));
+            || ((self.prefers_private || self.is_tracking()) && !traits.contains(Traits::SHARED));
         let is_control = traits.contains(Traits::CONTROL);
         let mut id = if is_private {
             let mut links = self.private_links.iter();
@@ -70,7 +199,7 @@ impl Session {
         };
         if id == LinkId::NONE {
             let owner = match is_private {
-                true => Owner::Session(self.id),
+                true => Owner::Session(self.client),
                 false => Owner::Pool(self.membership.pool),
             };
             id = cx.open_link(node, owner).ok_or(Obstacle::Down)?;
@@ -86,7 +215,7 @@ impl Session {
 
     #[inline]
     fn node_of(&self, cx: &Context, part: &Part) -> Option<NodeIndex> {
-        let choice = self.number as usize;
+        let choice = self.choice;
         let any = || (cx.topology).any_primary(choice + usize::from(part.tries), cx.now);
         match part.target {
             _ if part.ask.is_some() => part.ask,
@@ -134,7 +263,7 @@ impl Session {
     /// Sends the session's profile on a link, unless a verification is in flight.
     #[cold]
     fn verify(&self, cx: &mut Context, id: LinkId, is_control: bool) -> Obstacle {
-        let profile = cx.links.pools.profile(self.membership.pool);
+        let profile = self.profile(cx);
         let Some(link) = cx.links.get_mut(id) else {
             return Obstacle::Down;
         };
@@ -148,13 +277,16 @@ impl Session {
         if cx.topology.is_down(link.node, cx.now) {
             return Obstacle::Down;
         }
-        let is_private = link.owner == Owner::Session(self.id);
+        let is_private = link.owner == Owner::Session(self.client);
         let mut commands = match is_control {
             true => vec![profile.login().to_vec(), wire::command(&[b"HELLO", b"3"])],
             false => Vec::from_iter(profile.commands().map(<[u8]>::to_vec)),
         };
-        let tracking = self.tracking.as_ref().filter(|_| is_private && !is_control);
-        let tracking = tracking.map_or(&[][..], |it| it.commands());
+        let tracking = if is_private && !is_control {
+            &self.tracking[..]
+        } else {
+            &[]
+        };
         commands.extend(
             tracking
                 .iter()
@@ -162,7 +294,7 @@ impl Session {
                 .cloned(),
         );
         // The user may have changed. Another check of transactions would end a `WATCH`.
-        if is_private && self.watch.is_none() && link.handshake.pending_since().is_none() {
+        if is_private && self.watching.is_none() && link.handshake.pending_since().is_none() {
             link.handshake.transactions = Permission::Unknown;
         }
         // One verification serves all sessions of the pool that have logged in so far.
@@ -183,7 +315,7 @@ impl Session {
     }
 
     /// Closes private links on which no reply is outstanding, or all if the session ends.
-    pub(super) fn close_private_links(
+    pub(crate) fn close_private_links(
         &mut self,
         cx: &mut Context,
         select: fn(&PrivateLink) -> bool,
@@ -193,15 +325,29 @@ impl Session {
         }
     }
 
-    /// Reacts to the loss of a private link. `was_open` is whether its handshake had succeeded.
-    pub(crate) fn forget_link(&mut self, cx: &mut Context, id: LinkId, was_open: bool) {
-        let Some(link) = self.private_links.extract_if(.., |it| it.id == id).next() else {
-            return;
-        };
-        if link.is_control {
-            self.check_subscription_link(cx, id);
-        } else if was_open {
-            self.invalidate_cache();
-        }
+    pub(crate) fn is_control_link(&self, id: LinkId) -> bool {
+        self.private_links
+            .iter()
+            .any(|it| it.id == id && it.is_control)
+    }
+
+    /// Removes a private link that was lost.
+    pub(crate) fn forget_link(&mut self, id: LinkId) -> Option<PrivateLink> {
+        self.private_links.extract_if(.., |it| it.id == id).next()
+    }
+
+    /// Gives up all links.
+    pub(crate) fn end(&mut self, cx: &mut Context) {
+        self.close_private_links(cx, |_| true);
+        self.keep_profile(cx);
+        cx.links.leave_pool(self.membership.pool, cx.now);
+        self.screening.take().into_iter().for_each(|it| it.end(cx));
+        (self.tracking, self.tracking_size, self.watching) = (Vec::new(), 0, None);
+    }
+
+    #[inline]
+    pub(crate) fn memory(&self) -> usize {
+        let profiles = self.membership.size + self.previous.map_or(0, |it| it.size);
+        profiles + self.tracking_size + self.tracking.capacity() * size_of::<Vec<u8>>()
     }
 }

@@ -3,23 +3,30 @@
 use shoal_commands::CommandFlags;
 
 use super::keys::{CROSS_SLOT, Slots};
-use super::{Finish, NO_CLUSTER, Planned, Request, not_forwarded};
+use super::{Finish, Next, answer, not_forwarded, refuse};
 use crate::class::Class;
 use crate::cluster::NodeIndex;
 use crate::context::Context;
 use crate::id::LinkId;
 use crate::link::Expect;
 use crate::rejection::ABORTED;
+use crate::request::Request;
 use crate::scripts::Sha;
-use crate::session::Session;
-use crate::session::job::{State, Target, Traits};
+use crate::session::exchange::{Exchange, Target, Traits};
 use crate::wire;
 
 const TOO_LARGE: &str = "OOM The transaction exceeds a third of proxy-maxmemory";
 const SEVERAL_SHARDS: &str = "CROSSSLOT A transaction cannot cover the keys of several shards";
 
+/// A client's open transaction, and its watched keys.
+#[derive(Default)]
+pub(crate) struct Transactions {
+    open: Option<Box<Transaction>>,
+    watch: Option<Box<Watch>>,
+}
+
 /// The commands since `MULTI`.
-pub(crate) struct Transaction {
+struct Transaction {
     /// Starts with `MULTI`.
     request: Vec<u8>,
     queued: usize,
@@ -31,20 +38,9 @@ pub(crate) struct Transaction {
     has_failed: bool,
 }
 
-impl Transaction {
-    pub(super) fn fail(&mut self) {
-        (self.has_failed, self.request) = (true, Vec::new());
-    }
-
-    pub(crate) const fn memory(&self) -> usize {
-        self.request.capacity() + self.scripts.capacity() * size_of::<Sha>()
-    }
-}
-
-/// The keys that a session watches.
-pub(crate) struct Watch {
-    /// The link that watches them, or [`LinkId::NONE`] if no single link watches them all.
-    pub(in crate::session) link: LinkId,
+/// The keys that a session watches. The router has their link.
+#[derive(Default)]
+struct Watch {
     /// The node, if it is still importing the slot.
     ask: Option<NodeIndex>,
     slots: Slots,
@@ -52,18 +48,32 @@ pub(crate) struct Watch {
     size: usize,
 }
 
-impl Watch {
-    pub(crate) const fn memory(&self) -> usize {
-        self.size + self.requests.capacity() * size_of::<Vec<u8>>()
+impl Transactions {
+    #[inline]
+    pub(crate) const fn is_open(&self) -> bool {
+        self.open.is_some()
     }
-}
 
-impl Session {
-    pub(super) fn begin_transaction(&mut self) {
-        if self.transaction.is_some() {
-            return self.reply(&wire::error("ERR MULTI calls can not be nested"));
+    /// Makes the `EXEC` of an open transaction fail.
+    pub(crate) fn fail(&mut self) {
+        if let Some(transaction) = &mut self.open {
+            (transaction.has_failed, transaction.request) = (true, Vec::new());
         }
-        self.transaction = Some(Box::new(Transaction {
+    }
+
+    #[inline]
+    pub(crate) fn memory(&self) -> usize {
+        let open =
+            |it: &Transaction| it.request.capacity() + it.scripts.capacity() * size_of::<Sha>();
+        let watch = |it: &Watch| it.size + it.requests.capacity() * size_of::<Vec<u8>>();
+        self.open.as_deref().map_or(0, open) + self.watch.as_deref().map_or(0, watch)
+    }
+
+    pub(crate) fn begin(&mut self, exchange: &mut Exchange) -> Next {
+        if self.open.is_some() {
+            return refuse(exchange, "ERR MULTI calls can not be nested");
+        }
+        self.open = Some(Box::new(Transaction {
             request: wire::command(&[b"MULTI"]),
             queued: 0,
             slots: self.watch.as_ref().map_or(Slots::None, |it| it.slots),
@@ -72,35 +82,50 @@ impl Session {
             covers_keys: false,
             has_failed: false,
         }));
-        self.reply(wire::OK);
+        answer(exchange, wire::OK)
     }
 
-    pub(super) fn queue(&mut self, cx: &mut Context, request: Request<'_>) -> Planned {
+    pub(crate) fn queue(
+        &mut self,
+        cx: &mut Context,
+        exchange: &mut Exchange,
+        request: Request<'_>,
+    ) -> Next {
+        match self.add(cx, request) {
+            Ok(()) => answer(exchange, b"+QUEUED\r\n"),
+            Err(text) => {
+                self.fail();
+                refuse(exchange, &text)
+            }
+        }
+    }
+
+    /// Adds a command to the open transaction, or returns the reason why it cannot be a part of it.
+    fn add(&mut self, cx: &mut Context, request: Request<'_>) -> Result<(), String> {
         let covers_keys = match request.class {
             Class::Keyed | Class::Split | Class::Script | Class::Blocking | Class::Unwatch => false,
             Class::Any if !request.command.flags.contains(CommandFlags::NO_MULTI) => false,
             Class::Broadcast(merge) if merge.covers_keys() => true,
-            Class::Cluster => return self.refuse(NO_CLUSTER),
-            Class::Refused => return self.refuse(&not_forwarded(request)),
+            Class::Cluster | Class::Refused => return Err(not_forwarded(request)),
             _ => {
                 let title = request.title();
-                return self.refuse(&format!(
+                return Err(format!(
                     "ERR The proxy does not allow {title} inside a transaction"
                 ));
             }
         };
-        let Some(transaction) = &mut self.transaction else {
-            return Planned::Yes;
+        let Some(transaction) = &mut self.open else {
+            return Ok(());
         };
         let slots = transaction.slots.and(Slots::of(request));
         if !slots.are_atomic(cx) {
-            return self.refuse(CROSS_SLOT);
+            return Err(CROSS_SLOT.into());
         }
         if covers_keys && cx.topology.shards().len() > 1 {
-            return self.refuse(SEVERAL_SHARDS);
+            return Err(SEVERAL_SHARDS.into());
         }
         if transaction.request.len() + request.bytes.len() > cx.config.request_max() {
-            return self.refuse(TOO_LARGE);
+            return Err(TOO_LARGE.into());
         }
         if !transaction.has_failed {
             transaction.request.extend_from_slice(request.bytes);
@@ -111,93 +136,98 @@ impl Session {
                 transaction.scripts.extend(request.note_script(cx));
             }
         }
-        self.reply(b"+QUEUED\r\n");
-        Planned::Yes
+        Ok(())
     }
 
-    pub(super) fn exec(&mut self, cx: &mut Context) -> Planned {
-        if self.watch.is_some() && !self.job.is_empty() {
-            return Planned::Later;
+    pub(crate) fn exec(&mut self, cx: &mut Context, exchange: &mut Exchange) -> Next {
+        if self.watch.is_some() && !exchange.job.is_empty() {
+            return Next::Later;
         }
-        let Some(mut transaction) = self.transaction.take() else {
-            return self.refuse("ERR EXEC without MULTI");
+        let Some(mut transaction) = self.open.take() else {
+            return refuse(exchange, "ERR EXEC without MULTI");
         };
         if transaction.has_failed {
-            self.unwatch(cx);
-            return self.refuse("EXECABORT Transaction discarded because of previous errors.");
+            self.unwatch(cx, exchange);
+            return refuse(
+                exchange,
+                "EXECABORT Transaction discarded because of previous errors.",
+            );
         }
         if transaction.covers_keys && cx.topology.shards().len() > 1 {
-            return self.abort_transaction(cx, &wire::error(SEVERAL_SHARDS));
+            return self.abort(cx, exchange, &wire::error(SEVERAL_SHARDS));
         }
         let (mut target, mut traits) = transaction.slots.route(cx);
         traits.set(Traits::REPEATABLE, !transaction.may_write);
-        let mut ask = None;
-        if let Some(watch) = &self.watch {
-            (target, ask) = (Target::Link(watch.link), watch.ask);
+        let (mut ask, mut next) = (None, Next::Done);
+        if let (Some(watch), Some(link)) = (&self.watch, exchange.router.watching) {
+            (target, ask) = (Target::Link(link), watch.ask);
             traits |= Traits::WIDE | Traits::OPTIONAL;
             // A node routes EXEC by the queued keys only, and would miss that a watched key has moved.
             for request in &watch.requests {
-                self.job
+                exchange
+                    .job
                     .push(request, target, traits | Traits::REPEATABLE)
                     .ask = ask;
             }
-            self.finish_with(Finish::WatchedExec);
+            next = Next::finish(Finish::WatchedExec);
         }
         transaction.request.extend(wire::command(&[b"EXEC"]));
-        let part = self
+        let part = exchange
             .job
             .push(&transaction.request, target, traits | Traits::TRANSACTION);
         part.ask = ask;
         (part.extra().queued, part.extra().scripts) = (transaction.queued, transaction.scripts);
-        Planned::Yes
+        next
     }
 
-    /// Returns whether a watched transaction must not be sent, because its keys may have moved.
-    #[inline]
-    pub(in crate::session) fn has_lost_watch(&self) -> bool {
-        matches!(self.job.finish.as_deref(), Some(Finish::WatchedExec))
-            && (self.job.parts.iter()).any(|it| it.state == State::Done && it.reply.is_empty())
-    }
-
-    pub(super) fn finish_watched_exec(&mut self, cx: &mut Context) {
-        let last = self.job.parts.len() - 1;
-        let reply = &self.job.parts[last].reply;
+    pub(crate) fn finish_exec(&mut self, cx: &mut Context, exchange: &mut Exchange) -> Next {
+        let last = exchange.job.parts.len() - 1;
+        let reply = &exchange.job.parts[last].reply;
         if reply.is_empty() || wire::is_error(reply) {
-            self.unwatch(cx);
+            self.unwatch(cx, exchange);
         }
-        self.watch = None;
-        if self.job.is_oversized {
-            self.conclude(&wire::error(super::finish::TOO_LARGE));
-        } else if self.job.parts[last].reply.is_empty() {
-            self.conclude(&wire::reply(self.membership.version, |out| {
-                out.null_array()
-            }));
+        (self.watch, exchange.router.watching) = (None, None);
+        if exchange.job.is_oversized {
+            Next::conclude(exchange, &wire::error(super::TOO_LARGE))
+        } else if exchange.job.parts[last].reply.is_empty() {
+            let null = exchange.encode(|out| out.null_array());
+            Next::conclude(exchange, &null)
         } else {
-            self.conclude_with_part(last);
+            Next::forward(exchange, last)
         }
     }
 
-    pub(super) fn discard(&mut self, cx: &mut Context) {
-        if self.transaction.take().is_none() {
-            return self.reply(&wire::error("ERR DISCARD without MULTI"));
+    pub(crate) fn discard(&mut self, cx: &mut Context, exchange: &mut Exchange) -> Next {
+        if self.open.take().is_none() {
+            return refuse(exchange, "ERR DISCARD without MULTI");
         }
-        self.unwatch(cx);
-        self.reply(wire::OK);
+        self.unwatch(cx, exchange);
+        answer(exchange, wire::OK)
     }
 
     /// Answers `EXEC` with `cause`, and discards the transaction.
-    pub(super) fn abort_transaction(&mut self, cx: &mut Context, cause: &[u8]) -> Planned {
-        self.transaction = None;
-        self.unwatch(cx);
+    pub(crate) fn abort(
+        &mut self,
+        cx: &mut Context,
+        exchange: &mut Exchange,
+        cause: &[u8],
+    ) -> Next {
+        self.open = None;
+        self.unwatch(cx, exchange);
         let cause = cause
             .strip_prefix(b"-ERR ")
             .map_or(cause.to_vec(), |it| [b"-", it].concat());
-        self.refuse_with(&wire::wrap_error(ABORTED, &cause))
+        answer(exchange, &wire::wrap_error(ABORTED, &cause))
     }
 
-    pub(super) fn watch(&mut self, cx: &Context, request: Request<'_>) {
-        if self.transaction.is_some() {
-            return self.reply(&wire::error("ERR WATCH inside MULTI is not allowed"));
+    pub(crate) fn watch(
+        &self,
+        cx: &Context,
+        exchange: &mut Exchange,
+        request: Request<'_>,
+    ) -> Next {
+        if self.open.is_some() {
+            return refuse(exchange, "ERR WATCH inside MULTI is not allowed");
         }
         let (earlier, size) = self
             .watch
@@ -205,46 +235,44 @@ impl Session {
             .map_or((Slots::None, 0), |it| (it.slots, it.size));
         let slots = Slots::of(request);
         if !earlier.and(slots).are_atomic(cx) {
-            return self.reply_error(CROSS_SLOT);
+            return refuse(exchange, CROSS_SLOT);
         }
         if size + request.bytes.len() > cx.config.request_max() {
-            return self.reply_error(TOO_LARGE);
+            return refuse(exchange, TOO_LARGE);
         }
         let traits = Traits::REPEATABLE | Traits::PRIVATE | Traits::WATCH;
-        self.job.push(request.bytes, slots.route(cx).0, traits);
-        self.finish_with(Finish::Watch);
+        exchange.job.push(request.bytes, slots.route(cx).0, traits);
+        Next::finish(Finish::Watch)
     }
 
-    pub(super) fn finish_watch(&mut self, cx: &mut Context) {
-        let part = &self.job.parts[0];
+    pub(crate) fn finish_watch(&mut self, cx: &mut Context, exchange: &mut Exchange) -> Next {
+        let part = &exchange.job.parts[0];
         if !wire::is_error(&part.reply) {
-            let (link, ask, bytes) = (part.link, part.ask, &self.job.requests);
-            let slots = wire::with_args(bytes, |args| Request::new(cx, args, bytes).map(Slots::of));
-            let watch = self.watch.get_or_insert_with(|| {
+            let (link, ask, bytes) = (part.link, part.ask, &exchange.job.requests);
+            let slots = Request::with(cx, bytes, |_, request| Slots::of(request));
+            let first = || {
                 Box::new(Watch {
-                    link,
                     ask,
-                    slots: Slots::None,
-                    requests: Vec::new(),
-                    size: 0,
+                    ..Watch::default()
                 })
-            });
-            watch.slots = watch
-                .slots
-                .and(slots.and_then(Result::ok).unwrap_or_default());
+            };
+            let watch = self.watch.get_or_insert_with(first);
+            watch.slots = watch.slots.and(slots.unwrap_or_default());
             watch.size += bytes.len();
             watch.requests.push(bytes.clone());
-            if (watch.link, watch.ask) != (link, ask) {
-                send_unwatch(cx, core::mem::replace(&mut watch.link, LinkId::NONE));
+            let watching = exchange.router.watching.get_or_insert(link);
+            if (*watching, watch.ask) != (link, ask) {
+                send_unwatch(cx, core::mem::replace(watching, LinkId::NONE));
                 send_unwatch(cx, link);
             }
         }
-        self.conclude_with_part(0);
+        Next::forward(exchange, 0)
     }
 
-    pub(super) fn unwatch(&mut self, cx: &mut Context) {
-        if let Some(watch) = self.watch.take() {
-            send_unwatch(cx, watch.link);
+    pub(crate) fn unwatch(&mut self, cx: &mut Context, exchange: &mut Exchange) {
+        self.watch = None;
+        if let Some(link) = exchange.router.watching.take() {
+            send_unwatch(cx, link);
         }
     }
 }

@@ -6,8 +6,7 @@ use shoal_commands::Attributes;
 use shoal_resp::Args;
 use shoal_slots::Instant;
 
-use super::Request;
-use crate::session::Session;
+use crate::request::Request;
 use crate::wire::{self, is_word};
 
 /// The time after which a command is assumed to have blocked, and not just been rejected.
@@ -20,13 +19,13 @@ pub(crate) struct Blocking {
     /// `None` if the command waits without limit, or has an invalid timeout.
     until: Option<Instant>,
     /// Whether the command waits for the entries after its own start, as `XREAD` with `$` does.
-    starts_now: bool,
+    pub(super) starts_now: bool,
     sent_at: Instant,
 }
 
 impl Blocking {
     /// Returns `None` if the request does not block.
-    pub(super) fn of(request: Request<'_>, now: Instant) -> Option<Self> {
+    pub(crate) fn of(request: Request<'_>, now: Instant) -> Option<Self> {
         let args = request.args;
         let is_in_millis = request.attributes.contains(Attributes::OPTIONAL_BLOCKING);
         let index = match request.command.arguments.first()?.name {
@@ -48,6 +47,31 @@ impl Blocking {
             sent_at: now,
         })
     }
+
+    /// Records an attempt. Returns `request` with the time that is left, if that differs.
+    pub(super) fn restart(
+        &mut self,
+        now: Instant,
+        request: &[u8],
+        is_retry: bool,
+    ) -> Option<Vec<u8>> {
+        self.sent_at = now;
+        let until = self.until.filter(|_| is_retry)?;
+        // Zero would mean no limit.
+        let millis = until.since(now).as_millis().max(1);
+        let timeout = match self.is_in_millis {
+            true => millis.to_string(),
+            false => format!("{}.{:03}", millis / 1000, millis.max(2) % 1000),
+        };
+        wire::with_args(request, |args| {
+            wire::with_argument(args, self.index, timeout.as_bytes())
+        })
+    }
+
+    /// Returns whether the last attempt has blocked, and not just been rejected.
+    pub(super) fn has_blocked(&self, now: Instant) -> bool {
+        now >= self.sent_at + BLOCKED_AFTER
+    }
 }
 
 /// Returns the index of the value of the option `BLOCK`.
@@ -65,41 +89,4 @@ fn block_option(args: Args<'_>) -> Option<usize> {
         };
     }
     found
-}
-
-impl Session {
-    /// Shortens the timeout of a blocking command by the time that its earlier attempts took.
-    #[inline]
-    pub(in crate::session) fn update_block_timeout(&mut self, now: Instant) {
-        let job = &mut self.job;
-        let (Some(blocking), [part]) = (&mut job.blocking, &mut job.parts[..]) else {
-            return;
-        };
-        blocking.sent_at = now;
-        let Some(until) = blocking.until.filter(|_| part.tries > 0) else {
-            return;
-        };
-        // Zero would mean no limit.
-        let millis = until.since(now).as_millis().max(1);
-        let timeout = match blocking.is_in_millis {
-            true => millis.to_string(),
-            false => format!("{}.{:03}", millis / 1000, millis.max(2) % 1000),
-        };
-        let rewrite =
-            |args: Args<'_>| wire::with_argument(args, blocking.index, timeout.as_bytes());
-        if let Some(request) = wire::with_args(&job.requests, rewrite) {
-            (part.request, job.requests) = (0..request.len(), request);
-        }
-    }
-
-    /// Returns whether the part at `index` can be sent again without missing anything.
-    pub(in crate::session) fn may_block_again(&mut self, now: Instant, index: usize) -> bool {
-        let blocking = self.job.blocking.as_deref();
-        let Some(blocking) = blocking.filter(|it| now >= it.sent_at + BLOCKED_AFTER) else {
-            return true;
-        };
-        // The time spent blocked does not count toward the hold timeout.
-        (self.job.hold.since, self.job.parts[index].tries) = (None, 0);
-        !blocking.starts_now
-    }
 }

@@ -1,0 +1,49 @@
+//! The arguments of subscription commands.
+
+use crate::request::Request;
+
+/// The names in a subscription command.
+pub(crate) struct Topics {
+    pub(crate) command: &'static str,
+    pub(super) kind: Kind,
+    pub(super) names: Vec<Vec<u8>>,
+    /// For each name, whether this command has added it.
+    pub(super) added: Vec<bool>,
+}
+
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(super) enum Kind {
+    Channel,
+    Pattern,
+    Shard,
+}
+
+impl Kind {
+    pub(super) fn of(request: Request<'_>) -> Self {
+        match request.command.name {
+            "subscribe" | "unsubscribe" => Self::Channel,
+            "psubscribe" | "punsubscribe" => Self::Pattern,
+            _ => Self::Shard,
+        }
+    }
+
+    /// Returns the kind of subscription that receives a push, or `None` if it is no message.
+    pub(super) fn of_message(event: &[u8]) -> Option<Self> {
+        match event {
+            b"message" => Some(Self::Channel),
+            b"pmessage" => Some(Self::Pattern),
+            b"smessage" => Some(Self::Shard),
+            _ => None,
+        }
+    }
+
+    /// Returns whether a subscription to `name` can receive keyspace notifications.
+    pub(super) fn is_notified(self, name: &[u8]) -> bool {
+        let literal = name.split(|byte| b"*?[\\".contains(byte)).next();
+        let literal = literal.filter(|it| self == Self::Pattern && it.len() < name.len());
+        let matches = |prefix: &&[u8]| {
+            name.starts_with(prefix) || literal.is_some_and(|it| prefix.starts_with(it))
+        };
+        self != Self::Shard && [&b"__keyspace@"[..], b"__keyevent@"].iter().any(matches)
+    }
+}

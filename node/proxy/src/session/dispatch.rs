@@ -1,0 +1,241 @@
+//! Passes each command, and each of its later steps, to the code that handles it.
+
+use shoal_commands::{Attributes, CommandError};
+use shoal_resp::{Args, Version, is_cross_protocol};
+
+use super::Session;
+use super::commands::{
+    Access, Connection, Finish, Next, Subscriptions, TOO_LARGE, Tracking, Transactions, answer,
+    broadcast, confirm, keys, not_forwarded, refuse, scan, wait,
+};
+use super::exchange::{Abort, Target, Traits, UNREACHABLE};
+use crate::class::Class;
+use crate::context::Context;
+use crate::request::Request;
+use crate::wire;
+
+impl Session {
+    /// Adds a command to the job. `bytes` is the command as an array of bulk strings. Returns
+    /// `false` if the command must be planned again after the current job.
+    #[inline]
+    pub(crate) fn plan(&mut self, cx: &mut Context, args: Args<'_>, bytes: &[u8]) -> bool {
+        let next = match Request::new(cx, args, bytes) {
+            Ok(request) if self.access() != Access::Granted => self.plan_before_login(cx, request),
+            Ok(request) => self.plan_request(cx, request),
+            Err(_) if is_cross_protocol(args) => {
+                self.abort(cx, Abort("it has sent an HTTP request"));
+                Next::Done
+            }
+            Err(error) => self.reject(cx, &error),
+        };
+        let is_planned = !matches!(next, Next::Later);
+        self.follow(next);
+        cx.counters().commands += u64::from(is_planned);
+        is_planned
+    }
+
+    /// Asks a node whether a client without a login may run commands.
+    pub(crate) fn try_anonymous_login(&mut self) {
+        let next = Connection::try_anonymous_login(&mut self.exchange);
+        self.follow(next);
+    }
+
+    /// Answers a command with an error. An open transaction will fail.
+    pub(crate) fn refuse_with(&mut self, error: &[u8]) {
+        self.transactions.fail();
+        self.exchange.reply(error);
+    }
+
+    /// Remembers the next step of the job's command, if it has one.
+    #[inline]
+    pub(super) fn follow(&mut self, next: Next) {
+        if let Next::Finish(finish) = next {
+            (self.exchange.job.mode, self.finish) = (finish.mode(), Some(finish));
+        }
+    }
+
+    /// Returns whether the client may send only subscription commands.
+    #[inline]
+    fn is_in_subscriber_mode(&self) -> bool {
+        self.subscriptions.is_some() && self.exchange.router.version() == Version::Resp2
+    }
+
+    fn plan_before_login(&mut self, cx: &mut Context, request: Request<'_>) -> Next {
+        if !Connection::needs_login(request) {
+            self.plan_class(cx, request)
+        } else if self.access() == Access::Locked {
+            Connection::demand_login(&mut self.exchange, request)
+        } else {
+            self.try_anonymous_login();
+            Next::Later
+        }
+    }
+
+    #[inline]
+    fn plan_request(&mut self, cx: &mut Context, request: Request<'_>) -> Next {
+        if self.is_in_subscriber_mode()
+            && !request.attributes.contains(Attributes::ALLOW_SUBSCRIBED)
+        {
+            let text = format!(
+                "ERR Can't execute '{}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / \
+                 RESET are allowed in this context",
+                request.command.name
+            );
+            return refuse(&mut self.exchange, &text);
+        }
+        if self.transactions.is_open() && !request.attributes.contains(Attributes::NOT_QUEUED) {
+            return self.transactions.queue(cx, &mut self.exchange, request);
+        }
+        self.exchange.job.caching = self.tracking.caching;
+        let next = self.plan_class(cx, request);
+        if !self.tracking.caching.is_empty()
+            && !matches!(next, Next::Later)
+            && !self.transactions.is_open()
+            && !request.attributes.contains(Attributes::KEEPS_CACHING)
+        {
+            self.tracking.caching = Traits::empty();
+        }
+        next
+    }
+
+    #[inline]
+    fn plan_class(&mut self, cx: &mut Context, request: Request<'_>) -> Next {
+        let is_subscriber = self.is_in_subscriber_mode();
+        let Self {
+            exchange,
+            connection,
+            transactions,
+            subscriptions,
+            tracking,
+            ..
+        } = self;
+        match request.class {
+            Class::Keyed | Class::Split | Class::Script | Class::Blocking => {
+                keys::plan(cx, exchange, request)
+            }
+            Class::Any if !is_subscriber => {
+                let traits = Traits::REPEATABLE | Traits::WIDE;
+                exchange.job.push(request.bytes, Target::Any, traits);
+                Next::Done
+            }
+            Class::Multi => transactions.begin(exchange),
+            Class::Exec => transactions.exec(cx, exchange),
+            Class::Discard => transactions.discard(cx, exchange),
+            Class::Unwatch => {
+                transactions.unwatch(cx, exchange);
+                answer(exchange, wire::OK)
+            }
+            Class::Caching => tracking.set_caching(exchange, request),
+            Class::Quit => {
+                self.close_with(wire::OK.to_vec());
+                Next::Done
+            }
+            Class::Cluster | Class::Refused => refuse(exchange, &not_forwarded(request)),
+            // All other commands are jobs of their own.
+            _ if !exchange.job.is_empty() => Next::Later,
+            Class::Any => Subscriptions::ping(exchange, request),
+            Class::Broadcast(merge) => broadcast::plan(cx, exchange, request, merge),
+            Class::Edit => keys::edit(cx, exchange, request),
+            Class::Setting(setting) => Connection::change_setting(cx, exchange, request, setting),
+            Class::Scan => scan::plan(cx, exchange, request),
+            Class::Hello => Connection::hello(cx, exchange, request),
+            Class::Reset => {
+                (*transactions, *tracking) = (Transactions::default(), Tracking::default());
+                *subscriptions = None;
+                connection.reset(cx, exchange)
+            }
+            Class::Connection => connection.describe(exchange, request),
+            Class::Watch => transactions.watch(cx, exchange, request),
+            Class::Wait => wait::plan(cx, exchange, request),
+            Class::Subscribe => {
+                (subscriptions.get_or_insert_default()).subscribe(cx, exchange, request)
+            }
+            Class::Unsubscribe => {
+                (subscriptions.get_or_insert_default()).unsubscribe(exchange, request)
+            }
+            Class::Tracking => tracking.plan(cx, exchange, request),
+        }
+    }
+
+    /// Answers a request with a wrong name or number of arguments.
+    fn reject(&mut self, cx: &mut Context, error: &CommandError) -> Next {
+        let reply = self.exchange.encode(|out| error.write(out));
+        if let CommandError::WrongArity { name: "exec" } = error {
+            return self.transactions.abort(cx, &mut self.exchange, &reply);
+        }
+        self.refuse_with(&reply);
+        Next::Done
+    }
+
+    /// Runs the next step of the job's command, whose parts are all done.
+    pub(super) fn finish(&mut self, cx: &mut Context, finish: Finish) -> Next {
+        let Self {
+            exchange,
+            connection,
+            transactions,
+            subscriptions,
+            tracking,
+            ..
+        } = self;
+        let job = &exchange.job;
+        if job.is_oversized && !matches!(finish, Finish::Setting(_) | Finish::WatchedExec) {
+            return Next::conclude(exchange, &wire::error(TOO_LARGE));
+        }
+        let has_failed = job
+            .parts
+            .first()
+            .is_some_and(|it| wire::is_error(&it.reply));
+        let next = match finish {
+            Finish::Replace(_) | Finish::ClientInfo | Finish::SetName(_) | Finish::TrackingOff
+                if has_failed =>
+            {
+                Next::forward(exchange, 0)
+            }
+            Finish::Replace(reply) => Next::conclude(exchange, &reply),
+            Finish::ClientInfo => connection.finish_client_info(exchange),
+            Finish::SetName(name) => connection.finish_set_name(exchange, name),
+            Finish::Anonymous => {
+                if let Some(error) = connection.finish_anonymous(cx, exchange) {
+                    self.close_with(error);
+                }
+                Next::Done
+            }
+            Finish::Setting(change) => connection.finish_setting(cx, exchange, change),
+            Finish::TrackingOn(activation) => tracking.finish_on(cx, exchange, activation),
+            Finish::TrackingOff => tracking.finish_off(cx, exchange),
+            Finish::Watch => transactions.finish_watch(cx, exchange),
+            Finish::WatchedExec => transactions.finish_exec(cx, exchange),
+            Finish::Whole => keys::finish_whole(cx, exchange),
+            Finish::Split(split) => {
+                let reply = split.merge(&job.replies(), exchange.router.version());
+                Next::conclude(exchange, &reply)
+            }
+            Finish::Broadcast(merge, map) => broadcast::finish(cx, exchange, merge, map),
+            Finish::Scan(cursor) => scan::finish(cx, exchange, cursor),
+            Finish::Wait(state) => wait::finish(cx, exchange, state),
+            Finish::Subscribe(topics) => {
+                (subscriptions.get_or_insert_default()).finish_subscribe(cx, exchange, topics)
+            }
+            Finish::Unsubscribe(topics) => {
+                (subscriptions.get_or_insert_default()).finish_unsubscribe(exchange, topics)
+            }
+            Finish::Confirm(confirm) => confirm.finish(cx, exchange),
+            Finish::Again { query } if cx.discovery.has_answered(query) => self.plan_again(cx),
+            Finish::Again { .. } => confirm::await_query(cx, exchange, finish, UNREACHABLE),
+        };
+        self.subscriptions.take_if(|it| it.is_empty());
+        next
+    }
+
+    /// Plans the job's original request from the start.
+    fn plan_again(&mut self, cx: &mut Context) -> Next {
+        self.exchange.job.clear_parts();
+        let original = self.exchange.job.original.clone();
+        match Request::with(cx, &original, |cx, request| self.plan_class(cx, request)) {
+            Some(next @ Next::Finish(_)) => next,
+            // The command has been answered without a node, and pushes may have waited for that.
+            _ if self.exchange.job.is_empty() => Next::conclude(&mut self.exchange, &[]),
+            _ => Next::Done,
+        }
+    }
+}

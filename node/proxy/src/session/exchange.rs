@@ -1,0 +1,243 @@
+//! Carries out a client's jobs, and writes its replies and pushes in order. This module knows the
+//! traits of a request, but not its command.
+//!
+//! The [`Router`] finds the link for each part of the [`Job`], an [`Attempt`] sends the parts,
+//! `replies` receives the answers, and `retry` decides what is sent again.
+
+use core::time::Duration;
+
+use shoal_resp::{ReplyWriter, Version};
+
+pub(crate) use super::blocking::Blocking;
+pub(crate) use super::hold::LONGEST_PAUSE;
+pub(crate) use super::job::{Job, Mode, Target, Traits};
+pub(crate) use super::retry::UNREACHABLE;
+pub(crate) use super::route::Router;
+
+use super::attempt::Attempt;
+use super::job::{Part, State};
+use super::written::Written;
+use crate::buffer::Buffer;
+use crate::context::Context;
+use crate::id::LinkId;
+use crate::wire;
+
+/// Tells a client to drop its whole cache.
+const INVALIDATE_ALL: &[u8] = b">2\r\n$10\r\ninvalidate\r\n_\r\n";
+
+/// A client's current job, its links and its output.
+pub(crate) struct Exchange {
+    pub(crate) job: Job,
+    pub(crate) router: Router,
+    pub(crate) written: Written,
+    pub(crate) output: Buffer,
+    /// Whether `output` should be written without waiting for further replies.
+    pub(crate) is_flush_due: bool,
+    /// The links that are not read because of this client.
+    pub(crate) paused_links: Vec<LinkId>,
+}
+
+/// The reason why a client must be closed without further replies.
+pub(crate) struct Abort(pub(crate) &'static str);
+
+impl Exchange {
+    pub(crate) fn new(router: Router) -> Self {
+        Self {
+            job: Job::default(),
+            router,
+            written: Written::default(),
+            output: Buffer::default(),
+            is_flush_due: false,
+            paused_links: Vec::new(),
+        }
+    }
+
+    /// Works on the job. Returns `true` once no part is left to send or to wait for.
+    #[inline]
+    pub(crate) fn advance(&mut self, cx: &mut Context) -> Result<bool, Abort> {
+        loop {
+            let job = &mut self.job;
+            if job
+                .cut
+                .is_some_and(|cut| job.head >= cut || job.in_flight == 0)
+            {
+                cx.counters().unknown_outcomes += 1;
+                return Err(Abort("the outcome of a command is unknown"));
+            } else if job.in_flight > 0 || job.hold.wake_at.is_some() {
+                return Ok(false);
+            } else if job.hold.needs_pause {
+                job.hold.pause(cx, self.router.client);
+            } else if job.has_work() {
+                Attempt::run(cx, self);
+            } else {
+                return Ok(true);
+            }
+        }
+    }
+
+    /// Stops working on the job for `time`, or until [`Self::wake`].
+    pub(crate) fn sleep(&mut self, cx: &mut Context, time: Duration) {
+        self.job.hold.sleep(cx, self.router.client, time);
+    }
+
+    pub(crate) fn wake(&mut self, cx: &mut Context) {
+        self.job.hold.wake(cx, self.router.client);
+    }
+
+    /// Frees everything but the output.
+    pub(crate) fn end(&mut self, cx: &mut Context) {
+        self.wake(cx);
+        self.router.end(cx);
+        for link in core::mem::take(&mut self.paused_links) {
+            cx.links.set_paused(link, false, &mut cx.outbox);
+        }
+        (self.job, self.written) = Default::default();
+        self.is_flush_due = true;
+    }
+
+    /// Returns the reply that `write` produces in the client's protocol version.
+    pub(crate) fn encode(&self, write: impl FnOnce(&mut ReplyWriter<'_>)) -> Vec<u8> {
+        wire::reply(self.router.version(), write)
+    }
+
+    /// Answers a command that involves no node.
+    pub(crate) fn reply(&mut self, reply: &[u8]) {
+        if self.job.parts.is_empty() {
+            self.output.extend(reply);
+            self.is_flush_due = true;
+            return;
+        }
+        self.job.buffered += reply.len();
+        let part = match self.job.parts.last_mut() {
+            Some(last) if last.state == State::Done => last,
+            _ => self.job.push(&[], Target::Any, Traits::empty()),
+        };
+        part.state = State::Done;
+        part.reply.extend_from_slice(reply);
+    }
+
+    /// Ends the job with the client's reply.
+    pub(crate) fn conclude(&mut self, reply: &[u8]) {
+        self.output.extend(reply);
+        self.output.extend(&self.job.pushes);
+        self.job.reset();
+        self.is_flush_due = true;
+    }
+
+    /// Ends a part that is not in flight with `reply`.
+    pub(super) fn complete(&mut self, index: usize, reply: &[u8]) {
+        let part = &mut self.job.parts[index];
+        self.job.buffered = self.job.buffered - part.reply.len() + reply.len();
+        (part.state, part.reply) = (State::Done, reply.to_vec());
+        self.forward();
+    }
+
+    /// Advances the head past the parts that are done, and forwards their replies.
+    #[inline]
+    pub(super) fn forward(&mut self) {
+        let job = &mut self.job;
+        let is_forwarded = job.is_pipeline();
+        while let Some(part) = job.parts.get_mut(job.head)
+            && matches!(part.state, State::Done | State::Receiving)
+        {
+            if is_forwarded && !part.reply.is_empty() {
+                job.buffered -= part.reply.len();
+                self.output.extend(&core::mem::take(&mut part.reply));
+            }
+            if part.state == State::Receiving {
+                break;
+            }
+            if is_forwarded && let Some(extra) = part.extra.take() {
+                job.buffered -= extra.pushes.len();
+                self.output.extend(&extra.pushes);
+            }
+            job.head += 1;
+        }
+    }
+
+    /// Delivers a push after the replies that have arrived before it on `link`.
+    pub(crate) fn deliver_push(&mut self, link: LinkId, pieces: [&[u8]; 2]) {
+        let job = &mut self.job;
+        // The client is about to be closed, and would read the push as the rest of a partial reply.
+        if job.cut.is_some_and(|cut| job.head >= cut) {
+            return;
+        }
+        let precedes =
+            |it: &Part| it.link == link && matches!(it.state, State::Done | State::Doubtful);
+        let queue = match job.mode {
+            Mode::HoldingPushes => Some(&mut job.pushes),
+            Mode::PassingPushes => None,
+            Mode::Merged | Mode::Chain | Mode::Verification => (!job.pushes.is_empty()
+                || job.parts.iter().any(precedes))
+            .then_some(&mut job.pushes),
+            Mode::Pipeline => {
+                let unforwarded = &mut job.parts[job.head..];
+                let is_streaming = unforwarded
+                    .first()
+                    .is_some_and(|it| it.state == State::Receiving);
+                let at = unforwarded
+                    .iter()
+                    .rposition(precedes)
+                    .or(is_streaming.then_some(0));
+                at.map(|at| &mut unforwarded[at].extra().pushes)
+            }
+        };
+        if let Some(queue) = queue {
+            pieces.iter().for_each(|it| queue.extend_from_slice(it));
+            job.buffered += pieces[0].len() + pieces[1].len();
+        } else {
+            pieces.iter().for_each(|it| self.output.extend(it));
+            self.is_flush_due = true;
+        }
+    }
+
+    pub(crate) fn takes_invalidations(&self) -> bool {
+        self.router.is_tracking() && self.router.version() == Version::Resp3
+    }
+
+    /// Tells a tracking client to drop its cache, both now and after the replies on their way.
+    pub(crate) fn invalidate_cache(&mut self) {
+        if !self.takes_invalidations() {
+            return;
+        }
+        self.deliver_push(LinkId::NONE, [INVALIDATE_ALL, &[]]);
+        let job = &mut self.job;
+        let mut parts = job.parts[job.head..].iter_mut();
+        let queue = match parts.rfind(|it| it.state != State::Unsent) {
+            _ if job.mode != Mode::Pipeline => &mut job.pushes,
+            Some(part) => &mut part.extra().pushes,
+            None => return,
+        };
+        if !queue.ends_with(INVALIDATE_ALL) {
+            queue.extend_from_slice(INVALIDATE_ALL);
+            job.buffered += INVALIDATE_ALL.len();
+        }
+    }
+
+    /// Returns whether the client cannot take more than `limit` bytes from `link` for now.
+    #[inline]
+    pub(crate) fn is_congested(&self, link: LinkId, limit: usize) -> bool {
+        // Replies that wait for another link may stop this one only if that link will deliver.
+        let waits_elsewhere = || {
+            let head = self.job.parts.get(self.job.head);
+            self.job.is_pipeline()
+                && head.is_some_and(|it| {
+                    it.link != link && matches!(it.state, State::Sent | State::Receiving)
+                })
+        };
+        self.output.len() >= limit || (self.job.buffered >= limit && waits_elsewhere())
+    }
+
+    /// Frees the buffers of an idle session.
+    pub(crate) fn release_buffers(&mut self) {
+        self.output.release();
+        if self.job.is_empty() {
+            self.job = Job::default();
+        }
+    }
+
+    #[inline]
+    pub(crate) fn memory(&self) -> usize {
+        self.output.capacity() + self.job.memory() + self.router.memory()
+    }
+}
