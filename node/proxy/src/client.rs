@@ -7,10 +7,10 @@ use shoal_resp::{Limits, Progress, RequestError, RequestParser, write_args};
 use shoal_slots::Instant;
 
 use crate::buffer::Buffer;
+use crate::commands::Access;
 use crate::context::Context;
+use crate::exchange::Abort;
 use crate::id::ClientId;
-use crate::session::commands::Access;
-use crate::session::exchange::Abort;
 use crate::session::{OUTPUT_MAX, Session};
 use crate::{Output, wire};
 

@@ -4,13 +4,13 @@ use shoal_commands::{Attributes, CommandError};
 use shoal_resp::{Args, Version, is_cross_protocol};
 
 use super::Session;
-use super::commands::{
+use crate::class::Class;
+use crate::commands::{
     Access, Connection, Finish, Next, Subscriptions, TOO_LARGE, Tracking, Transactions, answer,
     broadcast, confirm, keys, not_forwarded, refuse, scan, wait,
 };
-use super::exchange::{Abort, Target, Traits, UNREACHABLE};
-use crate::class::Class;
 use crate::context::Context;
+use crate::exchange::{Abort, Target, Traits, UNREACHABLE};
 use crate::request::Request;
 use crate::wire;
 

@@ -3,30 +3,19 @@
 //! A session holds the components of a client together. `dispatch` passes its requests to the
 //! `commands`, which turn them into a job, and the [`Exchange`] carries out that job.
 
-mod attempt;
-mod blocking;
-pub(crate) mod commands;
 mod dispatch;
-pub(crate) mod exchange;
-mod hold;
-mod job;
-mod replies;
-mod retry;
-mod route;
-mod screening;
-mod written;
 
 use core::net::SocketAddr;
 use core::time::Duration;
 
 use shoal_slots::Instant;
 
+use crate::commands::{Access, Connection, Finish, Subscriptions, Tracking, Transactions};
 use crate::context::Context;
+use crate::exchange::{Abort, Exchange, Mode, Router};
 use crate::id::{ClientId, LinkId};
 use crate::link::{Expect, Verdict};
 use crate::wire;
-use commands::{Access, Connection, Finish, Subscriptions, Tracking, Transactions};
-use exchange::{Abort, Exchange, Mode, Router};
 
 /// The unsent output from which a client gets no further replies until it has read some.
 pub(crate) const OUTPUT_MAX: usize = 64 << 10;

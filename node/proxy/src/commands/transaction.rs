@@ -7,12 +7,12 @@ use super::{Finish, Next, answer, not_forwarded, refuse};
 use crate::class::Class;
 use crate::cluster::NodeIndex;
 use crate::context::Context;
+use crate::exchange::{Exchange, Target, Traits};
 use crate::id::LinkId;
 use crate::link::Expect;
 use crate::rejection::ABORTED;
 use crate::request::Request;
 use crate::scripts::Sha;
-use crate::session::exchange::{Exchange, Target, Traits};
 use crate::wire;
 
 const TOO_LARGE: &str = "OOM The transaction exceeds a third of proxy-maxmemory";

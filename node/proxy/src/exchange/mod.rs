@@ -4,23 +4,33 @@
 //! The [`Router`] finds the link for each part of the [`Job`], an [`Attempt`] sends the parts,
 //! `replies` receives the answers, and `retry` decides what is sent again.
 
+mod attempt;
+mod blocking;
+mod hold;
+mod job;
+mod replies;
+mod retry;
+mod router;
+mod screening;
+mod written;
+
 use core::time::Duration;
 
 use shoal_resp::{ReplyWriter, Version};
 
-pub(crate) use super::blocking::Blocking;
-pub(crate) use super::hold::LONGEST_PAUSE;
-pub(crate) use super::job::{Job, Mode, Target, Traits};
-pub(crate) use super::retry::UNREACHABLE;
-pub(crate) use super::route::Router;
+pub(crate) use blocking::Blocking;
+pub(crate) use hold::LONGEST_PAUSE;
+pub(crate) use job::{Job, Mode, Target, Traits};
+pub(crate) use retry::UNREACHABLE;
+pub(crate) use router::Router;
 
-use super::attempt::Attempt;
-use super::job::{Part, State};
-use super::written::Written;
 use crate::buffer::Buffer;
 use crate::context::Context;
 use crate::id::LinkId;
 use crate::wire;
+use attempt::Attempt;
+use job::{Part, State};
+use written::Written;
 
 /// Tells a client to drop its whole cache.
 const INVALIDATE_ALL: &[u8] = b">2\r\n$10\r\ninvalidate\r\n_\r\n";

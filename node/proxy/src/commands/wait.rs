@@ -8,10 +8,10 @@ use shoal_slots::Instant;
 
 use super::{Finish, Next, replan};
 use crate::context::Context;
+use crate::exchange::{Exchange, Target, Traits};
 use crate::id::LinkId;
 use crate::link::Owner;
 use crate::request::Request;
-use crate::session::exchange::{Exchange, Target, Traits};
 use crate::wire;
 
 /// The longest wait on a link on which other sessions may have to wait too.

@@ -6,9 +6,9 @@ use super::{Finish, Next, refuse, replan};
 use crate::Order;
 use crate::class::Class;
 use crate::context::Context;
+use crate::exchange::{Blocking, Exchange, Target, Traits};
 use crate::merge::Split;
 use crate::request::Request;
-use crate::session::exchange::{Blocking, Exchange, Target, Traits};
 use crate::wire;
 
 pub(super) const CROSS_SLOT: &str = "CROSSSLOT Keys in request don't hash to the same slot";

@@ -1,6 +1,6 @@
 //! Applies each node's protected mode to a remote client, whose address the node cannot see.
 
-use super::route::{Obstacle, SLOW_HANDSHAKE};
+use super::router::{Obstacle, SLOW_HANDSHAKE};
 use crate::context::Context;
 use crate::id::{LinkId, PoolId};
 use crate::link::Owner;

@@ -4,7 +4,7 @@ use core::time::Duration;
 
 use super::{Finish, Next};
 use crate::context::Context;
-use crate::session::exchange::{Exchange, LONGEST_PAUSE, UNREACHABLE};
+use crate::exchange::{Exchange, LONGEST_PAUSE, UNREACHABLE};
 use crate::wire;
 
 /// The minimum time for which a command waits for a topology query, whatever the hold timeout.

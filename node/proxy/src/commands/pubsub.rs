@@ -18,10 +18,10 @@ use super::topics::{Kind, Topics};
 use super::{Finish, Next};
 use crate::cluster::NodeIndex;
 use crate::context::Context;
+use crate::exchange::{Abort, Exchange, Job, Target, Traits};
 use crate::id::LinkId;
 use crate::request::Request;
 use crate::scanner::Scanner;
-use crate::session::exchange::{Abort, Exchange, Job, Target, Traits};
 use crate::wire;
 
 const TRAITS: Traits = Traits::REPEATABLE.union(Traits::CONTROL);

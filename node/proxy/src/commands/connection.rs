@@ -7,9 +7,9 @@ use shoal_resp::{Args, Frame, Version, canonical_integer, encode};
 use super::{Finish, Next, answer, refuse};
 use crate::class::Class;
 use crate::context::Context;
+use crate::exchange::{Exchange, Target, Traits};
 use crate::profile::Setting;
 use crate::request::Request;
-use crate::session::exchange::{Exchange, Target, Traits};
 use crate::wire::{self, is_word};
 
 const NO_AUTH: &str = "NOAUTH Authentication required.";

@@ -6,9 +6,9 @@ use shoal_resp::Args;
 use super::confirm::{Confirm, map_hash, start_over};
 use super::{Finish, Next, keys};
 use crate::context::Context;
+use crate::exchange::{Exchange, Target, Traits};
 use crate::merge::{Merge, merge_info};
 use crate::request::Request;
-use crate::session::exchange::{Exchange, Target, Traits};
 use crate::wire::{self, is_word};
 
 pub(crate) fn plan(

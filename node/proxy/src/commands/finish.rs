@@ -6,9 +6,9 @@ use super::topics::Topics;
 use super::tracking::Activation;
 use super::wait::Wait;
 use crate::context::Context;
+use crate::exchange::{Exchange, Mode};
 use crate::merge::{Cursor, Merge, Split};
 use crate::request::Request;
-use crate::session::exchange::{Exchange, Mode};
 
 pub(crate) const TOO_LARGE: &str = "OOM The merged reply exceeds a third of proxy-maxmemory";
 

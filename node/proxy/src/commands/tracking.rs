@@ -4,9 +4,9 @@ use shoal_resp::Version;
 
 use super::{Finish, Next, answer, refuse};
 use crate::context::Context;
+use crate::exchange::{Exchange, Mode, Target, Traits};
 use crate::id::LinkId;
 use crate::request::Request;
-use crate::session::exchange::{Exchange, Mode, Target, Traits};
 use crate::wire::{self, is_word};
 
 const NEEDS_RESP3: &str =

@@ -23,8 +23,8 @@ pub(crate) use tracking::Tracking;
 pub(crate) use transaction::Transactions;
 
 use crate::class::Class;
+use crate::exchange::Exchange;
 use crate::request::Request;
-use crate::session::exchange::Exchange;
 use crate::wire;
 
 /// Answers a command with `reply`, without a node.

@@ -4,7 +4,7 @@ use shoal_slots::RedirectKind;
 
 use super::hold::LONGEST_PAUSE;
 use super::job::{Mode, State, Traits};
-use super::route::{Obstacle, SLOW_HANDSHAKE};
+use super::router::{Obstacle, SLOW_HANDSHAKE};
 use super::{Abort, Exchange};
 use crate::context::Context;
 use crate::id::LinkId;

@@ -5,9 +5,9 @@ use shoal_slots::Slot;
 use super::confirm::{Confirm, start_over};
 use super::{Finish, Next, refuse, replan};
 use crate::context::Context;
+use crate::exchange::{Exchange, Target, Traits};
 use crate::merge::Cursor;
 use crate::request::Request;
-use crate::session::exchange::{Exchange, Target, Traits};
 use crate::wire;
 
 const BAD_CURSOR: &str = "ERR The node's cursor is invalid or too large for the proxy";
