@@ -28,6 +28,7 @@ const TRAITS: Traits = Traits::REPEATABLE.union(Traits::CONTROL);
 /// The memory of a subscription in addition to its name.
 const OVERHEAD: usize = 64;
 
+/// A client's subscriptions, and the nodes that deliver them.
 #[derive(Default)]
 pub(crate) struct Subscriptions {
     /// The names of each [`Kind`], including those that are not confirmed yet. A shard channel comes

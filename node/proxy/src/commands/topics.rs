@@ -11,6 +11,7 @@ pub(crate) struct Topics {
     pub(super) added: Vec<bool>,
 }
 
+/// The three kinds of subscriptions, each with its own commands and names.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) enum Kind {
     Channel,

@@ -17,6 +17,7 @@ use crate::wire;
 /// The longest wait on a link on which other sessions may have to wait too.
 const TURN: Duration = Duration::from_millis(100);
 
+/// A `WAIT` or `WAITAOF` in progress.
 pub(crate) struct Wait {
     /// The requested counts: one for `WAIT`, and two for `WAITAOF`.
     wanted: Vec<i64>,

@@ -12,6 +12,7 @@ use crate::wire::{self, is_word};
 /// The time after which a command is assumed to have blocked, and not just been rejected.
 const BLOCKED_AFTER: Duration = Duration::from_millis(250);
 
+/// The timeout of the job's command.
 pub(crate) struct Blocking {
     /// The index of the timeout argument.
     index: usize,

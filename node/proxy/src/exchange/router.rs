@@ -27,12 +27,12 @@ pub(crate) struct Router {
     /// The membership to return to if a node refuses the current one.
     previous: Option<Membership>,
     private_links: Vec<PrivateLink>,
-    /// Whether all commands use private links, because the client waits for replicas or reads slowly.
+    /// Whether all commands use private links, because the client uses `WAIT` or reads slowly.
     pub(crate) prefers_private: bool,
     /// Every `CLIENT TRACKING ON` so far, because each can add prefixes.
     tracking: Vec<Vec<u8>>,
     tracking_size: usize,
-    /// Set while the session watches keys. It is [`LinkId::NONE`] if no single link watches them all.
+    /// Set while the session watches keys. It is [`LinkId::NONE`] if no single link has them all.
     pub(crate) watching: Option<LinkId>,
 }
 
