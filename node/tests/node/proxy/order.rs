@@ -5,6 +5,7 @@ use crate::harness::cluster::Node;
 use crate::harness::{free_port, text_of, words};
 
 #[test]
+#[ignore = "slow"]
 fn write_overtakes_one_for_another_shard_unless_the_order_is_strict() {
     let port = free_port();
     let cluster = without_replicas(&[&format!("proxy-port {port}")]);

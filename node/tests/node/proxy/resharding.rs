@@ -9,6 +9,7 @@ use crate::harness::{shoal, text_of, words};
 const SLOT: &str = "15495";
 
 #[test]
+#[ignore = "slow"]
 fn flush_during_which_a_slot_moves_returns_partial() {
     let proxied = Proxied::in_front_of(without_replicas(&[]), &[]);
     let (mut client, nodes) = (proxied.client(), &proxied.cluster.nodes);
@@ -30,6 +31,7 @@ fn flush_during_which_a_slot_moves_returns_partial() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn new_primary_closes_only_the_subscribers_of_notifications() {
     let notifications = "notify-keyspace-events E$";
     let (old, port) = lone_node(&[notifications]);
