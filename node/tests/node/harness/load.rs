@@ -8,13 +8,11 @@ use shoal_resp::Frame;
 use shoal_slots::Slot;
 
 use super::netns::Host;
-use super::{Client, Worker, text_of};
+use super::{Client, WAIT_TIMEOUT, Worker, text_of};
 
-/// Time to wait for a reply before dropping the connection.
-const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
-/// The reply timeout for tests in which no node fails. It is long enough for a manual failover,
-/// which pauses writes.
-const PAUSED_REPLY_TIMEOUT: Duration = Duration::from_secs(15);
+/// The reply timeout of a load that may lose writes, after which it looks for a new primary. Other
+/// clients wait for [`WAIT_TIMEOUT`], because a missing reply fails their test.
+const FAILOVER_REPLY_TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum number of attempts for a command that is redirected.
 const REDIRECTIONS_MAX: usize = 5;
 /// Delay after a failed command, which avoids a busy retry loop.
@@ -48,7 +46,7 @@ impl ClusterClient {
     pub(crate) fn new(seeds: Vec<String>) -> Self {
         Self {
             seeds,
-            timeout: REPLY_TIMEOUT,
+            timeout: WAIT_TIMEOUT,
             next_seed: 0,
             owners: BTreeMap::new(),
             connections: BTreeMap::new(),
@@ -208,8 +206,8 @@ impl Load {
         let report = Arc::<Mutex<Report>>::default();
         let shared = report.clone();
         let worker = Worker::start(move |is_running| {
-            if kept == Kept::All {
-                client.timeout = PAUSED_REPLY_TIMEOUT;
+            if kept == Kept::Most {
+                client.timeout = FAILOVER_REPLY_TIMEOUT;
             }
             for key in keys.iter().cycle().take_while(|_| is_running()) {
                 read_and_write(&mut client, &shared, kept, key);
