@@ -11,6 +11,7 @@ use std::process::Command;
 
 use serde_json::{Value, json};
 
+use crate::harness::cluster::wait_long;
 use crate::harness::netns::{Host, Namespaces};
 use crate::harness::{
     expect_failure, expect_success, poll_until, python, run_with_input, succeeded, tool, wait_for,
@@ -383,7 +384,9 @@ fn compose_file_forms_a_cluster_that_takes_in_scaled_containers() {
         assert_eq!(cli(&format!("set {key} 1")), "OK");
     }
     // A single new node would otherwise wait a minute for another, with which to form a shard.
-    assert_eq!(cli("cluster config-set cluster-autopilot-grace 2"), "OK");
+    wait_long("all nodes to confirm the option", || {
+        cli("cluster config-set cluster-autopilot-grace 2") == "OK"
+    });
     up(Some(4));
     wait_for("the new replica", || {
         cli("cluster nodes").matches("slave").count() == 4

@@ -11,7 +11,8 @@ const LIBRARY: &str = "#!lua name=lib\nredis.register_function('seven', function
 const OLD: &str = "first-password";
 const NEW: &str = "second-password";
 
-/// Repeats an edit until every reachable node has applied it.
+/// Repeats an edit until every reachable node has applied it. The edit must be idempotent, because
+/// an attempt can take effect although a slow node makes it return an error.
 fn edit(node: &Node, command: &str) {
     let args = Vec::from_iter(command.split(' '));
     wait_long(command, || node.client().long_timeout().text(&args) == "OK");
@@ -33,7 +34,8 @@ fn edits_reach_every_node_and_leave_no_secret_in_the_open() {
     sessions
         .iter_mut()
         .for_each(|it| it.ok(&["AUTH", "app", OLD]));
-    edit(&nodes[2], &format!("ACL SETUSER app >{NEW} <{OLD}"));
+    // Removing a password fails unless the user has it.
+    edit(&nodes[2], &format!("ACL SETUSER app >{NEW} >{OLD} <{OLD}"));
     edit(&nodes[0], "CLUSTER CONFIG-SET maxmemory-samples 9");
     let load = ["FUNCTION", "LOAD", "REPLACE", LIBRARY];
     wait_long("the library", || nodes[1].text(&load) == "lib");
@@ -83,7 +85,7 @@ fn restarted_node_has_the_edits_that_it_missed_before_its_first_client() {
     let mut nodes = founded(3, &["cluster-node-timeout 3000"]);
     edit(&nodes[0], &format!("ACL SETUSER app on >{OLD} +@all"));
     nodes[2].kill();
-    edit(&nodes[0], &format!("ACL SETUSER app <{OLD} >{NEW}"));
+    edit(&nodes[0], &format!("ACL SETUSER app resetpass >{NEW}"));
     edit(&nodes[1], &format!("ACL SETUSER late on >{NEW} +@all"));
     nodes[2].restart_without_waiting();
     let mut client = wait_long("the first client", || {
