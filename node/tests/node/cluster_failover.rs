@@ -245,14 +245,13 @@ fn cluster_failover_takeover_promotes_the_replica_and_gives_it_the_highest_epoch
 #[ignore = "slow"]
 fn failover_takeover_works_without_majority_of_primaries() {
     let mut cluster = Cluster::start(&CONF);
-    let replicas: Vec<usize> = (0..2).map(|shard| cluster.shard_of(shard).1).collect();
-    for shard in 0..2 {
-        let primary = cluster.shard_of(shard).0;
+    let [failed @ .., (survivor, _)] = [0, 1, 2].map(|shard| cluster.shard_of(shard));
+    // A query between the kills could leave the second primary the time to vote.
+    for (primary, _) in failed {
         cluster.nodes[primary].kill();
     }
-    let survivor = &cluster.nodes[cluster.shard_of(2).0];
-    survivor.wait_for_state("fail");
-    for replica in replicas {
+    cluster.nodes[survivor].wait_for_state("fail");
+    for (_, replica) in failed {
         let node = &cluster.nodes[replica];
         node.ok(&["CLUSTER", "FAILOVER", "TAKEOVER"]);
     }
