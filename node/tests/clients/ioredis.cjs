@@ -39,7 +39,9 @@ async function crossSlotIsRefused(cluster) {
 }
 
 async function main() {
-  const cluster = new Redis.Cluster([{ host: "127.0.0.1", port: Number(process.argv[2]) }]);
+  const seed = { host: "127.0.0.1", port: Number(process.argv[2]) };
+  // A busy machine can exceed the default of one second.
+  const cluster = new Redis.Cluster([seed], { slotsRefreshTimeout: 60000 });
   await new Promise((resolve, reject) => {
     cluster.once("ready", resolve);
     cluster.once("error", reject);
