@@ -7,12 +7,12 @@ use rand_core::Rng;
 use rand_pcg::Pcg64Mcg;
 use shoal_resp::Frame;
 use shoal_testkit::VALKEY_9;
-use shoal_testkit::differential::{Family, frame, is_of_7_0, pick};
+use shoal_testkit::differential::{Family, frame, is_of_7_0, pick, value};
 
 use super::compare::{compare, compare_newer};
 
 /// Templates of random commands. Placeholders: `k` key, `j` ID, `r` range bound, `g` group, `c`
-/// consumer, `n` small number, `t` min-idle-time, `f` field.
+/// consumer, `n` small number, `t` min-idle-time, `u` possibly malformed min-idle-time, `f` field.
 const TEMPLATES: &[&str] = &[
     "XADD k a-* f V",
     "XADD k a-* f V",
@@ -137,7 +137,7 @@ const TEMPLATES: &[&str] = &[
     "XPENDING k g IDLE t r r n",
     "XPENDING k g IDLE t - + n c",
     "XPENDING k g IDLE t r r",
-    "XPENDING k g IDLE V r r n",
+    "XPENDING k g IDLE u r r n",
     "XPENDING k g r r",
     "XPENDING k g r r V",
     "XCLAIM k g c t j",
@@ -153,7 +153,7 @@ const TEMPLATES: &[&str] = &[
     "XCLAIM k g c 0 j TIME 99999999999999",
     "XCLAIM k g c 0 j IDLE -1 RETRYCOUNT -1",
     "XCLAIM k g c 0 j V",
-    "XCLAIM k g c V j",
+    "XCLAIM k g c u j",
     "XCLAIM k g c 0 j IDLE V",
     "XCLAIM k g c 0 j TIME V",
     "XCLAIM k g c 0 j RETRYCOUNT V",
@@ -165,7 +165,7 @@ const TEMPLATES: &[&str] = &[
     "XAUTOCLAIM k g c t 0 COUNT 1",
     "XAUTOCLAIM k g c t 0 COUNT n JUSTID",
     "XAUTOCLAIM k g c t j JUSTID",
-    "XAUTOCLAIM k g c V j",
+    "XAUTOCLAIM k g c u j",
     "XAUTOCLAIM k g c t V",
     "XAUTOCLAIM k g c t 0 COUNT 0",
     "XAUTOCLAIM k g c t 0 COUNT V",
@@ -287,10 +287,17 @@ pub(crate) fn token(rng: &mut Pcg64Mcg, token: &str) -> Option<Vec<u8>> {
             // timing. Only entries whose idle time a template has set with `IDLE` or `TIME` reach
             // it.
             "t" => pick(rng, &["0", "0", "1000000000", "-5"]).to_owned(),
+            "u" => return Some(without_short_time(value(rng))),
             _ => return None,
         }
         .into(),
     )
+}
+
+/// Replaces the only value of `V` that a pending entry can reach by waiting. The entry could reach
+/// it on one side first.
+fn without_short_time(value: Vec<u8>) -> Vec<u8> {
+    if value == b"12" { b"0".into() } else { value }
 }
 
 /// Returns whether the command reads from the `+` ID, which Redis 7.2 does not support.
