@@ -44,6 +44,8 @@ pub(super) struct Editor {
     pub(super) copies: Copies,
     step: Step,
     part: Part,
+    /// The newest version of the register that an earlier edit may still replace.
+    pending_base: Option<u64>,
 }
 
 /// Each [`Edited`] is the edit's effect on the newest document.
@@ -54,7 +56,10 @@ enum Step {
     /// Waits for the document that the register names.
     Fetching,
     /// Waits for the effect on the document that this version of the register names.
-    Editing(Position, Revision),
+    Editing(Position, Edition),
+    /// The edit changes nothing, but an earlier write could still apply and so undo it. Rewriting
+    /// the register with its current value prevents that.
+    Fencing(Edited),
     /// The edit does not change version `newest`, and may be a copy of the change from version
     /// `before` to `after`.
     Comparing {
@@ -75,6 +80,7 @@ impl Editor {
             copies: Copies::default(),
             step: Step::Idle,
             part: Part::Users,
+            pending_base: None,
         }
     }
 
@@ -93,13 +99,17 @@ impl Editor {
             Edited::Invalid(_) => None,
         };
         match self.step.clone() {
-            Step::Editing(base, old) => match result(old.version.saturating_add(1)) {
+            Step::Editing(base, old) => match result(old.revision().version.saturating_add(1)) {
                 Some(None) => self.finish(Err(EditError::TooLarge), cx),
-                Some(Some(new)) if new.revision().digest != old.digest => {
+                Some(Some(new)) if new.revision().digest != old.revision().digest => {
                     self.proposer.start(base, new);
                     self.step = Step::Proposing(edited);
                 }
-                _ => self.compare(old.version, edited, old.version, cx),
+                _ if self.pending_base >= Some(base.version) => {
+                    self.proposer.start(base, old);
+                    self.step = Step::Fencing(edited);
+                }
+                _ => self.find_original(old.revision(), edited, cx),
             },
             Step::Comparing {
                 newest,
@@ -122,7 +132,9 @@ impl Editor {
         let error = match self.step {
             Step::Idle | Step::Confirming(..) => return,
             Step::Proposing(_) if self.proposer.has_written() => EditError::Unknown,
-            Step::Proposing(_) => not_committed("the voters have not stored them in time"),
+            Step::Proposing(_) | Step::Fencing(_) => {
+                not_committed("the voters have not stored them in time")
+            }
             Step::Reading => not_committed("this node has not caught up with the voters"),
             Step::Fetching => not_committed("this node does not have the newest version"),
             Step::Editing(..) | Step::Comparing { .. } => not_committed("this node is busy"),
@@ -151,11 +163,17 @@ impl Editor {
         {
             return self.finish(Err(error), cx);
         }
-        if self.step == Step::Reading && read::advance(&mut self.proposer.poll, false, cx) {
-            self.step = Step::Fetching;
+        if self.step == Step::Reading {
+            self.pending_base = read::newest_base(&self.proposer.poll);
+            if read::advance(&mut self.proposer.poll, false, cx) {
+                self.step = Step::Fetching;
+            }
         }
-        if let Step::Proposing(edited) = self.step.clone() {
+        if let Step::Proposing(edited) | Step::Fencing(edited) = self.step.clone() {
             match self.proposer.advance(cx) {
+                Some(Verdict::Committed(revision)) if matches!(self.step, Step::Fencing(_)) => {
+                    self.find_original(revision, edited, cx);
+                }
                 Some(Verdict::Committed(revision)) => {
                     self.copies.claim(revision);
                     self.confirm(revision.version, edited, cx);
@@ -168,7 +186,7 @@ impl Editor {
         if self.step == Step::Fetching
             && let (Some(edition), Some(record)) = (keeper.committed(cx), &cx.facts.record)
         {
-            self.step = Step::Editing(record.register, edition.revision());
+            self.step = Step::Editing(record.register, edition.clone());
             cx.push(Output::Edit(edition.clone()));
         }
         if let Step::Confirming(_, edited) = &self.step {
@@ -196,6 +214,11 @@ impl Editor {
     fn has_majority(&self, cx: &Context) -> bool {
         let record = cx.facts.record.as_ref();
         record.is_some_and(|it| it.has_majority(|voter| self.proposer.poll.is_done(voter)))
+    }
+
+    /// Begins to check whether an edit that does not change `newest` is the copy of a recent one.
+    fn find_original(&mut self, newest: Revision, edited: Edited, cx: &mut Context) {
+        self.compare(newest.version, edited, newest.version, cx);
     }
 
     /// Tries an edit that does not change version `newest` on the next document below `version`.

@@ -1,6 +1,6 @@
 //! A node's stored documents: stages candidates, adopts the committed one, and saves the file.
 
-use shoal_record::Position;
+use shoal_record::{Position, RecordId};
 
 use super::context::Context;
 use super::edition::{Edition, Revision};
@@ -51,6 +51,15 @@ impl Keeper {
     pub(super) fn committed(&self, cx: &Context) -> Option<&Edition> {
         let is_named = |it: &&Edition| Some(it.revision()) == cx.facts.committed();
         self.current().filter(is_named)
+    }
+
+    /// Returns the newest version of the register of `record` that a candidate is to replace.
+    pub(super) fn newest_base(&self, record: RecordId) -> Option<u64> {
+        let bases = self.store.staged.iter().map(|(base, _)| base);
+        bases
+            .filter(|it| it.id == record)
+            .map(|it| it.version)
+            .max()
     }
 
     /// Discards the documents of another cluster. Returns whether the cluster has changed.

@@ -131,14 +131,15 @@ impl Distribution {
         let cx = &mut self.cx;
         let record = cx.facts.record.as_ref().map(|it| it.position);
         let answer = match request.question {
-            Question::Version(id) => record.filter(|it| it.id == id).map(|it| it.version),
+            Question::Version(id) => (record.filter(|it| it.id == id))
+                .map(|it| Answer::Version(it.version, self.keeper.newest_base(id))),
             _ if cx.facts.cluster != Some(request.cluster) => None,
             question => {
                 self.handle_question(asker, question);
                 return self.advance();
             }
         };
-        cx.respond(asker, answer.map_or(Answer::Declined, Answer::Version));
+        cx.respond(asker, answer.unwrap_or(Answer::Declined));
     }
 
     /// Handles the result of an [`Output::Send`].

@@ -48,7 +48,7 @@ impl Question {
     pub(super) fn admits(&self, answer: &Answer) -> bool {
         match (self, answer) {
             (Self::Fetch(revision), Answer::Edition(edition)) => edition.revision() == *revision,
-            (Self::Version(_), Answer::Version(_))
+            (Self::Version(_), Answer::Version(..))
             | (Self::Stage(..) | Self::Confirm(..), Answer::Done)
             | (Self::Survey, Answer::Offer(_)) => true,
             _ => answer.is_negative(),
@@ -100,8 +100,9 @@ pub(super) enum Answer {
     /// The staging area is full, or the local settings are too large for a document.
     NoRoom,
     Done,
-    /// The version of the node's committed record.
-    Version(u64),
+    /// The version of the node's committed record, and the newest version of the register for which
+    /// the node has staged a candidate.
+    Version(u64, Option<u64>),
     Edition(Edition),
     /// The node's document. Version 0 stands for its local settings, if it has no document.
     Offer(Revision),
@@ -159,9 +160,13 @@ impl Field for Answer {
             Self::Unmanaged => out.push(2),
             Self::NoRoom => out.push(3),
             Self::Done => out.push(4),
-            Self::Version(version) => write_tagged(5, version, out),
+            Self::Version(version, None) => write_tagged(5, version, out),
             Self::Edition(edition) => write_tagged(6, edition, out),
             Self::Offer(revision) => write_tagged(7, revision, out),
+            Self::Version(version, Some(base)) => {
+                write_tagged(8, version, out);
+                base.write(out);
+            }
         }
     }
 
@@ -171,9 +176,10 @@ impl Field for Answer {
             2 => Self::Unmanaged,
             3 => Self::NoRoom,
             4 => Self::Done,
-            5 => Self::Version(Field::read(input)?),
+            5 => Self::Version(Field::read(input)?, None),
             6 => Self::Edition(Field::read(input)?),
             7 => Self::Offer(Field::read(input)?),
+            8 => Self::Version(Field::read(input)?, Some(Field::read(input)?)),
             _ => return None,
         })
     }

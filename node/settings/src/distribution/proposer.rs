@@ -96,8 +96,9 @@ impl Proposer {
     /// Continues the attempt, and returns its result once it has one.
     pub(super) fn advance(&mut self, cx: &mut Context) -> Option<Verdict> {
         let attempt = self.attempt.as_ref()?;
-        let is_named = cx.facts.committed() == Some(attempt.revision);
         let register = cx.facts.record.as_ref().map(|it| it.register);
+        let is_named =
+            cx.facts.committed() == Some(attempt.revision) && register != Some(attempt.base);
         let verdict = match attempt.step {
             Step::Writing => return None,
             Step::Ended(Outcome::Applied(_)) => Verdict::Committed(attempt.revision),

@@ -22,10 +22,11 @@ pub(super) fn advance(poll: &mut Poll, counts_unmanaged: bool, cx: &mut Context)
         poll.start(question);
     }
     // A newer record may have other voters.
-    let is_newer = |it: &Answer| matches!(it, Answer::Version(at) if *at > record.position.version);
+    let is_newer =
+        |it: &Answer| matches!(it, Answer::Version(at, _) if *at > record.position.version);
     let is_current = !poll.answers().any(is_newer)
         && record.has_majority(|voter| match poll.answer(voter) {
-            Some(Answer::Version(_)) => record.online_voters.contains(voter),
+            Some(Answer::Version(..)) => record.online_voters.contains(voter),
             Some(Answer::Unmanaged) => counts_unmanaged,
             _ => false,
         });
@@ -34,4 +35,14 @@ pub(super) fn advance(poll: &mut Poll, counts_unmanaged: bool, cx: &mut Context)
         false => poll.ask(&record.online_voters, cx),
     }
     is_current
+}
+
+/// Returns the newest version of the register for which an answering voter has staged a candidate.
+/// A majority stages a candidate before its write, so a complete read finds every pending write.
+pub(super) fn newest_base(poll: &Poll) -> Option<u64> {
+    let base = |answer: &Answer| match answer {
+        Answer::Version(_, base) => *base,
+        _ => None,
+    };
+    poll.answers().filter_map(base).max()
 }

@@ -134,6 +134,33 @@ fn write_with_an_unknown_outcome_is_reported_and_can_still_apply() {
 }
 
 #[test]
+fn write_with_an_unknown_outcome_cannot_undo_an_edit_that_changes_nothing() {
+    let mut world = World::settled(3);
+    let is_no_commit = |step: &Action| !matches!(step, Action::Commit(_));
+    world.apply(&Action::Begin(0, Add('a')));
+    world.run_only(is_no_commit);
+    world.apply(&Action::GiveUp(0));
+    world.apply(&Action::Begin(1, Remove('a')));
+    world.run_only(is_no_commit);
+    assert_eq!(world.node(1).last_result, None);
+    for (write, expected) in [(0, Edit::CHANGED), (1, Edit::UNCHANGED)] {
+        let mut world = world.after(&Action::Commit(write));
+        world.run();
+        assert_eq!(world.node(1).last_result, reply(expected));
+        assert!(world.has_converged() && world.writes.is_empty());
+        assert!(
+            !world
+                .last()
+                .document
+                .as_ref()
+                .unwrap()
+                .content()
+                .contains(&b'a')
+        );
+    }
+}
+
+#[test]
 fn candidates_of_crashed_proposers_are_kept_until_a_fence_decides_their_writes() {
     let mut world = World::settled(4);
     let is_no_commit = |step: &Action| !matches!(step, Action::Commit(_));
