@@ -173,8 +173,7 @@ impl Fleet {
     /// Writes the markers, and runs until each is on all nodes of its shard.
     pub(super) fn write_markers(&mut self, world: &mut World) -> Result<(), SimError> {
         for key in (0..MARKERS).map(|number| format!("marker:{number}")) {
-            let owner = world.owner_of(key.as_bytes()).ok_or(SimError::TimedOut)?;
-            world.send_commands(owner, &[&["SET", &key, "1"]]);
+            write_marker(world, &key)?;
             self.markers.push(key);
         }
         match world.run_until(MARKER_TIMEOUT, |it| self.check_markers(it).is_ok()) {
@@ -223,6 +222,20 @@ impl Fleet {
         let bits = bits.map(|(index, key)| Markers::from(accept(key.as_bytes())) << index);
         bits.sum()
     }
+}
+
+/// Sends a marker to its owner until that accepts it. A node can still be reacting to a past fault.
+fn write_marker(world: &mut World, key: &str) -> Result<(), SimError> {
+    let deadline = world.elapsed() + MARKER_TIMEOUT;
+    while world.elapsed() < deadline {
+        let owner = world.owner_of(key.as_bytes()).ok_or(SimError::TimedOut)?;
+        let replies = world.send_commands(owner, &[&["SET", key, "1"]]);
+        if replies.iter().all(|it| it.as_error().is_none()) {
+            return Ok(());
+        }
+        world.run_for(super::TICK)?;
+    }
+    Err(SimError::TimedOut)
 }
 
 /// Returns whether a node is running and not suspended.

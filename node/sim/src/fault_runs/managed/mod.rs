@@ -241,6 +241,8 @@ impl Run {
     fn start_clients(&mut self) -> Result<(), SimError> {
         let [user, password] = LOGIN;
         self.insist(&format!("ACL SETUSER {user} on >{password} ~* +@all"))?;
+        // The reply does not wait for a member that is still suspected.
+        self.reach_target()?;
         self.stage.fleet.write_markers(&mut self.stage.world)?;
         for list in 0..LISTS {
             (self.stage.world).add_appender(list, Workload::LoggedIn, THINK);
