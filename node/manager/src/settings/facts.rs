@@ -35,6 +35,7 @@ pub(super) fn read(cx: &Context) -> Facts {
         if !cx.facts.is_forgotten {
             facts.online_voters = cx.facts.online_voters.iter().copied().collect();
         }
+        facts.is_unknown = cx.facts.is_forgotten || cx.facts.unaware_voters > 0;
         facts.electorate = electorate;
         facts
     });

@@ -62,6 +62,9 @@ pub enum Refusal {
     /// The node has the document, which is not in force yet.
     #[error("it is applying the shared settings")]
     Applying,
+    /// The cluster has forgotten the node, which therefore cannot learn the newest version.
+    #[error("the voters do not know it, so its shared settings may be outdated")]
+    Forgotten,
 }
 
 /// The reason why a record names no document.

@@ -51,6 +51,8 @@ pub struct RecordFacts {
     pub voters: BTreeSet<NodeId>,
     /// The voters that are reachable, have their stored state, and know this node.
     pub online_voters: BTreeSet<NodeId>,
+    /// Whether a voter has reported that it does not know this node.
+    pub is_unknown: bool,
     /// The nodes that must agree on the first document.
     pub electorate: Electorate,
 }
@@ -65,6 +67,7 @@ impl RecordFacts {
             committed: None,
             voters: BTreeSet::new(),
             online_voters: BTreeSet::new(),
+            is_unknown: false,
             electorate: Electorate::Undecided,
         }
     }

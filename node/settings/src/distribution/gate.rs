@@ -92,8 +92,14 @@ impl Gate {
         }
         // Without a cluster ID, the stored document may be that of another cluster.
         let has_own = stored.is_some() && cx.facts.cluster.is_some();
+        let record = cx.facts.record.as_ref();
+        let is_behind = record.is_some_and(|it| read::is_behind(&self.poll, it));
         let required = match self.phase {
             Phase::Starting | Phase::Reading => return Err(Refusal::AwaitsVoters),
+            Phase::Overdue if record.is_some_and(|it| it.is_unknown) => {
+                return Err(Refusal::Forgotten);
+            }
+            Phase::Overdue if is_behind => return Err(Refusal::AwaitsVoters),
             Phase::Overdue if has_own && cx.facts.record_with_majority().is_none() => stored,
             Phase::Overdue | Phase::Informed => newest,
             Phase::Settled => return Ok(()),

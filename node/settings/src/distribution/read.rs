@@ -5,6 +5,7 @@
 //! therefore knows every edit that was acknowledged before it asked.
 
 use super::context::Context;
+use super::facts::RecordFacts;
 use super::message::{Answer, Question};
 use super::poll::Poll;
 
@@ -22,9 +23,7 @@ pub(super) fn advance(poll: &mut Poll, counts_unmanaged: bool, cx: &mut Context)
         poll.start(question);
     }
     // A newer record may have other voters.
-    let is_newer =
-        |it: &Answer| matches!(it, Answer::Version(at, _) if *at > record.position.version);
-    let is_current = !poll.answers().any(is_newer)
+    let is_current = !is_behind(poll, &record)
         && record.has_majority(|voter| match poll.answer(voter) {
             Some(Answer::Version(..)) => record.online_voters.contains(voter),
             Some(Answer::Unmanaged) => counts_unmanaged,
@@ -35,6 +34,12 @@ pub(super) fn advance(poll: &mut Poll, counts_unmanaged: bool, cx: &mut Context)
         false => poll.ask(&record.online_voters, cx),
     }
     is_current
+}
+
+/// Returns whether a voter has answered with a newer version than that of `record`.
+pub(super) fn is_behind(poll: &Poll, record: &RecordFacts) -> bool {
+    let own = record.position.version;
+    (poll.answers()).any(|it| matches!(it, Answer::Version(version, _) if *version > own))
 }
 
 /// Returns the newest version of the register for which an answering voter has staged a candidate.

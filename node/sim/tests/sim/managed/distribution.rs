@@ -121,6 +121,39 @@ fn restarted_node_has_the_edits_that_it_missed_before_its_first_client() {
 }
 
 #[test]
+#[ignore = "slow"]
+fn forgotten_node_accepts_no_revoked_password_until_it_is_met_again() {
+    let mut world = shared(2);
+    let (member, host) = (HostId(0), HostId(3));
+    assert_eq!(set_user(&mut world, member, "app on >old"), "OK");
+    // Without keys, the node would reset itself and join as a new node.
+    for key in ["a", "b"] {
+        let owner = world.owner_of(key.as_bytes()).unwrap();
+        assert_eq!(text(&mut world, owner, &["SET", key, "1"]), "OK");
+    }
+    run(&mut world, 100);
+    assert_eq!(text(&mut world, host, &["SAVE"]), "OK");
+    let id = world.id_of(host).unwrap();
+    world.crash(host, Loss::Nothing);
+    wait_for(&mut world, "the removal", |it| it.forget_node(id).unwrap());
+    assert_eq!(set_user(&mut world, member, "app <old >new"), "OK");
+    world.restart(host).unwrap();
+    // Until the members have taken the node off their blacklists.
+    for _ in 0..130 {
+        assert!(is_refusing(&mut world, host));
+        run(&mut world, 500);
+    }
+    let refusal = field(&mut world, host, "cluster_refusing_clients").unwrap();
+    assert!(refusal.contains("the voters do not know it"), "{refusal}");
+
+    let meet = ["CLUSTER", "MEET", "10.0.0.4", "7000"];
+    assert_eq!(text(&mut world, member, &meet), "OK");
+    await_open(&mut world, host);
+    assert!(!accepts(&mut world, host, "app", "old"));
+    assert!(accepts(&mut world, host, "app", "new"));
+}
+
+#[test]
 fn command_sent_to_all_nodes_is_committed_once_and_gets_equal_replies() {
     let mut world = shared(3);
     let hosts = world.hosts();
