@@ -224,16 +224,17 @@ impl Fleet {
     }
 }
 
-/// Sends a marker to its owner until that accepts it. A node can still be reacting to a past fault.
+/// Repeats the write of a marker until it is acknowledged, because a node can still be reacting to a
+/// past fault.
 fn write_marker(world: &mut World, key: &str) -> Result<(), SimError> {
     let deadline = world.elapsed() + MARKER_TIMEOUT;
     while world.elapsed() < deadline {
         let owner = world.owner_of(key.as_bytes()).ok_or(SimError::TimedOut)?;
-        let replies = world.send_commands(owner, &[&["SET", key, "1"]]);
-        if replies.iter().all(|it| it.as_error().is_none()) {
-            return Ok(());
+        match world.ask(owner, &["SET", key, "1"]) {
+            Ok(reply) if reply.as_error().is_none() => return Ok(()),
+            Ok(_) | Err(SimError::Refused(_)) => world.run_for(super::TICK)?,
+            Err(error) => return Err(error),
         }
-        world.run_for(super::TICK)?;
     }
     Err(SimError::TimedOut)
 }

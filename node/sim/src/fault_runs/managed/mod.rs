@@ -244,6 +244,8 @@ impl Run {
         // The reply does not wait for a member that is still suspected.
         self.reach_target()?;
         self.stage.fleet.write_markers(&mut self.stage.world)?;
+        // The replicas have yet to sync their files.
+        self.run_for(TICK)?;
         for list in 0..LISTS {
             (self.stage.world).add_appender(list, Workload::LoggedIn, THINK);
         }
