@@ -199,10 +199,17 @@ impl Proxy {
             .saturating_sub(SWEEP_INTERVAL.as_micros() as u64);
         self.cx.links.sweep(now, Instant::from_micros(idle_since));
         self.close_links_of_gone_nodes();
-        let is_late =
-            |_, it: &Link| it.handshake.verified == 0 && now >= it.heard_at + CONNECT_TIMEOUT;
-        for id in self.select_links(is_late) {
-            self.lose_link(id);
+        let is_late = |it: &Link| {
+            let since = it.handshake.verifying_since().unwrap_or(it.heard_at);
+            it.handshake.verified == 0 && now >= since.max(it.heard_at) + CONNECT_TIMEOUT
+        };
+        // A link whose client has not passed the screening has asked its node nothing.
+        let has_asked = |it: &Link| it.handshake.verifying_since().is_some();
+        for id in self.select_links(|_, it| is_late(it)) {
+            match self.cx.links.get(id).is_some_and(has_asked) {
+                true => self.lose_link(id),
+                false => self.close_link(id),
+            }
         }
         let is_awaited = |link: &Link| {
             link.clients()

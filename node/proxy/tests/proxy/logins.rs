@@ -224,6 +224,17 @@ fn removed_password_stops_new_remote_clients_and_new_links() {
 }
 
 #[test]
+fn refused_remote_client_does_not_make_a_node_count_as_down() {
+    on_both(|mut net| {
+        let remote = net.connect_from(REMOTE);
+        // The link that was opened for the client reaches its connect timeout without a handshake.
+        assert_eq!(net.wait(remote, 5000), "-DENIED; closed");
+        let local = net.connect();
+        assert_eq!(net.call(local, "MGET a b c"), "[a b c]");
+    });
+}
+
+#[test]
 fn screening_of_remote_clients_needs_no_failed_login_and_no_new_link() {
     on_both(|mut net| {
         net.cluster.passwords.insert("default", "1");
