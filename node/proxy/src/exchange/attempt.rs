@@ -206,7 +206,7 @@ fn send_part(link: &mut Link, part: &Part, request: &[u8], at: PartRef) {
         return link.send_wrapped(request, at);
     }
     if part.is(Traits::TRANSACTION) {
-        link.expect(Expect::Multi(at));
+        link.expect_multi(at);
     }
     if let Some(extra) = &part.extra {
         if extra.queued > 0 {

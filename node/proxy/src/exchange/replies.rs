@@ -65,8 +65,8 @@ impl Exchange {
             Expect::Preamble { part, .. } if wire::is_error(reply) => {
                 self.handle_early_error(part.index, reply);
             }
-            Expect::Multi(PartRef { index, .. }) if wire::is_error(reply) => {
-                let part = &mut self.job.parts[index];
+            Expect::Multi { part, .. } if wire::is_error(reply) => {
+                let (index, part) = (part.index, &mut self.job.parts[part.index]);
                 let has_stopped = is_skipped(reply) || Rejection::parse(reply).is_some();
                 part.extra().is_torn = !has_stopped || part.ordering != Ordering::Bracketed;
                 if let Some(link) = cx.links.get_mut(link).filter(|_| !has_stopped) {

@@ -21,6 +21,7 @@ use crate::wire;
 
 /// The number of scripts for which a link remembers that it has loaded them.
 const LOADED_MAX: usize = 1024;
+const MULTI: &[u8] = b"*1\r\n$5\r\nMULTI\r\n";
 /// The start of the reply to the `EXEC` of one command.
 const WRAPPER: &[u8] = b"*1\r\n";
 
@@ -56,8 +57,11 @@ pub(crate) enum Expect {
         part: PartRef,
         count: usize,
     },
-    /// The reply to the `MULTI` of a part.
-    Multi(PartRef),
+    /// The reply to the `MULTI` of a part, which ends at offset `end` of the link's output.
+    Multi {
+        part: PartRef,
+        end: u64,
+    },
     /// Either `count` confirmations of a subscription change, or one error.
     Confirmations {
         part: PartRef,
@@ -79,7 +83,7 @@ impl Expect {
         match self {
             Self::Reply { part, .. }
             | Self::Preamble { part, .. }
-            | Self::Multi(part)
+            | Self::Multi { part, .. }
             | Self::Confirmations { part, .. } => Some(part.client),
             Self::End(client) => Some(client),
             Self::Begin | Self::Load | Self::Handshake(_) | Self::Ignored => None,
@@ -164,7 +168,8 @@ impl Link {
     /// Queues the request of a part as a transaction of its own. Only the node can then cause an
     /// [`Event::Reply`]. An error of the command itself arrives as an [`Event::Piece`].
     pub(crate) fn send_wrapped(&mut self, request: &[u8], part: PartRef) {
-        self.send(b"*1\r\n$5\r\nMULTI\r\n", Expect::Multi(part));
+        self.expect_multi(part);
+        self.output.extend(MULTI);
         self.send(request, Expect::Preamble { part, count: 1 });
         self.output.extend(b"*1\r\n$4\r\nEXEC\r\n");
         let (end, wrapper) = (self.written + self.output.len() as u64, WRAPPER.len() as u8);
@@ -175,6 +180,12 @@ impl Link {
     /// Announces a reply to the request that is sent next.
     pub(crate) fn expect(&mut self, expect: Expect) {
         self.expected.push_back(expect);
+    }
+
+    /// Announces the reply to the `MULTI` that is sent next.
+    pub(crate) fn expect_multi(&mut self, part: PartRef) {
+        let end = self.written + (self.output.len() + MULTI.len()) as u64;
+        self.expect(Expect::Multi { part, end });
     }
 
     /// Loads a script, unless it is unknown or this link has loaded it before.
@@ -274,10 +285,19 @@ impl Link {
     }
 
     /// Returns the outstanding replies of a lost link. Each comes with whether the node may have
-    /// received the whole request.
+    /// received enough of the request to execute something.
     pub(crate) fn outstanding(&self) -> impl Iterator<Item = (Expect, bool)> {
-        self.expected.iter().map(|expect| match *expect {
-            Expect::Reply { end, .. } => (*expect, end <= self.written),
+        // If the node has refused `MULTI`, the commands behind it execute without `EXEC`.
+        let mut may_be_torn = false;
+        self.expected.iter().map(move |expect| match *expect {
+            Expect::Multi { end, .. } => {
+                may_be_torn = end < self.written;
+                (*expect, true)
+            }
+            Expect::Reply { end, .. } => {
+                let is_whole = end <= self.written;
+                (*expect, core::mem::take(&mut may_be_torn) || is_whole)
+            }
             _ => (*expect, true),
         })
     }

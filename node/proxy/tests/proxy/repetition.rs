@@ -1,6 +1,6 @@
 //! Rule 1: no write is repeated.
 
-use crate::harness::{Fault, State};
+use crate::harness::{Fault, State, encode};
 use crate::{on_both, redis, shoal};
 
 #[test]
@@ -203,4 +203,27 @@ fn redirection_that_a_script_makes_up_before_a_refused_multi_is_not_followed() {
     assert_eq!(net.call(other, "HGET b x"), "x");
     assert_eq!(net.cluster.count_received("2: HGET"), 0);
     assert_eq!(replies, "-MOVED; OK; QUEUED; closed");
+}
+
+#[test]
+fn write_behind_an_unanswered_multi_is_not_repeated_although_exec_is_unsent() {
+    for (request, write) in [
+        ("EVAL x 1 b", "EVAL x 1 b"),
+        ("MULTI; SET b 1; EXEC", "SET b 1"),
+    ] {
+        let mut net = redis();
+        let client = net.client();
+        net.call(client, request);
+        net.cluster.executed.clear();
+        net.cluster.nodes[1].always("MULTI", Fault::reject("NOPERM"));
+        net.cluster.nodes[1].state = State::Frozen;
+        net.send(client, request);
+        net.round(encode(&format!("MULTI; {write}")).len());
+        net.cluster.nodes[1].state = State::Up;
+        let link = net.links.iter().find(|it| it.1.node == 1).unwrap();
+        net.disconnect(*link.0);
+        let replies = net.wait(client, 100);
+        assert_eq!(net.cluster.executed, [format!("1: {write}")]);
+        assert!(replies.ends_with("closed"), "{replies}");
+    }
 }
