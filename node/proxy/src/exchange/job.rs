@@ -61,7 +61,7 @@ bitflags! {
         const CACHING_NO = 1 << 12;
         /// The script's last attempt was between `MULTI` and `EXEC`.
         const WRAPPED = 1 << 13;
-        /// The script must not be wrapped, because the node has no memory for queuing it.
+        /// The script must not be wrapped, because the node has refused that transaction.
         const BARE = 1 << 14;
     }
 }

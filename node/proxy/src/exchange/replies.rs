@@ -112,6 +112,12 @@ impl Exchange {
             // The script may only read or delete, which the node would allow.
             part.traits |= Traits::BARE;
             self.requeue(index);
+        } else if part.is(Traits::WRAPPED) && is_exec_denied(part) {
+            if let Some(link) = cx.links.get_mut(part.link) {
+                link.handshake.revoke_transactions();
+            }
+            part.traits |= Traits::BARE;
+            self.requeue(index);
         } else if part.is(Traits::SCRIPT)
             && !part.is(Traits::WRAPPED)
             && Rejection::parse(error).is_some()
@@ -225,6 +231,12 @@ impl Exchange {
 
 fn is_skipped(reply: &[u8]) -> bool {
     wire::has_code(reply, "SKIPPED")
+}
+
+/// Returns whether the node has queued a part's commands, but its user may no longer run `EXEC`.
+fn is_exec_denied(part: &Part) -> bool {
+    let is_queued = (part.extra.as_ref()).is_none_or(|it| it.early_error.is_empty());
+    is_queued && wire::has_code(&part.reply, "NOPERM")
 }
 
 /// Returns the error of a part, with its cause if the node has reported that earlier.

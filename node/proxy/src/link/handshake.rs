@@ -82,7 +82,7 @@ pub(crate) struct Handshake {
 }
 
 impl Handshake {
-    /// Makes the next transaction check the permission again, after the node has refused `MULTI`.
+    /// Makes the next transaction check the permission again, after a refused `MULTI` or `EXEC`.
     pub(crate) fn revoke_transactions(&mut self) {
         if let Permission::Allowed = self.transactions {
             self.transactions = Permission::Unknown;

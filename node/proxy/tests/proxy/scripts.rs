@@ -109,6 +109,20 @@ fn user_that_loses_multi_can_run_scripts_after_one_closed_connection() {
 }
 
 #[test]
+fn user_that_loses_exec_can_still_run_scripts() {
+    let mut net = redis();
+    let client = net.client();
+    assert_eq!(net.call(client, "EVAL x 1 b"), "b");
+    let denied = "EXECABORT Transaction discarded because of: NOPERM exec";
+    net.cluster.nodes[1].always("EXEC", Fault::reject(denied));
+    assert_eq!(net.call(client, "EVAL y 1 b"), "b");
+    net.cluster.received.clear();
+    assert_eq!(net.call(client, "EVAL z 1 b"), "b");
+    assert_eq!(net.cluster.received, ["1: EVAL z 1 b"]);
+    assert_eq!(net.cluster.executed.len(), 3);
+}
+
+#[test]
 fn script_does_not_end_a_watch_on_its_link() {
     let mut net = redis();
     let client = net.client();
