@@ -137,7 +137,7 @@ fn slot_count(line: &Line) -> usize {
 /// Waits until each key has been read and written again.
 fn wait_for_round(load: &Load) {
     let before = load.report().keys;
-    wait_long("a write of each key", || {
+    wait_up_to(LAYOUT_TIMEOUT, "a write of each key", || {
         let keys = load.report().keys;
         let sent = |key| before.get(key).map_or(0, |it| it.sent);
         keys.len() == 200 && keys.iter().all(|(key, it)| it.acknowledged > sent(key) + 1)
