@@ -216,7 +216,7 @@ impl Run {
             5 => (prefix, Fault::Crash("$9\r\nxx")),
             6 => ("CLIENT ORDERED", Fault::Crash("")),
             7 => ("HGET", Fault::Large(MEMORY_MAX / 3)),
-            8 if node % 2 == 0 => ("EVAL", Fault::Reply("-SKIPPED own\r\n")),
+            8 if node.is_multiple_of(2) => ("EVAL", Fault::Reply("-SKIPPED own\r\n")),
             8 => ("EVAL", Fault::Reply("-LOADING own\r\n")),
             _ => (prefix, Fault::reject("CLUSTERDOWN now")),
         };
