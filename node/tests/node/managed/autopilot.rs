@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use shoal_slots::SLOT_COUNT;
 
 use super::SECRET;
-use crate::harness::cluster::{Line, Node, View, wait_long};
+use crate::harness::cluster::{Line, Node, View};
 use crate::harness::load::{ClusterClient, Kept, Load, Report, keys_in};
 use crate::harness::netns::Host;
 use crate::harness::{free_port, shoal, wait_up_to};
