@@ -115,9 +115,10 @@ fn best_candidate<'a>(planner: &Planner<'a>, voters: &[&Member]) -> Option<&'a M
 }
 
 fn least_useful<'a>(planner: &Planner<'_>, voters: &[&'a Member]) -> Option<&'a Member> {
-    // Among equals, the highest ID goes, because the lowest is the leader.
+    // A voter that is down goes before a draining one, without which the others might not survive
+    // another failure. Among equals, the highest ID goes, because the lowest is the leader.
     voters.iter().copied().max_by_key(|it| {
-        let health = (must_leave(planner, it), !it.is_up());
+        let health = (!it.is_up(), must_leave(planner, it));
         (health, neighbors(voters, it), !it.is_arbiter, it.id)
     })
 }

@@ -25,6 +25,16 @@ fn dead_voter_loses_its_vote_to_its_zone_and_stays_listed_without_a_spare() {
 }
 
 #[test]
+fn voter_that_is_down_loses_its_vote_before_a_draining_one() {
+    let mut model = Model::new("Ab Bc Ca");
+    model.node(1).vote = Vote::Held;
+    model.node(2).is_draining = true;
+    model.kill(1);
+    model.run();
+    assert_eq!(model.goals[0], [Change::RemoveVoter(id(1))]);
+}
+
+#[test]
 fn voters_follow_the_number_of_zones_and_spread_over_them() {
     let mut model = Model::new("Ab Ac Ab");
     assert_eq!(model.settle(), Decision::Idle);
