@@ -182,7 +182,9 @@ fn is_durable(stage: &Stage, host: HostId) -> bool {
     let has_proof = incarnation.is_some_and(|it| it.ends_with(b"\n"));
     // A replica that restarts can be promoted only after it has reconnected to its primary.
     let has_primary = shard_of(world, host).is_some_and(|it| stage.fleet.host_of(it).is_some());
-    shards == 0
+    // Once the first layout has given it slots, a lone member of a sync set may acknowledge writes.
+    let is_founding = (world.newest_record()).is_some_and(|it| it.register("lock").value.is_some());
+    shards == 0 && !(is_founding && setup.min_sync_replicas == Some(0))
         || setup.persistence == Persistence::AofAlways
             && has_primary
             && (setup.min_sync_replicas.is_none() || has_proof)
@@ -224,7 +226,7 @@ pub(super) fn shard_survives(stage: &Stage, victim: HostId, victims: &[HostId]) 
 }
 
 /// Returns whether a majority of the voters remain if `victims` never return, even if one of them is
-/// about to become a voter.
+/// about to become a voter, or another voter is about to lose its vote.
 pub(super) fn may_lose_nodes(stage: &Stage, victims: &[HostId]) -> bool {
     let Stage { world, fleet, .. } = stage;
     let Some(record) = world.newest_record() else {
@@ -236,5 +238,6 @@ pub(super) fn may_lose_nodes(stage: &Stage, victims: &[HostId]) -> bool {
     let is_locked = record.register("lock").value.is_some();
     let others = victims.iter().filter(|it| !voters.contains(&Some(**it)));
     let joining = others.count().min(usize::from(is_locked));
-    voters.len() >= 3 && (lost + joining) * 2 < voters.len()
+    let staying = voters.len() - usize::from(is_locked && voters.len() > 3);
+    voters.len() >= 3 && (lost + joining) * 2 < voters.len() && lost * 2 < staying
 }
