@@ -21,6 +21,7 @@ use crate::handle::{Inbox, Request};
 use crate::listeners::{Accepted, Listeners};
 use crate::log::Log;
 use crate::task::wake_after_others;
+use crate::yielder::Yielder;
 
 /// The maximum number of clients that are accepted before the connected ones are served.
 const ACCEPTS_MAX: usize = 16;
@@ -34,6 +35,7 @@ pub(crate) struct Driver {
     connections: Connections,
     log: Log,
     clock: Clock,
+    yielder: Yielder,
     timer: Pin<Box<Sleep>>,
     /// The deadline that the timer is set to.
     armed: Instant,
@@ -64,6 +66,7 @@ impl Driver {
             connections: Connections::new(),
             log,
             clock,
+            yielder: Yielder::new(),
             timer: Box::pin(sleep(Duration::ZERO)),
             armed: NEVER,
             stops_at: None,
@@ -109,6 +112,10 @@ impl Driver {
             }
             return Poll::Ready(Ok(()));
         }
+        self.yielder.end_turn(self.clock.instant(), || {
+            std::thread::yield_now();
+            self.clock.instant()
+        });
         self.wait_for_deadline(cx);
         self.connections.wait(cx.waker());
         Poll::Pending

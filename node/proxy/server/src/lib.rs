@@ -11,6 +11,7 @@ mod log;
 mod options;
 mod server;
 mod task;
+mod yielder;
 
 pub use handle::Handle;
 pub use options::Options;
