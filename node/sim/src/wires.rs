@@ -1,6 +1,8 @@
 //! Maps each simulated network connection to its purpose within a node: a cluster bus link, a
 //! client, the replication link, or another outgoing link of the data plane or the manager.
 
+use std::collections::BTreeSet;
+
 use shoal_core::{ClientId, DataLinkId};
 use shoal_gossip::LinkId;
 use shoal_simnet::ConnId;
@@ -17,8 +19,8 @@ pub(crate) enum Wire {
     Manager(shoal_manager::Id),
 }
 
-/// Maps network connections to their purposes and back. The hash maps are never iterated, so their
-/// order cannot make a run nondeterministic.
+/// Maps network connections to their purposes and back. The order of the hash maps is never
+/// exposed, so it cannot make a run nondeterministic.
 #[derive(Debug, Default)]
 pub(crate) struct Wires {
     wires: HashMap<ConnId, Wire>,
@@ -50,6 +52,11 @@ impl Wires {
                 self.managers.insert(link, conn);
             }
         }
+    }
+
+    /// Returns the connections of all clients, in ascending order.
+    pub(crate) fn client_conns(&self) -> BTreeSet<ConnId> {
+        self.clients.values().copied().collect()
     }
 
     pub(crate) fn get(&self, conn: ConnId) -> Option<Wire> {

@@ -487,6 +487,17 @@ impl World {
         Ok(())
     }
 
+    /// Closes the client connections of a node whose other end no longer exists, as `tcp-keepalive`
+    /// does. A connection request that is in flight during a restart can leave one.
+    pub(crate) fn close_half_open(&mut self, host: HostId) -> Result<(), SimError> {
+        let process = self.node(host).and_then(|it| it.process.as_ref());
+        let mut conns = process
+            .map(|it| it.wires.client_conns())
+            .unwrap_or_default();
+        conns.retain(|conn| self.network.peer(*conn, host).is_none());
+        (conns.into_iter()).try_for_each(|conn| self.deliver(Arrival::Closed { host, conn }))
+    }
+
     fn deliver(&mut self, arrival: Arrival<Bytes>) -> Result<(), SimError> {
         if let Some(unread) = self.guests.get_mut(&arrival.host()) {
             unread.push(arrival);

@@ -157,6 +157,7 @@ pub(super) fn check_memory(cluster: &mut Cluster, baseline: u64) -> Result<(), S
     let limit = baseline + MEMORY_SLACK + u64::from(cluster.setup.has_aof) * AOF_BUFFERS_MAX;
     let deadline = cluster.world.now() + TIMEOUT;
     for host in cluster.world.hosts() {
+        cluster.world.close_half_open(host)?;
         loop {
             cluster.world.ask(host, &["CONFIG", "RESETSTAT"])?;
             let sections = ["INFO", "memory", "clients", "stats", "replication"];
