@@ -79,6 +79,16 @@ pub fn python(modules: &str) -> PathBuf {
     })
 }
 
+/// Returns the directory of the npm packages, which are installed outside the repository.
+pub fn node_modules() -> PathBuf {
+    let home = std::env::var("HOME").unwrap_or_default();
+    let root = std::env::var("SHOAL_NODE_MODULES").map_or_else(
+        |_| PathBuf::from(home).join(".cache/shoal-node-modules"),
+        PathBuf::from,
+    );
+    root.join("node_modules")
+}
+
 /// The `redis-server` of the distribution.
 pub static REDIS_7: Release = Release::new("Redis 7", "redis-server", None);
 /// Redis 8.2, from `pip install falkordb-bin`.

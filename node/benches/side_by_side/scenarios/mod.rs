@@ -1,10 +1,12 @@
-//! Scenario benchmarks for persistence, replication, resharding, expiration and failover.
+//! Scenario benchmarks for applications, persistence, replication, resharding, expiration and
+//! failover.
 //!
 //! Servers, clients and latency probes run concurrently on all cores, because their interaction is
 //! the subject. Other load on the machine affects the results, so runs are interleaved and only the
 //! ratios are meaningful.
 
 mod aof;
+mod applications;
 mod expiry;
 mod failover;
 mod idle;
@@ -37,7 +39,10 @@ struct Scenario {
     run: fn(Program, Scale) -> Measured,
 }
 
-const SCENARIOS: [Scenario; 28] = [
+const SCENARIOS: [Scenario; 31] = [
+    applications::CACHE,
+    applications::SESSIONS,
+    applications::JOBS,
     start::FROM_RDB,
     start::FROM_AOF,
     sync::FULL,

@@ -1,7 +1,9 @@
 //! Runs JavaScript clients, whose packages are installed outside the repository.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
+
+use shoal_testkit::node_modules;
 
 use super::{require, tool};
 
@@ -9,16 +11,11 @@ use super::{require, tool};
 /// `package`.
 pub(crate) fn javascript(script: &str, package: &str) -> Command {
     let mut command = Command::new(tool("node"));
-    let home = std::env::var("HOME").unwrap_or_default();
-    let root = std::env::var("SHOAL_NODE_MODULES").map_or_else(
-        |_| PathBuf::from(home).join(".cache/shoal-node-modules"),
-        PathBuf::from,
-    );
-    let modules = root.join("node_modules");
+    let modules = node_modules();
     require(&format!("Node.js with {package}"), || {
         let remedy = format!(
             "install it with `npm install --prefix {} {package}`",
-            root.display()
+            modules.parent().unwrap_or(&modules).display()
         );
         modules.join(package).is_dir().then_some(()).ok_or(remedy)
     });
