@@ -7,7 +7,7 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use shoal_testkit::Connection;
 
 use crate::load::Random;
-use crate::operations::{Operation, SET};
+use crate::operations::Operation;
 use crate::prober::Latencies;
 
 /// The maximum wait for any reply.
@@ -75,25 +75,6 @@ impl Clients {
             latencies: Latencies::new(latencies),
         })
     }
-}
-
-/// Returns the `SET` throughput per second of `clients` clients that run for `time`. Each writes
-/// pipelines of `pipeline` commands to keys chosen at random from `keys`.
-pub(crate) fn writes_per_second(
-    port: u16,
-    clients: usize,
-    pipeline: usize,
-    keys: u32,
-    time: Duration,
-) -> io::Result<f64> {
-    let workload = Workload {
-        operation: SET,
-        clients,
-        pipeline,
-        keys,
-    };
-    let outcome = Clients::connect(port, workload)?.run(time)?;
-    Ok(outcome.replies as f64 / outcome.elapsed.as_secs_f64())
 }
 
 /// Waits for readable connections, and returns their indices.
