@@ -1,4 +1,4 @@
-//! Builds Lua 5.1 from the `lua-src` crate, customized by the header `lua/strings.h`.
+//! Builds Lua 5.1 from the `lua-src` crate, customized by the header `lua/shoal.h`.
 
 #[cfg(not(feature = "lua"))]
 fn main() {
@@ -16,7 +16,7 @@ fn main() {
     let headers = Path::new(&env::var_os("CARGO_MANIFEST_DIR").unwrap_or_default()).join("lua");
     // `lua_src` accepts extra compiler flags only through the environment.
     let cflags = format!("CFLAGS_{target}");
-    prepend_env(&cflags, " ", "-DLUA_USER_H=\"strings.h\"");
+    prepend_env(&cflags, " ", "-DLUA_USER_H=\"shoal.h\"");
     if env::var("CARGO_CFG_SANITIZE").is_ok_and(|sanitizers| sanitizers.contains("address")) {
         // Rust code that misuses the Lua stack causes invalid accesses only within Lua's C code.
         prepend_env(&cflags, " ", "-fsanitize=address -DLUA_USE_APICHECK");

@@ -7,4 +7,5 @@ mod cache;
 mod cves;
 mod libraries;
 mod long_strings;
+mod numbers;
 mod sandbox;
