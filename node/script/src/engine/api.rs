@@ -14,7 +14,7 @@ use crate::engine::raise::{
 use crate::engine::random::Random;
 use crate::engine::register;
 use crate::engine::return_value::truncate_to_i64;
-use crate::engine::stack::Item;
+use crate::engine::stack::{Item, Outcome, Stack, library_function};
 use crate::engine::vm::{Purpose, RunState, Shared};
 
 /// Maximum size in bytes of the source that a script may pass to `load` or `loadstring`. A larger
@@ -72,6 +72,7 @@ pub(crate) fn natives(
     native.set("source_max", SOURCE_MAX)?;
     native.set("for_functions", purpose == Purpose::Functions)?;
     native.set("operations", operations(lua)?)?;
+    native.set("is_append", library_function(lua, is_append)?)?;
     add_error_helpers(lua, &native, shared)?;
     add_constants(&native, redis_version)?;
     add_replies(lua, &native)?;
@@ -94,6 +95,18 @@ fn operations(lua: &Lua) -> Result<Table> {
     table.set("allowed", Value::LightUserData(Operation::Allowed.tag()))?;
     table.set("clock", Value::LightUserData(Operation::Clock.tag()))?;
     Ok(table)
+}
+
+/// Returns to Lua whether the arguments of `table.insert` are one value and a table without a
+/// metatable, which cannot be a read-only proxy.
+fn is_append(args: &mut Stack) -> Outcome {
+    let is_append = args.len() == 2 && {
+        args.pop();
+        args.last() == Item::Table && !args.push_metatable()
+    };
+    args.clear();
+    args.push_boolean(is_append);
+    Ok(())
 }
 
 fn add_error_helpers(lua: &Lua, native: &Table, shared: &Rc<Shared>) -> Result<()> {

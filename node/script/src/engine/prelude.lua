@@ -189,7 +189,7 @@ function globals.unpack(...)
     if type(t) ~= 'table' then
         wrong_type(1, 'unpack', 'table', ...)
     end
-    local from, to = tonumber(first or 1), tonumber(last or #t)
+    local from, to = not first and 1 or tonumber(first), not last and #t or tonumber(last)
     -- Limit the range here, because the element count could overflow inside Lua's own `unpack`.
     if from and to and not (to - from < 8000) then
         error('too many results to unpack', 2)
@@ -321,7 +321,14 @@ local function check_writable(name, ...)
     end
 end
 
+local is_append = native.is_append
+
 function table.insert(...)
+    if is_append(...) then
+        local t, value = ...
+        t[#t + 1] = value
+        return
+    end
     local count = select('#', ...)
     check_writable('insert', ...)
     if count < 2 or count > 3 then
@@ -348,16 +355,26 @@ globals.table = table
 
 local string = copy(lua.string)
 
+-- The set of short patterns that were checked recently, which need no further check.
+local accepted, accepted_count = {}, 0
+
 -- Rejects long patterns with special characters, which could overflow Lua's recursive matcher.
 local function check_pattern(pattern)
-    if type(pattern) == 'string' and #pattern > 2000 and find(pattern, '[%^%$%*%+%?%.%(%[%%%-]') then
+    if type(pattern) ~= 'string' then
+        return
+    elseif #pattern <= 100 then
+        if accepted_count == 32 then
+            accepted, accepted_count = {}, 0
+        end
+        accepted[pattern], accepted_count = true, accepted_count + 1
+    elseif #pattern > 2000 and find(pattern, '[%^%$%*%+%?%.%(%[%%%-]') then
         error('pattern too complex', 3)
     end
 end
 
 function string.find(...)
     local _, pattern, _, plain = ...
-    if not plain then
+    if not plain and not accepted[pattern] then
         check_pattern(pattern)
     end
     return find(...)
@@ -365,19 +382,25 @@ end
 
 function string.match(...)
     local _, pattern = ...
-    check_pattern(pattern)
+    if not accepted[pattern] then
+        check_pattern(pattern)
+    end
     return match(...)
 end
 
 function string.gmatch(...)
     local _, pattern = ...
-    check_pattern(pattern)
+    if not accepted[pattern] then
+        check_pattern(pattern)
+    end
     return gmatch(...)
 end
 
 function string.gsub(...)
     local _, pattern = ...
-    check_pattern(pattern)
+    if not accepted[pattern] then
+        check_pattern(pattern)
+    end
     return gsub(...)
 end
 

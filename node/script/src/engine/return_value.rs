@@ -11,7 +11,7 @@ use crate::engine::stack::{Item, Outcome, Stack};
 
 /// Maximum nesting depth of tables, close to the depth at which Redis runs out of Lua stack.
 const DEPTH_MAX: usize = 7_900;
-/// Maximum nesting depth for [`encode_plain_array`], which is recursive.
+/// Maximum nesting depth for [`PlainEncoder`], which is recursive.
 const PLAIN_DEPTH_MAX: usize = 4;
 /// The length of the shortest aggregate header, such as `*0\r\n`.
 const HEADER_LEN_MIN: usize = 4;
@@ -120,11 +120,7 @@ impl<'a> ReplyEncoder<'a> {
         let mut reply = ReplyWriter::new(&mut self.body, reply_version);
         match value {
             Value::String(text) => reply.bulk(&text.as_bytes()),
-            Value::Boolean(value) => match self.script {
-                Version::Resp3 => reply.boolean(value),
-                Version::Resp2 if value => reply.integer(1),
-                Version::Resp2 => reply.null(),
-            },
+            Value::Boolean(value) => boolean(&mut reply, self.script, value),
             Value::Integer(number) => reply.integer(number),
             Value::Number(number) => reply.integer(truncate_to_i64(number)),
             Value::Table(table) => return self.put_table(table),
@@ -211,37 +207,52 @@ impl<'a> ReplyEncoder<'a> {
     }
 }
 
-/// Encodes the table on top of the Lua stack if it is an array of only strings, numbers and such
-/// arrays, which most scripts return. This is several times faster than [`ReplyEncoder`].
-///
-/// Returns `None` for any other table, and if the reply exceeds `limit` bytes.
-pub(crate) fn encode_plain_array(stack: &mut Stack, limit: usize) -> Option<Vec<u8>> {
-    let mut out = Vec::with_capacity(256);
-    push_plain_array(stack, limit, PLAIN_DEPTH_MAX, &mut out).then_some(out)
+/// An encoder for the tables that most scripts return: status replies, and arrays of only strings,
+/// numbers, booleans and such tables. It is several times faster than [`ReplyEncoder`].
+pub(crate) struct PlainEncoder {
+    /// The RESP version of the client.
+    pub(crate) client: Version,
+    /// The RESP version set by `redis.setresp`.
+    pub(crate) script: Version,
+    /// The maximum length of the reply in bytes.
+    pub(crate) limit: usize,
 }
 
-fn push_plain_array(stack: &mut Stack, limit: usize, depth_max: usize, out: &mut Vec<u8>) -> bool {
-    let (start, mut len, mut is_plain) = (out.len(), 0, depth_max > 0);
-    let _: Outcome = stack.for_each_pair(|key, stack| {
-        len += 1;
-        is_plain &= key == Item::Number(len as f64);
-        // These types have the same encoding in RESP2 and RESP3.
-        let mut reply = ReplyWriter::new(out, Version::Resp2);
-        match stack.last() {
-            Item::Text(text) => reply.bulk(text),
-            Item::Number(number) => reply.integer(truncate_to_i64(number)),
-            Item::Table if is_plain => {
-                is_plain = push_plain_array(stack, limit, depth_max - 1, out)
+impl PlainEncoder {
+    /// Encodes the table on top of the Lua stack. Returns `None` for any other kind of table, and
+    /// if the reply exceeds the limit.
+    pub(crate) fn encode(&self, stack: &mut Stack) -> Option<Vec<u8>> {
+        let mut out = Vec::with_capacity(256);
+        self.push(stack, PLAIN_DEPTH_MAX, &mut out).then_some(out)
+    }
+
+    fn push(&self, stack: &mut Stack, depth_max: usize, out: &mut Vec<u8>) -> bool {
+        let (start, mut len, mut is_plain, mut is_status) = (out.len(), 0, depth_max > 0, false);
+        let _: Outcome = stack.for_each_pair(|key, stack| {
+            len += 1;
+            let mut reply = ReplyWriter::new(out, self.client);
+            match stack.last() {
+                Item::Text(text) if len == 1 && key == Item::Text(b"ok") => {
+                    is_status = true;
+                    status(&mut reply, text);
+                }
+                _ if is_status || key != Item::Number(len as f64) => is_plain = false,
+                Item::Text(text) => reply.bulk(text),
+                Item::Number(number) => reply.integer(truncate_to_i64(number)),
+                Item::Boolean(value) => boolean(&mut reply, self.script, value),
+                Item::Table if is_plain => is_plain = self.push(stack, depth_max - 1, out),
+                _ => is_plain = false,
             }
-            _ => is_plain = false,
+            is_plain &= out.len() <= self.limit;
+            Ok(is_plain)
+        });
+        if is_plain && !is_status {
+            let body_len = out.len() - start;
+            ReplyWriter::new(out, self.client).array(len);
+            out[start..].rotate_left(body_len);
         }
-        is_plain &= out.len() <= limit;
-        Ok(is_plain)
-    });
-    let body_len = out.len() - start;
-    ReplyWriter::new(out, Version::Resp2).array(len);
-    out[start..].rotate_left(body_len);
-    is_plain
+        is_plain
+    }
 }
 
 /// Truncates to an integer. NaN and out-of-range values give `i64::MIN`, as in Redis on x86-64.
@@ -268,8 +279,18 @@ fn one_line(text: &[u8]) -> &[u8] {
     text
 }
 
+/// Writes a boolean of a script that has selected the RESP version `script`.
+fn boolean(reply: &mut ReplyWriter<'_>, script: Version, value: bool) {
+    match script {
+        Version::Resp3 => reply.boolean(value),
+        Version::Resp2 if value => reply.integer(1),
+        Version::Resp2 => reply.null(),
+    }
+}
+
 fn status(reply: &mut ReplyWriter<'_>, text: &[u8]) {
-    let mut line = vec![b'+'];
+    let mut line = Vec::with_capacity(text.len() + "+\r\n".len());
+    line.push(b'+');
     line.extend(until_nul(text).iter().map(without_line_break));
     line.extend_from_slice(b"\r\n");
     reply.raw(&line);

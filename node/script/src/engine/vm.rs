@@ -19,7 +19,7 @@ use crate::engine::libs;
 use crate::engine::memory::{Memory, Running, is_over_limit};
 use crate::engine::raise::fail_reply;
 use crate::engine::register::Registering;
-use crate::engine::return_value::encode_plain_array;
+use crate::engine::return_value::PlainEncoder;
 use crate::engine::script_args::ScriptArgs;
 use crate::engine::stack::{Item, MainStack, Stack};
 use crate::engine::thread_bound::ThreadBound;
@@ -225,7 +225,7 @@ pub(crate) struct Vm {
 }
 
 pub(crate) enum Completion {
-    /// The script returned a string or a plain array, which is already encoded as this reply.
+    /// The script returned a string or a plain table, which is already encoded as this reply.
     Replied(Vec<u8>),
     /// The script returned any other value.
     Returned(Value),
@@ -340,7 +340,15 @@ impl Vm {
     pub(crate) fn load(&self, host: &mut dyn HostLink, library: Function) -> Result<Completion> {
         let library = self.keep(library)?;
         with_host(&self.lua, &self.shared, host, |host_fn| {
-            let load = || self.run(&self.load, host_fn, &library, ScriptArgs::default());
+            let load = || {
+                self.run(
+                    &self.load,
+                    host_fn,
+                    &library,
+                    ScriptArgs::default(),
+                    Version::Resp2,
+                )
+            };
             self.shared.nested(load)
         })?
     }
@@ -354,8 +362,9 @@ impl Vm {
     ) -> core::result::Result<Execution, StartError> {
         let (vm, mut args) = (Rc::clone(self), self.args.take());
         args.fill(run);
+        let version = run.version;
         let job = Box::new(move |host_fn: &Rc<RegistryKey>| {
-            let call = || finish(&vm, vm.run(&vm.call, host_fn, &callee, args));
+            let call = || finish(&vm, vm.run(&vm.call, host_fn, &callee, args, version));
             vm.shared.nested(call)
         });
         Execution::start(&self.workers, &self.lua, &self.shared, job)
@@ -372,6 +381,7 @@ impl Vm {
         host_fn: &Rc<RegistryKey>,
         callee: &RegistryKey,
         mut args: ScriptArgs,
+        version: Version,
     ) -> Result<Completion> {
         self.shared.run.set(RunState::default());
         self.shared.killed.set(None);
@@ -385,7 +395,7 @@ impl Vm {
                 return Err(no_memory());
             }
             let succeeded = entry.call(stack);
-            self.completion(stack, succeeded)
+            self.completion(stack, succeeded, version)
         });
         self.shared.host.replace(None);
         if self.memory.take_exhausted() {
@@ -399,14 +409,22 @@ impl Vm {
     }
 
     /// Converts the script's result or error, which is on top of the Lua stack, to a
-    /// [`Completion`]. `succeeded` is the result of [`Entry::call`].
-    fn completion(&self, stack: &mut Stack, succeeded: Option<bool>) -> Result<Completion> {
-        if succeeded == Some(true)
-            && stack.items().next_back() == Some(Item::Table)
-            && let limit = self.shared.reply_limit.get().unwrap_or(usize::MAX)
-            && let Some(reply) = encode_plain_array(stack, limit)
-        {
-            return Ok(Completion::Replied(reply));
+    /// [`Completion`]. `succeeded` is the result of [`Entry::call`], and `version` is the client's.
+    fn completion(
+        &self,
+        stack: &mut Stack,
+        succeeded: Option<bool>,
+        version: Version,
+    ) -> Result<Completion> {
+        if succeeded == Some(true) && stack.items().next_back() == Some(Item::Table) {
+            let encoder = PlainEncoder {
+                client: version,
+                script: self.run_state().version,
+                limit: self.shared.reply_limit.get().unwrap_or(usize::MAX),
+            };
+            if let Some(reply) = encoder.encode(stack) {
+                return Ok(Completion::Replied(reply));
+            }
         }
         let plain = match stack
             .items()

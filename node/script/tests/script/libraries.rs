@@ -1,6 +1,8 @@
 //! `cjson` and `struct`. Unless noted, the expected values are those of Redis 8.8.
 
-use crate::common::{Host, fails, replies, run, run_with};
+use crate::common::{Host, fails, replies, run, run_as, run_with};
+use proptest::prelude::*;
+use shoal_resp::Version;
 use shoal_script::Scripts;
 
 #[track_caller]
@@ -88,4 +90,27 @@ fn struct_unpack_keeps_wide_integers_and_refuses_huge_lengths() {
         "return struct.unpack('dc0', struct.pack('d', 2^64))",
         "data string too short",
     );
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(32))]
+
+    /// Debug builds compare the cached height of the Lua stack with the real one at every step.
+    #[test]
+    fn nested_tables_round_trip_through_cjson_and_cmsgpack(
+        text in prop::collection::vec(any::<u8>(), 0..100),
+        depth in 0..14,
+        width in 1..40,
+    ) {
+        let script = format!(
+            "local value = ARGV[1]
+             for level = 1, {depth} do value = level % 2 == 0 and {{value}} or {{key = value}} end
+             local json, copies = cjson.encode(value), {{}}
+             for i = 1, {width} do copies[i] = cjson.decode(json) end
+             local last = select({width}, cmsgpack.unpack(cmsgpack.pack(unpack(copies))))
+             for _ = 1, {depth} do last = last.key or last[1] end
+             return last == ARGV[1]"
+        );
+        prop_assert_eq!(run_as(&mut Host::default(), Version::Resp2, &script, &[&text]), ":1|");
+    }
 }

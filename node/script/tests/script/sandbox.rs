@@ -466,3 +466,51 @@ fn pcall_with_many_results_returns_all_of_them() {
         assert_eq!(run(&script), ":101|");
     }
 }
+
+#[test]
+fn long_pattern_is_rejected_every_time_after_any_number_of_short_ones() {
+    replies(
+        "local long, refused = ('a?'):rep(1001), 0
+         for i = 1, 100 do
+             assert(('key' .. i):match('y' .. i .. '$'))
+             refused = refused + (pcall(string.gsub, '', long, '') and 0 or 1)
+         end
+         return refused",
+        ":100|",
+    );
+}
+
+#[test]
+fn table_insert_appends_without_metamethods_and_distinguishes_a_nil_value() {
+    replies(
+        "local t, guarded = {}, setmetatable({}, {__newindex = error})
+         table.insert(t, 'a') table.insert(t, nil) table.insert(t, false) table.insert(guarded, 'b')
+         local shifted = {'c'} table.insert(shifted, 1, nil)
+         return {t, guarded, shifted[2], select('#', table.insert({}, 1))}",
+        "*4|*2|$1|a|$-1|*1|$1|b|$1|c|:0|",
+    );
+}
+
+#[test]
+fn returned_status_and_booleans_do_not_depend_on_other_keys_of_the_table() {
+    for (version, setresp) in [
+        (Version::Resp2, 2),
+        (Version::Resp2, 3),
+        (Version::Resp3, 2),
+        (Version::Resp3, 3),
+    ] {
+        for fields in [
+            "ok = 'a\\nb'",
+            "true, false, {ok = 'x'}, {false}",
+            "1, ok = 'y'",
+            "ok = 1",
+        ] {
+            // A table with a further key takes the general encoder.
+            let [plain, general] = ["", ", other = 1"].map(|other| {
+                let script = format!("redis.setresp({setresp}) return {{{fields}{other}}}");
+                run_as(&mut Host::default(), version, &script, &[])
+            });
+            assert_eq!(plain, general, "{fields}");
+        }
+    }
+}

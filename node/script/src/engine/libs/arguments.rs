@@ -1,5 +1,7 @@
 //! Argument checks and results of library functions, like Lua's `luaL_check*` helpers.
 
+use std::borrow::Cow;
+
 use crate::engine::api::parse_number;
 use crate::engine::memory::is_over_limit;
 use crate::engine::numbers::push_general;
@@ -26,14 +28,14 @@ pub(super) fn exact_integer(number: f64) -> Option<i64> {
     (integer < i64::MAX && (integer as f64).to_bits() == number.to_bits()).then_some(integer)
 }
 
-pub(super) fn to_string(item: Item<'_>) -> Option<Vec<u8>> {
+pub(super) fn to_string(item: Item<'_>) -> Option<Cow<'_, [u8]>> {
     match item {
-        Item::Text(text) => Some(text.to_vec()),
+        Item::Text(text) => Some(text.into()),
         Item::Number(number) => {
             // Lua converts a number with `%.14g`.
             let mut text = Vec::new();
             push_general(&mut text, number, 14);
-            Some(text)
+            Some(text.into())
         }
         _ => None,
     }
@@ -49,7 +51,7 @@ pub(super) fn to_number(item: Item<'_>) -> Option<f64> {
 }
 
 /// Returns the argument at the zero-based `index` as a string, coercing numbers.
-pub(super) fn string(args: &Stack, index: usize) -> Outcome<Vec<u8>> {
+pub(super) fn string(args: &Stack, index: usize) -> Outcome<Cow<'_, [u8]>> {
     let given = args.get(index);
     given
         .and_then(to_string)
@@ -57,8 +59,16 @@ pub(super) fn string(args: &Stack, index: usize) -> Outcome<Vec<u8>> {
 }
 
 /// Returns the argument at `index` as a number, coercing numeric strings.
-#[inline]
+#[inline(always)]
 pub(super) fn number(args: &Stack, index: usize) -> Outcome<f64> {
+    match args.get_number(index) {
+        Some(number) => Ok(number),
+        None => coerced_number(args, index),
+    }
+}
+
+#[cold]
+fn coerced_number(args: &Stack, index: usize) -> Outcome<f64> {
     let given = args.get(index);
     given
         .and_then(to_number)
@@ -74,6 +84,7 @@ pub(super) fn integer_or(args: &Stack, index: usize, default: i64) -> Outcome<i6
 }
 
 /// Replaces the arguments with a number as the only result.
+#[inline]
 pub(super) fn return_number(stack: &mut Stack, number: f64) -> Outcome {
     stack.clear();
     stack.push_number(number);

@@ -24,7 +24,12 @@ pub(super) fn library(lua: &Lua) -> Result<Table> {
     Ok(table)
 }
 
-fn add_unary(lua: &Lua, table: &Table, name: &str, operate: fn(u32) -> u32) -> Result<()> {
+fn add_unary(
+    lua: &Lua,
+    table: &Table,
+    name: &str,
+    operate: impl Fn(u32) -> u32 + 'static,
+) -> Result<()> {
     let function = library_function(lua, move |args| {
         let result = operate(bits(args, 0)?);
         return_bits(args, result)
@@ -32,7 +37,12 @@ fn add_unary(lua: &Lua, table: &Table, name: &str, operate: fn(u32) -> u32) -> R
     table.set(name, function)
 }
 
-fn add_variadic(lua: &Lua, table: &Table, name: &str, operate: fn(u32, u32) -> u32) -> Result<()> {
+fn add_variadic(
+    lua: &Lua,
+    table: &Table,
+    name: &str,
+    operate: impl Fn(u32, u32) -> u32 + 'static,
+) -> Result<()> {
     let function = library_function(lua, move |args| {
         let mut result = bits(args, 0)?;
         for index in 1..args.len() {
@@ -43,7 +53,12 @@ fn add_variadic(lua: &Lua, table: &Table, name: &str, operate: fn(u32, u32) -> u
     table.set(name, function)
 }
 
-fn add_shift(lua: &Lua, table: &Table, name: &str, operate: fn(u32, u32) -> u32) -> Result<()> {
+fn add_shift(
+    lua: &Lua,
+    table: &Table,
+    name: &str,
+    operate: impl Fn(u32, u32) -> u32 + 'static,
+) -> Result<()> {
     let function = library_function(lua, move |args| {
         let (value, by) = (bits(args, 0)?, bits(args, 1)?);
         return_bits(args, operate(value, by & 31))
@@ -68,6 +83,7 @@ fn to_hex(args: &mut Stack) -> Outcome {
 }
 
 /// Returns the argument at `index`, rounded to an integer modulo 2^32.
+#[inline(always)]
 fn bits(args: &Stack, index: usize) -> Outcome<u32> {
     // Adding 2^52 + 2^51 moves the rounded integer into the low bits of the mantissa.
     const SHIFTER: f64 = 6_755_399_441_055_744.0;
@@ -75,6 +91,7 @@ fn bits(args: &Stack, index: usize) -> Outcome<u32> {
     Ok((number + SHIFTER).to_bits() as u32)
 }
 
+#[inline(always)]
 fn return_bits(stack: &mut Stack, bits: u32) -> Outcome {
     return_number(stack, bits.cast_signed().into())
 }

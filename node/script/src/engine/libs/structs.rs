@@ -41,6 +41,7 @@ impl<'a> Format<'a> {
     }
 
     /// Returns the next format option and the size of its value in bytes.
+    #[inline(always)]
     fn next(&mut self) -> Outcome<Option<(u8, usize)>> {
         let Some((&option, rest)) = self.text.split_first() else {
             return Ok(None);
@@ -80,9 +81,9 @@ impl<'a> Format<'a> {
         if digits == 0 {
             return Ok(default);
         }
-        let number = core::str::from_utf8(number)
-            .ok()
-            .and_then(|text| text.parse::<i32>().ok());
+        let number = number.iter().try_fold(0_i32, |number, digit| {
+            number.checked_mul(10)?.checked_add((digit - b'0').into())
+        });
         let number = number.and_then(|number| usize::try_from(number).ok());
         number.ok_or_else(|| fail("integral size overflow"))
     }
@@ -97,6 +98,7 @@ impl<'a> Format<'a> {
     }
 
     /// Applies an option that has no value: byte order, alignment or a space.
+    #[inline(always)]
     fn control(&mut self, option: u8) -> Outcome {
         match option {
             b' ' => {}
@@ -134,7 +136,7 @@ fn pack(args: &mut Stack) -> Outcome {
     let wrong = |index, wanted| wrong_type(index, wanted, Some(value(index)));
     let number = |index| to_number(value(index)).ok_or_else(|| wrong(index, "number"));
     let mut format = Format::new(&text);
-    let mut out = Vec::new();
+    let mut out = Vec::with_capacity(64);
     let mut arg = 1;
     while let Some((option, size)) = format.next()? {
         let padding = format.padding(out.len(), option, size);
@@ -183,10 +185,8 @@ fn push_integer(out: &mut Vec<u8>, number: f64, size: usize, big_endian: bool) {
         0
     };
     let start = out.len();
-    for index in 0..size {
-        let byte = value.checked_shr(8 * index as u32).unwrap_or(0);
-        out.push(byte as u8);
-    }
+    out.extend_from_slice(&value.to_le_bytes());
+    out.resize(start + size, 0);
     if big_endian && let Some(written) = out.get_mut(start..) {
         written.reverse();
     }
@@ -208,9 +208,13 @@ fn read_integer(bytes: &[u8], big_endian: bool, signed: bool) -> f64 {
 }
 
 fn unpack(args: &mut Stack) -> Outcome {
-    let text = string(args, 0)?;
-    let data = string(args, 1)?;
-    let mut format = Format::new(&text);
+    // Both strings are copied, because the results replace them on the stack.
+    let (text_len, both) = {
+        let (text, data) = (string(args, 0)?, string(args, 1)?);
+        (text.len(), [&*text, &*data].concat())
+    };
+    let (text, data) = both.split_at(text_len);
+    let mut format = Format::new(text);
     let first = integer_or(args, 2, 1)?;
     if first == 0 {
         return Err(bad_argument(3, "offset must be 1 or greater"));

@@ -8,7 +8,7 @@ use mlua::ffi::{self, lua_State};
 use mlua::{Function, Lua};
 
 use super::{Item, Stack, read};
-use crate::engine::memory::{Running, is_over_limit};
+use crate::engine::memory::is_over_limit;
 
 /// The error of a library function, which the script receives as a string.
 #[derive(Clone, Debug, Eq, PartialEq)]
@@ -28,11 +28,15 @@ impl Failure {
 pub(crate) type Outcome<T = ()> = Result<T, Failure>;
 
 impl Stack {
-    /// Returns whether `count` more values can be pushed. Lua limits a Rust function to 8000
-    /// values, including its arguments.
-    pub(crate) fn has_room(&mut self, count: u8) -> bool {
-        // SAFETY: the Lua state is valid, and growing its stack cannot raise an error here.
-        unsafe { ffi::lua_checkstack(self.state, count.into()) != 0 }
+    /// Like [`Self::get`], but faster, and returns `None` unless the value is a number.
+    #[inline(always)]
+    pub(crate) fn get_number(&self, position: usize) -> Option<f64> {
+        let index = (position < self.len()).then(|| self.base + 1 + position as c_int)?;
+        // SAFETY: the index is on the stack.
+        unsafe {
+            let is_number = ffi::lua_type(self.state, index) == ffi::LUA_TNUMBER;
+            is_number.then(|| ffi::lua_tonumber(self.state, index))
+        }
     }
 
     /// Returns the top value.
@@ -58,9 +62,9 @@ impl Stack {
 
     /// Pushes the element `index` of the table on top of the stack.
     pub(crate) fn push_element(&mut self, index: i32) {
-        self.with_room();
+        self.with_table_below(0);
         // SAFETY: the top value is a table, and there is room for the element.
-        unsafe { ffi::lua_rawgeti_(self.with_table_below(0), -1, index) }
+        unsafe { ffi::lua_rawgeti_(self.with_room(), -1, index) }
     }
 
     /// Returns the length of the table on top of the stack, as the operator `#` does.
@@ -70,13 +74,20 @@ impl Stack {
         i32::try_from(len).unwrap_or(i32::MAX)
     }
 
+    /// Pushes the metatable of the table on top of the stack. Returns `false` if it has none.
+    pub(crate) fn push_metatable(&mut self) -> bool {
+        self.with_table_below(0);
+        // SAFETY: the top value is a table, and there is room for its metatable.
+        let is_pushed = unsafe { ffi::lua_getmetatable(self.with_room(), -1) } != 0;
+        self.top -= c_int::from(!is_pushed);
+        is_pushed
+    }
+
     /// Returns whether the table on top of the stack has a metatable whose own field `name` is
     /// neither nil nor `false`.
     pub(crate) fn has_metafield(&mut self, name: &str) -> bool {
         let table = self.top();
-        self.with_room();
-        // SAFETY: the top value is a table, and there is room for its metatable.
-        if unsafe { ffi::lua_getmetatable(self.with_table_below(0), -1) } == 0 {
+        if !self.push_metatable() {
             return false;
         }
         self.push_text(name.as_bytes());
@@ -92,6 +103,7 @@ impl Stack {
         self.with_table_below(0);
         // SAFETY: the two top values are tables.
         unsafe { ffi::lua_setmetatable(self.with_table_below(1), -2) };
+        self.top -= 1;
     }
 
     /// Moves the top value to the bottom of this `Stack`.
@@ -114,8 +126,13 @@ impl Stack {
         // The table and the key are below the new base, so `visit` cannot remove them.
         let base = mem::replace(&mut self.base, table + 1);
         let mut outcome = Ok(true);
-        // SAFETY: the top value is nil or a key of the table, and there is room for a value.
-        while matches!(outcome, Ok(true)) && unsafe { ffi::lua_next(state, table) } != 0 {
+        while matches!(outcome, Ok(true)) {
+            // SAFETY: the top value is nil or a key of the table, and there is room for a value.
+            if unsafe { ffi::lua_next(state, table) } == 0 {
+                self.top = table;
+                break;
+            }
+            self.top += 1;
             // SAFETY: the key stays on the stack during the call.
             outcome = visit(unsafe { read(state, table + 1) }, self);
             self.clear();
@@ -159,7 +176,7 @@ impl Stack {
             }
         };
         // SAFETY: Lua gives every C function room for 20 values, and allocations cannot fail.
-        unsafe { ffi::luaL_where(self.state, 1) };
+        unsafe { ffi::luaL_where(self.with_room(), 1) };
         let location = match self.last() {
             Item::Text(location) => location,
             _ => b"",
@@ -199,11 +216,8 @@ unsafe extern "C-unwind" fn enter<F: Fn(&mut Stack) -> Outcome>(state: *mut lua_
         // SAFETY: the second upvalue points to a live `F`.
         let callback =
             unsafe { &*ffi::lua_touserdata(state, ffi::lua_upvalueindex(2)).cast::<F>() };
-        let stack = &mut Stack {
-            state,
-            base: 0,
-            _running: Running::unguarded(),
-        };
+        // SAFETY: Lua has just called `enter` with this state.
+        let stack = &mut unsafe { Stack::of_arguments(state) };
         match callback(stack) {
             Ok(()) if !is_over_limit() => return stack.top(),
             Ok(()) => stack.set_error(Failure::NO_MEMORY),

@@ -25,6 +25,8 @@ pub(crate) use library::{Failure, Outcome, library_function};
 
 /// Lua raises an error when a table has more entries than this.
 pub(crate) const TABLE_LEN_MAX: usize = 1 << 26;
+/// The maximum number of values on the stack of a C function (`LUAI_MAXCSTACK`).
+const STACK_LEN_MAX: c_int = 8000;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Item<'a> {
@@ -96,11 +98,39 @@ pub(crate) struct Stack {
     state: *mut lua_State,
     /// The number of values at the bottom of the Lua stack that this `Stack` does not cover.
     base: c_int,
+    /// The number of values on the Lua stack. Every method keeps it up to date, which is faster than
+    /// a call to `lua_gettop` for each check.
+    top: c_int,
+    /// The number of values for which the Lua stack is known to have room.
+    capacity: c_int,
     _running: Running,
 }
 
 impl Stack {
+    /// Returns a view of the arguments of the running C function.
+    ///
+    /// # Safety
+    /// Lua must just have called that function with `state`.
+    #[inline]
+    unsafe fn of_arguments(state: *mut lua_State) -> Self {
+        // SAFETY: the Lua state is valid.
+        let top = unsafe { ffi::lua_gettop(state) };
+        Self {
+            state,
+            base: 0,
+            top,
+            capacity: top + ffi::LUA_MINSTACK,
+            _running: Running::unguarded(),
+        }
+    }
+
+    #[inline]
     fn top(&self) -> c_int {
+        debug_assert_eq!(self.top, self.read_top());
+        self.top
+    }
+
+    fn read_top(&self) -> c_int {
         // SAFETY: the Lua state is valid.
         unsafe { ffi::lua_gettop(self.state) }
     }
@@ -125,6 +155,7 @@ impl Stack {
 
     fn truncate(&mut self, top: c_int) {
         assert!((self.base..=self.top()).contains(&top));
+        self.top = top;
         // SAFETY: the new top is not negative and not above the current one.
         unsafe { ffi::lua_settop(self.state, top) }
     }
@@ -137,11 +168,28 @@ impl Stack {
         self.truncate(self.top() - 1);
     }
 
-    /// Makes room for one more value on the Lua stack, and returns the Lua state to push it onto.
-    fn with_room(&mut self) -> *mut lua_State {
+    /// Returns whether `count` more values can be pushed. Lua limits a Rust function to
+    /// [`STACK_LEN_MAX`] values, including its arguments.
+    #[inline]
+    pub(crate) fn has_room(&mut self, count: u8) -> bool {
+        let wanted = self.top() + c_int::from(count);
+        if wanted <= self.capacity.min(STACK_LEN_MAX) {
+            return true;
+        }
         // SAFETY: the Lua state is valid, and growing its stack cannot raise an error here.
-        let has_room = unsafe { ffi::lua_checkstack(self.state, 1) } != 0;
-        assert!(has_room, "Lua's stack is full");
+        let has_room = unsafe { ffi::lua_checkstack(self.state, count.into()) } != 0;
+        if has_room {
+            self.capacity = wanted;
+        }
+        has_room
+    }
+
+    /// Makes room for one more value and counts it. The caller must push that value onto the
+    /// returned Lua state.
+    #[inline]
+    fn with_room(&mut self) -> *mut lua_State {
+        assert!(self.has_room(1), "Lua's stack is full");
+        self.top += 1;
         self.state
     }
 
@@ -193,7 +241,8 @@ impl Stack {
     pub(crate) fn set_element(&mut self, position: usize) {
         let position = c_int::try_from(position).unwrap_or(c_int::MAX);
         // SAFETY: a table is below the value, and every integer is a valid key.
-        unsafe { ffi::lua_rawseti_(self.with_table_below(1), -2, position) }
+        unsafe { ffi::lua_rawseti_(self.with_table_below(1), -2, position) };
+        self.top -= 1;
     }
 
     /// Pops the top value and stores it under the key `name` in the table below it.
@@ -206,6 +255,7 @@ impl Stack {
             ffi::lua_insert(state, -2);
             ffi::lua_rawset(state, -3);
         }
+        self.top -= 2;
     }
 
     /// Performs `table[key] = value`, where the stack ends with the table, the key and the value.
@@ -220,7 +270,8 @@ impl Stack {
             return self.truncate(self.top() - 2);
         }
         // SAFETY: a table is below the pair, and the key is valid.
-        unsafe { ffi::lua_rawset(state, -3) }
+        unsafe { ffi::lua_rawset(state, -3) };
+        self.top -= 2;
     }
 
     /// Moves the top value into the registry, replacing the value of `key`.
@@ -228,7 +279,8 @@ impl Stack {
         assert!(self.len() > 0 && key.id() > 0);
         // SAFETY: the assertion above ensures that the stack has a value to pop, and that `key`
         // owns a registry slot.
-        unsafe { ffi::lua_rawseti_(self.state, ffi::LUA_REGISTRYINDEX, key.id()) }
+        unsafe { ffi::lua_rawseti_(self.state, ffi::LUA_REGISTRYINDEX, key.id()) };
+        self.top -= 1;
     }
 
     /// Pops a table and makes it the environment of the function below it.
@@ -236,6 +288,7 @@ impl Stack {
         assert!(self.len() > 1);
         // SAFETY: the top value is a table. `lua_setfenv` accepts a value of any type below it.
         unsafe { ffi::lua_setfenv(self.with_table_below(0), -2) };
+        self.top -= 1;
     }
 
     /// Calls the function on top of the stack, using the value below it as the error handler. On
@@ -258,7 +311,9 @@ impl Stack {
         let _running = Running::lua();
         // SAFETY: the assertion above ensures that the function is on the stack, and that the
         // results need no more slots than the arguments. `lua_pcall` catches Lua errors.
-        unsafe { ffi::lua_pcall(self.state, arguments, results.into(), 0) == ffi::LUA_OK }
+        let status = unsafe { ffi::lua_pcall(self.state, arguments, results.into(), 0) };
+        self.top = self.read_top();
+        status == ffi::LUA_OK
     }
 }
 
@@ -288,12 +343,15 @@ impl MainStack {
 
     /// Calls `work` with the stack, then pops all values that it left there.
     pub(crate) fn with<R>(&self, work: impl FnOnce(&mut Stack) -> R) -> R {
+        // SAFETY: `self._lua` keeps the state alive.
+        let top = unsafe { ffi::lua_gettop(self.state) };
         let mut stack = Stack {
             state: self.state,
-            base: 0,
+            base: top,
+            top,
+            capacity: top,
             _running: Running::unguarded(),
         };
-        stack.base = stack.top();
         let result = work(&mut stack);
         stack.clear();
         result
@@ -359,12 +417,8 @@ unsafe extern "C-unwind" fn enter(state: *mut lua_State) -> c_int {
             let block = ffi::lua_touserdata(state, ffi::lua_upvalueindex(1));
             block.cast::<*const Callback<'_>>().read().as_ref()
         };
-        let _running = Running::unguarded();
-        let stack = &mut Stack {
-            state,
-            base: 0,
-            _running,
-        };
+        // SAFETY: Lua has just called `enter` with this state.
+        let stack = &mut unsafe { Stack::of_arguments(state) };
         let Some(mut callback) = callback.and_then(|callback| callback.try_borrow_mut().ok())
         else {
             stack.clear();

@@ -10,6 +10,16 @@ use crate::engine::stack::{Failure, Item, Outcome, Stack};
 /// level also takes two of the 8000 values that fit on the Lua stack.
 const DEPTH_MAX: i64 = 1_000;
 
+/// Whether each byte needs an escape sequence in a string.
+static IS_ESCAPED: [bool; 256] = {
+    let (mut table, mut byte) = ([false; 256], 0);
+    while byte < table.len() {
+        table[byte] = matches!(byte as u8, 0..=31 | b'"' | b'/' | b'\\' | 127);
+        byte += 1;
+    }
+    table
+};
+
 /// Encodes the only value on the stack.
 pub(super) fn encode(stack: &mut Stack, settings: Settings) -> Outcome<Vec<u8>> {
     let mut writer = Writer {
@@ -132,7 +142,16 @@ impl Writer {
     fn string(&mut self, text: &[u8]) {
         self.out.reserve(text.len() + 2);
         self.out.push(b'"');
-        for &byte in text {
+        let mut rest = text;
+        loop {
+            let plain = rest
+                .iter()
+                .take_while(|&&byte| !IS_ESCAPED[usize::from(byte)]);
+            let plain = rest.split_off(..plain.count()).unwrap_or_default();
+            self.out.extend_from_slice(plain);
+            let Some(&byte) = rest.split_off_first() else {
+                break;
+            };
             match byte {
                 b'"' => self.out.extend_from_slice(b"\\\""),
                 b'\\' => self.out.extend_from_slice(b"\\\\"),
@@ -142,11 +161,10 @@ impl Writer {
                 b'\n' => self.out.extend_from_slice(b"\\n"),
                 12 => self.out.extend_from_slice(b"\\f"),
                 b'\r' => self.out.extend_from_slice(b"\\r"),
-                0..=31 | 127 => {
+                _ => {
                     let escape = format!("\\u{byte:04x}");
                     self.out.extend_from_slice(escape.as_bytes());
                 }
-                other => self.out.push(other),
             }
         }
         self.out.push(b'"');

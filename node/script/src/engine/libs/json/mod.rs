@@ -39,7 +39,7 @@ pub(super) fn library(lua: &Lua) -> Result<Table> {
         "decode",
         library_function(lua, move |stack| {
             check_one_argument(stack)?;
-            let text = string(stack, 0)?;
+            let text = string(stack, 0)?.into_owned();
             stack.clear();
             decode::decode(stack, own.get(), &text)
         })?,

@@ -199,7 +199,7 @@ fn invalid(args: &Stack, current: Invalid) -> Outcome<Invalid> {
 /// Returns the index of the first argument in `options`, like `luaL_checkoption`.
 fn option_index(args: &Stack, options: &[&str]) -> Outcome<usize> {
     let given = string(args, 0)?;
-    let known = options.iter().position(|word| word.as_bytes() == given);
+    let known = options.iter().position(|word| word.as_bytes() == &*given);
     known.ok_or_else(|| {
         let text = format!("invalid option '{}'", String::from_utf8_lossy(&given));
         bad_argument(1, &text)

@@ -45,7 +45,7 @@ pub(super) fn library(lua: &Lua) -> Result<Table> {
 ///
 /// As a special case, a `limit` and `offset` of 0 decode all values, and no offset is returned.
 fn unpack(stack: &mut Stack, limit: i64, offset: i64) -> Outcome {
-    let text = string(stack, 0)?;
+    let text = string(stack, 0)?.into_owned();
     let all = limit == 0 && offset == 0;
     if offset < 0 || limit < 0 {
         let message = format!(
