@@ -1,12 +1,23 @@
 //! Formatting of doubles, compatible with C's `printf`.
 
-/// Formats a coordinate with up to 17 decimal places, without trailing zeros.
+/// Formats a coordinate with up to 17 decimal places, without trailing zeros. The magnitude of
+/// `value` must be below 2^52.
 pub(crate) fn plain(value: f64) -> Vec<u8> {
-    let text = format!("{value:.17}");
-    match trimmed(&text) {
-        "-0" => b"0".to_vec(),
-        text => text.as_bytes().to_vec(),
-    }
+    const SCALE: u64 = 10_u64.pow(17);
+    // The magnitude is `mantissa / 2^shift`, so integer arithmetic gives the exact decimal places.
+    let bits = value.abs().to_bits();
+    let mantissa = u128::from(bits & ((1 << 52) - 1) | 1 << 52);
+    // With a shift of 127, every value rounds to zero, as all smaller ones must.
+    let shift = 1075_u64.saturating_sub(bits >> 52).clamp(1, 127);
+    let (mask, half) = ((1 << shift) - 1, 1 << (shift - 1));
+    let scaled = (mantissa & mask) * u128::from(SCALE);
+    let (whole, places) = ((mantissa >> shift) as u64, (scaled >> shift) as u64);
+    // Round a tie to even. This never carries, because no fraction is within 10^-17 of one.
+    let places = places + u64::from((scaled & mask) + u128::from(places & 1) > half);
+    let mut text = decimal(value < 0.0 && whole + places > 0, whole, places, SCALE);
+    while text.pop_if(|byte| *byte == b'0').is_some() {}
+    text.pop_if(|byte| *byte == b'.');
+    text
 }
 
 /// Formats a distance with four decimal places.
@@ -20,21 +31,43 @@ pub(crate) fn four_places(value: f64) -> Vec<u8> {
         i64::MIN
     };
     let (whole, fraction) = (units.unsigned_abs() / 10_000, units.unsigned_abs() % 10_000);
-    let sign = if units < 0 { "-" } else { "" };
-    format!("{sign}{whole}.{fraction:04}").into_bytes()
+    decimal(units < 0, whole, fraction, 10_000)
 }
 
-fn trimmed(text: &str) -> &str {
-    if text.contains('.') {
-        text.trim_end_matches('0').trim_end_matches('.')
-    } else {
-        text
-    }
+/// Formats `whole + fraction / scale` with all decimal places of `scale`, which is a power of ten.
+fn decimal(is_negative: bool, whole: u64, fraction: u64, scale: u64) -> Vec<u8> {
+    let (mut text, mut digits) = (Vec::with_capacity(32), itoa::Buffer::new());
+    text.extend(is_negative.then_some(b'-'));
+    text.extend_from_slice(digits.format(whole).as_bytes());
+    // Adding `scale` keeps the leading zeros, after a 1 that becomes the decimal point.
+    let point = text.len();
+    text.extend_from_slice(digits.format(scale + fraction).as_bytes());
+    text[point] = b'.';
+    text
 }
 
 #[cfg(test)]
 mod tests {
+    use proptest::prelude::*;
+
     use super::*;
+
+    proptest! {
+        #[test]
+        fn coordinate_has_the_same_digits_as_with_exact_formatting(
+            degrees in -180.0..=180.0_f64,
+            exponent in 0..80,
+            odd in (-(90 << 18)..90 << 18).prop_map(|half: i32| half * 2 + 1),
+        ) {
+            // An odd multiple of 2^-18 is halfway between two numbers with 17 decimal places.
+            for value in [degrees, degrees / 2_f64.powi(exponent), f64::from(odd) / 262_144.0] {
+                let exact = format!("{value:.17}");
+                let exact = exact.trim_end_matches('0').trim_end_matches('.');
+                let exact = if exact == "-0" { "0" } else { exact };
+                prop_assert_eq!(plain(value), exact.as_bytes());
+            }
+        }
+    }
 
     #[test]
     fn coordinates_and_distances_are_formatted_as_in_redis() {
