@@ -3,7 +3,7 @@
 //! The layout is the element width (2, 4 or 8) and the count, each a little-endian `u32`, followed
 //! by the integers.
 
-use crate::listpack::{sign_extended, signed_le};
+use crate::listpack::signed_le;
 
 const HEADER: usize = 8;
 
@@ -52,9 +52,9 @@ impl<'a> IntsetRef<'a> {
             members,
         };
         let is_sorted = match width {
-            2 => is_increasing::<2>(members),
-            4 => is_increasing::<4>(members),
-            _ => is_increasing::<8>(members),
+            2 => is_increasing(members, i16::from_le_bytes),
+            4 => is_increasing(members, i32::from_le_bytes),
+            _ => is_increasing(members, i64::from_le_bytes),
         };
         if is_sorted {
             Ok(set)
@@ -82,9 +82,14 @@ impl<'a> IntsetRef<'a> {
 }
 
 /// Returns whether the integers of `WIDTH` bytes in `members` are strictly increasing.
-fn is_increasing<const WIDTH: usize>(members: &[u8]) -> bool {
-    let numbers = members.as_chunks::<WIDTH>().0.iter().map(sign_extended);
-    numbers.is_sorted_by(|a, b| a < b)
+fn is_increasing<const WIDTH: usize, T: Ord>(
+    members: &[u8],
+    decode: impl Fn([u8; WIDTH]) -> T,
+) -> bool {
+    let numbers = members.as_chunks().0;
+    let pairs = numbers.iter().zip(numbers.get(1..).unwrap_or_default());
+    // Without an early exit, the compiler can use vector instructions.
+    pairs.fold(true, |sorted, (a, b)| sorted & (decode(*a) < decode(*b)))
 }
 
 #[cfg(test)]

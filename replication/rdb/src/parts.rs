@@ -29,6 +29,7 @@ use crate::value::Value;
 /// let payload = dump::hash((0..3000).map(|_| (&b"again"[..], &b"x"[..])), 11, false);
 /// let mut parts = dump::Parts::new(&payload, &Limits::default())?;
 /// let mut fields = 0;
+/// assert_eq!(parts.remaining_hint(), 3000);
 /// while let Some(Value::Hash(pairs)) = parts.next()? {
 ///     assert!(pairs.len() < 3000);
 ///     fields += pairs.len();
@@ -96,6 +97,21 @@ impl Parts {
     #[must_use]
     pub const fn is_empty(&self) -> bool {
         matches!(self.next, Next::End)
+    }
+
+    /// Estimates how many set members or hash fields the remaining parts hold, for reserving
+    /// capacity. Returns 0 for other values.
+    ///
+    /// The estimate is at most a quarter of the remaining bytes, whatever the payload declares.
+    #[must_use]
+    pub fn remaining_hint(&self) -> usize {
+        let (Next::First(assembly) | Next::More(assembly)) = &self.next else {
+            return 0;
+        };
+        let declared = assembly.missing_elements().unwrap_or(0);
+        usize::try_from(declared)
+            .unwrap_or(usize::MAX)
+            .min(self.input.len() / 4)
     }
 
     /// Returns whether the value has a compact encoding, which is validated as a whole.

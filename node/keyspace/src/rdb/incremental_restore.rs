@@ -6,9 +6,15 @@
 
 use bytes::Bytes;
 use shoal_rdb::dump::{DumpError, Parts};
+use shoal_rdb::listpack::ListpackRef;
 use shoal_rdb::{Limits, RdbErrorKind, Value as RdbValue};
 
 use crate::encodings::context::EditContext;
+use crate::encodings::hash::Hash;
+use crate::encodings::list::List;
+use crate::encodings::pack::Pack;
+use crate::encodings::set::{Set, SetTable};
+use crate::encodings::zset::Zset;
 use crate::entry::{Entry, Payload};
 use crate::numbers::parse_int;
 use crate::options::Options;
@@ -74,7 +80,7 @@ impl IncrementalRestore {
         };
         let added = match &mut self.value {
             None => {
-                self.value = from_first_part(part, context);
+                self.value = from_first_part(part, self.parts.remaining_hint(), context);
                 self.value.is_some()
             }
             Some(PartialValue::Text(_)) => false,
@@ -132,9 +138,39 @@ pub(crate) fn entry_of_text(key: &[u8], text: &[u8], expiry: Option<i64>) -> Ent
     Entry::new(key, payload, expiry)
 }
 
-fn from_first_part(part: RdbValue, context: EditContext<'_>) -> Option<PartialValue> {
-    if let RdbValue::String(text) = part {
-        return Some(PartialValue::Text(text));
-    }
-    Value::from_rdb(part, context).map(PartialValue::Collection)
+/// Starts a value. `remaining` estimates the number of elements in the later parts.
+fn from_first_part(
+    part: RdbValue,
+    remaining: usize,
+    context: EditContext<'_>,
+) -> Option<PartialValue> {
+    let options = context.options;
+    let filled = |mut value: Value, part| value.load(part, context).then_some(value);
+    let value = match part {
+        RdbValue::String(text) => return Some(PartialValue::Text(text)),
+        // `Parts` has validated these two completely, so the costly checks are not repeated.
+        RdbValue::List(nodes) => Value::List(List::from_validated(&nodes, options)?),
+        RdbValue::ZsetListpack(bytes) => {
+            let pack = Pack::from_listpack(ListpackRef::parse(&bytes).ok()?);
+            Value::Zset(Zset::from_validated(pack, context)?)
+        }
+        // The first part already needs a hash table. At its final size, it is never rehashed.
+        RdbValue::Hash(ref pairs) if pairs.len() > options.hash_max_listpack_entries => {
+            let mut hash = Hash::default();
+            hash.reserve(pairs.len() + remaining, context);
+            filled(Value::Hash(hash), part)?
+        }
+        RdbValue::Set(ref members)
+            if remaining > 0
+                && members.len()
+                    > options
+                        .set_max_intset_entries
+                        .max(options.set_max_listpack_entries) =>
+        {
+            let table = SetTable::with_capacity(members.len() + remaining);
+            filled(Value::Set(Set::Table(table)), part)?
+        }
+        part => Value::from_rdb(part, context)?,
+    };
+    Some(PartialValue::Collection(value))
 }

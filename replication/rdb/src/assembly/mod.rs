@@ -182,6 +182,14 @@ impl Assembly {
         }
     }
 
+    /// Returns the number of members or fields that a set or a plain hash has yet to decode.
+    pub(crate) const fn missing_elements(&self) -> Option<u64> {
+        match self {
+            Self::Set(sequence, _) | Self::Hash(sequence, _) => Some(sequence.missing),
+            _ => None,
+        }
+    }
+
     fn take(&mut self) -> Value {
         use core::mem::take;
         match self {

@@ -22,8 +22,8 @@ pub use append::Appender;
 pub(crate) use distinct::distinct_elements;
 pub use edit::{Listpack, ListpackFull};
 pub use encode::EncodedElement;
+pub(crate) use entry::signed_le;
 pub use entry::{Element, canonical_integer, first_element, last_element};
-pub(crate) use entry::{sign_extended, signed_le};
 
 const HEADER: usize = 6;
 const END: u8 = 0xff;

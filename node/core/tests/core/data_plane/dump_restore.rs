@@ -130,3 +130,33 @@ fn large_dump_of_modified_key_returns_latest_value() {
         assert_eq!(rig.read(client), payload, "{change}");
     }
 }
+
+#[test]
+fn restore_of_a_set_that_declares_more_members_than_it_has_fails_without_a_key() {
+    let (mut rig, [client]) = Rig::standalone("").with_clients();
+    for (declared, reply, len) in [
+        (u32::MAX, "-ERR Bad data format\r\n", ":0\r\n"),
+        (3000, "+OK\r\n", ":3000\r\n"),
+    ] {
+        let mut body = [&[2, 0x80], &declared.to_be_bytes()[..]].concat();
+        body.extend((0..3000).flat_map(|n| format!("\x05m{n:04}").into_bytes()));
+        let payload = dump::append_footer(body, 10);
+        assert_eq!(restore(&mut rig, client, "k", &payload), reply);
+        rig.expect(client, "SCARD k", len);
+    }
+}
+
+#[test]
+fn restore_of_a_list_whose_listpack_has_no_count_keeps_all_elements() {
+    let (mut rig, [client]) = Rig::standalone("").with_clients();
+    for (key, count) in [("counted", 2), ("uncounted", usize::MAX)] {
+        let listpack = shoal_rdb::listpack::framed(b"\x07\x01\x81a\x02", count);
+        let payload = dump::write(10, false, |value| value.list(1).listpack(&listpack));
+        assert_eq!(restore(&mut rig, client, key, &payload), "+OK\r\n");
+        rig.expect(
+            client,
+            &format!("LRANGE {key} 0 -1"),
+            "*2\r\n$1\r\n7\r\n$1\r\na\r\n",
+        );
+    }
+}

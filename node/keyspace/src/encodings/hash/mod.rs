@@ -180,7 +180,10 @@ impl Hash {
 
     /// Prepares an empty hash for `count` distinct fields, in the encoding that they will need.
     pub(crate) fn reserve(&mut self, count: usize, context: EditContext<'_>) {
-        if self.is_empty() && count > context.options.hash_max_listpack_entries {
+        if self.is_empty()
+            && !matches!(self, Self::Table(_))
+            && count > context.options.hash_max_listpack_entries
+        {
             *self = Self::Table(HashTable(Table::with_capacity(count)));
         }
     }

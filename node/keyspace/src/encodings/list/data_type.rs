@@ -3,9 +3,10 @@
 use std::collections::VecDeque;
 
 use shoal_prefetch::prefetch;
-use shoal_rdb::listpack::{Element, ListpackRef, framed};
-use shoal_rdb::{CollectionWriter, ListNode, Value as RdbValue, ValueWriter};
+use shoal_rdb::listpack::{Element, framed};
+use shoal_rdb::{CollectionWriter, Value as RdbValue, ValueWriter};
 
+use super::loading::checked_elements;
 use super::{Direction, Limits, List, ListRef, Node, Quicklist};
 use crate::blocking::Awaited;
 use crate::defrag::{Mover, ValueCursor};
@@ -60,18 +61,7 @@ impl DataType for List {
         let RdbValue::List(nodes) = part else {
             return false;
         };
-        let limits = Limits::of(context.options);
-        for node in nodes {
-            match node {
-                ListNode::Plain(text) => self.append_plain(&text, &limits),
-                ListNode::Listpack(bytes) => match ListpackRef::parse(&bytes) {
-                    Ok(list) => self.append_encoded(list.body(), list.len(), &limits),
-                    Err(_) => return false,
-                },
-            }
-        }
-        self.compact(&limits);
-        true
+        self.append_nodes(&nodes, &Limits::of(context.options), checked_elements)
     }
 
     fn save(entry: &Entry, out: ValueWriter<'_>) {

@@ -1,9 +1,43 @@
 //! Building a list from validated nodes that were loaded from RDB.
 
+use shoal_rdb::ListNode;
+use shoal_rdb::listpack::ListpackRef;
+
 use super::{End, Limits, List, Node, Quicklist};
 use crate::encodings::data_type::DataType as _;
+use crate::options::Options;
+
+/// The encoded elements of a listpack, and their number.
+type Elements<'a> = (&'a [u8], usize);
 
 impl List {
+    /// Creates a list from nodes that `shoal_rdb` has validated.
+    pub(crate) fn from_validated(nodes: &[ListNode], options: &Options) -> Option<Self> {
+        let mut list = Self::default();
+        list.append_nodes(nodes, &Limits::of(options), validated_elements)
+            .then_some(list)
+    }
+
+    /// Appends `nodes`, and compacts the list. Returns `false` if `elements` rejects a listpack.
+    pub(super) fn append_nodes(
+        &mut self,
+        nodes: &[ListNode],
+        limits: &Limits,
+        elements: fn(&[u8]) -> Option<Elements<'_>>,
+    ) -> bool {
+        for node in nodes {
+            match node {
+                ListNode::Plain(text) => self.append_plain(text, limits),
+                ListNode::Listpack(bytes) => match elements(bytes) {
+                    Some((encoded, count)) => self.append_encoded(encoded, count, limits),
+                    None => return false,
+                },
+            }
+        }
+        self.compact(limits);
+        true
+    }
+
     /// Appends a quicklist node loaded from RDB, given as `count` listpack-encoded elements. If the
     /// node exceeds `limits`, its elements are pushed one by one so that they fill several nodes.
     pub(crate) fn append_encoded(&mut self, encoded: &[u8], count: usize, limits: &Limits) {
@@ -54,5 +88,21 @@ impl List {
             Self::Listpack(node) => Quicklist::of_node(node),
             Self::Quicklist(list) => list,
         }
+    }
+}
+
+pub(super) fn checked_elements(listpack: &[u8]) -> Option<Elements<'_>> {
+    let list = ListpackRef::parse(listpack).ok()?;
+    Some((list.body(), list.len()))
+}
+
+/// Like [`checked_elements`] for a valid listpack, whose header usually has the count.
+fn validated_elements(listpack: &[u8]) -> Option<Elements<'_>> {
+    // The layout is the size, the count or 0xffff, the elements and a terminator.
+    match listpack {
+        [_, _, _, _, low, high @ 0..=0xfe, encoded @ .., _] => {
+            Some((encoded, u16::from_le_bytes([*low, *high]).into()))
+        }
+        _ => checked_elements(listpack),
     }
 }

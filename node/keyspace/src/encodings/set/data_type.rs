@@ -84,6 +84,7 @@ impl DataType for Set {
                 let (options, len) = (context.options, members.len());
                 let has_text = || members.iter().any(|it| canonical_integer(it).is_none());
                 if self.is_empty()
+                    && !matches!(self, Self::Table(_))
                     && (len > options.set_max_intset_entries
                         || (len > options.set_max_listpack_entries && has_text()))
                 {

@@ -223,6 +223,14 @@ impl Zset {
         }
         Some(zset)
     }
+
+    /// Like [`Self::from_pack`], for distinct members with valid scores in ascending order.
+    pub(crate) fn from_validated(pack: Pack, context: EditContext<'_>) -> Option<Self> {
+        if pack.len() / 2 <= context.options.zset_max_listpack_entries {
+            return Some(Self::Pack(pack));
+        }
+        Self::from_pack(pack, context)
+    }
 }
 
 #[cfg(test)]
