@@ -198,7 +198,7 @@ impl Connections {
     /// Reads from the queued connections in order until the batch is full.
     ///
     /// If `plane` is given, a client that is sending a large argument gets larger reads. From
-    /// 1 MiB up, the argument is read directly into the client's query buffer. Such a read ends the
+    /// 100 KiB up, the argument is read directly into the client's query buffer. Such a read ends the
     /// batch, and the method returns that client.
     pub(crate) fn read(
         &mut self,
@@ -436,12 +436,19 @@ impl Connection {
 
     /// Reads from the socket into `room`, until the socket has no more data, `room` is full or
     /// [`READ_PER_POLL_MAX`] bytes have been read. Records a disconnection in `batch`.
+    ///
+    /// If `room` takes less than twice that limit, it is filled without a pause.
     fn read_into(&mut self, room: &mut dyn BufMut, batch: &mut Batch) {
         if !self.accepts_input() {
             return;
         }
         let cx = &mut Context::from_waker(&self.waker);
-        let mut room = room.limit(READ_PER_POLL_MAX);
+        let is_last = room.remaining_mut() < 2 * READ_PER_POLL_MAX;
+        let mut room = room.limit(if is_last {
+            usize::MAX
+        } else {
+            READ_PER_POLL_MAX
+        });
         while room.has_remaining_mut() {
             match pin!(self.stream.read_buf(&mut room)).poll(cx) {
                 Poll::Ready(Ok(1..)) => {}

@@ -144,7 +144,7 @@ impl DataPlane {
     ///
     /// Calls `read` with a buffer that accepts at most the missing bytes, and returns the number of
     /// bytes that `read` appended. Returns `None` without calling `read` if the client is not in
-    /// the middle of an argument of 1 MiB or more.
+    /// the middle of an argument of 100 KiB or more.
     ///
     /// The driver must have passed in all earlier input of the client. After appending bytes, it
     /// must call [`Self::handle_input`], if necessary with an empty slice, to enforce the limits

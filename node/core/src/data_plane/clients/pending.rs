@@ -11,6 +11,8 @@ use shoal_resp::RequestParser;
 
 /// Arguments of at least this many bytes are moved into the keyspace instead of being copied.
 pub(crate) const LARGE_ARGUMENT: usize = 1024 * 1024;
+/// The rest of an argument of at least this many bytes is read directly into the query buffer.
+const DIRECT_MIN: usize = 100 * 1024;
 /// Extra capacity in bytes after a large argument, for the short arguments that follow it.
 const TAIL: usize = 64 * 1024;
 /// Only large arguments up to this index in their request are moved to their own allocation. The
@@ -44,9 +46,16 @@ struct Arriving {
 
 impl Pending {
     pub(crate) fn new(parser: RequestParser, rest: &[u8]) -> Self {
+        // Growing the buffer later would copy `rest` again. Limiting the room to a multiple of the
+        // received bytes keeps a mere length prefix from reserving memory.
+        let missing = parser
+            .bytes_wanted(rest.len())
+            .filter(|it| *it <= 4 * rest.len());
+        let mut buffer = Vec::with_capacity(rest.len() + missing.unwrap_or(0));
+        buffer.extend_from_slice(rest);
         Self {
             parser,
-            buffer: rest.to_vec(),
+            buffer,
             start: 0,
             detached: Vec::new(),
             arriving: None,
@@ -128,7 +137,7 @@ impl Pending {
         }
         let missing = self.missing();
         // For a shorter argument, the additional reads would cost as much as the copy.
-        let is_large = missing > 0 && self.unparsed().saturating_add(missing) >= LARGE_ARGUMENT;
+        let is_large = missing > 0 && self.unparsed().saturating_add(missing) >= DIRECT_MIN;
         (is_large && self.try_reserve(missing)).then(|| append(&mut self.buffer, missing))
     }
 

@@ -2,7 +2,7 @@
 
 use shoal_core::ClientId;
 
-use crate::support::{Rig, encode, encode_args};
+use crate::support::{Rig, bulk, encode, encode_args};
 
 const MIB: usize = 1 << 20;
 
@@ -73,6 +73,17 @@ fn short_argument_is_not_read_directly() {
     let request = encode_args([&b"SET"[..], b"k", &value(100_000)]);
     assert_eq!(send(&mut rig, client, &request, 1000).0, 0);
     rig.expect_output(client, "+OK\r\n");
+}
+
+#[test]
+fn argument_of_128_kib_is_read_directly_and_stored_with_its_options() {
+    let (mut rig, [client]) = Rig::standalone("").with_clients();
+    let value = value(128 * 1024);
+    let request = encode_args([&b"SET"[..], b"k", &value, b"EX", b"100"]);
+    assert!(send(&mut rig, client, &request, 65_536).0 > 65_536);
+    rig.expect_output(client, "+OK\r\n");
+    rig.expect(client, "TTL k", ":100\r\n");
+    assert!(rig.ask(client, "GET k") == bulk(String::from_utf8_lossy(&value)));
 }
 
 #[test]
