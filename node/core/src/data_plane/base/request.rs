@@ -2,6 +2,10 @@
 
 use shoal_keyspace::command::{CommandFlags, CommandSpec};
 use shoal_resp::{ArgRange, Args, write_args};
+use smallvec::SmallVec;
+
+/// The number of arguments, including the command name, whose ranges need no allocation.
+const INLINE_ARGS: usize = 4;
 
 /// The flags of the commands that a write pause postpones.
 pub(crate) const MAY_WRITE: CommandFlags = CommandFlags::WRITE.union(CommandFlags::MAY_REPLICATE);
@@ -10,8 +14,8 @@ pub(crate) const MAY_WRITE: CommandFlags = CommandFlags::WRITE.union(CommandFlag
 #[derive(Clone, Copy)]
 pub(crate) struct Request<'a> {
     pub(crate) args: Args<'a>,
-    /// The request's RESP encoding, if it can be propagated unchanged. `None` for a request in the
-    /// inline (plain text) protocol.
+    /// The request's RESP encoding, which contains `args`, if it can be propagated unchanged. `None`
+    /// for a request in the inline (plain text) protocol.
     pub(crate) raw: Option<&'a [u8]>,
 }
 
@@ -31,7 +35,7 @@ impl Request<'_> {
 pub(crate) struct OwnedRequest {
     pub(crate) spec: &'static CommandSpec,
     bytes: Vec<u8>,
-    args: Box<[ArgRange]>,
+    args: SmallVec<[ArgRange; INLINE_ARGS]>,
 }
 
 impl OwnedRequest {
@@ -46,7 +50,28 @@ impl OwnedRequest {
             at = end + 2;
             ArgRange { start, end }
         };
-        let args: Box<[ArgRange]> = args.iter().map(range).collect();
+        let mut ranges = SmallVec::with_capacity(args.len());
+        ranges.extend(args.iter().map(range));
+        Self {
+            spec,
+            bytes,
+            args: ranges,
+        }
+    }
+
+    /// Like [`Self::new`], but copies the request's own encoding if it has one.
+    pub(crate) fn copy_of(spec: &'static CommandSpec, request: Request<'_>) -> Self {
+        let Some(raw) = request.raw else {
+            return Self::new(spec, request.args);
+        };
+        let mut args = SmallVec::with_capacity(request.args.len());
+        for arg in request.args {
+            debug_assert!(raw.as_ptr_range().contains(&arg.as_ptr()));
+            let start = arg.as_ptr().addr() - raw.as_ptr().addr();
+            let end = start + arg.len();
+            args.push(ArgRange { start, end });
+        }
+        let bytes = raw.to_vec();
         Self { spec, bytes, args }
     }
 
@@ -66,7 +91,8 @@ impl OwnedRequest {
     }
 
     pub(crate) fn memory(&self) -> usize {
-        size_of::<Self>() + self.bytes.len() + size_of_val::<[ArgRange]>(&self.args)
+        let ranges = usize::from(self.args.spilled()) * size_of_val::<[ArgRange]>(&self.args);
+        size_of::<Self>() + self.bytes.len() + ranges
     }
 }
 
@@ -109,6 +135,8 @@ mod tests {
             let found: Vec<&[u8]> = request.args().iter().collect();
             assert_eq!(found, words);
             assert_eq!(request.bytes.len(), encoded_len(given));
+            let copy = OwnedRequest::copy_of(request.spec, request.request());
+            assert_eq!((copy.bytes, copy.args), (request.bytes, request.args));
         }
     }
 }

@@ -2,6 +2,7 @@
 //! redirected to another node.
 
 use shoal_keyspace::command::{Attributes, CommandFlags, CommandSpec, attributes};
+use shoal_slots::Slot;
 
 use crate::data_plane::base::{
     ClientId, Flow, Outbox, OwnedRequest, Request, Settings, parse_database,
@@ -33,6 +34,7 @@ pub(crate) struct Admission<'a> {
 
 impl Admission<'_> {
     /// Queues a command if its client is in `MULTI`. Returns `None` if it is to be executed now.
+    /// `slot` is the slot of all of the command's keys, if the caller has compared them.
     #[inline(always)]
     pub(crate) fn queue_command(
         self,
@@ -41,6 +43,7 @@ impl Admission<'_> {
         flags: CommandFlags,
         request: Request<'_>,
         asking: bool,
+        slot: Option<Slot>,
     ) -> Option<Flow> {
         let session = self.clients.get_mut(client)?;
         if !session.flags.contains(Flags::MULTI)
@@ -57,14 +60,14 @@ impl Admission<'_> {
         {
             transaction.selected = Some(selected);
         }
-        let request = OwnedRequest::new(spec, request.args);
-        let queued = transaction.add(Queued { db, request }, flags);
+        let request = OwnedRequest::copy_of(spec, request);
+        let queued = transaction.add(Queued { db, slot, request }, flags);
         // Queued commands count toward the query buffer limit.
         if queued > self.settings.query_buffer_max {
             self.clients.close_for_query_limit(client, self.outbox);
             return Some(Flow::Stop);
         }
-        self.clients.reply(client).simple("QUEUED");
+        self.clients.reply(client).raw(b"+QUEUED\r\n");
         Some(Flow::Next)
     }
 

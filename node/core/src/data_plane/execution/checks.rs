@@ -292,7 +292,7 @@ pub(super) fn check_and_run(
         return Flow::Hold;
     }
     if let Some(flow) =
-        Admission::of(plane).queue_command(client, spec, flags, request, attempt.asking)
+        Admission::of(plane).queue_command(client, spec, flags, request, attempt.asking, None)
     {
         plane.telemetry.slot_stats.count_queued(slot, request);
         return flow;

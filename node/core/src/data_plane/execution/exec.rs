@@ -195,7 +195,10 @@ fn execute_one(plane: &mut DataPlane, client: ClientId, queued: &Queued, asking:
     feed_monitors(plane, CommandSource::Client(client), false, spec, args);
     match spec.handler {
         Handler::Keyspace(run) => {
-            let keys = KnownKeys::default();
+            let keys = KnownKeys {
+                slot: queued.slot,
+                hash: None,
+            };
             run_on_keyspace(plane, client, spec, run, request.request(), keys);
             Notifier::of(plane).track_reads(client, None, spec, args);
         }

@@ -271,6 +271,9 @@ fn execute_fast(
     let reads = spec.flags.contains(CommandFlags::READONLY);
     if caller.intersects(Flags::SPECIAL) {
         let db = session.db;
+        if caller.contains(Flags::MULTI) {
+            return queue_fast(plane, client, caller, request, resolved);
+        }
         // A client with `CLIENT TRACKING` on may take the fast path only for reads in the
         // default tracking mode. Its other commands need a step that only the slow path has:
         //
@@ -316,4 +319,44 @@ fn execute_fast(
     }
     serve_ready(plane);
     Some(Flow::Next)
+}
+
+/// Like [`execute_fast`], for a client inside `MULTI`, whose command is only queued.
+fn queue_fast(
+    plane: &mut DataPlane,
+    client: ClientId,
+    caller: Flags,
+    request: Request<'_>,
+    resolved: Resolved,
+) -> Option<Flow> {
+    let (spec, args) = (resolved.spec, request.args);
+    let special = (Flags::SPECIAL | Flags::NODE) - Flags::MULTI - Flags::ACL_RESTRICTED;
+    if caller.intersects(special)
+        || !plane.slow_path.is_empty()
+        || plane.executor.inline != Inline::Off
+        // The slow path exempts `QUEUED` from the reply barrier.
+        || plane.replication.sync.is_some()
+        || spec.flags.contains(CommandFlags::NO_MULTI)
+        || !spec.accepts_arg_count(args.len())
+    {
+        return None;
+    }
+    if caller.contains(Flags::ACL_RESTRICTED) {
+        let db = plane.clients.get(client)?.next_db();
+        Permissions::of(plane)
+            .permits(client, db, spec, args)
+            .then_some(())?;
+    }
+    let slot = match plane.env.settings.cluster_enabled {
+        true => Some(resolved.plain_slot(&plane.env.view, args, false)?),
+        false => None,
+    };
+    let start = plane.clients.output_len(client);
+    let admission = Admission::of(plane);
+    let flow = admission.queue_command(client, spec, spec.flags, request, false, slot)?;
+    plane.telemetry.stats.commands += 1;
+    if flow == Flow::Stop {
+        plane.clients.count_error_at(client, start);
+    }
+    Some(flow)
 }

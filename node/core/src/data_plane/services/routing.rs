@@ -49,6 +49,10 @@ impl<'a> Router<'a> {
         }
         let request = route_request_of(session, spec, flags, asking);
         if let Some(transaction) = self.clients.transaction_to_execute(client, spec) {
+            let slot = transaction.known_slot();
+            if slot.is_some_and(|slot| self.view.serves_unconditionally(slot)) {
+                return Ok(slot);
+            }
             let decide = || self.route_transaction(transaction, request);
             return self.route_keys(session, transaction.keys(), decide);
         }

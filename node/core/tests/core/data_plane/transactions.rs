@@ -343,3 +343,45 @@ fn client_kill_in_transaction_takes_effect_before_the_next_command() {
     rig.expect(client, "EXEC", replies);
     rig.expect(client, "LLEN list", ":1\r\n");
 }
+
+#[test]
+fn queueing_gives_the_same_replies_and_counts_with_and_without_the_full_checks() {
+    let commands = [
+        "MULTI",
+        "SET {a}1 x",
+        "MGET {a}1 {a}2",
+        "PING",
+        "INCR {a}1",
+        "EXEC", // one slot
+        "MULTI",
+        "SET a x",
+        "SET b x",
+        "EXEC", // two slots
+        "MULTI",
+        "SET a x",
+        "PING",
+        "EVAL return 1 b",
+        "EXEC", // one slot is not recorded
+        "MULTI",
+        "MGET a b",
+        "GET",
+        "GET a",
+        "EXEC",
+        "ACL SETUSER default resetkeys ~a",
+        "MULTI",
+        "SET a y",
+        "SET b y",
+        "EXEC",
+        "GET a",
+    ];
+    // Per-slot statistics put every command on the slow path.
+    let [fast, slow] = ["", "cluster-slot-stats-enabled yes\n"].map(|options| {
+        let (mut rig, [client]) = Rig::cluster(whole_cluster(), options).with_clients();
+        let replies = commands.map(|command| rig.ask(client, command));
+        let counts = ["total_commands_processed", "total_error_replies"];
+        (replies, counts.map(|name| rig.stat(client, name)))
+    });
+    assert_eq!(fast, slow);
+    let crossing = fast.0.iter().filter(|it| it.starts_with("-CROSSSLOT"));
+    assert_eq!(crossing.count(), 3);
+}

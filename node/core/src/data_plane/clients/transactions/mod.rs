@@ -10,7 +10,7 @@ use std::collections::VecDeque;
 
 use shoal_keyspace::Keyspace;
 use shoal_keyspace::command::{Attributes, CommandFlags, CommandSpec, attributes};
-use shoal_slots::UnixMillis;
+use shoal_slots::{Slot, UnixMillis};
 
 use super::{Clients, Flags, Session};
 use crate::data_plane::base::{Call, Flow, OwnedRequest};
@@ -26,6 +26,9 @@ const OF_ANY: CommandFlags = CommandFlags::WRITE
     .union(CommandFlags::NO_ASYNC_LOADING);
 /// Flags that `EXEC` has only if all queued commands have them.
 const OF_ALL: CommandFlags = CommandFlags::STALE.union(CommandFlags::LOADING);
+
+/// The number of commands that fit in a new queue, which is enough for most transactions.
+const INITIAL_CAPACITY: usize = 16;
 
 /// A client's queued commands and watched keys.
 #[derive(Debug, Default)]
@@ -56,6 +59,8 @@ pub(crate) struct Queued {
     /// The database in which the command is expected to run, given the `SELECT` commands queued
     /// before it.
     pub(crate) db: usize,
+    /// The slot of all of the command's keys, if it is known.
+    pub(crate) slot: Option<Slot>,
     pub(crate) request: OwnedRequest,
 }
 
@@ -74,9 +79,13 @@ impl Transaction {
     pub(crate) fn add(&mut self, queued: Queued, flags: CommandFlags) -> usize {
         // Do not store commands of a transaction that will be aborted.
         if !self.failed && !self.touched {
-            self.queued_bytes += queued.request.memory() + size_of_val(&queued.db);
+            self.queued_bytes +=
+                queued.request.memory() + size_of::<Queued>() - size_of::<OwnedRequest>();
             self.any |= flags;
             self.missing |= !flags;
+            if self.queue.capacity() == 0 {
+                self.queue.reserve(INITIAL_CAPACITY);
+            }
             self.queue.push_back(queued);
         }
         self.queued_bytes
@@ -120,6 +129,14 @@ impl Transaction {
     /// Returns the keys and shard channels of all queued commands.
     pub(crate) fn keys(&self) -> impl Iterator<Item = &[u8]> + Clone {
         self.commands().flat_map(OwnedRequest::keys)
+    }
+
+    /// Returns the slot of [`Self::keys`] without hashing them, if they are known to share one.
+    pub(crate) fn known_slot(&self) -> Option<Slot> {
+        let with_keys = |it: &&Queued| !it.request.spec.key_specs.is_empty();
+        let mut slots = self.queue.iter().filter(with_keys).map(|it| it.slot);
+        let first = slots.next()?;
+        first.filter(|_| slots.all(|slot| slot == first))
     }
 
     /// Returns the effective flags of `EXEC`, given its flags in the command table.
