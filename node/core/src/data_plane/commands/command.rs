@@ -18,7 +18,12 @@ pub(crate) fn describe(
     let limit = session.map_or(usize::MAX, |it| plane.clients.reply_limits.of_buffer(it));
     let mut writer = plane.clients.reply(client).limited(limit);
     let start = writer.len();
-    write(call.args, &mut writer);
+    if call.args.len() <= 2 {
+        let (cache, version) = (&mut plane.executor.command_cache, writer.version());
+        writer.raw(cache.reply(call.spec, version, |out| write(call.args, out)));
+    } else {
+        write(call.args, &mut writer);
+    }
     if in_script && writer.is_full() {
         writer.truncate(start);
         return plane.clients.error(client, REPLY_TOO_LARGE);

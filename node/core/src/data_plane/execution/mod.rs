@@ -13,6 +13,7 @@ mod admission;
 mod aof;
 mod blocked;
 mod checks;
+mod command_cache;
 pub(crate) mod exec;
 mod holds;
 mod import;
@@ -46,6 +47,7 @@ use super::clients::{Flags, Notifier};
 use super::dataset::large_payloads::LARGE;
 use super::services::{StateChecks, debug_assert_slow_path, reconcile_clients};
 use checks::execute_slow;
+use command_cache::CommandCache;
 use prefetch::Batch;
 use prepared::PreparedRequests;
 use run::run_on_keyspace;
@@ -80,6 +82,7 @@ pub(crate) struct Executor {
     prepared: PreparedRequests,
     pub(crate) inline: Inline,
     pub(crate) slots_cache: SlotsCache,
+    pub(crate) command_cache: CommandCache,
     handlers: Handlers,
 }
 
@@ -92,6 +95,7 @@ impl Executor {
             prepared: PreparedRequests::default(),
             inline: Inline::Off,
             slots_cache: SlotsCache::default(),
+            command_cache: CommandCache::default(),
             handlers,
         }
     }

@@ -14,6 +14,7 @@ mod blocking_streams;
 mod client_filters;
 mod client_memory;
 mod cluster_scan;
+mod command_cache;
 mod control;
 mod corrupt_input;
 mod debug;
