@@ -43,7 +43,8 @@ Examples:
 
 #[cfg(feature = "jemalloc")]
 #[global_allocator]
-static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
+static ALLOCATOR: shoal_slab::SlabAllocator<tikv_jemallocator::Jemalloc> =
+    shoal_slab::SlabAllocator::new(tikv_jemallocator::Jemalloc);
 
 fn main() -> ExitCode {
     let args: Vec<Vec<u8>> = std::env::args_os()

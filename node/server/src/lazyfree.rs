@@ -1,10 +1,14 @@
-//! The lazy-free thread, which drops large values and whole tables.
+//! The lazy-free thread, which drops large values and whole tables, and releases idle pages.
 
-use std::sync::mpsc::{Sender, channel};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
+use std::time::{Duration, Instant};
 
 use shoal_keyspace::LazyFreeQueue;
 
 use crate::{allocator, context};
+
+/// The interval at which idle pages are released. A free page stays resident for up to two of them.
+const RELEASE_INTERVAL: Duration = Duration::from_secs(4);
 
 /// A handle for passing values to the lazy-free thread, which frees them in the background.
 pub(crate) struct Lazyfree {
@@ -16,7 +20,7 @@ impl Lazyfree {
     /// value is dropped.
     pub(crate) fn start(cpulist: Option<String>) -> Self {
         let (sender, receiver) = channel::<LazyFreeQueue>();
-        let work = move || receiver.into_iter().for_each(free);
+        let work = move || run(&receiver);
         let started = context::spawn_thread("lazyfree", cpulist, work);
         Self {
             sender: started.is_ok().then_some(sender),
@@ -33,7 +37,20 @@ impl Lazyfree {
     }
 }
 
-fn free(garbage: LazyFreeQueue) {
-    drop(garbage);
-    allocator::flush_thread_cache();
+fn run(receiver: &Receiver<LazyFreeQueue>) {
+    let mut released = Instant::now();
+    loop {
+        match receiver.recv_timeout(RELEASE_INTERVAL.saturating_sub(released.elapsed())) {
+            Ok(garbage) => {
+                drop(garbage);
+                allocator::flush_thread_cache();
+            }
+            Err(RecvTimeoutError::Timeout) => {}
+            Err(RecvTimeoutError::Disconnected) => return,
+        }
+        if released.elapsed() >= RELEASE_INTERVAL {
+            allocator::release_idle_pages();
+            released = Instant::now();
+        }
+    }
 }

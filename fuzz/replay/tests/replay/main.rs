@@ -49,7 +49,7 @@ const MUTATIONS: usize = 3;
 /// The targets that decode their input with `arbitrary`. Any bytes are a valid input for them, and
 /// a corpus entry can lose its meaning when the target changes, so they also run on random inputs.
 /// The script of `proxy` does too, because random bytes contain many of its steps.
-const STRUCTURED: [&str; 9] = [
+const STRUCTURED: [&str; 10] = [
     "client_options",
     "cluster_auth",
     "config_set",
@@ -59,6 +59,7 @@ const STRUCTURED: [&str; 9] = [
     "proxy",
     "psync_primary",
     "script_values",
+    "slab_allocator",
 ];
 /// Number of random inputs for each of those targets.
 const RANDOM_INPUTS: usize = 200;
@@ -216,5 +217,6 @@ targets! {
         script_values "../../../fuzz_targets/node/script_values.rs"
         settings_distribution "../../../fuzz_targets/node/settings_distribution.rs"
         settings_document "../../../fuzz_targets/node/settings_document.rs"
+        slab_allocator "../../../fuzz_targets/node/slab_allocator.rs"
     }
 }

@@ -1,4 +1,5 @@
-//! The hint for active defragmentation, from the utilization of jemalloc's [slabs](super::slabs).
+//! The hint for active defragmentation, from `shoal-slab` and from the utilization of jemalloc's
+//! [slabs](super::slabs).
 
 use std::hint::black_box;
 
@@ -23,9 +24,12 @@ impl SparseSlabs {
 
 impl DefragHint for SparseSlabs {
     fn should_move(&mut self, allocation: Allocation<'_>) -> bool {
+        if let Some(moves) = shoal_slab::should_move(allocation.as_ptr()) {
+            return moves;
+        }
         let start = allocation.as_ptr().cast();
-        // SAFETY: an `Allocation` is a live allocation of the global allocator, and `new` has
-        // checked that this allocator is jemalloc.
+        // SAFETY: an `Allocation` is a live allocation of the global allocator. It is not from
+        // `shoal-slab`, and `new` has checked that the others are from jemalloc.
         let slab = unsafe { self.0.slab_of(start) };
         slab.is_some_and(|slab| slab.is_sparse() && !slab.is_current(start))
     }

@@ -1,4 +1,5 @@
-//! Statistics and control of jemalloc.
+//! Statistics and control of jemalloc, and of the slabs of `shoal-slab` that hold the keys. The
+//! slabs are empty if the program has not installed their allocator.
 //!
 //! The allocator is shared by the whole process. A node therefore accesses it only if the
 //! application has granted the [`ProcessControl::ALLOCATOR`](crate::ProcessControl::ALLOCATOR)
@@ -75,6 +76,11 @@ pub(crate) fn flush_thread_cache() {
     if_jemalloc!(jemalloc::flush_thread_cache());
 }
 
+/// Returns the slab pages that have been free since the previous call to the operating system.
+pub(crate) fn release_idle_pages() {
+    if_jemalloc!(shoal_slab::release_idle_pages());
+}
+
 /// Excludes the calling thread's later allocations from the statistics, so that they never cause
 /// the eviction of keys.
 #[cfg_attr(not(feature = "proxy"), expect(dead_code))]
@@ -148,6 +154,10 @@ mod jemalloc {
                 ..MemoryStats::default()
             };
             super::exempt::subtract(&mut stats);
+            let slabs = shoal_slab::stats();
+            stats.allocated += slabs.allocated as u64;
+            stats.active += slabs.active as u64;
+            stats.resident += slabs.resident as u64;
             Some(stats)
         }
     }
@@ -160,6 +170,7 @@ mod jemalloc {
 
     /// Releases all unused pages by briefly setting the decay times to zero.
     pub(super) fn purge() -> Result<(), String> {
+        shoal_slab::release_free_pages();
         let count = arenas::narenas::read().map_err(|error| error.to_string())?;
         for arena in 0..count {
             for what in ["dirty_decay_ms", "muzzy_decay_ms"] {
@@ -182,8 +193,9 @@ mod jemalloc {
         use_thread_cache(true);
     }
 
-    /// Enables or disables the calling thread's cache. Disabling the cache flushes it.
+    /// Enables or disables the calling thread's caches. Disabling them flushes them.
     pub(super) fn use_thread_cache(enabled: bool) {
+        shoal_slab::set_thread_cache(enabled);
         let _ = "thread.tcache.enabled\0".name().write(enabled);
     }
 
@@ -197,7 +209,14 @@ mod jemalloc {
         let mut text = Vec::new();
         stats_print::stats_print(&mut text, stats_print::Options::default())
             .map_err(|error| error.to_string())?;
-        Ok(String::from_utf8_lossy(&text).into_owned())
+        let slabs = shoal_slab::stats();
+        Ok(format!(
+            "{}Key slabs: allocated: {}, active: {}, resident: {}\n",
+            String::from_utf8_lossy(&text),
+            slabs.allocated,
+            slabs.active,
+            slabs.resident
+        ))
     }
 
     /// Returns the value of a 64-bit, 32-bit or boolean jemalloc control (`mallctl`), and sets it

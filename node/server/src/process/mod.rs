@@ -41,8 +41,9 @@ bitflags::bitflags! {
         /// Count all memory of the process for `used_memory` and `maxmemory`, and control the
         /// allocator (`jemalloc-bg-thread`, `MEMORY PURGE`).
         ///
-        /// With the `jemalloc` feature, jemalloc must be the global allocator. Without the feature,
-        /// the node measures memory usage as the resident set size.
+        /// With the `jemalloc` feature, jemalloc must be the global allocator, optionally wrapped
+        /// in `shoal_slab::SlabAllocator`. Without the feature, the node measures memory usage as
+        /// the resident set size.
         const ALLOCATOR = 1 << 1;
         /// Set the title that `ps` shows (`set-proc-title`). This works only on Linux, and only if
         /// [`Builder::run`](crate::Builder::run) is called while the process has a single thread.

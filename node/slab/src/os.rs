@@ -1,0 +1,43 @@
+//! The system calls that map address space and release pages.
+
+use std::ptr::{self, NonNull};
+
+/// Returns the size of a page in bytes.
+pub(crate) fn page_size() -> usize {
+    // SAFETY: `sysconf` has no preconditions.
+    unsafe { libc::sysconf(libc::_SC_PAGESIZE) as usize }
+}
+
+/// Maps `len` bytes at a multiple of `align`, which is a power of two. The mapping is permanent.
+pub(crate) fn map(len: usize, align: usize) -> Option<NonNull<u8>> {
+    let access = libc::PROT_READ | libc::PROT_WRITE;
+    let flags = libc::MAP_PRIVATE | libc::MAP_ANON;
+    // SAFETY: a new anonymous mapping affects no existing memory.
+    let start = unsafe { libc::mmap(ptr::null_mut(), len + align, access, flags, -1, 0) };
+    if start == libc::MAP_FAILED {
+        return None;
+    }
+    // A huge page would make two whole slabs resident for a single block.
+    #[cfg(target_os = "linux")]
+    // SAFETY: the range is the new mapping, and the advice does not change its contents.
+    unsafe {
+        libc::madvise(start, len + align, libc::MADV_NOHUGEPAGE);
+    }
+    // A thread cache recreates pointers from the addresses of freed blocks.
+    start.expose_provenance();
+    NonNull::new(start.map_addr(|at| at.next_multiple_of(align)).cast())
+}
+
+/// Returns pages to the operating system. They stay mapped, with unspecified contents.
+///
+/// # Safety
+/// The range must consist of whole pages from [`map`], which nothing accesses during the call and
+/// whose contents are no longer needed.
+pub(crate) unsafe fn release(start: *mut u8, len: usize) {
+    #[cfg(target_os = "linux")]
+    let advice = libc::MADV_DONTNEED;
+    #[cfg(not(target_os = "linux"))]
+    let advice = libc::MADV_FREE;
+    // SAFETY: the caller gives up the contents. After a failure, the pages merely stay resident.
+    unsafe { libc::madvise(start.cast(), len, advice) };
+}
