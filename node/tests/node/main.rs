@@ -52,6 +52,8 @@ mod local;
 mod local_sync;
 mod managed;
 mod manual;
+#[cfg(all(feature = "jemalloc", target_os = "linux"))]
+mod memory;
 mod metrics;
 mod nodes_conf;
 mod observe;

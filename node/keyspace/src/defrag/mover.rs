@@ -7,7 +7,7 @@ use super::DefragStats;
 
 /// The size in bytes of the largest allocation that is moved. Allocators give larger ones pages of
 /// their own, so moving them would free nothing.
-const SIZE_MAX: usize = 16 * 1024;
+const SIZE_MAX: usize = 128 * 1024;
 /// Copying this many bytes costs one unit of the budget.
 const BYTES_PER_UNIT: usize = 1024;
 

@@ -1,8 +1,7 @@
 //! Safe creation and modification of entries, built on `raw.rs`. Overwriting a value with one of a
 //! similar size reuses the allocation.
 
-use super::raw::STEP;
-use super::{Entry, INLINE_MAX, PACK_MAX, Payload, Repr, Shape, View};
+use super::{EMBSTR_MAX, Entry, INLINE_RAW_MAX, PACK_MAX, Payload, Repr, Shape, View};
 use crate::defrag::Mover;
 use crate::options::Options;
 use crate::value::{Kind, Value};
@@ -33,20 +32,33 @@ impl Entry {
     ) -> Option<Box<Value>> {
         let old = self.take_boxed();
         let payload = payload.fitted();
-        let shape = Shape::new(self.shape().key_len, payload.len(), expiry.is_some());
-        if self.can_reuse_for(shape) {
+        let shape = Shape::new(self.shape().key_len, payload.len(), expiry);
+        let is_collection = matches!(payload, Payload::Packed(..));
+        if self.can_reuse_for(shape, is_collection) {
             self.overwrite(payload, expiry);
         } else {
-            let new = Self::new(self.key(), payload, expiry);
+            let spare = if is_collection {
+                room_to_grow(shape)
+            } else {
+                0
+            };
+            let new = Self::allocate(self.key(), payload, expiry, spare);
             self.replace_with(new);
         }
         old
     }
 
-    /// Returns `true` if this entry's allocation should be reused for the new layout `shape`. The
-    /// allocation must be large enough, and must not be left more than about half empty.
-    pub(super) fn can_reuse_for(&self, shape: Shape) -> bool {
-        self.fits(shape) && shape.end() + 2 * STEP >= self.capacity() / 2
+    /// Returns `true` if this entry's allocation should be reused for the new layout `shape`. A
+    /// collection, whose size changes often, may leave about half of the allocation empty. Any
+    /// other value may leave little more than a new allocation would.
+    #[inline]
+    pub(super) fn can_reuse_for(&self, shape: Shape, is_collection: bool) -> bool {
+        let unused_max = if is_collection {
+            shape.end() + 64
+        } else {
+            shape.end() / 64 + 9
+        };
+        self.fits(shape) && self.capacity() - shape.end() <= unused_max
     }
 
     /// Replaces this entry with `new`, which has the same key. Keeps the old entry's metadata: the
@@ -60,22 +72,17 @@ impl Entry {
     }
 
     pub(crate) fn set_expiry(&mut self, expiry: Option<i64>) {
-        let shape = Shape {
-            expires: expiry.is_some(),
-            ..self.shape()
-        };
-        if !self.fits(shape) {
-            self.reallocate(shape);
+        let old = self.shape();
+        if self.fits(Shape::new(old.key_len, old.val_len, expiry)) {
+            self.write_expiry(expiry);
+        } else {
+            self.reallocate(expiry, 0);
         }
-        self.write_expiry(expiry);
     }
 
-    /// Moves the key and the value to a new allocation. `room` is the layout that the entry is
-    /// about to grow into, and determines the allocation's size.
-    fn reallocate(&mut self, room: Shape) {
+    /// Moves the key and the value to a new allocation, which has `spare` unused bytes.
+    fn reallocate(&mut self, expiry: Option<i64>, spare: usize) {
         let boxed = self.take_boxed();
-        let expiry = self.expiry();
-        let spare = room.end().saturating_sub(self.shape().end());
         let payload = match boxed {
             Some(value) => Payload::Boxed(value),
             None => self.inline_payload(),
@@ -87,10 +94,8 @@ impl Entry {
     /// Moves the entry and the box of its value, but not the allocations that the value owns.
     pub(crate) fn defragment(&mut self, mover: &mut Mover<'_>) {
         if mover.should_move(self.base(), self.capacity()) {
-            let shape = self.shape();
-            // Pad the layout to the current capacity, so that the memory usage stays the same.
-            let val_len = self.capacity() - shape.value_at();
-            self.reallocate(Shape { val_len, ..shape });
+            // Keep the capacity, so that the memory usage stays the same.
+            self.reallocate(self.expiry(), self.capacity() - self.shape().end());
             self.update_field_ttl_flag();
         }
         if let Some(value) = self.take_boxed() {
@@ -112,8 +117,8 @@ impl Entry {
         } else {
             new_len.max(old.val_len)
         };
-        let shape = Shape::new(old.key_len, new_len, old.expires);
-        if self.repr() != Repr::Int && new_len <= INLINE_MAX && self.fits(shape) {
+        let shape = Shape::new(old.key_len, new_len, self.expiry());
+        if self.repr() != Repr::Int && self.fits(shape) {
             self.resize_value(new_len)[at..][..data.len()].copy_from_slice(data);
             return;
         }
@@ -121,10 +126,10 @@ impl Entry {
         self.view().append_text(&mut text);
         edit_vec(&mut text, new_len, at, data);
         let expiry = self.expiry();
-        let new = if text.len() <= INLINE_MAX {
+        let new = if text.len() <= INLINE_RAW_MAX {
             // A string that is appended to once is likely to be appended to again, so double the
-            // capacity, up to the maximum length of an inline string.
-            let spare = text.len().min(INLINE_MAX - text.len());
+            // capacity, up to the length at which it would be boxed.
+            let spare = text.len().min(INLINE_RAW_MAX - text.len());
             Self::allocate(self.key(), Payload::Raw(&text), expiry, spare)
         } else {
             Self::new(
@@ -190,7 +195,9 @@ impl Entry {
     fn inline_payload(&self) -> Payload<'_> {
         match self.view() {
             View::Int(value) => Payload::Int(value),
-            View::Bytes(bytes) if self.repr() == Repr::Raw => Payload::Raw(bytes),
+            View::Bytes(bytes) if self.repr() == Repr::Raw && bytes.len() <= EMBSTR_MAX => {
+                Payload::Raw(bytes)
+            }
             View::Bytes(bytes) => Payload::Bytes(bytes),
             View::Packed(kind, bytes) => Payload::Packed(kind, bytes),
             View::Boxed(_) => Payload::Bytes(&[]),
@@ -254,6 +261,13 @@ impl Entry {
             View::Packed(..) | View::Boxed(_) => None,
         }
     }
+}
+
+/// Returns the spare bytes for a collection that has outgrown its entry. They round the size up to
+/// one of eight steps per power of two, so that not every new element causes a reallocation.
+pub(super) fn room_to_grow(shape: Shape) -> usize {
+    let step = (shape.end().next_power_of_two() / 16).max(16);
+    shape.end().wrapping_neg() & (step - 1)
 }
 
 /// Zero-extends `text` to `new_len` bytes if it is shorter, and copies `data` to offset `at`.

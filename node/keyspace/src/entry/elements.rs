@@ -2,6 +2,7 @@
 
 use shoal_rdb::listpack::{EncodedElement, bare};
 
+use super::edit::room_to_grow;
 use super::{Entry, PACK_MAX, PackKind, Payload, Shape, View};
 
 impl Entry {
@@ -47,14 +48,14 @@ impl Entry {
         if len > PACK_MAX {
             return false;
         }
-        let was = self.shape();
-        let shape = Shape::new(was.key_len, len, was.expires);
-        if self.can_reuse_for(shape) {
+        let expiry = self.expiry();
+        let shape = Shape::new(self.shape().key_len, len, expiry);
+        if self.can_reuse_for(shape, true) {
             let value = self.resize_value(len.max(old_len));
             value.copy_within(at + old..old_len, at + added);
         } else {
             let zeros = Payload::Packed(kind, &[0; PACK_MAX][..len]);
-            let mut resized = Self::new(self.key(), zeros, self.expiry());
+            let mut resized = Self::allocate(self.key(), zeros, expiry, room_to_grow(shape));
             let value = resized.resize_value(len);
             value[..at].copy_from_slice(before);
             value[at + added..].copy_from_slice(after);

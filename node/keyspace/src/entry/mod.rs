@@ -4,15 +4,17 @@
 //! The layout is defined by hand to minimize the memory per key:
 //!
 //! ```text
-//! compact   [clock u24 | mark u8 | repr u8 | key_len u8 | val_len u8 | units u8]   8 bytes
-//! wide      the same with zero sizes, then key_len u64, val_len u64, units u64    32 bytes
-//! then      [expiry i64, only if the entry has one] [key] [value]
+//! compact  [clock u24 | mark u8 | repr u8 | key_len u8 | val_len u8 | units u8]  [expiry i48]?
+//! medium   the same, then the three sizes as u16                                 [expiry i64]
+//! wide     the same, then the three sizes as u64                                 [expiry i64]
+//! then     [key] [value]
 //! ```
 //!
-//! An entry has the *wide* header if its key or value is longer than 255 bytes. `clock` is the LRU
-//! or LFU data, `mark` makes a snapshot skip the entry, and `repr` is the kind of value. `units` is
-//! the size of the allocation in multiples of 16 bytes, rounded to a size class of the common
-//! allocators. A [`Shape`] describes where the parts of one entry lie.
+//! An entry has the first [`Form`] that can hold its lengths and its expiry. Only a compact entry
+//! omits the expiry if it has none, so `EXPIRE` never moves a long value. `clock` is the LRU or LFU
+//! data, `mark` makes a snapshot skip the entry, and `repr` is the kind of value. `units` is the
+//! size of the allocation in multiples of 4 bytes. A [`Shape`] describes where the parts of one
+//! entry lie.
 //!
 //! The value is either *inline* (the bytes of a string, an `i64`, or the *packed* elements of a
 //! small collection) or *boxed* (a pointer to a [`Value`]).
@@ -30,13 +32,15 @@ mod tests;
 
 use core::fmt;
 
-pub(crate) use raw::Entry;
+pub(crate) use raw::{Block, Entry, size_class};
 
-use crate::encodings::string::Text;
+use crate::encodings::string::{SHARED_LEN_MIN, Text};
 use crate::value::Value;
 
 /// Maximum length of a string that is stored inside its entry, in bytes.
-pub(crate) const INLINE_MAX: usize = 1024;
+const INLINE_MAX: usize = SHARED_LEN_MIN - 1;
+/// The same limit for a [modified](Payload::Raw) string, which is likely to grow again.
+pub(crate) const INLINE_RAW_MAX: usize = 1024;
 /// Maximum size of a collection that is stored inside its entry, in bytes.
 pub(crate) const PACK_MAX: usize = 1024;
 /// Maximum length of a string whose encoding is reported as `embstr`, in bytes.
@@ -96,11 +100,19 @@ impl Payload<'_> {
     }
 
     /// Boxes the value if it is too large to be stored inside an entry.
+    #[inline(always)]
     fn fitted(self) -> Self {
+        if self.len() <= INLINE_RAW_MAX.min(PACK_MAX) {
+            return self;
+        }
+        self.fitted_long()
+    }
+
+    fn fitted_long(self) -> Self {
+        let boxed = |bytes| Payload::Boxed(Box::new(Value::String(Text::copy_of(bytes))));
         match self {
-            Self::Bytes(bytes) | Self::Raw(bytes) if bytes.len() > INLINE_MAX => {
-                Payload::Boxed(Box::new(Value::String(Text::copy_of(bytes))))
-            }
+            Self::Bytes(bytes) if bytes.len() > INLINE_MAX => boxed(bytes),
+            Self::Raw(bytes) if bytes.len() > INLINE_RAW_MAX => boxed(bytes),
             Self::Packed(kind, bytes) if bytes.len() > PACK_MAX => {
                 Payload::Boxed(Box::new(Value::from_packed(kind, bytes.to_vec())))
             }
@@ -156,10 +168,18 @@ enum Repr {
     PackedTimedHash = 9,
 }
 
+/// The variants of the header.
+#[derive(Clone, Copy, Eq, PartialEq)]
+enum Form {
+    Compact,
+    Medium,
+    Wide,
+}
+
 /// The layout of an entry, from which the offsets of its parts are computed.
 #[derive(Clone, Copy)]
 struct Shape {
-    wide: bool,
+    form: Form,
     expires: bool,
     key_len: usize,
     val_len: usize,
@@ -167,28 +187,44 @@ struct Shape {
 
 impl Shape {
     const COMPACT_HEADER: usize = 8;
+    const MEDIUM_HEADER: usize = 14;
     const WIDE_HEADER: usize = 32;
+    /// The size in bytes of a compact entry's expiry, which suffices until the year 6429.
+    const COMPACT_EXPIRY: usize = 6;
 
-    const fn new(key_len: usize, val_len: usize, expires: bool) -> Self {
-        let wide = key_len > u8::MAX as usize || val_len > u8::MAX as usize;
+    #[inline]
+    fn new(key_len: usize, val_len: usize, expiry: Option<i64>) -> Self {
+        let limit = 1 << (8 * Self::COMPACT_EXPIRY - 1);
+        let longest = key_len.max(val_len);
+        let is_near = expiry.is_none_or(|at| (-limit..limit).contains(&at));
+        let form = if longest <= u8::MAX.into() && is_near {
+            Form::Compact
+        } else if longest <= u16::MAX.into() {
+            Form::Medium
+        } else {
+            Form::Wide
+        };
         Self {
-            wide,
-            expires,
+            form,
+            expires: expiry.is_some(),
             key_len,
             val_len,
         }
     }
 
     const fn expiry_at(self) -> usize {
-        if self.wide {
-            Self::WIDE_HEADER
-        } else {
-            Self::COMPACT_HEADER
+        match self.form {
+            Form::Compact => Self::COMPACT_HEADER,
+            Form::Medium => Self::MEDIUM_HEADER,
+            Form::Wide => Self::WIDE_HEADER,
         }
     }
 
     const fn key_at(self) -> usize {
-        self.expiry_at() + if self.expires { 8 } else { 0 }
+        match self.form {
+            Form::Compact => self.expiry_at() + self.expires as usize * Self::COMPACT_EXPIRY,
+            Form::Medium | Form::Wide => self.expiry_at() + 8,
+        }
     }
 
     const fn value_at(self) -> usize {

@@ -4,18 +4,20 @@
 //!
 //! Every safe function in this file preserves these invariants, or panics before breaking one.
 //!
-//! 1. An `Entry` exclusively owns an allocation of [`Entry::capacity`] bytes, aligned to 8. The
+//! 1. An `Entry` exclusively owns an allocation of [`Entry::capacity`] bytes, aligned to 4. The
 //!    [`ADDRESS`] bits of the pointer hold its address.
-//! 2. [`Entry::shape`] ends within the allocation, and all bytes up to its end are initialized.
+//! 2. [`Entry::shape`] ends within the allocation. The header, any expiry, the key and the value
+//!    are initialized.
 //! 3. The value of a [`Repr::Int`] or [`Repr::Boxed`] entry is eight bytes long. A boxed value is
 //!    a pointer from `Box::into_raw` that the entry owns.
 
 use core::cell::Cell;
+use core::mem::MaybeUninit;
 use core::ptr::{self, NonNull};
 use core::slice;
 use std::alloc::{Layout, alloc, dealloc, handle_alloc_error};
 
-use super::{PackKind, Payload, Repr, Shape, View};
+use super::{Form, PackKind, Payload, Repr, Shape, View};
 use crate::keyspace::prefetch::PrefetchAddress;
 use crate::value::Value;
 
@@ -25,9 +27,11 @@ const _: () = assert!(
 );
 
 /// Allocations are multiples of this many bytes.
-pub(super) const STEP: usize = 16;
-const ALIGN: usize = 8;
-const ADDRESS: usize = 0x0000_ffff_ffff_fff8;
+const STEP: usize = 4;
+/// The alignment of entries. It leaves two bits of the pointer for flags, and makes the allocator
+/// of `shoal-slab` serve them.
+const ALIGN: usize = 4;
+const ADDRESS: usize = 0x0000_ffff_ffff_fffc;
 const EXPIRES: usize = 1;
 const FIELD_TTLS: usize = 2;
 const TAG_SHIFT: u32 = 48;
@@ -38,16 +42,16 @@ struct Header {
     clock: Cell<[u8; 3]>,
     mark: Cell<u8>,
     repr: Repr,
-    /// The key length, the value length and the allocation size, in one byte each. An entry that
-    /// needs larger numbers stores them in a [`WideHeader`], and sets these to zero.
+    /// The sizes of a [compact](Form::Compact) entry. In a [`LongHeader`], `units` is zero and
+    /// `key_len` is the [`Form`].
     sizes: Sizes<u8>,
 }
 
-/// The header of an entry whose key or value is longer than 255 bytes.
-#[repr(C)]
-struct WideHeader {
+/// The header of a [medium](Form::Medium) or [wide](Form::Wide) entry.
+#[repr(C, packed(4))]
+struct LongHeader<T> {
     header: Header,
-    sizes: Sizes<usize>,
+    sizes: Sizes<T>,
 }
 
 #[derive(Clone, Copy, Default)]
@@ -65,13 +69,38 @@ pub(crate) struct Entry(NonNull<u8>);
 
 const _: () = assert!(size_of::<Option<Entry>>() == 8);
 const _: () = assert!(size_of::<Header>() == Shape::COMPACT_HEADER);
-const _: () = assert!(size_of::<WideHeader>() == Shape::WIDE_HEADER);
+const _: () = assert!(size_of::<LongHeader<u16>>() == Shape::MEDIUM_HEADER);
+const _: () = assert!(size_of::<LongHeader<usize>>() == Shape::WIDE_HEADER);
 
-/// Rounds `bytes` up to an allocator size class. Common allocators have four classes per power of
-/// two and would round up anyway, so the extra bytes give the entry room to grow at no cost.
-const fn size_class(bytes: usize) -> usize {
-    let step = bytes.next_power_of_two() / 8;
-    bytes.next_multiple_of(if step > STEP { step } else { STEP })
+impl<T: Default> LongHeader<T> {
+    fn new(header: Header, units: T) -> Self {
+        let sizes = Sizes {
+            units,
+            ..Sizes::default()
+        };
+        Self { header, sizes }
+    }
+}
+
+impl<T: Into<usize>> Sizes<T> {
+    #[inline]
+    fn widened(self) -> Sizes<usize> {
+        Sizes {
+            key_len: self.key_len.into(),
+            val_len: self.val_len.into(),
+            units: self.units.into(),
+        }
+    }
+}
+
+/// Rounds `bytes` up to a size class of `shoal-slab`, which has 64 classes per power of two. The
+/// memory accounting then includes the bytes that the allocator would add.
+pub(crate) const fn size_class(bytes: usize) -> usize {
+    if bytes <= 16 {
+        return 16;
+    }
+    let mask = ((usize::MAX >> (bytes - 1).leading_zeros()) >> 7) | (STEP - 1);
+    ((bytes - 1) | mask) + 1
 }
 
 // SAFETY: an entry owns everything it points to, and `Value` is `Send`. It is not `Sync`, because
@@ -86,14 +115,14 @@ impl Entry {
         expiry: Option<i64>,
         spare: usize,
     ) -> Self {
-        let shape = Shape::new(key.len(), payload.len(), expiry.is_some());
-        let mut units = size_class(shape.end() + spare) / STEP;
-        if !shape.wide {
-            // The compact header stores the allocation size in one byte, so cap it at 255 units of
-            // 16 bytes. That reduces only spare capacity, because an entry with this header needs
-            // at most 526 bytes.
-            units = units.min(u8::MAX.into());
-        }
+        let shape = Shape::new(key.len(), payload.len(), expiry);
+        // The header limits the allocation size. That reduces only spare capacity, because the
+        // header also limits the lengths of the key and the value.
+        let units = (size_class(shape.end() + spare) / STEP).min(match shape.form {
+            Form::Compact => u8::MAX.into(),
+            Form::Medium => u16::MAX.into(),
+            Form::Wide => usize::MAX,
+        });
         assert!(shape.end() <= units * STEP, "entry size overflows");
         let layout = Self::layout(units);
         // SAFETY: the size is not zero, because every shape includes a header.
@@ -110,22 +139,23 @@ impl Entry {
             clock: Cell::default(),
             mark: Cell::default(),
             repr: Repr::Embedded,
-            sizes: Sizes::default(),
+            sizes: Sizes {
+                key_len: shape.form as u8,
+                ..Sizes::default()
+            },
         };
         let mut entry = Self(base);
         // SAFETY: the allocation is aligned, and large enough for `shape`, as asserted above. The
-        // header is written first, in the compact or wide form that `shape` requires. The remaining
-        // calls then initialize the expiry, the key and the value.
+        // header is written first, in the form that `shape` requires. The remaining calls then
+        // initialize the expiry, the key and the value.
         unsafe {
-            if shape.wide {
-                let sizes = Sizes {
-                    units,
-                    ..Sizes::default()
-                };
-                base.cast().write(WideHeader { header, sizes });
-            } else {
-                header.sizes.units = units as u8;
-                base.cast().write(header);
+            match shape.form {
+                Form::Compact => {
+                    header.sizes.units = units as u8;
+                    base.cast().write(header);
+                }
+                Form::Medium => base.cast().write(LongHeader::new(header, units as u16)),
+                Form::Wide => base.cast().write(LongHeader::new(header, units)),
             }
             entry.set_shape(shape, expiry);
             entry.copy_in(shape.key_at(), key);
@@ -170,21 +200,26 @@ impl Entry {
     }
 
     #[inline]
-    fn is_wide(&self) -> bool {
-        self.header().sizes.units == 0
+    fn form(&self) -> Form {
+        let sizes = self.header().sizes;
+        if sizes.units != 0 {
+            Form::Compact
+        } else if sizes.key_len == Form::Medium as u8 {
+            Form::Medium
+        } else {
+            Form::Wide
+        }
     }
 
     #[inline]
     fn sizes(&self) -> Sizes<usize> {
-        if self.is_wide() {
-            // SAFETY: a wide entry starts with an initialized and aligned `WideHeader`.
-            return unsafe { (*self.at::<WideHeader>(0)).sizes };
-        }
-        let sizes = self.header().sizes;
-        Sizes {
-            key_len: sizes.key_len.into(),
-            val_len: sizes.val_len.into(),
-            units: sizes.units.into(),
+        // SAFETY: an entry starts with the initialized and aligned header of its form.
+        unsafe {
+            match self.form() {
+                Form::Compact => self.header().sizes.widened(),
+                Form::Medium => Sizes::widened((*self.at::<LongHeader<u16>>(0)).sizes),
+                Form::Wide => (*self.at::<LongHeader<usize>>(0)).sizes,
+            }
         }
     }
 
@@ -198,7 +233,7 @@ impl Entry {
     pub(super) fn shape(&self) -> Shape {
         let sizes = self.sizes();
         Shape {
-            wide: self.is_wide(),
+            form: self.form(),
             expires: self.has_expiry(),
             key_len: sizes.key_len,
             val_len: sizes.val_len,
@@ -210,28 +245,42 @@ impl Entry {
     /// now.
     #[inline]
     pub(super) fn fits(&self, shape: Shape) -> bool {
-        shape.wide == self.is_wide() && shape.end() <= self.capacity()
+        shape.form == self.form() && shape.end() <= self.capacity()
     }
 
     /// Stores the lengths of `shape` and the expiry. Does not move the key or the value.
     ///
     /// # Safety
-    /// `shape` must [fit](Self::fits), and `shape.expires` must equal `expiry.is_some()`. The
+    /// `shape` must [fit](Self::fits), and must have been created for `expiry`. The
     /// caller must put the key and the value at their new offsets before the entry is used again.
     #[inline]
     unsafe fn set_shape(&mut self, shape: Shape, expiry: Option<i64>) {
         // SAFETY: the caller guarantees that `shape` fits, so the entry has the header form that
         // `shape` requires and room for the expiry. The `EXPIRES` flag is not an address bit.
         unsafe {
-            if shape.wide {
-                let sizes = &mut (*self.at::<WideHeader>(0)).sizes;
-                (sizes.key_len, sizes.val_len) = (shape.key_len, shape.val_len);
-            } else {
-                let sizes = &mut (*self.at::<Header>(0)).sizes;
-                (sizes.key_len, sizes.val_len) = (shape.key_len as u8, shape.val_len as u8);
+            let (key_len, val_len) = (shape.key_len, shape.val_len);
+            match shape.form {
+                Form::Compact => {
+                    let sizes = &mut (*self.at::<Header>(0)).sizes;
+                    (sizes.key_len, sizes.val_len) = (key_len as u8, val_len as u8);
+                }
+                Form::Medium => {
+                    let long = self.at::<LongHeader<u16>>(0);
+                    (*long).sizes.key_len = key_len as u16;
+                    (*long).sizes.val_len = val_len as u16;
+                }
+                Form::Wide => {
+                    let long = self.at::<LongHeader<usize>>(0);
+                    (*long).sizes.key_len = key_len;
+                    (*long).sizes.val_len = val_len;
+                }
             }
-            if let Some(at) = expiry {
-                self.at::<i64>(shape.expiry_at()).write_unaligned(at);
+            if let Some(bytes) = expiry.map(i64::to_le_bytes) {
+                if shape.form == Form::Compact {
+                    self.copy_in(shape.expiry_at(), &bytes[..Shape::COMPACT_EXPIRY]);
+                } else {
+                    self.copy_in(shape.expiry_at(), &bytes);
+                }
             }
             self.set_pointer_bits(EXPIRES, usize::from(shape.expires) * EXPIRES);
         }
@@ -264,7 +313,7 @@ impl Entry {
     /// Copies `bytes` into the entry's allocation at `offset`.
     ///
     /// # Safety
-    /// The destination range must be the key or the value in the entry's current layout.
+    /// The destination range must be the expiry, the key or the value in the current layout.
     #[inline]
     unsafe fn copy_in(&mut self, offset: usize, bytes: &[u8]) {
         // SAFETY: the destination is in bounds, and `&mut self` rules out an overlap with `bytes`.
@@ -340,9 +389,17 @@ impl Entry {
     /// Returns the expiry time in milliseconds since the Unix epoch.
     #[inline]
     pub(crate) fn expiry(&self) -> Option<i64> {
-        // SAFETY: an entry whose `EXPIRES` flag is set has eight initialized bytes at this offset.
-        self.has_expiry()
-            .then(|| unsafe { self.at::<i64>(self.shape().expiry_at()).read_unaligned() })
+        self.has_expiry().then(|| {
+            let shape = self.shape();
+            // SAFETY: the eight bytes before the key are initialized. They are the expiry, preceded
+            // in a compact entry by the end of the header.
+            let stored =
+                i64::from_le_bytes(unsafe { self.at::<[u8; 8]>(shape.key_at() - 8).read() });
+            match shape.form {
+                Form::Compact => stored >> (64 - 8 * Shape::COMPACT_EXPIRY),
+                Form::Medium | Form::Wide => stored,
+            }
+        })
     }
 
     /// Sets or removes the expiry in place, moving the key and the value if necessary.
@@ -351,13 +408,12 @@ impl Entry {
     /// Panics if the allocation has no room for the expiry.
     pub(super) fn write_expiry(&mut self, expiry: Option<i64>) {
         let old = self.shape();
-        let expires = expiry.is_some();
-        let new = Shape { expires, ..old };
+        let new = Shape::new(old.key_len, old.val_len, expiry);
         assert!(self.fits(new), "entry has no room for an expiry");
         // SAFETY: the old and the new layout both fit the allocation, and the key and the value
         // move to their offsets in the new layout.
         unsafe {
-            if old.expires != expires {
+            if old.key_at() != new.key_at() {
                 let len = old.key_len + old.val_len;
                 ptr::copy::<u8>(self.at(old.key_at()), self.at(new.key_at()), len);
             }
@@ -465,12 +521,12 @@ impl Entry {
     #[inline]
     pub(super) fn overwrite(&mut self, payload: Payload<'_>, expiry: Option<i64>) {
         let old = self.shape();
-        let new = Shape::new(old.key_len, payload.len(), expiry.is_some());
+        let new = Shape::new(old.key_len, payload.len(), expiry);
         assert!(self.fits(new), "entry has no room for the value");
         // SAFETY: the old and the new layout both fit the allocation. The key moves to its offset
         // in the new layout, and the payload initializes the whole value.
         unsafe {
-            if old.expires != new.expires {
+            if old.key_at() != new.key_at() {
                 ptr::copy::<u8>(self.at(old.key_at()), self.at(new.key_at()), old.key_len);
             }
             self.set_shape(new, expiry);
@@ -495,8 +551,8 @@ impl Entry {
     /// Panics if the value is an integer or boxed, or if the resulting shape does not
     /// [fit](Self::fits).
     pub(super) fn resize_value(&mut self, len: usize) -> &mut [u8] {
-        let (old, repr) = (self.shape(), self.repr());
-        let new = Shape::new(old.key_len, len, old.expires);
+        let (old, repr, expiry) = (self.shape(), self.repr(), self.expiry());
+        let new = Shape::new(old.key_len, len, expiry);
         assert!(
             repr != Repr::Int && repr != Repr::Boxed,
             "value is not bytes"
@@ -512,7 +568,7 @@ impl Entry {
             if len > old.val_len {
                 value.add(old.val_len).write_bytes(0, len - old.val_len);
             }
-            self.set_shape(new, self.expiry());
+            self.set_shape(new, expiry);
             if repr == Repr::Embedded {
                 (*self.at::<Header>(0)).repr = Repr::Raw;
             }
@@ -527,5 +583,30 @@ impl Drop for Entry {
         let layout = Self::layout(self.sizes().units);
         // SAFETY: `allocate` used this layout, and the entry is not used again.
         unsafe { dealloc(self.base(), layout) }
+    }
+}
+
+/// An immutable copy of a string, allocated with the alignment of an entry.
+pub(crate) struct Block {
+    words: Box<[MaybeUninit<u32>]>,
+    len: usize,
+}
+
+const _: () = assert!(align_of::<u32>() == ALIGN && size_of::<u32>() == STEP);
+
+impl Block {
+    pub(crate) fn copy_of(bytes: &[u8]) -> Self {
+        let len = bytes.len();
+        let mut words = Box::new_uninit_slice(len.div_ceil(STEP));
+        // SAFETY: the new allocation has at least `len` bytes.
+        unsafe { ptr::copy_nonoverlapping(bytes.as_ptr(), words.as_mut_ptr().cast(), len) };
+        Self { words, len }
+    }
+}
+
+impl AsRef<[u8]> for Block {
+    fn as_ref(&self) -> &[u8] {
+        // SAFETY: `copy_of` has initialized these bytes.
+        unsafe { slice::from_raw_parts(self.words.as_ptr().cast(), self.len) }
     }
 }

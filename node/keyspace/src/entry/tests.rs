@@ -8,6 +8,20 @@ use super::*;
 use crate::encodings::hash::Hash;
 use crate::options::Options;
 
+/// A sequence with the transitions between no expiry, one of six bytes, and a longer one.
+const EXPIRIES: [Option<i64>; 10] = [
+    Some(-1),
+    Some((1 << 47) - 1),
+    Some(1 << 47),
+    Some(-(1 << 47)),
+    None,
+    Some(-(1 << 47) - 1),
+    Some(i64::MAX),
+    None,
+    None,
+    Some(1_700_000_000_000),
+];
+
 fn payloads() -> Vec<(&'static str, Vec<u8>)> {
     let sized = |len: usize| (0..len).map(|i| b'a' + (i % 26) as u8).collect::<Vec<_>>();
     [
@@ -21,9 +35,9 @@ fn payloads() -> Vec<(&'static str, Vec<u8>)> {
         255,
         256,
         1000,
+        INLINE_RAW_MAX + 1,
         INLINE_MAX,
         INLINE_MAX + 1,
-        5000,
     ]
     .map(|len| ("bytes", sized(len)))
     .into()
@@ -39,15 +53,15 @@ fn text(entry: &Entry) -> Vec<u8> {
     out
 }
 
-fn keys() -> [Vec<u8>; 5] {
-    [0, 16, 255, 256, 3000].map(|len| vec![b'k'; len])
+fn keys() -> [Vec<u8>; 6] {
+    [0, 16, 255, 256, 65_535, 65_536].map(|len| vec![b'k'; len])
 }
 
 #[test]
 fn entry_round_trips_key_value_and_metadata() {
     for key in keys() {
         for (_, value) in payloads() {
-            for expiry in [None, Some(-1), Some(i64::MAX)] {
+            for expiry in EXPIRIES {
                 let mut entry = make(&key, &value, expiry);
                 entry.set_tag(0xbeef);
                 entry.set_clock(0x00ab_cdef);
@@ -76,6 +90,7 @@ fn replacing_the_value_of_an_entry_preserves_its_key_and_metadata() {
                     (None, Some(5)),
                     (Some(5), None),
                     (Some(5), Some(6)),
+                    (Some(5), Some(i64::MAX)),
                 ] {
                     let mut entry = make(&key, &old, before);
                     entry.set_tag(0x1234);
@@ -103,7 +118,7 @@ fn changing_the_expiry_of_an_entry_preserves_its_key_and_value() {
         for (_, value) in payloads() {
             let mut entry = make(&key, &value, None);
             entry.set_tag(77);
-            for expiry in [Some(1), Some(2), None, Some(3), None, None] {
+            for expiry in EXPIRIES {
                 entry.set_expiry(expiry);
                 assert_eq!(
                     (entry.key(), text(&entry), entry.expiry()),
@@ -219,10 +234,22 @@ fn heap_allocated_value_is_preserved_when_its_key_is_copied_or_renamed() {
 
 /// Checks the size of an entry's own allocation. The hash table's overhead per key is not included.
 #[test]
-fn small_entry_takes_at_most_48_bytes() {
-    assert_eq!(make(&[b'k'; 16], &[b'v'; 16], None).memory(), 48);
-    assert_eq!(make(&[b'k'; 16], &[b'v'; 16], Some(1)).memory(), 48);
-    assert_eq!(make(&[b'k'; 8], &[b'v'; 16], None).memory(), 32);
+fn string_entry_takes_little_more_than_its_key_and_value() {
+    assert_eq!(make(&[b'k'; 16], &[b'v'; 16], None).memory(), 40);
+    let text = vec![b'v'; 64 << 10];
+    for len in (10..2000).chain((2000..=text.len()).step_by(61)) {
+        let mut entry = make(&[b'k'; 20], &text[..len * 3 / 2 % text.len()], None);
+        entry.replace(Payload::Bytes(&text[..len]), Some(1));
+        assert!(entry.memory() <= (20 + len) * 103 / 100 + 24, "{len}");
+    }
+}
+
+#[test]
+fn block_holds_a_copy_of_any_length() {
+    for len in 0..=9 {
+        let text = &b"123456789"[..len];
+        assert_eq!(Block::copy_of(text).as_ref(), text);
+    }
 }
 
 #[test]

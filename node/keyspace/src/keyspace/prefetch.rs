@@ -85,9 +85,9 @@ impl PrefetchAddress {
     /// Prefetches the memory into the CPU cache.
     #[inline]
     pub fn prefetch(self) {
-        /// Byte offset of a second prefetch, for entries that span two cache lines. A typical
-        /// entry, with a 16-byte key and a 16-byte value, extends past this offset.
-        const NEXT: usize = 32;
+        /// Byte offset of a second prefetch, for entries that span two cache lines. An entry is
+        /// aligned to 4, so the two prefetches cover at least its first 48 bytes.
+        const NEXT: usize = 44;
         let start = core::ptr::without_provenance::<u8>(self.0);
         prefetch(start);
         prefetch(start.wrapping_add(NEXT));

@@ -2,7 +2,7 @@
 
 use crate::access::Location;
 use crate::ctx::Ctx;
-use crate::entry::{Entry, INLINE_MAX, Payload};
+use crate::entry::{Entry, INLINE_RAW_MAX, Payload};
 use crate::events::EventClass;
 use crate::keyspace::Keyspace;
 use crate::numbers::parse_int;
@@ -44,7 +44,7 @@ pub(super) fn store(
 /// Stores a string that a command has computed, such as the result of BITOP. Replaces any existing
 /// value and clears its TTL. Unlike [`store`], never uses the integer encoding.
 pub(crate) fn store_computed(ctx: &mut Ctx<'_>, location: Location, key: &[u8], text: Vec<u8>) {
-    let payload = if text.len() > INLINE_MAX {
+    let payload = if text.len() > INLINE_RAW_MAX {
         Payload::Boxed(Box::new(Value::String(text.into())))
     } else {
         Payload::Raw(&text)
@@ -93,7 +93,7 @@ pub(crate) fn zero_filled(key: &[u8], len: usize) -> Entry {
     // `vec![0; len]` requests zeroed memory from the allocator, which for a large string avoids
     // writing to every page.
     let zeros = vec![0; len];
-    let payload = if len > INLINE_MAX {
+    let payload = if len > INLINE_RAW_MAX {
         Payload::Boxed(Box::new(Value::String(zeros.into())))
     } else {
         Payload::Raw(&zeros)

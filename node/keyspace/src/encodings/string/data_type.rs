@@ -9,7 +9,7 @@ use crate::digest::Digest;
 use crate::encodings::commands::Commands;
 use crate::encodings::context::EditContext;
 use crate::encodings::data_type::DataType;
-use crate::entry::Entry;
+use crate::entry::{Entry, size_class};
 use crate::options::Options;
 
 impl DataType for Text {
@@ -31,14 +31,18 @@ impl DataType for Text {
         match self {
             Self::Own(text) => text.capacity(),
             Self::Shared(bytes) => size_of::<Bytes>() + bytes.len(),
+            Self::Block(bytes) => size_of::<Bytes>() + size_class(bytes.len()),
         }
     }
 
-    /// Moves the buffer, unless it is shared.
+    /// Moves the buffer, unless it is [`Text::Shared`]. An unsent reply keeps the old buffer.
     fn defragment(&mut self, _: &mut ValueCursor, mover: &mut Mover<'_>) -> bool {
         match self {
             Self::Own(text) => mover.vec(text),
-            Self::Shared(bytes) => mover.boxed(bytes),
+            Self::Block(bytes) if mover.should_move(bytes.as_ptr(), bytes.len()) => {
+                *self = Self::copy_of(bytes);
+            }
+            Self::Shared(bytes) | Self::Block(bytes) => mover.boxed(bytes),
         }
         true
     }

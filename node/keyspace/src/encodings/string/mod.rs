@@ -8,12 +8,16 @@ use core::ops::Deref;
 
 use bytes::Bytes;
 
-use crate::entry::{Entry, View};
+use crate::entry::{Block, Entry, View};
 use crate::value::Value;
 
 /// A string of at least this many bytes is stored in a reference-counted buffer, from which replies
 /// can be sent without a copy.
 pub(crate) const SHARED_LEN_MIN: usize = 16 * 1024;
+
+/// The length in bytes of the longest string that is stored in a [`Block`]. A longer one wastes
+/// little of its last page, and must be editable without a copy.
+const BLOCK_LEN_MAX: usize = 128 * 1024;
 
 /// A string that does not fit inside its entry.
 #[derive(Clone)]
@@ -24,12 +28,17 @@ pub(crate) enum Text {
     /// or with a `DUMP` in progress. Sharing avoids a copy, which would stall all clients if the
     /// string has hundreds of megabytes.
     Shared(Box<Bytes>),
+    /// A reference-counted [`Block`]. It occupies less memory than a shared buffer of the same
+    /// length, and defragmentation can move it.
+    Block(Box<Bytes>),
 }
 
 impl Text {
     pub(crate) fn copy_of(bytes: &[u8]) -> Self {
         if bytes.len() < SHARED_LEN_MIN {
             Self::Own(bytes.to_vec())
+        } else if bytes.len() <= BLOCK_LEN_MAX {
+            Self::Block(Box::new(Bytes::from_owner(Block::copy_of(bytes))))
         } else {
             Self::Shared(Box::new(Bytes::copy_from_slice(bytes)))
         }
@@ -39,7 +48,7 @@ impl Text {
     pub(crate) fn edit<R>(&mut self, change: impl FnOnce(&mut Vec<u8>) -> R) -> R {
         let mut own = match self {
             Self::Own(text) => core::mem::take(text),
-            Self::Shared(bytes) => Vec::from(core::mem::take(&mut **bytes)),
+            Self::Shared(bytes) | Self::Block(bytes) => Vec::from(core::mem::take(&mut **bytes)),
         };
         let result = change(&mut own);
         *self = Self::Own(own);
@@ -50,7 +59,7 @@ impl Text {
     pub(crate) fn share(&mut self) -> Bytes {
         let bytes = match self {
             Self::Own(text) => core::mem::take(text).into_boxed_slice().into(),
-            Self::Shared(bytes) => return (**bytes).clone(),
+            Self::Shared(bytes) | Self::Block(bytes) => return (**bytes).clone(),
         };
         *self = Self::Shared(Box::new(Bytes::clone(&bytes)));
         bytes
@@ -63,7 +72,7 @@ impl Deref for Text {
     fn deref(&self) -> &[u8] {
         match self {
             Self::Own(text) => text,
-            Self::Shared(bytes) => bytes,
+            Self::Shared(bytes) | Self::Block(bytes) => bytes,
         }
     }
 }
@@ -93,7 +102,9 @@ impl Entry {
     #[inline]
     pub(crate) fn shared_string(&self) -> Option<Bytes> {
         match self.view() {
-            View::Boxed(Value::String(Text::Shared(bytes))) => Some(Bytes::clone(bytes)),
+            View::Boxed(Value::String(Text::Shared(bytes) | Text::Block(bytes))) => {
+                Some(Bytes::clone(bytes))
+            }
             _ => None,
         }
     }
