@@ -16,7 +16,7 @@ pub(crate) struct Dataset {
 
 const MEMBERS_PER_STEP: u32 = 100;
 
-pub(crate) const DATASETS: [Dataset; 10] = [
+pub(crate) const DATASETS: [Dataset; 24] = [
     small("string 16+16", |key, out| {
         command(
             out,
@@ -80,6 +80,20 @@ pub(crate) const DATASETS: [Dataset; 10] = [
         let pairs = fields.flat_map(|nth| [format!("field:{nth:010}"), format!("value:{nth:010}")]);
         aggregate(out, "HSET", "hash", 0, pairs);
     }),
+    string::<10>("string 20+10"),
+    string::<13>("string 20+13"),
+    string::<40>("string 20+40"),
+    string::<128>("string 20+128"),
+    string::<256>("string 20+256"),
+    string::<300>("string 20+300"),
+    string::<500>("string 20+500"),
+    string::<1000>("string 20+1000"),
+    string::<1500>("string 20+1500"),
+    string::<4096>("string 20+4096"),
+    string::<10_000>("string 20+10000"),
+    string::<16_000>("string 20+16000"),
+    string::<16_385>("string 20+16385"),
+    string::<65_536>("string 20+65536"),
 ];
 
 /// Defines a dataset of one million keys.
@@ -89,6 +103,18 @@ const fn small(name: &'static str, write: fn(u32, &mut Vec<u8>)) -> Dataset {
         steps: 1_000_000,
         items_per_step: 1,
         write,
+    }
+}
+
+/// Defines a dataset of 20-byte keys with values of `LEN` bytes: a million keys, or as many as make
+/// up 128 MB. The filter `string 20+` selects all of these datasets.
+const fn string<const LEN: usize>(name: &'static str) -> Dataset {
+    let keys = 128_000_000 / (20 + LEN as u32);
+    Dataset {
+        name,
+        steps: if keys < 1_000_000 { keys } else { 1_000_000 },
+        items_per_step: 1,
+        write: |key, out| command(out, &["SET", &format!("key:{key:016}"), &"v".repeat(LEN)]),
     }
 }
 
