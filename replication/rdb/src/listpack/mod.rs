@@ -74,6 +74,17 @@ impl<'a> ListpackRef<'a> {
         }
         let (mut position, mut len) = (HEADER, 0);
         while position < end {
+            let (count, size) = match bytes[position] {
+                0xf1 => integer_run::<4>(0xf1, &bytes[position..end]),
+                0xf2 => integer_run::<5>(0xf2, &bytes[position..end]),
+                0xf3 => integer_run::<6>(0xf3, &bytes[position..end]),
+                0xf4 => integer_run::<10>(0xf4, &bytes[position..end]),
+                _ => (0, 0),
+            };
+            if count > 0 {
+                (position, len) = (position + size, len + count);
+                continue;
+            }
             // Most elements are short enough for a back length of one byte.
             position = match bytes.get(position..end).and_then(bare::size) {
                 Some(size @ ..=127)
@@ -165,6 +176,15 @@ fn read_header(bytes: &[u8]) -> Option<(u64, u16)> {
     ))
 }
 
+/// Returns the number and the total size of the valid integers at the start of `encoded` that have
+/// the type byte `kind`, and take `SIZE` bytes with their back length. With a constant size, the CPU
+/// need not wait for each element to find the next.
+fn integer_run<const SIZE: usize>(kind: u8, encoded: &[u8]) -> (usize, usize) {
+    let is_valid = |it: &&[u8; SIZE]| it[0] == kind && usize::from(it[SIZE - 1]) == SIZE - 1;
+    let count = encoded.as_chunks().0.iter().take_while(is_valid).count();
+    (count, count * SIZE)
+}
+
 /// Validates the element at `position`, which must not extend past `end`. Returns the next offset.
 fn check_element(bytes: &[u8], position: usize, end: usize) -> Result<usize, ListpackError> {
     let body = bytes.get(position..end).unwrap_or_default();
@@ -224,3 +244,30 @@ impl<'a> Iterator for ListpackIter<'a> {
 }
 
 impl FusedIterator for ListpackIter<'_> {}
+
+#[cfg(test)]
+mod tests {
+    use alloc::string::ToString;
+
+    use super::*;
+
+    #[test]
+    fn wrong_back_length_anywhere_in_a_run_of_integers_is_reported_at_its_element() {
+        for (number, size) in [(5_000, 4), (100_000, 5), (1 << 30, 6), (1_i64 << 40, 10)] {
+            let mut list = Listpack::new();
+            for _ in 0..5 {
+                list.push(number.to_string().as_bytes()).unwrap();
+            }
+            assert_eq!(
+                ListpackRef::parse(list.as_bytes()).map(|it| it.len()),
+                Ok(5)
+            );
+            for start in (HEADER..).step_by(size).take(5) {
+                let mut bytes = list.as_bytes().to_vec();
+                bytes[start + size - 1] += 1;
+                let error = ListpackError::BadBackLength(start);
+                assert_eq!(ListpackRef::parse(&bytes), Err(error));
+            }
+        }
+    }
+}
