@@ -26,11 +26,13 @@ use crate::{context, log};
 /// Maximum bytes read from one connection before the next connection is served. The limit is small
 /// because executing the commands in those bytes may be slow, which delays the other clients.
 const READ_PER_POLL: usize = 16 * 1024;
-/// Maximum bytes read from one connection at a time while its client is sending large arguments.
+/// Maximum bytes read into a batch from one connection whose client is sending large arguments.
+const READ_PER_POLL_MAX: usize = 64 * 1024;
+/// Maximum bytes of one argument that are read directly into its query buffer at a time.
 ///
 /// Larger reads would delay other clients, because storing the bytes causes page faults. Each fault
-/// can take 15 µs in a virtual machine.
-const READ_PER_POLL_MAX: usize = 64 * 1024;
+/// can take 15 µs in a virtual machine. Smaller reads cost more turns of the event loop.
+const DIRECT_READ_PER_POLL: usize = 256 * 1024;
 /// Buffer size in bytes of each io_uring read. It is deliberately not a power of two: the buffers
 /// are adjacent in memory, and would then all compete for the same CPU cache sets.
 const SHORT_READ: usize = 1024 + 64;
@@ -435,20 +437,13 @@ impl Connection {
     }
 
     /// Reads from the socket into `room`, until the socket has no more data, `room` is full or
-    /// [`READ_PER_POLL_MAX`] bytes have been read. Records a disconnection in `batch`.
-    ///
-    /// If `room` takes less than twice that limit, it is filled without a pause.
+    /// [`DIRECT_READ_PER_POLL`] bytes have been read. Records a disconnection in `batch`.
     fn read_into(&mut self, room: &mut dyn BufMut, batch: &mut Batch) {
         if !self.accepts_input() {
             return;
         }
         let cx = &mut Context::from_waker(&self.waker);
-        let is_last = room.remaining_mut() < 2 * READ_PER_POLL_MAX;
-        let mut room = room.limit(if is_last {
-            usize::MAX
-        } else {
-            READ_PER_POLL_MAX
-        });
+        let mut room = room.limit(DIRECT_READ_PER_POLL);
         while room.has_remaining_mut() {
             match pin!(self.stream.read_buf(&mut room)).poll(cx) {
                 Poll::Ready(Ok(1..)) => {}
