@@ -68,16 +68,24 @@ pub struct SyncOptions {
     pub mode: SyncMode,
     /// `min-sync-replicas`: the minimum size of a sync set, excluding the primary.
     pub min_replicas: u8,
+    /// `sync-read-lease`: the length of a read lease in milliseconds, or 0 for no leases.
+    pub read_lease_ms: u16,
 }
 
 impl SyncOptions {
     /// The greatest value of `min-sync-replicas`.
     pub const MIN_REPLICAS_MAX: u8 = 15;
+    /// The greatest value of `sync-read-lease`.
+    pub const READ_LEASE_MS_MAX: u16 = 60_000;
 
-    /// Creates the options.
+    /// Creates the options, without read leases.
     #[must_use]
     pub const fn new(mode: SyncMode, min_replicas: u8) -> Self {
-        Self { mode, min_replicas }
+        Self {
+            mode,
+            min_replicas,
+            read_lease_ms: 0,
+        }
     }
 }
 

@@ -97,7 +97,7 @@ impl Add<Duration> for UnixMillis {
 
 /// The current time on both the monotonic clock and the wall clock. The caller reads the clocks
 /// once per event-loop iteration and passes this value to the state machines.
-#[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
+#[derive(Clone, Copy, Debug, Default, Eq, Hash, PartialEq)]
 pub struct Now {
     /// The monotonic time, for deadlines and elapsed times.
     pub instant: Instant,

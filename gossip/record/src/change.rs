@@ -77,7 +77,8 @@ pub enum Change {
     /// Replaces the options of synchronous replication. Turning it on gives every shard an empty
     /// sync set.
     SetSyncOptions(SyncOptions),
-    /// Replaces the sync set of a shard. Only its primary may propose this.
+    /// Replaces the sync set of a shard. Only its primary may propose this, and only once no read
+    /// lease longer than the current option can be in use.
     SetSyncSet {
         /// The primary, which must not have resigned.
         primary: NodeId,
@@ -248,11 +249,13 @@ impl Record {
                 }
             }
             Change::Touch(_) => {}
-            Change::SetSyncOptions(options) => {
-                self.sync_options = *options;
-                self.update_sync_entries(epoch);
+            Change::SetSyncOptions(options) => self.set_sync_options(*options, epoch),
+            Change::SetSyncSet { primary, members } => {
+                let lease = self.sync_options.read_lease_ms;
+                if let Some(sync) = self.sync_entry_mut(primary) {
+                    (sync.members, sync.longest_lease_ms) = (members.clone(), lease);
+                }
             }
-            Change::SetSyncSet { primary, members } => self.set_members(primary, members.clone()),
             Change::Resign(primary) => {
                 if let Some(sync) = self.sync_entry_mut(primary) {
                     sync.is_vacant = true;
@@ -353,7 +356,7 @@ impl Record {
     }
 
     fn give(&mut self, primary: NodeId, id: ShardId, slots: &SlotSet, epoch: Epoch) {
-        let sync = SyncEntry::new(epoch, self.stamp.version);
+        let sync = SyncEntry::new(epoch, self.stamp.version, self.sync_options);
         let sync = self.has_sync_sets().then_some(sync);
         let empty = || Shard {
             sync,
@@ -369,8 +372,8 @@ impl Record {
     fn promote(&mut self, from: &NodeId, to: NodeId, epoch: Epoch) {
         if let Some(shard) = self.shards.remove(from) {
             self.give(to, shard.id, &shard.slots, epoch);
-            if let Some(sync) = shard.sync {
-                self.set_members(&to, sync.members);
+            if let Some((old, new)) = shard.sync.zip(self.sync_entry_mut(&to)) {
+                (new.members, new.longest_lease_ms) = (old.members, old.longest_lease_ms);
             }
         }
     }

@@ -26,6 +26,10 @@ const FORMAT: u8 = 1;
 const SYNC_FORMAT: u8 = 2;
 /// The first byte of an encoding that has registers, or a write of one.
 const REGISTER_FORMAT: u8 = 3;
+/// The first byte of an encoding that has the length of a read lease.
+const LEASE_FORMAT: u8 = 4;
+/// Added to a byte of the sync options or of a sync entry if the length of a read lease follows.
+const HAS_LEASE: u8 = 0x80;
 /// Added to the tag of a record's phase if its sync options and sync sets follow its members.
 const HAS_SYNC: u8 = 0x80;
 /// Added to the tag of a record's phase if the record ends with its registers.
@@ -74,7 +78,7 @@ macro_rules! public_codec {
             /// Returns an error if the data is truncated or invalid, or has a later format.
             pub fn decode(mut input: &[u8]) -> core::result::Result<Self, DecodeError> {
                 match u8::read(&mut input)? {
-                    FORMAT | SYNC_FORMAT | REGISTER_FORMAT => Self::read(&mut input),
+                    FORMAT..=LEASE_FORMAT => Self::read(&mut input),
                     other => Err(DecodeError::Format(other)),
                 }
             }
@@ -91,6 +95,7 @@ impl Record {
 
     fn format(&self) -> u8 {
         match (self.uses_registers(), self.uses_sync()) {
+            _ if self.uses_leases() => LEASE_FORMAT,
             (true, _) => REGISTER_FORMAT,
             (false, true) => SYNC_FORMAT,
             (false, false) => FORMAT,
@@ -107,7 +112,11 @@ impl Message {
                 newer: Some(record),
                 ..
             } => record.format(),
-            Self::Propose(_, proposal) if proposal.change.is_about_sync() => SYNC_FORMAT,
+            Self::Propose(_, proposal) => match &proposal.change {
+                Change::SetSyncOptions(options) if options.read_lease_ms > 0 => LEASE_FORMAT,
+                change if change.is_about_sync() => SYNC_FORMAT,
+                _ => FORMAT,
+            },
             Self::Write(_) => REGISTER_FORMAT,
             _ => FORMAT,
         }
@@ -211,18 +220,6 @@ struct_codec!(Incarnation { 0 });
 struct_codec!(RecordId { generation, nonce });
 struct_codec!(Stamp { term, version });
 struct_codec!(Position { id, version });
-struct_codec!(Status {
-    token,
-    position,
-    is_active,
-    is_bound
-});
-struct_codec!(SyncEntry {
-    epoch,
-    members,
-    is_vacant,
-    fenced_version
-});
 struct_codec!(Proposal {
     base,
     epoch,
@@ -440,17 +437,73 @@ impl Codec for Bytes {
     }
 }
 
-impl Codec for SyncOptions {
+impl Codec for Status {
     fn write(&self, out: &mut Vec<u8>) {
-        (tag_of(SYNC_MODES, &self.mode), self.min_replicas).write(out);
+        (self.token, self.position).write(out);
+        (self.is_active, self.is_bound).write(out);
+        self.supports_leases.write(out);
     }
 
     fn read(input: &mut &[u8]) -> Result<Self> {
-        let (tag, min_replicas) = Codec::read(input)?;
-        Ok(Self::new(
-            value_of(SYNC_MODES, tag, "SyncMode")?,
-            min_replicas,
-        ))
+        let ((token, position), (is_active, is_bound)) = Codec::read(input)?;
+        Ok(Self {
+            token,
+            position,
+            is_active,
+            is_bound,
+            // The status of an earlier release ends here, or continues with zeros as padding.
+            supports_leases: input.split_off_first() == Some(&1),
+        })
+    }
+}
+
+impl Codec for SyncOptions {
+    fn write(&self, out: &mut Vec<u8>) {
+        write_with_lease(tag_of(SYNC_MODES, &self.mode), self.read_lease_ms, out);
+        self.min_replicas.write(out);
+    }
+
+    fn read(input: &mut &[u8]) -> Result<Self> {
+        let (tag, read_lease_ms) = read_with_lease(input)?;
+        let mut options = Self::new(value_of(SYNC_MODES, tag, "SyncMode")?, u8::read(input)?);
+        options.read_lease_ms = read_lease_ms;
+        Ok(options)
+    }
+}
+
+impl Codec for SyncEntry {
+    fn write(&self, out: &mut Vec<u8>) {
+        self.epoch.write(out);
+        self.members.write(out);
+        write_with_lease(self.is_vacant.into(), self.longest_lease_ms, out);
+        self.fenced_version.write(out);
+    }
+
+    fn read(input: &mut &[u8]) -> Result<Self> {
+        let (epoch, members) = Codec::read(input)?;
+        let (vacancy, longest_lease_ms) = read_with_lease(input)?;
+        Ok(Self {
+            epoch,
+            members,
+            is_vacant: bool::read(&mut [vacancy].as_slice())?,
+            fenced_version: Codec::read(input)?,
+            longest_lease_ms,
+        })
+    }
+}
+
+/// Writes `byte`, and the length of a read lease unless that is zero.
+fn write_with_lease(byte: u8, lease_ms: u16, out: &mut Vec<u8>) {
+    match lease_ms {
+        0 => byte.write(out),
+        _ => (byte | HAS_LEASE, lease_ms).write(out),
+    }
+}
+
+fn read_with_lease(input: &mut &[u8]) -> Result<(u8, u16)> {
+    match u8::read(input)? {
+        byte if byte & HAS_LEASE == 0 => Ok((byte, 0)),
+        byte => Ok((byte & !HAS_LEASE, u16::read(input)?)),
     }
 }
 

@@ -20,15 +20,19 @@ pub struct SyncEntry {
     pub is_vacant: bool,
     /// The version of the record in which the primary was last promoted or fenced.
     pub fenced_version: u64,
+    /// The longest read lease, in milliseconds, that this or an earlier primary may still hold. It
+    /// rises with the option, but falls only with a [`Change::SetSyncSet`](crate::Change::SetSyncSet).
+    pub longest_lease_ms: u16,
 }
 
 impl SyncEntry {
-    pub(crate) const fn new(epoch: Epoch, version: u64) -> Self {
+    pub(crate) const fn new(epoch: Epoch, version: u64, options: SyncOptions) -> Self {
         Self {
             epoch,
             members: BTreeMap::new(),
             is_vacant: false,
             fenced_version: version,
+            longest_lease_ms: options.read_lease_ms,
         }
     }
 
@@ -71,6 +75,27 @@ impl Record {
         self.shards.get_mut(primary)?.sync.as_mut()
     }
 
+    /// Returns whether only a release with read leases can decode this record.
+    pub(crate) fn uses_leases(&self) -> bool {
+        let mut entries = self.shards.values().filter_map(|it| it.sync.as_ref());
+        self.sync_options.read_lease_ms > 0 || entries.any(|it| it.longest_lease_ms > 0)
+    }
+
+    /// Replaces the options. `epoch` is the first unused epoch.
+    pub(crate) fn set_sync_options(&mut self, options: SyncOptions, epoch: Epoch) {
+        let lease = options.read_lease_ms;
+        if core::mem::replace(&mut self.sync_options, options).read_lease_ms != lease {
+            for shard in self.shards.values_mut() {
+                if let Some(sync) = &mut shard.sync {
+                    sync.longest_lease_ms = sync.longest_lease_ms.max(lease);
+                    // Only a primary that knows the new lease may lower `longest_lease_ms` to it.
+                    shard.version = self.stamp.version;
+                }
+            }
+        }
+        self.update_sync_entries(epoch);
+    }
+
     /// Creates or removes the sync entries after the options or the phase have changed. `epoch` is
     /// the first unused epoch.
     pub(crate) fn update_sync_entries(&mut self, mut epoch: Epoch) {
@@ -80,7 +105,7 @@ impl Record {
                 continue;
             }
             shard.version = version;
-            shard.sync = is_on.then(|| SyncEntry::new(epoch, version));
+            shard.sync = is_on.then(|| SyncEntry::new(epoch, version, self.sync_options));
             if is_on {
                 self.epoch = epoch;
                 epoch = epoch.next().unwrap_or(epoch);

@@ -1,6 +1,6 @@
 //! The binary format.
 
-use shoal_record::{Change, DecodeError, Epoch, InvalidRecord, Message, Phase, State};
+use shoal_record::{Change, DecodeError, Epoch, InvalidRecord, Message, Phase, State, Status};
 
 use crate::network::{A, B, C, Network, id};
 
@@ -15,16 +15,29 @@ fn after_promotion() -> Network {
 fn messages_round_trip_and_truncated_ones_are_rejected() {
     for message in after_promotion().log {
         let bytes = message.encode();
+        // Earlier releases omit the last byte of a status.
+        let optional = usize::from(matches!(message, Message::Status(_)));
         assert_eq!(Message::decode(&bytes), Ok(message));
-        for len in 0..bytes.len() {
+        for len in 0..bytes.len() - optional {
             assert_eq!(Message::decode(&bytes[..len]), Err(DecodeError::Truncated));
         }
     }
 }
 
 #[test]
+fn status_of_an_earlier_release_does_not_support_leases() {
+    let status = shoal_record::Agreement::new(id(A), State::new(shoal_record::Token(1))).status();
+    let mut bytes = status.encode().to_vec();
+    assert!(Status::decode(&bytes).unwrap().supports_leases);
+    bytes.pop();
+    assert!(!Status::decode(&bytes).unwrap().supports_leases);
+    bytes.extend([0; 4]);
+    assert!(!Status::decode(&bytes).unwrap().supports_leases);
+}
+
+#[test]
 fn later_format_is_reported() {
-    assert_eq!(State::decode(&[4, 0]), Err(DecodeError::Format(4)));
+    assert_eq!(State::decode(&[5, 0]), Err(DecodeError::Format(5)));
 }
 
 #[test]
