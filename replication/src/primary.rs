@@ -385,11 +385,22 @@ impl Primary {
     /// Appends the marker of synchronous replication, `REPLCONF COMMIT <committed>`. Does nothing and
     /// returns `false` on a replica, without a backlog, or while the stream is paused.
     pub fn append_commit(&mut self, committed: ReplOffset) -> bool {
+        self.append_marker(committed, false)
+    }
+
+    /// Like [`Self::append_commit`], with a marker that also announces a
+    /// [released lease](crate::SyncSet::release_lease).
+    pub fn append_release(&mut self, committed: ReplOffset) -> bool {
+        self.append_marker(committed, true)
+    }
+
+    fn append_marker(&mut self, committed: ReplOffset, releases_lease: bool) -> bool {
         let may_append = !self.following && !self.paused && self.has_backlog();
         if may_append {
             let (mut marker, mut digits) = (Vec::with_capacity(64), itoa::Buffer::new());
             let offset = digits.format(committed.0).as_bytes();
-            write_command(&mut marker, &[b"REPLCONF", b"COMMIT", offset]);
+            let args: [&[u8]; 5] = [b"REPLCONF", b"COMMIT", offset, b"LEASE", b"0"];
+            write_command(&mut marker, &args[..if releases_lease { 5 } else { 3 }]);
             self.append(&marker);
         }
         may_append

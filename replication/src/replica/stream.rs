@@ -68,7 +68,10 @@ enum CommandKind {
     Select(u32),
     GetAck,
     /// The marker of synchronous replication, with the commit offset.
-    Commit(ReplOffset),
+    Commit {
+        offset: ReplOffset,
+        releases_lease: bool,
+    },
     /// Input that is not applied, such as a PING. It only advances the replication offset.
     Nothing,
     Command,
@@ -92,6 +95,8 @@ pub(super) struct Stream {
     pub(super) write_end: ReplOffset,
     /// The offset in the last `REPLCONF COMMIT`.
     pub(super) committed: Option<ReplOffset>,
+    /// Whether that marker has released the primary's read lease.
+    pub(super) is_lease_released: bool,
 }
 
 impl Default for Stream {
@@ -108,6 +113,7 @@ impl Default for Stream {
             starved: true,
             write_end: ReplOffset(0),
             committed: None,
+            is_lease_released: false,
         }
     }
 }
@@ -342,7 +348,10 @@ impl Stream {
                 });
             }
             CommandKind::Select(db) => self.db = db,
-            CommandKind::Commit(offset) => self.committed = Some(offset),
+            CommandKind::Commit {
+                offset,
+                releases_lease,
+            } => (self.committed, self.is_lease_released) = (Some(offset), releases_lease),
             // As in Redis, a misplaced EXEC, DISCARD or MULTI has no effect.
             CommandKind::Multi
             | CommandKind::Exec
@@ -391,7 +400,10 @@ fn kind(args: Args<'_>) -> Result<CommandKind, StreamError> {
             && let Some(offset) = args.get(2).and_then(crate::psync::signed)
             && let Ok(offset) = u64::try_from(offset)
         {
-            CommandKind::Commit(ReplOffset(offset))
+            CommandKind::Commit {
+                offset: ReplOffset(offset),
+                releases_lease: args.iter().skip(3).eq([b"LEASE".as_slice(), b"0"]),
+            }
         } else {
             CommandKind::Nothing
         }

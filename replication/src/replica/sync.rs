@@ -71,6 +71,12 @@ impl Replica {
         self.stream.committed
     }
 
+    /// Returns whether the primary's last marker has released its read lease.
+    #[must_use]
+    pub const fn is_lease_released(&self) -> bool {
+        self.stream.is_lease_released
+    }
+
     /// Returns the offset that must be committed before a client may see the current data.
     #[must_use]
     pub const fn last_write(&self) -> ReplOffset {

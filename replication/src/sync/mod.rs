@@ -2,15 +2,17 @@
 //!
 //! [`SyncNode`] tracks a node's incarnation and decides whether the node may act as a primary.
 //! While it may, a [`SyncSet`] computes the commit offset and proposes changes of the members. The
-//! comments name the rules S1 to S9 of `node/docs/internals/sync-replication.md`.
+//! comments name the rules S1 to S10 of `node/docs/internals/sync-replication.md`.
 
 mod claim;
 mod keeper;
+mod lease;
 mod marker;
 mod node;
 mod set;
 
 use alloc::collections::BTreeMap;
+use core::time::Duration;
 
 use shoal_slots::{Epoch, Incarnation, NodeId, ShardId};
 
@@ -42,6 +44,11 @@ pub struct ShardState {
     pub min_replicas: usize,
     /// Whether a proposal that this node made before it restarted may still take effect.
     pub has_earlier_proposal: bool,
+    /// `sync-read-lease`, or zero if the primary may hold no lease.
+    pub read_lease: Duration,
+    /// The longest lease that this or an earlier primary may still hold. It must be at least
+    /// `read_lease`, and may fall only with a [`SyncRequest::SetMembers`].
+    pub longest_lease: Duration,
 }
 
 impl ShardState {
@@ -61,6 +68,8 @@ impl ShardState {
             is_vacant: false,
             min_replicas: 1,
             has_earlier_proposal: false,
+            read_lease: Duration::ZERO,
+            longest_lease: Duration::ZERO,
         }
     }
 }

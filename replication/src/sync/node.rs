@@ -1,7 +1,8 @@
 //! One node's incarnation, and its right to act as the primary.
 
-use shoal_slots::{Epoch, Incarnation, Instant, NodeId};
+use shoal_slots::{Epoch, Incarnation, Instant, NodeId, ReplOffset};
 
+use super::lease::Promise;
 use super::{ShardState, SyncIdentity, SyncRequest, SyncSet};
 
 /// One node's state machine for synchronous replication, as a primary or as a replica.
@@ -38,6 +39,8 @@ pub struct SyncNode {
     /// An epoch in which this node may already have led, and so must not lead again (S8).
     retired: Epoch,
     set: Option<SyncSet>,
+    /// Present while the shard has leases, from the first call that has the time.
+    promise: Option<Promise>,
     /// The last request of a primary that does not lead, and its revision.
     request: Option<(u64, SyncRequest)>,
     is_request_sent: bool,
@@ -57,6 +60,7 @@ impl SyncNode {
             retired: shard.epoch,
             shard,
             set: None,
+            promise: None,
             request: None,
             is_request_sent: false,
         }
@@ -122,6 +126,13 @@ impl SyncNode {
     ///
     /// If [`Self::set`] becomes `None`, output that waited for a commit must be discarded.
     pub fn handle_shard(&mut self, now: Instant, shard: ShardState) {
+        self.update_promise(now, !shard.longest_lease.is_zero());
+        // A driver that does not report the stream still keeps the promise.
+        if self.shard.primary != self.me
+            && let Some(promise) = self.promise.as_mut().filter(|it| !it.has_seen_stream())
+        {
+            promise.assume(now);
+        }
         if shard.id != self.shard.id {
             self.renew();
         }
@@ -131,6 +142,17 @@ impl SyncNode {
         self.shard = shard;
         if let Some(set) = &mut self.set {
             set.handle_shard(now, &self.shard);
+        }
+    }
+
+    /// Reports a replica's [`offset`](crate::Replica::offset) and
+    /// [`is_lease_released`](crate::Replica::is_lease_released) after each batch of the stream, and
+    /// before the link is dropped. `now` must be later than the arrival of the batch (S10).
+    ///
+    /// Without this call, a promoted replica waits for a whole read lease before it commits.
+    pub fn handle_stream(&mut self, now: Instant, offset: ReplOffset, is_lease_released: bool) {
+        if let Some(promise) = &mut self.promise {
+            promise.handle_stream(now, offset, is_lease_released);
         }
     }
 
@@ -153,6 +175,9 @@ impl SyncNode {
     /// shard without slots has no epoch of its own, which leaves the snapshot's origin unproven.
     pub fn finish_resync(&mut self) {
         self.is_incomplete = false;
+        if let Some(promise) = &mut self.promise {
+            promise.restart_stream();
+        }
         if self.shard.epoch == ShardState::NO_SLOTS {
             self.renew();
         }
@@ -161,6 +186,7 @@ impl SyncNode {
     /// Starts or stops leading. `is_primary` is whether the driver has loaded its data and follows
     /// no other node.
     pub fn advance(&mut self, now: Instant, is_primary: bool) {
+        self.update_promise(now, !self.shard.longest_lease.is_zero());
         if !is_primary || self.shard.primary != self.me {
             return self.stop_leading();
         }
@@ -181,7 +207,14 @@ impl SyncNode {
             return;
         }
         if may_lead {
-            self.set = Some(SyncSet::new(now, self.me, self.incarnation, &self.shard));
+            // A shard without members has never committed a marker, and so has had no lease.
+            let promise = self
+                .promise
+                .as_ref()
+                .filter(|_| !self.shard.members.is_empty());
+            let promise_end = promise.and_then(|it| it.end(self.shard.longest_lease));
+            let me = (self.me, self.incarnation);
+            self.set = Some(SyncSet::new(now, me, &self.shard, promise_end));
         } else if self.is_member() {
             self.request(SyncRequest::Reelect(self.incarnation));
         } else if !self.shard.members.is_empty() {
@@ -199,6 +232,19 @@ impl SyncNode {
         }
         let is_sent = core::mem::replace(&mut self.is_request_sent, true);
         self.request.clone().filter(|_| !is_sent)
+    }
+
+    /// Starts or stops recording acknowledgments. Until then, this process or the previous one may
+    /// have sent some, unless this node leads.
+    fn update_promise(&mut self, now: Instant, has_leases: bool) {
+        if !has_leases {
+            self.promise = None;
+        } else if self.promise.is_none() {
+            let promise = self.promise.insert(Promise::default());
+            if self.set.is_none() {
+                promise.assume(now);
+            }
+        }
     }
 
     fn request(&mut self, request: SyncRequest) {

@@ -4,8 +4,9 @@ use alloc::vec::Vec;
 use core::ops::Range;
 use core::time::Duration;
 
-use shoal_slots::{Incarnation, Instant, NodeId, ReplOffset};
+use shoal_slots::{Incarnation, Instant, NodeId, Now, ReplOffset};
 
+use super::lease::Lease;
 use super::marker::Markers;
 use super::{ShardState, SyncIdentity, SyncMembers};
 
@@ -17,6 +18,9 @@ use super::{ShardState, SyncIdentity, SyncMembers};
 ///    output until [`Self::committed`] reaches the result.
 /// 2. Appends a marker to the stream if [`Self::needs_marker`] or [`Self::announce_at`] asks for one.
 /// 3. Calls [`Self::advance`].
+///
+/// To use read leases, the driver also appends a marker at [`Self::renew_lease_at`], and calls
+/// [`Self::request_lease`] after each marker.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub struct SyncSet {
     me: (NodeId, Incarnation),
@@ -30,6 +34,11 @@ pub struct SyncSet {
     replicas: Vec<Follower>,
     committed: ReplOffset,
     markers: Markers,
+    lease: Lease,
+    /// Whether the record still has a longer lease than this primary uses.
+    is_lease_shortened: bool,
+    /// The time until which an earlier primary may hold a lease.
+    promise_end: Option<Instant>,
     /// The time since which the set has had fewer members than the minimum.
     too_small_since: Option<Instant>,
     lacks_replicas: bool,
@@ -81,12 +90,12 @@ impl Follower {
 impl SyncSet {
     pub(super) fn new(
         now: Instant,
-        me: NodeId,
-        incarnation: Incarnation,
+        me: (NodeId, Incarnation),
         shard: &ShardState,
+        promise_end: Option<Instant>,
     ) -> Self {
         let mut set = Self {
-            me: (me, incarnation),
+            me,
             members: SyncMembers::new(),
             revision: shard.revision,
             min_replicas: shard.min_replicas,
@@ -95,6 +104,9 @@ impl SyncSet {
             replicas: Vec::new(),
             committed: ReplOffset(0),
             markers: Markers::default(),
+            lease: Lease::default(),
+            is_lease_shortened: false,
+            promise_end: promise_end.filter(|end| *end > now),
             too_small_since: None,
             lacks_replicas: false,
             timeout_at: None,
@@ -108,6 +120,8 @@ impl SyncSet {
             (self.revision, self.proposed) = (shard.revision, None);
         }
         self.min_replicas = shard.min_replicas;
+        self.lease.set_length(shard.read_lease);
+        self.is_lease_shortened = shard.read_lease < shard.longest_lease;
         self.members.clone_from(&shard.members);
         let me = self.me.0;
         for (node, incarnation) in shard.members.iter().filter(|(node, _)| **node != me) {
@@ -223,6 +237,41 @@ impl SyncSet {
         self.markers.appended(start, end, self.committed);
     }
 
+    /// Returns whether this primary may answer reads of committed data without a barrier (S10).
+    /// `now` must be later than the arrival of the read.
+    #[inline]
+    #[must_use]
+    pub fn has_lease(&self, now: Now) -> bool {
+        self.lease.is_held(now)
+    }
+
+    /// Returns whether an earlier primary may still hold a read lease. This primary commits nothing
+    /// meanwhile, and the driver must not let another shard take slots.
+    #[must_use]
+    pub const fn awaits_predecessor(&self) -> bool {
+        self.promise_end.is_some()
+    }
+
+    /// Returns the time at which to append a marker, so that the lease does not end.
+    #[must_use]
+    pub fn renew_lease_at(&self) -> Option<Instant> {
+        self.lease.renew_at()
+    }
+
+    /// Records that the stream ends at `end` with a marker from
+    /// [`Primary::append_commit`](crate::Primary::append_commit). Its commit grants a lease that starts
+    /// at `now`, which must be earlier than the marker's transmission.
+    pub fn request_lease(&mut self, now: Now, end: ReplOffset) {
+        self.lease.request(now, end);
+    }
+
+    /// Gives up the lease before a planned failover. Returns whether the driver may announce that with
+    /// [`Primary::append_release`](crate::Primary::append_release), which spares the successor its wait.
+    pub const fn release_lease(&mut self) -> bool {
+        self.lease.release();
+        !self.lease.length().is_zero() && !self.awaits_predecessor()
+    }
+
     /// Returns the time at which a timeout in [`Self::advance`] expires next.
     #[must_use]
     pub const fn poll_timeout(&self) -> Option<Instant> {
@@ -241,15 +290,18 @@ impl SyncSet {
         timeout: Duration,
     ) {
         self.update_replicas(now, end, timeout);
-        if self.proposed.is_none() {
+        self.promise_end.take_if(|end| *end <= now);
+        // S10: a new set lowers the longest lease, which an earlier primary may still hold.
+        if self.proposed.is_none() && !self.awaits_predecessor() {
             self.proposed = self.next_members();
             self.is_proposal_sent = false;
         }
         // S1: the primary waits for all nodes that are or may become electable.
-        if self.is_complete() {
+        if self.is_complete() && !self.awaits_predecessor() {
             let awaited = self.replicas.iter().filter(|it| self.is_awaited(it));
             let offset = awaited.map(|it| it.acked).fold(stored, Ord::min);
             self.committed = self.committed.max(offset);
+            self.lease.handle_commit(self.committed);
         }
         self.markers.advance(now, end, self.committed);
 
@@ -261,7 +313,10 @@ impl SyncSet {
         };
         let expected = self.replicas.iter().filter_map(|it| Some(it.expected?.1));
         let deadlines = expected.chain(self.too_small_since).map(|at| at + timeout);
-        self.timeout_at = deadlines.filter(|at| *at > now).min();
+        self.timeout_at = deadlines
+            .filter(|at| *at > now)
+            .chain(self.promise_end)
+            .min();
     }
 
     /// Excludes `stall` from the time that replicas take to acknowledge, because the primary neither
@@ -310,7 +365,7 @@ impl SyncSet {
         let is_change = |it: &Follower| is_ready(&it) || is_unwanted(&it);
         // The first set can arrive with an incarnation that this primary has since replaced.
         let is_listed = self.members.get(&self.me.0) == Some(&self.me.1);
-        if is_listed && !self.replicas.iter().any(is_change) {
+        if is_listed && !self.is_lease_shortened && !self.replicas.iter().any(is_change) {
             return None;
         }
         let mut members = self.members.clone();
@@ -325,7 +380,9 @@ impl SyncSet {
             }
         }
         let is_too_small = self.members.is_empty() && members.len() <= self.min_replicas;
-        (members != self.members && !is_too_small).then_some(members)
+        // Any proposal, even of the same members, confirms a shorter lease.
+        let is_needed = members != self.members || self.is_lease_shortened;
+        (is_needed && !is_too_small).then_some(members)
     }
 
     fn should_remove(&self, member: &Follower) -> bool {
