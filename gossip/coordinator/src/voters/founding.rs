@@ -32,6 +32,18 @@ pub(super) fn check_sync_support(gossip: &Gossip) -> Result<(), RequestError> {
     check_support(gossip, is_supported, RequestError::MemberLacksSyncSupport)
 }
 
+/// Checks that every member can decode a record with read leases.
+pub(super) fn check_lease_support(
+    gossip: &Gossip,
+    agreement: &Agreement,
+) -> Result<(), RequestError> {
+    members(gossip).try_for_each(|peer| match agreement.status_of(&peer.id) {
+        Some(status) if status.supports_leases => Ok(()),
+        Some(_) => Err(RequestError::MemberLacksLeaseSupport(peer.id)),
+        None => Err(RequestError::Unreachable(peer.id)),
+    })
+}
+
 /// Checks that every member can decode `record` once it has a register. While it has one,
 /// no node without that support can join, so a member that is down does not block writes.
 pub(super) fn check_register_support(gossip: &Gossip, record: &Record) -> Result<(), RequestError> {

@@ -217,7 +217,7 @@ impl Goal {
                 change.clone()
             }
             Self::Sync { .. } => return Ok(Step::Done),
-            Self::SetOption(option) => return set_option(gossip, record, *option),
+            Self::SetOption(option) => return set_option(gossip, agreement, record, *option),
         }))
     }
 }
@@ -247,7 +247,12 @@ fn promote_unclean(gossip: &Gossip, record: &Record, sync: &SyncTracker) -> Step
     )
 }
 
-fn set_option(gossip: &Gossip, record: &Record, option: ClusterOption) -> StepResult {
+fn set_option(
+    gossip: &Gossip,
+    agreement: &Agreement,
+    record: &Record,
+    option: ClusterOption,
+) -> StepResult {
     let (old, new) = (
         record.sync_options(),
         option.applied_to(record.sync_options()),
@@ -257,6 +262,9 @@ fn set_option(gossip: &Gossip, record: &Record, option: ClusterOption) -> StepRe
     }
     if old == SyncOptions::default() {
         founding::check_sync_support(gossip)?;
+    }
+    if old.read_lease_ms == 0 && new.read_lease_ms > 0 {
+        founding::check_lease_support(gossip, agreement)?;
     }
     if new.mode.is_on()
         && !old.mode.is_on()

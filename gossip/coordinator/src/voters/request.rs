@@ -147,6 +147,9 @@ pub enum RequestError {
     /// The last voter cannot be removed, because the registers would be lost.
     #[error("The registers in the cluster record need voters. Remove the registers first")]
     RegistersNeedVoters,
+    /// A member runs a release without read leases.
+    #[error("Node {0} does not support read leases. Upgrade or remove that node first")]
+    MemberLacksLeaseSupport(NodeId),
 }
 
 impl RequestError {

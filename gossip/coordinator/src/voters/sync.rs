@@ -1,6 +1,7 @@
 //! Connects a node's [`SyncNode`](shoal_replication::SyncNode) to the cluster record.
 
 use alloc::boxed::Box;
+use core::time::Duration;
 
 use shoal_gossip::Gossip;
 use shoal_record::{Agreement, Change, Record};
@@ -168,12 +169,15 @@ impl SyncTracker {
             self.staged = members;
             self.revision += 1;
         }
+        let millis = |count: u16| Duration::from_millis(count.into());
         let shard = with_sets.map(|record| {
             let mut shard = ShardState::new(gossip.my_shard(), primary, ShardState::NO_SLOTS);
             shard.members.clone_from(&self.staged);
             if let Some(sync) = record.sync_entry(&primary) {
                 shard.members.clone_from(&sync.members);
                 (shard.epoch, shard.is_vacant) = (sync.epoch, sync.is_vacant);
+                shard.read_lease = millis(record.sync_options().read_lease_ms);
+                shard.longest_lease = millis(sync.longest_lease_ms);
             }
             shard.revision = self.revision;
             shard.min_replicas = record.sync_options().min_replicas.into();

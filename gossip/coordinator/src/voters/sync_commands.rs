@@ -18,6 +18,8 @@ pub enum ClusterOption {
     SyncReplication(SyncMode),
     /// `min-sync-replicas`
     MinSyncReplicas(u8),
+    /// `sync-read-lease`, in milliseconds.
+    SyncReadLease(u16),
 }
 
 impl ClusterOption {
@@ -25,6 +27,7 @@ impl ClusterOption {
         match self {
             Self::SyncReplication(mode) => options.mode = mode,
             Self::MinSyncReplicas(count) => options.min_replicas = count,
+            Self::SyncReadLease(millis) => options.read_lease_ms = millis,
         }
         options
     }

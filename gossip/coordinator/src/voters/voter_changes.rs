@@ -33,6 +33,9 @@ pub(super) fn found(
     if sync_options != SyncOptions::default() {
         founding::check_sync_support(gossip)?;
     }
+    if sync_options.read_lease_ms > 0 {
+        founding::check_lease_support(gossip, agreement)?;
+    }
     Ok(Step::Found(Box::new(
         record.with_sync_options(sync_options),
     )))

@@ -211,6 +211,8 @@ pub(super) enum ControlInput {
     Unassign,
     /// Forces a decision on the undecided proposal.
     Cancel,
+    /// Sets `sync-read-lease`.
+    SetLease(u16),
     Restart,
     ProposalSent,
 }
@@ -285,6 +287,11 @@ impl Machine for Control {
             ControlInput::Assign => self.pursue(&Goal::Assign(slots(&[OTHER_SLOT])))?,
             ControlInput::Unassign => self.pursue(&Goal::Unassign(slots(&[OTHER_SLOT])))?,
             ControlInput::Cancel => self.propose(Change::Touch(self.agreement.undecided()?))?,
+            ControlInput::SetLease(millis) => {
+                let mut options = self.agreement.record()?.sync_options();
+                (std::mem::replace(&mut options.read_lease_ms, millis) != millis).then_some(())?;
+                self.propose(Change::SetSyncOptions(options))?;
+            }
             ControlInput::Restart => {
                 let state = State::decode(&self.agreement.state().encode()).unwrap();
                 self.agreement = Agreement::new(id(self.me), state);

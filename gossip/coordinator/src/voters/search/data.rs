@@ -4,15 +4,18 @@ use std::time::Duration;
 use std::vec::Vec;
 
 use shoal_replication::{SyncIdentity, SyncNode};
-use shoal_slots::{Epoch, Incarnation, Instant, ReplOffset};
+use shoal_slots::{Epoch, Incarnation, Instant, Now, ReplOffset};
 
 use super::control::{Request, View, id};
 use super::intern::{Interned, Machine};
 
-/// The clock never advances. A replica times out only in [`DataInput::TimeOut`].
-const NOW: Instant = Instant::ORIGIN;
+/// The value of `sync-read-lease` in scenarios with leases.
+pub(super) const LEASE_MS: u16 = 10;
+/// Longer than any search, so that a replica times out only in [`DataInput::TimeOut`].
 const TIMEOUT: Duration = Duration::from_secs(1);
 const MARKER: u8 = 0;
+/// A marker that releases the read lease.
+const RELEASE: u8 = u8::MAX;
 
 /// A replication stream from its start, with one byte for each write or marker. It also stands for
 /// the dataset that the stream produces.
@@ -47,12 +50,17 @@ impl Stream {
     /// Returns the writes before `offset`.
     fn writes_until(&self, offset: ReplOffset) -> Writes {
         let entries = self.entries().iter().take(offset.0 as usize);
-        let writes = entries.filter(|it| **it != MARKER).rev();
+        let writes = entries.filter(|it| !matches!(**it, MARKER | RELEASE)).rev();
         Writes(writes.fold(0, |later, write| later << 4 | u32::from(*write)))
     }
 
     pub(super) fn writes(&self) -> Writes {
         self.writes_until(self.end())
+    }
+
+    fn is_lease_released(&self) -> bool {
+        let mut entries = self.entries().iter();
+        entries.rfind(|it| matches!(**it, MARKER | RELEASE)) == Some(&RELEASE)
     }
 
     /// Returns whether a partial resync leads from `earlier` to this stream.
@@ -90,6 +98,7 @@ pub(super) struct Link {
 pub(super) struct Data {
     me: usize,
     starts: u64,
+    now: Instant,
     /// Whether the disk is updated only by [`DataInput::Fsync`].
     has_slow_disk: bool,
     pub(super) node: SyncNode,
@@ -128,9 +137,14 @@ pub(super) enum DataInput {
     Restart(Recovery, Interned<View>),
     Wipe,
     Fsync,
+    /// The clock advances by this time.
+    Elapse(Duration),
     // On a primary:
+    Release,
     Write(u8),
-    Read { is_stale: bool },
+    Read {
+        is_stale: bool,
+    },
     TimeOut,
     Accept(Interned<SyncIdentity>),
     Ack(Interned<SyncIdentity>, ReplOffset),
@@ -156,6 +170,7 @@ impl Data {
         Self {
             me,
             starts,
+            now: Instant::ORIGIN,
             has_slow_disk,
             identity: Interned::new(node.identity(true)),
             node,
@@ -175,7 +190,7 @@ impl Data {
         self.disconnect();
         let new = Self::start(self.me, self.starts + 1, view, self.has_slow_disk);
         let old = std::mem::replace(self, new);
-        self.link = old.link;
+        (self.link, self.now) = (old.link, old.now);
         if recovery != Recovery::Nothing {
             (self.stream, self.disk) = (old.disk, old.disk);
         }
@@ -190,6 +205,23 @@ impl Data {
 
     pub(super) const fn is_discarded(&self) -> bool {
         self.stream.len == 0
+    }
+
+    const fn clocks(&self) -> Now {
+        Now {
+            instant: self.now,
+            unix_micros: self.now.as_micros(),
+        }
+    }
+
+    /// Returns whether this node would answer a read without a barrier.
+    pub(super) fn reads_locally(&self) -> bool {
+        self.view.owns_data_slot
+            && self.committed == self.stream.writes()
+            && self
+                .node
+                .set()
+                .is_some_and(|set| set.has_lease(self.clocks()))
     }
 
     /// Returns the offset up to which the stream is on disk.
@@ -210,11 +242,12 @@ impl Data {
 
     /// Returns the commit that a reply waits for.
     fn barrier(&mut self) -> Option<ReplOffset> {
-        let (set, end) = (self.node.set_mut()?, self.stream.end());
+        let (now, set, end) = (self.clocks(), self.node.set_mut()?, self.stream.end());
         let offset = set.barrier(end);
         if set.needs_marker(end) {
             self.stream.push(MARKER);
             set.marker_appended(end..self.stream.end());
+            set.request_lease(now, self.stream.end());
         }
         Some(offset)
     }
@@ -224,7 +257,7 @@ impl Data {
         if !self.has_slow_disk && !self.is_discarded() {
             self.disk = self.stream;
         }
-        self.node.advance(NOW, self.is_primary());
+        self.node.advance(self.now, self.is_primary());
         self.identity = Interned::new(self.node.identity(true));
         let leads = (self.identity.epoch, self.identity.incarnation);
         let leads = self.node.set().map(|_| leads);
@@ -238,7 +271,7 @@ impl Data {
             .take_if(|it| !it.is_open && it.snapshot.is_none() && it.ack.is_none());
         let (end, stored) = (self.stream.end(), self.stored());
         let committed = self.node.set_mut().map(|set| {
-            set.advance(NOW, end, stored, TIMEOUT);
+            set.advance(self.now, end, stored, TIMEOUT);
             set.committed()
         });
         self.committed = self.stream.writes_until(committed.unwrap_or_default());
@@ -254,7 +287,7 @@ impl Machine for Data {
         match input {
             DataInput::View(view) => {
                 self.view = view;
-                self.node.handle_shard(NOW, view.shard.clone());
+                self.node.handle_shard(self.now, view.shard.clone());
             }
             DataInput::RequestSent => self.request = None,
             DataInput::Restart(recovery, view) => self.restart(recovery, view),
@@ -263,6 +296,13 @@ impl Machine for Data {
                 self.stream = Stream::initial();
             }
             DataInput::Fsync => self.disk = self.stream,
+            DataInput::Elapse(time) => self.now += time,
+            DataInput::Release => {
+                let set = self.node.set_mut()?;
+                set.release_lease().then_some(())?;
+                self.stream.push(RELEASE);
+                set.marker_appended(end..self.stream.end());
+            }
             DataInput::Write(write) => {
                 self.stream.push(write);
                 self.barrier()?;
@@ -271,21 +311,24 @@ impl Machine for Data {
                 let offset = self.barrier()?;
                 self.stale_reply = self.stale_reply.or(is_stale.then_some(offset));
             }
-            DataInput::TimeOut => self
-                .node
-                .set_mut()?
-                .advance(NOW, end, stored, Duration::ZERO),
+            DataInput::TimeOut => {
+                self.node
+                    .set_mut()?
+                    .advance(self.now, end, stored, Duration::ZERO)
+            }
             DataInput::Accept(replica) => {
                 self.node.may_feed(&replica).then_some(())?;
-                self.node.set_mut()?.connect(NOW, &replica, end);
+                self.node.set_mut()?.connect(self.now, &replica, end);
                 self.replicas.push(replica);
             }
             DataInput::Ack(replica, offset) => {
-                self.node.set_mut()?.acknowledge(NOW, &replica, offset, end);
+                self.node
+                    .set_mut()?
+                    .acknowledge(self.now, &replica, offset, end);
             }
             DataInput::Close(index) => {
                 let replica = self.replicas.remove(index);
-                self.node.set_mut()?.disconnect(NOW, &replica);
+                self.node.set_mut()?.disconnect(self.now, &replica);
             }
             DataInput::Connected(primary, snapshot) => {
                 self.link = Some(Link {
@@ -310,6 +353,15 @@ impl Machine for Data {
                 let link = self.link.as_mut()?;
                 (link.is_open, link.ack) = (false, None);
             }
+        }
+        if matches!(
+            input,
+            DataInput::Connected(..) | DataInput::Load | DataInput::Receive(_)
+        ) {
+            // A snapshot has no markers.
+            let is_released = input != DataInput::Load && self.stream.is_lease_released();
+            self.node
+                .handle_stream(self.now, self.stream.end(), is_released);
         }
         self.advance();
         let is_resynced = matches!(input, DataInput::Connected(..) | DataInput::Load);

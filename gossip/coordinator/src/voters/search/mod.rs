@@ -59,6 +59,12 @@ struct Budget {
     restarts: u8,
     /// Other restarts, and deletions of the data.
     losses: u8,
+    /// Advances of the clocks.
+    ticks: u8,
+    /// Releases of a read lease.
+    releases: u8,
+    /// Proposals to change `sync-read-lease`.
+    options: u8,
 }
 
 impl Budget {
@@ -73,6 +79,9 @@ impl Budget {
         closes: u8::MAX,
         restarts: u8::MAX,
         losses: u8::MAX,
+        ticks: u8::MAX,
+        releases: u8::MAX,
+        options: u8::MAX,
     };
 
     /// Applies the changes in `SHOAL_SYNC_BUDGET`, such as `writes+1,losses+1`.
@@ -91,6 +100,9 @@ impl Budget {
                 "closes" => &mut self.closes,
                 "restarts" => &mut self.restarts,
                 "losses" => &mut self.losses,
+                "ticks" => &mut self.ticks,
+                "releases" => &mut self.releases,
+                "options" => &mut self.options,
                 _ => panic!("SHOAL_SYNC_BUDGET has the unknown name {name}"),
             };
             *count = count.saturating_add_signed(amount.parse().unwrap());
@@ -104,6 +116,8 @@ struct Scenario {
     /// The number of data nodes.
     nodes: usize,
     min_replicas: u8,
+    /// The initial `sync-read-lease`.
+    lease_ms: u16,
     start: Start,
     /// The actions that lead to the first state. Everything in flight is delivered after each.
     setup: &'static [Action],
@@ -138,6 +152,12 @@ enum Witness {
     PromotedDuringResync,
     /// The shard has imported writes, and another node than A leads.
     FailoverAfterImport,
+    /// A replaced primary still answers reads with its lease.
+    LeaseAfterFailover,
+    /// Another node than A has committed a write before any time has passed.
+    WriteWithoutWait,
+    /// The record has no lease any longer.
+    LeaseEnded,
 }
 
 impl Witness {
@@ -160,6 +180,13 @@ impl Witness {
                 let mut pairs = old.members.iter().zip(&entry.members);
                 pairs.any(|(old, new)| old.is_some() && new.is_some() && old != new)
             }),
+            Self::LeaseAfterFailover => entry.primary != A && world.data[A].reads_locally(),
+            Self::WriteWithoutWait => {
+                has_written && entry.primary != A && world.budget.ticks == first.budget.ticks
+            }
+            Self::LeaseEnded => {
+                first.data[A].reads_locally() && primary.view.shard.longest_lease.is_zero()
+            }
             Self::Resigned => entry.is_vacant,
             Self::PromotedDuringResync => entry.size() > 0 && primary.is_discarded(),
             Self::FailoverAfterImport => {

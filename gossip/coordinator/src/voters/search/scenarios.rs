@@ -1,6 +1,7 @@
 //! The scenarios of the search. `SHOAL_SYNC_BUDGET=writes+1,losses+1` raises their bounds.
 
 use super::Witness::*;
+use super::data::LEASE_MS;
 use super::world::Action;
 use super::{A, B, Budget, C, Scenario, Start};
 
@@ -250,4 +251,101 @@ fn import_while_last_slot_leaves_loses_no_write() {
         ..shard(2, 1, WRITTEN_WITH_B)
     };
     scenario.check(44_488, &[FailoverAfterImport]);
+}
+
+/// Returns a scenario in which node A has a read lease, and the replicas have made no promise that a
+/// release would leave.
+fn leased(nodes: usize, budget: Budget) -> Scenario {
+    const TWO: &[Action] = &[join(B), Action::Elapse, Action::Read(A)];
+    const THREE: &[Action] = &[join(B), join(C), Action::Elapse, Action::Read(A)];
+    Scenario {
+        budget,
+        lease_ms: LEASE_MS,
+        ..shard(nodes, 0, if nodes == 2 { TWO } else { THREE })
+    }
+}
+
+/// Returns the budget for one write after a failover, which waits for one lease.
+fn one_lease() -> Budget {
+    Budget {
+        ticks: 1,
+        connects: 0,
+        ..one_failover()
+    }
+}
+
+#[test]
+fn renewed_or_released_lease_returns_no_stale_read() {
+    let budget = Budget {
+        reads: 1,
+        releases: 1,
+        ticks: 2,
+        ..one_lease()
+    };
+    leased(2, budget).check(
+        117_172,
+        &[LeaseAfterFailover, WriteAfterFailover, WriteWithoutWait],
+    );
+}
+
+#[test]
+fn restarted_member_keeps_its_promise() {
+    let budget = Budget {
+        restarts: 1,
+        changes: 3,
+        ..one_lease()
+    };
+    leased(2, budget).check(5_043, &[LeaseAfterFailover, WriteAfterFailover]);
+}
+
+#[test]
+fn shortened_lease_returns_no_stale_read() {
+    let budget = Budget {
+        options: 1,
+        changes: 4,
+        restarts: 1,
+        ticks: 0,
+        ..one_lease()
+    };
+    let scenario = Scenario {
+        slow_planes: true,
+        slow_acks: false,
+        ..leased(2, budget)
+    };
+    scenario.check(
+        71_587,
+        &[LeaseAfterFailover, WriteAfterFailover, LeaseEnded],
+    );
+}
+
+#[test]
+fn new_lease_returns_no_stale_read() {
+    let budget = Budget {
+        options: 1,
+        changes: 3,
+        reads: 1,
+        ..one_lease()
+    };
+    let scenario = Scenario {
+        lease_ms: 0,
+        ..leased(2, budget)
+    };
+    scenario.check(75_090, &[LeaseAfterFailover, WriteAfterFailover]);
+}
+
+#[test]
+fn second_successor_awaits_the_first_lease() {
+    let budget = Budget {
+        elections: 2,
+        changes: 3,
+        connects: 1,
+        releases: 1,
+        ticks: 0,
+        ..one_lease()
+    };
+    let scenario = Scenario {
+        slow_acks: false,
+        ..leased(3, budget)
+    };
+    scenario.check(589_138, &[LeaseAfterFailover, WriteWithoutWait]);
 }

@@ -1,14 +1,15 @@
 //! The state of all nodes, the actions that change it, and the invariants.
 
+use std::time::Duration;
 use std::vec::Vec;
 
 use shoal_record::Message;
 use shoal_slots::{Incarnation, SyncMode, SyncOptions};
 
 use super::control::{Control, ControlInput, Voter, VoterInput};
-use super::data::{Data, DataInput, Recovery, Writes};
+use super::data::{Data, DataInput, LEASE_MS, Recovery, Writes};
 use super::intern::{Interned, Transitions};
-use super::{A, Budget, NODES_MAX, Scenario, Start};
+use super::{A, B, Budget, NODES_MAX, Scenario, Start};
 
 /// One step of the search. The first field of most variants is the node that acts.
 #[derive(Clone, Copy, Debug)]
@@ -45,6 +46,12 @@ pub(super) enum Action {
     Import,
     Assign,
     Unassign,
+    /// The length of a lease passes, of which the clock of node A misses the tolerated tenth.
+    Elapse,
+    /// The primary releases its read lease.
+    Release(usize),
+    /// Node B proposes this value of `sync-read-lease`.
+    SetLease(u16),
 }
 
 impl Action {
@@ -90,7 +97,8 @@ fn spend(budget: &mut u8) -> Option<()> {
 
 impl Model {
     pub(super) fn new(scenario: Scenario) -> (Self, World) {
-        let options = SyncOptions::new(SyncMode::Yes, scenario.min_replicas);
+        let mut options = SyncOptions::new(SyncMode::Yes, scenario.min_replicas);
+        options.read_lease_ms = scenario.lease_ms;
         let voter = Interned::new(Voter::new(scenario.start, options));
         let controls = std::array::from_fn(|me| Interned::new(Control::new(me, voter.record())));
         let data = |me: usize| Data::new(me, controls[me].view, scenario.slow_disks);
@@ -118,6 +126,11 @@ impl Model {
         let (nodes, budget) = (0..self.scenario.nodes, world.budget);
         actions.clear();
         actions.extend(world.voter.proposals.iter().copied().map(Action::Decide));
+        actions.extend([
+            Action::Elapse,
+            Action::SetLease(0),
+            Action::SetLease(LEASE_MS),
+        ]);
         match self.scenario.start {
             Start::Owner => {}
             Start::NoSlots => actions.extend([Action::Grant, Action::Import, Action::Assign]),
@@ -149,6 +162,7 @@ impl Model {
                 continue;
             }
             add(true, Action::Write(node));
+            add(true, Action::Release(node));
             add(data.view.owns_data_slot, Action::Read(node));
             add(true, Action::TimeOut(node));
             (0..data.replicas.len()).for_each(|index| add(true, Action::Close(node, index)));
@@ -271,6 +285,22 @@ impl Model {
                 (world.history, world.is_granted) = (imported, true);
                 (is_first && imported != Writes::NONE).then_some(())
             }
+            Action::Elapse => {
+                spend(&mut budget.ticks)?;
+                let lease = Duration::from_millis(LEASE_MS.into());
+                (0..self.scenario.nodes).try_for_each(|node| {
+                    let time = if node == A { lease * 9 / 10 } else { lease };
+                    self.data(world, node, DataInput::Elapse(time))
+                })
+            }
+            Action::Release(node) => {
+                spend(&mut budget.releases)?;
+                self.data(world, node, DataInput::Release)
+            }
+            Action::SetLease(millis) => {
+                spend(&mut budget.options)?;
+                self.control(world, B, ControlInput::SetLease(millis))
+            }
             Action::Import if !world.is_granted => None,
             Action::Import => self.control(world, A, ControlInput::Import),
             Action::Assign => self.control(world, A, ControlInput::Assign),
@@ -351,6 +381,8 @@ impl World {
         Some(
             if data.stale_reply.is_some_and(|it| Some(it) <= committed) {
                 "a primary has answered a stale read"
+            } else if data.reads_locally() && !is_complete(data.committed) {
+                "a primary with a lease would answer a stale read"
             } else if data.view.owns_data_slot && !self.history.starts_with(data.committed) {
                 "two primaries have acknowledged different writes"
             } else if leads_now && !is_complete(data.stream.writes()) {
