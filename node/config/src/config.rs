@@ -163,12 +163,14 @@ impl Config {
         self.put(Id::DIR, Value::Text(Some(dir.to_vec())));
     }
 
-    /// Returns `sync-replication` and `min-sync-replicas`.
+    /// Returns `sync-replication`, `min-sync-replicas` and `sync-read-lease`.
     #[must_use]
     pub fn sync_options(&self) -> SyncOptions {
         let mode = self.read(crate::options::SYNC_REPLICATION);
         let min_replicas = u8::try_from(self.read(crate::options::MIN_SYNC_REPLICAS));
-        SyncOptions::new(mode, min_replicas.unwrap_or(u8::MAX))
+        let mut options = SyncOptions::new(mode, min_replicas.unwrap_or(u8::MAX));
+        options.read_lease_ms = self.read(crate::options::SYNC_READ_LEASE);
+        options
     }
 
     /// Records the options in the cluster record, for CONFIG GET and CONFIG REWRITE.
@@ -182,6 +184,8 @@ impl Config {
         self.put(Id::SYNC_REPLICATION, Value::Enum(keyword));
         let min_replicas = Value::Number(options.min_replicas.into());
         self.put(Id::MIN_SYNC_REPLICAS, min_replicas);
+        let read_lease = Value::Number(options.read_lease_ms.into());
+        self.put(Id::SYNC_READ_LEASE, read_lease);
     }
 
     /// Records this node's primary, or that it has none, for CONFIG GET and CONFIG REWRITE.

@@ -775,6 +775,10 @@ options! {
     /// Whether a shard without a provably complete copy promotes its newest copy once every member
     /// of its sync set has returned. This can lose acknowledged writes. Set it on all nodes.
     (SYNC_PROMOTE_NEWEST_COPY: bool, "sync-promote-newest-copy", "", BOOL, "no", MUTABLE),
+    /// Length in milliseconds of the lease with which a primary answers reads without waiting for
+    /// its replicas. `0` means that every read waits. The configuration file only seeds this
+    /// cluster-wide option; change it with `CLUSTER CONFIG-SET`.
+    (SYNC_READ_LEASE: u16, "sync-read-lease", "", int(0, 60_000), "0", IMMUTABLE),
     /// Milliseconds for which a member of the sync set may leave data unacknowledged before the
     /// primary proposes its removal.
     (SYNC_REPLICA_TIMEOUT: Duration, "sync-replica-timeout", "", millis(1, INT_MAX), "1000", MUTABLE),

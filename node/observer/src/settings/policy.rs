@@ -36,6 +36,7 @@ const INDIRECT: &[&str] = &[
     "masteruser",
     "min-sync-replicas",
     "requirepass",
+    "sync-read-lease",
     "sync-replication",
 ];
 

@@ -16,7 +16,11 @@ const ALWAYS_SHARED: [Id; 5] = [
 ];
 
 /// The cluster-wide options that the voters store in their record instead.
-const VOTED: [Id; 2] = [Id::SYNC_REPLICATION, Id::MIN_SYNC_REPLICAS];
+const VOTED: [Id; 3] = [
+    Id::SYNC_REPLICATION,
+    Id::MIN_SYNC_REPLICAS,
+    Id::SYNC_READ_LEASE,
+];
 
 /// The options that decide which data a starting node loads, or discards.
 const LOAD_OPTIONS: [Id; 4] = [

@@ -19,7 +19,6 @@ impl DataPlane {
         find_pending_work(self) < PendingWork::Propagate
             && !self.slow_path.intersects(SlowPath::READS)
             && !self.persistence.aof.holds_output()
-            && self.replication.sync.is_none()
     }
 
     /// Executes client input directly on an I/O thread, which is faster than waking the data
@@ -50,6 +49,10 @@ impl DataPlane {
         process_inputs(self, buffer, inputs);
         self.executor.inline = Inline::Off;
         reconcile_clients(self);
+        if self.replication.sync.is_some() {
+            let progress = self.persistence.progress();
+            self.clients.release_independent(progress, &mut self.outbox);
+        }
         self.telemetry.end_iteration(now.instant);
         self.schedule.deferred = find_pending_work(self);
         // Commands on keys can advance a timer, such as that of eviction, only by changing data.

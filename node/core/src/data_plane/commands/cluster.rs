@@ -109,10 +109,13 @@ pub(crate) fn delvoter(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     ask_voters(plane, call, VoterRequest::Remove(node.into()))
 }
 
+/// The options that the voters store.
+pub(super) const VOTED_OPTIONS: [&str; 3] =
+    ["sync-replication", "min-sync-replicas", "sync-read-lease"];
+
 /// `CLUSTER CONFIG-SET parameter value [parameter value...]`
 pub(crate) fn config_set(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
-    let is_for_voters = call.args.len() == 4
-        && (call.arg_is(2, "sync-replication") || call.arg_is(2, "min-sync-replicas"));
+    let is_for_voters = call.args.len() == 4 && VOTED_OPTIONS.iter().any(|it| call.arg_is(2, it));
     if plane.clients.management.is_some() && !is_for_voters {
         return plane.clients.forward_edit(call, &mut plane.outbox);
     }
@@ -127,10 +130,17 @@ pub(crate) fn config_set(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
         let count = call.arg_i64(3).and_then(|count| u8::try_from(count).ok());
         let invalid = || format!("ERR min-sync-replicas must be between 0 and {max}");
         ClusterOption::MinSyncReplicas(count.filter(|it| *it <= max).ok_or_else(invalid)?)
+    } else if call.arg_is(2, "sync-read-lease") {
+        let max = SyncOptions::READ_LEASE_MS_MAX;
+        let millis = call
+            .arg_i64(3)
+            .and_then(|millis| u16::try_from(millis).ok());
+        let invalid = || format!("ERR sync-read-lease must be between 0 and {max} milliseconds");
+        ClusterOption::SyncReadLease(millis.filter(|it| *it <= max).ok_or_else(invalid)?)
     } else {
-        return Err(
-            "ERR The cluster-wide options are sync-replication and min-sync-replicas".into(),
-        );
+        let text = "ERR The cluster-wide options are sync-replication, min-sync-replicas and \
+                    sync-read-lease";
+        return Err(text.into());
     };
     ask_voters(plane, call, VoterRequest::SetOption(option)).into()
 }

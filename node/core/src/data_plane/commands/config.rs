@@ -65,8 +65,11 @@ pub(crate) fn set(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
         return Err(SetError::Syntax.to_string());
     };
     let pairs: Vec<_> = pairs.iter().map(|&[name, value]| (name, value)).collect();
-    let is_cluster_wide =
-        |name| is_word(name, "sync-replication") || is_word(name, "min-sync-replicas");
+    let is_cluster_wide = |name| {
+        super::cluster::VOTED_OPTIONS
+            .iter()
+            .any(|it| is_word(name, it))
+    };
     if let Some((name, _)) = pairs.iter().find(|(name, _)| is_cluster_wide(name)) {
         return Err(cluster_wide_error(name, "can't set immutable config. "));
     }

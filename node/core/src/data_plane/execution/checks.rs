@@ -85,20 +85,11 @@ pub(super) fn execute_slow(plane: &mut DataPlane, client: ClientId, request: Req
     let start = session.output.len();
     let asking = before.contains(Flags::ASKING);
     let attempt = Attempt::first(asking);
-    let data_commands = plane
-        .replication
-        .sync
-        .as_ref()
-        .map(|sync| sync.data_commands);
+    let unconfirmed = plane.replication.unconfirmed_commands();
     let flow = execute_for(plane, client, |plane| {
         check_and_run(plane, client, attempt, request)
     });
-    if plane
-        .replication
-        .sync
-        .as_ref()
-        .is_some_and(|sync| Some(sync.data_commands) == data_commands)
-    {
+    if unconfirmed.is_some() && unconfirmed == plane.replication.unconfirmed_commands() {
         plane.clients.exempt_output(client, start);
     }
     let Some(session) = plane.clients.get_mut(client) else {
@@ -297,9 +288,6 @@ pub(super) fn check_and_run(
         plane.telemetry.slot_stats.count_queued(slot, request);
         return flow;
     }
-    if let Some(sync) = &mut plane.replication.sync {
-        sync.data_commands += u64::from(accesses_data(spec, flags));
-    }
     let is_monitored = attempt.again.is_none() && !is_management_traffic(caller, spec);
     if is_monitored {
         feed_monitors(plane, CommandSource::Client(client), false, spec, args);
@@ -322,7 +310,7 @@ pub(super) fn check_and_run(
         }
         _ => {
             plane.executor.scripts.set_asking(attempt.asking);
-            run_server_command(plane, client, spec, args)
+            run_server_command(plane, client, spec, flags, args)
         }
     };
     if let Some(counted) = counted {

@@ -203,7 +203,7 @@ fn execute_one(plane: &mut DataPlane, client: ClientId, queued: &Queued, asking:
             Notifier::of(plane).track_reads(client, None, spec, args);
         }
         _ => {
-            run_server_command(plane, client, spec, args);
+            run_server_command(plane, client, spec, spec.flags, args);
         }
     }
     feed_monitors(plane, CommandSource::Client(client), true, spec, args);

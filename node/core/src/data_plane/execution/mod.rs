@@ -270,7 +270,7 @@ fn execute_fast(
     let Resolved { spec, run, key } = resolved;
     let session = plane.clients.get_mut(client)?;
     session.last_command = Some(spec);
-    let caller = session.flags;
+    let (caller, reply_start) = (session.flags, session.output.len());
     let args = request.args;
     let reads = spec.flags.contains(CommandFlags::READONLY);
     if caller.intersects(Flags::SPECIAL) {
@@ -311,12 +311,16 @@ fn execute_fast(
         keys.slot = Some(resolved.plain_slot(&plane.env.view, args, replica_reads)?);
     }
     plane.telemetry.stats.commands += 1;
+    let unconfirmed = plane.replication.unconfirmed_commands();
     if let Some(start) = run_on_keyspace(plane, client, spec, run, request, keys) {
         if plane.clients.flags_of(client).contains(Flags::CLOSING) {
             serve_ready(plane);
             return Some(Flow::Stop);
         }
         plane.clients.count_error_at(client, start);
+    }
+    if unconfirmed.is_some() && unconfirmed == plane.replication.unconfirmed_commands() {
+        plane.clients.exempt_output(client, reply_start);
     }
     if caller.contains(Flags::TRACKING) {
         Notifier::of(plane).track_reads(client, None, spec, args);

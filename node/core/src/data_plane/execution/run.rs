@@ -1,9 +1,10 @@
 //! Runs the handler of a command that passed its checks, and propagates the effects.
 
 use shoal_acl::{Databases, User};
-use shoal_keyspace::command::{Attributes, CommandSpec, KeyspaceHandler, attributes};
+use shoal_keyspace::command::{Attributes, CommandFlags, CommandSpec, KeyspaceHandler, attributes};
 use shoal_keyspace::{Blocking, Ctx, Propagation};
 use shoal_resp::{Args, ReplyWriter, Version};
+use shoal_slots::Slot;
 
 use super::{KnownKeys, Recorder};
 use crate::data_plane::DataPlane;
@@ -51,7 +52,7 @@ pub(super) fn run_on_keyspace(
     run(&mut ctx);
     let failed = ctx.reply.since(mark).first() == Some(&b'-');
     let full = ctx.reply.is_full();
-    after_handler(plane, client, spec, request, db);
+    after_handler(plane, client, spec, request, db, keys.slot);
     Recorder::of(plane).end_timing(client, spec, request.args, began, failed);
     if full {
         plane
@@ -80,7 +81,7 @@ pub(super) fn run_blocking(
     run(&mut ctx);
     let failed = ctx.reply.since(mark).first() == Some(&b'-');
     let blocking = ctx.blocking;
-    after_handler(plane, client, spec, request, db);
+    after_handler(plane, client, spec, request, db, None);
     if let Blocking::Wanted(on) = blocking {
         let request = match &on.rewritten {
             None => OwnedRequest::new(spec, request.args),
@@ -172,10 +173,11 @@ pub(crate) fn run_without_reply(
         blocking: Blocking::Forbidden,
         effects: &mut plane.dataset.effects,
     });
-    after_handler(plane, client, spec, request, db);
+    after_handler(plane, client, spec, request, db, None);
 }
 
 /// Completes a keyspace handler's reply, publishes its notifications, and propagates its effects.
+/// `slot` is that of all the command's keys, if it is known.
 #[inline(always)]
 pub(super) fn after_handler(
     plane: &mut DataPlane,
@@ -183,6 +185,7 @@ pub(super) fn after_handler(
     spec: &'static CommandSpec,
     request: Request<'_>,
     db: usize,
+    slot: Option<Slot>,
 ) {
     if let Some(string) = plane.keyspace.end_command() {
         plane.clients.reply_shared(client, string);
@@ -198,13 +201,18 @@ pub(super) fn after_handler(
     {
         propagate_effects(plane, client, db, spec, request);
     }
+    if let Some(sync) = &mut plane.replication.sync {
+        sync.note_keyspace_command(spec, request.args, slot);
+    }
 }
 
 /// Runs the handler of a non-keyspace command, such as a connection, server or cluster command.
+/// `flags` are those with which the command was checked.
 pub(super) fn run_server_command(
     plane: &mut DataPlane,
     client: ClientId,
     spec: &'static CommandSpec,
+    flags: CommandFlags,
     args: Args<'_>,
 ) -> Flow {
     let call = Call {
@@ -213,6 +221,13 @@ pub(super) fn run_server_command(
         spec,
         args,
     };
+    if let Some(sync) = &mut plane.replication.sync {
+        sync.note_node_command(
+            spec,
+            flags,
+            plane.clients.transaction_to_execute(client, spec),
+        );
+    }
     if is_management_traffic(plane.clients.flags_of(client), spec) {
         let flow = run_handler(plane, &call);
         update_slow_path(plane);

@@ -1,8 +1,9 @@
 //! Propagates writes to the replicas and the AOF.
 
-use shoal_keyspace::command::CommandSpec;
+use shoal_keyspace::command::{CommandSpec, lookup};
 use shoal_keyspace::{Effects, Keyspace};
 use shoal_replication::Primary;
+use shoal_resp::Args;
 
 use super::{check_maxmemory, scheduler, update_slow_path};
 use crate::data_plane::DataPlane;
@@ -36,16 +37,18 @@ impl<'a> Propagator<'a> {
     }
 
     /// Propagates a command that the server itself generated, such as the `DEL` of an evicted key.
-    pub(crate) fn command(self, db: usize, args: &[&[u8]]) {
+    pub(crate) fn command(mut self, db: usize, args: &[&[u8]]) {
         if self.is_recorded() {
+            self.note_write(Args::from_slices(args));
             let (stream, mut to) = self.split();
             stream.feed_args(db, args, &mut to);
         }
     }
 
     /// Propagates a request unchanged.
-    pub(crate) fn verbatim(self, db: usize, request: Request<'_>) {
+    pub(crate) fn verbatim(mut self, db: usize, request: Request<'_>) {
         if self.is_recorded() {
+            self.note_write(request.args);
             let (stream, mut to) = self.split();
             stream.feed_request(db, request, &mut to);
         }
@@ -63,7 +66,7 @@ impl<'a> Propagator<'a> {
         stream.end_unit(&mut to);
     }
 
-    /// Propagates an encoded command.
+    /// Appends a command from the primary to the AOF.
     #[inline]
     pub(crate) fn raw(self, db: u32, command: &[u8]) {
         let (stream, mut to) = self.split();
@@ -71,14 +74,40 @@ impl<'a> Propagator<'a> {
     }
 
     #[inline]
-    fn effects(self, db: usize, spec: &CommandSpec, request: Request<'_>) {
+    fn effects(mut self, db: usize, spec: &CommandSpec, request: Request<'_>) {
+        if let Some(sync) = self
+            .replication
+            .sync
+            .as_mut()
+            .filter(|_| self.effects.dirty > 0)
+        {
+            sync.note_write(Some(spec), request.args);
+        }
+        self.note_expiries();
         let (effects, (stream, mut to)) = (self.effects, self.split());
         stream.propagate(effects, db, spec, request, &mut to);
     }
 
-    fn expired(self) {
+    fn expired(mut self) {
+        self.note_expiries();
         let (effects, (stream, mut to)) = (self.effects, self.split());
         stream.propagate_expired(effects, &mut to);
+    }
+
+    /// Keeps a read lease from covering the keys of a command that has its standard name.
+    fn note_write(&mut self, args: Args<'_>) {
+        if let Some(sync) = &mut self.replication.sync {
+            sync.note_write(args.first().and_then(lookup), args);
+        }
+    }
+
+    #[inline]
+    fn note_expiries(&mut self) {
+        if let Some(sync) = &mut self.replication.sync {
+            for gone in &self.effects.expired {
+                sync.note_expiry(&gone.key);
+            }
+        }
     }
 
     #[inline]

@@ -10,6 +10,9 @@ use crate::data_plane::clients::Flags;
 pub(crate) fn update_slow_path(plane: &mut DataPlane) {
     let slow = current_flags(plane);
     plane.slow_path = slow;
+    if let Some(sync) = &mut plane.replication.sync {
+        sync.note_time(plane.outbox.now);
+    }
     plane.dataset.effects.enabled = Propagator::of(plane).is_recorded();
     // `set_replica(true)` stops the keyspace from deleting expired keys. Besides a replica,
     // these cases need this:

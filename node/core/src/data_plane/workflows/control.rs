@@ -110,6 +110,7 @@ fn dispatch_control(plane: &mut DataPlane, message: ToData) {
         ToData::PauseWrites { until } => {
             plane.pause.by_failover(until);
             plane.replication.primary.begin_stream();
+            plane.replication.release_lease();
             plane.replication.stream.note_growth();
             plane.replication.primary.set_paused(true);
             // Report the replication offset at once. It is already final, because writes are

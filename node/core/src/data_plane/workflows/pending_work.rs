@@ -99,8 +99,7 @@ impl Step {
             // An I/O thread never leaves this step to the data thread. The step releases replies
             // after an AOF fsync, and an I/O thread never handles an fsync.
             Self::Barrier => false,
-            // An I/O thread executes no commands with synchronous replication.
-            Self::Sync => false,
+            Self::Sync => plane.clients.awaits_commit_offset(),
             Self::Aof => plane.persistence.aof.has_unwritten(),
             Self::LazyFree => !plane.keyspace.lazy_free_queue().is_empty(),
             Self::Buffers => plane.clients.sink.capacity() > SCRATCH_CAPACITY_MAX,

@@ -87,7 +87,11 @@ pub(super) fn complete_failover(plane: &mut DataPlane) {
 
 /// Closes the link to the primary without reconnecting, and returns it.
 fn leave_primary(plane: &mut DataPlane) -> Option<Box<PrimaryLink>> {
-    plane.replication.upstream.as_mut()?.link.stop();
+    let link = &mut plane.replication.upstream.as_mut()?.link;
+    if let Some(sync) = &mut plane.replication.sync {
+        sync.note_stream(plane.outbox.now, link);
+    }
+    link.stop();
     poll_link_events(plane);
     resync::abort(plane, CONNECTION_ENDED);
     plane.replication.upstream.take()

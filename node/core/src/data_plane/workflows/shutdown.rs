@@ -35,6 +35,9 @@ pub(crate) fn begin_shutdown(plane: &mut DataPlane, mut options: ShutdownOptions
     request.failover &= plane.env.settings.cluster_enabled && !plane.is_replica();
     // Do not pause writes for lagging replicas if `SAFE` is going to cancel the shutdown.
     request.now |= options.safe && !request.force && !request.failover && serves_slots(plane);
+    if request.failover {
+        plane.replication.release_lease();
+    }
     let timeout = plane.env.settings.saving.shutdown_timeout;
     let members = plane
         .replication

@@ -322,7 +322,7 @@ impl<'a> Host<'a> {
             args: call.args,
             raw: Some(call.encoded),
         };
-        after_handler(plane, self.state.client, spec, request, self.state.db);
+        after_handler(plane, self.state.client, spec, request, self.state.db, slot);
         Notifier::of(plane).track_reads(self.state.client, Some(self.state.db), spec, call.args);
         let stream = &mut plane.replication.stream;
         stream.set_destinations(Destinations::default());
@@ -350,7 +350,7 @@ impl<'a> Host<'a> {
         let (version, blocked) = (session.version, session.blocked);
         session.version = call.version;
         session.db = self.state.db;
-        run_server_command(self.plane, self.state.client, spec, call.args);
+        run_server_command(self.plane, self.state.client, spec, spec.flags, call.args);
         if let Some(session) = self.plane.clients.get_mut(self.state.client) {
             session.version = version;
             self.state.db = session.db;

@@ -75,7 +75,7 @@ impl Host<'_> {
             let published = apply_replicated(self.plane, self.state.db, call.args).is_ok();
             ReplyWriter::new(reply, call.version).integer(i64::from(published));
         } else {
-            run_server_command(self.plane, ClientId::REPLAY, spec, call.args);
+            run_server_command(self.plane, ClientId::REPLAY, spec, spec.flags, call.args);
             reply.extend_from_slice(&self.plane.clients.sink);
         }
     }

@@ -1,10 +1,12 @@
 //! The work of synchronous replication at the end of each call into the data plane.
 
-use shoal_replication::Primary;
-use shoal_slots::ReplOffset;
+use shoal_replication::{Primary, SyncSet};
+use shoal_slots::{Instant, ReplOffset};
 
 use super::SyncReplication;
+use super::lease::append_release;
 use super::role::SyncRole;
+use super::uncommitted::UncommittedWrites;
 use crate::data_plane::base::{Outbox, Settings};
 use crate::data_plane::clients::pause::Pause;
 use crate::data_plane::clients::{Clients, key_of};
@@ -68,6 +70,14 @@ impl Committer<'_> {
         let offset = self.awaited_offset(sync, required);
         let has_output = self.clients.mark_output(progress, offset, self.outbox);
         let has_publishes = offset.is_some_and(|offset| sync.publishes.mark(offset));
+        if sync.node.shard().read_lease.is_zero() {
+            sync.uncommitted = None;
+        } else {
+            let writes = sync.uncommitted.get_or_insert_with(UncommittedWrites::new);
+            if !self.stream.has_buffered_writes() {
+                writes.assign(start);
+            }
+        }
         let Some(set) = sync.node.set_mut() else {
             return;
         };
@@ -93,15 +103,7 @@ impl Committer<'_> {
             }
             true
         });
-        // A marker after the final snapshot of a shutdown would put the replicas ahead of the file.
-        let may_announce = !self.pause.for_handover_or_shutdown();
-        let is_announcement_due = may_announce && set.announce_at().is_some_and(|at| at <= now);
-        if (set.needs_marker(start) || is_announcement_due)
-            && self.primary.append_commit(set.committed())
-        {
-            set.marker_appended(start..self.primary.offset());
-            self.stream.note_growth();
-        }
+        self.append_marker(set);
         let end = self.primary.offset();
         let stored = sync
             .file
@@ -116,10 +118,33 @@ impl Committer<'_> {
         sync.publishes.release(committed, self.outbox);
     }
 
+    /// Appends a marker if a barrier, an announcement or the read lease needs one.
+    fn append_marker(&mut self, set: &mut SyncSet) {
+        let (now, start) = (self.outbox.now, self.primary.offset());
+        let is_due = |at: Option<Instant>| at.is_some_and(|at| at <= now.instant);
+        // A marker after the final snapshot of a shutdown would put the replicas ahead of the file.
+        let is_leaving = self.pause.for_handover_or_shutdown();
+        let is_needed = set.needs_marker(start)
+            || (!is_leaving && is_due(set.announce_at()))
+            || (!self.pause.is_active() && is_due(set.renew_lease_at()));
+        if !is_needed {
+            return;
+        }
+        // An ordinary marker would make the successor wait for a new lease.
+        if is_leaving && append_release(set, self.primary) {
+            self.stream.note_growth();
+        } else if self.primary.append_commit(set.committed()) {
+            set.marker_appended(start..self.primary.offset());
+            set.request_lease(now, self.primary.offset());
+            self.stream.note_growth();
+        }
+    }
+
     fn advance_replica(&mut self, sync: &mut SyncReplication) {
         let Some(upstream) = self.upstream else {
             return;
         };
+        sync.note_stream(self.outbox.now, &upstream.link);
         let (now, has_data) = (self.outbox.now.instant, sync.node.electable().is_some());
         let stored = sync.file.advance(
             &sync.node,

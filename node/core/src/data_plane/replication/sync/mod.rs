@@ -9,6 +9,8 @@
 //! | `role.rs` | follows the cluster record and the node's role |
 //! | `commit.rs` | appends markers, acknowledges, and releases output at the end of each call |
 //! | `checks.rs` | identifies the commands that need a commit |
+//! | `lease.rs` | exempts the replies that a read lease covers |
+//! | `uncommitted.rs` | tracks the slots with uncommitted writes |
 //! | `incarnation_file.rs` | keeps the incarnation across a restart |
 //! | `succession.rs` | prefers another member to a primary that has crashed |
 //! | `local_copy.rs` | describes the data for the promotion of the newest copy |
@@ -18,18 +20,20 @@
 mod checks;
 mod commit;
 mod incarnation_file;
+mod lease;
 mod local_copy;
 mod publishes;
 mod role;
 mod status;
 mod succession;
+mod uncommitted;
 
 use core::time::Duration;
 
 use shoal_config::{Config, options};
 use shoal_coordinator::LocalCopy;
 use shoal_replication::{Replica, ShardState, SyncIdentity, SyncNode};
-use shoal_slots::{ClusterView, Incarnation, Instant, NodeId, ReplOffset, SyncMode};
+use shoal_slots::{ClusterView, Incarnation, Instant, NodeId, Now, ReplOffset, SyncMode};
 
 use crate::data_plane::base::{ClientId, LogLevel, Outbox};
 use crate::data_plane::clients::Clients;
@@ -38,6 +42,7 @@ use incarnation_file::IncarnationFile;
 use publishes::HeldPublishes;
 use role::SyncRole;
 use succession::Succession;
+use uncommitted::UncommittedWrites;
 
 pub(crate) use checks::{NOT_PROMOTED, RUNS_SCRIPT, accesses_data};
 pub(crate) use commit::Committer;
@@ -51,8 +56,8 @@ pub(crate) struct SyncReplication {
     pub(crate) file: IncarnationFile,
     pub(crate) publishes: HeldPublishes,
     pub(crate) record_version: u64,
-    /// The number of executed commands whose reply depends on the data.
-    pub(crate) data_commands: u64,
+    /// The number of executed commands whose reply depends on data that no read lease confirms.
+    pub(crate) unconfirmed_commands: u64,
     /// Whether a manual failover has paused this primary, and waits for the last commit.
     pub(crate) is_draining: bool,
     me: NodeId,
@@ -62,6 +67,10 @@ pub(crate) struct SyncReplication {
     /// Whether the cluster view gives this node's shard any slot.
     has_slots: bool,
     links: Vec<Link>,
+    /// Present while this node leads with read leases.
+    uncommitted: Option<UncommittedWrites>,
+    /// The latest time of any call.
+    latest: Now,
     /// On a replica with uncommitted data: the commit offset, and the time since which it is unchanged.
     unconfirmed: Option<(Option<ReplOffset>, Instant)>,
     /// Whether `unconfirmed` is older than `timeout`.
@@ -99,7 +108,7 @@ impl SyncReplication {
             file,
             publishes: HeldPublishes::default(),
             record_version: 0,
-            data_commands: 0,
+            unconfirmed_commands: 0,
             is_draining: false,
             me,
             mode: SyncMode::No,
@@ -107,6 +116,8 @@ impl SyncReplication {
             succession: Succession::default(),
             has_slots: false,
             links: Vec::new(),
+            uncommitted: None,
+            latest: Now::default(),
             unconfirmed: None,
             is_stalled: false,
             reported: None,
@@ -235,6 +246,10 @@ impl SyncReplication {
         let announce_at = set
             .announce_at()
             .filter(|_| !pause.for_handover_or_shutdown());
-        announce_at.into_iter().chain(set.poll_timeout()).min()
+        let renew_at = set.renew_lease_at().filter(|_| !pause.is_active());
+        [announce_at, renew_at, set.poll_timeout()]
+            .into_iter()
+            .flatten()
+            .min()
     }
 }

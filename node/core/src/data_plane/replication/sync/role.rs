@@ -122,6 +122,7 @@ impl SyncReplication {
             clients.close_now(link.client, outbox);
         }
         (self.unconfirmed, self.is_stalled) = (None, false);
+        self.uncommitted = None;
         true
     }
 

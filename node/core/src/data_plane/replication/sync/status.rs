@@ -45,6 +45,8 @@ pub(crate) fn info_lines(replication: &Replication, clients: &Clients, now: Inst
         "sync_held_clients": clients.uncommitted().count(),
         "sync_refused_commands": sync.refused_commands,
         "sync_closed_clients": sync.closed_clients,
+        "sync_read_lease": node.shard().read_lease.as_millis(),
+        "sync_lease_state": sync.lease_state(),
         "sync_survives_crash": u8::from(sync.file.survives_crash()),
     };
     if let Some((epoch, offset)) = replication.copy_version() {

@@ -85,8 +85,11 @@ impl SlotMigrator<'_> {
         job.send_changes(self.keyspace);
         let mut status = SourceStatus::default();
         status.all_sent = job.is_all_sent();
-        status.may_pause =
-            self.may_propagate() && !self.resharding.slot_migrations.breakpoints.pause;
+        // An earlier primary with a read lease would keep answering for the slots (rule S10).
+        let sync = self.replication.sync.as_ref();
+        status.may_pause = self.may_propagate()
+            && !sync.is_some_and(|sync| sync.awaits_predecessor())
+            && !self.resharding.slot_migrations.breakpoints.pause;
         status.failing_over = self.pause.for_handover_or_shutdown();
         status.cluster_ok = self.env.view.state() == ClusterState::Ok;
         let was_copying = job.machine.wants_changes();

@@ -5,7 +5,7 @@
 
 use shoal_slots::{Instant, ReplOffset, SyncMode};
 
-use super::{Barrier, HeldOutput, Mark};
+use super::{Barrier, HeldOutput, Mark, Progress};
 use crate::data_plane::base::{ClientId, Outbox};
 use crate::data_plane::clients::{Clients, Flags, Session};
 
@@ -112,6 +112,20 @@ impl Clients {
                 held.exempt = session.output.len();
             }
         }
+    }
+
+    /// Releases the submitted output that needs no commit, after inline execution. The data thread
+    /// assigns a commit to the rest, and sends it.
+    pub(crate) fn release_independent(&mut self, progress: Progress, outbox: &mut Outbox) {
+        self.mark_output(progress, None, outbox);
+        for index in 0..self.barrier.submitted.len() {
+            self.notify_driver(self.barrier.submitted[index], outbox);
+        }
+    }
+
+    /// Returns whether any output has yet to be assigned the commit that it waits for.
+    pub(crate) const fn awaits_commit_offset(&self) -> bool {
+        self.barrier.commits.is_some() && !self.barrier.submitted.is_empty()
     }
 
     /// Sets whether the push messages that follow are independent of the data.

@@ -1,0 +1,158 @@
+//! Decides which replies a read lease exempts from the reply barrier (rule S10).
+//!
+//! Each command that depends on the data is either *confirmed* by the lease, or counted in
+//! [`SyncReplication::unconfirmed_commands`]. A reply is exempt only if that count has not changed
+//! during its request, which may be a whole transaction or script.
+
+use shoal_keyspace::command::{Attributes, CommandFlags, CommandSpec, attributes};
+use shoal_replication::{Primary, Replica, SyncSet};
+use shoal_resp::Args;
+use shoal_slots::{Now, Slot};
+
+use super::uncommitted::Extent;
+use super::{RUNS_SCRIPT, SyncReplication, accesses_data};
+use crate::data_plane::clients::transactions::Transaction;
+use crate::data_plane::replication::Replication;
+
+/// Calls `visit` with each part of the data that a command on keys can access.
+#[inline]
+fn visit_extents(spec: &CommandSpec, args: Args<'_>, mut visit: impl FnMut(Extent)) {
+    let mut has_keys = false;
+    for position in spec.keys(args) {
+        has_keys = true;
+        visit(Extent::Slot(Slot::of_key(position.key)));
+    }
+    if !has_keys {
+        visit(Extent::Everything);
+    }
+}
+
+impl SyncReplication {
+    /// Records the time of a call. A call that has waited for the lock of the data plane can have an
+    /// earlier time than the input that it executes.
+    #[inline]
+    pub(crate) fn note_time(&mut self, now: Now) {
+        if (now.instant, now.unix_micros) > (self.latest.instant, self.latest.unix_micros) {
+            self.latest = now;
+        }
+    }
+
+    /// Records that a command has changed the data.
+    #[inline]
+    pub(crate) fn note_write(&mut self, spec: Option<&CommandSpec>, args: Args<'_>) {
+        match (&mut self.uncommitted, spec) {
+            (Some(writes), Some(spec)) => visit_extents(spec, args, |it| writes.add(it)),
+            (Some(writes), None) => writes.add(Extent::Everything),
+            (None, _) => {}
+        }
+    }
+
+    /// Records that `key` was deleted because it has expired.
+    pub(crate) fn note_expiry(&mut self, key: &[u8]) {
+        if let Some(writes) = &mut self.uncommitted {
+            writes.add(Extent::Slot(Slot::of_key(key)));
+        }
+    }
+
+    /// Accounts for a command on keys, after its writes were noted. `slot` is that of all its keys, if
+    /// the caller knows it.
+    #[inline]
+    pub(crate) fn note_keyspace_command(
+        &mut self,
+        spec: &CommandSpec,
+        args: Args<'_>,
+        slot: Option<Slot>,
+    ) {
+        if !accesses_data(spec, spec.flags) {
+            return;
+        }
+        match slot {
+            _ if self.uncommitted.is_none() => self.unconfirmed_commands += 1,
+            _ if attributes(spec).contains(Attributes::READS_UNNAMED_KEYS) => {
+                self.note_read(Extent::Everything);
+            }
+            Some(slot) => self.note_read(Extent::Slot(slot)),
+            None => visit_extents(spec, args, |it| self.note_read(it)),
+        }
+    }
+
+    /// Accounts for any other command before it runs. `transaction` is present for `EXEC`.
+    pub(crate) fn note_node_command(
+        &mut self,
+        spec: &CommandSpec,
+        flags: CommandFlags,
+        transaction: Option<&Transaction>,
+    ) {
+        // The commands of a script or a transaction are accounted for as they run.
+        if let Some(transaction) = transaction {
+            self.note_read(Extent::NoSlot);
+            for key in transaction.watched_keys() {
+                self.note_read(Extent::Slot(Slot::of_key(key)));
+            }
+        } else if attributes(spec).intersects(RUNS_SCRIPT) {
+            self.note_read(Extent::NoSlot);
+        } else {
+            self.unconfirmed_commands += u64::from(accesses_data(spec, flags));
+        }
+    }
+
+    #[inline]
+    fn note_read(&mut self, extent: Extent) {
+        let is_confirmed =
+            self.node
+                .set()
+                .zip(self.uncommitted.as_ref())
+                .is_some_and(|(set, writes)| {
+                    writes.end_of(extent) <= set.committed() && set.has_lease(self.latest)
+                });
+        self.unconfirmed_commands += u64::from(!is_confirmed);
+    }
+
+    /// Renews this replica's promise if its link has received anything.
+    pub(crate) fn note_stream(&mut self, now: Now, link: &Replica) {
+        self.node
+            .handle_stream(now.instant, link.offset(), link.is_lease_released());
+    }
+
+    /// Returns whether an earlier primary of this shard may still answer reads.
+    pub(crate) fn awaits_predecessor(&self) -> bool {
+        self.node.set().is_some_and(SyncSet::awaits_predecessor)
+    }
+
+    /// Returns the value of `sync_lease_state`.
+    pub(super) fn lease_state(&self) -> &'static str {
+        match self.node.set() {
+            Some(set) if set.awaits_predecessor() => "awaiting-predecessor",
+            Some(set) if set.has_lease(self.latest) => "held",
+            _ => "none",
+        }
+    }
+}
+
+impl Replication {
+    /// Returns [`SyncReplication::unconfirmed_commands`] while synchronous replication is on.
+    #[inline]
+    pub(crate) fn unconfirmed_commands(&self) -> Option<u64> {
+        self.sync.as_ref().map(|sync| sync.unconfirmed_commands)
+    }
+
+    /// Gives up the read lease, so that the successor of a planned failover need not wait for its end.
+    /// Call this before the stream is paused.
+    pub(crate) fn release_lease(&mut self) {
+        let set = self.sync.as_mut().and_then(|sync| sync.node.set_mut());
+        if set.is_some_and(|set| append_release(set, &mut self.primary)) {
+            self.stream.note_growth();
+        }
+    }
+}
+
+/// Gives up the lease, and appends a marker that announces this. Returns `false` if there is no such
+/// marker.
+pub(super) fn append_release(set: &mut SyncSet, primary: &mut Primary) -> bool {
+    let start = primary.offset();
+    let is_appended = set.release_lease() && primary.append_release(set.committed());
+    if is_appended {
+        set.marker_appended(start..primary.offset());
+    }
+    is_appended
+}
